@@ -8,7 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/httpapi"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -22,9 +23,26 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 		panic("node: Middleware: " + err.Error())
 	}
 	cfg.Cost, cfg.Logger = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Logger, n.log)
-	guard, api := &middleware.Guard{Config: cfg}, httpapi.NewDirect(n.Limiter, n.cfg.LegacyHeaders)
-	take := func(_ *http.Request, answer http.Header, key string, keys map[string]string) (string, error) {
-		return api.Direct(answer, cfg.Limit, key, keys, cfg.Cost)
+	guard := &middleware.Guard{Config: cfg}
+	take := func(r *http.Request, answer http.Header, key string, keys map[string]string) (string, error) {
+		req := decision.Request{Name: cfg.Limit, Key: key, Cost: cfg.Cost, HasCost: true, Missing: decision.MissingIsZero}
+		if params := cfg.Params(r); params != nil || keys != nil {
+			args, err := decision.ArgsOf(keys, params)
+			if err = cmp.Or(err, n.decisions.Parse(&req, args)); err != nil {
+				return "", err
+			}
+		}
+		var res decision.Result
+		if err := n.decisions.Do(&req, &res); err != nil {
+			return "", err
+		}
+		if err := res.Err(); err != nil {
+			return "", err
+		}
+		if headers.Set(answer, &res, headers.Options{Legacy: n.cfg.LegacyHeaders}); res.Allowed {
+			return "", nil
+		}
+		return res.Tightest().Limit.Name, nil
 	}
 	return func(next http.Handler) http.Handler { return guard.Handler(next, take) }
 }

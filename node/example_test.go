@@ -59,3 +59,34 @@ func ExampleNode_Middleware() {
 	// true 1 <nil>
 	// <nil>
 }
+
+func ExampleNode_Decide() {
+	cfg, _, err := config.Parse("", []byte(`
+keys: {org: {header: X-Org}, user: {header: X-User-ID}}
+limits:
+  - {name: requests, key: [org, user], capacity: 60, refill_rate: 60/m}
+  - {name: tokens, key: org, capacity: 1000, refill_rate: 1000/h, counts: tokens}
+groups: {chat: [requests, tokens]}
+`))
+	if err != nil {
+		log.Panic(err)
+	}
+	limiter, err := node.New(cfg.Embedded()) // and Run it, as in the example of Middleware
+	if err != nil {
+		log.Panic(err)
+	}
+	for range 2 {
+		result, err := limiter.Decide(node.Request{
+			Limit:   "chat",
+			Keys:    map[string]string{"org": "acme", "user": "ann"},
+			Amounts: map[string]int64{"tokens": 900},
+		})
+		if err != nil {
+			log.Panic(err)
+		}
+		fmt.Printf("%v %q %s %d\n", result.Allowed, result.Reason, result.Limit, result.Remaining)
+	}
+	// Output:
+	// true "" tokens 100
+	// false "rate_limited" tokens 100
+}

@@ -66,7 +66,7 @@ func TestAGroupIsAskedAsALimitIs(t *testing.T) {
 		{"POST", "/v1/take/chat?org=acme&user=ann", nil, 200, `"limit":"burst","key":"acme\|ann".*"warning":\["daily"\]`, "2 1 1"},
 		{"GET", "/v1/check/chat", ann, 200, `X-Ratelimit-Warning: daily`, "3 1 2"},
 		{"POST", "/v1/take/chat?org=acme&user=ann&cost=2", nil, 429, `Ratelimit: "burst";a=1;w=8\d+;r=1;t=8\d+\r\nRatelimit-Policy: "burst";q=3;w=259200, "daily";q=10;w=86400, "team";q=100;w=8640000`, "3 1 2"},
-		{"GET", "/v1/check/chat?cost=4", ann, 429, `^[^R]*Ratelimit: [^R]*Ratelimit-Policy: [^R]*$`, "3 1 2"},
+		{"GET", "/v1/check/chat?cost=4", ann, 429, `^[^R]*Ratelimit: [^R]*Ratelimit-Policy: [^R]*X-Ratelimit-Reason: exceeds_capacity\s*$`, "3 1 2"},
 		{"POST", "/v1/credit/chat?org=acme&user=ann&tokens=2", nil, 200, `\{"limit":"burst","key":"acme\|ann","tokens":2,[^[]*,"limits":\[\{"limit":"burst","key":"acme\|ann","tokens":2,"remaining":3,[^{]*\{"limit":"daily",[^{]*\{"limit":"team","key":"acme","tokens":2,`, "1 1 0"},
 		{"POST", "/v1/charge/gpus?user=ann&cost=3", nil, 200, `^[^R]*Ratelimit: [^{]*\{"limit":"daily","key":"ann","cost":3,"used":4,[^[]*\}\n$`, "4 1 0"},
 		{"POST", "/v1/credit/gpus?user=ann&tokens=3", nil, 200, `"tokens":3,[^[]*\}\n$`, "1 1 0"},
@@ -150,7 +150,7 @@ func TestABatchNamesKeys(t *testing.T) {
 	n := groupNode(t)
 	for batch, says := range map[string]string{
 		`{"limit":"chat","keys":{"org":"acme","user":"ann"}},{"limit":"all","key":"x","cost":2}`: `"limit":"team","key":"acme","cost":1`,
-		`{"limit":"chat","keys":{"org":"acme","usr":"ann"}}`:                                     `takes[0]: usr: chat knows org, user; did you mean user?`,
+		`{"limit":"chat","keys":{"org":"acme","usr":"ann"}}`:                                     `takes[0]: usr: chat knows org, user, cost; did you mean user?`,
 		`{"limit":"chat","keys":{"org":"acme","user":"ann"},"cost":-1}`:                          `cost must be one whole number`,
 		`{"limit":"daily","key":"ann","keys":{"user":"ann"}}`:                                    `leave one out`,
 		`{"limit":"daily"}`: `the key is missing`,

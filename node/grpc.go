@@ -64,7 +64,7 @@ func (s *server) listenGRPC() (*grpcDoor, error) {
 	}
 	d := &grpcDoor{listener: l, health: health.NewServer(), ready: s.node.Ready}
 	options := []grpc.ServerOption{
-		grpc.UnaryInterceptor(unary(s.metrics.grpc, s.log)), grpc.InTapHandle(endInTime), grpc.ForceServerCodecV2(envoy.Codec()),
+		grpc.UnaryInterceptor(unary(s.metrics.grpc, s.metrics.panics.WithLabelValues("grpc"), s.log)), grpc.InTapHandle(endInTime), grpc.ForceServerCodecV2(envoy.Codec()),
 		grpc.MaxRecvMsgSize(maxMessage), grpc.MaxHeaderListSize(maxHeader), grpc.MaxConcurrentStreams(maxStreams),
 		grpc.ConnectionTimeout(callTimeout), grpc.WaitForHandlers(true), grpc.NumStreamWorkers(streamWorkers),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingIdle, Timeout: pingTimeout, MaxConnectionAge: maxConnAge, MaxConnectionAgeGrace: callTimeout}),
@@ -128,7 +128,7 @@ func endInTime(ctx context.Context, info *tap.Info) (context.Context, error) {
 }
 
 // unary measures calls, and keeps a fault in one from ending the process, as net/http does.
-func unary(took *prometheus.HistogramVec, log *slog.Logger) grpc.UnaryServerInterceptor {
+func unary(took *prometheus.HistogramVec, panics prometheus.Counter, log *slog.Logger) grpc.UnaryServerInterceptor {
 	seconds := func(method, code string) prometheus.Observer {
 		return took.WithLabelValues(strings.TrimPrefix(method, "/"), code)
 	}
@@ -139,6 +139,7 @@ func unary(took *prometheus.HistogramVec, log *slog.Logger) grpc.UnaryServerInte
 		began := time.Now()
 		defer func() {
 			if fault := recover(); fault != nil {
+				panics.Inc()
 				log.Error("grpc: a call failed", "method", info.FullMethod, "fault", fault, "stack", string(debug.Stack()))
 				a, err = nil, status.Error(codes.Internal, "a fault of this node, not of the request; its log says more")
 			}

@@ -69,7 +69,7 @@ func TestAllDescriptorsAreOneDecision(t *testing.T) {
 	}
 	detail, err := protojson.Marshal(r.DynamicMetadata)
 	text := strings.ReplaceAll(string(detail), " ", "")
-	if err != nil || !regexp.MustCompile(`^{"over_limit":\[{"descriptor":1,"limit":"logins","retry_after_ms":1[12]\d{5}}\]}$`).MatchString(text) {
+	if err != nil || !regexp.MustCompile(`^{"over_limit":\[{"descriptor":1,"limit":"logins","reason":"rate_limited","retry_after_ms":1[12]\d{5}}\]}$`).MatchString(text) {
 		t.Errorf("metadata %s: %v", text, err)
 	}
 	headers := ""
@@ -175,13 +175,17 @@ func TestOnlyWhatEnvoyWouldNotSendIsAnError(t *testing.T) {
 }
 
 func TestAFaultInACallIsAnAnswer(t *testing.T) {
-	took := newMetrics(quietNode(t)).grpc
-	call := unary(took, slog.New(slog.DiscardHandler))
+	m := newMetrics(quietNode(t))
+	took, panics := m.grpc, m.panics.WithLabelValues("grpc")
+	call := unary(took, panics, slog.New(slog.DiscardHandler))
 	_, err := call(t.Context(), nil, &grpc.UnaryServerInfo{FullMethod: "/service/Method"}, func(context.Context, any) (any, error) { panic("a fault") })
 	if status.Code(err) != codes.Internal {
 		t.Errorf("%v", err)
 	}
 	if n := testutil.CollectAndCount(took); n != 1 {
 		t.Errorf("%d series of a failed call", n)
+	}
+	if n := testutil.ToFloat64(panics); n != 1 {
+		t.Errorf("%v panics were counted", n)
 	}
 }

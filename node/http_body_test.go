@@ -16,7 +16,7 @@ func slow(t *testing.T) config.Config {
 	return c
 }
 
-// A body says the same as a query. What it says is read, or refused, and never dropped.
+// A body says the same as a query. What a call knows is read or refused, and never dropped.
 func TestABodyCountsAsTheQueryDoes(t *testing.T) {
 	n := startNode(t, slow(t))
 	for i, c := range []struct{ call, body, want string }{
@@ -35,14 +35,14 @@ func TestABodyCountsAsTheQueryDoes(t *testing.T) {
 		{"charge/per-user/ann", `{"cost":150}`, `"cost":150,"used":200,"remaining":0,"debt":100,"capacity":100,`},
 		{"credit/per-user/ann", `{"tokens":150}`, `"tokens":150,"remaining":50,`},
 		{"take/per-user/ann", `{"cost":1.5}`, `cost must be one whole number`},
-		{"take/per-user/ann", `{"cots":5}`, `cots: this call knows cost; did you mean cost?`},
-		{"take/per-user/ann?cost=5", `{"cost":50}`, `cost stands there twice: write it once`},
+		{"charge/per-user/ann", `{"cots":5}`, `cots: this call knows cost; did you mean cost?`},
+		{"charge/per-user/ann?cost=5", `{"cost":50}`, `cost stands there twice: write it once`},
 		{"take/per-user/ann", `{"cost":5,"cost":50}`, `cost stands there twice`},
 		{"take/per-user/ann", `{"cost":{"input":5}}`, `cost is neither a text nor a number`},
 		{"take/per-user/ann", `{"cost":5`, `write it like the query, cost=1, or as JSON, {\"cost\": 1}`},
-		{"take/per-user/ann", `{"cost":5} {"cost":5}`, `something follows the JSON object`},
-		{"take/per-user/ann", "\xff\xfe", `it is not UTF-8`},
-		{"take/per-user/ann", `five`, `five: this call knows cost`},
+		{"take/per-user/ann", `{"cost":5} {"cost":5}`, `bad JSON`},
+		{"take/per-user/ann", "\xff\xfe{\x00}\x00", `it is not UTF-8`},
+		{"charge/per-user/ann", `five`, `five: this call knows cost`},
 		{"take/per-user?X-User-ID=ann&tokens=5", ``, `tokens: per-user knows X-User-ID, cost`},
 	} {
 		if a := n.call(t, "POST", "/v1/"+c.call, c.body); !strings.Contains(a.body, c.want) {

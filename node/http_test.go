@@ -122,7 +122,7 @@ func TestARefusedRequestSaysWhatToDoAndTakesNothing(t *testing.T) {
 		refusal{alice + "?cost=99999999999999999999", "", 400, "whole number"},
 		refusal{alice + "?cost=%zz", "", 400, "?cost=1"},
 		refusal{alice + "?cost=101", "", 400, "capacity"},
-		refusal{alice, big, 413, "64 kB"},
+		refusal{alice, big, 413, "1 MiB"},
 		refusal{"GET /v1/take/per-user/alice", "", 405, "POST"},
 		refusal{"DELETE /v1/buckets/per-user/alice", "", 405, "GET"},
 		refusal{"POST /v1/limits", "", 405, "GET"},

@@ -22,6 +22,7 @@ type metrics struct {
 	registry *prometheus.Registry
 	grpc     *prometheus.HistogramVec
 	refused  *prometheus.CounterVec // connections
+	panics   *prometheus.CounterVec
 	errors   *log.Logger
 }
 
@@ -40,8 +41,11 @@ func newMetrics(n *Node) *metrics {
 			Buckets: []float64{25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5},
 		}, []string{"route", "status"}),
 		refused: listen.NewRefused(),
+		panics: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "openclaw_handler_panics_total", Help: "Requests whose handler panicked, by front end. The log has the stack trace.",
+		}, []string{"front_end"}),
 	}
-	m.registry.MustRegister(n.counts, m.grpc, m.refused, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.registry.MustRegister(n.counts, m.grpc, m.refused, m.panics, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 

@@ -63,7 +63,7 @@ func newServer(n *Node) (*server, error) {
 	s := &server{node: n, log: n.log, metrics: m, reload: reload, certs: certs, envoy: envoy.New(envoy.Config{Limiter: n.Limiter, Gate: gate, Address: n.cfg.GRPC, LegacyHeaders: n.cfg.LegacyHeaders, Logger: n.log}, m.registry), gate: gate}
 	s.API = httpapi.New(httpapi.Config{
 		Node: n.cfg.Node, Address: n.cfg.HTTP, Limiter: n.Limiter, Ratings: n.Ratings, Reservations: n.Reservations, Customers: n.customers, Gate: gate,
-		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Logger: n.log,
+		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
 		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
 		Reload: func(force bool) (api.Reloaded, error) { return reload.now("POST /-/reload", force) },
 	})
@@ -186,6 +186,9 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return watchdog(ctx, func() { s.node.Ready() }) })
 	s.log.Log(ctx, s.startLevel(), "listening", "http", bound.HTTP, "grpc", bound.GRPC, "metrics", bound.Metrics, "gossip", bound.Gossip, "redis", bound.Redis)
 	s.logAccess(grpc != nil)
+	if grpc != nil {
+		s.reload.warnOfOpenCharges(cfg.Envoy)
+	}
 	if cfg.Started != nil {
 		cfg.Started(bound)
 	}
@@ -197,7 +200,7 @@ func (s *server) serveRedis(ctx context.Context, l net.Listener) error {
 	if s.certs != nil {
 		l = tls.NewListener(l, s.certs.server())
 	}
-	door := &redis.Server{Limiter: s.node.Limiter, API: s.API, Gate: s.gate, Address: s.node.cfg.Redis, Timeout: callTimeout, Log: s.log}
+	door := &redis.Server{Limiter: s.node.Limiter, Reservations: s.node.Reservations, Gate: s.gate, Address: s.node.cfg.Redis, Timeout: callTimeout, Log: s.log}
 	if err := door.Serve(ctx, l); err != nil {
 		return fmt.Errorf("redis: %w", err)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
+	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
@@ -131,6 +132,7 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	}
 	if r.envoy != nil {
 		r.envoy.Replace(c.Envoy)
+		r.warnOfOpenCharges(c.Envoy)
 	}
 	r.node.reloaded.Set(1)
 	r.fault.Store(nil)
@@ -140,6 +142,24 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.node.log.Warn("config: something other than the limits has changed; restart to apply it", "file", c.File)
 	}
 	return done, nil
+}
+
+// warnOfOpenCharges warns if whoever reaches the gRPC port can put a customer into debt. Over HTTP a charge needs the API token, but Envoy
+// sends its charges with its takes.
+func (r *reloader) warnOfOpenCharges(domains map[string][]config.EnvoyRule) {
+	cfg := &r.node.cfg
+	if cfg.APIRequireToken || access.Loopback(cfg.GRPC) {
+		return
+	}
+	for domain, rules := range domains {
+		for _, rule := range rules {
+			if rule.Charge {
+				r.node.log.Warn("envoy: anyone who reaches the gRPC port can charge any customer without a token; set api.require_token, or let only Envoy reach the port",
+					"grpc", cfg.GRPC, "domain", domain, "limit", rule.Limit)
+				return
+			}
+		}
+	}
 }
 
 // watcher listens to SIGHUP and to the file's directory from now on; the function returned

@@ -17,7 +17,8 @@ type Take struct {
 	Capacity     float64 `json:"capacity"`
 	RefillRate   float64 `json:"refill_rate"` // a second
 	RetryAfterMS int64   `json:"retry_after_ms"`
-	Backup       bool    `json:"backup"` // served by the backup bucket
+	Backup       bool    `json:"backup"`           // served by the backup bucket
+	Reason       Reason  `json:"reason,omitempty"` // why it was not allowed
 
 	Quota
 	Warning  []string           `json:"warning,omitempty"`   // limits of which more is used than their warn_at

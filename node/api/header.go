@@ -14,6 +14,25 @@ import (
 //
 // Names of limits need no escaping.
 
+// Header names. They are spelled as in the draft and not in Go's canonical form, so use them as keys of an http.Header only to set a field.
+const (
+	HeaderPolicy          = "RateLimit-Policy"
+	HeaderRateLimit       = "RateLimit"
+	HeaderRetryAfter      = "Retry-After"
+	HeaderReason          = "X-RateLimit-Reason"    // of a denial, see Reason
+	HeaderBlocked         = "X-RateLimit-Blocked"   // the operator's note on a block; only proxies get it
+	HeaderWarning         = "X-RateLimit-Warning"   // limits that are past a warn_at threshold: daily, monthly
+	HeaderWarnedAt        = "X-RateLimit-Warned-At" // the highest threshold that each has passed: daily=95%, monthly=80%
+	HeaderLegacyLimit     = "X-RateLimit-Limit"
+	HeaderLegacyRemaining = "X-RateLimit-Remaining"
+	HeaderLegacyReset     = "X-RateLimit-Reset"
+	HeaderIgnored         = "X-RateLimit-Ignored" // parameters of the request that had no effect
+
+	// HeaderAmounts is a request header. With the value "optional", a take treats an amount that it was not given as a check does: it
+	// takes nothing, and requires that a token is left. Older nodes ignore it, whereas they would reject a new parameter.
+	HeaderAmounts = "X-RateLimit-Amounts"
+)
+
 // AppendPolicy appends a limit's member of the field RateLimit-Policy.
 func AppendPolicy(b []byte, limit string, capacity int64, window time.Duration) []byte {
 	b = append(append(append(b, '"'), limit...), `";q=`...)
@@ -49,9 +68,9 @@ func RetryAfter(reset, retry time.Duration) string {
 
 // LegacyFields are the older header fields about a limit, names and values, for clients that know no others.
 func LegacyFields(capacity, left int64, full time.Duration) [][2]string {
-	fields := [][2]string{{"X-RateLimit-Limit", strconv.FormatInt(capacity, 10)}, {"X-RateLimit-Remaining", strconv.FormatInt(left, 10)}}
+	fields := [][2]string{{HeaderLegacyLimit, strconv.FormatInt(capacity, 10)}, {HeaderLegacyRemaining, strconv.FormatInt(left, 10)}}
 	if full != Never {
-		fields = append(fields, [2]string{"X-RateLimit-Reset", strconv.FormatInt(Seconds(full), 10)})
+		fields = append(fields, [2]string{HeaderLegacyReset, strconv.FormatInt(Seconds(full), 10)})
 	}
 	return fields
 }

@@ -7,25 +7,59 @@ import (
 	"strings"
 )
 
+// Reason says why a request was denied. It is the field "reason" of response bodies, and the header X-RateLimit-Reason.
+type Reason string
+
+// A denial is a decision and not a failure: a caller that fails open must still deny the request.
+const (
+	ReasonRateLimited     Reason = "rate_limited"     // too few tokens are left
+	ReasonBlocked         Reason = "blocked"          // an operator has blocked the customer
+	ReasonExceedsCapacity Reason = "exceeds_capacity" // the cost is more than a full bucket holds
+)
+
 // Refusal is a request that can never succeed. Nothing was taken.
 type Refusal struct {
 	Status int    // of HTTP
 	Detail string // what to do about it
 	Again  bool   // the same call may succeed in a second
+	Reason Reason // set if the request was valid and denied
 }
 
 func (r *Refusal) Error() string { return r.Detail }
 
-// isBlocked stands between a customer's name and the reason. Callers know a block by it, as a gateway may answer 403, too.
-const isBlocked = " is blocked: "
+// Released clients recognize denials by these words, and released nodes send no reason.
+const (
+	isBlocked       = " is blocked: "
+	exceedsCapacity = " tokens are more than the capacity of "
+)
 
 // Blocked is the refusal of a blocked customer.
 func Blocked(customer, reason string) *Refusal {
-	return &Refusal{Status: 403, Detail: customer + isBlocked + reason}
+	return &Refusal{Status: 403, Detail: customer + isBlocked + reason, Reason: ReasonBlocked}
+}
+
+// ExceedsCapacity returns the error for a cost that a full bucket cannot pay.
+func ExceedsCapacity(limit string, cost, capacity int64) *Refusal {
+	r := Refuse("%d"+exceedsCapacity+"%q, %d: it could never succeed; ask for less at a time", cost, limit, capacity)
+	r.Reason = ReasonExceedsCapacity
+	return r
+}
+
+// Denial returns why the request was denied, or "" if it failed. It also understands the errors of nodes that send no reason.
+func (r *Refusal) Denial() Reason {
+	switch {
+	case r.Reason != "":
+		return r.Reason
+	case r.Status == 403 && strings.Contains(r.Detail, isBlocked):
+		return ReasonBlocked
+	case r.Status == 400 && strings.Contains(r.Detail, exceedsCapacity):
+		return ReasonExceedsCapacity
+	}
+	return ""
 }
 
 // Blocks tells whether a refusal is that of a blocked customer.
-func (r *Refusal) Blocks() bool { return r.Status == 403 && strings.Contains(r.Detail, isBlocked) }
+func (r *Refusal) Blocks() bool { return r.Denial() == ReasonBlocked }
 
 // Refuse is a bad request.
 func Refuse(format string, args ...any) *Refusal {
@@ -38,7 +72,8 @@ type Problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Detail string `json:"detail"`
-	State  State  `json:"state,omitempty"` // of the node, from /readyz
+	State  State  `json:"state,omitempty"`  // of the node, from /readyz
+	Reason Reason `json:"reason,omitempty"` // of a denial
 
 	Violated []string `json:"violated-policies,omitempty"` // as draft-ietf-httpapi-ratelimit-headers has it
 }
@@ -54,6 +89,9 @@ func (p Problem) Write(w http.ResponseWriter) {
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.Header().Set("Cache-Control", "no-store")
+	if p.Reason != "" {
+		w.Header()[HeaderReason] = []string{string(p.Reason)}
+	}
 	w.WriteHeader(p.Status)
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false) // a detail may have a URL to write

@@ -93,7 +93,7 @@ func ParseSpec(text string) (k Spec) {
 	return k
 }
 
-// Append appends r's key to b, which is empty. The error says what the request, or the
+// Append appends r's key to b. The error says what the request, or the
 // limit, lacks; it never repeats what the request holds.
 func (k *Spec) Append(b []byte, r *http.Request, trusted Proxies) ([]byte, error) {
 	switch {
@@ -116,6 +116,20 @@ func (k *Spec) Append(b []byte, r *http.Request, trusted Proxies) ([]byte, error
 		values[i], start = raw[start:ends[i]], ends[i]
 	}
 	return api.AppendKey(b, values[:len(k.parts)]...), nil
+}
+
+// Parts returns the values that Append joins, before anything is escaped or hashed for its length. The spec must be one that Append accepts.
+func (k *Spec) Parts(r *http.Request, trusted Proxies) ([]string, error) {
+	parts := make([]string, len(k.parts))
+	for i := range k.parts {
+		var room [crdt.MaxKey]byte
+		value, err := k.parts[i].append(room[:0], r, trusted)
+		if err != nil {
+			return nil, err
+		}
+		parts[i] = string(value)
+	}
+	return parts, nil
 }
 
 func (p *keyPart) append(b []byte, r *http.Request, trusted Proxies) ([]byte, error) {

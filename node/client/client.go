@@ -52,6 +52,9 @@ type Config struct {
 	Keys  func(r *http.Request) map[string]string // in the place of Key, where limits count by several, as in org and user
 	Cost  int64                                   // tokens for each request; 0: 1
 
+	Amounts func(r *http.Request) map[string]int64                    // see middleware.Config
+	Size    func(r *http.Request) (capacity int64, refillRate string) // the same
+
 	Token string // that the node's api.token_env asks for; "": what OPENCLAW_API_TOKEN holds, if anything
 
 	Timeout   time.Duration     // of one call; 0: 250 ms. More rides out slow moments, and costs a request as much when the node hangs
@@ -107,7 +110,8 @@ func New(cfg Config) (*Client, error) {
 		}
 	}
 	c := &Client{cfg: cfg, base: strings.TrimSuffix(cfg.Addr, "/"), guard: &middleware.Guard{Config: middleware.Config{
-		Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, OnFailure: middleware.Fallback(cfg.OnFailure), Logger: cfg.Logger.With("node", cfg.Addr),
+		Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Amounts: cfg.Amounts, Size: cfg.Size,
+		OnFailure: middleware.Fallback(cfg.OnFailure), Logger: cfg.Logger.With("node", cfg.Addr),
 	}}}
 	c.http = &http.Client{Transport: cfg.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	c.breaker = gobreaker.NewCircuitBreaker[struct{}](gobreaker.Settings{
@@ -126,13 +130,16 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 type Result struct {
 	api.Take
 
-	policy, state, retryAfter, warnedAt string // header fields, as the node wrote them
+	header http.Header // of the response
 }
 
 // CallError is the answer of a node that refuses a call: an unknown limit, a cost over the capacity, a missing token.
 type CallError struct {
 	Status int
 	Detail string // what to do about it, in the node's words
+
+	// Reason is set if the request was denied: the customer is blocked, or the cost exceeds the capacity. Do not fail open then.
+	Reason api.Reason
 }
 
 func (e *CallError) Error() string { return fmt.Sprintf("client: %d: %s", e.Status, e.Detail) }
@@ -177,8 +184,9 @@ func (c *Client) take(ctx context.Context, path string) (*Result, error) {
 
 // decided adds what the header says to a decision, and tells whether it is one.
 func decided(resp *http.Response, r *Result) bool {
-	r.policy, r.state = resp.Header.Get("RateLimit-Policy"), resp.Header.Get("RateLimit")
-	r.retryAfter, r.warnedAt = resp.Header.Get("Retry-After"), resp.Header.Get("X-RateLimit-Warned-At")
+	if r.header = resp.Header; !r.Allowed {
+		r.Reason = cmp.Or(r.Reason, api.ReasonRateLimited) // older nodes send none
+	}
 	if r.Allowed {
 		return r.Limit != "" && resp.StatusCode == http.StatusOK
 	}
@@ -218,6 +226,9 @@ func (c *Client) post(ctx context.Context, path string) (*http.Response, []byte,
 	if c.cfg.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
 	}
+	if ctx.Value(optionalAmounts{}) != nil {
+		req.Header.Set(api.HeaderAmounts, "optional")
+	}
 	resp, err := c.http.Do(req)
 	if err != nil {
 		if cause := context.Cause(ctx); cause != nil {
@@ -240,7 +251,10 @@ func refusal(resp *http.Response, body []byte) error {
 	if status < 400 || status == http.StatusTooManyRequests || status == http.StatusInternalServerError {
 		return nil
 	}
-	var p struct{ Detail string }
+	var p struct {
+		Detail string
+		Reason api.Reason
+	}
 	_ = json.Unmarshal(body, &p)
 	switch status {
 	case http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong, http.StatusRequestHeaderFieldsTooLarge:
@@ -249,5 +263,5 @@ func refusal(resp *http.Response, body []byte) error {
 	if p.Detail == "" {
 		return nil
 	}
-	return &CallError{status, p.Detail}
+	return &CallError{status, p.Detail, (&api.Refusal{Status: status, Detail: p.Detail, Reason: p.Reason}).Denial()}
 }

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
@@ -26,11 +28,12 @@ func (c *Client) takeFor(r *http.Request, answer http.Header, key string, keys m
 	if key == "" {
 		path = onKeys("take", c.cfg.Limit, keys, c.cfg.Cost)
 	}
-	res, err := c.take(r.Context(), path)
-	if no := (*CallError)(nil); errors.As(err, &no) {
-		if refusal := (&api.Refusal{Status: no.Status, Detail: no.Detail}); refusal.Blocks() {
-			return "", refusal
-		}
+	for name, value := range c.guard.Params(r) {
+		path += "&" + url.QueryEscape(name) + "=" + url.QueryEscape(value)
+	}
+	res, err := c.take(context.WithValue(r.Context(), optionalAmounts{}, true), path)
+	if no := (*CallError)(nil); errors.As(err, &no) && no.Reason != "" {
+		return "", &api.Refusal{Status: no.Status, Detail: no.Detail, Reason: no.Reason}
 	}
 	if err != nil {
 		return "", err
@@ -44,10 +47,16 @@ func (c *Client) takeFor(r *http.Request, answer http.Header, key string, keys m
 
 // setHeader spells the names as the draft does, not as Go would (Ratelimit).
 func (r *Result) setHeader(h http.Header) {
-	for name, value := range map[string]string{"RateLimit-Policy": r.policy, "RateLimit": r.state, "Retry-After": r.retryAfter,
-		"X-RateLimit-Warning": strings.Join(r.Warning, ", "), "X-RateLimit-Warned-At": r.warnedAt} {
-		if value != "" {
+	for _, name := range []string{api.HeaderPolicy, api.HeaderRateLimit, api.HeaderRetryAfter, api.HeaderWarnedAt,
+		api.HeaderLegacyLimit, api.HeaderLegacyRemaining, api.HeaderLegacyReset} {
+		if value := r.header.Get(name); value != "" {
 			h[name] = []string{value}
 		}
 	}
+	if len(r.Warning) > 0 {
+		h[api.HeaderWarning] = []string{strings.Join(r.Warning, ", ")}
+	}
 }
+
+// optionalAmounts is the context key that makes a call send api.HeaderAmounts.
+type optionalAmounts struct{}

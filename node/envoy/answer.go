@@ -2,7 +2,6 @@ package envoy
 
 import (
 	"math"
-	"slices"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -11,6 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -20,9 +21,8 @@ const (
 )
 
 // answer is the response to a request: a status for each descriptor, that of its tightest limit.
-func (e *Service) answer(parts []part, ok bool) *ratelimitv3.RateLimitResponse {
+func (e *Service) answer(parts []part, all *decision.Result) *ratelimitv3.RateLimitResponse {
 	out := &ratelimitv3.RateLimitResponse{OverallCode: allOK, Statuses: make([]*ratelimitv3.RateLimitResponse_DescriptorStatus, len(parts))}
-	all := make([]limiter.Ask, 0, len(parts))
 	statuses := make([]ratelimitv3.RateLimitResponse_DescriptorStatus, len(parts)) // one allocation for all
 	for i := range parts {
 		s := &statuses[i]
@@ -30,67 +30,47 @@ func (e *Service) answer(parts []part, ok bool) *ratelimitv3.RateLimitResponse {
 		if parts[i].over() {
 			s.Code = overLimit
 		}
-		if a := limiter.Tightest(parts[i].asks); a != nil {
+		if a := limiter.Tightest(parts[i].asks()); a != nil && !a.Limit.Shadow {
 			s.CurrentLimit = *e.limits.Of(a.Limit)
 			s.LimitRemaining = uint32(min(a.Level.Whole(), math.MaxUint32))
 			if a.ResetAfter != api.Never {
 				s.DurationUntilReset = durationpb.New(a.ResetAfter)
 			}
 		}
-		all = append(all, parts[i].asks...)
 	}
-	out.ResponseHeadersToAdd = e.headers(all, ok)
-	if !ok {
+	out.ResponseHeadersToAdd = e.headers(all)
+	if !all.Allowed {
 		out.OverallCode = overLimit
 		out.DynamicMetadata = refusals(parts)
 	}
 	return out
 }
 
-// headers are those of node/httpapi, for Envoy to put on the response to its client: the policies of all limits, and what the
-// tightest has left.
-func (e *Service) headers(all []limiter.Ask, ok bool) []*corev3.HeaderValue {
-	t := limiter.Tightest(all)
-	if t == nil {
-		return nil
+// headers returns the fields for Envoy to put on the response to its client.
+func (e *Service) headers(all *decision.Result) []*corev3.HeaderValue {
+	var room [headers.MaxFields]headers.Field
+	fields := headers.Append(room[:0], all, headers.Options{Legacy: e.LegacyHeaders, BlockNote: true})
+	values, out := make([]corev3.HeaderValue, len(fields)), make([]*corev3.HeaderValue, len(fields))
+	for i, f := range fields {
+		values[i].Key, values[i].Value, out[i] = f.Name, f.Value[0], &values[i]
 	}
-	policy, item := make([]byte, 0, 64), make([]byte, 0, 64)
-	for i := range all {
-		l := all[i].Limit
-		if l.Shadow || slices.ContainsFunc(all[:i], func(o limiter.Ask) bool { return o.Limit == l }) {
-			continue
-		}
-		if len(policy) > 0 {
-			policy = append(policy, ", "...)
-		}
-		policy = api.AppendPolicy(policy, l.Name, l.Capacity.Whole(), l.Period())
-	}
-	item = api.AppendRateLimit(item, t.Limit.Name, t.Level.Whole(), t.ResetAfter)
-	fields := append(make([]*corev3.HeaderValue, 0, 3),
-		&corev3.HeaderValue{Key: "RateLimit-Policy", Value: string(policy)}, &corev3.HeaderValue{Key: "RateLimit", Value: string(item)})
-	if !ok && !t.Never() {
-		fields = append(fields, &corev3.HeaderValue{Key: "Retry-After", Value: api.RetryAfter(t.ResetAfter, t.RetryAfter)})
-	}
-	if e.LegacyHeaders {
-		for _, field := range api.LegacyFields(t.Limit.Capacity.Whole(), t.Level.Whole(), t.FullAfter()) {
-			fields = append(fields, &corev3.HeaderValue{Key: field[0], Value: field[1]})
-		}
-	}
-	return fields
+	return out
 }
 
 // refusals says which descriptors are over which limit; for access logs and later filters. It
 // does not name keys: they may be secrets, and Envoy has them.
 //
-//	{"over_limit": [{"descriptor": 0, "limit": "per-user", "retry_after_ms": 36000}]}
+//	{"over_limit": [{"descriptor": 0, "limit": "per-user", "reason": "rate_limited", "retry_after_ms": 36000}]}
 func refusals(parts []part) *structpb.Struct {
 	over := &structpb.ListValue{}
 	for i := range parts {
-		for j := range parts[i].asks {
-			if a := &parts[i].asks[j]; !a.Allowed {
+		asks := parts[i].asks()
+		for j := range asks {
+			if a := &asks[j]; !a.Allowed {
 				over.Values = append(over.Values, structpb.NewStructValue(&structpb.Struct{Fields: map[string]*structpb.Value{
 					"descriptor":     structpb.NewNumberValue(float64(i)),
 					"limit":          structpb.NewStringValue(a.Limit.Name),
+					"reason":         structpb.NewStringValue(string(decision.ReasonOf(a))),
 					"retry_after_ms": structpb.NewNumberValue(float64(api.Millis(a.RetryAfter))),
 				}}))
 			}

@@ -14,15 +14,24 @@ import (
 )
 
 // Codec reads and writes what most calls of Envoy hold, without reflection. All else is left to protobuf's own codec.
+//
+// Unlike that one, it accepts entries that are not UTF-8. Envoy copies header bytes into them, and would let the request pass on an error.
 func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2("proto")} }
 
 type codec struct{ encoding.CodecV2 }
 
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
-	if q, ok := v.(*ratelimitv3.RateLimitRequest); ok && len(data) == 1 && readRequest(data[0].ReadOnlyData(), q) {
+	if q, ok := v.(*ratelimitv3.RateLimitRequest); ok && readRequest(contiguous(data), q) {
 		return nil
 	}
 	return c.CodecV2.Unmarshal(data, v) // it begins anew
+}
+
+func contiguous(data mem.BufferSlice) []byte {
+	if len(data) == 1 {
+		return data[0].ReadOnlyData()
+	}
+	return data.Materialize()
 }
 
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
@@ -43,35 +52,35 @@ const (
 	text6          = 6<<3 | uint64(protowire.BytesType)
 )
 
-// fields calls use with each field of a message: a text or a number. It returns false if use does, or if the message is damaged.
-func fields(b []byte, use func(field uint64, text []byte, number uint64) bool) bool {
+// readFields calls use with each field of a message that is a text or a number. Fields that use does not take are left to protobuf, which
+// merges them into m. It returns false if the message is damaged.
+func readFields(b []byte, m proto.Message, use func(field uint64, text []byte, number uint64) (taken bool)) bool {
 	for len(b) > 0 {
-		field, n := protowire.ConsumeVarint(b)
-		if n < 0 {
+		num, kind, head := protowire.ConsumeTag(b)
+		if head < 0 {
 			return false
 		}
-		b = b[n:]
 		var text []byte
 		var number uint64
-		switch protowire.Type(field & 7) {
+		var n int
+		switch kind {
 		case protowire.BytesType:
-			text, n = protowire.ConsumeBytes(b)
+			text, n = protowire.ConsumeBytes(b[head:])
 		case protowire.VarintType:
-			number, n = protowire.ConsumeVarint(b)
+			number, n = protowire.ConsumeVarint(b[head:])
 		default:
+			n = protowire.ConsumeFieldValue(num, kind, b[head:])
+		}
+		if n < 0 || !use(protowire.EncodeTag(num, kind), text, number) && (proto.UnmarshalOptions{Merge: true}).Unmarshal(b[:head+n], m) != nil {
 			return false
 		}
-		if n < 0 || !use(field, text, number) {
-			return false
-		}
-		b = b[n:]
+		b = b[head+n:]
 	}
 	return true
 }
 
-// readRequest returns false if a request holds more than domain, entries and hits.
 func readRequest(b []byte, q *ratelimitv3.RateLimitRequest) bool {
-	return fields(b, func(field uint64, text []byte, number uint64) bool {
+	return readFields(b, q, func(field uint64, text []byte, number uint64) bool {
 		switch field {
 		case text1:
 			q.Domain = string(text)
@@ -79,7 +88,7 @@ func readRequest(b []byte, q *ratelimitv3.RateLimitRequest) bool {
 		case text2:
 			d := new(commonv3.RateLimitDescriptor)
 			q.Descriptors = append(q.Descriptors, d)
-			return readDescriptor(text, d)
+			return readDescriptor(text, d) // if it is damaged, protobuf rejects it too
 		case number3:
 			q.HitsAddend = uint32(number)
 			return true
@@ -89,10 +98,13 @@ func readRequest(b []byte, q *ratelimitv3.RateLimitRequest) bool {
 }
 
 func readDescriptor(b []byte, d *commonv3.RateLimitDescriptor) bool {
-	return fields(b, func(field uint64, text []byte, _ uint64) bool {
+	return readFields(b, d, func(field uint64, text []byte, _ uint64) bool {
+		if field != text1 {
+			return false
+		}
 		e := new(commonv3.RateLimitDescriptor_Entry)
 		d.Entries = append(d.Entries, e)
-		return field == text1 && fields(text, func(field uint64, text []byte, _ uint64) bool {
+		return readFields(text, e, func(field uint64, text []byte, _ uint64) bool {
 			switch field {
 			case text1:
 				e.Key = string(text)
@@ -101,7 +113,7 @@ func readDescriptor(b []byte, d *commonv3.RateLimitDescriptor) bool {
 			default:
 				return false
 			}
-			return utf8.Valid(text)
+			return true
 		})
 	})
 }

@@ -1,6 +1,8 @@
 package envoy
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -107,7 +109,8 @@ func (r *rule) shape() string {
 //
 // What Envoy sends may be a header that a stranger wrote, so no value is refused: an error would
 // let its request through where Envoy fails open. An empty one has a key that no other value has.
-func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry) string {
+// Where the key has several parts, it returns these too.
+func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry) (_ string, parts []string) {
 	var room [config.MaxEnvoyEntries]string
 	values := room[:0]
 	for _, name := range l.Keys {
@@ -128,24 +131,48 @@ func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Ent
 	}
 	switch {
 	case len(values) == 0:
-		return limit.GlobalKey
+		return limit.GlobalKey, nil
 	case len(values) == 1 && values[0] == "":
-		return api.NoValue
+		return api.NoValue, nil
 	}
 	var key [api.MaxKey + 1]byte
 	if len(values) != len(l.Places) { // the limit does not say what they are
-		return api.Stored(l.Places, string(api.AppendKey(key[:0], values...)))
+		return api.Stored(l.Places, string(api.AppendKey(key[:0], values...))), r.namedParts(l, entries)
 	}
 	for i, value := range values {
-		counted, err := api.Counted(l.Places[i], value)
-		if err != nil && r.hides(l) { // it is in another one's place, and may be a secret
-			counted = string(api.AppendHash(nil, value))
-		} else if err != nil {
-			counted = value
-		}
-		values[i] = counted
+		values[i] = r.counted(l, i, value)
 	}
-	return string(api.AppendKey(key[:0], values...))
+	if len(values) > 1 {
+		parts = slices.Clone(values)
+	}
+	return cmp.Or(string(api.AppendKey(key[:0], values...)), api.NoValue), parts
+}
+
+// counted normalizes a value for the i-th part of a limit's key.
+func (r *rule) counted(l *limiter.Limit, i int, value string) string {
+	counted, err := api.Counted(l.Places[i], value)
+	switch {
+	case err == nil:
+		return counted
+	case r.hides(l): // it is in another one's place, and may be a secret
+		return string(api.AppendHash(nil, value))
+	}
+	return value
+}
+
+// namedParts returns those parts of a key with several that the entries have by name, so that a customer is recognized in a descriptor that
+// lacks the others.
+func (r *rule) namedParts(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry) []string {
+	if len(l.Keys) < 2 {
+		return nil
+	}
+	parts := make([]string, len(l.Keys))
+	for _, e := range entries {
+		if i := slices.IndexFunc(l.Keys, func(name string) bool { return strings.EqualFold(e.GetKey(), name) }); i >= 0 {
+			parts[i] = r.counted(l, i, e.GetValue())
+		}
+	}
+	return parts
 }
 
 var units = map[typev3.RateLimitUnit]time.Duration{
@@ -153,14 +180,14 @@ var units = map[typev3.RateLimitUnit]time.Duration{
 	typev3.RateLimitUnit_DAY: 24 * time.Hour, typev3.RateLimitUnit_MONTH: 30 * 24 * time.Hour, typev3.RateLimitUnit_YEAR: 365 * 24 * time.Hour,
 }
 
-// resize gives a descriptor's questions the limit that it brings, such as 2 requests a minute. It tells whether that counts for all of them.
-func resize(asks []limiter.Ask, to *commonv3.RateLimitDescriptor_RateLimitOverride) bool {
-	tokens := uint64(to.GetRequestsPerUnit())
-	rate, err := crdt.RateOf(tokens, units[to.GetUnit()])
-	for i := range asks {
-		if err != nil || !asks[i].Limit.Sized() || asks[i].Resize(limit.Size{Capacity: crdt.Milli(tokens) * crdt.Token, Rate: rate}) != nil {
-			return false
-		}
+// sizeOf returns the limit that a descriptor brings, such as 2 requests a minute. It returns false if the unit is unknown. The rate is zero
+// for no requests, and for more than any limit refills.
+func sizeOf(o *commonv3.RateLimitDescriptor_RateLimitOverride) (limit.Size, bool) {
+	unit, known := units[o.GetUnit()]
+	if !known {
+		return limit.Size{}, false
 	}
-	return true
+	tokens, times := uint64(o.GetRequestsPerUnit()), min(time.Duration(max(1, o.GetUnitMultiplier().GetValue())), math.MaxInt64/unit)
+	rate, _ := crdt.RateOf(tokens, times*unit)
+	return limit.Size{Capacity: crdt.Milli(tokens) * crdt.Token, Rate: rate}, true
 }

@@ -24,7 +24,7 @@ func TestADescriptorHasTheKeyThatAllHave(t *testing.T) {
 			rule.Match = append(rule.Match, config.EnvoyEntry{Key: name})
 			entries = append(entries, &commonv3.RateLimitDescriptor_Entry{Key: name, Value: v})
 		}
-		if key := rule.key(&limiter.Limit{Keys: []string{"key"}}, entries); key != e.Key {
+		if key, _ := rule.key(&limiter.Limit{Keys: []string{"key"}}, entries); key != e.Key {
 			t.Errorf("%.40q: %s, want %s", e.Values, key, e.Key)
 		}
 	}

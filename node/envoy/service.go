@@ -3,6 +3,7 @@ package envoy
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -20,13 +21,15 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
 
 // Service answers Envoy's rate limit service. A request's way: ShouldRateLimit finds the rule of
-// each descriptor (rules.go), the limiter answers all of them at once, and answer (answer.go) writes
+// each descriptor (rules.go), the decision service decides all of them at once, and answer (answer.go) writes
 // the statuses down.
 //
 // All descriptors of a request are one decision: if one is over its limit, none takes anything. (Envoy's own
@@ -35,10 +38,11 @@ import (
 // Where a rule says charge, the hits that a descriptor has of its own are usage that Envoy tells when a response has ended. They
 // count, whatever is left and whatever the other descriptors say. Envoy ignores that answer, so a refusal would be lost usage.
 //
-// A descriptor's own limit (field limit) counts where the rule's limit is sized by callers. Elsewhere all nodes must go by the same
+// A descriptor's own limit (field limit) counts where the rule's limit is sized by callers, up to its configured maximum. Elsewhere all nodes must go by the same
 // definition: it has no effect, and the log and a metric say so.
 type Service struct {
 	Config
+	decisions  decision.Service
 	rules      atomic.Pointer[ruleSet]
 	results    *prometheus.CounterVec
 	unmatched  map[string]prometheus.Counter // by what is missing
@@ -60,7 +64,7 @@ const maxDescriptors = 100
 
 // New registers its metrics.
 func New(cfg Config, registry prometheus.Registerer) *Service {
-	e := &Service{Config: cfg, unmatched: map[string]prometheus.Counter{}, limits: limit.NewDerived(limitOf),
+	e := &Service{Config: cfg, decisions: decision.Service{Limiter: cfg.Limiter}, unmatched: map[string]prometheus.Counter{}, limits: limit.NewDerived(limitOf),
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "openclaw_envoy_descriptors_total",
 			Help: "Descriptors of Envoy judged, by limit and result.",
@@ -106,62 +110,78 @@ func (e *Service) ShouldRateLimit(ctx context.Context, q *ratelimitv3.RateLimitR
 			return nil, err
 		}
 	}
-	rules, parts := e.rules.Load(), make([]part, len(q.Descriptors))
-	var together []limiter.Ask
+	rules, parts, takes := e.rules.Load(), make([]part, len(q.Descriptors)), make([]decision.Result, len(q.Descriptors))
 	for i, d := range q.Descriptors {
 		rule, missing := rules.find(e.Limiter.Named, q.Domain, d.GetEntries())
 		if rule == nil {
 			e.unmatched[missing].Inc()
 			continue
 		}
-		n := hits(d, q.HitsAddend)
-		charge := int64(0)
-		if rule.Charge && d.HitsAddend != nil && !d.IsNegativeHits {
-			n, charge = 0, n // first it asks whether anything was left
+		parts[i] = part{rule: rule, descriptor: d, result: &takes[i]}
+		if err := e.prepare(&parts[i], hits(d, q.HitsAddend)); err != nil {
+			return nil, statusOf(err)
 		}
-		if charge > 0 {
-			if err := e.Limiter.MayCharge(e.Limiter.Find(rule.Limit)); err != nil {
-				return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	e.execute(parts, decision.Credit)
+	all := e.decisions.TakeAll(takes)
+	if e.execute(parts, decision.Charge) || slices.ContainsFunc(parts, func(p part) bool { return p.is(decision.Credit) }) {
+		for i := range parts {
+			if parts[i].rule != nil {
+				takes[i] = *parts[i].result
 			}
 		}
-		asks, err := e.Limiter.Ask(rule.Limit, n, func(l *limiter.Limit) (string, error) { return rule.key(l, d.GetEntries()), nil })
-		if i := slices.IndexFunc(asks, func(a limiter.Ask) bool { return a.Limit.InFlight }); err == nil && i >= 0 {
-			err = asks[i].Limit.MustGiveBack() // the rules are this node's, and the limits the cluster's
-		}
-		if override := d.GetLimit(); override != nil && err == nil && !resize(asks, override) {
-			e.noteOverride(rule)
-		}
-		if err != nil { // a limit that this version cannot keep to
-			return nil, status.Error(codes.Unimplemented, err.Error())
-		}
-		if parts[i] = (part{rule, asks, d.IsNegativeHits && asks[0].Cost > 0, charge}); parts[i].credit {
-			e.credit(asks)
-		} else {
-			together = append(together, asks...)
-		}
-	}
-	ok := e.Limiter.TakeTogether(together)
-	for i := range parts {
-		if p := &parts[i]; !p.credit {
-			n := len(p.asks)
-			p.asks, together = together[:n], together[n:]
-		}
+		all = decision.Join(takes)
 	}
 	for i := range parts {
-		if parts[i].charge > 0 {
-			e.charge(&parts[i])
-		}
 		parts[i].count()
 	}
-	return e.answer(parts, ok), nil
+	return e.answer(parts, &all), nil
 }
 
-// charge counts what has been used already. A rule that charges is for one limit.
-func (e *Service) charge(p *part) {
-	a := &p.asks[0]
-	e.Limiter.Adjust(a.Limit.Name, a.Key, p.charge)
-	a.Level = e.Limiter.LookAt(a.Limit, a.Key).Level
-	e.Limiter.Waits(&a.Decision)
+// prepare translates a descriptor. Its take is left empty for a credit, and for a charge it only asks whether anything was left.
+func (e *Service) prepare(p *part, hits int64) error {
+	d := p.descriptor
+	req := decision.Request{Name: p.rule.Limit, Source: p, Cost: hits, HasCost: true, Missing: decision.MissingIsCost, Clamp: true}
+	if d.GetLimit() != nil {
+		req.Size, req.HasSize = sizeOf(d.GetLimit())
+		if !req.HasSize || slices.ContainsFunc(e.Limiter.Named(req.Name), func(l *limiter.Limit) bool { return !l.Sized() }) {
+			e.noteOverride(p.rule)
+		}
+	}
+	switch {
+	case hits > 0 && d.IsNegativeHits:
+		p.extra = &operation{req: req}
+		p.extra.req.Op, p.result = decision.Credit, &p.extra.res
+		return e.decisions.Prepare(&p.extra.req, p.result)
+	case hits > 0 && p.rule.Charge && d.HitsAddend != nil:
+		p.extra = &operation{req: req}
+		p.extra.req.Op, req.Cost = decision.Charge, 0
+		if err := e.decisions.Prepare(&p.extra.req, &p.extra.res); err != nil {
+			return err
+		}
+	}
+	return e.decisions.Prepare(&req, p.result)
+}
+
+// execute carries out the credits or the charges of a request, and tells whether it has any.
+func (e *Service) execute(parts []part, op decision.Op) (found bool) {
+	for i := range parts {
+		if p := &parts[i]; p.is(op) {
+			_ = e.decisions.Execute(&p.extra.req, &p.extra.res) // neither can fail once it is prepared
+			if found = true; op == decision.Charge {
+				e.decisions.Refresh(p.result)
+			}
+		}
+	}
+	return found
+}
+
+// statusOf returns the gRPC status for an error of the decision service.
+func statusOf(err error) error {
+	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && refusal.Status == http.StatusServiceUnavailable {
+		return status.Error(codes.Unavailable, err.Error())
+	}
+	return status.Error(codes.Unimplemented, err.Error()) // a concurrency limit, or a setting that this version does not know
 }
 
 // noteOverride says once for each rule that a limit which Envoy sends has no effect.
@@ -174,35 +194,49 @@ func (e *Service) noteOverride(r *rule) {
 
 // part is what becomes of one descriptor.
 type part struct {
-	rule   *rule // nil: no limit is for it
-	asks   []limiter.Ask
-	credit bool
-	charge int64 // hits that have happened already
+	rule       *rule // nil: no limit is for it
+	descriptor *commonv3.RateLimitDescriptor
+	result     *decision.Result // that its status shows
+	extra      *operation       // a credit or a charge; nil for most
+}
+
+type operation struct {
+	req decision.Request
+	res decision.Result
+}
+
+// Key implements decision.KeySource.
+func (p *part) Key(l *limiter.Limit) (key string, parts []string, err error) {
+	key, parts = p.rule.key(l, p.descriptor.GetEntries())
+	return key, parts, nil
+}
+
+func (p *part) is(op decision.Op) bool { return p.extra != nil && p.extra.req.Op == op }
+
+// asks returns what each of its limits decided.
+func (p *part) asks() []limiter.Ask {
+	if p.rule == nil {
+		return nil
+	}
+	return p.result.Asks()
 }
 
 // over tells whether one of its limits refuses.
 func (p *part) over() bool {
-	return slices.ContainsFunc(p.asks, func(a limiter.Ask) bool { return !a.Allowed })
+	return slices.ContainsFunc(p.asks(), func(a limiter.Ask) bool { return !a.Allowed })
 }
 
 func (p *part) count() {
 	switch {
 	case p.rule == nil:
-	case p.credit:
+	case p.is(decision.Credit):
 		p.rule.credited.Inc()
-	case p.charge > 0:
+	case p.is(decision.Charge):
 		p.rule.charged.Inc()
 	case p.over():
 		p.rule.over.Inc()
 	default:
 		p.rule.ok.Inc()
-	}
-}
-
-// credit gives back what a descriptor says, and no more than was taken.
-func (e *Service) credit(asks []limiter.Ask) {
-	for i := range asks {
-		e.Limiter.CreditTo(&asks[i].Decision, asks[i].Key)
 	}
 }
 

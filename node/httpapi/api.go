@@ -13,6 +13,7 @@ import (
 
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
@@ -20,15 +21,17 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// API answers HTTP. A request passes ServeHTTP (route.go), which finds its route. A take goes on to API.take (take.go),
-// which asks the limiter and writes the decision. header.go renders the RateLimit fields.
+// API answers HTTP. A request passes ServeHTTP (route.go), which finds its route. API.call (call.go) parses a take and
+// has the decision service decide it, and take.go encodes the result.
 type API struct {
 	Config
-	requests *prometheus.CounterVec
-	took     *prometheus.HistogramVec
-	origin   *http.CrossOriginProtection
-	routes   []*route // takes first
-	unknown  *route   // of all other paths
+	decisions decision.Service
+	requests  *prometheus.CounterVec
+	ignored   *prometheus.CounterVec
+	took      *prometheus.HistogramVec
+	origin    *http.CrossOriginProtection
+	routes    []*route // takes first
+	unknown   *route   // of all other paths
 
 	rendered *limit.Derived[rendered] // of each limit
 	ranks    singleflight.Group       // see top and stats
@@ -49,6 +52,7 @@ type Config struct {
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too
 	Metrics        prometheus.Registerer
+	Panics         prometheus.Counter // of handlers; nil: they are not counted
 	Logger         *slog.Logger
 
 	// What only the node as a whole can do.
@@ -71,6 +75,11 @@ func New(cfg Config) *API {
 			Name: "openclaw_http_requests_total",
 			Help: "Requests answered, by status, route of the API and method.",
 		}, []string{"status", "route", "method"}),
+		decisions: decision.Service{Limiter: cfg.Limiter, Reservations: cfg.Reservations},
+		ignored: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "openclaw_http_ignored_parameters_total",
+			Help: "Requests with parameters or a body that had no effect, by operation. The response header X-RateLimit-Ignored names them.",
+		}, []string{"operation"}),
 		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "openclaw_http_request_duration_seconds",
 			Help:    "Time from a request's header to its answer, by route of the API and class of the status.",
@@ -81,7 +90,7 @@ func New(cfg Config) *API {
 			Help: "Checks refused by address whose sender is not in trusted_proxies and has X-Forwarded-For: all clients of that proxy count as one.",
 		}),
 	}
-	cfg.Metrics.MustRegister(s.requests, s.took, s.untrusted)
+	cfg.Metrics.MustRegister(s.requests, s.ignored, s.took, s.untrusted)
 	s.buildRoutes()
 	return s
 }

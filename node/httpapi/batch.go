@@ -1,30 +1,29 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
 )
 
 // maxTakes is how many takes one batch may hold.
 const maxTakes = 1000
 
-// batch is the body of POST /v1/take. A missing cost is 1.
+// batch is the body of POST /v1/take.
 type batch struct {
 	Takes  []batchTake `json:"takes"`
 	Atomic bool        `json:"atomic"`
 }
 
-type batchTake struct {
-	Limit string          `json:"limit"`
-	Key   word            `json:"key"`
-	Keys  map[string]word `json:"keys"` // in the place of key, where limits count by several
-	Cost  *word           `json:"cost"`
-}
+// batchTake has limit, key or keys, and the parameters of a take, such as cost.
+type batchTake map[string]json.RawMessage
 
 const batchHelp = `write {"takes":[{"limit":"per-user","key":"alice","cost":1}],"atomic":false}`
 
@@ -35,50 +34,65 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 	if err != nil {
 		return 0, err
 	}
-	var asks []limiter.Ask
-	ends := make([]int, len(in.Takes)) // in asks, of each take
+	reqs, results, limits := make([]decision.Request, len(in.Takes)), make([]decision.Result, len(in.Takes)), 0
 	for i, t := range in.Takes {
-		these, err := s.askInBatch(t)
+		if err = s.parseInBatch(&reqs[i], t); err == nil {
+			err = s.decisions.Prepare(&reqs[i], &results[i])
+		}
 		if err != nil {
 			return 0, fmt.Errorf("takes[%d]: %w", i, err)
 		}
-		if asks = append(asks, these...); len(asks) > maxTakes {
+		if limits += len(results[i].Asks()); limits > maxTakes {
 			return 0, api.Refuse("takes from more than %d limits, those of groups counted; send fewer at once", maxTakes)
 		}
-		ends[i] = len(asks)
 	}
-	oks := make([]bool, len(ends))
-	ok, from := in.Atomic && s.Limiter.TakeTogether(asks), 0
-	for i, end := range ends {
-		if !in.Atomic {
-			ok = s.Limiter.TakeTogether(asks[from:end])
+	if in.Atomic {
+		all := s.decisions.TakeAll(results)
+		if all.Err() != nil {
+			i := slices.IndexFunc(results, func(res decision.Result) bool { return decision.ReasonOf(res.Tightest()) == all.Reason })
+			return 0, fmt.Errorf("takes[%d]: %w", i, all.Err())
 		}
-		oks[i], from = ok, end
+		return s.writeBatch(w, &all, results), nil
 	}
-	return s.writeBatch(w, asks, ends, oks), nil
+	if i := slices.IndexFunc(results, isMistaken); i >= 0 {
+		all := s.decisions.TakeAll(results[i : i+1])
+		return 0, fmt.Errorf("takes[%d]: %w", i, all.Err())
+	}
+	for i := range results {
+		s.decisions.TakeAll(results[i : i+1])
+	}
+	all := decision.Join(results)
+	return s.writeBatch(w, &all, results), nil
+}
+
+// isMistaken tells whether a prepared take costs too much through the caller's fault, and not because the customer has a small plan. That
+// rejects even a batch that is not atomic. Other denials affect only their own take.
+func isMistaken(res decision.Result) bool {
+	return res.Customer == "" && slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool {
+		return a.TooLarge && !a.Limit.Shadow && a.Cost > a.Limit.Default().Capacity.Whole()
+	})
 }
 
 // readWithin is how long a client may take to read the answer to a batch.
 const readWithin = 5 * time.Second
 
 // writeBatch answers piece by piece: a client that does not read it holds no memory for the whole, and the rest not for long.
-func (s *API) writeBatch(w http.ResponseWriter, asks []limiter.Ask, ends []int, oks []bool) int {
+func (s *API) writeBatch(w http.ResponseWriter, all *decision.Result, results []decision.Result) int {
 	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(readWithin))
-	status, all := http.StatusOK, !slices.Contains(oks, false)
-	if !all {
+	status := http.StatusOK
+	if !all.Allowed {
 		status = http.StatusTooManyRequests
 	}
 	h := w.Header()
 	h["Content-Type"] = jsonType
-	s.setRateLimit(h, asks, all)
+	s.setRateLimit(h, all)
 	w.WriteHeader(status)
-	b, from := fmt.Appendf(nil, `{"allowed":%v,"takes":[`, all), 0
-	for i, end := range ends {
+	b := fmt.Appendf(nil, `{"allowed":%v,"takes":[`, all.Allowed)
+	for i := range results {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = append(s.appendTake(append(b, '{'), asks[from:end], oks[i]), '}')
-		from = end
+		b = append(s.appendTake(append(b, '{'), &results[i]), '}')
 		if _, err := w.Write(b); err != nil {
 			break
 		}
@@ -88,26 +102,48 @@ func (s *API) writeBatch(w http.ResponseWriter, asks []limiter.Ask, ends []int, 
 	return status
 }
 
-func (s *API) askInBatch(t batchTake) ([]limiter.Ask, error) {
-	c := &call{name: t.Limit, key: string(t.Key), amount: 1, given: t.Cost != nil, known: s.amounts(t.Limit)}
-	if t.Cost != nil {
+func (s *API) parseInBatch(req *decision.Request, t batchTake) error {
+	var keys map[string]word
+	var args decision.Args
+	for name, raw := range t {
+		var value word
 		var err error
-		if c.amount, err = readTokens("cost", string(*t.Cost), 1); err != nil {
-			return nil, err
+		switch lower := strings.ToLower(name); {
+		case string(raw) == "null":
+		case lower == "limit":
+			err = json.Unmarshal(raw, &req.Name)
+		case lower == "keys":
+			err = json.Unmarshal(raw, &keys)
+		case lower == "key":
+			err = value.UnmarshalJSON(raw)
+			req.Key = string(value)
+		default:
+			if err = value.UnmarshalJSON(raw); err == nil {
+				err = args.Add(name, string(value))
+			}
+		}
+		if err != nil {
+			return unreadable(err, "bad JSON (%v); "+batchHelp)
 		}
 	}
 	switch {
-	case t.Keys != nil && t.Key != "":
-		return nil, api.Refuse("there are key and keys; leave one out")
-	case t.Keys == nil && t.Key == "":
-		return nil, api.Refuse("the key is missing; %s", batchHelp)
+	case keys != nil && req.Key != "":
+		return api.Refuse("there are key and keys; leave one out")
+	case keys == nil && req.Key == "":
+		return api.Refuse("the key is missing; %s", batchHelp)
 	}
-	for name, value := range t.Keys {
-		if err := c.params.add(name, string(value)); err != nil {
-			return nil, err
+	for name, value := range keys {
+		if err := args.Add(name, string(value)); err != nil {
+			return err
 		}
 	}
-	return s.ask(c)
+	req.Example = batchExample
+	return s.decisions.Parse(req, args)
+}
+
+// batchExample is decision.Request.Example for a take in a batch.
+func batchExample(_ decision.Op, name string, keys []string) string {
+	return fmt.Sprintf(`{"limit":%q,"keys":{"%s":"…"}}`, name, strings.Join(keys, `":"…","`))
 }
 
 func readBatch(w http.ResponseWriter, r *http.Request) (in batch, err error) {

@@ -43,7 +43,7 @@ func (s *API) refuse(w http.ResponseWriter, err error) int {
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &refusal):
-		p.Status = refusal.Status
+		p.Status, p.Reason = refusal.Status, refusal.Reason
 		if refusal.Again {
 			w.Header().Set("Retry-After", "1")
 		}
@@ -51,7 +51,7 @@ func (s *API) refuse(w http.ResponseWriter, err error) int {
 		p.Status = http.StatusNotFound
 	case errors.As(err, &large):
 		p.Status = http.StatusRequestEntityTooLarge
-		p.Detail = "the body is over " + map[int64]string{maxBody: "1 MiB", maxForm: "64 kB"}[large.Limit] + "; send less at once"
+		p.Detail = "the body is over 1 MiB; send less at once"
 	default:
 		s.Logger.Error("http: request failed", "err", err)
 		p.Detail = "a fault of this node, not of the request; its log says more"

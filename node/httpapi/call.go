@@ -1,15 +1,16 @@
 package httpapi
 
 import (
-	"fmt"
+	"cmp"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/decision"
 )
 
 // A call names a limit, or a group of them, and a key. There are two ways to do that:
@@ -17,63 +18,85 @@ import (
 //	/v1/take/api/alice                     one key, for every limit of the group that has one
 //	/v1/take/chat?org=acme&user=ann        each limit's key, by the names that the config gives it
 
-// call is what a request to /v1/{verb}/{limit}/{key} says.
+// call is the memory that one request needs. It is pooled, as a take is too quick to allocate it.
 type call struct {
-	verb   string // take, credit, …; "" in a batch
-	name   string // of a limit or group
-	key    string // "": the parameters name it
-	params params
-	known  []string // parameters that it may have besides keys; the first is the amount
-	amount int64    // of tokens
-	given  bool     // the amount is; otherwise it is 1
-	typed  bool     // it came as words, not by HTTP
+	req    decision.Request
+	res    decision.Result
+	source forwardedKeys
 }
 
-// call reads a call for do. The first of the known parameters is the amount. A call that may change something refuses all others: a cost
-// that does not arrive is a limit that does not hold.
-func (s *API) call(verb string, do func(w http.ResponseWriter, c *call) (int, error), known ...string) handler {
+var calls = sync.Pool{New: func() any { return new(call) }}
+
+// call returns the handler of /v1/{op}/{limit}/{key}: it parses the request, has it decided, and leaves the response to encode.
+func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-		c := &call{verb: verb, amount: 1}
+		c := calls.Get().(*call)
+		defer calls.Put(c)
+		c.req = decision.Request{Op: op, Example: pathExample}
 		var err error
-		if c.name, c.key, err = bucketPath(r, rest); err != nil {
+		if c.req.Name, c.req.Key, err = bucketPath(r, rest); err != nil {
 			return 0, err
 		}
-		c.known = known
-		if c.params, err = readParams(w, r); err == nil && verb != "buckets" {
-			err = s.understand(c)
+		if r.URL.RawQuery != "" || r.ContentLength != 0 {
+			if err := s.parse(w, r, &c.req); err != nil {
+				return 0, err
+			}
 		}
-		if err != nil && (verb != "buckets" || c.key == "") { // what a look does not need may be wrong
+		if op == decision.Take && slices.Contains(r.Header[amountsHeader], "optional") {
+			c.req.Missing = decision.MissingIsZero
+		}
+		if err = s.decisions.Do(&c.req, &c.res); err == nil {
+			err = c.res.Err() // 403 for a block, 400 for a cost above the capacity
+		}
+		if err != nil {
 			return 0, err
 		}
-		return do(w, c)
+		return encode(w, c)
 	}
 }
 
-// understand reads how much a call asks for, and refuses what it does not know.
-func (s *API) understand(c *call) (err error) {
-	if c.key != "" && len(c.params) == 0 {
-		return nil
-	}
-	amount, amounts := c.known[0], s.amounts(c.name)
-	c.known = union(c.known, amounts, s.sizes(c.name))
-	if c.key != "" {
-		if err := c.params.only("this call", " and ", c.known); err != nil {
+var amountsHeader = http.CanonicalHeaderKey(api.HeaderAmounts)
+
+// parse completes a request from the query and the body.
+func (s *API) parse(w http.ResponseWriter, r *http.Request, req *decision.Request) error {
+	args, err := readQueryArgs(r)
+	switch {
+	case req.Op == decision.Read && req.Key != "": // what a read does not need may be wrong
+		args, _ = readParams(w, r)
+		args, _ = splitKnown(args, s.decisions.ArgNames(req))
+	case err != nil:
+		return err
+	case r.ContentLength == 0:
+	case req.Op == decision.Take || req.Op == decision.Reserve || req.Op == decision.Credit:
+		args, err = s.addBody(w, r, args, bodyRules{
+			route: req.Op.String(), known: s.decisions.ArgNames(req), amounts: s.amountArgs(req),
+			check: func(args decision.Args) error {
+				trial := *req
+				return s.decisions.Parse(&trial, args)
+			},
+		})
+		return cmp.Or(err, s.decisions.Parse(req, args))
+	default:
+		if args, err = readParams(w, r); err != nil {
 			return err
 		}
 	}
-	var text string
-	if text, c.given = c.params.get(amount); !c.given || slices.Contains(amounts, amount) { // price reads it
-		return nil
-	}
-	least := int64(1)
-	if c.verb == "charge" {
-		least = 0
-	}
-	c.amount, err = readTokens(amount, text, least)
-	return err
+	return s.decisions.Parse(req, args)
 }
 
-// bucketPath splits {limit}/{key}. Without a key, the query names it (ask). The split comes before the decoding, so that a key may
+// amountArgs returns bodyRules.amounts for a request.
+func (s *API) amountArgs(req *decision.Request) (all [][]string) {
+	amounts := s.decisions.AmountNames(req.Name)
+	if len(amounts) == 0 || len(s.Limiter.Named(req.Name)) == 1 {
+		return [][]string{append(amounts, req.Op.CostName())}
+	}
+	for _, name := range amounts {
+		all = append(all, []string{name})
+	}
+	return all
+}
+
+// bucketPath splits {limit}/{key}. Without a key, the query names it. The split comes before the decoding, so that a key may
 // hold slashes, written %2F. A bare one is refused: ".../alice/" would quietly be another bucket than ".../alice".
 func bucketPath(r *http.Request, rest string) (limit, key string, err error) {
 	limit, key, found := strings.Cut(rest, "/")
@@ -102,90 +125,10 @@ func pathText(r *http.Request, part string) (text string, err error) {
 	return text, nil
 }
 
-// ask is what a call asks of each limit. What one of them could never allow is refused.
-func (s *API) ask(c *call) ([]limiter.Ask, error) {
-	names := s.keyNames(c.name)
-	if c.key != "" && len(names) > 1 && len(s.Limiter.Named(c.name)) > 1 {
-		return nil, c.needs(names)
+// pathExample is decision.Request.Example for calls with a path.
+func pathExample(op decision.Op, name string, keys []string) string {
+	if len(keys) == 1 {
+		return "/v1/" + op.String() + "/" + name + "/KEY"
 	}
-	asks, err := s.Limiter.Ask(c.name, c.amount, func(l *limiter.Limit) (string, error) {
-		if c.key != "" {
-			return c.pathKey(l)
-		}
-		if err := c.checkNames(names); err != nil { // first the limits, whose mistakes weigh more
-			return "", err
-		}
-		return l.KeyBy(c.params.value)
-	})
-	if err != nil {
-		return nil, err
-	}
-	if c.verb == "charge" || c.verb == "credit" { // of calls at once, what was used is known when a call has ended
-		others := slices.DeleteFunc(slices.Clone(asks), func(a limiter.Ask) bool { return a.Limit.InFlight })
-		if len(others) > 0 {
-			asks = others
-		}
-	}
-	if err := c.resize(asks); err != nil {
-		return nil, err
-	}
-	if err := s.price(c, asks); err != nil {
-		return nil, err
-	}
-	if c.verb == "take" || c.verb == "" || c.verb == "reserve" {
-		err = limiter.Impossible(asks)
-	}
-	return asks, err
-}
-
-// notOne is the refusal of a group's name, or of an unknown one.
-func (s *API) notOne(name string) error {
-	_, err := s.Limiter.AskOne(name, "", 1)
-	return err
-}
-
-// pathKey is the key of the bucket that the path names. Several parts are joined by |, as /v1/top shows them.
-func (c *call) pathKey(l *limiter.Limit) (string, error) {
-	if len(l.Keys) > 1 && strings.Count(c.key, "|") != len(l.Keys)-1 {
-		return "", c.needs(l.Keys)
-	}
-	return l.InPath(c.key), nil
-}
-
-// keyNames is what the limits of a name need to know, each once.
-func (s *API) keyNames(name string) (names []string) {
-	for _, l := range s.Limiter.Named(name) {
-		names = union(names, l.Keys)
-	}
-	return names
-}
-
-func (c *call) needs(names []string) error {
-	return api.Refuse("%s needs %s: write %s", c.name, strings.Join(names, ", "), c.example(names))
-}
-
-// checkNames refuses parameters that lack a key, or have one that no limit knows.
-func (c *call) checkNames(keys []string) error {
-	if err := c.params.only(c.name, ", ", union(keys, c.known)); err != nil {
-		return err
-	}
-	for _, k := range keys {
-		if c.params.value(k) == "" {
-			return api.Refuse("%s needs %s; the key %s is missing: write %s", c.name, strings.Join(keys, ", "), k, c.example(keys))
-		}
-	}
-	return nil
-}
-
-// example is how a limit or group is asked.
-func (c *call) example(names []string) string {
-	switch {
-	case c.typed:
-		return strings.ToUpper(c.verb) + " " + c.name + " " + strings.Join(names, "=… ") + "=…"
-	case c.verb == "":
-		return fmt.Sprintf(`{"limit":%q,"keys":{"%s":"…"}}`, c.name, strings.Join(names, `":"…","`))
-	case len(names) == 1:
-		return "/v1/" + c.verb + "/" + c.name + "/KEY"
-	}
-	return "/v1/" + c.verb + "/" + c.name + "?" + strings.Join(names, "=…&") + "=…"
+	return "/v1/" + op.String() + "/" + name + "?" + strings.Join(keys, "=…&") + "=…"
 }

@@ -1,17 +1,20 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/netip"
 	"net/textproto"
 	"slices"
 	"strings"
+	"unsafe"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -21,8 +24,8 @@ var noStore = []string{"no-store"}
 // check is GET and POST /v1/check/{limit}, which proxies ask before they pass a request on: nginx
 // by auth_request, Traefik by forwardAuth, Caddy by forward_auth (cmd/openclaw-edge/deploy). It
 // takes from the bucket of the key that the limit's config says to look for in the request, or from
-// those of all limits of a group. The answer is a take's without its body: 200 or 429. (A cost that no limit
-// could allow gets 429 as well, without Retry-After: proxies turn every other refusal into a fault of theirs.)
+// those of all limits of a group. The answer is a take's without its body: 200 or 429. (A block and a cost
+// above the capacity get 429 as well, without Retry-After: proxies turn every other refusal into a fault of theirs.)
 //
 // A request without such a key is refused with 400, as a take without one is: one bucket for
 // all that send none would let them throttle each other, and no bucket would be a way around.
@@ -32,65 +35,71 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	if err != nil || limit == "" || strings.Contains(limit, "/") {
 		return 0, api.Refuse("the path is /v1/check/LIMIT; the key comes from the request, as the limit's config says")
 	}
-	c := &call{verb: "check", amount: 1}
-	if c.amount, c.given, err = checkCost(r); err != nil {
-		return 0, err
-	}
-	if l := s.Limiter.Find(limit); l != nil && l.Later == "" {
-		return s.checkOne(w, r, l, c.amount)
-	}
-	asks, err := s.Limiter.Ask(limit, c.amount, func(l *limiter.Limit) (string, error) {
-		key, err := s.rendered.Of(l).key.Append(nil, r, s.TrustedProxies)
-		if err != nil {
-			err = fmt.Errorf("%s: %w", l.Name, err)
+	c := calls.Get().(*call)
+	defer calls.Put(c)
+	c.source = forwardedKeys{api: s, request: r, named: limit, keys: c.source.keys[:0]}
+	c.req = decision.Request{Name: limit, Source: &c.source, Missing: decision.MissingIsZero}
+	if r.URL.RawQuery != "" {
+		if err := s.parseCheck(r, &c.req); err != nil {
+			return 0, err
 		}
-		return string(key), err
-	})
-	if err == nil {
-		err = s.price(c, asks)
 	}
-	if err != nil {
+	if err := s.decisions.Do(&c.req, &c.res); err != nil {
 		return 0, err
 	}
-	return s.checked(w, r, asks, s.Limiter.TakeTogether(asks)), nil
-}
-
-// checkOne asks one limit, as most checks do. It makes no copy of the key.
-func (s *API) checkOne(w http.ResponseWriter, r *http.Request, l *limiter.Limit, cost int64) (int, error) {
-	var room [crdt.MaxKey + 1]byte
-	key, err := s.rendered.Of(l).key.Append(room[:0], r, s.TrustedProxies)
-	if err != nil {
-		return 0, err
-	}
-	asks := []limiter.Ask{{Decision: limiter.Decision{Limit: l, Cost: cost}}}
-	if s.Limiter.TakeFrom(&asks[0].Decision, string(key)); asks[0].Blocked {
-		asks[0].Key = string(key)
-	}
-	return s.checked(w, r, asks, asks[0].Allowed), nil
-}
-
-func (s *API) checked(w http.ResponseWriter, r *http.Request, asks []limiter.Ask, ok bool) int {
-	h := w.Header()
+	h, status := w.Header(), http.StatusOK
 	h["Cache-Control"] = noStore
-	s.setRateLimit(h, asks, ok)
-	if ok {
-		w.WriteHeader(http.StatusOK)
-		return http.StatusOK
+	headers.Set(h, &c.res, headers.Options{Legacy: s.LegacyHeaders, BlockNote: true})
+	if !c.res.Allowed {
+		s.noteUntrusted(r, c.res.Asks())
+		status = http.StatusTooManyRequests
 	}
-	s.noteUntrusted(r, asks)
-	setBlocked(h, asks)
-	w.WriteHeader(http.StatusTooManyRequests)
-	return http.StatusTooManyRequests
+	w.WriteHeader(status)
+	return status, nil
 }
 
-// setBlocked tells a blocked customer why. Proxies know no status of a refusal but 429, which looks like a quota that is used up.
-func setBlocked(h http.Header, asks []limiter.Ask) {
-	for i := range asks {
-		if a := &asks[i]; a.Blocked {
-			h["X-RateLimit-Blocked"] = []string{a.Limit.Customer(a.Key).Blocked}
-			return
+// forwardedKeys is the decision.KeySource of a check.
+type forwardedKeys struct {
+	api     *API
+	request *http.Request
+	named   string // the limit or group
+	keys    []byte // all keys of this request, which are not copied
+}
+
+func (f *forwardedKeys) Key(l *limiter.Limit) (key string, parts []string, err error) {
+	spec, start := &f.api.rendered.Of(l).key, len(f.keys)
+	f.keys, err = spec.Append(f.keys, f.request, f.api.TrustedProxies)
+	if err == nil && len(l.Keys) > 1 && l.Exempt != nil { // the address is hashed if another part is long
+		parts, err = spec.Parts(f.request, f.api.TrustedProxies)
+	}
+	switch {
+	case err != nil && l.Name != f.named:
+		return "", nil, fmt.Errorf("%s: %w", l.Name, err)
+	case err != nil:
+		return "", nil, err
+	case len(f.keys) == start:
+		return "", nil, api.Refuse("the key of %s is empty", l.Name)
+	}
+	return unsafe.String(&f.keys[start], len(f.keys)-start), parts, nil
+}
+
+// parseCheck reads the cost, the amounts and the size from the query. Other parameters may be the client's own.
+func (s *API) parseCheck(r *http.Request, req *decision.Request) (err error) {
+	if l := s.Limiter.Find(req.Name); l == nil || l.Amount != "" || l.Sized() {
+		var args decision.Args
+		known := s.decisions.ArgNames(req)
+		err := eachFormField(r.URL.RawQuery, func(f field) error {
+			if strings.EqualFold(f.name, "cost") || !decision.HasName(known, f.name) {
+				return nil
+			}
+			return args.Add(f.name, f.value)
+		})
+		if err = cmp.Or(err, s.decisions.Parse(req, args)); err != nil {
+			return err
 		}
 	}
+	req.Cost, req.HasCost, err = checkCost(r)
+	return err
 }
 
 // checkCost is ?cost=5, or what the header named by ?cost_header=X-Tokens says, if it is there;
@@ -106,7 +115,7 @@ func checkCost(r *http.Request) (cost int64, given bool, err error) {
 	}
 	cost = 1
 	if given = query.Has("cost"); given {
-		if cost, err = readTokens("cost", strings.Join(query["cost"], ","), 1); err != nil { // of several, none counts
+		if cost, err = decision.ParseTokens("cost", strings.Join(query["cost"], ","), 1); err != nil { // of several, none counts
 			return 0, true, err
 		}
 	}
@@ -121,7 +130,7 @@ func checkCost(r *http.Request) (cost int64, given bool, err error) {
 	if err != nil || value == "" {
 		return cost, given, err
 	}
-	cost, err = readTokens(name, value, 1)
+	cost, err = decision.ParseTokens(name, value, 1)
 	return cost, true, err
 }
 

@@ -1,182 +1,63 @@
 package httpapi
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"mime/multipart"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
 )
 
-// What a call may say beside its path.
-const (
-	maxParams = 32
-	maxForm   = 64 << 10 // bytes of a body
-)
-
-// params are a call's parameters. Query, form and JSON say the same:
+// A call's parameters may be in the query, in a form, or in a JSON object:
 //
 //	?cost=50&org=acme     cost=50&org=acme     {"cost": 50, "org": "acme"}
-//
-// Names count in any case, as those of headers do.
-type params []param
 
-type param struct{ name, value string }
-
-func (p params) get(name string) (value string, given bool) {
-	i := slices.IndexFunc(p, func(o param) bool { return strings.EqualFold(o.name, name) })
-	if i < 0 {
-		return "", false
-	}
-	return p[i].value, true
-}
-
-// value is that of a parameter, "" if it is not given.
-func (p params) value(name string) string {
-	value, _ := p.get(name)
-	return value
-}
-
-// add notes a parameter. Of two with one name, it would be unclear which one counts.
-func (p *params) add(name, value string) error {
-	if _, given := p.get(name); given {
-		return api.Refuse("%.64s stands there twice: write it once", name)
-	}
-	if len(*p) == maxParams {
-		return api.Refuse("more than %d parameters: leave out what the call does not know", maxParams)
-	}
-	*p = append(*p, param{name, value})
-	return nil
-}
-
-// only refuses all names but those that something knows.
-func (p params) only(something, separator string, names []string) error {
-	for _, given := range p {
-		if !has(names, given.name) {
-			return api.Refuse("%.64s: %s knows %s; %s", given.name, something, strings.Join(names, separator),
-				api.DidYouMean(given.name, names, "leave it out"))
+// readQueryArgs reads the parameters in the query.
+func readQueryArgs(r *http.Request) (args decision.Args, err error) {
+	err = eachFormField(r.URL.RawQuery, func(f field) error {
+		if f.invalid != nil {
+			return unreadable(f.invalid, badQuery)
 		}
-	}
-	return nil
+		return args.Add(f.name, f.value)
+	})
+	return args, err
 }
 
-// union is all names of the lists, each once.
-func union(lists ...[]string) []string {
-	all := slices.Concat(lists...)
-	names := all[:0]
-	for _, name := range all {
-		if !has(names, name) {
-			names = append(names, name)
-		}
+// readParams reads the query and the body, and rejects whatever it cannot read.
+func readParams(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
+	args, err := readQueryArgs(r)
+	if err != nil || r.ContentLength == 0 {
+		return args, err
 	}
-	return names
-}
-
-// has tells whether a name is in a list, in any case.
-func has(names []string, name string) bool {
-	return slices.ContainsFunc(names, func(known string) bool { return strings.EqualFold(known, name) })
-}
-
-// readParams reads the query and the body.
-func readParams(w http.ResponseWriter, r *http.Request) (p params, err error) {
-	if r.URL.RawQuery != "" {
-		if err := p.form(r.URL.RawQuery); err != nil {
-			return nil, unreadable(err, "the query cannot be read (%v); write it like ?cost=1")
-		}
-	}
-	if r.ContentLength == 0 {
-		return p, nil
-	}
-	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	if parts, err := r.MultipartReader(); err == nil { // as PHP sends an array, and browsers a FormData
-		err = p.parts(parts)
-		return p, unreadable(err, "the body cannot be read (%v)")
-	}
-	body, err := io.ReadAll(r.Body)
+	body, err := readBody(w, r)
 	if err != nil {
-		return nil, unreadable(err, "the body ended early: %v")
+		return nil, err
 	}
-	const help = `write it like the query, cost=1, or as JSON, {"cost": 1}`
-	switch body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff"))); {
-	case !utf8.Valid(body):
-		err = errors.New("it is not UTF-8")
-	case string(body) == "[]" || string(body) == "null": // as PHP and others write an object without fields
-	case bytes.HasPrefix(body, []byte("{")):
-		all := p // p itself stays off the heap, as most calls have no body
-		err = readJSON(body, &all, help)
-		p = all
-	default:
-		err = p.form(string(body))
-	}
-	return p, unreadable(err, "the body cannot be read (%v); "+help)
+	err = eachBodyField(r.Header.Get("Content-Type"), body, func(f field) error {
+		if f.invalid != nil {
+			return unreadable(f.invalid, badBody)
+		}
+		return args.Add(f.name, f.value)
+	})
+	return args, err
 }
 
-func (p *params) form(text string) error {
-	values, err := url.ParseQuery(text)
-	if err != nil {
-		return err
-	}
-	for name, list := range values {
-		for _, value := range list {
-			if err := p.add(name, value); err != nil {
-				return err
-			}
+// splitKnown separates the known parameters from the names of the others.
+func splitKnown(args decision.Args, names []string) (known decision.Args, others []string) {
+	for _, a := range args {
+		if decision.HasName(names, a.Name) {
+			known = append(known, a)
+		} else {
+			others = append(others, a.Name)
 		}
 	}
-	return nil
-}
-
-func (p *params) parts(in *multipart.Reader) error {
-	for {
-		part, err := in.NextPart()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		value, err := io.ReadAll(part)
-		if err == nil {
-			err = p.add(part.FormName(), string(value))
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-// UnmarshalJSON reads an object of texts and numbers. As a map, it would lose all but the last of two fields of one name.
-func (p *params) UnmarshalJSON(text []byte) error {
-	in := json.NewDecoder(bytes.NewReader(text))
-	_, _ = in.Token() // {; text is valid JSON
-	for in.More() {
-		name, _ := in.Token()
-		var value *word
-		err := in.Decode(&value)
-		switch {
-		case err != nil:
-			err = api.Refuse("%.64s is neither a text nor a number", name)
-		case value == nil: // JavaScript writes NaN so
-			err = api.Refuse("%.64s is null: write its value, or leave it out", name)
-		default:
-			err = p.add(name.(string), string(*value))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return known, others
 }
 
 // word is a text or a number of JSON.
@@ -232,15 +113,6 @@ func unreadable(err error, format string) error {
 		return err
 	}
 	return api.Refuse(format, err)
-}
-
-// readTokens reads how many tokens a parameter says.
-func readTokens(name, text string, least int64) (int64, error) {
-	n, err := strconv.ParseUint(text, 10, 63)
-	if err != nil || int64(n) < least || int64(n) > crdt.MaxUsed {
-		return 0, api.Refuse("%s must be one whole number from %d to %d", name, least, crdt.MaxUsed)
-	}
-	return int64(n), nil
 }
 
 // plainNumber writes a whole number as digits. Programs that know no whole numbers write 50.0 and 5e+06.

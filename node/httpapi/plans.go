@@ -53,10 +53,10 @@ func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int
 func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	p, err := readParams(w, r)
 	if err == nil {
-		err = p.only("this call", " and ", []string{"plan", "blocked"})
+		err = p.Only("this call", " and ", []string{"plan", "blocked"})
 	}
-	name, newPlan := p.get("plan")
-	reason, newBlock := p.get("blocked")
+	name, newPlan := p.Get("plan")
+	reason, newBlock := p.Get("blocked")
 	plans := s.Limiter.Plans()
 	switch {
 	case err != nil:

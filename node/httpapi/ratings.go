@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/rating"
 )
@@ -42,10 +43,11 @@ func (s *API) rate(w http.ResponseWriter, r *http.Request, rest string) (int, er
 	if err != nil {
 		return 0, err
 	}
-	if !out.Take.Allowed {
-		return s.writeTake(w, "", []limiter.Ask{{Key: out.Take.Limit.InPath(b.Payer), Decision: out.Take}}, false), nil
+	res := decision.Of(limiter.Ask{Key: out.Take.Limit.InPath(b.Payer), Decision: out.Take})
+	if !res.Allowed {
+		return s.writeTake(w, "", &res), nil
 	}
-	s.setRateLimit(w.Header(), []limiter.Ask{{Decision: out.Take}}, true)
+	s.setRateLimit(w.Header(), &res)
 	return reply(w, struct {
 		ratingBody
 		Vote    int  `json:"vote"`

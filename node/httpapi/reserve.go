@@ -1,78 +1,45 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/reserve"
 )
 
 // reserve is POST /v1/reserve/{limit}/{key}?cost=1&ttl=60s, or of a group: a take whose answer also has an id and expires_at; 429 with a
 // take's body, and no reservation, if one of the limits refuses.
 func (s *API) reserve(w http.ResponseWriter, c *call) (int, error) {
-	out, asks, err := s.reserveCall(c)
-	if err != nil {
-		return 0, err
-	}
 	first := ""
-	if out.ID != "" {
-		first = fmt.Sprintf(`"id":"%s","expires_at":"%s",`, out.ID, out.Expires.Format(time.RFC3339))
+	if c.res.Allowed {
+		first = fmt.Sprintf(`"id":"%s","expires_at":"%s",`, c.res.ID, c.res.Expires.Format(time.RFC3339))
 	}
-	return s.writeTake(w, first, asks, out.ID != ""), nil
-}
-
-func (s *API) reserveCall(c *call) (out reserve.Reserved, asks []limiter.Ask, err error) {
-	ttl, err := readTTL(c.params, reserve.MaxTTL)
-	if err != nil {
-		return out, nil, err
-	}
-	group := ""
-	if s.Limiter.Find(c.name) == nil {
-		group = c.name
-		if !slices.ContainsFunc(s.Limiter.Named(group), func(l *limiter.Limit) bool { return l.Amount != "" || l.InFlight }) {
-			return out, nil, s.notOne(group) // of requests, nothing is settled later
-		}
-	}
-	if asks, err = s.ask(c); err != nil {
-		return out, nil, err
-	}
-	out, err = s.Reservations.ReserveTogether(group, asks, ttl)
-	return out, asks, err
-}
-
-func readTTL(p params, most time.Duration) (time.Duration, error) {
-	text, given := p.get("ttl")
-	if !given {
-		return reserve.DefaultTTL, nil
-	}
-	ttl, err := time.ParseDuration(text)
-	if err != nil {
-		return 0, api.Refuse("ttl must be one time with its unit, as in 90s or 5m, of %v to %v", reserve.MinTTL, most)
-	}
-	return ttl, nil
+	return s.writeTake(w, first, &c.res), nil
 }
 
 // settle is POST /v1/settle/{id}?used=N, or with the names of amounts: 200 with what is known of the reservation; 202 if this node has not
 // heard of it yet, and has noted the settlement for when it has.
 func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	id, p, err := readID(w, r, rest)
+	id, p, err := s.readUsage(w, r, rest, "settle")
 	if err != nil {
 		return 0, err
 	}
-	parts, err := s.settleCall(id, p)
+	parts, err := s.decisions.Settle(id, p)
 	if err != nil {
 		return 0, err
 	}
-	if out := parts[0]; !out.Known {
+	if i := slices.IndexFunc(parts, func(p reserve.Settled) bool { return !p.Known }); i >= 0 {
 		return writeJSON(w, http.StatusAccepted, struct {
 			ID    string `json:"id"`
 			Used  int64  `json:"used"`
 			Known bool   `json:"known"`
-		}{id, out.Used, false}), nil
+		}{id, parts[i].Used, false}), nil
 	}
 	all := api.SettledGroup{ID: id, Applied: true, Again: true}
 	for _, p := range parts {
@@ -90,43 +57,47 @@ func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	return reply(w, all)
 }
 
-func (s *API) settleCall(id string, p params) ([]reserve.Settled, error) {
-	used, err := s.usedBy(id, p)
-	if err != nil {
-		return nil, err
-	}
-	return s.Reservations.SettleTogether(id, used)
-}
-
 // renew is POST /v1/renew/{id}?used=N&ttl=60s: settles what was used so far, and reserves the rest of the estimate under a new id.
 func (s *API) renew(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	id, p, err := readID(w, r, rest)
+	id, p, err := s.readUsage(w, r, rest, "renew")
 	if err != nil {
 		return 0, err
 	}
-	out, err := s.renewCall(id, p)
+	out, err := s.decisions.Renew(id, p)
 	if err != nil {
 		return 0, err
 	}
 	return reply(w, api.Renewed{ID: out.ID, Expires: out.Expires})
 }
 
-func (s *API) renewCall(id string, p params) (out reserve.Reserved, err error) {
-	used, err := s.usedBy(id, p, "ttl")
+// readUsage reads the id and the parameters of a settlement or a renewal. It ignores unknown ones, also in the query: a misspelt amount is
+// still missing, and the config may have changed since the reservation.
+func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route string) (id string, args decision.Args, err error) {
+	if id, err = pathText(r, rest); err != nil {
+		return "", nil, err
+	}
+	rules := bodyRules{route: route, amounts: s.decisions.UsageNames(id)}
+	if rules.known = slices.Concat(rules.amounts...); route == "renew" {
+		rules.known = append(rules.known, "ttl")
+	}
+	err = eachFormField(r.URL.RawQuery, func(f field) error {
+		if decision.HasName(rules.known, f.name) {
+			return cmp.Or(unreadable(f.invalid, badQuery), args.Add(f.name, f.value))
+		}
+		rules.ignored = append(rules.ignored, f.name)
+		return nil
+	})
 	if err != nil {
-		return out, err
+		return "", nil, err
 	}
-	ttl, err := readTTL(p, reserve.MaxRenewal)
-	if err != nil {
-		return out, err
+	rules.check = func(args decision.Args) (err error) {
+		for _, a := range args {
+			if !strings.EqualFold(a.Name, "ttl") && err == nil {
+				_, err = decision.ParseTokens(a.Name, a.Value, 0)
+			}
+		}
+		return err
 	}
-	return s.Reservations.Renew(id, ttl, used)
-}
-
-// readID reads a call about a reservation.
-func readID(w http.ResponseWriter, r *http.Request, rest string) (id string, p params, err error) {
-	if id, err = pathText(r, rest); err == nil {
-		p, err = readParams(w, r)
-	}
-	return id, p, err
+	args, err = s.addBody(w, r, args, rules)
+	return id, args, err
 }

@@ -2,8 +2,10 @@ package httpapi
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net/http"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +17,7 @@ import (
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/decision"
 )
 
 // handler answers a call and returns the status it answered with, or leaves an error for ServeHTTP to answer. rest is what follows the
@@ -48,13 +51,13 @@ func (s *API) buildRoutes() {
 		who             access.Who
 		handler         handler
 	}{
-		{"POST", "/v1/take/{limit}/{key}", access.Open, s.call("take", s.take, "cost")},
+		{"POST", "/v1/take/{limit}/{key}", access.Open, s.call(decision.Take, s.take)},
 		{"GET POST", "/v1/check/{limit}", access.Open, s.check},
-		{"POST", "/v1/credit/{limit}/{key}", access.Authorized, s.call("credit", s.credit, "tokens")},
-		{"POST", "/v1/charge/{limit}/{key}", access.Authorized, s.call("charge", s.charge, "cost")},
-		{"POST", "/v1/topup/{limit}/{key}", access.Authorized, s.call("topup", s.topUp, "tokens")},
-		{"GET", "/v1/buckets/{limit}/{key}", access.Reads, s.call("buckets", s.bucket, "cost", "tokens", "ttl", "capacity", "refill_rate")},
-		{"POST", "/v1/reserve/{limit}/{key}", access.Authorized, s.call("reserve", s.reserve, "cost", "ttl")},
+		{"POST", "/v1/credit/{limit}/{key}", access.Authorized, s.call(decision.Credit, s.credit)},
+		{"POST", "/v1/charge/{limit}/{key}", access.Authorized, s.call(decision.Charge, s.charge)},
+		{"POST", "/v1/topup/{limit}/{key}", access.Authorized, s.call(decision.TopUp, s.topUp)},
+		{"GET", "/v1/buckets/{limit}/{key}", access.Reads, s.call(decision.Read, s.bucket)},
+		{"POST", "/v1/reserve/{limit}/{key}", access.Authorized, s.call(decision.Reserve, s.reserve)},
 		{"POST", "/v1/settle/{id}", access.Authorized, s.settle},
 		{"POST", "/v1/renew/{id}", access.Authorized, s.renew},
 		{"POST", "/v1/ratings/{subject}", access.Authorized, s.rate},
@@ -115,13 +118,27 @@ func (s *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m := at.methods[r.Method]
 	status, err := 0, s.admit(at, m, w, r)
 	if err == nil {
-		status, err = m.handle(w, r, rest)
+		status, err = s.handle(m, w, r, rest)
 	}
 	if err != nil {
 		status = s.refuse(w, err)
 	}
 	s.count(at, m, r.Method, status)
 	at.took[status/100]().Observe((time.Since(clockZero) - began).Seconds())
+}
+
+// handle turns a panic of the handler into an error, which is logged and answered with 500. net/http would drop the connection, and log at
+// debug level.
+func (s *API) handle(m *method, w http.ResponseWriter, r *http.Request, rest string) (status int, err error) {
+	defer func() {
+		if fault := recover(); fault != nil {
+			if s.Panics != nil {
+				s.Panics.Inc()
+			}
+			err = fmt.Errorf("panic: %v\n%s", fault, debug.Stack())
+		}
+	}()
+	return m.handle(w, r, rest)
 }
 
 // find is the route of a path. One without a brace has a single path.

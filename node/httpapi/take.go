@@ -4,87 +4,66 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
-	"slices"
 	"strconv"
 	"sync"
 
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// take is POST /v1/take/{limit}/{key}?cost=1, or of a group. All that can be wrong with the request is
-// found before anything is taken.
+// take answers POST /v1/take/{limit}/{key}?cost=1, or of a group.
 func (s *API) take(w http.ResponseWriter, c *call) (int, error) {
-	if l := s.Limiter.Find(c.name); l != nil && c.key != "" && len(l.Keys) == 1 && l.Later == "" { // as most requests are
-		a, err := s.Limiter.AskOne(c.name, c.key, c.amount)
-		if err != nil {
-			return 0, err
-		}
-		s.Limiter.TakeFrom(&a.Decision, a.Key)
-		return s.writeTake(w, "", []limiter.Ask{a}, a.Allowed), nil
-	}
-	asks, err := s.ask(c)
-	if err != nil {
-		return 0, err
-	}
-	return s.writeTake(w, "", asks, s.Limiter.TakeTogether(asks)), nil
+	return s.writeTake(w, "", &c.res), nil
 }
 
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 512); return &b }}
 
 // writeTake answers with the body of a take. first is fields that stand before it.
-func (s *API) writeTake(w http.ResponseWriter, first string, asks []limiter.Ask, ok bool) int {
+func (s *API) writeTake(w http.ResponseWriter, first string, res *decision.Result) int {
 	h := w.Header()
 	h["Content-Type"] = jsonType
-	s.setRateLimit(h, asks, ok)
+	s.setRateLimit(h, res)
 	status := http.StatusOK
-	if !ok {
+	if !res.Allowed {
 		status = http.StatusTooManyRequests
 	}
 	w.WriteHeader(status)
 	b := buffers.Get().(*[]byte)
 	*b = append(append((*b)[:0], '{'), first...)
-	*b = append(s.appendTake(*b, asks, ok), "}\n"...)
+	*b = append(s.appendTake(*b, res), "}\n"...)
 	w.Write(*b)
 	buffers.Put(b)
 	return status
 }
 
-// tightest is the index of the question that the body speaks of.
-func tightest(asks []limiter.Ask) int {
-	t := limiter.Tightest(asks)
-	for i := range asks {
-		if &asks[i] == t {
-			return i
-		}
-	}
-	return 0 // all are in shadow mode: the caller may know, as it asked for them
-}
-
 // appendTake is the fields of a take, as cmd/openclaw-edge/API.md has them. They speak of the tightest limit, and of several
 // they list all.
-func (s *API) appendTake(b []byte, asks []limiter.Ask, ok bool) []byte {
-	d := &asks[tightest(asks)]
+func (s *API) appendTake(b []byte, res *decision.Result) []byte {
+	d := res.Tightest()
 	b = append(b, `"allowed":`...)
-	b = strconv.AppendBool(b, ok)
+	b = strconv.AppendBool(b, res.Allowed)
 	b = append(b, ',')
 	b = s.appendLimit(b, d)
 	b = append(b, `,"retry_after_ms":`...)
 	b = strconv.AppendInt(b, api.Millis(d.RetryAfter), 10)
 	b = append(b, `,"backup":`...)
 	b = strconv.AppendBool(b, d.Backup)
-	if len(asks) > 1 || d.Limit.WarnAt > 0 {
-		b = s.appendMore(b, asks, ok)
+	if !res.Allowed {
+		b = append(append(append(b, `,"reason":"`...), res.Reason...), '"')
+	}
+	if len(res.Asks()) > 1 || d.Limit.WarnAt > 0 {
+		b = s.appendMore(b, res)
 	}
 	return b
 }
 
 // appendMore is what few answers have: warnings, and the limits of a group.
-func (s *API) appendMore(b []byte, asks []limiter.Ask, ok bool) []byte {
-	if warned := warnings(asks, ok); len(warned) > 0 {
-		b = appendWarnings(b, warned)
+func (s *API) appendMore(b []byte, res *decision.Result) []byte {
+	if warnings := res.Warnings(); warnings != nil {
+		b = appendWarnings(b, warnings)
 	}
+	asks := res.Asks()
 	if len(asks) == 1 {
 		return b
 	}
@@ -121,28 +100,17 @@ func appendString(b []byte, s string) []byte {
 	return append(b, '"')
 }
 
-// NewDirect is an API without HTTP, for Direct alone. legacyHeaders is as in Config.
-func NewDirect(l *limiter.Limiter, legacyHeaders bool) *API {
-	return &API{Config: Config{Limiter: l, LegacyHeaders: legacyHeaders}, rendered: limit.NewDerived(render)}
-}
-
-// Direct takes as POST /v1/take does, in the process that asks: from the bucket of key, or if that is "", of keys, by the names that the
-// config gives them. It sets the header fields that an answer has. refusedBy is the limit that is in the way; "": none is. An error took nothing.
-func (s *API) Direct(answer http.Header, limit, key string, keys map[string]string, cost int64) (refusedBy string, err error) {
-	c := &call{verb: "take", name: limit, key: key, known: slices.Concat([]string{"cost"}, s.amounts(limit)), amount: cost, given: true}
-	for name, value := range keys {
-		if err := c.params.add(name, value); err != nil {
-			return "", err
-		}
+// appendWarnings appends the fields warning and warned_at.
+func appendWarnings(b []byte, all []decision.Warning) []byte {
+	for i, w := range all {
+		b = append(b, [...]string{`,"warning":["`, `","`}[min(i, 1)]...)
+		b = append(b, w.Limit...)
 	}
-	asks, err := s.ask(c)
-	if err != nil {
-		return "", err
+	b = append(b, `"]`...)
+	for i, w := range all {
+		b = append(b, [...]string{`,"warned_at":{"`, `,"`}[min(i, 1)]...)
+		b = append(append(b, w.Limit...), `":`...)
+		b = strconv.AppendFloat(b, float64(w.Percent)/100, 'f', -1, 64)
 	}
-	ok := s.Limiter.TakeTogether(asks)
-	s.setRateLimit(answer, asks, ok)
-	if ok {
-		return "", nil
-	}
-	return asks[tightest(asks)].Limit.Name, nil
+	return append(b, '}')
 }

@@ -5,43 +5,25 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
 )
 
 // bucket is GET /v1/buckets/{limit}/{key}: a look that takes nothing. Of a group it shows the bucket of each limit.
 func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
-	asks, err := s.ask(c)
-	if err != nil {
-		return 0, err
-	}
-	alone := s.Limiter.Find(c.name) != nil
+	s.setRateLimit(w.Header(), &c.res)
 	all := api.Buckets{Limits: []api.Bucket{}}
-	for i := range asks {
-		if b := s.look(&asks[i]); alone || !b.Limit.Shadow {
-			all.Limits = append(all.Limits, s.bucketBody(asks[i].Key, &b))
+	for i, a := range c.res.Asks() {
+		body := s.bucketBody(a.Key, &c.res.Buckets[i])
+		if a.Limit.Name == c.req.Name {
+			return reply(w, body)
+		}
+		if !a.Limit.Shadow {
+			all.Limits = append(all.Limits, body)
 		}
 	}
-	s.setRateLimit(w.Header(), asks, true)
-	if alone {
-		return reply(w, all.Limits[0])
-	}
 	return reply(w, all)
-}
-
-// look reads the bucket that a question is about. Calls at once have none: those that run are counted.
-func (s *API) look(a *limiter.Ask) limiter.Bucket {
-	a.Allowed = true
-	if a.Limit.InFlight {
-		running := crdt.Milli(s.Reservations.Reserved(a.Limit, a.Key)) * crdt.Token
-		a.Level = crdt.Milli(s.Limiter.MaxInFlight(a.Limit))*crdt.Token - running
-		return limiter.Bucket{Limit: a.Limit, Level: a.Level, Used: running}
-	}
-	b := s.Limiter.LookAt(a.Limit, a.Key)
-	a.Level = b.Level
-	s.Limiter.Waits(&a.Decision)
-	return b
 }
 
 func (s *API) bucketBody(key string, b *limiter.Bucket) api.Bucket {
@@ -69,20 +51,20 @@ func (s *API) usage(w http.ResponseWriter, r *http.Request, _ string) (int, erro
 	}
 	body := api.Usage{Customers: []api.Customer{}, Limits: []api.Used{}}
 	for _, customer := range p {
-		values, err := s.Limiter.Counted(customer.name, customer.value)
+		values, err := s.Limiter.Counted(customer.Name, customer.Value)
 		if err != nil {
 			return 0, err
 		}
-		body.Customers = append(body.Customers, s.customerBody(s.Customers.Look(strings.ToLower(customer.name), values[0])))
+		body.Customers = append(body.Customers, s.customerBody(s.Customers.Look(strings.ToLower(customer.Name), values[0])))
 	}
 	slices.SortFunc(body.Customers, func(a, b api.Customer) int { return strings.Compare(a.Customer, b.Customer) })
 	limits, _ := s.Limiter.Limits()
 	for _, l := range limits {
-		missing := func(key string) bool { return p.value(key) == "" }
+		missing := func(key string) bool { return p.Value(key) == "" }
 		if l.Shadow || l.Sized() || len(l.Keys) == 0 || slices.ContainsFunc(l.Keys, missing) {
 			continue
 		}
-		key, err := l.KeyBy(p.value)
+		key, err := s.usageKey(l, p)
 		if err != nil {
 			return 0, err
 		}
@@ -91,8 +73,27 @@ func (s *API) usage(w http.ResponseWriter, r *http.Request, _ string) (int, erro
 	return reply(w, body)
 }
 
+// usageKey returns the key of the bucket that /v1/usage shows. A value may be given as a request has it, or as responses show it, such as the hash
+// of an API key. An API key can look like a hash too, so a value counts as shown only if that bucket is in use and the other is not.
+func (s *API) usageKey(l *limiter.Limit, p decision.Args) (string, error) {
+	values := make([]string, len(l.Keys))
+	for i, name := range l.Keys {
+		values[i] = p.Value(name)
+	}
+	shown := l.InPath(string(api.AppendKey(nil, values...)))
+	inUse := func(key string) bool {
+		b := s.decisions.Bucket(l.For(key), key)
+		return b.Used > 0 || b.ToppedUp > 0
+	}
+	key, err := l.KeyBy(p.Value)
+	if err != nil || key != shown && !inUse(key) && inUse(shown) {
+		return shown, nil //nolint:nilerr // Counted has accepted the value, so it is a network
+	}
+	return key, nil
+}
+
 func (s *API) usedOf(l *limiter.Limit, key string) api.Used {
-	b := s.look(&limiter.Ask{Key: key, Decision: limiter.Decision{Limit: l}})
+	b := s.decisions.Bucket(l, key)
 	return api.Used{Limit: l.Name, Key: key, Counts: l.Amount, Plan: l.Plan(), Used: b.Used.Tokens(), Reserved: s.reserved(&b, key),
 		Remaining: b.Level.Whole(), Capacity: l.Capacity.Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: l.Rate.PerSecond(), Quota: quotaOf(l)}
 }

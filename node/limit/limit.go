@@ -22,15 +22,16 @@ import (
 // Limit is a limit in force. It is immutable: a reload puts another in its place. A take that still uses the old one does no harm, as no
 // bucket depends on it.
 type Limit struct {
-	shown   *atomic.Int64 // the refill clock that its buckets live on
-	plans   *byPlan       // nil: there can be none
-	sizes   *sizes        // nil: the limit has numbers of its own
-	Index   int           // of its counters; a name keeps its index for good
-	ID      uint16        // of its buckets, see identity
-	Removed bool          // not in force any more, or not yet
-	plan    string        // whose numbers these are; "": everybody's
-	size    Size          // that a caller brought
-	*Counts               // of its name
+	shown     *atomic.Int64 // the refill clock that its buckets live on
+	plans     *byPlan       // nil: there can be none
+	sizes     *sizes        // nil: the limit has numbers of its own
+	Index     int           // of its counters; a name keeps its index for good
+	ID        uint16        // of its buckets, see identity
+	Removed   bool          // not in force any more, or not yet
+	plan      string        // whose numbers these are; "": everybody's
+	size      Size          // that a caller brought
+	plainUpTo int64         // see Plain
+	*Counts                 // of its name
 	crdt.Definition
 	hash   uint64   // of the name: for segments
 	Keys   []string // what callers call the parts of its key
@@ -59,6 +60,10 @@ func identity(index int, p crdt.Policy) uint16 { return uint16(index*crdt.Polici
 // Reading is R as takes on this limit's buckets see it now: one load an operation, so that
 // all of it happens at one reading.
 func (l *Limit) Reading() crdt.Instant { return crdt.Instant(l.shown.Load()) }
+
+// Plain tells whether a take of this cost depends on nothing but its bucket and the customer's plan: the limit counts requests in buckets of
+// its own size, exempts nobody, and the cost fits the capacity of every plan.
+func (l *Limit) Plain(cost int64) bool { return uint64(cost-1) < uint64(l.plainUpTo) }
 
 // WarnsAt is the largest share in warn_at, in percent, of which more is used at a level; 0: none.
 func (l *Limit) WarnsAt(level crdt.Milli) (share uint8) {
@@ -120,10 +125,11 @@ func (l *Limit) InPath(key string) string {
 
 // Stored is the key that a stored bucket or reservation belongs to.
 func (l *Limit) Stored(key string) string {
-	if len(l.Keys) == 0 || l.AsGiven || IsOverflow(key) || l.sizes != nil {
+	if len(l.Keys) == 0 || l.AsGiven || IsOverflow(key) {
 		return key
 	}
-	return api.Stored(l.Places, key)
+	shown := l.Shown(key)
+	return api.Stored(l.Places, shown) + key[len(shown):]
 }
 
 // OverflowBuckets is how many buckets of a limit serve the keys that it has no memory for: beyond

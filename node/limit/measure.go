@@ -63,22 +63,22 @@ func (l *Limit) Unsupported() error {
 	return &api.Refusal{Status: http.StatusNotImplemented, Detail: fmt.Sprintf("%s has %s, which this node's version does not know; nothing was taken. Upgrade it. If all nodes are upgraded, raise version in the config", l.Name, l.Later)}
 }
 
-// Exempts tells whether a limit lets the address in this key pass. All callers pass the bucket's key, so a check, a take,
-// Envoy and a reservation get the same answer, and what they use is not counted.
-func (l *Limit) Exempts(key string) bool { return l.Exempt != nil && l.exempts(key) }
+// Exempts is ExemptsCustomer for a bucket's key.
+func (l *Limit) Exempts(key string) bool { return l.Exempt != nil && l.ExemptsCustomer(l.partsOf(key)) }
 
-func (l *Limit) exempts(key string) bool {
+// ExemptsCustomer tells whether the limit exempts the address among the parts of a normalized key.
+func (l *Limit) ExemptsCustomer(parts []string) bool {
+	if l.Exempt == nil {
+		return false
+	}
 	at := slices.IndexFunc(l.Places, isAddress)
-	parts := strings.Split(key, "|")
 	if at < 0 || at >= len(parts) {
 		return false
 	}
-	net, err := netip.ParsePrefix(parts[at]) // of IPv6, a network counts
-	if err != nil {
-		a, err := netip.ParseAddr(parts[at])
-		if err != nil {
-			return false
-		}
+	var net netip.Prefix                  // invalid, and in no exempt network, unless it can be parsed
+	if strings.Contains(parts[at], "/") { // of IPv6, a network counts
+		net, _ = netip.ParsePrefix(parts[at])
+	} else if a, err := netip.ParseAddr(parts[at]); err == nil {
 		net = netip.PrefixFrom(a, a.BitLen())
 	}
 	return slices.ContainsFunc(l.Exempt, func(free netip.Prefix) bool { return free.Bits() <= net.Bits() && free.Contains(net.Addr()) })

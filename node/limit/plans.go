@@ -81,12 +81,38 @@ func (l *Limit) For(key string) *Limit {
 	return l.plans.at(l.standing(key).Plan)
 }
 
-// standing finds the plan that holds for a key: of several parts the last one whose plan has numbers for this limit. A block of any part holds.
+// ForCustomer returns the limit with the numbers of the customer's plan, and whether the customer is blocked. parts are those of the
+// normalized key, in the order of Keys.
+func (l *Limit) ForCustomer(parts []string) (_ *Limit, blocked bool) {
+	if l.PlanChanges() == 0 {
+		return l, false
+	}
+	s := l.standingOf(parts)
+	return l.plans.at(s.Plan), s.Blocked
+}
+
+// Default returns the limit with the numbers for customers without a plan.
+func (l *Limit) Default() *Limit {
+	if l.plans == nil || l.sizes != nil {
+		return l
+	}
+	return l.plans.at(0)
+}
+
+// partsOf returns the parts of a bucket's key.
+func (l *Limit) partsOf(key string) []string { return api.Values(l.Shown(key), len(l.Keys)) }
+
+// standing is standingOf for a bucket's key.
 func (l *Limit) standing(key string) (all plan.Standing) {
-	if l.plans == nil || l.plans.customers.Changes() == 0 || IsOverflow(key) {
+	if l.PlanChanges() == 0 || IsOverflow(key) {
 		return all
 	}
-	for i, value := range slices.Backward(api.Values(l.Shown(key), len(l.Keys))) {
+	return l.standingOf(l.partsOf(key))
+}
+
+// standingOf finds the plan that holds for a key: of several parts the last one whose plan has numbers for this limit. A block of any part holds.
+func (l *Limit) standingOf(parts []string) (all plan.Standing) {
+	for i, value := range slices.Backward(parts) {
 		s := l.plans.customers.Of(l.Keys[i], value)
 		all.Blocked = all.Blocked || s.Blocked
 		if all.Plan == 0 && l.plans.at(s.Plan) != l.plans.at(0) {
@@ -97,11 +123,14 @@ func (l *Limit) standing(key string) (all plan.Standing) {
 }
 
 // Customer is who has the plan that holds for a key, or is blocked.
-func (l *Limit) Customer(key string) (c crdt.Customer) {
+func (l *Limit) Customer(key string) crdt.Customer { return l.CustomerOf(l.partsOf(key)) }
+
+// CustomerOf is Customer for the parts of a normalized key.
+func (l *Limit) CustomerOf(parts []string) (c crdt.Customer) {
 	if l.plans == nil {
 		return c
 	}
-	for i, value := range slices.Backward(api.Values(l.Shown(key), len(l.Keys))) {
+	for i, value := range slices.Backward(parts) {
 		switch one := l.plans.customers.Look(l.Keys[i], value); {
 		case one.Blocked != "":
 			return one

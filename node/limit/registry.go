@@ -105,6 +105,7 @@ func (g *Registry) addPlans(next, old *InForce) error {
 			return err
 		}
 		l.plan = planName
+		base.plainUpTo = min(base.plainUpTo, l.plainUpTo)
 		base.plans.add(g.Customers.ID(planName), l)
 	}
 	return nil
@@ -123,7 +124,10 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	l.Keys, l.Places = d.KeyNames()
 	l.measure = measureOf(d.Later)
 	if l.most != (crdt.Rate{}) {
-		l.sizes = &sizes{most: Size{d.Capacity, l.most}, by: map[Size]*Limit{}}
+		l.sizes = newSizes(Size{d.Capacity, l.most}, was)
+	}
+	if l.Amount == "" && !l.InFlight && l.sizes == nil && l.Exempt == nil && !l.unknown {
+		l.plainUpTo = l.Capacity.Whole()
 	}
 	l.AsGiven = len(l.Places) > 0 && api.AsGiven(l.Places)
 	l.Since, l.derived = l.Reading(), new(sync.Map)

@@ -1,6 +1,8 @@
 package limit
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -23,7 +25,35 @@ type Size struct {
 type sizes struct {
 	most Size // what a caller may ask for
 	mu   sync.RWMutex
-	by   map[Size]*Limit
+	by   map[Size]*Limit // nil values were asked for before a reload
+}
+
+// newSizes remembers the sizes of the limit's previous definition, if there is one.
+func newSizes(most Size, was *Limit) *sizes {
+	s := &sizes{most: most, by: map[Size]*Limit{}}
+	if was != nil && was.sizes != nil {
+		for _, rate := range was.Rates() {
+			s.by[Size{most.Capacity, rate}] = nil
+		}
+	}
+	return s
+}
+
+// Rates returns the refill rates that callers have recently supplied for a sized limit, in no particular order.
+func (l *Limit) Rates() []crdt.Rate {
+	l.sizes.mu.RLock()
+	defer l.sizes.mu.RUnlock()
+	rates := map[crdt.Rate]bool{}
+	for size := range l.sizes.by {
+		rates[size.Rate] = true
+	}
+	return slices.Collect(maps.Keys(rates))
+}
+
+// FillsQuickly tells whether a caller's size refills within a few ticks of the refill clock. The tick is chosen for the configured limits, and
+// is too coarse for such a bucket: takes have to interpolate between ticks.
+func (l *Limit) FillsQuickly() bool {
+	return l.sizes != nil && l.Rate.Time(l.Capacity) < ticksToFill*coarsestTick
 }
 
 // maxSizes bounds those that are remembered, at some 500 bytes each. With more, they are made anew.
@@ -43,6 +73,9 @@ func (l *Limit) sized(size Size) *Limit {
 	}
 	next := *l
 	next.size, next.Capacity, next.Rate, next.Early, next.derived = size, size.Capacity, size.Rate, early(size.Rate, coarsestTick), nil
+	if next.FillsQuickly() {
+		next.Early = 0 // there is no tick to wait for
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.by) >= maxSizes {
@@ -114,6 +147,17 @@ func (l *Limit) In(size Size) (*Limit, error) {
 		return nil, api.Refuse("%s: a refill rate of %v a second; write up to %v, the most that its config allows", l.Name, size.Rate.PerSecond(), most.Rate.PerSecond())
 	}
 	return l.sized(size), nil
+}
+
+// Clamped is In for callers that cannot handle an error: a capacity or rate above the configured maximum becomes that maximum. So does a
+// rate of zero. With a capacity of zero, every cost exceeds the capacity.
+func (l *Limit) Clamped(size Size) *Limit {
+	most := l.sizes.most
+	if size.Rate == (crdt.Rate{}) || size.Rate.Above(most.Rate) {
+		size.Rate = most.Rate
+	}
+	size.Capacity = min(size.Capacity, most.Capacity)
+	return l.sized(size)
 }
 
 // Asked is the limit with the numbers that hold for a caller's key, and the key of its bucket. A sized limit has its largest size, until the

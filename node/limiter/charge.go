@@ -76,7 +76,7 @@ func (n *Limiter) CreditTo(d *Decision, key string) {
 // removed has no bucket.
 func (n *Limiter) Adjust(name, key string, more int64) {
 	l := n.Find(name)
-	if l == nil || more == 0 || l.Exempts(key) {
+	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
 		return
 	}
 	l = l.For(key)

@@ -44,7 +44,7 @@ func (t *table) makeRoom(s *shard, l *Limit, key string) bool {
 		if !b.live() || b.limit != l.ID || limit.IsOverflow(b.key) {
 			continue
 		}
-		if mayForget(l, &b.Bucket, r, crdt.Token) {
+		if mayForget(b.own(l), &b.Bucket, r, crdt.Token) {
 			t.evict(b, l)
 			s.tallyOf(l.Index).evictedMemory++
 			return true

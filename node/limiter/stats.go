@@ -85,13 +85,20 @@ func (n *Limiter) Stats() Stats {
 			of[l.Index].add(b.LevelAt(&l.Definition, l.Reading()), l.Capacity)
 		}
 	})
+	if n.cfg.EachRunning != nil {
+		n.cfg.EachRunning(func(name string, calls int64) {
+			if l := force.Find(name); l != nil && l.InFlight {
+				of[l.Index].add(max(0, l.Capacity-crdt.Milli(calls)*crdt.Token), l.Capacity)
+			}
+		})
+	}
 	for _, l := range force.All {
 		st := &of[l.Index]
 		st.Name, st.Capacity = l.Name, l.Capacity
-		st.ConfiguredRate = l.Rate.PerSecond()
+		st.ConfiguredRate = l.MostRate().PerSecond()
 		st.OfferedRate = st.ConfiguredRate * speeds[l.Policy]
 		st.Refilled = float64(n.granted(l)) / float64(crdt.Token)
-		st.Quota, st.Drift = l.Rate == crdt.Rate{}, n.Drift(l.Name)
+		st.Quota, st.Drift = l.MostRate() == crdt.Rate{}, n.Drift(l.Name)
 		if st.Live == 0 {
 			st.CurrentTokens = int64(l.Capacity / crdt.Token)
 		}

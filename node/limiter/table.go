@@ -72,6 +72,15 @@ type entry struct {
 // of is a limit with the numbers that hold for the entry, and tells whether its customer is blocked. Caller holds the shard's lock.
 func (e *entry) of(l *Limit) (_ *Limit, blocked bool) { return l.Of(e.key, &e.Bucket, &e.customer) }
 
+// own is of, for a limit that may have the plan or the size of another key.
+func (e *entry) own(l *Limit) *Limit {
+	if l.Sized() {
+		return l.For(e.key)
+	}
+	l, _ = e.of(l)
+	return l
+}
+
 func (e *entry) live() bool { return e.segment != 0 }
 
 // row is an entry in its place, while the shard's lock is held. The entry is nil where there is no bucket.

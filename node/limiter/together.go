@@ -4,7 +4,6 @@ import (
 	"math/bits"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -15,99 +14,61 @@ type Ask struct {
 	at spot // while it is answered
 }
 
-// Ask is what a request asks of the limits that a name stands for: a group's, or one. Those that count an amount, or calls at once, need
-// another cost, or no take at all. keyOf finds the key of its bucket at each. The error is ErrUnknownLimit, an *api.Refusal or keyOf's.
-func (n *Limiter) Ask(name string, cost int64, keyOf func(l *Limit) (string, error)) ([]Ask, error) {
-	limits := n.Named(name)
-	if limits == nil {
-		return nil, unknown(name)
-	}
-	for _, l := range limits {
-		if err := l.Unsupported(); err != nil {
-			return nil, err
-		}
-	}
-	asks := make([]Ask, len(limits))
-	for i, l := range limits {
-		key, err := keyOf(l)
-		if err == nil {
-			err = checkKey(name, key)
-		}
-		if err != nil {
-			return nil, err
-		}
-		l, key = l.Asked(key)
-		asks[i] = Ask{Key: key, Decision: Decision{Limit: l, Cost: cost}}
-	}
-	return asks, nil
-}
-
-// Impossible refuses what one of the limits could never allow, and a blocked customer.
-func Impossible(asks []Ask) error {
-	for i := range asks {
-		if err := asks[i].impossible(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (a *Ask) impossible() error {
-	if err := a.Limit.Blocked(a.Key); err != nil {
-		return err
-	}
-	if a.Never() && !a.Limit.Shadow {
-		return api.Refuse("%d tokens are more than the capacity of %q, %d: it could never succeed; ask for less at a time",
-			a.Cost, a.Limit.Name, int64(a.Limit.Capacity/crdt.Token))
-	}
-	return nil
-}
-
-// TakeTogether answers all questions at once. Either each takes its tokens, or none does, and ok is false: then those are
-// not Allowed whose limit refuses. A limit in shadow mode refuses nothing. A cost of 0 takes nothing, and asks whether a token is
-// left. Nobody ever sees a part of it.
-func (n *Limiter) TakeTogether(asks []Ask) (ok bool) {
+// Draw takes from all limits or from none, atomically, and counts the result. If ok is false, those asks are not Allowed whose limit denies.
+//
+// It applies no policy: the caller has set Blocked, Exempt and TooLarge, and such asks touch no bucket. A limit in shadow mode denies only
+// blocked customers. A cost of 0 takes nothing, and requires that a token is left. A concurrency limit has no bucket: the caller
+// sets Level to its free slots.
+func (n *Limiter) Draw(asks []Ask) (ok bool) {
 	shards := n.lockTogether(asks)
 	ok = true
 	for i := range asks {
 		a := &asks[i]
 		a.capCost()
-		if a.Limit.Exempts(a.Key) {
+		switch {
+		case a.Blocked || a.TooLarge:
+		case a.Exempt:
 			a.pass()
-			a.at.entry = nil // its bucket stays as it is
-		} else if a.at.entry != nil {
+		case a.Limit.InFlight:
+			if a.Level >= crdt.Token {
+				a.Allowed, a.Level = true, a.Level-crdt.Token
+			}
+		case a.at.entry != nil:
 			a.at.touched = a.at.Touched
-			a.at.changed = n.draw(&a.Decision, a.at.row, a.Limit.Reading())
+			a.at.changed = n.draw(&a.Decision, a.at.row, n.readingFor(a.Limit))
 		}
 		ok = ok && (a.Allowed || a.Limit.Shadow && !a.Blocked)
 	}
 	for i := len(asks) - 1; i >= 0; i-- { // backwards, as one bucket may have been asked twice
-		a := &asks[i]
-		switch {
-		case a.at.entry == nil:
+		switch a := &asks[i]; {
+		case a.Exempt:
 		case a.Allowed && (!ok || a.Cost == 0):
 			n.undo(a)
+		case a.Allowed && a.Limit.InFlight:
+			a.at.shard.counting(a.Limit.Index).allowed++
 		default:
 			n.note(&a.Decision, a.at.row, a.at.changed)
 		}
 	}
 	n.table.unlock(shards)
 	for i := range asks {
-		if a := &asks[i]; a.mayWait() {
+		if a := &asks[i]; a.TooLarge || a.mayWait() {
 			n.waitFor(&a.Decision, a.Key)
 		}
 	}
 	return ok
 }
 
-// Resize makes a question one about a limit in the caller's size. Without a word, it is the largest.
-func (a *Ask) Resize(size limit.Size) error {
-	l, err := a.Limit.In(size)
-	if err == nil {
-		a.Limit, a.Key = l, l.SizedKey(l.Shown(a.Key))
+// readingFor returns the reading of the refill clock at which to take from a limit.
+func (n *Limiter) readingFor(l *Limit) crdt.Instant {
+	if l.FillsQuickly() {
+		return n.refill.Interpolate(l.Policy, limit.TwoTicks)
 	}
-	return err
+	return l.Reading()
 }
+
+// usesBucket tells whether Draw needs the bucket.
+func (a *Ask) usesBucket() bool { return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Limit.InFlight }
 
 // spot is where a question's bucket is, and what its take did there.
 type spot struct {
@@ -136,7 +97,9 @@ func (n *Limiter) lockTogether(asks []Ask) (shards uint64) {
 		for i := range asks {
 			a := &asks[i]
 			s := n.table.shard(a.at.hash)
-			if a.at.row = s.find(a.at.hash, a.Limit.ID, a.bucket()); a.at.entry == nil {
+			if !a.usesBucket() {
+				a.at.row = row{shard: s} // where it is counted
+			} else if a.at.row = s.find(a.at.hash, a.Limit.ID, a.bucket()); a.at.entry == nil {
 				a.at.row, created = n.table.create(s, a.Limit, a.Limit.Reading(), a.bucket()), true
 			}
 		}
@@ -145,7 +108,7 @@ func (n *Limiter) lockTogether(asks []Ask) (shards uint64) {
 		}
 		missing := false
 		for i := range asks {
-			if a := &asks[i]; !a.Shared && (a.at.entry == nil || a.at.key != a.bucket()) {
+			if a := &asks[i]; a.usesBucket() && !a.Shared && (a.at.entry == nil || a.at.key != a.bucket() || a.at.limit != a.Limit.ID) {
 				a.Shared, missing = true, true
 			}
 		}
@@ -179,21 +142,23 @@ func (t *table) unlock(shards uint64) {
 
 // undo gives back what a take has taken. Nobody has heard of it, as the shard has been locked since.
 func (n *Limiter) undo(a *Ask) {
-	if a.Backup {
+	switch {
+	case a.Limit.InFlight:
+	case a.Backup:
 		b := a.at.shard.backup[a.at.place]
 		b.level += a.want()
 		a.at.shard.backup[a.at.place] = b
-	} else {
+	default:
 		a.at.Undo(a.want(), a.at.touched)
 	}
 	a.Level += a.want()
 }
 
-// Tightest is the answer that speaks for all: the refusal with the longest wait, otherwise the limit that has room for the fewest
-// further requests like this one. nil: all limits are in shadow mode, of which clients are told nothing.
+// Tightest is the answer that speaks for all: a block, a cost above the capacity, the denial with the longest wait, or else the limit that has
+// room for the fewest further requests like this one. nil: all limits are in shadow mode, of which clients are told nothing but a block.
 func Tightest(asks []Ask) (t *Ask) {
 	for i := range asks {
-		if a := &asks[i]; !a.Limit.Shadow && (t == nil || a.tighter(&t.Decision)) {
+		if a := &asks[i]; (!a.Limit.Shadow || a.Blocked) && (t == nil || a.tighter(&t.Decision)) {
 			t = a
 		}
 	}
@@ -206,6 +171,12 @@ func (d *Decision) tighter(o *Decision) bool {
 		return !d.Allowed
 	case d.Allowed:
 		return d.Level/d.want() < o.Level/o.want()
+	case d.Blocked != o.Blocked:
+		return d.Blocked
+	case d.Blocked:
+		return o.Limit.Shadow
+	case d.TooLarge != o.TooLarge:
+		return d.TooLarge
 	case d.Never() != o.Never():
 		return d.Never()
 	}

@@ -14,7 +14,7 @@ func (d *Decision) mayWait() bool { return d.Level < d.want() || d.Limit.Window 
 // waitFor tells an answer how long to wait. It divides, for which no lock need be held.
 func (n *Limiter) waitFor(d *Decision, key string) {
 	n.Waits(d)
-	if !d.Allowed && !d.Shared && !d.Blocked && n.cfg.FreedBy != nil {
+	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Limit.InFlight && n.cfg.FreedBy != nil {
 		n.untilSettled(d, key)
 	}
 }
@@ -22,8 +22,12 @@ func (n *Limiter) waitFor(d *Decision, key string) {
 // Waits is how long to wait by refill alone, or by the window.
 func (n *Limiter) Waits(d *Decision) {
 	switch l := d.Limit; {
-	case d.want() > l.Capacity || d.Blocked:
+	case d.Blocked || d.want() > l.Capacity && (!d.Allowed || l.Window == crdt.NoWindow):
 		d.ResetAfter = api.Never
+	case l.InFlight:
+		if d.ResetAfter = 0; d.Level < crdt.Token {
+			d.ResetAfter = time.Second // nobody knows when a call ends
+		}
 	case l.Window == crdt.NoWindow:
 		d.ResetAfter = n.RetryAfter(l, d.want()-d.Level)
 	case !d.Allowed && d.want() <= d.Level+l.Withheld: // the partition may end long before the window
@@ -52,7 +56,7 @@ func (d *Decision) FullAfter() time.Duration {
 	switch {
 	case d.Limit.Window != crdt.NoWindow:
 		return d.ResetAfter
-	case d.Limit.InFlight:
+	case d.Limit.InFlight || d.Blocked:
 		return api.Never
 	}
 	return d.Limit.Rate.Time(max(0, d.Limit.Capacity-d.Level))

@@ -3,7 +3,7 @@
 //
 //	request ─▶ Guard ─▶ key ─▶ Take
 //	             ├─ allowed:      next handler, RateLimit fields set
-//	             ├─ refused:      429 problem+json, Retry-After
+//	             ├─ refused:      429 problem+json; Retry-After unless the cost exceeds the capacity
 //	             ├─ blocked:      403
 //	             └─ no decision:  as OnFailure says: next handler, or 503
 package middleware
@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +38,32 @@ type Config struct {
 	Cost      int64                                   // tokens for each request; 0: 1
 	OnFailure Fallback                                // when there is no decision, as with a limit that does not exist
 	Logger    *slog.Logger                            // nil: slog.Default(). Says when there is none, every ten seconds at most
+
+	// Amounts returns what a request uses of the amounts that limits count, such as tokens. A limit whose amount is missing takes nothing, and
+	// denies the request only if it has nothing left. Outside a group, Cost stands for a missing amount.
+	Amounts func(r *http.Request) map[string]int64
+
+	// Size returns the capacity and the refill rate, such as "600/m", for limits with sized_by: caller. nil, or 0 and "": the configured maximum.
+	Size func(r *http.Request) (capacity int64, refillRate string)
+}
+
+// Params returns the amounts and the size for a request, as the parameters of a take. It returns nil if there are none.
+func (c *Config) Params(r *http.Request) map[string]string {
+	if c.Amounts == nil && c.Size == nil {
+		return nil
+	}
+	params := map[string]string{}
+	if c.Amounts != nil {
+		for name, n := range c.Amounts(r) {
+			params[name] = strconv.FormatInt(n, 10)
+		}
+	}
+	if c.Size != nil {
+		if capacity, rate := c.Size(r); capacity != 0 || rate != "" {
+			params["capacity"], params["refill_rate"] = strconv.FormatInt(capacity, 10), rate
+		}
+	}
+	return params
 }
 
 // Check tells what is wrong.
@@ -61,7 +88,7 @@ type Guard struct {
 }
 
 // Take takes what a request costs from the bucket of key, or if that is "", of keys. It sets the RateLimit fields of the answer.
-// refusedBy is the limit that is in the way; "": none is.
+// refusedBy is the limit that is in the way; "": none is. A block and a cost above the capacity are an *api.Refusal with a Denial.
 type Take func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, err error)
 
 // Handler lets a request pass to next if take allows it. One that its client has given up meanwhile is not passed on.
@@ -73,11 +100,16 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 			return
 		}
 		refusedBy, err := take(r, w.Header(), key, keys)
-		var refusal *api.Refusal
+		var denial api.Reason
+		if refusal := (*api.Refusal)(nil); err != nil && errors.As(err, &refusal) {
+			denial = refusal.Denial()
+		}
 		switch {
 		case r.Context().Err() != nil: // nobody is there to read an answer
-		case errors.As(err, &refusal) && refusal.Blocks():
-			api.Problem{Status: refusal.Status, Detail: "your requests are blocked"}.Write(w) // the reason is for the operators
+		case denial == api.ReasonBlocked:
+			api.Problem{Status: http.StatusForbidden, Reason: denial, Detail: "your requests are blocked"}.Write(w) // the note is for the operators
+		case denial != "":
+			api.Problem{Status: http.StatusTooManyRequests, Reason: denial, Violated: []string{g.Limit}, Detail: "the request costs more than your limit allows, and waiting does not help"}.Write(w)
 		case err != nil:
 			g.complain(err)
 			if g.OnFailure == FailOpen {
@@ -93,7 +125,7 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 			if wait := w.Header().Get("Retry-After"); wait != "" {
 				detail = "too many requests; try again in " + wait + " s"
 			}
-			api.Problem{Status: http.StatusTooManyRequests, Violated: []string{refusedBy}, Detail: detail}.Write(w)
+			api.Problem{Status: http.StatusTooManyRequests, Reason: api.ReasonRateLimited, Violated: []string{refusedBy}, Detail: detail}.Write(w)
 		}
 	})
 }

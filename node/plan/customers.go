@@ -61,14 +61,17 @@ type customer struct {
 type who [16]byte
 
 func whoIs(key, value string) who {
-	if b, err := hex.DecodeString(value); err == nil && len(b) == len(who{}) && value == strings.ToLower(value) {
-		return who(b).of(key)
+	var w who
+	if len(value) == 2*len(w) && strings.Trim(value, "0123456789abcdef") == "" {
+		_, _ = hex.Decode(w[:], []byte(value)) // the digits were checked
+		return w.of(key)
 	}
 	return hashed(key, value)
 }
 
 func hashed(key, value string) who {
-	sum := sha256.Sum256([]byte(value))
+	var room [crdt.MaxKey]byte
+	sum := sha256.Sum256(append(room[:0], value...))
 	return who(sum[:len(who{})]).of(key)
 }
 

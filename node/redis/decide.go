@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"bytes"
 	"errors"
 	"math"
 	"strconv"
@@ -10,8 +11,11 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
 )
 
 // decisionCommand is a command that reads or changes buckets. run appends exactly one reply.
@@ -24,10 +28,11 @@ type decisionCommand struct {
 var decisionCommands = []decisionCommand{
 	{"TAKE", access.Open, (*session).take},
 	{"CL.THROTTLE", access.Open, (*session).throttle},
-	{"RESERVE", access.Authorized, func(t *session, args [][]byte) { t.call("RESERVE", args) }},
-	{"SETTLE", access.Authorized, func(t *session, args [][]byte) { t.call("SETTLE", args) }},
-	{"RENEW", access.Authorized, func(t *session, args [][]byte) { t.call("RENEW", args) }},
-	{"CHARGE", access.Authorized, func(t *session, args [][]byte) { t.call("CHARGE", args) }},
+	{"DECIDE", access.Open, (*session).describe},
+	{"RESERVE", access.Authorized, (*session).reserve},
+	{"SETTLE", access.Authorized, (*session).settle},
+	{"RENEW", access.Authorized, (*session).renew},
+	{"CHARGE", access.Authorized, (*session).charge},
 }
 
 // findDecisionCommand returns the command of this name, in any letter case, or nil.
@@ -42,7 +47,16 @@ func findDecisionCommand(name []byte) *decisionCommand {
 
 // scratch is memory that the decision commands of one connection reuse.
 type scratch struct {
-	key []byte
+	req decision.Request
+	res decision.Result
+}
+
+// decisions returns the service that decides the commands.
+func (s *Server) decisions() decision.Service {
+	if s.Reservations == nil && s.API != nil {
+		return decision.Service{Limiter: s.Limiter, Reservations: s.API.Reservations}
+	}
+	return decision.Service{Limiter: s.Limiter, Reservations: s.Reservations}
 }
 
 // throttled is the limit that CL.THROTTLE counts on.
@@ -52,27 +66,105 @@ const throttled = "throttle"
 func (t *session) take(words [][]byte) {
 	if len(words) < 2 {
 		t.fail("write TAKE LIMIT KEY [COST], or TAKE GROUP org=acme user=ann tokens=900")
+	} else if t.decideWords(decision.Take, words) {
+		t.head('*', 5)
+		t.numbers()
+	}
+}
+
+// describe is DECIDE: a TAKE whose reply has names, the reason for a denial, and warnings.
+func (t *session) describe(words [][]byte) {
+	if len(words) < 2 {
+		t.fail("write DECIDE LIMIT KEY [COST], or DECIDE GROUP org=acme user=ann tokens=900")
 		return
 	}
-	cost := int64(1)
-	if len(words) == 3 {
-		var err error
-		if cost, err = strconv.ParseInt(view(words[2]), 10, 64); err != nil {
-			cost = 0
+	if !t.decideWords(decision.Take, words) {
+		return
+	}
+	a, allowed, wait := t.res.Tightest(), int64(1), int64(0)
+	if !t.res.Allowed {
+		if allowed, wait = 0, -1; !a.Never() {
+			wait = api.Millis(a.RetryAfter)
 		}
 	}
-	name, key := view(words[0]), view(words[1])
-	if l := t.Limiter.Find(name); l != nil && l.Later == "" && len(l.Keys) <= 1 && len(words) <= 3 && cost > 0 && !strings.Contains(key, "=") {
-		d, err := t.Limiter.Take(name, key, cost)
-		t.decide(&d, d.Allowed, err)
-		return
+	const fields = 7
+	if t.third {
+		t.head('%', fields)
+	} else {
+		t.head('*', 2*fields)
 	}
-	args := texts(words[1:])
-	if n := len(args); cost > 0 && n == 2 {
-		args[1] = "cost=" + args[1]
+	number := func(name string, n int64) { t.text(name); t.number(n) }
+	text := func(name, value string) { t.text(name); t.text(value) }
+	number("allowed", allowed)
+	text("reason", string(t.res.Reason))
+	text("limit", a.Limit.Name)
+	number("capacity", a.Limit.Capacity.Whole())
+	number("remaining", a.Level.Whole())
+	number("retry_after_ms", wait)
+	text("warning", headers.WarnedAt(t.res.Warnings()))
+}
+
+// reserve is RESERVE chat org=acme user=ann tokens=4000 ttl=2m.
+func (t *session) reserve(words [][]byte) {
+	if len(words) == 0 {
+		t.fail("write RESERVE GROUP org=acme tokens=4000 ttl=2m")
+	} else if t.decideWords(decision.Reserve, words) {
+		t.head('*', 6)
+		t.text(t.res.ID)
+		t.numbers()
 	}
-	asks, ok, err := t.API.TakeWords(strings.Clone(name), args)
-	t.decideAll(asks, ok, err)
+}
+
+// charge is CHARGE tokens org=acme tokens=900.
+func (t *session) charge(words [][]byte) {
+	if len(words) == 0 {
+		t.fail("write CHARGE LIMIT org=acme tokens=900")
+	} else if t.decideWords(decision.Charge, words) {
+		t.head('*', 5)
+		t.numbers()
+	}
+}
+
+// decideWords decides LIMIT KEY [COST] or LIMIT NAME=VALUE…. It returns false if it has replied with an error.
+func (t *session) decideWords(op decision.Op, words [][]byte) bool {
+	t.req = decision.Request{Op: op, Name: view(words[0]), Example: example}
+	words = words[1:]
+	var err error
+	switch hasCost := len(words) == 2 && isNumber(words[1]); {
+	case (len(words) == 1 || hasCost && op == decision.Take) && bytes.IndexByte(words[0], '=') < 0: // nothing has a name, so nothing is copied
+		if t.req.Key, t.req.HasCost = view(words[0]), hasCost; hasCost {
+			t.req.Cost, err = decision.ParseTokens("cost", strings.TrimPrefix(view(words[1]), "+"), 1)
+		}
+	default:
+		args, service := texts(words), t.decisions()
+		if hasCost {
+			args[1] = "cost=" + args[1]
+		}
+		err = service.ParseWords(&t.req, args)
+	}
+	if err != nil {
+		t.refuse(err)
+		return false
+	}
+	return t.decide()
+}
+
+// isNumber also accepts negative numbers and fractions, so that the error is about the cost.
+func isNumber(word []byte) bool { return len(word) > 0 && len(bytes.Trim(word, "0123456789+-.")) == 0 }
+
+// example is decision.Request.Example for commands.
+func example(op decision.Op, name string, keys []string) string {
+	return strings.ToUpper(op.String()) + " " + name + " " + strings.Join(keys, "=… ") + "=…"
+}
+
+// decide decides t.req. It returns false if it has replied with an error. A denial is never one: clients fail open on errors.
+func (t *session) decide() bool {
+	service := t.decisions()
+	err := service.Do(&t.req, &t.res)
+	if err != nil {
+		t.refuse(err)
+	}
+	return err == nil
 }
 
 // throttle is CL.THROTTLE key max_burst count period [quantity], as the module redis-cell has it.
@@ -89,8 +181,7 @@ func (t *session) throttle(words [][]byte) {
 			return
 		}
 	}
-	l := t.Limiter.Find(throttled)
-	if l == nil || !l.Sized() {
+	if l := t.Limiter.Find(throttled); l == nil || !l.Sized() {
 		t.fail("CL.THROTTLE counts on a limit that the config has to have: {name: throttle, capacity: 100000, refill_rate: 10000, sized_by: caller}")
 		return
 	}
@@ -99,87 +190,69 @@ func (t *session) throttle(words [][]byte) {
 		t.fail(err.Error())
 		return
 	}
-	if l, err = l.In(limit.Size{Capacity: crdt.Milli(n[0]+1) * crdt.Token, Rate: rate}); err != nil {
-		t.refuse(err)
-		return
-	}
-	if len(words[0]) == 0 {
+	t.req = decision.Request{Name: throttled, Key: view(words[0]), Cost: n[3], HasCost: true, Example: example,
+		Size: limit.Size{Capacity: crdt.Milli(n[0]+1) * crdt.Token, Rate: rate}, HasSize: true}
+	switch key := t.req.Key; {
+	case key == "":
 		t.fail("the key is empty: name what is limited")
 		return
+	case len(key) > crdt.MaxKey: // Redis keys have no such bound
+		t.req.Key = string(api.AppendHash(nil, key))
 	}
-	t.key = limit.AppendSized(t.key[:0], view(words[0]), rate)
-	d := limiter.Decision{Limit: l, Cost: n[3]}
-	if n[3] == 0 { // a look
-		asks := []limiter.Ask{{Key: string(t.key), Decision: d}}
-		ok := t.Limiter.TakeTogether(asks)
-		t.decide(&asks[0].Decision, ok, nil)
+	if n[3] == 0 {
+		t.req.Op = decision.Read
+	}
+	if !t.decide() {
 		return
 	}
-	t.Limiter.TakeFrom(&d, view(t.key))
-	t.decide(&d, d.Allowed, nil)
-}
-
-// call is a command that has its own words: RESERVE chat org=acme user=ann tokens=4000 ttl=2m.
-func (t *session) call(name string, words [][]byte) {
-	if len(words) == 0 {
-		t.fail("write " + map[string]string{"RESERVE": "RESERVE GROUP org=acme tokens=4000 ttl=2m", "SETTLE": "SETTLE ID tokens=1152",
-			"RENEW": "RENEW ID tokens=230 ttl=60s", "CHARGE": "CHARGE LIMIT org=acme tokens=900"}[name])
-		return
-	}
-	args := texts(words)
-	var id string
-	var asks []limiter.Ask
-	var err error
-	switch name {
-	case "RESERVE":
-		if id, asks, err = t.API.ReserveWords(args[0], args[1:]); err == nil {
-			t.head('*', 6)
-			t.text(id)
-			t.numbers(&limiter.Tightest(asks).Decision, id != "")
-		}
-	case "SETTLE":
-		if err = t.API.SettleWords(args[0], args[1:]); err == nil {
-			t.say("OK")
-		}
-	case "RENEW":
-		if id, err = t.API.RenewWords(args[0], args[1:]); err == nil {
-			t.text(id)
-		}
-	case "CHARGE":
-		if asks, err = t.API.ChargeWords(args[0], args[1:]); err == nil {
-			t.decideAll(asks, true, nil)
-		}
-	}
-	if err != nil {
-		t.refuse(err)
-	}
-}
-
-func (t *session) decideAll(asks []limiter.Ask, ok bool, err error) {
-	if err != nil {
-		t.refuse(err)
-		return
-	}
-	d := &asks[0].Decision
-	if tightest := limiter.Tightest(asks); tightest != nil {
-		d = &tightest.Decision
-	}
-	t.decide(d, ok, nil)
-}
-
-func (t *session) decide(d *limiter.Decision, ok bool, err error) {
-	if err != nil {
-		t.refuse(err)
-		return
+	if t.req.Op == decision.Read && t.res.Customer != "" { // a caller may go by a read alone, so it shows the block
+		t.res.Allowed, t.res.Tightest().Blocked, t.res.Tightest().RetryAfter = false, true, api.Never
 	}
 	t.head('*', 5)
-	t.numbers(d, ok)
+	t.numbers()
+}
+
+// settle is SETTLE id tokens=1152.
+func (t *session) settle(words [][]byte) {
+	if len(words) == 0 {
+		t.fail("write SETTLE ID tokens=1152")
+		return
+	}
+	service := t.decisions()
+	args, err := decision.Pairs(texts(words[1:]))
+	if err == nil {
+		_, err = service.Settle(string(words[0]), args)
+	}
+	if err != nil {
+		t.refuse(err)
+		return
+	}
+	t.say("OK")
+}
+
+// renew is RENEW id tokens=230 ttl=60s.
+func (t *session) renew(words [][]byte) {
+	if len(words) == 0 {
+		t.fail("write RENEW ID tokens=230 ttl=60s")
+		return
+	}
+	var out reserve.Reserved
+	service := t.decisions()
+	args, err := decision.Pairs(texts(words[1:]))
+	if err == nil {
+		out, err = service.Renew(string(words[0]), args)
+	}
+	if err != nil {
+		t.refuse(err)
+		return
+	}
+	t.text(out.ID)
 }
 
 // numbers is a decision: limited (0 or 1), capacity, remaining, seconds to wait or -1, seconds until nothing is used any more.
-func (t *session) numbers(d *limiter.Decision, ok bool) {
-	limited, wait := int64(0), int64(-1)
-	if !ok {
+func (t *session) numbers() {
+	d, limited, wait := t.res.Tightest(), int64(0), int64(-1)
+	if !t.res.Allowed {
 		if limited = 1; !d.Never() {
 			wait = seconds(d.RetryAfter)
 		}

@@ -17,12 +17,17 @@ import (
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
 )
 
 // Server answers one port.
 type Server struct {
-	Limiter *limiter.Limiter
-	API     *httpapi.API // what is not a plain take goes its way
+	Limiter      *limiter.Limiter
+	Reservations *reserve.Reservations
+
+	// Deprecated: set Reservations. It is all that is read from the API.
+	API *httpapi.API
+
 	Gate    *access.Gate
 	Address string        // that it listens on
 	Timeout time.Duration // for a command that has begun, and for an answer that is not read

@@ -37,6 +37,7 @@ func (r *Reservations) Tick() {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.noteLimits()
 	r.age(now, reviewMost)
 	if s := r.ownership(); s != r.seen {
 		r.seen = s

@@ -30,12 +30,13 @@ type Reservations struct {
 	shares shares
 	bounds bounds
 
-	mu     sync.Mutex // guards what follows, and that bucket and account change as one; taken before a shard's lock, never held across I/O
-	byID   map[reservations.ID]*reservation
-	places []*reservation // by place; 0 is not used
-	free   []uint32       // places to reuse
-	states [reservationStates]int
-	dirty  []*reservation // changed here since the last drain, each once
+	mu       sync.Mutex // guards what follows, and that bucket and account change as one; taken before a shard's lock, never held across I/O
+	byID     map[reservations.ID]*reservation
+	families map[family]*reservation // those whose limit is known, linked by sibling
+	places   []*reservation          // by place; 0 is not used
+	free     []uint32                // places to reuse
+	states   [reservationStates]int
+	dirty    []*reservation // changed here since the last drain, each once
 
 	due       map[int64][]*reservation  // by the second in which something is to be done about them
 	second    int64                     // all before it is done
@@ -46,13 +47,16 @@ type Reservations struct {
 	later     []*reservation
 	aside     []*reservations.Reservation // from stores, see takesLate
 
+	limits        crdt.Edition // in force, see noteLimits
+	limitsChanged int64        // when, in Unix seconds
+
 	changed atomic.Uint64 // segments, as a set
 	counts  counters
 }
 
 // bounds are how many there may be. Of those that peers admitted, a quarter more is kept.
 type bounds struct {
-	all     int // some 430 bytes each
+	all     int // some 500 bytes each
 	waiting int // of them settlements whose estimate is not known
 	share   int // of them on one key: checked when one is made here, not for those of peers
 }
@@ -92,6 +96,10 @@ type reservation struct {
 	dirty   bool
 	charged bool // of what is dirty, the bucket bears more
 	queued  bool
+	linked  bool // into its family
+
+	sibling *reservation   // the next one of its family
+	limit   *limiter.Limit // as it was when this node learned of the reservation; nil: it was not in force
 
 	keptUntil int64 // though its end has come, in Unix seconds; see lateFor
 	changed   int64 // Refill.Local at the last change
@@ -122,7 +130,7 @@ type Config struct {
 func New(cfg Config) *Reservations {
 	return &Reservations{
 		Config: cfg, bounds: defaultBounds,
-		byID: make(map[reservations.ID]*reservation), shares: shares{of: make(map[bucketName]*keyShare), by: make(map[string]int64)},
+		byID: make(map[reservations.ID]*reservation), families: make(map[family]*reservation), shares: shares{of: make(map[bucketName]*keyShare), by: make(map[string]int64)},
 		due: make(map[int64][]*reservation), unapplied: make(map[*reservation]struct{}), places: []*reservation{nil},
 	}
 }
@@ -213,6 +221,9 @@ func (r *Reservations) age(now int64, most int) {
 func (r *Reservations) remove(rec *reservation) {
 	delete(r.byID, rec.ID)
 	delete(r.unapplied, rec)
+	if rec.linked {
+		r.unlink(rec)
+	}
 	if rec.share != nil {
 		r.shares.forget(rec)
 	}
@@ -224,7 +235,7 @@ func (r *Reservations) remove(rec *reservation) {
 	if len(r.byID) == 0 { // a flood is over: do not keep its memory
 		places, states := r.places[:1:1], r.states
 		r.places, r.free, r.states = places, nil, states
-		r.dirty, r.queue = nil, nil
+		r.dirty, r.queue, r.families = nil, nil, make(map[family]*reservation)
 		r.byID, r.unapplied = make(map[reservations.ID]*reservation), make(map[*reservation]struct{})
 	}
 }
@@ -267,6 +278,9 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 	}
 	if rec.Known() {
 		r.shares.count(rec, state == reservationOpen)
+	}
+	if rec.Known() && !rec.linked {
+		r.link(rec)
 	}
 	r.states[rec.state]--
 	r.states[state]++

@@ -135,6 +135,24 @@ func (r *Reservations) OfLimit(limit string) int64 {
 	return r.shares.by[limit]
 }
 
+// EachRunning visits, for each key that has any, how much its open reservations hold apart from a bucket. For a concurrency limit, that is the
+// number of running calls.
+func (r *Reservations) EachRunning(visit func(limit string, calls int64)) {
+	r.shares.mu.RLock()
+	defer r.shares.mu.RUnlock()
+	for name, k := range r.shares.of {
+		calls := int64(0)
+		for _, h := range k.open {
+			if h.apart {
+				calls += h.tokens
+			}
+		}
+		if calls > 0 {
+			visit(name.limit, calls)
+		}
+	}
+}
+
 // FreedBy is when so many tokens have come back from open reservations, if nobody settles them.
 func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at time.Time, ok bool) {
 	if r.held.Load() == 0 { // most refused takes end here

@@ -1,0 +1,83 @@
+package node
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Request is a take from a limit, or from all limits of a group. Its fields are the parameters of POST /v1/take.
+type Request struct {
+	Limit   string            // or a group
+	Key     string            // who is limited
+	Keys    map[string]string // instead of Key, by the names in the config, such as org and user
+	Cost    int64             // requests; 0: 1. For a single limit that counts an amount, it may stand for the amount
+	Amounts map[string]int64  // one for each amount that the limits count, such as tokens
+
+	// For limits with sized_by: caller. Without both, they have their configured maximum.
+	Capacity   int64
+	RefillRate string // such as "10" or "600/m"
+}
+
+// Result is the decision on a Request. Of a group, it describes the limit that denies, or else the one that has the least left.
+type Result struct {
+	Allowed    bool
+	Reason     api.Reason // why not
+	Limit      string
+	Capacity   int64
+	Remaining  int64
+	RetryAfter time.Duration // 0 if allowed; api.Never if waiting does not help
+	Warnings   []Warning
+}
+
+// Warning is a limit whose usage has passed a warn_at threshold.
+type Warning struct {
+	Limit   string
+	Percent int // the highest threshold that was passed
+}
+
+// Decide takes from all limits of a request, or from none. Every denial is a Result, also that of a blocked customer. An error means that
+// the request is invalid: it is limiter.ErrUnknownLimit or an *api.Refusal, and nothing was taken.
+func (n *Node) Decide(r Request) (Result, error) {
+	req := decision.Request{Name: r.Limit, Key: r.Key, Cost: r.Cost, HasCost: r.Cost != 0}
+	if r.Cost < 0 || r.Cost > crdt.MaxUsed {
+		return Result{}, api.Refuse("Cost must be from 0 to %d, not %d", crdt.MaxUsed, r.Cost)
+	}
+	for name, value := range r.Amounts {
+		if value < 0 || value > crdt.MaxUsed {
+			return Result{}, api.Refuse("%.64s must be from 0 to %d, not %d", name, crdt.MaxUsed, value)
+		}
+		req.Amounts = append(req.Amounts, decision.Amount{Name: name, Value: value})
+	}
+	var err error
+	if r.Keys != nil {
+		req.Keys, err = decision.ArgsOf(r.Keys)
+	}
+	if req.HasSize = r.Capacity != 0 || r.RefillRate != ""; req.HasSize && err == nil {
+		req.Size, err = decision.ParseSize(r.Limit, strconv.FormatInt(r.Capacity, 10), r.RefillRate)
+	}
+	var res decision.Result
+	if err == nil {
+		err = n.decisions.Do(&req, &res)
+	}
+	if err != nil {
+		return Result{}, err
+	}
+	t := res.Tightest()
+	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: t.Limit.Capacity.Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter}
+	for _, w := range res.Warnings() {
+		out.Warnings = append(out.Warnings, Warning(w))
+	}
+	return out, nil
+}
+
+// Take takes cost tokens from one limit. It is the fastest call, and on a known key allocates nothing. An empty bucket is a Decision that is
+// not Allowed. The error is limiter.ErrUnknownLimit or an *api.Refusal, whose Reason is set for a blocked customer and for a cost above the
+// capacity: these are denials, and a caller must not fail open on them.
+func (n *Node) Take(limit, key string, cost int64) (limiter.Decision, error) {
+	return n.decisions.TakeOne(limit, key, cost)
+}

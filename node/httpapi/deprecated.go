@@ -1,0 +1,105 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// NewDirect is an API without HTTP, for Direct alone. legacyHeaders is as in Config.
+//
+// Deprecated: use node.Node.Decide or node.Node.Middleware.
+func NewDirect(l *limiter.Limiter, legacyHeaders bool) *API {
+	return &API{Config: Config{Limiter: l, LegacyHeaders: legacyHeaders}, decisions: decision.Service{Limiter: l}}
+}
+
+// Direct takes as POST /v1/take does, and sets the header fields of its response. refusedBy is the limit that denies; "": none does.
+//
+// Deprecated: use node.Node.Decide or node.Node.Middleware.
+func (s *API) Direct(answer http.Header, limit, key string, keys map[string]string, cost int64) (refusedBy string, err error) {
+	req := decision.Request{Name: limit, Key: key, Cost: cost, HasCost: true}
+	args, err := decision.ArgsOf(keys)
+	if err == nil {
+		err = s.decisions.Parse(&req, args)
+	}
+	if err != nil {
+		return "", err
+	}
+	res, err := s.decide(&req)
+	if err != nil {
+		return "", err
+	}
+	if s.setRateLimit(answer, res); res.Allowed {
+		return "", nil
+	}
+	return res.Tightest().Limit.Name, nil
+}
+
+// TakeWords is POST /v1/take, with the words of a Redis command.
+//
+// Deprecated: use node.Node.Decide.
+func (s *API) TakeWords(name string, words []string) (asks []limiter.Ask, ok bool, err error) {
+	res, err := s.decideWords(decision.Take, name, words)
+	return res.Asks(), res.Allowed, err
+}
+
+// ChargeWords is POST /v1/charge, with the words of a Redis command.
+//
+// Deprecated: use limiter.Limiter.ChargeTogether.
+func (s *API) ChargeWords(name string, words []string) ([]limiter.Ask, error) {
+	res, err := s.decideWords(decision.Charge, name, words)
+	return res.Asks(), err
+}
+
+// ReserveWords is POST /v1/reserve, with the words of a Redis command. Without an id, a limit denies.
+//
+// Deprecated: use reserve.Reservations.ReserveTogether.
+func (s *API) ReserveWords(name string, words []string) (id string, asks []limiter.Ask, err error) {
+	res, err := s.decideWords(decision.Reserve, name, words)
+	return res.ID, res.Asks(), err
+}
+
+// SettleWords is POST /v1/settle, with the words of a Redis command.
+//
+// Deprecated: use reserve.Reservations.SettleTogether.
+func (s *API) SettleWords(id string, words []string) error {
+	args, err := decision.Pairs(words)
+	if err == nil {
+		_, err = s.decisions.Settle(id, args)
+	}
+	return err
+}
+
+// RenewWords is POST /v1/renew, with the words of a Redis command. It returns the new id.
+//
+// Deprecated: use reserve.Reservations.Renew.
+func (s *API) RenewWords(id string, words []string) (string, error) {
+	args, err := decision.Pairs(words)
+	if err != nil {
+		return "", err
+	}
+	out, err := s.decisions.Renew(id, args)
+	return out.ID, err
+}
+
+func (s *API) decideWords(op decision.Op, name string, words []string) (*decision.Result, error) {
+	req := decision.Request{Op: op, Name: name}
+	if err := s.decisions.ParseWords(&req, words); err != nil {
+		return new(decision.Result), err
+	}
+	return s.decide(&req)
+}
+
+// decide returns an empty result with an error.
+func (s *API) decide(req *decision.Request) (*decision.Result, error) {
+	res := new(decision.Result)
+	err := s.decisions.Do(req, res)
+	if err == nil {
+		err = res.Err()
+	}
+	if err != nil {
+		return new(decision.Result), err
+	}
+	return res, nil
+}

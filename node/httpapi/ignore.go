@@ -1,0 +1,104 @@
+package httpapi
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+)
+
+// The first release ignored the body of a take, a credit, a reservation and a settlement, so programs send anything in it. These routes read
+// the fields that they know and report the rest.
+
+// bodyRules says what a route reads from a body.
+type bodyRules struct {
+	route   string
+	known   []string
+	amounts [][]string // the query gives the amount if it has one name of each list
+	check   func(decision.Args) error
+	ignored []string // parameters of the query that have no effect
+}
+
+// wholeBody stands for content without a name in X-RateLimit-Ignored.
+const wholeBody = "(body)"
+
+// maxIgnored is how many names X-RateLimit-Ignored lists.
+const maxIgnored = 16
+
+// addBody returns the query's parameters with the known fields of the body. The query wins where both have a name. A malformed body or an
+// invalid known field is an error unless the query gives the amount, because the request could be undercounted.
+func (s *API) addBody(w http.ResponseWriter, r *http.Request, query decision.Args, rules bodyRules) (decision.Args, error) {
+	body, err := readBody(w, r)
+	if err != nil {
+		return nil, err
+	}
+	args, ignored := slices.Clone(query), rules.ignored
+	ignore := func(name string) {
+		if len(ignored) < maxIgnored && !slices.Contains(ignored, name) {
+			ignored = append(ignored, name)
+		}
+	}
+	var invalid error
+	malformed := eachBodyField(r.Header.Get("Content-Type"), body, func(f field) error {
+		_, inQuery := query.Get(f.name)
+		switch known := decision.HasName(rules.known, f.name); {
+		case !known && f.bare:
+			ignore(wholeBody)
+		case !known || inQuery:
+			ignore(f.name)
+		default:
+			if f.invalid == nil {
+				f.invalid = args.Add(f.name, f.value)
+			}
+			if f.invalid != nil {
+				invalid = cmp.Or(invalid, unreadable(f.invalid, badBody))
+				ignore(f.name)
+			}
+		}
+		return nil
+	})
+	if malformed != nil {
+		ignore(wholeBody)
+	}
+	if len(args) > len(query) {
+		if err := rules.check(args); err != nil {
+			for _, a := range args[len(query):] {
+				ignore(a.Name)
+			}
+			args, invalid = query, cmp.Or(invalid, err)
+		}
+	}
+	if err := cmp.Or(malformed, invalid); err != nil && !givesAmounts(query, rules.amounts) {
+		return nil, err
+	}
+	s.reportIgnored(w, rules.route, ignored)
+	return args, nil
+}
+
+func givesAmounts(query decision.Args, amounts [][]string) bool {
+	for _, names := range amounts {
+		if !slices.ContainsFunc(query, func(a decision.Arg) bool { return decision.HasName(names, a.Name) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// reportIgnored names parameters that had no effect in a response header, and counts the request.
+func (s *API) reportIgnored(w http.ResponseWriter, route string, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	shown := make([]string, min(len(names), maxIgnored))
+	for i := range shown {
+		if shown[i] = names[i]; shown[i] != wholeBody {
+			shown[i] = url.QueryEscape(shown[i][:min(len(shown[i]), 64)])
+		}
+	}
+	w.Header()[api.HeaderIgnored] = []string{strings.Join(shown, ", ")}
+	s.ignored.WithLabelValues(route).Inc()
+}

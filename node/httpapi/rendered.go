@@ -1,0 +1,39 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/headers"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// rendered is what never changes about a limit in force in its answers, and where a check finds its key.
+type rendered struct {
+	limit string // of a take's body: from "limit" up to the key
+	terms string // of a take's body: capacity and refill rate
+	key   caller.Spec
+}
+
+func render(l *limiter.Limit) rendered {
+	f := rendered{
+		limit: `"limit":"` + l.Name + `","key":`, // no quote needs escaping: see limitName
+		terms: fmt.Sprintf(`,"capacity":%s,"refill_rate":%s`,
+			strconv.FormatFloat(l.Capacity.Tokens(), 'f', -1, 64), strconv.FormatFloat(l.Rate.PerSecond(), 'f', -1, 64)),
+		key: caller.ParseSpec(l.Key),
+	}
+	if l.Window != crdt.NoWindow {
+		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"%s"`, l.Window, l.End().UTC().Format(time.RFC3339))
+	}
+	return f
+}
+
+// setRateLimit sets the header fields of a result.
+func (s *API) setRateLimit(h http.Header, res *decision.Result) {
+	headers.Set(h, res, headers.Options{Legacy: s.LegacyHeaders})
+}

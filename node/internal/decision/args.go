@@ -1,0 +1,248 @@
+package decision
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// Args are named arguments as text: the parameters of an HTTP request, or the NAME=VALUE words of a Redis command. Names are
+// case-insensitive.
+type Args []Arg
+
+// Arg is one of Args.
+type Arg struct{ Name, Value string }
+
+const maxArgs = 32
+
+// Get returns the value of an argument.
+func (args Args) Get(name string) (value string, given bool) {
+	for _, a := range args {
+		if strings.EqualFold(a.Name, name) {
+			return a.Value, true
+		}
+	}
+	return "", false
+}
+
+// Value is Get with "" for an argument that is not given.
+func (args Args) Value(name string) string {
+	value, _ := args.Get(name)
+	return value
+}
+
+// Add appends an argument. It rejects a repeated name, as it would be unclear which value counts.
+func (args *Args) Add(name, value string) error {
+	if _, given := args.Get(name); given {
+		return api.Refuse("%.64s stands there twice: write it once", name)
+	}
+	if len(*args) == maxArgs {
+		return api.Refuse("more than %d parameters: leave out what the call does not know", maxArgs)
+	}
+	*args = append(*args, Arg{name, value})
+	return nil
+}
+
+// Only rejects all arguments but the named ones. subject and separator shape the message.
+func (args Args) Only(subject, separator string, names []string) error {
+	for _, a := range args {
+		if !HasName(names, a.Name) {
+			return api.Refuse("%.64s: %s knows %s; %s", a.Name, subject, strings.Join(names, separator), api.DidYouMean(a.Name, slices.Clone(names), "leave it out"))
+		}
+	}
+	return nil
+}
+
+// TTL returns the argument ttl, or its default.
+func (args Args) TTL() (time.Duration, error) {
+	text, given := args.Get("ttl")
+	if !given {
+		return reserve.DefaultTTL, nil
+	}
+	ttl, err := time.ParseDuration(text)
+	if err != nil {
+		return 0, api.Refuse("ttl must be one time with its unit, as in 90s or 5m, of %v to %v (in a renewal, %v)", reserve.MinTTL, reserve.MaxTTL, reserve.MaxRenewal)
+	}
+	return ttl, nil
+}
+
+// HasName tells whether a name is in a list, in any letter case.
+func HasName(names []string, name string) bool {
+	return slices.ContainsFunc(names, func(known string) bool { return strings.EqualFold(known, name) })
+}
+
+// appendNew appends the names that are not in the list yet.
+func appendNew(list []string, names ...string) []string {
+	for _, name := range names {
+		if name != "" && !HasName(list, name) {
+			list = append(list, name)
+		}
+	}
+	return list
+}
+
+func appendAmountNames(names []string, limits []*limiter.Limit) []string {
+	for _, l := range limits {
+		names = appendNew(names, l.Amount)
+	}
+	return names
+}
+
+// ParseTokens reads a whole number of tokens, from least on.
+func ParseTokens(name, text string, least int64) (int64, error) {
+	n, err := strconv.ParseUint(text, 10, 63)
+	if err != nil || int64(n) < least || int64(n) > crdt.MaxUsed {
+		return 0, api.Refuse("%s must be one whole number from %d to %d", name, least, crdt.MaxUsed)
+	}
+	return int64(n), nil
+}
+
+// ParseSize reads the capacity and the refill rate that a caller supplies for a limit.
+func ParseSize(name, capacity, refillRate string) (limit.Size, error) {
+	tokens, err := ParseTokens("capacity", capacity, 0)
+	rate, rateErr := crdt.ParseRate(refillRate)
+	if err != nil || rateErr != nil {
+		return limit.Size{}, api.Refuse("%s takes both numbers from the caller: write capacity=100&refill_rate=10, or refill_rate=600/m", name)
+	}
+	return limit.Size{Capacity: crdt.Milli(tokens) * crdt.Token, Rate: rate}, nil
+}
+
+// CostName returns the name of the argument that gives Request.Cost.
+func (op Op) CostName() string {
+	if op == Credit || op == TopUp {
+		return "tokens"
+	}
+	return "cost"
+}
+
+// AmountNames returns the names of the amounts that a limit or group counts.
+func (s *Service) AmountNames(name string) []string {
+	return appendAmountNames(nil, s.Limiter.Named(name))
+}
+
+// ArgNames returns the arguments that Parse accepts for a request.
+func (s *Service) ArgNames(req *Request) []string {
+	limits, names := s.Limiter.Named(req.Name), make([]string, 0, 8)
+	if req.Key == "" && req.Source == nil {
+		names = appendKeyNames(names, limits)
+	}
+	names = appendNew(names, req.Op.CostName())
+	switch req.Op {
+	case Reserve:
+		names = appendNew(names, "ttl")
+	case Read: // so that the URL of any other operation can be read
+		names = appendNew(names, "tokens", "ttl", "capacity", "refill_rate")
+	}
+	names = appendAmountNames(names, limits)
+	if slices.ContainsFunc(limits, (*limiter.Limit).Sized) {
+		names = appendNew(names, "capacity", "refill_rate")
+	}
+	return names
+}
+
+// Parse completes a request that has its Op, its Name and perhaps its Key. It rejects unknown arguments: a cost that does not arrive is a
+// limit that does not hold.
+func (s *Service) Parse(req *Request, args Args) (err error) {
+	limits := s.Limiter.Named(req.Name)
+	if len(args) == 0 || limits == nil { // Do reports an unknown name, which matters more
+		return nil
+	}
+	subject, separator := req.Name, ", "
+	if req.Key != "" {
+		subject, separator = "this call", " and "
+	}
+	if err := args.Only(subject, separator, s.ArgNames(req)); err != nil {
+		return err
+	}
+	var keyRoom, amountRoom [8]string
+	keys, amounts := appendKeyNames(keyRoom[:0], limits), appendAmountNames(amountRoom[:0], limits)
+	for _, a := range args {
+		if req.Key == "" && req.Source == nil && HasName(keys, a.Name) {
+			req.Keys = append(req.Keys, a)
+		}
+		switch name := strings.ToLower(a.Name); {
+		case HasName(amounts, name):
+			var n int64
+			n, err = ParseTokens(name, a.Value, 0)
+			req.Amounts = append(req.Amounts, Amount{name, n})
+		case name == req.Op.CostName() && req.Op != Read:
+			req.Cost, err = ParseTokens(name, a.Value, req.Op.leastCost())
+			req.HasCost = true
+		case name == "ttl" && req.Op == Reserve:
+			if req.TTL, err = args.TTL(); err == nil {
+				err = reserve.CheckTTL(req.TTL)
+			}
+		case (name == "capacity" || name == "refill_rate") && slices.ContainsFunc(limits, (*limiter.Limit).Sized):
+			req.Size, err = ParseSize(req.Name, args.Value("capacity"), args.Value("refill_rate"))
+			req.HasSize = true
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// leastCost is 0 for a charge, whose request may have been counted already.
+func (op Op) leastCost() int64 {
+	if op == Charge {
+		return 0
+	}
+	return 1
+}
+
+// ParseWords is Parse for the words of a command, such as org=acme tokens=900. A word is NAME=VALUE only if the name is known. Otherwise it is
+// the key.
+func (s *Service) ParseWords(req *Request, words []string) error {
+	if s.Limiter.Named(req.Name) == nil {
+		return s.notALimit(req.Name)
+	}
+	var args Args
+	names := s.ArgNames(req)
+	for _, word := range words {
+		switch name, value, named := strings.Cut(word, "="); {
+		case named && HasName(names, name):
+			if err := args.Add(name, value); err != nil {
+				return err
+			}
+		case req.Key == "":
+			req.Key = word
+		default:
+			return api.Refuse("%.64q: %s has a key already; it knows %s", word, req.Name, strings.Join(names, ", "))
+		}
+	}
+	return s.Parse(req, args)
+}
+
+// Pairs reads words that are all NAME=VALUE.
+func Pairs(words []string) (args Args, err error) {
+	for _, word := range words {
+		name, value, named := strings.Cut(word, "=")
+		if !named {
+			return nil, api.Refuse("%.64q: write NAME=VALUE, as in used=812", word)
+		}
+		if err := args.Add(name, value); err != nil {
+			return nil, err
+		}
+	}
+	return args, nil
+}
+
+// ArgsOf returns the entries of maps as arguments.
+func ArgsOf(maps ...map[string]string) (args Args, err error) {
+	for _, values := range maps {
+		for name, value := range values {
+			if err := args.Add(name, value); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return args, nil
+}

@@ -1,0 +1,97 @@
+package decision
+
+import (
+	"slices"
+	"strings"
+	"unsafe"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// price applies the caller's size to one limit, sets its cost, and compares the two.
+func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
+	if a.Limit.Sized() {
+		if err := s.size(req, res, a); err != nil {
+			return err
+		}
+	}
+	if a.Cost, err = req.costOf(a.Limit, res.Asks()); err != nil {
+		return err
+	}
+	if req.Op.takes() && !a.Blocked && !a.Exempt && max(1, a.Cost) > a.Limit.Capacity.Whole() {
+		b := s.Bucket(a.Limit, a.Key)
+		a.Level, a.TooLarge = b.Level, max(1, a.Cost) > (a.Limit.Capacity+b.ToppedUp).Whole()
+	}
+	return nil
+}
+
+// size gives a limit the caller's capacity and rate, and replaces the customer's key by that of the bucket for this rate.
+func (s *Service) size(req *Request, res *Result, a *limiter.Ask) error {
+	customer, l := a.Key, a.Limit.Clamped(limit.Size{Capacity: crdt.MaxCapacity})
+	switch {
+	case req.HasSize && req.Clamp:
+		l = l.Clamped(req.Size)
+	case req.HasSize:
+		var err error
+		if l, err = l.In(req.Size); err != nil {
+			return err
+		}
+	}
+	start := len(res.keys)
+	res.keys = limit.AppendSized(res.keys, customer, l.Rate)
+	a.Limit, a.Key = l, unsafe.String(&res.keys[start], len(res.keys)-start) // not overwritten until res is reused
+	if req.Op == Read && !req.HasSize {
+		return s.needsSize(l, customer)
+	}
+	return nil
+}
+
+// needsSize rejects a read without a size if the customer has used tokens at another rate. The default bucket would look unused.
+func (s *Service) needsSize(largest *limiter.Limit, customer string) error {
+	for _, rate := range largest.Rates() {
+		l := largest.Clamped(limit.Size{Capacity: largest.Capacity, Rate: rate})
+		if l.Rate == largest.Rate {
+			continue
+		}
+		if used := s.Limiter.LookAt(l, l.SizedKey(customer)).Used; used > 0 {
+			return api.Refuse("callers size %s, and this key has %v tokens used at a refill rate of %v: to read that bucket, add capacity=N and refill_rate=%v",
+				l.Name, used.Tokens(), rate, rate)
+		}
+	}
+	return nil
+}
+
+// costOf returns what a request costs one of its limits.
+func (req *Request) costOf(l *limiter.Limit, all []limiter.Ask) (int64, error) {
+	switch {
+	case l.InFlight && req.Op != Reserve && req.Op != Read:
+		return 0, l.MustGiveBack()
+	case l.InFlight:
+		return 1, nil
+	case req.Missing == MissingIsCost:
+		return req.cost(), nil
+	case l.Amount == "" && req.Op == Credit && slices.ContainsFunc(all, func(a limiter.Ask) bool { return a.Limit.Amount != "" }):
+		return 0, nil // a credit of amounts gives back no requests
+	case l.Amount == "":
+		return req.cost(), nil
+	}
+	at := slices.IndexFunc(req.Amounts, func(a Amount) bool { return strings.EqualFold(a.Name, l.Amount) })
+	switch {
+	case req.HasCost && (req.Op == Credit || req.Op == TopUp) && (at >= 0 || len(all) > 1):
+		return 0, api.Refuse("tokens: %s counts %s; leave it out", req.Name, l.Amount)
+	case at >= 0:
+		return req.Amounts[at].Value, nil
+	case req.HasCost && len(all) == 1:
+		return req.Cost, nil
+	case req.Missing == MissingIsZero || req.Op == Credit || req.Op == Read:
+		return 0, nil
+	}
+	return 0, missingAmount(l.Amount)
+}
+
+func missingAmount(name string) error {
+	return api.Refuse("%s is missing: write %s=…, 0 if there was none", name, name)
+}

@@ -1,0 +1,82 @@
+package decision
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Op is what a request does.
+type Op uint8
+
+// Only Take and Reserve can be denied.
+const (
+	Take    Op = iota
+	Reserve    // take an estimate that is settled later
+	Charge     // count usage that has happened, whatever is left
+	Credit     // give tokens back
+	TopUp      // allow more of a quota until its window ends
+	Read       // change nothing
+)
+
+func (op Op) String() string {
+	return [...]string{"take", "reserve", "charge", "credit", "topup", "buckets"}[op]
+}
+
+func (op Op) takes() bool { return op == Take || op == Reserve }
+
+// Request is an operation on a limit, or on all limits of a group.
+type Request struct {
+	Op   Op
+	Name string // of the limit or group
+
+	// The customer, in one of three ways.
+	Key    string    // one key for all limits, with its parts joined by |
+	Keys   Args      // the parts, by the names that the config gives them
+	Source KeySource // where a proxy's request has them
+
+	Cost    int64 // requests; for a single limit that counts an amount, it may stand for that amount
+	HasCost bool  // otherwise the cost is 1
+	Amounts []Amount
+	Missing Missing
+
+	Size    limit.Size // for limits that the caller sizes
+	HasSize bool       // otherwise they have their configured maximum
+	Clamp   bool       // a size above that maximum is reduced to it, instead of being an error
+
+	TTL time.Duration // of a reservation; 0: reserve.DefaultTTL
+
+	// Example shows, in the syntax of the front end, how to name these keys. It is used in errors, and may be nil.
+	Example func(op Op, name string, keys []string) string
+}
+
+// Amount is how much a request uses of something that limits count, such as tokens or money.
+type Amount struct {
+	Name  string
+	Value int64
+}
+
+// Missing says what a limit costs whose amount a request does not give.
+type Missing uint8
+
+// A credit or a read always treats a missing amount as 0.
+const (
+	MissingIsError Missing = iota
+	MissingIsZero          // nothing is taken, but a token must be left: proxies and middleware do not know amounts in advance
+	MissingIsCost          // Envoy has one number for all limits
+)
+
+// KeySource finds a limit's key in a request that a proxy describes.
+type KeySource interface {
+	// Key returns the normalized key, and its parts if they cannot be recovered by splitting it. The key has to stay valid while the Result
+	// is in use; nothing keeps it longer.
+	Key(l *limiter.Limit) (key string, parts []string, err error)
+}
+
+func (req *Request) cost() int64 {
+	if req.HasCost {
+		return req.Cost
+	}
+	return 1
+}

@@ -1,0 +1,82 @@
+package decision
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+func (s *Service) reserve(req *Request, res *Result) error {
+	asks, group := res.Asks(), ""
+	if asks[0].Limit.Name != req.Name {
+		group = req.Name
+	}
+	out, err := s.Reservations.ReserveScreened(group, asks, cmp.Or(req.TTL, reserve.DefaultTTL))
+	if err != nil {
+		return err
+	}
+	res.ID, res.Expires = out.ID, out.Expires
+	res.conclude(out.ID != "")
+	return nil
+}
+
+// Settle replaces the estimates of a reservation by what was used. It returns one part for each limit that was reserved. Arguments that none
+// of these limits counts are ignored: the config may have changed during the call.
+func (s *Service) Settle(id string, used Args) ([]reserve.Settled, error) {
+	return s.Reservations.SettleTogether(id, s.usedBy(id, used))
+}
+
+// Renew settles what was used so far, and reserves the rest of the estimate under a new id, for the argument ttl.
+func (s *Service) Renew(id string, used Args) (reserve.Reserved, error) {
+	ttl, err := used.TTL()
+	if err != nil {
+		return reserve.Reserved{}, err
+	}
+	return s.Reservations.Renew(id, ttl, s.usedBy(id, used))
+}
+
+// UsageNames returns, for each limit of a reservation that needs to know what was used, the arguments that can say so.
+func (s *Service) UsageNames(id string) (all [][]string) {
+	for _, l := range s.Reservations.ReservedOn(id) {
+		if names := s.usageNames(id, l); names != nil {
+			all = append(all, names)
+		}
+	}
+	return all
+}
+
+// usageNames is UsageNames for one limit, as it was reserved. The limit is nil if this node has not heard of the reservation.
+func (s *Service) usageNames(id string, l *limiter.Limit) (names []string) {
+	if !strings.Contains(id, ".") { // not a group's
+		names = append(names, "used")
+	}
+	switch {
+	case l == nil:
+		return append(names, s.Limiter.Amounts()...)
+	case l.InFlight:
+		return nil
+	}
+	return appendAmountNames(names, []*limiter.Limit{l, cmp.Or(s.Limiter.Find(l.Name), l)}) // the amount may have a new name
+}
+
+func (s *Service) usedBy(id string, used Args) func(l *limiter.Limit) (int64, error) {
+	return func(l *limiter.Limit) (int64, error) {
+		names := s.usageNames(id, l)
+		for _, name := range names {
+			if text, given := used.Get(name); given {
+				return ParseTokens(name, text, 0)
+			}
+		}
+		switch {
+		case names == nil:
+			return 0, nil
+		case names[0] != "used":
+			return 0, missingAmount(names[0])
+		}
+		return 0, api.Refuse("used must be one whole number from 0 to %d: how many tokens it really took, as in ?used=812", crdt.MaxUsed)
+	}
+}

@@ -1,0 +1,152 @@
+package decision
+
+import (
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Result is the outcome of a request. It may be reused for the next request, which saves its allocations.
+type Result struct {
+	Allowed bool
+	Reason  api.Reason // why not
+
+	Customer  string // who is blocked, such as org=acme; also set for operations that a block does not stop
+	BlockNote string // what the operator wrote
+
+	ID      string // of a reservation that was allowed
+	Expires time.Time
+
+	Buckets []limiter.Bucket // for each of Asks, after a charge, a top-up or a read
+
+	one  [1]limiter.Ask // most requests have one limit
+	many []limiter.Ask
+	n    int
+	keys []byte // storage keys of sized limits
+}
+
+// Asks returns what each limit decided.
+func (r *Result) Asks() []limiter.Ask {
+	if r.n <= 1 {
+		return r.one[:r.n]
+	}
+	return r.many
+}
+
+// reset makes room for n limits.
+func (r *Result) reset(n int) {
+	*r = Result{n: n, many: r.many, keys: r.keys[:0]}
+	if n > 1 {
+		r.many = slices.Grow(r.many[:0], n)[:n]
+		clear(r.many)
+	}
+}
+
+// Of returns the result for a decision that a Limiter has made.
+func Of(a limiter.Ask) (r Result) {
+	r.n, r.one[0] = 1, a
+	r.conclude(a.Allowed)
+	return r
+}
+
+// Join returns a result with the limits of all parts. It is allowed if they all are.
+func Join(parts []Result) (all Result) {
+	n, allowed := 0, true
+	for i := range parts {
+		n += parts[i].n
+	}
+	all.reset(n)
+	rest := all.Asks()
+	for i := range parts {
+		p := &parts[i]
+		rest = rest[copy(rest, p.Asks()):]
+		allowed = allowed && (p.Allowed || p.n == 0)
+		if all.Customer == "" && slices.ContainsFunc(p.Asks(), func(a limiter.Ask) bool { return a.Blocked }) {
+			all.Customer, all.BlockNote = p.Customer, p.BlockNote
+		}
+	}
+	all.conclude(allowed)
+	return all
+}
+
+func (r *Result) noteBlock(c crdt.Customer) {
+	if r.Customer == "" {
+		r.Customer, r.BlockNote = c.Name, c.Blocked
+	}
+}
+
+// conclude sets the outcome. The reason stays empty if none of this result's own limits denies.
+func (r *Result) conclude(allowed bool) {
+	if r.Allowed, r.Reason = allowed, ""; !allowed && r.n > 0 {
+		r.Reason = ReasonOf(r.Tightest())
+	}
+}
+
+// ReasonOf returns why one limit denies, or "" if it does not.
+func ReasonOf(a *limiter.Ask) api.Reason {
+	switch {
+	case a.Allowed:
+		return ""
+	case a.Blocked:
+		return api.ReasonBlocked
+	case a.TooLarge:
+		return api.ReasonExceedsCapacity
+	}
+	return api.ReasonRateLimited
+}
+
+// Tightest returns the limit that a response is about: see limiter.Tightest. If all are in shadow mode it is the first, as the caller asked
+// for it by name.
+func (r *Result) Tightest() *limiter.Ask { return &r.Asks()[r.TightestIndex()] }
+
+// TightestIndex returns where Tightest is in Asks and Buckets.
+func (r *Result) TightestIndex() int {
+	if asks := r.Asks(); len(asks) > 1 {
+		t := limiter.Tightest(asks)
+		for i := range asks {
+			if &asks[i] == t {
+				return i
+			}
+		}
+	}
+	return 0
+}
+
+// Err returns a block or a cost above the capacity as an *api.Refusal, for the front ends that encode these denials as errors. Otherwise it
+// returns nil.
+func (r *Result) Err() error {
+	switch r.Reason {
+	case api.ReasonBlocked:
+		return api.Blocked(r.Customer, r.BlockNote)
+	case api.ReasonExceedsCapacity:
+		a := r.Tightest()
+		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Capacity.Whole())
+	}
+	return nil
+}
+
+// Warning is a limit whose usage has passed a warn_at threshold.
+type Warning struct {
+	Limit   string
+	Percent int // the highest threshold that was passed
+}
+
+// Warnings returns the warnings of an allowed request, one for each limit that is not in shadow mode.
+func (r *Result) Warnings() (all []Warning) {
+	asks := r.Asks()
+	for i := range asks {
+		a := &asks[i]
+		if !r.Allowed || a.Limit.WarnAt == 0 || a.Limit.Shadow || !a.Warns() {
+			continue
+		}
+		at := slices.IndexFunc(all, func(w Warning) bool { return w.Limit == a.Limit.Name })
+		if at < 0 {
+			at, all = len(all), append(all, Warning{Limit: a.Limit.Name})
+		}
+		all[at].Percent = max(all[at].Percent, int(a.WarnsAt()))
+	}
+	return all
+}

@@ -1,0 +1,234 @@
+// Package decision is the one path from a request to a rate limit decision. Every front end parses its protocol into a Request, calls the
+// Service, and encodes the Result. None of them applies a rule.
+//
+//	resolve     the name to a limit, or to the limits of a group
+//	normalize   the key, as each limit counts it                        key.go
+//	block       a blocked customer is denied, whatever follows
+//	exempt      an exempt address is allowed, and nothing is taken
+//	capacity    that of the customer's plan, or the caller's size
+//	cost        requests or an amount; above the capacity it is denied  cost.go
+//	take        from all limits or from none                            limiter.Limiter.Draw
+//	count       the result, for each limit                              the same
+//
+// A denial is a Result with a reason. An error means that the request was invalid, or that this node cannot serve it now; nothing was taken
+// or counted then.
+//
+// args.go parses the named arguments that HTTP and Redis share, and reservation.go settles and renews.
+package decision
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// Service makes decisions. It has no state of its own, and is safe for concurrent use.
+type Service struct {
+	Limiter      *limiter.Limiter
+	Reservations *reserve.Reservations // may be nil for a front end that only takes, charges and credits
+}
+
+// Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
+func (s *Service) Do(req *Request, res *Result) error {
+	if l := s.Limiter.Find(req.Name); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) {
+		key, _, err := req.keyFor(l, nil)
+		if err != nil {
+			return err
+		}
+		res.reset(1)
+		a := &res.one[0]
+		if a.Limit, a.Cost, a.Key = l, req.cost(), key; s.Limiter.TryTake(&a.Decision, key) { // the fast path
+			if a.Blocked {
+				res.noteBlock(a.Limit.Customer(key))
+			}
+			res.conclude(a.Allowed)
+			return nil
+		}
+	}
+	if err := s.Prepare(req, res); err != nil {
+		return err
+	}
+	return s.Execute(req, res)
+}
+
+// TakeOne is Do for one limit and one key, with the errors of Result.Err. It spares Go callers the Request and the Result, which take as long
+// to set up as a quarter of the take.
+func (s *Service) TakeOne(name, key string, cost int64) (d limiter.Decision, err error) {
+	d.Limit, d.Cost = s.Limiter.Find(name), cost
+	switch l := d.Limit; {
+	case l == nil:
+		return limiter.Decision{}, s.notALimit(name)
+	case !isNormal(l, key) || !s.Limiter.TryTake(&d, key):
+		return s.takeOneSlowly(name, key, cost)
+	case d.Blocked:
+		return d, l.Blocked(key)
+	}
+	return d, nil
+}
+
+func (s *Service) takeOneSlowly(name, key string, cost int64) (limiter.Decision, error) {
+	switch {
+	case key == "":
+		return limiter.Decision{}, api.Refuse("the key is empty: name what is limited, as in /v1/take/%s/alice", name)
+	case cost < 1 || cost > crdt.MaxUsed:
+		return limiter.Decision{}, api.Refuse("the amount must be a whole number of tokens from 1 to %d, not %d", crdt.MaxUsed, cost)
+	}
+	var res Result
+	if err := s.Do(&Request{Name: name, Key: key, Cost: cost, HasCost: true}, &res); err != nil {
+		return limiter.Decision{}, err
+	}
+	return res.Tightest().Decision, res.Err()
+}
+
+// Prepare applies all steps before the take, and overwrites res. It changes nothing else, so a front end can validate several requests before
+// it executes any.
+func (s *Service) Prepare(req *Request, res *Result) error {
+	limits, err := s.resolve(req)
+	if err != nil {
+		return err
+	}
+	res.reset(len(limits))
+	asks := res.Asks()
+	for i, l := range limits {
+		var room [maxKeyParts]string
+		key, parts, err := req.keyFor(l, room[:0])
+		if err != nil {
+			return err
+		}
+		a := &asks[i]
+		a.Key = key
+		if a.Limit, a.Blocked = l.ForCustomer(parts); a.Blocked {
+			res.noteBlock(a.Limit.CustomerOf(parts))
+		}
+		a.Exempt = !a.Blocked && l.ExemptsCustomer(parts)
+	}
+	for i := range asks {
+		a := &asks[i]
+		if err := s.price(req, res, a); err != nil {
+			if res.Customer == "" || !req.Op.takes() {
+				return err
+			}
+			a.Exempt = !a.Blocked // skip this limit: an error would let a blocked customer pass where the caller fails open
+		}
+	}
+	return nil
+}
+
+// resolve returns the limits that a request is about.
+func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
+	limits := s.Limiter.Named(req.Name)
+	if limits == nil {
+		return nil, s.notALimit(req.Name)
+	}
+	settles := func(l *limiter.Limit) bool { return l.Amount != "" || l.InFlight }
+	if isGroup(req, limits) && (req.Op == TopUp || req.Op == Reserve && !slices.ContainsFunc(limits, settles)) {
+		return nil, s.notALimit(req.Name)
+	}
+	for _, l := range limits {
+		if err := l.Unsupported(); err != nil {
+			return nil, err
+		}
+		if req.Op == Charge {
+			if err := s.Limiter.MayCharge(l); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if err := req.checkNames(limits); err != nil {
+		return nil, err
+	}
+	if inFlight := func(l *limiter.Limit) bool { return l.InFlight }; req.Op == Charge || req.Op == Credit {
+		if others := slices.DeleteFunc(slices.Clone(limits), inFlight); len(others) > 0 { // the call has ended, and holds no slot
+			return others, nil
+		}
+	}
+	return limits, nil
+}
+
+func isGroup(req *Request, limits []*limiter.Limit) bool { return limits[0].Name != req.Name }
+
+// notALimit returns the error for the name of a group where one limit is needed, or for an unknown name.
+func (s *Service) notALimit(name string) error {
+	var members []string
+	for _, l := range s.Limiter.Named(name) {
+		members = append(members, l.Name)
+	}
+	if members == nil {
+		return fmt.Errorf("%w %.64q: GET /v1/limits lists those in force", limiter.ErrUnknownLimit, name)
+	}
+	return api.Refuse("%q is a group, and this takes one limit: write %s", name, strings.Join(members, " or "))
+}
+
+// Execute carries out a request that Prepare has accepted.
+func (s *Service) Execute(req *Request, res *Result) error {
+	asks := res.Asks()
+	switch req.Op {
+	case Take:
+		res.conclude(s.Limiter.Draw(asks))
+		return nil
+	case Reserve:
+		return s.reserve(req, res)
+	case Charge:
+		for i := range asks {
+			if a := &asks[i]; !a.Exempt {
+				s.Limiter.Adjust(a.Limit.Name, a.Key, a.Cost)
+			}
+		}
+	case TopUp:
+		if err := s.Limiter.TopUp(asks[0].Limit, asks[0].Key, asks[0].Cost); err != nil {
+			return err
+		}
+	}
+	res.Allowed = true
+	for i := range asks { // a block does not stop these operations
+		asks[i].Allowed, asks[i].Blocked = true, false
+		if req.Op == Credit {
+			s.Limiter.CreditTo(&asks[i].Decision, asks[i].Key)
+		}
+	}
+	if req.Op != Credit {
+		s.Refresh(res)
+	}
+	return nil
+}
+
+// TakeAll executes several prepared takes as one: all are allowed, or none takes anything. It returns the result of the whole.
+func (s *Service) TakeAll(parts []Result) Result {
+	all := Join(parts)
+	asks := all.Asks()
+	all.conclude(s.Limiter.Draw(asks))
+	for i := range parts {
+		p := &parts[i]
+		asks = asks[copy(p.Asks(), asks):]
+		if p.conclude(all.Allowed); p.Reason == "" {
+			p.Reason = all.Reason
+		}
+	}
+	return all
+}
+
+// Refresh reads the buckets of a result, and updates what is left and how long to wait.
+func (s *Service) Refresh(res *Result) {
+	asks := res.Asks()
+	res.Buckets = make([]limiter.Bucket, len(asks))
+	for i := range asks {
+		a := &asks[i]
+		res.Buckets[i] = s.Bucket(a.Limit, a.Key)
+		a.Level = res.Buckets[i].Level
+		s.Limiter.Waits(&a.Decision)
+	}
+}
+
+// Bucket reads one bucket. A concurrency limit has none, so its running calls are shown as used tokens.
+func (s *Service) Bucket(l *limiter.Limit, key string) limiter.Bucket {
+	if !l.InFlight {
+		return s.Limiter.LookAt(l, key)
+	}
+	running := crdt.Milli(s.Reservations.Reserved(l, key)) * crdt.Token
+	return limiter.Bucket{Limit: l, Level: crdt.Milli(s.Limiter.MaxInFlight(l))*crdt.Token - running, Used: running}
+}

@@ -1,0 +1,156 @@
+package reserve
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// SettleTogether records what a reservation has really used: of each limit that has a part in it, or of the one that it is for. used says how
+// much; its limit is nil if this node has not heard of the reservation. Either all is recorded, or nothing. The same again
+// changes nothing. The error is an *api.Refusal.
+func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
+	now := r.Wall().Unix()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	parts, err := r.parts(id, now, used)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range parts {
+		if before, again := p.usedBefore(); again && before != p.used {
+			r.counts.contradicted.Add(1)
+			return nil, r.settledBefore(p.rec, before, p.used)
+		}
+	}
+	if len(r.byID)+len(parts) > r.bounds.all {
+		r.counts.full.Add(1)
+		return nil, errFull
+	}
+	out := make([]Settled, len(parts))
+	for i, p := range parts {
+		rec := r.getOrCreate(p.id, now, false, r.bounds)
+		if rec == nil {
+			r.counts.full.Add(1)
+			return nil, errFull
+		}
+		_, again := rec.Used()
+		if again {
+			r.counts.repeated.Add(1)
+		} else {
+			r.counts.settled.Add(1)
+			r.end(rec, p.used, now)
+		}
+		out[i] = Settled{ID: idText(p.id), Known: rec.Known(), Estimate: rec.Estimate, Used: p.used, Again: again, Applied: rec.Known() && rec.Target(now) == rec.Net()}
+	}
+	return out, nil
+}
+
+// ReservedOn returns the limits that SettleTogether would ask about for an id, or none if the id is invalid.
+func (r *Reservations) ReservedOn(id string) (limits []*limiter.Limit) {
+	now := r.Wall().Unix()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, _ = r.parts(id, now, func(l *limiter.Limit) (int64, error) { // SettleTogether reports the error
+		limits = append(limits, l)
+		return 0, nil
+	})
+	return limits
+}
+
+// end records what a reservation has used, and brings its bucket to that.
+func (r *Reservations) end(rec *reservation, used, now int64) {
+	if rec.Settle(used) {
+		r.touch(rec, false)
+		r.note(rec, r.local())
+		r.review(rec, now)
+	}
+}
+
+// part is one limit's share in a reservation that a client names.
+type part struct {
+	limit string // "": there is no group
+	id    reservations.ID
+	rec   *reservation // nil: this node has not heard of it
+	used  int64
+
+	reservedOn *limiter.Limit // see reservation.limit
+}
+
+func (p *part) usedBefore() (tokens int64, settled bool) {
+	if p.rec == nil {
+		return 0, false
+	}
+	return p.rec.Used()
+}
+
+// parts is what a client's id stands for, and how much each has used. Caller holds mu.
+func (r *Reservations) parts(id string, now int64, used func(l *limiter.Limit) (int64, error)) ([]part, error) {
+	_, group, _ := strings.Cut(id, ".")
+	base, err := r.parseID(id, now)
+	if err != nil {
+		return nil, err
+	}
+	parts := []part{r.partAt(base, "", nil)}
+	if group != "" {
+		if parts = r.groupParts(base, group); len(parts) == 0 {
+			return nil, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: there is no group " + group + " any more; its estimates are given back when they end"}
+		}
+	}
+	for i := range parts {
+		p := &parts[i]
+		if group != "" && (p.reservedOn == nil || !hasPart(group, p.reservedOn)) {
+			p.used = p.rec.Cost // this process never knew the name of its amount, so the estimate stands
+			continue
+		}
+		if p.used, err = used(p.reservedOn); err != nil {
+			return nil, err
+		}
+		if p.used < 0 || p.used > crdt.MaxUsed {
+			return nil, api.Refuse("%d tokens used: write a whole number of 0 to %d", p.used, crdt.MaxUsed)
+		}
+	}
+	return parts, nil
+}
+
+// partAt returns the part with this id. current is its limit in force, if the caller knows it.
+func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter.Limit) part {
+	p := part{limit: limit, id: id, rec: r.byID[id], reservedOn: current}
+	if p.rec != nil && p.rec.Known() {
+		p.reservedOn = cmp.Or(p.rec.limit, r.Takes.Find(p.rec.Limit))
+	}
+	return p
+}
+
+// groupParts returns the parts of a group's reservation, sorted by limit: those that were reserved, whatever the group contains now.
+//
+// A member of the group may have no part here because the part is still on its way from another node, or because the member was added later.
+// The second is assumed if other parts are here, and the limits have changed since the reservation was made.
+func (r *Reservations) groupParts(base reservations.ID, group string) (parts []part) {
+	r.noteLimits()
+	for rec := r.families[family(base[:len(family{})])]; rec != nil; rec = rec.sibling {
+		parts = append(parts, r.partAt(rec.ID, rec.Limit, nil))
+	}
+	if len(parts) == 0 || parts[0].rec.made() > r.limitsChanged {
+		for _, l := range r.Takes.Named(group) {
+			if hasPart(group, l) && !slices.ContainsFunc(parts, func(p part) bool { return p.limit == l.Name }) {
+				parts = append(parts, r.partAt(r.partID(base, group, l.Name), l.Name, l))
+			}
+		}
+	}
+	slices.SortFunc(parts, func(a, b part) int { return strings.Compare(a.limit, b.limit) })
+	return parts
+}
+
+// noteLimits records when other limits came into force. The start of the node counts as such a change. Caller holds mu.
+func (r *Reservations) noteLimits() {
+	if edition := r.Takes.Edition(); edition != r.limits {
+		r.limits, r.limitsChanged = edition, r.Wall().Unix()+1 // another node may have applied them a moment later
+	}
+}
