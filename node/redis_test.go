@@ -75,7 +75,7 @@ func TestCommandsOfTheRedisPort(t *testing.T) {
 		{"CHARGE tokens org=acme tokens=900", "*5 :0 :1000000 :998200 :-1 "},
 		{"SETTLE x used=1", "-ERR "},
 		{"SELECT 0\r\nSELECT 1", "+OK -ERR there is one database, 0 "},
-		{"PING\r\nPING hi\r\nCLIENT ID", "+PONG $2 hi :1 "},
+		{"PING\r\nPING hi\r\nCLIENT ID", "+PONG $2 hi :"},
 		{"SET a b", "-ERR unknown command 'SET': this node knows TAKE, CL.THROTTLE, RESERVE, SETTLE, RENEW and CHARGE "},
 	} {
 		if got := said(t, address, c[0]+"\r\nQUIT\r\n"); !strings.HasPrefix(got, c[1]) || !strings.HasSuffix(got, "+OK ") {
@@ -169,7 +169,7 @@ func TestTheRedisPortAsksForTheToken(t *testing.T) {
 			{"CHARGE per-user alice", "-NOAUTH send AUTH TOKEN"},
 			{"AUTH wrong", "-WRONGPASS"},
 			{"AUTH " + clientsToken + "\r\nCHARGE per-user alice", "+OK *5 "},
-			{"HELLO 3 AUTH default " + clientsToken + "\r\nTAKE per-user alice", "%6 "},
+			{"HELLO 3 AUTH default " + clientsToken + "\r\nTAKE per-user alice", "%7 "},
 		} {
 			if got := said(t, address, c[0]+"\r\nQUIT\r\n"); !strings.HasPrefix(got, c[1]) {
 				t.Errorf("require_token %v, %s: %s\nwant %s", require, c[0], got, c[1])

@@ -200,8 +200,11 @@ func (s *server) serveRedis(ctx context.Context, l net.Listener) error {
 	if s.certs != nil {
 		l = tls.NewListener(l, s.certs.server())
 	}
-	door := &redis.Server{Limiter: s.node.Limiter, Reservations: s.node.Reservations, Gate: s.gate, Address: s.node.cfg.Redis, Timeout: callTimeout, Log: s.log}
-	if err := door.Serve(ctx, l); err != nil {
+	srv := &redis.Server{
+		Limiter: s.node.Limiter, Reservations: s.node.Reservations, Gate: s.gate, Address: s.node.cfg.Redis, Timeout: callTimeout, Log: s.log,
+		Metrics: s.metrics.registry, Panics: s.metrics.panics.WithLabelValues("redis"),
+	}
+	if err := srv.Serve(ctx, l); err != nil {
 		return fmt.Errorf("redis: %w", err)
 	}
 	return nil

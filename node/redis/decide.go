@@ -87,12 +87,7 @@ func (t *session) describe(words [][]byte) {
 			wait = api.Millis(a.RetryAfter)
 		}
 	}
-	const fields = 7
-	if t.third {
-		t.head('%', fields)
-	} else {
-		t.head('*', 2*fields)
-	}
+	t.mapHead(7)
 	number := func(name string, n int64) { t.text(name); t.number(n) }
 	text := func(name, value string) { t.text(name); t.text(value) }
 	number("allowed", allowed)

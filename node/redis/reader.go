@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"strings"
+	"unsafe"
 )
 
 // A command is an array of strings. People may type one in a line instead:
@@ -120,4 +122,21 @@ func (r *reader) fill() error {
 		return nil
 	}
 	return err
+}
+
+// is reports whether a word is name, in any letter case.
+func is(word []byte, name string) bool {
+	return len(word) == len(name) && strings.EqualFold(view(word), name)
+}
+
+// view returns the bytes as a string, without a copy. Code that keeps the string must copy it.
+func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// texts returns a copy of each word.
+func texts(words [][]byte) []string {
+	all := make([]string, len(words))
+	for i, word := range words {
+		all[i] = string(word)
+	}
+	return all
 }

@@ -1,18 +1,27 @@
-// Package redis answers clients of Redis, in the protocol that every language has a fast client for. The words are those of HTTP.
+// Package redis serves rate limit decisions over the Redis protocol (RESP2 and RESP3), so that any Redis client can ask for them.
 //
-//	server.go    connections
-//	commands.go  what a client may say
-//	reader.go    how it says it
+//	server.go       accepts connections
+//	session.go      reads and writes one connection
+//	commands.go     finds, authorizes and runs a command
+//	decide.go       TAKE and the other decision commands
+//	connection.go   HELLO, AUTH and the rest of a client's handshake
+//	transaction.go  MULTI, EXEC and DISCARD
+//	metrics.go      request metrics
+//	reader.go       decodes commands
+//	writer.go       encodes replies
 package redis
 
 import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/httpapi"
@@ -32,14 +41,22 @@ type Server struct {
 	Address string        // that it listens on
 	Timeout time.Duration // for a command that has begun, and for an answer that is not read
 	Log     *slog.Logger
+
+	Metrics prometheus.Registerer // where Serve registers the request metrics; nil: they are not exported
+	Panics  prometheus.Counter    // counts panics in handlers; nil: not counted
 }
 
-// Serve answers until ctx ends. Then it answers what has come, and returns when all connections have ended.
+// Serve accepts connections until ctx ends. Then it answers the commands that it has read, and returns when all connections have ended.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	m, err := newMetrics(s.Metrics)
+	if err != nil {
+		l.Close()
+		return fmt.Errorf("registering metrics: %w", err)
+	}
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	var running sync.WaitGroup
 	defer running.Wait()
-	for {
+	for id := int64(1); ; id++ {
 		c, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return nil
@@ -47,68 +64,25 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		if err != nil {
 			return err
 		}
-		running.Go(func() {
-			defer s.end(c)
-			defer context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) })() // it answers what it has read, and ends
-			s.answer(ctx, c)
-		})
+		t := &session{Server: s, conn: c, peer: c.RemoteAddr().String(), clientID: id, level: s.Gate.Free, metrics: m}
+		running.Go(func() { s.handle(ctx, t) })
 	}
 }
 
-func (s *Server) end(c net.Conn) {
-	if fault := recover(); fault != nil {
-		s.Log.Error("redis: a command failed", "fault", fault, "peer", c.RemoteAddr())
-	}
-	c.Close()
-}
-
-// mostAnswers is how many bytes of answers are collected before they are sent.
-const mostAnswers = 32 << 10
-
-// answer answers one client. All commands that have come are answered with one write.
-func (s *Server) answer(ctx context.Context, c net.Conn) {
-	if shakes, ok := c.(*tls.Conn); ok {
-		if c.SetDeadline(time.Now().Add(s.Timeout)) != nil || shakes.HandshakeContext(ctx) != nil {
+// handle serves one connection and closes it.
+func (s *Server) handle(ctx context.Context, t *session) {
+	c := t.conn
+	defer c.Close()
+	defer func() {
+		if fault := recover(); fault != nil { // outside of a command, so the position in the stream is unknown
+			s.reportPanic(fault, "", t.peer)
+		}
+	}()
+	defer context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) })() // it answers what it has read, and ends
+	if secure, ok := c.(*tls.Conn); ok {
+		if c.SetDeadline(time.Now().Add(s.Timeout)) != nil || secure.HandshakeContext(ctx) != nil {
 			return
 		}
 	}
-	r, t := &reader{src: c}, &session{Server: s, peer: c.RemoteAddr().String(), level: s.Gate.Free}
-	for {
-		words, err := r.next()
-		switch {
-		case err != nil:
-			t.fail(err.Error())
-			t.quit = true
-		case words != nil:
-			if t.answer(words); !t.quit && len(t.out) < mostAnswers {
-				continue
-			}
-		}
-		if len(t.out) > 0 {
-			_ = c.SetWriteDeadline(time.Now().Add(s.Timeout)) // on a closed connection the write fails
-			if _, err := c.Write(t.out); err != nil {
-				return
-			}
-			t.out = t.out[:0]
-		}
-		if t.quit || words == nil && !s.wait(ctx, c, r) {
-			return
-		}
-	}
-}
-
-// wait waits for more. A client may be silent for as long as it likes, but not in the middle of a command.
-func (s *Server) wait(ctx context.Context, c net.Conn, r *reader) bool {
-	until := time.Time{}
-	if r.waiting() {
-		until = time.Now().Add(s.Timeout)
-	}
-	if c.SetReadDeadline(until) != nil || ctx.Err() != nil {
-		return false
-	}
-	err := r.fill()
-	if errors.Is(err, errCommand) {
-		_, _ = c.Write(failure(nil, err.Error())) // it is closed now
-	}
-	return err == nil
+	t.serve(ctx)
 }
