@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -276,18 +275,15 @@ func (r *reader) files(text string) {
 // metrics looks whether a live node of three exports what the documents name. alerts/ looks after its own.
 func (r *reader) metrics(t *testing.T) {
 	t.Helper()
-	resp, err := http.Get("http://127.0.0.1:" + r.ports["9100"] + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var exported []string
-	for _, m := range regexp.MustCompile(`(?m)^(openclaw_\w+?)[{ ]`).FindAllSubmatch(body, -1) {
-		exported = append(exported, string(m[1]))
+	for _, port := range []string{"9100", "9109"} { // the second node has a Redis port
+		resp, err := http.Get("http://127.0.0.1:" + r.ports[port] + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range regexp.MustCompile(`(?m)^(?:# TYPE )?(openclaw_\w+?)[{ ]`).FindAllStringSubmatch(read(t, resp).body, -1) {
+			exported = append(exported, m[1])
+		}
 	}
 	var named []string
 	for _, name := range played {

@@ -2,22 +2,27 @@ package main
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
 )
 
 // redisClient runs the example that the page about the Redis port has for a language. Its program reads lines such as
-// "ann 300", and answers how many of so many calls were allowed. Go has a test of its own: node/redis_test.go.
+// "ann 300", and prints how many of so many calls were allowed, or the error that one of them raised.
 type redisClient struct {
 	language string   // of the block
 	has      []string // a command that succeeds where the library is installed
@@ -35,15 +40,22 @@ func redisClients() []redisClient {
 import sys
 for line in sys.stdin:
     user, calls = line.split()
-    print(sum(allowed(user) for _ in range(int(calls))), flush=True)
+    try:
+        print(sum(allowed(user) for _ in range(int(calls))), flush=True)
+    except Exception as e:
+        print("error:", e, flush=True)
 `},
 		{"js", []string{"node", "-e", "require('ioredis')"}, "node ask.mjs", `EXAMPLE
 import { createInterface } from "node:readline";
 for await (const line of createInterface({ input: process.stdin })) {
   const [user, calls] = line.split(" ");
   let passed = 0;
-  for (let i = 0; i < calls; i++) passed += await allowed(user);
-  console.log(passed);
+  try {
+    for (let i = 0; i < calls; i++) passed += await allowed(user);
+    console.log(passed);
+  } catch (e) {
+    console.log("error:", e.message);
+  }
 }
 `},
 		{"java", []string{"javap", "redis.clients.jedis.RedisClient"}, "java Ask.java", `
@@ -57,8 +69,12 @@ EXAMPLE
     for (Scanner in = new Scanner(System.in); in.hasNext();) {
       String user = in.next();
       int passed = 0;
-      for (int calls = in.nextInt(); calls > 0; calls--) passed += ask.allowed(user) ? 1 : 0;
-      System.out.println(passed);
+      try {
+        for (int calls = in.nextInt(); calls > 0; calls--) passed += ask.allowed(user) ? 1 : 0;
+        System.out.println(passed);
+      } catch (JedisException e) {
+        System.out.println("error: " + e.getMessage());
+      }
     }
   }
 }
@@ -66,86 +82,234 @@ EXAMPLE
 		{"php", []string{"php", "-r", "new Redis;"}, "php ask.php", `<?php
 EXAMPLE
 while (fscanf(STDIN, '%s %d', $user, $calls)) {
-    for ($passed = 0; $calls > 0; $calls--) $passed += allowed($user);
-    echo "$passed\n";
+    try {
+        for ($passed = 0; $calls > 0; $calls--) $passed += allowed($user);
+        echo "$passed\n";
+    } catch (RedisException $e) {
+        echo "error: {$e->getMessage()}\n";
+    }
 }
 `},
 		{"ruby", []string{"ruby", "-rredis", "-e", "0"}, "ruby ask.rb", `EXAMPLE
 $stdout.sync = true
 while line = gets
   user, calls = line.split
-  puts calls.to_i.times.count { allowed?(user) }
+  begin
+    puts calls.to_i.times.count { allowed?(user) }
+  rescue Redis::BaseError => e
+    puts "error: #{e.message}"
+  end
 end
 `},
 	}
 }
 
-// The examples limit. They let requests pass when the node hangs or is down, and go on when it is back.
-func TestExamplesForRedisClients(t *testing.T) {
+// The example for Go, as it stands in REDIS.md.
+var edge = redis.NewClient(&redis.Options{
+	Addr: "127.0.0.1:6379", Password: os.Getenv("OPENCLAW_API_TOKEN"),
+	DialTimeout: 250 * time.Millisecond, ReadTimeout: 250 * time.Millisecond, MaxRetries: -1,
+})
+
+func allowed(ctx context.Context, user string) (bool, error) {
+	reply, err := edge.Do(ctx, "TAKE", "per-user", user).Int64Slice()
+	var network net.Error
+	if errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, redis.ErrPoolTimeout) {
+		return true, nil
+	}
+	return err == nil && reply[0] == 0, err
+}
+
+// example calls an example so many times for a user.
+type example func(user string, calls int) (passed int, err error)
+
+// startExample starts an example with the port at this address, and with a token unless it is empty.
+type startExample func(t *testing.T, address, token string) example
+
+// forEachExample runs a test with the example of each language whose library is installed.
+func forEachExample(t *testing.T, test func(*testing.T, startExample)) {
+	t.Run("go", func(t *testing.T) { test(t, startGoExample) })
 	for _, c := range redisClients() {
 		t.Run(c.language, func(t *testing.T) {
 			t.Parallel()
+			c.require(t)
 			examples := blocks(documents(t)["cmd/openclaw-edge/REDIS.md"], c.language)
 			if len(examples) != 1 {
 				t.Fatalf("%d examples", len(examples))
 			}
-			library, err := filepath.Abs("testdata/redis")
+			test(t, func(t *testing.T, address, token string) example {
+				_, port, _ := net.SplitHostPort(address)
+				cmd := c.command(t, strings.Replace(c.text, "EXAMPLE", strings.Replace(examples[0], "6379", port, 1), 1))
+				if token != "" {
+					cmd.Env = append(cmd.Env, "OPENCLAW_API_TOKEN="+token)
+				}
+				return asker(t, cmd)
+			})
+		})
+	}
+}
+
+// startGoExample replaces the example's client, so tests that use it must not run in parallel.
+func startGoExample(t *testing.T, address, token string) example {
+	options := redis.Options{Addr: address, Password: token, DialTimeout: edge.Options().DialTimeout, ReadTimeout: edge.Options().ReadTimeout, MaxRetries: -1}
+	edge.Close()
+	edge = redis.NewClient(&options)
+	t.Cleanup(func() { edge.Close() })
+	return func(user string, calls int) (passed int, err error) {
+		for range calls {
+			ok, err := allowed(t.Context(), user)
+			if err != nil {
+				return 0, err
+			}
+			if ok {
+				passed++
+			}
+		}
+		return passed, nil
+	}
+}
+
+// require skips the test unless the library is installed.
+func (c redisClient) require(t *testing.T) {
+	has := exec.Command(c.has[0], c.has[1:]...)
+	has.Dir = "testdata/redis"
+	if out, err := has.CombinedOutput(); err != nil {
+		t.Skipf("%s: %v %.200s", strings.Join(c.has, " "), err, out)
+	}
+}
+
+// command returns the command that runs this program text, without a token in its environment.
+func (c redisClient) command(t *testing.T, text string) *exec.Cmd {
+	modules, err := filepath.Abs("testdata/redis/node_modules")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, command := t.TempDir(), strings.Fields(c.run)
+	if err := os.WriteFile(filepath.Join(dir, command[1]), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(modules, filepath.Join(dir, "node_modules")); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
+	cmd.Dir = dir
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "OPENCLAW_API_TOKEN=") })
+	return cmd
+}
+
+const perUserLimit = "limits: [{name: per-user, capacity: 100, refill_rate: 1/h}]"
+
+// startRedisPort starts a node with a Redis port, and returns the address of that port.
+func startRedisPort(t *testing.T, config string) (*process.Node, string) {
+	address := process.FreeAddr(t)
+	return process.Start(t, process.Options{Config: config, Env: []string{"OPENCLAW_REDIS=" + address, "TOKEN_OF_THE_NODE=" + apiToken}}), address
+}
+
+// The examples limit. They let requests pass when the node hangs or is down, and go on when it is back.
+func TestExamplesForRedisClients(t *testing.T) {
+	forEachExample(t, func(t *testing.T, start startExample) {
+		n, address := startRedisPort(t, perUserLimit)
+		call := start(t, address, "")
+		passes := func(user string, calls int) int {
+			t.Helper()
+			passed, err := call(user, calls)
 			if err != nil {
 				t.Fatal(err)
 			}
-			has := exec.Command(c.has[0], c.has[1:]...)
-			has.Dir = library
-			if out, err := has.CombinedOutput(); err != nil {
-				t.Skipf("%s: %v %.200s", strings.Join(c.has, " "), err, out)
-			}
+			return passed
+		}
+		asks := func(user string) {
+			n.Eventually(patience, "is asked", func() bool { return passes(user, 101) < 101 })
+		}
+		asks("early") // some clients connect in the background, and let requests pass until then
+		if passed := passes("ann", 300); passed < 100 || passed > 110 {
+			t.Errorf("%d of 300 passed, want 100", passed)
+		}
+		n.Pause()
+		if passed := passes("ann", 5); passed != 5 {
+			t.Errorf("%d of 5 passed while the node hung", passed)
+		}
+		n.Resume()
+		asks("ann")
+		if passes("bob", 1) != 1 {
+			t.Error("bob got an answer that was for ann")
+		}
+		n.Stop()
+		if passed := passes("ann", 5); passed != 5 {
+			t.Errorf("%d of 5 passed without a node", passed)
+		}
+		n.Restart()
+		asks("ann")
+	})
+}
 
-			address := process.FreeAddr(t)
-			n := process.Start(t, process.Options{
-				Config: "limits: [{name: per-user, capacity: 100, refill_rate: 1/h}]",
-				Env:    []string{"OPENCLAW_REDIS=" + address},
+// An example that took a wrong token or limit name for an outage would let every request pass, unnoticed.
+func TestExamplesForRedisClientsRaiseConfigurationErrors(t *testing.T) {
+	const withToken = "\napi: {token_env: TOKEN_OF_THE_NODE, require_token: true}"
+	forEachExample(t, func(t *testing.T, start startExample) {
+		n, address := startRedisPort(t, "limits: [{name: renamed, capacity: 1, refill_rate: 1}]"+withToken)
+		for token, want := range map[string]string{"": "AUTH TOKEN", "a-wrong-token": "not the token", apiToken: "unknown limit"} {
+			call := start(t, address, token)
+			n.Eventually(patience, fmt.Sprintf("makes the example raise %q", want), func() bool { // some clients connect in the background
+				_, err := call("ann", 1)
+				return err != nil && strings.Contains(err.Error(), want)
 			})
-			_, port, _ := net.SplitHostPort(address)
-			dir, command := t.TempDir(), strings.Fields(c.run)
-			text := strings.Replace(c.text, "EXAMPLE", strings.Replace(examples[0], "6379", port, 1), 1)
-			if err := os.WriteFile(filepath.Join(dir, command[1]), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
+			if passed, err := call("ann", 1); err == nil {
+				t.Errorf("token %q: the second call raised no error, and %d passed", token, passed)
 			}
-			if err := os.Symlink(filepath.Join(library, "node_modules"), filepath.Join(dir, "node_modules")); err != nil {
-				t.Fatal(err)
-			}
-			allowed := asker(t, dir, command)
+		}
+	})
+}
 
-			asks := func(user string) {
-				n.Eventually(patience, "is asked", func() bool { return allowed(user, 101) < 101 })
+// The transactions of client libraries run completely, or take nothing.
+func TestTransactionsOfRedisClients(t *testing.T) {
+	programs := map[string]string{
+		"python": `import redis
+def run(*commands):
+    pipe = redis.Redis(port=6379).pipeline()
+    for command in commands:
+        pipe.execute_command(*command.split())
+    try:
+        return pipe.execute()
+    except redis.ResponseError as e:
+        return str(e)
+print("unknown command" in run("TAKE per-user ann", "TAEK per-user ann"))
+print("exceed 1 MiB" in run(*["TAKE per-user ann"] * 100000))
+replies = run(*["TAKE per-user ann"] * 10000)
+print(len(replies), sum(reply[0] == 0 for reply in replies))
+`,
+		"js": `import { Redis } from "ioredis";
+const edge = new Redis({ port: 6379 });
+function run(commands) {
+  const multi = edge.multi();
+  for (const command of commands) multi.call(...command.split(" "));
+  return multi.exec().catch((e) => e.message);
+}
+console.log((await run(["TAKE per-user ann", "TAEK per-user ann"])).startsWith("EXECABORT"));
+console.log((await run(Array(100000).fill("TAKE per-user ann"))).includes("exceed 1 MiB"));
+const replies = await run(Array(10000).fill("TAKE per-user ann"));
+console.log(replies.length, replies.filter(([, reply]) => reply[0] === 0).length);
+edge.disconnect();
+`,
+	}
+	for _, c := range redisClients() {
+		if programs[c.language] == "" {
+			continue
+		}
+		t.Run(c.language, func(t *testing.T) {
+			c.require(t)
+			_, address := startRedisPort(t, perUserLimit)
+			_, port, _ := net.SplitHostPort(address)
+			out, err := c.command(t, strings.Replace(programs[c.language], "6379", port, 1)).CombinedOutput()
+			if want := "true\ntrue\n10000 100\n"; err != nil || !strings.EqualFold(string(out), want) {
+				t.Errorf("%v\n%s\nwant\n%s", err, out, want)
 			}
-			asks("early") // some clients connect in the background, and let requests pass until then
-			if passed := allowed("ann", 300); passed < 100 || passed > 110 {
-				t.Errorf("%d of 300 passed, want 100", passed)
-			}
-			n.Pause()
-			if passed := allowed("ann", 5); passed != 5 {
-				t.Errorf("%d of 5 passed while the node hung", passed)
-			}
-			n.Resume()
-			asks("ann")
-			if allowed("bob", 1) != 1 {
-				t.Error("bob got an answer that was for ann")
-			}
-			n.Stop()
-			if passed := allowed("ann", 5); passed != 5 {
-				t.Errorf("%d of 5 passed without a node", passed)
-			}
-			n.Restart()
-			asks("ann")
 		})
 	}
 }
 
 // asker starts the program of a redisClient. It fails the test when an answer takes longer than our patience: with
 // the time-outs of the examples, five calls to a node that hangs take a twentieth of that.
-func asker(t *testing.T, dir string, command []string) func(user string, calls int) (passed int) {
-	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Dir = dir
+func asker(t *testing.T, cmd *exec.Cmd) example {
 	var log program.Output
 	cmd.Stderr = &log
 	in, err := cmd.StdinPipe()
@@ -173,11 +337,14 @@ func asker(t *testing.T, dir string, command []string) func(user string, calls i
 			t.Logf("%s", &log)
 		}
 	})
-	return func(user string, calls int) (passed int) {
+	return func(user string, calls int) (passed int, err error) {
 		t.Helper()
 		fmt.Fprintln(in, user, calls)
 		select {
 		case answer := <-answers:
+			if message, raised := strings.CutPrefix(answer, "error: "); raised {
+				return 0, errors.New(message)
+			}
 			if _, err := fmt.Sscan(answer, &passed); err != nil {
 				t.Fatalf("%q: %v", answer, err)
 			}
@@ -186,6 +353,6 @@ func asker(t *testing.T, dir string, command []string) func(user string, calls i
 		case <-time.After(patience):
 			t.Fatalf("%d calls hang", calls)
 		}
-		return passed
+		return passed, nil
 	}
 }
