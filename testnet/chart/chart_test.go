@@ -3,16 +3,19 @@
 package chart
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"helm.sh/helm/v3/pkg/chartutil"
 	"helm.sh/helm/v3/pkg/engine"
+	core "k8s.io/api/core/v1"
 )
 
 const folder = "../../cmd/openclaw-edge/deploy/chart"
@@ -48,10 +51,11 @@ func read(t *testing.T, text string) chartutil.Values {
 func TestTheChartIsValid(t *testing.T) {
 	all := map[string]string{
 		"as it is": "",
-		"all off":  "{publishNotReadyAddresses: false, volumeClaim: null, resources: null, prometheus: null, pod: {volumes: null, containers: null}}",
+		"all off":  "{publishNotReadyAddresses: false, volumeClaim: null, resources: null, prometheus: null, redis: null, pod: {volumes: null, containers: null}}",
 		"all on": `
 publishNotReadyAddresses: true
 secret: mine
+redis: {enabled: true}
 pod: {nodeSelector: {disk: ssd}, priorityClassName: high}
 prometheus: {monitor: true, rules: true, labels: {release: prometheus}}
 config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, capacity: 5000000000, window: month, warn_at: 80%}]}`,
@@ -87,6 +91,45 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 func TestAnUnknownValueIsRefused(t *testing.T) {
 	if _, err := values(load(t), read(t, "limits: [{name: mine}]")); err == nil || !strings.Contains(err.Error(), "limits") {
 		t.Error(err)
+	}
+}
+
+// The node's setting, the container's port and the Service's port agree. By default there is none of them.
+func TestTheRedisPortIsOptional(t *testing.T) {
+	for text, port := range map[string]int{"": 0, "redis: null": 0, "redis: {port: 7000}": 0, "redis: {enabled: true}": 6379, "redis: {enabled: true, port: 7000}": 7000} {
+		o := install(t, read(t, text), nil)
+		var got, want []string
+		container := o.set().Spec.Template.Spec.Containers[0]
+		for _, e := range container.Env {
+			if e.Name == "OPENCLAW_REDIS" {
+				got = append(got, e.Value)
+			}
+		}
+		for _, p := range container.Ports {
+			if p.Name == "redis" {
+				got = append(got, fmt.Sprint(":", p.ContainerPort))
+			}
+		}
+		for _, p := range o["Service/openclaw-edge"].(*core.Service).Spec.Ports {
+			if p.Name == "redis" {
+				got = append(got, fmt.Sprint(":", p.Port))
+			}
+		}
+		if port != 0 {
+			want = slices.Repeat([]string{fmt.Sprint(":", port)}, 3)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%q: ports %q, want %q", text, got, want)
+		}
+	}
+}
+
+// Pods would not start with a port that is taken, or that needs root.
+func TestAnUnusableRedisPortIsRefused(t *testing.T) {
+	for _, text := range []string{"redis: {port: 8080}", "redis: {port: 80}", "redis: {port: 70000}", "redis: {enable: true}", "redis: true"} {
+		if _, err := values(load(t), read(t, text)); err == nil || !strings.Contains(err.Error(), "redis") {
+			t.Errorf("%s: %v", text, err)
+		}
 	}
 }
 

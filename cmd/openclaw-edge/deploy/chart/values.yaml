@@ -26,6 +26,11 @@ files: ""
 # Pods without a majority get no requests. true: they do, for limits with a `backup`, or with `on_partition: share` or `open`.
 publishNotReadyAddresses: false
 
+# A port for Redis clients, on the pods and the Service. cmd/openclaw-edge/REDIS.md lists its commands.
+redis:
+  enabled: false
+  port: 6379
+
 resources:
   requests: {cpu: 100m, memory: 256Mi} # a million buckets take 160 MB
 

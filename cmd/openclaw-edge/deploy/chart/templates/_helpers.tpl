@@ -31,3 +31,8 @@ $(POD_NAME).{{ $region }}
 {{- $_ := set $config "gossip" (set $gossip "join" $join) -}}
 {{- toYaml (merge $config (dict "cluster" (include "cluster" .))) -}}
 {{- end }}
+
+{{- /* redisPort is the port for Redis clients, or empty. `helm upgrade --reuse-values` from an older chart has no value redis. */}}
+{{- define "redisPort" -}}
+{{- with .Values.redis }}{{ if .enabled }}{{ .port | default 6379 | int }}{{ end }}{{ end -}}
+{{- end }}

@@ -77,6 +77,10 @@ containers:
         value: /etc/openclaw-edge/edge.yaml
       - name: OPENCLAW_DATA_DIR
         value: /var/lib/openclaw-edge
+      {{- with include "redisPort" . }}
+      - name: OPENCLAW_REDIS
+        value: ":{{ . }}"
+      {{- end }}
       {{- with .Values.config.tls }}
       - name: OPENCLAW_ADDR # for the probes
         value: https://localhost:8080
@@ -93,6 +97,9 @@ containers:
       - {name: http, containerPort: 8080}
       - {name: grpc, containerPort: 8081}
       - {name: metrics, containerPort: 9100}
+      {{- with include "redisPort" . }}
+      - {name: redis, containerPort: {{ . }}}
+      {{- end }}
     livenessProbe:
       exec: {command: [/usr/bin/openclaw-edge, health]}
       timeoutSeconds: 5

@@ -11,6 +11,9 @@ spec:
     - {name: http, port: 8080}
     - {name: grpc, port: 8081}
     - {name: metrics, port: 9100}
+    {{- with include "redisPort" . }}
+    - {name: redis, port: {{ . }}}
+    {{- end }}
 ---
 # Where pods find each other. They do so before they are ready.
 apiVersion: v1
