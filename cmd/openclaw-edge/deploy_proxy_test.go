@@ -35,6 +35,7 @@ type proxiedAPI struct {
 	binary, dir, url string
 	api              *httptest.Server
 	node             string // its address
+	operatorToken    string // of the node that was started last
 	stopNode         func()
 	stop             func()
 	config, shipped  string // its name, and what it says
@@ -148,7 +149,29 @@ func (w *proxiedAPI) startNode(legacy bool) (address string, stop func()) {
 	c = nodetest.Local(c, w.TempDir())
 	c.LegacyHeaders = legacy
 	_, at, stop := nodetest.Start(w.T, c, node.New)
+	token, err := os.ReadFile(c.DataFile("operator.token"))
+	if err != nil {
+		w.Fatal(err)
+	}
+	w.operatorToken = strings.TrimSpace(string(token))
 	return at.HTTP, stop
+}
+
+// block blocks a customer, such as org=acme, on the node at this address. The reason is "unpaid".
+func block(t *testing.T, address, operatorToken, customer string) {
+	t.Helper()
+	r, err := http.NewRequest("PUT", "http://"+address+"/-/plans/"+customer, strings.NewReader(`{"blocked":"unpaid"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("Authorization", "Bearer "+operatorToken)
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := read(t, resp); got.status != 200 {
+		t.Fatalf("blocking %s: %+v", customer, got)
+	}
 }
 
 // start runs the proxy until stop, and returns when it answers.

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -62,6 +63,9 @@ func TestShippedConfigurationsOfProxies(t *testing.T) {
 			w.letsNobodyChooseTheLimit()
 			w.survivesManyHeaders()
 			w.saysWhatIsMissing()
+			w.blamesNoClientForItsOwnMistakes()
+			w.deniesWhatCanNeverPass()
+			w.passesTheReasonOn()
 			w.passesLegacyHeadersOn()
 
 			w.with(append([]string{"#user ", "", "per-ip", "per-user"}, p.inPlace...)...)
@@ -222,6 +226,59 @@ func (w *proxiedAPI) saysWhatIsMissing() {
 		if r := w.call(from("127.0.0.8"), "GET", "/", ""); r.status != status || status == 400 && !strings.Contains(r.body, "missing") {
 			w.Errorf("limit %s: %+v, want %d", limit, r, status)
 		}
+	}
+}
+
+// A route that names no limit fails, and not with the claim that a header is missing. Neither does a check that is invalid in itself.
+func (w *proxiedAPI) blamesNoClientForItsOwnMistakes() {
+	w.Helper()
+	if w.program == "nginx" {
+		w.with("    location / {", "location /help { proxy_pass http://api; }\nlocation /free { auth_request off; proxy_pass http://api; }\nlocation / {")
+		for path, want := range map[string]reply{"/help": {status: 500, body: "names no rate limit"}, "/free": {status: 200}, "/": {status: 200}} {
+			if r := w.call(from("127.0.0.13"), "GET", path, ""); r.status != want.status || !strings.Contains(r.body, want.body) {
+				w.Errorf("%s: %+v, want %+v", path, r, want)
+			}
+		}
+	}
+	for _, change := range [][]string{{"/v1/check/per-ip", "/v1/check/", "set $openclaw_limit per-ip;", `set $openclaw_limit "";`}, withCost("none")} {
+		w.with(change...)
+		if r := w.call(from("127.0.0.13"), "GET", "/", ""); r.status < 400 || strings.Contains(r.body, "header is missing") {
+			w.Errorf("with %q: %+v", change, r)
+		} else if w.program == "haproxy" && change[1] == "/v1/check/" && r.status != 500 {
+			w.Errorf("without a limit: %+v, want 500", r)
+		}
+	}
+}
+
+// withCost returns the replacements that make each shipped configuration check with this cost.
+func withCost(cost string) []string {
+	return []string{"?cost=1", "?cost=" + cost, "/v1/check/per-ip\n", "/v1/check/per-ip?cost=" + cost + "\n",
+		"/v1/check/per-ip ", "/v1/check/per-ip?cost=" + cost + " ", "/v1/check/$openclaw_limit", "/v1/check/$openclaw_limit?cost=" + cost}
+}
+
+// A blocked customer and a cost above the capacity are denials. A proxy that fails open must not take them for an outage.
+func (w *proxiedAPI) deniesWhatCanNeverPass() {
+	w.Helper()
+	block(w.T, w.node, w.operatorToken, "ip=127.0.0.14")
+	for client, change := range map[string][]string{"127.0.0.14": nil, "127.0.0.15": withCost("4")} {
+		w.with(change...)
+		if r := w.call(from(client), "GET", "/", ""); r.status != 429 || r.header.Get("Retry-After") != "" {
+			w.Errorf("from %s, with %q: %+v, want 429 without Retry-After", client, change, r)
+		}
+	}
+}
+
+// Clients see why a check was denied.
+func (w *proxiedAPI) passesTheReasonOn() {
+	w.Helper()
+	denying := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
+		rw.Header().Set("X-RateLimit-Reason", "exceeds_capacity")
+		rw.WriteHeader(http.StatusTooManyRequests)
+	}))
+	defer denying.Close()
+	w.with(w.node, denying.Listener.Addr().String())
+	if r := w.call(from("127.0.0.16"), "GET", "/", ""); r.status != 429 || r.header.Get("X-RateLimit-Reason") != "exceeds_capacity" {
+		w.Errorf("%+v, want 429 with X-RateLimit-Reason", r)
 	}
 }
 

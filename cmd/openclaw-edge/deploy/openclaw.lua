@@ -14,6 +14,7 @@ local fields = {
 	["x-ratelimit-warning"] = "warning",
 	["x-ratelimit-warned-at"] = "warned_at",
 	["x-ratelimit-blocked"] = "blocked",
+	["x-ratelimit-reason"] = "reason",
 	["retry-after"] = "retry",
 	["x-ratelimit-limit"] = "capacity",
 	["x-ratelimit-remaining"] = "remaining",

@@ -50,7 +50,7 @@ http:
           X-User-Id: ""
         #cors accessControlAllowOriginList: [https://app.example]
         #cors accessControlAllowCredentials: true
-        #cors accessControlExposeHeaders: [RateLimit, RateLimit-Policy, Retry-After]
+        #cors accessControlExposeHeaders: [RateLimit, RateLimit-Policy, Retry-After, X-RateLimit-Reason]
     #user openclaw-login:
     #user   basicAuth:
     #user     usersFile: accounts       # NAME:HASH, as `htpasswd -nB NAME` prints it
@@ -63,7 +63,7 @@ http:
         # Behind another proxy, name that one in the entry point's forwardedHeaders.trustedIPs, and among the
         # node's trusted_proxies. The entry point has removed what others wrote, so the rest can be trusted here.
         trustForwardHeader: true
-        authResponseHeaders: [RateLimit, RateLimit-Policy, X-RateLimit-Warning, X-RateLimit-Warned-At, X-RateLimit-Blocked,
+        authResponseHeaders: [RateLimit, RateLimit-Policy, X-RateLimit-Warning, X-RateLimit-Warned-At, X-RateLimit-Blocked, X-RateLimit-Reason,
           X-RateLimit-Limit, X-RateLimit-Remaining, X-RateLimit-Reset] # with legacy_headers
 
   services:
