@@ -25,8 +25,15 @@ func TestLiteLLMReservesAndSettles(t *testing.T) {
 		t.Skip(err)
 	}
 	node := process.Start(t, process.Options{Config: limitsOfLiteLLM})
+	block(t, node.HTTP, node.Token(), "org=debtor")
+	var blocking string
+	for _, p := range denialProblems {
+		if p.status == 403 {
+			blocking += " " + problemServer(t, p.status, p.fields)
+		}
+	}
 	cmd := exec.CommandContext(t.Context(), python, "-B", "testdata/litellm/calls.py")
-	cmd.Env = append(os.Environ(), "NODE=http://"+node.HTTP, "CALLBACK=deploy/litellm/openclaw.py")
+	cmd.Env = append(os.Environ(), "NODE=http://"+node.HTTP, "BLOCKING_NODES="+blocking, "CALLBACK=deploy/litellm/openclaw.py")
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", out); err != nil {
 		t.Error(err)

@@ -3,10 +3,13 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -32,6 +35,7 @@ func TestWorker(t *testing.T) {
 		{"strange keys are keys", (*worker).strangeKeys},
 		{"a group counts by several keys", (*worker).group},
 		{"a wrong token is an error", (*worker).wrongToken},
+		{"a block and a cost above the capacity are denials", (*worker).deniesProblems},
 		{"a stream that ends is settled", (*worker).streamEnds},
 		{"a stream that the client leaves is settled", (*worker).streamIsLeft},
 		{"amounts are settled by their names", (*worker).amounts},
@@ -175,6 +179,53 @@ func (w *worker) wrongToken(t *testing.T) {
 	if r := w.take(t, config, "alice", 1); r.status != 500 || !strings.Contains(r.body, "OPENCLAW_API_TOKEN") {
 		t.Errorf("%+v", r)
 	}
+}
+
+// Neither is an exception, which a Worker may catch to fail open, and neither is left to the fallback. The client does not learn why it is blocked.
+func (w *worker) deniesProblems(t *testing.T) {
+	denies := func(config map[string]any, options map[string]any) {
+		t.Helper()
+		config["onFailure"], config["fallback"] = "open", true
+		for _, call := range []string{"take", "reserve"} {
+			r := w.post(t, map[string]any{"config": config, call: options})
+			if r.is(t, 429, "node"); r.header.Get("Retry-After") != "" || strings.Contains(r.body, "unpaid") {
+				t.Errorf("%s %v: %+v", call, options, r)
+			}
+		}
+	}
+	block(t, w.nodes[0].HTTP, w.nodes[0].Token(), "org=debtor")
+	denies(w.config("money"), map[string]any{"keys": map[string]string{"org": "debtor"}, "amounts": map[string]int{"usd_micros": 1}})
+	denies(w.config("per-user"), map[string]any{"key": "greedy", "cost": 1001})
+	w.take(t, w.config("per-user"), "greedy", 1).is(t, 200, "node")
+
+	for _, p := range denialProblems {
+		denies(w.config("per-user", "nodes", []string{problemServer(t, p.status, p.fields)}), map[string]any{"key": "ann"})
+	}
+	other := problemServer(t, 403, `"detail":"this needs a token"`)
+	if r := w.take(t, w.config("per-user", "nodes", []string{other}), "ann", 1); r.status != 500 {
+		t.Errorf("another 403: %+v, want an exception", r)
+	}
+}
+
+// denialProblems are denials by their reason alone, and by their detail alone, as older nodes send them.
+var denialProblems = []struct {
+	status int
+	fields string
+}{
+	{403, `"detail":"unpaid","reason":"blocked"`},
+	{403, `"detail":"org=acme is blocked: unpaid"`},
+	{400, `"detail":"too much","reason":"exceeds_capacity"`},
+	{400, `"detail":"7 tokens are more than the capacity"`},
+}
+
+// problemServer returns the URL of a stand-in for a node that answers every request with one problem.
+func problemServer(t *testing.T, status int, fields string) string {
+	s := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
+		rw.WriteHeader(status)
+		fmt.Fprintf(rw, `{"status":%d,%s}`, status, fields)
+	}))
+	t.Cleanup(s.Close)
+	return s.URL
 }
 
 func (w *worker) streamEnds(t *testing.T) {
@@ -341,8 +392,8 @@ func TestWorkerIsAsShipped(t *testing.T) {
 	if example, _, _ := workersOfTheDocument(t); example != deployed(t, "worker/example.js") {
 		t.Error("the document has another worker/example.js")
 	}
-	if n := len(deployed(t, "worker/openclaw-edge.js")); n >= 11<<10 {
-		t.Errorf("openclaw-edge.js has %d bytes, want less than 11 kB", n)
+	if n := len(deployed(t, "worker/openclaw-edge.js")); n >= 12<<10 {
+		t.Errorf("openclaw-edge.js has %d bytes, want less than 12 kB", n)
 	}
 	if testing.Short() {
 		t.Skip("short: it starts the compiler of TypeScript")

@@ -129,6 +129,9 @@ class Limiter(CustomLogger):
             wait = answer.headers.get("retry-after")
             advice = f"try again in {wait} s" if wait else "waiting does not help"
             raise HTTPException(429, f'the limit "{answer.body.get("limit")}" is reached; {advice}', answer.headers)
+        # A denial, and no 500 that callers would retry elsewhere. Older nodes send no reason. The detail is for operators.
+        if answer.status == 403 and (answer.body.get("reason") == "blocked" or " is blocked: " in str(answer.body.get("detail"))):
+            raise HTTPException(403, "rate limiter: this customer is blocked")
         if answer.status != 200:  # a wrong token or limit is no outage: it would let everybody pass, unnoticed
             log.error("no decision: %s", answer.body.get("detail"))
             raise HTTPException(400 if answer.status == 400 else 500, f"rate limiter: {answer.body.get('detail')}")

@@ -44,9 +44,9 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
 
   /**
    * The answer of the first node that gives one. What a node took without being heard stays taken.
-   * @param {string} path
+   * @param {string} path @param {(body: any) => boolean} [expected]  Problems that are returned, not thrown.
    */
-  async function ask(path) {
+  async function ask(path, expected) {
     const now = Date.now();
     const up = nodes.filter((node) => (down.get(node) ?? 0) <= now);
     for (const node of up) {
@@ -58,7 +58,7 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
       }
       down.delete(node);
       // A wrong token or limit is no outage: it would let everybody pass, unnoticed.
-      if (answer.body.detail) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
+      if (answer.body.detail && !expected?.(answer.body)) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
       return answer;
     }
   }
@@ -75,12 +75,13 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
       }
       return new Decision("memory", false, fields);
     }
-    const answer = await ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`);
+    const answer = await ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, isDenial);
     if (!answer) {
       const backup = await fallback?.limit({ key }).catch(() => undefined);
       if (backup) return new Decision("fallback", backup.success, backup.success ? {} : { "retry-after": "10" }); // its shortest period
       return new Decision("failure", onFailure === "open", onFailure === "open" ? {} : { "retry-after": "1" });
     }
+    if (answer.body.detail) return new Decision("node", false, answer.fields);
     const { allowed, retry_after_ms: wait, id } = answer.body;
     if (!allowed) {
       refused.delete(key); // to become the youngest
@@ -177,6 +178,12 @@ class Decision {
     return this.annotate(Response.json(body, { status, headers }));
   }
 }
+
+/** A block, or a cost above the capacity. Older nodes send no reason. @param {any} problem */
+const isDenial = ({ reason, status, detail }) =>
+  ["blocked", "exceeds_capacity"].includes(reason) ||
+  (status === 403 && detail.includes(" is blocked: ")) ||
+  (status === 400 && detail.includes("more than the capacity"));
 
 /** @param {number | Amounts} used @returns {Amounts} */
 const byName = (used) => (typeof used === "number" ? { used } : used);

@@ -186,6 +186,18 @@ class Calls(unittest.IsolatedAsyncioTestCase):
             await proxy.begin()
         self.assertEqual((refused.exception.status_code, refused.exception.headers["retry-after"]), (429, "1"))
 
+    async def test_a_blocked_customer_is_denied(self) -> None:
+        for node in (NODE, *os.environ["BLOCKING_NODES"].split()):
+            with self.assertRaises(HTTPException) as denied:
+                await Proxy("debtor", nodes=[node], on_failure="open").begin()
+            self.assertEqual(denied.exception.status_code, 403)
+            self.assertNotIn("unpaid", denied.exception.detail)
+
+    async def test_an_estimate_above_the_capacity_is_denied(self) -> None:
+        with self.assertRaises(HTTPException) as denied:
+            await Proxy("greedy", on_failure="open", usd_per_million_tokens=20_000).begin()
+        self.assertEqual(denied.exception.status_code, 400)
+
     async def test_the_next_node_is_asked(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as hangs:
             proxy = Proxy("next", nodes=[f"http://127.0.0.1:{hangs.getsockname()[1]}", NODE], timeout=4)
