@@ -1,9 +1,13 @@
 package node
 
 import (
+	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 )
 
@@ -110,5 +114,60 @@ func TestAMultipartFormIsRead(t *testing.T) {
 	const form = "--x\r\nContent-Disposition: form-data; name=\"cost\"\r\n\r\n50\r\n--x--\r\n"
 	if a := n.call(t, "POST", "/v1/take/per-user/ann", form, "Content-Type", "multipart/form-data; boundary=x"); !strings.Contains(a.body, `"cost":50,`) {
 		t.Error(a.body)
+	}
+}
+
+// The first release ignored the body of these calls, and unknown parameters of a settlement.
+func TestUnknownContentIsIgnoredAndReported(t *testing.T) {
+	n := startNode(t, slow(t))
+	large := strings.Repeat("x", 70_000)
+	cases := []struct{ query, body, amount, ignored string }{ // N is the name of the amount
+		{"N=5", `{"request_id":"x"}`, "5", "request_id"},
+		{"", `{"N":5,"meta":{"N":9},"tags":[1],"none":null,"a b\n":1}`, "5", "meta, tags, none, a+b%0A"},
+		{"N=5", `plain text, 100% of it; really`, "5", "(body)"},
+		{"N=5", "\xff\x00\x01", "5", "(body)"},
+		{"N=5", `[{"N":9}]`, "5", "(body)"},
+		{"", `{"prompt":"` + large + `","N":5}`, "5", "prompt"},
+		{"", "{\"name\":\"Ren\xe9\",\"N\":5}", "5", "name"},
+		{"", `request_id=x&N=5`, "5", "request_id"},
+		{"N=5", `{"N":9}`, "5", "N"},
+		{"N=5", `{"N":"many"}`, "5", "N"},
+		{"N=5", `{"N":9`, "5", "(body)"},
+		{"N=5", `{"ttl":30}`, "5", "ttl"},
+		{"N=5", `{"ttl":"5h"}`, "5", "ttl"},
+		{"N=5", ``, "5", ""},
+		{"", `{"N":5`, "400", ""},
+		{"", `{"N":"many"}`, "400", ""},
+		{"", `{"N":null,"request_id":"x"}`, "400", ""},
+		{"", `N=5;a=b`, "400", ""},
+		{"N=5", strings.Repeat(large, 15), "413", ""},
+	}
+	for op, amount := range map[string]string{"take": "cost", "reserve": "cost", "credit": "tokens", "settle": "used"} {
+		reported := 0
+		for i, c := range cases {
+			bucket, named := fmt.Sprint("per-user/", op, i), strings.NewReplacer("N", amount).Replace
+			target := bucket
+			if op == "credit" || op == "settle" {
+				if id := idOf(n.call(t, "POST", "/v1/reserve/"+bucket+"?cost=50", "").body); op == "settle" {
+					target = id
+				}
+			}
+			a := n.call(t, "POST", "/v1/"+op+"/"+target+"?"+named(c.query), named(c.body))
+			got := strconv.Itoa(a.StatusCode)
+			if m := regexp.MustCompile(`"` + amount + `":(\d+)`).FindStringSubmatch(a.body); m != nil && a.StatusCode == 200 {
+				got = m[1]
+			}
+			if ignored := a.Header.Get(api.HeaderIgnored); got != c.amount || ignored != named(c.ignored) {
+				t.Errorf("%s?%s %.40q: %s, ignored %q; want %s, %q", op, c.query, c.body, got, ignored, c.amount, c.ignored)
+			}
+			if c.ignored != "" {
+				reported++
+			}
+		}
+		n.scrape(t, fmt.Sprintf(`http_ignored_parameters_total{operation=%q} %d`, op, reported))
+	}
+	id := idOf(n.call(t, "POST", "/v1/reserve/per-user/joe?cost=10", "").body)
+	if a := n.call(t, "POST", "/v1/settle/"+id+"?used=7&trace=1&trace=2&x=%zz", ""); a.StatusCode != 200 || a.Header.Get(api.HeaderIgnored) != "trace, x" {
+		t.Errorf("%s, ignored %q", a.body, a.Header.Get(api.HeaderIgnored))
 	}
 }

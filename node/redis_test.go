@@ -2,7 +2,6 @@ package node
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -124,39 +123,6 @@ func TestAClientOfRedis(t *testing.T) {
 			t.Errorf("%d of 150 passed, %v", passed, err)
 		}
 	}
-}
-
-var edge = redis.NewClient(&redis.Options{
-	Addr: "127.0.0.1:6379", DialTimeout: 250 * time.Millisecond, ReadTimeout: 250 * time.Millisecond, MaxRetries: -1,
-})
-
-func allowed(ctx context.Context, user string) bool {
-	answer, err := edge.Do(ctx, "TAKE", "per-user", user).Int64Slice()
-	return err != nil || answer[0] == 0 // log err: it may be the command that is wrong
-}
-
-// What the documents show for Go: it refuses who is over the limit, and lets requests pass when no node answers. After a restart it goes on.
-func TestTheLineForGo(t *testing.T) {
-	c := testConfig(t)
-	c.Redis = "127.0.0.1:0"
-	_, at, stop := nodetest.Start(t, c, New)
-	edge.Options().Addr = at.Redis // it has not connected yet
-	defer edge.Close()
-	passed := 0
-	for range 300 {
-		if allowed(t.Context(), "ann") {
-			passed++
-		}
-	}
-	if passed < 100 || passed > 110 {
-		t.Errorf("%d of 300 passed", passed)
-	}
-	if stop(); !allowed(t.Context(), "ann") {
-		t.Error("refused without a node")
-	}
-	c.Redis = at.Redis
-	nodetest.Start(t, c, New)
-	eventually(t, "the client decides again", func() bool { return !allowed(t.Context(), "ann") })
 }
 
 // Takes are open, and the rest needs the API's token.

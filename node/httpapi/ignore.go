@@ -20,14 +20,20 @@ type bodyRules struct {
 	known   []string
 	amounts [][]string // the query gives the amount if it has one name of each list
 	check   func(decision.Args) error
-	ignored []string // parameters of the query that have no effect
+	ignored ignoredNames // parameters of the query that have no effect
 }
 
 // wholeBody stands for content without a name in X-RateLimit-Ignored.
 const wholeBody = "(body)"
 
-// maxIgnored is how many names X-RateLimit-Ignored lists.
-const maxIgnored = 16
+// ignoredNames is the first 16 different names of what had no effect.
+type ignoredNames []string
+
+func (names *ignoredNames) add(name string) {
+	if len(*names) < 16 && !slices.Contains(*names, name) {
+		*names = append(*names, name)
+	}
+}
 
 // addBody returns the query's parameters with the known fields of the body. The query wins where both have a name. A malformed body or an
 // invalid known field is an error unless the query gives the amount, because the request could be undercounted.
@@ -37,11 +43,7 @@ func (s *API) addBody(w http.ResponseWriter, r *http.Request, query decision.Arg
 		return nil, err
 	}
 	args, ignored := slices.Clone(query), rules.ignored
-	ignore := func(name string) {
-		if len(ignored) < maxIgnored && !slices.Contains(ignored, name) {
-			ignored = append(ignored, name)
-		}
-	}
+	ignore := ignored.add
 	var invalid error
 	malformed := eachBodyField(r.Header.Get("Content-Type"), body, func(f field) error {
 		_, inQuery := query.Get(f.name)
@@ -93,7 +95,7 @@ func (s *API) reportIgnored(w http.ResponseWriter, route string, names []string)
 	if len(names) == 0 {
 		return
 	}
-	shown := make([]string, min(len(names), maxIgnored))
+	shown := make([]string, len(names))
 	for i := range shown {
 		if shown[i] = names[i]; shown[i] != wholeBody {
 			shown[i] = url.QueryEscape(shown[i][:min(len(shown[i]), 64)])

@@ -84,7 +84,7 @@ func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route stri
 		if decision.HasName(rules.known, f.name) {
 			return cmp.Or(unreadable(f.invalid, badQuery), args.Add(f.name, f.value))
 		}
-		rules.ignored = append(rules.ignored, f.name)
+		rules.ignored.add(f.name)
 		return nil
 	})
 	if err != nil {
