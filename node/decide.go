@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // Request is a take from a limit, or from all limits of a group. Its fields are the parameters of POST /v1/take.
@@ -73,11 +72,4 @@ func (n *Node) Decide(r Request) (Result, error) {
 		out.Warnings = append(out.Warnings, Warning(w))
 	}
 	return out, nil
-}
-
-// Take takes cost tokens from one limit. It is the fastest call, and on a known key allocates nothing. An empty bucket is a Decision that is
-// not Allowed. The error is limiter.ErrUnknownLimit or an *api.Refusal, whose Reason is set for a blocked customer and for a cost above the
-// capacity: these are denials, and a caller must not fail open on them.
-func (n *Node) Take(limit, key string, cost int64) (limiter.Decision, error) {
-	return n.decisions.TakeOne(limit, key, cost)
 }

@@ -10,6 +10,7 @@
 package limit
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -110,6 +111,11 @@ func (l *Limit) KeyBy(value func(name string) string) (string, error) {
 		}
 	}
 	return string(api.AppendKey(nil, values...)), nil
+}
+
+// IsNormal tells whether a caller's key is valid, and is the key of its bucket as it stands.
+func (l *Limit) IsNormal(key string) bool {
+	return l.AsGiven && uint(len(key)-1) < crdt.MaxKey && key[0] != overflowMark && (len(l.Keys) == 1 || strings.Count(key, "|") == len(l.Keys)-1)
 }
 
 // InPath is the key of the bucket that a path names, or a program that calls this node directly.

@@ -9,14 +9,18 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// This file lets Go programs use a Limiter on its own. The node's front ends do not: they go through node/internal/decision, which calls
-// TryTake and Draw.
+// This file has the calls for Go programs. Take is also node.Node.Take. The node's other front ends go through node/internal/decision, which
+// calls TryTake and Draw.
 
-// Take takes cost whole tokens from the key's bucket, or tells how long to wait. It does no I/O, and on a known key allocates nothing. The
-// error is ErrUnknownLimit or an *api.Refusal; an empty bucket is no error.
+// Take takes cost whole tokens from the key's bucket, or tells how long to wait. It does no I/O, and on a known key allocates nothing. An empty
+// bucket is a Decision that is not Allowed. The error is ErrUnknownLimit or an *api.Refusal, whose Reason is set for a blocked customer and for a
+// cost above the capacity: these are denials, and a caller must not fail open on them.
 func (n *Limiter) Take(name, key string, cost int64) (d Decision, err error) {
 	d.Limit, d.Cost = n.Find(name), cost
-	if d.Limit == nil || !d.Limit.AsGiven || key == "" || len(key) > crdt.MaxKey || !n.TryTake(&d, key) {
+	if d.Limit == nil || !d.Limit.IsNormal(key) || !n.TryTake(&d, key) {
+		if n.cfg.Decide != nil {
+			return n.cfg.Decide(name, key, cost)
+		}
 		ask, err := n.AskOne(name, key, cost)
 		if err != nil {
 			return Decision{}, err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/openclaw/edge/crdt"
@@ -60,6 +61,9 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	if err != nil {
 		r.counts.full.Add(1)
 		return Rated{}, err
+	}
+	if l := r.Takes.Find(r.Limit); l != nil && len(l.Keys) > 1 && api.Values(b.Payer, len(l.Keys)) == nil {
+		b.Payer = string(api.AppendKey(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
 	}
 	d, err := r.Takes.Take(r.Limit, b.Payer, 1)
 	if errors.Is(err, limiter.ErrUnknownLimit) {

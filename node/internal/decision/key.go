@@ -33,18 +33,11 @@ func (req *Request) keyFor(l *limiter.Limit, room []string) (key string, parts [
 	return key, api.Values(key, len(l.Keys)), nil
 }
 
-// isNormal tells whether singleKey would return a key unchanged.
-func isNormal(l *limiter.Limit, key string) bool {
-	return l.AsGiven && uint(len(key)-1) < crdt.MaxKey && !limit.IsOverflow(key) && (len(l.Keys) == 1 || hasAllParts(l, key))
-}
-
-func hasAllParts(l *limiter.Limit, key string) bool { return strings.Count(key, "|") == len(l.Keys)-1 }
-
 func (req *Request) singleKey(l *limiter.Limit) (string, error) {
-	if isNormal(l, req.Key) {
+	if l.IsNormal(req.Key) {
 		return req.Key, nil
 	}
-	if len(l.Keys) > 1 && !hasAllParts(l, req.Key) {
+	if len(l.Keys) > 1 && strings.Count(req.Key, "|") != len(l.Keys)-1 {
 		return "", req.needs(l.Keys)
 	}
 	switch key := l.InPath(req.Key); {

@@ -56,23 +56,11 @@ func (s *Service) Do(req *Request, res *Result) error {
 	return s.Execute(req, res)
 }
 
-// TakeOne is Do for one limit and one key, with the errors of Result.Err. It spares Go callers the Request and the Result, which take as long
-// to set up as a quarter of the take.
-func (s *Service) TakeOne(name, key string, cost int64) (d limiter.Decision, err error) {
-	d.Limit, d.Cost = s.Limiter.Find(name), cost
-	switch l := d.Limit; {
-	case l == nil:
-		return limiter.Decision{}, s.notALimit(name)
-	case !isNormal(l, key) || !s.Limiter.TryTake(&d, key):
-		return s.takeOneSlowly(name, key, cost)
-	case d.Blocked:
-		return d, l.Blocked(key)
-	}
-	return d, nil
-}
-
-func (s *Service) takeOneSlowly(name, key string, cost int64) (limiter.Decision, error) {
+// TakeOne is Do for one limit and one key, with the errors of Result.Err. It is limiter.Config.Decide.
+func (s *Service) TakeOne(name, key string, cost int64) (limiter.Decision, error) {
 	switch {
+	case s.Limiter.Find(name) == nil:
+		return limiter.Decision{}, s.notALimit(name)
 	case key == "":
 		return limiter.Decision{}, api.Refuse("the key is empty: name what is limited, as in /v1/take/%s/alice", name)
 	case cost < 1 || cost > crdt.MaxUsed:
