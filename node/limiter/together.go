@@ -36,13 +36,16 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 		case a.at.entry != nil:
 			a.at.touched = a.at.Touched
 			a.at.changed = n.draw(&a.Decision, a.at.row, n.readingFor(a.Limit))
+			if a.Allowed && a.Cost == 0 { // at once, or a later take from the same bucket would lack this token
+				n.undo(a)
+			}
 		}
 		ok = ok && (a.Allowed || a.Limit.Shadow && !a.Blocked)
 	}
 	for i := len(asks) - 1; i >= 0; i-- { // backwards, as one bucket may have been asked twice
 		switch a := &asks[i]; {
-		case a.Exempt:
-		case a.Allowed && (!ok || a.Cost == 0):
+		case a.Exempt, a.Allowed && a.Cost == 0:
+		case a.Allowed && !ok:
 			n.undo(a)
 		case a.Allowed && a.Limit.InFlight:
 			a.at.shard.counting(a.Limit.Index).allowed++
