@@ -1,0 +1,234 @@
+package model
+
+import "slices"
+
+// Cost is the entry of Request.Amounts that holds the number of requests.
+const Cost = "cost"
+
+// Request is a take or a reservation, whichever front end it comes through.
+type Request struct {
+	Target  string // a limit or a group
+	Keys    Keys
+	Amounts map[string]int64 // those that the caller gives, including Cost
+	Size    *Size            // for limits that are sized by callers; nil: their maximum
+
+	Reserve      bool // concurrency limits are allowed, and an estimate of 0 holds one token
+	ProbeMissing bool // an amount that is not given costs 0, instead of being invalid
+	ClampSize    bool // a size above the maximum is reduced to it, instead of being invalid
+}
+
+// Outcome is the result of a request. When its limits disagree, the highest one applies.
+type Outcome int
+
+// The outcomes.
+const (
+	Allowed Outcome = iota
+	RateLimited
+	ExceedsCapacity
+	Invalid // an error: nothing is taken or counted
+	Blocked
+)
+
+// String returns the reason that responses give for a denial.
+func (o Outcome) String() string {
+	return [...]string{"allowed", "rate_limited", "exceeds_capacity", "invalid", "blocked"}[o]
+}
+
+// Verdict is what one limit says about a request, before shadow mode is applied.
+type Verdict struct {
+	Limit    Limit
+	Bucket   Bucket // before the request
+	Outcome  Outcome
+	Exempt   bool
+	Unsure   bool  // the product may answer either Allowed or RateLimited
+	Cost     int64 // tokens
+	Capacity int64 // tokens, without top-ups
+	Level    int64 // what was left for this take, in units of Token
+}
+
+// Denies reports whether the limit denies the request.
+func (v Verdict) Denies() bool {
+	return v.Outcome > ExceedsCapacity || v.Outcome != Allowed && !v.Limit.Shadow
+}
+
+// takes reports whether the cost is taken if the request is allowed.
+func (v Verdict) takes() bool { return v.Outcome == Allowed && !v.Exempt && v.Cost > 0 }
+
+// Decision is the result of requests that pass or fail together.
+type Decision struct {
+	Outcome  Outcome
+	Verdicts []Verdict
+}
+
+// Judge decides on requests that pass or fail together. It takes and counts nothing: see Apply.
+func (m *Model) Judge(requests ...Request) (d Decision) {
+	for _, r := range requests {
+		limits := m.Config.Resolve(r.Target)
+		if !m.wellFormed(r, limits) {
+			return Decision{Outcome: Invalid}
+		}
+		for _, l := range limits {
+			v := m.judge(r, l, d.Verdicts)
+			if d.Verdicts = append(d.Verdicts, v); v.Denies() {
+				d.Outcome = max(d.Outcome, v.Outcome)
+			}
+		}
+	}
+	return d
+}
+
+func (m *Model) wellFormed(r Request, limits []Limit) bool {
+	settles := m.Config.Limit(r.Target) != nil // a group needs a limit whose usage is known only afterwards
+	for _, l := range limits {
+		if !l.hasKeys(r.Keys) || l.InFlight && !r.Reserve {
+			return false
+		}
+		settles = settles || l.InFlight || l.Counts != ""
+	}
+	return len(limits) > 0 && (settles || !r.Reserve)
+}
+
+// judge applies the decision order to one limit. earlier holds the verdicts so far, which may be about the same bucket.
+func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
+	size, sizeOK := callerSize(r, l)
+	cost, costOK := m.costOf(r, l)
+	b := m.getOrCreate(l, r.Keys, size)
+	v := Verdict{Limit: l, Bucket: *b, Cost: cost, Capacity: m.SizeOf(b).Capacity}
+	if size != nil {
+		v.Capacity = size.Capacity
+	}
+	v.Level = (v.Capacity+b.ToppedUp)*Token - m.Used(b)
+	afterUnsure := false
+	for _, e := range earlier {
+		if e.Bucket.BucketID == b.BucketID && e.takes() {
+			v.Level -= e.Cost * Token
+			afterUnsure = afterUnsure || e.Unsure
+		}
+	}
+	need := max(1, cost) // a cost of 0 asks whether a token is left
+	switch {
+	case m.isBlocked(l, r.Keys):
+		v.Outcome = Blocked
+	case !sizeOK || !costOK:
+		v.Outcome = Invalid
+	case l.exempts(r.Keys):
+		v.Exempt, v.Level, v.Bucket = true, v.Capacity*Token, Bucket{BucketID: b.BucketID, Keys: b.Keys}
+	case need > v.Capacity+b.ToppedUp:
+		v.Outcome = ExceedsCapacity
+	case b.Unknown:
+		v.Unsure = true
+	case v.Level+b.Margin < need*Token:
+		v.Outcome, v.Unsure = RateLimited, afterUnsure
+	default:
+		v.Unsure = v.Level-b.Margin < need*Token
+	}
+	return v
+}
+
+// callerSize returns the size that a request brings for a limit, or nil.
+func callerSize(r Request, l Limit) (size *Size, ok bool) {
+	if !l.Sized || r.Size == nil {
+		return nil, true
+	}
+	clamped := Size{min(r.Size.Capacity, l.Capacity), min(r.Size.PerMinute, l.PerMinute)}
+	if clamped != *r.Size && !r.ClampSize {
+		return nil, false
+	}
+	return &clamped, true
+}
+
+// costOf returns the tokens that a request needs from a limit.
+func (m *Model) costOf(r Request, l Limit) (tokens int64, ok bool) {
+	cost, hasCost := r.Amounts[Cost]
+	amount, hasAmount := r.Amounts[l.Counts]
+	switch {
+	case l.InFlight, l.Counts == "" && !hasCost:
+		tokens = 1
+	case hasAmount:
+		tokens = amount
+	case l.Counts == "", hasCost && len(m.Config.Resolve(r.Target)) == 1:
+		tokens = cost
+	case !r.ProbeMissing:
+		return 0, false
+	}
+	if r.Reserve {
+		tokens = max(1, tokens)
+	}
+	return tokens, true
+}
+
+// Follow adopts the product's outcome if an unsure verdict can explain it.
+func (d *Decision) Follow(got Outcome) {
+	mayDeny := func(v Verdict) bool { return v.Unsure && !v.Limit.Shadow }
+	if d.Outcome == Allowed && got == RateLimited && slices.ContainsFunc(d.Verdicts, mayDeny) {
+		d.Outcome = RateLimited
+	}
+}
+
+// Left returns a limit's level after the decision, in units of Token.
+func (d *Decision) Left(v Verdict) int64 {
+	if d.Outcome == Allowed && v.takes() {
+		return v.Level - v.Cost*Token
+	}
+	return v.Level
+}
+
+// Warning returns the highest percentage in warn_at that is exceeded at a level, or 0.
+func (v Verdict) Warning(level int64) (percent int64) {
+	capacity := (v.Capacity + v.Bucket.ToppedUp) * Token
+	for _, p := range v.Limit.WarnAt {
+		if (capacity-level)*100 > capacity*p && !v.Limit.Shadow {
+			percent = p
+		}
+	}
+	return percent
+}
+
+// Counts is openclaw_token_bucket_takes_total for one limit on one node.
+type Counts struct {
+	Allowed, Rejected, Shadow int64
+	Unsure                    int64 // takes that may be in any of the three, or in none
+}
+
+type counter struct {
+	node  int
+	limit string
+}
+
+// Counts returns what a node has counted for a limit since it started.
+func (m *Model) Counts(node int, limit string) Counts { return m.counts[counter{node, limit}] }
+
+// ResetCounts records that a node has restarted.
+func (m *Model) ResetCounts(node int) {
+	for _, l := range m.Config.Limits {
+		delete(m.counts, counter{node, l.Name})
+	}
+}
+
+// Apply takes the costs of an allowed decision, and counts the decision on a node.
+func (m *Model) Apply(node int, d Decision) {
+	if d.Outcome == Invalid {
+		return
+	}
+	for _, v := range d.Verdicts {
+		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
+		taken := d.Outcome == Allowed && v.takes()
+		if taken && !v.Limit.InFlight {
+			b.Used += v.Cost * Token
+			b.Unknown = b.Unknown || v.Unsure && v.Limit.Shadow // the response does not tell whether it was taken
+		}
+		switch {
+		case v.Outcome == Invalid: // another limit found the customer blocked; this one may or may not be judged
+			c.Unsure++
+		case v.Unsure && (v.Limit.Shadow || d.Outcome != Allowed):
+			c.Unsure++
+		case v.Denies():
+			c.Rejected++
+		case v.Outcome != Allowed:
+			c.Shadow++
+		case taken:
+			c.Allowed++
+		}
+		m.counts[counter{node, v.Limit.Name}] = c
+	}
+}

@@ -1,0 +1,21 @@
+// Package model is a reference rate limiter for tests. It is written from the documentation, imports nothing of the product,
+// and prefers obvious code to fast code. One Model stands for a whole cluster whose nodes have converged.
+//
+//	config.go        limits, groups and plans
+//	keys.go          how keys are normalized, and which are exempt
+//	model.go         the state, and how it changes with time
+//	customers.go     plans, blocks and reloads
+//	decide.go        the decision order, and what a decision takes and counts
+//	adjust.go        charges, credits and top-ups
+//	reservations.go  reserve, renew, settle and expiry
+//
+// The model is exact, except in two cases where the product promises only bounds:
+//
+//   - The refill clock advances in ticks, so a partly refilled bucket is known only to within Tolerance.
+//   - Some buckets are Unknown, such as those that may have been evicted at max_buckets.
+//
+// A verdict that depends on either is Unsure, and the model follows the product. Blocks, exemptions and costs above
+// the capacity are never unsure.
+//
+// The tests that compare it with real nodes are node/model_*_test.go.
+package model

@@ -1,0 +1,157 @@
+package model
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// Token is the unit of usage. A rate of one token per minute refills 1 per millisecond.
+	Token = 60_000
+
+	// Tolerance is how far the product may differ on a partly refilled bucket. It covers 250 ms at 60 tokens per minute:
+	// the tick of the refill clock, the early refill of two ticks, and the delay until a new rate reaches all nodes.
+	Tolerance = Token / 4
+)
+
+// Model is the state of a cluster. It is not safe for concurrent use.
+type Model struct {
+	Config       Config
+	Now          time.Time
+	Reservations []Reservation // those that can still be settled, oldest first
+
+	buckets map[BucketID]*Bucket
+	plans   map[string]string // by customer
+	blocked map[string]bool   // by customer
+	counts  map[counter]Counts
+}
+
+// BucketID identifies a bucket.
+type BucketID struct {
+	Limit, Key string
+	PerMinute  int64 // the caller's rate if the limit is sized by callers, otherwise 0
+}
+
+// Bucket is what one key has used of one limit.
+type Bucket struct {
+	BucketID
+	Keys     Keys  // of a request that leads to it
+	Used     int64 // in units of Token
+	ToppedUp int64 // tokens
+	Margin   int64 // possible error of Used
+	Unknown  bool  // Used cannot be predicted any more
+}
+
+// New returns a cluster in which nothing has been used.
+func New(cfg Config, now time.Time) *Model {
+	return &Model{Config: cfg, Now: now, buckets: map[BucketID]*Bucket{}, plans: map[string]string{},
+		blocked: map[string]bool{}, counts: map[counter]Counts{}}
+}
+
+// Clone returns an independent copy.
+func (m *Model) Clone() *Model {
+	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
+		plans: maps.Clone(m.plans), blocked: maps.Clone(m.blocked), counts: maps.Clone(m.counts)}
+	for id, b := range m.buckets {
+		c.buckets[id] = new(*b)
+	}
+	return c
+}
+
+// Buckets returns every bucket that a request has referred to, in a fixed order.
+func (m *Model) Buckets() []*Bucket {
+	return slices.SortedFunc(maps.Values(m.buckets), func(a, b *Bucket) int {
+		return cmp.Or(cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.Key, b.Key), cmp.Compare(a.PerMinute, b.PerMinute))
+	})
+}
+
+// Bucket returns a bucket that a request has referred to.
+func (m *Model) Bucket(id BucketID) *Bucket { return m.buckets[id] }
+
+// Lookup returns the bucket of a limit that is not sized by callers.
+func (m *Model) Lookup(l Limit, keys Keys) *Bucket { return m.getOrCreate(l, keys, nil) }
+
+// getOrCreate returns the bucket of a request. size is the caller's, or nil.
+func (m *Model) getOrCreate(l Limit, keys Keys, size *Size) *Bucket {
+	id := BucketID{Limit: l.Name, Key: l.bucketKey(keys)}
+	if l.Sized {
+		id.PerMinute = cmp.Or(size, &l.Size).PerMinute
+	}
+	if m.buckets[id] == nil {
+		m.buckets[id] = &Bucket{BucketID: id, Keys: keys}
+	}
+	m.markEvictable(l)
+	return m.buckets[id]
+}
+
+// Used returns a bucket's usage in units of Token. For a concurrency limit that is the number of running calls.
+func (m *Model) Used(b *Bucket) int64 {
+	if m.Config.Limit(b.Limit).InFlight {
+		return m.Reserved(b) * Token
+	}
+	return b.Used
+}
+
+// Crowded reports whether a limit has seen more keys than max_buckets.
+func (m *Model) Crowded(l Limit) bool {
+	n := 0
+	for id := range m.buckets {
+		if id.Limit == l.Name {
+			n++
+		}
+	}
+	return l.MaxBuckets > 0 && n > l.MaxBuckets
+}
+
+// markEvictable applies the bound at max_buckets: a bucket with at most one token used may be evicted, and its key may then
+// share an overflow bucket. All other buckets stay exact.
+func (m *Model) markEvictable(l Limit) {
+	if !m.Crowded(l) {
+		return
+	}
+	for _, b := range m.buckets {
+		if b.Limit == l.Name && b.Used <= Token+b.Margin {
+			b.Unknown = true
+		}
+	}
+}
+
+// Advance lets time pass: buckets refill, windows end and reservations expire.
+func (m *Model) Advance(now time.Time) {
+	for _, b := range m.buckets {
+		l := m.Config.Limit(b.Limit)
+		if l.windowAt(now) != l.windowAt(m.Now) {
+			b.Used, b.ToppedUp = 0, 0
+		}
+		if l.Shadow && l.PerMinute > 0 && b.Used > m.SizeOf(b).Capacity*Token {
+			b.Unknown = true // a shadow limit has no debt, but when it is forgiven is not specified
+		}
+		b.refill(m.SizeOf(b).PerMinute * (now.UnixMilli() - m.Now.UnixMilli()))
+	}
+	m.Now = now
+	m.expire()
+	for _, l := range m.Config.Limits {
+		m.markEvictable(l)
+	}
+}
+
+func (b *Bucket) refill(amount int64) {
+	switch {
+	case amount >= b.Used+max(b.Margin, Tolerance):
+		b.Used, b.Margin = 0, 0
+	case amount > 0 && b.Used > 0:
+		b.Used, b.Margin = max(0, b.Used-amount), max(b.Margin, Tolerance)
+	}
+}
+
+// StopAll records that no node is running. The next start counts the downtime as refill, but withholds up to a second of it in
+// case the wall clock has changed.
+func (m *Model) StopAll() {
+	for _, b := range m.buckets {
+		if perSecond := m.SizeOf(b).PerMinute * 1000; perSecond > 0 && b.Used+b.Margin > 0 {
+			b.Margin = max(b.Margin, Tolerance) + perSecond
+		}
+	}
+}

@@ -1,0 +1,117 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	expiryDelay  = 2 * time.Second // an estimate comes back within this time after its ttl
+	settleWithin = 5 * time.Minute // after the ttl
+)
+
+// Reservation is an estimate that has not been settled.
+type Reservation struct {
+	ID    string
+	Parts []Part
+
+	// It expires at some moment between these two. The model makes no prediction in between.
+	ExpiresFrom, ExpiredBy time.Time
+	Expired                bool
+}
+
+// Part is one limit's share of a reservation.
+type Part struct {
+	Limit    Limit // as it was when the reservation was made
+	Bucket   BucketID
+	Estimate int64
+	Made     time.Time
+	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what shadow mode let pass
+}
+
+// Reserve records the reservation of an allowed decision. In a group, limits that count requests have no part: they stay taken.
+func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
+	res := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl), ExpiredBy: m.Now.Add(ttl + expiryDelay)}
+	for _, v := range d.Verdicts {
+		if l := v.Limit; l.Name == r.Target || l.InFlight || l.Counts != "" {
+			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.takes() && !l.InFlight})
+		}
+	}
+	m.Reservations = append(m.Reservations, res)
+}
+
+// Settle replaces the estimates of the i-th reservation by the usage. used has an entry for each part's Limit.Counts.
+func (m *Model) Settle(i int, used map[string]int64) {
+	res := m.Reservations[i]
+	m.Reservations = slices.Delete(m.Reservations, i, i+1)
+	for _, p := range res.Parts {
+		switch n := used[p.Limit.Counts]; {
+		case m.WindowEnded(p): // only the excess counts in the new window
+			m.adjustPart(p, max(0, n-p.Estimate))
+		case res.Expired:
+			m.adjustPart(p, n)
+		default:
+			m.adjustPart(p, n-p.Estimate)
+		}
+	}
+}
+
+// Renew reserves the rest of each estimate, at least one token, under a new id, and settles the i-th reservation.
+// It is never denied. The new reservation lasts between one and two ttl.
+func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration) {
+	next := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl - time.Second), ExpiredBy: m.Now.Add(2*ttl + expiryDelay)}
+	for _, p := range m.Reservations[i].Parts {
+		if !p.Limit.InFlight {
+			p.Estimate = max(1, p.Estimate-used[p.Limit.Counts])
+		}
+		p.Made = m.Now
+		m.adjustPart(p, p.Estimate)
+		next.Parts = append(next.Parts, p)
+	}
+	m.Settle(i, used)
+	m.Reservations = append(m.Reservations, next)
+}
+
+// Reserved returns the sum of a bucket's open estimates in the current window, in tokens.
+func (m *Model) Reserved(b *Bucket) (tokens int64) {
+	for _, res := range m.Reservations {
+		for _, p := range res.Parts {
+			if p.Bucket == b.BucketID && !res.Expired && !m.WindowEnded(p) && (p.taken || p.Limit.InFlight) {
+				tokens += p.Estimate
+			}
+		}
+	}
+	return tokens
+}
+
+// WindowEnded reports whether a part was taken from an earlier window.
+func (m *Model) WindowEnded(p Part) bool { return p.Limit.windowAt(p.Made) != p.Limit.windowAt(m.Now) }
+
+func (m *Model) adjustPart(p Part, tokens int64) {
+	if !p.taken {
+		return
+	}
+	b := m.buckets[p.Bucket]
+	if m.Config.Limit(b.Limit).exempts(b.Keys) {
+		b.Unknown = true // not specified: the address became exempt while its estimate was held
+	}
+	m.adjust(b, tokens)
+}
+
+// expire gives back the estimates whose ttl has ended, and forgets the reservations that can no longer be settled.
+func (m *Model) expire() {
+	for i, res := range m.Reservations {
+		if res.Expired || m.Now.Before(res.ExpiredBy) {
+			continue
+		}
+		m.Reservations[i].Expired = true
+		for _, p := range res.Parts {
+			if !m.WindowEnded(p) {
+				m.adjustPart(p, -p.Estimate)
+			}
+		}
+	}
+	m.Reservations = slices.DeleteFunc(m.Reservations, func(res Reservation) bool {
+		return res.Expired && m.Now.After(res.ExpiresFrom.Add(settleWithin))
+	})
+}

@@ -1,0 +1,161 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+// cluster is the product under test: real nodes on an in-memory network, in virtual time.
+type cluster struct {
+	network *memnet.Network
+	members []*member
+	config  config.Config
+	running sync.WaitGroup // all goroutines, including those of crashed nodes
+}
+
+// member is one machine, and the node that runs on it.
+type member struct {
+	name, addr, dir string
+
+	*node.Node
+	fronts    node.FrontEnds
+	redis     *redisConn
+	token     string // the operator's
+	transport memberlist.NodeAwareTransport
+	cancel    context.CancelFunc
+	ended     chan error
+}
+
+var noLog = slog.New(slog.DiscardHandler)
+
+func newCluster(nodes int, dir string) *cluster {
+	c := &cluster{network: memnet.New(1)}
+	for i := 1; i <= nodes; i++ {
+		name := fmt.Sprint("n", i)
+		c.members = append(c.members, &member{name: name, addr: fmt.Sprintf("10.0.0.%d:7946", i), dir: filepath.Join(dir, name)})
+	}
+	return c
+}
+
+// configure sets the config for later starts, and reloads it on all running nodes.
+func (c *cluster) configure(yaml string) (err error) {
+	if c.config, _, err = config.Parse("", []byte(yaml)); err != nil {
+		return err
+	}
+	for _, m := range c.members {
+		if m.Node != nil {
+			err = errors.Join(err, m.fronts.Reload(c.config))
+		}
+	}
+	return err
+}
+
+// found starts a new cluster.
+func (c *cluster) found() error {
+	if err := c.launch(c.members[0], nil); err != nil {
+		return err
+	}
+	return c.start(c.members[1:]...)
+}
+
+// start starts nodes, and waits until the cluster is ready.
+func (c *cluster) start(members ...*member) error {
+	for _, m := range members {
+		var join []string
+		for _, other := range c.members {
+			if other != m {
+				join = append(join, other.addr)
+			}
+		}
+		if err := c.launch(m, join); err != nil {
+			return err
+		}
+	}
+	for range 600 {
+		time.Sleep(100 * time.Millisecond)
+		if !slices.ContainsFunc(c.members, c.isStarting) {
+			time.Sleep(time.Duration(len(c.members)-1) * time.Second) // the refill clocks catch up when all members are back
+			return nil
+		}
+	}
+	return errors.New("the cluster is not ready after a minute")
+}
+
+func (c *cluster) isStarting(m *member) bool {
+	ready, _ := m.Ready()
+	return !ready || m.Stats().AliveMembers != len(c.members)
+}
+
+func (c *cluster) launch(m *member, join []string) (err error) {
+	if m.transport, err = c.network.Listen(m.addr); err != nil {
+		return err
+	}
+	cfg := c.config
+	cfg.Node, cfg.Gossip, cfg.Join, cfg.Transport, cfg.DataDir = m.name, m.addr, join, m.transport, m.dir
+	cfg.NoListen, cfg.Insecure, cfg.Logger = true, true, noLog
+	cfg.Redis = "127.0.0.1:6379" // not bound: a loopback address means that clients need no token
+	n, err := node.New(cfg)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	m.Node, m.cancel, m.ended = n, cancel, ended
+	c.running.Go(func() { ended <- n.Run(ctx) })
+	synctest.Wait()
+	fronts, err := node.NewFrontEnds(n)
+	if err != nil {
+		return err
+	}
+	listener, conn := newRedisPipe()
+	m.fronts, m.redis = fronts, conn
+	c.running.Go(func() { fronts.ServeRedis(ctx, listener) })
+	token, err := os.ReadFile(filepath.Join(m.dir, "operator.token"))
+	m.token = strings.TrimSpace(string(token))
+	return err
+}
+
+// stop shuts a node down cleanly.
+func (m *member) stop() error {
+	if m.Node == nil {
+		return nil
+	}
+	m.Node = nil
+	m.cancel()
+	return <-m.ended
+}
+
+// crash is kill -9: the node sends nothing more, and the next start finds the data directory as it is now.
+func (m *member) crash() error {
+	synctest.Wait()
+	old := m.dir
+	m.dir += "+"
+	err := os.CopyFS(m.dir, os.DirFS(old))
+	m.transport.Shutdown()
+	m.Node = nil
+	m.cancel()
+	return err
+}
+
+func (c *cluster) close() {
+	for _, m := range c.members {
+		m.stop()
+	}
+	c.running.Wait()
+	time.Sleep(5 * time.Minute) // memberlist's last goroutines end
+}

@@ -1,0 +1,198 @@
+package node_test
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+// response is a front end's answer to a decision, without its encoding.
+type response struct {
+	outcome  model.Outcome
+	levels   []level          // the first is the limit that the response is about
+	warnings map[string]int64 // percent by limit; nil: the front end has no warnings
+	id       string           // of a reservation
+}
+
+// level is what a response says about one limit. Fields that a front end lacks are zero.
+type level struct {
+	limit, key          string
+	capacity, remaining int64
+}
+
+// outcomeOf decodes a reason. Only an allowed request has none.
+func (w *world) outcomeOf(allowed bool, reason string) model.Outcome {
+	if allowed && reason == "" {
+		return model.Allowed
+	}
+	for _, o := range []model.Outcome{model.RateLimited, model.ExceedsCapacity, model.Blocked} {
+		if !allowed && reason == o.String() {
+			return o
+		}
+	}
+	w.failf("the response has allowed=%t with the reason %q", allowed, reason)
+	return 0
+}
+
+// decide compares a response with the model's decision, and applies that.
+func (w *world) decide(got response, requests ...model.Request) model.Decision {
+	want := w.model.Judge(requests...)
+	w.compare(got, &want)
+	w.model.Apply(w.at, want)
+	return want
+}
+
+func (w *world) compare(got response, want *model.Decision) {
+	want.Follow(got.outcome)
+	w.history[len(w.history)-1] += "  -> " + got.outcome.String()
+	if got.outcome != want.Outcome {
+		w.failf("the outcome is %v, want %v\n%s", got.outcome, want.Outcome, explain(want))
+	}
+	if got.outcome > model.RateLimited {
+		return
+	}
+	enforced := slices.DeleteFunc(slices.Clone(want.Verdicts), func(v model.Verdict) bool { return v.Limit.Shadow })
+	for i, l := range got.levels {
+		mustDeny := i == 0 && got.outcome == model.RateLimited
+		matches := func(v model.Verdict) bool { return l.matches(v, want.Left(v)) && (!mustDeny || v.Denies() || v.Unsure) }
+		if len(enforced) > 0 && !slices.ContainsFunc(enforced, matches) {
+			w.failf("the response reports %+v\n%s", l, explain(want))
+		}
+	}
+	if got.warnings != nil {
+		w.compareWarnings(got.warnings, want)
+	}
+}
+
+func (l level) matches(v model.Verdict, left int64) bool {
+	b := v.Bucket
+	if cmp.Or(l.limit, b.Limit) != b.Limit || cmp.Or(l.key, b.Key) != b.Key {
+		return false
+	}
+	return v.Unsure || cmp.Or(l.capacity, v.Capacity) == v.Capacity && isRemaining(l.remaining, left, b.Margin)
+}
+
+// isRemaining reports whether a number of whole tokens fits a level.
+func isRemaining(tokens, level, margin int64) bool {
+	return max(0, level-margin)/model.Token <= tokens && tokens <= max(0, level+margin)/model.Token
+}
+
+func (w *world) compareWarnings(got map[string]int64, want *model.Decision) {
+	for _, l := range w.model.Config.Limits {
+		var least, most int64
+		for _, v := range want.Verdicts {
+			if v.Limit.Name != l.Name || want.Outcome != model.Allowed {
+				continue
+			}
+			if v.Bucket.Unknown || v.Bucket.ToppedUp > 0 && excluded(warningsIgnoreTopUps) {
+				most = 100
+				continue
+			}
+			least = max(least, v.Warning(want.Left(v)+v.Bucket.Margin))
+			most = max(most, v.Warning(want.Left(v)-v.Bucket.Margin))
+		}
+		if got[l.Name] < least || got[l.Name] > most {
+			w.failf("the warning for %s is at %d%%, want %d%% (0: none)\n%s", l.Name, got[l.Name], least, explain(want))
+		}
+	}
+}
+
+// parseWarnings reads "daily=80%, x=95%".
+func parseWarnings(text string) map[string]int64 {
+	warnings := map[string]int64{}
+	for item := range strings.SplitSeq(text, ", ") {
+		if limit, share, ok := strings.Cut(item, "="); ok {
+			var percent int64
+			fmt.Sscanf(share, "%d%%", &percent)
+			warnings[limit] = percent
+		}
+	}
+	return warnings
+}
+
+func explain(d *model.Decision) string {
+	var lines []string
+	for _, v := range d.Verdicts {
+		lines = append(lines, fmt.Sprintf("model: %s/%s has %.2f of %d for a cost of %d: %v", v.Limit.Name, v.Bucket.Key, inTokens(v.Level), v.Capacity, v.Cost, v.Outcome)+
+			when(v.Exempt, ", exempt")+when(v.Limit.Shadow, ", shadow")+when(v.Unsure, ", unsure"))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func inTokens(usage int64) float64 { return float64(usage) / model.Token }
+
+// audit compares all buckets and counters of the current node with the model.
+func (w *world) audit() {
+	w.logf("read all buckets and metrics")
+	for _, b := range w.model.Buckets() {
+		if got, ok := w.readBucket(b); ok {
+			w.compareUsage(api.Used{Key: got.Key, Used: got.Used, Reserved: got.Reserved, Remaining: got.Tokens, Capacity: got.Capacity}, b)
+		}
+	}
+	w.compareCounts()
+}
+
+// readBucket reports false for a bucket with a rate that callers can no longer ask for.
+func (w *world) readBucket(b *model.Bucket) (got api.Bucket, ok bool) {
+	l := w.model.Config.Limit(b.Limit)
+	c := call{Request: model.Request{Target: l.Name, Keys: model.Keys{}}}
+	for _, name := range l.Key {
+		c.Keys[name] = b.Keys[name]
+	}
+	if l.Sized {
+		if b.PerMinute == 0 || b.PerMinute > l.PerMinute {
+			return got, false
+		}
+		c.Size = new(w.model.SizeOf(b))
+	}
+	w.decodeOK(w.serve(newRequest("GET", c.url("buckets"), "")), &got)
+	return got, true
+}
+
+func (w *world) compareUsage(got api.Used, b *model.Bucket) {
+	used, capacity := w.model.Used(b), w.model.SizeOf(b).Capacity
+	reserved, left := min(used, w.model.Reserved(b)*model.Token), (capacity+b.ToppedUp)*model.Token-used
+	if got.Key != b.Key || got.Capacity != float64(capacity) ||
+		!b.Unknown && (!isNear(got.Used, used, b.Margin) || !isNear(got.Reserved, reserved, b.Margin) || !isRemaining(got.Remaining, left, b.Margin)) {
+		w.failf("%s/%s has used %v, reserved %v, remaining %d of %v\nmodel: %s/%s has used %.2f, reserved %.2f, remaining %.2f of %d",
+			b.Limit, got.Key, got.Used, got.Reserved, got.Remaining, got.Capacity, b.Limit, b.Key, inTokens(used), inTokens(reserved), inTokens(left), capacity)
+	}
+}
+
+func isNear(tokens float64, usage, margin int64) bool {
+	return math.Abs(tokens-inTokens(usage)) <= inTokens(margin)
+}
+
+func (w *world) compareCounts() {
+	registry := prometheus.NewRegistry()
+	w.check(registry.Register(w.node().Metrics()))
+	families, err := registry.Gather()
+	w.check(err)
+	counts := map[[2]string]int64{} // by limit and result
+	for _, family := range families {
+		if family.GetName() == "openclaw_token_bucket_takes_total" {
+			for _, m := range family.GetMetric() {
+				counts[[2]string{m.GetLabel()[0].GetValue(), m.GetLabel()[1].GetValue()}] = int64(m.GetCounter().GetValue())
+			}
+		}
+	}
+	for _, l := range w.model.Config.Limits {
+		count := func(result string) int64 { return counts[[2]string{l.Name, result}] }
+		got := model.Counts{Allowed: count("allowed"), Rejected: count("rejected"), Shadow: count("shadow")}
+		if w.model.Crowded(l) {
+			got.Allowed += count("overflow")
+		}
+		want := w.model.Counts(w.at, l.Name)
+		allowed, rejected, shadow := got.Allowed-want.Allowed, got.Rejected-want.Rejected, got.Shadow-want.Shadow
+		if min(allowed, rejected, shadow) < 0 || allowed+rejected+shadow > want.Unsure {
+			w.failf("takes_total of %s is %+v, want %+v", l.Name, got, want)
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package node_test
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+// restartNode stops one node cleanly and starts it. Nothing may be lost.
+func restartNode(w *world, _ *generator) {
+	w.compareCounts()
+	w.logf("restart")
+	w.check(w.node().stop())
+	w.startAgain()
+}
+
+// startAgain starts the current node after a stop or a crash.
+func (w *world) startAgain() {
+	if w.model.ResetCounts(w.at); len(w.cluster.members) == 1 {
+		w.model.StopAll()
+	}
+	w.excludeAtStart()
+	w.check(w.cluster.start(w.node()))
+}
+
+// restartCluster stops all nodes cleanly. Time is cheap while no node runs, so this is also how histories reach the end of long windows.
+func restartCluster(w *world, g *generator) {
+	down := pick(g, time.Second, time.Minute, untilNext(time.Hour)-10*time.Second, untilNext(24*time.Hour)-10*time.Second)
+	down = max(time.Second, down.Round(time.Second))
+	w.logf("stop all nodes for %v", down)
+	for i, m := range w.cluster.members {
+		w.at = i
+		w.compareCounts()
+		w.check(m.stop())
+		w.model.ResetCounts(i)
+	}
+	w.model.StopAll()
+	w.excludeAtStart()
+	time.Sleep(down)
+	w.check(w.cluster.start(w.cluster.members...))
+	time.Sleep(w.cluster.config.Lease + time.Second) // the downtime counts once all members have been back for a lease
+}
+
+// crashNode kills a node right after a take. That take may be lost. Whatever a peer or a snapshot had must survive.
+func crashNode(w *world, g *generator) {
+	c, ok := w.callFor(g, takable)
+	if !ok {
+		return
+	}
+	if len(w.cluster.members) == 1 {
+		w.logf("wait for a snapshot")
+		w.sleep(w.cluster.config.Persist.SnapshotEvery + time.Second)
+		w.settleDown()
+	}
+	w.model.Judge(c.Request) // creates the buckets
+	lost := w.model.Clone()
+	d := w.decide(w.httpTake(c), c.Request)
+	w.logf("crash and restart")
+	w.check(w.node().crash())
+	w.startAgain()
+	w.settleDown()
+	lost.StopAll()
+	lost.Advance(w.model.Now)
+	for _, v := range d.Verdicts {
+		b, without := w.model.Bucket(v.Bucket.BucketID), lost.Bucket(v.Bucket.BucketID)
+		if got, ok := w.readBucket(b); ok && isNear(got.Used, without.Used, without.Margin) {
+			b.Used, b.Margin, b.Unknown = without.Used, max(b.Margin, without.Margin), b.Unknown || without.Unknown
+		}
+	}
+}
+
+// race sends a burst to every node within one gossip round. Each node decides alone, so the cluster admits at most what is left
+// once per node. Afterwards all that was admitted must count, as a debt if necessary.
+func race(w *world, g *generator) {
+	c, ok := w.callFor(g, takable)
+	if !ok || len(w.cluster.members) == 1 {
+		return
+	}
+	w.logf("the next takes reach all nodes at the same moment")
+	w.model.Judge(c.Request) // creates the buckets
+	before := w.model.Clone()
+	for w.at = range w.cluster.members {
+		w.burst(before.Clone(), c, 1+g.IntN(3))
+	}
+}
+
+// burst repeats a call on the current node, which knows only view.
+func (w *world) burst(view *model.Model, c call, n int) {
+	for range n {
+		want := view.Judge(c.Request)
+		w.compare(w.httpTake(c), &want)
+		view.Apply(w.at, want)
+		w.model.Apply(w.at, want)
+	}
+}

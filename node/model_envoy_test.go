@@ -1,0 +1,115 @@
+package node_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+// Every limit and group has an Envoy rule whose first entry is take=NAME. Every limit also has a charge rule, charge=NAME.
+const (
+	envoyDomain = "edge"
+	envoyTake   = "take"
+	envoyCharge = "charge"
+)
+
+// envoyCall is one descriptor, and what it means.
+type envoyCall struct {
+	descriptor *commonv3.RateLimitDescriptor
+	text       string
+	take       model.Request
+	charge     *model.Request // counted after the decision, whatever that is
+}
+
+func (g *generator) newEnvoyCall(c call) envoyCall {
+	kind, hits, ownHits := envoyTake, g.amount(), g.percent(80)
+	if g.percent(25) && c.limits[0].Name == c.Target {
+		kind = envoyCharge
+	}
+	d := &commonv3.RateLimitDescriptor{Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: kind, Value: c.Target}}}
+	for _, name := range keyNames(c.limits) {
+		d.Entries = append(d.Entries, &commonv3.RateLimitDescriptor_Entry{Key: name, Value: c.Keys[name]})
+	}
+	e := envoyCall{descriptor: d, text: fmt.Sprintf("%s=%s %s", kind, c.Target, strings.Join(pairs(c.Keys), " "))}
+	var size *model.Size
+	if g.percent(40) { // a limit that is not sized by callers ignores it
+		requests, minutes := pick[int64](g, 0, 2, 4, 12, 30, 120), pick[int64](g, 1, 1, 2)
+		d.Limit = &commonv3.RateLimitDescriptor_RateLimitOverride{RequestsPerUnit: uint32(requests), Unit: typev3.RateLimitUnit_MINUTE}
+		if minutes > 1 {
+			d.Limit.UnitMultiplier = wrapperspb.UInt32(uint32(minutes))
+		}
+		size = &model.Size{Capacity: requests, PerMinute: requests / minutes}
+		e.text += fmt.Sprintf(" override=%d/%dm", requests, minutes)
+	}
+	request := func(hits int64) model.Request {
+		amounts := map[string]int64{model.Cost: hits}
+		for _, name := range amountNames {
+			amounts[name] = hits
+		}
+		return model.Request{Target: c.Target, Keys: c.Keys, Amounts: amounts, Size: size, ClampSize: true}
+	}
+	if !ownHits {
+		e.take = request(1)
+		return e
+	}
+	d.HitsAddend, e.take = wrapperspb.UInt64(uint64(hits)), request(hits)
+	e.text += fmt.Sprint(" hits=", hits)
+	if kind == envoyCharge && hits > 0 {
+		e.take, e.charge = request(0), new(request(hits))
+	}
+	return e
+}
+
+// envoy sends descriptors, which are one decision.
+func (w *world) envoy(calls []envoyCall) {
+	request := &ratelimitv3.RateLimitRequest{Domain: envoyDomain}
+	var takes []model.Request
+	var texts []string
+	for _, c := range calls {
+		request.Descriptors, takes, texts = append(request.Descriptors, c.descriptor), append(takes, c.take), append(texts, c.text)
+	}
+	w.logf("Envoy [%s]", strings.Join(texts, "] ["))
+	reply := w.shouldRateLimit(request)
+	h := http.Header{}
+	for _, field := range reply.GetResponseHeadersToAdd() {
+		h.Add(field.GetKey(), field.GetValue())
+	}
+	got := w.fromProxyHeaders(reply.GetOverallCode() == ratelimitv3.RateLimitResponse_OK, h)
+	for _, c := range calls {
+		if c.charge != nil {
+			got.levels, got.warnings = nil, nil // they include the charge, and Envoy ignores them
+		}
+	}
+	w.decide(got, takes...)
+	for _, c := range calls {
+		if c.charge != nil {
+			w.model.Charge(*c.charge)
+		}
+	}
+}
+
+// shouldRateLimit passes the request and the response through the node's codec, as the gRPC server does.
+func (w *world) shouldRateLimit(request *ratelimitv3.RateLimitRequest) *ratelimitv3.RateLimitResponse {
+	data, err := proto.Marshal(request)
+	w.check(err)
+	received := new(ratelimitv3.RateLimitRequest)
+	w.check(envoy.Codec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, received))
+	sent, err := w.node().fronts.Envoy.ShouldRateLimit(context.Background(), received)
+	w.check(err)
+	buffers, err := envoy.Codec().Marshal(sent)
+	w.check(err)
+	reply := new(ratelimitv3.RateLimitResponse)
+	w.check(proto.Unmarshal(buffers.Materialize(), reply))
+	return reply
+}

@@ -1,0 +1,83 @@
+package node_test
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+// mutation removes one step of the decision order, by replacing text in a source file.
+type mutation struct{ step, file, from, to string }
+
+const (
+	serviceFile = "internal/decision/service.go"
+	keyFile     = "internal/decision/key.go"
+	costFile    = "internal/decision/cost.go"
+	drawFile    = "limiter/together.go"
+	takeFile    = "limiter/take.go"
+	forCustomer = "if a.Limit, a.Blocked = l.ForCustomer(parts); a.Blocked {"
+)
+
+var mutations = []mutation{
+	{"resolve group members", serviceFile, "\treturn limits, nil\n", "\treturn limits[:1], nil\n"},
+	{"normalize a single key", keyFile, "key := l.InPath(req.Key)", "key := req.Key"},
+	{"normalize named keys", keyFile, "api.Counted(l.Places[i], value)", "l.Places[i][:0]+value, error(nil)"},
+	{"block", serviceFile, forCustomer, "if a.Limit, _ = l.ForCustomer(parts); a.Blocked {"},
+	{"block on the fast path", takeFile, "l, d.Blocked = b.of(l)", "l, _ = b.of(l)"},
+	{"exempt", serviceFile, "l.ExemptsCustomer(parts)", "false"},
+	{"capacity of the plan", serviceFile, forCustomer, "a.Limit = l\nif _, a.Blocked = l.ForCustomer(parts); a.Blocked {"},
+	{"capacity of the caller", costFile, "case req.HasSize:", "case false:"},
+	{"cost of amounts", costFile, "return req.Amounts[at].Value, nil", "return req.cost(), nil"},
+	{"cost above the capacity", costFile, "if req.Op.takes() && !a.Blocked", "if false && !a.Blocked"},
+	{"take", takeFile, "b.Take(&l.Definition, r, want, n.table.slot())", "b.LevelAt(&l.Definition, r)-want, b.LevelAt(&l.Definition, r) >= want"},
+	{"take all or nothing", drawFile, "a.at.Undo(a.want(), a.at.touched)", ""},
+	{"count allowed", takeFile, "s.counting(i).allowed++", ""},
+	{"count rejected", takeFile, "s.counting(i).rejected++", ""},
+}
+
+// The model test must notice the loss of any step.
+func TestModelDetectsMutations(t *testing.T) {
+	for _, m := range mutations {
+		t.Run(m.step, func(t *testing.T) {
+			overlay := m.writeOverlay(t) // also in short runs, so that the list stays up to date
+			if !seeds.Long() {
+				t.Skip("compiles the node for each mutation; set OPENCLAW_LONG=1")
+			}
+			cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", "^TestOneNodeMatchesModel$", ".")
+			cmd.Env = append(os.Environ(), "OPENCLAW_LONG=", "OPENCLAW_SEED=", "OPENCLAW_MODEL_SEEDS=")
+			out, _ := cmd.CombinedOutput()
+			if !strings.Contains(string(out), differsFromModel) {
+				t.Fatalf("the model test found no difference:\n%s", out)
+			}
+			t.Logf("%s", out)
+		})
+	}
+}
+
+// writeOverlay writes the mutated source, and returns a file for the -overlay flag of the go command.
+func (m mutation) writeOverlay(t *testing.T) string {
+	must := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	path, err := filepath.Abs(m.file)
+	must(err)
+	source, err := os.ReadFile(path)
+	must(err)
+	if n := strings.Count(string(source), m.from); n != 1 {
+		t.Fatalf("%s contains %q %d times, want once: update this mutation", m.file, m.from, n)
+	}
+	dir := t.TempDir()
+	mutated, overlay := filepath.Join(dir, "mutated.go"), filepath.Join(dir, "overlay.json")
+	must(os.WriteFile(mutated, []byte(strings.Replace(string(source), m.from, m.to, 1)), 0o600))
+	text, err := json.Marshal(map[string]any{"Replace": map[string]string{path: mutated}})
+	must(err)
+	must(os.WriteFile(overlay, text, 0o600))
+	return overlay
+}

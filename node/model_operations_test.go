@@ -1,0 +1,318 @@
+package node_test
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+// operation sends something to the current node, tells the model, and compares. It does nothing if the config has no use for it.
+type operation func(w *world, g *generator)
+
+// operations lists all that a history can contain, with relative frequencies.
+var operations = []struct {
+	weight int
+	run    operation
+}{
+	{8, takeThrough((*world).httpTake, nil)},
+	{6, takeThrough((*world).httpCheck, func(c *call) { c.ProbeMissing = true })},
+	{5, takeThrough((*world).redisTake, nil)},
+	{4, takeThrough((*world).redisDecide, nil)},
+	{4, takeThrough((*world).nodeDecide, nil)},
+	{4, takeThrough((*world).embeddedMiddleware, forMiddleware)},
+	{4, takeThrough((*world).clientMiddleware, forMiddleware)},
+	{4, takeEmbedded},
+	{6, takeBatch},
+	{7, takeEnvoy},
+	{4, takeThrottle},
+	{9, reserve},
+	{4, settle},
+	{3, renew},
+	{4, charge},
+	{3, credit},
+	{2, topUp},
+	{4, changePlan},
+	{3, changeBlock},
+	{3, readUsage},
+	{5, func(w *world, _ *generator) { w.audit() }},
+	{4, reload},
+	{5, wait},
+	{1, crossMinute},
+	{1, restartNode},
+	{1, restartCluster},
+	{1, crashNode},
+	{2, race},
+}
+
+// takeThrough returns a take through one front end. adapt, if not nil, applies what is special about that front end.
+func takeThrough(send func(*world, call) response, adapt func(*call)) operation {
+	return func(w *world, g *generator) {
+		c, ok := w.callFor(g, takable)
+		if !ok {
+			return
+		}
+		if g.addMistake(&c); adapt != nil {
+			adapt(&c)
+		}
+		w.decide(send(w, c), c.Request)
+	}
+}
+
+func forMiddleware(c *call) {
+	c.ProbeMissing, c.Amounts[model.Cost] = true, cmp.Or(c.Amounts[model.Cost], 1)
+	if len(c.Keys) > 1 {
+		c.key = "" // Config.Key returns one value, in which | has no meaning
+	}
+}
+
+func takeEmbedded(w *world, g *generator) {
+	if c, ok := w.callFor(g, takableLimit); ok {
+		g.addMistake(&c)
+		c.onlyCost()
+		w.decide(w.nodeTake(c), c.Request)
+	}
+}
+
+func (w *world) severalCalls(g *generator, n int) (calls []call) {
+	for range n {
+		if c, ok := w.callFor(g, takable); ok {
+			calls = append(calls, c)
+		}
+	}
+	return calls
+}
+
+func takeBatch(w *world, g *generator) {
+	switch atomic, calls := g.percent(50), w.severalCalls(g, 1+g.IntN(3)); {
+	case calls == nil:
+	case atomic:
+		w.atomicBatch(calls)
+	default:
+		w.independentBatch(calls)
+	}
+}
+
+func takeEnvoy(w *world, g *generator) {
+	var descriptors []envoyCall
+	for _, c := range w.severalCalls(g, 1+g.IntN(2)) {
+		descriptors = append(descriptors, g.newEnvoyCall(c))
+	}
+	if descriptors != nil {
+		w.envoy(descriptors)
+	}
+}
+
+func takeThrottle(w *world, g *generator) {
+	if c, ok := w.callFor(g, func(target string, limits []model.Limit) bool { return target == throttleLimit && limits[0].Sized }); ok {
+		g.addMistake(&c)
+		w.throttle(c, *cmp.Or(c.Size, &c.limits[0].Size), g.amount())
+	}
+}
+
+func (g *generator) ttl() time.Duration {
+	return pick(g, 2*time.Second, 5*time.Second, 20*time.Minute, 20*time.Minute)
+}
+
+func reserve(w *world, g *generator) {
+	c, ok := w.callFor(g, anyTarget)
+	if !ok {
+		return
+	}
+	c.Reserve = true
+	g.addMistake(&c)
+	var got response
+	ttl := g.ttl()
+	if param := "ttl=" + ttl.String(); g.percent(50) {
+		got = w.decodeTake(w.send("POST", c.url("reserve", param), ""))
+	} else {
+		got = w.fromNumbers(w.redis("RESERVE", append(c.words(), param)...), c.Request)
+	}
+	if d := w.decide(got, c.Request); d.Outcome == model.Allowed {
+		w.model.Reserve(got.id, c.Request, d, ttl)
+		w.nameReservation(got.id)
+	}
+}
+
+// pickReservation returns the index of a reservation, its usage for the model, and the same as parameters.
+func (w *world) pickReservation(g *generator) (i int, used map[string]int64, params []string) {
+	used = map[string]int64{"": g.amount()}
+	for _, name := range amountNames {
+		used[name] = g.amount()
+	}
+	i = g.IntN(len(w.model.Reservations))
+	for _, p := range w.model.Reservations[i].Parts {
+		if param := fmt.Sprint(cmp.Or(p.Limit.Counts, "used"), "=", used[p.Limit.Counts]); !p.Limit.InFlight && !slices.Contains(params, param) {
+			params = append(params, param)
+		}
+	}
+	return i, used, params
+}
+
+func settle(w *world, g *generator) {
+	if len(w.model.Reservations) == 0 {
+		return
+	}
+	i, used, params := w.pickReservation(g)
+	id := w.model.Reservations[i].ID
+	if w.excludesSettlement(w.model.Reservations[i]) {
+		return
+	}
+	for range pick(g, 1, 1, 1, 2) { // a repeated settlement counts once
+		if g.percent(50) {
+			w.decodeOK(w.send("POST", "/v1/settle/"+id+query(params), ""), new(any))
+		} else if reply := w.redis("SETTLE", append([]string{id}, params...)...); reply != "OK" {
+			w.failf("the reply is %v", reply)
+		}
+	}
+	w.model.Settle(i, used)
+}
+
+func renew(w *world, g *generator) {
+	if len(w.model.Reservations) == 0 {
+		return
+	}
+	i, used, params := w.pickReservation(g)
+	old, ttl := w.model.Reservations[i], g.ttl()
+	params = append(params, "ttl="+ttl.String())
+	if w.excludesSettlement(old) || slices.ContainsFunc(old.Parts, w.model.WindowEnded) && excluded(renewalStaysInOldWindow) {
+		return
+	}
+	var renewed api.Renewed
+	if g.percent(50) {
+		w.decodeOK(w.send("POST", "/v1/renew/"+old.ID+query(params), ""), &renewed)
+	} else {
+		reply := w.redis("RENEW", append([]string{old.ID}, params...)...)
+		if renewed.ID, _ = reply.(string); renewed.ID == "" {
+			w.failf("the reply is %v", reply)
+		}
+	}
+	w.model.Renew(i, used, renewed.ID, ttl)
+	w.nameReservation(renewed.ID)
+}
+
+func someBuckets(_ string, limits []model.Limit) bool { return slices.ContainsFunc(limits, hasBuckets) }
+
+func charge(w *world, g *generator) {
+	c, ok := w.callFor(g, someBuckets)
+	if !ok {
+		return
+	}
+	if g.percent(50) {
+		w.decodeOK(w.send("POST", c.url("charge"), ""), new(any))
+	} else if reply, failed := w.redis("CHARGE", c.words()...).(redisError); failed {
+		w.failf("the reply is %v", reply)
+	}
+	w.model.Charge(c.Request)
+}
+
+func credit(w *world, g *generator) {
+	c, ok := w.callFor(g, someBuckets)
+	if !ok {
+		return
+	}
+	tokens, sent := cmp.Or(c.Amounts[model.Cost], 1), c
+	c.Amounts = c.namedAmounts()
+	if sent.Amounts = c.Amounts; len(c.Amounts) == 0 {
+		c.Amounts, sent.Amounts = map[string]int64{model.Cost: tokens}, map[string]int64{"tokens": tokens}
+	}
+	w.decodeOK(w.send("POST", sent.url("credit"), ""), new(any))
+	w.model.Credit(c.Request)
+}
+
+func topUp(w *world, g *generator) {
+	c, ok := w.callFor(g, func(target string, limits []model.Limit) bool {
+		return limits[0].Name == target && limits[0].Window != "" && !(limits[0].MaxBuckets > 0 && excluded(topUpNeedsFreeBucket))
+	})
+	if ok {
+		c.Amounts = map[string]int64{"tokens": 1 + g.amount()}
+		w.decodeOK(w.send("POST", c.url("topup"), ""), new(any))
+		w.model.TopUp(c.limits[0], c.Keys, c.Amounts["tokens"])
+	}
+}
+
+// pickCustomer returns a key that some limit counts by, and a caller's value for it.
+func (w *world) pickCustomer(g *generator) (name, value string, ok bool) {
+	names := keyNames(g.config.Limits)
+	if names == nil {
+		return "", "", false
+	}
+	name = pick(g, names...)
+	return name, g.caller()[name], slices.Contains(keyNames(w.model.Config.Limits), name)
+}
+
+func changePlan(w *world, g *generator) {
+	name, value, ok := w.pickCustomer(g)
+	plan := pick(g, slices.Concat(planNames, planNames, []string{""})...)
+	if _, exists := w.model.Config.Plans[plan]; !ok || !exists && plan != "" {
+		return
+	}
+	w.decodeOK(w.send("PUT", "/-/plans/"+name+"="+value, fmt.Sprintf(`{"plan":%q}`, plan)), new(any))
+	w.model.SetPlan(name, value, plan)
+}
+
+const blockReason = "unpaid"
+
+func changeBlock(w *world, g *generator) {
+	if name, value, ok := w.pickCustomer(g); ok {
+		blocked := g.percent(40)
+		w.decodeOK(w.send("PUT", "/-/plans/"+name+"="+value, fmt.Sprintf(`{"blocked":%q}`, when(blocked, blockReason))), new(any))
+		w.model.SetBlocked(name, value, blocked)
+	}
+}
+
+// readUsage asks /v1/usage about one caller. It lists the limits that have a key, unless they are in shadow mode or sized by callers.
+func readUsage(w *world, g *generator) {
+	keys, names := maps.Clone(g.caller()), keyNames(w.model.Config.Limits)
+	if maps.DeleteFunc(keys, func(name, _ string) bool { return !slices.Contains(names, name) }); len(keys) == 0 {
+		return
+	}
+	var usage api.Usage
+	w.decodeOK(w.send("GET", "/v1/usage"+query(pairs(keys)), ""), &usage)
+	for _, l := range w.model.Config.Limits {
+		i := slices.IndexFunc(usage.Limits, func(u api.Used) bool { return u.Limit == l.Name })
+		if listed := len(l.Key) > 0 && !l.Shadow && !l.Sized; listed != (i >= 0) {
+			w.failf("%s is listed: %t, want %t", l.Name, i >= 0, listed)
+		} else if listed {
+			w.compareUsage(usage.Limits[i], w.model.Lookup(l, keys))
+		}
+	}
+}
+
+func reload(w *world, g *generator) {
+	before, cfg := configYAML(w.model.Config), w.model.Config.Clone()
+	g.editConfig(&cfg)
+	excludeFromConfig(cfg)
+	if configYAML(cfg) == before {
+		return
+	}
+	lines := func(yaml string) []string { return strings.Split(strings.ReplaceAll(yaml, "  - ", ""), "\n") }
+	only := func(a, b string) string {
+		return strings.Join(slices.DeleteFunc(lines(a), func(line string) bool { return slices.Contains(lines(b), line) }), " ")
+	}
+	w.logf("reload all nodes with %s", cmp.Or(only(configYAML(cfg), before), "no "+only(before, configYAML(cfg))))
+	w.version++
+	w.check(w.cluster.configure(configFile(cfg, w.version)))
+	w.model.Reload(cfg)
+}
+
+func wait(w *world, g *generator) {
+	d := pick(g, 300*time.Millisecond, time.Second, 3*time.Second, 8*time.Second)
+	w.logf("wait %v", d)
+	w.sleep(d)
+}
+
+// crossMinute waits for the next minute. Histories start shortly before the end of longer windows, too.
+func crossMinute(w *world, _ *generator) {
+	w.logf("wait for the next minute")
+	w.sleep(untilNext(time.Minute))
+}
+
+func untilNext(period time.Duration) time.Duration {
+	return time.Until(time.Now().Truncate(period).Add(period))
+}

@@ -1,0 +1,232 @@
+package node_test
+
+// The model test plays random histories against real nodes and against node/internal/model, and compares the two.
+//
+//	model_test.go              histories: generate, play, shrink
+//	model_config_test.go       random configs; add a setting here
+//	model_operations_test.go   random operations; add an operation here
+//	model_disruptions_test.go  restarts, crashes and races
+//	model_calls_test.go        random requests
+//	model_compare_test.go      what must be equal
+//	model_exclusions_test.go   known faults
+//	model_mutations_test.go    proof that the test notices a missing step
+//	model_cluster_test.go      the nodes
+//	model_{http,redis,envoy,go}_test.go  the encodings of the front ends
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+func TestOneNodeMatchesModel(t *testing.T) { checkModel(t, 1, 300) }
+
+func TestThreeNodesMatchModel(t *testing.T) { checkModel(t, 3, 70) }
+
+const (
+	stepsPerHistory  = 100
+	maxFailures      = 3 // shrinking is slow, so the remaining seeds are skipped
+	differsFromModel = "the product differs from the model"
+)
+
+// checkModel plays count seeds, or as many as OPENCLAW_MODEL_SEEDS says.
+func checkModel(t *testing.T, nodes, count int) {
+	if text := os.Getenv("OPENCLAW_MODEL_SEEDS"); text != "" {
+		var err error
+		if count, err = strconv.Atoi(text); err != nil {
+			t.Fatal("OPENCLAW_MODEL_SEEDS: ", err)
+		}
+	}
+	var failures atomic.Int32
+	seeds.Run(t, count, func(t *testing.T, seed uint64) {
+		if failures.Load() >= maxFailures {
+			t.Skip("enough seeds have failed")
+		}
+		h := newHistory(seed, nodes)
+		if report := h.play(t); report != "" {
+			if failures.Add(1) > maxFailures {
+				t.Skip("enough seeds have failed")
+			}
+			t.Errorf("%s; repeat with OPENCLAW_SEED=%d\n%s", differsFromModel, seed, h.shrink(t, report))
+		}
+	})
+}
+
+// history is one test case. Each step has a random seed of its own, so that removing a step does not change the others.
+type history struct {
+	nodes     int
+	start     time.Time
+	generator generator
+	config    model.Config // generator.config, or what shrinking has left of it
+	steps     []step
+}
+
+type step struct {
+	run  operation
+	node int
+	seed uint64
+}
+
+func newHistory(seed uint64, nodes int) history {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(nodes)))}
+	g.config, g.callers = g.newConfig(), g.newCallers()
+	excludeFromConfig(g.config)
+	// A month and a week end on 1 February 2027: at these hours in UTC, Berlin and Tokyo.
+	boundary := time.Date(2027, 2, 1, pick(g, 0, 0, -1, -9), 0, 0, 0, time.UTC)
+	h := history{nodes: nodes, generator: *g, config: g.config, start: boundary.Add(-time.Duration(10+g.IntN(80)) * time.Second)}
+	var weighted []operation
+	for _, op := range operations {
+		weighted = append(weighted, slices.Repeat([]operation{op.run}, op.weight)...)
+	}
+	for range stepsPerHistory {
+		h.steps = append(h.steps, step{pick(g, weighted...), g.IntN(nodes), g.Uint64()})
+	}
+	return h
+}
+
+// play returns "" if product and model agree. Otherwise it returns the config, the operations and the first difference.
+func (h history) play(t *testing.T) (report string) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(h.start))
+		w := &world{cluster: newCluster(h.nodes, nodetest.Disk(t)), model: model.New(h.config, time.Now()), version: 1, hadPlan: map[*model.Bucket]bool{}}
+		defer w.cluster.close()
+		defer func() {
+			if cause := recover(); cause != nil {
+				if _, ok := cause.(difference); !ok {
+					cause = fmt.Sprintf("panic: %v\n%s", cause, debug.Stack())
+				}
+				report = fmt.Sprintf("%s\n%s\n\n%s", configYAML(h.config), strings.Join(w.history, "\n"), cause)
+				report = strings.NewReplacer(w.reservationNames...).Replace(report)
+			}
+		}()
+		w.check(w.cluster.configure(configFile(h.config, w.version)))
+		w.check(w.cluster.found())
+		for _, s := range h.steps {
+			w.settleDown()
+			w.excludeBetweenSteps()
+			g := h.generator
+			g.Rand, w.at = rand.New(rand.NewPCG(s.seed, 0)), s.node%h.nodes
+			s.run(w, &g)
+		}
+		w.settleDown()
+		w.excludeBetweenSteps()
+		for w.at = range h.nodes {
+			w.audit()
+		}
+	})
+	return report
+}
+
+// shrink removes nodes, steps and parts of the config for as long as the history fails, and returns the last report.
+func (h history) shrink(t *testing.T, report string) string {
+	accept := func(smaller history) bool {
+		r := smaller.play(t)
+		if r != "" {
+			h, report = smaller, r
+		}
+		return r != ""
+	}
+	if single := h; h.nodes > 1 {
+		single.nodes = 1
+		accept(single)
+	}
+	for before := ""; before != fmt.Sprint(len(h.steps), configYAML(h.config)); {
+		before = fmt.Sprint(len(h.steps), configYAML(h.config))
+		for size := (len(h.steps) + 1) / 2; size > 0; size /= 2 {
+			for end := len(h.steps); end > 0; end -= size {
+				smaller := h
+				smaller.steps = slices.Concat(h.steps[:max(0, end-size)], h.steps[end:])
+				accept(smaller)
+			}
+		}
+		for slices.ContainsFunc(simplerConfigs(h.config), func(c model.Config) bool {
+			smaller := h
+			smaller.config = c
+			return accept(smaller)
+		}) {
+		}
+	}
+	return report
+}
+
+// world is the product and the model while a history is played.
+type world struct {
+	cluster *cluster
+	model   *model.Model
+	at      int // the node that gets the current operation
+	version int // of the config
+
+	hadPlan   map[*model.Bucket]bool // see planAppliesOnNextUse and restartIgnoresPlans
+	restarted bool                   // see amountNameNotStored
+
+	history          []string
+	reservationNames []string // pairs of an id and its short name in reports
+}
+
+// difference is the panic that ends a history.
+type difference string
+
+func (w *world) failf(format string, args ...any) { panic(difference(fmt.Sprintf(format, args...))) }
+
+func (w *world) check(err error) {
+	if err != nil {
+		w.failf("%v", err)
+	}
+}
+
+func (w *world) node() *member { return w.cluster.members[w.at] }
+
+func (w *world) logf(format string, args ...any) {
+	w.history = append(w.history, time.Now().UTC().Format("Jan 2 15:04:05.0 ")+w.node().name+"  "+fmt.Sprintf(format, args...))
+}
+
+func (w *world) nameReservation(id string) {
+	name := fmt.Sprint("R", len(w.reservationNames)/2+1)
+	w.reservationNames = append(w.reservationNames, id, name)
+	w.history[len(w.history)-1] += "  -> " + name
+}
+
+func (w *world) sleep(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+	w.model.Advance(time.Now())
+}
+
+// settleDown waits until the next operation has one correct result: gossip has converged, no reservation is about to expire,
+// and no window is about to end. All windows end on a full minute.
+func (w *world) settleDown() {
+	const guard = 300 * time.Millisecond
+	var converge time.Duration
+	if len(w.cluster.members) > 1 {
+		converge = 3 * w.cluster.config.RoundRegion // a settlement travels to the reservation's owner, and the usage back
+	}
+	w.sleep(converge)
+	for {
+		now := time.Now()
+		until := now
+		if minute := now.Round(time.Minute); now.Sub(minute).Abs() < guard {
+			until = minute.Add(guard)
+		}
+		for _, r := range w.model.Reservations {
+			if end := r.ExpiredBy.Add(converge); now.After(r.ExpiresFrom.Add(-guard)) && end.After(until) {
+				until = end
+			}
+		}
+		if until.Equal(now) {
+			return
+		}
+		w.sleep(until.Sub(now))
+	}
+}
