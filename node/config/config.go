@@ -4,6 +4,7 @@
 //	config.go   all settings, and their defaults
 //	schema.go   what a file may say
 //	yaml.go     how a file is read
+//	lenient.go  settings whose mistakes are warnings
 //	file.go     the file as a whole. Each section has a file of its own
 package config
 

@@ -9,31 +9,85 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/goccy/go-yaml/ast"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 )
 
 // What a limit counts, in whose numbers, whom it lets pass, and when it warns. Most of it travels as the words of crdt.Definition.Later.
 
-var amountName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,23}$`)
+var amountName = regexp.MustCompile(`^[a-z][a-z0-9_.-]*$`)
+
+// maxAmountName is the longest name of an amount that fits into crdt.Definition.Later together with other settings.
+const maxAmountName = 24
+
+// Values of crdt.Definition.Later that no release implements. Every node answers 501 for such a limit.
+const (
+	unsupportedCounts   = "counts"
+	unsupportedInFlight = "in_flight=invalid"
+)
+
+func answers501(d *crdt.Definition) string { return "Every call on " + d.Name + " gets 501" }
+
+// inFlight reads whether the limit is a concurrency limit. It returns false if the limit has nothing but an unusable in_flight.
+func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usable bool) {
+	path += ".in_flight"
+	if !l.InFlight.isSet() || l.RefillRate.set || l.Window.set {
+		l.inFlight = l.InFlight.decode(r, path).value
+		return true
+	}
+	if slices.Contains([]string{"yes", "y", "on"}, strings.ToLower(l.InFlight.node.GetToken().Value)) { // true in YAML 1.1
+		l.inFlight = true
+		return true
+	}
+	return r.tolerate(answers501(d), func() {
+		on := l.InFlight.decode(r, path)
+		if l.inFlight = on.good && on.value; on.good && !on.value {
+			r.fail(on.pos, "%s: false, and there is neither refill_rate nor window; write one of the three", path)
+		}
+	})
+}
 
 // measure reads what the limit counts, if that is not requests.
 func (r *reader) measure(l *limitSchema, d *crdt.Definition, path string) {
-	c := &l.Counts
-	switch _, key := r.called[c.value]; {
-	case l.InFlight.value:
+	if l.inFlight {
 		d.Later = "in_flight"
-		if c.set {
-			r.fail(c.pos, "%s.counts: %s counts calls at once; leave it out", path, d.Name)
+	}
+	if !l.Counts.isSet() {
+		return
+	}
+	path += ".counts"
+	switch l.Counts.node.(type) {
+	case *ast.NullNode:
+		r.warn(l.Counts.pos(), "%s: empty, so it is ignored; write the name of an amount, such as tokens, or leave the line out", path)
+	case *ast.MappingNode, *ast.MappingValueNode:
+		d.Later = unsupportedCounts
+		r.warn(l.Counts.pos(), "%s: no weights yet; this version answers 501 to every call on %s. Write one name, and have callers add up", path, d.Name)
+	default:
+		if d.Later != unsupportedInFlight && !r.tolerate(answers501(d), func() { r.amount(l, d, path) }) {
+			d.Later = unsupportedCounts
 		}
-	case c.weights:
-		d.Later = "counts"
-		r.warn(c.pos, "%s.counts: no weights yet; this version answers 501 to every call on %s. Write one name, and have callers add up", path, d.Name)
+	}
+}
+
+// amount reads the name under counts. It is stored in lower case, as the names of parameters are case-insensitive.
+func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
+	c := keyword(l.Counts.decode(r, path))
+	longest := maxAmountName
+	if !l.SizedBy.set && len(l.Exempt) == 0 && len(l.WarnAt) <= 1 && !d.Window.Own() { // no other setting needs room
+		longest = crdt.MaxName - len("counts=")
+	}
+	switch _, key := r.called[c.value]; {
 	case !c.good:
-	case !amountName.MatchString(c.value):
-		r.fail(c.pos, "%s.counts: %q; write the name of an amount, 1 to 24 of a-z, 0-9 and '_', such as tokens", path, c.value)
+	case l.inFlight:
+		r.fail(c.pos, "%s: %s counts calls at once; leave it out", path, d.Name)
+	case c.value == "cost":
+		r.warn(c.pos, "%s: every limit without counts consumes the cost of a call, and so does %s; leave it out, or write another name for a separate amount, such as usd_micros", path, d.Name)
+	case !amountName.MatchString(c.value) || len(c.value) > longest:
+		r.fail(c.pos, "%s: %q; write the name of an amount, 1 to %d of a-z, 0-9, '-', '_' and '.' that begin with a letter, such as tokens", path, c.text, longest)
 	case key || c.value != "tokens" && slices.Contains(reserved, c.value) || c.value == "capacity" || c.value == "refill_rate":
-		r.fail(c.pos, "%s.counts: %s means something else in a call; write another name, such as %s_used", path, c.value, c.value)
+		r.fail(c.pos, "%s: %s means something else in a call; write another name, such as %s_used", path, c.value, c.value)
 	default:
 		d.Later = "counts=" + c.value
 	}
@@ -47,7 +101,7 @@ func (r *reader) sizedBy(l *limitSchema, d *crdt.Definition, path string) {
 	case !by.good:
 	case by.value != "caller":
 		r.fail(by.pos, "%s.sized_by: %q; write caller, or leave it out", path, by.value)
-	case d.Window != crdt.NoWindow || l.InFlight.value || l.Backup != nil:
+	case d.Window != crdt.NoWindow || l.inFlight || l.Backup != nil:
 		r.fail(by.pos, "%s.sized_by: callers bring a capacity and a refill rate; leave out window, in_flight and backup", path)
 	case d.Rate != crdt.Rate{}:
 		d.Later = strings.TrimSpace(d.Later + " sized_by=caller most=" + d.Rate.String())
@@ -72,7 +126,7 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 	if len(l.Key) > 0 && d.Key == "" { // it could not be read, which is told already
 		return
 	}
-	if bits == 0 || l.InFlight.value {
+	if bits == 0 || l.inFlight {
 		r.fail(l.Exempt[0].pos, "%s.exempt: only a limit that counts requests by address has it; write key: ip", path)
 		return
 	}

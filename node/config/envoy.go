@@ -69,6 +69,7 @@ func (r *reader) envoy(f *fileSchema, c *Config) {
 				r.fail(in.position, "%s: write a domain of 1 to %d bytes, that of Envoy's rate limit filter", path, maxEnvoyText)
 			}
 			r.refer(in.Limit, in.position, path+".limit", slices.Concat(namesOf(c.Limits), groupsOf(c.Limits)))
+			keepWhiteSpace(in.Match, c.Envoy[domain])
 			rule := EnvoyRule{Match: r.envoyMatch(in, path), Limit: in.Limit.value, Charge: in.Charge.value}
 			if rule.Charge && slices.Contains(groupsOf(c.Limits), rule.Limit) { // the same hits would be tokens for one limit and requests for another
 				r.fail(in.Charge.pos, "%s.charge: %s is a group, and a charge is for one limit; write a rule for that limit", path, rule.Limit)
@@ -81,6 +82,23 @@ func (r *reader) envoy(f *fileSchema, c *Config) {
 				}
 			}
 			c.Envoy[domain] = append(c.Envoy[domain], rule)
+		}
+	}
+}
+
+// keepWhiteSpace restores the white space around keys and values where trimming it makes the rule invalid: an entry would be empty, or an
+// earlier rule would shadow this one. The first release never trimmed it, and its configs must still start.
+func keepWhiteSpace(entries []envoyEntrySchema, earlier []EnvoyRule) {
+	trimmed := make([]EnvoyEntry, len(entries))
+	for i, e := range entries {
+		trimmed[i] = EnvoyEntry{e.Key.value, e.Value.value}
+	}
+	shadowed := slices.ContainsFunc(earlier, func(rule EnvoyRule) bool { return rule.covers(trimmed) })
+	for i := range entries {
+		for _, a := range []*at[string]{&entries[i].Key, &entries[i].Value} {
+			if shadowed || a.value == "" {
+				a.value = a.text
+			}
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"reflect"
+	"regexp"
 	"strings"
 	"time"
 	"unicode/utf16"
@@ -29,10 +30,11 @@ func Read(path string) (c Config, warnings []string, err error) {
 	if err != nil {
 		return c, nil, fmt.Errorf("config: %w", err)
 	}
-	if c, warnings, err = Parse(path, text); err == nil {
-		err = c.TLS.check(time.Now())
+	if c, warnings, err = Parse(path, text); err != nil {
+		return c, warnings, err
 	}
-	return c, warnings, err
+	damaged, err := c.TLS.checkAtStart(time.Now())
+	return c, append(warnings, damaged...), err
 }
 
 // ReadFile is a file's text as its author sees it, however an editor has saved it.
@@ -98,8 +100,8 @@ func Parse(path string, text []byte) (Config, []string, error) {
 		r.fail(f.Gossip.Join[0].pos, "gossip.join: several nodes need to know whose limits are the newest; write version: 1, and a higher one with each change")
 	}
 	c.Cluster = r.label(f.Cluster, c.Cluster, "cluster")
-	c.Node = r.label(f.Node, c.Node, "node")
-	c.Region = r.label(f.Region, c.Region, "region")
+	c.Node = r.overridableLabel(f.Node, c.Node, "node")
+	c.Region = r.overridableLabel(f.Region, c.Region, "region")
 	c.AdminTokenEnv = f.Admin.TokenEnv.or("")
 	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
 	c.LegacyHeaders = f.LegacyHeaders.or(false)
@@ -127,6 +129,18 @@ func (r *reader) label(a at[string], otherwise, path string) string {
 	return a.or(otherwise)
 }
 
+// longLabel is a name that is too long for gossip, but that the first release accepted in the file.
+var longLabel = regexp.MustCompile(`^[A-Za-z0-9_.-]{65,128}$`)
+
+// overridableLabel reads a label that a flag may replace. Config.Check rejects one that is too long and was not replaced.
+func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
+	if a.good && longLabel.MatchString(a.value) {
+		r.warn(a.pos, "%s: too long; %s. The node starts only with --%s", path, labelHelp, path)
+		return a.value
+	}
+	return r.label(a, otherwise, path)
+}
+
 // duration reads one that has bounds into its setting.
 func (r *reader) duration(into *time.Duration, a at[time.Duration], path string, low, high time.Duration) {
 	if a.good && (a.value < low || a.value > high) {
@@ -138,7 +152,7 @@ func (r *reader) duration(into *time.Duration, a at[time.Duration], path string,
 // SameButLimits tells whether a reload applies all that is new in b.
 func SameButLimits(a, b Config) bool {
 	for _, c := range []*Config{&a, &b} {
-		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where = nil, 0, nil, nil
+		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
 	}
 	return reflect.DeepEqual(a, b)
 }

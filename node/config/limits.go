@@ -73,11 +73,14 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 // have yet.
 func (r *reader) comesBack(l *limitSchema, d *crdt.Definition, path string) {
 	ways := 0
+	if !r.inFlight(l, d, path) {
+		ways, d.Later = 1, unsupportedInFlight
+	}
 	for _, it := range []struct {
 		name string
 		set  bool
 		pos  position
-	}{{"refill_rate", l.RefillRate.set, l.RefillRate.pos}, {"window", l.Window.set, l.Window.pos}, {"in_flight", l.InFlight.value, l.InFlight.pos}} {
+	}{{"refill_rate", l.RefillRate.set, l.RefillRate.pos}, {"window", l.Window.set, l.Window.pos}, {"in_flight", l.inFlight, l.InFlight.pos()}} {
 		if !it.set {
 			continue
 		}

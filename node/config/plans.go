@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -16,31 +18,59 @@ type planNumbers struct {
 
 func (n *planNumbers) number() *at[uint64] { return &n.Capacity }
 
+// planSchema has the numbers of a plan, by the name of the limit.
+type planSchema = mapping[lenient[planNumbers]]
+
 // plans reads the numbers that some customers have in the place of a limit's own. They travel as further definitions.
-func (r *reader) plans(plans mapping[mapping[planNumbers]], limits []crdt.Definition) (defs []crdt.Definition) {
-	names := namesOf(limits)
+func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
+	names, full := namesOf(limits), false
 	for _, plan := range plans {
-		name, path := plan.Name.value, "plans."+plan.Name.value
-		if !limitName.MatchString(name) {
-			r.fail(plan.Name.pos, "plans: %q; write 1 to 64 of a-z, 0-9, '-', '_' and '.'", name)
+		for _, numbers := range plan.Value {
+			r.refer(numbers.Name, numbers.Name.pos, "plans."+plan.Name.value, names)
+		}
+		if full {
 			continue
 		}
-		if len(plan.Value) == 0 {
-			defs = append(defs, crdt.EmptyPlan(name))
+		more := r.plan(plan, limits)
+		if full = len(more) > 0 && len(limits)+len(defs)+len(more) > crdt.MaxLimits; full {
+			r.warn(plan.Name.pos, "plans.%s: too many limits and numbers of plans; write at most %d together. This plan and those after it are ignored", plan.Name.value, crdt.MaxLimits)
+			continue
 		}
-		for j := range plan.Value {
-			numbers := &plan.Value[j]
-			r.refer(numbers.Name, numbers.Name.pos, path, names)
-			if i := slices.Index(names, numbers.Name.value); i >= 0 {
-				defs = append(defs, r.planned(&numbers.Value, limits[i], path+"."+numbers.Name.value).ForPlan(name))
+		defs = append(defs, more...)
+	}
+	return defs
+}
+
+// plan returns the definitions of one plan, or none if its name cannot be used.
+func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
+	name := plan.Name.value
+	empty := crdt.EmptyPlan(name)
+	if strings.TrimSpace(name) == "" || len(empty.Name) > crdt.MaxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		r.warn(plan.Name.pos, "plans: %q; write a name of 1 to %d bytes on one line. This plan is ignored", name, crdt.MaxName-1)
+		return nil
+	}
+	for _, numbers := range plan.Value {
+		i := slices.IndexFunc(limits, func(d crdt.Definition) bool { return d.Name == numbers.Name.value })
+		if i < 0 {
+			continue // reported by plans
+		}
+		path := "plans." + name + "." + limits[i].Name
+		var d crdt.Definition
+		usable := r.tolerate("This entry is ignored", func() {
+			n := numbers.Value.decode(r, path)
+			if d = r.planned(&n, limits[i], path).ForPlan(name); len(d.Name) > crdt.MaxName {
+				r.fail(numbers.Name.pos, "%s: the names of the plan and the limit have %d bytes; write at most %d together", path, len(d.Name)-1, crdt.MaxName-1)
 			}
+		})
+		if strings.Contains(limits[i].Later, "sized_by") {
+			r.fail(numbers.Value.pos(), "%s: callers bring the numbers of this limit, so no plan can; leave it out", path)
 		}
-		if last := len(defs) - 1; last >= 0 && len(defs[last].Name) > crdt.MaxName {
-			r.fail(plan.Name.pos, "%s: with the longest name of a limit in it, it has %d letters; write at most %d together", path, len(defs[last].Name)-1, crdt.MaxName-1)
+		if usable {
+			defs = append(defs, d)
 		}
 	}
-	if len(defs) > 0 && len(defs)+len(limits) > crdt.MaxLimits {
-		r.fail(plans[0].Name.pos, "plans: %d limits and %d numbers of plans; write at most %d together", len(limits), len(defs), crdt.MaxLimits)
+	if len(defs) == 0 {
+		return []crdt.Definition{empty}
 	}
 	return defs
 }
@@ -49,9 +79,6 @@ func (r *reader) plans(plans mapping[mapping[planNumbers]], limits []crdt.Defini
 func (r *reader) planned(n *planNumbers, d crdt.Definition, path string) crdt.Definition {
 	if d.Key == "global" {
 		r.fail(n.position, "%s: all customers share this limit, so no plan can have another one; leave it out", path)
-	}
-	if strings.Contains(d.Later, "sized_by") {
-		r.fail(n.position, "%s: callers bring the numbers of this limit, so no plan can; leave it out", path)
 	}
 	if n.Capacity.set {
 		d.Capacity = r.capacity(n.Capacity, n.position, path)

@@ -14,9 +14,9 @@ type fileSchema struct {
 	Region  at[string]    `yaml:"region"`
 	Limits  []limitSchema `yaml:"limits"`
 
-	Keys   mapping[keySchema]            `yaml:"keys"`
-	Groups mapping[[]at[string]]         `yaml:"groups"`
-	Plans  mapping[mapping[planNumbers]] `yaml:"plans"`
+	Keys   mapping[keySchema]    `yaml:"keys"`
+	Groups mapping[[]at[string]] `yaml:"groups"`
+	Plans  mapping[planSchema]   `yaml:"plans"`
 
 	Gossip struct {
 		Join             []at[string]      `yaml:"join"`
@@ -85,10 +85,12 @@ type limitSchema struct {
 	Window      at[crdt.Window]        `yaml:"window"`
 	Starts      at[uint64]             `yaml:"starts"`
 	TimeZone    at[string]             `yaml:"time_zone"`
-	InFlight    at[bool]               `yaml:"in_flight"`
-	Counts      counts                 `yaml:"counts"`
+	InFlight    lenient[at[bool]]      `yaml:"in_flight"`
+	Counts      lenient[at[string]]    `yaml:"counts"`
 	SizedBy     at[string]             `yaml:"sized_by"`
 	Exempt      oneOrMore[at[string]]  `yaml:"exempt"`
+
+	inFlight bool // InFlight is true; set by reader.inFlight
 }
 
 type backupSchema struct {

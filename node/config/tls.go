@@ -3,12 +3,15 @@ package config
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -18,6 +21,8 @@ type TLS struct {
 	ClientCA  string // who may connect: clients with a certificate that it signed; "": anybody
 
 	where map[string]string // of each file, in the config: FILE:LINE:COLUMN: field
+
+	tolerated [][sha256.Size]byte // hashes of files whose damaged blocks are skipped; see checkAtStart
 }
 
 // tlsSchema is the section tls.
@@ -110,10 +115,14 @@ func checkPEM(path string, text []byte) error {
 
 // Authorities are the certificates in the text of the PEM file at path.
 func Authorities(path string, text []byte) (*x509.CertPool, error) {
-	pool := x509.NewCertPool()
 	if err := checkPEM(path, text); err != nil {
 		return nil, err
 	}
+	return certPool(path, text)
+}
+
+func certPool(path string, text []byte) (*x509.CertPool, error) {
+	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
 		return nil, errors.New("no PEM certificate in " + path)
 	}
@@ -132,9 +141,34 @@ func (f *TLS) check(now time.Time) error {
 	return err
 }
 
+// checkAtStart is check, except that a damaged block in an otherwise usable file is a warning: the first release skipped such blocks, and
+// its configs must still start. Parse then accepts these exact files. A file that is damaged later, perhaps half written, is still rejected.
+func (f *TLS) checkAtStart(now time.Time) (warnings []string, err error) {
+	strict := f.check(now)
+	if strict == nil {
+		return nil, nil
+	}
+	texts, err := f.Read()
+	if err != nil {
+		return nil, err
+	}
+	for i, path := range f.Paths() {
+		if err := checkPEM(path, texts[i]); err != nil {
+			f.tolerated = append(f.tolerated, sha256.Sum256(texts[i]))
+			warnings = append(warnings, strings.Replace(f.at(path, err).Error(), ": tls.", ": warning: tls.", 1)+". The damaged parts are ignored")
+		}
+	}
+	if f.check(now) != nil {
+		return nil, strict
+	}
+	return warnings, nil
+}
+
+func (f *TLS) tolerates(text []byte) bool { return slices.Contains(f.tolerated, sha256.Sum256(text)) }
+
 func (f *TLS) Parse(texts [][]byte, now time.Time) (*tls.Config, *x509.Certificate, error) {
 	for i, path := range []string{f.Cert, f.Key} {
-		if err := checkPEM(path, texts[i]); err != nil {
+		if err := checkPEM(path, texts[i]); err != nil && !f.tolerates(texts[i]) {
 			return nil, nil, f.at(path, err)
 		}
 	}
@@ -151,7 +185,10 @@ func (f *TLS) Parse(texts [][]byte, now time.Time) (*tls.Config, *x509.Certifica
 	config := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: ALPN, Certificates: []tls.Certificate{pair}}
 	if f.ClientCA != "" {
 		config.ClientAuth = tls.RequireAndVerifyClientCert
-		if config.ClientCAs, err = Authorities(f.ClientCA, texts[2]); err != nil {
+		if err := checkPEM(f.ClientCA, texts[2]); err != nil && !f.tolerates(texts[2]) {
+			return nil, nil, f.at(f.ClientCA, err)
+		}
+		if config.ClientCAs, err = certPool(f.ClientCA, texts[2]); err != nil {
 			return nil, nil, f.at(f.ClientCA, err)
 		}
 	}

@@ -42,8 +42,9 @@ func positionOf(t *token.Token) position {
 type at[T any] struct {
 	value T
 	pos   position
-	set   bool // the file has the field
-	good  bool // and its value could be read: what is not has been reported, and is not checked further
+	text  string // as written, with any white space around it
+	set   bool   // the file has the field
+	good  bool   // and its value could be read: what is not has been reported, and is not checked further
 }
 
 func (a at[T]) or(otherwise T) T {
@@ -70,7 +71,7 @@ const maxProblems = 20
 
 func (r *reader) fail(pos position, format string, args ...any) {
 	if len(r.problems) < maxProblems {
-		r.problems = append(r.problems, problemAt{pos, r.say(pos, format, args...)})
+		r.problems = append(r.problems, problemAt{pos, fmt.Sprintf(format, args...)})
 	}
 }
 
@@ -81,7 +82,7 @@ func (r *reader) err() error {
 	})
 	var all []error
 	for _, p := range r.problems {
-		all = append(all, errors.New(p.text))
+		all = append(all, errors.New(r.say(p.position, "%s", p.text)))
 	}
 	return errors.Join(all...)
 }
@@ -102,7 +103,7 @@ const maxShown = 500 // bytes of each end of a message
 
 // read parses text into the struct that v points to. An empty document leaves it alone.
 func (r *reader) read(text []byte, v any) {
-	if bytes.IndexByte(text, 0) >= 0 {
+	if bytes.IndexByte(text, 0) >= 0 && bytes.IndexByte(comment.ReplaceAll(text, nil), 0) >= 0 { // a comment may contain anything
 		r.fail(position{1, 1}, "not a text in UTF-8, as it has bytes that are zero; save it as UTF-8")
 		return
 	}
@@ -312,21 +313,6 @@ func keyword(a at[string]) at[string] {
 	return a
 }
 
-// counts is an amount's name. A mapping of weights is for a later version.
-type counts struct {
-	at[string]
-	weights bool
-}
-
-func (c *counts) read(n ast.Node) error {
-	switch n.(type) {
-	case *ast.MappingNode, *ast.MappingValueNode:
-		c.pos, c.set, c.weights = positionOf(n.GetToken()), true, true
-		return nil
-	}
-	return c.at.read(n)
-}
-
 var errNotPlain = errors.New("not a plain value; write text, a number, true or false here")
 
 // parse keeps a number's own text (a refill rate never becomes a float) and does not guess
@@ -355,7 +341,7 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 	default:
 		return errNotPlain
 	}
-	text = strings.TrimSpace(text) // no setting begins or ends with one
+	a.text, text = text, strings.TrimSpace(text)
 	switch v := any(&a.value).(type) {
 	case *string:
 		if *v = text; !quoted {

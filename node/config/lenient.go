@@ -1,0 +1,50 @@
+package config
+
+import (
+	"reflect"
+
+	"github.com/goccy/go-yaml/ast"
+)
+
+// The first release accepted any value for counts, in_flight and the entries of a plan, as it did not implement them. Its configs must
+// still start, so a mistake in these settings is a warning, and the setting then behaves as it did in that release.
+
+// lenient is a setting whose mistakes are not reported when the file is decoded. The code that interprets it decides what they mean.
+type lenient[T any] struct {
+	node ast.Node // nil: the file does not have the setting
+}
+
+func (l *lenient[T]) read(n ast.Node) error {
+	l.node = n
+	return nil
+}
+
+func (l *lenient[T]) isSet() bool { return l.node != nil }
+
+func (l *lenient[T]) pos() position {
+	if !l.isSet() {
+		return position{}
+	}
+	return positionOf(l.node.GetToken())
+}
+
+// decode returns the value, and reports its mistakes to r.
+func (l *lenient[T]) decode(r *reader, path string) (value T) {
+	if l.isSet() {
+		r.value(l.node, reflect.ValueOf(&value).Elem(), path)
+	}
+	return value
+}
+
+// tolerate calls read, and turns the errors that it reports into warnings that end with consequence. It returns true if there were none.
+func (r *reader) tolerate(consequence string, read func()) bool {
+	earlier := r.problems
+	r.problems = nil
+	read()
+	found := r.problems
+	r.problems = earlier
+	for _, p := range found {
+		r.warn(p.position, "%s. %s", p.text, consequence)
+	}
+	return len(found) == 0
+}
