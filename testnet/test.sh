@@ -75,12 +75,12 @@ log=$(mktemp -d)
 trap 'rm -rf "$log"' EXIT
 status=0
 
-# A shallow clone lacks the released commit, with which the present state is compared.
-released=667cf90 # see testnet/release
+# A shallow clone lacks the released commits, with which the present state is compared.
+released=667cf90 # the oldest one: a clone that has it has the others. See testnet/release
 without_history=0
 if ! git cat-file -e "$released^{commit}" 2>/dev/null; then
-	without_history=1
-	echo "commit $released is not here, so golangci-lint and one test are skipped: git fetch --unshallow gets it" >&2
+	without_history=4 # tests that build a release
+	echo "commit $released is not here, so golangci-lint and $without_history tests are skipped: git fetch --unshallow gets it" >&2
 fi
 
 # run NAME ARGS…: go test, its events into the log; what failed is printed with all it said.

@@ -1,14 +1,16 @@
-// Package release holds the project to what it has released: commit 667cf90. Programs written against it go on working, and what its
-// nodes stored opens whole.
+// Package release checks compatibility with the released commits, 667cf90 and c8671d2. Programs written against either keep working, and
+// data stored by either opens completely.
 //
-//	what must last                          test                             what was released
-//	disks, Redis and Cloudflare KV          TestWhatWasStoredOpensWhole      testdata/stored
-//	routes, metrics, files, exit statuses   TestARunningNodeKeepsItsSurface  testdata/surface
-//	commands and flags                      TestCommandsKeepTheirFlags       testdata/surface/commands.txt
-//	what Go programs import                 TestGoProgramsStillCompile       testdata/surface/go.txt
-//	configs                                 TestConfigsAreAccepted           testdata/configs.txtar
-//	clusters during an upgrade              TestRollingUpgrade               the commit itself, built anew
+//	what must keep working              test                                       what was released
+//	disks, Redis and Cloudflare KV      TestWhatWasStoredOpensWhole                testdata/stored/COMMIT
+//	routes, Redis commands, metrics,    TestARunningNodeKeepsItsSurface            testdata/surface/COMMIT
+//	file names, exit codes
+//	commands and flags                  TestCommandsKeepTheirFlags                 testdata/surface/COMMIT/commands.txt
+//	every importable Go package         TestGoProgramsStillCompile                 testdata/surface/COMMIT/go.txt
+//	configs                             TestConfigsAreAccepted                     testdata/configs.txtar
+//	clusters during an upgrade          TestRollingUpgrade                         the commit itself, built from the git history
+//	                                    TestUncheckedSettingsWorkInAMixedCluster
 //
-// New things are fine: the tests only look for what was there. The golden files of crdt, gossip and persist hold the bytes of frames and
+// Additions are fine: the tests only look for what was there. The golden files of crdt, gossip and persist hold the bytes of frames and
 // of stored segments.
 package release

@@ -2,6 +2,7 @@ package release_test
 
 import (
 	"io"
+	"log"
 	"net/http"
 	"os"
 	"os/exec"
@@ -13,33 +14,61 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
+// The released commits.
 const (
-	released = "667cf90"   // the commit
-	patience = time.Minute // for what takes seconds on a quiet machine
+	firstRelease  = "667cf90"
+	secondRelease = "c8671d2"
 )
+
+var releases = []string{firstRelease, secondRelease}
+
+const patience = time.Minute // for what takes seconds on a quiet machine
 
 var regions = []string{"eu", "us", "ap"} // of the nodes of a cluster
 
+// buildDir has the source and the binary of each release that a test has asked for.
+var buildDir string
+
 func TestMain(m *testing.M) {
+	if offset := os.Getenv(clockVariable); offset != "" {
+		if err := runNodeWithClock(offset); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
+	var err error
+	if buildDir, err = os.MkdirTemp("", "openclaw-releases-*"); err != nil {
+		log.Fatal(err)
+	}
 	code := m.Run()
 	process.Cleanup()
+	os.RemoveAll(buildDir)
 	os.Exit(code)
 }
 
-// releasedBinary builds openclaw-edge as it was released, from the history of this repository.
-func releasedBinary(t *testing.T) string {
+// releasedSource extracts a release from the history of this repository, once, and returns its directory. Like releasedBinary, it must not
+// be called from parallel tests.
+func releasedSource(t *testing.T, release string) string {
 	t.Helper()
-	if exec.Command("git", "cat-file", "-e", released+"^{commit}").Run() != nil {
-		t.Skipf("no commit %s here: this needs git, and a clone with its whole history", released)
+	if exec.Command("git", "cat-file", "-e", release+"^{commit}").Run() != nil {
+		t.Skipf("no commit %s here: this needs git, and a clone with its whole history", release)
 	}
-	dir := t.TempDir()
-	source, binary := filepath.Join(dir, "source"), filepath.Join(dir, "openclaw-edge")
-	if err := os.Mkdir(source, 0o755); err != nil {
-		t.Fatal(err)
+	source := filepath.Join(buildDir, release)
+	if _, err := os.Stat(source); err != nil {
+		run(t, "../..", "git", "archive", "--prefix", release+"/", "-o", source+".tar", release)
+		run(t, buildDir, "tar", "-xf", source+".tar")
 	}
-	run(t, "../..", "git", "archive", "-o", source+".tar", released)
-	run(t, source, "tar", "-xf", source+".tar")
-	run(t, source, "go", "build", "-o", binary, "./cmd/openclaw-edge")
+	return source
+}
+
+// releasedBinary builds openclaw-edge as it was released, once.
+func releasedBinary(t *testing.T, release string) string {
+	t.Helper()
+	source := releasedSource(t, release)
+	binary := filepath.Join(source, "openclaw-edge")
+	if _, err := os.Stat(binary); err != nil {
+		run(t, source, "go", "build", "-o", binary, "./cmd/openclaw-edge")
+	}
 	return binary
 }
 

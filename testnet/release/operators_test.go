@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-// A config that the release accepts is accepted. What its settings mean is held by
+// A config that a release accepts is accepted. What its settings mean is held by
 // node/config/config_test.go:TestTheWholeSchemaIsRead.
 func TestConfigsAreAccepted(t *testing.T) {
 	t.Setenv("GOSSIP_KEY", process.GossipKey)
@@ -26,7 +26,7 @@ func TestConfigsAreAccepted(t *testing.T) {
 	}
 	for _, file := range archive.Files {
 		if _, _, err := config.Parse(file.Name, file.Data); err != nil {
-			t.Errorf("%s accepted this:\n%v", released, err)
+			t.Errorf("a release accepted this:\n%v", err)
 		}
 	}
 }
@@ -36,7 +36,11 @@ func TestCommandsKeepTheirFlags(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts the program again and again")
 	}
-	binary := process.Binary(t)
+	forEachRelease(t, func(t *testing.T, r surface) { r.keeps(t, "commands", commands(t, r.binary(t))) })
+}
+
+// commands lists the usage, flags and variables of each command and subcommand.
+func commands(t *testing.T, binary string) (all []section) {
 	help := func(command ...string) string {
 		text, err := exec.Command(binary, append(command, "--help")...).Output()
 		if err != nil {
@@ -49,10 +53,17 @@ func TestCommandsKeepTheirFlags(t *testing.T) {
 		flag     = regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[a-z][a-z-]*(?:=(?:"[^"]*"|\S+))?)`)
 		variable = regexp.MustCompile(`\$?OPENCLAW_[A-Z_]+`)
 	)
-	_, list, _ := strings.Cut(help(), "\nCommands:\n")
-	var all []section
-	for _, command := range regexp.MustCompile(`(?m)^  ([a-z]+)\b`).FindAllStringSubmatch(list, -1) {
-		text := help(command[1])
+	listed := func(prefix, text string) (names []string) {
+		_, list, _ := strings.Cut(text, "\nCommands:\n")
+		for _, m := range regexp.MustCompile(`(?m)^  ([a-z]+)\b`).FindAllStringSubmatch(list, -1) {
+			names = append(names, prefix+m[1])
+		}
+		return names
+	}
+	for todo := listed("", help()); len(todo) > 0; todo = todo[1:] {
+		command := todo[0]
+		text := help(strings.Fields(command)...)
+		todo = append(todo, listed(command+" ", text)...)
 		var lines []string
 		for _, m := range usage.FindAllStringSubmatch(text, -1) {
 			lines = append(lines, m[1])
@@ -62,14 +73,14 @@ func TestCommandsKeepTheirFlags(t *testing.T) {
 		}
 		lines = append(lines, variable.FindAllString(text, -1)...)
 		slices.Sort(lines)
-		all = append(all, section{command[1], slices.Compact(lines)})
+		all = append(all, section{command, slices.Compact(lines)})
 	}
-	keeps(t, "commands", all)
+	return all
 }
 
 // exits runs the commands that are the headings of the list, and says with what status they ended.
-func exits(t *testing.T, n *process.Node) (all []section) {
-	for _, command := range releasedSurface(t, "exits") {
+func exits(n *process.Node, list []section) (all []section) {
+	for _, command := range list {
 		cmd := exec.Command(n.Binary, strings.Fields(command.head)...)
 		cmd.Env = append(cmd.Environ(), "OPENCLAW_ADDR="+n.HTTP, "OPENCLAW_DATA_DIR="+n.Dir)
 		cmd.Run()

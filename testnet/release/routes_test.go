@@ -14,15 +14,19 @@ import (
 var (
 	digits = regexp.MustCompile(`\d+`)
 
+	// Optional parameters of RateLimit-Policy and RateLimit.
+	quotaUnit   = regexp.MustCompile(`;qu="[^"]*"`)
+	waitingTime = regexp.MustCompile(`;[wt]=N`)
+
 	// What callers read. The page has more, for browsers.
 	readHeaders = regexp.MustCompile("^(Allow|Content-Type|Retry-After|(X-)?Ratelimit.*)$")
 )
 
 // answers makes the requests that are the headings of the list, in this order, and says what came: the status, headers, and fields
 // with their types. {id} stands for the last reservation.
-func answers(t *testing.T, n *process.Node) (all []section) {
+func answers(t *testing.T, n *process.Node, requests []section) (all []section) {
 	var reserved struct{ ID string }
-	for _, request := range releasedSurface(t, "routes") {
+	for _, request := range requests {
 		answer, text, err := ask(n, strings.Replace(request.head, "{id}", reserved.ID, 1))
 		if err != nil {
 			t.Fatal(err)
@@ -30,14 +34,17 @@ func answers(t *testing.T, n *process.Node) (all []section) {
 		var lines []string
 		for name, values := range answer.Header {
 			if readHeaders.MatchString(name) {
-				value := digits.ReplaceAllString(values[0], "N")
+				value := digits.ReplaceAllString(quotaUnit.ReplaceAllString(values[0], ""), "N")
 				lines = append(lines, name+": "+strings.Replace(value, `";a=N;w=N;r=`, `";r=`, 1)) // which a field may have besides
+				if name == "Ratelimit" {                                                           // a release may have left out the waiting time: adding it is no break
+					lines = append(lines, name+": "+waitingTime.ReplaceAllString(value, ""))
+				}
 			}
 		}
 		var body any
 		if json.Unmarshal(text, &body) == nil {
 			lines = append(lines, fields("", body)...)
-			if strings.Contains(request.head, "/v1/reserve/") {
+			if strings.Contains(request.head, "/v1/reserve/") || strings.Contains(request.head, "/v1/renew/") {
 				json.Unmarshal(text, &reserved)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,29 +14,25 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-const surfaceConfig = `version: 1
-keys: {org: {header: X-Org}, user: {header: X-User}}
-limits:
-  - {name: per-user, capacity: 100, refill_rate: 1/h, warn_at: 50%, backup: {capacity: 1, refill_rate: 1/h}}
-  - {name: daily, capacity: 1000, window: day, time_zone: Europe/Berlin, key: user}
-  - {name: trial, capacity: 1, refill_rate: 1/h, shadow: true, key: user, ttl: 20h}
-  - {name: burst, capacity: 5, refill_rate: 1/h, key: user}
-  - {name: pair, capacity: 5, refill_rate: 1/h, key: [org, user]}
-  - {name: address, capacity: 5, refill_rate: 1/h, key: ip}
-  - {name: later, capacity: 5, window: day, counts: {input: 1, output: 4}}
-groups: {api: [burst, daily, trial]}
-legacy_headers: true
-`
-
 // What callers and operators see of a running node is still there. Each byte of a take's answer is held by
 // node/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than 1 by the scripts of cmd/openclaw-edge/ctl.
 func TestARunningNodeKeepsItsSurface(t *testing.T) {
-	first := process.Start(t, process.Options{Config: surfaceConfig})
-	n := process.Start(t, process.Options{Node: "edge-2", Join: []string{first.Gossip}, Config: surfaceConfig})
-	t.Run("routes", func(t *testing.T) { keeps(t, "routes", answers(t, n)) })
-	t.Run("metrics", func(t *testing.T) { keeps(t, "metrics", metrics(t, n)) })
-	t.Run("exits", func(t *testing.T) { keeps(t, "exits", exits(t, n)) })
-	t.Run("files", func(t *testing.T) { keeps(t, "files", files(t, first, n)) }) // it stops them
+	forEachRelease(t, func(t *testing.T, r surface) {
+		if testing.Short() {
+			t.Skip("starts real processes")
+		}
+		o := process.Options{Binary: r.binary(t), Config: readFile(t, filepath.Join("testdata", "surface", r.release, "config.yaml"))}
+		first, redisAddr := process.Start(t, o), process.FreeAddr(t)
+		o.Node, o.Join, o.Env = "edge-2", []string{first.Gossip}, []string{"OPENCLAW_REDIS=" + redisAddr}
+		n := process.Start(t, o)
+		t.Run("routes", func(t *testing.T) { r.keeps(t, "routes", answers(t, n, r.read(t, "routes"))) })
+		if r.release != firstRelease { // which has no Redis port
+			t.Run("redis", func(t *testing.T) { r.keeps(t, "redis", redisReplies(t, redisAddr, n.Token(), r.read(t, "redis"))) })
+		}
+		t.Run("metrics", func(t *testing.T) { r.keeps(t, "metrics", metrics(t, n)) })
+		t.Run("exits", func(t *testing.T) { r.keeps(t, "exits", exits(n, r.read(t, "exits"))) })
+		t.Run("files", func(t *testing.T) { r.keeps(t, "files", files(t, first, n)) }) // it stops them
+	})
 }
 
 var (
@@ -74,7 +71,7 @@ func metrics(t *testing.T, n *process.Node) (all []section) {
 	return all
 }
 
-var segment = regexp.MustCompile(`%3A(r|v|)\d+%3Aedge-\d%3A[0-9a-f]{16}`) // its number, and its writer
+var segment = regexp.MustCompile(`%3A([a-z]?)\d+%3Aedge-\d%3A[0-9a-f]{16}`) // its number, and its writer
 
 // files lists what nodes keep in their data directories while they run, and after they were stopped. What stands in the files is
 // tested by opening them: TestWhatWasStoredOpensWhole.

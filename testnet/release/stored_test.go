@@ -3,11 +3,14 @@ package release_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"hash/crc32"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +21,7 @@ import (
 	"github.com/openclaw/edge/testnet/redis"
 )
 
-// storedLimits are the limits of the stored buckets. As far as possible, what is used of them does not change with time.
+// storedLimits are the limits of the first release's buckets. As far as possible, what is used of them does not change with time.
 const storedLimits = `version: 1
 cluster: fixture
 limits:
@@ -31,49 +34,109 @@ ratings: {limit: votes}
 
 var storedAt = time.Date(2026, 12, 24, 1, 26, 0, 0, time.UTC)
 
-// Nodes of the release took, credited, reserved, settled, voted and removed. What they stored of it opens whole, wherever it was. The
+// fixture is what the nodes of a release stored, and how to start today's nodes on it.
+type fixture struct {
+	release string
+	limits  string    // the config, without the section persist
+	clock   time.Time // at which the nodes start; zero: now
+}
+
+// stores has a function for each kind of fixture, which starts nodes on a copy of it.
+var stores = map[string]func(fixture, *testing.T) []*process.Node{
+	"stopped": func(f fixture, t *testing.T) []*process.Node { return f.startOnDisks(t, "stopped") },
+	"killed":  func(f fixture, t *testing.T) []*process.Node { return f.startOnDisks(t, "killed") },
+	"cluster": func(f fixture, t *testing.T) []*process.Node { return f.startOnDisks(t, "cluster") },
+	"redis":   fixture.startOnRedis,
+	"kv":      fixture.startOnKV,
+}
+
+// Nodes of each release took, credited, reserved, settled, voted and removed. What they stored of it opens whole, wherever it was. The
 // files of testdata/stored are as those nodes left them, except that the snapshots never expire.
 func TestWhatWasStoredOpensWhole(t *testing.T) {
-	for name, start := range map[string]func(t *testing.T) []*process.Node{
-		"the disk of a node that was stopped": func(t *testing.T) []*process.Node { return startOnDisks(t, "stopped") },
-		"the disk of a node that was killed":  func(t *testing.T) []*process.Node { return startOnDisks(t, "killed") },
-		"the disks of a cluster":              func(t *testing.T) []*process.Node { return startOnDisks(t, "cluster") },
-		"Redis":                               startOnRedis,
-		"Cloudflare KV":                       startOnKV,
-	} {
-		t.Run(name, func(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	first := fixture{release: firstRelease, limits: storedLimits}
+	for store := range stores {
+		t.Run(firstRelease+"/"+store, func(t *testing.T) {
 			t.Parallel()
-			nodes := start(t)
-			for _, n := range nodes {
-				n.Ready(patience)
-			}
-			time.Sleep(4 * time.Second) // two snapshots: what was restored must not vanish with them
+			nodes := first.open(t, store)
 			for _, n := range nodes {
 				compare(t, n, len(nodes))
 			}
 		})
+		t.Run(secondRelease+"/"+store, func(t *testing.T) {
+			t.Parallel()
+			checkSecondRelease(t, store, time.Minute)
+		})
+	}
+	t.Run(secondRelease+"/a year later", func(t *testing.T) {
+		t.Parallel()
+		checkSecondRelease(t, "stopped", 366*24*time.Hour)
+	})
+}
+
+// open starts nodes on a store, and waits until they have restored it and saved it again.
+func (f fixture) open(t *testing.T, store string) []*process.Node {
+	nodes := stores[store](f, t)
+	for _, n := range nodes {
+		n.Ready(patience)
+	}
+	time.Sleep(4 * time.Second) // two snapshots: what was restored must not vanish with them
+	return nodes
+}
+
+func (f fixture) path(file string) string {
+	return filepath.Join("testdata", "stored", f.release, file)
+}
+
+// starter returns a function that starts a node with this section persist. All nodes that it starts share one clock.
+func (f fixture) starter(t *testing.T, persist string) func(process.Options) *process.Node {
+	ahead := time.Until(f.clock)
+	return func(o process.Options) *process.Node {
+		o.Config, o.Hasty = f.limits+"persist: {snapshot_every: 2s, "+persist+"}\n", true
+		if !f.clock.IsZero() {
+			o.Binary, o.Env = os.Args[0], append(o.Env, clockVariable+"="+ahead.String())
+		}
+		return process.Start(t, o)
 	}
 }
 
 // startOnDisks starts a node on each data directory of an archive.
-func startOnDisks(t *testing.T, archive string) (nodes []*process.Node) {
-	dir := t.TempDir()
-	run(t, "testdata/stored", "tar", "-xzmf", archive+".tar.gz", "-C", dir)
+func (f fixture) startOnDisks(t *testing.T, archive string) (nodes []*process.Node) {
+	dir, start := t.TempDir(), f.starter(t, "kv: {backend: local}")
+	run(t, ".", "tar", "-xzmf", f.path(archive+".tar.gz"), "-C", dir)
 	homes, _ := filepath.Glob(dir + "/*")
 	for i, home := range homes {
-		o := process.Options{Node: filepath.Base(home), Region: regions[i], Dir: home, Config: storedLimits + "persist: {snapshot_every: 2s}\n", Hasty: true}
+		replaceRosterAddresses(t, filepath.Join(home, "roster"))
+		o := process.Options{Node: filepath.Base(home), Region: regions[i], Dir: home}
 		if i > 0 {
 			o.Join = []string{nodes[0].Gossip} // the addresses that they remember are gone
 		}
-		nodes = append(nodes, process.Start(t, o))
+		nodes = append(nodes, start(o))
 	}
 	return nodes
 }
 
-func startOnRedis(t *testing.T) []*process.Node {
+// replaceRosterAddresses points a roster at ports that the test owns. Another program may listen on the recorded ones.
+func replaceRosterAddresses(t *testing.T, file string) {
+	text := regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllStringFunc(readFile(t, file), func(string) string { return process.FreeAddr(t) })
+	var roster struct{ Entries json.RawMessage }
+	var entries bytes.Buffer
+	if err := errors.Join(json.Unmarshal([]byte(text), &roster), json.Compact(&entries, roster.Entries)); err != nil {
+		t.Fatal(err)
+	}
+	sum := crc32.Checksum(entries.Bytes(), crc32.MakeTable(crc32.Castagnoli))
+	text = regexp.MustCompile(`"sum": \d+`).ReplaceAllString(text, fmt.Sprint(`"sum": `, sum))
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (f fixture) startOnRedis(t *testing.T) []*process.Node {
 	server := redis.Start(t, redis.Options{})
 	var hashes map[string]map[string][]byte
-	readJSON(t, "redis.json", &hashes)
+	f.readJSON(t, "redis.json", &hashes)
 	for key, fields := range hashes {
 		for field, value := range fields {
 			if err := server.Do("HSET", key, field, value); err != nil {
@@ -81,29 +144,29 @@ func startOnRedis(t *testing.T) []*process.Node {
 			}
 		}
 	}
-	config := storedLimits + fmt.Sprintf("persist: {snapshot_every: 2s, kv: {backend: none}, redis: {url: %q}}\n", server.URL())
-	return []*process.Node{process.Start(t, process.Options{Config: config, Hasty: true})}
+	start := f.starter(t, fmt.Sprintf("kv: {backend: none}, redis: {url: %q}", server.URL()))
+	return []*process.Node{start(process.Options{})}
 }
 
-func startOnKV(t *testing.T) []*process.Node {
+func (f fixture) startOnKV(t *testing.T) []*process.Node {
 	store := kv.New(kv.Config{})
 	server := httptest.NewServer(store)
 	t.Cleanup(func() { store.Close(); server.CloseClientConnections(); server.Close() })
 	var pairs json.RawMessage
-	readJSON(t, "kv.json", &pairs)
+	f.readJSON(t, "kv.json", &pairs)
 	put := httptest.NewRequest(http.MethodPut, kv.BasePath+"/accounts/account/storage/kv/namespaces/namespace/bulk", bytes.NewReader(pairs))
 	put.Header.Set("Authorization", "Bearer token")
 	answer := httptest.NewRecorder()
 	if store.ServeHTTP(answer, put); answer.Code != http.StatusOK {
 		t.Fatal(answer.Body)
 	}
-	config := storedLimits + fmt.Sprintf("persist: {snapshot_every: 2s, kv: {backend: cloudflare, account_id: account, "+
-		"namespace_id: namespace, token_env: KV_TOKEN, base_url: %q}}\n", server.URL+kv.BasePath)
+	start := f.starter(t, fmt.Sprintf("kv: {backend: cloudflare, account_id: account, "+
+		"namespace_id: namespace, token_env: KV_TOKEN, base_url: %q}", server.URL+kv.BasePath))
 	dir := t.TempDir()
 	if err := kv.Rested(dir); err != nil {
 		t.Fatal(err)
 	}
-	return []*process.Node{process.Start(t, process.Options{Config: config, Env: []string{"KV_TOKEN=token"}, Dir: dir, Hasty: true})}
+	return []*process.Node{start(process.Options{Env: []string{"KV_TOKEN=token"}, Dir: dir})}
 }
 
 type rating struct {
@@ -118,7 +181,7 @@ func compare(t *testing.T, n *process.Node, members int) {
 		Used    map[string]float64 // tokens, by LIMIT/KEY
 		Ratings []rating           // the best one first
 	}
-	readJSON(t, "answers.json", &want)
+	fixture{release: firstRelease}.readJSON(t, "answers.json", &want)
 	for bucket, was := range want.Used {
 		var is struct{ Used float64 }
 		if !n.Get("/v1/buckets/"+bucket, &is) || !stillUsed(bucket, was, is.Used) {
@@ -158,9 +221,9 @@ func stillUsed(bucket string, was, is float64) bool {
 	return is == was
 }
 
-func readJSON(t *testing.T, file string, into any) {
+func (f fixture) readJSON(t *testing.T, file string, into any) {
 	t.Helper()
-	text, err := os.ReadFile("testdata/stored/" + file)
+	text, err := os.ReadFile(f.path(file))
 	if err == nil {
 		err = json.Unmarshal(text, into)
 	}

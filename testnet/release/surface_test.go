@@ -8,9 +8,31 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/process"
 )
 
-var nextRelease = flag.Bool("next-release", false, "write the lists of testdata/surface anew, as a new release promises more")
+var record = flag.String("record", "", "write the lists of testdata/surface/`COMMIT` from that release's own program")
+
+// surface is what one release promises: the lists in its directory of testdata/surface.
+type surface struct{ release string }
+
+// forEachRelease runs a subtest for each release, or for the one that is being recorded.
+func forEachRelease(t *testing.T, test func(*testing.T, surface)) {
+	for _, release := range releases {
+		if *record == "" || *record == release {
+			t.Run(release, func(t *testing.T) { test(t, surface{release}) })
+		}
+	}
+}
+
+// binary is the program under test: today's, or the release's own while it is being recorded.
+func (r surface) binary(t *testing.T) string {
+	if *record != "" {
+		return releasedBinary(t, r.release)
+	}
+	return process.Binary(t)
+}
 
 // section is a part of a list: a command with its flags, or a type with its fields. In testdata/surface the lines below the heading are
 // indented.
@@ -20,14 +42,14 @@ type section struct {
 }
 
 // keeps fails the test if today's list lacks something that the released one has. It may have more.
-func keeps(t *testing.T, list string, today []section) {
+func (r surface) keeps(t *testing.T, list string, today []section) {
 	t.Helper()
-	if *nextRelease {
+	if *record != "" {
 		var text strings.Builder
 		for _, s := range today {
 			fmt.Fprintln(&text, strings.Join(append([]string{s.head}, s.lines...), "\n\t"))
 		}
-		if err := os.WriteFile(surfaceFile(list), []byte(text.String()), 0o644); err != nil {
+		if err := os.WriteFile(r.file(list), []byte(text.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -36,7 +58,7 @@ func keeps(t *testing.T, list string, today []section) {
 		there[s.head] = append(there[s.head], s.lines...)
 	}
 	var gone string
-	for _, s := range releasedSurface(t, list) {
+	for _, s := range r.read(t, list) {
 		lines, ok := there[s.head]
 		lost := slices.DeleteFunc(s.lines, func(line string) bool { return slices.Contains(lines, line) })
 		if !ok || len(lost) > 0 {
@@ -46,20 +68,18 @@ func keeps(t *testing.T, list string, today []section) {
 	if gone != "" {
 		t.Errorf("%s says what users may rely on since %s. This is gone, or different:\n%s"+
 			"Bring it back. Only if it was a mistake that nobody can rely on, correct the file, and say why in the commit.",
-			surfaceFile(list), released, gone)
+			r.file(list), r.release, gone)
 	}
 }
 
-func surfaceFile(list string) string { return filepath.Join("testdata", "surface", list+".txt") }
+func (r surface) file(list string) string {
+	return filepath.Join("testdata", "surface", r.release, list+".txt")
+}
 
-// releasedSurface reads a list.
-func releasedSurface(t *testing.T, list string) (all []section) {
+// read reads a list.
+func (r surface) read(t *testing.T, list string) (all []section) {
 	t.Helper()
-	text, err := os.ReadFile(surfaceFile(list))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(readFile(t, r.file(list))) {
 		line = strings.TrimSuffix(line, "\n")
 		if rest, ok := strings.CutPrefix(line, "\t"); ok {
 			last := &all[len(all)-1]
@@ -69,4 +89,13 @@ func releasedSurface(t *testing.T, list string) (all []section) {
 		}
 	}
 	return all
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }

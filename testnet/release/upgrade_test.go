@@ -3,9 +3,13 @@ package release_test
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"slices"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/rogpeppe/go-internal/txtar"
 
 	"github.com/openclaw/edge/testnet/process"
 )
@@ -16,17 +20,26 @@ limits:
   - {name: wide, capacity: 10000, refill_rate: 1/d}
   - {name: hot, capacity: 20, refill_rate: 20}
   - {name: votes, capacity: %d, refill_rate: 1000}
+  - {name: quota, key: org, capacity: 100, window: lifetime}
+keys: {org: {header: X-Org}}
+plans: {pro: {quota: 500}}
 ratings: {limit: votes}
 persist: {snapshot_every: 3s}
 `
 
-// A cluster of the release is upgraded node by node, under load, and then one node goes back. No request within its limit is refused,
+// A cluster of each release is upgraded node by node, under load, and then one node goes back. No request within its limit is refused,
 // and in the end all nodes know everything that was acknowledged.
 func TestRollingUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	before, today := releasedBinary(t), process.Binary(t)
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
+	}
+}
+
+func rollingUpgrade(t *testing.T, release string) {
+	before, today := releasedBinary(t, release), process.Binary(t)
 	b := &balancer{out: -1}
 	for i, region := range regions {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region, Binary: before, Config: fmt.Sprintf(upgradeConfig, 1, 1000)}
@@ -36,6 +49,10 @@ func TestRollingUpgrade(t *testing.T) {
 		b.nodes = append(b.nodes, process.Start(t, o))
 	}
 	whole(b.nodes, 1)
+	hasPlans := release != firstRelease
+	if hasPlans {
+		setUpCustomers(t, b.nodes[0])
+	}
 
 	began := time.Now()
 	callers, stop := load(t, b)
@@ -60,6 +77,72 @@ func TestRollingUpgrade(t *testing.T) {
 	for _, n := range b.nodes {
 		understood(t, n)
 		agrees(t, n, callers)
+		if hasPlans {
+			checkCustomers(t, n)
+		}
+	}
+}
+
+// setUpCustomers creates the state that the first release does not have: a plan, a block, a top-up and a debt.
+func setUpCustomers(t *testing.T, n *process.Node) {
+	t.Helper()
+	expect(t, n, `PUT /-/plans/org=pro {"plan":"pro"}`, http.StatusOK)
+	expect(t, n, `PUT /-/plans/org=blocked {"blocked":"unpaid"}`, http.StatusOK)
+	expect(t, n, "POST /v1/topup/quota/buyer?tokens=50", http.StatusOK)
+	expect(t, n, "POST /v1/charge/quota/debtor?cost=130", http.StatusOK)
+}
+
+func checkCustomers(t *testing.T, n *process.Node) {
+	t.Helper()
+	for key, want := range map[string]float64{"pro": 500, "buyer": 150, "debtor": -30} {
+		if got := n.Tokens("quota", key); got != want {
+			t.Errorf("%s: %s has %v tokens, want %v", n.Node, key, got, want)
+		}
+	}
+	expect(t, n, "POST /v1/take/quota/blocked", http.StatusForbidden)
+}
+
+// expect fails the test unless a request gets this status.
+func expect(t *testing.T, n *process.Node, request string, status int) {
+	t.Helper()
+	answer, body, err := ask(n, request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if answer.StatusCode != status {
+		t.Errorf("%s: %s: %d %s, want %d", n.Node, request, answer.StatusCode, body, status)
+	}
+}
+
+// Values that only the first release accepted work today, and nodes of both releases accept the resulting set of limits.
+func TestUncheckedSettingsWorkInAMixedCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	files := txtar.Parse([]byte(readFile(t, "testdata/configs.txtar"))).Files
+	unchecked := files[slices.IndexFunc(files, func(f txtar.File) bool { return f.Name == "unchecked-by-667cf90.yaml" })].Data
+	today := process.Start(t, process.Options{Config: "version: 2\n" + string(unchecked)})
+	first := process.Start(t, process.Options{Node: "edge-2", Join: []string{today.Gossip}, Binary: releasedBinary(t, firstRelease), Config: "version: 1\n" + string(unchecked)})
+	second := process.Start(t, process.Options{Node: "edge-3", Join: []string{today.Gossip}, Binary: releasedBinary(t, secondRelease)})
+	whole([]*process.Node{today, first, second}, 2)
+
+	run(t, ".", today.Binary, "plan", "set", "org=acme", "Free Tier", "--addr", today.HTTP, "--data-dir", today.Dir)
+	for _, n := range []*process.Node{today, second} {
+		n.Eventually(patience, "applies the plan", func() bool { return n.Tokens("money", "acme") == 10 })
+		for limit, amount := range map[string]string{"tokens": "Tokens", "money": "cost", "hyphen": "input-tokens"} {
+			expect(t, n, fmt.Sprintf("POST /v1/take/%s/%s?%s=7", limit, n.Node, amount), http.StatusOK)
+			if left := n.Tokens(limit, n.Node); left != 993 {
+				t.Errorf("%s: %s has %v tokens left, want 993", n.Node, limit, left)
+			}
+		}
+		expect(t, n, "POST /v1/reserve/gpu/acme", http.StatusOK)
+	}
+	for _, n := range []*process.Node{today, first, second} {
+		expect(t, n, "POST /v1/take/all/global", http.StatusOK)
+		for _, limit := range []string{"list", "number", "both"} {
+			expect(t, n, "POST /v1/take/"+limit+"/acme", http.StatusNotImplemented)
+		}
+		understood(t, n)
 	}
 }
 
