@@ -91,6 +91,9 @@ func New(cfg Config) *API {
 		}),
 	}
 	cfg.Metrics.MustRegister(s.requests, s.ignored, s.took, s.untrusted)
+	for _, operation := range []string{"take", "credit", "reserve", "settle", "renew"} {
+		s.ignored.WithLabelValues(operation)
+	}
 	s.buildRoutes()
 	return s
 }
