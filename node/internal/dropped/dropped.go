@@ -1,0 +1,75 @@
+// Package dropped counts and logs the data that a node discards, so that no loss goes unnoticed.
+package dropped
+
+import (
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Cause is a kind of data and the reason for which it is discarded. Both are labels of openclaw_data_dropped_total.
+type Cause struct{ Kind, Reason string }
+
+// The causes. alerts/RUNBOOK.md explains each.
+var (
+	BucketNoMemory      = cause("bucket", "no_memory")      // from a peer or a store, at max_buckets
+	BucketInvalid       = cause("bucket", "invalid")        // values that no node can have written
+	BucketLimitRemoved  = cause("bucket", "limit_removed")  // its limit has been gone for a month, or too many such buckets are kept
+	ChargeNoMemory      = cause("charge", "no_memory")      // counted in a shared overflow bucket instead of the customer's own
+	CustomerNoMemory    = cause("customer", "no_memory")    // from a peer or a store, while the table is full
+	GrantNoMemory       = cause("grant", "no_memory")       // the same
+	ReservationNoMemory = cause("reservation", "no_memory") // the same
+	ReservationInvalid  = cause("reservation", "invalid")   // it ends later than any clock allows
+	SettlementUnmatched = cause("settlement", "unmatched")  // accepted with 202, and its reservation never arrived
+	TombstoneNoMemory   = cause("tombstone", "no_memory")   // forgotten before its 35 days were over
+)
+
+var causes []Cause
+
+func cause(kind, reason string) Cause {
+	causes = append(causes, Cause{kind, reason})
+	return Cause{kind, reason}
+}
+
+// logEvery is how often one cause is logged.
+const logEvery = time.Minute
+
+// Recorder is a prometheus.Collector, and safe for concurrent use. A nil Recorder records nothing.
+type Recorder struct {
+	*prometheus.CounterVec
+	log *slog.Logger
+
+	mu     sync.Mutex // guards logged
+	logged map[Cause]time.Time
+}
+
+// New returns a Recorder with all series at zero.
+func New(log *slog.Logger) *Recorder {
+	r := &Recorder{log: log, logged: map[Cause]time.Time{}, CounterVec: prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "openclaw_data_dropped_total", Help: "Items of data that this node has discarded, by kind and reason.",
+	}, []string{"kind", "reason"})}
+	for _, c := range causes {
+		r.WithLabelValues(c.Kind, c.Reason)
+	}
+	return r
+}
+
+// Record counts one item. attrs describe it in the log, and must not name a customer, who may be erased later.
+func (r *Recorder) Record(c Cause, attrs ...any) {
+	if r == nil {
+		return
+	}
+	r.WithLabelValues(c.Kind, c.Reason).Inc()
+	r.mu.Lock()
+	last, now := r.logged[c], time.Now()
+	due := last.IsZero() || now.Sub(last) >= logEvery
+	if due {
+		r.logged[c] = now
+	}
+	r.mu.Unlock()
+	if due {
+		r.log.Error("data dropped; for a minute, more of this kind is only counted in openclaw_data_dropped_total", append([]any{"kind", c.Kind, "reason", c.Reason}, attrs...)...)
+	}
+}
