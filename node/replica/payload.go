@@ -10,7 +10,7 @@ import (
 // A payload is batches of the collections, in the order of the changes:
 //
 //	┌────────┬─────────────┬───────┐
-//	│ kind   │ len: varint │ batch │  and so on, to the end
+//	│ ID     │ len: varint │ batch │  and so on, to the end
 //	│ 1 byte │             │       │
 //	└────────┴─────────────┴───────┘
 
@@ -25,15 +25,16 @@ func (r *Replica) Pack(dst []byte, ids []uint32, max, version int) (payload []by
 	defer r.Together.Unlock()
 	begin := len(dst)
 	for covered < len(ids) {
-		kind := ids[covered] >> kindShift
+		kind := r.kindOf(ids[covered])
+		first, size := r.firstItem(kind), r.Kinds[kind].size()
 		r.run = r.run[:0]
 		for _, id := range ids[covered:] {
-			if id>>kindShift != kind {
+			if id < first || uint64(id-first) >= size {
 				break
 			}
-			r.run = append(r.run, id&itemMask)
+			r.run = append(r.run, id-first)
 		}
-		if r.Kinds[kind].Since > version {
+		if !r.Kinds[kind].sharedWith(version) {
 			covered += len(r.run)
 			continue
 		}
@@ -43,7 +44,7 @@ func (r *Replica) Pack(dst []byte, ids []uint32, max, version int) (payload []by
 			break // one item alone is larger than what was left
 		}
 		if len(r.batch) > 0 {
-			dst = binary.AppendUvarint(append(dst, byte(kind)), uint64(len(r.batch)))
+			dst = binary.AppendUvarint(append(dst, r.wireID(kind)), uint64(len(r.batch)))
 			dst = append(dst, r.batch...)
 		}
 		if covered += n; n < len(r.run) {
@@ -62,15 +63,16 @@ func (r *Replica) Beyond(version int) bool {
 // skipped. An error spoils its own batch only.
 func (r *Replica) Unpack(payload []byte, ids []uint32) (_ []uint32, err error) {
 	for len(payload) > 0 {
-		kind, rest := int(payload[0]), payload[1:]
+		wireID, rest := payload[0], payload[1:]
 		n, size := binary.Uvarint(rest)
 		if size <= 0 || n == 0 || n > uint64(len(rest)-size) || size != len(binary.AppendUvarint(nil, n)) {
-			return ids, errors.Join(err, fmt.Errorf("%w: %d bytes from kind %d on", errPayload, len(rest), kind))
+			return ids, errors.Join(err, fmt.Errorf("%w: %d bytes from kind %d on", errPayload, len(rest), wireID))
 		}
 		batch := rest[size:][:n]
 		payload = rest[size:][n:]
-		if kind < len(r.Kinds) {
-			err = errors.Join(err, r.Kinds[kind].Join(batch, func(id uint32) { ids = append(ids, uint32(kind)<<kindShift|id) }))
+		if kind := r.position(wireID); kind >= 0 {
+			first := r.firstItem(kind)
+			err = errors.Join(err, r.Kinds[kind].Join(batch, func(id uint32) { ids = append(ids, first+id) }))
 		}
 	}
 	return ids, err

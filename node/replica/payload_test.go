@@ -59,7 +59,7 @@ func (r *Replica) got(kind int) []string { return r.Kinds[kind].Collection.(*let
 // skip it, and read what follows.
 func TestALaterVersionHasOneKindMore(t *testing.T) {
 	later, now := of("a", "B", "c"), of("a")
-	ids := []uint32{1, 2, 1<<kindShift | 1, 2<<kindShift | 1}
+	ids := []uint32{1, 2, 1<<defaultBits | 1, 2<<defaultBits | 1}
 	payload, covered := later.Pack(nil, ids, 1000, gossip.Version)
 	if covered != len(ids) || strings.Contains(string(payload), "B") || !later.Beyond(gossip.Version) || now.Beyond(0) {
 		t.Errorf("%q covers %d of %d items", payload, covered, len(ids))
@@ -68,7 +68,7 @@ func TestALaterVersionHasOneKindMore(t *testing.T) {
 	if err := errors.Join(now.Audit(point, ours, gossip.Version), of("a", "B").Audit(point, theirs, gossip.Version)); err != nil || !slices.Equal(ours, theirs) {
 		t.Errorf("the audit finds differences: %v, %v, %v", ours, theirs, err)
 	}
-	whole, _ := later.Pack(nil, []uint32{3<<kindShift - 1<<kindShift | 1, 1}, 1000, gossip.Version+1)
+	whole, _ := later.Pack(nil, []uint32{3<<defaultBits - 1<<defaultBits | 1, 1}, 1000, gossip.Version+1)
 	if learnt, err := now.Unpack(whole, nil); err != nil || len(learnt) != 1 || len(now.got(0)) != 1 {
 		t.Errorf("%q taught %v, %v", whole, learnt, err)
 	}
@@ -76,7 +76,7 @@ func TestALaterVersionHasOneKindMore(t *testing.T) {
 
 // A batch that cannot be read spoils nothing but itself.
 func TestABadBatchSpoilsOnlyItself(t *testing.T) {
-	payload, _ := of("x", "b").Pack(nil, []uint32{1, 1<<kindShift | 1}, 1000, gossip.Version)
+	payload, _ := of("x", "b").Pack(nil, []uint32{1, 1<<defaultBits | 1}, 1000, gossip.Version)
 	r := of("a", "b")
 	if _, err := r.Unpack(payload, nil); err == nil || len(r.got(1)) != 1 {
 		t.Errorf("%v, and behind it came %v", err, r.got(1))
