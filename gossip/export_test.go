@@ -16,3 +16,12 @@ func (g *Gossip) Hold(f func()) {
 
 // Alive is how many nodes memberlist considers alive, this one included.
 func (g *Gossip) Alive() int { return len(g.runner.Load().liveNodes()) }
+
+// Announce makes g believe that a live member has announced another version.
+func (g *Gossip) Announce(m Member, version int) {
+	r := g.runner.Load()
+	r.versions.mu.Lock()
+	defer r.versions.mu.Unlock()
+	r.versions.byNode[m.Node] = announcement{m.Writer, version}
+	r.versions.unsaved = true
+}

@@ -54,6 +54,8 @@ type Config struct {
 
 	FoundAfter time.Duration // how long a node without a roster tries its seeds before it founds a cluster; default 10s
 
+	Handlers map[Method]Handler // answer the calls of other members; see Gossip.Call
+
 	Transport memberlist.NodeAwareTransport // nil: sockets
 	Logger    *slog.Logger
 }
@@ -132,11 +134,11 @@ func (g *Gossip) View() *View { return g.view.Load() }
 // Forget removes another node from the cluster for good, even if it is alive: its caller has to know that this is wise. It fails for
 // unknown nodes (ErrUnknown), and if Run does not run.
 func (g *Gossip) Forget(node string) error {
-	err := errors.New("gossip: not running")
+	err := errNotRunning
 	if r := g.runner.Load(); r != nil {
 		r.step(func(n *protocol.Node, now time.Time) {
 			err = n.Forget(now, node)
-			g.view.Store(n.View())
+			r.publish(n)
 		})
 	}
 	return err

@@ -81,6 +81,10 @@ func (r *runner) NotifyMsg(b []byte) {
 		r.g.counts.drop(protocol.DropOversize)
 		return
 	}
+	if isCallMessage(b) {
+		r.receiveCall(b)
+		return
+	}
 	if r.inboxBytes.Add(int64(len(b))) <= maxInboxBytes {
 		select {
 		case r.inbox <- received{append([]byte(nil), b...), time.Now()}:
@@ -135,11 +139,12 @@ func (r *runner) NotifyLeave(n *memberlist.Node) {
 	delete(r.live, n.Name)
 }
 
-// announced is the version that a live node announces.
-func (r *runner) announced(e protocol.Entry) int {
+// liveNode returns a run of a node, if memberlist considers it alive.
+func (r *runner) liveNode(node string, writer uint64) (liveNode, bool) {
 	r.liveMu.Lock()
 	defer r.liveMu.Unlock()
-	return r.live[memberName(e.Node, e.Writer)].version
+	n, ok := r.live[memberName(node, writer)]
+	return n, ok
 }
 
 // liveNodes returns the names and addresses of all live nodes, this one included. (memberlist's own Members races with its updates.)

@@ -37,7 +37,7 @@ type Member struct {
 	Lag                time.Duration // age of the oldest change that it has not acknowledged
 	RTT                time.Duration // smoothed; 0: unknown
 	Skew               time.Duration // its wall clock minus that of this node, corrected by half the RTT
-	Version            int           // that it announces; 0 also if it was never seen
+	Version            int           // that it announces; 0 also if it was never seen. Package gossip remembers it while the member is down
 }
 
 // View returns what this node knows as of its last call.

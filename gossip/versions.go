@@ -1,0 +1,198 @@
+package gossip
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/gossip/protocol"
+	"github.com/openclaw/edge/persist/datafile"
+)
+
+// versionsFile is appended to the name of the roster file. Older releases would not keep a new field in the roster itself.
+const versionsFile = ".versions"
+
+// methodVersion asks what another member has announced. The request is its name. The response is empty if that is not known, or else
+//
+//	┌────────────┬─────────────┐
+//	│ writer (8) │ version (2) │
+//	└────────────┴─────────────┘
+const methodVersion Method = 0
+
+// announcement is the Version of one run of a node.
+type announcement struct {
+	Writer  uint64 `json:"writer,string"`
+	Version int    `json:"version"`
+}
+
+// versions remembers what other nodes announced last. memberlist knows that only while they are alive.
+type versions struct {
+	mu      sync.Mutex              // guards the rest
+	byNode  map[string]announcement // of nodes in the roster
+	unsaved bool
+}
+
+func (vs *versions) get(node string) (announcement, bool) {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	a, ok := vs.byNode[node]
+	return a, ok
+}
+
+// learn records an announcement of m. One of an earlier run is better than none.
+func (vs *versions) learn(m Member, a announcement) {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	if old, known := vs.byNode[m.Node]; !known || old.Writer != m.Writer && a.Writer == m.Writer {
+		vs.byNode[m.Node], vs.unsaved = a, true
+	}
+}
+
+// answer is the Handler of methodVersion.
+func (vs *versions) answer(node []byte) ([]byte, error) {
+	a, ok := vs.get(string(node))
+	if !ok {
+		return nil, nil
+	}
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(nil, a.Writer), uint16(a.Version)), nil
+}
+
+// load reads the file, if there is one.
+func (vs *versions) load(file string) error {
+	b, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var saved map[string]announcement
+	if err == nil {
+		err = json.Unmarshal(b, &saved)
+	}
+	if err != nil {
+		return fmt.Errorf("gossip: %s: %w", file, err)
+	}
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	maps.Copy(vs.byNode, saved)
+	return nil
+}
+
+// save forgets the nodes that are not in the roster any more, and writes the file if something was learned. "" is no file.
+func (vs *versions) save(file string, roster []Member) error {
+	vs.mu.Lock()
+	if !vs.unsaved {
+		vs.mu.Unlock()
+		return nil
+	}
+	vs.unsaved = false
+	maps.DeleteFunc(vs.byNode, func(node string, _ announcement) bool {
+		return !slices.ContainsFunc(roster, func(m Member) bool { return m.Node == node })
+	})
+	b, err := json.Marshal(vs.byNode)
+	vs.mu.Unlock()
+	if err != nil || file == "" {
+		return err
+	}
+	return datafile.WriteSynced(file, append(b, '\n'), 0o600)
+}
+
+// announced is the version that this very run of a node has announced; 0 if that is not known.
+func (r *runner) announced(e protocol.Entry) int {
+	if a, _ := r.versions.get(e.Node); a.Writer == e.Writer {
+		return a.Version
+	}
+	n, _ := r.liveNode(e.Node, e.Writer)
+	return n.version
+}
+
+// publish makes the protocol's view the current one. A member whose present run has not announced a version shows that of its last run.
+func (r *runner) publish(n *protocol.Node) {
+	v := n.View()
+	for _, members := range [][]Member{v.Members, v.Known} {
+		for i := range members {
+			if m := &members[i]; m.Node != v.Self {
+				m.Version = r.lastVersion(*m)
+			}
+		}
+	}
+	r.g.view.Store(v)
+}
+
+func (r *runner) lastVersion(m Member) int {
+	a, _ := r.versions.get(m.Node)
+	if a.Writer != m.Writer && m.State == Joined {
+		if live, ok := r.liveNode(m.Node, m.Writer); ok {
+			a = announcement{m.Writer, live.version}
+			r.versions.learn(m, a)
+		}
+	}
+	return a.Version
+}
+
+// keepVersions saves the versions, and asks peers for those of members that this node has not met, until ctx ends.
+func (r *runner) keepVersions(ctx context.Context) {
+	cfg := &r.g.cfg
+	tick := time.NewTicker(cfg.RoundWAN)
+	defer tick.Stop()
+	for nextAsk := time.Now(); ctx.Err() == nil; {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+		}
+		if err := r.versions.save(cfg.versionsFile(), r.g.View().Known); err != nil {
+			cfg.Logger.Error("versions of members not saved", "err", err)
+		}
+		if ctx.Err() == nil && !time.Now().Before(nextAsk) && r.askVersions(ctx) {
+			nextAsk = time.Now().Add(cfg.Lease)
+		}
+	}
+}
+
+// askVersions asks a random peer about each member whose version is not known. It reports whether the peer did not know one either.
+func (r *runner) askVersions(ctx context.Context) (inVain bool) {
+	v := r.g.View()
+	var unknown, peers []Member
+	for _, m := range v.Members {
+		switch a, _ := r.versions.get(m.Node); {
+		case m.Node == v.Self:
+		case a.Writer != m.Writer:
+			unknown = append(unknown, m)
+		case a.Version >= CallsSince && v.At.Sub(m.ProvenAt) < r.g.cfg.Lease:
+			peers = append(peers, m)
+		}
+	}
+	if len(unknown) == 0 || len(peers) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	peer := peers[rand.IntN(len(peers))]
+	for _, m := range unknown {
+		b, err := r.g.Call(ctx, peer, methodVersion, []byte(m.Node))
+		if err != nil {
+			break
+		}
+		var a announcement
+		if len(b) >= 10 {
+			a = announcement{binary.BigEndian.Uint64(b), int(binary.BigEndian.Uint16(b[8:]))}
+			r.versions.learn(m, a)
+		}
+		inVain = inVain || a.Writer != m.Writer
+	}
+	return inVain
+}
+
+func (c *Config) versionsFile() string {
+	if c.RosterFile == "" {
+		return ""
+	}
+	return c.RosterFile + versionsFile
+}
