@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -61,12 +62,16 @@ func (n *Node) openKeeper() (*keeper, error) {
 		return nil, nil
 	}
 	k := &keeper{n: n, segments: replica.NewSegments(n.replicated()), stores: open, begun: make(chan struct{})}
+	var checkpoint func() func()
+	if n.journal != nil {
+		checkpoint = n.journal.Checkpoint
+	}
 	k.snapshots, err = snapshot.New(snapshot.Config{
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, Writer: uint64(n.writer), Segments: k.segments.Specs(),
 		Primary: open.Primary, Shared: open.Shared, Fallback: open.Fallback, Disk: open.Disk,
 		Every: n.cfg.Persist.SnapshotEvery, ReconcileEvery: n.cfg.Persist.ReconcileEvery,
 		WallAhead: n.cfg.WallAhead, State: k.segments, Current: n.mayWrite, Heard: n.hears, Observe: n.stores.observe, SetAside: n.keepAside,
-		Logger: n.log.With("part", "persist"),
+		Checkpoint: checkpoint, Logger: n.log.With("part", "persist"),
 	})
 	if err != nil {
 		closeStores(open)
@@ -165,7 +170,10 @@ func (k *keeper) run(ctx context.Context) error {
 	defer giveUp()
 	done := make(chan error, 1)
 	go func() {
+		var early sync.WaitGroup
+		early.Go(func() { k.boundJournal(ctx) })
 		k.snapshots.Run(ctx)
+		early.Wait()
 		if errors.Is(context.Cause(ctx), gossip.ErrForgotten) { // the past ends here
 			done <- nil
 		} else {

@@ -61,7 +61,7 @@ var layers = map[string][]string{
 	"node/internal/decision": {"crdt", "node/api", "node/limit", "node/limiter", "node/reserve"},
 	"node/internal/headers":  {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
 	"node/internal/dropped":  {},
-	"node/internal/durable":  {"crdt/...", "gossip", "node/api", "node/replica", "persist/datafile"},
+	"node/internal/durable":  {"crdt/...", "gossip", "node/api", "node/refill", "node/replica"},
 	"node/internal/model":    {},
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},

@@ -26,10 +26,12 @@ func (m *Manager) Finish(ctx context.Context) error {
 	defer m.release()
 	defer func() { m.finishing = nil }()
 	begin := time.Now()
+	saved := m.checkpoint()
 	m.readChanges()
 	for fewest, progress := math.MaxInt, begin; ; {
 		m.finishing = new([roles]bool)
 		err := m.finishPass(ctx, begin)
+		saved(err)
 		unsaved, onDisk := m.countUnsaved()
 		if unsaved < fewest {
 			fewest, progress = unsaved, time.Now()

@@ -70,6 +70,7 @@ func (m *Manager) Snapshot(ctx context.Context) error {
 // round writes to each store what it lacks, and what it has lost. asked: somebody waits for the snapshot.
 func (m *Manager) round(ctx context.Context, asked bool) error {
 	begin := time.Now()
+	saved := m.checkpoint()
 	m.readChanges()
 	primaryLeftOut := asked && m.fallbackWorks() && time.Now().Before(m.targets[primary].nextPut)
 	failed := m.writeAll(ctx, asked)
@@ -84,11 +85,29 @@ func (m *Manager) round(ctx context.Context, asked bool) error {
 		m.log.Error("persist: the state cannot be packed", "error", failed)
 	}
 	m.packErr = failed
+	saved(unsure)
 	if err := errors.Join(m.result(begin, unsure), failed); err != nil {
 		return err
 	}
 	m.deleteOlder(ctx)
 	return nil
+}
+
+// checkpoint calls Config.Checkpoint. The result is to be called after the stores were written and checked, with the error of the check.
+func (m *Manager) checkpoint() func(unsure error) {
+	if m.cfg.Checkpoint == nil {
+		return func(error) {}
+	}
+	saved, hasDisk := m.cfg.Checkpoint(), m.targets[disk] != nil
+	return func(unsure error) {
+		for i := range m.segments {
+			s := &m.segments[i]
+			if hasDisk && s.copies[disk].change < s.change || !hasDisk && s.owned && (!s.isSaved() || unsure != nil) {
+				return
+			}
+		}
+		saved()
+	}
 }
 
 func (m *Manager) writeAll(ctx context.Context, asked bool) error {

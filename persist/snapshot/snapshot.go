@@ -59,6 +59,10 @@ type Config struct {
 	// from a store again.
 	Heard func(node string, writer uint64) bool
 
+	// Checkpoint, if not nil, is called before each round reads the State. The function that it returns is called if a restart will find all
+	// that the State had then: in Disk, or without one, in the other stores as far as this node writes them.
+	Checkpoint func() (saved func())
+
 	// Observe is called after each call of a store. The result is "ok", "partial" or the text of a persist.Kind.
 	Observe func(store, op, result string, took time.Duration)
 	// SetAside is called with stored values that are of no use, so that somebody can look at them.

@@ -1,0 +1,57 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/durable"
+)
+
+const (
+	journalDir = "journal" // under the data directory
+
+	earlySnapshotPause = 5 * time.Second // between snapshots that a large journal asks for
+)
+
+// newCommitter also creates the journal, if the node has a data directory and takes snapshots: nothing else would ever truncate it.
+func (n *Node) newCommitter() *durable.Committer {
+	log, p := n.log.With("part", "persist"), &n.cfg.Persist
+	persists := p.Backend == config.BackendLocal || p.Backend == config.BackendCloudflare || p.RedisURL != ""
+	if n.cfg.Stores != nil {
+		persists = n.cfg.Stores.Primary != nil
+	}
+	if dir := n.cfg.DataFile(journalDir); dir != "" && persists {
+		n.journal = durable.NewJournal(dir, log)
+	}
+	return durable.New(durable.Config{
+		Journal: n.journal, Kinds: n.replicated().Kinds, Refill: n.refill, Wall: n.wallNow, Logger: log,
+		View: func() *gossip.View { return n.gossip.View() },
+		Send: func(ctx context.Context, to gossip.Member, entry []byte) error {
+			_, err := n.gossip.Call(ctx, to, methodCommit, entry)
+			return err
+		},
+	})
+}
+
+// commit is the node's durable.Commit.
+func (n *Node) commit(ctx context.Context, batches []durable.Batch) (durable.Receipt, error) {
+	return n.committer.Commit(ctx, batches)
+}
+
+// boundJournal takes a snapshot whenever the journal is large, until ctx ends.
+func (k *keeper) boundJournal(ctx context.Context) {
+	for k.n.journal != nil {
+		select {
+		case <-k.n.journal.Large():
+			_ = k.snapshots.Snapshot(ctx) // it logs the stores that fail
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-time.After(earlySnapshotPause):
+		case <-ctx.Done():
+		}
+	}
+}

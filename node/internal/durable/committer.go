@@ -1,0 +1,137 @@
+package durable
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/replica"
+)
+
+// peerTimeout is how long a peer has to confirm an entry. One that misses it gets the rest of the write by gossip.
+const peerTimeout = time.Second
+
+// Config is what a Committer needs.
+type Config struct {
+	Journal *Journal       // nil: the node persists nothing of its own
+	Kinds   []replica.Kind // with explicit IDs, and collections that nothing else loads into
+	Refill  *refill.Clock
+	Wall    func() time.Time
+	View    func() *gossip.View
+	Send    func(ctx context.Context, to gossip.Member, entry []byte) error // to that member's Receive
+	Logger  *slog.Logger
+}
+
+// Committer journals writes and sends them to peers. It is safe for concurrent use.
+type Committer struct {
+	cfg     Config
+	loading sync.Mutex // guards cfg.Kinds
+}
+
+// New returns a Committer. If it has a journal, Open has to be called before the first write.
+func New(cfg Config) *Committer { return &Committer{cfg: cfg} }
+
+// Open loads what the journal holds, and makes it writable.
+func (c *Committer) Open() {
+	count := 0
+	c.cfg.Journal.open(func(b []byte) {
+		e, err := decodeEntry(b)
+		if err == nil {
+			c.cfg.Refill.Inherit(e.clock, e.at)
+			err = c.load(e)
+		}
+		if err != nil {
+			c.cfg.Logger.Error("a journal entry cannot be used", "err", err)
+			return
+		}
+		count++
+	})
+	if count > 0 {
+		c.cfg.Logger.Info("journal replayed", "entries", count)
+	}
+}
+
+// Commit implements the type Commit.
+func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error) {
+	batches = slices.DeleteFunc(slices.Clone(batches), func(b Batch) bool { return len(b.Data) == 0 })
+	if slices.ContainsFunc(batches, func(b Batch) bool { return len(b.Data) > MaxBatch }) {
+		return Receipt{}, fmt.Errorf("durable: a batch is larger than %d bytes", MaxBatch)
+	}
+	entries := entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()
+
+	var sending sync.WaitGroup
+	var confirmed atomic.Int32
+	v := c.cfg.View()
+	for _, m := range v.Members {
+		if m.Node != v.Self && m.Version >= gossip.CallsSince && v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease {
+			sending.Go(func() {
+				if c.send(ctx, m, entries) {
+					confirmed.Add(1)
+				}
+			})
+		}
+	}
+	var err error
+	if c.cfg.Journal != nil && len(entries) > 0 {
+		err = c.cfg.Journal.append(entries...)
+	}
+	sending.Wait()
+
+	receipt := Receipt{Nodes: 1 + int(confirmed.Load()), Synced: c.cfg.Journal != nil && err == nil}
+	if err != nil && receipt.Nodes == 1 {
+		return receipt, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: fmt.Sprintf(
+			"the write is in effect on this node, but a crash would lose it: no peer confirmed it, and the data directory did not take it (%v); repeat the request", err)}
+	}
+	return receipt, nil
+}
+
+// send reports whether a peer has confirmed all entries.
+func (c *Committer) send(ctx context.Context, to gossip.Member, entries [][]byte) bool {
+	for _, entry := range entries {
+		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+		err := c.cfg.Send(ctx, to, entry)
+		cancel()
+		if err != nil {
+			c.cfg.Logger.Debug("a peer did not confirm a write", "peer", to.Node, "err", err)
+			return false
+		}
+	}
+	return true
+}
+
+// Receive is the gossip.Handler for an entry of a peer. It loads before it journals, as a snapshot has to contain all that the journal had at
+// its start.
+func (c *Committer) Receive(b []byte) ([]byte, error) {
+	e, err := decodeEntry(b)
+	if err == nil {
+		err = c.load(e)
+	}
+	if err == nil && c.cfg.Journal != nil {
+		err = c.cfg.Journal.append(b)
+	}
+	return nil, err
+}
+
+// load merges the batches of an entry. A batch that fails does not keep the others from being loaded.
+func (c *Committer) load(e entry) (err error) {
+	c.loading.Lock()
+	defer c.loading.Unlock()
+	for _, batch := range e.batches {
+		i := slices.IndexFunc(c.cfg.Kinds, func(k replica.Kind) bool { return k.ID == batch.Kind })
+		if i < 0 {
+			err = errors.Join(err, fmt.Errorf("durable: unknown kind %d", batch.Kind))
+			continue
+		}
+		err = errors.Join(err, c.cfg.Kinds[i].Load(batch.Data, e.at, e.clock))
+	}
+	return err
+}
