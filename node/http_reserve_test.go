@@ -21,6 +21,10 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 		t.Errorf("expires at %s", found[2])
 	}
 	unknown, ended := idOfAnother(t, n.cfg, 0), idOfAnother(t, n.cfg, -10*time.Minute)
+	waiting := idOfAnother(t, n.cfg, 0)
+	if _, err := n.Settle(waiting, 0); err != nil { // leaves a placeholder, as a silent member would
+		t.Fatal(err)
+	}
 	settle, settled := "/v1/settle/"+found[1], `{"id":"`+found[1]+`","limit":"per-user","key":"alice/1","reserved":80,"used":12,"applied":true,"again":`
 	for _, c := range []struct {
 		path   string
@@ -30,7 +34,7 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 		{"/v1/reserve/per-user/alice%2F1?cost=90", 429, `{"allowed":false,"limit":"per-user","key":"alice/1","cost":90,`},
 		{settle + "?used=12", 200, settled + "false}\n"},
 		{settle + "?used=12", 200, settled + "true}\n"},
-		{"/v1/settle/" + unknown + "?used=0", 202, `{"id":"` + unknown + `","used":0,"known":false}`},
+		{"/v1/settle/" + waiting + "?used=0", 202, `{"id":"` + waiting + `","used":0,"known":false}`},
 	} {
 		if a := n.call(t, "POST", c.path, ""); a.StatusCode != c.status || !strings.HasPrefix(a.body, c.want) {
 			t.Errorf("%s: %s %s", c.path, a.Status, a.body)
@@ -42,6 +46,7 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 	n.refuses(t,
 		refusal{"POST " + settle + "?used=13", "", 409, "settled before: 12 tokens were used"},
 		refusal{"POST /v1/settle/" + ended + "?used=13", "", 410, "unless it was settled before, count what was used with POST /v1/charge"},
+		refusal{"POST /v1/settle/" + unknown + "?used=13", "", 410, "no node of the cluster has this reservation"},
 		refusal{"POST /v1/settle/nonsense?used=1", "", 400, "it has 32 letters"},
 		refusal{"POST " + settle, "", 400, "used must be one whole number from 0 to 1000000000"},
 		refusal{"POST " + settle + "?used=-1", "", 400, "used must be"},
@@ -63,7 +68,7 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 		`reservations_held{state="open"} 0`, `reservations_held{state="settled"} 1`,
 		`reservations_held{state="freed"} 0`, `reservations_held{state="waiting"} 1`,
 		`reservations_total{result="reserved"} 1`, `reservations_total{result="refused"} 1`, `reservations_total{result="settled"} 2`,
-		`reservations_total{result="repeated"} 1`, `reservations_total{result="contradicted"} 1`,
+		`reservations_total{result="repeated"} 2`, `reservations_total{result="contradicted"} 1`,
 		`http_requests_total{method="POST",route="/v1/settle/{id}",status="202"} 1`,
 		`http_requests_total{method="POST",route="/v1/reserve/{limit}/{key}",status="429"} 1`,
 	)

@@ -24,7 +24,7 @@ func (s *API) reserve(w http.ResponseWriter, c *call) (int, error) {
 }
 
 // settle is POST /v1/settle/{id}?used=N, or with the names of amounts: 200 with what is known of the reservation; 202 if this node has not
-// heard of it yet, and has noted the settlement for when it has.
+// heard of it yet, and has noted the settlement for when it has; 410 if no member has it.
 func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	id, p, err := s.readUsage(w, r, rest, "settle")
 	if err != nil {

@@ -2,6 +2,7 @@
 package reserve
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 )
@@ -121,9 +123,13 @@ type Config struct {
 	Takes         *limiter.Limiter
 	Refill        *refill.Clock
 	View          func() *gossip.View
-	Settled       func() bool      // see caughtUp; this name is released
-	Wall          func() time.Time // the clock that deadlines go by
-	Quiet         time.Duration    // after a change every node has it
+	Settled       func() bool       // see caughtUp; this name is released
+	Wall          func() time.Time  // the clock that deadlines go by
+	Quiet         time.Duration     // after a change every node has it
+	Dropped       *dropped.Recorder // may be nil
+
+	// Confirm calls ConfirmLack on another member; nil: members cannot be asked.
+	Confirm func(ctx context.Context, member gossip.Member, id string) error
 }
 
 // New makes an empty table.
@@ -219,6 +225,9 @@ func (r *Reservations) age(now int64, most int) {
 
 // remove forgets a reservation whose end has come; only age does, so it stands under no second.
 func (r *Reservations) remove(rec *reservation) {
+	if used, settled := rec.Used(); settled && !rec.Known() {
+		r.Dropped.Record(dropped.SettlementUnmatched, "id", idText(rec.ID), "used", used)
+	}
 	delete(r.byID, rec.ID)
 	delete(r.unapplied, rec)
 	if rec.linked {

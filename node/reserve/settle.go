@@ -16,12 +16,20 @@ import (
 // much; its limit is nil if this node has not heard of the reservation. Either all is recorded, or nothing. The same again
 // changes nothing. The error is an *api.Refusal.
 func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
+	return r.settle(id, used, true)
+}
+
+// settle returns errUnknown if this node has no record of the reservation, unless it may leave a placeholder.
+func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, error), placeholder bool) ([]Settled, error) {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	parts, err := r.parts(id, now, used)
 	if err != nil {
 		return nil, err
+	}
+	if !placeholder && !hasRecord(parts) {
+		return nil, errUnknown
 	}
 	for _, p := range parts {
 		if before, again := p.usedBefore(); again && before != p.used {

@@ -25,9 +25,10 @@ func (s *Service) reserve(req *Request, res *Result) error {
 }
 
 // Settle replaces the estimates of a reservation by what was used. It returns one part for each limit that was reserved. Arguments that none
-// of these limits counts are ignored: the config may have changed during the call.
+// of these limits counts are ignored: the config may have changed during the call. If this node does not know the reservation, it asks the other
+// members, for up to a second.
 func (s *Service) Settle(id string, used Args) ([]reserve.Settled, error) {
-	return s.Reservations.SettleTogether(id, s.usedBy(id, used))
+	return s.Reservations.SettleUnlessLost(id, s.usedBy(id, used))
 }
 
 // Renew settles what was used so far, and reserves the rest of the estimate under a new id, for the argument ttl.

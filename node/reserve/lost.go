@@ -1,0 +1,78 @@
+package reserve
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// confirmWithin is how long members have to confirm that they lack a reservation.
+const confirmWithin = time.Second
+
+var (
+	errLost = &api.Refusal{Status: http.StatusGone,
+		Detail: "no node of the cluster has this reservation, as after a crash; the settlement was not counted: count what was used with POST /v1/charge"}
+
+	errUnknown  = errors.New("reserve: this node has no record of the reservation")
+	errMayExist = errors.New("reserve: the reservation may exist")
+)
+
+// SettleUnlessLost is SettleTogether, except that it returns 410 and records nothing if all members confirm that they lack the reservation. It may
+// wait a second for them.
+func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
+	out, err := r.settle(id, used, false)
+	if !errors.Is(err, errUnknown) {
+		return out, err
+	}
+	lost := r.caughtUp() && r.othersLack(id)
+	if out, err = r.settle(id, used, !lost); errors.Is(err, errUnknown) { // it may have arrived meanwhile
+		return nil, errLost
+	}
+	return out, err
+}
+
+// othersLack reports whether all other members confirm that they lack a reservation. It does not wait for members that are known to be silent.
+func (r *Reservations) othersLack(id string) bool {
+	v := r.View()
+	others := slices.DeleteFunc(slices.Clone(v.Members), func(m gossip.Member) bool { return m.Node == v.Self })
+	if slices.ContainsFunc(others, func(m gossip.Member) bool {
+		return r.Confirm == nil || m.Version < gossip.CallsSince || v.At.Sub(m.HeardAt) >= r.Refill.Lease
+	}) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), confirmWithin)
+	defer cancel()
+	g, ctx := errgroup.WithContext(ctx)
+	for _, m := range others {
+		g.Go(func() error { return r.Confirm(ctx, m, id) })
+	}
+	return g.Wait() == nil
+}
+
+// ConfirmLack returns nil if this node has caught up, and has no record of a reservation. An earlier settlement counts as a record: it was
+// accepted, so its retry must not be told to charge.
+func (r *Reservations) ConfirmLack(id string) error {
+	if !r.caughtUp() {
+		return errMayExist
+	}
+	now := r.Wall().Unix()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	parts, err := r.parts(id, now, func(*limiter.Limit) (int64, error) { return 0, nil })
+	if err == nil && hasRecord(parts) {
+		return errMayExist
+	}
+	return err
+}
+
+func hasRecord(parts []part) bool {
+	return slices.ContainsFunc(parts, func(p part) bool { return p.rec != nil })
+}
