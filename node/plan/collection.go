@@ -2,13 +2,15 @@ package plan
 
 import (
 	"context"
-	"strings"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/items"
+	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/ledger"
 )
 
 // Segments is how many parts customers have in the stores, by a hash of their names.
@@ -19,92 +21,262 @@ const (
 
 func segment(name string) uint8 { return uint8(xxhash.Sum64String(name) >> (64 - segmentBits)) }
 
-// Values is all customers as a collection (node/replica).
-type Values struct {
-	*items.Table[customer]
+// RecordsSince is the gossip.Version from which on nodes know Records.
+const RecordsSince = 3
+
+// An item of Records is a kind of record and a place. Erasures come first, so that a node that syncs never holds what they discard.
+const (
+	erasureItem = iota
+	accountItem
+	grantItem
+	itemKinds
+
+	placeBits = 24
+	ItemBits  = placeBits + 2 // see replica.Kind.Bits
+)
+
+func itemOf(kind, place uint32) uint32 { return kind<<placeBits | place }
+
+// Records is all accounts, grants and erasures as a collection (node/replica).
+type Records struct {
 	c      *Customers
-	packer crdt.CustomerPacker
+	packer ledger.Packer
 }
 
-// Values makes the collection.
-func (c *Customers) Values() *Values { return &Values{Table: &c.table, c: c} }
+// Records makes the collection.
+func (c *Customers) Records() *Records { return &Records{c: c} }
 
-// Pack appends a batch with the leading customers.
-func (v *Values) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
-	covered := v.Lead(ids, func(e *customer) bool { return v.packer.Add(&e.Customer, max) })
-	return v.packer.Take(dst), covered
+// touch notes that peers are to hear of an item. Caller holds the lock.
+func (c *Customers) touch(item uint32) {
+	if c.dirty == nil {
+		c.dirty = map[uint32]struct{}{}
+	}
+	c.dirty[item] = struct{}{}
+}
+
+// touchAccount is touch for older peers, too.
+func (c *Customers) touchAccount(place uint32) {
+	c.touch(itemOf(accountItem, place))
+	c.table.Touch(place)
+}
+
+// entry is a record with what the table knows about it. Record is nil where a place is free.
+type entry struct {
+	ledger.Record
+	segment uint8
+	changed int64
+}
+
+// entry returns an item, which is valid while the caller holds the lock. room is for an account.
+func (c *Customers) entry(item uint32, room *ledger.Account) entry {
+	switch place := item & (1<<placeBits - 1); item >> placeBits {
+	case erasureItem:
+		if e := c.erasures.at(place); e != nil {
+			return entry{&e.Erasure, e.segment(), e.changed}
+		}
+	case accountItem:
+		if place > 0 && int(place) < len(c.table.All) && c.table.All[place].Name != "" {
+			e := c.table.All[place]
+			*room = e.account()
+			return entry{room, e.segment, e.changed}
+		}
+	case grantItem:
+		if g := c.grants.at(place); g != nil {
+			return entry{&g.Grant, g.segment, g.changed}
+		}
+	}
+	return entry{}
+}
+
+// each visits the records from an item on, under the lock. It returns the item for which visit returned false, or 0.
+func (c *Customers) each(from uint32, visit func(item uint32, e entry) bool) uint32 {
+	ends := [itemKinds]func() int{erasureItem: c.erasures.len, accountItem: func() int { return len(c.table.All) }, grantItem: c.grants.len}
+	var room ledger.Account
+	for kind, first := from>>placeBits, from&(1<<placeBits-1); kind < itemKinds; kind, first = kind+1, 0 {
+		stopped := c.walk(first, ends[kind], false, func(place uint32) bool {
+			e := c.entry(itemOf(kind, place), &room)
+			return e.Record == nil || visit(itemOf(kind, place), e)
+		})
+		if stopped != 0 {
+			return itemOf(kind, stopped)
+		}
+	}
+	return 0
+}
+
+// Drain appends the items that were changed here since the last time.
+func (r *Records) Drain(items []uint32, last bool) []uint32 {
+	if last {
+		return items
+	}
+	r.c.table.Lock()
+	dirty := r.c.dirty
+	r.c.dirty = nil
+	r.c.table.Unlock()
+	return append(items, slices.Sorted(maps.Keys(dirty))...)
+}
+
+// Scan appends up to max items from one on, and returns where to go on; 0: there are no more.
+func (r *Records) Scan(from uint32, items []uint32, max int) ([]uint32, uint32) {
+	next := r.c.each(from, func(item uint32, _ entry) bool {
+		if max--; max >= 0 {
+			items = append(items, item)
+		}
+		return max >= 0
+	})
+	return items, next
+}
+
+// Pack appends a batch with the leading items.
+func (r *Records) Pack(dst []byte, items []uint32, max int) (_ []byte, covered int) {
+	r.c.table.RLock()
+	defer r.c.table.RUnlock()
+	var room ledger.Account
+	for _, item := range items {
+		if e := r.c.entry(item, &room); e.Record != nil && !r.packer.Add(e.Record, max) {
+			break
+		}
+		covered++
+	}
+	return r.packer.Take(dst), covered
 }
 
 // Join takes in a peer's batch.
-func (v *Values) Join(batch []byte, learnt func(id uint32)) error {
-	return v.c.join(batch, false, learnt)
+func (r *Records) Join(batch []byte, learnt func(item uint32)) error {
+	return r.join(batch, learnt)
 }
 
-// join takes in a batch. What came from a store is to be told to peers.
-func (c *Customers) join(batch []byte, stored bool, learnt func(id uint32)) error {
-	return crdt.EachCustomer(batch, func(in crdt.Customer) {
+// Load takes in a batch that Save made. Peers are told what was new.
+func (r *Records) Load(batch []byte, _ time.Time, _ crdt.Readings) error {
+	return r.join(batch, r.c.touch)
+}
+
+// join calls learnt under the lock.
+func (r *Records) join(batch []byte, learnt func(item uint32)) error {
+	c := r.c
+	return ledger.Each(batch, func(record ledger.Record) {
 		c.table.Lock()
 		defer c.table.Unlock()
-		key, value, _ := strings.Cut(in.Name, "=")
-		known := c.find(key, value)
-		switch {
-		case known == nil && len(c.table.All) > Most+Most/4:
-			c.Logger.Warn("plans: there is no room for one more customer", "customer", in.Name, "most", Most)
-			return
-		case known != nil && !in.Holds(&known.Customer):
-			return
-		case known != nil && in.Overrules(&known.Customer):
-			c.Logger.Warn("plans: two changes of one customer at once, and the later one holds", "customer", in.Name, "plan", in.Plan, "blocked", in.Blocked,
-				"lost_plan", known.Plan, "lost_blocked", known.Blocked)
+		item, changed := uint32(0), false
+		switch in := record.(type) {
+		case *ledger.Account:
+			if place := c.mergeAccount(in); place != 0 {
+				c.table.Touch(place) // an older node may hear of it from here alone
+				item, changed = itemOf(accountItem, place), true
+			}
+		case *ledger.Grant:
+			item, changed = c.mergeGrant(in)
+		case *ledger.Erasure:
+			item, changed = c.mergeErasure(in)
 		}
-		place := c.put(in)
-		if stored {
-			c.table.Touch(place)
+		if changed {
+			learnt(item)
 		}
-		learnt(place)
 	})
 }
 
-// Sums hashes what has rested on this node.
-func (v *Values) Sums(_ crdt.Readings, each func(id uint32, name, state uint64)) {
-	now := v.c.Local()
-	v.Walk(func(place uint32, e *customer) {
-		if now-e.changed >= int64(v.c.Quiet) {
-			name := xxhash.Sum64String(e.Name)
-			each(place, name, crdt.Mix(name, crdt.Mix(uint64(e.At), crdt.HashKey(e.Plan, e.Blocked))))
+// mergeAccount returns the account's place if it has changed, and otherwise 0. Caller holds the lock.
+func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
+	whos := identities(in.Name)
+	erasedAt := c.erasedAt(whos[:]...)
+	if in.Drop(func(at crdt.Stamp, _ bool) bool { return at <= erasedAt }) {
+		c.changed.Or(1 << segment(in.Name)) // a store may have it: replace that copy
+		c.recorded.Or(1 << segment(in.Name))
+	}
+	var a ledger.Account
+	if place = c.places[whos[0]]; place != 0 {
+		a = c.table.All[place].account()
+	}
+	switch {
+	case in.Changed() == 0:
+		return 0
+	case in.IsSet() && !a.IsSet() && c.live >= c.most+c.most/4:
+		c.Dropped.Record(dropped.CustomerNoMemory, "most", c.most)
+		return 0
+	case place == 0 && !in.IsSet() && c.refusesTombstone():
+		return 0
+	}
+	for _, r := range []struct {
+		name      string
+		won, lost ledger.Register
+	}{{"plan", in.Plan, a.Plan}, {"blocked", in.Block, a.Block}} {
+		if r.won.Overrules(r.lost) {
+			c.Logger.Warn("plans: two changes of one customer at once, and the later one holds", "customer", in.Name, r.name, r.won.Value, "lost_"+r.name, r.lost.Value)
 		}
+	}
+	if !a.Merge(in) {
+		return 0
+	}
+	return c.put(place, &a)
+}
+
+// Sums hashes what has rested on this node.
+func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint64)) {
+	now, soon := r.c.Local(), r.c.Now().Add(time.Hour) // what expires soon is left out, as some nodes have forgotten it
+	expired := crdt.StampAt(soon.Add(-ledger.TombstoneTTL))
+	var p ledger.Packer
+	var encoded []byte
+	r.c.each(0, func(item uint32, e entry) bool {
+		if now-e.changed < int64(r.c.Quiet) {
+			return true
+		}
+		var name uint64
+		var stays bool
+		switch record := e.Record.(type) {
+		case *ledger.Account:
+			record.Drop(func(at crdt.Stamp, isSet bool) bool { return !isSet && at <= expired }) // it is a copy
+			name, stays = xxhash.Sum64String(record.Name), record.Changed() > 0
+		case *ledger.Grant:
+			name, stays = crdt.HashKey(record.ID, record.Key), record.Until > soon.Unix()
+		case *ledger.Erasure:
+			name, stays = xxhash.Sum64(record.Who[:]), record.At > expired
+		}
+		if !stays {
+			return true
+		}
+		p.Add(e.Record, 0)
+		encoded = p.Take(encoded[:0])
+		each(item, name, xxhash.Sum64(encoded))
+		return true
 	})
 }
 
 // Changed is the set of segments that have changed since the last time.
-func (v *Values) Changed() uint64 { return v.c.changed.Swap(0) }
+func (r *Records) Changed() uint64 { return r.c.recorded.Swap(0) }
 
-// Save packs all customers of some segments.
-func (v *Values) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
+// Save packs all records of some segments.
+func (r *Records) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) error {
+	var wanted [Segments]bool
+	var packers [Segments]ledger.Packer
+	var batches [Segments][][]byte
 	for _, segment := range which {
-		var p crdt.CustomerPacker
-		var batches [][]byte
-		v.Walk(func(_ uint32, e *customer) {
-			if int(e.segment) == segment && !p.Add(&e.Customer, max) {
-				batches = append(batches, p.Take(nil))
-				p.Add(&e.Customer, max)
-			}
-		})
-		for _, batch := range append(batches, p.Take(nil)) {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			if len(batch) > 0 {
-				if err := emit(segment, batch); err != nil {
-					return err
-				}
-			}
+		wanted[segment] = true
+	}
+	r.c.each(0, func(_ uint32, e entry) bool {
+		if p := &packers[e.segment]; wanted[e.segment] && !p.Add(e.Record, max) {
+			batches[e.segment] = append(batches[e.segment], p.Take(nil))
+			p.Add(e.Record, max)
+		}
+		return true
+	})
+	for _, segment := range which {
+		if err := emitAll(ctx, segment, append(batches[segment], packers[segment].Take(nil)), emit); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// Load takes in a batch that Save made.
-func (v *Values) Load(batch []byte, _ time.Time, _ crdt.Readings) error {
-	return v.c.join(batch, true, func(uint32) {})
+func emitAll(ctx context.Context, segment int, batches [][]byte, emit func(segment int, batch []byte) error) error {
+	for _, batch := range batches {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if len(batch) > 0 {
+			if err := emit(segment, batch); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -1,0 +1,211 @@
+// Package ledger has the replicated records of what operators decide about customers: accounts, grants and erasures. Merging them is
+// commutative, associative and idempotent. The package has no clock, lock or I/O.
+//
+//	account.go  a customer's plan, block and overrides
+//	grant.go    top-ups, and erasures
+//	wire.go     their format
+//	legacy.go   accounts as releases with one register per customer see them
+package ledger
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// TombstoneTTL is how long the removal of a value, and an erasure, are remembered. A node that was away for longer can bring the value back.
+const TombstoneTTL = 35 * 24 * time.Hour
+
+// Register is a last-writer-wins value. An empty Value with a stamp is a tombstone.
+type Register struct {
+	Value    string
+	At       crdt.Stamp // 0: never written
+	Replaces crdt.Stamp // At of the value that the writer saw
+}
+
+func (r Register) compare(o Register) int {
+	return cmp.Or(cmp.Compare(r.At, o.At), strings.Compare(r.Value, o.Value), cmp.Compare(r.Replaces, o.Replaces))
+}
+
+// Overrules tells whether r replaces another value that its writer had not seen.
+func (r Register) Overrules(o Register) bool {
+	return r.compare(o) > 0 && r.Replaces < o.At && r.Value != o.Value
+}
+
+// Override is a register with one customer's numbers for one limit. A zero field is taken from the plan. If both are zero it is a tombstone.
+type Override struct {
+	Limit    string
+	Capacity crdt.Milli
+	Rate     crdt.Rate
+	At       crdt.Stamp
+}
+
+// IsSet tells whether o is not a tombstone.
+func (o Override) IsSet() bool { return o.Capacity > 0 || o.Rate != crdt.Rate{} }
+
+func (o Override) replaces(old Override) bool {
+	order := cmp.Or(cmp.Compare(o.At, old.At), cmp.Compare(o.Capacity, old.Capacity))
+	return order > 0 || order == 0 && o.Rate != old.Rate && (o.Rate.Above(old.Rate) || old.Rate == crdt.Rate{})
+}
+
+// Account is a customer's registers. Each is merged on its own, so writes to different ones never conflict.
+type Account struct {
+	Name        string // of a key and its value, such as org=acme
+	Plan, Block Register
+	Overrides   []Override // sorted by limit. Copies of an Account share them, so they are never changed in place
+}
+
+// IsSet tells whether the account has more than tombstones.
+func (a *Account) IsSet() bool {
+	return a.Plan.Value != "" || a.Block.Value != "" || slices.ContainsFunc(a.Overrides, Override.IsSet)
+}
+
+// Changed returns the latest stamp; 0: nothing was written.
+func (a *Account) Changed() crdt.Stamp {
+	at := max(a.Plan.At, a.Block.At)
+	for _, o := range a.Overrides {
+		at = max(at, o.At)
+	}
+	return at
+}
+
+// Override returns the register for a limit, which is zero if it was never written.
+func (a *Account) Override(limit string) Override {
+	if i, found := a.find(limit); found {
+		return a.Overrides[i]
+	}
+	return Override{}
+}
+
+func (a *Account) find(limit string) (int, bool) {
+	return slices.BinarySearchFunc(a.Overrides, limit, func(o Override, limit string) int { return strings.Compare(o.Limit, limit) })
+}
+
+// Merge adds what another copy knows, and tells whether that changed a.
+func (a *Account) Merge(o *Account) (changed bool) {
+	if a.Name == "" || o.Name != a.Name && compareNames(o.Name, a.Name) < 0 {
+		a.Name, changed = o.Name, true
+	}
+	if o.Plan.compare(a.Plan) > 0 {
+		a.Plan, changed = o.Plan, true
+	}
+	if o.Block.compare(a.Block) > 0 {
+		a.Block, changed = o.Block, true
+	}
+	shared := true
+	for _, theirs := range o.Overrides {
+		i, found := a.find(theirs.Limit)
+		if found && !theirs.replaces(a.Overrides[i]) {
+			continue
+		}
+		if shared {
+			a.Overrides, shared, changed = slices.Clone(a.Overrides), false, true
+		}
+		if found {
+			a.Overrides[i] = theirs
+		} else {
+			a.Overrides = slices.Insert(a.Overrides, i, theirs)
+		}
+	}
+	return changed
+}
+
+// compareNames orders two names of one customer, a value and its hash. The value comes first.
+func compareNames(a, b string) int {
+	_, valueA, _ := strings.Cut(a, "=")
+	_, valueB, _ := strings.Cut(b, "=")
+	switch hashA := isHash(valueA); {
+	case hashA == isHash(valueB):
+		return strings.Compare(a, b)
+	case hashA:
+		return 1
+	}
+	return -1
+}
+
+// Drop resets the registers for which drop is true, as if they had never been written. It tells whether there were any.
+func (a *Account) Drop(drop func(at crdt.Stamp, isSet bool) bool) (changed bool) {
+	for _, r := range []*Register{&a.Plan, &a.Block} {
+		if r.At != 0 && drop(r.At, r.Value != "") {
+			*r, changed = Register{}, true
+		}
+	}
+	if dropped := func(o Override) bool { return drop(o.At, o.IsSet()) }; slices.ContainsFunc(a.Overrides, dropped) {
+		a.Overrides, changed = slices.DeleteFunc(slices.Clone(a.Overrides), dropped), true
+	}
+	return changed
+}
+
+// Update is a write to some registers of one customer. nil leaves a register alone, and an empty value removes it.
+type Update struct {
+	Key, Value  string
+	Plan, Block *string
+	Overrides   []Override // without stamps
+}
+
+// Write returns the registers that an update writes, to be merged into a. They are stamped after now and after everything in a, so a write wins
+// wherever a is known, also if its value is not new.
+func (a *Account) Write(u *Update, now crdt.Stamp) Account {
+	w, last := Account{Name: a.Name}, max(now, a.Changed())
+	if u.Plan != nil {
+		last = nextStamp(last, false)
+		w.Plan = Register{*u.Plan, last, a.Plan.At}
+	}
+	if u.Block != nil {
+		last = nextStamp(last, true)
+		w.Block = Register{*u.Block, last, a.Block.At}
+	}
+	for _, o := range u.Overrides {
+		o.At = last + 1
+		w.Overrides = append(w.Overrides, o)
+	}
+	slices.SortFunc(w.Overrides, func(a, b Override) int { return strings.Compare(a.Limit, b.Limit) })
+	return w
+}
+
+// Who identifies a customer without naming it. It is made from the hash of the value alone, as limits may hold just that: of an API key, or of
+// a value that is too long for a key.
+type Who [16]byte
+
+// WhoIs returns the identity of a key's value, or of the value whose hash it is.
+func WhoIs(key, value string) Who {
+	if !isHash(value) {
+		return Hashed(key, value)
+	}
+	var w Who
+	_, _ = hex.Decode(w[:], []byte(value)) // the digits were checked
+	return w.of(key)
+}
+
+// Hashed returns the identity of a key's value, even if that looks like a hash.
+func Hashed(key, value string) Who {
+	var room [crdt.MaxKey]byte
+	sum := sha256.Sum256(append(room[:0], value...))
+	return Who(sum[:len(Who{})]).of(key)
+}
+
+func isHash(value string) bool {
+	return len(value) == 2*len(Who{}) && strings.Trim(value, "0123456789abcdef") == ""
+}
+
+func (w Who) of(key string) Who {
+	var room [crdt.MaxName]byte
+	lower := append(room[:0], key...)
+	for i, c := range lower {
+		if 'A' <= c && c <= 'Z' {
+			lower[i] += 'a' - 'A'
+		}
+	}
+	name := xxhash.Sum64(lower)
+	for i := range 8 {
+		w[i] ^= byte(name >> (8 * i))
+	}
+	return w
+}

@@ -1,0 +1,56 @@
+package ledger
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// MaxGrantID is the length of the longest id of a grant, in bytes.
+const MaxGrantID = 255
+
+// GrantName identifies a grant.
+type GrantName struct {
+	Limit, Key string // of the bucket
+	ID         string // the caller's idempotency key
+}
+
+// Grant is a top-up: it adds to the capacity of one quota for one key, in one window. It is stored apart from the usage, so refunds and
+// evictions do not affect it.
+//
+// Copies differ if a top-up was retried on both sides of a partition, or revoked. Each field then merges by its maximum.
+type Grant struct {
+	GrantName
+	Owners  []Who // the parts of the key, for erasures
+	Amount  crdt.Milli
+	Window  uint32 // the first generation of its window, see crdt.Generation
+	At      crdt.Stamp
+	Until   int64 // Unix second after which it is neither spent, reported nor retried
+	Revoked bool
+}
+
+// Counts returns what the grant adds to the capacity.
+func (g *Grant) Counts() crdt.Milli {
+	if g.Revoked {
+		return 0
+	}
+	return g.Amount
+}
+
+// Merge adds what another copy knows, and tells whether that changed g.
+func (g *Grant) Merge(o *Grant) (changed bool) {
+	changed = o.Amount > g.Amount || o.Window > g.Window || o.At > g.At || o.Until > g.Until || o.Revoked && !g.Revoked
+	g.Amount, g.Window, g.At, g.Until = max(g.Amount, o.Amount), max(g.Window, o.Window), max(g.At, o.At), max(g.Until, o.Until)
+	g.Revoked = g.Revoked || o.Revoked
+	if slices.CompareFunc(o.Owners, g.Owners, func(a, b Who) int { return bytes.Compare(a[:], b[:]) }) > 0 {
+		g.Owners, changed = o.Owners, true
+	}
+	return changed
+}
+
+// Erasure is the tombstone of an erased customer. Whatever was written or used up to At is discarded wherever it turns up.
+type Erasure struct {
+	Who Who
+	At  crdt.Stamp
+}

@@ -1,0 +1,60 @@
+package ledger
+
+import "github.com/openclaw/edge/crdt"
+
+// Older nodes keep a crdt.Customer: plan and block in one register. They store and relay what newer nodes send them, so the conversion has to
+// survive a round trip. Otherwise the older of the two registers would come back with the later stamp, and beat a write that it should lose to.
+//
+// So the low 16 bits of a stamp, which count within one millisecond, say who wrote it:
+//
+//	┌───┬─────────────┬───────────────────┬───────────┐
+//	│ 1 │ counter: 7  │ 0: plan, 1: block │ 0000000   │   a register of an Account
+//	└───┴─────────────┴───────────────────┴───────────┘
+//
+// An older node stamps the start of a millisecond, or one more than the value that it replaces, and so never has this form. A Customer whose At has
+// this form carries the stamp of the other register as Replaces.
+const (
+	stampMark  = 1 << 15
+	stampStep  = 1 << 8
+	stampBlock = 1 << 7
+)
+
+// nextStamp returns the first stamp for a register that is after a given one.
+func nextStamp(after crdt.Stamp, block bool) crdt.Stamp {
+	next := (after/stampStep + 1) * stampStep
+	if next&stampMark == 0 {
+		next = next>>crdt.StampBits<<crdt.StampBits | stampMark
+	}
+	if block {
+		next |= stampBlock
+	}
+	return next
+}
+
+func isRegisterStamp(at crdt.Stamp) bool { return at&(stampMark|(stampBlock-1)) == stampMark }
+
+// Legacy returns the account as older nodes keep it. Its At is 0 if neither plan nor block was written.
+func (a *Account) Legacy() crdt.Customer {
+	c := crdt.Customer{Name: a.Name, Plan: a.Plan.Value, Blocked: a.Block.Value, At: max(a.Plan.At, a.Block.At), Replaces: min(a.Plan.At, a.Block.At)}
+	if c.At == c.Replaces { // an older node wrote both
+		c.Replaces = a.Plan.Replaces
+	}
+	return c
+}
+
+// FromLegacy reverses Account.Legacy. A write of an older node sets both registers.
+func FromLegacy(c crdt.Customer) Account {
+	a := Account{Name: c.Name, Plan: Register{c.Plan, c.At, c.Replaces}, Block: Register{c.Blocked, c.At, c.Replaces}}
+	if !isRegisterStamp(c.At) {
+		return a
+	}
+	later, earlier := &a.Plan, &a.Block
+	if c.At&stampBlock != 0 {
+		later, earlier = earlier, later
+	}
+	later.Replaces, earlier.At, earlier.Replaces = 0, c.Replaces, 0 // what they replaced is not known
+	if earlier.At == 0 {
+		earlier.Value = ""
+	}
+	return a
+}

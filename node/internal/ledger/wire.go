@@ -1,0 +1,280 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/wire"
+)
+
+// A batch is a format byte, followed by tagged fields in the encoding of protocol buffers. Fields with a zero value are left out. Unknown
+// tags are skipped, so that later versions can add fields and kinds of records.
+//
+//	batch     8  then any number of  1: account  2: grant  3: erasure
+//	account   1: name  2: plan register  3: block register  4: override, repeated and sorted by limit
+//	register  1: value  2: at  3: replaces
+//	override  1: limit  2: capacity  3: rate, as an exact fraction  4: at
+//	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked
+//	erasure   1: who  2: at
+const format = 8
+
+const (
+	maxOverrides = 2 * crdt.MaxLimits // with tombstones
+	maxOwners    = 16
+	maxStamp     = crdt.Stamp(crdt.MaxMillis+1) << crdt.StampBits
+)
+
+// Record is an *Account, a *Grant or an *Erasure.
+type Record interface {
+	appendFields(b []byte) []byte
+	tag() protowire.Number
+}
+
+func (*Account) tag() protowire.Number { return 1 }
+func (*Grant) tag() protowire.Number   { return 2 }
+func (*Erasure) tag() protowire.Number { return 3 }
+
+func (a *Account) appendFields(b []byte) []byte {
+	var room [128]byte
+	b = appendBytes(b, 1, a.Name)
+	for i, r := range [...]Register{a.Plan, a.Block} {
+		b = appendBytes(b, protowire.Number(2+i), appendNumber(appendNumber(appendBytes(room[:0], 1, r.Value), 2, r.At), 3, r.Replaces))
+	}
+	for _, o := range a.Overrides {
+		fields := appendNumber(appendBytes(room[:0], 1, o.Limit), 2, o.Capacity)
+		if o.Rate != (crdt.Rate{}) {
+			fields = appendBytes(fields, 3, o.Rate.AppendExact(nil))
+		}
+		b = appendBytes(b, 4, appendNumber(fields, 4, o.At))
+	}
+	return b
+}
+
+func (g *Grant) appendFields(b []byte) []byte {
+	b = appendBytes(appendBytes(appendBytes(b, 1, g.Limit), 2, g.Key), 3, g.ID)
+	for i := range g.Owners {
+		b = appendBytes(b, 4, g.Owners[i][:])
+	}
+	b = appendNumber(appendNumber(appendNumber(b, 5, g.Amount), 6, g.Window), 7, g.At)
+	return appendNumber(appendNumber(b, 8, g.Until), 9, wire.Bit(g.Revoked))
+}
+
+func (e *Erasure) appendFields(b []byte) []byte {
+	return appendNumber(appendBytes(b, 1, e.Who[:]), 2, e.At)
+}
+
+func appendBytes[T string | []byte](b []byte, tag protowire.Number, value T) []byte {
+	if len(value) == 0 {
+		return b
+	}
+	return append(protowire.AppendVarint(protowire.AppendTag(b, tag, protowire.BytesType), uint64(len(value))), value...)
+}
+
+func appendNumber[T ~uint64 | ~int64 | ~uint32](b []byte, tag protowire.Number, value T) []byte {
+	if value == 0 {
+		return b
+	}
+	return protowire.AppendVarint(protowire.AppendTag(b, tag, protowire.VarintType), uint64(value))
+}
+
+// Packer builds batches. The zero value is ready.
+type Packer struct{ batch, record []byte }
+
+// Add appends a record, and returns false instead if the batch would have more than max bytes. Only the first record may be larger.
+func (p *Packer) Add(r Record, max int) bool {
+	before := len(p.batch)
+	if before == 0 {
+		p.batch = append(p.batch, format)
+	}
+	p.record = r.appendFields(p.record[:0])
+	if p.batch = appendBytes(p.batch, r.tag(), p.record); before > 0 && len(p.batch) > max {
+		p.batch = p.batch[:before]
+		return false
+	}
+	return true
+}
+
+// Take appends the batch to dst, if it is not empty, and begins a new one.
+func (p *Packer) Take(dst []byte) []byte {
+	dst = append(dst, p.batch...)
+	p.batch = p.batch[:0]
+	return dst
+}
+
+// Each visits the records of a batch, up to the first one that is invalid.
+func Each(batch []byte, visit func(Record)) error {
+	if len(batch) == 0 || batch[0] != format {
+		return fmt.Errorf("%w of accounts: unknown format", wire.ErrBatch)
+	}
+	err := eachField(batch[1:], func(f field) (err error) {
+		var r Record
+		switch f.tag {
+		case 1:
+			r, err = readAccount(f.bytes)
+		case 2:
+			r, err = readGrant(f.bytes)
+		case 3:
+			r, err = readErasure(f.bytes)
+		}
+		if r != nil && err == nil {
+			visit(r)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("%w of accounts: %w", wire.ErrBatch, err)
+	}
+	return nil
+}
+
+// field has bytes or a number, and the other one is zero.
+type field struct {
+	tag    protowire.Number
+	bytes  []byte
+	number uint64
+}
+
+func eachField(b []byte, visit func(field) error) error {
+	for len(b) > 0 {
+		tag, kind, n := protowire.ConsumeTag(b)
+		if n < 0 {
+			return protowire.ParseError(n)
+		}
+		f, rest := field{tag: tag}, b[n:]
+		switch kind {
+		case protowire.BytesType:
+			f.bytes, n = protowire.ConsumeBytes(rest)
+		case protowire.VarintType:
+			f.number, n = protowire.ConsumeVarint(rest)
+		default:
+			return errors.New("a field that is neither bytes nor a number")
+		}
+		if n < 0 {
+			return protowire.ParseError(n)
+		}
+		if err := visit(f); err != nil {
+			return err
+		}
+		b = rest[n:]
+	}
+	return nil
+}
+
+// valid returns err, or else an error about the record unless ok.
+func valid(err error, ok bool, record string) error {
+	if err == nil && !ok {
+		return errors.New("impossible " + record)
+	}
+	return err
+}
+
+func isStamp(at crdt.Stamp) bool { return at > 0 && at < maxStamp }
+
+func hasLength(text string, most int) bool { return text != "" && len(text) <= most }
+
+func readAccount(b []byte) (*Account, error) {
+	a := new(Account)
+	err := eachField(b, func(f field) (err error) {
+		switch f.tag {
+		case 1:
+			a.Name = string(f.bytes)
+		case 2:
+			a.Plan, err = readRegister(f.bytes, crdt.MaxName)
+		case 3:
+			a.Block, err = readRegister(f.bytes, crdt.MaxBlocked)
+		case 4:
+			o, err := readOverride(f.bytes)
+			n := len(a.Overrides)
+			a.Overrides = append(a.Overrides, o)
+			return valid(err, n == 0 || n < maxOverrides && a.Overrides[n-1].Limit < o.Limit, "list of overrides")
+		}
+		return err
+	})
+	key, value, _ := strings.Cut(a.Name, "=")
+	return a, valid(err, key != "" && value != "" && len(a.Name) <= crdt.MaxCustomer && a.Changed() > 0, "account")
+}
+
+func readRegister(b []byte, most int) (r Register, err error) {
+	err = eachField(b, func(f field) error {
+		switch f.tag {
+		case 1:
+			r.Value = string(f.bytes)
+		case 2:
+			r.At = crdt.Stamp(f.number)
+		case 3:
+			r.Replaces = crdt.Stamp(f.number)
+		}
+		return nil
+	})
+	return r, valid(err, len(r.Value) <= most && isStamp(r.At) && r.Replaces < r.At, "register")
+}
+
+func readOverride(b []byte) (o Override, err error) {
+	err = eachField(b, func(f field) error {
+		ok := true
+		switch f.tag {
+		case 1:
+			o.Limit = string(f.bytes)
+		case 2:
+			o.Capacity, ok = crdt.Milli(f.number), f.number <= uint64(crdt.MaxCapacity)
+		case 3:
+			o.Rate, ok = crdt.ParseExact(string(f.bytes))
+		case 4:
+			o.At = crdt.Stamp(f.number)
+		}
+		return valid(nil, ok, "override")
+	})
+	return o, valid(err, hasLength(o.Limit, crdt.MaxName) && isStamp(o.At), "override")
+}
+
+func readGrant(b []byte) (*Grant, error) {
+	g := new(Grant)
+	err := eachField(b, func(f field) error {
+		ok := true
+		switch f.tag {
+		case 1:
+			g.Limit = string(f.bytes)
+		case 2:
+			g.Key = string(f.bytes)
+		case 3:
+			g.ID = string(f.bytes)
+		case 4:
+			if ok = len(f.bytes) == len(Who{}) && len(g.Owners) < maxOwners; ok {
+				g.Owners = append(g.Owners, Who(f.bytes))
+			}
+		case 5:
+			g.Amount, ok = crdt.Milli(f.number), f.number <= uint64(crdt.MaxCapacity)
+		case 6:
+			g.Window, ok = uint32(f.number), f.number < 1<<32
+		case 7:
+			g.At = crdt.Stamp(f.number)
+		case 8:
+			g.Until, ok = int64(f.number), f.number < 1<<40
+		case 9:
+			g.Revoked = f.number != 0
+		}
+		return valid(nil, ok, "grant")
+	})
+	named := hasLength(g.Limit, crdt.MaxName) && hasLength(g.Key, crdt.MaxKey) && hasLength(g.ID, MaxGrantID)
+	return g, valid(err, named && g.Amount > 0 && isStamp(g.At), "grant")
+}
+
+func readErasure(b []byte) (*Erasure, error) {
+	e, named := new(Erasure), false
+	err := eachField(b, func(f field) error {
+		switch f.tag {
+		case 1:
+			if named = len(f.bytes) == len(e.Who); named {
+				e.Who = Who(f.bytes)
+			}
+		case 2:
+			e.At = crdt.Stamp(f.number)
+		}
+		return nil
+	})
+	return e, valid(err, named && isStamp(e.At), "erasure")
+}

@@ -1,0 +1,178 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/ledger"
+)
+
+type erasure struct {
+	ledger.Erasure
+	changed int64 // by Local
+}
+
+func (e *erasure) segment() uint8 { return e.Who[len(e.Who)-1] % Segments }
+
+// Erase discards the accounts of a customer, who may go by several values, up to a time or their latest write. It returns the tombstones.
+// Grants go with the next Purge.
+func (c *Customers) Erase(key string, values []string, at crdt.Stamp) (all []ledger.Erasure) {
+	c.table.Lock()
+	defer c.table.Unlock()
+	var whos []ledger.Who
+	for _, value := range values {
+		names := []string{key + "=" + value}
+		if e := c.at(ledger.WhoIs(key, value)); e != nil {
+			a := e.account()
+			names, at = append(names, a.Name), max(at, a.Changed())
+		}
+		for _, name := range names {
+			for _, who := range identities(name) {
+				if !slices.Contains(whos, who) {
+					whos = append(whos, who)
+				}
+			}
+		}
+	}
+	for _, who := range whos {
+		e := ledger.Erasure{Who: who, At: max(at, c.erasedAt(who))}
+		if item, changed := c.mergeErasure(&e); changed {
+			c.touch(item)
+		}
+		all = append(all, e)
+	}
+	return all
+}
+
+// mergeErasure returns the tombstone's item, if it has changed. Caller holds the lock.
+func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool) {
+	e := c.erasures.get(in.Who)
+	switch {
+	case e != nil && e.At >= in.At:
+		return 0, false
+	case e == nil && c.refusesTombstone():
+		return 0, false
+	case e == nil:
+		e = new(erasure)
+		c.erasures.add(in.Who, e)
+	}
+	e.Erasure, e.changed = *in, c.Local()
+	if place := c.places[in.Who]; place != 0 {
+		c.drop(place, func(at crdt.Stamp, _ bool) bool { return at <= in.At })
+	}
+	c.hasErased.Store(true)
+	c.note(e.segment())
+	select {
+	case c.newErasure <- struct{}{}:
+	default:
+	}
+	return itemOf(erasureItem, c.erasures.places[in.Who]), true
+}
+
+// refusesTombstone bounds what arrives between two calls of Expire.
+func (c *Customers) refusesTombstone() bool {
+	full := c.tombstones() >= 2*c.mostTombstones
+	if full {
+		c.Dropped.Record(dropped.TombstoneNoMemory)
+	}
+	return full
+}
+
+// drop resets some registers of an account, and frees its place if none is left. Caller holds the lock.
+func (c *Customers) drop(place uint32, drop func(at crdt.Stamp, isSet bool) bool) {
+	switch a := c.table.All[place].account(); {
+	case !a.Drop(drop):
+	case a.Changed() == 0:
+		c.remove(place)
+	default:
+		c.put(place, &a)
+	}
+}
+
+// HasErased tells whether any customer was erased lately.
+func (c *Customers) HasErased() bool { return c.hasErased.Load() }
+
+// NewErasure receives a value after a tombstone has arrived.
+func (c *Customers) NewErasure() <-chan struct{} { return c.newErasure }
+
+// ErasedAt returns up to when a customer was erased, or 0.
+func (c *Customers) ErasedAt(key, value string) crdt.Stamp {
+	who := ledger.WhoIs(key, value)
+	c.table.RLock()
+	defer c.table.RUnlock()
+	return c.erasedAt(who)
+}
+
+// erasedAt returns the latest erasure of any of these customers. Caller holds the lock.
+func (c *Customers) erasedAt(whos ...ledger.Who) (at crdt.Stamp) {
+	for _, who := range whos {
+		if e := c.erasures.get(who); e != nil {
+			at = max(at, e.At)
+		}
+	}
+	return at
+}
+
+// Purge discards the grants of erased customers.
+func (c *Customers) Purge() {
+	c.removeGrants(func(g *grant) bool { return g.At <= c.erasedAt(g.Owners...) })
+}
+
+func (c *Customers) removeGrants(remove func(*grant) bool) {
+	c.walk(1, c.grants.len, true, func(place uint32) bool {
+		if g := c.grants.at(place); g != nil && remove(g) {
+			c.removeGrant(g)
+		}
+		return true
+	})
+}
+
+// Expire forgets old tombstones, and grants whose time is over. inUse keeps a grant for longer: the config may have given its limit a longer
+// window. It must not call c.
+func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
+	now := c.Now()
+	c.removeGrants(func(g *grant) bool { return g.Until < now.Unix() && !inUse(g.Limit, g.Window) })
+	c.dropTombstones(crdt.StampAt(now.Add(-ledger.TombstoneTTL)))
+	excess := c.Len().Tombstones - c.mostTombstones
+	if excess <= 0 {
+		return
+	}
+	var stamps []crdt.Stamp
+	c.table.Walk(func(_ uint32, e *customer) {
+		if a := e.account(); e.Name != "" && !e.isSet() {
+			stamps = append(stamps, a.Changed())
+		}
+	})
+	c.walk(1, c.erasures.len, false, func(place uint32) bool {
+		if e := c.erasures.at(place); e != nil {
+			stamps = append(stamps, e.At)
+		}
+		return true
+	})
+	if slices.Sort(stamps); excess <= len(stamps) {
+		for range c.dropTombstones(stamps[excess-1]) {
+			c.Dropped.Record(dropped.TombstoneNoMemory)
+		}
+	}
+}
+
+// dropTombstones forgets those up to a stamp, and returns how many entries that freed.
+func (c *Customers) dropTombstones(until crdt.Stamp) (freed int) {
+	c.walk(1, func() int { return len(c.table.All) }, true, func(place uint32) bool {
+		before := len(c.free)
+		c.drop(place, func(at crdt.Stamp, isSet bool) bool { return !isSet && at <= until })
+		freed += len(c.free) - before
+		return true
+	})
+	c.walk(1, c.erasures.len, true, func(place uint32) bool {
+		if e := c.erasures.at(place); e != nil && e.At <= until {
+			c.erasures.remove(e.Who)
+			c.hasErased.Store(len(c.erasures.places) > 0)
+			c.note(e.segment())
+			freed++
+		}
+		return true
+	})
+	return freed
+}
