@@ -52,3 +52,8 @@ func (t *Taken) Plausible(d *Definition, r Instant, b *Bucket) bool {
 	with.Mark = t.Touched
 	return with.Plausible(d, r)
 }
+
+// WithinBounds is Plausible for any capacity and rate. See Bucket.WithinBounds.
+func (t *Taken) WithinBounds(quota bool, r Instant, b *Bucket) bool {
+	return t.Plausible(widest(quota), r, b)
+}

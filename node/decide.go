@@ -27,7 +27,7 @@ type Result struct {
 	Allowed    bool
 	Reason     api.Reason // why not
 	Limit      string
-	Capacity   int64
+	Capacity   int64 // with top-ups
 	Remaining  int64
 	RetryAfter time.Duration // 0 if allowed; api.Never if waiting does not help
 	Warnings   []Warning
@@ -67,7 +67,7 @@ func (n *Node) Decide(r Request) (Result, error) {
 		return Result{}, err
 	}
 	t := res.Tightest()
-	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: t.Limit.Capacity.Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter}
+	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: t.Limit.Effective().Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter}
 	for _, w := range res.Warnings() {
 		out.Warnings = append(out.Warnings, Warning(w))
 	}

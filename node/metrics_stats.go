@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/plan"
 )
 
 // statsCollector makes all series of a scrape at once, so that they agree with each
@@ -26,6 +27,9 @@ var (
 	descTakes      = desc("token_bucket_takes_total", "Takes, by result.", "bucket", "result")
 	descEvicted    = desc("token_bucket_evicted_total", "Buckets evicted, by reason.", "bucket", "reason")
 	descDrift      = desc("config_drift", "1 if this node's config file differs from the limit in force.", "bucket")
+
+	descEntries      = desc("customer_entries", "Entries in the tables of customer data. tombstones are removed and erased customers.", "table")
+	descEntriesLimit = desc("customer_entries_limit", "The most entries that a table of customer data accepts.", "table")
 
 	descMembers  = desc("cluster_members", "Members of the cluster, by state as this node sees it.", "state")
 	descExpected = desc("cluster_expected_members", "Members that the cluster should have: all that joined and neither left nor were forgotten.")
@@ -73,6 +77,11 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		counter(descEvicted, float64(l.EvictedFull), l.Name, "full")
 		counter(descEvicted, float64(l.EvictedMemory), l.Name, "memory")
 		gauge(descDrift, truthValue(l.Drift), l.Name)
+	}
+	entries := c.node.customers.Len()
+	for table, n := range map[string][2]int{"customers": {entries.Customers, plan.Most}, "grants": {entries.Grants, plan.MostGrants}, "tombstones": {entries.Tombstones, plan.MostTombstones}} {
+		gauge(descEntries, float64(n[0]), table)
+		gauge(descEntriesLimit, float64(n[1]), table)
 	}
 	gauge(descMembers, float64(s.AliveMembers), "alive")
 	gauge(descMembers, float64(s.UnreachableMembers), "unreachable")

@@ -39,6 +39,9 @@ func (n *Node) State() (api.State, string) {
 	return api.Ready, ""
 }
 
+// starting tells whether the node runs, and has not caught up yet.
+func (n *Node) starting() bool { return n.gossip.Addr() != "" && !n.CaughtUp() }
+
 // noMajority says which members are missing, and what to do. otherKey has the nodes that send with another gossip key.
 func noMajority(a *refill.Authority, otherKey []string) string {
 	votes, names := a.Votes()

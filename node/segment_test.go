@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/replica/replicatest"
@@ -31,7 +32,7 @@ func TestAnUnreadableSegmentIsRefused(t *testing.T) {
 	n := quietNode(t)
 	n.Take("bench", "alice", 10)
 	g := newSegments(n)
-	good := replicatest.Store(t, g)[reserve.Segments+n.Find("bench").Segment("alice")][0]
+	good := replicatest.Store(t, g)[2*plan.Segments+reserve.Segments+n.Find("bench").Segment("alice")][0]
 	clock := g.Clock()
 	for what, s := range map[string]*segment.Segment{
 		"no clock":      {Payload: good},

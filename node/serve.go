@@ -62,7 +62,7 @@ func newServer(n *Node) (*server, error) {
 	}
 	s := &server{node: n, log: n.log, metrics: m, reload: reload, certs: certs, envoy: envoy.New(envoy.Config{Limiter: n.Limiter, Gate: gate, Address: n.cfg.GRPC, LegacyHeaders: n.cfg.LegacyHeaders, Logger: n.log}, m.registry), gate: gate}
 	s.API = httpapi.New(httpapi.Config{
-		Node: n.cfg.Node, Address: n.cfg.HTTP, Limiter: n.Limiter, Ratings: n.Ratings, Reservations: n.Reservations, Customers: n.customers, Gate: gate,
+		Node: n.cfg.Node, Address: n.cfg.HTTP, Limiter: n.Limiter, Ratings: n.Ratings, Reservations: n.Reservations, Customers: n.customers, Accounts: n.accounts, Gate: gate,
 		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
 		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
 		Reload: func(force bool) (api.Reloaded, error) { return reload.now("POST /-/reload", force) },

@@ -15,7 +15,8 @@ type Take struct {
 	Cost         int64   `json:"cost"`
 	Remaining    int64   `json:"remaining"` // whole
 	Capacity     float64 `json:"capacity"`
-	RefillRate   float64 `json:"refill_rate"` // a second
+	ToppedUp     float64 `json:"topped_up,omitempty"` // adds to the capacity in this window
+	RefillRate   float64 `json:"refill_rate"`         // a second
 	RetryAfterMS int64   `json:"retry_after_ms"`
 	Backup       bool    `json:"backup"`           // served by the backup bucket
 	Reason       Reason  `json:"reason,omitempty"` // why it was not allowed
@@ -33,6 +34,7 @@ type Part struct {
 	Cost       int64   `json:"cost"`
 	Remaining  int64   `json:"remaining"`
 	Capacity   float64 `json:"capacity"`
+	ToppedUp   float64 `json:"topped_up,omitempty"` // adds to the capacity in this window
 	RefillRate float64 `json:"refill_rate"`
 	Quota
 }
@@ -90,6 +92,7 @@ type Credited struct {
 	Tokens     int64   `json:"tokens"` // given back: no more than was used
 	Remaining  int64   `json:"remaining"`
 	Capacity   float64 `json:"capacity"`
+	ToppedUp   float64 `json:"topped_up,omitempty"` // adds to the capacity in this window
 	RefillRate float64 `json:"refill_rate"`
 	Quota
 	Limits []Credited `json:"limits,omitempty"`
@@ -110,6 +113,7 @@ type ChargedPart struct {
 	Remaining  int64   `json:"remaining"`
 	Debt       float64 `json:"debt"` // used beyond the capacity
 	Capacity   float64 `json:"capacity"`
+	ToppedUp   float64 `json:"topped_up,omitempty"` // adds to the capacity in this window
 	RefillRate float64 `json:"refill_rate"`
 	Quota
 }
@@ -122,6 +126,7 @@ type Bucket struct {
 	Used       float64 `json:"used"`
 	Reserved   float64 `json:"reserved"` // part of used: estimates that are not settled yet
 	Capacity   float64 `json:"capacity"`
+	ToppedUp   float64 `json:"topped_up,omitempty"` // adds to the capacity in this window
 	RefillRate float64 `json:"refill_rate"`
 	Quota
 	Debt  float64 `json:"debt"`
@@ -200,6 +205,7 @@ type TopKey struct {
 	Key        string  `json:"key"`
 	Tokens     int64   `json:"tokens"` // whole, and never below 0
 	Capacity   float64 `json:"capacity"`
+	ToppedUp   float64 `json:"topped_up,omitempty"` // adds to the capacity in this window
 	RefillRate float64 `json:"refill_rate"`
 	Debt       float64 `json:"debt"`
 	Taken      float64 `json:"taken_per_second"` // by the whole cluster

@@ -23,6 +23,10 @@ type Customer struct {
 	Blocked   string     `json:"blocked,omitempty"` // the reason
 	Changed   *time.Time `json:"changed,omitempty"`
 	IgnoredBy []string   `json:"ignored_by,omitempty"` // nodes of a version that knows no plans: upgrade them
+
+	Overrides []PlanNumber `json:"overrides,omitempty"` // numbers of its own; a field that is 0 is taken from the plan
+	Orphaned  bool         `json:"orphaned,omitempty"`  // the config no longer has its key, its plan, or the limit of an override
+	Nodes     int          `json:"nodes,omitempty"`     // after a write: how many nodes have confirmed it
 }
 
 // Customers is some of the customers that have a plan, or are blocked.
@@ -40,6 +44,19 @@ type ToppedUp struct {
 	Remaining int64   `json:"remaining"`
 	Capacity  float64 `json:"capacity"` // without top-ups
 	Quota
+
+	ID         string `json:"id,omitempty"` // by which it can be revoked; none while older nodes are members
+	Again      bool   `json:"again"`        // nothing has changed, as the same was done before
+	Idempotent bool   `json:"idempotent"`   // false: a retry would count again
+	Revoked    bool   `json:"revoked,omitempty"`
+	Nodes      int    `json:"nodes"` // that have confirmed it
+}
+
+// Erased is the answer to an erasure.
+type Erased struct {
+	Customer  string `json:"customer"`
+	Unblocked bool   `json:"unblocked"` // the customer was blocked, and is not any more
+	Nodes     int    `json:"nodes"`     // that have confirmed it
 }
 
 // Usage is what customers have used of each limit.
@@ -61,4 +78,5 @@ type Used struct {
 	ToppedUp   float64 `json:"topped_up,omitempty"` // may be used beyond the capacity in this window
 	RefillRate float64 `json:"refill_rate"`
 	Quota
+	StartsAt *time.Time `json:"starts_at,omitempty"` // of the window; none for a lifetime
 }

@@ -83,7 +83,7 @@ func refusals(parts []part) *structpb.Struct {
 // RateLimit-Policy has it, in the largest unit that this time is a multiple of. So what remains
 // is never more than the limit, as it would be of the requests in one second.
 func limitOf(of *limiter.Limit) *ratelimitv3.RateLimitResponse_RateLimit {
-	l := &ratelimitv3.RateLimitResponse_RateLimit{Name: of.Name, RequestsPerUnit: uint32(min(of.Capacity.Whole(), math.MaxUint32))}
+	l := &ratelimitv3.RateLimitResponse_RateLimit{Name: of.Name, RequestsPerUnit: uint32(min(of.Effective().Whole(), math.MaxUint32))}
 	if of.Period() == api.Never {
 		return l
 	}

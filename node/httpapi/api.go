@@ -2,6 +2,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -26,6 +28,7 @@ import (
 type API struct {
 	Config
 	decisions decision.Service
+	accounts  *account.Service
 	requests  *prometheus.CounterVec
 	ignored   *prometheus.CounterVec
 	took      *prometheus.HistogramVec
@@ -48,6 +51,7 @@ type Config struct {
 	Ratings        *rating.Ratings
 	Reservations   *reserve.Reservations
 	Customers      *plan.Customers
+	Accounts       *account.Service // nil: writes to customers stay in memory
 	Gate           *access.Gate
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too
@@ -76,6 +80,7 @@ func New(cfg Config) *API {
 			Help: "Requests answered, by status, route of the API and method.",
 		}, []string{"status", "route", "method"}),
 		decisions: decision.Service{Limiter: cfg.Limiter, Reservations: cfg.Reservations},
+		accounts:  cmp.Or(cfg.Accounts, &account.Service{Limiter: cfg.Limiter, Customers: cfg.Customers, Reservations: cfg.Reservations}),
 		ignored: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "openclaw_http_ignored_parameters_total",
 			Help: "Requests with parameters or a body that had no effect, by operation. The response header X-RateLimit-Ignored names them.",

@@ -32,7 +32,7 @@ func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 		c := calls.Get().(*call)
 		defer calls.Put(c)
-		c.req = decision.Request{Op: op, Example: pathExample}
+		c.req, c.source.request = decision.Request{Op: op, Example: pathExample}, r
 		var err error
 		if c.req.Name, c.req.Key, err = bucketPath(r, rest); err != nil {
 			return 0, err

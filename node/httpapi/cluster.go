@@ -41,7 +41,7 @@ func (s *API) top(w http.ResponseWriter, r *http.Request, _ string) (int, error)
 func topKeys(rows []hotkeys.Key) []api.TopKey {
 	keys := make([]api.TopKey, len(rows))
 	for i, k := range rows {
-		keys[i] = api.TopKey{Limit: k.Limit.Name, Key: k.Limit.Shown(k.Key), Tokens: k.Level.Whole(), Capacity: k.Limit.Capacity.Tokens(),
+		keys[i] = api.TopKey{Limit: k.Limit.Name, Key: k.Limit.Shown(k.Key), Tokens: k.Level.Whole(), Capacity: k.Limit.Base().Tokens(), ToppedUp: k.Limit.ToppedUp().Tokens(),
 			RefillRate: k.Limit.Rate.PerSecond(), Debt: max(0, -k.Level).Tokens(), Taken: k.Taken.Tokens()}
 	}
 	return keys

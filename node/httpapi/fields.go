@@ -17,8 +17,9 @@ import (
 // field is a parameter in a query or a body.
 type field struct {
 	name, value string
-	bare        bool  // it is only text, without = and a value
-	invalid     error // why its value cannot be read
+	raw         json.RawMessage // of a JSON field; valid during the visit
+	bare        bool            // it is only text, without = and a value
+	invalid     error           // why its value cannot be read
 }
 
 const (
@@ -108,7 +109,7 @@ func eachJSONField(body []byte, visit func(field) error) error {
 	for in.More() {
 		name, _ := in.Token()
 		_ = in.Decode(&raw)
-		f := field{name: name.(string)}
+		f := field{name: name.(string), raw: raw}
 		var value word
 		switch {
 		case string(raw) == "null": // JavaScript writes NaN so

@@ -31,6 +31,11 @@ func readQueryArgs(r *http.Request) (args decision.Args, err error) {
 
 // readParams reads the query and the body, and rejects whatever it cannot read.
 func readParams(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
+	return readParamsWith(w, r, "")
+}
+
+// readParamsWith is readParams for a call that has one parameter whose value is JSON text.
+func readParamsWith(w http.ResponseWriter, r *http.Request, nested string) (decision.Args, error) {
 	args, err := readQueryArgs(r)
 	if err != nil || r.ContentLength == 0 {
 		return args, err
@@ -40,6 +45,9 @@ func readParams(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
 		return nil, err
 	}
 	err = eachBodyField(r.Header.Get("Content-Type"), body, func(f field) error {
+		if f.raw != nil && nested != "" && strings.EqualFold(f.name, nested) {
+			return args.Add(f.name, string(f.raw))
+		}
 		if f.invalid != nil {
 			return unreadable(f.invalid, badBody)
 		}

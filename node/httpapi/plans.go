@@ -2,14 +2,14 @@ package httpapi
 
 import (
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -28,79 +28,109 @@ func (s *API) plans() (all []api.Plan) {
 	return all
 }
 
-// customerPath reads {customer}: a key's name, and what limits count of its value.
-func (s *API) customerPath(r *http.Request, rest string) (key string, values []string, err error) {
+// customerPath reads {customer}: a key's name and its value.
+func (s *API) customerPath(r *http.Request, rest string) (key, value string, err error) {
 	text, err := pathText(r, rest)
-	key, value, ok := strings.Cut(text, "=")
-	if err != nil || !ok || key == "" || value == "" {
-		return "", nil, api.Refuse("%.64q is no customer: write a key and its value, as in org=acme. The keys are %s", text, strings.Join(s.Limiter.KeyNames(), ", "))
-	}
+	key, value, _ = strings.Cut(text, "=")
 	key, value = strings.TrimSpace(key), strings.TrimSpace(value) // no header has these spaces
-	values, err = s.Limiter.Counted(key, value)
-	return key, values, err
+	if err != nil || key == "" || value == "" {
+		return "", "", api.Refuse("%.64q is no customer: write a key and its value, as in org=acme. The keys are %s", text, strings.Join(s.Limiter.KeyNames(), ", "))
+	}
+	return key, value, nil
 }
 
 // customer is GET /-/plans/{customer}.
 func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	key, values, err := s.customerPath(r, rest)
+	key, value, err := s.customerPath(r, rest)
 	if err != nil {
 		return 0, err
 	}
-	return reply(w, s.customerBody(s.Customers.Look(key, values[0])))
+	body, err := s.customerOf(key, value)
+	if err != nil {
+		return 0, err
+	}
+	return reply(w, body)
 }
 
-// setCustomer is PUT /-/plans/{customer} with {"plan":"scale"}, {"blocked":"unpaid"} or both. What is not named stays.
+// setCustomer is PUT /-/plans/{customer} with any of {"plan":"scale","blocked":"unpaid","overrides":{"daily":250000}}. What is not named stays.
 func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	p, err := readParams(w, r)
+	p, err := readParamsWith(w, r, "overrides")
 	if err == nil {
-		err = p.Only("this call", " and ", []string{"plan", "blocked"})
+		err = p.Only("this call", " and ", []string{"plan", "blocked", "overrides"})
 	}
-	name, newPlan := p.Get("plan")
-	reason, newBlock := p.Get("blocked")
-	plans := s.Limiter.Plans()
-	switch {
-	case err != nil:
-	case !newPlan && !newBlock:
-		err = api.Refuse(`write {"plan":"NAME"}, or {"blocked":"REASON"}; an empty text takes either back`)
-	case name != "" && len(plans) == 0:
-		err = api.Refuse("no plans are in force: write them into the config, as in plans: {scale: {tokens: 50000000}}, and raise its version")
-	case name != "" && !slices.Contains(plans, name):
-		err = api.Refuse("no plan is named %.64q; %s", name, api.DidYouMean(name, plans, "write one of "+strings.Join(plans[:min(len(plans), 20)], ", ")))
-	case len(reason) > crdt.MaxBlocked || !utf8.ValidString(reason) || reason != "" && strings.TrimSpace(reason) == "" || strings.ContainsFunc(reason, unicode.IsControl):
-		err = api.Refuse("blocked: write a reason in one line of up to %d bytes, or an empty text to lift the block", crdt.MaxBlocked)
+	var c account.Change
+	if name, given := p.Get("plan"); given {
+		c.Plan = &name
+	}
+	if note, given := p.Get("blocked"); given {
+		c.Blocked = &note
+	}
+	if text, given := p.Get("overrides"); given && err == nil {
+		c.Overrides, err = readOverrides(text)
 	}
 	if err != nil {
 		return 0, err
 	}
-	return s.change(w, r, rest, func(plan, blocked string) (string, string) {
-		if newPlan {
-			plan = name
+	return s.change(w, r, rest, c)
+}
+
+// readOverrides reads numbers in the shape of a plan: {"daily":250000,"burst":{"capacity":200,"refill_rate":"600/m"},"old":null}.
+func readOverrides(text string) (map[string]*account.Override, error) {
+	const help = `write {"LIMIT":1000}, {"LIMIT":{"capacity":200,"refill_rate":"600/m"}}, or {"LIMIT":null} to remove one`
+	all := map[string]*account.Override{}
+	if !strings.HasPrefix(text, "{") {
+		return nil, api.Refuse("overrides: %s", help)
+	}
+	return all, eachJSONField([]byte(text), func(f field) (err error) {
+		if _, twice := all[f.name]; twice || len(all) == crdt.MaxLimits {
+			return api.Refuse("overrides: %.64s stands there twice, or there are more than %d", f.name, crdt.MaxLimits)
 		}
-		if newBlock {
-			blocked = strings.TrimSpace(reason)
+		var numbers struct {
+			Capacity   *word `json:"capacity"`
+			RefillRate *word `json:"refill_rate"`
 		}
-		return plan, blocked
+		switch {
+		case string(f.raw) == "null":
+			all[f.name] = nil
+			return nil
+		case f.invalid == nil:
+			numbers.Capacity = (*word)(&f.value)
+		default:
+			err = readJSON(f.raw, &numbers, help)
+		}
+		o := new(account.Override)
+		if all[f.name] = o; err == nil && numbers.Capacity != nil {
+			o.Capacity, err = decision.ParseTokens("its capacity", string(*numbers.Capacity), 1)
+		}
+		if err == nil && numbers.RefillRate != nil {
+			o.Rate, err = crdt.ParseRate(string(*numbers.RefillRate))
+		}
+		if err != nil {
+			return api.Refuse("overrides.%.64s: %v", f.name, err)
+		}
+		return nil
 	})
 }
 
-// clearCustomer is DELETE /-/plans/{customer}: no plan, and no block.
+// clearCustomer is DELETE /-/plans/{customer}: no plan, no block and no overrides.
 func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	return s.change(w, r, rest, func(string, string) (string, string) { return "", "" })
+	return s.change(w, r, rest, account.Change{Plan: new(string), Blocked: new(string), Clear: true})
 }
 
-func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, change func(plan, blocked string) (string, string)) (int, error) {
-	key, values, err := s.customerPath(r, rest)
+func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c account.Change) (_ int, err error) {
+	if c.Key, c.Value, err = s.customerPath(r, rest); err != nil {
+		return 0, err
+	}
+	receipt, err := s.accounts.Apply(r.Context(), []account.Change{c})
 	if err != nil {
 		return 0, err
 	}
-	var now crdt.Customer
-	for _, value := range slices.Backward(values) { // limits may count one address by several networks
-		if now, err = s.Customers.Set(key, value, change); err != nil {
-			return 0, err
-		}
+	body, err := s.customerOf(c.Key, c.Value)
+	if err != nil {
+		return 0, err
 	}
-	s.Logger.Info("operator: plan", "customer", now.Name, "plan", now.Plan, "blocked", now.Blocked, "peer", r.RemoteAddr)
-	body := s.customerBody(now)
+	s.Logger.Info("operator: plan", "customer", body.Customer, "plan", body.Plan, "blocked", body.Blocked, "overrides", body.Overrides, "peer", r.RemoteAddr)
+	body.Nodes = receipt.Nodes
 	for _, m := range s.Cluster().Members {
 		if m.Version < plan.Since && m.State == "alive" {
 			body.IgnoredBy = append(body.IgnoredBy, m.Node)
@@ -109,11 +139,44 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, change
 	return reply(w, body)
 }
 
-func (s *API) customerBody(c crdt.Customer) api.Customer {
-	body := api.Customer{Customer: c.Name, Plan: c.Plan, Blocked: c.Blocked, Missing: c.Plan != "" && !s.Limiter.HasPlan(c.Plan)}
-	if c.At > 0 {
-		at := c.At.Time().UTC()
+// erase is POST /-/erase/{customer}.
+func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	key, value, err := s.customerPath(r, rest)
+	if err != nil {
+		return 0, err
+	}
+	was, err := s.customerOf(key, value)
+	if err != nil {
+		return 0, err
+	}
+	out, err := s.accounts.Erase(r.Context(), key, value)
+	if err != nil {
+		return 0, err
+	}
+	s.Logger.Warn("operator: customer erased", "key", key, "unblocked", out.Unblocked, "peer", r.RemoteAddr) // not its name
+	return reply(w, api.Erased{Customer: was.Customer, Unblocked: out.Unblocked, Nodes: out.Nodes})
+}
+
+func (s *API) customerOf(key, value string) (api.Customer, error) {
+	values, _, err := s.accounts.Values(key, value)
+	if err != nil {
+		return api.Customer{}, err
+	}
+	a := s.Customers.Account(strings.ToLower(key), values[0])
+	return s.customerBody(&a), nil
+}
+
+func (s *API) customerBody(a *ledger.Account) api.Customer {
+	name := a.Plan.Value
+	body := api.Customer{Customer: a.Name, Plan: name, Blocked: a.Block.Value, Missing: name != "" && !s.Limiter.HasPlan(name), Orphaned: s.accounts.IsOrphaned(a)}
+	if changed := a.Changed(); changed > 0 {
+		at := changed.Time().UTC()
 		body.Changed = &at
+	}
+	for _, o := range a.Overrides {
+		if o.IsSet() {
+			body.Overrides = append(body.Overrides, api.PlanNumber{Limit: o.Limit, Capacity: o.Capacity.Tokens(), RefillRate: o.Rate.PerSecond()})
+		}
 	}
 	return body
 }
@@ -121,16 +184,22 @@ func (s *API) customerBody(c crdt.Customer) api.Customer {
 // maxCustomers is how many one answer has.
 const maxCustomers = 10_000
 
-// customers is GET /-/plans?from=0.
+// customers is GET /-/plans?from=0&orphaned=true.
 func (s *API) customers(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	from, err := strconv.ParseUint("0"+r.URL.Query().Get("from"), 10, 32)
 	if err != nil {
 		return 0, api.Refuse("from: write what the last answer has as next")
 	}
-	page, next := s.Customers.Page(uint32(from), maxCustomers)
+	var orphaned bool
+	if r.URL.Query().Has("orphaned") {
+		if orphaned, _, err = readBool(r, "orphaned"); err != nil {
+			return 0, err
+		}
+	}
+	page, next := s.Customers.Select(uint32(from), maxCustomers, func(a *ledger.Account) bool { return !orphaned || s.accounts.IsOrphaned(a) })
 	body := api.Customers{Customers: make([]api.Customer, len(page)), Next: next}
-	for i, c := range page {
-		body.Customers[i] = s.customerBody(c)
+	for i := range page {
+		body.Customers[i] = s.customerBody(&page[i])
 	}
 	return reply(w, body)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
@@ -32,7 +33,7 @@ func (s *API) bucketBody(key string, b *limiter.Bucket) api.Bucket {
 		slots[i] = api.Slot{Node: o.Node, Writer: o.Writer, Taken: o.Taken.Tokens(), Credited: o.Credited.Tokens()}
 	}
 	return api.Bucket{Limit: b.Limit.Name, Key: b.Limit.Shown(key), Tokens: b.Level.Whole(), Used: b.Used.Tokens(), Reserved: s.reserved(b, key),
-		Capacity: b.Limit.Capacity.Tokens(), RefillRate: b.Limit.Rate.PerSecond(), Quota: quotaOf(b.Limit), Debt: b.Debt.Tokens(), Slots: slots}
+		Capacity: b.Limit.Base().Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: b.Limit.Rate.PerSecond(), Quota: quotaOf(b.Limit), Debt: b.Debt.Tokens(), Slots: slots}
 }
 
 // reserved is how much of what is used is estimates.
@@ -40,50 +41,57 @@ func (s *API) reserved(b *limiter.Bucket, key string) float64 {
 	return min(float64(s.Reservations.Reserved(b.Limit, key)), b.Used.Tokens())
 }
 
-// usage is GET /v1/usage?org=acme: each limit whose keys are all given.
+// usage is GET /v1/usage?org=acme&window=previous: each limit whose keys are all given.
 func (s *API) usage(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	p, err := readParams(w, r)
 	if err != nil {
 		return 0, err
+	}
+	previous := false
+	if window, given := p.Get("window"); given && !decision.HasName(s.Limiter.KeyNames(), "window") {
+		if previous = window == "previous"; !previous && window != "current" {
+			return 0, api.Refuse("window: write current or previous")
+		}
+		p = slices.DeleteFunc(p, func(a decision.Arg) bool { return strings.EqualFold(a.Name, "window") })
 	}
 	if len(p) == 0 {
 		return 0, api.Refuse("whose usage? Write the customer's key, as in /v1/usage?org=acme")
 	}
 	body := api.Usage{Customers: []api.Customer{}, Limits: []api.Used{}}
 	for _, customer := range p {
-		values, err := s.Limiter.Counted(customer.Name, customer.Value)
+		c, err := s.customerOf(customer.Name, customer.Value)
 		if err != nil {
 			return 0, err
 		}
-		body.Customers = append(body.Customers, s.customerBody(s.Customers.Look(strings.ToLower(customer.Name), values[0])))
+		body.Customers = append(body.Customers, c)
 	}
 	slices.SortFunc(body.Customers, func(a, b api.Customer) int { return strings.Compare(a.Customer, b.Customer) })
 	limits, _ := s.Limiter.Limits()
 	for _, l := range limits {
 		missing := func(key string) bool { return p.Value(key) == "" }
-		if l.Shadow || l.Sized() || len(l.Keys) == 0 || slices.ContainsFunc(l.Keys, missing) {
+		if l.Shadow || l.Sized() || len(l.Keys) == 0 || slices.ContainsFunc(l.Keys, missing) || previous && l.Previous() == nil {
 			continue
 		}
-		key, err := s.usageKey(l, p)
+		key, err := s.usageKey(l, p, previous)
 		if err != nil {
 			return 0, err
 		}
-		body.Limits = append(body.Limits, s.usedOf(l.For(key), key))
+		body.Limits = append(body.Limits, s.usedOf(l, key, previous))
 	}
 	return reply(w, body)
 }
 
 // usageKey returns the key of the bucket that /v1/usage shows. A value may be given as a request has it, or as responses show it, such as the hash
 // of an API key. An API key can look like a hash too, so a value counts as shown only if that bucket is in use and the other is not.
-func (s *API) usageKey(l *limiter.Limit, p decision.Args) (string, error) {
+func (s *API) usageKey(l *limiter.Limit, p decision.Args, previous bool) (string, error) {
 	values := make([]string, len(l.Keys))
 	for i, name := range l.Keys {
 		values[i] = p.Value(name)
 	}
 	shown := l.InPath(string(api.AppendKey(nil, values...)))
 	inUse := func(key string) bool {
-		b := s.decisions.Bucket(l.For(key), key)
-		return b.Used > 0 || b.ToppedUp > 0
+		used := s.usedOf(l, key, previous)
+		return used.Used > 0 || used.ToppedUp > 0
 	}
 	key, err := l.KeyBy(p.Value)
 	if err != nil || key != shown && !inUse(key) && inUse(shown) {
@@ -92,8 +100,22 @@ func (s *API) usageKey(l *limiter.Limit, p decision.Args) (string, error) {
 	return key, nil
 }
 
-func (s *API) usedOf(l *limiter.Limit, key string) api.Used {
-	b := s.decisions.Bucket(l, key)
-	return api.Used{Limit: l.Name, Key: key, Counts: l.Amount, Plan: l.Plan(), Used: b.Used.Tokens(), Reserved: s.reserved(&b, key),
-		Remaining: b.Level.Whole(), Capacity: l.Capacity.Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: l.Rate.PerSecond(), Quota: quotaOf(l)}
+// usedOf returns what a key has used of a limit in the current window, or in the previous one, which the limit must keep. Plans have no
+// history, so plan and capacity are always the current ones.
+func (s *API) usedOf(l *limiter.Limit, key string, previous bool) api.Used {
+	numbers := l.For(key)
+	window := numbers
+	if previous {
+		window = l.Previous()
+	}
+	b := s.decisions.Bucket(window, key)
+	used := api.Used{Limit: l.Name, Key: key, Counts: l.Amount, Plan: numbers.Plan(), Used: b.Used.Tokens(), Reserved: s.reserved(&b, key),
+		Remaining: b.Level.Whole(), Capacity: numbers.Base().Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: numbers.Rate.PerSecond(), Quota: quotaOf(window)}
+	if previous {
+		used.Remaining = (numbers.Base() + b.ToppedUp - b.Used).Whole()
+	}
+	if start := window.Start().UTC(); window.Window != crdt.NoWindow && window.Window != crdt.Lifetime {
+		used.StartsAt = &start
+	}
+	return used
 }

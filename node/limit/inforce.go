@@ -18,18 +18,21 @@ type InForce struct {
 	byName map[string]*Limit
 	named  map[string][]*Limit // by name or group, in the order of their names
 	byID   []*Limit            // with those that were removed: as they were last in force
-	counts []*Counts           // by Limit.Index
+	counts []*Counts           // by ID
 }
 
 // newInForce takes the limits of a set in the order of their names. Those of old that are missing are removed from now on.
 func newInForce(set *crdt.Set, limits []*Limit, old *InForce, counts []*Counts) *InForce {
 	f := &InForce{
 		Set: set, All: slices.Clone(limits), Tick: tickOf(set), counts: counts,
-		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, byID: make([]*Limit, len(counts)*crdt.Policies),
+		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, byID: make([]*Limit, len(counts)),
 	}
 	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.ID, b.ID) })
 	for _, l := range limits {
 		f.byID[l.ID], f.byName[l.Name] = l, l
+		if l.previous != nil {
+			f.byID[l.previous.ID], f.byID[l.next.ID] = l.previous, l.next
+		}
 		for _, name := range append([]string{l.Name}, l.Groups...) {
 			f.named[name] = append(f.named[name], l)
 		}
@@ -67,9 +70,9 @@ func (f *InForce) Find(name string) *Limit {
 // Named is the limits that a name stands for: those of a group, or one. nil: none.
 func (f *InForce) Named(name string) []*Limit { return f.named[name] }
 
-// Of is the limit of this name, if it has this policy; nil: none is in force.
+// Of is the limit of this name, if it has this policy or is a quota, whose buckets do not depend on one; nil: none is in force.
 func (f *InForce) Of(name string, p crdt.Policy) *Limit {
-	if l := f.byName[name]; l != nil && l.Policy == p {
+	if l := f.byName[name]; l != nil && (l.Policy == p || l.Window != crdt.NoWindow) {
 		return l
 	}
 	return nil
@@ -84,15 +87,17 @@ func (f *InForce) At(id uint16) *Limit {
 }
 
 // Names is how many names of limits this node has met. Each Limit.Index is below.
-func (f *InForce) Names() int { return len(f.counts) }
+func (f *InForce) Names() int { return len(f.counts) / idsPerName }
+
+// CountsOf returns the counts of all IDs that a limit's name has.
+func (f *InForce) CountsOf(l *Limit) []*Counts { return f.counts[l.Index*idsPerName:][:idsPerName] }
 
 // HeldOfRemoved counts the buckets of limits that are not in force.
 func (f *InForce) HeldOfRemoved() (n int64) {
-	for _, c := range f.counts {
-		n += c.Held.Load()
-	}
-	for _, l := range f.All {
-		n -= l.Held.Load()
+	for _, l := range f.byID {
+		if l != nil && l.Removed {
+			n += l.Held.Load()
+		}
 	}
 	return n
 }

@@ -4,6 +4,7 @@
 //	measure.go   what it counts, and whose addresses pass
 //	sized.go     numbers that each call brings
 //	plans.go     other numbers for some customers, and who is blocked
+//	custom.go    numbers for one customer: overrides and top-ups
 //	window.go    quotas, and when they begin anew
 //	inforce.go   the limits that hold now
 //	registry.go  how they are made
@@ -31,8 +32,9 @@ type Limit struct {
 	Removed   bool          // not in force any more, or not yet
 	plan      string        // whose numbers these are; "": everybody's
 	size      Size          // that a caller brought
-	plainUpTo int64         // see Plain
-	*Counts                 // of its name
+	topUps    topUps
+	plainUpTo int64 // see Plain
+	*Counts         // of its ID
 	crdt.Definition
 	hash   uint64   // of the name: for segments
 	Keys   []string // what callers call the parts of its key
@@ -47,33 +49,36 @@ type Limit struct {
 	derived *sync.Map // by *Derived; nil: there may be thousands of limits like this one
 }
 
-// Counts are what takes of one name count at once, and not under the lock of a shard. They have a cache line of their own.
+// Counts are what takes of one ID count at once, and not under the lock of a shard. They have a cache line of their own.
 type Counts struct {
 	Held     atomic.Int64  // buckets that this node has
 	Repeated atomic.Uint64 // takes that were refused as the one before (node/refusal)
 	_        [48]byte
 }
 
-// identity is what buckets belong to: the limit's name and on_partition. Another policy means another refill
-// clock, on which the marks of old buckets say nothing. So they start anew.
-func identity(index int, p crdt.Policy) uint16 { return uint16(index*crdt.Policies + int(p)) }
+// Each name has several IDs. The buckets of a limit that refills have one for each policy: another policy means another refill clock, on which
+// their marks say nothing, so they start anew. The buckets of a quota have one for each of its windows, see windowIDs.
+const idsPerName = crdt.Policies + windowIDs
+
+func identity(index, i int) uint16 { return uint16(index*idsPerName + i) }
 
 // Reading is R as takes on this limit's buckets see it now: one load an operation, so that
 // all of it happens at one reading.
 func (l *Limit) Reading() crdt.Instant { return crdt.Instant(l.shown.Load()) }
 
-// Plain tells whether a take of this cost depends on nothing but its bucket and the customer's plan: the limit counts requests in buckets of
-// its own size, exempts nobody, and the cost fits the capacity of every plan.
+// Plain tells whether a take of this cost depends on nothing but its bucket and the customer's account: the limit counts requests in buckets of
+// its own size, exempts nobody, and the cost fits its capacity.
 func (l *Limit) Plain(cost int64) bool { return uint64(cost-1) < uint64(l.plainUpTo) }
 
 // WarnsAt is the largest share in warn_at, in percent, of which more is used at a level; 0: none.
 func (l *Limit) WarnsAt(level crdt.Milli) (share uint8) {
-	used := (l.Capacity - l.Withheld - level) * 100
-	if l.WarnAt > 0 && used > l.Capacity*crdt.Milli(l.WarnAt) {
+	capacity := l.Effective()
+	used := (capacity - l.Withheld - level) * 100
+	if l.WarnAt > 0 && used > capacity*crdt.Milli(l.WarnAt) {
 		share = l.WarnAt
 	}
 	for _, more := range l.WarnMore {
-		if used > l.Capacity*crdt.Milli(more) {
+		if used > capacity*crdt.Milli(more) {
 			share = more
 		}
 	}

@@ -2,9 +2,11 @@ package limit
 
 import (
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -14,7 +16,9 @@ import (
 // byPlan is a limit with the numbers of each plan, which all of them share.
 type byPlan struct {
 	customers *plan.Customers
-	limits    []*Limit // by plan.Customers.ID. The first has the numbers for everybody, and nil means the same
+	limits    []*Limit      // by plan.Customers.ID. The first has the numbers for everybody, and nil means the same
+	tick      time.Duration // of the refill clock
+	customs   customs
 }
 
 func (p *byPlan) at(id uint16) *Limit {
@@ -23,6 +27,9 @@ func (p *byPlan) at(id uint16) *Limit {
 	}
 	return p.limits[0]
 }
+
+// has tells whether a plan has numbers for the limit.
+func (p *byPlan) has(id uint16) bool { return p.at(id) != p.limits[0] }
 
 // add adds a limit with the numbers of a plan.
 func (p *byPlan) add(id uint16, l *Limit) {
@@ -49,46 +56,90 @@ func (l *Limit) PlanChanges() uint32 {
 	return l.plans.customers.Changes()
 }
 
-// Of is the limit with the numbers that hold for a bucket, and tells whether its customer is blocked. If the customer's plan has
-// changed, it brings the bucket to the new numbers.
+// Of is the limit with the numbers that hold for a bucket, and tells whether its customer is blocked. It never changes the bucket: a change of
+// plans is applied to buckets once, by the node that accepts it.
 func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked bool) {
-	if l.plans != nil {
-		if now := l.plans.customers.Changes(); now != 0 { // otherwise nobody has a plan
-			if c.Asked != now {
-				s := l.standing(key)
-				l.plans.at(s.Plan).Adopt(b, l.plans.at(c.Plan))
-				*c = Customer{s, now}
-			}
-			if blocked = c.Blocked; l.sizes == nil {
-				return l.plans.at(c.Plan), blocked
+	if now := l.PlanChanges(); c.Asked != now {
+		*c = Customer{l.standing(key), now}
+	}
+	var slots crdt.Milli
+	if l.Window != crdt.NoWindow && !l.Stale(b) {
+		slots = b.ToppedUp()
+	}
+	switch {
+	case l.sizes != nil && l.size == (Size{}):
+		return l.sizedBy(key), c.Blocked
+	case l.sizes != nil || l.plans == nil:
+		return l, c.Blocked
+	case c.Flags&isCustom == 0 && slots == 0:
+		return l.plans.at(c.Plan), c.Blocked
+	}
+	var room [1]string
+	return l.custom(c.Standing, key, l.appendParts(room[:0], key), slots), c.Blocked
+}
+
+const isCustom = plan.HasOverride | plan.HasGrant
+
+// custom returns the limit with the numbers of a customer's plan, override and top-ups.
+func (l *Limit) custom(s plan.Standing, key string, parts []string, slots crdt.Milli) *Limit {
+	var override ledger.Override
+	if s.Flags&plan.HasOverride != 0 {
+		for i, value := range slices.Backward(parts) { // the first customer that has numbers for this limit decides, as in standingOf
+			a := l.plans.customers.Account(l.Keys[i], value)
+			if override = a.Override(l.Name); override.IsSet() || l.plans.has(l.plans.customers.Of(l.Keys[i], value).Plan) {
+				break
 			}
 		}
 	}
-	if l.sizes != nil && l.size == (Size{}) {
-		return l.sizedBy(key), blocked
+	bought := topUps{slots: slots}
+	if s.Flags&plan.HasGrant != 0 {
+		bought.granted = l.plans.customers.Granted(l.Name, key, l.First)
 	}
-	return l, blocked
+	return l.plans.at(s.Plan).with(override, bought)
 }
 
-// For is the limit with the numbers that hold for a bucket's key.
+// For is the limit with the numbers that hold for a bucket's key, but for top-ups in the bucket's slots.
 func (l *Limit) For(key string) *Limit {
-	switch {
-	case l.sizes != nil:
+	if l.sizes != nil {
 		return l.sizedBy(key)
-	case l.plans == nil:
-		return l
 	}
-	return l.plans.at(l.standing(key).Plan)
+	var room [1]string
+	l, _ = l.ForCustomer(key, l.appendParts(room[:0], key))
+	return l
 }
 
-// ForCustomer returns the limit with the numbers of the customer's plan, and whether the customer is blocked. parts are those of the
-// normalized key, in the order of Keys.
-func (l *Limit) ForCustomer(parts []string) (_ *Limit, blocked bool) {
-	if l.PlanChanges() == 0 {
-		return l, false
+// ForCustomer is For, and tells whether the customer is blocked. It goes by the parts of the normalized key, in the order of Keys, and leaves
+// a sized limit as it is.
+func (l *Limit) ForCustomer(key string, parts []string) (_ *Limit, blocked bool) {
+	if l.PlanChanges() == 0 || IsOverflow(key) {
+		return l.Default(), false
 	}
-	s := l.standingOf(parts)
-	return l.plans.at(s.Plan), s.Blocked
+	s := l.standingOf(key, parts)
+	if l.sizes != nil {
+		return l, s.Blocked
+	}
+	return l.custom(s, key, parts, 0), s.Blocked
+}
+
+// HasAccount tells whether a key's customer has a plan, an override or a grant. Such a key always gets a bucket of its own.
+func (l *Limit) HasAccount(key string) bool { return Customer{Standing: l.standing(key)}.HasAccount() }
+
+// HasAccount is Limit.HasAccount, as of the last call of Limit.Of.
+func (c Customer) HasAccount() bool { return c.Flags&(plan.HasPlan|isCustom) != 0 }
+
+// Slowest returns the limit in the plan that takes longest to refill a given amount. For a bucket's key whose plan is not known, it
+// underestimates the refill.
+func (l *Limit) Slowest(key string) *Limit {
+	if l.sizes != nil || l.plans == nil {
+		return l.For(key)
+	}
+	slowest := l.Default()
+	for _, other := range l.plans.limits {
+		if other != nil && slowest.Rate.Above(other.Rate) {
+			slowest = other
+		}
+	}
+	return slowest
 }
 
 // Default returns the limit with the numbers for customers without a plan.
@@ -102,22 +153,34 @@ func (l *Limit) Default() *Limit {
 // partsOf returns the parts of a bucket's key.
 func (l *Limit) partsOf(key string) []string { return api.Values(l.Shown(key), len(l.Keys)) }
 
+// appendParts is partsOf without an allocation for a key of one part.
+func (l *Limit) appendParts(room []string, key string) []string {
+	if len(l.Keys) == 1 {
+		return append(room, l.Shown(key))
+	}
+	return l.partsOf(key)
+}
+
 // standing is standingOf for a bucket's key.
 func (l *Limit) standing(key string) (all plan.Standing) {
 	if l.PlanChanges() == 0 || IsOverflow(key) {
 		return all
 	}
-	return l.standingOf(l.partsOf(key))
+	var room [1]string
+	return l.standingOf(key, l.appendParts(room[:0], key))
 }
 
 // standingOf finds the plan that holds for a key: of several parts the last one whose plan has numbers for this limit. A block of any part holds.
-func (l *Limit) standingOf(parts []string) (all plan.Standing) {
+func (l *Limit) standingOf(key string, parts []string) (all plan.Standing) {
 	for i, value := range slices.Backward(parts) {
 		s := l.plans.customers.Of(l.Keys[i], value)
-		all.Blocked = all.Blocked || s.Blocked
-		if all.Plan == 0 && l.plans.at(s.Plan) != l.plans.at(0) {
+		all.Blocked, all.Flags = all.Blocked || s.Blocked, all.Flags|s.Flags
+		if all.Plan == 0 && l.plans.has(s.Plan) {
 			all.Plan = s.Plan
 		}
+	}
+	if l.Window != crdt.NoWindow && l.plans.customers.Granted(l.Name, key, l.First) > 0 {
+		all.Flags |= plan.HasGrant
 	}
 	return all
 }
@@ -172,7 +235,7 @@ func (l *Limit) differs(was *Limit) bool {
 func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 	if l.differs(was) {
 		b.Advance(&was.Definition, l.Reading())
-		b.Forgive(l.Capacity + max(0, b.Used()-was.Capacity))
+		b.Forgive(min(l.MostUsed(), l.Capacity+max(0, b.Used()-was.Capacity)))
 	}
 }
 

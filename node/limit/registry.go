@@ -23,7 +23,7 @@ type Registry struct {
 	NewSlots  func()          // makes buckets open new slots: generations may come again, and this node has forgotten what it took in them
 
 	indices map[string]int // by name
-	counts  []*Counts      // of each name, by index
+	counts  []*Counts      // by ID
 }
 
 // maxNames bounds how many names of limits a process ever gives an index: each costs 4 kB of
@@ -37,14 +37,16 @@ var errNames = fmt.Errorf("node: limits have had more than %d names since the st
 func (g *Registry) indexOf(name string) (int, error) {
 	i, ok := g.indices[name]
 	if !ok {
-		if i = len(g.counts); i == maxNames {
+		if i = len(g.indices); i == maxNames {
 			return 0, errNames
 		}
 		if g.indices == nil {
 			g.indices = make(map[string]int)
 		}
 		g.indices[name] = i
-		g.counts = append(g.counts, new(Counts))
+		for range idsPerName {
+			g.counts = append(g.counts, new(Counts))
+		}
 	}
 	return i, nil
 }
@@ -78,8 +80,9 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 				return nil, err
 			}
 			if g.Customers != nil {
-				l.plans = &byPlan{g.Customers, []*Limit{l}}
+				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick}
 			}
+			l.addWindows(g.counts)
 		}
 		limits = append(limits, l)
 	}
@@ -105,7 +108,7 @@ func (g *Registry) addPlans(next, old *InForce) error {
 			return err
 		}
 		l.plan = planName
-		base.plainUpTo = min(base.plainUpTo, l.plainUpTo)
+		l.Count = base.Count
 		base.plans.add(g.Customers.ID(planName), l)
 	}
 	return nil
@@ -118,8 +121,8 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		return nil, err
 	}
 	l := &Limit{
-		Definition: d, Index: index, ID: identity(index, d.Policy), hash: xxhash.Sum64String(d.Name),
-		shown: &g.Refill.Shown[d.Policy], Counts: g.counts[index],
+		Definition: d, Index: index, ID: identity(index, int(d.Policy)), hash: xxhash.Sum64String(d.Name),
+		shown: &g.Refill.Shown[d.Policy],
 	}
 	l.Keys, l.Places = d.KeyNames()
 	l.measure = measureOf(d.Later)
@@ -145,6 +148,10 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		l.start, l.Withheld = was.start, crdt.Milli(float64(l.Capacity)/float64(was.Capacity)*float64(was.Withheld)) // the same part of it
 	}
 	l.setWindow(now, g.authority())
+	if l.Window != crdt.NoWindow {
+		l.ID = l.quotaID(was)
+	}
+	l.Counts = g.counts[l.ID]
 	l.Early = early(l.Rate, tick)
 	return l, nil
 }
@@ -160,20 +167,34 @@ func (g *Registry) authority() *refill.Authority {
 // AddRemoved adds a limit that is not in force, by what a store says of its buckets. It returns f if there is one, and no limit after too many
 // names.
 func (g *Registry) AddRemoved(f *InForce, d crdt.Definition) (*InForce, *Limit) {
+	return g.addRemoved(f, d, int(d.Policy))
+}
+
+// AddRemovedWindow is AddRemoved for buckets of a quota. There is one limit for each i from 0 on, so that several windows of a key can be kept.
+// It returns no limit if i is too large.
+func (g *Registry) AddRemovedWindow(f *InForce, d crdt.Definition, i int) (*InForce, *Limit) {
+	if i >= windowIDs {
+		return f, nil
+	}
+	return g.addRemoved(f, d, crdt.Policies+i)
+}
+
+func (g *Registry) addRemoved(f *InForce, d crdt.Definition, i int) (*InForce, *Limit) {
 	index, err := g.indexOf(d.Name)
 	if err != nil {
 		return f, nil
 	}
-	if l := f.At(identity(index, d.Policy)); l != nil {
+	if l := f.At(identity(index, i)); l != nil {
 		return f, l
 	}
 	l, err := g.newLimit(d, nil, f.Tick)
 	if err != nil {
 		return f, nil
 	}
-	l.Present, l.Removed = d.Present, true
+	l.ID, l.Present, l.Removed = identity(index, i), d.Present, true
+	l.Counts = g.counts[l.ID]
 	next := *f
-	next.counts, next.byID = g.counts, append(slices.Clone(f.byID), make([]*Limit, len(g.counts)*crdt.Policies-len(f.byID))...)
+	next.counts, next.byID = g.counts, append(slices.Clone(f.byID), make([]*Limit, len(g.counts)-len(f.byID))...)
 	next.byID[l.ID] = l
 	return &next, l
 }

@@ -2,6 +2,7 @@ package limit
 
 import (
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -18,6 +19,84 @@ type span struct {
 	zone       *time.Location
 	start, end time.Time // zero: it has none
 	until      time.Time // when to look again
+
+	previous, next *Limit // see Previous and Holding; nil for short windows
+	nextIsNear     bool   // another node may have begun the next window
+	beside         bool   // this is the previous or the next window of a quota
+}
+
+// A quota with a window of a day or longer keeps its previous window, for billing. Its buckets stay where they are: the previous, the present
+// and the next window have an ID each, and these rotate. IDs are local, as a bucket's generation says which window it is of.
+const windowIDs = 3
+
+// keepsPrevious tells whether the limit is such a quota.
+func (l *Limit) keepsPrevious() bool {
+	switch length := l.Window.Length(); {
+	case length > 0:
+		return length >= 24*time.Hour
+	case l.Window == crdt.Lifetime:
+		return false
+	}
+	return l.Window >= crdt.Day
+}
+
+// windowID returns the ID of the window that is so many steps after a quota's.
+func windowID(id uint16, steps int) uint16 {
+	index, i := int(id)/idsPerName, int(id)%idsPerName-crdt.Policies
+	return identity(index, crdt.Policies+(i+steps+windowIDs)%windowIDs)
+}
+
+// quotaID returns the ID for a quota whose window is set. was is the limit of its name before, or nil.
+func (l *Limit) quotaID(was *Limit) uint16 {
+	switch {
+	case was == nil || was.Window == crdt.NoWindow:
+		return identity(l.Index, crdt.Policies)
+	case l.keepsPrevious() && l.start.Equal(was.end):
+		return windowID(was.ID, 1)
+	case l.keepsPrevious() && l.end.Equal(was.start):
+		return windowID(was.ID, -1)
+	}
+	return was.ID
+}
+
+// addWindows gives a quota its previous and its next window. counts is by ID.
+func (l *Limit) addWindows(counts []*Counts) {
+	if !l.keepsPrevious() {
+		return
+	}
+	l.nextIsNear, l.Count = l.Count > crdt.Generations, crdt.Generations
+	beside := func(steps int, at time.Time) *Limit {
+		other := *l
+		other.ID, other.span, other.derived = windowID(l.ID, steps), span{zone: l.zone, beside: true}, new(sync.Map)
+		other.Counts, other.Withheld = counts[other.ID], 0
+		other.start, other.end = l.Window.Around(at, l.zone)
+		other.First = crdt.Generation(other.start)
+		if l.plans != nil { // it has the grants of its own window
+			other.plans = &byPlan{customers: l.plans.customers, limits: []*Limit{&other}}
+		}
+		return &other
+	}
+	l.previous, l.next = beside(-1, l.start.Add(-time.Second)), beside(1, l.end)
+}
+
+// Previous returns the limit of a quota's previous window, or nil if it keeps none. It knows that window's grants, but no plans.
+func (l *Limit) Previous() *Limit { return l.Default().previous }
+
+// IsPresent tells whether takes go to this limit's buckets. It is false for the windows before and after the present one.
+func (l *Limit) IsPresent() bool { return !l.beside }
+
+// Holding returns the limit whose buckets have this generation: the limit itself, or a window beside it. nil: that window is not kept.
+func (l *Limit) Holding(gen uint32) *Limit {
+	b := &crdt.Bucket{Gen: gen}
+	switch base := l.Default(); {
+	case !l.Stale(b):
+		return l
+	case base.previous != nil && !base.previous.Stale(b):
+		return base.previous
+	case base.nextIsNear && !base.next.Stale(b):
+		return base.next
+	}
+	return nil
 }
 
 // setWindow brings a limit up to a time. Within a window, the part of the quota that this side may spend never shrinks.

@@ -2,9 +2,11 @@ package limiter
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -66,7 +68,7 @@ func (n *Limiter) CreditTo(d *Decision, key string) {
 		if given = b.Refund(&l.Definition, r, crdt.Milli(d.Cost)*crdt.Token, n.table.slot()); given > 0 {
 			b.touch(dirtyBucket)
 		}
-		d.Level = b.LevelAt(&l.Definition, r)
+		d.Limit, d.Level = l, b.LevelAt(&l.Definition, r)
 	}
 	d.Cost = int64((given + crdt.Token - 1) / crdt.Token)
 	n.Waits(d)
@@ -82,7 +84,30 @@ func (n *Limiter) Adjust(name, key string, more int64) {
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))
 	if !n.adjust(l, key, more, l.MostUsed()) && more > 0 { // no memory: it uses up what is left in the bucket that the key shares
-		n.adjust(l, limit.OverflowKey(key), more, l.Capacity-l.Withheld)
+		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", name)
+		n.adjust(l.Default(), limit.OverflowKey(key), more, l.Default().Capacity-l.Default().Withheld)
+	}
+}
+
+// TakeBack charges tokens that two nodes have refunded for one reservation. See crdt.Bucket.TakeBack.
+func (n *Limiter) TakeBack(name, key string, tokens int64) {
+	l := n.Find(name)
+	if l == nil {
+		return
+	}
+	b := n.table.find(l, key)
+	defer b.unlock()
+	if b.entry != nil { // otherwise the refunds went with the bucket
+		l = b.own(l)
+		b.TakeBack(&l.Definition, l.Reading(), crdt.Milli(min(tokens, crdt.MaxUsed))*crdt.Token, n.table.slot())
+		b.touch(dirtyBucket)
+	}
+}
+
+// AdjustPrevious is Adjust in the previous window of a quota, if it keeps that and the window contains the given time.
+func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
+	if l := n.Find(name); l != nil && more != 0 && l.Previous() != nil && !at.Before(l.Previous().Start()) {
+		n.adjust(l.Previous(), key, more, l.Previous().MostUsed())
 	}
 }
 
@@ -98,30 +123,46 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 		b.Credit(&l.Definition, r, -amount, n.table.slot())
 	} else {
 		b.Advance(&l.Definition, r)
+		if l.IsPresent() { // only then can a surplus pay for takes
+			b.Discard()
+		}
 		b.Charge(&l.Definition, r, min(amount, max(0, most-b.Used())), n.table.slot())
 	}
 	b.touch(dirtyBucket)
 	return true
 }
 
-// TopUp lets a key use so many tokens more of a quota, until its window ends. The error is an *api.Refusal, and then nothing has changed.
-func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
+// CheckTopUp rejects a top-up that a limit cannot take. l has the key's earlier top-ups, as the limit of LookAt does.
+func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
+	most := crdt.MaxCapacity.Whole()
 	switch {
 	case l.InFlight || l.Window == crdt.NoWindow:
 		return api.Refuse("%s has no window, in which a top-up could be used: give the customer another plan", l.Name)
-	case tokens <= 0 || tokens > int64(crdt.MaxCapacity/crdt.Token):
-		return api.Refuse("a top-up has 1 to %d tokens, not %d", crdt.MaxCapacity/crdt.Token, tokens)
+	case tokens <= 0 || tokens > most:
+		return api.Refuse("a top-up has 1 to %d tokens, not %d", most, tokens)
+	case tokens > most-l.ToppedUp().Whole():
+		return api.Refuse("the top-ups of one window add up to at most %d tokens, and this key has %d", most, l.ToppedUp().Whole())
 	}
-	if err := n.MayCharge(l); err != nil {
+	return n.MayCharge(l)
+}
+
+// TopUp lets a key use so many tokens more of a quota, until its window ends. The error is an *api.Refusal, and then nothing has changed.
+//
+// It keeps the top-up in the bucket, where all releases understand it. Unlike a top-up through the node's API, it is not idempotent and is not
+// written to disk at once.
+func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
+	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {
 		return err
 	}
 	r := l.Reading()
-	b := n.table.getOrCreate(l, r, key)
+	b := n.table.find(l, key)
 	defer b.unlock()
+	if b.entry == nil {
+		b = n.table.admit(b.shard, l, r, key)
+	}
 	if b.entry == nil {
 		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: "there is no memory for one more key of " + l.Name + ": raise its max_buckets"}
 	}
-	l, _ = b.of(l)
 	b.TopUp(&l.Definition, r, crdt.Milli(tokens)*crdt.Token, n.table.slot())
 	b.touch(dirtyBucket)
 	return nil

@@ -136,6 +136,7 @@ func TestOnlyDebtsOfAPartitionAreForgiven(t *testing.T) {
 		if _, err := n.Charge("bench", "alice", 5000); err != nil {
 			t.Fatal(err)
 		}
+		n.Begin()
 		n.refill.Local.Store(int64(time.Hour))
 		n.allReachedSince.Store(int64(time.Hour - c.whole))
 		for i := range shards {

@@ -176,7 +176,7 @@ func (a *Ask) impossible() error {
 		return err
 	}
 	if a.Never() && !a.Limit.Shadow {
-		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Capacity.Whole())
+		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Effective().Whole())
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/agreement"
+	"github.com/openclaw/edge/node/internal/dropped"
 )
 
 // Join merges a batch from a peer. learnt is called for each bucket that it changed.
@@ -46,7 +47,9 @@ func (n *Limiter) hear(set *crdt.Set) {
 	if n.caughtUp.Load() {
 		n.limits.Offer(set)
 	} else {
+		n.following.Store(true)
 		n.limits.Follow(set)
+		n.following.Store(false)
 	}
 }
 
@@ -70,26 +73,65 @@ func (b *Buckets) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bool,
 	case isOutdated(l, in.Key):
 		return 0, false, nil // a peer of an older version counts by it. When that one restarts, it will be loaded under its new key
 	}
-	l = l.For(string(in.Key))
-	if in.Taken == nil && l.Stale(&in.Bucket) {
-		if !n.KnowsTime() || order > 0 && n.limits.Rejected() == nil {
-			return 0, false, gossip.ErrNotYet // of a window that is to come, with the limits that the sender applies
-		}
+	gen := in.Bucket.Gen
+	if in.Taken != nil {
+		gen = in.Taken.Gen
+	}
+	switch holding := l.Holding(gen); {
+	case holding != nil:
+		l = holding.For(string(in.Key))
+	case in.Taken == nil && (!n.KnowsTime() || order > 0 && n.limits.Rejected() == nil):
+		return 0, false, gossip.ErrNotYet // of a window that is to come, with the limits that the sender applies
+	default:
 		return 0, false, nil
 	}
-	horizon := n.refill.Horizon(l.Policy, n.cfg.View().Phase == gossip.Synced)
+	synced := n.cfg.View().Phase == gossip.Synced
+	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return n.refill.Horizon(p, synced) })
 	if in.Taken != nil {
 		return b.joinTaken(l, in, horizon)
 	}
-	if !in.Bucket.Plausible(&l.Definition, horizon) {
-		if order > 0 && n.limits.Rejected() == nil {
-			return 0, false, gossip.ErrNotYet // of a capacity that is to come
-		}
-		n.impossible.Add(1)
+	if !in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon) {
+		n.dropInvalid(l)
 		return 0, false, nil
 	}
 	id, learnt = b.keep(l, in, false)
 	return id, learnt, nil
+}
+
+// horizonOf returns the reading that no bucket of a limit is beyond. Those of a quota may have been marked under another policy.
+func horizonOf(l *Limit, of func(crdt.Policy) crdt.Instant) crdt.Instant {
+	if l.Window == crdt.NoWindow {
+		return of(l.Policy)
+	}
+	return max(of(crdt.Quorum), of(crdt.Share), of(crdt.Open))
+}
+
+func (n *Limiter) dropInvalid(l *Limit) {
+	n.impossible.Add(1)
+	n.cfg.Dropped.Record(dropped.BucketInvalid, "limit", l.Name)
+}
+
+func (n *Limiter) dropForMemory(limit string) {
+	n.noMemory.Add(1)
+	n.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", limit)
+}
+
+// mergeWithoutRefill is Definition.Merge for a bucket whose rate is not known, as its plan or newer limits may be yet to come. Refilling at the
+// wrong rate could erase usage for good, and the result would depend on the order of arrival. The bucket is refilled from its mark on when it is
+// next used. Of two copies, only the refill that the earlier one alone was owed is lost.
+func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replace, learnt, lacks bool) {
+	if mine == nil {
+		return true, true, false
+	}
+	slowest, later := l.Slowest(key), max(mine.Mark, theirs.Mark)
+	switch {
+	case theirs.Mark < later && slowest.Expired(theirs, later):
+		return false, false, false
+	case l.Stale(mine) || mine.Mark < later && slowest.Expired(mine, later):
+		return true, true, false
+	}
+	learnt, lacks = mine.Join(theirs)
+	return false, learnt, lacks
 }
 
 // keep joins a bucket. One that came from a store is to be told to peers.
@@ -98,17 +140,39 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	at := crdt.MergeAt(l.Reading(), theirs.Mark, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
+	if erasedAt := l.ErasedAt(key); !erasedAt.IsZero() {
+		now := max(at, theirs.Mark)
+		if here.entry != nil && n.usedBefore(erasedAt, &here.Bucket, now) {
+			n.erase(here, l)
+			here.entry = nil
+		}
+		if n.usedBefore(erasedAt, theirs, now) {
+			n.changed.note(1 << l.Segment(key)) // a store may have it: replace that copy
+			return 0, false
+		}
+	}
 	var mine *crdt.Bucket
 	if here.entry != nil {
 		mine = &here.Bucket
 	}
-	replace, learnt, lacks := l.Merge(mine, theirs, at)
+	var replace, lacks bool
+	unsure := !n.caughtUp.Load() || stored && mine == nil // of its plan, which may be in the next segment
+	if unsure {
+		replace, learnt, lacks = mergeWithoutRefill(l, key, mine, theirs)
+	} else {
+		replace, learnt, lacks = l.Merge(mine, theirs, at)
+	}
 	if replace && mine == nil {
-		if isFull(l) && mayForget(l, theirs, at, crdt.Token) {
+		switch {
+		case unsure || theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(key):
+			here = n.table.admit(here.shard, l, at, key)
+		case isFull(l) && mayForget(l, theirs, at, crdt.Token):
 			return 0, false // it would be the next one to be evicted, and each audit would bring it back
+		default:
+			here = n.table.create(here.shard, l, at, key)
 		}
-		if here = n.table.create(here.shard, l, at, key); here.entry == nil {
-			n.noMemory.Add(1)
+		if here.entry == nil {
+			n.dropForMemory(l.Name)
 		}
 	}
 	if here.entry == nil {
@@ -136,6 +200,9 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 // started, or others have begun a new generation.
 func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id uint32, learnt bool, err error) {
 	n, key := b.n, string(in.Key)
+	if !n.caughtUp.Load() && l.Window == crdt.NoWindow {
+		return 0, false, gossip.ErrNotYet // the bucket has to be refilled first, and its rate is not known
+	}
 	at := crdt.MergeAt(l.Reading(), in.Taken.Touched, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
@@ -145,8 +212,8 @@ func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id 
 	known := false
 	if here.entry != nil {
 		here.Advance(&l.Definition, at)
-		if !in.Taken.Plausible(&l.Definition, horizon, &here.Bucket) {
-			n.impossible.Add(1)
+		if !in.Taken.WithinBounds(l.Window != crdt.NoWindow, horizon, &here.Bucket) {
+			n.dropInvalid(l)
 			return 0, false, nil
 		}
 		learnt, known = here.JoinTaken(in.Taken)
@@ -179,29 +246,4 @@ func (b *Buckets) echo(here row) {
 		s.echoes = make(map[uint32]struct{})
 	}
 	s.echoes[here.place] = struct{}{}
-}
-
-// loadRemoved keeps a stored bucket of a limit that is not in force.
-func (b *Buckets) loadRemoved(in *crdt.Entry, horizon crdt.Instant) {
-	n := b.n
-	n.mu.Lock()
-	next, l := n.registry.AddRemoved(n.force.Load(), crdt.Definition{Name: in.Limit, Policy: in.Policy, Present: crdt.Present{Idle: removedTTL}})
-	n.force.Store(next)
-	n.mu.Unlock()
-	if l == nil || l.Held.Load() >= maxRemovedPerLimit {
-		n.noMemory.Add(1)
-		return
-	}
-	if any := (crdt.Definition{Window: crdt.Lifetime}); !in.Bucket.Plausible(&any, horizon) {
-		n.impossible.Add(1)
-		return
-	}
-	key := string(in.Key)
-	at := n.table.find(l, key)
-	defer at.unlock()
-	if at.entry != nil {
-		at.Join(&in.Bucket)
-	} else {
-		at.shard.insert(n.table.hash(key), l, key, in.Bucket)
-	}
 }

@@ -42,8 +42,11 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 		b.Advance(&l.Definition, r)
 	}
 	here.unlock()
-	look := Bucket{Limit: l, Level: b.Level(&l.Definition), Used: b.Used(), Slots: slotInfo(n.cfg.View(), b.Slots()), ToppedUp: b.ToppedUp()}
-	look.Debt = max(0, look.Used-l.Capacity-look.ToppedUp)
+	if here.entry == nil && !l.Sized() {
+		l = l.For(key)
+	}
+	look := Bucket{Limit: l, Level: b.Level(&l.Definition), Used: b.Used(), Slots: slotInfo(n.cfg.View(), b.Slots()), ToppedUp: max(l.ToppedUp(), b.ToppedUp())}
+	look.Debt = max(0, look.Used-l.Base()-look.ToppedUp)
 	return look
 }
 
@@ -52,7 +55,9 @@ func slotInfo(v *gossip.View, slots []crdt.Slot) []SlotInfo {
 	infos := make([]SlotInfo, 0, len(slots))
 	for _, s := range slots {
 		info := SlotInfo{Node: "?", Writer: fmt.Sprintf("%016x", uint64(s.Writer)), Taken: crdt.Milli(s.N), Credited: crdt.Milli(s.P)}
-		if serial := s.Opener().Serial; serial != s.Serial {
+		if s.SlotID == crdt.Discarded {
+			info.Writer = "discarded"
+		} else if serial := s.Opener().Serial; serial != s.Serial {
 			info.Writer += ".topup"
 		} else if serial > 1 {
 			info.Writer += fmt.Sprintf(".%d", serial)

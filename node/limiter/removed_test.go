@@ -22,6 +22,7 @@ func without(t testing.TB, n *Limiter) (back func()) {
 }
 
 func sweepAll(n *Limiter) {
+	n.Begin() // a starting node sweeps nothing
 	for i := range shards {
 		n.sweep(i)
 	}

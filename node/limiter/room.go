@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/plan"
 )
 
 // A limit holds max_buckets buckets. For one more, a bucket goes whose key gains at most one token
@@ -14,6 +15,15 @@ import (
 // come after it. One that takes two tokens each does fill the memory, until refill gives them back.
 // A key that is pushed out again gains another token: once in some max_buckets/16 new keys, as room
 // goes round its shard.
+
+// A customer with a plan, an override or a grant always gets a bucket, and keeps it while anything is used. Such buckets may exceed
+// max_buckets by accountRoom: a key such as [org, user] can give one customer any number of them.
+
+// accountRoom is how many buckets a limit may hold beyond max_buckets.
+const accountRoom = plan.Most
+
+// hasAccountRoom tells whether some of it is left.
+func hasAccountRoom(l *Limit) bool { return l.Held.Load() < int64(l.MaxBuckets)+accountRoom }
 
 // isFull tells whether the limit holds as many buckets as it may.
 func isFull(l *Limit) bool { return l.Held.Load() >= int64(l.MaxBuckets) }
@@ -44,14 +54,18 @@ func (t *table) makeRoom(s *shard, l *Limit, key string) bool {
 		if !b.live() || b.limit != l.ID || limit.IsOverflow(b.key) {
 			continue
 		}
-		if mayForget(b.own(l), &b.Bucket, r, crdt.Token) {
+		own, gain := b.own(l), crdt.Token
+		if b.customer.HasAccount() {
+			gain = 0
+		}
+		if mayForget(own, &b.Bucket, r, gain) {
 			t.evict(b, l)
 			s.tallyOf(l.Index).evictedMemory++
 			return true
 		}
 		tries++
 	}
-	return false
+	return hasAccountRoom(l) && l.HasAccount(key)
 }
 
 // find locks a key's shard, and looks for its bucket.
@@ -75,6 +89,14 @@ func (t *table) getOrCreate(l *Limit, r crdt.Instant, key string) row {
 func (t *table) create(s *shard, l *Limit, r crdt.Instant, key string) row {
 	if !t.makeRoom(s, l, key) {
 		return row{shard: s}
+	}
+	return s.insert(t.hash(key), l, key, crdt.NewBucket(r))
+}
+
+// admit is create for a bucket that must not be lost: it goes beyond max_buckets, and evicts nothing while it can.
+func (t *table) admit(s *shard, l *Limit, r crdt.Instant, key string) row {
+	if !hasAccountRoom(l) {
+		return t.create(s, l, r, key)
 	}
 	return s.insert(t.hash(key), l, key, crdt.NewBucket(r))
 }

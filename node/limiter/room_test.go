@@ -79,6 +79,7 @@ func TestAFloodDoesNotHideTakesBehindAGeneration(t *testing.T) {
 // bring each other the same buckets with each audit.
 func TestAFullNodeKeepsOnlyPeersBucketsThatMayNotGo(t *testing.T) {
 	full, peer := quietNode(t, 5, "5/h", 2000), quietNode(t, 5, "5/h", 2000)
+	full.Begin()
 	flood(t, full, 5000, 1) // so that each shard has some
 	peer.Take("bench", "one-token", 1)
 	two := "two-tokens" // in a shard that has a bucket to give away

@@ -119,6 +119,7 @@ func TestASlotWaitsForTheFirstSync(t *testing.T) {
 	}
 	ids, _ := c[1].Scan(0, nil, 100)
 	whole, _ := c[1].Pack(nil, ids, 1<<16)
+	fresh.n.Begin()
 	for _, p := range [][]byte{whole, payload} {
 		if err := fresh.Join(p, func(uint32) {}); err != nil {
 			t.Error(err)

@@ -81,8 +81,8 @@ func (n *Limiter) Stats() Stats {
 		n.table.shards[i].addTo(of)
 	}
 	n.table.walk(false, func(b row) {
-		if l := limitOf(force, b.entry); l != nil {
-			of[l.Index].add(b.LevelAt(&l.Definition, l.Reading()), l.Capacity)
+		if l := limitOf(force, b.entry); l != nil && l.IsPresent() {
+			of[l.Index].add(b.LevelAt(&l.Definition, l.Reading()), l.Effective())
 		}
 	})
 	if n.cfg.EachRunning != nil {
@@ -102,7 +102,9 @@ func (n *Limiter) Stats() Stats {
 		if st.Live == 0 {
 			st.CurrentTokens = int64(l.Capacity / crdt.Token)
 		}
-		st.Rejected += l.Repeated.Load()
+		for _, counts := range force.CountsOf(l) {
+			st.Rejected += counts.Repeated.Load()
+		}
 		out.Limits = append(out.Limits, *st)
 	}
 	return out

@@ -1,11 +1,14 @@
 package limiter
 
 import (
+	"math"
 	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
 )
 
@@ -16,6 +19,9 @@ const maxDeadSlots = 32
 // sweep goes over one shard. It evicts expired buckets, and those of removed limits after a month. It reduces debts that are too large, and starts new
 // generations of buckets with too many dead slots. While a member is not reachable, no bucket expires: that member may have taken from it.
 func (n *Limiter) sweep(i int) {
+	if !n.caughtUp.Load() {
+		return // plans and limits may be yet to come
+	}
 	v := n.cfg.View()
 	all := n.refill.State.Load().Reachable >= len(v.Members)
 	s := &n.table.shards[i]
@@ -25,6 +31,9 @@ func (n *Limiter) sweep(i int) {
 		l := limitOf(force, b.entry)
 		if l == nil {
 			if removed := knownLimitOf(force, b.entry); crowded || mayForgetRemoved(removed, &b.Bucket) {
+				if !b.Full(&removed.Definition, removed.Reading()) {
+					n.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", removed.Name)
+				}
 				n.table.retireSlot(b.entry, 0)
 				s.remove(b.place)
 				removed.Held.Add(-1)
@@ -32,6 +41,10 @@ func (n *Limiter) sweep(i int) {
 			return
 		}
 		r := l.Reading()
+		if b.customer.Flags&plan.WasErased != 0 && n.usedBefore(l.ErasedAt(b.key), &b.Bucket, r) {
+			n.erase(b, l)
+			return
+		}
 		if all && l.Expired(&b.Bucket, r) {
 			n.table.evict(b, l)
 			s.tallyOf(l.Index).evictedFull++
@@ -77,7 +90,10 @@ const forgiveFor = int64(time.Minute)
 // lease of that is forgiven, and with it honest debts: nobody can tell them apart.
 func (n *Limiter) maxUsedNow(l *Limit) crdt.Milli {
 	whole := n.allReachedSince.Load()
-	if l.Policy != crdt.Open || whole == 0 || n.refill.Local.Load()-whole > forgiveFor {
+	switch since := n.refill.Local.Load() - whole; {
+	case whole == 0 || l.Policy != crdt.Open && since < int64(n.cfg.Quiet):
+		return math.MaxInt64 // another node may know of a larger plan
+	case l.Policy != crdt.Open || since > forgiveFor:
 		return l.MostUsed()
 	}
 	others := crdt.Milli(max(1, len(n.cfg.View().Members)-1))
@@ -120,20 +136,4 @@ func owner(v *gossip.View, key string) string {
 		}
 	}
 	return name
-}
-
-// A limit may be missing for a while: from a file that somebody mends, or on an older node, which does not know it yet. What was used
-// of it still counts when it is back. So its buckets stay, in memory and in the stores, for a month. Nobody takes from
-// them meanwhile, and gossip does not speak of them.
-
-const (
-	removedTTL         = crdt.Instant(30 * 24 * time.Hour) // of the refill clock, after the last take
-	maxRemoved         = 1 << 20                           // buckets. With more, those that are swept next go at once
-	maxRemovedPerLimit = 1_000_000                         // buckets of a limit that only a store has told of
-)
-
-// mayForgetRemoved tells whether a bucket of a limit that is not in force may go.
-func mayForgetRemoved(l *Limit, b *crdt.Bucket) bool {
-	r := l.Reading()
-	return r-b.Touched > removedTTL || l.Expired(b, r)
 }

@@ -133,6 +133,7 @@ func TestTheSweepMakesRoom(t *testing.T) {
 	for i := range 100 {
 		n.Take("bench", fmt.Sprint("old-", i), 1)
 	}
+	n.Begin()
 	n.refill.Shown[crdt.Quorum].Store(int64(time.Minute)) // all are full again
 	for i := range shards {
 		n.sweep(i)

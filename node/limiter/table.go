@@ -74,10 +74,9 @@ func (e *entry) of(l *Limit) (_ *Limit, blocked bool) { return l.Of(e.key, &e.Bu
 
 // own is of, for a limit that may have the plan or the size of another key.
 func (e *entry) own(l *Limit) *Limit {
-	if l.Sized() {
+	if l, _ = e.of(l); l.Sized() {
 		return l.For(e.key)
 	}
-	l, _ = e.of(l)
 	return l
 }
 

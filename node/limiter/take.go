@@ -33,7 +33,7 @@ func (d *Decision) capCost() { d.Cost = min(d.Cost, int64(crdt.MaxCapacity/crdt.
 
 // Never tells whether waiting is of no use: the cost is more than the limit ever has, or what was used never comes back.
 func (d *Decision) Never() bool {
-	return d.TooLarge || d.Cost > int64(d.Limit.Capacity/crdt.Token) || d.RetryAfter == api.Never
+	return d.TooLarge || d.Cost > d.Limit.Effective().Whole() || d.RetryAfter == api.Never
 }
 
 // WarnsAt is the largest share in the limit's warn_at, in percent, of which more is used; 0: none.
@@ -53,7 +53,7 @@ const rememberEvery = 32
 
 // TryTake is the fast path of Draw for one bucket. It reads the customer's plan and block from the bucket, where they are cached, and does no
 // I/O, reads no system clock, and allocates nothing for a known key. It returns false, having done nothing, if the take is not plain
-// (Limit.Plain) or there is no memory for its bucket.
+// (Limit.Plain), its cost exceeds the customer's own capacity, or there is no memory for its bucket.
 //
 // It fills in d, which has the limit and the cost, because a Decision is too large to be returned in registers.
 func (n *Limiter) TryTake(d *Decision, key string) bool {
@@ -78,6 +78,14 @@ func (n *Limiter) TryTake(d *Decision, key string) bool {
 			return false
 		}
 	}
+	if l.Varies() {
+		own, blocked := b.of(l)
+		if own != l && !blocked && d.want() > own.Capacity {
+			b.unlock()
+			return false
+		}
+		d.Limit, d.Blocked = own, blocked
+	}
 	n.note(d, b, n.draw(d, b, r))
 	if d.Allowed {
 		s.mu.Forget()
@@ -95,11 +103,11 @@ func (n *Limiter) TryTake(d *Decision, key string) bool {
 // shard's lock, here and for note.
 func (n *Limiter) draw(d *Decision, b row, r crdt.Instant) dirty {
 	l := d.Limit
-	if l.Varies() {
-		l, d.Blocked = b.of(l)
-		if d.Limit = l; d.Blocked {
-			return clean
-		}
+	if d.Blocked {
+		return clean
+	}
+	if b.Discard() {
+		b.touch(dirtyBucket)
 	}
 	want := d.want()
 	slots, rested := len(b.Slots()), r-b.Touched > l.Idle/2 // peers may have evicted a bucket that nobody used for so long

@@ -34,6 +34,9 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 				a.Allowed, a.Level = true, a.Level-crdt.Token
 			}
 		case a.at.entry != nil:
+			if a.Limit.Varies() { // an overflow bucket has the limit's own numbers
+				a.Limit, a.Blocked = a.at.of(a.Limit)
+			}
 			a.at.touched = a.at.Touched
 			a.at.changed = n.draw(&a.Decision, a.at.row, n.readingFor(a.Limit))
 			if a.Allowed && a.Cost == 0 { // at once, or a later take from the same bucket would lack this token

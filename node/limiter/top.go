@@ -45,7 +45,7 @@ func (n *Limiter) Top(wait func()) *Top {
 	force := n.force.Load()
 	n.table.walk(false, func(b row) {
 		l := limitOf(force, b.entry)
-		if l == nil {
+		if l == nil || !l.IsPresent() {
 			return
 		}
 		taken := int64(0)

@@ -22,7 +22,7 @@ func (n *Limiter) waitFor(d *Decision, key string) {
 // Waits is how long to wait by refill alone, or by the window.
 func (n *Limiter) Waits(d *Decision) {
 	switch l := d.Limit; {
-	case d.Blocked || d.want() > l.Capacity && (!d.Allowed || l.Window == crdt.NoWindow):
+	case d.Blocked || d.want() > l.Effective() && (!d.Allowed || l.Window == crdt.NoWindow):
 		d.ResetAfter = api.Never
 	case l.InFlight:
 		if d.ResetAfter = 0; d.Level < crdt.Token {

@@ -107,6 +107,7 @@ func TestALoweredQuotaGivesNothingBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		for shard := range shards {
+			q.Begin()
 			q.sweep(shard)
 		}
 	}
@@ -200,22 +201,25 @@ func TestNothingIsUsedOfAQuotaForOthers(t *testing.T) {
 	}
 }
 
-// What was used of yesterday's quota is over, also for a peer that asks for all buckets before they are swept.
-func TestYesterdaysBucketsAreNotTold(t *testing.T) {
+// What was used two windows ago is over, also for a peer that asks for all buckets before they are swept.
+func TestBucketsBeforeThePreviousWindowAreNotTold(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
 	q.take(70, true, 30)
+	held := &q.Find("bench").Held
 	q.pass(24 * time.Hour)
+	q.pass(24 * time.Hour)
+	q.Begin()
 	ids, _ := q.Buckets().Scan(0, nil, 100)
 	batch, _ := q.Buckets().Pack(nil, ids, 1<<16)
 	peer := newQuotas(t, crdt.Quorum)
-	peer.pass(24 * time.Hour)
+	peer.pass(48 * time.Hour)
 	if learnt := learn(t, peer.Buckets(), batch); len(learnt) > 0 {
 		t.Errorf("a peer keeps %d buckets", len(learnt))
 	}
 	for shard := range shards {
 		q.sweep(shard)
 	}
-	if n := q.Find("bench").Held.Load(); n != 0 {
+	if n := held.Load(); n != 0 {
 		t.Errorf("%d buckets live on", n)
 	}
 }

@@ -93,7 +93,7 @@ func (t *session) describe(words [][]byte) {
 	number("allowed", allowed)
 	text("reason", string(t.res.Reason))
 	text("limit", a.Limit.Name)
-	number("capacity", a.Limit.Capacity.Whole())
+	number("capacity", a.Limit.Effective().Whole())
 	number("remaining", a.Level.Whole())
 	number("retry_after_ms", wait)
 	text("warning", headers.WarnedAt(t.res.Warnings()))
@@ -253,7 +253,7 @@ func (t *session) numbers() {
 		}
 	}
 	t.number(limited)
-	t.number(d.Limit.Capacity.Whole())
+	t.number(d.Limit.Effective().Whole())
 	t.number(d.Level.Whole())
 	t.number(wait)
 	t.number(seconds(d.FullAfter()))

@@ -1,6 +1,8 @@
 package reserve
 
 import (
+	"time"
+
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
@@ -82,15 +84,31 @@ func (r *Reservations) review(rec *reservation, now int64) {
 	}
 	delete(r.unapplied, rec)
 	if rec.made() < l.Start().Unix() {
-		more = beyond(rec, rec.Net()) - beyond(rec, rec.Net()-more)
+		excess := beyond(rec, rec.Net()) - beyond(rec, rec.Net()-more)
+		r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
+		r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), excess)
+	} else {
+		twice := refundedTwice(rec, more)
+		if twice > 0 {
+			r.Takes.TakeBack(rec.Limit, l.Stored(rec.Key), twice)
+		}
+		r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), more-twice)
 	}
-	r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), more)
 	if _, settled := rec.Used(); !settled && more < 0 {
 		r.counts.freed.Add(1)
 	}
 	r.touch(rec, more > 0)
 	rec.changed = r.local()
 	r.changed.Or(1 << segmentOf(rec.ID))
+}
+
+// refundedTwice returns how much of a charge only takes back what several nodes have refunded, on the sides of a partition.
+func refundedTwice(rec *reservation, charge int64) int64 {
+	var all, largest int64
+	for _, s := range rec.Account() {
+		all, largest = all+s.P, max(largest, s.P)
+	}
+	return max(0, min(charge, all-largest))
 }
 
 // beyond is how much of what was used counts now, if the estimate was taken from a quota that is over: what exceeds it.

@@ -33,7 +33,7 @@ func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.
 	if err != nil {
 		return out, err
 	}
-	next := r.nextID(base, now, int64((ttl+time.Second-1)/time.Second))
+	next := r.renewalID(base, group, parts, now, int64((ttl+time.Second-1)/time.Second))
 	most := r.bounds.ofPeers() // a running call is no reason to refuse new ones
 	if len(r.byID)+len(parts) > most.all {
 		r.counts.full.Add(1)
@@ -73,6 +73,27 @@ func (r *Reservations) renewable(p *part, next reservations.ID) error {
 		return nil
 	}
 	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node has not heard of the reservation yet, or it was settled, or renewed with another ttl; nothing has changed: send the same again in a second, three times at most; then reserve anew"}
+}
+
+// renewalID is nextID, made in the present window of all quotas: the rest of the estimate is taken there, and has to be settled there. A retry
+// finds the id of its first try, also if a window has ended since.
+func (r *Reservations) renewalID(old reservations.ID, group string, parts []part, now, ttl int64) reservations.ID {
+	next := r.nextID(old, now, ttl)
+	if r.byID[r.partID(next, group, parts[0].limit)] != nil {
+		return next
+	}
+	made, _ := next.Made()
+	for _, p := range parts {
+		if p.rec == nil {
+			continue
+		}
+		if l := r.Takes.Find(p.rec.Limit); l != nil && l.Start().Unix() > made {
+			made = l.Start().Unix()
+		}
+	}
+	next = reservations.NewID([12]byte(next[:12]), made, next.Deadline())
+	r.checkID(&next, "")
+	return next
 }
 
 // nextID depends on the old id and the ttl alone, within one ttl: a renewal that is sent again gets the same id. It ends a whole number of

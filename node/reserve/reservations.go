@@ -207,6 +207,9 @@ func (r *Reservations) age(now int64, most int) {
 		n := min(most, len(due))
 		most -= n
 		for _, rec := range due[:n] {
+			if rec.place == 0 { // it was erased
+				continue
+			}
 			if rec.ID.Absent(now) && now > rec.keptUntil {
 				r.remove(rec)
 				continue
@@ -223,7 +226,7 @@ func (r *Reservations) age(now int64, most int) {
 	}
 }
 
-// remove forgets a reservation whose end has come; only age does, so it stands under no second.
+// remove forgets a reservation whose end has come, or whose customer was erased.
 func (r *Reservations) remove(rec *reservation) {
 	if used, settled := rec.Used(); settled && !rec.Known() {
 		r.Dropped.Record(dropped.SettlementUnmatched, "id", idText(rec.ID), "used", used)

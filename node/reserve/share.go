@@ -174,7 +174,7 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		return
 	}
 	for _, h := range k.open {
-		if h.made >= since && h.apart == l.InFlight && !visit(h) {
+		if h.made >= since && (l.IsPresent() || h.made < l.End().Unix()) && h.apart == l.InFlight && !visit(h) {
 			return
 		}
 	}

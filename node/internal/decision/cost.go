@@ -23,7 +23,7 @@ func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
 	}
 	if req.Op.takes() && !a.Blocked && !a.Exempt && max(1, a.Cost) > a.Limit.Capacity.Whole() {
 		b := s.Bucket(a.Limit, a.Key)
-		a.Level, a.TooLarge = b.Level, max(1, a.Cost) > (a.Limit.Capacity+b.ToppedUp).Whole()
+		a.Limit, a.Level, a.TooLarge = b.Limit, b.Level, max(1, a.Cost) > b.Limit.Effective().Whole()
 	}
 	return nil
 }

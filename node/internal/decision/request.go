@@ -16,7 +16,7 @@ const (
 	Reserve    // take an estimate that is settled later
 	Charge     // count usage that has happened, whatever is left
 	Credit     // give tokens back
-	TopUp      // allow more of a quota until its window ends
+	TopUp      // a Read with the arguments of a top-up, which the account service carries out
 	Read       // change nothing
 )
 

@@ -123,7 +123,7 @@ func (r *Result) Err() error {
 		return api.Blocked(r.Customer, r.BlockNote)
 	case api.ReasonExceedsCapacity:
 		a := r.Tightest()
-		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Capacity.Whole())
+		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Effective().Whole())
 	}
 	return nil
 }

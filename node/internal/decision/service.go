@@ -90,7 +90,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		}
 		a := &asks[i]
 		a.Key = key
-		if a.Limit, a.Blocked = l.ForCustomer(parts); a.Blocked {
+		if a.Limit, a.Blocked = l.ForCustomer(key, parts); a.Blocked {
 			res.noteBlock(a.Limit.CustomerOf(parts))
 		}
 		a.Exempt = !a.Blocked && l.ExemptsCustomer(parts)
@@ -167,10 +167,6 @@ func (s *Service) Execute(req *Request, res *Result) error {
 				s.Limiter.Adjust(a.Limit.Name, a.Key, a.Cost)
 			}
 		}
-	case TopUp:
-		if err := s.Limiter.TopUp(asks[0].Limit, asks[0].Key, asks[0].Cost); err != nil {
-			return err
-		}
 	}
 	res.Allowed = true
 	for i := range asks { // a block does not stop these operations
@@ -207,7 +203,7 @@ func (s *Service) Refresh(res *Result) {
 	for i := range asks {
 		a := &asks[i]
 		res.Buckets[i] = s.Bucket(a.Limit, a.Key)
-		a.Level = res.Buckets[i].Level
+		a.Limit, a.Level = res.Buckets[i].Limit, res.Buckets[i].Level
 		s.Limiter.Waits(&a.Decision)
 	}
 }

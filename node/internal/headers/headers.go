@@ -48,7 +48,7 @@ func Append(fields []Field, res *decision.Result, opts Options) []Field {
 			fields = append(fields, field(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter)))
 		}
 		if opts.Legacy {
-			for _, f := range api.LegacyFields(t.Limit.Capacity.Whole(), t.Level.Whole(), t.FullAfter()) {
+			for _, f := range api.LegacyFields(t.Limit.Effective().Whole(), t.Level.Whole(), t.FullAfter()) {
 				fields = append(fields, field(f[0], f[1]))
 			}
 		}
@@ -88,7 +88,7 @@ func WarnedAt(warnings []decision.Warning) string {
 
 // policy is a limit's member of RateLimit-Policy. It is rendered once.
 var policy = limit.NewDerived(func(l *limiter.Limit) []string {
-	b := api.AppendPolicy(nil, l.Name, l.Capacity.Whole(), l.Period())
+	b := api.AppendPolicy(nil, l.Name, l.Effective().Whole(), l.Period())
 	if l.InFlight {
 		b = append(b, `;qu="concurrent-requests"`...)
 	}

@@ -1,0 +1,62 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/decision"
+)
+
+// topUp is POST /v1/topup/{limit}/{key}?tokens=50: the key may use so much more of a quota, until its window ends.
+func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
+	a := c.res.Tightest()
+	id := strings.Trim(c.source.request.Header.Get("Idempotency-Key"), `"`) // the draft has it in quotes
+	out, err := s.accounts.TopUp(c.source.request.Context(), account.TopUp{Limit: a.Limit.Name, Key: a.Key, ID: id, Tokens: a.Cost})
+	if err != nil {
+		return 0, err
+	}
+	return s.writeGranted(w, &c.res, &out)
+}
+
+// revoke is DELETE /v1/topup/{limit}/{key}?id=ID.
+func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	req := decision.Request{Op: decision.TopUp, Missing: decision.MissingIsZero, Example: pathExample}
+	var res decision.Result
+	args, err := readParams(w, r)
+	if err == nil {
+		req.Name, req.Key, err = bucketPath(r, rest)
+	}
+	if err != nil {
+		return 0, err
+	}
+	id := args.Value("id")
+	if id == "" {
+		return 0, api.Refuse("id is missing: write ?id=ID, with the id that the top-up answered, which is its Idempotency-Key")
+	}
+	if err = s.decisions.Parse(&req, slices.DeleteFunc(args, func(a decision.Arg) bool { return strings.EqualFold(a.Name, "id") })); err == nil {
+		err = s.decisions.Do(&req, &res)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if req.HasCost || req.Amounts != nil {
+		return 0, api.Refuse("a top-up is revoked as a whole: leave out the amount")
+	}
+	out, err := s.accounts.Revoke(r.Context(), account.TopUp{Limit: res.Tightest().Limit.Name, Key: res.Tightest().Key, ID: id})
+	if err != nil {
+		return 0, err
+	}
+	return s.writeGranted(w, &res, &out)
+}
+
+func (s *API) writeGranted(w http.ResponseWriter, res *decision.Result, out *account.Granted) (int, error) {
+	s.decisions.Refresh(res)
+	b := &res.Buckets[0]
+	return reply(w, api.ToppedUp{
+		Limit: b.Limit.Name, Key: res.Tightest().Key, Tokens: out.Tokens, ToppedUp: b.ToppedUp.Tokens(), Remaining: b.Level.Whole(), Capacity: b.Limit.Base().Tokens(), Quota: quotaOf(b.Limit),
+		ID: out.ID, Again: out.Again, Idempotent: out.Idempotent, Revoked: out.Revoked, Nodes: out.Nodes,
+	})
+}

@@ -1,0 +1,199 @@
+package account
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/plan"
+)
+
+// Change is a write to one customer. What is nil stays as it is, and an empty text or a nil override removes a value.
+type Change struct {
+	Key, Value    string // as a request has them, or as responses show them
+	Plan, Blocked *string
+	Overrides     map[string]*Override // by limit
+	Clear         bool                 // remove all overrides, too
+}
+
+// Override is one customer's numbers for one limit. A zero field is taken from the plan.
+type Override struct {
+	Capacity int64
+	Rate     crdt.Rate
+}
+
+// ChangeError says which change is invalid.
+type ChangeError struct {
+	Index int
+	Err   error
+}
+
+func (e *ChangeError) Error() string { return e.Err.Error() }
+func (e *ChangeError) Unwrap() error { return e.Err }
+
+// Apply validates all changes, applies them in order, and makes them durable. With a *ChangeError nothing was applied.
+func (s *Service) Apply(ctx context.Context, changes []Change) (durable.Receipt, error) {
+	if err := s.awaitStart(ctx); err != nil {
+		return durable.Receipt{}, err
+	}
+	w, err := s.apply(changes)
+	if err != nil {
+		return durable.Receipt{}, err
+	}
+	return s.commit(ctx, w)
+}
+
+func (s *Service) apply(changes []Change) (*write, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	updates, replanned := make([]ledger.Update, 0, len(changes)), make([]limiter.Customer, 0, len(changes))
+	upgraded := s.needUpgraded("overrides")
+	for i := range changes {
+		these, err := s.updatesOf(&changes[i], upgraded)
+		if err != nil {
+			return nil, &ChangeError{i, err}
+		}
+		for _, u := range these {
+			if updates = append(updates, u); u.Plan != nil || u.Overrides != nil {
+				_, value, _ := strings.Cut(s.Customers.Account(u.Key, u.Value).Name, "=") // the caller may have its hash
+				replanned = append(replanned, limiter.Customer{Key: u.Key, Value: u.Value})
+				if value != u.Value {
+					replanned = append(replanned, limiter.Customer{Key: u.Key, Value: value})
+				}
+			}
+		}
+	}
+	var records, w write
+	buckets, err := s.Limiter.Replan(replanned, durable.MaxBatch, func() error {
+		return s.Customers.Write(updates, func(a *ledger.Account) { records.add(a) })
+	})
+	records.flush()
+	w.addBuckets(buckets) // first, so that a peer refills its copies at the old rate, too
+	w.batches = append(w.batches, records.batches...)
+	return &w, err
+}
+
+// Values returns what limits count a customer's value as; they may differ in that. For a key that no limit has any more, it returns the value
+// itself if the customer has an account, so that this can be read and removed.
+func (s *Service) Values(key, value string) (values []string, orphaned bool, err error) {
+	if values, err = s.Limiter.Counted(key, value); err == nil {
+		return values, false, nil
+	}
+	if a := s.Customers.Account(key, value); a.Changed() > 0 {
+		return []string{value}, true, nil
+	}
+	return nil, false, err
+}
+
+// updatesOf validates a change. upgraded is the error for an override that is set.
+func (s *Service) updatesOf(c *Change, upgraded error) ([]ledger.Update, error) {
+	values, orphaned, err := s.Values(c.Key, c.Value)
+	if err != nil {
+		return nil, err
+	}
+	u := ledger.Update{Key: c.Key, Plan: c.Plan}
+	if c.Plan != nil && *c.Plan != "" {
+		if err := s.checkPlan(*c.Plan); err != nil {
+			return nil, err
+		}
+	}
+	if c.Blocked != nil {
+		note := strings.TrimSpace(*c.Blocked)
+		if len(*c.Blocked) > crdt.MaxBlocked || !utf8.ValidString(note) || note == "" && *c.Blocked != "" || strings.ContainsFunc(*c.Blocked, unicode.IsControl) {
+			return nil, api.Refuse("blocked: write a reason in one line of up to %d bytes, or an empty text to lift the block", crdt.MaxBlocked)
+		}
+		u.Block = &note
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Overrides)) {
+		o, err := s.override(c, name, values[0])
+		if err == nil && o.IsSet() {
+			err = upgraded
+		}
+		if err != nil {
+			return nil, err
+		}
+		u.Overrides = append(u.Overrides, o)
+	}
+	if c.Clear {
+		for _, o := range s.Customers.Account(c.Key, values[0]).Overrides {
+			if _, named := c.Overrides[o.Limit]; !named {
+				u.Overrides = append(u.Overrides, ledger.Override{Limit: o.Limit})
+			}
+		}
+	}
+	switch sets := new(ledger.Account).Write(&u, 0); {
+	case sets.Changed() == 0:
+		return nil, api.Refuse(`write {"plan":"NAME"}, {"blocked":"REASON"} or {"overrides":{"LIMIT":1000}}; an empty text, or null for an override, takes it back`)
+	case orphaned && sets.IsSet():
+		return nil, api.Refuse("no limit counts by %.64s any more, so this customer's entry can only be removed", c.Key)
+	}
+	updates := make([]ledger.Update, len(values))
+	for i, value := range values {
+		if err := plan.CheckName(c.Key, value); err != nil {
+			return nil, err
+		}
+		u.Value = value
+		updates[i] = u
+	}
+	return updates, nil
+}
+
+func (s *Service) checkPlan(name string) error {
+	switch plans := s.Limiter.Plans(); {
+	case len(plans) == 0:
+		return api.Refuse("no plans are in force: write them into the config, as in plans: {scale: {tokens: 50000000}}, and raise its version")
+	case !s.Limiter.HasPlan(name):
+		return api.Refuse("no plan is named %.64q; %s", name, api.DidYouMean(name, plans, "write one of "+strings.Join(plans[:min(len(plans), 20)], ", ")))
+	}
+	return nil
+}
+
+// override validates a change's override for one limit.
+func (s *Service) override(c *Change, name, value string) (ledger.Override, error) {
+	o, l, out := c.Overrides[name], s.Limiter.Find(name), ledger.Override{Limit: name}
+	if a := s.Customers.Account(c.Key, value); o == nil && (l != nil || a.Override(name).At > 0) {
+		return out, nil
+	}
+	fail := func(format string, args ...any) (ledger.Override, error) {
+		return out, api.Refuse("overrides.%.64s: %s", name, fmt.Sprintf(format, args...))
+	}
+	switch most := crdt.MaxCapacity.Whole(); {
+	case l == nil:
+		limits, _ := s.Limiter.Limits()
+		names := make([]string, len(limits))
+		for i, l := range limits {
+			names[i] = l.Name
+		}
+		return fail("no limit has this name; %s", api.DidYouMean(name, names, "GET /v1/limits lists them"))
+	case !slices.ContainsFunc(l.Keys, func(key string) bool { return strings.EqualFold(key, c.Key) }):
+		return fail("this limit does not count by %s", c.Key)
+	case l.Sized():
+		return fail("callers bring the numbers of this limit")
+	case o.Capacity < 0 || o.Capacity > most || *o == Override{}:
+		return fail("write a capacity from 1 to %d, or null to remove the override", most)
+	case o.Rate != crdt.Rate{} && l.Rate == crdt.Rate{}:
+		return fail("this limit has no refill_rate; write its capacity alone")
+	}
+	out.Capacity, out.Rate = crdt.Milli(o.Capacity)*crdt.Token, o.Rate
+	return out, nil
+}
+
+// IsOrphaned tells whether the config has left something of an account without effect: its key, its plan, or the limit of an override.
+func (s *Service) IsOrphaned(a *ledger.Account) bool {
+	key, _, _ := strings.Cut(a.Name, "=")
+	countsBy := func(l *limiter.Limit) bool {
+		return l != nil && slices.ContainsFunc(l.Keys, func(name string) bool { return strings.EqualFold(name, key) })
+	}
+	limits, _ := s.Limiter.Limits()
+	return a.IsSet() && !slices.ContainsFunc(limits, countsBy) || a.Plan.Value != "" && !s.Limiter.HasPlan(a.Plan.Value) ||
+		slices.ContainsFunc(a.Overrides, func(o ledger.Override) bool { return o.IsSet() && !countsBy(s.Limiter.Find(o.Limit)) })
+}

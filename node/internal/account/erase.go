@@ -1,0 +1,61 @@
+package account
+
+import (
+	"context"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/durable"
+)
+
+// eraseMargin is by how much nodes may disagree on when a bucket was last used.
+const eraseMargin = 100 * time.Millisecond
+
+// Erased is the outcome of an erasure.
+type Erased struct {
+	durable.Receipt
+	Unblocked bool
+}
+
+// Erase discards a customer's account, grants, usage and reservations on all nodes.
+//
+// Its tombstone has the end of a second that is yet to come, because reservations tell only the second in which they were made. Erase returns
+// after that time. So everything from before the call is discarded, and everything after it counts.
+func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err error) {
+	if err := s.awaitStart(ctx); err != nil {
+		return out, err
+	}
+	values, _, err := s.Values(key, value)
+	if err == nil {
+		err = s.needUpgraded("erasures")
+	}
+	if err != nil {
+		return out, err
+	}
+	values = append(values, value) // it may be a hash already
+	at := s.Limiter.Now().Add(2 * eraseMargin).Truncate(time.Second).Add(time.Second - eraseMargin)
+	var w write
+	s.mu.Lock()
+	for _, value := range values {
+		out.Unblocked = out.Unblocked || s.Customers.Of(key, value).Blocked
+	}
+	for _, e := range s.Customers.Erase(key, values, crdt.StampAt(at)) {
+		w.add(&e)
+	}
+	s.mu.Unlock()
+	s.purge()
+	if out.Receipt, err = s.commit(ctx, &w); err == nil {
+		sleep(ctx, at.Add(2*eraseMargin).Sub(s.Limiter.Now()))
+		s.purge()
+	}
+	return out, err
+}
+
+// purge discards what erased customers had before their erasure.
+func (s *Service) purge() {
+	s.Customers.Purge()
+	if s.Reservations != nil {
+		s.Reservations.PurgeErased() // first, as they charge buckets
+	}
+	s.Limiter.PurgeErased()
+}

@@ -1,0 +1,147 @@
+// Package account carries out what operators decide about customers: plans, blocks, overrides, top-ups and erasures. It validates a write,
+// applies it in memory, and returns once it is durable.
+//
+//	service.go  what all writes share
+//	change.go   plans, blocks and overrides
+//	topup.go    grants
+//	erase.go    erasures
+package account
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// The replica.Kind.ID of the collections that a write changes.
+const (
+	BucketsKind = 1
+	RecordsKind = 4
+)
+
+// Service is safe for concurrent use.
+type Service struct {
+	Limiter      *limiter.Limiter
+	Customers    *plan.Customers
+	Reservations *reserve.Reservations
+
+	// The rest is nil outside a node. Writes then stay in memory, and only those that older nodes understand are accepted.
+	Commit   durable.Commit
+	Members  func() []gossip.Member
+	Starting func() bool // the node runs, and has not caught up
+
+	mu sync.Mutex // serializes writes in memory, which check what is there first. It is not held during Commit
+}
+
+// expireEvery is how often tombstones and grants are looked through.
+const expireEvery = 10 * time.Minute
+
+// Run discards the data of customers that other nodes have erased, and forgets what has expired, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	for !s.Limiter.CaughtUp() { // only then does the refill clock tell how old a bucket is
+		if !sleep(ctx, 100*time.Millisecond) {
+			return
+		}
+	}
+	tick := time.NewTicker(expireEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-s.Customers.NewErasure():
+			s.purge()
+		case <-tick.C:
+			s.Customers.Expire(s.keepsWindow)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// keepsWindow tells whether a window is the present or the previous one of a quota.
+func (s *Service) keepsWindow(limit string, window uint32) bool {
+	l := s.Limiter.Find(limit)
+	return l != nil && l.Holding(window) != nil
+}
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// awaitStart waits briefly for a starting node. Until it has caught up it lacks the buckets that a downgrade changes, the grants that a retry
+// repeats, and the time.
+func (s *Service) awaitStart(ctx context.Context) error {
+	const step, most = 20 * time.Millisecond, 2 * time.Second
+	for waited := time.Duration(0); s.Starting != nil && s.Starting(); waited += step {
+		if waited >= most || !sleep(ctx, step) {
+			return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is starting, and nothing was changed: send it again when /readyz answers 200, or to another node"}
+		}
+	}
+	return nil
+}
+
+// needUpgraded rejects a feature while there are members that would ignore it.
+func (s *Service) needUpgraded(feature string) error {
+	if s.Members == nil {
+		return &api.Refusal{Status: http.StatusNotImplemented, Detail: feature + " need a whole node"}
+	}
+	var older []string
+	for _, m := range s.Members() {
+		if m.Version < plan.RecordsSince {
+			older = append(older, m.Node)
+		}
+	}
+	if older == nil {
+		return nil
+	}
+	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("%s need all nodes upgraded, and nothing was changed: upgrade or forget %s", feature, strings.Join(older, ", "))}
+}
+
+// write collects the batches of one write.
+type write struct {
+	batches []durable.Batch
+	records ledger.Packer
+}
+
+func (w *write) addBuckets(batches [][]byte) {
+	for _, data := range batches {
+		w.batches = append(w.batches, durable.Batch{Kind: BucketsKind, Data: data})
+	}
+}
+
+func (w *write) add(r ledger.Record) {
+	if !w.records.Add(r, durable.MaxBatch) {
+		w.flush()
+		w.records.Add(r, durable.MaxBatch)
+	}
+}
+
+func (w *write) flush() {
+	if data := w.records.Take(nil); data != nil {
+		w.batches = append(w.batches, durable.Batch{Kind: RecordsKind, Data: data})
+	}
+}
+
+func (s *Service) commit(ctx context.Context, w *write) (durable.Receipt, error) {
+	if w.flush(); s.Commit == nil {
+		return durable.Receipt{Nodes: 1}, nil
+	}
+	return s.Commit(ctx, w.batches)
+}

@@ -1,0 +1,108 @@
+package account
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// retryFor is how long a grant is kept at least, so that a retry counts once. A week is promised.
+const retryFor = 8 * 24 * time.Hour
+
+// TopUp asks for more of a quota until its window ends.
+type TopUp struct {
+	Limit, Key string // of the bucket
+	ID         string // the caller's idempotency key; "": every request counts
+	Tokens     int64
+}
+
+// Granted is the outcome of a top-up or a revocation.
+type Granted struct {
+	durable.Receipt
+	ID         string // "": it was stored for older nodes, and has none
+	Tokens     int64
+	Again      bool // nothing has changed, as the same was done before
+	Idempotent bool // a retry would not count again
+	Revoked    bool
+}
+
+// TopUp grants a top-up, unless one with its id was granted before. Either way it is durable afterwards, as the first try may have failed in that.
+func (s *Service) TopUp(ctx context.Context, t TopUp) (Granted, error) {
+	if len(t.ID) > ledger.MaxGrantID {
+		return Granted{}, api.Refuse("the Idempotency-Key has %d bytes; write up to %d", len(t.ID), ledger.MaxGrantID)
+	}
+	return s.writeGrant(ctx, t, s.grant)
+}
+
+// Revoke takes a grant back. What was used of it becomes a debt. t.Tokens is ignored.
+func (s *Service) Revoke(ctx context.Context, t TopUp) (Granted, error) {
+	return s.writeGrant(ctx, t, s.revoke)
+}
+
+func (s *Service) writeGrant(ctx context.Context, t TopUp, apply func(TopUp, *write) (Granted, error)) (Granted, error) {
+	if err := s.awaitStart(ctx); err != nil {
+		return Granted{}, err
+	}
+	var w write
+	s.mu.Lock()
+	out, err := apply(t, &w)
+	s.mu.Unlock()
+	if err == nil {
+		out.Receipt, err = s.commit(ctx, &w)
+	}
+	return out, err
+}
+
+func (s *Service) grant(t TopUp, w *write) (Granted, error) {
+	name := ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: cmp.Or(t.ID, rand.Text())}
+	if g, known := s.Customers.Grant(name); known {
+		if g.Amount.Whole() != t.Tokens {
+			return Granted{}, &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("a top-up of %d tokens has this Idempotency-Key: send the same amount, or use a new key for a new top-up", g.Amount.Whole())}
+		}
+		w.add(&g)
+		return Granted{ID: g.ID, Tokens: t.Tokens, Again: true, Idempotent: true, Revoked: g.Revoked}, nil
+	}
+	l := s.Limiter.Find(t.Limit)
+	if l == nil {
+		return Granted{}, fmt.Errorf("%w %.64q", limiter.ErrUnknownLimit, t.Limit)
+	}
+	if s.needUpgraded("grants") != nil {
+		err := s.Limiter.TopUp(l, t.Key, t.Tokens)
+		w.addBuckets(s.Limiter.Batch(l, t.Key))
+		return Granted{Tokens: t.Tokens}, err
+	}
+	if err := s.Limiter.CheckTopUp(s.Limiter.LookAt(l, t.Key).Limit, t.Tokens); err != nil {
+		return Granted{}, err
+	}
+	until := l.End()
+	if l.Previous() != nil { // it is reported during the next window, which may be a longer month
+		until = until.Add(l.Period() + 4*24*time.Hour)
+	}
+	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(t.Tokens) * crdt.Token, Window: l.First, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
+	for i, value := range api.Values(t.Key, len(l.Keys)) {
+		g.Owners = append(g.Owners, ledger.WhoIs(l.Keys[i], value))
+	}
+	err := s.Customers.WriteGrant(&g)
+	w.add(&g)
+	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != ""}, err
+}
+
+func (s *Service) revoke(t TopUp, w *write) (Granted, error) {
+	g, known := s.Customers.Grant(ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: t.ID})
+	if !known {
+		return Granted{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("this node knows no top-up %.64q for this limit and key: write the id that the top-up answered", t.ID)}
+	}
+	out := Granted{ID: g.ID, Tokens: g.Amount.Whole(), Again: g.Revoked, Idempotent: true, Revoked: true}
+	g.Revoked = true
+	w.add(&g)
+	return out, s.Customers.WriteGrant(&g)
+}
