@@ -27,6 +27,7 @@ func (m *Manager) Finish(ctx context.Context) error {
 	defer func() { m.finishing = nil }()
 	begin := time.Now()
 	saved := m.checkpoint()
+	m.noteErasures()
 	m.readChanges()
 	for fewest, progress := math.MaxInt, begin; ; {
 		m.finishing = new([roles]bool)

@@ -63,7 +63,7 @@ func (m *Manager) plan(now time.Time, asked bool) []*job {
 		}
 		j.wanted[disk] = ready(disk) && s.isOutdated(disk)
 		// If this node has something in fallback, only this node can bring it to primary, even if it does not own the segment any more.
-		if s.owned && s.isOutdated(primary) || s.isPending() {
+		if (s.owned || s.mayHoldErased) && s.isOutdated(primary) || s.isPending() {
 			j.wanted[primary] = ready(primary)
 			j.wanted[fallback] = ready(fallback) && !s.isSaved()
 		}

@@ -52,7 +52,8 @@ func (m *Manager) work(ctx context.Context) {
 	default:
 		m.nextReconcile = time.Now().Add(about(m.cfg.ReconcileEvery))
 		if m.reconcile(ctx) {
-			m.nextRound = time.Now() // to write what was taken over
+			m.nextRound = time.Now()                                                     // to write what was taken over
+			m.reconcileBy(m.nextRound.Add(m.cfg.Every + m.targets[primary].store.Lag())) // and then to delete it
 		}
 	}
 }
@@ -71,6 +72,7 @@ func (m *Manager) Snapshot(ctx context.Context) error {
 func (m *Manager) round(ctx context.Context, asked bool) error {
 	begin := time.Now()
 	saved := m.checkpoint()
+	m.noteErasures()
 	m.readChanges()
 	primaryLeftOut := asked && m.fallbackWorks() && time.Now().Before(m.targets[primary].nextPut)
 	failed := m.writeAll(ctx, asked)
@@ -86,6 +88,7 @@ func (m *Manager) round(ctx context.Context, asked bool) error {
 	}
 	m.packErr = failed
 	saved(unsure)
+	m.purge(ctx, asked)
 	if err := errors.Join(m.result(begin, unsure), failed); err != nil {
 		return err
 	}

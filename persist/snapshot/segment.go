@@ -16,6 +16,8 @@ type segmentState struct {
 	copies  [roles]storedCopy // the newest complete copy in each store. For fallback: the one that it has together with primary
 	rewrite [roles]bool       // write it although nothing has changed
 
+	mayHoldErased bool // the copy in primary is older than an erasure: it is updated even if this node does not own the segment any more
+
 	fallbackSequence uint64            // of the newest value in fallback
 	refused          [roles]uint64     // the change number of content that a store rejected, plus 1
 	blocked          map[int]time.Time // part numbers that must not be used until then

@@ -63,6 +63,9 @@ type Config struct {
 	// that the State had then: in Disk, or without one, in the other stores as far as this node writes them.
 	Checkpoint func() (saved func())
 
+	// Erasures, if not nil, returns a number that changes after data was erased from the State. Older values that may have it are then removed early.
+	Erasures func() uint64
+
 	// Observe is called after each call of a store. The result is "ok", "partial" or the text of a persist.Kind.
 	Observe func(store, op, result string, took time.Duration)
 	// SetAside is called with stored values that are of no use, so that somebody can look at them.
@@ -84,6 +87,8 @@ type Manager struct {
 	targets      [roles]*target
 	started      time.Time
 	olderDeleted bool         // what earlier runs have left in this node's own stores
+	erasures     uint64       // by Config.Erasures, at the last round
+	unpurged     [roles]bool  // stores that purge has to visit
 	packErr      error        // of the newest round
 	finishing    *[roles]bool // the stores that have failed in this pass of Finish; nil: Finish is not running
 

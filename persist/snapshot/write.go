@@ -159,6 +159,7 @@ func (m *Manager) record(j *job) {
 	for _, r := range []role{primary, disk} {
 		if j.wanted[r] && j.isStoredIn(r) {
 			s.copies[r], s.rewrite[r] = c, false
+			s.mayHoldErased = s.mayHoldErased && r != primary
 		}
 	}
 	if complete && (j.wanted[primary] || j.wanted[fallback]) {
