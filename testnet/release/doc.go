@@ -9,6 +9,7 @@
 //	every importable Go package         TestGoProgramsStillCompile                 testdata/surface/COMMIT/go.txt
 //	configs                             TestConfigsAreAccepted                     testdata/configs.txtar
 //	clusters during an upgrade          TestRollingUpgrade                         the commit itself, built from the git history
+//	                                    TestRollingUpgradeKeepsAccounts
 //	                                    TestUncheckedSettingsWorkInAMixedCluster
 //
 // Additions are fine: the tests only look for what was there. The golden files of crdt, gossip and persist hold the bytes of frames and
