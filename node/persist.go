@@ -71,7 +71,7 @@ func (n *Node) openKeeper() (*keeper, error) {
 		Primary: open.Primary, Shared: open.Shared, Fallback: open.Fallback, Disk: open.Disk,
 		Every: n.cfg.Persist.SnapshotEvery, ReconcileEvery: n.cfg.Persist.ReconcileEvery,
 		WallAhead: n.cfg.WallAhead, State: k.segments, Current: n.mayWrite, Heard: n.hears, Observe: n.stores.observe, SetAside: n.keepAside,
-		Checkpoint: checkpoint, Logger: n.log.With("part", "persist"),
+		Checkpoint: checkpoint, Erasures: n.accounts.FinishErasures, Logger: n.log.With("part", "persist"),
 	})
 	if err != nil {
 		closeStores(open)

@@ -27,11 +27,12 @@ import (
 // Customers is the accounts, grants and erasures that a node knows. It is safe for concurrent use.
 type Customers struct {
 	Config
-	changes    atomic.Uint32 // see Changes
-	changed    atomic.Uint64 // segments of Values, as a set
-	recorded   atomic.Uint64 // segments of Records, as a set
-	hasErased  atomic.Bool
-	newErasure chan struct{}
+	changes      atomic.Uint32 // see Changes
+	changed      atomic.Uint64 // segments of Values, as a set
+	recorded     atomic.Uint64 // segments of Records, as a set
+	hasErased    atomic.Bool
+	erasureCount atomic.Uint64 // tombstones that have arrived or changed
+	newErasure   chan struct{}
 
 	table    items.Table[customer] // its lock guards what follows, too. Its Touch is for Values
 	places   map[ledger.Who]uint32

@@ -62,6 +62,7 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 		c.drop(place, func(at crdt.Stamp, _ bool) bool { return at <= in.At })
 	}
 	c.hasErased.Store(true)
+	c.erasureCount.Add(1)
 	c.note(e.segment())
 	select {
 	case c.newErasure <- struct{}{}:
@@ -92,6 +93,9 @@ func (c *Customers) drop(place uint32, drop func(at crdt.Stamp, isSet bool) bool
 
 // HasErased tells whether any customer was erased lately.
 func (c *Customers) HasErased() bool { return c.hasErased.Load() }
+
+// ErasureCount grows whenever a tombstone arrives.
+func (c *Customers) ErasureCount() uint64 { return c.erasureCount.Load() }
 
 // NewErasure receives a value after a tombstone has arrived.
 func (c *Customers) NewErasure() <-chan struct{} { return c.newErasure }

@@ -51,6 +51,16 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	return out, err
 }
 
+// FinishErasures returns the number of tombstones that have arrived, after it has discarded their customers' data. Snapshots call it, as Run may
+// not have got to that yet.
+func (s *Service) FinishErasures() uint64 {
+	count := s.Customers.ErasureCount()
+	if s.finished.Swap(count) != count {
+		s.purge()
+	}
+	return count
+}
+
 // purge discards what erased customers had before their erasure.
 func (s *Service) purge() {
 	s.Customers.Purge()

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/gossip"
@@ -42,6 +43,8 @@ type Service struct {
 	Starting func() bool // the node runs, and has not caught up
 
 	mu sync.Mutex // serializes writes in memory, which check what is there first. It is not held during Commit
+
+	finished atomic.Uint64 // see FinishErasures
 }
 
 // expireEvery is how often tombstones and grants are looked through.
