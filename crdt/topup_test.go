@@ -71,3 +71,22 @@ func TestATopUpIsDividedByAPartition(t *testing.T) {
 		t.Errorf("%d of 35 tokens left", left/Token)
 	}
 }
+
+// Two nodes refund the same 60, and one of them is taken back. That must come to the same, whether or not a take has discarded the surplus.
+func TestTakingBackADoubleRefund(t *testing.T) {
+	d := &Definition{Capacity: 100 * Token, Window: Lifetime}
+	for _, discard := range []bool{false, true} {
+		a := NewBucket(0)
+		a.Charge(d, 0, 70*Token, SlotID{1, 1})
+		b := a.Clone()
+		a.Credit(d, 0, 60*Token, SlotID{1, 1})
+		b.Credit(d, 0, 60*Token, SlotID{2, 1})
+		a.Join(&b)
+		if discard && (!a.Discard() || a.Discard()) {
+			t.Error("the surplus was not discarded once")
+		}
+		if a.TakeBack(d, 0, 60*Token, SlotID{1, 1}); a.Used() != 10*Token {
+			t.Errorf("discarded %v: %d used", discard, a.Used())
+		}
+	}
+}

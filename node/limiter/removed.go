@@ -24,8 +24,8 @@ func mayForgetRemoved(l *Limit, b *crdt.Bucket) bool {
 	return r-b.Touched > removedTTL || l.Expired(b, r)
 }
 
-// firstQuotaGen is above the generations of all buckets that refill, and below those of all windows but a lifetime.
-const firstQuotaGen = 1<<24 + 1
+// firstQuotaGen is below the generations of all windows but a lifetime. A bucket that refills would need years of restarts to get there.
+const firstQuotaGen = 1 << 20
 
 // loadRemoved keeps a stored bucket of a limit that is not in force.
 func (b *Buckets) loadRemoved(in *crdt.Entry, horizon crdt.Instant) {
@@ -82,18 +82,22 @@ func hasReturned(l *Limit, old, next *limit.InForce) bool {
 	return (was == nil || was.Removed) && slices.ContainsFunc(next.CountsOf(l), func(c *limit.Counts) bool { return c.Held.Load() > 0 })
 }
 
-// adoptReturned gives the buckets of limits that are back the IDs of their windows, and tells the peers what is left of them. What changed last
-// was told to some that had removed the limit, and each node has swept others of them: so all have the same again.
+// adoptReturned puts limits in force of which some are back. It gives their buckets the IDs of their windows, while all takes wait: one that
+// found a bucket of another window would reset it. Peers are told what is left of the buckets. What changed last was told to some that had
+// removed the limit, and each node has swept others of them: so all have the same again.
 func (n *Limiter) adoptReturned(returned map[int]*Limit, next *limit.InForce) {
 	type moved struct {
 		to     *Limit
 		key    string
 		bucket crdt.Bucket
 	}
+	const allShards = 1<<shards - 1
+	n.table.lock(allShards)
+	defer n.table.unlock(allShards)
+	n.putInForce(next)
 	for i := range n.table.shards {
 		s := &n.table.shards[i]
 		var all []moved // a place may be taken by a bucket that has yet to move
-		s.mu.Lock()
 		for place := uint32(1); place < s.next; place++ {
 			b := s.row(place)
 			from := knownLimitOf(next, b.entry)
@@ -122,6 +126,5 @@ func (n *Limiter) adoptReturned(returned map[int]*Limit, next *limit.InForce) {
 				b.touch(dirtyBucket)
 			}
 		}
-		s.mu.Unlock()
 	}
 }

@@ -1,0 +1,275 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+const (
+	refillingPlans = `limits: [{name: calls, key: org, capacity: 100, refill_rate: 100/d}]
+plans: {pro: {calls: {capacity: 10000, refill_rate: 200/d}}, trial: {calls: {capacity: 10, refill_rate: 10/d}}}`
+	dailyPlans = "limits: [{name: quota, key: org, capacity: 1000, window: day}]\nplans: {pro: {quota: 5000000}}"
+)
+
+// story runs a test on a cluster in virtual time, which begins at midnight.
+func story(t *testing.T, count int, yaml string, play func(net *memnet.Network, nodes []*operator)) {
+	bubble(t, func(t *testing.T, net *memnet.Network) {
+		nodes, lives := operators(t, net, count, yaml)
+		defer stopAll(lives...)
+		time.Sleep(5 * time.Second)
+		play(net, nodes)
+	})
+}
+
+func (o *operator) restart() {
+	o.stop()
+	o.start()
+}
+
+func TestUsageAndDebtsOfPlansSurviveARestart(t *testing.T) {
+	story(t, 1, refillingPlans, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		for i := range 40 {
+			a.ok(fmt.Sprintf("PUT /-/plans/org=c%d?plan=pro", i), fmt.Sprintf("POST /v1/take/calls/c%d?cost=9000", i))
+		}
+		a.ok("PUT /-/plans/org=ann?plan=trial", "POST /v1/charge/calls/ann?cost=18")
+		a.ok(`PUT /-/plans/org=bob {"overrides":{"calls":50000}}`, "POST /v1/take/calls/bob?cost=40000")
+		a.restart()
+		time.Sleep(time.Minute)
+		for i := range 40 {
+			a.wantUsage(fmt.Sprint("org=c", i), 9000, 0)
+		}
+		a.wantUsage("org=ann", 18, 0)
+		a.wantUsage("org=bob", 40000, 0)
+	})
+}
+
+func TestADowngradeIsAppliedOnce(t *testing.T) {
+	story(t, 3, refillingPlans, func(_ *memnet.Network, nodes []*operator) {
+		a, b := nodes[0], nodes[1]
+		a.ok("PUT /-/plans/org=ann?plan=pro", "PUT /-/plans/org=bob?plan=pro", "POST /v1/take/calls/ann?cost=900", "POST /v1/take/calls/bob?cost=50")
+		time.Sleep(time.Second)
+		a.want("PUT /-/plans/org=ann?plan=", `"nodes":3`)
+		a.ok("PUT /-/plans/org=bob?plan=")
+		b.ok("POST /v1/charge/calls/bob?cost=130")
+		time.Sleep(30 * time.Second)
+		for _, o := range nodes {
+			o.wantUsage("org=ann", 100, 0)
+			o.wantUsage("org=bob", 180, 0)
+		}
+	})
+}
+
+func TestWritesOnBothSidesOfAPartitionAreKept(t *testing.T) {
+	story(t, 3, dailyPlans, func(net *memnet.Network, nodes []*operator) {
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		part(net, true, c.life, a.life, b.life)
+		time.Sleep(5 * time.Second)
+		a.want("PUT /-/plans/org=acme?plan=pro", `"nodes":2`)
+		c.want("PUT /-/plans/org=acme?blocked=unpaid", `"nodes":1`)
+		b.ok(`PUT /-/plans/org=acme {"overrides":{"quota":7}}`)
+		a.want("POST /v1/topup/quota/ann?tokens=50", `"again":false,"idempotent":true`, "same")
+		b.want("POST /v1/topup/quota/ann?tokens=50", `"topped_up":50,.*"again":true`, `"same"`)
+		b.want("POST /v1/topup/quota/ann?tokens=51", `^409 .*a top-up of 50 tokens`, "same")
+		c.want("POST /v1/topup/quota/ann?tokens=50", `^200 `, "same")
+		a.want("POST /v1/topup/quota/ann?tokens=100", `^200 `, "differs")
+		c.want("POST /v1/topup/quota/ann?tokens=300", `^200 `, "differs")
+		part(net, false, c.life, a.life, b.life)
+		time.Sleep(20 * time.Second)
+		for _, o := range nodes {
+			o.want("GET /-/plans/org=acme", `"plan":"pro","blocked":"unpaid",.*"overrides":\[{"limit":"quota","capacity":7,`)
+			o.wantUsage("org=ann", 0, 350)
+		}
+		c.want("DELETE /v1/topup/quota/ann?id=differs", `"tokens":300,"topped_up":50,.*"revoked":true`)
+		a.want("POST /v1/topup/quota/ann?tokens=300", `"topped_up":50,.*"again":true,.*"revoked":true`, "differs")
+		a.want("DELETE /v1/topup/quota/ann?id=other", `^404 `)
+	})
+}
+
+func TestAcknowledgedWritesSurviveACrash(t *testing.T) {
+	story(t, 1, refillingPlans[:strings.Index(refillingPlans, "]")]+", {name: quota, key: org, capacity: 10, window: lifetime}]\nplans: {pro: {calls: 1000}}", func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		a.ok("PUT /-/plans/org=ann?plan=pro", "POST /v1/take/calls/ann?cost=900", "POST /-/snapshot")
+		a.ok("PUT /-/plans/org=ann?plan=", "PUT /-/plans/org=bad?blocked=fraud", "POST /v1/topup/quota/ann?tokens=50000")
+		kill(a.life)
+		a.start()
+		a.wantUsage("org=ann", 100, 0)
+		a.want("POST /v1/take/quota/bad", "^403 ")
+		a.want("POST /v1/take/quota/ann?cost=50010", "^200 ")
+	})
+}
+
+func TestTopUpsAddToTheCapacity(t *testing.T) {
+	story(t, 2, "limits: [{name: credits, key: org, capacity: 10, window: lifetime, warn_at: 50%}]", func(_ *memnet.Network, nodes []*operator) {
+		a, b := nodes[0], nodes[1]
+		a.want("POST /v1/topup/credits/ann?tokens=500", `"topped_up":500,"remaining":510,"capacity":10,.*"idempotent":false`)
+		if err := a.TopUp(a.Find("credits"), "bob", 500); err != nil { // as older nodes store it
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		for _, org := range []string{"ann", "bob"} {
+			b.want("POST /v1/take/credits/"+org+"?cost=100", `^200 "credits";q=510 .*"remaining":410,"capacity":10,"refill_rate":0,"topped_up":500,.*"backup":false}`)
+			b.want("POST /v1/take/credits/"+org+"?cost=511", `^400 .*capacity of \\"credits\\", 510`)
+			b.want("POST /v1/take/credits/"+org+"?cost=200", `"warning":\["credits"\]`)
+			b.ok("POST /v1/credit/credits/" + org + "?tokens=50")
+			a.ok("POST /v1/topup/credits/" + org + "?tokens=1000")
+			time.Sleep(time.Second)
+			a.wantUsage("org="+org, 250, 1500)
+			a.want("POST /v1/topup/credits/"+org+"?tokens=999999999000", `^400 .*add up to at most`)
+		}
+	})
+}
+
+func TestCustomersWithAnAccountGetABucketAtMaxBuckets(t *testing.T) {
+	story(t, 2, strings.Replace(dailyPlans, "day}", "day, max_buckets: 1}", 1), func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		a.ok("POST /v1/take/quota/free?cost=2", "PUT /-/plans/org=plan?plan=pro", `PUT /-/plans/org=override {"overrides":{"quota":2000}}`, "POST /v1/topup/quota/grant?tokens=1000")
+		for _, org := range []string{"plan", "override", "grant"} {
+			a.ok("POST /v1/take/quota/" + org)
+		}
+		for i := range 500 {
+			a.send(fmt.Sprint("POST /v1/take/quota/stranger", i))
+		}
+		for _, org := range []string{"plan", "override", "grant"} {
+			a.ok("POST /v1/take/quota/"+org+"?cost=1500", "POST /v1/charge/quota/"+org+"?cost=7000")
+		}
+		time.Sleep(time.Second)
+		a.restart()
+		a.wantUsage("org=free", 2, 0)
+		for _, o := range nodes {
+			o.wantUsage("org=plan", 8501, 0)
+			o.wantUsage("org=override", 8501, 0)
+			o.wantUsage("org=grant", 8501, 1000)
+		}
+	})
+}
+
+func TestConcurrentCreditsLeaveNoSurplus(t *testing.T) {
+	story(t, 3, "limits: [{name: quota, key: org, capacity: 100, window: day}]", func(_ *memnet.Network, nodes []*operator) {
+		nodes[0].ok("POST /v1/take/quota/ann?cost=100")
+		time.Sleep(time.Second)
+		for _, o := range nodes {
+			o.want("POST /v1/credit/quota/ann?tokens=100", `"tokens":100,`)
+		}
+		time.Sleep(time.Second)
+		nodes[0].ok("POST /v1/take/quota/ann?cost=60")
+		nodes[1].ok("POST /v1/charge/quota/ann?cost=30")
+		time.Sleep(time.Second)
+		nodes[2].want("POST /v1/take/quota/ann?cost=11", `^429 .*"remaining":10,`)
+	})
+}
+
+func TestAQuotaKeepsItsPreviousWindow(t *testing.T) {
+	long(t)
+	story(t, 1, dailyPlans, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		untilMidnight := func(less time.Duration) { // a node that runs would take long to get there
+			a.stop()
+			time.Sleep(time.Until(time.Now().Truncate(24 * time.Hour).Add(24*time.Hour - less)))
+			a.start()
+		}
+		untilMidnight(time.Minute)
+		a.want("POST /v1/topup/quota/ann?tokens=7", "^200 ", "first")
+		reserve := func() string {
+			_, body, _ := strings.Cut(a.send("POST /v1/reserve/quota/ann?cost=100&ttl=5m"), "{")
+			return idOf(body)
+		}
+		less, more, renewed := reserve(), reserve(), reserve()
+		time.Sleep(2 * time.Minute)
+		a.ok("POST /v1/take/quota/ann?cost=1", "POST /v1/settle/"+less+"?used=30", "POST /v1/settle/"+more+"?used=120")
+		renewed = idOf(a.send("POST /v1/renew/" + renewed + "?used=5&ttl=1m"))
+		a.ok("POST /v1/settle/" + renewed + "?used=9")
+		a.want("POST /v1/topup/quota/ann?tokens=7", `"again":true`, "first")
+		check := func() {
+			t.Helper()
+			a.wantUsage("org=ann&window=previous", 30+100+5, 7)
+			a.wantUsage("org=ann", 1+20+9, 0)
+		}
+		check()
+		a.reload(2, strings.Replace(dailyPlans, "day}", "day, on_partition: share}", 1))
+		check()
+		a.restart()
+		check()
+		a.reload(3, "limits: [{name: other, key: org, capacity: 1, window: day}]")
+		a.restart()
+		a.reload(4, dailyPlans)
+		check()
+		untilMidnight(-time.Minute)
+		a.wantUsage("org=ann&window=previous", 1+20+9, 0)
+		a.wantUsage("org=ann", 0, 0)
+	})
+}
+
+func TestOverrides(t *testing.T) {
+	story(t, 1, `limits:
+  - {name: burst, key: [org, user], capacity: 10, refill_rate: 1/d}
+  - {name: daily, key: org, capacity: 100, window: day}
+  - {name: per-user, key: user, capacity: 100, window: day}
+plans: {pro: {burst: {capacity: 20, refill_rate: 86400/d}}}`, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		a.ok("PUT /-/plans/org=acme?plan=pro", "PUT /-/plans/user=eve?plan=pro", `PUT /-/plans/org=acme {"overrides":{"burst":50,"daily":{"capacity":"3"}}}`)
+		a.want("POST /v1/take/burst/acme|ann?cost=40", `"remaining":10,"capacity":50,"refill_rate":1,`)
+		a.want("POST /v1/take/burst/acme|eve", `"capacity":20,`)
+		a.want("POST /v1/take/daily/acme?cost=4", `^400 .*exceeds_capacity`)
+		a.ok(`PUT /-/plans/org=acme {"overrides":{"burst":{"refill_rate":"120/m"}}}`)
+		a.want("GET /v1/buckets/burst/acme|ann", `"used":20,"reserved":0,"capacity":20,"refill_rate":2,`)
+		for overrides, detail := range map[string]string{
+			`{"dayly":5}`: "did you mean daily", `{"daily":0}`: "from 1 to", `{"daily":{"refill_rate":1}}`: "has no refill_rate", `{"per-user":5}`: "does not count by org",
+			`{"daily":{}}`: "write a capacity", `{"daily":{"capacty":1}}`: "unknown field", `[5]`: "overrides: write", `{"daily":1,"daily":2}`: "twice",
+		} {
+			a.want(`PUT /-/plans/org=acme {"blocked":"x","overrides":`+overrides+`}`, "^400 .*"+detail)
+		}
+		a.want(`PUT /-/plans/org=acme {"overrides":{"burst":null}}`, `"plan":"pro","changed":"[^"]*","overrides":\[{"limit":"daily","capacity":3,"refill_rate":0}\]`)
+		a.want("GET /-/plans?orphaned=true", `"customers":\[\]`)
+		a.reload(2, "limits: [{name: per-user, key: user, capacity: 100, window: day}]\nplans: {pro: {}}")
+		a.want("GET /-/plans?orphaned=true", `"customers":\[{"customer":"org=acme",.*"orphaned":true}\]`)
+		a.want("PUT /-/plans/org=acme?blocked=x", "^400 .*can only be removed")
+		a.ok("DELETE /-/plans/org=acme")
+		a.want("GET /-/plans", `"customers":\[{"customer":"user=eve"[^{]*\]`)
+	})
+}
+
+func TestAnErasedCustomerIsGoneEverywhere(t *testing.T) {
+	story(t, 3, `limits:
+  - {name: a-quota, key: org, capacity: 100, window: day}
+  - {name: pairs, key: [org, user], capacity: 100, refill_rate: 1/d}
+plans: {pro: {a-quota: 1000}}`, func(_ *memnet.Network, nodes []*operator) {
+		a, b, away := nodes[0], nodes[1], nodes[2]
+		for _, org := range []string{"zebra", "stays"} {
+			a.ok("POST /v1/take/pairs/"+org+"|ann?cost=5", "POST /v1/reserve/a-quota/"+org+"?cost=5&ttl=1h", "POST /v1/topup/a-quota/"+org+"?tokens=5")
+			a.ok("PUT /-/plans/org=" + org + "?plan=pro&blocked=unpaid")
+		}
+		time.Sleep(15 * time.Second)
+		away.stop()
+		b.want("POST /-/erase/org=zebra", `{"customer":"org=zebra","unblocked":true,"nodes":2}`)
+		away.start()
+		time.Sleep(30 * time.Second)
+		for _, o := range nodes {
+			o.want("GET /v1/usage?org=zebra&user=ann", `"plan":""}.*"used":0,"reserved":0,"remaining":100,"capacity":100,"refill_rate".*"used":0,`)
+			o.wantUsage("org=stays", 5, 5)
+			found := map[string]bool{}
+			filepath.WalkDir(o.life.cfg.DataDir, func(name string, _ os.DirEntry, _ error) error {
+				text, _ := os.ReadFile(name)
+				for _, org := range []string{"zebra", "stays"} {
+					found[org] = found[org] || strings.Contains(string(text), org)
+				}
+				return nil
+			})
+			if found["zebra"] || !found["stays"] {
+				t.Errorf("%s stores %v", o.life.cfg.Node, found)
+			}
+		}
+		b.ok("POST /-/erase/org=zebra", "POST /v1/take/a-quota/zebra?cost=2", "POST /v1/reserve/a-quota/zebra?cost=1&ttl=1h", "POST /v1/topup/a-quota/zebra?tokens=9")
+		time.Sleep(30 * time.Second)
+		a.restart()
+		for _, o := range nodes {
+			o.want("GET /v1/usage?org=zebra", `"used":3,"reserved":1,.*"topped_up":9,`)
+		}
+	})
+}

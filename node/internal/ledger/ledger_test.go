@@ -1,0 +1,169 @@
+package ledger
+
+import (
+	"encoding/hex"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+var noon = crdt.StampAt(time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
+
+func text(s string) *string { return &s }
+
+// history returns states that three replicas with skewed clocks go through as they write and merge. One of them is an older node, which
+// keeps a crdt.Customer.
+func history(r *rand.Rand) (states []Account) {
+	replicas, older := [2]Account{{Name: "org=acme"}, {Name: "org=acme"}}, crdt.Customer{Name: "org=acme"}
+	value := func() string { return []string{"", "a", "b"}[r.IntN(3)] }
+	for step := range 30 {
+		a, now := &replicas[r.IntN(2)], noon+crdt.Stamp(step/4+r.IntN(3))<<crdt.StampBits
+		var in Account
+		switch r.IntN(7) {
+		case 0:
+			in = a.Write(&Update{Plan: text(value())}, now)
+		case 1:
+			in = a.Write(&Update{Block: text(value())}, now)
+		case 2:
+			rate, _ := crdt.RateOf(uint64(r.IntN(3)), time.Second)
+			in = a.Write(&Update{Overrides: []Override{{Limit: "x" + value(), Capacity: crdt.Milli(r.IntN(3)), Rate: rate}}}, now)
+		case 3:
+			in = replicas[r.IntN(2)]
+		case 4:
+			older = older.Change(value(), older.Blocked, now)
+			in = FromLegacy(older)
+		case 5:
+			if c := a.Legacy(); c.Holds(&older) {
+				older = c
+			}
+			in = FromLegacy(older)
+		default:
+			in = a.Write(&Update{Plan: text(value()), Block: text(value())}, now)
+		}
+		a.Merge(&in)
+		states = append(states, in, *a)
+	}
+	return states
+}
+
+func TestAccountsMergeInAnyOrder(t *testing.T) {
+	for seed := range uint64(300) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		states := history(r)
+		states = append(states, states[:10]...)
+		var want Account
+		for round := range 5 {
+			r.Shuffle(len(states), func(i, j int) { states[i], states[j] = states[j], states[i] })
+			var got Account
+			for i := range states {
+				got.Merge(&states[i])
+			}
+			if round > 0 && !reflect.DeepEqual(got, want) {
+				t.Fatalf("seed %d:\n%+v\n%+v", seed, got, want)
+			}
+			want = got
+		}
+	}
+}
+
+// What comes back from an older node, or from its format in a store, must not beat a concurrent write.
+func TestTheLegacyFormatKeepsBothStamps(t *testing.T) {
+	for seed := range uint64(300) {
+		for _, a := range history(rand.New(rand.NewPCG(seed, 0))) {
+			c := a.Legacy()
+			back := FromLegacy(c)
+			if c.At != 0 && c.At <= c.Replaces || back.Plan.At != a.Plan.At || back.Block.At != a.Block.At || back.Plan.Value != a.Plan.Value || back.Block.Value != a.Block.Value {
+				t.Fatalf("seed %d: %+v comes back as %+v", seed, a, back)
+			}
+		}
+	}
+}
+
+func TestAWriteOfTheSameValueWins(t *testing.T) {
+	var here Account
+	first := here.Write(&Update{Plan: text("pro")}, noon)
+	here.Merge(&first)
+	unseen := here.Write(&Update{Plan: text("free")}, noon+1<<crdt.StampBits)
+	again := here.Write(&Update{Plan: text("pro")}, noon+2<<crdt.StampBits)
+	here.Merge(&again)
+	if here.Merge(&unseen); here.Plan.Value != "pro" {
+		t.Errorf("the plan is %q", here.Plan.Value)
+	}
+}
+
+func TestOfTwoGrantsWithOneIDTheLargerCounts(t *testing.T) {
+	for _, amounts := range [][2]crdt.Milli{{5, 7}, {7, 5}} {
+		g := Grant{Amount: amounts[0]}
+		if g.Merge(&Grant{Amount: amounts[1]}); g.Counts() != 7 {
+			t.Errorf("%v: %d", amounts, g.Counts())
+		}
+		g.Merge(&Grant{Amount: 1, Revoked: true})
+		if g.Merge(&Grant{Amount: 9}); g.Counts() != 0 {
+			t.Errorf("a retry has undone the revocation: %+v", g)
+		}
+	}
+}
+
+func examples() []Record {
+	rate, _ := crdt.ParseRate("600/m")
+	return []Record{
+		&Account{Name: "org=acme", Plan: Register{"pro", 300, 200}, Block: Register{At: 400}, Overrides: []Override{{"burst", 200_000, rate, 500}, {Limit: "old", At: 600}}},
+		&Grant{GrantName{"daily", "acme", "evt_1"}, []Who{WhoIs("org", "acme")}, 50_000, 64, 700, 1_800_000_000, true},
+		&Erasure{WhoIs("ORG", "acme"), 800},
+	}
+}
+
+func pack(records []Record) []byte {
+	var p Packer
+	for _, r := range records {
+		p.Add(r, 1<<30)
+	}
+	return p.Take(nil)
+}
+
+func unpack(batch []byte) (records []Record, err error) {
+	err = Each(batch, func(r Record) { records = append(records, r) })
+	return records, err
+}
+
+const golden = "080a400a086f72673d61636d65120b0a0370726f10ac0218c8011a0310900322180a05627572737410c09a0c1a08312f31303030303020f40322080a036f6c6420d80412370a056461696c79120461636d651a056576745f3122109700da984ae7c963a20a5ba7cd5ebcaa28d08603304038bc054080a4a7da0648011a150a109700da984ae7c963a20a5ba7cd5ebcaa10a006"
+
+func TestTheFormatIsStable(t *testing.T) {
+	batch := pack(examples())
+	if got := hex.EncodeToString(batch); got != golden {
+		t.Errorf("the batch is\n%s", got)
+	}
+	var got []Record
+	if err := Each(append(batch, 15<<3|2, 1, 'x'), func(r Record) { got = append(got, r) }); err != nil || !reflect.DeepEqual(got, examples()) {
+		t.Errorf("with a later version's record: %+v, %v", got, err)
+	}
+	if Each(batch[:len(batch)-1], func(Record) {}) == nil {
+		t.Error("a truncated batch is accepted")
+	}
+}
+
+func TestABatchKeepsToItsSize(t *testing.T) {
+	var p Packer
+	n := 0
+	for p.Add(&Account{Name: fmt.Sprint("org=", n), Plan: Register{"pro", noon, 0}}, 1000) {
+		n++
+	}
+	batch := p.Take(nil)
+	if got, err := unpack(batch); len(batch) > 1000 || len(batch) < 950 || len(got) != n || err != nil {
+		t.Errorf("%d of %d records in %d bytes: %v", len(got), n, len(batch), err)
+	}
+}
+
+func FuzzAcceptedRecordsSurviveARoundTrip(f *testing.F) {
+	f.Add(pack(examples()))
+	f.Fuzz(func(t *testing.T, batch []byte) {
+		records, _ := unpack(batch)
+		if again, err := unpack(pack(records)); len(records) > 0 && (err != nil || !reflect.DeepEqual(again, records)) {
+			t.Errorf("%+v became %+v: %v", records, again, err)
+		}
+	})
+}

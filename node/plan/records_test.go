@@ -1,0 +1,142 @@
+package plan
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/replica"
+	"github.com/openclaw/edge/node/replica/replicatest"
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+// newRecordsNode is a node that replicates Records.
+func newRecordsNode() *node {
+	n := newNode()
+	n.Dropped = dropped.New(n.Logger)
+	n.config.Kinds = []replica.Kind{{Collection: n.Records(), Bits: ItemBits, Segments: Segments, Names: "a%02d", Prefix: "a"}}
+	n.Replica = replica.New(n.config)
+	return n
+}
+
+func (n *node) grant(t testing.TB, org, id string, tokens crdt.Milli) {
+	t.Helper()
+	err := n.WriteGrant(&ledger.Grant{GrantName: ledger.GrantName{Limit: "daily", Key: org, ID: id}, Owners: []ledger.Who{ledger.WhoIs("org", org)},
+		Amount: tokens, Window: 64, Until: n.now.Add(8 * 24 * time.Hour).Unix()})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (n *node) lost(c dropped.Cause) float64 {
+	return testutil.ToFloat64(n.Dropped.WithLabelValues(c.Kind, c.Reason))
+}
+
+func unused(string, uint32) bool { return false }
+
+func TestRecordsReachOtherNodesAndStores(t *testing.T) {
+	a := newRecordsNode()
+	for i := range 600 {
+		a.set(t, fmt.Sprint("o", i), "pro")
+		a.grant(t, fmt.Sprint("o", i), "first", 5)
+	}
+	old := replicatest.Store(t, replica.NewSegments(a.config))
+	a.Erase("org", []string{"o7"}, crdt.StampAt(a.now))
+	a.Purge()
+	clock := a.config.Refill.AppendStored(nil)
+	for name, deliver := range map[string]func(b *node){
+		"gossip": func(b *node) { replicatest.Exchange(t, a.Replica, b.Replica, 1000) },
+		"sync":   func(b *node) { replicatest.Sync(t, a.Replica, b.Replica) },
+		"store": func(b *node) {
+			replicatest.Store(t, replica.NewSegments(a.config)).Restore(t, replica.NewSegments(b.config), clock, a.now)
+		},
+	} {
+		b := newRecordsNode()
+		old.Restore(t, replica.NewSegments(b.config), clock, a.now)
+		deliver(b)
+		b.Purge()
+		old.Restore(t, replica.NewSegments(b.config), clock, a.now)
+		b.want(t, "o7", "")
+		if got := b.Len(); got != (Len{599, 599, 1}) || b.Granted("daily", "o7", 64) != 0 || b.Granted("daily", "o8", 64) != 5 {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+	b := newRecordsNode()
+	replicatest.Sync(t, a.Replica, b.Replica)
+	a.grant(t, "o8", "second", 5)
+	a.Drain(nil)
+	if learnt := replicatest.Mend(t, a.Replica, b.Replica); learnt != 1 || b.Granted("daily", "o8", 64) != 10 {
+		t.Errorf("the audit has repaired %d records", learnt)
+	}
+}
+
+// With OPENCLAW_LONG=1 the table has its real size.
+func TestRemovedCustomersMakeRoom(t *testing.T) {
+	n := newRecordsNode()
+	if !seeds.Long() {
+		n.most = 1000
+	}
+	for i := range n.most {
+		n.set(t, fmt.Sprint("o", i), "pro")
+	}
+	pro := "pro"
+	if n.Write([]ledger.Update{{Key: "org", Value: "o1", Plan: new(string)}, {Key: "org", Value: "new", Plan: &pro}}, func(*ledger.Account) {}) == nil {
+		t.Error("a full table has accepted a customer")
+	}
+	n.want(t, "o1", "pro")
+	for i := range n.most {
+		n.set(t, fmt.Sprint("o", i), "")
+	}
+	n.set(t, "new", "pro")
+	if got := n.Len(); got != (Len{Customers: 1, Tombstones: n.most}) {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestTombstonesAndGrantsExpire(t *testing.T) {
+	const day = 24 * time.Hour
+	n := newRecordsNode()
+	n.set(t, "stays", "pro")
+	n.set(t, "removed", "pro")
+	n.set(t, "removed", "")
+	n.grant(t, "stays", "id", 5)
+	n.Erase("org", []string{"erased"}, crdt.StampAt(n.now))
+	began := n.now
+	for _, c := range []struct {
+		after time.Duration
+		inUse bool
+		want  Len
+	}{{7 * day, false, Len{1, 1, 2}}, {9 * day, true, Len{1, 1, 2}}, {34 * day, false, Len{1, 0, 2}}, {36 * day, false, Len{1, 0, 0}}} {
+		n.now = began.Add(c.after)
+		if n.Expire(func(string, uint32) bool { return c.inUse }); n.Len() != c.want {
+			t.Errorf("after %v: %+v, want %+v", c.after, n.Len(), c.want)
+		}
+	}
+	places := len(n.table.All)
+	n.set(t, "next", "pro")
+	if n.want(t, "removed", ""); len(n.table.All) != places || n.HasErased() || n.lost(dropped.TombstoneNoMemory) != 0 {
+		t.Errorf("%d places, were %d", len(n.table.All), places)
+	}
+}
+
+func TestWhatDoesNotFitIsCounted(t *testing.T) {
+	from, small := newRecordsNode(), newRecordsNode()
+	small.most, small.mostGrants, small.mostTombstones = 4, 4, 4
+	for i := range 7 {
+		from.now = from.now.Add(time.Second)
+		from.set(t, fmt.Sprint("o", i), "pro")
+		from.grant(t, "acme", fmt.Sprint(i), 1)
+		from.Erase("org", []string{fmt.Sprint("gone", i)}, crdt.StampAt(from.now))
+	}
+	replicatest.Sync(t, from.Replica, small.Replica)
+	small.Expire(unused)
+	got := [3]float64{small.lost(dropped.CustomerNoMemory), small.lost(dropped.GrantNoMemory), small.lost(dropped.TombstoneNoMemory)}
+	if got != [3]float64{2, 2, 3} || small.ErasedAt("org", "gone2") != 0 || small.ErasedAt("org", "gone3") == 0 {
+		t.Errorf("dropped %v, kept %+v", got, small.Len())
+	}
+}
