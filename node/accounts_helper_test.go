@@ -46,7 +46,7 @@ func (o *operator) send(request string, id ...string) string {
 	r.Header.Set("Authorization", operatorsBearer(o.t, &o.life.cfg))
 	r.Header["Idempotency-Key"] = id
 	o.server.ServeHTTP(w, r)
-	return w.Result().Status[:4] + strings.Join(w.Header()[api.HeaderPolicy], "") + " " + w.Body.String()
+	return w.Result().Status[:4] + strings.Join(map[string][]string(w.Header())[api.HeaderPolicy], "") + " " + w.Body.String()
 }
 
 // want sends a request, and matches the response against a pattern.

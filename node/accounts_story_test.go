@@ -93,7 +93,7 @@ func TestWritesOnBothSidesOfAPartitionAreKept(t *testing.T) {
 }
 
 func TestAcknowledgedWritesSurviveACrash(t *testing.T) {
-	story(t, 1, refillingPlans[:strings.Index(refillingPlans, "]")]+", {name: quota, key: org, capacity: 10, window: lifetime}]\nplans: {pro: {calls: 1000}}", func(_ *memnet.Network, nodes []*operator) {
+	story(t, 1, "limits: [{name: calls, key: org, capacity: 100, refill_rate: 100/d}, {name: quota, key: org, capacity: 10, window: lifetime}]\nplans: {pro: {calls: 1000}}", func(_ *memnet.Network, nodes []*operator) {
 		a := nodes[0]
 		a.ok("PUT /-/plans/org=ann?plan=pro", "POST /v1/take/calls/ann?cost=900", "POST /-/snapshot")
 		a.ok("PUT /-/plans/org=ann?plan=", "PUT /-/plans/org=bad?blocked=fraud", "POST /v1/topup/quota/ann?tokens=50000")

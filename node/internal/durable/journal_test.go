@@ -52,7 +52,7 @@ func TestConcurrentAppendsAreAllKept(t *testing.T) {
 
 func TestTornTailLosesOnlyTheLastEntry(t *testing.T) {
 	whole := appendRecord(appendRecord([]byte(fileMagic), []byte("first")), []byte("second"))
-	for size := range len(whole) {
+	for size := range whole {
 		dir := t.TempDir()
 		must(t, os.WriteFile(filepath.Join(dir, "00000000"), whole[:size], 0o600))
 		j, _ := reopen(dir)
