@@ -7,7 +7,7 @@ import (
 )
 
 // Windows with a length of their own, and months that begin on another day than the first. A Window is one byte, so each has a number: 15 is 5
-// hours, 184 is 14 days, and 217 a month from the 17th on. These numbers are never sent: see later.go.
+// hours, 184 is 14 days, and 217 a month from the 17th on. These numbers are never sent: see fixed.
 const (
 	hoursFrom  Window = 10  // and 2 to 168; one is Hour, and 24 are Day
 	daysFrom   Window = 170 // and 9 to 31
@@ -48,6 +48,22 @@ func MonthFrom(day int) Window {
 
 // Own tells whether the window is one of these, which nodes of the first release do not know.
 func (w Window) Own() bool { return w.Length() > 0 || w.Starts() > 0 }
+
+// fixed returns the window for its fixed position in an encoded definition. The windows of this file are encoded as a word or a tagged field instead.
+func (w Window) fixed() Window {
+	if w.Own() {
+		return NoWindow
+	}
+	return w
+}
+
+// parseStarts returns the month that begins on a day from 2 to 28, or NoWindow.
+func parseStarts(text string) Window {
+	if day, err := strconv.Atoi(text); err == nil && day > 1 && day <= 28 {
+		return MonthFrom(day)
+	}
+	return NoWindow
+}
 
 // parseLength reads 5h, 5 hours, 3d or 72h.
 func parseLength(text string) (Window, bool) {

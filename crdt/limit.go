@@ -66,7 +66,13 @@ type Definition struct {
 	Shadow     bool          // counts, and refuses nothing
 	WarnAt     uint8         // percent of the capacity from which on callers are warned; 0: they are not
 	WarnMore   []uint8       // more of these, in ascending order
-	Later      string        // settings of later versions; see later.go and node/limit/measure.go
+	Settings
+
+	// Later is Settings as text, such as "counts=tokens". Normalize keeps the two in agreement.
+	//
+	// Deprecated: Use the fields of Settings.
+	Later      string
+	normalized string // Later, as Normalize left it
 
 	Present // never sent
 }
@@ -133,25 +139,39 @@ func (d *Definition) IdleTTL() Instant {
 	return Instant(max(10*time.Minute, 2*d.Rate.Time(d.Capacity)))
 }
 
-// planWord is what Definition.Later has if a definition is what a plan makes of a limit. Its name is LIMIT@PLAN then. Only its capacity and
-// its rate count.
-const planWord = "plan"
-
 // EmptyPlan returns a definition for a plan that changes no limit. Customers can have such a plan, too.
 func EmptyPlan(name string) Definition {
 	return Definition{Capacity: Token, MaxBuckets: 1}.ForPlan(name)
 }
 
-// ForPlan returns the definition as what a plan makes of the limit.
+// ForPlan returns the definition as a plan's entry for the limit. Its name is LIMIT@PLAN, and only its capacity and its rate count.
 func (d Definition) ForPlan(plan string) Definition {
-	d.Name, d.Later, d.Groups, d.WarnMore = d.Name+"@"+plan, planWord, nil, nil
+	d.Name, d.Groups, d.WarnMore = d.Name+"@"+plan, nil, nil
+	d.Settings, d.Later, d.normalized = Settings{PlanEntry: true}, "", ""
+	d.Normalize()
 	return d
 }
 
-// OfPlan returns the limit and the plan that a definition belongs to; false if it is a limit itself.
+// OfPlan returns the limit and the plan that a definition belongs to; false if it is a limit itself, or has unknown settings.
 func (d *Definition) OfPlan() (limit, plan string, ok bool) {
-	if d.Later != planWord {
+	entry := *d
+	if d.Later != d.normalized {
+		entry.Normalize()
+	}
+	if !entry.PlanEntry || entry.Unknown() != "" {
 		return "", "", false
 	}
 	return strings.Cut(d.Name, "@")
+}
+
+// warnsInOrder reports whether the warning thresholds ascend, up to 100%.
+func (d *Definition) warnsInOrder() bool {
+	last := d.WarnAt
+	for _, share := range d.WarnMore {
+		if share <= last || last == 0 {
+			return false
+		}
+		last = share
+	}
+	return last <= 100
 }

@@ -28,6 +28,7 @@ type Set struct {
 	Edition Edition
 	Limits  []Definition // sorted by name
 	wire    []byte
+	tagged  bool
 }
 
 // Edition names a set. Of two sets, the newer one has more forced changes, then the higher version, then the larger hash.
@@ -76,6 +77,12 @@ func NewSet(forced, version uint64, defs []Definition) (*Set, error) {
 	}
 	s := &Set{Limits: slices.Clone(defs)}
 	slices.SortFunc(s.Limits, func(a, b Definition) int { return strings.Compare(a.Name, b.Name) })
+	for i := range s.Limits {
+		d := &s.Limits[i]
+		d.Normalize()
+		d.exempt = newNetworks(d.Exempt)
+	}
+	s.tagged = !fitText(s.Limits)
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
@@ -90,6 +97,9 @@ func NewSet(forced, version uint64, defs []Definition) (*Set, error) {
 
 // Bytes returns the encoded set, which must not be changed.
 func (s *Set) Bytes() []byte { return s.wire }
+
+// Tagged reports whether the set needs the tagged format, which nodes read from gossip version TaggedSince on.
+func (s *Set) Tagged() bool { return s.tagged }
 
 func (s *Set) validate() error {
 	if len(s.Limits) == 0 || len(s.Limits) > MaxLimits {
@@ -131,13 +141,15 @@ func (s *Set) validateGroups() error {
 
 func (d *Definition) validate() error {
 	fail := func(what string) error { return fmt.Errorf("limit %q: %s", d.Name, what) }
-	_, later := d.encodeLater()
+	if problem := d.problem(); problem != "" {
+		return fail(problem)
+	}
 	switch {
 	case d.Name == "" || len(d.Name) > MaxName:
 		return fail("a name has 1 to 64 bytes")
 	case d.Capacity < Token || d.Capacity > MaxCapacity:
 		return fail(fmt.Sprintf("capacity must be 1 to %d tokens", MaxCapacity/Token))
-	case d.Rate == Rate{} && d.Window == NoWindow && d.Later == "":
+	case d.Rate == Rate{} && d.Window == NoWindow && d.Later == "" && d.Unknown() == "":
 		return fail("refill rate must be positive")
 	case d.Rate != Rate{} && d.Window != NoWindow || d.Window >= windows && !d.Window.Own():
 		return fail("a window has no refill rate")
@@ -153,8 +165,6 @@ func (d *Definition) validate() error {
 		return fail("key is too long")
 	case d.WarnAt > 100 || !d.warnsInOrder():
 		return fail("warn_at is at most 100%, the lowest first")
-	case len(later) > MaxName:
-		return fail("unknown setting")
 	case d.Backup != nil && (d.Backup.Capacity < Token || d.Backup.Capacity > MaxCapacity || d.Backup.Rate == Rate{}):
 		return fail("backup needs a capacity and a positive refill rate")
 	}

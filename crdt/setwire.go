@@ -14,35 +14,45 @@ import (
 // A set is encoded as nested msgpack arrays:
 //
 //	set:        [format, number, [definition…]]   number: see Edition
-//	definition: [name, capacity, rate, window, zone, policy, ttl, max_buckets, backup, key, [group…], shadow: 0 or 1, warn_at, later]
+//	definition: [name, capacity, rate, window, zone, policy, ttl, max_buckets, backup, key, [group…], shadow: 0 or 1, warn_at, settings]
 //	backup:     nil or [capacity, rate]           rate: [num, den] in lowest terms, or [0, 0]
+//	settings:   a string in the text format (settext.go), an array in the tagged format (settags.go)
+//
+// A set has one encoding: the text format if that can hold it, so that all releases agree on its hash, and otherwise the tagged format.
 //
 // DecodeSet does not use msgpack.Unmarshal. That allocates a slice as long as an array's head says, which could be hundreds of gigabytes.
 const (
-	setFormat = 3
-	maxNumber = 1<<56 - 1
+	setFormat       = 3
+	taggedSetFormat = 4
+	maxNumber       = 1<<56 - 1
 )
+
+// TaggedSince is the first gossip version that reads the tagged format.
+const TaggedSince = 3
 
 func (s *Set) encode() []byte {
 	var buf bytes.Buffer
 	e := msgpack.NewEncoder(&buf)
 	e.EncodeArrayLen(3)
-	e.EncodeUint(setFormat)
+	if s.tagged {
+		e.EncodeUint(taggedSetFormat)
+	} else {
+		e.EncodeUint(setFormat)
+	}
 	e.EncodeUint(s.Edition.Number)
 	e.EncodeArrayLen(len(s.Limits))
 	for i := range s.Limits {
-		s.Limits[i].encode(e)
+		s.Limits[i].encode(e, s.tagged)
 	}
 	return buf.Bytes()
 }
 
-func (d *Definition) encode(e *msgpack.Encoder) {
-	window, later := d.encodeLater()
+func (d *Definition) encode(e *msgpack.Encoder, tagged bool) {
 	e.EncodeArrayLen(14)
 	e.EncodeString(d.Name)
 	e.EncodeInt(int64(d.Capacity))
 	d.Rate.encode(e)
-	e.EncodeUint(uint64(window))
+	e.EncodeUint(uint64(d.Window.fixed()))
 	e.EncodeString(d.Zone)
 	e.EncodeUint(uint64(d.Policy))
 	e.EncodeInt(int64(d.TTL))
@@ -61,7 +71,11 @@ func (d *Definition) encode(e *msgpack.Encoder) {
 	}
 	e.EncodeUint(wire.Bit(d.Shadow))
 	e.EncodeUint(uint64(d.WarnAt))
-	e.EncodeString(later)
+	if tagged {
+		d.encodeFields(e)
+	} else {
+		e.EncodeString(d.text())
+	}
 }
 
 func (r Rate) encode(e *msgpack.Encoder) {
@@ -72,21 +86,30 @@ func (r Rate) encode(e *msgpack.Encoder) {
 
 // Same tells whether two limits have the same definition.
 func (d *Definition) Same(o *Definition) bool {
-	var a, b bytes.Buffer
-	d.encode(msgpack.NewEncoder(&a))
-	o.encode(msgpack.NewEncoder(&b))
-	return bytes.Equal(a.Bytes(), b.Bytes())
+	encoded := func(d Definition) []byte {
+		var buf bytes.Buffer
+		d.Normalize()
+		d.encode(msgpack.NewEncoder(&buf), true)
+		return buf.Bytes()
+	}
+	return bytes.Equal(encoded(*d), encoded(*o))
 }
 
 // DecodeSet reads what Bytes has returned, and refuses everything else.
 func DecodeSet(b []byte) (*Set, error) {
 	r := wire.NewReader(b)
 	r.Tuple(3)
-	r.Format(setFormat)
+	ahead := r
+	tagged := ahead.Uint(1<<64-1) == taggedSetFormat
+	if tagged {
+		r = ahead
+	} else {
+		r.Format(setFormat)
+	}
 	number := r.Uint(maxNumber)
 	var defs []Definition
 	for n := r.Array(MaxLimits); n > 0 && r.Err() == nil; n-- {
-		defs = append(defs, readDefinition(&r))
+		defs = append(defs, readDefinition(&r, tagged))
 	}
 	if r.Err() != nil {
 		return nil, fmt.Errorf("crdt: set: %w", r.Err())
@@ -101,7 +124,7 @@ func DecodeSet(b []byte) (*Set, error) {
 	return s, nil
 }
 
-func readDefinition(r *wire.Reader) Definition {
+func readDefinition(r *wire.Reader, tagged bool) Definition {
 	r.Tuple(14)
 	d := Definition{
 		Name:       string(r.String(1, MaxName)),
@@ -121,8 +144,12 @@ func readDefinition(r *wire.Reader) Definition {
 	for n := r.Array(MaxLimits); n > 0 && r.Err() == nil; n-- {
 		d.Groups = append(d.Groups, string(r.String(1, MaxName)))
 	}
-	d.Shadow, d.WarnAt, d.Later = r.Uint(1) == 1, uint8(r.Uint(100)), string(r.String(0, MaxName))
-	d.decodeLater()
+	d.Shadow, d.WarnAt = r.Uint(1) == 1, uint8(r.Uint(100))
+	if tagged {
+		d.readFields(r)
+	} else {
+		d.setText(string(r.String(0, maxWords)))
+	}
 	return d
 }
 

@@ -19,9 +19,9 @@ func gatewayNodes(t *testing.T, net *memnet.Network, count int, inFlight int64) 
 	ms := newLives(t, net, count, func(c *config.Config) {
 		chat := []string{"chat"}
 		c.Limits = []crdt.Definition{
-			{Name: "gpu", Capacity: crdt.Milli(inFlight) * crdt.Token, MaxBuckets: 1000, Later: "in_flight", Groups: chat},
-			{Name: "money", Capacity: 1_000_000_000 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000, Later: "counts=usd_micros", Groups: chat},
-			{Name: "tokens", Capacity: 1_000_000_000 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000, Later: "counts=tokens", Groups: chat},
+			{Name: "gpu", Capacity: crdt.Milli(inFlight) * crdt.Token, MaxBuckets: 1000, Settings: crdt.Settings{InFlight: true}, Groups: chat},
+			{Name: "money", Capacity: 1_000_000_000 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000, Settings: crdt.Settings{Amount: "usd_micros"}, Groups: chat},
+			{Name: "tokens", Capacity: 1_000_000_000 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000, Settings: crdt.Settings{Amount: "tokens"}, Groups: chat},
 		}
 	})
 	time.Sleep(10 * time.Second) // the nodes agree on the time

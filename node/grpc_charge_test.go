@@ -21,7 +21,7 @@ func chargeNode(t testing.TB, log io.Writer) running {
 		{Name: "tokens", Capacity: 1000 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000},
 		{Name: "requests", Capacity: 10 * crdt.Token, Rate: mustRate(t, "1/h"), MaxBuckets: 1000},
 		{Name: "per-ip", Key: "ip", Capacity: 3 * crdt.Token, Rate: mustRate(t, "1/h"), MaxBuckets: 1000},
-		{Name: "sized", Capacity: 100 * crdt.Token, MaxBuckets: 1000, Later: "sized_by=caller most=100"},
+		{Name: "sized", Capacity: 100 * crdt.Token, MaxBuckets: 1000, Settings: crdt.Settings{MaxRate: definition(t, "", 1, "100").Rate}},
 		{Name: "per-key", Key: "header=X-API-Key,hash", Capacity: 100 * crdt.Token, Rate: mustRate(t, "1/h"), MaxBuckets: 1000},
 	}
 	entry := func(key string) []config.EnvoyEntry { return []config.EnvoyEntry{{Key: key}} }

@@ -30,14 +30,16 @@ type Agreement struct {
 	offers   chan struct{} // wakes Run
 	rejected atomic.Pointer[Rejected]
 
-	mu   sync.Mutex // guards file, and is held while a set is applied
-	file *crdt.Set  // this node's own limits
+	mu      sync.Mutex // guards file and upgrade, and is held while a set is applied
+	file    *crdt.Set  // this node's own limits
+	upgrade upgrade
 }
 
 // New begins with the limits of this node's file, which are in force.
 func New(cfg Config, file *crdt.Set) *Agreement {
 	a := &Agreement{Config: cfg, offers: make(chan struct{}, 1), file: file}
 	a.changed.Store(true)
+	a.upgrade.withheld.Store(file != nil && file.Tagged())
 	return a
 }
 
@@ -62,6 +64,9 @@ func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool
 		return fmt.Errorf("node: %w", err)
 	}
 	a.file = file
+	if err := a.checkMembers(file); err != nil {
+		return err
+	}
 	switch held := newest.Version(); {
 	case force || len(a.View().Members) <= 1:
 	case version <= held && file.Same(current):
@@ -70,10 +75,13 @@ func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool
 		return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("the cluster obeys other limits, of version %d, and this file has version %d: write version: %d; "+
 			"if those in force are wrong, reload with --force (force=true): then this file holds", held, version, held+1)}
 	}
-	if file.Edition == current.Edition {
-		return nil
+	if file.Edition != current.Edition {
+		if err := a.apply(file); err != nil {
+			return err
+		}
 	}
-	return a.apply(file)
+	a.stopWithholding()
+	return nil
 }
 
 func (a *Agreement) apply(set *crdt.Set) error {
@@ -102,9 +110,14 @@ func (a *Agreement) Follow(set *crdt.Set) {
 	if a.Newest().Newer(set) {
 		a.changed.Store(true) // the peer is to hear of it
 	}
-	if !set.Newer(a.InForce()) {
-		return
+	if set.Newer(a.InForce()) {
+		a.adopt(set)
 	}
+	a.heard(set)
+}
+
+// adopt applies a peer's set. Caller holds mu.
+func (a *Agreement) adopt(set *crdt.Set) {
 	if err := a.apply(set); err != nil {
 		a.Reject(&Rejected{set.Edition, set, err})
 		return
@@ -122,6 +135,8 @@ const CopyTime = time.Minute
 func (a *Agreement) Run(done <-chan struct{}) {
 	copied := time.NewTimer(CopyTime)
 	defer copied.Stop()
+	members := time.NewTicker(reviewEvery)
+	defer members.Stop()
 	for {
 		select {
 		case <-a.offers:
@@ -129,6 +144,8 @@ func (a *Agreement) Run(done <-chan struct{}) {
 				a.Follow(set)
 				copied.Reset(CopyTime)
 			}
+		case <-members.C:
+			a.reviewMembers()
 		case <-copied.C:
 			a.warnOfDrift()
 		case <-done:

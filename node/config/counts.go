@@ -15,14 +15,14 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// What a limit counts, in whose numbers, whom it lets pass, and when it warns. Most of it travels as the words of crdt.Definition.Later.
+// What a limit counts, in whose numbers, whom it lets pass, and when it warns.
 
 var amountName = regexp.MustCompile(`^[a-z][a-z0-9_.-]*$`)
 
-// maxAmountName is the longest name of an amount that fits into crdt.Definition.Later together with other settings.
-const maxAmountName = 24
+// maxAmountName is the longest name of an amount that nodes of all releases can receive.
+const maxAmountName = 57
 
-// Values of crdt.Definition.Later that no release implements. Every node answers 501 for such a limit.
+// Values of crdt.Settings.UnknownWords that no release implements. Every node answers 501 for such a limit.
 const (
 	unsupportedCounts   = "counts"
 	unsupportedInFlight = "in_flight=invalid"
@@ -51,9 +51,7 @@ func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usab
 
 // measure reads what the limit counts, if that is not requests.
 func (r *reader) measure(l *limitSchema, d *crdt.Definition, path string) {
-	if l.inFlight {
-		d.Later = "in_flight"
-	}
+	d.InFlight = l.inFlight
 	if !l.Counts.isSet() {
 		return
 	}
@@ -62,11 +60,11 @@ func (r *reader) measure(l *limitSchema, d *crdt.Definition, path string) {
 	case *ast.NullNode:
 		r.warn(l.Counts.pos(), "%s: empty, so it is ignored; write the name of an amount, such as tokens, or leave the line out", path)
 	case *ast.MappingNode, *ast.MappingValueNode:
-		d.Later = unsupportedCounts
+		d.Settings = crdt.Settings{UnknownWords: unsupportedCounts}
 		r.warn(l.Counts.pos(), "%s: no weights yet; this version answers 501 to every call on %s. Write one name, and have callers add up", path, d.Name)
 	default:
-		if d.Later != unsupportedInFlight && !r.tolerate(answers501(d), func() { r.amount(l, d, path) }) {
-			d.Later = unsupportedCounts
+		if d.UnknownWords != unsupportedInFlight && !r.tolerate(answers501(d), func() { r.amount(l, d, path) }) {
+			d.Settings = crdt.Settings{UnknownWords: unsupportedCounts}
 		}
 	}
 }
@@ -74,27 +72,23 @@ func (r *reader) measure(l *limitSchema, d *crdt.Definition, path string) {
 // amount reads the name under counts. It is stored in lower case, as the names of parameters are case-insensitive.
 func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
 	c := keyword(l.Counts.decode(r, path))
-	longest := maxAmountName
-	if !l.SizedBy.set && len(l.Exempt) == 0 && len(l.WarnAt) <= 1 && !d.Window.Own() { // no other setting needs room
-		longest = crdt.MaxName - len("counts=")
-	}
 	switch _, key := r.called[c.value]; {
 	case !c.good:
 	case l.inFlight:
 		r.fail(c.pos, "%s: %s counts calls at once; leave it out", path, d.Name)
 	case c.value == "cost":
 		r.warn(c.pos, "%s: every limit without counts consumes the cost of a call, and so does %s; leave it out, or write another name for a separate amount, such as usd_micros", path, d.Name)
-	case !amountName.MatchString(c.value) || len(c.value) > longest:
-		r.fail(c.pos, "%s: %q; write the name of an amount, 1 to %d of a-z, 0-9, '-', '_' and '.' that begin with a letter, such as tokens", path, c.text, longest)
+	case !amountName.MatchString(c.value) || len(c.value) > maxAmountName:
+		r.fail(c.pos, "%s: %q; write the name of an amount, 1 to %d of a-z, 0-9, '-', '_' and '.' that begin with a letter, such as tokens", path, c.text, maxAmountName)
 	case key || c.value != "tokens" && slices.Contains(reserved, c.value) || c.value == "capacity" || c.value == "refill_rate":
 		r.fail(c.pos, "%s: %s means something else in a call; write another name, such as %s_used", path, c.value, c.value)
 	default:
-		d.Later = "counts=" + c.value
+		d.Amount = c.value
 	}
 }
 
-// sizedBy reads who brings a limit's numbers. Those in the file are the most that a caller may ask for. They travel as words: a node that does
-// not know them must not refill at them.
+// sizedBy reads who brings a limit's numbers. Those in the file are the most that a caller may ask for. The limit has no rate of its own: a node
+// that does not know the setting must not refill its buckets.
 func (r *reader) sizedBy(l *limitSchema, d *crdt.Definition, path string) {
 	by := l.SizedBy
 	switch {
@@ -104,8 +98,7 @@ func (r *reader) sizedBy(l *limitSchema, d *crdt.Definition, path string) {
 	case d.Window != crdt.NoWindow || l.inFlight || l.Backup != nil:
 		r.fail(by.pos, "%s.sized_by: callers bring a capacity and a refill rate; leave out window, in_flight and backup", path)
 	case d.Rate != crdt.Rate{}:
-		d.Later = strings.TrimSpace(d.Later + " sized_by=caller most=" + d.Rate.String())
-		d.Rate = crdt.Rate{}
+		d.MaxRate, d.Rate = d.Rate, crdt.Rate{}
 	}
 }
 
@@ -130,7 +123,6 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 		r.fail(l.Exempt[0].pos, "%s.exempt: only a limit that counts requests by address has it; write key: ip", path)
 		return
 	}
-	var nets []string
 	for _, a := range l.Exempt {
 		net, ok := parseNet(a.value)
 		switch {
@@ -141,21 +133,12 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 			if net.Addr().Is6() && net.Bits() > bits { // it counts together with its network
 				net = netip.PrefixFrom(net.Addr(), bits).Masked()
 			}
-			nets = append(nets, net.String())
+			d.Exempt = append(d.Exempt, net)
 		}
 	}
-	if d.Later = strings.TrimSpace(d.Later + " exempt=" + strings.Join(nets, ",")); len(d.Later) > crdt.MaxName {
-		r.fail(l.Exempt[0].pos, "%s.exempt: too many, as nodes tell each other %d bytes at most; write fewer and wider networks", path, crdt.MaxName)
-	}
 }
 
-// counted is what a limit counts, without whom it lets pass.
-func counted(d *crdt.Definition) string {
-	what, _, _ := strings.Cut(d.Later, "exempt=")
-	return strings.TrimSpace(what)
-}
-
-// maxShares of a capacity fit beside the other settings that crdt.Definition.Later carries.
+// maxShares is the maximum number of thresholds in warn_at.
 const maxShares = 5
 
 // percent is written as 80%, or 0.8.

@@ -154,16 +154,16 @@ func (r *reader) envoyKeys(in *envoyRuleSchema, rule *EnvoyRule, limits []crdt.D
 
 // envoyMeasure warns of what one number in a descriptor cannot say.
 func (r *reader) envoyMeasure(in *envoyRuleSchema, rule *EnvoyRule, limits []crdt.Definition, path string) {
-	measures := map[string]bool{}
+	amounts, inFlight := map[string]bool{}, false
 	for i := range limits {
 		if d := &limits[i]; d.Name == rule.Limit || slices.Contains(d.Groups, rule.Limit) {
-			measures[counted(d)] = true
+			amounts[d.Amount], inFlight = true, inFlight || d.InFlight
 		}
 	}
 	switch {
-	case measures["in_flight"]:
+	case inFlight:
 		r.warn(in.Limit.pos, "%s.limit: %s counts calls at once, and Envoy does not say when one has ended; leave it out, and have the gateway reserve", path, rule.Limit)
-	case len(measures) > 1:
+	case len(amounts) > 1:
 		r.warn(in.Limit.pos, "%s.limit: the limits of %s count different things, and a descriptor brings one number; write a rule for each limit", path, rule.Limit)
 	}
 }

@@ -37,6 +37,21 @@ func Read(path string) (c Config, warnings []string, err error) {
 	return c, append(warnings, damaged...), err
 }
 
+// ReadLimits returns the limits and plans of a config file. It ignores the other sections, so the keys and certificates that they name need not exist.
+func ReadLimits(path string) ([]crdt.Definition, error) {
+	text, err := ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("config: %w", err)
+	}
+	var f fileSchema
+	r := &reader{file: path}
+	r.read(text, &f)
+	r.names(f.Keys)
+	limits := r.limits(f.Limits)
+	limits = append(limits, r.plans(f.Plans, limits)...)
+	return limits, r.err()
+}
+
 // ReadFile is a file's text as its author sees it, however an editor has saved it.
 func ReadFile(path string) (text []byte, err error) {
 	f, err := os.Open(path)
@@ -119,6 +134,11 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	r.envoy(&f, &c)
 	c.Limits = append(c.Limits, r.plans(f.Plans, c.Limits)...)
 	r.exposed(&f)
+	if len(r.problems) == 0 { // the bounds of the whole set, which a node checks when it starts
+		if _, err := crdt.NewSet(0, c.LimitsVersion, c.Limits); err != nil {
+			r.fail(f.Limits[0].position, "%v", err)
+		}
+	}
 	return c, r.warnings, r.err()
 }
 

@@ -39,7 +39,7 @@ func TestAnyCountsAndInFlightStart(t *testing.T) {
 		{"window: day, counts: Cost", "", "consumes the cost of a call"},
 		{"window: day, counts: null", "", "empty, so it is ignored"},
 		{"window: day, counts: x" + longest, unsupportedCounts, unsupported},
-		{"window: 5h, counts: " + longest, unsupportedCounts, unsupported},
+		{"window: 5h, counts: " + longest, "counts=" + longest, ""},
 		{"window: day, counts: Input Tokens", unsupportedCounts, unsupported},
 		{"window: day, counts: Org", unsupportedCounts, unsupported},
 		{"window: day, counts: ttl", unsupportedCounts, unsupported},
@@ -55,7 +55,8 @@ func TestAnyCountsAndInFlightStart(t *testing.T) {
 	} {
 		t.Run(c.settings, func(t *testing.T) {
 			got := mustStart(t, "keys: {org: {header: X-Org}}\nlimits: [{name: a, capacity: 9, "+c.settings+"}]", c.warning)
-			if later := got.Limits[0].Later; later != c.later {
+			//lint:ignore SA1019 released programs read it
+			if later := got.Limits[0].Later; later != c.later { //nolint:staticcheck // released programs read it
 				t.Errorf("Later is %q, want %q", later, c.later)
 			}
 		})

@@ -66,6 +66,7 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 		r.warn(l.Capacity.pos, "%s.capacity: %v is less than %v s of refill; across regions, requests within the limit may be refused; write at least %.0f",
 			path, tokens, tightCapacity, tightCapacity*d.Rate.PerSecond()+0.5)
 	}
+	d.Normalize()
 	return d
 }
 
@@ -74,7 +75,7 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 func (r *reader) comesBack(l *limitSchema, d *crdt.Definition, path string) {
 	ways := 0
 	if !r.inFlight(l, d, path) {
-		ways, d.Later = 1, unsupportedInFlight
+		ways, d.UnknownWords = 1, unsupportedInFlight
 	}
 	for _, it := range []struct {
 		name string

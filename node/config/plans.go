@@ -62,7 +62,7 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 				r.fail(numbers.Name.pos, "%s: the names of the plan and the limit have %d bytes; write at most %d together", path, len(d.Name)-1, crdt.MaxName-1)
 			}
 		})
-		if strings.Contains(limits[i].Later, "sized_by") {
+		if limits[i].MaxRate != (crdt.Rate{}) {
 			r.fail(numbers.Value.pos(), "%s: callers bring the numbers of this limit, so no plan can; leave it out", path)
 		}
 		if usable {

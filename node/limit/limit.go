@@ -36,12 +36,11 @@ type Limit struct {
 	plainUpTo int64 // see Plain
 	*Counts         // of its ID
 	crdt.Definition
-	hash   uint64   // of the name: for segments
-	Keys   []string // what callers call the parts of its key
-	Places []string // where requests carry each: header=X-Org
-	measure
-	AsGiven bool // keys in paths count as they are
-	span         // of its window, if it has one
+	hash    uint64   // of the name: for segments
+	Keys    []string // what callers call the parts of its key
+	Places  []string // where requests carry each: header=X-Org
+	AsGiven bool     // keys in paths count as they are
+	span             // of its window, if it has one
 
 	Offered crdt.Milli   // by refill on this node's reading, up to Since
 	Since   crdt.Instant // a reading of shown

@@ -125,11 +125,10 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		shown: &g.Refill.Shown[d.Policy],
 	}
 	l.Keys, l.Places = d.KeyNames()
-	l.measure = measureOf(d.Later)
-	if l.most != (crdt.Rate{}) {
-		l.sizes = newSizes(Size{d.Capacity, l.most}, was)
+	if d.MaxRate != (crdt.Rate{}) {
+		l.sizes = newSizes(Size{d.Capacity, d.MaxRate}, was)
 	}
-	if l.Amount == "" && !l.InFlight && l.sizes == nil && l.Exempt == nil && !l.unknown {
+	if l.Amount == "" && !l.InFlight && l.sizes == nil && len(l.Exempt) == 0 && l.Unknown() == "" {
 		l.plainUpTo = l.Capacity.Whole()
 	}
 	l.AsGiven = len(l.Places) > 0 && api.AsGiven(l.Places)

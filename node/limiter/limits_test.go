@@ -140,7 +140,7 @@ func TestASettingOfALaterVersion(t *testing.T) {
 	later, n := quietNode(t, 100, "1/h", 10), quietNode(t, 100, "1/h", 10)
 	bench := later.Find("bench").Definition
 	throttle := bench
-	throttle.Name, throttle.Later = "throttle", "sized_by=caller 10000/s"
+	throttle.Name, throttle.UnknownWords = "throttle", "10000/s"
 	if err := later.Replace([]crdt.Definition{bench, throttle}, 2); err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 func sizedNode(t testing.TB) *Limiter {
 	t.Helper()
 	n := quietNode(t, 1, "1", 100)
-	if err := n.Force([]crdt.Definition{{Name: "throttle", Capacity: 1000 * crdt.Token, MaxBuckets: 100, Later: "sized_by=caller most=100"}}, 2); err != nil {
+	if err := n.Force([]crdt.Definition{{Name: "throttle", Capacity: 1000 * crdt.Token, MaxBuckets: 100, Settings: crdt.Settings{MaxRate: mustRate(t, "100")}}}, 2); err != nil {
 		t.Fatal(err)
 	}
 	return n

@@ -39,7 +39,7 @@ func (r *Replica) Pack(dst []byte, ids []uint32, max, version int) (payload []by
 			continue
 		}
 		n := 0
-		r.batch, n = r.Kinds[kind].Pack(r.batch[:0], r.run, max-(len(dst)-begin)-batchHead)
+		r.batch, n = r.packRun(kind, max-(len(dst)-begin)-batchHead, version)
 		if len(dst) > begin && len(dst)-begin+batchHead+len(r.batch) > max {
 			break // one item alone is larger than what was left
 		}
@@ -52,6 +52,21 @@ func (r *Replica) Pack(dst []byte, ids []uint32, max, version int) (payload []by
 		}
 	}
 	return dst, covered
+}
+
+// versioned is a Collection with items that only some versions can read.
+type versioned interface {
+	// PackFor is Pack for a peer of a gossip.Version. Items that the peer cannot read take no room.
+	PackFor(dst []byte, ids []uint32, max, version int) ([]byte, int)
+}
+
+// packRun packs the leading items of r.run into r.batch.
+func (r *Replica) packRun(kind, max, version int) ([]byte, int) {
+	c := r.Kinds[kind].Collection
+	if v, ok := c.(versioned); ok {
+		return v.PackFor(r.batch[:0], r.run, max, version)
+	}
+	return c.Pack(r.batch[:0], r.run, max)
 }
 
 // Beyond tells whether there are kinds that a node of this version does not know.

@@ -16,7 +16,7 @@ import (
 var later = []struct{ file, from, to string }{
 	{"gossip/protocol/version.go", "const Version = 2", "const Version = 3"},
 	{"gossip/protocol/send.go", "	p.track(d.sentFrame)\n", "	if p.version > 0 && !d.stream {\n		d.section(99, []byte(\"a new section\"))\n	}\n	p.track(d.sentFrame)\n"},
-	{"node/config/counts.go", "d.Later = \"counts=\" + c.value", "d.Later = \"counts=\" + c.value + \" a_later_setting=on\""},
+	{"node/config/counts.go", "d.Amount = c.value", "d.Amount, d.UnknownWords = c.value, \"a_later_setting=on\""},
 }
 
 // laterBinary builds openclaw-edge with a new section in frames and a new setting.

@@ -31,7 +31,8 @@ func TestNewSettingsTravelAsWords(t *testing.T) {
 	} {
 		d := quota
 		change(&d)
-		window, later := d.encodeLater()
+		d.Normalize()
+		window, later := d.Window.fixed(), d.text()
 		if later != words || window >= windows {
 			t.Errorf("%q: window %d and %q travel", words, window, later)
 		}

@@ -1,0 +1,168 @@
+package crdt
+
+import (
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// In the text format, which all releases read, a definition ends with up to 64 bytes of words, in this order:
+//
+//	plan                            Settings.PlanEntry; no other word of Settings may accompany it
+//	in_flight                       Settings.InFlight
+//	counts=tokens                   Settings.Amount
+//	…                               Settings.UnknownWords
+//	sized_by=caller most=100        Settings.MaxRate
+//	exempt=10.0.0.0/8,::/64         Settings.Exempt
+//	window=5h, or starts=17         a Window that the first release does not have
+//	warn_at=90,95                   WarnMore
+//
+// A node passes on words that it does not know, and answers 501 for the limit. Definition.Later shows the words of Settings to Go programs.
+// The format is frozen: new settings get a tag in settags.go.
+const (
+	maxWords = 64 // bytes
+	planWord = "plan"
+)
+
+// Normalize makes Settings and the deprecated field Later agree. If Later was assigned since the last call it replaces Settings; otherwise it
+// follows them. NewSet normalizes its copy of each definition.
+func (d *Definition) Normalize() {
+	switch parsed := parseWords(d.Later); {
+	case d.Later != d.normalized:
+		d.Settings = parsed
+	case !d.sameKnown(parsed): // equivalent words keep their spelling, and so the set keeps its hash
+		d.Later = d.words()
+	}
+	d.normalized = d.Later
+}
+
+// words returns the settings as text. parseWords is the reverse.
+func (s *Settings) words() string {
+	var words []string
+	if s.PlanEntry {
+		words = append(words, planWord)
+	}
+	if s.InFlight {
+		words = append(words, "in_flight")
+	}
+	if s.Amount != "" {
+		words = append(words, "counts="+s.Amount)
+	}
+	if s.UnknownWords != "" {
+		words = append(words, s.UnknownWords)
+	}
+	if s.MaxRate != (Rate{}) {
+		words = append(words, "sized_by=caller most="+s.MaxRate.String())
+	}
+	if len(s.Exempt) > 0 {
+		nets := make([]string, len(s.Exempt))
+		for i, net := range s.Exempt {
+			nets[i] = net.String()
+		}
+		words = append(words, "exempt="+strings.Join(nets, ","))
+	}
+	return strings.Join(words, " ")
+}
+
+func parseWords(text string) (s Settings) {
+	if text == planWord {
+		return Settings{PlanEntry: true}
+	}
+	var unknown []string
+	for word := range strings.FieldsSeq(text) {
+		var err error
+		switch name, value, _ := strings.Cut(word, "="); {
+		case name == "counts" && value != "":
+			s.Amount = value
+		case word == "in_flight":
+			s.InFlight = true
+		case word == "sized_by=caller": // implied by most
+		case name == "most":
+			s.MaxRate, err = ParseRate(value)
+		case name == "exempt":
+			s.Exempt, err = parseNetworks(value)
+		default:
+			unknown = append(unknown, word)
+		}
+		if err != nil {
+			unknown = append(unknown, word)
+		}
+	}
+	s.UnknownWords = strings.Join(unknown, " ")
+	return s
+}
+
+func parseNetworks(text string) (nets []netip.Prefix, err error) {
+	for part := range strings.SplitSeq(text, ",") {
+		net, err := netip.ParsePrefix(part)
+		if err != nil {
+			return nil, err
+		}
+		nets = append(nets, net)
+	}
+	return nets, nil
+}
+
+// text returns all words of a normalized definition.
+func (d *Definition) text() string {
+	var words []string
+	if d.Later != "" {
+		words = append(words, d.Later)
+	}
+	switch {
+	case d.Window.Length() > 0:
+		words = append(words, "window="+d.Window.String())
+	case d.Window.Starts() > 0:
+		words = append(words, "starts="+strconv.Itoa(d.Window.Starts()))
+	}
+	for i, share := range d.WarnMore {
+		if i == 0 {
+			words = append(words, "warn_at="+strconv.Itoa(int(share)))
+		} else {
+			words[len(words)-1] += "," + strconv.Itoa(int(share))
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// setText is the reverse of text, and leaves the rest to Normalize. If text would not return the same words, a later version wrote them: then the
+// window and the warnings count as unknown words, so that the set keeps its bytes.
+func (d *Definition) setText(text string) {
+	read, rest := *d, []string(nil)
+	for word := range strings.SplitSeq(text, " ") {
+		switch name, value, _ := strings.Cut(word, "="); name {
+		case "window":
+			read.Window, _ = ParseWindow(value)
+		case "starts":
+			read.Window = parseStarts(value)
+		case "warn_at":
+			for share := range strings.SplitSeq(value, ",") {
+				n, _ := strconv.ParseUint(share, 10, 8)
+				read.WarnMore = append(read.WarnMore, uint8(n))
+			}
+		default:
+			rest = append(rest, word)
+		}
+	}
+	read.Later = strings.Join(rest, " ")
+	asWritten := read.Window.fixed() == d.Window && read.text() == text
+	if d.Later = text; asWritten && read.warnsInOrder() && (d.Rate == Rate{} || read.Window == NoWindow) {
+		*d = read
+	}
+}
+
+// fitText reports whether the text format can hold the normalized definitions. Before it gives up, it rewrites their words in the standard
+// spelling: a receiver of the tagged format knows no other, and has to reach the same result.
+func fitText(defs []Definition) bool {
+	tooLarge := func(d Definition) bool { return len(d.unknownFields) > 0 || len(d.text()) > maxWords }
+	if !slices.ContainsFunc(defs, tooLarge) {
+		return true
+	}
+	for i := range defs {
+		d := &defs[i]
+		d.Later = d.words()
+		d.normalized = d.Later
+	}
+	return !slices.ContainsFunc(defs, tooLarge)
+}

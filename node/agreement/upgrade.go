@@ -1,0 +1,149 @@
+package agreement
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+)
+
+// Older nodes cannot read a set in the tagged format, and one that receives such a set stops being ready. So:
+//
+//   - A tagged set is never sent to an older node.
+//   - A reload that would introduce the format is rejected until all members are known to read it.
+//   - A node that starts with a tagged file withholds it from all peers until it knows the members. If some are older, it applies the cluster's
+//     limits instead, and its file once they are upgraded or gone.
+
+const (
+	reviewEvery = time.Second
+	// maxReviews is how long a starting node waits for silent members to announce their version. A member that is down must not keep
+	// a restarted cluster from agreeing on its limits.
+	maxReviews = 10
+)
+
+// upgrade is the state of these rules.
+type upgrade struct {
+	withheld atomic.Bool // the node started with a tagged file, and the cluster is not known to read it
+	cluster  *crdt.Set   // the newest set that peers sent meanwhile
+	reviews  int         // since the first sync
+	reported string      // the older members that the log named last
+}
+
+// ForPeer returns the set to send to a peer of a gossip version, or nil if there is none.
+func (a *Agreement) ForPeer(version int) *crdt.Set {
+	set := a.Newest()
+	if set.Tagged() && (version < crdt.TaggedSince || a.upgrade.withheld.Load()) {
+		return nil
+	}
+	return set
+}
+
+// unfit returns the members that cannot read the tagged format, and those whose version is unknown.
+func unfit(v *gossip.View) (older, silent []string) {
+	for _, m := range v.Members {
+		switch {
+		case m.Version >= crdt.TaggedSince || m.Node == v.Self:
+		case m.Version == 0 && m.HeardAt.IsZero():
+			silent = append(silent, m.Node)
+		default:
+			older = append(older, m.Node)
+		}
+	}
+	return older, silent
+}
+
+// checkMembers rejects a file that would introduce the tagged format too early. Caller holds mu.
+func (a *Agreement) checkMembers(file *crdt.Set) error {
+	if !file.Tagged() || a.InForce().Tagged() && !a.upgrade.withheld.Load() {
+		return nil
+	}
+	older, silent := unfit(a.View())
+	var todo []string
+	if len(older) > 0 {
+		todo = append(todo, "upgrade "+strings.Join(older, ", "))
+	}
+	if len(silent) > 0 {
+		todo = append(todo, "start or forget "+strings.Join(silent, ", ")+" (version unknown)")
+	}
+	if todo == nil {
+		return nil
+	}
+	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf(
+		"older nodes cannot read these limits, as one has more than 64 bytes of exempt, counts, sized_by, window and warn_at: %s, then reload", strings.Join(todo, " and "))}
+}
+
+// heard notes a set that a peer sent. Caller holds mu.
+func (a *Agreement) heard(set *crdt.Set) {
+	switch u := &a.upgrade; {
+	case !u.withheld.Load():
+	case set.Tagged(): // the cluster uses the format already
+		a.publishFile()
+	default:
+		if u.cluster == nil || set.Newer(u.cluster) {
+			u.cluster = set
+		}
+		a.decideOnFile()
+	}
+}
+
+// reviewMembers reacts to members that were upgraded, have joined or have left.
+func (a *Agreement) reviewMembers() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case a.upgrade.withheld.Load():
+		if a.View().Phase == gossip.Synced {
+			a.upgrade.reviews++
+		}
+		a.decideOnFile()
+	case a.InForce().Tagged():
+		older, _ := unfit(a.View())
+		a.report(older, "older nodes cannot read the cluster's limits: they apply their own, and what they count is not shared; upgrade them")
+	}
+}
+
+// decideOnFile publishes the withheld file, gives way to the cluster's limits, or waits. Caller holds mu.
+func (a *Agreement) decideOnFile() {
+	u, v := &a.upgrade, a.View()
+	switch older, silent := unfit(v); {
+	case len(older) > 0:
+		a.report(older, "older nodes cannot read the limits of this node's file: it applies the cluster's limits until they are upgraded")
+		if u.cluster != nil && a.InForce().Tagged() {
+			a.adopt(u.cluster)
+		}
+	case v.Phase == gossip.Synced && (len(silent) == 0 || u.reviews > maxReviews):
+		a.publishFile()
+	}
+}
+
+// publishFile lets the file compete with the cluster's limits, as any other file does at startup. Caller holds mu.
+func (a *Agreement) publishFile() {
+	if a.file.Newer(a.InForce()) {
+		if err := a.apply(a.file); err != nil {
+			a.Log.Error("the limits of this node's file cannot be applied", "err", err)
+		}
+	}
+	a.stopWithholding()
+}
+
+// stopWithholding ends the wait of a starting node. Caller holds mu.
+func (a *Agreement) stopWithholding() {
+	if u := &a.upgrade; u.withheld.Swap(false) {
+		u.cluster, u.reported = nil, ""
+		a.changed.Store(true)
+	}
+}
+
+// report logs a warning when the list of older members has changed. Caller holds mu.
+func (a *Agreement) report(older []string, message string) {
+	names := strings.Join(older, ",")
+	if names != "" && names != a.upgrade.reported {
+		a.Log.Warn(message, "nodes", names)
+	}
+	a.upgrade.reported = names
+}

@@ -1,0 +1,112 @@
+package agreement
+
+import (
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+)
+
+// member is a node with one peer, edge-2.
+type member struct {
+	*Agreement
+	inForce *crdt.Set
+	view    gossip.View
+}
+
+var (
+	olderPeer  = gossip.Member{Node: "edge-2", Version: crdt.TaggedSince - 1}
+	firstPeer  = gossip.Member{Node: "edge-2", HeardAt: time.Unix(1, 0)}
+	silentPeer = gossip.Member{Node: "edge-2"}
+	newPeer    = gossip.Member{Node: "edge-2", Version: crdt.TaggedSince}
+)
+
+func start(file *crdt.Set, peer gossip.Member) *member {
+	m := &member{inForce: file, view: gossip.View{Self: "edge-1", Phase: gossip.Synced, Members: []gossip.Member{peer, {Node: "edge-1"}}}}
+	m.Agreement = New(Config{
+		Apply:   func(set *crdt.Set) error { m.inForce = set; return nil },
+		InForce: func() *crdt.Set { return m.inForce },
+		View:    func() *gossip.View { return &m.view },
+		Log:     slog.New(slog.DiscardHandler),
+	}, file)
+	return m
+}
+
+// setWith returns a set with so many exempt networks. Ten need the tagged format.
+func setWith(t *testing.T, version uint64, networks int) *crdt.Set {
+	t.Helper()
+	exempt := slices.Repeat([]netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, networks)
+	set, err := crdt.NewSet(0, version, []crdt.Definition{{Name: "a", Capacity: crdt.Token, Window: crdt.Day, MaxBuckets: 1, Settings: crdt.Settings{Exempt: exempt}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return set
+}
+
+func TestATaggedReloadNeedsUpgradedMembers(t *testing.T) {
+	for _, peer := range []gossip.Member{olderPeer, firstPeer, silentPeer} {
+		m := start(setWith(t, 1, 1), peer)
+		for _, force := range []bool{false, true} {
+			if err := m.Replace(setWith(t, 2, 10).Limits, 2, force); err == nil || !strings.Contains(err.Error(), "edge-2") || m.inForce.Tagged() {
+				t.Errorf("%+v, force %v: %v", peer, force, err)
+			}
+		}
+		m.view.Members[0] = newPeer
+		if err := m.Replace(setWith(t, 2, 10).Limits, 2, false); err != nil || m.ForPeer(crdt.TaggedSince) == nil || m.ForPeer(olderPeer.Version) != nil {
+			t.Errorf("after the upgrade: %v, or the set goes to the wrong peers", err)
+		}
+		m.view.Members[0] = peer
+		if err := m.Replace(setWith(t, 3, 11).Limits, 3, false); err != nil {
+			t.Errorf("the format is in use already: %v", err)
+		}
+	}
+}
+
+func TestATaggedFileWaitsForOlderMembers(t *testing.T) {
+	file, cluster := setWith(t, 2, 10), setWith(t, 1, 1)
+	m := start(file, olderPeer)
+	for range 2 * maxReviews {
+		m.reviewMembers()
+	}
+	if m.ForPeer(crdt.TaggedSince) != nil {
+		t.Error("the file is sent to upgraded peers")
+	}
+	if m.Follow(cluster); m.inForce != cluster {
+		t.Error("the cluster's limits are not in force")
+	}
+	m.view.Members[0] = newPeer
+	m.Changed()
+	if m.reviewMembers(); m.ForPeer(crdt.TaggedSince) != file || !m.Changed() {
+		t.Error("the file is not published after the upgrade")
+	}
+}
+
+func TestATaggedFileWaitsBrieflyForSilentMembers(t *testing.T) {
+	file := setWith(t, 2, 10)
+	m := start(file, silentPeer)
+	m.Follow(setWith(t, 1, 1))
+	for range maxReviews {
+		if m.reviewMembers(); m.inForce != file || m.ForPeer(crdt.TaggedSince) != nil {
+			t.Fatal("the file was replaced or published")
+		}
+	}
+	if m.reviewMembers(); m.ForPeer(crdt.TaggedSince) != file {
+		t.Error("the file is not published")
+	}
+}
+
+func TestAnOlderMemberDoesNotRevertATaggedCluster(t *testing.T) {
+	file := setWith(t, 2, 10)
+	m := start(file, olderPeer)
+	for _, set := range []*crdt.Set{setWith(t, 1, 1), setWith(t, 2, 10), setWith(t, 1, 1)} {
+		m.Follow(set)
+	}
+	if m.inForce.Edition != file.Edition || m.ForPeer(crdt.TaggedSince) == nil {
+		t.Errorf("version %d is in force, or it is withheld", m.inForce.Edition.Version())
+	}
+}
