@@ -10,15 +10,13 @@ import (
 type knownFault string
 
 const (
-	warningsIgnoreTopUps     knownFault = "warn_at ignores top-ups in the capacity"
-	topUpNeedsFreeBucket     knownFault = "a top-up is rejected at max_buckets"
-	renewalStaysInOldWindow  knownFault = "a renewal after the end of a window is settled against the old window"
-	planAppliesOnNextUse     knownFault = "a bucket that refills follows its customer's plan only from its next use on each node"
-	smallPlanDropsDebt       knownFault = "a debt is forgiven if the customer's plan is smaller than the limit"
-	restartIgnoresPlans      knownFault = "a node that starts refills and caps buckets by the limit's size instead of the plan's"
-	restartDropsBuckets      knownFault = "a node that starts at max_buckets drops buckets that are in use"
-	settingsLimitedTo64Bytes knownFault = "counts, sized_by, exempt and warn_at together do not fit into a definition"
-	amountNameNotStored      knownFault = "a reservation does not store the name of its amount, so a restart loses a name that the config no longer has"
+	warningsIgnoreTopUps    knownFault = "warn_at ignores top-ups in the capacity"
+	topUpNeedsFreeBucket    knownFault = "a top-up is rejected at max_buckets"
+	renewalStaysInOldWindow knownFault = "a renewal after the end of a window is settled against the old window"
+	planAppliesOnNextUse    knownFault = "a bucket that refills follows its customer's plan only from its next use on each node"
+	smallPlanDropsDebt      knownFault = "a debt is forgiven if the customer's plan is smaller than the limit"
+	restartIgnoresPlans     knownFault = "a node that starts refills and caps buckets by the limit's size instead of the plan's"
+	restartDropsBuckets     knownFault = "a node that starts at max_buckets drops buckets that are in use"
 )
 
 // exclusions lists the faults that are not fixed yet. After a fix, delete the entry, its constant and the code that refers to it.
@@ -30,20 +28,9 @@ var exclusions = []knownFault{
 	smallPlanDropsDebt,
 	restartIgnoresPlans,
 	restartDropsBuckets,
-	settingsLimitedTo64Bytes,
-	amountNameNotStored,
 }
 
 func excluded(fault knownFault) bool { return slices.Contains(exclusions, fault) }
-
-// excludeFromConfig removes the combinations of settings with which a node does not start.
-func excludeFromConfig(c model.Config) {
-	for i, l := range c.Limits {
-		if excluded(settingsLimitedTo64Bytes) && l.Sized && l.Exempt != nil && l.Counts != "" && len(l.WarnAt) > 1 {
-			c.Limits[i].WarnAt = l.WarnAt[:1]
-		}
-	}
-}
 
 // excludeBetweenSteps works around the faults that any operation can trigger.
 func (w *world) excludeBetweenSteps() {
@@ -63,15 +50,8 @@ func (w *world) excludeBetweenSteps() {
 	}
 }
 
-// excludesSettlement reports whether a reservation can be neither settled nor renewed correctly.
-func (w *world) excludesSettlement(r model.Reservation) bool {
-	renamed := func(p model.Part) bool { return p.Limit.Counts != w.model.Config.Limit(p.Limit.Name).Counts }
-	return excluded(amountNameNotStored) && w.restarted && slices.ContainsFunc(r.Parts, renamed)
-}
-
 // excludeAtStart works around the faults of a node that loads its buckets.
 func (w *world) excludeAtStart() {
-	w.restarted = true
 	for _, b := range w.model.Buckets() {
 		l := w.model.Config.Limit(b.Limit)
 		planned := w.hadPlan[b] || l.PerMinute > 0 && !l.Sized && w.model.SizeOf(b) != l.Size

@@ -160,9 +160,6 @@ func settle(w *world, g *generator) {
 	}
 	i, used, params := w.pickReservation(g)
 	id := w.model.Reservations[i].ID
-	if w.excludesSettlement(w.model.Reservations[i]) {
-		return
-	}
 	for range pick(g, 1, 1, 1, 2) { // a repeated settlement counts once
 		if g.percent(50) {
 			w.decodeOK(w.send("POST", "/v1/settle/"+id+query(params), ""), new(any))
@@ -180,7 +177,7 @@ func renew(w *world, g *generator) {
 	i, used, params := w.pickReservation(g)
 	old, ttl := w.model.Reservations[i], g.ttl()
 	params = append(params, "ttl="+ttl.String())
-	if w.excludesSettlement(old) || slices.ContainsFunc(old.Parts, w.model.WindowEnded) && excluded(renewalStaysInOldWindow) {
+	if slices.ContainsFunc(old.Parts, w.model.WindowEnded) && excluded(renewalStaysInOldWindow) {
 		return
 	}
 	var renewed api.Renewed
@@ -287,7 +284,6 @@ func readUsage(w *world, g *generator) {
 func reload(w *world, g *generator) {
 	before, cfg := configYAML(w.model.Config), w.model.Config.Clone()
 	g.editConfig(&cfg)
-	excludeFromConfig(cfg)
 	if configYAML(cfg) == before {
 		return
 	}

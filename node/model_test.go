@@ -82,7 +82,6 @@ type step struct {
 func newHistory(seed uint64, nodes int) history {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(nodes)))}
 	g.config, g.callers = g.newConfig(), g.newCallers()
-	excludeFromConfig(g.config)
 	// A month and a week end on 1 February 2027: at these hours in UTC, Berlin and Tokyo.
 	boundary := time.Date(2027, 2, 1, pick(g, 0, 0, -1, -9), 0, 0, 0, time.UTC)
 	h := history{nodes: nodes, generator: *g, config: g.config, start: boundary.Add(-time.Duration(10+g.IntN(80)) * time.Second)}
@@ -168,8 +167,7 @@ type world struct {
 	at      int // the node that gets the current operation
 	version int // of the config
 
-	hadPlan   map[*model.Bucket]bool // see planAppliesOnNextUse and restartIgnoresPlans
-	restarted bool                   // see amountNameNotStored
+	hadPlan map[*model.Bucket]bool // see planAppliesOnNextUse and restartIgnoresPlans
 
 	history          []string
 	reservationNames []string // pairs of an id and its short name in reports

@@ -26,11 +26,10 @@ func TestRunningCallsSurviveAChangeOfTheirGroup(t *testing.T) {
 		"smaller":        reservedLimits + "groups: {chat: [requests, tokens]}",
 		"gone":           reservedLimits,
 		"amount renamed": strings.Replace(before, "counts: usd", "counts: cents", 1),
+		"names swapped":  strings.NewReplacer("counts: usd", "counts: tokens", "counts: tokens", "counts: usd").Replace(before),
+		"counts removed": strings.Replace(before, ", counts: usd", "", 1),
 	} {
 		for _, restart := range []bool{false, true} {
-			if restart && name == "amount renamed" {
-				continue // the old name is not stored
-			}
 			c := withFile(t, testConfig(t), "version: 1\n"+before)
 			n, at, stop := nodetest.Start(t, c, New)
 			f := &frontEnds{running: running{Node: n, http: at.HTTP}, t: t}

@@ -89,6 +89,15 @@ func (r *reloader) now(cause string, force bool) (api.Reloaded, error) {
 	return r.reload(cause, force)
 }
 
+// onRequest is POST /-/reload.
+func (r *reloader) onRequest(force bool) (api.Reloaded, error) {
+	done, err := r.now("POST /-/reload", force)
+	if err == nil {
+		done.Warnings = api.LinesOf(r.node.history.TakeWarnings())
+	}
+	return done, err
+}
+
 // changed reloads what is not as it was last read.
 func (r *reloader) changed() {
 	r.mu.Lock()

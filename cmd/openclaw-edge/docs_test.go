@@ -198,7 +198,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true
 	}
-	for program, commands := range map[string][]string{"openclaw-testnet": {"run"}, "openclaw-edge": {"take", "topup", "forget", "health", "ratings", "exporter"}} {
+	for program, commands := range map[string][]string{"openclaw-testnet": {"run"}, "openclaw-edge": {"check", "take", "topup", "forget", "health", "ratings", "exporter"}} {
 		binary := process.Command(t, program)
 		for _, command := range commands {
 			help, err := exec.CommandContext(t.Context(), binary, command, "--help").Output()

@@ -64,6 +64,7 @@ var layers = map[string][]string{
 	"node/internal/account":  {"crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limiter", "node/plan", "node/reserve"},
 	"node/internal/dropped":  {},
 	"node/internal/durable":  {"crdt/...", "gossip", "node/api", "node/refill", "node/replica"},
+	"node/internal/history":  {"crdt", "node/config", "persist/datafile"},
 	"node/internal/model":    {},
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},

@@ -46,7 +46,8 @@ type flags struct {
 type (
 	runCmd   struct{}
 	checkCmd struct {
-		File string `arg:"" help:"The file to check."`
+		File    string `arg:"" help:"The file to check."`
+		Against string `placeholder:"OLD" help:"Also warn of changes since this file that reset or orphan customer data."`
 	}
 	versionCmd struct{}
 )
@@ -108,7 +109,7 @@ func start(args []string) int {
 	}
 	switch c := command.Struct.(type) {
 	case *checkCmd:
-		err = check(c.File)
+		err = check(c.File, c.Against)
 	case *versionCmd:
 		fmt.Println("openclaw-edge", node.Version())
 	default:
@@ -133,7 +134,8 @@ func nearest(args []string) string {
 	return api.Nearest(args[0], names)
 }
 
-func check(file string) error {
+// check validates a config file as a starting node does, and compares it with the file against, if that is given.
+func check(file, against string) error {
 	c, warnings, err := config.Read(file)
 	for _, w := range warnings {
 		fmt.Fprintln(os.Stderr, w)
@@ -143,6 +145,20 @@ func check(file string) error {
 	}
 	if err != nil {
 		return err
+	}
+	verdict := "good"
+	if against != "" {
+		old, err := config.ReadLimits(against)
+		if err != nil {
+			return fmt.Errorf("--against: %w", err)
+		}
+		warnings := config.DataWarnings(old, c.Limits)
+		for _, w := range warnings {
+			fmt.Printf("%s: warning: %s\n", file, w)
+		}
+		if len(warnings) > 0 {
+			verdict = "valid, with " + ctl.Plural(len(warnings), "warning") + " about customer data"
+		}
 	}
 	limits, plans := 0, map[string]bool{}
 	for i := range c.Limits {
@@ -156,6 +172,6 @@ func check(file string) error {
 	if len(plans) > 0 {
 		holds += ", " + ctl.Plural(len(plans), "plan")
 	}
-	fmt.Printf("%s: good; %s, version %d\n", file, holds, c.LimitsVersion)
+	fmt.Printf("%s: %s; %s, version %d\n", file, verdict, holds, c.LimitsVersion)
 	return nil
 }

@@ -215,5 +215,6 @@ type TopKey struct {
 type Reloaded struct {
 	Reloaded bool   `json:"reloaded"`
 	Version  uint64 `json:"version"`
-	Restart  bool   `json:"restart,omitempty"` // something else has changed, for which the node must start again
+	Restart  bool   `json:"restart,omitempty"`  // something else has changed, for which the node must start again
+	Warnings Lines  `json:"warnings,omitempty"` // how the last change of the limits affects customer data
 }

@@ -1,11 +1,12 @@
 // Package config reads what flags, environment and file say about a node. Each mistake gets its line, its column, and what to
 // write in its place.
 //
-//	config.go   all settings, and their defaults
-//	schema.go   what a file may say
-//	yaml.go     how a file is read
-//	lenient.go  settings whose mistakes are warnings
-//	file.go     the file as a whole. Each section has a file of its own
+//	config.go        all settings, and their defaults
+//	schema.go        what a file may say
+//	yaml.go          how a file is read
+//	lenient.go       settings whose mistakes are warnings
+//	datawarnings.go  which changes of the limits affect customer data
+//	file.go          the file as a whole. Each section has a file of its own
 package config
 
 import (

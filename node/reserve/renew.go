@@ -49,7 +49,8 @@ func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.
 		if to := r.partID(next, group, p.limit); r.byID[to] == nil || !r.byID[to].Known() {
 			e := p.rec.Estimate
 			e.Node, e.Cost = r.Node, max(1, e.Cost-p.used)
-			r.begin(to, now, most, e).limit = p.reservedOn
+			rec := r.begin(to, now, most, e)
+			rec.limit, rec.fresh = p.reservedOn, true
 			if !e.Apart {
 				r.Takes.Adjust(e.Limit, e.Key, e.Cost)
 			}

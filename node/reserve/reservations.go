@@ -99,6 +99,7 @@ type reservation struct {
 	charged bool // of what is dirty, the bucket bears more
 	queued  bool
 	linked  bool // into its family
+	fresh   bool // this node learned of it when it was made, so limit is the one that it was made on
 
 	sibling *reservation   // the next one of its family
 	limit   *limiter.Limit // as it was when this node learned of the reservation; nil: it was not in force
@@ -130,6 +131,9 @@ type Config struct {
 
 	// Confirm calls ConfirmLack on another member; nil: members cannot be asked.
 	Confirm func(ctx context.Context, member gossip.Member, id string) error
+
+	// CountedAt returns the Amount and InFlight that a limit may have had in a Unix second, if they have changed since. It may be nil.
+	CountedAt func(limit string, second int64) []crdt.Settings
 }
 
 // New makes an empty table.
@@ -292,7 +296,7 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 		r.shares.count(rec, state == reservationOpen)
 	}
 	if rec.Known() && !rec.linked {
-		r.link(rec)
+		r.link(rec, now)
 	}
 	r.states[rec.state]--
 	r.states[state]++

@@ -113,11 +113,7 @@ func (r *Reservations) parts(id string, now int64, used func(l *limiter.Limit) (
 	}
 	for i := range parts {
 		p := &parts[i]
-		if group != "" && (p.reservedOn == nil || !hasPart(group, p.reservedOn)) {
-			p.used = p.rec.Cost // this process never knew the name of its amount, so the estimate stands
-			continue
-		}
-		if p.used, err = used(p.reservedOn); err != nil {
+		if err := p.readUsed(r.candidates(p, group), used); err != nil {
 			return nil, err
 		}
 		if p.used < 0 || p.used > crdt.MaxUsed {
@@ -125,6 +121,36 @@ func (r *Reservations) parts(id string, now int64, used func(l *limiter.Limit) (
 		}
 	}
 	return parts, nil
+}
+
+// candidates returns the versions of its limit on which a part may have been reserved, the most likely first. A stored reservation has only
+// the limit's name and the second in which it was made.
+func (r *Reservations) candidates(p *part, group string) (limits []*limiter.Limit) {
+	if p.reservedOn != nil && p.rec != nil && p.rec.Known() && !p.rec.fresh && r.CountedAt != nil {
+		for _, s := range r.CountedAt(p.rec.Limit, p.rec.made()) {
+			former := *p.reservedOn
+			former.Amount, former.InFlight = s.Amount, s.InFlight
+			limits = append(limits, &former)
+		}
+	}
+	return slices.DeleteFunc(append(limits, p.reservedOn), func(l *limiter.Limit) bool { return group != "" && (l == nil || !hasPart(group, l)) })
+}
+
+// readUsed sets what the part has used, by the first candidate for which the caller has an amount.
+func (p *part) readUsed(candidates []*limiter.Limit, used func(l *limiter.Limit) (int64, error)) (first error) {
+	if len(candidates) == 0 {
+		p.used = p.rec.Cost // this node does not know the name of its amount, so the estimate stands
+		return nil
+	}
+	for _, l := range candidates {
+		tokens, err := used(l)
+		if err == nil {
+			p.used, p.reservedOn = tokens, l
+			return nil
+		}
+		first = cmp.Or(first, err)
+	}
+	return first
 }
 
 // partAt returns the part with this id. current is its limit in force, if the caller knows it.

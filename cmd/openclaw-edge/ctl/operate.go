@@ -84,7 +84,8 @@ type reloadCmd struct {
 
 func (*reloadCmd) Help() string {
 	return `Reads the limits of the node's config file again. A file with a mistake changes nothing, and the error
-names line and column. A set of a higher version than the cluster's comes into force everywhere.`
+names line and column. A set of a higher version than the cluster's comes into force everywhere.
+A change that resets or orphans customer data prints a warning; check NEW --against OLD shows it beforehand.`
 }
 
 func (c *reloadCmd) Run(s *session) error {
@@ -93,6 +94,9 @@ func (c *reloadCmd) Run(s *session) error {
 		return err
 	}
 	s.say("reloaded: the file's limits have version %d", body.Version)
+	for _, warning := range body.Warnings.List() {
+		s.say("warning: %s", warning)
+	}
 	if body.Restart {
 		s.say("something other than limits, gossip keys and Envoy's rules has changed: restart the node to apply it")
 	}

@@ -1,0 +1,122 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+const listOrphans = "List them with `openclaw-edge plan list --orphaned`, and remove them with `openclaw-edge plan remove`"
+
+// DataWarnings compares two versions of the limits. It returns one message for each change that resets customer data, changes its meaning, or
+// leaves it without a limit, key or plan to apply to. The definitions must be normalized, as those of Parse and of a crdt.Set are.
+func DataWarnings(before, after []crdt.Definition) (warnings []string) {
+	was, now := catalogOf(before), catalogOf(after)
+	for _, old := range was.limits {
+		i, kept := slices.BinarySearchFunc(now.limits, old, byName)
+		if !kept {
+			warnings = append(warnings, fmt.Sprintf("limit %s is removed or renamed: its usage, top-ups and overrides stop applying, and a limit with another name starts unused", old.Name))
+			continue
+		}
+		for _, change := range changesOf(old, now.limits[i]) {
+			warnings = append(warnings, fmt.Sprintf("limit %s: %s", old.Name, change))
+		}
+	}
+	for _, key := range was.keys {
+		if !slices.ContainsFunc(now.keys, func(name string) bool { return strings.EqualFold(name, key) }) {
+			warnings = append(warnings, fmt.Sprintf("no limit is keyed by %s any more: plans, blocks and overrides of %[1]s=... stop applying. %s", key, listOrphans))
+		}
+	}
+	for _, plan := range was.plans {
+		if !slices.Contains(now.plans, plan) {
+			warnings = append(warnings, fmt.Sprintf("plan %s is removed or renamed: its customers get the default limits. %s", plan, listOrphans))
+		}
+	}
+	return warnings
+}
+
+// catalog has everything that customer data can refer to, sorted by name.
+type catalog struct {
+	limits      []*crdt.Definition
+	keys, plans []string
+}
+
+func catalogOf(defs []crdt.Definition) (c catalog) {
+	for i := range defs {
+		d := &defs[i]
+		if _, plan, ok := d.OfPlan(); ok {
+			c.plans = append(c.plans, plan)
+			continue
+		}
+		keys, _ := d.KeyNames()
+		c.limits, c.keys = append(c.limits, d), append(c.keys, keys...)
+	}
+	slices.SortFunc(c.limits, byName)
+	slices.Sort(c.keys)
+	slices.Sort(c.plans)
+	c.keys, c.plans = slices.Compact(c.keys), slices.Compact(c.plans)
+	return c
+}
+
+func byName(a, b *crdt.Definition) int { return strings.Compare(a.Name, b.Name) }
+
+// changesOf describes the changes of one limit that affect its data.
+func changesOf(old, next *crdt.Definition) (changes []string) {
+	compare := func(setting string, of func(*crdt.Definition) string, effect string) {
+		if from, to := of(old), of(next); from != to {
+			changes = append(changes, fmt.Sprintf("%s changes from %s to %s: %s", setting, from, to, effect))
+		}
+	}
+	if !sameKeyValues(old, next) {
+		compare("key", keyOf, "usage, top-ups, plans, blocks and overrides stay with the old values, so a customer whose value changes starts without them")
+	}
+	if old.Unknown() != "" || next.Unknown() != "" { // not enforced, and its other settings may mean anything
+		return changes
+	}
+	switch {
+	case kindOf(old) != kindOf(next):
+		compare("type", kindOf, "usage and top-ups do not carry over")
+		return changes
+	case old.Window != crdt.NoWindow:
+		compare("window", windowOf, "usage and top-ups are reset, unless both windows began at the same moment")
+	case !old.InFlight:
+		compare("on_partition", func(d *crdt.Definition) string { return d.Policy.String() }, "usage is reset")
+	}
+	compare("counts", func(d *crdt.Definition) string { return cmp.Or(d.Amount, "requests") }, "usage, top-ups and overrides are not converted to the new unit")
+	return changes
+}
+
+// sameKeyValues reports whether both limits derive the same bucket keys from a request, whatever the parts are called.
+func sameKeyValues(old, next *crdt.Definition) bool {
+	_, oldPlaces := old.KeyNames()
+	_, places := next.KeyNames()
+	return slices.EqualFunc(oldPlaces, places, strings.EqualFold)
+}
+
+func keyOf(d *crdt.Definition) string { return cmp.Or(d.Key, "none") }
+
+func kindOf(d *crdt.Definition) string {
+	switch {
+	case d.InFlight:
+		return "concurrency limit"
+	case d.Window != crdt.NoWindow:
+		return "quota"
+	case d.MaxRate != crdt.Rate{}:
+		return "caller-sized limit"
+	}
+	return "refilling limit"
+}
+
+func windowOf(d *crdt.Definition) string {
+	text := d.Window.String()
+	if day := d.Window.Starts(); day > 0 {
+		text += fmt.Sprintf(" (starts %d)", day)
+	}
+	if d.Window == crdt.Minute || d.Window == crdt.Lifetime || d.Window.Length() > 0 { // the same in all time zones
+		return text
+	}
+	return text + " in " + cmp.Or(d.Zone, "UTC")
+}

@@ -1,0 +1,125 @@
+// Package history remembers which limits a node applied before, also across restarts. It warns of changes that affect customer data, and
+// knows what a limit counted when a running call was reserved.
+//
+//	history.go  changes of the limits
+//	file.go     what is kept in the data directory
+package history
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/config"
+)
+
+// maxRetired bounds the retired measures. They are not dropped by age, because renewals can keep a call running for any time.
+const maxRetired = 2 * crdt.MaxLimits
+
+// History is safe for concurrent use.
+type History struct {
+	log *slog.Logger
+	now func() time.Time
+
+	saving sync.Mutex // orders the writes of the file; taken before mu
+
+	mu       sync.Mutex // guards what follows
+	path     string     // "": nothing is stored
+	begun    bool
+	current  *crdt.Set // in force
+	recorded *crdt.Set // current, or before Begin the set of the previous run; nil: none
+	retired  []retired // oldest first
+	warnings []string  // of the last change, until TakeWarnings
+}
+
+// retired is what a limit counted before a change.
+type retired struct {
+	Limit    string `json:"limit"`
+	Amount   string `json:"counts,omitempty"`
+	InFlight bool   `json:"in_flight,omitempty"`
+	Until    int64  `json:"until"` // Unix seconds
+}
+
+// New returns an empty History. now must be the clock by which reservations are made.
+func New(log *slog.Logger, now func() time.Time) *History { return &History{log: log, now: now} }
+
+// Applied notes that a set has come into force.
+func (h *History) Applied(set *crdt.Set) { h.update(func() { h.current = set }) }
+
+// Begin compares the set in force with that of the previous run, and from then on each set with the one before it. Call it when the node has
+// caught up: until then it may apply an outdated file that the cluster's limits are about to replace.
+func (h *History) Begin() { h.update(func() { h.begun = true }) }
+
+// update calls change under the lock. If another set is in force then, it logs the warnings and stores the set.
+func (h *History) update(change func()) {
+	h.saving.Lock()
+	defer h.saving.Unlock()
+	h.mu.Lock()
+	change()
+	before, after := h.recorded, h.current
+	if !h.begun || before != nil && before.Same(after) {
+		h.mu.Unlock()
+		return
+	}
+	if before != nil {
+		for i := range before.Limits {
+			h.retired = h.appendRetired(h.retired, &before.Limits[i])
+		}
+		h.retired = slices.Delete(h.retired, 0, max(0, len(h.retired)-maxRetired))
+		h.warnings = config.DataWarnings(before.Limits, after.Limits)
+	}
+	h.recorded = after
+	path, warnings, content := h.path, h.warnings, file{Set: after.Bytes(), Retired: slices.Clone(h.retired)}
+	h.mu.Unlock()
+
+	for _, warning := range warnings {
+		h.log.Warn("config: "+warning, "version", after.Edition.Version(), "previous", before.Edition.Version())
+	}
+	if path == "" {
+		return
+	}
+	if err := content.write(path); err != nil {
+		h.log.Error("the limits in force were not saved; the next start cannot compare its config with them", "file", path, "err", err)
+	}
+}
+
+// appendRetired appends what a former limit counted, unless the current set counts the same. Caller holds mu.
+func (h *History) appendRetired(list []retired, old *crdt.Definition) []retired {
+	if d := h.current.Find(old.Name); old.PlanEntry || d != nil && d.Amount == old.Amount && d.InFlight == old.InFlight {
+		return list
+	}
+	return append(list, retired{Limit: old.Name, Amount: old.Amount, InFlight: old.InFlight, Until: h.now().Unix()})
+}
+
+// TakeWarnings returns the warnings of the last change, once. The file watcher often applies a change just before an operator asks for a reload.
+func (h *History) TakeWarnings() []string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	warnings := h.warnings
+	h.warnings = nil
+	return warnings
+}
+
+// CountedAt returns the Amount and InFlight that a limit had in a Unix second, or nothing if they have not changed since. There are
+// several if they changed within that second, oldest first.
+func (h *History) CountedAt(limit string, second int64) (all []crdt.Settings) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	list := h.retired
+	if !h.begun && h.recorded != nil {
+		if old := h.recorded.Find(limit); old != nil {
+			list = h.appendRetired(slices.Clip(list), old)
+		}
+	}
+	for _, r := range list {
+		if r.Limit != limit || r.Until < second {
+			continue
+		}
+		if all = append(all, crdt.Settings{Amount: r.Amount, InFlight: r.InFlight}); r.Until > second {
+			break
+		}
+	}
+	return all
+}
