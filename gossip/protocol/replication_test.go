@@ -57,6 +57,19 @@ func TestFirstSyncWaitsForEveryChunk(t *testing.T) {
 	})
 }
 
+func TestFirstSyncEndsWhileTheNewNodeSendsMuch(t *testing.T) {
+	withCluster(t, 2, 1, func(_ *testing.T, c *cluster, _ []*testNode) {
+		late, value := c.start("b"), uint64(0)
+		c.until(syncTimeout/2, "it is synced", func() bool {
+			value++
+			for key := range uint32(300) { // several packets in each round
+				late.set(key, value)
+			}
+			return late.View().Phase == Synced
+		})
+	})
+}
+
 // A link that loses some packets is not treated as one that is down.
 func TestSomeLossDelaysLittle(t *testing.T) {
 	withCluster(t, 9, 2, func(t *testing.T, c *cluster, ns []*testNode) {

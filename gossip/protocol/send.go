@@ -65,9 +65,7 @@ func (n *Node) sendRound(p *peer) {
 	n.updateVersion(p)
 	d := n.newFrame(p, 0, maxPacket)
 	n.addRoster(p, d)
-	if p.syncRequest != 0 {
-		d.section(kindSyncRequest, binary.BigEndian.AppendUint64(nil, p.syncRequest))
-	}
+	d.addSyncRequest(p)
 	if p.syncServed() {
 		d.section(kindSyncDone, binary.BigEndian.AppendUint64(nil, p.syncID))
 	}
@@ -78,6 +76,14 @@ func (n *Node) sendRound(p *peer) {
 			return
 		}
 		d = n.newFrame(p, 0, maxPacket)
+		d.addSyncRequest(p)
+	}
+}
+
+// addSyncRequest belongs into every packet of a round: p takes a frame without the request for its end, and would never say that it is served.
+func (d *draft) addSyncRequest(p *peer) {
+	if p.syncRequest != 0 {
+		d.section(kindSyncRequest, binary.BigEndian.AppendUint64(nil, p.syncRequest))
 	}
 }
 
