@@ -2,10 +2,14 @@ package process_test
 
 import (
 	"bytes"
+	"encoding/base64"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -37,7 +41,11 @@ func (b *billing) holders(name string) (places []string) {
 	}
 	if b.kv != nil {
 		for key, pair := range b.kv.Dump() {
-			look("KV "+key, pair.Value)
+			value, err := base64.StdEncoding.DecodeString(string(pair.Value))
+			if err != nil {
+				b.t.Fatalf("KV %s: %v", key, err)
+			}
+			look("KV "+key, value)
 		}
 	}
 	if b.redis != nil {
@@ -69,6 +77,10 @@ func (b *billing) snapshotAll() {
 func TestErasedNameLeavesAllStores(t *testing.T) {
 	t.Parallel()
 	const name = "forget-this-customer"
+	var orgs []string // enough to have segments on every node
+	for i := range 12 {
+		orgs = append(orgs, fmt.Sprint(name, i))
+	}
 	for title, o := range map[string]billingOptions{
 		"disks":        {nodes: 3},
 		"Redis":        {nodes: 3, redis: true},
@@ -81,10 +93,19 @@ func TestErasedNameLeavesAllStores(t *testing.T) {
 			t.Parallel()
 			o.snapshotEvery = 10 * time.Second
 			b := newBilling(t, o)
-			b.write("POST", "/v1/take/quota/"+name, "")
-			b.setUp(name)
+			forAll := func(method, path string) {
+				var writes sync.WaitGroup
+				for _, org := range orgs {
+					writes.Go(func() { b.write(method, fmt.Sprintf(path, org), "") })
+				}
+				writes.Wait()
+			}
+			forAll("POST", "/v1/take/quota/%s")
+			for _, org := range orgs {
+				b.setUp(org)
+			}
 			b.setUp("other")
-			b.hasAll("before the erasure", []string{name})
+			b.hasAll("before the erasure", orgs)
 			b.snapshotAll()
 			for _, n := range b.nodes[1:] {
 				n.Stop()
@@ -92,16 +113,21 @@ func TestErasedNameLeavesAllStores(t *testing.T) {
 			b.nodes[0].Eventually(soon, "takes a snapshot of all segments", b.nodes[0].Snapshot)
 			b.restart(b.nodes[1:]...)
 			whole(b.nodes)
-			b.write("PUT", "/-/plans/org="+name+"?blocked=leaves", "")
-			if len(b.holders(name)) == 0 {
-				t.Fatal("the search does not find the name before the erasure")
+			forAll("PUT", "/-/plans/org=%s?blocked=leaves")
+			before := strings.Join(b.holders(name), "\n")
+			for place, used := range map[string]bool{"snapshots": true, "KV ": o.kv, "Redis ": o.redis && !o.kv} {
+				if used && !strings.Contains(before, place) {
+					t.Fatalf("before the erasure, the search does not find the name in %s", place)
+				}
 			}
 
-			b.write("POST", "/-/erase/org="+name, "")
+			forAll("POST", "/-/erase/org=%s")
 			b.snapshotAll()
-			for deadline := time.Now().Add(4 * time.Minute); o.kv && len(b.holders(name)) > 0 && time.Now().Before(deadline); {
+			began := time.Now()
+			for o.kv && len(b.holders(name)) > 0 && time.Since(began) < 4*time.Minute {
 				time.Sleep(time.Second)
 			}
+			t.Logf("waited %v after the snapshot", time.Since(began).Round(time.Second))
 			if places := b.holders(name); len(places) > 0 {
 				t.Errorf("the name is still in %q", places)
 			}
