@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -235,41 +237,65 @@ plans: {pro: {burst: {capacity: 20, refill_rate: 86400/d}}}`, func(_ *memnet.Net
 	})
 }
 
-func TestAnErasedCustomerIsGoneEverywhere(t *testing.T) {
-	story(t, 3, `limits:
-  - {name: a-quota, key: org, capacity: 100, window: day}
-  - {name: pairs, key: [org, user], capacity: 100, refill_rate: 1/d}
-plans: {pro: {a-quota: 1000}}`, func(_ *memnet.Network, nodes []*operator) {
-		a, b, away := nodes[0], nodes[1], nodes[2]
-		for _, org := range []string{"zebra", "stays"} {
-			a.ok("POST /v1/take/pairs/"+org+"|ann?cost=5", "POST /v1/reserve/a-quota/"+org+"?cost=5&ttl=1h", "POST /v1/topup/a-quota/"+org+"?tokens=5")
-			a.ok("PUT /-/plans/org=" + org + "?plan=pro&blocked=unpaid")
-		}
-		time.Sleep(15 * time.Second)
-		away.stop()
-		b.want("POST /-/erase/org=zebra", `{"customer":"org=zebra","unblocked":true,"nodes":2}`)
-		away.start()
-		time.Sleep(30 * time.Second)
+func TestATopUpRetriedAcrossAPartitionAndMidnightCountsOnce(t *testing.T) {
+	story(t, 3, dailyPlans, func(net *memnet.Network, nodes []*operator) {
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		stopAll(a.life, b.life, c.life)
+		time.Sleep(time.Until(time.Now().Truncate(24 * time.Hour).Add(24*time.Hour - 30*time.Second)))
+		startAll(a.life, b.life, c.life)
+		time.Sleep(5 * time.Second)
+		part(net, true, c.life, a.life, b.life)
+		a.want("POST /v1/topup/quota/ann?tokens=500", "^200", "pay1")
+		a.ok("POST /v1/take/quota/ann?cost=1500")
+		time.Sleep(40 * time.Second)
+		c.want("POST /v1/topup/quota/ann?tokens=500", "^200", "pay1")
+		part(net, false, c.life, a.life, b.life)
+		time.Sleep(20 * time.Second)
 		for _, o := range nodes {
-			o.want("GET /v1/usage?org=zebra&user=ann", `"plan":""}.*"used":0,"reserved":0,"remaining":100,"capacity":100,"refill_rate".*"used":0,`)
-			o.wantUsage("org=stays", 5, 5)
-			found := map[string]bool{}
-			filepath.WalkDir(o.life.cfg.DataDir, func(name string, _ os.DirEntry, _ error) error {
-				text, _ := os.ReadFile(name)
-				for _, org := range []string{"zebra", "stays"} {
-					found[org] = found[org] || strings.Contains(string(text), org)
-				}
-				return nil
-			})
-			if found["zebra"] || !found["stays"] {
-				t.Errorf("%s stores %v", o.life.cfg.Node, found)
-			}
+			o.wantUsage("org=ann&window=previous", 1500, 500)
+			o.wantUsage("org=ann", 0, 0)
 		}
-		b.ok("POST /-/erase/org=zebra", "POST /v1/take/a-quota/zebra?cost=2", "POST /v1/reserve/a-quota/zebra?cost=1&ttl=1h", "POST /v1/topup/a-quota/zebra?tokens=9")
-		time.Sleep(30 * time.Second)
-		a.restart()
-		for _, o := range nodes {
-			o.want("GET /v1/usage?org=zebra", `"used":3,"reserved":1,.*"topped_up":9,`)
+	})
+}
+
+func TestATopUpByTheHashOfAnAPIKey(t *testing.T) {
+	story(t, 1, strings.Replace(dailyPlans, "key: org", "key: {header: Authorization, hash: true}", 1), func(_ *memnet.Network, nodes []*operator) {
+		a, hashOf := nodes[0], func(key string) string { return string(api.AppendHash(nil, key)) }
+		a.ok("PUT /-/plans/authorization=planned?plan=pro", "POST /v1/take/quota?authorization=used&cost=3")
+		for key, used := range map[string]float64{"planned": 0, "used": 3} {
+			a.want("POST /v1/topup/quota?tokens=500&authorization="+hashOf(key), "^200", "one")
+			a.want("POST /v1/topup/quota?tokens=70&authorization="+key, "^200", "two")
+			a.wantUsage("authorization="+key, used, 570)
+			a.ok("DELETE /v1/topup/quota?id=two&authorization=" + hashOf(key))
+			a.wantUsage("authorization="+key, used, 500)
+		}
+	})
+}
+
+func TestATopUpThatIsNotDurableSaysHowToRetry(t *testing.T) {
+	story(t, 1, dailyPlans, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		journal := filepath.Join(a.life.cfg.DataDir, "journal")
+		if err := errors.Join(os.RemoveAll(journal), os.WriteFile(journal, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		_, id, _ := strings.Cut(a.want("POST /v1/topup/quota/ann?tokens=500", "^503.*Idempotency-Key: "), "Idempotency-Key: ")
+		id, _, _ = strings.Cut(id, `"`)
+		if err := os.Remove(journal); err != nil {
+			t.Fatal(err)
+		}
+		a.want("POST /v1/topup/quota/ann?tokens=500", `^200.*"again":true`, id)
+		a.wantUsage("org=ann", 0, 500)
+	})
+}
+
+func TestADowngradeReachesBucketsWithSeveralKeys(t *testing.T) {
+	story(t, 1, strings.Replace(refillingPlans, "key: org", "key: [user, org]", 1), func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		for _, org := range []string{"acme", "a%7Cb", "100%25", strings.Repeat("o", 200)} {
+			keys := "user=" + strings.Repeat("u", 100) + "&org=" + org
+			a.ok("PUT /-/plans/org="+org+"?plan=pro", "POST /v1/take/calls?cost=5000&"+keys, "PUT /-/plans/org="+org+"?plan=trial", "PUT /-/plans/org="+org+"?plan=pro")
+			a.wantUsage(keys, 10, 0)
 		}
 	})
 }

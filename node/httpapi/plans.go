@@ -114,7 +114,19 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 
 // clearCustomer is DELETE /-/plans/{customer}: no plan, no block and no overrides.
 func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	if r.URL.Query().Has("overrides") {
+		return 0, api.Refuse(`this call would remove the plan and the block too: to remove one override, PUT {"overrides":{"LIMIT":null}}`)
+	}
 	return s.change(w, r, rest, account.Change{Plan: new(string), Blocked: new(string), Clear: true})
+}
+
+// noParams rejects any parameter of a destructive call, as the caller may expect it to narrow the effect.
+func noParams(w http.ResponseWriter, r *http.Request) error {
+	p, err := readParams(w, r)
+	if err == nil && len(p) > 0 {
+		err = api.Refuse("%.64s: this call has no parameters, and nothing was changed", p[0].Name)
+	}
+	return err
 }
 
 func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c account.Change) (_ int, err error) {
@@ -142,6 +154,9 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 // erase is POST /-/erase/{customer}.
 func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	key, value, err := s.customerPath(r, rest)
+	if err == nil {
+		err = noParams(w, r)
+	}
 	if err != nil {
 		return 0, err
 	}

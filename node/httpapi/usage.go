@@ -82,7 +82,7 @@ func (s *API) usage(w http.ResponseWriter, r *http.Request, _ string) (int, erro
 }
 
 // usageKey returns the key of the bucket that /v1/usage shows. A value may be given as a request has it, or as responses show it, such as the hash
-// of an API key. An API key can look like a hash too, so a value counts as shown only if that bucket is in use and the other is not.
+// of an API key. An API key can look like a hash too, so a value counts as shown only if the other bucket is not in use, and this one is or has an account.
 func (s *API) usageKey(l *limiter.Limit, p decision.Args, previous bool) (string, error) {
 	values := make([]string, len(l.Keys))
 	for i, name := range l.Keys {
@@ -93,8 +93,12 @@ func (s *API) usageKey(l *limiter.Limit, p decision.Args, previous bool) (string
 		used := s.usedOf(l, key, previous)
 		return used.Used > 0 || used.ToppedUp > 0
 	}
+	isListed := !slices.ContainsFunc(l.Keys, func(name string) bool {
+		c, _ := s.customerOf(name, p.Value(name))
+		return c.Customer != strings.ToLower(name)+"="+p.Value(name)
+	})
 	key, err := l.KeyBy(p.Value)
-	if err != nil || key != shown && !inUse(key) && inUse(shown) {
+	if err != nil || key != shown && !inUse(key) && (inUse(shown) || isListed) {
 		return shown, nil //nolint:nilerr // Counted has accepted the value, so it is a network
 	}
 	return key, nil

@@ -2,7 +2,6 @@ package limit
 
 import (
 	"sync"
-	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/ledger"
@@ -73,17 +72,14 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 	return &custom
 }
 
-// ErasedAt returns up to when the customer of a bucket's key was erased. It is zero for most.
-func (l *Limit) ErasedAt(key string) (at time.Time) {
+// Erasure returns the merged tombstones of the customers in a bucket's key. Its At is 0 for most.
+func (l *Limit) Erasure(key string) (all ledger.Erasure) {
 	if l.plans == nil || !l.plans.customers.HasErased() || IsOverflow(key) {
-		return at
+		return all
 	}
-	latest := crdt.Stamp(0)
 	for i, value := range l.partsOf(key) {
-		latest = max(latest, l.plans.customers.ErasedAt(l.Keys[i], value))
+		e := l.plans.customers.Erasure(l.Keys[i], value)
+		all.Merge(&e)
 	}
-	if latest > 0 {
-		at = latest.Time()
-	}
-	return at
+	return all
 }

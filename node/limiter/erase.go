@@ -2,15 +2,19 @@ package limiter
 
 import (
 	"strings"
-	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// usedBefore tells whether a bucket was last used no later than a time of day, given the present reading of the refill clock.
-func (n *Limiter) usedBefore(at time.Time, b *crdt.Bucket, r crdt.Instant) bool {
-	return !at.IsZero() && !n.Now().Add(-time.Duration(r-b.Touched)).After(at)
+// isErased tells whether an erasure covers a bucket: while it is in progress, all of the customer's buckets, and then those last used before it.
+// That goes by the refill clock. Its readings cannot be converted to a time of day, as it stalls and jumps in partitions.
+func (n *Limiter) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
+	return e.At > 0 && (b.Touched < e.Clock[l.Policy] || !n.Now().After(e.At.Time()))
 }
+
+// Readings returns the present readings of the refill clock.
+func (n *Limiter) Readings() crdt.Readings { return n.refill.Readings() }
 
 // erase removes a bucket from memory, and from the next snapshot.
 func (n *Limiter) erase(b row, l *Limit) {
@@ -29,18 +33,17 @@ func (n *Limiter) PurgeErased() {
 		if l == nil {
 			return
 		}
-		at := l.ErasedAt(b.key)
+		all := l.Erasure(b.key)
 		if l.Removed && l.Key == "" { // only a store has told of it, so its parts may have any name
 			key, _, _ := strings.Cut(b.key, "\x00")
 			for part := range strings.SplitSeq(key, "|") {
 				for _, name := range keyNames {
-					if erased := customers.ErasedAt(name, part); erased > 0 && erased.Time().After(at) {
-						at = erased.Time()
-					}
+					e := customers.Erasure(name, part)
+					all.Merge(&e)
 				}
 			}
 		}
-		if n.usedBefore(at, &b.Bucket, l.Reading()) {
+		if n.isErased(all, l, &b.Bucket) {
 			n.erase(b, l)
 		}
 	})

@@ -140,13 +140,12 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	at := crdt.MergeAt(l.Reading(), theirs.Mark, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
-	if erasedAt := l.ErasedAt(key); !erasedAt.IsZero() {
-		now := max(at, theirs.Mark)
-		if here.entry != nil && n.usedBefore(erasedAt, &here.Bucket, now) {
+	if e := l.Erasure(key); e.At > 0 {
+		if here.entry != nil && n.isErased(e, l, &here.Bucket) {
 			n.erase(here, l)
 			here.entry = nil
 		}
-		if n.usedBefore(erasedAt, theirs, now) {
+		if n.isErased(e, l, theirs) {
 			n.changed.note(1 << l.Segment(key)) // a store may have it: replace that copy
 			return 0, false
 		}

@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
@@ -57,7 +58,11 @@ func (n *Limiter) eachRefillingBucket(force *limit.InForce, customers []Customer
 			continue
 		}
 		for _, c := range customers {
-			if len(l.Keys) == 1 && strings.EqualFold(l.Keys[0], c.Key) {
+			switch {
+			case !slices.ContainsFunc(l.Keys, func(key string) bool { return strings.EqualFold(key, c.Key) }):
+			case len(l.Keys) > 1:
+				searched[l.ID] = true
+			default:
 				b := n.table.find(l, string(api.AppendKey(nil, c.Value)))
 				if b.entry != nil {
 					visit(b)
@@ -65,25 +70,25 @@ func (n *Limiter) eachRefillingBucket(force *limit.InForce, customers []Customer
 				b.unlock()
 			}
 		}
-		if len(l.Keys) > 1 && len(customers) > 0 {
-			searched[l.ID] = true
-		}
 	}
 	if len(searched) == 0 {
 		return
 	}
-	named := make(map[Customer]bool, 2*len(customers))
+	named := make(map[string][]string, 2*len(customers)) // the names of keys, by a value as it stands in a bucket's key
 	for _, c := range customers {
-		key := strings.ToLower(c.Key)
-		named[Customer{key, c.Value}], named[Customer{key, string(api.AppendHash(nil, c.Value))}] = true, true // a long key has the hash
+		part, _, _ := strings.Cut(string(api.AppendKey(nil, c.Value, "")), "|")
+		for _, part := range []string{part, string(api.AppendHash(nil, c.Value))} { // a long key has the hash
+			named[part] = append(named[part], c.Key)
+		}
 	}
 	n.table.walk(false, func(b row) {
 		if !searched[b.limit] {
 			return
 		}
-		keys := force.At(b.limit).Keys
-		for i, value := range api.Values(b.key, len(keys)) {
-			if named[Customer{strings.ToLower(keys[i]), value}] {
+		part, rest := "", b.key
+		for _, name := range force.At(b.limit).Keys {
+			part, rest, _ = strings.Cut(rest, "|")
+			if slices.ContainsFunc(named[part], func(key string) bool { return strings.EqualFold(key, name) }) {
 				visit(b)
 				return
 			}

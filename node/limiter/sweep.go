@@ -41,7 +41,7 @@ func (n *Limiter) sweep(i int) {
 			return
 		}
 		r := l.Reading()
-		if b.customer.Flags&plan.WasErased != 0 && n.usedBefore(l.ErasedAt(b.key), &b.Bucket, r) {
+		if b.customer.Flags&plan.WasErased != 0 && n.isErased(l.Erasure(b.key), l, &b.Bucket) {
 			n.erase(b, l)
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/internal/ledger"
 )
@@ -17,7 +18,7 @@ func (e *erasure) segment() uint8 { return e.Who[len(e.Who)-1] % Segments }
 
 // Erase discards the accounts of a customer, who may go by several values, up to a time or their latest write. It returns the tombstones.
 // Grants go with the next Purge.
-func (c *Customers) Erase(key string, values []string, at crdt.Stamp) (all []ledger.Erasure) {
+func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt.Readings) (all []ledger.Erasure) {
 	c.table.Lock()
 	defer c.table.Unlock()
 	var whos []ledger.Who
@@ -36,7 +37,7 @@ func (c *Customers) Erase(key string, values []string, at crdt.Stamp) (all []led
 		}
 	}
 	for _, who := range whos {
-		e := ledger.Erasure{Who: who, At: max(at, c.erasedAt(who))}
+		e := ledger.Erasure{Who: who, At: max(at, c.erasedAt(who)), Clock: clock}
 		if item, changed := c.mergeErasure(&e); changed {
 			c.touch(item)
 		}
@@ -49,17 +50,17 @@ func (c *Customers) Erase(key string, values []string, at crdt.Stamp) (all []led
 func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool) {
 	e := c.erasures.get(in.Who)
 	switch {
-	case e != nil && e.At >= in.At:
+	case e != nil && !e.Merge(in):
 		return 0, false
 	case e == nil && c.refusesTombstone():
 		return 0, false
 	case e == nil:
-		e = new(erasure)
+		e = &erasure{Erasure: *in}
 		c.erasures.add(in.Who, e)
 	}
-	e.Erasure, e.changed = *in, c.Local()
+	e.changed = c.Local()
 	if place := c.places[in.Who]; place != 0 {
-		c.drop(place, func(at crdt.Stamp, _ bool) bool { return at <= in.At })
+		c.drop(place, func(at crdt.Stamp, _ bool) bool { return at <= e.At })
 	}
 	c.hasErased.Store(true)
 	c.erasureCount.Add(1)
@@ -100,12 +101,15 @@ func (c *Customers) ErasureCount() uint64 { return c.erasureCount.Load() }
 // NewErasure receives a value after a tombstone has arrived.
 func (c *Customers) NewErasure() <-chan struct{} { return c.newErasure }
 
-// ErasedAt returns up to when a customer was erased, or 0.
-func (c *Customers) ErasedAt(key, value string) crdt.Stamp {
+// Erasure returns a customer's tombstone. Its At is 0 if there is none.
+func (c *Customers) Erasure(key, value string) ledger.Erasure {
 	who := ledger.WhoIs(key, value)
 	c.table.RLock()
 	defer c.table.RUnlock()
-	return c.erasedAt(who)
+	if e := c.erasures.get(who); e != nil {
+		return e.Erasure
+	}
+	return ledger.Erasure{}
 }
 
 // erasedAt returns the latest erasure of any of these customers. Caller holds the lock.
@@ -118,9 +122,21 @@ func (c *Customers) erasedAt(whos ...ledger.Who) (at crdt.Stamp) {
 	return at
 }
 
-// Purge discards the grants of erased customers.
-func (c *Customers) Purge() {
-	c.removeGrants(func(g *grant) bool { return g.At <= c.erasedAt(g.Owners...) })
+// Purge discards the grants of erased customers. keysOf returns the names of a limit's keys, which may have changed since a grant was made. It must
+// not call c.
+func (c *Customers) Purge(keysOf func(limit string) []string) {
+	c.removeGrants(func(g *grant) bool {
+		keys := keysOf(g.Limit)
+		return g.At <= max(c.erasedAt(g.Owners...), c.erasedAt(Owners(keys, g.Key)...))
+	})
+}
+
+// Owners returns the customers that a bucket's key consists of, given the names of its limit's keys.
+func Owners(keys []string, key string) (all []ledger.Who) {
+	for i, value := range api.Values(key, len(keys)) {
+		all = append(all, ledger.WhoIs(keys[i], value))
+	}
+	return all
 }
 
 func (c *Customers) removeGrants(remove func(*grant) bool) {

@@ -46,8 +46,8 @@ func TestRecordsReachOtherNodesAndStores(t *testing.T) {
 		a.grant(t, fmt.Sprint("o", i), "first", 5)
 	}
 	old := replicatest.Store(t, replica.NewSegments(a.config))
-	a.Erase("org", []string{"o7"}, crdt.StampAt(a.now))
-	a.Purge()
+	a.Erase("org", []string{"o7"}, crdt.StampAt(a.now), crdt.Readings{1, 2, 3})
+	a.Purge(func(string) []string { return nil })
 	clock := a.config.Refill.AppendStored(nil)
 	for name, deliver := range map[string]func(b *node){
 		"gossip": func(b *node) { replicatest.Exchange(t, a.Replica, b.Replica, 1000) },
@@ -59,7 +59,7 @@ func TestRecordsReachOtherNodesAndStores(t *testing.T) {
 		b := newRecordsNode()
 		old.Restore(t, replica.NewSegments(b.config), clock, a.now)
 		deliver(b)
-		b.Purge()
+		b.Purge(func(string) []string { return nil })
 		old.Restore(t, replica.NewSegments(b.config), clock, a.now)
 		b.want(t, "o7", "")
 		if got := b.Len(); got != (Len{599, 599, 1}) || b.Granted("daily", "o7", 64) != 0 || b.Granted("daily", "o8", 64) != 5 {
@@ -105,7 +105,7 @@ func TestTombstonesAndGrantsExpire(t *testing.T) {
 	n.set(t, "removed", "pro")
 	n.set(t, "removed", "")
 	n.grant(t, "stays", "id", 5)
-	n.Erase("org", []string{"erased"}, crdt.StampAt(n.now))
+	n.Erase("org", []string{"erased"}, crdt.StampAt(n.now), crdt.Readings{1, 2, 3})
 	began := n.now
 	for _, c := range []struct {
 		after time.Duration
@@ -131,12 +131,12 @@ func TestWhatDoesNotFitIsCounted(t *testing.T) {
 		from.now = from.now.Add(time.Second)
 		from.set(t, fmt.Sprint("o", i), "pro")
 		from.grant(t, "acme", fmt.Sprint(i), 1)
-		from.Erase("org", []string{fmt.Sprint("gone", i)}, crdt.StampAt(from.now))
+		from.Erase("org", []string{fmt.Sprint("gone", i)}, crdt.StampAt(from.now), crdt.Readings{1, 2, 3})
 	}
 	replicatest.Sync(t, from.Replica, small.Replica)
 	small.Expire(unused)
 	got := [3]float64{small.lost(dropped.CustomerNoMemory), small.lost(dropped.GrantNoMemory), small.lost(dropped.TombstoneNoMemory)}
-	if got != [3]float64{2, 2, 3} || small.ErasedAt("org", "gone2") != 0 || small.ErasedAt("org", "gone3") == 0 {
+	if got != [3]float64{2, 2, 3} || small.Erasure("org", "gone2").At != 0 || small.Erasure("org", "gone3").At == 0 {
 		t.Errorf("dropped %v, kept %+v", got, small.Len())
 	}
 }

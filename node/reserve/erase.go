@@ -27,9 +27,9 @@ func (r *Reservations) isErased(rec *reservations.Reservation) bool {
 	if l == nil {
 		return false
 	}
-	at := l.ErasedAt(rec.Key)
+	at := l.Erasure(rec.Key).At
 	made, known := rec.ID.Made()
-	if at.IsZero() || known && time.Unix(made, 0).After(at) {
+	if at == 0 || known && time.Unix(made, 0).After(at.Time()) {
 		return false
 	}
 	r.changed.Or(1 << segmentOf(rec.ID))

@@ -33,13 +33,17 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 		return out, err
 	}
 	values = append(values, value) // it may be a hash already
+	// Earlier usage on any node must be below the tombstone's readings.
+	if !sleep(ctx, eraseMargin) {
+		return out, ctx.Err()
+	}
 	at := s.Limiter.Now().Add(2 * eraseMargin).Truncate(time.Second).Add(time.Second - eraseMargin)
 	var w write
 	s.mu.Lock()
 	for _, value := range values {
 		out.Unblocked = out.Unblocked || s.Customers.Of(key, value).Blocked
 	}
-	for _, e := range s.Customers.Erase(key, values, crdt.StampAt(at)) {
+	for _, e := range s.Customers.Erase(key, values, crdt.StampAt(at), s.Limiter.Readings()) {
 		w.add(&e)
 	}
 	s.mu.Unlock()
@@ -63,7 +67,12 @@ func (s *Service) FinishErasures() uint64 {
 
 // purge discards what erased customers had before their erasure.
 func (s *Service) purge() {
-	s.Customers.Purge()
+	s.Customers.Purge(func(limit string) []string {
+		if l := s.Limiter.Find(limit); l != nil {
+			return l.Keys
+		}
+		return nil
+	})
 	if s.Reservations != nil {
 		s.Reservations.PurgeErased() // first, as they charge buckets
 	}

@@ -52,7 +52,7 @@ const expireEvery = 10 * time.Minute
 
 // Run discards the data of customers that other nodes have erased, and forgets what has expired, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	for !s.Limiter.CaughtUp() { // only then does the refill clock tell how old a bucket is
+	for !s.Limiter.CaughtUp() { // only then are the limits known
 		if !sleep(ctx, 100*time.Millisecond) {
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/plan"
 )
 
 // retryFor is how long a grant is kept at least, so that a retry counts once. A week is promised.
@@ -56,8 +58,16 @@ func (s *Service) writeGrant(ctx context.Context, t TopUp, apply func(TopUp, *wr
 	s.mu.Lock()
 	out, err := apply(t, &w)
 	s.mu.Unlock()
-	if err == nil {
-		out.Receipt, err = s.commit(ctx, &w)
+	if err != nil {
+		return out, err
+	}
+	out.Receipt, err = s.commit(ctx, &w)
+	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && !out.Idempotent { // a plain retry would count again
+		advice := " only if the top-up is missing after a crash"
+		if out.ID != "" {
+			advice = " with the header Idempotency-Key: " + out.ID
+		}
+		err = &api.Refusal{Status: refusal.Status, Detail: refusal.Detail + advice}
 	}
 	return out, err
 }
@@ -88,9 +98,7 @@ func (s *Service) grant(t TopUp, w *write) (Granted, error) {
 		until = until.Add(l.Period() + 4*24*time.Hour)
 	}
 	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(t.Tokens) * crdt.Token, Window: l.First, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
-	for i, value := range api.Values(t.Key, len(l.Keys)) {
-		g.Owners = append(g.Owners, ledger.WhoIs(l.Keys[i], value))
-	}
+	g.Owners = plan.Owners(l.Keys, t.Key)
 	err := s.Customers.WriteGrant(&g)
 	w.add(&g)
 	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != ""}, err

@@ -19,7 +19,8 @@ type GrantName struct {
 // Grant is a top-up: it adds to the capacity of one quota for one key, in one window. It is stored apart from the usage, so refunds and
 // evictions do not affect it.
 //
-// Copies differ if a top-up was retried on both sides of a partition, or revoked. Each field then merges by its maximum.
+// Copies differ if a top-up was retried on both sides of a partition, or revoked. It then belongs to the earlier window, where it may have
+// been spent already. Each other field merges by its maximum.
 type Grant struct {
 	GrantName
 	Owners  []Who // the parts of the key, for erasures
@@ -40,8 +41,8 @@ func (g *Grant) Counts() crdt.Milli {
 
 // Merge adds what another copy knows, and tells whether that changed g.
 func (g *Grant) Merge(o *Grant) (changed bool) {
-	changed = o.Amount > g.Amount || o.Window > g.Window || o.At > g.At || o.Until > g.Until || o.Revoked && !g.Revoked
-	g.Amount, g.Window, g.At, g.Until = max(g.Amount, o.Amount), max(g.Window, o.Window), max(g.At, o.At), max(g.Until, o.Until)
+	changed = o.Amount > g.Amount || o.Window < g.Window || o.At > g.At || o.Until > g.Until || o.Revoked && !g.Revoked
+	g.Amount, g.Window, g.At, g.Until = max(g.Amount, o.Amount), min(g.Window, o.Window), max(g.At, o.At), max(g.Until, o.Until)
 	g.Revoked = g.Revoked || o.Revoked
 	if slices.CompareFunc(o.Owners, g.Owners, func(a, b Who) int { return bytes.Compare(a[:], b[:]) }) > 0 {
 		g.Owners, changed = o.Owners, true
@@ -51,6 +52,15 @@ func (g *Grant) Merge(o *Grant) (changed bool) {
 
 // Erasure is the tombstone of an erased customer. Whatever was written or used up to At is discarded wherever it turns up.
 type Erasure struct {
-	Who Who
-	At  crdt.Stamp
+	Who   Who
+	At    crdt.Stamp
+	Clock crdt.Readings // the refill clock shortly before At, as buckets have no time of day
+}
+
+// Merge adds what another tombstone knows, and tells whether that changed e. It keeps Who.
+func (e *Erasure) Merge(o *Erasure) (changed bool) {
+	was := *e
+	e.At = max(e.At, o.At)
+	e.Clock.Join(o.Clock)
+	return *e != was
 }

@@ -113,7 +113,7 @@ func examples() []Record {
 	return []Record{
 		&Account{Name: "org=acme", Plan: Register{"pro", 300, 200}, Block: Register{At: 400}, Overrides: []Override{{"burst", 200_000, rate, 500}, {Limit: "old", At: 600}}},
 		&Grant{GrantName{"daily", "acme", "evt_1"}, []Who{WhoIs("org", "acme")}, 50_000, 64, 700, 1_800_000_000, true},
-		&Erasure{WhoIs("ORG", "acme"), 800},
+		&Erasure{WhoIs("ORG", "acme"), 800, crdt.Readings{5, 0, 7}},
 	}
 }
 
@@ -130,7 +130,7 @@ func unpack(batch []byte) (records []Record, err error) {
 	return records, err
 }
 
-const golden = "080a400a086f72673d61636d65120b0a0370726f10ac0218c8011a0310900322180a05627572737410c09a0c1a08312f31303030303020f40322080a036f6c6420d80412370a056461696c79120461636d651a056576745f3122109700da984ae7c963a20a5ba7cd5ebcaa28d08603304038bc054080a4a7da0648011a150a109700da984ae7c963a20a5ba7cd5ebcaa10a006"
+const golden = "080a400a086f72673d61636d65120b0a0370726f10ac0218c8011a0310900322180a05627572737410c09a0c1a08312f31303030303020f40322080a036f6c6420d80412370a056461696c79120461636d651a056576745f3122109700da984ae7c963a20a5ba7cd5ebcaa28d08603304038bc054080a4a7da0648011a190a109700da984ae7c963a20a5ba7cd5ebcaa10a00618052807"
 
 func TestTheFormatIsStable(t *testing.T) {
 	batch := pack(examples())

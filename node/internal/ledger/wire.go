@@ -19,7 +19,7 @@ import (
 //	register  1: value  2: at  3: replaces
 //	override  1: limit  2: capacity  3: rate, as an exact fraction  4: at
 //	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked
-//	erasure   1: who  2: at
+//	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy
 const format = 8
 
 const (
@@ -64,7 +64,11 @@ func (g *Grant) appendFields(b []byte) []byte {
 }
 
 func (e *Erasure) appendFields(b []byte) []byte {
-	return appendNumber(appendBytes(b, 1, e.Who[:]), 2, e.At)
+	b = appendNumber(appendBytes(b, 1, e.Who[:]), 2, e.At)
+	for policy, reading := range e.Clock {
+		b = appendNumber(b, protowire.Number(3+policy), reading)
+	}
+	return b
 }
 
 func appendBytes[T string | []byte](b []byte, tag protowire.Number, value T) []byte {
@@ -273,6 +277,9 @@ func readErasure(b []byte) (*Erasure, error) {
 			}
 		case 2:
 			e.At = crdt.Stamp(f.number)
+		case 3, 4, 5:
+			e.Clock[f.tag-3] = crdt.Instant(f.number)
+			return valid(nil, f.number < 1<<63, "erasure")
 		}
 		return nil
 	})

@@ -1,0 +1,106 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+func TestAnErasedCustomerIsGoneEverywhere(t *testing.T) {
+	story(t, 3, `limits:
+  - {name: a-quota, key: org, capacity: 100, window: day}
+  - {name: pairs, key: [org, user], capacity: 100, refill_rate: 1/d}
+plans: {pro: {a-quota: 1000}}`, func(_ *memnet.Network, nodes []*operator) {
+		a, b, away := nodes[0], nodes[1], nodes[2]
+		for _, org := range []string{"zebra", "stays"} {
+			a.ok("POST /v1/take/pairs/"+org+"|ann?cost=5", "POST /v1/reserve/a-quota/"+org+"?cost=5&ttl=1h", "POST /v1/topup/a-quota/"+org+"?tokens=5")
+			a.ok("PUT /-/plans/org=" + org + "?plan=pro&blocked=unpaid")
+		}
+		time.Sleep(15 * time.Second)
+		away.stop()
+		b.want("POST /-/erase/org=zebra", `{"customer":"org=zebra","unblocked":true,"nodes":2}`)
+		away.start()
+		time.Sleep(30 * time.Second)
+		for _, o := range nodes {
+			o.want("GET /v1/usage?org=zebra&user=ann", `"plan":""}.*"used":0,"reserved":0,"remaining":100,"capacity":100,"refill_rate".*"used":0,`)
+			o.wantUsage("org=stays", 5, 5)
+			found := map[string]bool{}
+			filepath.WalkDir(o.life.cfg.DataDir, func(name string, _ os.DirEntry, _ error) error {
+				text, _ := os.ReadFile(name)
+				for _, org := range []string{"zebra", "stays"} {
+					found[org] = found[org] || strings.Contains(string(text), org)
+				}
+				return nil
+			})
+			if found["zebra"] || !found["stays"] {
+				t.Errorf("%s stores %v", o.life.cfg.Node, found)
+			}
+		}
+		b.ok("POST /-/erase/org=zebra", "POST /v1/take/a-quota/zebra?cost=2", "POST /v1/reserve/a-quota/zebra?cost=1&ttl=1h", "POST /v1/topup/a-quota/zebra?tokens=9")
+		time.Sleep(30 * time.Second)
+		a.restart()
+		for _, o := range nodes {
+			o.want("GET /v1/usage?org=zebra", `"used":3,"reserved":1,.*"topped_up":9,`)
+		}
+	})
+}
+
+// In a partition the refill clock stalls on one side, and jumps when the sides meet.
+func TestUsageAfterAnErasureSurvivesPartitions(t *testing.T) {
+	for _, policy := range []string{"quorum", "share", "open"} {
+		t.Run(policy, func(t *testing.T) {
+			story(t, 3, strings.Replace(dailyPlans, "day}", "day, on_partition: "+policy+"}", 1), func(net *memnet.Network, nodes []*operator) {
+				a, b, c := nodes[0], nodes[1], nodes[2]
+				a.ok("POST /v1/take/quota/before?cost=7", "POST /v1/take/quota/during?cost=7", "POST /-/erase/org=before", "POST /v1/take/quota/before?cost=300")
+				time.Sleep(5 * time.Second)
+				part(net, true, c.life, a.life, b.life)
+				time.Sleep(30 * time.Second)
+				c.ok("POST /-/erase/org=during", "POST /v1/take/quota/during?cost=200")
+				time.Sleep(30 * time.Second)
+				part(net, false, c.life, a.life, b.life)
+				time.Sleep(40 * time.Second)
+				for _, o := range nodes {
+					o.wantUsage("org=before", 300, 0)
+					o.wantUsage("org=during", 200, 0)
+				}
+			})
+		})
+	}
+}
+
+func TestErasureAfterAConfigChange(t *testing.T) {
+	story(t, 3, strings.Replace(dailyPlans, "day}", "day, on_partition: open}", 1), func(net *memnet.Network, nodes []*operator) {
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		part(net, true, c.life, a.life, b.life)
+		time.Sleep(time.Minute) // the clock of open runs ahead
+		part(net, false, c.life, a.life, b.life)
+		time.Sleep(20 * time.Second)
+		a.ok("POST /v1/topup/quota/ann?tokens=500", "POST /v1/take/quota/ann?cost=300")
+		a.reload(2, strings.Replace(dailyPlans, "key: org", "key: user", 1))
+		time.Sleep(5 * time.Second)
+		a.want("POST /-/erase/user=ann?dry_run=true", "^400.*dry_run")
+		a.want("DELETE /-/plans/user=ann?overrides=quota", "^400")
+		a.wantUsage("user=ann", 300, 500)
+		a.ok("POST /-/erase/user=ann")
+		time.Sleep(20 * time.Second)
+		for _, o := range nodes {
+			o.wantUsage("user=ann", 0, 0)
+		}
+	})
+}
+
+func TestErasureSurvivesACrash(t *testing.T) {
+	story(t, 1, dailyPlans, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		a.ok("POST /v1/take/quota/ann?cost=500", "POST /-/snapshot", "POST /-/erase/org=ann")
+		kill(a.life)
+		time.Sleep(time.Hour)
+		a.start()
+		time.Sleep(20 * time.Second)
+		a.wantUsage("org=ann", 0, 0)
+	})
+}
