@@ -106,8 +106,12 @@ func (n *Limiter) TakeBack(name, key string, tokens int64) {
 
 // AdjustPrevious is Adjust in the previous window of a quota, if it keeps that and the window contains the given time.
 func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
-	if l := n.Find(name); l != nil && more != 0 && l.Previous() != nil && !at.Before(l.Previous().Start()) {
-		n.adjust(l.Previous(), key, more, l.Previous().MostUsed())
+	l := n.Find(name)
+	if l == nil || more == 0 || l.Previous() == nil || at.Before(l.Previous().Start()) {
+		return
+	}
+	if !n.adjust(l.Previous(), key, more, l.Previous().MostUsed()) && more > 0 {
+		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", name)
 	}
 }
 
