@@ -14,6 +14,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/persist/datafile"
 )
 
@@ -70,6 +71,7 @@ const (
 
 // keepAside keeps one value; persist has logged why it is of no use.
 func (n *Node) keepAside(key string, data []byte, why error) {
+	n.dropped.Record(dropped.SegmentInvalid, "key", key)
 	dir := n.cfg.DataFile(asideDir)
 	if dir == "" {
 		return

@@ -12,6 +12,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/ratings"
+	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/items"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
@@ -93,6 +94,8 @@ type Config struct {
 	Writer crdt.Writer
 	Wall   func() time.Time // the clock that votes are stamped by
 	Quiet  time.Duration    // after a change every node has it
+
+	Dropped *dropped.Recorder // nil: dropped votes are not recorded
 }
 
 // New is without any.

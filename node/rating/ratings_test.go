@@ -13,9 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/replica"
@@ -190,6 +193,7 @@ func TestRatingsHaveBounds(t *testing.T) {
 func TestRatingsOfPeersHaveBounds(t *testing.T) {
 	a, b := ratingNode(t), ratingNode(t)
 	b.Ratings.bounds = bounds{subjects: 4, votes: 8, raters: 4}
+	b.Ratings.Dropped = dropped.New(slog.New(slog.DiscardHandler))
 	for i := range 6 {
 		for subject := range 7 {
 			a.vote(t, fmt.Sprint("subject-", subject), fmt.Sprint("rater-", i), 1)
@@ -202,6 +206,9 @@ func TestRatingsOfPeersHaveBounds(t *testing.T) {
 	}
 	if s, v := b.Ratings.rated(), b.Ratings.votes; s != 5 || v != 10 || most > 5 || b.Ratings.counts.noMemory.Load() != 32 {
 		t.Errorf("%d subjects, %d votes, %d of one, %d not kept", s, v, most, b.Ratings.counts.noMemory.Load())
+	}
+	if n := testutil.ToFloat64(b.Ratings.Dropped.WithLabelValues("vote", "no_memory")); n != 32 {
+		t.Errorf("%v dropped votes recorded, want 32", n)
 	}
 }
 

@@ -18,12 +18,16 @@ var (
 	BucketInvalid       = cause("bucket", "invalid")        // values that no node can have written
 	BucketLimitRemoved  = cause("bucket", "limit_removed")  // its limit has been gone for a month, or too many such buckets are kept
 	ChargeNoMemory      = cause("charge", "no_memory")      // counted in a shared overflow bucket instead of the customer's own
+	ClockInvalid        = cause("clock", "invalid")         // the file with the refill clock is damaged
 	CustomerNoMemory    = cause("customer", "no_memory")    // from a peer or a store, while the table is full
 	GrantNoMemory       = cause("grant", "no_memory")       // the same
 	ReservationNoMemory = cause("reservation", "no_memory") // the same
 	ReservationInvalid  = cause("reservation", "invalid")   // it ends later than any clock allows
+	SegmentInvalid      = cause("segment", "invalid")       // a stored value that is damaged, or of a newer version or another cluster
 	SettlementUnmatched = cause("settlement", "unmatched")  // accepted with 202, and its reservation never arrived
 	TombstoneNoMemory   = cause("tombstone", "no_memory")   // forgotten before its 35 days were over
+	VoteInvalid         = cause("vote", "invalid")          // dated more than a day ahead
+	VoteNoMemory        = cause("vote", "no_memory")        // from a peer or a store, beyond the bounds of ratings
 )
 
 var causes []Cause

@@ -1,0 +1,17 @@
+package node
+
+import (
+	"errors"
+	"os"
+	"testing"
+)
+
+func TestUnusableStoredDataIsRecordedAsDropped(t *testing.T) {
+	c := testConfig(t)
+	if err := os.WriteFile(c.DataFile("clock"), []byte("garbage"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n := startNode(t, c)
+	n.keepAside("key", []byte("garbage"), errors.New("damaged"))
+	n.scrape(t, `data_dropped_total{kind="clock",reason="invalid"} 1`, `data_dropped_total{kind="segment",reason="invalid"} 1`)
+}
