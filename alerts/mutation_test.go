@@ -29,6 +29,7 @@ var survivor = map[string]string{
 	"OpenClawCertificateExpiring: [1m] is 120s":         "the same",
 	"OpenClawReconcileStale: [1m] is 120s":              "the same",
 	"OpenClawSnapshotTooOld: [1m] is 120s":              "the same",
+	"OpenClawDataDropped: [1m] is 120s":                 "the same",
 	"OpenClawLinkFailing: [1m] is 120s":                 "a member that has left is gone before its rate is 0",
 	"OpenClawReconcileStale: 0 is 1 (0)":                "0 is never, and nobody had a success in January 1970",
 	"OpenClawSnapshotTooOld: 0 is 1 (0)":                "the same",

@@ -159,6 +159,8 @@ func TestWindowAndForAreThePromise(t *testing.T) {
 		"OpenClawMonitoringFailing":        5 * time.Minute, // the same
 		"OpenClawCertificateExpiring":      0,               // the window bridges scrapes that fail
 		"OpenClawTokenBucketOverflowInUse": 0,               // any overflow begins it; the window only says when it ends
+		"OpenClawDataDropped":              0,               // the same
+		"OpenClawHandlerPanics":            0,               // the same
 		"OpenClawTokenBucketEmpty":         30 * time.Second,
 	}
 	for _, r := range alerting(t) {

@@ -6,7 +6,8 @@ rule_files:
   - ../rules/buckets.yml
   - ../rules/cluster.yml
   - ../rules/stores.yml
-group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-stores] # as they are evaluated in any order otherwise
+  - ../rules/data.yml
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-stores, openclaw-data] # as they are evaluated in any order otherwise
 evaluation_interval: 15s
 
 tests:

@@ -1,0 +1,116 @@
+# Trouble begins at 5m. Job old has a target of the same name, which a join must not mix up.
+rule_files: [../rules/recording.yml, ../rules/data.yml]
+group_eval_order: [openclaw-recording, openclaw-data] # as they are evaluated in any order otherwise
+evaluation_interval: 15s
+
+tests:
+  - name: a running node drops one item
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'process_start_time_seconds{job="edge",instance="n1"}', values: '-9000x120'}
+      - {series: 'process_start_time_seconds{job="edge",instance="n2"}', values: '-9000x120'}
+      - {series: 'openclaw_data_dropped_total{job="edge",instance="n1",kind="grant",reason="no_memory"}', values: '0x19 1x100'}
+      - {series: 'openclaw_data_dropped_total{job="edge",instance="n1",kind="bucket",reason="invalid"}', values: '0x120'}
+      # n2 dropped these long ago.
+      - {series: 'openclaw_data_dropped_total{job="edge",instance="n2",kind="grant",reason="no_memory"}', values: '7x120'}
+    promql_expr_test:
+      - {expr: &dropped 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawDataDropped",alertstate="firing"})', eval_time: 4m45s}
+      - &grant
+        expr: *dropped
+        eval_time: 5m20s
+        exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",kind="grant",reason="no_memory",severity="warning"}', value: 1}]
+      - {<<: *grant, eval_time: 14m}
+      - {expr: *dropped, eval_time: 15m30s}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: OpenClawDataDropped
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, kind: grant, reason: no_memory, severity: warning}
+            exp_annotations:
+              summary: "edge-1 has dropped data: grant, no_memory"
+              description: In the last ten minutes, node edge-1 (n1) has discarded data of the kind grant, for the reason no_memory. Usage, plans or top-ups may be wrong on this node.
+              promised: 0s
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawdatadropped
+
+  - name: a node drops one item before its first scrape
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 starts at 5m and fails three scrapes from 8m on. The others dropped theirs long ago.
+      - {series: 'process_start_time_seconds{job="edge",instance="n1"}', values: '_x20 295x11 stale _x2 295x85'}
+      - {series: 'openclaw_data_dropped_total{job="edge",instance="n1",kind="segment",reason="invalid"}', values: '_x20 1x11 stale _x2 1x85'}
+      - {series: 'openclaw_data_dropped_total{job="edge",instance="n1",kind="bucket",reason="invalid"}', values: '_x20 0x100'}
+      - {series: 'process_start_time_seconds{job="edge",instance="n2"}', values: '-9000x120'}
+      - {series: 'openclaw_data_dropped_total{job="edge",instance="n2",kind="segment",reason="invalid"}', values: '1x120'}
+      - {series: 'process_start_time_seconds{job="old",instance="n1"}', values: '-9000x120'}
+      - {series: 'openclaw_data_dropped_total{job="old",instance="n1",kind="segment",reason="invalid"}', values: '1x120'}
+    promql_expr_test:
+      - {expr: *dropped, eval_time: 4m45s}
+      - &segment
+        expr: *dropped
+        eval_time: 5m20s
+        exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",kind="segment",reason="invalid",severity="warning"}', value: 1}]
+      - {<<: *segment, eval_time: 8m35s}
+      - {<<: *segment, eval_time: 14m}
+      - {expr: *dropped, eval_time: 15m30s}
+
+  - name: a table is nearly full
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # Customers reach 91 %, with a failed scrape on the way, and fall back at 20m. Grants stay at 89 %.
+      - {series: 'openclaw_customer_entries{job="edge",instance="n1",table="customers"}', values: '500x19 910x13 stale 910x44 500x40'}
+      - {series: 'openclaw_customer_entries_limit{job="edge",instance="n1",table="customers"}', values: '1000x33 stale 1000x85'}
+      - {series: 'openclaw_customer_entries{job="edge",instance="n1",table="grants"}', values: '1780x120'}
+      - {series: 'openclaw_customer_entries_limit{job="edge",instance="n1",table="grants"}', values: '2000x120'}
+    promql_expr_test:
+      - {expr: &full 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawCustomerTableNearlyFull",alertstate="firing"})', eval_time: 9m35s}
+      - expr: *full
+        eval_time: 10m20s
+        exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",table="customers",severity="warning"}', value: 1}]
+      - {expr: *full, eval_time: 20m30s}
+    alert_rule_test:
+      - eval_time: 19m
+        alertname: OpenClawCustomerTableNearlyFull
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, table: customers, severity: warning}
+            exp_annotations:
+              summary: The table of customers is 91% full on edge-1
+              description: The table of customers on node edge-1 (n1) is 91% full. When it is full, new entries are rejected or dropped.
+              promised: 5m
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcustomertablenearlyfull
+
+  - name: a handler panics once
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_handler_panics_total{job="edge",instance="n1",front_end="redis"}', values: '0x19 1x100'}
+      - {series: 'openclaw_handler_panics_total{job="edge",instance="n1",front_end="http"}', values: '0x120'}
+      - {series: 'openclaw_handler_panics_total{job="edge",instance="n2",front_end="redis"}', values: '3x120'}
+    promql_expr_test:
+      - {expr: &panics 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawHandlerPanics",alertstate="firing"})', eval_time: 4m45s}
+      - &panicked
+        expr: *panics
+        eval_time: 5m20s
+        exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",front_end="redis",severity="warning"}', value: 1}]
+      - {<<: *panicked, eval_time: 14m}
+      - {expr: *panics, eval_time: 15m30s}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: OpenClawHandlerPanics
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, front_end: redis, severity: warning}
+            exp_annotations:
+              summary: A request handler has panicked on edge-1
+              description: In the last ten minutes, a handler of the redis front end has panicked on node edge-1 (n1). The request failed. This is a bug, and the log has the stack trace.
+              promised: 0s
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawhandlerpanics
