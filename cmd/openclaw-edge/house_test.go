@@ -65,6 +65,8 @@ var layers = map[string][]string{
 	"node/internal/dropped":  {},
 	"node/internal/durable":  {"crdt/...", "gossip", "node/api", "node/refill", "node/replica"},
 	"node/internal/history":  {"crdt", "node/config", "persist/datafile"},
+	"node/internal/backup":   {"crdt"},
+	"node/internal/plancsv":  {"node/api"},
 	"node/internal/model":    {},
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
