@@ -1,0 +1,69 @@
+package plancsv
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// blockReason returns the reason for a block, or "" to lift it. Sheets often have a truth value in this column, and FALSE must not block anybody.
+func blockReason(cell string) (*string, error) {
+	switch strings.ToLower(cell) {
+	case remove, "0", "no", "n", "false", "f", "off", "none", "null", "n/a", "falsch", "nein", "faux", "non", "falso", "onwaar", "nee":
+		cell = ""
+	case "1", "yes", "y", "x", "true", "t", "on", "wahr", "ja", "vrai", "oui", "verdadero", "vero", "waar":
+		cell = "blocked"
+	}
+	if formulaError.MatchString(cell) {
+		return nil, fmt.Errorf("blocked: %s is the error of a formula; write a reason, or leave the cell empty", cell)
+	}
+	return &cell, nil
+}
+
+var (
+	formulaError = regexp.MustCompile(`^#(N/?[AV]|[A-Z/0]+[!?])$`)
+	totalLabel   = regexp.MustCompile(`(?i)^((grand |sub)?totals?|sum|summe|gesamt):?$`)
+	smallNumber  = regexp.MustCompile(`^\d(\.\d+)?e-\d\d?$`)
+	zeroFraction = regexp.MustCompile(`[.,]00?$`)
+	grouped      = regexp.MustCompile(`^[1-9]\d{0,2}(?:(?:,\d{3})+|(?:\.\d{3})+|(?:[ '’_\x{a0}\x{202f}]\d{3})+)$`)
+	// oneSeparator is 1,500 or 1.500: fifteen hundred in one locale, and one and a half in another.
+	oneSeparator = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
+)
+
+// capacity reads a whole number, which may have thousands separators and a fraction of zero. It rejects scientific notation, in which spreadsheets
+// round.
+func capacity(cell string, delimiter rune) (int64, error) {
+	if n, err := strconv.ParseInt(cell, 10, 64); err == nil && n > 0 {
+		return n, nil
+	}
+	// Locales with a decimal comma do not separate cells by commas.
+	if oneSeparator.MatchString(cell) && (delimiter != ',' || strings.Contains(cell, ".")) {
+		return 0, fmt.Errorf("%q is ambiguous; write the number without separators", cell)
+	}
+	digits := zeroFraction.ReplaceAllString(cell, "")
+	if grouped.MatchString(digits) {
+		digits = strings.Join(strings.FieldsFunc(digits, func(r rune) bool { return r < '0' || r > '9' }), "")
+	}
+	n, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || n < 1 {
+		return 0, fmt.Errorf("%.64q is not a capacity; write a whole number from 1 in plain digits, or %s to remove the override", cell, remove)
+	}
+	return n, nil
+}
+
+// refillRate returns a rate as the config writes it, for the caller to validate.
+func refillRate(cell string, delimiter rune) (string, error) {
+	number, _, _ := strings.Cut(cell, "/")
+	if oneSeparator.MatchString(strings.TrimSpace(number)) {
+		return "", fmt.Errorf("the refill rate %.64q is ambiguous; write it without thousands separators, or with another number of decimals", cell)
+	}
+	if delimiter != ',' {
+		cell = strings.Replace(cell, ",", ".", 1)
+	}
+	if cell = strings.ToLower(cell); smallNumber.MatchString(cell) {
+		rate, err := strconv.ParseFloat(cell, 64)
+		return strconv.FormatFloat(rate, 'f', -1, 64), err
+	}
+	return cell, nil
+}

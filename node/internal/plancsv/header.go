@@ -1,0 +1,153 @@
+package plancsv
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// role is what a column holds.
+type role int
+
+const (
+	ignoredColumn  role = iota
+	customerColumn      // org=acme
+	keyColumn           // acme, in a column that is named org
+	planColumn
+	blockedColumn
+	capacityColumn // named after a limit
+	rateColumn     // named LIMIT.refill_rate
+)
+
+type column struct {
+	role role
+	name string // of the key or the limit
+}
+
+func (c column) isCustomer() bool { return c.role == customerColumn || c.role == keyColumn }
+func (c column) isChange() bool   { return c.role >= planColumn }
+
+// header is the row that names the columns.
+type header struct {
+	Schema
+	line      int
+	delimiter rune
+	columns   []column
+	ignored   []string
+}
+
+// maxTitleLines is how many lines may precede the header.
+const maxTitleLines = 50
+
+// separatorLine is how a file tells Excel its delimiter.
+var separatorLine = regexp.MustCompile(`(?i)^"?sep=([^"\r\n])`)
+
+// findHeader returns the first line that, with some delimiter, has a column for the customer and one for a change. body is what follows it.
+func findHeader(text []byte, schema Schema) (h *header, body []byte, err error) {
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil, nil, errors.New("the file is empty")
+	}
+	delimiters := ",;\t|"
+	if m := separatorLine.FindSubmatch(text); m != nil {
+		delimiters = string(m[1]) + delimiters
+	}
+	var closest error
+	for number := 1; number <= maxTitleLines+1 && len(text) > 0; number++ {
+		var line []byte
+		line, text, _ = bytes.Cut(text, []byte("\n"))
+		for _, delimiter := range delimiters {
+			cells, _ := newReader(line, delimiter).Read() // a title need not be valid CSV
+			h := &header{Schema: schema, line: number, delimiter: delimiter}
+			for _, cell := range cells {
+				h.columns = append(h.columns, schema.column(cell))
+			}
+			customer, change := slices.ContainsFunc(h.columns, column.isCustomer), slices.ContainsFunc(h.columns, column.isChange)
+			switch {
+			case customer && change:
+				if err := h.check(cells); err != nil {
+					return nil, nil, fmt.Errorf("line %d: %w", number, err)
+				}
+				return h, text, nil
+			case customer:
+				closest = cmp.Or(closest, fmt.Errorf("line %d: the header has no column with a change; add plan, blocked, or a limit: %s", number, list(schema.Limits)))
+			case change:
+				closest = cmp.Or(closest, fmt.Errorf("line %d: the header has no column for the customer; name it customer, or after a key: %s", number, list(schema.Keys)))
+			}
+		}
+	}
+	return nil, nil, cmp.Or(closest, errors.New("the file has no header; begin it with a line such as: customer,plan"))
+}
+
+// limitField is a column for one of a limit's numbers.
+var limitField = regexp.MustCompile(`(?i)^(.+?)[._ ]+(capacity|refill[_ ]rate)$`)
+
+// column returns the meaning of a cell of the header.
+func (s Schema) column(cell string) column {
+	cell = api.UnescapeCell(cell)
+	for role, name := range map[role]string{customerColumn: "customer", planColumn: "plan", blockedColumn: "blocked"} {
+		if strings.EqualFold(cell, name) {
+			return column{role: role}
+		}
+	}
+	if key := match(cell, s.Keys); key != "" { // a limit with the name of a key needs LIMIT.capacity
+		return column{keyColumn, key}
+	}
+	if limit := match(cell, s.Limits); limit != "" {
+		return column{capacityColumn, limit}
+	}
+	m := limitField.FindStringSubmatch(cell)
+	switch {
+	case m == nil || match(m[1], s.Limits) == "":
+		return column{}
+	case strings.EqualFold(m[2], "capacity"):
+		return column{capacityColumn, match(m[1], s.Limits)}
+	}
+	return column{rateColumn, match(m[1], s.Limits)}
+}
+
+// check rejects a header that is ambiguous or looks misspelled, and notes the columns that are ignored.
+func (h *header) check(cells []string) error {
+	known := slices.Concat([]string{"plan", "blocked"}, h.Limits)
+	for i, c := range h.columns {
+		name := strings.TrimSpace(cells[i])
+		if c.role == ignoredColumn {
+			// A column that the file has cannot be the one that was meant.
+			if near := api.Nearest(strings.ToLower(name), known); name != "" && near != "" && !slices.Contains(h.columns, h.column(near)) && !slices.Contains(api.UsageColumns(), name) {
+				return fmt.Errorf("unknown column %.64q; did you mean %q? Otherwise rename or delete it", name, near)
+			}
+			if name != "" {
+				h.ignored = append(h.ignored, name)
+			}
+			continue
+		}
+		same := func(o column) bool { return o == c || o.isCustomer() && c.isCustomer() }
+		if first := slices.IndexFunc(h.columns, same); first < i {
+			return fmt.Errorf("the columns %.64q and %.64q have the same purpose; keep one of them", strings.TrimSpace(cells[first]), name)
+		}
+	}
+	return nil
+}
+
+// match returns the name that a text stands for, in any letter case. It returns "" if there is none, or several.
+func match(text string, names []string) (found string) {
+	if slices.Contains(names, text) {
+		return text
+	}
+	for _, name := range names {
+		if strings.EqualFold(name, text) {
+			if found != "" {
+				return ""
+			}
+			found = name
+		}
+	}
+	return found
+}
+
+func list(names []string) string { return strings.Join(names[:min(len(names), 20)], ", ") }

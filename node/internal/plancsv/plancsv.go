@@ -1,0 +1,210 @@
+// Package plancsv reads customers' plans, blocks and overrides from CSV, as spreadsheets save it.
+//
+//	plancsv.go  rows
+//	text.go     encodings and line endings
+//	header.go   the header row, the delimiter and the meaning of each column
+//	cells.go    numbers and blocks
+package plancsv
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// Schema has the names that the config defines.
+type Schema struct {
+	Keys, Limits, Plans []string
+}
+
+// File is what a file asks for.
+type File struct {
+	Rows    []Row    // one for each customer with a change
+	Ignored []string // columns that have no meaning here
+}
+
+// Row is the change of one customer. What is nil stays as it is, and an empty text is removed.
+type Row struct {
+	Line          int // in the file, from 1
+	Key, Value    string
+	Plan, Blocked *string
+	Overrides     []Override
+}
+
+// Override is a customer's own numbers for one limit. Without any, the override is removed.
+type Override struct {
+	Limit    string
+	Capacity int64  // 0: not given
+	Rate     string // "": not given
+}
+
+// MaxRows is how many customers a file may have.
+const MaxRows = 2_000_000
+
+// remove is the cell that removes a plan, a block or an override. An empty cell changes nothing, so that a sparse sheet does no harm.
+const remove = "-"
+
+// Read parses a whole file. The error names the first bad line.
+func Read(data []byte, schema Schema) (*File, error) {
+	text, err := decode(data)
+	if err != nil {
+		return nil, err
+	}
+	h, body, err := findHeader(text, schema)
+	if err != nil {
+		return nil, err
+	}
+	in := newReader(body, h.delimiter)
+	lines := min(MaxRows, 1+bytes.Count(body, []byte("\n"))) // growing to a million rows would cost more than parsing them
+	file := &File{Ignored: h.ignored, Rows: make([]Row, 0, lines)}
+	seen := make(map[uint64]int32, lines) // by a hash of the customer, the index in file.Rows
+	for {
+		cells, err := in.Read()
+		var syntax *csv.ParseError
+		switch {
+		case errors.Is(err, io.EOF):
+			return file, file.checkLastRow()
+		case errors.As(err, &syntax):
+			return nil, fmt.Errorf(`line %d: %w; put the cell in quotes, and write a quote within it as ""`, h.line+syntax.StartLine, syntax.Err)
+		case err != nil:
+			return nil, err
+		case !slices.ContainsFunc(cells, notBlank):
+			continue
+		}
+		line, _ := in.FieldPos(0)
+		row, err := h.row(cells)
+		row.Line = h.line + line
+		if err != nil {
+			return nil, fmt.Errorf("line %d: %w", row.Line, err)
+		}
+		if err := file.add(row, seen); err != nil {
+			return nil, fmt.Errorf("line %d: %w", row.Line, err)
+		}
+	}
+}
+
+func newReader(text []byte, delimiter rune) *csv.Reader {
+	in := csv.NewReader(bytes.NewReader(text))
+	in.Comma, in.FieldsPerRecord, in.ReuseRecord = delimiter, -1, true
+	in.TrimLeadingSpace = delimiter != '\t' // it would swallow empty cells between tabs
+	return in
+}
+
+func notBlank(cell string) bool { return strings.TrimSpace(cell) != "" }
+
+var seed = maphash.MakeSeed()
+
+// add appends a row, unless it changes nothing or repeats an earlier one.
+func (f *File) add(row Row, seen map[uint64]int32) error {
+	if row.Plan == nil && row.Blocked == nil && row.Overrides == nil {
+		return nil
+	}
+	customer := maphash.Comparable(seed, [2]string{row.Key, row.Value})
+	if i, ok := seen[customer]; ok && f.Rows[i].Key == row.Key && f.Rows[i].Value == row.Value {
+		if row.Line = f.Rows[i].Line; !reflect.DeepEqual(row, f.Rows[i]) {
+			return fmt.Errorf("%s=%.64s has other values in line %d; keep one of the two rows", row.Key, row.Value, row.Line)
+		}
+		return nil
+	}
+	if len(f.Rows) == MaxRows {
+		return fmt.Errorf("more than %d customers; split the file", MaxRows)
+	}
+	seen[customer] = int32(len(f.Rows))
+	f.Rows = append(f.Rows, row)
+	return nil
+}
+
+// checkLastRow rejects a row of sums, which would give overrides to a customer called Total.
+func (f *File) checkLastRow() error {
+	if len(f.Rows) < 2 {
+		return nil
+	}
+	if last := f.Rows[len(f.Rows)-1]; last.Plan == nil && last.Blocked == nil && totalLabel.MatchString(last.Value) {
+		return fmt.Errorf("line %d: %q looks like a row of totals; delete it, or move it up if it is a customer", last.Line, last.Value)
+	}
+	return nil
+}
+
+// row reads the cells of one row. Cells that are missing at its end count as empty.
+func (h *header) row(cells []string) (row Row, err error) {
+	for i, raw := range cells {
+		cell := api.UnescapeCell(raw)
+		if cell == "" {
+			continue
+		}
+		if i >= len(h.columns) {
+			return row, fmt.Errorf("the cell %.64q is beyond the last column; put a cell that contains %q in quotes", cell, h.delimiter)
+		}
+		switch c := h.columns[i]; c.role {
+		case customerColumn:
+			row.Key, row.Value, err = h.customer(cell)
+		case keyColumn:
+			row.Key, row.Value = c.name, cell
+		case planColumn:
+			row.Plan = new(h.plan(cell))
+		case blockedColumn:
+			row.Blocked, err = blockReason(cell)
+		case capacityColumn, rateColumn:
+			err = row.override(c, cell, h.delimiter)
+		}
+		if err != nil {
+			return row, err
+		}
+	}
+	if row.Value == "" {
+		return row, errors.New("the customer is missing")
+	}
+	return row, nil
+}
+
+// customer reads org=acme. The value alone is enough where only one key can be meant.
+func (h *header) customer(cell string) (key, value string, err error) {
+	key, value, hasKey := strings.Cut(cell, "=")
+	if key = match(strings.TrimSpace(key), h.Keys); hasKey && key != "" {
+		return key, strings.TrimSpace(value), nil
+	}
+	if key = match("customer", h.Keys); key == "" && len(h.Keys) == 1 {
+		key = h.Keys[0]
+	}
+	if key == "" || hasKey && cell[0] != '=' && key != "customer" {
+		return "", "", fmt.Errorf("customer %.64q: write KEY=VALUE, or name the column after the key; the keys are %s", cell, list(h.Keys))
+	}
+	return key, cell, nil
+}
+
+// plan returns the name as the config spells it. An unknown name is left for the caller to reject.
+func (h *header) plan(cell string) string {
+	name := match(cell, h.Plans)
+	if name == "" && cell == remove {
+		return ""
+	}
+	return cmp.Or(name, cell)
+}
+
+// override adds a limit's capacity or refill rate to the row.
+func (r *Row) override(c column, cell string, delimiter rune) (err error) {
+	i := slices.IndexFunc(r.Overrides, func(o Override) bool { return o.Limit == c.name })
+	if i < 0 {
+		i, r.Overrides = len(r.Overrides), append(r.Overrides, Override{Limit: c.name})
+	}
+	switch o := &r.Overrides[i]; {
+	case cell == remove || strings.EqualFold(cell, "none"):
+	case c.role == rateColumn:
+		o.Rate, err = refillRate(cell, delimiter)
+	default:
+		o.Capacity, err = capacity(cell, delimiter)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.name, err)
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package plancsv
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+)
+
+var schema = Schema{Keys: []string{"org", "user"}, Limits: []string{"burst", "daily"}, Plans: []string{"free", "pro"}}
+
+// describe returns a file's rows on one line, or the error.
+func describe(text string, schema Schema) string {
+	file, err := Read([]byte(text), schema)
+	if err != nil {
+		return err.Error()
+	}
+	var parts []string
+	for _, row := range file.Rows {
+		part := row.Key + "=" + row.Value
+		if row.Plan != nil {
+			part += " plan:" + *row.Plan
+		}
+		if row.Blocked != nil {
+			part += " blocked:" + *row.Blocked
+		}
+		for _, o := range row.Overrides {
+			part += fmt.Sprintf(" %s:%d,%s", o.Limit, o.Capacity, o.Rate)
+		}
+		parts = append(parts, part)
+	}
+	if file.Ignored != nil {
+		parts = append(parts, fmt.Sprint("ignored", file.Ignored))
+	}
+	return strings.Join(parts, " | ")
+}
+
+const plain = "org,plan,blocked,daily\nacme,pro,,250000\nmüller,free,card declined,\n"
+
+func spreadsheetVariants() map[string]string {
+	utf16 := func(order unicode.Endianness, bom unicode.BOMPolicy) string {
+		text, _ := unicode.UTF16(order, bom).NewEncoder().String(strings.NewReplacer(",", "\t", "\n", "\r\n").Replace(plain))
+		return text
+	}
+	return map[string]string{
+		"plain":              plain,
+		"byte order mark":    "\ufeff" + plain,
+		"UTF-16LE":           utf16(unicode.LittleEndian, unicode.UseBOM),
+		"UTF-16BE":           utf16(unicode.BigEndian, unicode.UseBOM),
+		"UTF-16 without BOM": utf16(unicode.LittleEndian, unicode.IgnoreBOM),
+		"semicolons":         strings.ReplaceAll(plain, ",", ";"),
+		"sep line":           "sep=:\n" + strings.ReplaceAll(plain, ",", ":"),
+		"CRLF":               strings.ReplaceAll(plain, "\n", "\r\n"),
+		"CR":                 strings.ReplaceAll(plain, "\n", "\r"),
+		"blank rows":         strings.ReplaceAll(plain, "\n", "\n,,,\n\n \n"),
+		"title rows":         "Plan\nThe \"big\" ones; May,,,\n\n" + plain,
+		"header case":        strings.Replace(plain, "org,plan,blocked,daily", ` Org , PLAN, "Blocked",Daily `, 1),
+		"plan case":          strings.Replace(plain, "pro", "Pro", 1),
+		"empty columns":      "," + strings.ReplaceAll(plain, "\n", ",,\n,"),
+		"short row":          strings.TrimSuffix(plain, ",\n"),
+		"repeated row":       plain + "acme,pro,,250000\n",
+		"customer column":    strings.NewReplacer("org", "customer", "acme", "org=acme", "müller", "ORG = müller").Replace(plain),
+	}
+}
+
+func TestSpreadsheetVariantsGiveTheSameRows(t *testing.T) {
+	const want = "org=acme plan:pro daily:250000, | org=müller plan:free blocked:card declined"
+	for name, text := range spreadsheetVariants() {
+		if got := describe(text, schema); got != want {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}
+
+func TestCells(t *testing.T) {
+	for text, want := range map[string]string{
+		"org,plan,blocked,daily\na,-,-,-\nb,,,":           "org=a plan: blocked: daily:0,",
+		"org,blocked\na,FALSE\nb,TRUE":                    "org=a blocked: | org=b blocked:blocked",
+		"org,plan\n'=1+1,pro\n't,pro":                     "org==1+1 plan:pro | org='t plan:pro",
+		"org;burst;Burst refill rate\na;200;0,5/S":        "org=a burst:200,0.5/s",
+		"org,burst.refill_rate,daily.capacity\na,10/m,7":  "org=a burst:0,10/m daily:7,",
+		"org,daily\na,\"250,000\"\nb,1 000\nc,12.00":      "org=a daily:250000, | org=b daily:1000, | org=c daily:12,",
+		"org,burst.refill_rate\na,5E-05":                  "org=a burst:0,0.00005",
+		"org;daily\na;1.250.000\nb;1.000,00":              "org=a daily:1250000, | org=b daily:1000,",
+		"Company,user,plan,Notes\nAcme Inc.,ann,pro,call": "user=ann plan:pro | ignored[Company Notes]",
+	} {
+		if got := describe(text, schema); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+	if got := describe("customer,plan\nacme,pro", Schema{Keys: []string{"org"}}); got != "org=acme plan:pro" {
+		t.Errorf("with a single key: %s", got)
+	}
+}
+
+func TestErrorsNameTheLine(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                                 "the file is empty",
+		"PK\x03\x04":                       "save the sheet as CSV",
+		"acme,pro":                         "the file has no header",
+		"title\nname,plan":                 "line 2: the header has no column for the customer",
+		"org,tier":                         "line 1: the header has no column with a change",
+		"org,plan,dayly":                   `line 1: unknown column "dayly"; did you mean "daily"?`,
+		"org,user,plan":                    `line 1: the columns "org" and "user" have the same purpose`,
+		"org,plan,Plan":                    `line 1: the columns "plan" and "Plan"`,
+		"title\n\norg,plan\n\n,pro":        "line 5: the customer is missing",
+		"customer,plan\nacme,pro":          `line 2: customer "acme": write KEY=VALUE`,
+		"org,plan\nm\xfcller,pro":          "line 2: the text is neither UTF-8 nor UTF-16",
+		"org,plan\na,pro\n\"b,pro\nc,":     "line 3: extraneous or missing",
+		"org,daily\na,250,000":             `line 2: the cell "000" is beyond the last column`,
+		"org,daily\n\"a\nb\",1\nc,0":       `line 4: daily: "0" is not a capacity`,
+		"org,daily\na,1.23457E+11":         "line 2: daily: \"1.23457E+11\" is not a capacity",
+		"org,daily\na,250.000":             `line 2: daily: "250.000" is ambiguous`,
+		"org;daily\na;250,000":             `line 2: daily: "250,000" is ambiguous`,
+		"org;burst.refill_rate\na;1.000/h": `line 2: burst: the refill rate "1.000/h" is ambiguous`,
+		"org,daily\na,1\nb,2\nTotal,3":     `line 4: "Total" looks like a row of totals`,
+		"org,blocked\na,#N/A":              "line 2: blocked: #N/A is the error of a formula",
+		"org,plan\na,pro\na,free":          "line 3: org=a has other values in line 2",
+	} {
+		if got := describe(text, schema); !strings.Contains(got, want) {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func FuzzRead(f *testing.F) {
+	for _, text := range spreadsheetVariants() {
+		f.Add([]byte(text))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		file, err := Read(data, schema)
+		if err != nil {
+			return
+		}
+		line := 1
+		for _, row := range file.Rows {
+			if row.Line <= line || match(row.Key, schema.Keys) != row.Key || row.Value == "" || !utf8.ValidString(row.Value) {
+				t.Fatalf("after line %d: %+v", line, row)
+			}
+			line = row.Line
+		}
+	})
+}
