@@ -66,6 +66,7 @@ func newServer(n *Node) (*server, error) {
 		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
 		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
 		Reload: reload.onRequest,
+		Backup: n.writeBackup, Restore: n.restoreBackup,
 	})
 	s.envoy.Replace(n.cfg.Envoy)
 	reload.certs, reload.envoy = certs, s.envoy

@@ -4,6 +4,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -41,6 +42,8 @@ type API struct {
 
 	untrusted     prometheus.Counter // see noteUntrusted
 	saidUntrusted atomic.Bool
+
+	transferring atomic.Bool // see bulk
 }
 
 // Config is what the API answers from.
@@ -66,6 +69,8 @@ type Config struct {
 	Forget      func(node string, force bool) error
 	PauseRefill func(bool)
 	Snapshot    func(context.Context) error
+	Backup      func(context.Context, io.Writer) error
+	Restore     func(ctx context.Context, file []byte) (api.Restored, error)
 	Reload      func(force bool) (api.Reloaded, error)
 }
 

@@ -70,6 +70,7 @@ func (s *API) buildRoutes() {
 		{"DELETE", "/-/plans/{customer}", access.Operator, s.clearCustomer},
 		{"POST", "/-/erase/{customer}", access.Operator, s.erase},
 		{"GET", "/-/plans", access.Operator, s.customers},
+		{"POST", "/-/plans", access.Operator, s.bulk(s.importPlans)},
 		{"POST", "/v1/take", access.Open, s.takeBatch},
 		{"GET", "/v1/ratings", access.Reads, s.ranking},
 		{"DELETE", "/v1/ratings", access.Operator, s.removePrefix},
@@ -86,6 +87,9 @@ func (s *API) buildRoutes() {
 		{"POST", "/-/refill", access.Operator, s.refill},
 		{"POST", "/-/failover", access.Operator, s.failover},
 		{"POST", "/-/snapshot", access.Operator, s.snapshot},
+		{"GET", "/-/usage", access.Operator, s.exportUsage},
+		{"GET", "/-/backup", access.Operator, s.bulk(s.backup)},
+		{"POST", "/-/restore", access.Operator, s.bulk(s.restore)},
 	} {
 		i := slices.IndexFunc(s.routes, func(r *route) bool { return r.pattern == it.pattern })
 		if i < 0 {

@@ -153,26 +153,27 @@ func (r *Records) Load(batch []byte, _ time.Time, _ crdt.Readings) error {
 
 // join calls learnt under the lock.
 func (r *Records) join(batch []byte, learnt func(item uint32)) error {
-	c := r.c
-	return ledger.Each(batch, func(record ledger.Record) {
-		c.table.Lock()
-		defer c.table.Unlock()
-		item, changed := uint32(0), false
-		switch in := record.(type) {
-		case *ledger.Account:
-			if place := c.mergeAccount(in); place != 0 {
-				c.table.Touch(place) // an older node may hear of it from here alone
-				item, changed = itemOf(accountItem, place), true
-			}
-		case *ledger.Grant:
-			item, changed = c.mergeGrant(in)
-		case *ledger.Erasure:
-			item, changed = c.mergeErasure(in)
+	return ledger.Each(batch, func(record ledger.Record) { r.c.merge(record, learnt) })
+}
+
+func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
+	c.table.Lock()
+	defer c.table.Unlock()
+	item, changed := uint32(0), false
+	switch in := record.(type) {
+	case *ledger.Account:
+		if place := c.mergeAccount(in); place != 0 {
+			c.table.Touch(place) // an older node may hear of it from here alone
+			item, changed = itemOf(accountItem, place), true
 		}
-		if changed {
-			learnt(item)
-		}
-	})
+	case *ledger.Grant:
+		item, changed = c.mergeGrant(in)
+	case *ledger.Erasure:
+		item, changed = c.mergeErasure(in)
+	}
+	if changed {
+		learnt(item)
+	}
 }
 
 // mergeAccount returns the account's place if it has changed, and otherwise 0. Caller holds the lock.

@@ -75,7 +75,7 @@ func (r *Reservations) review(rec *reservation, now int64) {
 	if !r.answersFor(rec) || l == nil || l.Window != crdt.NoWindow && !r.Takes.KnowsTime() { // it may come back, and so may the time
 		return
 	}
-	if more < 0 && r.paused {
+	if more < 0 && r.holds > 0 {
 		r.later = append(r.later, rec)
 		return
 	}

@@ -59,8 +59,9 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 // not have got to that yet.
 func (s *Service) FinishErasures() uint64 {
 	count := s.Customers.ErasureCount()
-	if s.finished.Swap(count) != count {
+	if s.finished.Load() != count {
 		s.purge()
+		s.finished.Store(count) // only now, as a backup and a snapshot may call at once
 	}
 	return count
 }

@@ -4,6 +4,7 @@ package dropped
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -43,7 +44,8 @@ const logEvery = time.Minute
 // Recorder is a prometheus.Collector, and safe for concurrent use. A nil Recorder records nothing.
 type Recorder struct {
 	*prometheus.CounterVec
-	log *slog.Logger
+	log   *slog.Logger
+	total atomic.Uint64
 
 	mu     sync.Mutex // guards logged
 	logged map[Cause]time.Time
@@ -60,12 +62,16 @@ func New(log *slog.Logger) *Recorder {
 	return r
 }
 
+// Total returns how many items have been recorded.
+func (r *Recorder) Total() uint64 { return r.total.Load() }
+
 // Record counts one item. attrs describe it in the log, and must not name a customer, who may be erased later.
 func (r *Recorder) Record(c Cause, attrs ...any) {
 	if r == nil {
 		return
 	}
 	r.WithLabelValues(c.Kind, c.Reason).Inc()
+	r.total.Add(1)
 	r.mu.Lock()
 	last, now := r.logged[c], time.Now()
 	due := last.IsZero() || now.Sub(last) >= logEvery

@@ -1,0 +1,29 @@
+package api
+
+import "time"
+
+// UsagePage is a part of all customers' usage of one limit.
+type UsagePage struct {
+	Keys  []string `json:"keys"` // the names of the parts of each key; see Values
+	Usage []Used   `json:"usage"`
+	Next  string   `json:"next,omitempty"` // ask the same node for ?from=NEXT to continue; "": this is the last page
+}
+
+// Imported is the response to an import of plans.
+type Imported struct {
+	Customers      int      `json:"customers"`
+	IgnoredColumns []string `json:"ignored_columns,omitempty"`
+	Nodes          int      `json:"nodes"` // that have the changes
+}
+
+// Restored is the response to a restore.
+type Restored struct {
+	Cluster string    `json:"cluster"` // where the backup was made
+	Node    string    `json:"node"`
+	Time    time.Time `json:"time"`
+	Buckets int       `json:"buckets"` // in the backup
+	Stored  bool      `json:"stored"`  // false: the node has no store
+
+	Dropped       int      `json:"dropped"`                  // items that the node discarded meanwhile, for example at max_buckets
+	UnknownLimits []string `json:"unknown_limits,omitempty"` // that have buckets in the backup, and are not in the config
+}

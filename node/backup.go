@@ -1,0 +1,157 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/backup"
+	"github.com/openclaw/edge/node/replica"
+)
+
+// The replica.Kind.ID of what a backup holds. Kind 3 is only a view of the customers' records for older nodes.
+const (
+	reservationsKind = 0
+	bucketsKind      = account.BucketsKind
+	ratingsKind      = 2
+	recordsKind      = account.RecordsKind
+)
+
+// restoreOrder has plans before the buckets whose refill they decide, and buckets before the reservations that give tokens back to them.
+var restoreOrder = []uint8{recordsKind, bucketsKind, ratingsKind, reservationsKind}
+
+const backupBatchSize = 256 << 10
+
+// writeBackup writes all that this node holds. Refunds of reservations wait while it is packed, so packing must not wait for a slow reader: batches
+// queue up in memory instead.
+func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
+	w, err := backup.NewWriter(out, backup.Header{Cluster: n.cfg.Cluster, Node: n.cfg.Node, Time: n.Now().UTC(), Readings: n.refill.Readings()})
+	if err != nil {
+		return err
+	}
+	queue := make(chan backup.Batch, backup.MaxSize/backupBatchSize)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		defer close(queue)
+		return n.packBackup(ctx, queue)
+	})
+	g.Go(func() error {
+		for b := range queue {
+			if err := w.Add(b); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return w.Finish()
+}
+
+// packBackup packs in the order of snapshots, and with their guarantee: a bucket is charged at least what its reservations say.
+func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error {
+	n.accounts.FinishErasures() // so that no erased name is in the file
+	all := n.replicated()       // collections of its own, which share no buffers with gossip and snapshots
+	all.Together.Hold(true)
+	defer all.Together.Hold(false)
+	for _, kind := range all.Kinds {
+		if !slices.Contains(restoreOrder, kind.ID) {
+			continue
+		}
+		segments := make([]int, kind.Segments)
+		for i := range segments {
+			segments[i] = i
+		}
+		err := kind.Save(ctx, segments, backupBatchSize, func(_ int, batch []byte) error {
+			select {
+			case queue <- backup.Batch{Kind: kind.ID, Data: slices.Clone(batch)}:
+				return nil
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restoreBackup verifies a backup, merges it, and stores the result. Gossip sends the peers what was new.
+func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, error) {
+	h, batches, err := backup.Decode(file)
+	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time}
+	if err == nil {
+		err = n.inspectBackup(batches, &done)
+	}
+	if err != nil {
+		return done, api.Refuse("%v. Nothing was changed", err)
+	}
+	before := n.dropped.Total()
+	if err := n.mergeBackup(h, batches); err != nil {
+		return done, api.Refuse("the backup was restored only in part, as this node cannot read one of its batches: %v", err)
+	}
+	done.Dropped = int(n.dropped.Total() - before)
+	if done.Stored = n.keeper.Load() != nil; done.Stored {
+		if err := n.Snapshot(ctx); err != nil {
+			return done, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "the backup was merged, but is not stored yet; it is safe to restore it again: " + err.Error()}
+		}
+	}
+	return done, nil
+}
+
+// inspectBackup rejects kinds that this node does not know, and counts the buckets.
+func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
+	buckets, byLimit := n.Limiter.Buckets(), map[string]int{}
+	for _, b := range batches {
+		if !slices.Contains(restoreOrder, b.Kind) {
+			return fmt.Errorf("the backup has data of kind %d, which this version does not know: upgrade the node", b.Kind)
+		}
+		if b.Kind == bucketsKind {
+			if err := buckets.Count(b.Data, byLimit); err != nil {
+				return fmt.Errorf("the backup's buckets cannot be read: %w", err)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byLimit)) {
+		done.Buckets += byLimit[name]
+		if n.Find(name) == nil {
+			done.UnknownLimits = append(done.UnknownLimits, name)
+		}
+	}
+	return nil
+}
+
+func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
+	kinds, buckets := n.replicated().Kinds, n.Limiter.Buckets()
+	for _, id := range restoreOrder {
+		kind := kinds[slices.IndexFunc(kinds, func(k replica.Kind) bool { return k.ID == id })]
+		for _, b := range batches {
+			var err error
+			switch {
+			case b.Kind != id:
+			case id == recordsKind:
+				err = n.customers.Records().Restore(b.Data, h.ReadingsAt(n.Now()), n.refill.Readings())
+			case id == bucketsKind:
+				err = buckets.Restore(b.Data, h.Time, h.ReadingsAt(n.Now()))
+			case id == reservationsKind:
+				err = n.Reservations.Items().Restore(b.Data)
+			default:
+				err = kind.Load(b.Data, h.Time, crdt.Readings{})
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+// export returns what each key has used, and the last cursor.
+func (o operatorAPI) export(query string) (used map[string]float64, cursor string) {
+	o.t.Helper()
+	used = map[string]float64{}
+	for {
+		var page api.UsagePage
+		if err := json.Unmarshal([]byte(o.do("GET /-/usage?"+query+"&from="+cursor, "")), &page); err != nil {
+			o.t.Fatal(err)
+		}
+		for _, u := range page.Usage {
+			used[u.Key] += u.Used
+		}
+		if page.Next == "" {
+			return used, cursor
+		}
+		cursor = page.Next
+	}
+}
+
+func TestUsageExportListsEachKeyOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, net *memnet.Network) {
+		const customers = 10_500 // more than a page
+		m := newLives(t, net, 1, func(c *config.Config) {
+			withBillingLimits(t, c)
+			c.Limits[0].MaxBuckets, c.WallAhead = customers, 24*time.Hour-time.Minute
+		})[0]
+		o := operatorAPIOf(m)
+		for i := range customers {
+			m.take("daily", fmt.Sprint("org-", i), int64(2+i%7))
+		}
+		m.take("daily", "in an overflow bucket", 5)
+		m.take("hourly", "of another limit", 5)
+		check := func(query string) (cursor string) {
+			t.Helper()
+			used, cursor := o.export(query)
+			for i := range customers {
+				if got := used[fmt.Sprint("org-", i)]; got != float64(2+i%7) || len(used) != customers {
+					t.Fatalf("%s: org-%d has used %v, in a list of %d", query, i, got, len(used))
+				}
+			}
+			return cursor
+		}
+		cursor := check("limit=daily")
+		time.Sleep(61 * time.Second) // midnight
+		if status, body := o.try("GET /-/usage?limit=daily&from="+cursor, ""); status != 409 {
+			t.Errorf("a cursor of yesterday: %d %.200s", status, body)
+		}
+		check("limit=daily&window=previous")
+		if used, _ := o.export("limit=daily"); len(used) != 0 {
+			t.Errorf("%d keys in the new window", len(used))
+		}
+		m.stop()
+	})
+}
+
+func TestBulkRoutesRejectBadRequests(t *testing.T) {
+	c := testConfig(t)
+	withBillingLimits(t, &c)
+	n := startNode(t, c)
+	for _, c := range []struct {
+		call, body string
+		status     int
+		says       string
+	}{
+		{"GET /-/usage", "", 400, "name a limit"},
+		{"GET /-/usage?limit=weekly", "", 404, "no limit is named"},
+		{"GET /-/usage?limit=api", "", 400, "is a group"},
+		{"GET /-/usage?limit=daily&window=last", "", 400, "current or previous"},
+		{"GET /-/usage?limit=daily&windw=previous", "", 400, "windw"},
+		{"GET /-/usage?limit=hourly&window=previous", "", 400, "keeps no previous window"},
+		{"GET /-/usage?limit=daily&from=7", "", 409, "start the export again"},
+		{"POST /-/plans", "org,plan\na,pro\n\nb,por\n", 400, "line 4: no plan is named"},
+		{"POST /-/plans", "org,daily\na,5\nb,many\n", 400, "line 3: daily:"},
+		{"POST /-/plans", "org,daily.refill_rate\na,5/s\n", 400, "line 2: "},
+		{"POST /-/plans?dry_run=true", "org,plan\na,pro\n", 400, "has no parameters"},
+		{"GET /-/plans", "", 200, `"customers":[]`},
+	} {
+		method, path, _ := strings.Cut(c.call, " ")
+		if a := n.call(t, method, path, c.body); a.StatusCode != c.status || !strings.Contains(a.body, c.says) {
+			t.Errorf("%s: %d %s\nwant %d %s", c.call, a.StatusCode, a.body, c.status, c.says)
+		}
+	}
+}
+
+func TestUploadsHaveBounds(t *testing.T) {
+	bubble(t, func(t *testing.T, net *memnet.Network) {
+		m := newLives(t, net, 1, func(*config.Config) {})[0]
+		o := operatorAPIOf(m)
+		for path, bound := range map[string]int64{"/-/plans": 256 << 20, "/-/restore": 4 << 30} {
+			r, w := httptest.NewRequest("POST", path, nil), httptest.NewRecorder()
+			r.ContentLength = bound + 1
+			r.Header.Set("Authorization", operatorsBearer(t, &m.cfg))
+			if o.server.ServeHTTP(w, r); w.Code != 413 || !strings.Contains(w.Body.String(), fmt.Sprint(bound>>20, " MiB")) {
+				t.Errorf("%s: %d %s", path, w.Code, w.Body)
+			}
+		}
+		m.stop()
+	})
+}
+
+// A node that has not loaded its stores would export or back up a part of the data.
+func TestBulkRoutesWaitForTheNodeToCatchUp(t *testing.T) {
+	c := testConfig(t)
+	s := newTestServer(t, c)
+	for _, call := range []string{"GET /-/backup", "GET /-/usage?limit=per-user", "POST /-/restore", "POST /-/plans"} {
+		if w := asked(s, call, "localhost", "Authorization", operatorsBearer(t, &c)); w.Code != 503 {
+			t.Errorf("%s: %d %s", call, w.Code, w.Body)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"github.com/openclaw/edge/node/internal/backup"
+)
+
+// backup is GET /-/backup.
+func (s *API) backup(t *transfer) (int, error) {
+	t.w.Header().Set("Content-Type", "application/octet-stream")
+	t.w.Header().Set("Cache-Control", "no-store")
+	if t.r.Method == http.MethodHead {
+		return http.StatusOK, nil
+	}
+	_ = t.conn.Flush() // the first batch may take a while
+	if err := s.Backup(t.r.Context(), t); err != nil {
+		// The status has been sent. A deadline in the past breaks the response, so that no client takes it for complete.
+		_ = t.conn.SetWriteDeadline(clockZero)
+		s.Logger.Error("operator: backup failed", "err", err, "peer", t.r.RemoteAddr)
+		return http.StatusInternalServerError, nil
+	}
+	s.Logger.Info("operator: backup", "peer", t.r.RemoteAddr)
+	return http.StatusOK, nil
+}
+
+// restore is POST /-/restore with a backup as its body.
+func (s *API) restore(t *transfer) (int, error) {
+	file, err := t.readAll(backup.MaxSize)
+	if err != nil {
+		return 0, err
+	}
+	done, err := s.Restore(t.r.Context(), file)
+	if err != nil {
+		return 0, err
+	}
+	s.Logger.Warn("operator: restore", "from_cluster", done.Cluster, "made", done.Time, "buckets", done.Buckets, "dropped", done.Dropped, "peer", t.r.RemoteAddr)
+	return reply(t.w, done)
+}

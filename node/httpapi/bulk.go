@@ -1,0 +1,85 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// Import, backup and restore move more data than the server's timeouts and maxBody allow, so they have bounds of their own.
+const (
+	bulkTimeout = 15 * time.Minute // for the whole request
+	bulkIdle    = 30 * time.Second // for one read or write
+)
+
+// transfer is a request that has replaced the server's deadlines.
+type transfer struct {
+	w     http.ResponseWriter
+	r     *http.Request
+	conn  *http.ResponseController
+	until time.Time
+}
+
+// bulk returns a handler for large transfers. One runs at a time, as each may hold a copy of all data in memory.
+func (s *API) bulk(serve func(*transfer) (int, error)) handler {
+	return func(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
+		if r.URL.RawQuery != "" { // somebody who writes ?dry_run=true must not get the real thing
+			return 0, api.Refuse("%s has no parameters", r.URL.Path)
+		}
+		if err := s.requireCaughtUp(); err != nil {
+			return 0, err
+		}
+		if !s.transferring.CompareAndSwap(false, true) {
+			return 0, &api.Refusal{Status: http.StatusConflict, Detail: "an import, backup or restore is running on this node; try again when it has finished", Again: true}
+		}
+		defer s.transferring.Store(false)
+		t := &transfer{w: w, r: r, conn: http.NewResponseController(w), until: time.Now().Add(bulkTimeout)}
+		// Errors mean that the writer has no deadlines. An expired read deadline would cancel the request's context.
+		_ = t.conn.SetReadDeadline(t.until)
+		_ = t.conn.SetWriteDeadline(t.until)
+		return serve(t)
+	}
+}
+
+// requireCaughtUp rejects a request while the node lacks some of the cluster's data.
+func (s *API) requireCaughtUp() error {
+	if s.Limiter.CaughtUp() {
+		return nil
+	}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "the node is still loading its data; try again in a few seconds", Again: true}
+}
+
+func (t *transfer) idleDeadline() time.Time {
+	return time.Now().Add(min(bulkIdle, time.Until(t.until)))
+}
+
+func (t *transfer) Read(p []byte) (int, error) {
+	_ = t.conn.SetReadDeadline(t.idleDeadline())
+	return t.r.Body.Read(p)
+}
+
+func (t *transfer) Write(p []byte) (int, error) {
+	_ = t.conn.SetWriteDeadline(t.idleDeadline())
+	return t.w.Write(p)
+}
+
+// readAll reads a body of up to most bytes.
+func (t *transfer) readAll(most int64) ([]byte, error) {
+	tooLarge := &api.Refusal{Status: http.StatusRequestEntityTooLarge, Detail: fmt.Sprintf("the file is larger than %d MiB. Nothing was changed", most>>20)}
+	if t.r.ContentLength > most {
+		return nil, tooLarge
+	}
+	body, err := io.ReadAll(http.MaxBytesReader(t.w, io.NopCloser(t), most))
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		return nil, tooLarge
+	case err != nil:
+		return nil, api.Refuse("the upload ended after %d bytes: %v. Nothing was changed", len(body), err)
+	}
+	_ = t.conn.SetReadDeadline(t.until)
+	return body, nil
+}

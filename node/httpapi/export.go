@@ -1,0 +1,86 @@
+package httpapi
+
+import (
+	"crypto/rand"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// usagePageSize is how many buckets one page of an export covers.
+const usagePageSize = 10_000
+
+// processID marks cursors, which are places in the bucket table of one process.
+var processID = rand.Text()[:8]
+
+// exportUsage is GET /-/usage?limit=monthly&window=previous&from=CURSOR. It lists the keys that have usage or top-ups.
+func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
+	p, err := readQueryArgs(r)
+	if err == nil {
+		err = p.Only("this call", " and ", []string{"limit", "window", "from"})
+	}
+	if err == nil {
+		err = s.requireCaughtUp()
+	}
+	if err != nil {
+		return 0, err
+	}
+	l, listed, err := s.exportedLimit(p.Value("limit"), p.Value("window"))
+	if err != nil {
+		return 0, err
+	}
+	// Pages from two nodes or two windows would miss some customers and repeat others.
+	scope := fmt.Sprintf("%s.%s.%d.%d.", s.Node, processID, listed.ID, listed.First)
+	from, err := readCursor(p.Value("from"), scope)
+	if err != nil {
+		return 0, err
+	}
+	keys, next := s.Limiter.BucketKeys(listed, from, usagePageSize)
+	page := api.UsagePage{Keys: append([]string{}, l.Keys...), Usage: make([]api.Used, 0, len(keys))}
+	for _, key := range keys {
+		if u := s.usedOf(l, key, listed != l); u.Used > 0 || u.ToppedUp > 0 {
+			u.Key = l.Shown(key)
+			page.Usage = append(page.Usage, u)
+		}
+	}
+	if next != 0 {
+		page.Next = scope + strconv.FormatUint(uint64(next), 10)
+	}
+	return reply(w, page)
+}
+
+// exportedLimit returns a limit, and the limit that holds its buckets of a window.
+func (s *API) exportedLimit(name, window string) (l, listed *limiter.Limit, err error) {
+	switch l = s.Limiter.Find(name); {
+	case name == "":
+		return nil, nil, api.Refuse("name a limit, as in /-/usage?limit=monthly")
+	case l == nil && s.Limiter.Named(name) != nil:
+		return nil, nil, api.Refuse("%q is a group; name one of its limits, such as %q", name, s.Limiter.Named(name)[0].Name)
+	case l == nil:
+		return nil, nil, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("no limit is named %.64q", name)}
+	case window == "" || window == "current":
+		return l, l, nil
+	case window != "previous":
+		return nil, nil, api.Refuse("window: write current or previous")
+	case l.Previous() == nil:
+		return nil, nil, api.Refuse("%q keeps no previous window; only quotas with a window from a day to a year do", name)
+	}
+	return l, l.Previous(), nil
+}
+
+func readCursor(cursor, scope string) (place uint32, err error) {
+	if cursor == "" {
+		return 0, nil
+	}
+	rest, inScope := strings.CutPrefix(cursor, scope)
+	n, err := strconv.ParseUint(rest, 10, 32)
+	if !inScope || err != nil {
+		return 0, &api.Refusal{Status: http.StatusConflict,
+			Detail: "from: this cursor is not valid here, as it is from another node, from before a restart, or from another window; start the export again, and ask one node for all pages"}
+	}
+	return uint32(n), nil
+}

@@ -1,0 +1,75 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/plancsv"
+)
+
+// maxImport is the size of the largest import, in bytes.
+const maxImport = 256 << 20
+
+// importPlans is POST /-/plans with CSV as its body. It applies all rows or none.
+func (s *API) importPlans(t *transfer) (int, error) {
+	body, err := t.readAll(maxImport)
+	if err != nil {
+		return 0, err
+	}
+	schema := plancsv.Schema{Keys: s.Limiter.KeyNames(), Plans: s.Limiter.Plans()}
+	limits, _ := s.Limiter.Limits()
+	for _, l := range limits {
+		schema.Limits = append(schema.Limits, l.Name)
+	}
+	file, err := plancsv.Read(body, schema)
+	if err != nil {
+		return 0, rejectImport(err)
+	}
+	changes := make([]account.Change, len(file.Rows))
+	for i := range file.Rows {
+		if changes[i], err = changeOf(&file.Rows[i]); err != nil {
+			return 0, rejectImport(fmt.Errorf("line %d: %w", file.Rows[i].Line, err))
+		}
+	}
+	receipt, err := s.accounts.Apply(t.r.Context(), changes)
+	if bad, ok := errors.AsType[*account.ChangeError](err); ok {
+		return 0, rejectImport(fmt.Errorf("line %d: %w", file.Rows[bad.Index].Line, bad.Err))
+	}
+	if err != nil {
+		return 0, err
+	}
+	s.Logger.Info("operator: import", "customers", len(changes), "peer", t.r.RemoteAddr)
+	return reply(t.w, api.Imported{Customers: len(changes), IgnoredColumns: file.Ignored, Nodes: receipt.Nodes})
+}
+
+func rejectImport(why error) error {
+	status := http.StatusBadRequest
+	if refusal, ok := errors.AsType[*api.Refusal](why); ok {
+		status = refusal.Status
+	}
+	return &api.Refusal{Status: status, Detail: "nothing was applied: " + why.Error()}
+}
+
+func changeOf(row *plancsv.Row) (c account.Change, err error) {
+	c = account.Change{Key: row.Key, Value: row.Value, Plan: row.Plan, Blocked: row.Blocked}
+	if len(row.Overrides) > 0 {
+		c.Overrides = make(map[string]*account.Override, len(row.Overrides))
+	}
+	for _, o := range row.Overrides {
+		numbers := &account.Override{Capacity: o.Capacity}
+		switch {
+		case o.Rate != "":
+			if numbers.Rate, err = crdt.ParseRate(o.Rate); err != nil {
+				return c, fmt.Errorf("%s: %w", o.Limit, err)
+			}
+		case o.Capacity == 0:
+			numbers = nil
+		}
+		c.Overrides[o.Limit] = numbers
+	}
+	return c, nil
+}
