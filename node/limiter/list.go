@@ -1,6 +1,10 @@
 package limiter
 
-import "github.com/openclaw/edge/node/limit"
+import (
+	"strings"
+
+	"github.com/openclaw/edge/node/limit"
+)
 
 // BucketKeys returns up to most keys that have a bucket of the limit in its window, without overflow buckets. from is 0, or the next of an earlier call.
 // next is 0 after the last key. A bucket that exists throughout is listed exactly once, as it keeps its place in the table.
@@ -23,4 +27,25 @@ func (n *Limiter) BucketKeys(l *Limit, from uint32, most int) (keys []string, ne
 		}
 	}
 	return keys, 0
+}
+
+// HasBucket tells whether a limit that counts by this key alone has a bucket for a value, in the current or the previous window. The value is
+// one as responses show it.
+func (n *Limiter) HasBucket(key, value string) bool {
+	for _, l := range n.force.Load().All {
+		if len(l.Keys) != 1 || !strings.EqualFold(l.Keys[0], key) {
+			continue
+		}
+		for _, window := range []*Limit{l, l.Previous()} {
+			if window == nil {
+				continue
+			}
+			b := n.table.find(window, value)
+			found := b.entry != nil
+			if b.unlock(); found {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -100,6 +100,10 @@ func (s *Service) updatesOf(c *Change, upgraded error) ([]ledger.Update, error) 
 	if err != nil {
 		return nil, err
 	}
+	// An API key can look like a hash. So a value is taken for the hash that an export shows only if it has a bucket, and its own hash has none.
+	if !slices.Contains(values, c.Value) && s.Limiter.HasBucket(c.Key, c.Value) && !s.Limiter.HasBucket(c.Key, values[0]) {
+		values = []string{c.Value}
+	}
 	u := ledger.Update{Key: c.Key, Plan: c.Plan}
 	if c.Plan != nil && *c.Plan != "" {
 		if err := s.checkPlan(*c.Plan); err != nil {
