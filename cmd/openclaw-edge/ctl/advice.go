@@ -64,7 +64,7 @@ func (s *session) meant(err error, name string, names func() ([]string, error)) 
 		return err
 	}
 	there, failed := names()
-	if failed != nil || len(there) == 0 {
+	if failed != nil || len(there) == 0 || slices.Contains(there, name) { // then something else was not found
 		return err
 	}
 	p.advice = "There are: " + strings.Join(there, ", ")

@@ -28,7 +28,7 @@ func (c *chargeCmd) Run(s *session) error {
 	if t.Debt > 0 {
 		debt = ", in debt by " + number(t.Debt)
 	}
-	s.say("charged: %s has %d of %s tokens left, %s%s", bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity), refills(t.RefillRate, &t.Quota), debt)
+	s.say("charged: %s has %d of %s tokens left, %s%s", bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), refills(t.RefillRate, &t.Quota), debt)
 	return nil
 }
 
@@ -52,6 +52,6 @@ func (c *creditCmd) Run(s *session) error {
 	if t.Tokens < c.Tokens {
 		given = fmt.Sprintf(" %d of %d", t.Tokens, c.Tokens)
 	}
-	s.say("credited%s: %s has %d of %s tokens left, %s", given, bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity), refills(t.RefillRate, &t.Quota))
+	s.say("credited%s: %s has %d of %s tokens left, %s", given, bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), refills(t.RefillRate, &t.Quota))
 	return nil
 }

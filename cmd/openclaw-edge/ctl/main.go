@@ -25,7 +25,7 @@ import (
 
 type flags struct {
 	Addr    string        `env:"OPENCLAW_ADDR" default:"http://127.0.0.1:8080" placeholder:"URL|HOST:PORT" help:"Node to ask (default ${default})."`
-	Output  string        `short:"o" enum:"table,json" default:"table" placeholder:"table|json" help:"table, or json for the node's own answer (default ${default})."`
+	Output  string        `short:"o" enum:"table,json,csv" default:"table" placeholder:"table|json" help:"table, or json for the node's own answer (default ${default}). usage --all also has csv."`
 	Timeout time.Duration `default:"10s" placeholder:"10s" help:"Longest wait for one answer (default ${default})."`
 	DataDir string        `env:"OPENCLAW_DATA_DIR" placeholder:"DIR" help:"Data directory of the node: its operator.token lets us operate it (default: ./openclaw-data and /var/lib/openclaw-edge, for a node on this machine)."`
 	TLSCA   string        `name:"tls-ca" env:"OPENCLAW_TLS_CA" placeholder:"FILE" help:"CA certificates (PEM) to trust for https, instead of the system's."`
@@ -41,9 +41,11 @@ type flags struct {
 	Settle  settleCmd  `cmd:"" help:"Replace a reservation's estimate by what was used."`
 	Renew   renewCmd   `cmd:"" help:"Keep the reservation of a long call alive."`
 
-	Plan  planCmd  `cmd:"" help:"Who has which plan, and who is blocked."`
-	Usage usageCmd `cmd:"" help:"What a customer has used of each limit."`
-	Topup topupCmd `cmd:"" help:"Let a key use more of a quota, until its window ends."`
+	Plan   planCmd   `cmd:"" help:"Who has which plan, and who is blocked."`
+	Usage  usageCmd  `cmd:"" help:"What a customer has used. --all: every customer."`
+	Topup  topupCmd  `cmd:"" help:"Let a key use more of a quota, until its window ends."`
+	Revoke revokeCmd `cmd:"" help:"Take back a top-up."`
+	Erase  eraseCmd  `cmd:"" help:"Delete all data about a customer."`
 
 	Limits  limitsCmd  `cmd:"" help:"The limits in force."`
 	Members membersCmd `cmd:"" help:"The cluster as this node sees it."`
@@ -54,6 +56,8 @@ type flags struct {
 	Refill   refillCmd   `cmd:"" help:"Pause or resume the refill of this node, to test the alerts."`
 	Failover failoverCmd `cmd:"" help:"Let the backup buckets of this node serve, for an hour at most."`
 	Snapshot snapshotCmd `cmd:"" help:"Store everything now."`
+	Backup   backupCmd   `cmd:"" help:"Save usage, plans and top-ups to a file."`
+	Restore  restoreCmd  `cmd:"" help:"Merge a backup into the cluster."`
 	Reload   reloadCmd   `cmd:"" help:"Read the node's config file again."`
 	Forget   forgetCmd   `cmd:"" help:"Take a node that is gone for good out of the cluster."`
 
@@ -70,9 +74,10 @@ const description = `Asks and operates one node of OpenClaw Edge, a rate limiter
   openclaw-edge bucket per-user alice -o json   for scripts
 
 A bucket is one LIMIT ("per-user") applied to one KEY ("alice"). top, refill, failover, snapshot,
-reload, forget, plan and ratings --remove are for operators. On the node's own machine they find its token in
-its data directory. From elsewhere, put the token into the environment variable OPENCLAW_ADMIN_TOKEN. All
-other commands send OPENCLAW_API_TOKEN, if it is set. For those that only look, OPENCLAW_READ_TOKEN will do.
+backup, restore, reload, forget, plan, revoke, erase, usage --all and ratings --remove are for operators.
+On the node's own machine they find its token in its data directory. From elsewhere, put the token into the
+environment variable OPENCLAW_ADMIN_TOKEN. All other commands send OPENCLAW_API_TOKEN, if it is set. For
+those that only look, OPENCLAW_READ_TOKEN will do.
 
 Exit status: 0 done, 1 failed, 2 wrong command line, 3 take refused.`
 

@@ -1,10 +1,12 @@
 package ctl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,19 +14,23 @@ import (
 )
 
 type planCmd struct {
-	Set     planSetCmd     `cmd:"" help:"Give a customer a plan."`
-	Remove  planRemoveCmd  `cmd:"" help:"Take the plan away: the numbers under limits hold."`
-	Block   planBlockCmd   `cmd:"" help:"Refuse everything to a customer."`
-	Unblock planUnblockCmd `cmd:"" help:"Lift a block."`
-	Show    planShowCmd    `cmd:"" help:"What a customer has."`
-	List    planListCmd    `cmd:"" help:"All who have a plan, or are blocked."`
+	Set      planSetCmd      `cmd:"" help:"Give a customer a plan."`
+	Remove   planRemoveCmd   `cmd:"" help:"Take the plan away: the numbers under limits hold."`
+	Block    planBlockCmd    `cmd:"" help:"Refuse everything to a customer."`
+	Unblock  planUnblockCmd  `cmd:"" help:"Lift a block."`
+	Override planOverrideCmd `cmd:"" help:"Give a customer a capacity or rate of their own."`
+	Clear    planClearCmd    `cmd:"" help:"Remove a customer's plan, block and overrides."`
+	Import   planImportCmd   `cmd:"" help:"Set many plans, blocks and overrides from a CSV file."`
+	Show     planShowCmd     `cmd:"" help:"What a customer has."`
+	List     planListCmd     `cmd:"" help:"All who have a plan, a block or an override."`
 }
 
 func (*planCmd) Help() string {
 	return `Who has which plan, and who is blocked. A change holds on all nodes at once, and what was used stays used.
 
     openclaw-edge plan set org=acme scale
-    openclaw-edge plan block org=acme "card declined"`
+    openclaw-edge plan block org=acme "card declined"
+    openclaw-edge plan override org=acme daily=250000`
 }
 
 // customerArg is who a plan is for.
@@ -32,13 +38,21 @@ type customerArg struct {
 	Customer string `arg:"" help:"A key and its value, as in org=acme."`
 }
 
+func (c *customerArg) path() string { return "/-/plans/" + url.PathEscape(c.Customer) }
+
 func (c *customerArg) put(s *session, method string, params url.Values) error {
-	path := "/-/plans/" + url.PathEscape(c.Customer)
+	path := c.path()
 	if len(params) > 0 {
 		path += "?" + params.Encode()
 	}
+	return c.send(s, request{method: method, path: path})
+}
+
+// send makes a request about the customer, and shows what they have afterwards.
+func (c *customerArg) send(s *session, r request) error {
 	var got api.Customer
-	if _, err := s.ask(method, path, &got); err != nil || s.json {
+	status, body, err := s.do(r)
+	if _, err := s.decode(status, body, err, &got); err != nil || s.json {
 		return err
 	}
 	what := "has no plan"
@@ -52,6 +66,10 @@ func (c *customerArg) put(s *session, method string, params url.Values) error {
 		what += ", and is blocked: " + name(got.Blocked)
 	}
 	s.say("%s %s", name(got.Customer), what)
+	if text := overridesText(&got); text != "" {
+		s.say("overrides: %s", text)
+	}
+	s.sayNodes(got.Nodes)
 	if len(got.IgnoredBy) > 0 {
 		s.say("not on %s: upgrade these nodes", strings.Join(got.IgnoredBy, " "))
 	}
@@ -91,40 +109,63 @@ type planUnblockCmd struct{ customerArg }
 
 func (c *planUnblockCmd) Run(s *session) error { return c.put(s, "PUT", url.Values{"blocked": {""}}) }
 
+type planClearCmd struct{ customerArg }
+
+func (c *planClearCmd) Run(s *session) error { return c.put(s, "DELETE", nil) }
+
 type planShowCmd struct{ customerArg }
 
 func (c *planShowCmd) Run(s *session) error { return c.put(s, "GET", nil) }
 
-type planListCmd struct{}
+type planListCmd struct {
+	Orphaned bool `help:"Only entries that name a key, plan or limit that the config no longer has. \"plan clear\" removes one."`
+}
 
-func (*planListCmd) Run(s *session) error {
-	var rows [][]string
+func (c *planListCmd) Run(s *session) error {
+	filter, nobody := "", "nobody has a plan"
+	if c.Orphaned {
+		filter, nobody = "&orphaned=true", "no entry is orphaned"
+	}
+	var all []api.Customer
 	for from, more := uint32(0), true; more; more = from > 0 {
 		var page api.Customers
-		if _, err := s.ask("GET", fmt.Sprint("/-/plans?from=", from), &page); err != nil {
+		if _, err := s.ask("GET", fmt.Sprint("/-/plans?from=", from, filter), &page); err != nil {
 			return err
 		}
-		for _, c := range page.Customers {
-			changed := ""
-			if c.Changed != nil {
-				changed = c.Changed.Format(time.RFC3339)
-			}
-			if c.Missing {
-				changed += " (the config has no such plan)"
-			}
-			rows = append(rows, []string{name(c.Customer), orDash(c.Plan), orDash(changed), orDash(c.Blocked)})
-		}
-		from = page.Next
+		all, from = append(all, page.Customers...), page.Next
 	}
-	if s.json {
-		return nil
+	switch {
+	case s.json:
+	case len(all) == 0:
+		s.say("%s", nobody)
+	default:
+		customerTable(s.out, all)
 	}
-	if len(rows) == 0 {
-		s.say("nobody has a plan")
-		return nil
-	}
-	table(s.out, "CUSTOMER|PLAN|CHANGED|BLOCKED", rows)
 	return nil
+}
+
+// customerTable has a column for overrides only if there are any.
+func customerTable(w io.Writer, all []api.Customer) {
+	header := "CUSTOMER|PLAN|CHANGED|BLOCKED"
+	withOverrides := slices.ContainsFunc(all, func(c api.Customer) bool { return overridesText(&c) != "" })
+	if withOverrides {
+		header += "|OVERRIDES"
+	}
+	rows := make([][]string, len(all))
+	for i, c := range all {
+		changed := ""
+		if c.Changed != nil {
+			changed = c.Changed.Format(time.RFC3339)
+		}
+		if c.Missing {
+			changed += " (the config has no such plan)"
+		}
+		rows[i] = []string{name(c.Customer), orDash(c.Plan), orDash(changed), orDash(c.Blocked)}
+		if withOverrides {
+			rows[i] = append(rows[i], cmp.Or(overridesText(&c), "-"))
+		}
+	}
+	table(w, header, rows)
 }
 
 func orDash(text string) string {
@@ -132,65 +173,4 @@ func orDash(text string) string {
 		return "-"
 	}
 	return name(text)
-}
-
-type usageCmd struct {
-	Keys []string `arg:"" help:"Whose: org=acme, or several keys."`
-}
-
-func (*usageCmd) Help() string {
-	return `Shows each limit whose keys are all given: what is used, what is left, and when it begins anew.
-
-    openclaw-edge usage org=acme user=ann`
-}
-
-func (c *usageCmd) Run(s *session) error {
-	query := url.Values{}
-	for _, word := range c.Keys {
-		key, value, ok := strings.Cut(word, "=")
-		if !ok || key == "" || value == "" {
-			return usageError{fmt.Errorf("write NAME=VALUE, as in org=acme, not %q", word)}
-		}
-		query.Add(key, value)
-	}
-	var got api.Usage
-	if _, err := s.ask("GET", "/v1/usage?"+query.Encode(), &got); err != nil || s.json {
-		return err
-	}
-	for _, customer := range got.Customers {
-		if customer.Blocked != "" {
-			s.say("%s is blocked: %s", name(customer.Customer), name(customer.Blocked))
-		}
-	}
-	if len(got.Limits) == 0 {
-		s.say("no limit counts by that alone: add its other keys, as in org=acme user=ann")
-		return nil
-	}
-	var rows [][]string
-	for _, l := range got.Limits {
-		rows = append(rows, []string{name(l.Limit), name(l.Key), number(l.Used), number(l.Reserved), strconv.FormatInt(l.Remaining, 10), number(l.Capacity + l.ToppedUp),
-			orDash(l.Plan), refills(l.RefillRate, &l.Quota)})
-	}
-	table(s.out, "LIMIT|KEY|USED|RESERVED|LEFT|OF|PLAN|", rows)
-	return nil
-}
-
-type topupCmd struct {
-	bucketArgs
-	Tokens int64 `required:"" placeholder:"N" help:"Tokens that were bought."`
-}
-
-func (*topupCmd) Help() string {
-	return `Lets a key use so much more of a quota, until its window ends. Sent again, it counts again.
-
-    openclaw-edge topup tokens org=acme --tokens 50000`
-}
-
-func (c *topupCmd) Run(s *session) error {
-	var t api.ToppedUp
-	if _, err := c.ask(s, "POST", "/v1/topup/", &t, "tokens", strconv.FormatInt(c.Tokens, 10)); err != nil {
-		return err
-	}
-	s.say("topped up by %d: %s has %d tokens left, %s", t.Tokens, bucketName(t.Limit, t.Key), t.Remaining, refills(0, &t.Quota))
-	return nil
 }

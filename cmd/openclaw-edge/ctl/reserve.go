@@ -34,7 +34,7 @@ func (c *reserveCmd) Run(s *session) error {
 		return errRefused
 	}
 	s.say("reserved: %s until %s; %s has %d of %s tokens left, %s", name(t.ID), t.Expires.Format(time.RFC3339),
-		bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity), refills(t.RefillRate, &t.Quota))
+		bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), refills(t.RefillRate, &t.Quota))
 	return nil
 }
 

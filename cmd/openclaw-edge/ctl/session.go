@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -24,7 +25,11 @@ type session struct {
 	out  io.Writer
 	errs io.Writer
 	json bool
+	csv  bool
 	live bool // out is a terminal: lines may be written over
+
+	liveErrs bool        // errs is a terminal, and shows progress
+	header   http.Header // for every request
 
 	base    string // http://HOST:PORT
 	timeout time.Duration
@@ -55,13 +60,17 @@ func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, e
 		return http.ProxyFromEnvironment(r)
 	}
 	s := &session{
-		ctx: ctx, out: out, errs: errs, json: f.Output == "json",
+		ctx: ctx, out: out, errs: errs, json: f.Output == "json", csv: f.Output == "csv",
 		base: base, timeout: f.Timeout, who: who, tokens: findTokens(f.DataDir, base),
 	}
 	s.http = &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	file, ok := out.(*os.File)
-	s.live = ok && !s.json && term.IsTerminal(int(file.Fd()))
+	s.live, s.liveErrs = !s.json && isTerminal(out), isTerminal(errs)
 	return s, nil
+}
+
+func isTerminal(w io.Writer) bool {
+	file, ok := w.(*os.File)
+	return ok && term.IsTerminal(int(file.Fd()))
 }
 
 // trustThisMachine accepts any certificate from loopback: the node's has the name by which others call it.
@@ -106,22 +115,50 @@ func (p *problem) Error() string {
 	return p.detail + "\n" + p.advice
 }
 
-// call asks the node. Everything but success and a refused take is an error that says what to do.
+// request is what a command sends to the node.
+type request struct {
+	method, path string
+	header       http.Header
+	body         io.Reader
+}
+
+// call is do for a request without a body.
 func (s *session) call(method, path string) (status int, body []byte, err error) {
+	return s.do(request{method: method, path: path})
+}
+
+// do asks the node. Everything but success and a refused take is an error that says what to do.
+func (s *session) do(r request) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, s.base+path, nil)
+	resp, err := s.send(ctx, r)
 	if err != nil {
 		return 0, nil, err
 	}
-	if token := s.tokens.of(method, path); token.text != "" {
+	defer resp.Body.Close()
+	return s.receive(r, resp)
+}
+
+// send sends a request with its token.
+func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, r.method, s.base+r.path, r.body)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(req.Header, s.header)
+	maps.Copy(req.Header, r.header)
+	if token := s.tokens.of(r.method, r.path); token.text != "" {
 		req.Header.Set("Authorization", "Bearer "+token.text)
 	}
 	resp, err := s.http.Do(req)
 	if err != nil {
-		return 0, nil, s.unreachable(err)
+		return nil, s.unreachable(err)
 	}
-	defer resp.Body.Close()
+	return resp, nil
+}
+
+// receive reads a response in JSON.
+func (s *session) receive(r request, resp *http.Response) (status int, body []byte, err error) {
 	body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err != nil {
 		return 0, nil, s.unreachable(err)
@@ -142,5 +179,5 @@ func (s *session) call(method, path string) (status int, body []byte, err error)
 	if json.Unmarshal(body, &said); said.Detail == "" {
 		return 0, nil, fmt.Errorf("%s answered %s without a detail: is this the address of a node's API?", s.base, resp.Status)
 	}
-	return 0, nil, &problem{resp.StatusCode, body, said.Detail, s.advice(resp.StatusCode, said.Detail, method, path)}
+	return 0, nil, &problem{resp.StatusCode, body, said.Detail, s.advice(resp.StatusCode, said.Detail, r.method, r.path)}
 }

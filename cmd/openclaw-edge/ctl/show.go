@@ -15,9 +15,14 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// ask calls the node. With -o json its answer is shown as it is, errors too; else it is read into v.
+// ask calls the node, and reads its response into v. With -o json the response is shown as it is, errors too.
 func (s *session) ask(method, path string, v any) (status int, err error) {
 	status, body, err := s.call(method, path)
+	return s.decode(status, body, err, v)
+}
+
+// decode is the second half of ask. It takes the results of do.
+func (s *session) decode(status int, body []byte, err error, v any) (int, error) {
 	if err != nil {
 		var p *problem
 		if s.json && errors.As(err, &p) {
@@ -27,12 +32,17 @@ func (s *session) ask(method, path string, v any) (status int, err error) {
 	}
 	if s.json {
 		s.raw(body)
+		_ = json.Unmarshal(body, v) // for warnings and cursors; a response that cannot be read has been shown all the same
 		return status, nil
 	}
+	return status, s.unmarshal(body, v)
+}
+
+func (s *session) unmarshal(body []byte, v any) error {
 	if err := json.Unmarshal(body, v); err != nil {
-		return 0, fmt.Errorf("%s answered what this program cannot read (%w); -o json shows it as it is", s.base, err)
+		return fmt.Errorf("%s answered what this program cannot read (%w); -o json shows it as it is", s.base, err)
 	}
-	return status, nil
+	return nil
 }
 
 func (s *session) raw(body []byte) {
@@ -44,6 +54,25 @@ func (s *session) say(format string, args ...any) {
 	if !s.json {
 		fmt.Fprintf(s.out, format+"\n", args...)
 	}
+}
+
+// note is say for standard error, where it does not disturb scripts that read the result.
+func (s *session) note(format string, args ...any) {
+	if !s.json {
+		fmt.Fprintf(s.errs, format+"\n", args...)
+	}
+}
+
+// sayNodes says how many nodes have confirmed a write. Older nodes do not report it.
+func (s *session) sayNodes(nodes int) {
+	if nodes > 0 {
+		s.note("confirmed by %s", Plural(nodes, "node"))
+	}
+}
+
+// warn writes to standard error, also with -o json.
+func (s *session) warn(format string, args ...any) {
+	fmt.Fprintf(s.errs, "openclaw-edge: warning: "+format+"\n", args...)
 }
 
 // table writes rows under a header, in columns.

@@ -97,7 +97,7 @@ func taken(t *api.Take) string {
 			end += fmt.Sprintf(" (over %.0f%%)", 100*share)
 		}
 	}
-	return fmt.Sprintf("%s: %s has %d of %s tokens left, %s%s", word, bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity), refills(t.RefillRate, &t.Quota), end)
+	return fmt.Sprintf("%s: %s has %d of %s tokens left, %s%s", word, bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), refills(t.RefillRate, &t.Quota), end)
 }
 
 func (c *takeCmd) Run(s *session) error {
@@ -206,7 +206,7 @@ func showBucket(s *session, b *api.Bucket) {
 	if b.Debt > 0 {
 		debt = fmt.Sprintf(", in debt by %s", number(b.Debt))
 	}
-	s.say("%s has %d of %s tokens left, %s%s", bucketName(b.Limit, b.Key), b.Tokens, number(b.Capacity), refills(b.RefillRate, &b.Quota), debt)
+	s.say("%s has %d of %s tokens left, %s%s", bucketName(b.Limit, b.Key), b.Tokens, number(b.Capacity+b.ToppedUp), refills(b.RefillRate, &b.Quota), debt)
 	var rows [][]string
 	for _, o := range b.Slots {
 		rows = append(rows, []string{name(o.Node), name(o.Writer), number(o.Taken), number(o.Credited)})

@@ -75,7 +75,7 @@ func list(w io.Writer, title string, keys []api.TopKey) {
 	}
 	var rows [][]string
 	for _, k := range keys {
-		rows = append(rows, []string{shortened(bucketName(k.Limit, k.Key)), number(k.Taken), fmt.Sprintf("%d of %s", k.Tokens, number(k.Capacity)), rate(k.RefillRate), number(k.Debt)})
+		rows = append(rows, []string{shortened(bucketName(k.Limit, k.Key)), number(k.Taken), fmt.Sprintf("%d of %s", k.Tokens, number(k.Capacity+k.ToppedUp)), rate(k.RefillRate), number(k.Debt)})
 	}
 	fmt.Fprintln(w)
 	table(w, title+"|TAKEN/S|LEFT|REFILL|DEBT", rows)

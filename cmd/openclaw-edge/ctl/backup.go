@@ -1,0 +1,140 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+type backupCmd struct {
+	File string `arg:"" help:"The file to write. An existing one is replaced once the new one is complete."`
+}
+
+func (*backupCmd) Help() string {
+	return `Saves usage, plans, blocks, overrides, top-ups, reservations and ratings, while the node keeps serving. Any node has the data of
+the whole cluster. The config is not included. The file names your customers, so only you may read it.
+
+    openclaw-edge backup edge.backup`
+}
+
+func (c *backupCmd) Run(s *session) error {
+	// A rename would replace a device such as /dev/stdout, or the link to it.
+	if info, err := os.Lstat(c.File); c.File == "-" || err == nil && !info.Mode().IsRegular() {
+		return usageError{fmt.Errorf("%s is not a regular file; name one, as in edge.backup", c.File)}
+	}
+	dir := filepath.Dir(c.File)
+	tmp, err := os.CreateTemp(dir, "."+filepath.Base(c.File)+".*") // with mode 0600
+	if err != nil {
+		return fmt.Errorf("cannot write to %s: %w", dir, errors.Unwrap(err))
+	}
+	defer os.Remove(tmp.Name())
+	size, err := s.download(tmp)
+	if err == nil {
+		err = verifyChecksum(tmp, size)
+	}
+	if err == nil {
+		err = tmp.Sync()
+	}
+	if err = errors.Join(err, tmp.Close()); err == nil {
+		err = os.Rename(tmp.Name(), c.File)
+	}
+	if err != nil {
+		return fmt.Errorf("%s was not written: %w", c.File, err)
+	}
+	if d, err := os.Open(dir); err == nil {
+		_ = d.Sync() // not every system can sync a directory
+		d.Close()
+	}
+	if s.json {
+		return json.NewEncoder(s.out).Encode(map[string]any{"file": c.File, "bytes": size})
+	}
+	s.say("backed up to %s: %s", c.File, fileSize(size))
+	return nil
+}
+
+// download writes a node's backup.
+func (s *session) download(out io.Writer) (size int64, err error) {
+	s.timeout = max(s.timeout, bulkTimeout)
+	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
+	defer cancel()
+	var received byteCount
+	stop := s.progress(func() string { return "received " + fileSize(received.Load()) })
+	defer stop()
+	req := request{method: "GET", path: "/-/backup"}
+	resp, err := s.send(ctx, req)
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		stop()
+		status, body, err := s.receive(req, resp)
+		if _, err := s.decode(status, body, err, new(any)); err != nil {
+			return 0, err
+		}
+		return 0, fmt.Errorf("%s answered %s", s.base, resp.Status)
+	}
+	size, err = io.Copy(io.MultiWriter(out, &received), resp.Body)
+	if err != nil && !errors.As(err, new(*os.PathError)) {
+		err = fmt.Errorf("the download ended after %s: %w", fileSize(size), s.unreachable(err))
+	}
+	return size, err
+}
+
+// verifyChecksum checks that a file ends with the SHA-256 of all that precedes it, as every backup does.
+func verifyChecksum(file io.ReaderAt, size int64) error {
+	sum, want := sha256.New(), make([]byte, sha256.Size)
+	if size > sha256.Size {
+		if _, err := io.Copy(sum, io.NewSectionReader(file, 0, size-sha256.Size)); err != nil {
+			return err
+		}
+		if _, err := file.ReadAt(want, size-sha256.Size); err != nil {
+			return err
+		}
+	}
+	if !bytes.Equal(sum.Sum(nil), want) {
+		return errors.New("the download is incomplete or damaged: its checksum does not match; the node's log may say why")
+	}
+	return nil
+}
+
+type restoreCmd struct {
+	File string `arg:"" help:"What \"openclaw-edge backup\" has written, or - for standard input."`
+}
+
+func (*restoreCmd) Help() string {
+	return `Merges a backup into the cluster, which may be another one with the same limits. Newer changes stay, and restoring
+twice changes nothing. The node verifies the whole file first: a damaged one has no effect.
+
+    openclaw-edge restore edge.backup`
+}
+
+func (c *restoreCmd) Run(s *session) error {
+	var got api.Restored
+	if err := s.upload("/-/restore", c.File, &got); err != nil {
+		return err
+	}
+	where := "stored on this node, and on its way to the others"
+	if !got.Stored {
+		where = "in memory only, as this node has no store"
+	}
+	s.say("restored the backup of cluster %s from %s, with %s; %s", name(got.Cluster), got.Time.Local().Format(time.RFC3339), Plural(got.Buckets, "bucket"), where)
+	if len(got.UnknownLimits) > 0 {
+		s.warn("the config lacks these limits of the backup: %s. Add them, and restore again", strings.Join(got.UnknownLimits, ", "))
+	}
+	if got.Dropped > 0 {
+		return fmt.Errorf("the node dropped %s during the restore, and its log says why\nIf a limit is at max_buckets, raise that and restore again", Plural(got.Dropped, "item"))
+	}
+	return nil
+}

@@ -1,0 +1,164 @@
+package ctl
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+type usageCmd struct {
+	Keys   []string `arg:"" optional:"" help:"Whose: org=acme, or several keys."`
+	Window string   `enum:"current,previous" placeholder:"current|previous" help:"previous: the last window of quotas, such as last month (default current)."`
+	All    bool     `help:"List all customers who have used the limit. For operators."`
+	Limit  string   `complete:"limits" placeholder:"NAME" help:"With --all: the limit to list."`
+}
+
+func (*usageCmd) Help() string {
+	return `Shows each limit whose keys are all given: what is used, what is left, and when it begins anew.
+With --all it lists every customer of one limit, also as CSV.
+
+    openclaw-edge usage org=acme user=ann
+    openclaw-edge usage org=acme --window previous
+    openclaw-edge usage --all --limit monthly --window previous -o csv > usage.csv`
+}
+
+func (c *usageCmd) Run(s *session) error {
+	query := url.Values{}
+	if c.Window == "previous" {
+		query.Set("window", c.Window)
+	}
+	switch {
+	case c.All && len(c.Keys) > 0:
+		return usageError{errors.New("name a customer or write --all, but not both")}
+	case c.All && c.Limit == "":
+		return usageError{errors.New(`--all needs a limit, as in --limit monthly; "openclaw-edge limits" lists them`)}
+	case c.All:
+		query.Set("limit", c.Limit)
+		return s.meant(exportUsage(s, query), c.Limit, s.limitNames)
+	case len(c.Keys) == 0:
+		return usageError{errors.New("name a customer, as in org=acme, or write --all --limit NAME")}
+	case c.Limit != "":
+		return usageError{errors.New("--limit needs --all")}
+	}
+	for _, word := range c.Keys {
+		key, value, ok := strings.Cut(word, "=")
+		if !ok || key == "" || value == "" {
+			return usageError{fmt.Errorf("write NAME=VALUE, as in org=acme, not %q", word)}
+		}
+		query.Add(key, value)
+	}
+	var got api.Usage
+	if _, err := s.ask("GET", "/v1/usage?"+query.Encode(), &got); err != nil || s.json {
+		return err
+	}
+	for _, customer := range got.Customers {
+		if customer.Blocked != "" {
+			s.say("%s is blocked: %s", name(customer.Customer), name(customer.Blocked))
+		}
+	}
+	switch {
+	case len(got.Limits) > 0:
+		usageTable(s.out, got.Limits, c.Window == "previous")
+	case c.Window == "previous":
+		s.say("no limit of that customer keeps a previous window: only quotas with a window from a day to a year do")
+	default:
+		s.say("no limit counts by that alone: add its other keys, as in org=acme user=ann")
+	}
+	return nil
+}
+
+func usageTable(w io.Writer, usage []api.Used, previous bool) {
+	rows := make([][]string, len(usage))
+	for i, u := range usage {
+		when := refills(u.RefillRate, &u.Quota)
+		if previous {
+			when = strings.Replace(when, "resets", "ended", 1)
+		}
+		rows[i] = []string{name(u.Limit), name(u.Key), number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity + u.ToppedUp), orDash(u.Plan), when}
+	}
+	table(w, "LIMIT|KEY|USED|RESERVED|LEFT|OF|PLAN|", rows)
+}
+
+// exportUsage fetches all pages before it writes, so that a failure leaves no partial list that somebody could bill from.
+func exportUsage(s *session, query url.Values) error {
+	var all api.UsagePage
+	var rows atomic.Int64
+	stop := s.progress(func() string { return "received " + Plural(int(rows.Load()), "row") })
+	defer stop()
+	for more := true; more; {
+		var page api.UsagePage
+		status, body, err := s.call("GET", "/-/usage?"+query.Encode())
+		if err != nil {
+			stop()
+			_, err = s.decode(status, body, err, nil)
+			return err
+		}
+		if err := s.unmarshal(body, &page); err != nil {
+			return err
+		}
+		all.Keys, all.Usage = page.Keys, append(all.Usage, page.Usage...)
+		rows.Store(int64(len(all.Usage)))
+		query.Set("from", page.Next)
+		more = page.Next != ""
+	}
+	slices.SortFunc(all.Usage, func(a, b api.Used) int { return strings.Compare(a.Key, b.Key) })
+	stop()
+	switch {
+	case s.csv:
+		return writeUsageCSV(s.out, &all)
+	case s.json:
+		all.Usage = append([]api.Used{}, all.Usage...) // [] instead of null
+		return json.NewEncoder(s.out).Encode(all)
+	case len(all.Usage) == 0:
+		s.say("nobody has used %s in that window", name(query.Get("limit")))
+	default:
+		usageTable(s.out, all.Usage, query.Has("window"))
+	}
+	return nil
+}
+
+// writeUsageCSV writes a column for each part of the key, named as "plan import" expects it, and then api.UsageColumns.
+func writeUsageCSV(w io.Writer, all *api.UsagePage) error {
+	out := csv.NewWriter(w)
+	keys := all.Keys
+	if len(keys) == 0 { // a global limit
+		keys = []string{"key"}
+	}
+	write := func(texts []string, others ...string) {
+		for i, text := range texts {
+			texts[i] = api.EscapeCell(text)
+		}
+		_ = out.Write(append(texts, others...)) // Error reports it
+	}
+	write(slices.Clone(keys), api.UsageColumns()...)
+	for _, u := range all.Usage {
+		texts := api.Values(u.Key, len(keys))
+		if texts == nil { // hashed as a whole
+			texts = append([]string{u.Key}, make([]string, len(keys)-1)...)
+		}
+		if u.Window == "lifetime" {
+			u.ResetsAt = nil
+		}
+		write(append(texts, u.Limit, u.Plan), number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity), number(u.ToppedUp), u.Window,
+			timeCell(u.StartsAt), timeCell(u.ResetsAt))
+	}
+	out.Flush()
+	return out.Error()
+}
+
+func timeCell(t *time.Time) string {
+	if t == nil {
+		return ""
+	}
+	return t.UTC().Format(time.RFC3339)
+}
