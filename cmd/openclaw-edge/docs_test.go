@@ -198,10 +198,10 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true
 	}
-	for program, commands := range map[string][]string{"openclaw-testnet": {"run"}, "openclaw-edge": {"check", "take", "topup", "forget", "health", "ratings", "exporter"}} {
+	for program, commands := range map[string][]string{"openclaw-testnet": {"run"}, "openclaw-edge": {"check", "take", "topup", "usage", "plan list", "forget", "health", "ratings", "exporter"}} {
 		binary := process.Command(t, program)
 		for _, command := range commands {
-			help, err := exec.CommandContext(t.Context(), binary, command, "--help").Output()
+			help, err := exec.CommandContext(t.Context(), binary, append(strings.Fields(command), "--help")...).Output()
 			if err != nil {
 				t.Fatal(err)
 			}
