@@ -11,6 +11,7 @@ package plan
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -223,12 +224,29 @@ func (c *Customers) Write(updates []ledger.Update, written func(*ledger.Account)
 	if err := c.checkRoom(updates); err != nil {
 		return err
 	}
+	c.reserve(len(updates))
 	now := crdt.StampAt(c.Now())
 	for i := range updates {
 		w := c.write(&updates[i], now)
 		written(&w)
 	}
 	return nil
+}
+
+// reserve sizes the index for a write that is much larger than the table, so that it is not rehashed again and again. Copying a larger index
+// would block takes for too long.
+func (c *Customers) reserve(more int) {
+	c.table.RLock()
+	held := len(c.places)
+	c.table.RUnlock()
+	if more <= 100*(1+held) {
+		return
+	}
+	places := make(map[ledger.Who]uint32, held+more)
+	c.table.Lock()
+	defer c.table.Unlock()
+	maps.Copy(places, c.places)
+	c.places = places
 }
 
 // checkRoom counts the customers that updates would add. Those that they remove make room only for the next write.
