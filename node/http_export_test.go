@@ -123,3 +123,18 @@ func TestBulkRoutesWaitForTheNodeToCatchUp(t *testing.T) {
 		}
 	}
 }
+
+func TestUsageExportListsUnusedTopUps(t *testing.T) {
+	story(t, 1, dailyPlans, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		a.ok("POST /v1/take/quota/busy?cost=5", "POST /v1/topup/quota/busy?tokens=7", "POST /v1/topup/quota/idle?tokens=4", "POST /v1/topup/quota/idle?tokens=5")
+		const rows = `"usage":\[{[^}]*"busy"[^}]*"used":5,[^}]*"topped_up":7,[^}]*},{[^}]*"idle"[^}]*"used":0,[^}]*"topped_up":9,[^}]*}\]`
+		a.want("GET /-/usage?limit=quota", rows)
+		a.stop()
+		time.Sleep(24 * time.Hour)
+		a.start()
+		time.Sleep(5 * time.Second)
+		a.want("GET /-/usage?limit=quota&window=previous", rows)
+		a.want("GET /-/usage?limit=quota", `"usage":\[\]`)
+	})
+}

@@ -40,6 +40,9 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 		return 0, err
 	}
 	keys, next := s.Limiter.BucketKeys(listed, from, usagePageSize)
+	if next == 0 {
+		keys = append(keys, s.Limiter.IdleGrantees(listed)...)
+	}
 	page := api.UsagePage{Keys: append([]string{}, l.Keys...), Usage: make([]api.Used, 0, len(keys))}
 	for _, key := range keys {
 		if u := s.usedOf(l, key, listed != l); u.Used > 0 || u.ToppedUp > 0 {

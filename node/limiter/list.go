@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/node/limit"
@@ -27,6 +28,18 @@ func (n *Limiter) BucketKeys(l *Limit, from uint32, most int) (keys []string, ne
 		}
 	}
 	return keys, 0
+}
+
+// IdleGrantees returns the keys that have grants in the limit's window, and no bucket there.
+func (n *Limiter) IdleGrantees(l *Limit) []string {
+	if n.registry.Customers == nil {
+		return nil
+	}
+	return slices.DeleteFunc(n.registry.Customers.GrantedKeys(l.Name, l.First), func(key string) bool {
+		b := n.table.find(l, key)
+		defer b.unlock()
+		return b.entry != nil && !l.Stale(&b.Bucket)
+	})
 }
 
 // HasBucket tells whether a limit that counts by this key alone has a bucket for a value, in the current or the previous window. The value is

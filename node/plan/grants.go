@@ -32,6 +32,18 @@ func (c *Customers) Granted(limit, key string, window uint32) crdt.Milli {
 	return min(max(0, c.granted[grantedTo{limit, key, window}]), maxGranted)
 }
 
+// GrantedKeys returns the keys that have grants for a limit in one window.
+func (c *Customers) GrantedKeys(limit string, window uint32) (keys []string) {
+	c.table.RLock()
+	defer c.table.RUnlock()
+	for to := range c.granted {
+		if to.limit == limit && to.window == window {
+			keys = append(keys, to.key)
+		}
+	}
+	return keys
+}
+
 // Grant returns a grant, if it is known.
 func (c *Customers) Grant(name ledger.GrantName) (ledger.Grant, bool) {
 	c.table.RLock()
