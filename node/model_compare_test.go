@@ -23,8 +23,10 @@ type response struct {
 
 // level is what a response says about one limit. Fields that a front end lacks are zero.
 type level struct {
-	limit, key          string
-	capacity, remaining int64
+	limit, key string
+	capacity   int64 // with top-ups
+	toppedUp   *int64
+	remaining  int64
 }
 
 // outcomeOf decodes a reason. Only an allowed request has none.
@@ -76,7 +78,10 @@ func (l level) matches(v model.Verdict, left int64) bool {
 	if cmp.Or(l.limit, b.Limit) != b.Limit || cmp.Or(l.key, b.Key) != b.Key {
 		return false
 	}
-	return v.Unsure || cmp.Or(l.capacity, v.Capacity) == v.Capacity && isRemaining(l.remaining, left, b.Margin)
+	if l.toppedUp != nil && *l.toppedUp != b.ToppedUp || cmp.Or(l.capacity, v.Effective()) != v.Effective() {
+		return v.Unsure
+	}
+	return v.Unsure || isRemaining(l.remaining, left, b.Margin)
 }
 
 // isRemaining reports whether a number of whole tokens fits a level.

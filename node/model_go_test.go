@@ -24,7 +24,7 @@ func (w *world) nodeTake(c call) response {
 	case err != nil:
 		return response{outcome: model.Invalid}
 	}
-	got := response{outcome: model.RateLimited, levels: []level{{limit: d.Limit.Name, capacity: d.Limit.Capacity.Whole(), remaining: d.Level.Whole()}}}
+	got := response{outcome: model.RateLimited, levels: []level{{limit: d.Limit.Name, capacity: d.Limit.Effective().Whole(), remaining: d.Level.Whole()}}}
 	if d.Allowed {
 		got.outcome = model.Allowed
 		if !d.Limit.Shadow {

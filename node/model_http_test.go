@@ -87,10 +87,10 @@ func (w *world) fromStatus(status int, body takeBody) response {
 func (w *world) fromBody(body takeBody) response {
 	got := response{outcome: w.outcomeOf(body.Allowed, body.Reason), id: body.ID, warnings: map[string]int64{}}
 	if body.Limit != "" {
-		got.levels = []level{{body.Limit, body.Key, int64(body.Capacity), body.Remaining}}
+		got.levels = []level{{body.Limit, body.Key, int64(body.Capacity + body.ToppedUp), new(int64(body.ToppedUp)), body.Remaining}}
 	}
 	for _, p := range body.Limits {
-		got.levels = append(got.levels, level{p.Limit, p.Key, int64(p.Capacity), p.Remaining})
+		got.levels = append(got.levels, level{p.Limit, p.Key, int64(p.Capacity + p.ToppedUp), new(int64(p.ToppedUp)), p.Remaining})
 	}
 	for limit, share := range body.WarnedAt {
 		got.warnings[limit] = int64(math.Round(share * 100))

@@ -20,17 +20,17 @@ const (
 	costFile    = "internal/decision/cost.go"
 	drawFile    = "limiter/together.go"
 	takeFile    = "limiter/take.go"
-	forCustomer = "if a.Limit, a.Blocked = l.ForCustomer(parts); a.Blocked {"
+	forCustomer = "if a.Limit, a.Blocked = l.ForCustomer(key, parts); a.Blocked {"
 )
 
 var mutations = []mutation{
 	{"resolve group members", serviceFile, "\treturn limits, nil\n", "\treturn limits[:1], nil\n"},
 	{"normalize a single key", keyFile, "key := l.InPath(req.Key)", "key := req.Key"},
 	{"normalize named keys", keyFile, "api.Counted(l.Places[i], value)", "l.Places[i][:0]+value, error(nil)"},
-	{"block", serviceFile, forCustomer, "if a.Limit, _ = l.ForCustomer(parts); a.Blocked {"},
-	{"block on the fast path", takeFile, "l, d.Blocked = b.of(l)", "l, _ = b.of(l)"},
+	{"block", serviceFile, forCustomer, "if a.Limit, _ = l.ForCustomer(key, parts); a.Blocked {"},
+	{"block on the fast path", takeFile, "d.Limit, d.Blocked = own, blocked", "d.Limit = own"},
 	{"exempt", serviceFile, "l.ExemptsCustomer(parts)", "false"},
-	{"capacity of the plan", serviceFile, forCustomer, "a.Limit = l\nif _, a.Blocked = l.ForCustomer(parts); a.Blocked {"},
+	{"capacity of the plan", serviceFile, forCustomer, "a.Limit = l\nif _, a.Blocked = l.ForCustomer(key, parts); a.Blocked {"},
 	{"capacity of the caller", costFile, "case req.HasSize:", "case false:"},
 	{"cost of amounts", costFile, "return req.Amounts[at].Value, nil", "return req.cost(), nil"},
 	{"cost above the capacity", costFile, "if req.Op.takes() && !a.Blocked", "if false && !a.Blocked"},

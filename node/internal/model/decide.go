@@ -51,6 +51,9 @@ func (v Verdict) Denies() bool {
 	return v.Outcome > ExceedsCapacity || v.Outcome != Allowed && !v.Limit.Shadow
 }
 
+// Effective returns the capacity with top-ups, in tokens.
+func (v Verdict) Effective() int64 { return v.Capacity + v.Bucket.ToppedUp }
+
 // takes reports whether the cost is taken if the request is allowed.
 func (v Verdict) takes() bool { return v.Outcome == Allowed && !v.Exempt && v.Cost > 0 }
 
@@ -97,7 +100,7 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	if size != nil {
 		v.Capacity = size.Capacity
 	}
-	v.Level = (v.Capacity+b.ToppedUp)*Token - m.Used(b)
+	v.Level = v.Effective()*Token - m.Used(b)
 	afterUnsure := false
 	for _, e := range earlier {
 		if e.Bucket.BucketID == b.BucketID && e.takes() {
@@ -112,8 +115,8 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	case !sizeOK || !costOK:
 		v.Outcome = Invalid
 	case l.exempts(r.Keys):
-		v.Exempt, v.Level, v.Bucket = true, v.Capacity*Token, Bucket{BucketID: b.BucketID, Keys: b.Keys}
-	case need > v.Capacity+b.ToppedUp:
+		v.Exempt, v.Level, v.Bucket = true, v.Effective()*Token, Bucket{BucketID: b.BucketID, Keys: b.Keys, ToppedUp: b.ToppedUp}
+	case need > v.Effective():
 		v.Outcome = ExceedsCapacity
 	case b.Unknown:
 		v.Unsure = true
@@ -175,7 +178,7 @@ func (d *Decision) Left(v Verdict) int64 {
 
 // Warning returns the highest percentage in warn_at that is exceeded at a level, or 0.
 func (v Verdict) Warning(level int64) (percent int64) {
-	capacity := (v.Capacity + v.Bucket.ToppedUp) * Token
+	capacity := v.Effective() * Token
 	for _, p := range v.Limit.WarnAt {
 		if (capacity-level)*100 > capacity*p && !v.Limit.Shadow {
 			percent = p
