@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/refill"
 )
 
 // What has been used counts, whatever was left, and is stored. The next quota owes nothing.
@@ -124,9 +126,16 @@ func TestACreditGivesNoMoreThanWasUsed(t *testing.T) {
 func TestOnlyDebtsOfAPartitionAreForgiven(t *testing.T) {
 	for _, c := range []struct {
 		policy crdt.Policy
+		apart  time.Duration // for so long after the start, a member was not reached
 		whole  time.Duration // ago
 		used   crdt.Milli
-	}{{crdt.Quorum, time.Second, 5000}, {crdt.Open, 2 * time.Minute, 5000}, {crdt.Open, time.Second, 100 + 100 + 30}} {
+	}{
+		{crdt.Quorum, time.Minute, time.Second, 5000},
+		{crdt.Open, time.Minute, 2 * time.Minute, 5000},
+		{crdt.Open, time.Minute, time.Second, 100 + 100 + 30},
+		{crdt.Open, 0, time.Second, 5000},
+		{crdt.Open, time.Second, time.Second, 5000},
+	} {
 		n := quietNode(t, 100, "10", 10)
 		def := n.Find("bench").Definition
 		def.Policy = c.policy
@@ -137,13 +146,19 @@ func TestOnlyDebtsOfAPartitionAreForgiven(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.Begin()
-		n.refill.Local.Store(int64(time.Hour))
-		n.allReachedSince.Store(int64(time.Hour - c.whole))
+		reach := func(members int, ago time.Duration) {
+			n.refill.Local.Store(int64(time.Hour - ago))
+			n.noteAllReached(&gossip.View{Phase: gossip.Synced, Members: make([]gossip.Member, 2)}, &refill.Authority{Reachable: members}, true)
+		}
+		reach(1, c.whole+c.apart)
+		reach(1, c.whole)
+		reach(2, c.whole)
+		reach(2, 0)
 		for i := range shards {
 			n.sweep(i)
 		}
 		if b, _ := n.Look("bench", "alice"); b.Used != c.used*crdt.Token {
-			t.Errorf("%v, whole for %v: %v are used, want %d", c.policy, c.whole, b.Used.Tokens(), c.used)
+			t.Errorf("%v, apart for %v, whole for %v: %v are used, want %d", c.policy, c.apart, c.whole, b.Used.Tokens(), c.used)
 		}
 	}
 }

@@ -89,24 +89,29 @@ const forgiveFor = int64(time.Minute)
 // refilled in full. So when it is over, a hot key owes what the other sides took, for as long as the partition lasted. What is beyond a
 // lease of that is forgiven, and with it honest debts: nobody can tell them apart.
 func (n *Limiter) maxUsedNow(l *Limit) crdt.Milli {
-	whole := n.allReachedSince.Load()
-	switch since := n.refill.Local.Load() - whole; {
-	case whole == 0 || l.Policy != crdt.Open && since < int64(n.cfg.Quiet):
+	now, whole, partitioned := n.refill.Local.Load(), n.allReachedSince.Load(), n.partitionedAt.Load()
+	switch healing := l.Policy == crdt.Open && partitioned != 0 && now-partitioned <= forgiveFor; {
+	case whole == 0 || !healing && now-whole < int64(n.cfg.Quiet):
 		return math.MaxInt64 // another node may know of a larger plan
-	case l.Policy != crdt.Open || since > forgiveFor:
+	case !healing:
 		return l.MostUsed()
 	}
 	others := crdt.Milli(max(1, len(n.cfg.View().Members)-1))
 	return min(l.MostUsed(), l.Capacity+others*(l.Capacity+l.Rate.Fill(0, crdt.Instant(n.cfg.Lease))))
 }
 
-// noteAllReached records since when this node has been restored and synced, and has reached every member.
+// noteAllReached records since when this node has been restored and synced, and has reached every member. If it has not for a lease, that
+// counts as a partition. A start or a shorter gap leaves no debt that maxUsedNow would have to forgive.
 func (n *Limiter) noteAllReached(v *gossip.View, a *refill.Authority, restored bool) {
-	whole := v.Phase == gossip.Synced && restored && a.Reachable > 0 && a.Reachable == len(v.Members)
-	if !whole {
-		n.allReachedSince.Store(0)
-	} else {
-		n.allReachedSince.CompareAndSwap(0, max(1, n.refill.Local.Load()))
+	now, started := max(1, n.refill.Local.Load()), v.Phase == gossip.Synced && restored
+	if started && a.Reachable > 0 && a.Reachable == len(v.Members) {
+		n.allReachedSince.CompareAndSwap(0, now)
+		n.apartSince.Store(0)
+		return
+	}
+	n.allReachedSince.Store(0)
+	if started && !n.apartSince.CompareAndSwap(0, now) && now-n.apartSince.Load() >= int64(n.cfg.Lease) {
+		n.partitionedAt.Store(now)
 	}
 }
 
