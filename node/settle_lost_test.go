@@ -51,6 +51,16 @@ func (m *life) unmatched() float64 {
 	return testutil.ToFloat64(m.dropped.WithLabelValues("settlement", "unmatched"))
 }
 
+// The settlement for a concurrency limit has no amount.
+func TestLostReservationIsRejectedWithoutAnAmount(t *testing.T) {
+	withLives(t, 1, func(*config.Config) {}, func(t *testing.T, ms []*life) {
+		_, err := ms[0].decisions.Settle(ms[0].lostID(), nil)
+		if refusal, ok := errors.AsType[*api.Refusal](err); !ok || refusal.Status != http.StatusGone {
+			t.Errorf("got %v, want status 410", err)
+		}
+	})
+}
+
 func TestSettlementOfLostReservationIsRejected(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		withLives(t, nodes, func(*config.Config) {}, func(t *testing.T, ms []*life) {

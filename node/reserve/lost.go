@@ -66,6 +66,11 @@ func (r *Reservations) ConfirmLack(id string) error {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.lacks(id, now)
+}
+
+// lacks returns nil if an id is valid, and this node has no record of it. Caller holds mu.
+func (r *Reservations) lacks(id string, now int64) error {
 	parts, err := r.parts(id, now, func(*limiter.Limit) (int64, error) { return 0, nil })
 	if err == nil && hasRecord(parts) {
 		return errMayExist

@@ -25,11 +25,11 @@ func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, err
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	parts, err := r.parts(id, now, used)
+	if !placeholder && !hasRecord(parts) && r.lacks(id, now) == nil { // despite err: only a record tells which amounts are needed
+		return nil, errUnknown
+	}
 	if err != nil {
 		return nil, err
-	}
-	if !placeholder && !hasRecord(parts) {
-		return nil, errUnknown
 	}
 	for _, p := range parts {
 		if before, again := p.usedBefore(); again && before != p.used {
