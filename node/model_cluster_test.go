@@ -22,10 +22,11 @@ import (
 
 // cluster is the product under test: real nodes on an in-memory network, in virtual time.
 type cluster struct {
-	network *memnet.Network
-	members []*member
-	config  config.Config
-	running sync.WaitGroup // all goroutines, including those of crashed nodes
+	network  *memnet.Network
+	members  []*member
+	config   config.Config
+	isolated *member        // cut off from the others, or nil
+	running  sync.WaitGroup // all goroutines, including those of crashed nodes
 }
 
 // member is one machine, and the node that runs on it.
@@ -86,6 +87,10 @@ func (c *cluster) start(members ...*member) error {
 			return err
 		}
 	}
+	return c.awaitReady()
+}
+
+func (c *cluster) awaitReady() error {
 	for range 600 {
 		time.Sleep(100 * time.Millisecond)
 		if !slices.ContainsFunc(c.members, c.isStarting) {
@@ -99,6 +104,33 @@ func (c *cluster) start(members ...*member) error {
 func (c *cluster) isStarting(m *member) bool {
 	ready, _ := m.Ready()
 	return !ready || m.Stats().AliveMembers != len(c.members)
+}
+
+// isolate partitions the cluster into one node and all others.
+func (c *cluster) isolate(m *member) {
+	c.isolated = m
+	for _, other := range c.members {
+		if other != m {
+			c.network.Cut(m.addr, other.addr)
+		}
+	}
+}
+
+// heal ends a partition, and waits until the cluster is ready.
+func (c *cluster) heal() error {
+	c.isolated = nil
+	c.network.HealAll()
+	return c.awaitReady()
+}
+
+// reachableFrom returns how many running nodes are on a node's side, including itself.
+func (c *cluster) reachableFrom(m *member) (n int) {
+	for _, other := range c.members {
+		if other.Node != nil && (other == c.isolated) == (m == c.isolated) {
+			n++
+		}
+	}
+	return n
 }
 
 func (c *cluster) launch(m *member, join []string) (err error) {

@@ -3,13 +3,11 @@ package node_test
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/model"
 )
 
@@ -18,6 +16,7 @@ type response struct {
 	outcome  model.Outcome
 	levels   []level          // the first is the limit that the response is about
 	warnings map[string]int64 // percent by limit; nil: the front end has no warnings
+	policies map[string]int64 // the capacities in RateLimit-Policy, by limit
 	id       string           // of a reservation
 }
 
@@ -68,6 +67,12 @@ func (w *world) compare(got response, want *model.Decision) {
 			w.failf("the response reports %+v\n%s", l, explain(want))
 		}
 	}
+	for limit, capacity := range got.policies {
+		matches := func(v model.Verdict) bool { return v.Limit.Name == limit && (v.Unsure || v.Effective() == capacity) }
+		if !slices.ContainsFunc(want.Verdicts, matches) {
+			w.failf("RateLimit-Policy has a capacity of %d for %s\n%s", capacity, limit, explain(want))
+		}
+	}
 	if got.warnings != nil {
 		w.compareWarnings(got.warnings, want)
 	}
@@ -78,7 +83,7 @@ func (l level) matches(v model.Verdict, left int64) bool {
 	if cmp.Or(l.limit, b.Limit) != b.Limit || cmp.Or(l.key, b.Key) != b.Key {
 		return false
 	}
-	if l.toppedUp != nil && *l.toppedUp != b.ToppedUp || cmp.Or(l.capacity, v.Effective()) != v.Effective() {
+	if l.toppedUp != nil && *l.toppedUp != v.ToppedUp || cmp.Or(l.capacity, v.Effective()) != v.Effective() {
 		return v.Unsure
 	}
 	return v.Unsure || isRemaining(l.remaining, left, b.Margin)
@@ -96,7 +101,7 @@ func (w *world) compareWarnings(got map[string]int64, want *model.Decision) {
 			if v.Limit.Name != l.Name || want.Outcome != model.Allowed {
 				continue
 			}
-			if v.Bucket.Unknown || v.Bucket.ToppedUp > 0 && excluded(warningsIgnoreTopUps) {
+			if v.Bucket.Unknown {
 				most = 100
 				continue
 			}
@@ -125,55 +130,13 @@ func parseWarnings(text string) map[string]int64 {
 func explain(d *model.Decision) string {
 	var lines []string
 	for _, v := range d.Verdicts {
-		lines = append(lines, fmt.Sprintf("model: %s/%s has %.2f of %d for a cost of %d: %v", v.Limit.Name, v.Bucket.Key, inTokens(v.Level), v.Capacity, v.Cost, v.Outcome)+
+		lines = append(lines, fmt.Sprintf("model: %s/%s has %.2f of %d for a cost of %d: %v", v.Limit.Name, v.Bucket.Key, inTokens(v.Level), v.Effective(), v.Cost, v.Outcome)+
 			when(v.Exempt, ", exempt")+when(v.Limit.Shadow, ", shadow")+when(v.Unsure, ", unsure"))
 	}
 	return strings.Join(lines, "\n")
 }
 
 func inTokens(usage int64) float64 { return float64(usage) / model.Token }
-
-// audit compares all buckets and counters of the current node with the model.
-func (w *world) audit() {
-	w.logf("read all buckets and metrics")
-	for _, b := range w.model.Buckets() {
-		if got, ok := w.readBucket(b); ok {
-			w.compareUsage(api.Used{Key: got.Key, Used: got.Used, Reserved: got.Reserved, Remaining: got.Tokens, Capacity: got.Capacity}, b)
-		}
-	}
-	w.compareCounts()
-}
-
-// readBucket reports false for a bucket with a rate that callers can no longer ask for.
-func (w *world) readBucket(b *model.Bucket) (got api.Bucket, ok bool) {
-	l := w.model.Config.Limit(b.Limit)
-	c := call{Request: model.Request{Target: l.Name, Keys: model.Keys{}}}
-	for _, name := range l.Key {
-		c.Keys[name] = b.Keys[name]
-	}
-	if l.Sized {
-		if b.PerMinute == 0 || b.PerMinute > l.PerMinute {
-			return got, false
-		}
-		c.Size = new(w.model.SizeOf(b))
-	}
-	w.decodeOK(w.serve(newRequest("GET", c.url("buckets"), "")), &got)
-	return got, true
-}
-
-func (w *world) compareUsage(got api.Used, b *model.Bucket) {
-	used, capacity := w.model.Used(b), w.model.SizeOf(b).Capacity
-	reserved, left := min(used, w.model.Reserved(b)*model.Token), (capacity+b.ToppedUp)*model.Token-used
-	if got.Key != b.Key || got.Capacity != float64(capacity) ||
-		!b.Unknown && (!isNear(got.Used, used, b.Margin) || !isNear(got.Reserved, reserved, b.Margin) || !isRemaining(got.Remaining, left, b.Margin)) {
-		w.failf("%s/%s has used %v, reserved %v, remaining %d of %v\nmodel: %s/%s has used %.2f, reserved %.2f, remaining %.2f of %d",
-			b.Limit, got.Key, got.Used, got.Reserved, got.Remaining, got.Capacity, b.Limit, b.Key, inTokens(used), inTokens(reserved), inTokens(left), capacity)
-	}
-}
-
-func isNear(tokens float64, usage, margin int64) bool {
-	return math.Abs(tokens-inTokens(usage)) <= inTokens(margin)
-}
 
 func (w *world) compareCounts() {
 	registry := prometheus.NewRegistry()
@@ -188,7 +151,7 @@ func (w *world) compareCounts() {
 			}
 		}
 	}
-	for _, l := range w.model.Config.Limits {
+	for _, l := range w.limitsInForce() {
 		count := func(result string) int64 { return counts[[2]string{l.Name, result}] }
 		got := model.Counts{Allowed: count("allowed"), Rejected: count("rejected"), Shadow: count("shadow")}
 		if w.model.Crowded(l) {

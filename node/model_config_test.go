@@ -80,6 +80,11 @@ var settings = []setting{{
 	clear: func(l *model.Limit) { l.MaxBuckets = 0 },
 	yaml:  func(l model.Limit) string { return when(l.MaxBuckets > 0, fmt.Sprint(l.MaxBuckets)) },
 }, {
+	name: "on_partition", percent: 15,
+	set:   func(g *generator, l *model.Limit) { l.OnPartition = pick(g, "share", "open") },
+	clear: func(l *model.Limit) { l.OnPartition = "" },
+	yaml:  func(l model.Limit) string { return l.OnPartition },
+}, {
 	name: "time_zone", percent: 30, fixed: true, applies: func(l model.Limit) bool { return slices.Contains([]string{"day", "week", "month"}, l.Window) },
 	set: func(g *generator, l *model.Limit) {
 		l.Zone, _ = time.LoadLocation(pick(g, "Europe/Berlin", "Asia/Tokyo"))
@@ -153,7 +158,7 @@ func (g *generator) plan(c model.Config) map[string]model.Size {
 // editConfig makes the change of one reload.
 func (g *generator) editConfig(c *model.Config) {
 	l := &c.Limits[g.IntN(len(c.Limits))]
-	switch s := pick(g, settings...); g.IntN(10) {
+	switch s := pick(g, settings...); g.IntN(11) {
 	case 0, 1:
 		l.Capacity = g.capacity()
 	case 2:
@@ -170,6 +175,8 @@ func (g *generator) editConfig(c *model.Config) {
 		} else {
 			delete(c.Plans, pick(g, planNames...))
 		}
+	case 7:
+		l.OnPartition = pick(g, "", "share", "open")
 	default:
 		for s.fixed || !s.appliesTo(*l) {
 			s = pick(g, settings...)

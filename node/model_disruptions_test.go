@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/node/internal/model"
@@ -19,13 +20,13 @@ func (w *world) startAgain() {
 	if w.model.ResetCounts(w.at); len(w.cluster.members) == 1 {
 		w.model.StopAll()
 	}
-	w.excludeAtStart()
 	w.check(w.cluster.start(w.node()))
 }
 
 // restartCluster stops all nodes cleanly. Time is cheap while no node runs, so this is also how histories reach the end of long windows.
 func restartCluster(w *world, g *generator) {
-	down := pick(g, time.Second, time.Minute, untilNext(time.Hour)-10*time.Second, untilNext(24*time.Hour)-10*time.Second)
+	const day = 24 * time.Hour
+	down := pick(g, time.Second, time.Minute, untilNext(time.Hour)-10*time.Second, untilNext(day)-10*time.Second, untilNext(day)+5*day)
 	down = max(time.Second, down.Round(time.Second))
 	w.logf("stop all nodes for %v", down)
 	for i, m := range w.cluster.members {
@@ -35,10 +36,18 @@ func restartCluster(w *world, g *generator) {
 		w.model.ResetCounts(i)
 	}
 	w.model.StopAll()
-	w.excludeAtStart()
 	time.Sleep(down)
 	w.check(w.cluster.start(w.cluster.members...))
 	time.Sleep(w.cluster.config.Lease + time.Second) // the downtime counts once all members have been back for a lease
+}
+
+// awaitSnapshot waits until a crash loses nothing that has happened so far. With several nodes, the peers have it.
+func (w *world) awaitSnapshot() {
+	if len(w.cluster.members) == 1 {
+		w.logf("wait for a snapshot")
+		w.sleep(w.cluster.config.Persist.SnapshotEvery + time.Second)
+		w.settleDown()
+	}
 }
 
 // crashNode kills a node right after a take. That take may be lost. Whatever a peer or a snapshot had must survive.
@@ -47,11 +56,7 @@ func crashNode(w *world, g *generator) {
 	if !ok {
 		return
 	}
-	if len(w.cluster.members) == 1 {
-		w.logf("wait for a snapshot")
-		w.sleep(w.cluster.config.Persist.SnapshotEvery + time.Second)
-		w.settleDown()
-	}
+	w.awaitSnapshot()
 	w.model.Judge(c.Request) // creates the buckets
 	lost := w.model.Clone()
 	d := w.decide(w.httpTake(c), c.Request)
@@ -92,4 +97,44 @@ func (w *world) burst(view *model.Model, c call, n int) {
 		view.Apply(w.at, want)
 		w.model.Apply(w.at, want)
 	}
+}
+
+// raceCredits sends one credit to every node within one gossip round. Together they may give back more than was used, but later
+// takes and charges must not profit from that.
+func raceCredits(w *world, g *generator) {
+	c, ok := w.callFor(g, someBuckets)
+	if !ok || len(w.cluster.members) == 1 {
+		return
+	}
+	w.logf("the next credits reach all nodes at the same moment")
+	for w.at = range w.cluster.members {
+		w.credit(c)
+	}
+}
+
+// removeLimitForAWhile reloads without one limit, lets something happen, and reloads with it again. The model is not told,
+// because nothing of the limit may be lost.
+func removeLimitForAWhile(w *world, g *generator) {
+	name, without := pick(g, g.config.Limits...).Name, w.model.Config.Clone()
+	if without.Limit(name) == nil || len(without.Limits) == 1 {
+		return
+	}
+	removeLimit(&without, name)
+	w.logf("reload all nodes without %s", name)
+	w.configure(without)
+	w.absent = name
+	for range 1 + g.IntN(2) {
+		w.settleDown()
+		pick(g, wait, wait, restartNode, restartNode, restartCluster, crossMinute, eraseCustomer)(w, g)
+	}
+	w.settleDown()
+	w.logf("reload all nodes with %s", name)
+	w.configure(w.model.Config)
+	w.absent = ""
+	w.sleep(time.Second) // reservations that have expired meanwhile are refunded
+}
+
+// limitsInForce returns the limits that the nodes have now.
+func (w *world) limitsInForce() []model.Limit {
+	return slices.DeleteFunc(slices.Clone(w.model.Config.Limits), func(l model.Limit) bool { return l.Name == w.absent })
 }

@@ -32,15 +32,22 @@ func (w *world) serve(r *http.Request) *httptest.ResponseRecorder {
 // send records a request in the history, and sends it with the operator's token.
 func (w *world) send(method, path, body string) *httptest.ResponseRecorder {
 	w.logf("%s", strings.TrimSpace(method+" "+path+" "+body))
-	r := newRequest(method, path, body)
+	return w.serveAsOperator(newRequest(method, path, body))
+}
+
+func (w *world) serveAsOperator(r *http.Request) *httptest.ResponseRecorder {
 	r.Header.Set("Authorization", "Bearer "+w.node().token)
 	return w.serve(r)
 }
 
-func (w *world) decodeOK(rec *httptest.ResponseRecorder, body any) {
-	if rec.Code != http.StatusOK {
-		w.failf("status %d, want 200: %s", rec.Code, rec.Body)
+func (w *world) expectStatus(rec *httptest.ResponseRecorder, status int) {
+	if rec.Code != status {
+		w.failf("status %d, want %d: %s", rec.Code, status, rec.Body)
 	}
+}
+
+func (w *world) decodeOK(rec *httptest.ResponseRecorder, body any) {
+	w.expectStatus(rec, http.StatusOK)
 	w.check(json.Unmarshal(rec.Body.Bytes(), body))
 }
 
@@ -67,7 +74,9 @@ func (w *world) httpTake(c call) response {
 func (w *world) decodeTake(rec *httptest.ResponseRecorder) response {
 	var body takeBody
 	w.check(json.Unmarshal(rec.Body.Bytes(), &body))
-	return w.fromStatus(rec.Code, body)
+	got := w.fromStatus(rec.Code, body)
+	got.policies = w.parsePolicies(rec.Header())
+	return got
 }
 
 func (w *world) fromStatus(status int, body takeBody) response {
@@ -132,7 +141,21 @@ func (w *world) fromHeaders(allowed bool, h http.Header) response {
 		w.check(err)
 		got.levels = []level{l}
 	}
+	got.policies = w.parsePolicies(h)
 	return got
+}
+
+// parsePolicies returns the capacities in RateLimit-Policy.
+func (w *world) parsePolicies(h http.Header) map[string]int64 {
+	policies := map[string]int64{}
+	for item := range strings.FieldsFuncSeq(header(h, "RateLimit-Policy"), func(r rune) bool { return r == ',' }) {
+		var limit string
+		var capacity int64
+		_, err := fmt.Sscanf(strings.TrimSpace(item), "%q;q=%d", &limit, &capacity)
+		w.check(err)
+		policies[limit] = capacity
+	}
+	return policies
 }
 
 // header finds a field in any letter case, as the node does not use Go's canonical spelling.

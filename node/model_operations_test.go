@@ -3,7 +3,7 @@ package node_test
 import (
 	"cmp"
 	"fmt"
-	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -36,9 +36,11 @@ var operations = []struct {
 	{3, renew},
 	{4, charge},
 	{3, credit},
-	{2, topUp},
-	{4, changePlan},
-	{3, changeBlock},
+	{4, topUp},
+	{1, revoke},
+	{8, changeAccount},
+	{1, clearAccount},
+	{1, eraseCustomer},
 	{3, readUsage},
 	{5, func(w *world, _ *generator) { w.audit() }},
 	{4, reload},
@@ -48,6 +50,12 @@ var operations = []struct {
 	{1, restartCluster},
 	{1, crashNode},
 	{2, race},
+	{2, raceCredits},
+	{1, removeLimitForAWhile},
+	{1, writeOnSeveralNodes},
+	{1, crashAfterWrite},
+	{1, writeWhileDown},
+	{1, writeInPartition},
 }
 
 // takeThrough returns a take through one front end. adapt, if not nil, applies what is special about that front end.
@@ -160,6 +168,11 @@ func settle(w *world, g *generator) {
 	}
 	i, used, params := w.pickReservation(g)
 	id := w.model.Reservations[i].ID
+	if w.model.Reservations[i].Lost() {
+		w.expectStatus(w.send("POST", "/v1/settle/"+id+query(params), ""), w.statusOfLost(id))
+		w.model.Settle(i, used)
+		return
+	}
 	for range pick(g, 1, 1, 1, 2) { // a repeated settlement counts once
 		if g.percent(50) {
 			w.decodeOK(w.send("POST", "/v1/settle/"+id+query(params), ""), new(any))
@@ -170,6 +183,16 @@ func settle(w *world, g *generator) {
 	w.model.Settle(i, used)
 }
 
+// statusOfLost returns the status for the settlement of a reservation that no node has. The id of a group's reservation names the
+// group, and is invalid once that cannot be reserved any more.
+func (w *world) statusOfLost(id string) int {
+	hasPart := func(l model.Limit) bool { return l.InFlight || l.Counts != "" }
+	if _, group, ok := strings.Cut(id, "."); ok && !slices.ContainsFunc(w.model.Config.Resolve(group), hasPart) {
+		return http.StatusNotFound
+	}
+	return http.StatusGone
+}
+
 func renew(w *world, g *generator) {
 	if len(w.model.Reservations) == 0 {
 		return
@@ -177,8 +200,8 @@ func renew(w *world, g *generator) {
 	i, used, params := w.pickReservation(g)
 	old, ttl := w.model.Reservations[i], g.ttl()
 	params = append(params, "ttl="+ttl.String())
-	if slices.ContainsFunc(old.Parts, w.model.WindowEnded) && excluded(renewalStaysInOldWindow) {
-		return
+	if slices.ContainsFunc(old.Parts, func(p model.Part) bool { return p.Erased }) {
+		return // not specified
 	}
 	var renewed api.Renewed
 	if g.percent(50) {
@@ -209,10 +232,12 @@ func charge(w *world, g *generator) {
 }
 
 func credit(w *world, g *generator) {
-	c, ok := w.callFor(g, someBuckets)
-	if !ok {
-		return
+	if c, ok := w.callFor(g, someBuckets); ok {
+		w.credit(c)
 	}
+}
+
+func (w *world) credit(c call) {
 	tokens, sent := cmp.Or(c.Amounts[model.Cost], 1), c
 	c.Amounts = c.namedAmounts()
 	if sent.Amounts = c.Amounts; len(c.Amounts) == 0 {
@@ -220,65 +245,6 @@ func credit(w *world, g *generator) {
 	}
 	w.decodeOK(w.send("POST", sent.url("credit"), ""), new(any))
 	w.model.Credit(c.Request)
-}
-
-func topUp(w *world, g *generator) {
-	c, ok := w.callFor(g, func(target string, limits []model.Limit) bool {
-		return limits[0].Name == target && limits[0].Window != "" && !(limits[0].MaxBuckets > 0 && excluded(topUpNeedsFreeBucket))
-	})
-	if ok {
-		c.Amounts = map[string]int64{"tokens": 1 + g.amount()}
-		w.decodeOK(w.send("POST", c.url("topup"), ""), new(any))
-		w.model.TopUp(c.limits[0], c.Keys, c.Amounts["tokens"])
-	}
-}
-
-// pickCustomer returns a key that some limit counts by, and a caller's value for it.
-func (w *world) pickCustomer(g *generator) (name, value string, ok bool) {
-	names := keyNames(g.config.Limits)
-	if names == nil {
-		return "", "", false
-	}
-	name = pick(g, names...)
-	return name, g.caller()[name], slices.Contains(keyNames(w.model.Config.Limits), name)
-}
-
-func changePlan(w *world, g *generator) {
-	name, value, ok := w.pickCustomer(g)
-	plan := pick(g, slices.Concat(planNames, planNames, []string{""})...)
-	if _, exists := w.model.Config.Plans[plan]; !ok || !exists && plan != "" {
-		return
-	}
-	w.decodeOK(w.send("PUT", "/-/plans/"+name+"="+value, fmt.Sprintf(`{"plan":%q}`, plan)), new(any))
-	w.model.SetPlan(name, value, plan)
-}
-
-const blockReason = "unpaid"
-
-func changeBlock(w *world, g *generator) {
-	if name, value, ok := w.pickCustomer(g); ok {
-		blocked := g.percent(40)
-		w.decodeOK(w.send("PUT", "/-/plans/"+name+"="+value, fmt.Sprintf(`{"blocked":%q}`, when(blocked, blockReason))), new(any))
-		w.model.SetBlocked(name, value, blocked)
-	}
-}
-
-// readUsage asks /v1/usage about one caller. It lists the limits that have a key, unless they are in shadow mode or sized by callers.
-func readUsage(w *world, g *generator) {
-	keys, names := maps.Clone(g.caller()), keyNames(w.model.Config.Limits)
-	if maps.DeleteFunc(keys, func(name, _ string) bool { return !slices.Contains(names, name) }); len(keys) == 0 {
-		return
-	}
-	var usage api.Usage
-	w.decodeOK(w.send("GET", "/v1/usage"+query(pairs(keys)), ""), &usage)
-	for _, l := range w.model.Config.Limits {
-		i := slices.IndexFunc(usage.Limits, func(u api.Used) bool { return u.Limit == l.Name })
-		if listed := len(l.Key) > 0 && !l.Shadow && !l.Sized; listed != (i >= 0) {
-			w.failf("%s is listed: %t, want %t", l.Name, i >= 0, listed)
-		} else if listed {
-			w.compareUsage(usage.Limits[i], w.model.Lookup(l, keys))
-		}
-	}
 }
 
 func reload(w *world, g *generator) {
@@ -292,9 +258,14 @@ func reload(w *world, g *generator) {
 		return strings.Join(slices.DeleteFunc(lines(a), func(line string) bool { return slices.Contains(lines(b), line) }), " ")
 	}
 	w.logf("reload all nodes with %s", cmp.Or(only(configYAML(cfg), before), "no "+only(before, configYAML(cfg))))
+	w.configure(cfg)
+	w.model.Reload(cfg)
+}
+
+// configure reloads all nodes, and does not tell the model.
+func (w *world) configure(cfg model.Config) {
 	w.version++
 	w.check(w.cluster.configure(configFile(cfg, w.version)))
-	w.model.Reload(cfg)
 }
 
 func wait(w *world, g *generator) {

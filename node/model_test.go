@@ -5,10 +5,13 @@ package node_test
 //	model_test.go              histories: generate, play, shrink
 //	model_config_test.go       random configs; add a setting here
 //	model_operations_test.go   random operations; add an operation here
-//	model_disruptions_test.go  restarts, crashes and races
+//	model_disruptions_test.go  restarts, crashes, races and absent limits
+//	model_accounts_test.go     plans, blocks, overrides and erasures
+//	model_grants_test.go       top-ups and their revocation
+//	model_writes_test.go       administrative writes during crashes, downtime and partitions
 //	model_calls_test.go        random requests
-//	model_compare_test.go      what must be equal
-//	model_exclusions_test.go   known faults
+//	model_compare_test.go      what must be equal in decisions and metrics
+//	model_usage_test.go        what must be equal in buckets and usage
 //	model_mutations_test.go    proof that the test notices a missing step
 //	model_cluster_test.go      the nodes
 //	model_{http,redis,envoy,go}_test.go  the encodings of the front ends
@@ -99,7 +102,7 @@ func newHistory(seed uint64, nodes int) history {
 func (h history) play(t *testing.T) (report string) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(h.start))
-		w := &world{cluster: newCluster(h.nodes, nodetest.Disk(t)), model: model.New(h.config, time.Now()), version: 1, hadPlan: map[*model.Bucket]bool{}}
+		w := &world{cluster: newCluster(h.nodes, nodetest.Disk(t)), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers}
 		defer w.cluster.close()
 		defer func() {
 			if cause := recover(); cause != nil {
@@ -114,13 +117,11 @@ func (h history) play(t *testing.T) (report string) {
 		w.check(w.cluster.found())
 		for _, s := range h.steps {
 			w.settleDown()
-			w.excludeBetweenSteps()
 			g := h.generator
 			g.Rand, w.at = rand.New(rand.NewPCG(s.seed, 0)), s.node%h.nodes
 			s.run(w, &g)
 		}
 		w.settleDown()
-		w.excludeBetweenSteps()
 		for w.at = range h.nodes {
 			w.audit()
 		}
@@ -166,8 +167,8 @@ type world struct {
 	model   *model.Model
 	at      int // the node that gets the current operation
 	version int // of the config
-
-	hadPlan map[*model.Bucket]bool // see planAppliesOnNextUse and restartIgnoresPlans
+	absent string // a limit of the model that the nodes do not have at the moment
+	callers []model.Keys
 
 	history          []string
 	reservationNames []string // pairs of an id and its short name in reports

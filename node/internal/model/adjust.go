@@ -23,16 +23,20 @@ func (m *Model) Credit(r Request) {
 	}
 }
 
-// TopUp raises the capacity of a quota for one key, until the window ends.
-func (m *Model) TopUp(l Limit, keys Keys, tokens int64) {
-	m.getOrCreate(l, keys, nil).ToppedUp += tokens
-}
-
-// adjust adds tokens to a bucket's usage, or gives back at most what was used. A shadow limit that refills has no debt.
+// adjust adds tokens to a bucket's usage, up to the bound on debts, or gives back at most what was used.
 func (m *Model) adjust(b *Bucket, tokens int64) {
 	used := max(0, b.Used+tokens*Token)
-	if l := m.Config.Limit(b.Limit); l.Shadow && l.PerMinute > 0 {
-		used = min(used, max(b.Used, m.SizeOf(b).Capacity*Token))
+	if m.Config.Limit(b.Limit).PerMinute > 0 {
+		used = min(used, max(b.Used, m.maxUsed(b)))
 	}
-	b.Used = used
+	b.Used, b.written = used, true
+}
+
+// maxUsed returns the bound on the usage of a bucket that refills. A shadow limit has no debt.
+func (m *Model) maxUsed(b *Bucket) int64 {
+	size := m.SizeOf(b)
+	if m.Config.Limit(b.Limit).Shadow {
+		return size.Capacity * Token
+	}
+	return (size.Capacity + max(size.Capacity, size.PerMinute*24*60)) * Token
 }

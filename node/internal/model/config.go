@@ -33,6 +33,8 @@ type Limit struct {
 	Shadow     bool
 	WarnAt     []int64 // percent, ascending
 	MaxBuckets int     // 0: never reached
+
+	OnPartition string // "": quorum
 }
 
 // Clone returns a copy whose limits, groups and plans can be replaced without changing c.
@@ -63,6 +65,15 @@ func (c Config) Resolve(target string) (limits []Limit) {
 	}
 	return limits
 }
+
+// KeepsPrevious reports whether the limit is a quota with a window of a day or longer.
+func (l Limit) KeepsPrevious() bool {
+	length, _ := time.ParseDuration(l.Window)
+	return length >= 24*time.Hour || slices.Contains([]string{"day", "week", "month"}, l.Window)
+}
+
+// windowBefore is windowAt for the window before the one that contains t.
+func (l Limit) windowBefore(t time.Time) int64 { return l.windowAt(time.Unix(l.windowAt(t)-1, 0)) }
 
 // windowAt returns the start of the window that contains t, in Unix seconds. It is 0 for a limit that never resets.
 func (l Limit) windowAt(t time.Time) int64 {

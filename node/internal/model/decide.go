@@ -1,6 +1,9 @@
 package model
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Cost is the entry of Request.Amounts that holds the number of requests.
 const Cost = "cost"
@@ -14,7 +17,7 @@ type Request struct {
 
 	Reserve      bool // concurrency limits are allowed, and an estimate of 0 holds one token
 	ProbeMissing bool // an amount that is not given costs 0, instead of being invalid
-	ClampSize    bool // a size above the maximum is reduced to it, instead of being invalid
+	ClampSize    bool // a size above the maximum, or a rate of 0, becomes the maximum instead of being invalid
 }
 
 // Outcome is the result of a request. When its limits disagree, the highest one applies.
@@ -43,6 +46,7 @@ type Verdict struct {
 	Unsure   bool  // the product may answer either Allowed or RateLimited
 	Cost     int64 // tokens
 	Capacity int64 // tokens, without top-ups
+	ToppedUp int64 // tokens
 	Level    int64 // what was left for this take, in units of Token
 }
 
@@ -52,7 +56,7 @@ func (v Verdict) Denies() bool {
 }
 
 // Effective returns the capacity with top-ups, in tokens.
-func (v Verdict) Effective() int64 { return v.Capacity + v.Bucket.ToppedUp }
+func (v Verdict) Effective() int64 { return v.Capacity + v.ToppedUp }
 
 // takes reports whether the cost is taken if the request is allowed.
 func (v Verdict) takes() bool { return v.Outcome == Allowed && !v.Exempt && v.Cost > 0 }
@@ -96,7 +100,7 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	size, sizeOK := callerSize(r, l)
 	cost, costOK := m.costOf(r, l)
 	b := m.getOrCreate(l, r.Keys, size)
-	v := Verdict{Limit: l, Bucket: *b, Cost: cost, Capacity: m.SizeOf(b).Capacity}
+	v := Verdict{Limit: l, Bucket: *b, Cost: cost, Capacity: m.SizeOf(b).Capacity, ToppedUp: m.ToppedUp(b)}
 	if size != nil {
 		v.Capacity = size.Capacity
 	}
@@ -110,12 +114,12 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	}
 	need := max(1, cost) // a cost of 0 asks whether a token is left
 	switch {
-	case m.isBlocked(l, r.Keys):
+	case m.isBlocked(b):
 		v.Outcome = Blocked
 	case !sizeOK || !costOK:
 		v.Outcome = Invalid
 	case l.exempts(r.Keys):
-		v.Exempt, v.Level, v.Bucket = true, v.Effective()*Token, Bucket{BucketID: b.BucketID, Keys: b.Keys, ToppedUp: b.ToppedUp}
+		v.Exempt, v.Level, v.Bucket = true, v.Effective()*Token, Bucket{BucketID: b.BucketID, Keys: b.Keys}
 	case need > v.Effective():
 		v.Outcome = ExceedsCapacity
 	case b.Unknown:
@@ -133,7 +137,7 @@ func callerSize(r Request, l Limit) (size *Size, ok bool) {
 	if !l.Sized || r.Size == nil {
 		return nil, true
 	}
-	clamped := Size{min(r.Size.Capacity, l.Capacity), min(r.Size.PerMinute, l.PerMinute)}
+	clamped := Size{min(r.Size.Capacity, l.Capacity), min(cmp.Or(r.Size.PerMinute, l.PerMinute), l.PerMinute)}
 	if clamped != *r.Size && !r.ClampSize {
 		return nil, false
 	}
@@ -217,7 +221,7 @@ func (m *Model) Apply(node int, d Decision) {
 		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
 		taken := d.Outcome == Allowed && v.takes()
 		if taken && !v.Limit.InFlight {
-			b.Used += v.Cost * Token
+			b.Used, b.written = b.Used+v.Cost*Token, true
 			b.Unknown = b.Unknown || v.Unsure && v.Limit.Shadow // the response does not tell whether it was taken
 		}
 		switch {

@@ -4,9 +4,10 @@
 //	config.go        limits, groups and plans
 //	keys.go          how keys are normalized, and which are exempt
 //	model.go         the state, and how it changes with time
-//	customers.go     plans, blocks and reloads
+//	customers.go     plans, blocks, overrides, erasures and reloads
+//	grants.go        top-ups
 //	decide.go        the decision order, and what a decision takes and counts
-//	adjust.go        charges, credits and top-ups
+//	adjust.go        charges, credits and the bound on debts
 //	reservations.go  reserve, renew, settle and expiry
 //
 // The model is exact, except in two cases where the product promises only bounds:

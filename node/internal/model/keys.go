@@ -40,9 +40,6 @@ func parseAddress(value string) netip.Addr {
 	return netip.MustParseAddr(value).Unmap()
 }
 
-// customer identifies the owner of a plan or a block, as in org=acme.
-func customer(name, value string) string { return name + "=" + normalize(name, value) }
-
 // hasKeys reports whether keys has a value for every part of the limit's key.
 func (l Limit) hasKeys(keys Keys) bool {
 	return !slices.ContainsFunc(l.Key, func(name string) bool { return keys[name] == "" })

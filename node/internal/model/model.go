@@ -22,10 +22,10 @@ type Model struct {
 	Now          time.Time
 	Reservations []Reservation // those that can still be settled, oldest first
 
-	buckets map[BucketID]*Bucket
-	plans   map[string]string // by customer
-	blocked map[string]bool   // by customer
-	counts  map[counter]Counts
+	buckets  map[BucketID]*Bucket
+	accounts map[string]Account // by Customer.String
+	grants   map[GrantID]Grant
+	counts   map[counter]Counts
 }
 
 // BucketID identifies a bucket.
@@ -34,26 +34,33 @@ type BucketID struct {
 	PerMinute  int64 // the caller's rate if the limit is sized by callers, otherwise 0
 }
 
+func (a BucketID) compare(b BucketID) int {
+	return cmp.Or(cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.Key, b.Key), cmp.Compare(a.PerMinute, b.PerMinute))
+}
+
 // Bucket is what one key has used of one limit.
 type Bucket struct {
 	BucketID
 	Keys     Keys  // of a request that leads to it
 	Used     int64 // in units of Token
-	ToppedUp int64 // tokens
+	Previous int64 // Used at the end of the previous window, with later settlements
 	Margin   int64 // possible error of Used
-	Unknown  bool  // Used cannot be predicted any more
+	Unknown  bool  // Used and Previous cannot be predicted any more
+
+	written   bool     // something was taken or charged
+	usedUnder []string // earlier values of on_partition
 }
 
 // New returns a cluster in which nothing has been used.
 func New(cfg Config, now time.Time) *Model {
-	return &Model{Config: cfg, Now: now, buckets: map[BucketID]*Bucket{}, plans: map[string]string{},
-		blocked: map[string]bool{}, counts: map[counter]Counts{}}
+	return &Model{Config: cfg, Now: now, buckets: map[BucketID]*Bucket{}, accounts: map[string]Account{},
+		grants: map[GrantID]Grant{}, counts: map[counter]Counts{}}
 }
 
 // Clone returns an independent copy.
 func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
-		plans: maps.Clone(m.plans), blocked: maps.Clone(m.blocked), counts: maps.Clone(m.counts)}
+		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts)}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)
 	}
@@ -62,9 +69,7 @@ func (m *Model) Clone() *Model {
 
 // Buckets returns every bucket that a request has referred to, in a fixed order.
 func (m *Model) Buckets() []*Bucket {
-	return slices.SortedFunc(maps.Values(m.buckets), func(a, b *Bucket) int {
-		return cmp.Or(cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.Key, b.Key), cmp.Compare(a.PerMinute, b.PerMinute))
-	})
+	return slices.SortedFunc(maps.Values(m.buckets), func(a, b *Bucket) int { return a.compare(b.BucketID) })
 }
 
 // Bucket returns a bucket that a request has referred to.
@@ -106,13 +111,17 @@ func (m *Model) Crowded(l Limit) bool {
 }
 
 // markEvictable applies the bound at max_buckets: a bucket with at most one token used may be evicted, and its key may then
-// share an overflow bucket. All other buckets stay exact.
+// share an overflow bucket. All other buckets stay exact, and so do those of customers with an account.
 func (m *Model) markEvictable(l Limit) {
 	if !m.Crowded(l) {
 		return
 	}
 	for _, b := range m.buckets {
-		if b.Limit == l.Name && b.Used <= Token+b.Margin {
+		switch {
+		case b.Limit != l.Name:
+		case m.hasAccount(b):
+			b.Unknown = b.Unknown && b.written
+		case b.Used <= Token+b.Margin:
 			b.Unknown = true
 		}
 	}
@@ -123,7 +132,10 @@ func (m *Model) Advance(now time.Time) {
 	for _, b := range m.buckets {
 		l := m.Config.Limit(b.Limit)
 		if l.windowAt(now) != l.windowAt(m.Now) {
-			b.Used, b.ToppedUp = 0, 0
+			if b.Previous = 0; l.windowBefore(now) == l.windowAt(m.Now) {
+				b.Previous = b.Used
+			}
+			b.Used = 0
 		}
 		if l.Shadow && l.PerMinute > 0 && b.Used > m.SizeOf(b).Capacity*Token {
 			b.Unknown = true // a shadow limit has no debt, but when it is forgiven is not specified

@@ -20,12 +20,18 @@ type Reservation struct {
 	Expired                bool
 }
 
+// Lost reports whether all parts were erased, so that no node has the reservation.
+func (r Reservation) Lost() bool {
+	return !slices.ContainsFunc(r.Parts, func(p Part) bool { return !p.Erased })
+}
+
 // Part is one limit's share of a reservation.
 type Part struct {
 	Limit    Limit // as it was when the reservation was made
 	Bucket   BucketID
 	Estimate int64
 	Made     time.Time
+	Erased   bool // with its customer: a settlement does not count it
 	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what shadow mode let pass
 }
 
@@ -46,7 +52,12 @@ func (m *Model) Settle(i int, used map[string]int64) {
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
 	for _, p := range res.Parts {
 		switch n := used[p.Limit.Counts]; {
-		case m.WindowEnded(p): // only the excess counts in the new window
+		case m.WindowEnded(p): // up to the estimate it counts in its own window, and the excess in the current one
+			within := min(n, p.Estimate)
+			if !res.Expired {
+				within -= p.Estimate
+			}
+			m.adjustPrevious(p, within)
 			m.adjustPart(p, max(0, n-p.Estimate))
 		case res.Expired:
 			m.adjustPart(p, n)
@@ -76,7 +87,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 func (m *Model) Reserved(b *Bucket) (tokens int64) {
 	for _, res := range m.Reservations {
 		for _, p := range res.Parts {
-			if p.Bucket == b.BucketID && !res.Expired && !m.WindowEnded(p) && (p.taken || p.Limit.InFlight) {
+			if p.Bucket == b.BucketID && !res.Expired && !p.Erased && !m.WindowEnded(p) && (p.taken || p.Limit.InFlight) {
 				tokens += p.Estimate
 			}
 		}
@@ -98,6 +109,28 @@ func (m *Model) adjustPart(p Part, tokens int64) {
 	m.adjust(b, tokens)
 }
 
+// adjustPrevious is adjustPart for a part of the previous window. Earlier windows are not kept.
+func (m *Model) adjustPrevious(p Part, tokens int64) {
+	if !p.taken || p.Limit.windowAt(p.Made) != p.Limit.windowBefore(m.Now) {
+		return
+	}
+	b := m.buckets[p.Bucket]
+	b.Previous = max(0, b.Previous+tokens*Token)
+}
+
+// eraseParts discards a bucket's share of all reservations.
+func (m *Model) eraseParts(id BucketID) {
+	for i, res := range m.Reservations {
+		parts := slices.Clone(res.Parts)
+		for j, p := range parts {
+			if p.Bucket == id {
+				parts[j].Erased, parts[j].taken = true, false
+			}
+		}
+		m.Reservations[i].Parts = parts
+	}
+}
+
 // expire gives back the estimates whose ttl has ended, and forgets the reservations that can no longer be settled.
 func (m *Model) expire() {
 	for i, res := range m.Reservations {
@@ -106,7 +139,9 @@ func (m *Model) expire() {
 		}
 		m.Reservations[i].Expired = true
 		for _, p := range res.Parts {
-			if !m.WindowEnded(p) {
+			if m.WindowEnded(p) {
+				m.adjustPrevious(p, -p.Estimate)
+			} else {
 				m.adjustPart(p, -p.Estimate)
 			}
 		}

@@ -1,0 +1,80 @@
+package model
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// grantKeptFor is how long a grant's id is known at least.
+const grantKeptFor = 7 * 24 * time.Hour
+
+// GrantID identifies a grant.
+type GrantID struct {
+	Bucket BucketID
+	ID     string
+}
+
+// Grant is a top-up. It raises the capacity of a quota for one key, in the window in which it was made.
+type Grant struct {
+	Tokens  int64
+	Made    time.Time
+	Revoked bool
+}
+
+// Grant returns the grant with this id, if there is one.
+func (m *Model) Grant(id GrantID) (g Grant, ok bool) {
+	g, ok = m.grants[id]
+	return g, ok
+}
+
+// MayBeForgotten reports whether a grant is so old that the product need not know its id any more.
+func (m *Model) MayBeForgotten(id GrantID) bool {
+	g, ok := m.grants[id]
+	return ok && m.Now.Sub(g.Made) >= grantKeptFor
+}
+
+// Grants returns the ids of all grants, in a fixed order.
+func (m *Model) Grants() []GrantID {
+	return slices.SortedFunc(maps.Keys(m.grants), func(a, b GrantID) int {
+		return cmp.Or(a.Bucket.compare(b.Bucket), m.grants[a].Made.Compare(m.grants[b].Made), cmp.Compare(a.ID, b.ID))
+	})
+}
+
+// TopUp records a grant that a node has accepted. An id counts once. If both sides of a partition have accepted it, the larger
+// amount wins.
+func (m *Model) TopUp(id GrantID, tokens int64) {
+	g, ok := m.grants[id]
+	if !ok {
+		g.Made = m.Now
+	}
+	g.Tokens = max(g.Tokens, tokens)
+	m.grants[id] = g
+}
+
+// Revoke takes a grant back for good. Its id stays known.
+func (m *Model) Revoke(id GrantID) {
+	g := m.grants[id]
+	g.Revoked = true
+	m.grants[id] = g
+}
+
+// ToppedUp returns the sum of a bucket's grants in the current window, in tokens.
+func (m *Model) ToppedUp(b *Bucket) int64 {
+	return m.granted(b, m.Config.Limit(b.Limit).windowAt(m.Now))
+}
+
+// ToppedUpBefore is ToppedUp for the previous window.
+func (m *Model) ToppedUpBefore(b *Bucket) int64 {
+	return m.granted(b, m.Config.Limit(b.Limit).windowBefore(m.Now))
+}
+
+func (m *Model) granted(b *Bucket, window int64) (tokens int64) {
+	for id, g := range m.grants {
+		if id.Bucket == b.BucketID && !g.Revoked && m.Config.Limit(b.Limit).windowAt(g.Made) == window {
+			tokens += g.Tokens
+		}
+	}
+	return tokens
+}

@@ -1,0 +1,151 @@
+package node_test
+
+import (
+	"encoding/json"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+const blockReason = "unpaid"
+
+// pickCustomer returns a key that some limit counts by, and a caller's value for it.
+func (w *world) pickCustomer(g *generator) (c model.Customer, ok bool) {
+	names := keyNames(g.config.Limits)
+	if names == nil {
+		return c, false
+	}
+	name := pick(g, names...)
+	return model.Customer{Name: name, Value: g.caller()[name]}, slices.Contains(keyNames(w.limitsInForce()), name)
+}
+
+func customerPath(route string, c model.Customer) string {
+	return "/-/" + route + "/" + c.Name + "=" + c.Value
+}
+
+// newChange returns a change of one register, or sometimes of several. A few changes are invalid.
+func (w *world) newChange(g *generator, c model.Customer) (change model.Change) {
+	for more := true; more; more = g.percent(25) {
+		switch n := g.IntN(10); {
+		case n < 4:
+			change.Plan = new(pick(g, slices.Concat(planNames, planNames, []string{""})...))
+		case n < 6:
+			change.Blocked = new(g.percent(40))
+		default:
+			change.Overrides = w.newOverrides(g, c)
+		}
+	}
+	return change
+}
+
+func (w *world) newOverrides(g *generator, c model.Customer) map[string]model.Size {
+	overrides := map[string]model.Size{}
+	for len(overrides) == 0 {
+		for _, l := range w.model.Config.Limits {
+			size := model.Size{Capacity: pick(g, 0, g.capacity(), g.capacity(), g.capacity())}
+			if l.PerMinute > 0 && g.percent(40) {
+				size.PerMinute = g.rate()
+			}
+			if g.percent(2) || slices.Contains(l.Key, c.Name) && !l.Sized && g.percent(60) {
+				overrides[l.Name] = size
+			}
+		}
+	}
+	return overrides
+}
+
+func changeJSON(change model.Change) string {
+	body, overrides := map[string]any{}, map[string]any{}
+	if change.Plan != nil {
+		body["plan"] = *change.Plan
+	}
+	if change.Blocked != nil {
+		body["blocked"] = when(*change.Blocked, blockReason)
+	}
+	for name, size := range change.Overrides {
+		switch body["overrides"] = overrides; {
+		case size == model.Size{}:
+			overrides[name] = nil
+		case size.PerMinute == 0:
+			overrides[name] = size.Capacity
+		case size.Capacity == 0:
+			overrides[name] = map[string]any{"refill_rate": rateText(size)}
+		default:
+			overrides[name] = map[string]any{"capacity": size.Capacity, "refill_rate": rateText(size)}
+		}
+	}
+	text, err := json.Marshal(body)
+	if err != nil {
+		panic(err)
+	}
+	return string(text)
+}
+
+// change sends a change, and applies it to the model. It reports false if the change is invalid.
+func (w *world) change(c model.Customer, change model.Change) (got api.Customer, ok bool) {
+	rec := w.send("PUT", customerPath("plans", c), changeJSON(change))
+	if ok = w.model.Change(c, change); ok {
+		w.decodeOK(rec, &got)
+		w.afterWrite(got.Nodes)
+	} else {
+		w.expectStatus(rec, http.StatusBadRequest)
+	}
+	return got, ok
+}
+
+func changeAccount(w *world, g *generator) {
+	if c, ok := w.pickCustomer(g); ok {
+		if got, ok := w.change(c, w.newChange(g, c)); ok {
+			w.compareAccount(got, c)
+		}
+	}
+}
+
+func clearAccount(w *world, g *generator) {
+	if c, ok := w.pickCustomer(g); ok {
+		var got api.Customer
+		w.decodeOK(w.send("DELETE", customerPath("plans", c), ""), &got)
+		w.model.Clear(c)
+		w.compareAccount(got, c)
+		w.afterWrite(got.Nodes)
+	}
+}
+
+// erase erases a customer, and returns whether the node has lifted a block.
+func (w *world) erase(c model.Customer) (unblocked bool) {
+	var got api.Erased
+	w.decodeOK(w.send("POST", customerPath("erase", c), ""), &got)
+	w.model.Erase(c)
+	w.afterWrite(got.Nodes)
+	return got.Unblocked
+}
+
+func eraseCustomer(w *world, g *generator) {
+	if c, ok := w.pickCustomer(g); ok {
+		if blocked := w.model.Account(c).Blocked; w.erase(c) != blocked {
+			w.failf("unblocked is %t, want %t", !blocked, blocked)
+		}
+	}
+}
+
+// afterWrite checks how many nodes have confirmed an administrative write, and tells the model of the time that it took.
+func (w *world) afterWrite(nodes int) {
+	if want := w.cluster.reachableFrom(w.node()); nodes != want {
+		w.failf("%d nodes have the write, want %d", nodes, want)
+	}
+	w.sleep(0)
+}
+
+func (w *world) compareAccount(got api.Customer, c model.Customer) {
+	want, overrides := w.model.Account(c), map[string]model.Size{}
+	for _, o := range got.Overrides {
+		overrides[o.Limit] = model.Size{Capacity: int64(o.Capacity), PerMinute: int64(math.Round(o.RefillRate * 60))}
+	}
+	if got.Customer != c.String() || got.Plan != want.Plan || got.Blocked != when(want.Blocked, blockReason) || !maps.Equal(overrides, want.Overrides) {
+		w.failf("%s has the plan %q, the block %q and the overrides %v\nmodel: %v has %+v", got.Customer, got.Plan, got.Blocked, overrides, c, want)
+	}
+}

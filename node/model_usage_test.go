@@ -1,0 +1,123 @@
+package node_test
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+// audit compares all buckets, accounts and counters of the current node with the model.
+func (w *world) audit() {
+	w.logf("read all buckets, accounts and metrics")
+	for _, b := range w.model.Buckets() {
+		if got, ok := w.readBucket(b); ok {
+			w.compareUsage(api.Used{Key: got.Key, Used: got.Used, Reserved: got.Reserved, Remaining: got.Tokens, Capacity: got.Capacity, ToppedUp: got.ToppedUp}, b)
+		}
+	}
+	for _, caller := range w.callers {
+		if keys := w.countedKeys(caller); len(keys) > 0 {
+			w.comparePrevious(keys)
+		}
+	}
+	w.compareCounts()
+}
+
+// callOf returns a call without amounts that leads to a bucket.
+func (w *world) callOf(b *model.Bucket) call {
+	l := w.model.Config.Limit(b.Limit)
+	c := call{Request: model.Request{Target: l.Name, Keys: model.Keys{}}, limits: []model.Limit{*l}}
+	for _, name := range l.Key {
+		c.Keys[name] = b.Keys[name]
+	}
+	if l.Sized {
+		c.Size = new(w.model.SizeOf(b))
+	}
+	return c
+}
+
+// readBucket reports false for a bucket with a rate that callers can no longer ask for.
+func (w *world) readBucket(b *model.Bucket) (got api.Bucket, ok bool) {
+	if l := w.model.Config.Limit(b.Limit); l.Sized && b.PerMinute > l.PerMinute {
+		return got, false
+	}
+	w.decodeOK(w.serve(newRequest("GET", w.callOf(b).url("buckets"), "")), &got)
+	return got, true
+}
+
+func (w *world) compareUsage(got api.Used, b *model.Bucket) {
+	used, capacity, toppedUp := w.model.Used(b), w.model.SizeOf(b).Capacity, w.model.ToppedUp(b)
+	reserved, left := min(used, w.model.Reserved(b)*model.Token), (capacity+toppedUp)*model.Token-used
+	if got.Key != b.Key || got.Capacity != float64(capacity) || got.ToppedUp != float64(toppedUp) ||
+		!b.Unknown && (!isNear(got.Used, used, b.Margin) || !isNear(got.Reserved, reserved, b.Margin) || !isRemaining(got.Remaining, left, b.Margin)) {
+		w.failf("%s/%s has used %v, reserved %v, remaining %d of %v+%v\nmodel: %s/%s has used %.2f, reserved %.2f, remaining %.2f of %d+%d",
+			b.Limit, got.Key, got.Used, got.Reserved, got.Remaining, got.Capacity, got.ToppedUp,
+			b.Limit, b.Key, inTokens(used), inTokens(reserved), inTokens(left), capacity, toppedUp)
+	}
+}
+
+func isNear(tokens float64, usage, margin int64) bool {
+	return math.Abs(tokens-inTokens(usage)) <= inTokens(margin)
+}
+
+// countedKeys returns those of a caller's keys that some limit counts by.
+func (w *world) countedKeys(caller model.Keys) model.Keys {
+	keys, names := maps.Clone(caller), keyNames(w.model.Config.Limits)
+	maps.DeleteFunc(keys, func(name, _ string) bool { return !slices.Contains(names, name) })
+	return keys
+}
+
+// readUsage asks /v1/usage about one caller.
+func readUsage(w *world, g *generator) {
+	keys := w.countedKeys(g.caller())
+	if len(keys) == 0 {
+		return
+	}
+	var usage api.Usage
+	w.decodeOK(w.send("GET", "/v1/usage"+query(pairs(keys)), ""), &usage)
+	for _, l := range w.model.Config.Limits {
+		if got, ok := w.findUsed(usage, l, isInUsage(l)); ok {
+			w.compareUsage(got, w.model.Lookup(l, keys))
+		}
+	}
+}
+
+// comparePrevious compares a caller's previous windows, and its accounts, which are in the same response.
+func (w *world) comparePrevious(keys model.Keys) {
+	var usage api.Usage
+	w.decodeOK(w.serve(newRequest("GET", "/v1/usage"+query(append(pairs(keys), "window=previous")), "")), &usage)
+	if len(usage.Customers) != len(keys) {
+		w.failf("the usage of %v has the customers %+v", keys, usage.Customers)
+	}
+	for i, name := range sortedKeys(keys) {
+		w.compareAccount(usage.Customers[i], model.Customer{Name: name, Value: keys[name]})
+	}
+	for _, l := range w.model.Config.Limits {
+		got, ok := w.findUsed(usage, l, isInUsage(l) && l.KeepsPrevious())
+		if !ok {
+			continue
+		}
+		b := w.model.Lookup(l, keys)
+		if toppedUp := w.model.ToppedUpBefore(b); got.Key != b.Key || got.ToppedUp != float64(toppedUp) || !b.Unknown && !isNear(got.Used, b.Previous, 0) {
+			w.failf("in the previous window, %s/%s has used %v, topped up by %v\nmodel: %s/%s has used %.2f, topped up by %d",
+				l.Name, got.Key, got.Used, got.ToppedUp, l.Name, b.Key, inTokens(b.Previous), toppedUp)
+		}
+	}
+}
+
+// isInUsage reports whether /v1/usage lists a limit.
+func isInUsage(l model.Limit) bool { return len(l.Key) > 0 && !l.Shadow && !l.Sized }
+
+// findUsed returns a limit's entry, and checks that there is one only if it is to be listed.
+func (w *world) findUsed(usage api.Usage, l model.Limit, listed bool) (got api.Used, ok bool) {
+	i := slices.IndexFunc(usage.Limits, func(u api.Used) bool { return u.Limit == l.Name })
+	if listed != (i >= 0) {
+		w.failf("%s is listed: %t, want %t", l.Name, i >= 0, listed)
+	}
+	if listed {
+		got = usage.Limits[i]
+	}
+	return got, listed
+}

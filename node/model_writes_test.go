@@ -1,0 +1,110 @@
+package node_test
+
+import (
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+// write makes one administrative write.
+func write(w *world, g *generator) {
+	pick(g, changeAccount, changeAccount, changeAccount, clearAccount, topUp, topUp, revoke, eraseCustomer)(w, g)
+}
+
+// writeOnSeveralNodes makes writes without waiting for gossip. Each is on all nodes when it is acknowledged.
+func writeOnSeveralNodes(w *world, g *generator) {
+	w.awayFromWindowEnd()
+	for range 3 {
+		w.at = g.IntN(3) % len(w.cluster.members)
+		pick(g, changeAccount, changeAccount, clearAccount, topUp, revoke)(w, g)
+	}
+}
+
+// awayFromWindowEnd makes sure that no window ends during the next few writes.
+func (w *world) awayFromWindowEnd() {
+	for untilNext(time.Minute) < 8*time.Second {
+		crossMinute(w, nil)
+		w.settleDown()
+	}
+}
+
+// crashAfterWrite kills a node right after it has acknowledged a write. The write must survive, with the buckets that it changed.
+func crashAfterWrite(w *world, g *generator) {
+	w.awaitSnapshot()
+	write(w, g)
+	w.logf("crash and restart")
+	w.check(w.node().crash())
+	w.startAgain()
+}
+
+// writeWhileDown makes a write that one node misses. That node must learn of it, and must bring nothing back.
+func writeWhileDown(w *world, g *generator) {
+	down := w.at
+	if len(w.cluster.members) == 1 {
+		return
+	}
+	w.awayFromWindowEnd()
+	w.compareCounts()
+	w.logf("stop")
+	w.check(w.node().stop())
+	w.at = (down + 1) % len(w.cluster.members)
+	w.sleep(0)
+	write(w, g)
+	w.at = down
+	w.logf("start")
+	w.startAgain()
+}
+
+// writeInPartition isolates the current node, and writes to one customer and one grant on both sides. After the partition, the
+// later write of each register holds, and the grant counts once, with the larger amount.
+func writeInPartition(w *world, g *generator) {
+	customer, ok := w.pickCustomer(g)
+	if !ok || len(w.cluster.members) == 1 {
+		return
+	}
+	w.awayFromWindowEnd()
+	sides := []int{w.at, (w.at + 1) % len(w.cluster.members)}
+	w.logf("lose the connection to all other nodes")
+	w.cluster.isolate(w.node())
+	w.topUpOnBothSides(g, sides)
+	for range 3 {
+		w.at = pick(g, sides...)
+		w.changeInPartition(g, customer)
+	}
+	w.logf("heal the partition")
+	w.check(w.cluster.heal())
+	w.sleep(w.cluster.config.Lease)
+}
+
+func (w *world) topUpOnBothSides(g *generator, sides []int) {
+	c, id, ok := w.pickGrant(g, 0)
+	if _, known := w.model.Grant(id); !ok || known {
+		return
+	}
+	tokens := 1 + g.amount()
+	for _, w.at = range sides {
+		var got api.ToppedUp
+		w.decodeOK(w.sendTopUp(c, id.ID, tokens), &got)
+		w.model.TopUp(id, tokens)
+		w.afterWrite(got.Nodes)
+		tokens = pick(g, tokens, 1+g.amount())
+	}
+}
+
+// changeInPartition changes or erases an account. The sides then refill and forgive by different numbers, so the customer's buckets
+// that refill are not predicted any more.
+func (w *world) changeInPartition(g *generator, c model.Customer) {
+	for _, b := range w.model.Buckets() {
+		if l := w.model.Config.Limit(b.Limit); l.PerMinute > 0 && b.Used+b.Margin > 0 && slices.Contains(l.Key, c.Name) {
+			b.Unknown = true
+		}
+	}
+	if g.percent(15) {
+		w.erase(c)
+	} else {
+		w.change(c, w.newChange(g, c))
+	}
+	w.sleep(10 * time.Millisecond) // the next write has a later timestamp
+}
