@@ -299,3 +299,22 @@ func TestADowngradeReachesBucketsWithSeveralKeys(t *testing.T) {
 		}
 	})
 }
+
+// The refill clock lags during a partition, so a bucket seems to have been used after the erasure until the clock has caught up.
+func TestErasureInPartitionAppliesSoonAfterHealing(t *testing.T) {
+	story(t, 3, dailyPlans, func(net *memnet.Network, nodes []*operator) {
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		for i := range 3 {
+			a.ok(fmt.Sprintf("POST /v1/take/quota/c%d?cost=100", i))
+			time.Sleep(200 * time.Millisecond)
+			part(net, true, c.life, a.life, b.life)
+			c.ok(fmt.Sprint("POST /-/erase/org=c", i))
+			time.Sleep(3 * time.Second)
+			part(net, false, c.life, a.life, b.life)
+			time.Sleep(5 * time.Second)
+			for _, o := range nodes {
+				o.wantUsage(fmt.Sprint("org=c", i), 0, 0)
+			}
+		}
+	})
+}
