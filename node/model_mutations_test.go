@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// mutation removes one step of the decision order, by replacing text in a source file.
+// mutation removes one step of the decision order or one rule about accounts, by replacing text in a source file.
 type mutation struct{ step, file, from, to string }
 
 const (
@@ -20,6 +20,7 @@ const (
 	costFile    = "internal/decision/cost.go"
 	drawFile    = "limiter/together.go"
 	takeFile    = "limiter/take.go"
+	plansFile   = "limit/plans.go"
 	forCustomer = "if a.Limit, a.Blocked = l.ForCustomer(key, parts); a.Blocked {"
 )
 
@@ -38,6 +39,15 @@ var mutations = []mutation{
 	{"take all or nothing", drawFile, "a.at.Undo(a.want(), a.at.touched)", ""},
 	{"count allowed", takeFile, "s.counting(i).allowed++", ""},
 	{"count rejected", takeFile, "s.counting(i).rejected++", ""},
+
+	{"capacity of the override", plansFile, ".with(override, bought)", ".with(ledger.Override{}, bought)"},
+	{"add grants", plansFile, "bought.granted = l.plans", "_ = l.plans"},
+	{"count a grant once", "internal/account/topup.go", "s.Customers.Grant(name); known {", "s.Customers.Grant(name); known && false {"},
+	{"forgive on a downgrade", "limiter/replan.go", "l.Adopt(&b.Bucket, r.was)", ""},
+	{"admit accounts at max_buckets", "limiter/room.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
+	{"settle in the previous window", "reserve/apply.go", "more-excess, time.Unix", "0, time.Unix"},
+	{"erase usage", "limiter/erase.go", "return !at.IsZero() &&", "return false &&"},
+	{"erase reservations", "reserve/erase.go", "rec != nil && r.isErased", "false && r.isErased"},
 }
 
 // The model test must notice the loss of any step.
