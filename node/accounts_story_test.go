@@ -318,3 +318,13 @@ func TestErasureInPartitionAppliesSoonAfterHealing(t *testing.T) {
 		}
 	})
 }
+
+func TestReloadForgivesWhenAPlanGetsItsFirstNumbers(t *testing.T) {
+	const limits = "limits: [{name: calls, key: org, capacity: 100, refill_rate: 100/d}]\n"
+	story(t, 1, limits+"plans: {trial: {}}", func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		a.ok("PUT /-/plans/org=ann?plan=trial", "POST /v1/take/calls/ann?cost=70")
+		a.reload(2, limits+"plans: {trial: {calls: 10}}")
+		a.wantUsage("org=ann", 10, 0)
+	})
+}

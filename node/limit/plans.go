@@ -218,8 +218,9 @@ func (l *Limit) Differs(was *Limit) bool {
 	if l.plans == nil || was.plans == nil {
 		return l.differs(was)
 	}
-	for id := range max(len(l.plans.limits), len(was.plans.limits)) {
-		if l.plans.at(uint16(id)).differs(was.plans.at(uint16(id))) {
+	for id := range uint16(max(len(l.plans.limits), len(was.plans.limits))) {
+		// A plan that gains or loses its numbers changes which part of a key decides.
+		if l.plans.at(id).differs(was.plans.at(id)) || l.Rate != (crdt.Rate{}) && l.plans.has(id) != was.plans.has(id) {
 			return true
 		}
 	}
