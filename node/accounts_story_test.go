@@ -328,3 +328,17 @@ func TestReloadForgivesWhenAPlanGetsItsFirstNumbers(t *testing.T) {
 		a.wantUsage("org=ann", 10, 0)
 	})
 }
+
+func TestErasureDiscardsReservationsOfAnAbsentLimit(t *testing.T) {
+	story(t, 1, dailyPlans, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		r, err := a.Reserve("quota", "ann", 5, time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.reload(2, "limits: [{name: other, key: org, capacity: 1, window: day}]")
+		a.ok("POST /-/erase/org=ann")
+		a.reload(3, dailyPlans)
+		a.want("POST /v1/settle/"+r.ID+"?used=50", "^410 ")
+	})
+}

@@ -35,16 +35,33 @@ func (n *Limiter) PurgeErased() {
 		}
 		all := l.Erasure(b.key)
 		if l.Removed && l.Key == "" { // only a store has told of it, so its parts may have any name
-			key, _, _ := strings.Cut(b.key, "\x00")
-			for part := range strings.SplitSeq(key, "|") {
-				for _, name := range keyNames {
-					e := customers.Erasure(name, part)
-					all.Merge(&e)
-				}
-			}
+			all = n.erasureUnderAnyName(b.key, keyNames)
 		}
 		if n.isErased(all, l, &b.Bucket) {
 			n.erase(b, l)
 		}
 	})
+}
+
+// Erasure returns the latest erasure of a key's customers. The limit need not be in force.
+func (n *Limiter) Erasure(limit, key string) ledger.Erasure {
+	if l := n.Find(limit); l != nil {
+		return l.Erasure(key)
+	}
+	if customers := n.registry.Customers; customers == nil || !customers.HasErased() {
+		return ledger.Erasure{}
+	}
+	return n.erasureUnderAnyName(key, n.KeyNames())
+}
+
+// erasureUnderAnyName is Erasure for a limit whose key names are not known.
+func (n *Limiter) erasureUnderAnyName(key string, names []string) (all ledger.Erasure) {
+	key, _, _ = strings.Cut(key, "\x00")
+	for part := range strings.SplitSeq(key, "|") {
+		for _, name := range names {
+			e := n.registry.Customers.Erasure(name, part)
+			all.Merge(&e)
+		}
+	}
+	return all
 }

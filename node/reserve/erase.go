@@ -23,11 +23,7 @@ func (r *Reservations) PurgeErased() {
 // isErased tells whether a reservation is from before its customer's erasure, and then has its segment stored again. An id tells the second only,
 // so one that was made in the second of the erasure counts as before it.
 func (r *Reservations) isErased(rec *reservations.Reservation) bool {
-	l := r.Takes.Find(rec.Limit)
-	if l == nil {
-		return false
-	}
-	at := l.Erasure(rec.Key).At
+	at := r.Takes.Erasure(rec.Limit, rec.Key).At
 	made, known := rec.ID.Made()
 	if at == 0 || known && time.Unix(made, 0).After(at.Time()) {
 		return false
