@@ -342,3 +342,17 @@ func TestErasureDiscardsReservationsOfAnAbsentLimit(t *testing.T) {
 		a.want("POST /v1/settle/"+r.ID+"?used=50", "^410 ")
 	})
 }
+
+func TestEvictionDoesNotHideASurplusOfCredits(t *testing.T) {
+	story(t, 3, "limits: [{name: quota, key: org, capacity: 100, window: day, max_buckets: 1}]", func(_ *memnet.Network, nodes []*operator) {
+		for i := range 8 { // each node sweeps the bucket at another time
+			nodes[0].ok("POST /v1/take/quota/ann?cost=10")
+			time.Sleep(time.Second)
+			nodes[1].wantUsage("org=ann", 10, 0)
+			for _, o := range nodes {
+				o.ok("POST /v1/credit/quota/ann?tokens=10")
+			}
+			time.Sleep(time.Duration(2*i+1) * time.Second)
+		}
+	})
+}

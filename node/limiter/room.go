@@ -31,9 +31,10 @@ func isFull(l *Limit) bool { return l.Held.Load() >= int64(l.MaxBuckets) }
 // mayForget tells whether a bucket may go that has been used for up to `used`: what was taken
 // beyond that, its key cannot take again, on any node. Peers that still hold the bucket add
 // what is taken from the new one, as that has another slot (retireSlot). They cannot if theirs is of a
-// later generation than the new one, which it would hide: such a bucket stays until it is absent. So does one with a top-up.
+// later generation than the new one, which it would hide: such a bucket stays until it is absent. So does one with a top-up, and
+// one with a surplus of credits: in the peers' copies, that would pay for what is taken from the new one.
 func mayForget(l *Limit, b *crdt.Bucket, r crdt.Instant, used crdt.Milli) bool {
-	return b.Gen <= l.First && b.LevelAt(&l.Definition, r) >= l.Capacity-l.Withheld-used && b.ToppedUp() == 0
+	return b.Gen <= l.First && b.LevelAt(&l.Definition, r) >= l.Capacity-l.Withheld-used && b.ToppedUp() == 0 && !b.HasSurplus()
 }
 
 // makeRoom makes sure that the limit may hold one more bucket, if need be at the price of another.
