@@ -107,9 +107,7 @@ func raceCredits(w *world, g *generator) {
 		return
 	}
 	w.logf("the next credits reach all nodes at the same moment")
-	for w.at = range w.cluster.members {
-		w.credit(c)
-	}
+	w.credit(c, g.Perm(len(w.cluster.members))...)
 }
 
 // removeLimitForAWhile reloads without one limit, lets something happen, and reloads with it again. The model is not told,

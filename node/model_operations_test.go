@@ -233,18 +233,21 @@ func charge(w *world, g *generator) {
 
 func credit(w *world, g *generator) {
 	if c, ok := w.callFor(g, someBuckets); ok {
-		w.credit(c)
+		w.credit(c, w.at)
 	}
 }
 
-func (w *world) credit(c call) {
+// credit sends a credit to each of these nodes.
+func (w *world) credit(c call, nodes ...int) {
 	tokens, sent := cmp.Or(c.Amounts[model.Cost], 1), c
 	c.Amounts = c.namedAmounts()
 	if sent.Amounts = c.Amounts; len(c.Amounts) == 0 {
 		c.Amounts, sent.Amounts = map[string]int64{model.Cost: tokens}, map[string]int64{"tokens": tokens}
 	}
-	w.decodeOK(w.send("POST", sent.url("credit"), ""), new(any))
-	w.model.Credit(c.Request)
+	for _, w.at = range nodes {
+		w.decodeOK(w.send("POST", sent.url("credit"), ""), new(any))
+	}
+	w.model.Credit(c.Request, len(nodes))
 }
 
 func reload(w *world, g *generator) {

@@ -106,5 +106,5 @@ func (w *world) changeInPartition(g *generator, c model.Customer) {
 	} else {
 		w.change(c, w.newChange(g, c))
 	}
-	w.sleep(10 * time.Millisecond) // the next write has a later timestamp
+	w.sleep(200 * time.Millisecond) // longer than a tick of the clock, so that the next write has a later timestamp
 }

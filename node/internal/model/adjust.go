@@ -1,5 +1,7 @@
 package model
 
+import "cmp"
+
 // Charge counts usage that has already happened. It also counts for blocked customers, and beyond the capacity.
 func (m *Model) Charge(r Request) {
 	for _, l := range m.Config.Resolve(r.Target) {
@@ -10,16 +12,23 @@ func (m *Model) Charge(r Request) {
 	}
 }
 
-// Credit gives tokens back. A credit that names amounts gives back no requests.
-func (m *Model) Credit(r Request) {
+// Credit gives tokens back, on one node or on several at the same moment. Concurrent credits add up, unless each is larger than
+// the effective capacity: such a correction counts once. A credit that names amounts gives back no requests.
+func (m *Model) Credit(r Request, nodes int) {
 	for _, l := range m.Config.Resolve(r.Target) {
-		name := l.Counts
-		if name == "" {
-			name = Cost
+		if l.InFlight {
+			continue
 		}
-		if !l.InFlight {
-			m.adjust(m.getOrCreate(l, r.Keys, r.Size), -r.Amounts[name])
+		size, _ := callerSize(r, l)
+		b, tokens := m.getOrCreate(l, r.Keys, size), r.Amounts[cmp.Or(l.Counts, Cost)]
+		capacity := cmp.Or(size, new(m.SizeOf(b))).Capacity + m.ToppedUp(b)
+		if debt := b.Used - capacity*Token; nodes > 1 && tokens > capacity && -b.Margin < debt && debt < b.Margin {
+			b.Unknown = true // either may apply
 		}
+		if min(tokens*Token, b.Used) <= capacity*Token {
+			tokens *= int64(nodes)
+		}
+		m.adjust(b, -tokens)
 	}
 }
 
