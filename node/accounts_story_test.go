@@ -356,3 +356,19 @@ func TestEvictionDoesNotHideASurplusOfCredits(t *testing.T) {
 		}
 	})
 }
+
+func TestStaleCopyOfABucketIsNotRefilledAtANewRate(t *testing.T) {
+	story(t, 3, "limits: [{name: calls, key: org, capacity: 100, refill_rate: 1/d}]", func(_ *memnet.Network, nodes []*operator) {
+		a, c := nodes[0], nodes[2]
+		a.ok("POST /v1/take/calls/ann?cost=100")
+		time.Sleep(time.Second)
+		c.stop()
+		time.Sleep(10 * time.Minute)
+		a.ok(`PUT /-/plans/org=ann {"overrides":{"calls":{"refill_rate":"1/m"}}}`)
+		c.start()
+		time.Sleep(10 * time.Second)
+		for _, o := range nodes {
+			o.wantUsage("org=ann", 100, 0)
+		}
+	})
+}

@@ -134,6 +134,20 @@ func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replac
 	return false, learnt, lacks
 }
 
+// supersedes tells whether mine is a later state of theirs. A node that starts sends such old copies. They need no refill, and the rate may
+// have been lower since their mark.
+func supersedes(mine, theirs *crdt.Bucket) bool {
+	if mine == nil || mine.Gen != theirs.Gen || mine.Mark <= theirs.Mark {
+		return false
+	}
+	for _, s := range theirs.Slots() {
+		if known, _ := mine.Slot(s.SlotID); known.P < s.P || known.N < s.N {
+			return false
+		}
+	}
+	return true
+}
+
 // keep joins a bucket. One that came from a store is to be told to peers.
 func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt bool) {
 	n, theirs, key := b.n, &in.Bucket, string(in.Key)
@@ -156,7 +170,10 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	}
 	var replace, lacks bool
 	unsure := !n.caughtUp.Load() || stored && mine == nil // of its plan, which may be in the next segment
-	if unsure {
+	if stored && mine != nil && mine.Mark < theirs.Mark {
+		n.changed.note(here.segmentBit()) // a change of plans: the old mark must not be refilled at the new rate after a restart
+	}
+	if unsure || at-theirs.Mark > crdt.Instant(n.cfg.MaxExtrapolation) && supersedes(mine, theirs) {
 		replace, learnt, lacks = mergeWithoutRefill(l, key, mine, theirs)
 	} else {
 		replace, learnt, lacks = l.Merge(mine, theirs, at)
