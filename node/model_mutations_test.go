@@ -46,7 +46,7 @@ var mutations = []mutation{
 	{"forgive on a downgrade", "limiter/replan.go", "l.Adopt(&b.Bucket, r.was)", ""},
 	{"admit accounts at max_buckets", "limiter/room.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
 	{"settle in the previous window", "reserve/apply.go", "more-excess, time.Unix", "0, time.Unix"},
-	{"erase usage", "limiter/erase.go", "return !at.IsZero() &&", "return false &&"},
+	{"erase usage", "limiter/erase.go", "return e.At > 0 &&", "return false &&"},
 	{"erase reservations", "reserve/erase.go", "rec != nil && r.isErased", "false && r.isErased"},
 }
 
