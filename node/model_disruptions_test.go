@@ -50,6 +50,15 @@ func (w *world) awaitSnapshot() {
 	}
 }
 
+func (w *world) crashAndRestart() {
+	w.logf("crash and restart")
+	w.check(w.node().crash())
+	if len(w.cluster.members) > 1 {
+		w.model.Crash()
+	}
+	w.startAgain()
+}
+
 // crashNode kills a node right after a take. That take may be lost. Whatever a peer or a snapshot had must survive.
 func crashNode(w *world, g *generator) {
 	c, ok := w.callFor(g, takable)
@@ -60,9 +69,7 @@ func crashNode(w *world, g *generator) {
 	w.model.Judge(c.Request) // creates the buckets
 	lost := w.model.Clone()
 	d := w.decide(w.httpTake(c), c.Request)
-	w.logf("crash and restart")
-	w.check(w.node().crash())
-	w.startAgain()
+	w.crashAndRestart()
 	w.settleDown()
 	lost.StopAll()
 	lost.Advance(w.model.Now)

@@ -165,9 +165,9 @@ func (h history) shrink(t *testing.T, report string) string {
 type world struct {
 	cluster *cluster
 	model   *model.Model
-	at      int // the node that gets the current operation
-	version int // of the config
-	absent string // a limit of the model that the nodes do not have at the moment
+	at      int    // the node that gets the current operation
+	version int    // of the config
+	absent  string // a limit of the model that the nodes do not have at the moment
 	callers []model.Keys
 
 	history          []string

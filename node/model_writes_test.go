@@ -34,9 +34,7 @@ func (w *world) awayFromWindowEnd() {
 func crashAfterWrite(w *world, g *generator) {
 	w.awaitSnapshot()
 	write(w, g)
-	w.logf("crash and restart")
-	w.check(w.node().crash())
-	w.startAgain()
+	w.crashAndRestart()
 }
 
 // writeWhileDown makes a write that one node misses. That node must learn of it, and must bring nothing back.

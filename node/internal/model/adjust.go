@@ -38,7 +38,7 @@ func (m *Model) adjust(b *Bucket, tokens int64) {
 	if m.Config.Limit(b.Limit).PerMinute > 0 {
 		used = min(used, max(b.Used, m.maxUsed(b)))
 	}
-	b.Used, b.written = used, true
+	b.Used, b.written, b.credited = used, true, b.credited || tokens < 0
 }
 
 // maxUsed returns the bound on the usage of a bucket that refills. A shadow limit has no debt.

@@ -48,6 +48,7 @@ type Bucket struct {
 	Unknown  bool  // Used and Previous cannot be predicted any more
 
 	written   bool     // something was taken or charged
+	credited  bool     // something was given back
 	usedUnder []string // earlier values of on_partition
 }
 
@@ -165,5 +166,13 @@ func (m *Model) StopAll() {
 		if perSecond := m.SizeOf(b).PerMinute * 1000; perSecond > 0 && b.Used+b.Margin > 0 {
 			b.Margin = max(b.Margin, Tolerance) + perSecond
 		}
+	}
+}
+
+// Crash records that a node was killed. Near max_buckets, its peers may have evicted a bucket that a credit had emptied. The
+// node's snapshot is then the only copy, and may lack the credit.
+func (m *Model) Crash() {
+	for _, b := range m.buckets {
+		b.Unknown = b.Unknown || b.credited && m.Config.Limit(b.Limit).MaxBuckets > 0
 	}
 }
