@@ -56,6 +56,7 @@ var operations = []struct {
 	{1, crashAfterWrite},
 	{1, writeWhileDown},
 	{1, writeInPartition},
+	{1, restoreFreshBackup},
 }
 
 // takeThrough returns a take through one front end. adapt, if not nil, applies what is special about that front end.

@@ -8,7 +8,7 @@ package node_test
 //	model_disruptions_test.go  restarts, crashes, races and absent limits
 //	model_accounts_test.go     plans, blocks, overrides and erasures
 //	model_grants_test.go       top-ups and their revocation
-//	model_writes_test.go       administrative writes during crashes, downtime and partitions
+//	model_writes_test.go       administrative writes during crashes, downtime and partitions; restores
 //	model_calls_test.go        random requests
 //	model_compare_test.go      what must be equal in decisions and metrics
 //	model_usage_test.go        what must be equal in buckets and usage
