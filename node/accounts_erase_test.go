@@ -104,3 +104,24 @@ func TestErasureSurvivesACrash(t *testing.T) {
 		a.wantUsage("org=ann", 0, 0)
 	})
 }
+
+func TestNodeThatMissedAnErasureBringsNoUsageBack(t *testing.T) {
+	story(t, 3, dailyPlans, func(_ *memnet.Network, nodes []*operator) {
+		a, c := nodes[0], nodes[2]
+		a.ok("POST /v1/take/quota/ann?cost=100")
+		time.Sleep(time.Second)
+		c.stop()
+		a.ok("POST /-/erase/org=ann", "POST /v1/take/quota/ann?cost=1")
+		time.Sleep(time.Second)
+		c.start()
+		time.Sleep(3 * time.Second)
+		c.ok("POST /v1/take/quota/ann?cost=1")
+		time.Sleep(time.Second)
+		kill(c.life)
+		c.start()
+		time.Sleep(10 * time.Second)
+		for _, o := range nodes {
+			o.wantUsage("org=ann", 2, 0)
+		}
+	})
+}

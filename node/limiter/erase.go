@@ -5,12 +5,23 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/plan"
 )
 
 // isErased tells whether an erasure covers a bucket: while it is in progress, all of the customer's buckets, and then those last used before it.
 // That goes by the refill clock. Its readings cannot be converted to a time of day, as it stalls and jumps in partitions.
 func (n *Limiter) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
 	return e.At > 0 && (b.Touched < e.Clock[l.Policy] || !n.Now().After(e.At.Time()))
+}
+
+// noteErasure copies an erasure of the bucket's customer into the bucket, before that is sent or stored.
+func (n *Limiter) noteErasure(e *entry) {
+	if e.customer.Flags&plan.WasErased == 0 {
+		return
+	}
+	if l := limitOf(n.force.Load(), e); l != nil {
+		e.NoteErasure(l.Erasure(e.key).Clock[l.Policy])
+	}
 }
 
 // Readings returns the present readings of the refill clock.

@@ -154,15 +154,14 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	at := crdt.MergeAt(l.Reading(), theirs.Mark, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
-	if e := l.Erasure(key); e.At > 0 {
-		if here.entry != nil && n.isErased(e, l, &here.Bucket) {
-			n.erase(here, l)
-			here.entry = nil
-		}
-		if n.isErased(e, l, theirs) {
-			n.changed.note(1 << l.Segment(key)) // a store may have it: replace that copy
-			return 0, false
-		}
+	erasure := l.Erasure(key)
+	if here.entry != nil && (n.isErased(erasure, l, &here.Bucket) || here.Touched < theirs.ErasedBefore()) {
+		n.erase(here, l)
+		here.entry = nil
+	}
+	if n.isErased(erasure, l, theirs) || here.entry != nil && theirs.Touched < here.ErasedBefore() {
+		n.changed.note(1 << l.Segment(key)) // a store may have it: replace that copy
+		return 0, false
 	}
 	var mine *crdt.Bucket
 	if here.entry != nil {

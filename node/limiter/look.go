@@ -54,6 +54,9 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 func slotInfo(v *gossip.View, slots []crdt.Slot) []SlotInfo {
 	infos := make([]SlotInfo, 0, len(slots))
 	for _, s := range slots {
+		if s.SlotID == crdt.Erased {
+			continue
+		}
 		info := SlotInfo{Node: "?", Writer: fmt.Sprintf("%016x", uint64(s.Writer)), Taken: crdt.Milli(s.N), Credited: crdt.Milli(s.P)}
 		if s.SlotID == crdt.Discarded {
 			info.Writer = "discarded"
