@@ -3,6 +3,7 @@ package limiter
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -68,5 +69,25 @@ func TestTwoNodesThatMetLateBecomeEqual(t *testing.T) {
 	y, _ := b.Look("bench", "alice")
 	if x.Level != y.Level {
 		t.Errorf("levels %d and %d after all is told", x.Level, y.Level)
+	}
+}
+
+// A new rate may reach a node before the bucket that was brought up to it.
+func TestAnIdleCopyIsNotRefilledAtANewRate(t *testing.T) {
+	a, b := quietNode(t, 100, "1/d", 10), quietNode(t, 100, "1/d", 10)
+	a.caughtUp.Store(true)
+	b.caughtUp.Store(true)
+	a.Take("bench", "alice", 100)
+	deliver(t, b, a, "alice")
+	def := a.Find("bench").Definition
+	def.Rate = mustRate(t, "1/m")
+	b.following.Store(true) // it does not adopt its buckets
+	for _, n := range []*Limiter{a, b} {
+		n.refill.Shown[crdt.Quorum].Store(int64(10 * time.Minute))
+		redefine(t, n, 2, def)
+	}
+	deliver(t, b, a, "alice")
+	if d, _ := b.Take("bench", "alice", 1); d.Allowed {
+		t.Errorf("ten minutes were refilled at the new rate: %+v", d)
 	}
 }

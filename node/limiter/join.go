@@ -134,14 +134,14 @@ func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replac
 	return false, learnt, lacks
 }
 
-// supersedes tells whether mine is a later state of theirs. A node that starts sends such old copies. They need no refill, and the rate may
-// have been lower since their mark.
-func supersedes(mine, theirs *crdt.Bucket) bool {
-	if mine == nil || mine.Gen != theirs.Gen || mine.Mark <= theirs.Mark {
+// supersedes tells whether b is a later state of a copy that was last refilled before a reading. A node that starts sends such old copies, and a
+// node keeps one of an idle key. They need no refill, and the rate may have been lower since their mark.
+func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
+	if b == nil || old == nil || b.Gen != old.Gen || old.Mark >= min(b.Mark, before) {
 		return false
 	}
-	for _, s := range theirs.Slots() {
-		if known, _ := mine.Slot(s.SlotID); known.P < s.P || known.N < s.N {
+	for _, s := range old.Slots() {
+		if known, _ := b.Slot(s.SlotID); known.P < s.P || known.N < s.N {
 			return false
 		}
 	}
@@ -172,7 +172,7 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	if stored && mine != nil && mine.Mark < theirs.Mark {
 		n.changed.note(here.segmentBit()) // a change of plans: the old mark must not be refilled at the new rate after a restart
 	}
-	if unsure || at-theirs.Mark > crdt.Instant(n.cfg.MaxExtrapolation) && supersedes(mine, theirs) {
+	if recent := at - crdt.Instant(n.cfg.MaxExtrapolation); unsure || supersedes(mine, theirs, recent) || supersedes(theirs, mine, recent) {
 		replace, learnt, lacks = mergeWithoutRefill(l, key, mine, theirs)
 	} else {
 		replace, learnt, lacks = l.Merge(mine, theirs, at)
