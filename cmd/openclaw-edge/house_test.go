@@ -41,7 +41,7 @@ var layers = map[string][]string{
 	"node/limit":     {"crdt/...", "node/api", "node/internal/ledger", "node/plan", "node/refill", "node/timeofday"},
 	"node/hotkeys":   {"crdt", "node/limit"},
 	"node/refusal":   {"crdt", "node/limit"},
-	"node/limiter":   {"crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
+	"node/limiter":   {"crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
 	"node/reserve":   {"crdt/...", "gossip", "node/api", "node/internal/dropped", "node/limiter", "node/refill"},
 	"node/rating":    {"crdt/...", "node/api", "node/internal/dropped", "node/items", "node/limiter", "node/refill"},
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},

@@ -176,7 +176,7 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 		return resp.StatusCode, body, nil
 	}
 	var said struct{ Detail string }
-	if json.Unmarshal(body, &said); said.Detail == "" {
+	if err := json.Unmarshal(body, &said); err != nil || said.Detail == "" {
 		return 0, nil, fmt.Errorf("%s answered %s without a detail: is this the address of a node's API?", s.base, resp.Status)
 	}
 	return 0, nil, &problem{resp.StatusCode, body, said.Detail, s.advice(resp.StatusCode, said.Detail, r.method, r.path)}
