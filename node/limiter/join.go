@@ -215,12 +215,17 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 // started, or others have begun a new generation.
 func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id uint32, learnt bool, err error) {
 	n, key := b.n, string(in.Key)
-	if !n.caughtUp.Load() && l.Window == crdt.NoWindow {
-		return 0, false, gossip.ErrNotYet // the bucket has to be refilled first, and its rate is not known
-	}
 	at := crdt.MergeAt(l.Reading(), in.Taken.Touched, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
+	if !n.caughtUp.Load() && l.Window == crdt.NoWindow { // the bucket has to be refilled first, and its rate is not known
+		if here.entry != nil && at-here.Mark > crdt.Instant(n.cfg.Lease) {
+			return 0, false, nil // a stored copy: the sync brings the whole bucket. With ErrNotYet, it would never end under load
+		}
+		if slowest := l.Slowest(key); l.Rate.Above(slowest.Rate) {
+			l = slowest
+		}
+	}
 	if here.entry == nil && in.Taken.Opened {
 		here = n.table.create(here.shard, l, at, key)
 	}
