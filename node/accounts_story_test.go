@@ -372,3 +372,17 @@ func TestStaleCopyOfABucketIsNotRefilledAtANewRate(t *testing.T) {
 		}
 	})
 }
+
+func TestAPlanChangeAndACrashRepeatNoRefund(t *testing.T) {
+	story(t, 1, refillingPlans, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		a.ok("POST /v1/take/calls/ann?cost=50", "POST /v1/reserve/calls/ann?cost=30&ttl=1s", "POST /-/snapshot")
+		time.Sleep(3500 * time.Millisecond)
+		a.wantUsage("org=ann", 50, 0)
+		a.ok("PUT /-/plans/org=ann?plan=pro")
+		kill(a.life)
+		a.start()
+		time.Sleep(10 * time.Second)
+		a.wantUsage("org=ann", 50, 0)
+	})
+}

@@ -19,7 +19,7 @@ import (
 
 // The replica.Kind.ID of what a backup holds. Kind 3 is only a view of the customers' records for older nodes.
 const (
-	reservationsKind = 0
+	reservationsKind = account.ReservationsKind
 	bucketsKind      = account.BucketsKind
 	ratingsKind      = 2
 	recordsKind      = account.RecordsKind

@@ -30,7 +30,7 @@ func withPlans(t testing.TB) *quotas {
 
 func (n *quotas) give(t testing.TB, key, value, plan, blocked string) {
 	t.Helper()
-	_, err := n.Replan([]Customer{{key, value}}, 1<<16, func() error {
+	_, _, err := n.Replan([]Customer{{key, value}}, 1<<16, func() error {
 		_, err := n.registry.Customers.Set(key, value, func(string, string) (string, string) { return plan, blocked })
 		return err
 	})

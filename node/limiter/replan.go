@@ -14,8 +14,8 @@ type Customer struct{ Key, Value string }
 
 // Replan calls change, which gives customers other plans or overrides, and brings their buckets that refill to the new numbers: refill up to now
 // counts at the old rate, and usage above a smaller capacity is forgiven. That happens here alone, and only once. Other nodes get the result: the
-// returned batches of at most max bytes, and gossip.
-func (n *Limiter) Replan(customers []Customer, max int, change func() error) (batches [][]byte, err error) {
+// returned batches of at most max bytes, and gossip. changed has the keys of these buckets.
+func (n *Limiter) Replan(customers []Customer, max int, change func() error) (batches [][]byte, changed map[string]bool, err error) {
 	type replanned struct {
 		was *Limit
 		key string
@@ -32,9 +32,10 @@ func (n *Limiter) Replan(customers []Customer, max int, change func() error) (ba
 		all = append(all, replanned{was, b.key})
 	})
 	if err := change(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	p := batcher{max: max, edition: force.Set.Edition}
+	changed = map[string]bool{}
 	for _, r := range all {
 		b := n.table.find(r.was, r.key)
 		if b.entry != nil {
@@ -42,11 +43,12 @@ func (n *Limiter) Replan(customers []Customer, max int, change func() error) (ba
 				l.Adopt(&b.Bucket, r.was)
 				b.touch(dirtyBucket)
 				p.add(l, b)
+				changed[b.key] = true
 			}
 		}
 		b.unlock()
 	}
-	return p.finish(), nil
+	return p.finish(), changed, nil
 }
 
 // eachRefillingBucket visits the buckets of these customers whose numbers depend on a plan. Those of a key with several parts take a walk

@@ -73,11 +73,11 @@ func (s *Service) apply(changes []Change) (*write, error) {
 		}
 	}
 	var records, w write
-	buckets, err := s.Limiter.Replan(replanned, durable.MaxBatch, func() error {
+	buckets, keys, err := s.Limiter.Replan(replanned, durable.MaxBatch, func() error {
 		return s.Customers.Write(updates, func(a *ledger.Account) { records.add(a) })
 	})
 	records.flush()
-	w.addBuckets(buckets) // first, so that a peer refills its copies at the old rate, too
+	s.addBuckets(&w, buckets, keys) // first, so that a peer refills its copies at the old rate, too
 	w.batches = append(w.batches, records.batches...)
 	return &w, err
 }

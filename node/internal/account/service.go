@@ -27,8 +27,9 @@ import (
 
 // The replica.Kind.ID of the collections that a write changes.
 const (
-	BucketsKind = 1
-	RecordsKind = 4
+	ReservationsKind = 0
+	BucketsKind      = 1
+	RecordsKind      = 4
 )
 
 // Service is safe for concurrent use.
@@ -123,8 +124,14 @@ type write struct {
 	records ledger.Packer
 }
 
-func (w *write) addBuckets(batches [][]byte) {
-	for _, data := range batches {
+// addBuckets adds buckets to a write, with the reservations for their keys.
+func (s *Service) addBuckets(w *write, buckets [][]byte, keys map[string]bool) {
+	if s.Reservations != nil {
+		for _, data := range s.Reservations.BatchesOf(keys, durable.MaxBatch) {
+			w.batches = append(w.batches, durable.Batch{Kind: ReservationsKind, Data: data})
+		}
+	}
+	for _, data := range buckets {
 		w.batches = append(w.batches, durable.Batch{Kind: BucketsKind, Data: data})
 	}
 }

@@ -87,7 +87,7 @@ func (s *Service) grant(t TopUp, w *write) (Granted, error) {
 	}
 	if s.needUpgraded("grants") != nil {
 		err := s.Limiter.TopUp(l, t.Key, t.Tokens)
-		w.addBuckets(s.Limiter.Batch(l, t.Key))
+		s.addBuckets(w, s.Limiter.Batch(l, t.Key), map[string]bool{t.Key: true})
 		return Granted{Tokens: t.Tokens}, err
 	}
 	if err := s.Limiter.CheckTopUp(s.Limiter.LookAt(l, t.Key).Limit, t.Tokens); err != nil {
