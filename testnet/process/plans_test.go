@@ -33,7 +33,7 @@ func holds(n *process.Node, capacity, used float64) {
 }
 
 // A customer gets another plan, which holds on all nodes within a second, and what he has used goes on. A node that is cut off
-// follows when it is back. Of two changes on two sides, the later one holds, and a log names the other one.
+// follows when it is back. Of two plans on two sides, the later one holds, and a log names the other one. A block from either side stays.
 func TestACustomerChangesPlans(t *testing.T) {
 	t.Parallel()
 	network := process.NewNetwork(t, 3)
@@ -54,7 +54,7 @@ func TestACustomerChangesPlans(t *testing.T) {
 	network.Cut(0, 2)
 	network.Cut(1, 2)
 	time.Sleep(2 * time.Second)
-	change(t, nodes[2], "blocked=unpaid")
+	change(t, nodes[2], "plan=pro&blocked=unpaid")
 	time.Sleep(time.Second) // busy nodes may differ by some 50 ms on what time it is
 	change(t, nodes[0], "plan=max")
 	holds(nodes[1], 90000, 101)
@@ -62,8 +62,9 @@ func TestACustomerChangesPlans(t *testing.T) {
 		t.Errorf("a blocked customer's take answers %d", status)
 	}
 	network.Heal()
-	nodes[2].Eventually(10*time.Second, "hears the others", func() bool { return strings.Contains(nodes[2].Logs(), "lost_blocked=unpaid") })
+	nodes[2].Eventually(10*time.Second, "hears the others", func() bool { return strings.Contains(nodes[2].Logs(), "lost_plan=pro") })
 	for _, n := range nodes {
 		holds(n, 90000, 101)
+		n.Eventually(10*time.Second, "keeps the block", func() bool { return n.Post("/v1/take/tokens/acme?cost=90000") == http.StatusForbidden })
 	}
 }

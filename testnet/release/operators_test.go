@@ -51,6 +51,7 @@ func commands(t *testing.T, binary string) (all []section) {
 	var (
 		usage    = regexp.MustCompile(`(?m)^Usage: openclaw-edge (.*)$`)
 		flag     = regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[a-z][a-z-]*(?:=(?:"[^"]*"|\S+))?)`)
+		optional = regexp.MustCompile(`\[(<[^]]*)]`)
 		variable = regexp.MustCompile(`\$?OPENCLAW_[A-Z_]+`)
 	)
 	listed := func(prefix, text string) (names []string) {
@@ -66,7 +67,7 @@ func commands(t *testing.T, binary string) (all []section) {
 		todo = append(todo, listed(command+" ", text)...)
 		var lines []string
 		for _, m := range usage.FindAllStringSubmatch(text, -1) {
-			lines = append(lines, m[1])
+			lines = append(lines, m[1], optional.ReplaceAllString(m[1], "$1")) // an argument may become optional
 		}
 		for _, m := range flag.FindAllStringSubmatch(text, -1) {
 			lines = append(lines, strings.TrimSpace(m[2]+" "+m[1]))
