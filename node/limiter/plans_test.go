@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -187,5 +188,25 @@ func TestATakeWithPlansAllocatesNothing(t *testing.T) {
 	n.Buckets().Drain(nil, false)
 	if got := testing.AllocsPerRun(500, func() { n.Take("requests", "acme|ann", 1) }); got != 0 {
 		t.Errorf("%v allocations", got)
+	}
+}
+
+// Making room for one key of a request may evict the new, still unused bucket of another.
+func TestACustomerWithAPlanKeepsItsBucketInACrowdedRequest(t *testing.T) {
+	n := withPlans(t)
+	l := n.Find("tokens")
+	for i := range 300 {
+		n.Take("tokens", fmt.Sprint("filler", i), 5)
+	}
+	for i := range 50 {
+		org := fmt.Sprint("customer", i)
+		n.give(t, "org", org, "small", "")
+		asks := []Ask{{Key: org, Decision: Decision{Limit: l.For(org), Cost: 2}}}
+		for j := range 30 {
+			asks = append(asks, Ask{Key: fmt.Sprint("stranger", i, "-", j), Decision: Decision{Limit: l, Cost: 2}})
+		}
+		if n.Draw(asks); asks[0].Shared || !asks[0].Allowed {
+			t.Fatalf("%s: %+v", org, asks[0].Decision)
+		}
 	}
 }

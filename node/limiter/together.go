@@ -114,7 +114,15 @@ func (n *Limiter) lockTogether(asks []Ask) (shards uint64) {
 		}
 		missing := false
 		for i := range asks {
-			if a := &asks[i]; a.usesBucket() && !a.Shared && (a.at.entry == nil || a.at.key != a.bucket() || a.at.limit != a.Limit.ID) {
+			a := &asks[i]
+			switch {
+			case !a.usesBucket() || a.Shared || a.at.entry != nil && a.at.key == a.Key && a.at.limit == a.Limit.ID:
+			case hasAccountRoom(a.Limit) && a.Limit.HasAccount(a.Key): // it keeps a bucket of its own
+				s := n.table.shard(a.at.hash)
+				if a.at.row = s.find(a.at.hash, a.Limit.ID, a.Key); a.at.entry == nil {
+					a.at.row = n.table.admit(s, a.Limit, a.Limit.Reading(), a.Key)
+				}
+			default:
 				a.Shared, missing = true, true
 			}
 		}
