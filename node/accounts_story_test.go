@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -384,5 +385,21 @@ func TestAPlanChangeAndACrashRepeatNoRefund(t *testing.T) {
 		a.start()
 		time.Sleep(10 * time.Second)
 		a.wantUsage("org=ann", 50, 0)
+	})
+}
+
+// A stored reservation tells only the second in which it was made, and the limit counted two things in that second.
+func TestASettlementNamesTheAmountOfAnyVersionOfItsLimit(t *testing.T) {
+	const requests = "limits: [{name: calls, key: org, capacity: 50, window: hour}]"
+	story(t, 1, requests, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		time.Sleep(100 * time.Millisecond)
+		a.reload(2, strings.Replace(requests, "window", "counts: tokens, window", 1))
+		id := regexp.MustCompile(`"id":"([^"]*)"`).FindStringSubmatch(a.want("POST /v1/reserve/calls/ann?tokens=25&ttl=20m", "^200"))[1]
+		a.restart()
+		time.Sleep(300 * time.Millisecond)
+		a.reload(3, requests)
+		a.want("POST /v1/settle/"+id+"?tokens=6", "^200")
+		a.wantUsage("org=ann", 6, 0)
 	})
 }

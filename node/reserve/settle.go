@@ -65,10 +65,12 @@ func (r *Reservations) ReservedOn(id string) (limits []*limiter.Limit) {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, _ = r.parts(id, now, func(l *limiter.Limit) (int64, error) { // SettleTogether reports the error
-		limits = append(limits, l)
-		return 0, nil
-	})
+	_, group, _ := strings.Cut(id, ".")
+	parts, _ := r.parts(id, now, func(*limiter.Limit) (int64, error) { return 0, nil }) // SettleTogether reports the error
+	for _, p := range parts {
+		p = r.partAt(p.id, p.limit, p.reservedOn) // as it was before a candidate was chosen
+		limits = append(limits, r.candidates(&p, group)...)
+	}
 	return limits
 }
 
