@@ -144,8 +144,11 @@ func (w *world) throttle(c call, size model.Size, quantity int64) {
 		return
 	}
 	want := w.model.Judge(c.Request)
-	if want.Outcome == model.RateLimited {
+	switch l := w.model.Config.Limit("throttle"); {
+	case want.Outcome == model.RateLimited:
 		want.Outcome = model.Allowed
+	case want.Outcome == model.Blocked && (size.Capacity > l.Capacity || size.PerMinute > l.PerMinute):
+		want.Outcome = model.Invalid // only in a take does a block precede the validation
 	}
 	w.compare(got, &want)
 }

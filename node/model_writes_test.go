@@ -100,7 +100,8 @@ func (w *world) changeInPartition(g *generator, c model.Customer) {
 			b.Unknown = true
 		}
 	}
-	if g.percent(15) {
+	// What one side counts after the partition has begun survives an erasure on the other, and an expiry counts.
+	if g.percent(15) && !slices.ContainsFunc(w.model.Reservations, func(r model.Reservation) bool { return !r.Expired && time.Until(r.ExpiresFrom) < time.Minute }) {
 		w.erase(c)
 	} else {
 		w.change(c, w.newChange(g, c))

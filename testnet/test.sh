@@ -65,7 +65,7 @@ command -v traefik >/dev/null || { without_traefik=1; echo 'not installed: traef
 (install_npm deploy/worker) || echo 'not installed: workerd; some tests will be skipped' >&2
 (install_npm testdata/redis) || echo 'not installed: ioredis; a test will be skipped' >&2
 without_jedis=0
-javap redis.clients.jedis.RedisClient &>/dev/null || without_jedis=1
+javap redis.clients.jedis.RedisClient &>/dev/null || without_jedis=2 # tests of the example for Java
 
 step gofmt
 unformatted=$(gofmt -l .)

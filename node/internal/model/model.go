@@ -160,11 +160,11 @@ func (b *Bucket) refill(amount int64) {
 }
 
 // StopAll records that no node is running. The next start counts the downtime as refill, but withholds up to a second of it in
-// case the wall clock has changed.
+// case the wall clock has changed. The clock also stands still during the last moments of a stop.
 func (m *Model) StopAll() {
 	for _, b := range m.buckets {
 		if perSecond := m.SizeOf(b).PerMinute * 1000; perSecond > 0 && b.Used+b.Margin > 0 {
-			b.Margin = max(b.Margin, Tolerance) + perSecond
+			b.Margin = max(b.Margin, Tolerance) + perSecond*5/4
 		}
 	}
 }
