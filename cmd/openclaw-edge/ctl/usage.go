@@ -92,6 +92,11 @@ func usageTable(w io.Writer, usage []api.Used, previous bool) {
 // exportUsage fetches all pages before it writes, so that a failure leaves no partial list that somebody could bill from.
 func exportUsage(s *session, query url.Values) error {
 	var all api.UsagePage
+	type row struct { // small, so that a million are quick to append and to sort
+		key  string
+		used *api.Used
+	}
+	var received []row
 	var rows atomic.Int64
 	stop := s.progress(func() string { return "received " + Plural(int(rows.Load()), "row") })
 	defer stop()
@@ -106,18 +111,24 @@ func exportUsage(s *session, query url.Values) error {
 		if err := s.unmarshal(body, &page); err != nil {
 			return err
 		}
-		all.Keys, all.Usage = page.Keys, append(all.Usage, page.Usage...)
-		rows.Store(int64(len(all.Usage)))
+		all.Keys = page.Keys
+		for i := range page.Usage {
+			received = append(received, row{page.Usage[i].Key, &page.Usage[i]})
+		}
+		rows.Store(int64(len(received)))
 		query.Set("from", page.Next)
 		more = page.Next != ""
 	}
-	slices.SortFunc(all.Usage, func(a, b api.Used) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(received, func(a, b row) int { return strings.Compare(a.key, b.key) })
+	all.Usage = make([]api.Used, len(received))
+	for i, r := range received {
+		all.Usage[i] = *r.used
+	}
 	stop()
 	switch {
 	case s.csv:
 		return writeUsageCSV(s.out, &all)
 	case s.json:
-		all.Usage = append([]api.Used{}, all.Usage...) // [] instead of null
 		return json.NewEncoder(s.out).Encode(all)
 	case len(all.Usage) == 0:
 		s.say("nobody has used %s in that window", name(query.Get("limit")))
