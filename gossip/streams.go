@@ -31,7 +31,12 @@ const (
 	maxAnswer = 4 << 20 // bytes that come back on a stream of ours: all nodes that memberlist knows, and the roster
 )
 
-var errTooMuch = errors.New("gossip: too much under way on streams")
+var (
+	errTooMuch = errors.New("gossip: too much under way on streams")
+
+	// errEmptyStream replaces io.EOF, for which memberlist would report a stream of another cluster.
+	errEmptyStream = errors.New("gossip: a stream ended before its first byte")
+)
 
 // streams are the open ones.
 type streams struct {
@@ -143,6 +148,12 @@ func (s *stream) hold(n int) error {
 func (s *stream) Read(b []byte) (int, error) {
 	if !s.started {
 		s.started = true
+		if _, err := s.r.Peek(1); err != nil {
+			if s.from.IsValid() {
+				return 0, errEmptyStream
+			}
+			return 0, err
+		}
 		n, err := announcedBytes(s.r)
 		if err == nil {
 			err = s.hold(n)

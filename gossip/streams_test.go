@@ -166,3 +166,16 @@ func TestAStrangersAnswerTakesNoMemory(t *testing.T) {
 		})
 	}
 }
+
+// A node that stops may close a stream that it has just opened.
+func TestAnEmptyStreamIsNotCountedAsAnotherCluster(t *testing.T) {
+	story(t, 1, 2, func(t *testing.T, c *cluster, ns []*node) {
+		c.stranger("10.9.9.9:1", ns[0], "").Close()
+		time.Sleep(time.Second)
+		for why, n := range ns[0].Stats().FramesDropped {
+			if n > 0 {
+				t.Errorf("%d frames dropped: %s", n, why)
+			}
+		}
+	})
+}
