@@ -4,10 +4,12 @@ package ctl
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,16 +28,29 @@ plans: {pro: {monthly: 100000}}
 //
 //	OPENCLAW_LONG=1 go test -v -run TestBulkCommandsScale ./cmd/openclaw-edge/ctl
 func TestBulkCommandsScale(t *testing.T) {
-	customers := 200
+	customers, rounds := 200, 1
 	if seeds.Long() {
-		customers = 100_000
+		customers, rounds = 100_000, 3
 	}
-	small, large := timeBulkCommands(t, customers), timeBulkCommands(t, 10*customers)
+	var small, large []map[string]seconds
+	for range rounds {
+		small, large = append(small, timeBulkCommands(t, customers)), append(large, timeBulkCommands(t, 10*customers))
+	}
 	for _, command := range []string{"import", "export", "backup", "restore"} {
-		s, l := small[command], large[command]
-		t.Logf("%-8s %d and %d customers: %.2fs and %.2fs, ratio %.1f; CPU %.2fs and %.2fs, ratio %.1f", command, customers, 10*customers,
-			s.wall, l.wall, l.wall/s.wall, s.cpu, l.cpu, l.cpu/s.cpu)
+		s, l := median(small, command), median(large, command)
+		t.Logf("%-8s %d and %d customers, median of %d: %.2fs and %.2fs, ratio %.1f; CPU %.2fs and %.2fs, ratio %.1f", command, customers, 10*customers,
+			rounds, s.wall, l.wall, l.wall/s.wall, s.cpu, l.cpu, l.cpu/s.cpu)
 	}
+}
+
+// median returns the round with the median wall time.
+func median(rounds []map[string]seconds, command string) seconds {
+	var all []seconds
+	for _, round := range rounds {
+		all = append(all, round[command])
+	}
+	slices.SortFunc(all, func(a, b seconds) int { return cmp.Compare(a.wall, b.wall) })
+	return all[len(all)/2]
 }
 
 // seconds is what a command took. CPU time, of node and command together, depends less on what else the machine does.
@@ -59,7 +74,7 @@ func timeBulkCommands(t *testing.T, customers int) map[string]seconds {
 	var nodeFlags []string
 	timed := func(label string, args ...string) string {
 		var out, errs bytes.Buffer
-		runtime.GC()
+		debug.FreeOSMemory() // or a small run would reuse the pages of the large run before it
 		began, cpu := time.Now(), cpuSeconds()
 		if code := run(t.Context(), append(args, nodeFlags...), &out, &errs); code != 0 {
 			t.Fatalf("%v: exit status %d: %s", args, code, &errs)

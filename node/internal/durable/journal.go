@@ -116,8 +116,13 @@ func (j *Journal) Close() {
 
 // append returns once the entries are on the disk. Callers that arrive during a sync share the next one.
 func (j *Journal) append(entries ...[]byte) error {
+	size := 0
+	for _, entry := range entries {
+		size += recordHeader + len(entry)
+	}
 	j.mu.Lock()
 	g := j.next
+	g.records = slices.Grow(g.records, size)
 	for _, entry := range entries {
 		g.records = appendRecord(g.records, entry)
 	}
