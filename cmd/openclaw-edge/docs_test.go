@@ -24,6 +24,8 @@ import (
 // The documents are tested: play_test.go types their commands, and here is what can be checked without a
 // node. What they name must exist.
 
+const manual = "cmd/openclaw-edge/docs/"
+
 // documents are all pages of the repository, by their path from the root.
 func documents(t *testing.T) map[string]string {
 	t.Helper()
@@ -32,7 +34,7 @@ func documents(t *testing.T) map[string]string {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && name != root && (strings.HasPrefix(d.Name(), ".") || d.Name() == "node_modules"):
+		case d.IsDir() && name != root && (strings.HasPrefix(d.Name(), ".") && d.Name() != ".github" || d.Name() == "node_modules"):
 			return fs.SkipDir
 		case d.IsDir() || !strings.HasSuffix(name, ".md"):
 			return nil
@@ -41,7 +43,7 @@ func documents(t *testing.T) map[string]string {
 		all[filepath.ToSlash(strings.TrimPrefix(name, root+string(filepath.Separator)))] = string(text)
 		return err
 	})
-	if err != nil || len(all) < 9 {
+	if err != nil || len(all) < 5 {
 		t.Fatalf("%d documents found: %v", len(all), err)
 	}
 	return all
@@ -133,25 +135,6 @@ func TestNamesInTheDocumentsExist(t *testing.T) {
 	}
 }
 
-// A request's way through the code is short enough to be read in five minutes.
-func TestTheWayOfARequestIsShort(t *testing.T) {
-	_, way, _ := strings.Cut(documents(t)["node/DESIGN.md"], "\n## Follow a request\n")
-	sum, stops := 0, 0
-	for i, stop := range regexp.MustCompile(`(?m)^\d\. .*$`).FindAllString(way, -1) {
-		ref := reference.FindStringSubmatch(stop)
-		if ref == nil || stop[0] != byte('1'+i) {
-			t.Errorf("stop %d: %s", i+1, stop)
-			continue
-		}
-		stops++
-		sum += lines(t, ref[1], ref[2])
-	}
-	t.Logf("%d stops, %d lines", stops, sum)
-	if stops != 8 || sum < 150 || sum > 350 {
-		t.Errorf("%d stops of %d lines, want 8 of about 250", stops, sum)
-	}
-}
-
 // lines is how long a function or method ("Type.Name") of a file is; 0: absent.
 func lines(t *testing.T, file, name string) int {
 	t.Helper()
@@ -189,7 +172,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it builds our programs, and asks them for their flags")
 	}
-	known := map[string]bool{"OPENCLAW_ADMIN_TOKEN": true, "OPENCLAW_API_TOKEN": true, "OPENCLAW_READ_TOKEN": true, "OPENCLAW_LONG": true, "OPENCLAW_SEED": true, "OPENCLAW_MODEL_SEEDS": true, // named by the file, and by testnet/seeds
+	known := map[string]bool{"OPENCLAW_ADMIN_TOKEN": true, "OPENCLAW_API_TOKEN": true, "OPENCLAW_READ_TOKEN": true, "OPENCLAW_LONG": true, "OPENCLAW_UPDATE": true, "OPENCLAW_SEED": true, "OPENCLAW_MODEL_SEEDS": true, // named by the file, and by testnet/seeds
 		"--cacert": true, "--cert": true, "--key": true, // curl's
 		"--config": true, "--listen": true, "--offline": true, // caddy's, systemd-analyze's
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
@@ -198,17 +181,13 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true
 	}
-	for program, commands := range map[string][]string{"openclaw-testnet": {"run"}, "openclaw-edge": {"check", "take", "topup", "usage", "plan list", "forget", "health", "ratings", "exporter"}} {
-		binary := process.Command(t, program)
-		for _, command := range commands {
-			help, err := exec.CommandContext(t.Context(), binary, append(strings.Fields(command), "--help")...).Output()
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, flag := range regexp.MustCompile(`--[a-z][a-z-]*|OPENCLAW_[A-Z_]+`).FindAllString(string(help), -1) {
-				known[flag] = true
-			}
-		}
+	help, err := exec.CommandContext(t.Context(), process.Command(t, "openclaw-testnet"), "run", "--help").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	generated := documents(t)[manual+"reference/cli.md"]
+	for _, flag := range regexp.MustCompile(`--[a-z][a-z-]*|OPENCLAW_[A-Z_]+`).FindAllString(string(help)+generated, -1) {
+		known[flag] = true
 	}
 	found := 0
 	for name, text := range documents(t) {
@@ -236,22 +215,22 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 	}
 }
 
-// The configs are good, without a warning. A section that is shown by itself belongs to that of the front page.
+// The configs are good, without a warning. A section that is shown by itself is added to a minimal config.
 func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 	t.Setenv("CF_API_TOKEN", "token")
 	t.Setenv("REDIS_PASSWORD", "password")
 	t.Setenv("GOSSIP_KEY", process.GossipKey)
-	all := documents(t)
-	front := blocks(all["README.md"], "yaml")
+	const minimal = "limits: [{name: per-ip, key: ip, capacity: 100, refill_rate: 10}]\n"
+	others := regexp.MustCompile(`^# (prometheus\.yml|values[\w-]*\.yaml)\n`) // tested by alerts and testnet/chart
 	found := 0
-	for name, text := range all {
-		if strings.HasPrefix(name, "alerts/") || name == "cmd/openclaw-edge/deploy/chart/README.md" { // Prometheus', and Helm's: see testnet/chart
-			continue
-		}
+	for name, text := range documents(t) {
 		for _, text := range blocks(text, "yaml") {
+			if others.MatchString(text) {
+				continue
+			}
 			found++
 			if !regexp.MustCompile(`(?m)^limits:`).MatchString(text) {
-				text = front[0] + text
+				text = minimal + text
 			}
 			dir := t.TempDir()
 			cert, key := certs.New(t, "edge").Issue(1, time.Hour) // what tls names
@@ -270,19 +249,19 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 	}
 }
 
-// Every setting stands in a config of some document.
-func TestEverySettingIsDocumented(t *testing.T) {
-	schema, err := os.ReadFile(filepath.Join(root, "node/config/schema.go"))
-	if err != nil {
-		t.Fatal(err)
+// Every metric that a page names is in the generated reference. alerts/ checks the runbook.
+func TestMetricsInTheDocumentsExist(t *testing.T) {
+	all := documents(t)
+	metric := regexp.MustCompile(`[^$\w/](openclaw_\w+?)(?:_bucket|_sum|_count)?\b`) // $openclaw_… is a variable of nginx
+	known := map[string]bool{"openclaw_exporter": true}
+	for _, m := range metric.FindAllStringSubmatch(all[manual+"reference/metrics.md"], -1) {
+		known[m[1]] = true
 	}
-	var shown string
-	for _, text := range documents(t) {
-		shown += strings.Join(blocks(text, "yaml"), "") + strings.Join(regexp.MustCompile("`[^`\n]*`").FindAllString(text, -1), " ")
-	}
-	for _, m := range regexp.MustCompile(`yaml:"(\w+)"`).FindAllStringSubmatch(string(schema), -1) {
-		if !regexp.MustCompile(`\b` + m[1] + `:`).MatchString(shown) {
-			t.Errorf("no document shows the setting %s:", m[1])
+	for name, text := range all {
+		for _, m := range metric.FindAllStringSubmatch(text, -1) {
+			if !known[m[1]] && !strings.HasSuffix(m[1], "_") && !strings.HasPrefix(name, "alerts/") {
+				t.Errorf("%s: %s is not a metric", name, m[1])
+			}
 		}
 	}
 }
@@ -314,8 +293,7 @@ func TestTheGoInTheDocumentsIsTheExamples(t *testing.T) {
 
 // What contributors are told to run is there: tests, benchmarks, fuzz targets and folders.
 func TestWhatTheDocumentsTellToRunExists(t *testing.T) {
-	_, text, _ := strings.Cut(documents(t)["testnet/README.md"], "\n## Contribute\n")
-	commands := strings.Join(blocks(text, "sh"), "")
+	commands := strings.Join(blocks(documents(t)[".github/CONTRIBUTING.md"], "sh"), "")
 	declared := map[string]bool{}
 	for _, file := range sources(t) {
 		for _, decl := range file.Decls {

@@ -2,8 +2,8 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,11 +17,7 @@ import (
 	"github.com/openclaw/edge/testnet/program"
 )
 
-// played are the documents whose commands a reader types on one machine, in this order.
-var played = []string{"README.md", "cmd/openclaw-edge/README.md", "cmd/openclaw-edge/LIMITS.md", "cmd/openclaw-edge/PLANS.md", "cmd/openclaw-edge/REDIS.md", "cmd/openclaw-edge/API.md", "cmd/openclaw-edge/deploy/README.md"}
-
-// Every command of the documents does what is written below it. The nodes of one page still run when
-// the next page is read.
+// Every command in a console block prints what is written below it. Each page runs by itself, in an empty directory.
 func TestCommandsOfTheDocumentsWork(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it starts nodes and proxies")
@@ -31,26 +27,22 @@ func TestCommandsOfTheDocumentsWork(t *testing.T) {
 			t.Skip(err)
 		}
 	}
-	r := newReader(t)
 	for name, text := range documents(t) {
-		if len(blocks(text, "console")) > 0 && !slices.Contains(played, name) {
-			t.Errorf("%s has commands that nobody plays", name)
+		if len(blocks(text, "console")) == 0 {
+			continue
 		}
-	}
-	for _, name := range played {
-		if !t.Run(name, func(t *testing.T) { r.play(t, documents(t)[name]) }) {
-			return // the next page needs what this one started
-		}
-	}
-	r.metrics(t)
-	for _, p := range r.running {
-		p.stop(t)
+		t.Run(strings.ReplaceAll(strings.TrimPrefix(name, manual), "/", "-"), func(t *testing.T) {
+			r := newReader(t, text)
+			r.play(text)
+			for _, p := range r.running {
+				p.stop(t)
+			}
+		})
 	}
 }
 
 // play types the commands of one document.
-func (r *reader) play(t *testing.T, text string) {
-	r.t = t
+func (r *reader) play(text string) {
 	r.files(text)
 	for _, block := range blocks(text, "console") {
 		for _, c := range commands(block) {
@@ -64,7 +56,7 @@ func (r *reader) play(t *testing.T, text string) {
 }
 
 // staying are programs that run until somebody ends them.
-var staying = regexp.MustCompile(`^(go run ./cmd/openclaw-edge( --.*)?$|caddy\b|haproxy\b)`)
+var staying = regexp.MustCompile(`^((\w+=\S+ )*(go run ./cmd/)?openclaw-edge( --.*)?$|caddy\b|haproxy\b)`)
 
 // command is one line after a prompt, and the output written below it.
 type command struct{ text, output string }
@@ -82,25 +74,21 @@ func commands(block string) (all []command) {
 
 // reader is somebody who follows the documents, in a directory and on ports of their own.
 type reader struct {
-	all     *testing.T // what is started lives as long as this
-	t       *testing.T // of the page that is read now
+	t       *testing.T
 	dir     string
 	env     []string
 	ports   map[string]string // as written: as used
 	running []*served
 }
 
-func newReader(t *testing.T) *reader {
-	r := &reader{all: t, t: t, dir: t.TempDir(), ports: map[string]string{}}
+func newReader(t *testing.T, text string) *reader {
+	r := &reader{t: t, dir: t.TempDir(), ports: map[string]string{}}
 	self, err := os.Executable()
 	err = errors.Join(err, os.Symlink(self, filepath.Join(r.dir, "openclaw-edge"))) // TestMain knows the name
 	if err != nil {
 		t.Fatal(err)
 	}
-	written := deployed(t, "haproxy.cfg")
-	for _, name := range played {
-		written += documents(t)[name]
-	}
+	written := deployed(t, "haproxy.cfg") + text + " 127.0.0.1:8080 127.0.0.1:7946 127.0.0.1:9100"
 	for _, m := range portWritten.FindAllStringSubmatch(written, -1) {
 		if r.ports[m[1]] == "" {
 			_, r.ports[m[1]], _ = net.SplitHostPort(process.FreeAddr(t))
@@ -129,7 +117,7 @@ func (r *reader) moved(text string) string {
 func (r *reader) bash(text string) *exec.Cmd {
 	text = r.moved(text)
 	text = strings.ReplaceAll(text, "go run ./cmd/openclaw-edge", "openclaw-edge")
-	cmd := exec.CommandContext(r.all.Context(), "bash", "-c", text)
+	cmd := exec.CommandContext(r.t.Context(), "bash", "-c", text)
 	cmd.Dir, cmd.Env = r.dir, r.env
 	return cmd
 }
@@ -161,7 +149,7 @@ var variable = []struct {
 	{regexp.MustCompile(`"id":"[\w-]{32}`), `"id":"ID`},
 	{regexp.MustCompile(`"expires_at":"[\d-]{10}T[\d:]{8}Z"`), `"expires_at":"THEN"`},
 	{regexp.MustCompile(`(resets_at":"|resets at )[\dT:Z-]+`), "${1}THEN"},
-	{regexp.MustCompile(`(?m)^ *\d+ (\d{3})$`), "N $1"},
+	{regexp.MustCompile(`(?m)^ *(\d+ \d{3})$`), "$1"}, // of uniq -c
 }
 
 const patience = 30 * time.Second
@@ -174,11 +162,29 @@ func (r *reader) run(c command) {
 	for end := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
 		out, err := r.bash(c.text).Output()
 		got := r.plain(string(out))
-		if err == nil && got == want {
+		if err == nil && (got == want || sameBurst(got, want)) {
 			return
 		}
 		if strings.Contains(c.text, "-X POST") || time.Now().After(end) {
 			r.t.Fatalf("$ %s\n%v\ngot:\n%s\nwant:\n%s", c.text, err, got, want)
+		}
+	}
+}
+
+// sameBurst compares the counts of allowed and denied requests, as uniq -c prints them. A bucket refills while the burst lasts, so up to half
+// of the denied requests may be allowed, too.
+func sameBurst(got, want string) bool {
+	const format = "%d 200\n%d 429"
+	var allowed, denied, wantAllowed, wantDenied int
+	_, err := fmt.Sscanf(got, format, &allowed, &denied)
+	_, wantErr := fmt.Sscanf(want, format, &wantAllowed, &wantDenied)
+	return err == nil && wantErr == nil && allowed+denied == wantAllowed+wantDenied && allowed >= wantAllowed && 2*denied >= wantDenied
+}
+
+func TestBurstsAreComparedByTheirCounts(t *testing.T) {
+	for got, same := range map[string]bool{"103 200\n97 429": true, "199 200\n1 429": false, "99 200\n101 429": false, "100 200\n99 429": false} {
+		if sameBurst(got, "100 200\n100 429") != same {
+			t.Errorf("%q: want %v", got, same)
 		}
 	}
 }
@@ -192,16 +198,15 @@ type served struct {
 	log  program.Output
 }
 
-// start starts a program, unless it runs already, and waits until it has said what is written. The proxies
-// listen at one address: one ends before the next begins.
+// start starts a program, unless it runs already, and waits until it has said what is written. It replaces a
+// program that listens on the same address.
 func (r *reader) start(c command) {
 	r.t.Helper()
-	proxy := strings.Contains(c.text, "deploy")
 	var p *served
 	for i, old := range r.running {
 		if old.text == c.text {
 			p = old
-		} else if proxy && strings.Contains(old.text, "deploy") {
+		} else if listener(old.text) == listener(c.text) {
 			old.stop(r.t)
 			r.running = slices.Delete(r.running, i, i+1)
 			break
@@ -209,22 +214,22 @@ func (r *reader) start(c command) {
 	}
 	if p == nil {
 		p = &served{text: c.text, done: make(chan error, 1),
-			cmd: r.bash("exec " + c.text)}
+			cmd: r.bash("exec env " + c.text)}
 		p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.log
 		if err := p.cmd.Start(); err != nil {
 			r.t.Fatal(err)
 		}
 		r.running = append(r.running, p)
 		go func() { p.done <- p.cmd.Wait() }()
-		r.all.Cleanup(func() {
+		r.t.Cleanup(func() {
 			p.cmd.Process.Kill()
-			if r.all.Failed() {
-				r.all.Logf("$ %s\n%s%s", p.text, &p.out, &p.log)
+			if r.t.Failed() {
+				r.t.Logf("$ %s\n%s%s", p.text, &p.out, &p.log)
 			}
 		})
 	}
 	want, last := r.plain(c.output), "" // a node listens when it says what to try
-	if strings.HasPrefix(c.text, "go run") {
+	if listener(c.text) != "proxy" {
 		last = "Try:"
 	}
 	for end := time.Now().Add(patience); !strings.HasPrefix(r.plain(p.out.String()), want) || !strings.Contains(p.out.String(), last); time.Sleep(10 * time.Millisecond) {
@@ -241,13 +246,21 @@ func (r *reader) start(c command) {
 	}
 }
 
+// listener names the address that a command listens on. All proxies use the same one.
+func listener(command string) string {
+	if strings.HasPrefix(command, "caddy") || strings.HasPrefix(command, "haproxy") {
+		return "proxy"
+	}
+	return regexp.MustCompile(`--http[= ]\S+`).FindString(command)
+}
+
 // stop is Ctrl-C in its terminal. A node says that it ended well; HAProxy does not.
 func (p *served) stop(t *testing.T) {
 	t.Helper()
 	if err := p.cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Error(err)
 	}
-	if err := <-p.done; err != nil && strings.Contains(p.text, "openclaw-edge") && !strings.Contains(p.text, "deploy") {
+	if err := <-p.done; err != nil && listener(p.text) != "proxy" {
 		t.Errorf("$ %s\n%v", p.text, err)
 	}
 }
@@ -269,31 +282,5 @@ func (r *reader) files(text string) {
 	}
 	for _, name := range []string{"Caddyfile", "haproxy.cfg", "openclaw.lua", "openclaw-edge.service"} {
 		write(filepath.Join("cmd/openclaw-edge/deploy", name), deployed(r.t, name))
-	}
-}
-
-// metrics looks whether a live node of three exports what the documents name. alerts/ looks after its own.
-func (r *reader) metrics(t *testing.T) {
-	t.Helper()
-	var exported []string
-	for _, port := range []string{"9100", "9109"} { // the second node has a Redis port
-		resp, err := http.Get("http://127.0.0.1:" + r.ports[port] + "/metrics")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range regexp.MustCompile(`(?m)^(?:# TYPE )?(openclaw_\w+?)[{ ]`).FindAllStringSubmatch(read(t, resp).body, -1) {
-			exported = append(exported, m[1])
-		}
-	}
-	var named []string
-	for _, name := range played {
-		for _, m := range regexp.MustCompile(`[^$\w](openclaw_\w+)`).FindAllStringSubmatch(documents(t)[name], -1) { // $openclaw_… is nginx'
-			named = append(named, m[1])
-		}
-	}
-	for _, name := range named {
-		if !slices.Contains(exported, name) && !strings.HasPrefix(name, "openclaw_tls_") { // these only with TLS, where they are looked at
-			t.Errorf("%s is not exported", name)
-		}
 	}
 }
