@@ -80,7 +80,7 @@ func EachCustomer(batch []byte, each func(Customer)) error {
 			At: Stamp(r.Uint(1<<64 - 1)), Replaces: Stamp(r.Uint(1<<64 - 1)),
 		}
 		if key, value, ok := strings.Cut(c.Name, "="); !ok || key == "" || value == "" || c.At <= c.Replaces {
-			r.Fail("impossible customer")
+			r.Fail("invalid customer")
 		}
 		if r.Err() == nil {
 			each(c)

@@ -27,7 +27,7 @@ func ParsePolicy(text string) (Policy, error) {
 	if i := slices.Index(policyNames[:], text); i >= 0 {
 		return Policy(i), nil
 	}
-	return 0, fmt.Errorf("policy %q: write quorum, share or open", text)
+	return 0, fmt.Errorf("policy %q: must be quorum, share or open", text)
 }
 
 // MaxCapacity is the largest capacity of a limit.

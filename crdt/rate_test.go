@@ -71,10 +71,10 @@ func TestRateText(t *testing.T) {
 
 func TestRateErrorsSayWhatToWrite(t *testing.T) {
 	for text, want := range map[string]string{
-		"": "write tokens per second", "ten": "write tokens per second", "-1": "write tokens per second",
-		"1e3": "write tokens per second", "10/w": "units s, m, h, d", "1/s/s": "write tokens", ".5": "write tokens",
+		"": "expected tokens per second", "ten": "expected tokens per second", "-1": "expected tokens per second",
+		"1e3": "expected tokens per second", "10/w": "units: s, m, h, d", "1/s/s": "expected tokens", ".5": "expected tokens",
 		"0": "must be positive", "0.000/h": "must be positive", "1000001": "at most 1000000",
-		"0.000000001/d": "too many digits", "10\n": "write tokens",
+		"0.000000001/d": "too many digits", "10\n": "expected tokens",
 	} {
 		if r, err := ParseRate(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, %v; want %q", text, r, err, want)

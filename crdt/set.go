@@ -70,10 +70,10 @@ func (s *Set) Find(name string) *Definition {
 // NewSet makes a set. version is that of the file, and forced how often a set was forced so far.
 func NewSet(forced, version uint64, defs []Definition) (*Set, error) {
 	if version > MaxVersion {
-		return nil, fmt.Errorf("version %d: at most %d", version, uint64(MaxVersion))
+		return nil, fmt.Errorf("version %d: must be at most %d", version, uint64(MaxVersion))
 	}
 	if forced > 255 {
-		return nil, fmt.Errorf("limits were forced %d times: at most 255; stop all nodes, and start them with one file", forced)
+		return nil, fmt.Errorf("limits were force-reloaded %d times (maximum 255); stop all nodes, then start them with the same config file", forced)
 	}
 	s := &Set{Limits: slices.Clone(defs)}
 	slices.SortFunc(s.Limits, func(a, b Definition) int { return strings.Compare(a.Name, b.Name) })
@@ -90,7 +90,7 @@ func NewSet(forced, version uint64, defs []Definition) (*Set, error) {
 	s.wire = s.encode()
 	s.Edition.Hash = xxhash.Sum64(s.wire)
 	if len(s.wire) > maxSetBytes {
-		return nil, fmt.Errorf("limits: %d bytes, at most %d", len(s.wire), maxSetBytes)
+		return nil, fmt.Errorf("limits: encoded size is %d bytes (maximum %d)", len(s.wire), maxSetBytes)
 	}
 	return s, nil
 }
@@ -103,7 +103,7 @@ func (s *Set) Tagged() bool { return s.tagged }
 
 func (s *Set) validate() error {
 	if len(s.Limits) == 0 || len(s.Limits) > MaxLimits {
-		return fmt.Errorf("limits: %d of them, want 1 to %d", len(s.Limits), MaxLimits)
+		return fmt.Errorf("limits: %d defined, must be 1 to %d", len(s.Limits), MaxLimits)
 	}
 	for i := range s.Limits {
 		if err := s.Limits[i].validate(); err != nil {
@@ -123,18 +123,18 @@ func (s *Set) validateGroups() error {
 			sizes[name]++
 			switch d := &s.Limits[i]; {
 			case name == "" || len(name) > MaxName:
-				return fmt.Errorf("group %q: a name has 1 to %d bytes", name, MaxName)
+				return fmt.Errorf("group %q: the name must be 1 to %d bytes long", name, MaxName)
 			case j > 0 && d.Groups[j-1] >= name:
-				return fmt.Errorf("group %q: has limit %q twice, or out of order", name, d.Name)
+				return fmt.Errorf("group %q: limit %q is listed twice or out of order", name, d.Name)
 			case sizes[name] > MaxGroup:
-				return fmt.Errorf("group %q: at most %d limits", name, MaxGroup)
+				return fmt.Errorf("group %q: must have at most %d limits", name, MaxGroup)
 			case s.Find(name) != nil:
-				return fmt.Errorf("group %q: a limit has this name", name)
+				return fmt.Errorf("group %q: a limit already has this name", name)
 			}
 		}
 	}
 	if len(sizes) > MaxLimits {
-		return fmt.Errorf("groups: %d of them, at most %d", len(sizes), MaxLimits)
+		return fmt.Errorf("groups: %d defined (maximum %d)", len(sizes), MaxLimits)
 	}
 	return nil
 }
@@ -146,13 +146,13 @@ func (d *Definition) validate() error {
 	}
 	switch {
 	case d.Name == "" || len(d.Name) > MaxName:
-		return fail("a name has 1 to 64 bytes")
+		return fail("the name must be 1 to 64 bytes long")
 	case d.Capacity < Token || d.Capacity > MaxCapacity:
 		return fail(fmt.Sprintf("capacity must be 1 to %d tokens", MaxCapacity/Token))
 	case d.Rate == Rate{} && d.Window == NoWindow && d.Later == "" && d.Unknown() == "":
 		return fail("refill rate must be positive")
 	case d.Rate != Rate{} && d.Window != NoWindow || d.Window >= windows && !d.Window.Own():
-		return fail("a window has no refill rate")
+		return fail("a window cannot have a refill rate")
 	case len(d.Zone) > MaxName:
 		return fail("unknown time zone")
 	case d.Policy >= Policies:
@@ -164,9 +164,9 @@ func (d *Definition) validate() error {
 	case len(d.Key) > maxKeySpec:
 		return fail("key is too long")
 	case d.WarnAt > 100 || !d.warnsInOrder():
-		return fail("warn_at is at most 100%, the lowest first")
+		return fail("warn_at thresholds must be in ascending order and at most 100%")
 	case d.Backup != nil && (d.Backup.Capacity < Token || d.Backup.Capacity > MaxCapacity || d.Backup.Rate == Rate{}):
-		return fail("backup needs a capacity and a positive refill rate")
+		return fail("backup requires a capacity and a positive refill rate")
 	}
 	return nil
 }

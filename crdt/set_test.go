@@ -113,12 +113,12 @@ func TestBadSetsAreRefused(t *testing.T) {
 		"ttl must":         func(d *Definition) { d.TTL = -1 },
 		"max_buckets must": func(d *Definition) { d.MaxBuckets = 0 },
 		"key is too long":  func(d *Definition) { d.Key = strings.Repeat("k", 401) },
-		"backup needs":     func(d *Definition) { d.Backup = &Backup{Capacity: Token} },
+		"backup requires":  func(d *Definition) { d.Backup = &Backup{Capacity: Token} },
 		"defined twice":    func(d *Definition) { d.Name = "b" },
 		"has this name":    func(d *Definition) { d.Groups = []string{"b"} },
 		"out of order":     func(d *Definition) { d.Groups = []string{"y", "x"} },
 		"at most 100%":     func(d *Definition) { d.WarnAt = 101 },
-		"lowest first":     func(d *Definition) { d.WarnAt, d.WarnMore = 80, []uint8{80} },
+		"ascending order":  func(d *Definition) { d.WarnAt, d.WarnMore = 80, []uint8{80} },
 	} {
 		bad := good
 		change(&bad)

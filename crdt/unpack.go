@@ -58,7 +58,7 @@ func (u *Unpacker) next() {
 	r := &u.r
 	n := r.Array(6 + 4*maxSlots)
 	if n != takenLen && (n < 6 || (n-6)%4 != 0) || n-6 > r.Left() { // no memory is allocated for slots that are not there
-		r.Fail("entry of wrong length")
+		r.Fail("wrong entry length")
 		return
 	}
 	i := r.Names.Refer(&r.Reader)
@@ -77,7 +77,7 @@ func (u *Unpacker) next() {
 	b.Mark = base + Instant(r.Int(int64(maxInstant)))
 	b.Touched = b.Mark - Instant(r.Int(int64(maxInstant)))
 	if b.Touched < 0 || b.Touched > b.Mark || b.Mark > maxInstant {
-		r.Fail("readings out of order")
+		r.Fail("clock values out of order")
 	}
 	if n > 6 {
 		b.slots = make([]Slot, 0, (n-6)/4)
@@ -85,7 +85,7 @@ func (u *Unpacker) next() {
 	for range (n - 6) / 4 {
 		s := Slot{SlotID: SlotID{r.Writer(), uint32(r.Uint(1<<32 - 1))}, P: u.amount(), N: u.amount()}
 		if r.Err() == nil && b.find(s.SlotID) != nil {
-			r.Fail("slot twice")
+			r.Fail("duplicate slot")
 		}
 		b.slots = append(b.slots, s)
 		b.sum += s.P - s.N
@@ -106,7 +106,7 @@ func (u *Unpacker) taken(gen uint32, base Instant) *Taken {
 	r := &u.r
 	t := Taken{Gen: gen, Touched: base + Instant(r.Int(int64(maxInstant)))}
 	if t.Touched < 0 || t.Touched > maxInstant {
-		r.Fail("reading out of bounds")
+		r.Fail("clock value out of bounds")
 	}
 	t.Opened = r.Uint(1) == 1
 	t.SlotID, t.N = SlotID{r.Writer(), uint32(r.Uint(1<<32 - 1))}, u.amount()

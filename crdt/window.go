@@ -45,7 +45,7 @@ func ParseWindow(text string) (Window, error) {
 	if w, ok := parseLength(text); ok {
 		return w, nil
 	}
-	return NoWindow, fmt.Errorf("window %q: write %s, or how long it is: 1h to 168h, or 1d to 31d", text, strings.Join(windowNames[1:], ", "))
+	return NoWindow, fmt.Errorf("window %q: must be one of %s, or a duration from 1h to 168h or from 1d to 31d", text, strings.Join(windowNames[1:], ", "))
 }
 
 var (

@@ -52,7 +52,7 @@ func public(all []net.Addr, ipv6 bool) (found string, err error) {
 		}
 	}
 	if found == "" {
-		err = errors.New("gossip: this machine has no address that other nodes could reach; say where they reach it with --advertise HOST:PORT")
+		err = errors.New("gossip: cannot find an address that other nodes can reach; set one with --advertise HOST:PORT")
 	}
 	return found, err
 }

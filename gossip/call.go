@@ -58,7 +58,7 @@ func (g *Gossip) Call(ctx context.Context, to Member, method Method, request []b
 	case len(request) > MaxCall:
 		return nil, fmt.Errorf("gossip: a request of %d bytes exceeds the limit of %d", len(request), MaxCall)
 	case r.announced(protocol.Entry{Node: to.Node, Writer: to.Writer}) < CallsSince:
-		return nil, fmt.Errorf("gossip: %s has not announced a version that answers calls", to.Node)
+		return nil, fmt.Errorf("gossip: %s has not announced a version that supports remote calls", to.Node)
 	}
 	id, response := r.calls.begin(to.Writer)
 	defer r.calls.end(id)

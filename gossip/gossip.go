@@ -36,7 +36,7 @@ var (
 	ErrForgotten = protocol.ErrForgotten
 	ErrUnknown   = protocol.ErrUnknown
 	// ErrDuplicate is wrapped by Run's error when a live node already has our name.
-	ErrDuplicate = errors.New("gossip: a live node already has this name; choose another with --node")
+	ErrDuplicate = errors.New("gossip: a running node already has this name; choose another with --node")
 )
 
 // Config describes a node. Required are Protocol, Logger, and either Bind or Transport.
@@ -104,11 +104,11 @@ func New(cfg Config) (*Gossip, error) {
 // complete fills in the defaults, and checks what package config lets pass.
 func (c *Config) complete() error {
 	if c.Cluster == "" || len(c.Cluster) > protocol.MaxName {
-		return fmt.Errorf("gossip: cluster %q: 1 to %d bytes are needed", c.Cluster, protocol.MaxName)
+		return fmt.Errorf("gossip: cluster name %q must be 1 to %d bytes long", c.Cluster, protocol.MaxName)
 	}
 	c.Encryption = cmp.Or(c.Encryption, Require)
 	if !slices.Contains([]Encryption{Accept, Send, Require}, c.Encryption) {
-		return fmt.Errorf("gossip: encryption %q: write accept, send or require", c.Encryption)
+		return fmt.Errorf("gossip: encryption %q: must be accept, send or require", c.Encryption)
 	}
 	c.AuditEvery, c.FoundAfter = cmp.Or(c.AuditEvery, 3*time.Minute), cmp.Or(c.FoundAfter, 10*time.Second)
 	c.Logger = c.Logger.With("part", "gossip")

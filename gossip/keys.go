@@ -15,10 +15,10 @@ const exampleKey = "0123456789abcdef0123456789abcdef"
 // CheckKey returns what is wrong with a key.
 func CheckKey(k []byte) error {
 	if string(k) == exampleKey {
-		return errors.New("this key is an example from the documentation, so everybody has it; make your own with `openclaw-edge keygen`")
+		return errors.New("this key is a public example from the documentation; generate your own with `openclaw-edge keygen`")
 	}
 	if memberlist.ValidateKey(k) != nil {
-		return fmt.Errorf("%d bytes; a key has 16, 24 or 32, as `openclaw-edge keygen` prints it", len(k))
+		return fmt.Errorf("the key is %d bytes long, but must be 16, 24 or 32; generate one with `openclaw-edge keygen`", len(k))
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	g.keysMu.Lock()
 	defer g.keysMu.Unlock()
 	if (len(keys) > 0) != (g.keyring != nil) {
-		return errors.New("gossip: keys: encryption is switched on or off by a restart only")
+		return errors.New("gossip: keys: enabling or disabling encryption requires a restart")
 	}
 	for _, k := range keys {
 		if err := CheckKey(k); err != nil {

@@ -32,7 +32,7 @@ const (
 )
 
 var (
-	errTooMuch = errors.New("gossip: too much under way on streams")
+	errTooMuch = errors.New("gossip: too much stream data in flight")
 
 	// errEmptyStream replaces io.EOF, for which memberlist would report a stream of another cluster.
 	errEmptyStream = errors.New("gossip: a stream ended before its first byte")

@@ -148,7 +148,7 @@ func (r *runner) keepVersions(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		if err := r.versions.save(cfg.versionsFile(), r.g.View().Known); err != nil {
-			cfg.Logger.Error("versions of members not saved", "err", err)
+			cfg.Logger.Error("cannot save the member versions", "err", err)
 		}
 		if ctx.Err() == nil && !time.Now().Before(nextAsk) && r.askVersions(ctx) {
 			nextAsk = time.Now().Add(cfg.Lease)

@@ -94,16 +94,16 @@ func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, er
 		err = n.inspectBackup(batches, &done)
 	}
 	if err != nil {
-		return done, api.Refuse("%v. Nothing was changed", err)
+		return done, api.Refuse("%v; nothing was changed", err)
 	}
 	before := n.dropped.Total()
 	if err := n.mergeBackup(h, batches); err != nil {
-		return done, api.Refuse("the backup was restored only in part, as this node cannot read one of its batches: %v", err)
+		return done, api.Refuse("the backup was only partly restored because this node cannot read one of its batches: %v", err)
 	}
 	done.Dropped = int(n.dropped.Total() - before)
 	if done.Stored = n.keeper.Load() != nil; done.Stored {
 		if err := n.Snapshot(ctx); err != nil {
-			return done, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "the backup was merged, but is not stored yet; it is safe to restore it again: " + err.Error()}
+			return done, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "the backup was merged but is not persisted yet (it is safe to repeat the restore): " + err.Error()}
 		}
 	}
 	return done, nil
@@ -114,11 +114,11 @@ func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
 	buckets, byLimit := n.Limiter.Buckets(), map[string]int{}
 	for _, b := range batches {
 		if !slices.Contains(restoreOrder, b.Kind) {
-			return fmt.Errorf("the backup has data of kind %d, which this version does not know: upgrade the node", b.Kind)
+			return fmt.Errorf("the backup contains data of kind %d, which this version does not support; upgrade the node", b.Kind)
 		}
 		if b.Kind == bucketsKind {
 			if err := buckets.Count(b.Data, byLimit); err != nil {
-				return fmt.Errorf("the backup's buckets cannot be read: %w", err)
+				return fmt.Errorf("cannot read the buckets in the backup: %w", err)
 			}
 		}
 	}

@@ -36,9 +36,9 @@ func lockDataDir(dir string) (unlock func(), err error) {
 	locked, err := lock.TryLock()
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("data directory: %w; run this as the user who owns it, or choose another with --data-dir", err)
+		return nil, fmt.Errorf("data directory: %w; run as the user who owns it, or choose another with --data-dir", err)
 	case !locked:
-		return nil, fmt.Errorf("data directory %s is in use by another openclaw-edge; give this one its own with --data-dir", dir)
+		return nil, fmt.Errorf("data directory %s is in use by another openclaw-edge process; choose another with --data-dir", dir)
 	}
 	return func() { lock.Unlock() }, nil
 }
@@ -80,9 +80,9 @@ func (n *Node) keepAside(key string, data []byte, why error) {
 	switch err := writeAside(dir, name, data); {
 	case errors.Is(err, fs.ErrExist): // kept at an earlier start
 	case err != nil:
-		n.log.Warn("a restored value cannot be used, and no copy of it could be kept", "key", key, "why", why, "err", err)
+		n.log.Warn("skipped an unusable snapshot value and could not save a copy of it", "key", key, "why", why, "err", err)
 	default:
-		n.log.Warn("a restored value cannot be used; a copy is kept", "key", key, "why", why, "kept", name)
+		n.log.Warn("skipped an unusable snapshot value and saved a copy of it", "key", key, "why", why, "kept", name)
 	}
 }
 
@@ -115,7 +115,7 @@ func writeAside(dir, name string, data []byte) error {
 		}
 	}
 	if len(held) >= maxAside || size > asideBytes {
-		return fmt.Errorf("%s holds %d files, with this one %d bytes; at most %d files and %d bytes are kept; look at them, then delete them", dir, len(held), size, maxAside, asideBytes)
+		return fmt.Errorf("%s has %d files and would grow to %d bytes (maximum %d files and %d bytes); inspect the files, then delete them", dir, len(held), size, maxAside, asideBytes)
 	}
 	return os.WriteFile(name, data, 0o600)
 }

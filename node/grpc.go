@@ -56,7 +56,7 @@ func (s *server) listenGRPC() (*grpcDoor, error) {
 	l, err := s.bind(cfg.GRPC, listen.GRPC, "address with --grpc")
 	switch {
 	case err != nil && grpcDispensable(cfg, err):
-		s.log.Debug("grpc: off, as its default address is in use; choose another with --grpc", "address", cfg.GRPC)
+		s.log.Debug("grpc: disabled because the default address is in use; choose another with --grpc", "address", cfg.GRPC)
 		s.reload.withoutGRPC()
 		return nil, nil
 	case err != nil:
@@ -140,8 +140,8 @@ func unary(took *prometheus.HistogramVec, panics prometheus.Counter, log *slog.L
 		defer func() {
 			if fault := recover(); fault != nil {
 				panics.Inc()
-				log.Error("grpc: a call failed", "method", info.FullMethod, "fault", fault, "stack", string(debug.Stack()))
-				a, err = nil, status.Error(codes.Internal, "a fault of this node, not of the request; its log says more")
+				log.Error("grpc: internal error", "method", info.FullMethod, "fault", fault, "stack", string(debug.Stack()))
+				a, err = nil, status.Error(codes.Internal, "internal error; see the node's log for details")
 			}
 			if err == nil && info.FullMethod == ratelimitv3.RateLimitService_ShouldRateLimit_FullMethodName {
 				usual().Observe(time.Since(began).Seconds())

@@ -58,7 +58,7 @@ func (n *Node) openKeeper() (*keeper, error) {
 		return nil, err
 	}
 	if open.Primary == nil {
-		n.log.Warn("nothing is persisted: what this node holds lives in memory and in its peers", "backend", n.cfg.Persist.Backend, "data_dir", n.cfg.DataDir)
+		n.log.Warn("persistence is disabled; state is kept only in the memory of this node and its peers", "backend", n.cfg.Persist.Backend, "data_dir", n.cfg.DataDir)
 		return nil, nil
 	}
 	k := &keeper{n: n, segments: replica.NewSegments(n.replicated()), stores: open, begun: make(chan struct{})}
@@ -128,11 +128,11 @@ func (n *Node) openDisk(name string) (persist.Store, error) {
 	}
 	old := n.cfg.DataFile("snapshot.db")
 	if _, err := os.Stat(old); err == nil {
-		n.log.Warn("this version does not read the snapshot of an older one; delete it", "file", old)
+		n.log.Warn("ignoring a snapshot file in an obsolete format; you can delete it", "file", old)
 	}
 	d, err := disk.Open(name, dir)
 	if noDisk(err) {
-		n.log.Error("no snapshots on disk: this node serves from memory, and a restart finds what peers and other stores know; mend the disk, then restart", "err", err)
+		n.log.Error("cannot store snapshots on disk; after a restart, this node can recover state only from peers and other stores; repair the disk, then restart", "err", err)
 		return nil, nil
 	}
 	if err != nil {
@@ -221,16 +221,16 @@ func (k *keeper) progress() string {
 func (n *Node) Snapshot(ctx context.Context) error {
 	k := n.keeper.Load()
 	if k == nil {
-		return errors.New("nothing is persisted here: set persist.kv.backend, or give the node a --data-dir")
+		return errors.New("persistence is disabled on this node; set persist.kv.backend or --data-dir")
 	}
 	if !k.rounds.Load() {
 		if ok, why := n.Ready(); !ok {
-			return fmt.Errorf("not yet: the node has not finished its start (%s); try again when /readyz answers 200", why)
+			return fmt.Errorf("the node is still starting (%s); retry when /readyz returns 200", why)
 		}
 		select {
 		case <-k.begun:
 		case <-ctx.Done():
-			return fmt.Errorf("not yet: the node still checks what it has restored; try again in a few seconds: %w", ctx.Err())
+			return fmt.Errorf("the node is still verifying the restored state; retry in a few seconds: %w", ctx.Err())
 		}
 	}
 	return k.snapshots.Snapshot(ctx)

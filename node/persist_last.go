@@ -12,7 +12,7 @@ const (
 	// lastIdle ends a stop while no store takes anything. Calls of KV and Redis end before: it is for a disk that hangs.
 	lastIdle = 2 * time.Minute
 
-	incomplete = "stopped, but not all counts are stored; the rest is lost if no other node runs"
+	incomplete = "stopped before the final snapshot was complete; unsaved usage is lost unless another node is running"
 )
 
 // awaitLast waits for the last snapshot, as long as it goes on, and tells the log and systemd how far it is.
@@ -33,9 +33,9 @@ func (k *keeper) awaitLast(done <-chan error) error {
 				written, moved = all, now
 			}
 			if now.Sub(moved) >= lastIdle { // the goroutine may outlive Run: nothing ends a write to such a disk
-				return fmt.Errorf("%s: %s, and nothing was added for %v", incomplete, k.lastSoFar(s.Finishing), lastIdle)
+				return fmt.Errorf("%s: %s, with no progress for %v", incomplete, k.lastSoFar(s.Finishing), lastIdle)
 			}
-			k.n.log.Info("storing all counts before the stop: " + k.lastSoFar(s.Finishing))
+			k.n.log.Info("writing the final snapshot: " + k.lastSoFar(s.Finishing))
 			notifyStillStopping()
 		}
 	}
@@ -45,10 +45,10 @@ func (k *keeper) awaitLast(done <-chan error) error {
 func (k *keeper) lastSoFar(f persist.Finishing) string {
 	where := "in " + f.Store
 	if f.Store == "disk" || !k.stores.Shared { // a disk that has KV's place has its name, too
-		where = "on the disk"
+		where = "on disk"
 	}
 	if f.Of == 0 {
-		return "a store has not answered yet"
+		return "waiting for a store to respond"
 	}
 	return fmt.Sprintf("%d of %d segments are %s", f.Segments, f.Of, where)
 }

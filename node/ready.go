@@ -26,13 +26,13 @@ func (n *Node) State() (api.State, string) {
 	case !n.keeper.Load().hasRestored():
 		return api.Restoring, n.keeper.Load().progress()
 	case v.Phase == gossip.Joining:
-		return api.Joining, "joining: " + cmp.Or(v.PhaseNote, "looking for the other nodes")
+		return api.Joining, "joining: " + cmp.Or(v.PhaseNote, "looking for other nodes")
 	case v.Phase == gossip.Syncing:
-		return api.Syncing, "syncing: " + cmp.Or(v.PhaseNote, "looking for the other nodes")
+		return api.Syncing, "syncing: " + cmp.Or(v.PhaseNote, "looking for other nodes")
 	case n.CannotObey() != nil:
 		return api.OtherLimits, n.CannotObey().Error()
 	case !n.CaughtUp():
-		return api.Syncing, "syncing: learning the refill clock"
+		return api.Syncing, "syncing: waiting for the refill clock"
 	case n.refill.RefillStopped(crdt.Quorum) && n.Uses(crdt.Quorum):
 		return api.NoMajority, noMajority(n.refill.State.Load(), n.gossip.OtherKey())
 	}
@@ -46,14 +46,14 @@ func (n *Node) starting() bool { return n.gossip.Addr() != "" && !n.CaughtUp() }
 func noMajority(a *refill.Authority, otherKey []string) string {
 	votes, names := a.Votes()
 	if len(names) == 0 {
-		return "no majority: this node has not met the others yet; wait some seconds, then compare its --join and its gossip key with another node's"
+		return "no majority: this node has not reached any other node yet; if this lasts more than a few seconds, check that its --join and gossip key match those of the other nodes"
 	}
 	const most = 20
 	gone := strings.Join(names[:min(most, len(names))], " ")
 	if len(otherKey) > 0 {
-		return fmt.Sprintf("no majority: %d of %d votes are missing (%s), so quorum limits do not refill here; %s has another gossip key: compare them, then run openclaw-edge reload",
+		return fmt.Sprintf("no majority: %d of %d votes are missing (%s), so quorum limits do not refill on this node; %s uses a different gossip key: correct gossip.keys, then run openclaw-edge reload",
 			len(names), votes, strings.ReplaceAll(gone, " ", ", "), otherKey[0])
 	}
-	return fmt.Sprintf("no majority: %d of %d votes are missing (%s), so quorum limits do not refill here; send traffic to another region, and start them again, even with empty disks; only if they never come back: openclaw-edge forget %s --force",
+	return fmt.Sprintf("no majority: %d of %d votes are missing (%s), so quorum limits do not refill on this node; send traffic to another region and restart the missing nodes (an empty disk is fine); only if they are permanently gone, run: openclaw-edge forget %s --force",
 		len(names), votes, strings.ReplaceAll(gone, " ", ", "), gone)
 }

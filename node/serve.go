@@ -153,7 +153,7 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	}
 	forget, err := writeAddresses(cfg.DataDir, bound)
 	if noDisk(err) {
-		s.node.log.Error("addresses.json not written", "err", err)
+		s.node.log.Error("cannot write addresses.json", "err", err)
 		forget, err = func() {}, nil
 	}
 	if err != nil {
@@ -248,5 +248,5 @@ func (s *server) logAccess(grpc bool) {
 	if grpc {
 		who = append(who, "grpc_credits", s.gate.Whom(access.Authorized, access.Loopback(s.node.cfg.GRPC)))
 	}
-	s.log.Log(context.Background(), s.startLevel(), "who may call", who...)
+	s.log.Log(context.Background(), s.startLevel(), "access control", who...)
 }

@@ -71,7 +71,7 @@ func (c *certificates) reload(cause string) {
 	if err != nil {
 		c.texts = texts
 		c.ok.Set(0)
-		c.log.Error("tls: not reloaded; the certificate in force stays", "cause", cause, "err", err)
+		c.log.Error("tls: reload failed; keeping the current certificate", "cause", cause, "err", err)
 		return
 	}
 	c.log.Info("tls: reloaded", "cause", cause, "cert", c.files.Cert)

@@ -136,7 +136,7 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		if errors.As(err, &refusal) {
 			level = slog.LevelWarn // the file is good, and too old
 		}
-		r.node.log.Log(context.Background(), level, "config: not reloaded; the limits in force stay", "cause", cause, "err", err)
+		r.node.log.Log(context.Background(), level, "config: reload failed; keeping the active limits", "cause", cause, "err", err)
 		return done, err
 	}
 	if r.envoy != nil {
@@ -148,7 +148,7 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	r.node.log.Info("config: reloaded", "cause", cause, "file", c.File, "version", c.LimitsVersion, "limits", len(c.Limits))
 	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: !config.SameButLimits(r.applied, c) || r.noGRPC && c.Envoy != nil}
 	if done.Restart {
-		r.node.log.Warn("config: something other than the limits has changed; restart to apply it", "file", c.File)
+		r.node.log.Warn("config: settings other than limits have changed; restart to apply them", "file", c.File)
 	}
 	return done, nil
 }
@@ -163,7 +163,7 @@ func (r *reloader) warnOfOpenCharges(domains map[string][]config.EnvoyRule) {
 	for domain, rules := range domains {
 		for _, rule := range rules {
 			if rule.Charge {
-				r.node.log.Warn("envoy: anyone who reaches the gRPC port can charge any customer without a token; set api.require_token, or let only Envoy reach the port",
+				r.node.log.Warn("envoy: anyone who can reach the gRPC port can consume any customer's limits without authentication; set api.require_token, or restrict the port to Envoy",
 					"grpc", cfg.GRPC, "domain", domain, "limit", rule.Limit)
 				return
 			}
@@ -191,7 +191,7 @@ func (r *reloader) watcher() func(context.Context) error {
 		if w, err := watchDirs(files); err == nil {
 			events, closeDir = w.Events, w.Close
 		} else {
-			r.node.log.Warn("config: file changes go unnoticed; SIGHUP and POST /-/reload still work", "err", err)
+			r.node.log.Warn("config: cannot watch the file for changes; reload with SIGHUP or POST /-/reload", "err", err)
 		}
 	}
 	return func(ctx context.Context) error {
@@ -210,7 +210,7 @@ func (r *reloader) watch(ctx context.Context, hangup <-chan os.Signal, events <-
 			return nil
 		case <-hangup:
 			if _, err := r.now("SIGHUP", false); errors.Is(err, errNoFile) {
-				r.node.log.Warn("config: SIGHUP, but " + err.Error())
+				r.node.log.Warn("config: ignoring SIGHUP: " + err.Error())
 			}
 		case _, ok := <-events:
 			if !ok {

@@ -88,7 +88,7 @@ type Partial struct {
 
 func (p *Partial) Error() string {
 	for key, err := range p.Keys {
-		return fmt.Sprintf("%v (%d keys, %s among them)", err, len(p.Keys), key)
+		return fmt.Sprintf("%v (%d keys, including %s)", err, len(p.Keys), key)
 	}
 	return "persist: nothing failed"
 }

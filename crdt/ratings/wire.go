@@ -103,7 +103,7 @@ func Each(batch []byte, each func(*Entry)) error {
 		}
 	}
 	if r.votes == 0 && r.base != 0 {
-		r.Fail("base of no vote")
+		r.Fail("base without a vote")
 	}
 	return r.BatchErr("ratings")
 }
@@ -121,13 +121,13 @@ func (r *reader) next() {
 	slots := int(r.Uint(maxSlots))
 	votes := n - 2 - 4*slots
 	if r.Err() == nil && (n <= 2 || votes < 0 || votes%3 != 0 || votes > 3*maxVotes) {
-		r.Fail("entry of wrong length")
+		r.Fail("wrong entry length")
 	}
 	r.entry.Rating = Rating{votes: r.entry.Rating.votes[:0]}
 	for ; slots > 0 && r.Err() == nil; slots-- {
 		id := crdt.SlotID{Writer: r.Writer(), Serial: uint32(r.Uint(1<<32 - 1))}
 		if _, twice := r.entry.Rating.counter().Slot(id); twice {
-			r.Fail("slot twice")
+			r.Fail("duplicate slot")
 		}
 		r.entry.Rating.anonymous.Raise(id, int64(r.Uint(maxAnonymous)), int64(r.Uint(maxAnonymous)))
 	}
@@ -146,9 +146,9 @@ func (r *reader) vote() {
 	case len(to.votes) > 0 && to.votes[len(to.votes)-1].Rater >= v.Rater:
 		r.Fail("raters out of order")
 	case r.votes == 0 && ahead != 0:
-		r.Fail("base of another vote")
+		r.Fail("base belongs to a different vote")
 	case ms < 0 || ms > crdt.MaxMillis || low&voteMask == voteMask:
-		r.Fail("impossible vote")
+		r.Fail("invalid vote")
 	}
 	r.votes++
 	v.word = uint64(ms)<<(crdt.StampBits+voteBits) | low

@@ -103,31 +103,31 @@ func (r *reader) reservation() *Reservation {
 	if id := r.Bytes(len(out.ID)); len(id) == len(out.ID) {
 		out.ID = ID(id)
 	} else {
-		r.Fail("id of another length")
+		r.Fail("wrong id length")
 	}
 	out.used = int64(r.Uint(uint64(crdt.MaxUsed) + 1))
 	if n == bareEntry {
 		if out.used == 0 {
-			r.Fail("entry of nothing")
+			r.Fail("empty entry")
 		}
 		return out
 	}
 	slots := (n - wholeEntry) / 3
 	if r.Err() == nil && (n < wholeEntry || (n-wholeEntry)%3 != 0) {
-		r.Fail("entry of wrong length")
+		r.Fail("wrong entry length")
 	}
 	out.Limit, out.Node = r.Name(), r.Name()
 	out.Key = string(r.String(1, crdt.MaxKey))
 	out.Cost = int64(r.Uint(uint64(crdt.MaxUsed)))
 	out.Apart = r.Uint(1) == 1
 	if out.Cost == 0 || out.Apart == (slots > 0) {
-		r.Fail("impossible estimate")
+		r.Fail("invalid estimate")
 	}
 	for ; slots > 0 && r.Err() == nil; slots-- {
 		w := r.Writer()
 		p, n := int64(r.Uint(maxMoved)), int64(r.Uint(maxMoved))
 		if out.AppliedBy(w) || p|n == 0 {
-			r.Fail("slot twice, or of nothing")
+			r.Fail("duplicate or empty slot")
 		}
 		out.account.Raise(crdt.SlotID{Writer: w}, p, n)
 	}

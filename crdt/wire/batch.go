@@ -16,7 +16,7 @@ const (
 )
 
 // ErrBatch is wrapped by the errors of all batches.
-var ErrBatch = errors.New("crdt: bad batch")
+var ErrBatch = errors.New("crdt: invalid batch")
 
 // Bit returns 1 for true: formats have no booleans.
 func Bit(b bool) uint64 {
@@ -47,7 +47,7 @@ func (d *Dictionary[V]) Load(r *Reader, most int, read func() V) {
 	for n := r.Array(most); n > 0 && r.err == nil; n-- {
 		v := read()
 		if slices.Contains(d.Values, v) {
-			r.Fail("name twice")
+			r.Fail("duplicate name")
 		}
 		d.Values = append(d.Values, v)
 	}
@@ -165,7 +165,7 @@ func (u *Unpacker[N, W]) More() bool {
 		u.entries++
 		return true
 	case u.entries == 0:
-		u.Fail("nothing in it")
+		u.Fail("empty batch")
 	case u.Names.used < len(u.Names.Values) || u.Writers.used < len(u.Writers.Values):
 		u.Fail("unused names")
 	}

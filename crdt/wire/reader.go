@@ -167,7 +167,7 @@ func (r *Reader) Array(most int) int {
 // Tuple reads the length of an array, which must be n.
 func (r *Reader) Tuple(n int) {
 	if r.Array(n) != n {
-		r.Fail("array of other length")
+		r.Fail("wrong array length")
 	}
 }
 
@@ -210,7 +210,7 @@ func (r *Reader) Bytes(most int) []byte {
 	case msgpcode.Bin32:
 		n = r.number(4, 1<<16)
 	default:
-		r.Fail("not bytes")
+		r.Fail("not a byte string")
 	}
 	return r.next(int(r.within(n, uint64(most))))
 }

@@ -66,7 +66,7 @@ func (n *Node) compareSums(p *peer, m *auditMessage) {
 	n.audit.started[p.Node]++
 	sums := make([]uint64, auditRanges)
 	if err := n.cfg.State.Audit(m.point, sums, p.commonVersion()); err != nil {
-		n.log(slog.LevelDebug, "audit not possible", "peer", p.Node, "err", err)
+		n.log(slog.LevelDebug, "anti-entropy check failed", "peer", p.Node, "err", err)
 		return
 	}
 	diff := auditMessage{id: m.id, point: m.point}
@@ -99,7 +99,7 @@ func (n *Node) packRanges(p *peer, m *auditMessage) []byte {
 	for _, i := range m.ranges {
 		var err error
 		if ids, err = n.cfg.State.AuditRange(m.point, int(i), auditRanges, ids, p.commonVersion()); err != nil {
-			n.log(slog.LevelDebug, "audit not possible", "err", err)
+			n.log(slog.LevelDebug, "anti-entropy check failed", "err", err)
 			return nil
 		}
 	}
@@ -114,6 +114,6 @@ func (n *Node) repair(p *peer, items []byte) {
 		return
 	}
 	n.out.Repairs += len(changed)
-	n.log(slog.LevelDebug, "audit repaired differences", "peer", p.Node, "items", len(changed))
+	n.log(slog.LevelDebug, "anti-entropy repaired differences", "peer", p.Node, "items", len(changed))
 	n.changed(changed, nil)
 }

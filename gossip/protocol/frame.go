@@ -81,7 +81,7 @@ type frame struct {
 }
 
 // ErrGarbage is returned for bytes that do not decode.
-var ErrGarbage = errors.New("gossip: frame does not decode")
+var ErrGarbage = errors.New("gossip: malformed frame")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

@@ -11,7 +11,7 @@ import (
 
 var (
 	// ErrForgotten is returned once the cluster has forgotten this node.
-	ErrForgotten = errors.New("gossip: this node was forgotten by the cluster; to return as a new one, start it with an empty data directory")
+	ErrForgotten = errors.New("gossip: this node was removed from the cluster; to rejoin as a new node, start it with an empty data directory")
 	// ErrUnknown is wrapped by Forget's error: there is no such member.
 	ErrUnknown = errors.New("gossip: no such member")
 )
@@ -105,7 +105,7 @@ func (n *Node) Forget(now time.Time, node string) error {
 	e, known := n.roster[node]
 	switch {
 	case node == n.cfg.Node:
-		return errors.New("gossip: a node cannot forget itself: stop it, it leaves")
+		return errors.New("gossip: a node cannot remove itself; stop it, and it leaves the cluster")
 	case !known || e.State == Forgotten:
 		return fmt.Errorf("%w: %q", ErrUnknown, node)
 	}
@@ -157,7 +157,7 @@ func (n *Node) undoMutualForget(es []Entry) {
 			es[i].State, es[i].Counter = Joined, max(e.Counter, ours.Counter)+1
 		}
 	}
-	n.log(slog.LevelWarn, "two sides had forgotten each other: they are one cluster again")
+	n.log(slog.LevelWarn, "cluster merged again after both sides of a partition had removed each other")
 }
 
 const (

@@ -22,7 +22,7 @@ func (n *Node) Receive(now, arrived time.Time, b []byte) {
 	if newest {
 		if err := n.cfg.State.Heard(p.Node, f.header); err != nil {
 			n.drop(DropRefused)
-			n.log(slog.LevelDebug, "frame refused", "peer", p.Node, "err", err)
+			n.log(slog.LevelDebug, "frame rejected", "peer", p.Node, "err", err)
 			return
 		}
 	}

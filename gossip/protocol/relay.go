@@ -157,7 +157,7 @@ func (n *Node) unpack(items []byte) (changed []uint32, err error) {
 		n.drop(DropNotYet)
 	case err != nil:
 		n.drop(DropRefused)
-		n.log(slog.LevelWarn, "payload refused", "err", err)
+		n.log(slog.LevelWarn, "payload rejected", "err", err)
 	}
 	return n.ids, err
 }

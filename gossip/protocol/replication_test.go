@@ -51,7 +51,7 @@ func TestFirstSyncWaitsForEveryChunk(t *testing.T) {
 		ns[0].set(7, 1<<40)
 		c.equal(time.Second)
 		c.run(time.Second)
-		if v := late.View(); v.PhaseNote != "first sync done, from a" {
+		if v := late.View(); v.PhaseNote != "initial sync completed from a" {
 			t.Errorf("then it went on: %q", v.PhaseNote)
 		}
 	})

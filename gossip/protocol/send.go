@@ -42,7 +42,7 @@ func (n *Node) newFrame(p *peer, flags byte, size int) *draft {
 	}
 	n.header = n.cfg.State.Header(n.header[:0], p.Node)
 	if h.header = n.header; len(h.header) > MaxHeader {
-		n.log(slog.LevelError, "header is too long: sent without", "bytes", len(h.header), "max", MaxHeader)
+		n.log(slog.LevelError, "frame header is too long; sending the frame without it", "bytes", len(h.header), "max", MaxHeader)
 		h.header = nil
 	}
 	return &draft{sentFrame{seq: p.seq, at: n.now, stream: flags&flagStream != 0}, appendHead(make([]byte, 0, size), &h)}

@@ -3,7 +3,7 @@ package protocol
 import "errors"
 
 // ErrNotYet is wrapped by an error of State.Unpack if the state cannot take the items yet. They are sent again.
-var ErrNotYet = errors.New("gossip: not yet")
+var ErrNotYet = errors.New("gossip: not ready yet")
 
 // State is the replicated state as the protocol sees it: numbered items, and bytes that only the state understands. It may be used by
 // other goroutines meanwhile, but must not call the node that calls it. The number of an item is valid on this node only.

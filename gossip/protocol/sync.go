@@ -44,10 +44,10 @@ func (n *Node) hasMore(p *peer) bool { return p.founders&^n.sync.founders != 0 }
 func (n *Node) startSync() {
 	n.sync.started, n.sync.askedAt = n.now, make(map[string]time.Time)
 	if len(n.peers) == 0 {
-		n.phase, n.phaseNote, n.sync.founders = Synced, "no other member: nothing to fetch", founderOf(n.cfg.Writer)
+		n.phase, n.phaseNote, n.sync.founders = Synced, "no other members to sync from", founderOf(n.cfg.Writer)
 		return
 	}
-	n.phase, n.phaseNote, n.sync.needed = Syncing, "fetching what the others have", true
+	n.phase, n.phaseNote, n.sync.needed = Syncing, "fetching state from other members", true
 }
 
 func (n *Node) tickSync() {
@@ -56,12 +56,12 @@ func (n *Node) tickSync() {
 	if n.phase == Syncing {
 		switch {
 		case age > syncTimeout:
-			n.phase, n.phaseNote = Synced, "first sync timed out; it goes on in the background"
+			n.phase, n.phaseNote = Synced, "initial sync timed out; continuing in the background"
 		case age > syncAlone && s.peer == nil && n.bestSyncPeer(true) == nil:
-			n.phase, n.phaseNote = Synced, "no member was reachable; the first sync waits for one"
+			n.phase, n.phaseNote = Synced, "no member is reachable; the initial sync starts when one is"
 		}
 		if n.phase == Synced {
-			n.log(slog.LevelWarn, "first sync not done", "reason", n.phaseNote)
+			n.log(slog.LevelWarn, "initial sync incomplete", "reason", n.phaseNote)
 		}
 	}
 	if n.phase == Synced && len(n.peers) == 0 {
@@ -128,9 +128,9 @@ func (n *Node) syncDone(p *peer, id uint64) {
 	s := &n.sync
 	p.syncRequest, s.needed, s.peer, s.founders = 0, false, nil, s.founders|s.offered
 	if n.phase == Syncing {
-		n.phaseNote = "first sync done, from " + p.Node
+		n.phaseNote = "initial sync completed from " + p.Node
 	} else {
-		n.phaseNote = "fetched everything again, from " + p.Node
+		n.phaseNote = "full resync completed from " + p.Node
 	}
 	n.phase = Synced
 	n.log(slog.LevelInfo, n.phaseNote, "took", n.now.Sub(s.started).Round(time.Millisecond))

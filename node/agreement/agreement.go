@@ -72,8 +72,8 @@ func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool
 	case version <= held && file.Same(current):
 		return nil
 	case version <= held:
-		return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("the cluster obeys other limits, of version %d, and this file has version %d: write version: %d; "+
-			"if those in force are wrong, reload with --force (force=true): then this file holds", held, version, held+1)}
+		return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("the cluster uses different limits (version %d), and this file's version (%d) is not higher; set version: %d, "+
+			"or reload with --force (force=true) to replace the cluster's limits with this file's", held, version, held+1)}
 	}
 	if file.Edition != current.Edition {
 		if err := a.apply(file); err != nil {
@@ -122,7 +122,7 @@ func (a *Agreement) adopt(set *crdt.Set) {
 		a.Reject(&Rejected{set.Edition, set, err})
 		return
 	}
-	a.Log.Info("limits of the cluster in force", "version", set.Edition.Version(), "limits", len(set.Limits))
+	a.Log.Info("applied the cluster's limits", "version", set.Edition.Version(), "limits", len(set.Limits))
 }
 
 // Changed tells whether the newest set is to be sent to the peers. It tells so once.
@@ -158,7 +158,7 @@ func (a *Agreement) warnOfDrift() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if set := a.InForce(); !a.file.Same(set) {
-		a.Log.Warn("the cluster obeys other limits than this node's file has: copy the newer file to this node, or write a higher version",
+		a.Log.Warn("the cluster's limits differ from this node's config file; copy the newer file to this node, or raise version in this one",
 			"in_force", set.Edition.Version(), "file", a.file.Edition.Version())
 	}
 }
@@ -186,7 +186,7 @@ func (a *Agreement) Reject(r *Rejected) {
 	if old := a.rejected.Load(); r.Edition.Compare(a.InForce().Edition) > 0 && (old == nil || r.Edition.Compare(old.Edition) > 0) {
 		a.rejected.Store(r)
 		a.changed.Store(true) // it is to be passed on
-		a.Log.Error("the limits of the cluster cannot be obeyed here", "version", r.Edition.Version(), "err", r.Why)
+		a.Log.Error("cannot apply the cluster's limits on this node", "version", r.Edition.Version(), "err", r.Why)
 	}
 }
 
@@ -213,5 +213,5 @@ func (a *Agreement) Err() error {
 	if r == nil {
 		return nil
 	}
-	return fmt.Errorf("limits: the cluster obeys version %d, and this node cannot: %w", r.Edition.Version(), r.Why)
+	return fmt.Errorf("limits: this node cannot apply the cluster's limits (version %d): %w", r.Edition.Version(), r.Why)
 }

@@ -74,7 +74,7 @@ func (a *Agreement) checkMembers(file *crdt.Set) error {
 		return nil
 	}
 	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf(
-		"older nodes cannot read these limits, as one has more than 64 bytes of exempt, counts, sized_by, window and warn_at: %s, then reload", strings.Join(todo, " and "))}
+		"older nodes cannot read these limits because the exempt, counts, sized_by, window and warn_at settings of one limit exceed 64 bytes: %s, then reload", strings.Join(todo, " and "))}
 }
 
 // heard notes a set that a peer sent. Caller holds mu.
@@ -103,7 +103,7 @@ func (a *Agreement) reviewMembers() {
 		a.decideOnFile()
 	case a.InForce().Tagged():
 		older, _ := unfit(a.View())
-		a.report(older, "older nodes cannot read the cluster's limits: they apply their own, and what they count is not shared; upgrade them")
+		a.report(older, "older nodes cannot read the cluster's limits, so they enforce their own and do not share usage; upgrade them")
 	}
 }
 
@@ -112,7 +112,7 @@ func (a *Agreement) decideOnFile() {
 	u, v := &a.upgrade, a.View()
 	switch older, silent := unfit(v); {
 	case len(older) > 0:
-		a.report(older, "older nodes cannot read the limits of this node's file: it applies the cluster's limits until they are upgraded")
+		a.report(older, "older nodes cannot read the limits in this node's config file; using the cluster's limits until those nodes are upgraded")
 		if u.cluster != nil && a.InForce().Tagged() {
 			a.adopt(u.cluster)
 		}
@@ -125,7 +125,7 @@ func (a *Agreement) decideOnFile() {
 func (a *Agreement) publishFile() {
 	if a.file.Newer(a.InForce()) {
 		if err := a.apply(a.file); err != nil {
-			a.Log.Error("the limits of this node's file cannot be applied", "err", err)
+			a.Log.Error("cannot apply the limits in this node's config file", "err", err)
 		}
 	}
 	a.stopWithholding()

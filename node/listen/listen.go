@@ -98,7 +98,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		c, err := l.Listener.Accept()
 		if err != nil {
 			if !errors.Is(err, net.ErrClosed) {
-				l.refuse("error", "connections cannot be accepted; if files have run out, raise the limit (ulimit -n, LimitNOFILE)", "err", err)
+				l.refuse("error", "cannot accept connections; if the process is out of file descriptors, raise the limit (ulimit -n, LimitNOFILE)", "err", err)
 			}
 			return nil, err
 		}
@@ -112,7 +112,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			return held, nil
 		}
 		c.Close()
-		l.refuse(reason, "too many connections are open, new ones are closed at once", "address", address, "most", l.most, "most_of_address", l.shareOf(address))
+		l.refuse(reason, "too many open connections; rejecting new ones", "address", address, "most", l.most, "most_of_address", l.shareOf(address))
 	}
 }
 

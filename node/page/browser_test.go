@@ -121,7 +121,7 @@ func TestAnOperatorSeesWhatIsGoingOn(t *testing.T) {
 	b.Do(chromedp.SendKeys("#token", token+"\r"))
 	b.Until("the token tells it", chromium.Says("#wrong", "No majority")+" && !"+chromium.Says("#wrong", "or earlier"))
 	b.Do(chromedp.Click(`[data-node="us-1"] button`), chromedp.Click("#sure .primary"))
-	b.Until("a minority forgets nobody without a warning", chromium.Says("#sure .bad", "both sides could refill in full")+" && "+chromium.Says("#sure .primary", "all the same"))
+	b.Until("a minority forgets nobody without a warning", chromium.Says("#sure .bad", "both sides of the partition refill at the full rate")+" && "+chromium.Says("#sure .primary", "all the same"))
 	b.Do(chromedp.EmulateViewport(320, 640))
 	b.Until("nothing sticks out on a phone", `document.documentElement.scrollWidth <= 320 && [...document.querySelectorAll("main *")].every((e) => e.getBoundingClientRect().right <= 320.5)`)
 

@@ -17,7 +17,7 @@ import (
 // batchHead is the most that stands before a batch, which is never empty.
 const batchHead = 1 + binary.MaxVarintLen32
 
-var errPayload = errors.New("replica: bad payload")
+var errPayload = errors.New("replica: invalid payload")
 
 // Pack appends a payload with the leading items of ids.
 func (r *Replica) Pack(dst []byte, ids []uint32, max, version int) (payload []byte, covered int) {
@@ -81,7 +81,7 @@ func (r *Replica) Unpack(payload []byte, ids []uint32) (_ []uint32, err error) {
 		wireID, rest := payload[0], payload[1:]
 		n, size := binary.Uvarint(rest)
 		if size <= 0 || n == 0 || n > uint64(len(rest)-size) || size != len(binary.AppendUvarint(nil, n)) {
-			return ids, errors.Join(err, fmt.Errorf("%w: %d bytes from kind %d on", errPayload, len(rest), wireID))
+			return ids, errors.Join(err, fmt.Errorf("%w: %d bytes starting at kind %d", errPayload, len(rest), wireID))
 		}
 		batch := rest[size:][:n]
 		payload = rest[size:][n:]

@@ -39,7 +39,7 @@ const (
 	maxRetryAfter     = time.Hour   // a longer one is not believed
 	keyPause          = time.Second
 
-	checkToken = "check the token in the variable that token_env names (CF_API_TOKEN); it needs the right Account › Workers KV Storage › Edit on this account"
+	checkToken = "check the API token in the variable named by token_env (CF_API_TOKEN); it needs the permission Account › Workers KV Storage › Edit on this account"
 	checkIDs   = "check account_id, namespace_id and base_url"
 )
 
@@ -57,9 +57,9 @@ func (s *Store) read(r request, res *http.Response, body []byte) (cursor string,
 		e, short := s.failure(r.op, res, &a, ofAPI, tooLarge)
 		return "", e, short
 	case err != nil && r.writes():
-		return "", s.fail(r.op, persist.Unknown, errors.New("the answer does not say for which keys it was done")), false
+		return "", s.fail(r.op, persist.Unknown, errors.New("the response does not say which keys succeeded")), false
 	case err != nil:
-		return "", s.fail(r.op, persist.Failed, errors.New("the answer has another form than Cloudflare's: check base_url")), false
+		return "", s.fail(r.op, persist.Failed, errors.New("the response is not in Cloudflare's format; check base_url")), false
 	}
 	return a.cursor(), nil, false
 }
@@ -86,13 +86,13 @@ func (s *Store) failure(op string, res *http.Response, a *answer, ofAPI, tooLarg
 	kind, advice, until := persist.Failed, "", time.Time{}
 	switch {
 	case has(codeDailyQuota):
-		kind, advice, until = persist.Throttled, "the daily quota of the free plan is used up; a paid plan has none", now.UTC().Truncate(24*time.Hour).Add(24*time.Hour)
+		kind, advice, until = persist.Throttled, "the daily quota of the free plan is exhausted; paid plans have no daily quota", now.UTC().Truncate(24*time.Hour).Add(24*time.Hour)
 	case status == http.StatusTooManyRequests && has(codeKeyRate):
-		kind, advice, until = persist.Throttled, "a key takes one write a second", now.Add(keyPause)
+		kind, advice, until = persist.Throttled, "KV allows one write per second to each key", now.Add(keyPause)
 	case status == http.StatusTooManyRequests, has(throttledCodes...):
-		kind, advice, until = persist.Throttled, "too many calls by this account, this token or this address", now.Add(wait)
+		kind, advice, until = persist.Throttled, "too many requests from this account, API token or IP address", now.Add(wait)
 	case status == http.StatusRequestEntityTooLarge, tooLarge:
-		kind, advice = persist.Rejected, "too large"
+		kind, advice = persist.Rejected, "the request is too large"
 	case status < 500 && has(misconfiguredCodes...):
 		kind, advice = persist.Misconfigured, checkIDs
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status < 500 && has(deniedCodes...):
@@ -116,7 +116,7 @@ func (s *Store) failure(op string, res *http.Response, a *answer, ofAPI, tooLarg
 	case message != "":
 		text += ", " + message
 	case !ofAPI:
-		text += " with a body that is no answer of the API"
+		text += " with a body that is not an API response"
 	}
 	if advice != "" {
 		text += ": " + advice

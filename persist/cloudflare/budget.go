@@ -105,7 +105,7 @@ func (b *budget) wait(ctx context.Context) (until time.Time, err error) {
 			return time.Time{}, nil
 		}
 		if deadline, ok := ctx.Deadline(); ok && deadline.Before(now.Add(wait)) {
-			return now.Add(wait), fmt.Errorf("the budget of calls is used up for %v", wait.Round(time.Millisecond))
+			return now.Add(wait), fmt.Errorf("the API request budget is exhausted for the next %v", wait.Round(time.Millisecond))
 		}
 		select {
 		case <-time.After(min(wait, membersEvery)):

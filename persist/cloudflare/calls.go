@@ -61,9 +61,9 @@ func (s *Store) Put(ctx context.Context, values []persist.Value) error {
 	for _, v := range values {
 		switch {
 		case v.Key == "" || v.Key == "." || v.Key == ".." || len(v.Key) > maxKeyBytes:
-			failed[v.Key] = s.fail("put", persist.Rejected, fmt.Errorf("a key of %d bytes: 1 to %d are possible", len(v.Key), maxKeyBytes))
+			failed[v.Key] = s.fail("put", persist.Rejected, fmt.Errorf("key is %d bytes (must be 1 to %d)", len(v.Key), maxKeyBytes))
 		case len(v.Data) > persist.MaxValue:
-			failed[v.Key] = s.fail("put", persist.Rejected, fmt.Errorf("a value of %d bytes: split it, %d are possible", len(v.Data), persist.MaxValue))
+			failed[v.Key] = s.fail("put", persist.Rejected, fmt.Errorf("value is %d bytes (maximum %d)", len(v.Data), persist.MaxValue))
 		default:
 			byKey[v.Key] = v
 			keys = append(keys, persist.Entry{Key: v.Key, Size: len(v.Data)})
@@ -117,7 +117,7 @@ func (s *Store) write(ctx context.Context, r request, keys []persist.Entry) (map
 		return nil, err
 	}
 	if result.Count != nil && *result.Count < len(keys) && len(result.Unsuccessful) == 0 {
-		return nil, s.fail(r.op, persist.Unknown, fmt.Errorf("done for %d of %d keys, without saying for which", *result.Count, len(keys)))
+		return nil, s.fail(r.op, persist.Unknown, fmt.Errorf("only %d of %d keys succeeded, and the response does not say which", *result.Count, len(keys)))
 	}
 	sent, unsuccessful := map[string]bool{}, map[string]*persist.Error{}
 	for _, e := range keys {
@@ -125,9 +125,9 @@ func (s *Store) write(ctx context.Context, r request, keys []persist.Entry) (map
 	}
 	for _, key := range result.Unsuccessful {
 		if !sent[key] {
-			return nil, s.fail(r.op, persist.Unknown, errors.New("not done for a key that was not sent"))
+			return nil, s.fail(r.op, persist.Unknown, errors.New("the response reports a failure for a key that was not sent"))
 		}
-		unsuccessful[key] = s.fail(r.op, persist.Failed, errors.New("not done for this key"))
+		unsuccessful[key] = s.fail(r.op, persist.Failed, errors.New("the operation failed for this key"))
 	}
 	return unsuccessful, nil
 }
@@ -246,5 +246,5 @@ func (s *Store) List(ctx context.Context, prefix string) ([]persist.Entry, error
 		}
 		params.Cursor.Value, params.Cursor.Present = cursor, true
 	}
-	return nil, s.fail("list", persist.Failed, errors.New("the listing does not come to an end"))
+	return nil, s.fail("list", persist.Failed, errors.New("the key listing does not terminate"))
 }

@@ -58,7 +58,7 @@ func New(cfg Config) (*Store, error) {
 		return nil, &persist.Error{Store: "kv", Op: "open", Kind: persist.Misconfigured, Err: errors.New(problem)}
 	}
 	if cfg.Token == "" || strings.ContainsFunc(cfg.Token, func(r rune) bool { return r <= ' ' || r >= 127 }) {
-		return nil, &persist.Error{Store: "kv", Op: "open", Kind: persist.Denied, Err: errors.New("the token is empty, or has spaces or line ends in it: " + checkToken)}
+		return nil, &persist.Error{Store: "kv", Op: "open", Kind: persist.Denied, Err: errors.New("the API token is empty or contains whitespace or non-ASCII characters: " + checkToken)}
 	}
 	client := http.Client{Transport: newTransport()}
 	if cfg.HTTPClient != nil {
@@ -83,7 +83,7 @@ func New(cfg Config) (*Store, error) {
 // problem says what is wrong with cfg. It does not repeat the URL, which may contain a password.
 func (cfg Config) problem() string {
 	if cfg.AccountID == "" || cfg.NamespaceID == "" {
-		return "account_id and namespace_id are needed: copy them from the Workers KV page of the Cloudflare dashboard"
+		return "account_id and namespace_id are required; copy them from the Workers KV page of the Cloudflare dashboard"
 	}
 	if cfg.BaseURL == "" {
 		return ""
@@ -91,9 +91,9 @@ func (cfg Config) problem() string {
 	u, err := url.Parse(cfg.BaseURL)
 	switch {
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
-		return "base_url is no http or https URL: leave it out, or set it to " + defaultURL
+		return "base_url is not an http or https URL; omit it, or set it to " + defaultURL
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
-		return "base_url must not have a user, a query or a fragment: the token goes elsewhere"
+		return "base_url must not contain credentials, a query or a fragment; pass the API token in the variable named by token_env"
 	}
 	return ""
 }

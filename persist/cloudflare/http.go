@@ -123,13 +123,13 @@ func noAnswer(err error, limit time.Duration) (kind persist.Kind, _ error, short
 	}
 	switch {
 	case errors.As(err, &name), errors.As(err, &network) && (network.Op == "dial" || network.Op == "proxyconnect"):
-		return persist.Failed, fmt.Errorf("no connection: %w", err), true
+		return persist.Failed, fmt.Errorf("cannot connect: %w", err), true
 	case errors.As(err, &cert), errors.As(err, &record), errors.As(err, &unknown), errors.Is(err, http.ErrSchemeMismatch):
-		return persist.Failed, fmt.Errorf("no secure connection: %w: check base_url, the clock and the certificates of this machine", err), false
+		return persist.Failed, fmt.Errorf("TLS connection failed: %w; check base_url, and this machine's clock and CA certificates", err), false
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
-		return persist.Unknown, fmt.Errorf("no answer within %v", limit), false
+		return persist.Unknown, fmt.Errorf("no response within %v", limit), false
 	}
-	return persist.Unknown, fmt.Errorf("the connection broke: %w", err), true
+	return persist.Unknown, fmt.Errorf("connection lost: %w", err), true
 }
 
 // fail makes an error whose text does not contain the token.

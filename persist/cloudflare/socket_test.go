@@ -63,9 +63,9 @@ func TestNobodyThere(t *testing.T) {
 	plain := httptest.NewServer(http.NotFoundHandler())
 	defer plain.Close()
 	for url, says := range map[string]string{
-		gone.URL:     "no connection",
+		gone.URL:     "cannot connect",
 		stranger.URL: "certificate",
-		strings.Replace(plain.URL, "http", "https", 1): "no secure connection",
+		strings.Replace(plain.URL, "http", "https", 1): "TLS connection failed",
 	} {
 		c, err := New(Config{AccountID: "account", NamespaceID: "namespace", Token: secret, BaseURL: url})
 		if err != nil {

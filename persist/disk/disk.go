@@ -203,18 +203,18 @@ func (d *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 
 // fail makes an error that says what to do.
 func (d *Store) fail(op string, err error) *persist.Error {
-	kind, do := persist.Failed, "see what is wrong with the disk"
+	kind, do := persist.Failed, "check the disk"
 	switch {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		do = "nothing was begun"
+		do = "the operation was not started"
 	case errors.Is(err, syscall.ENAMETOOLONG):
-		kind, do = persist.Rejected, "it can never be stored"
+		kind, do = persist.Rejected, "the name is too long for this file system"
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		do = "the disk is full: make room"
+		do = "the disk is full; free some space"
 	case errors.Is(err, syscall.EROFS), errors.Is(err, fs.ErrPermission):
 		kind, do = persist.Misconfigured, "make the directory writable for the user that runs the node, or choose another --data-dir"
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
-		kind, do = persist.Misconfigured, "a directory is needed there: make room for it, or choose another --data-dir"
+		kind, do = persist.Misconfigured, "the path must be a directory; create it, or choose another --data-dir"
 	}
 	return &persist.Error{Store: d.name, Op: op, Kind: kind, Err: fmt.Errorf("%s: %w: %s", d.dir, err, do)}
 }

@@ -187,15 +187,15 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		kind   persist.Kind
 		advice string
 	}{
-		{context.Canceled, persist.Failed, "nothing was begun"},
-		{context.DeadlineExceeded, persist.Failed, "nothing was begun"},
-		{syscall.ENOSPC, persist.Failed, "make room"},
-		{syscall.EDQUOT, persist.Failed, "make room"},
-		{syscall.EIO, persist.Failed, "wrong with the disk"},
+		{context.Canceled, persist.Failed, "was not started"},
+		{context.DeadlineExceeded, persist.Failed, "was not started"},
+		{syscall.ENOSPC, persist.Failed, "free some space"},
+		{syscall.EDQUOT, persist.Failed, "free some space"},
+		{syscall.EIO, persist.Failed, "check the disk"},
 		{syscall.EROFS, persist.Misconfigured, "writable"},
 		{fs.ErrPermission, persist.Misconfigured, "writable"},
-		{fs.ErrNotExist, persist.Misconfigured, "a directory is needed"},
-		{syscall.ENOTDIR, persist.Misconfigured, "a directory is needed"},
+		{fs.ErrNotExist, persist.Misconfigured, "must be a directory"},
+		{syscall.ENOTDIR, persist.Misconfigured, "must be a directory"},
 	} {
 		if e := d.fail("put", c.err); e.Kind != c.kind || !strings.Contains(e.Error(), c.advice) {
 			t.Errorf("%v: %v (%v), want %v and %q", c.err, e, e.Kind, c.kind, c.advice)

@@ -19,7 +19,7 @@ import (
 
 var errNoReply = errors.New("no reply")
 
-var errNotSent = errors.New("not begun")
+var errNotSent = errors.New("not started")
 
 // notSent returns an error if the context has ended before anything was sent.
 func notSent(ctx context.Context) error {
@@ -35,32 +35,32 @@ var replies = []struct {
 	kind   persist.Kind
 	do     string
 }{
-	{"NOAUTH", persist.Denied, "the server wants a password: put it into the redis url, redis://:PASSWORD@host"},
-	{"WRONGPASS", persist.Denied, "check user and password in the redis url"},
-	{"ERR invalid password", persist.Denied, "check the password in the redis url"},
-	{"ERR Client sent AUTH, but no password", persist.Denied, "the server has no password: take it out of the redis url"},
-	{"ERR AUTH", persist.Denied, "the server has no password for this user: correct user and password in the redis url, or take them out"},
+	{"NOAUTH", persist.Denied, "the server requires a password; add it to the Redis URL: redis://:PASSWORD@host"},
+	{"WRONGPASS", persist.Denied, "check the user and password in the Redis URL"},
+	{"ERR invalid password", persist.Denied, "check the password in the Redis URL"},
+	{"ERR Client sent AUTH, but no password", persist.Denied, "the server has no password; remove it from the Redis URL"},
+	{"ERR AUTH", persist.Denied, "the server has no password for this user; correct or remove the user and password in the Redis URL"},
 	{"NOPERM", persist.Denied, rights},
 	{"ERR The user executing the script can't run this command", persist.Denied, rights},
-	{"LOADING", persist.Failed, "the server is still loading its data; wait, nothing is to be done"},
-	{"READONLY", persist.Failed, "this is a replica: the url should name the master, or Sentinel"},
-	{"OOM", persist.Failed, "the server's memory is full: raise maxmemory, or choose an eviction policy that spares these keys"},
-	{"CLUSTERDOWN", persist.Failed, "a part of the Redis Cluster is down"},
+	{"LOADING", persist.Failed, "the server is still loading its data; no action is needed"},
+	{"READONLY", persist.Failed, "the server is a replica; point the Redis URL at the master or at Sentinel"},
+	{"OOM", persist.Failed, "the server is out of memory; raise maxmemory, or choose an eviction policy that does not evict these keys"},
+	{"CLUSTERDOWN", persist.Failed, "part of the Redis Cluster is down"},
 	{"MASTERDOWN", persist.Failed, "the server has lost its master"},
-	{"TRYAGAIN", persist.Failed, "the Redis Cluster is moving keys; wait, nothing is to be done"},
+	{"TRYAGAIN", persist.Failed, "the Redis Cluster is migrating keys; no action is needed"},
 	{"NOREPLICAS", persist.Failed, "the server has too few replicas to accept writes (min-replicas-to-write)"},
-	{"MISCONF", persist.Failed, "the server cannot write its own snapshots and refuses changes: see its log"},
-	{"BUSY", persist.Failed, "a script of somebody's is blocking the server"},
+	{"MISCONF", persist.Failed, "the server rejects writes because it cannot save its own snapshots; see its log"},
+	{"BUSY", persist.Failed, "a long-running script is blocking the server"},
 	{"ERR max number of clients", persist.Failed, "raise the server's maxclients"},
-	{"MOVED", persist.Misconfigured, "the server is part of a Redis Cluster: set cluster: true"},
-	{"ERR This instance has cluster support disabled", persist.Misconfigured, "the server is not part of a Redis Cluster: set cluster: false"},
-	{"ERR DB index is out of range", persist.Misconfigured, "the server has no such database: correct /N at the end of the redis url"},
-	{"ERR unknown command", persist.Misconfigured, "the server must know EVAL and hashes (Redis 4 or later)"},
-	{"ERR No such master", persist.Misconfigured, "correct master_name in the redis url"},
-	{"WRONGTYPE", persist.Misconfigured, "another program uses this key: give this one a database of its own"},
+	{"MOVED", persist.Misconfigured, "the server is part of a Redis Cluster; set cluster: true"},
+	{"ERR This instance has cluster support disabled", persist.Misconfigured, "the server is not part of a Redis Cluster; set cluster: false"},
+	{"ERR DB index is out of range", persist.Misconfigured, "the server has no such database; correct /N at the end of the Redis URL"},
+	{"ERR unknown command", persist.Misconfigured, "the server must support EVAL and hashes (Redis 4 or later)"},
+	{"ERR No such master", persist.Misconfigured, "correct master_name in the Redis URL"},
+	{"WRONGTYPE", persist.Misconfigured, "another application uses this key; give openclaw-edge its own database"},
 }
 
-const rights = "give the user the commands EVAL, HGET, HSET, HMGET, HSTRLEN, TYPE, PEXPIRE, PERSIST, DEL, SCAN, PING and the keys rating_*"
+const rights = "grant the user these ACL rules: ~rating_* +EVAL +HGET +HSET +HMGET +HSTRLEN +TYPE +PEXPIRE +PERSIST +DEL +SCAN +PING +SELECT +ASKING +COMMAND +CLUSTER|SLOTS"
 
 // classify returns the kind of an error, and what to do.
 func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
@@ -71,7 +71,7 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 	case isTLS(err):
 		return persist.Misconfigured, tlsAdvice(err)
 	case o.MasterName != "" && errors.Is(err, goredis.Nil):
-		return persist.Misconfigured, "the sentinels know no such master: correct master_name in the redis url"
+		return persist.Misconfigured, "Sentinel does not know this master; correct master_name in the Redis URL"
 	case isReply(err):
 		for _, r := range replies {
 			if goredis.HasErrorPrefix(err, r.prefix) || goredis.HasErrorPrefix(err, strings.TrimPrefix(r.prefix, "ERR ")) {
@@ -80,17 +80,17 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 		}
 		return persist.Failed, "see the server's log"
 	case o.MasterName != "" && strings.Contains(text, "sentinels specified in configuration are unreachable"):
-		return persist.Failed, "no sentinel answers: are they running, are the addresses right?"
+		return persist.Failed, "no sentinel is reachable; check that they are running and that their addresses are correct"
 	case errors.As(err, &dial) && dial.Op == "dial", errors.Is(err, syscall.ECONNREFUSED):
-		return persist.Failed, "no connection: is Redis running, is the address in the redis url right, is a firewall between?"
+		return persist.Failed, "cannot connect; check that Redis is running, that the address in the Redis URL is correct, and that no firewall blocks it"
 	case errors.Is(err, goredis.ErrPoolTimeout), errors.Is(err, goredis.ErrPoolExhausted):
-		return persist.Failed, "too many calls at once"
+		return persist.Failed, "too many concurrent requests"
 	case errors.Is(err, goredis.ErrClosed):
 		return persist.Failed, "the store is closed"
 	case isTimeout(err):
-		return persist.Unknown, "the server did not answer in time" + tried(o)
+		return persist.Unknown, "the server did not respond in time" + tried(o)
 	case errors.Is(err, context.Canceled), isEnd(err):
-		return persist.Unknown, "the connection ended before the answer" + tried(o)
+		return persist.Unknown, "the connection closed before the response arrived" + tried(o)
 	}
 	return persist.Unknown, "see the server's log"
 }
@@ -98,9 +98,9 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 // tried names a likely reason for silence: a server with TLS closes connections without it, and one without TLS waits for the end of a line.
 func tried(o *goredis.UniversalOptions) string {
 	if o.TLSConfig == nil {
-		return "; it was asked without TLS: if it wants that, write rediss://"
+		return "; if the server requires TLS, use rediss://"
 	}
-	return "; it was asked with TLS: if it has none on this port, write redis://"
+	return "; if the server does not use TLS on this port, use redis://"
 }
 
 // isReply tells whether an error came from the server.
@@ -133,11 +133,11 @@ func tlsAdvice(err error) string {
 	var host x509.HostnameError
 	switch {
 	case errors.As(err, &record):
-		return "the server does not speak TLS on this port: write redis:// instead of rediss://, or its TLS port"
+		return "the server does not use TLS on this port; use redis:// instead of rediss://, or connect to its TLS port"
 	case errors.As(err, &host):
-		return "the certificate is for another name: write that one in the redis url"
+		return "the certificate is for a different host name; use that name in the Redis URL"
 	}
-	return "the certificate is not trusted here: install the authority's (SSL_CERT_FILE names a file), or add ?skip_verify=true"
+	return "the certificate is not trusted; install the CA certificate (or set SSL_CERT_FILE to its path), or add ?skip_verify=true"
 }
 
 func isEnd(err error) bool {

@@ -166,9 +166,9 @@ func TestAKilledServerComesBackEmptyAndIsUsedAgain(t *testing.T) {
 	stores.Put(t, r, value("k", 5, "x"))
 	s.Kill()
 	for range 5 {
-		expect(t, r.Put(t.Context(), []persist.Value{value("k", 6, "x")}), persist.Failed, "is Redis running")
+		expect(t, r.Put(t.Context(), []persist.Value{value("k", 6, "x")}), persist.Failed, "check that Redis is running")
 		_, err := r.List(t.Context(), "")
-		expect(t, err, persist.Failed, "is Redis running")
+		expect(t, err, persist.Failed, "check that Redis is running")
 	}
 	if err := s.Restart(false); err != nil {
 		t.Fatal(err)
@@ -316,15 +316,15 @@ func TestEveryMistakeIsToldWithAdviceAndWithoutThePassword(t *testing.T) {
 		advice    string
 	}{
 		{"no password", "redis://" + locked.Addr, false, persist.Denied, "PASSWORD@host"},
-		{"wrong password", "redis://:wrong-" + password + "@" + locked.Addr, false, persist.Denied, "check user and password"},
-		{"wrong user", "redis://someone:" + password + "@" + locked.Addr, false, persist.Denied, "check user and password"},
+		{"wrong password", "redis://:wrong-" + password + "@" + locked.Addr, false, persist.Denied, "check the user and password"},
+		{"wrong user", "redis://someone:" + password + "@" + locked.Addr, false, persist.Denied, "check the user and password"},
 		{"a user who may only read", "redis://reader:" + password + "@" + plain.Addr, false, persist.Denied, "EVAL"},
 		{"a user who may run scripts, and nothing in them", "redis://caller:" + password + "@" + plain.Addr, false, persist.Denied, "HSET"},
-		{"plain text to TLS", "redis://:" + password + "@" + encrypted.Addr, false, persist.Unknown, "without TLS"},
-		{"TLS to plain text", "rediss://:" + password + "@" + plain.Addr + "?dial_timeout=1s&read_timeout=1s", false, persist.Unknown, "with TLS"},
+		{"plain text to TLS", "redis://:" + password + "@" + encrypted.Addr, false, persist.Unknown, "requires TLS, use rediss://"},
+		{"TLS to plain text", "rediss://:" + password + "@" + plain.Addr + "?dial_timeout=1s&read_timeout=1s", false, persist.Unknown, "does not use TLS on this port, use redis://"},
 		{"an authority unknown here", encrypted.URL(), false, persist.Misconfigured, "SSL_CERT_FILE"},
-		{"nobody there", "redis://:" + password + "@127.0.0.1:1", false, persist.Failed, "is Redis running"},
-		{"no such name", "redis://:" + password + "@redis.invalid", false, persist.Failed, "is the address"},
+		{"nobody there", "redis://:" + password + "@127.0.0.1:1", false, persist.Failed, "check that Redis is running"},
+		{"no such name", "redis://:" + password + "@redis.invalid", false, persist.Failed, "the address in the Redis URL"},
 		{"no such database", "redis://" + plain.Addr + "/99", false, persist.Misconfigured, "/N at the end"},
 		{"a single server as cluster", "redis://" + plain.Addr, true, persist.Misconfigured, "cluster: false"},
 		{"a replica", replica.URL(), false, persist.Failed, "replica"},

@@ -13,10 +13,10 @@ import (
 )
 
 // errURL does not repeat the URL: with a '/' or '@' in it, a password may look like any other part.
-var errURL = errors.New("the redis url is not understood: write redis://[[user]:password@]host[:6379][/db], " +
-	"rediss:// for TLS, unix:///path for a socket, ?master_name=NAME for Sentinel; in a password, " +
-	"write every character but letters and digits as %XX; the only parameters are addr, master_name, username, password, " +
-	"db, skip_verify, dial_timeout, read_timeout")
+var errURL = errors.New("invalid Redis URL: use redis://[[user]:password@]host[:6379][/db], " +
+	"rediss:// for TLS, unix:///path for a socket, or ?master_name=NAME for Sentinel; in a password, " +
+	"percent-encode (%XX) everything except letters and digits; the accepted parameters are addr, master_name, username, password, " +
+	"db, skip_verify, dial_timeout and read_timeout")
 
 // parseURL makes options of the URL. With most of go-redis' own defaults, a call would take many seconds.
 func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
@@ -35,11 +35,11 @@ func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	var o *goredis.UniversalOptions
 	switch {
 	case cfg.Cluster && sentinel:
-		return nil, errors.New("cluster: true and ?master_name= exclude each other: Redis Cluster has no sentinels")
+		return nil, errors.New("cluster: true cannot be combined with ?master_name=, because Redis Cluster does not use Sentinel")
 	case cfg.Cluster && u.Scheme == "unix":
-		return nil, errors.New("cluster: true needs addresses, not a unix socket")
+		return nil, errors.New("cluster: true requires TCP addresses, not a unix socket")
 	case cfg.Cluster && u.Path != "" && u.Path != "/" && u.Path != "/0":
-		return nil, errors.New("a Redis Cluster has database 0 only: take /N out of the url")
+		return nil, errors.New("Redis Cluster supports only database 0; remove /N from the Redis URL")
 	case cfg.Cluster:
 		o, err = clusterOptions(cfg.URL)
 	case sentinel:

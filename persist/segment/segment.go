@@ -52,7 +52,7 @@ var (
 	// ErrDamaged is the error for a segment that was cut or changed, or was never one.
 	ErrDamaged = errors.New("persist: segment is damaged")
 	// ErrNewer is the error for a segment of a format that this version does not know.
-	ErrNewer = errors.New("persist: segment is of a newer format")
+	ErrNewer = errors.New("persist: segment has a newer format")
 )
 
 // Segment is one value of a snapshot.
@@ -94,19 +94,19 @@ func (s *Segment) Bytes() ([]byte, error) {
 func (s *Segment) check() error {
 	switch ms := s.Time.UnixMilli(); {
 	case !segmentName.MatchString(s.Name):
-		return errors.New("its name is not 1 to 64 letters, digits, '_' or '-'")
+		return errors.New("the name must be 1 to 64 letters, digits, '_' or '-'")
 	case s.Part < 0 || s.Part > maxPart:
-		return fmt.Errorf("parts go from 0 to %d", maxPart)
+		return fmt.Errorf("the part must be from 0 to %d", maxPart)
 	case !nodeName.MatchString(s.Cluster):
-		return fmt.Errorf("cluster %.128q is not 1 to 128 letters, digits, '.', '_' or '-'", s.Cluster)
+		return fmt.Errorf("cluster %.128q must be 1 to 128 letters, digits, '.', '_' or '-'", s.Cluster)
 	case !nodeName.MatchString(s.Node):
-		return fmt.Errorf("node %.128q is not 1 to 128 letters, digits, '.', '_' or '-'", s.Node)
+		return fmt.Errorf("node %.128q must be 1 to 128 letters, digits, '.', '_' or '-'", s.Node)
 	case ms < 0 || ms > maxTime:
-		return fmt.Errorf("time %v is impossible", s.Time)
+		return fmt.Errorf("time %v is out of range", s.Time)
 	case len(s.Clock) > MaxClock:
-		return fmt.Errorf("clock of %d bytes, at most %d", len(s.Clock), MaxClock)
+		return fmt.Errorf("clock is %d bytes (maximum %d)", len(s.Clock), MaxClock)
 	case len(s.Payload) > MaxPayload:
-		return fmt.Errorf("payload of %d bytes, at most %d", len(s.Payload), MaxPayload)
+		return fmt.Errorf("payload is %d bytes (maximum %d)", len(s.Payload), MaxPayload)
 	}
 	return nil
 }
@@ -115,16 +115,16 @@ func (s *Segment) check() error {
 func Decode(b []byte) (*Segment, error) {
 	body := len(b) - sumSize
 	if body <= len(magic) || string(b[:len(magic)]) != magic {
-		return nil, fmt.Errorf("%w: %d bytes that do not begin like one", ErrDamaged, len(b))
+		return nil, fmt.Errorf("%w: no segment header in %d bytes", ErrDamaged, len(b))
 	}
 	if xxhash.Sum64(b[:body]) != binary.BigEndian.Uint64(b[body:]) {
-		return nil, fmt.Errorf("%w: checksum does not match %d bytes", ErrDamaged, len(b))
+		return nil, fmt.Errorf("%w: checksum mismatch (%d bytes)", ErrDamaged, len(b))
 	}
 	r := wire.NewReader(b[len(magic):body])
 	if f := r.Uint(1<<64 - 1); f > format {
-		return nil, fmt.Errorf("%w: format %d, this version reads up to %d: run the version that wrote it; the segment is left as it is", ErrNewer, f, format)
+		return nil, fmt.Errorf("%w: format %d, but this version supports up to %d; the segment is left unchanged; run the version that wrote it", ErrNewer, f, format)
 	} else if f < format {
-		r.Fail("no format")
+		r.Fail("missing format version")
 	}
 	s := &Segment{
 		Name: string(r.String(0, 64)), Part: int(r.Uint(maxPart)),
@@ -134,14 +134,14 @@ func Decode(b []byte) (*Segment, error) {
 		Clock: r.Bytes(MaxClock), Payload: r.Bytes(MaxPayload),
 	}
 	if r.Left() > 0 {
-		r.Fail("more than a segment")
+		r.Fail("trailing data after the segment")
 	}
 	err := r.Err()
 	if err == nil {
 		err = s.check()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w, or was never one: %w", ErrDamaged, err)
+		return nil, fmt.Errorf("%w or is not a segment: %w", ErrDamaged, err)
 	}
 	return s, nil
 }
@@ -177,13 +177,13 @@ var keyText = regexp.MustCompile(`^([A-Za-z0-9_-]{1,64}):([A-Za-z0-9_-]{1,64}):(
 func ParseKey(text string) (Key, error) {
 	m := keyText.FindStringSubmatch(text)
 	if m == nil {
-		return Key{}, fmt.Errorf("persist: key %.64q is no segment's", text)
+		return Key{}, fmt.Errorf("persist: %.64q is not a segment key", text)
 	}
 	k := Key{Prefix: m[1], Segment: m[2], Node: m[3]}
 	k.Writer, _ = strconv.ParseUint(m[4], 16, 64) // 16 hex digits always fit
 	k.Part, _ = strconv.Atoi(m[5])                // 0 if there is none
 	if k.Part > maxPart {
-		return Key{}, fmt.Errorf("persist: key %.64q is no segment's: parts go to %d", text, maxPart)
+		return Key{}, fmt.Errorf("persist: %.64q is not a segment key: the highest part is %d", text, maxPart)
 	}
 	return k, nil
 }

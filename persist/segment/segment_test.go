@@ -135,7 +135,7 @@ func TestANewerFormatIsRefusedByName(t *testing.T) {
 			t.Errorf("%q: %v", body, err)
 			continue
 		}
-		if !strings.Contains(err.Error(), "reads up to 1") {
+		if !strings.Contains(err.Error(), "supports up to 1") {
 			t.Errorf("%v does not say what this version reads", err)
 		}
 		b[len(b)-1] ^= 1

@@ -55,7 +55,7 @@ func TestARoundChecksWhatOnlyFallbackHas(t *testing.T) {
 			}
 			return fault{}
 		})
-		if err := snapshot(); err == nil || !strings.Contains(err.Error(), "not known whether it still has them") || h.Stats().LastSnapshot != last {
+		if err := snapshot(); err == nil || !strings.Contains(err.Error(), "cannot be verified there") || h.Stats().LastSnapshot != last {
 			t.Errorf("while it cannot be checked: %v", err)
 		}
 		redis.setFault(nil)
@@ -171,9 +171,9 @@ func TestSegmentsThatAreTooLargeTogetherArePackedInHalves(t *testing.T) {
 
 func TestAStateThatPacksNonsenseIsNotSaved(t *testing.T) {
 	for says, l := range map[string]*large{
-		"at most":  {toy: fullToy(), count: 1, size: segment.MaxPayload + 1},
-		"unasked":  {toy: fullToy(), count: 1, size: 1, other: 100},
-		"unasked ": {toy: fullToy(), count: 1, size: 1, other: -100},
+		"maximum":        {toy: fullToy(), count: 1, size: segment.MaxPayload + 1},
+		"not requested":  {toy: fullToy(), count: 1, size: 1, other: 100},
+		"not requested ": {toy: fullToy(), count: 1, size: 1, other: -100},
 	} {
 		kv := newMemory("kv", 0)
 		cfg := toyConfig(l.toy, kv, nil, nil)

@@ -21,7 +21,7 @@ const (
 // machine. If Finish returns nil, everything is in some store. If it is only on the disk, a warning says so.
 func (m *Manager) Finish(ctx context.Context) error {
 	if err := m.acquire(ctx); err != nil {
-		return fmt.Errorf("persist: last snapshot: %w", err)
+		return fmt.Errorf("persist: final snapshot: %w", err)
 	}
 	defer m.release()
 	defer func() { m.finishing = nil }()
@@ -38,7 +38,7 @@ func (m *Manager) Finish(ctx context.Context) error {
 			fewest, progress = unsaved, time.Now()
 		}
 		if err != nil && onDisk {
-			m.log.Warn("persist: the last snapshot is on this node's disk only: keep it", "error", err)
+			m.log.Warn("persist: the final snapshot is only on this node's disk; keep the data directory", "error", err)
 			err = nil
 		}
 		if err == nil {

@@ -104,7 +104,7 @@ func TestStoresThatHangHoldUpNoStop(t *testing.T) {
 		if took := time.Since(began); took > 2*finishCall {
 			t.Errorf("it took %v", took)
 		}
-		if !strings.Contains(log.String(), "this node's disk only") {
+		if !strings.Contains(log.String(), "only on this node's disk") {
 			t.Errorf("the log does not say where the snapshot is:\n%s", &log)
 		}
 	})
@@ -171,7 +171,7 @@ func TestAStopSaysWhatIsStoredNowhere(t *testing.T) {
 				defer heal.Stop()
 				began := time.Now()
 				err := h.Finish(t.Context())
-				if c.ok != (err == nil) || err != nil && !strings.Contains(err.Error(), "4 segments are not stored, 00 first") {
+				if c.ok != (err == nil) || err != nil && !strings.Contains(err.Error(), "4 segments are not stored (first: 00)") {
 					t.Errorf("it says %v", err)
 				}
 				if !c.ok && name == "fails" && !errors.Is(err, errDown) {

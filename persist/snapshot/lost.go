@@ -46,7 +46,7 @@ func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time
 			}
 		}
 		if r != disk { // the shared stores have everything, too
-			return lost, fmt.Errorf("persist: some segments are only in %s, and it is not known whether it still has them: %w", t.store.Name(), err)
+			return lost, fmt.Errorf("persist: some segments are stored only in %s, and cannot be verified there: %w", t.store.Name(), err)
 		}
 	}
 	return lost, nil
@@ -100,7 +100,7 @@ func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (los
 		}
 	}
 	if count > 0 {
-		m.log.Error("persist: a store has lost data that it had acknowledged; the data is written again", "store", m.targets[r].store.Name(),
+		m.log.Error("persist: a store has lost data that it had acknowledged; writing the data again", "store", m.targets[r].store.Name(),
 			"segments", count, "first", first)
 	}
 	return count > 0

@@ -20,7 +20,7 @@ const (
 	unknownSize   = 512 << 10 // expected of a segment that was never packed
 )
 
-var errTooLarge = errors.New("persist: the segments are too large together")
+var errTooLarge = errors.New("persist: the total size of the segments is too large")
 
 // job is to save a segment.
 type job struct {
@@ -94,7 +94,7 @@ func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 	err := m.cfg.State.Pack(ctx, segments, func(i int, payload []byte) error {
 		j := of[i]
 		if j == nil {
-			return fmt.Errorf("persist: segment %d was packed unasked", i)
+			return fmt.Errorf("persist: segment %d was encoded but not requested", i)
 		}
 		total += len(payload)
 		m.segments[i].size += len(payload)

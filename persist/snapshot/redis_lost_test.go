@@ -102,7 +102,7 @@ func TestALossOfRedisIsNoticedInTheRound(t *testing.T) {
 			err := h.round(t.Context(), c.asked)
 			// A connection may have died, and the store not be asked for a moment; but a loss that is
 			// noticed is mended at once.
-			for until := time.Now().Add(20 * time.Second); err != nil && strings.Contains(err.Error(), "not known whether it still has them") && time.Now().Before(until); {
+			for until := time.Now().Add(20 * time.Second); err != nil && strings.Contains(err.Error(), "cannot be verified there") && time.Now().Before(until); {
 				time.Sleep(50 * time.Millisecond)
 				err = h.Snapshot(t.Context())
 			}

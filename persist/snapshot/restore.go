@@ -42,12 +42,12 @@ func (m *Manager) Restore(ctx context.Context) (persist.Restored, error) {
 	err := errors.Join(failed[:]...)
 	found := m.Stats().Restored
 	if found.Segments > 0 {
-		m.log.Info("persist: the stored counts are back", "newest", found.Newest, "bytes", found.Bytes, "unusable", found.SetAside, "took", time.Since(m.started).Round(time.Millisecond))
+		m.log.Info("persist: state restored", "newest", found.Newest, "bytes", found.Bytes, "unusable", found.SetAside, "took", time.Since(m.started).Round(time.Millisecond))
 	} else if err == nil {
-		m.log.Debug("persist: nothing is stored yet")
+		m.log.Debug("persist: no stored state to restore")
 	}
 	if err != nil {
-		m.log.Warn("persist: restore is not complete; reading on", "error", err)
+		m.log.Warn("persist: restore is incomplete; continuing in the background", "error", err)
 	}
 	return found, err
 }
@@ -160,7 +160,7 @@ func (m *Manager) join(r role, v persist.Value) {
 	}
 	if f.unusable = err != nil; f.unusable {
 		f.version = v.Version
-		m.log.Warn("persist: a stored segment cannot be used", "store", t.store.Name(), "key", v.Key,
+		m.log.Warn("persist: skipped an unusable segment", "store", t.store.Name(), "key", v.Key,
 			"bytes", len(v.Data), "reason", reason, "error", err)
 		m.cfg.SetAside(v.Key, v.Data, err)
 		m.updateStats(func(st *persist.Stats) {
@@ -186,9 +186,9 @@ func (m *Manager) open(v persist.Value) (i int, s *segment.Segment, reason strin
 	case err != nil:
 		return 0, nil, "damaged", err
 	case s.Cluster != m.cfg.Cluster:
-		return 0, nil, "cluster", fmt.Errorf("persist: segment of cluster %q, this is %q: give each cluster its own namespace or database", s.Cluster, m.cfg.Cluster)
+		return 0, nil, "cluster", fmt.Errorf("persist: segment belongs to cluster %q, not %q; give each cluster its own namespace or database", s.Cluster, m.cfg.Cluster)
 	case s.Key(k.Prefix) != k:
-		return 0, nil, "key", fmt.Errorf("persist: the value under the key %q was written for the key %q", v.Key, s.Key(k.Prefix))
+		return 0, nil, "key", fmt.Errorf("persist: the value at key %q was written for key %q", v.Key, s.Key(k.Prefix))
 	}
 	return i, s, "", nil
 }
@@ -222,7 +222,7 @@ func (m *Manager) parse(key string) (int, segment.Key, error) {
 	}
 	i, ok := m.index[[2]string{k.Prefix, k.Segment}]
 	if !ok {
-		return 0, k, fmt.Errorf("persist: key %q: this version has no segment %s of %s", key, k.Segment, k.Prefix)
+		return 0, k, fmt.Errorf("persist: key %q: this version does not support segment %s of %s", key, k.Segment, k.Prefix)
 	}
 	return i, k, nil
 }

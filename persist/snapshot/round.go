@@ -84,7 +84,7 @@ func (m *Manager) round(ctx context.Context, asked bool) error {
 		failed = m.writeAll(ctx, asked)
 	}
 	if failed != nil && ctx.Err() == nil && m.packErr == nil {
-		m.log.Error("persist: the state cannot be packed", "error", failed)
+		m.log.Error("persist: cannot encode the state", "error", failed)
 	}
 	m.packErr = failed
 	saved(unsure)
@@ -159,9 +159,9 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 	active := f != nil && (pending > 0 || p.lastErr != nil)
 	switch {
 	case active && !m.stats.FallbackActive:
-		m.log.Warn("persist: fallback begins", "store", f.store.Name(), "pending_segments", pending)
+		m.log.Warn("persist: writing to the fallback store", "store", f.store.Name(), "pending_segments", pending)
 	case !active && m.stats.FallbackActive:
-		m.log.Info("persist: fallback ends: the first store has all segments again", "store", p.store.Name())
+		m.log.Info("persist: fallback ended; the primary store has all segments again", "store", p.store.Name())
 	}
 	m.updateStats(func(s *persist.Stats) {
 		s.Pending, s.FallbackActive = pending, active
@@ -175,9 +175,9 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 	now := time.Now()
 	why := errors.Join(p.problem(now), f.problem(now))
 	if why == nil {
-		why = errors.New("the stores refused these")
+		why = errors.New("rejected by the stores")
 	}
-	return fmt.Errorf("persist: %d segments are not stored, %s first: %w", unstored, first, why)
+	return fmt.Errorf("persist: %d segments are not stored (first: %s): %w", unstored, first, why)
 }
 
 // deleteOlder deletes what earlier runs of this node have left in its own stores, as soon as this one has written everything. Otherwise a node

@@ -135,7 +135,7 @@ func (m *Manager) noteResult(r role, err error) {
 	t := m.targets[r]
 	if err == nil {
 		if t.lastErr != nil {
-			m.log.Info("persist: a store works again", "store", t.store.Name())
+			m.log.Info("persist: store recovered", "store", t.store.Name())
 			if r != disk { // it may have lost something
 				m.reconcileBy(time.Now().Add(jitter(5 * time.Second)))
 			}
@@ -153,7 +153,7 @@ func (m *Manager) noteResult(r role, err error) {
 		t.nextPut = now.Add(wait)
 	}
 	if t.lastErr == nil || persist.KindOf(t.lastErr) != persist.KindOf(err) {
-		m.log.Warn("persist: a store fails; its segments wait, or go to the fallback store", "store", t.store.Name(),
+		m.log.Warn("persist: store is failing; its segments are retried later or written to the fallback store", "store", t.store.Name(),
 			"kind", persist.KindOf(err).String(), "error", err)
 	}
 	t.lastErr = err

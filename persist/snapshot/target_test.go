@@ -44,19 +44,19 @@ func TestHowLongAFailingStoreIsLeftAlone(t *testing.T) {
 					}
 					time.Sleep(time.Until(next))
 				}
-				if n := strings.Count(log.String(), "a store fails"); n != round+1 {
+				if n := strings.Count(log.String(), "store is failing"); n != round+1 {
 					t.Errorf("%d warnings of %d outages", n, round+1)
 				}
-				if h.noteResult(c.r, nil); store.ready(time.Now(), false) != true || strings.Count(log.String(), "works again") != round+1 {
+				if h.noteResult(c.r, nil); store.ready(time.Now(), false) != true || strings.Count(log.String(), "store recovered") != round+1 {
 					t.Error("it works again, and that does not show")
 				}
-				if h.noteResult(c.r, nil); strings.Count(log.String(), "works again") != round+1 {
+				if h.noteResult(c.r, nil); strings.Count(log.String(), "store recovered") != round+1 {
 					t.Error("that it works is told again")
 				}
 			}
 			h.noteResult(c.r, &persist.Error{Kind: persist.Failed, Err: errors.New("down")})
 			h.noteResult(c.r, &persist.Error{Kind: persist.Throttled, Err: errors.New("down")})
-			if n := strings.Count(log.String(), "a store fails"); n != 4 {
+			if n := strings.Count(log.String(), "store is failing"); n != 4 {
 				t.Errorf("%d warnings, want one more when it fails in another way", n)
 			}
 		})

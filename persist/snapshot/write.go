@@ -176,7 +176,7 @@ func (m *Manager) recordRefusals(j *job, p *part) {
 			continue
 		}
 		s.refused[r] = j.change + 1
-		m.log.Error("persist: a store refuses a segment; it is not sent again until it changes", "store", m.targets[r].store.Name(),
+		m.log.Error("persist: a store rejected a segment; it is not retried until it changes", "store", m.targets[r].store.Name(),
 			"key", p.value.Key, "bytes", len(p.value.Data), "error", p.failed[r])
 	}
 }

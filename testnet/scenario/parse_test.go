@@ -43,7 +43,7 @@ func TestMistakesSayWhatToWrite(t *testing.T) {
 		{"of reconnect", "of", `the line ends too soon; write "reconnect"`},
 		{"of reconnect", "of heal", `"heal"; write "reconnect"`},
 		{"of reconnect", "of reconnect eu", `no step begins with "reconnect eu"`},
-		{"rate 100/s", "rate 100/w", `write tokens per second`},
+		{"rate 100/s", "rate 100/w", `expected tokens per second`},
 		{"capacity 100", "capacity 0", `write the capacity in tokens: a whole number from 1 to 1000000000`},
 		{"load burst 600/s", "load burts 600/s", `no limit "burts" above`},
 		{"to 20s", "to 2s", `it ends before it begins`},

@@ -144,7 +144,7 @@ func TestOneNodeCannotObeyTheNewestLimits(t *testing.T) {
 		must(t, c.Found(time.Minute))
 		must(t, c.Reload(c.Machines[0], []crdt.Definition{after, limit("new", 1, "1")}))
 		c.Run(2*time.Second, nil)
-		if ready, why := c.Machines[2].Node.Ready(); ready || !strings.Contains(why, "obeys version 2") {
+		if ready, why := c.Machines[2].Node.Ready(); ready || !strings.Contains(why, "cannot apply the cluster's limits (version 2)") {
 			t.Errorf("ready: %v, %s", ready, why)
 		}
 		c.Run(60*time.Second, steady(100, c.Machines[:2]...))

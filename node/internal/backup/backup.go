@@ -94,7 +94,7 @@ func (w *Writer) Finish() error {
 
 func (w *Writer) write(b []byte) error {
 	if w.room -= int64(len(b)); w.room < 0 {
-		return fmt.Errorf("the backup is larger than %d GiB, and could not be restored", MaxSize>>30)
+		return fmt.Errorf("the backup exceeds %d GiB, the maximum that can be restored", MaxSize>>30)
 	}
 	w.sum.Write(b)
 	_, err := w.out.Write(b)
@@ -128,13 +128,13 @@ func verify(file []byte) ([]byte, error) {
 	case len(file) == 0:
 		return nil, errors.New("the backup is empty")
 	case !bytes.HasPrefix([]byte(magic), file[:min(len(file), len(magic))]):
-		return nil, errors.New(`this is not a file that "openclaw-edge backup" has written; if it is compressed, unpack it first`)
+		return nil, errors.New(`this file was not written by "openclaw-edge backup"; if it is compressed, decompress it first`)
 	case endAt <= len(magic) || string(file[endAt:sumAt]) != endMarker:
-		return nil, fmt.Errorf("the backup is truncated or damaged: its %d bytes do not end with an end marker", len(file))
+		return nil, fmt.Errorf("the backup is truncated or damaged: no end marker after %d bytes", len(file))
 	case sha256.Sum256(file[:sumAt]) != [sha256.Size]byte(file[sumAt:]):
 		return nil, errors.New("the backup is damaged: its checksum does not match")
 	case file[len(magic)] != version:
-		return nil, fmt.Errorf("the backup has format version %d, and this node reads version %d: upgrade the node", file[len(magic)], version)
+		return nil, fmt.Errorf("the backup has format version %d, but this node supports version %d; upgrade the node", file[len(magic)], version)
 	}
 	return file[len(magic):endAt], nil
 }

@@ -71,11 +71,11 @@ func TestEveryTruncationAndBitFlipIsRejected(t *testing.T) {
 
 func TestErrorsSayWhy(t *testing.T) {
 	for want, file := range map[string][]byte{
-		"is empty":          nil,
-		"unpack it first":   []byte("\x1f\x8b\x08"),
-		"format version 2":  withChecksum(strings.Replace(goldenBody, "OCbk\x01", "OCbk\x02", 1)),
-		"header is invalid": withChecksum(strings.Replace(goldenBody, "[1,2,3]", "[-1, 2]", 1)),
-		"a batch is longer": withChecksum(strings.Replace(goldenBody, "\x05plans", "\x06plans", 1)),
+		"is empty":            nil,
+		"decompress it first": []byte("\x1f\x8b\x08"),
+		"format version 2":    withChecksum(strings.Replace(goldenBody, "OCbk\x01", "OCbk\x02", 1)),
+		"header is invalid":   withChecksum(strings.Replace(goldenBody, "[1,2,3]", "[-1, 2]", 1)),
+		"a batch is longer":   withChecksum(strings.Replace(goldenBody, "\x05plans", "\x06plans", 1)),
 	} {
 		if _, _, err := Decode(file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

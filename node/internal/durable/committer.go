@@ -50,7 +50,7 @@ func (c *Committer) Open() {
 			err = c.load(e)
 		}
 		if err != nil {
-			c.cfg.Logger.Error("a journal entry cannot be used", "err", err)
+			c.cfg.Logger.Error("skipped an unusable journal entry", "err", err)
 			return
 		}
 		count++
@@ -89,7 +89,7 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	receipt := Receipt{Nodes: 1 + int(confirmed.Load()), Synced: c.cfg.Journal != nil && err == nil}
 	if err != nil && receipt.Nodes == 1 {
 		return receipt, &api.Refusal{Status: http.StatusServiceUnavailable, Detail: fmt.Sprintf(
-			"the write is in effect on this node, but a crash would lose it: no peer confirmed it, and the data directory did not take it (%v); repeat the request", err)}
+			"the write is in effect on this node, but a crash would lose it: no peer confirmed it, and it could not be saved in the data directory (%v); repeat the request", err)}
 	}
 	return receipt, nil
 }

@@ -101,7 +101,7 @@ func (j *Journal) replay(number uint64, each func(entry []byte)) error {
 		return err
 	}
 	if skipped > 0 {
-		j.log.Warn("part of a journal file is incomplete or damaged; after a crash, that is a write that was not acknowledged", "file", f.Name(), "bytes", skipped)
+		j.log.Warn("skipped an incomplete or damaged part of a journal file; after a crash, this is normally a write that was never acknowledged", "file", f.Name(), "bytes", skipped)
 	}
 	j.sizes[number] = size + skipped
 	return nil
@@ -252,7 +252,7 @@ func (j *Journal) Checkpoint() (truncate func()) {
 			}
 			// The directory is not synced: a file that returns after a power cut is only replayed again.
 			if err := os.Remove(j.path(number)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				j.log.Warn("a journal file cannot be deleted; the next snapshot tries again", "err", err)
+				j.log.Warn("cannot delete a journal file; retrying after the next snapshot", "err", err)
 				return
 			}
 			delete(j.sizes, number)

@@ -20,7 +20,7 @@ const (
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-	errNewerFile = errors.New("the file was written by a later version")
+	errNewerFile = errors.New("the file was written by a newer version")
 )
 
 func appendRecord(dst, entry []byte) []byte {
