@@ -118,13 +118,13 @@ func TestTopUpsAddToTheCapacity(t *testing.T) {
 		time.Sleep(time.Second)
 		for _, org := range []string{"ann", "bob"} {
 			b.want("POST /v1/take/credits/"+org+"?cost=100", `^200 "credits";q=510 .*"remaining":410,"capacity":10,"refill_rate":0,"topped_up":500,.*"backup":false}`)
-			b.want("POST /v1/take/credits/"+org+"?cost=511", `^400 .*capacity of \\"credits\\", 510`)
+			b.want("POST /v1/take/credits/"+org+"?cost=511", `^400 .*capacity of \\"credits\\" \(510\)`)
 			b.want("POST /v1/take/credits/"+org+"?cost=200", `"warning":\["credits"\]`)
 			b.ok("POST /v1/credit/credits/" + org + "?tokens=50")
 			a.ok("POST /v1/topup/credits/" + org + "?tokens=1000")
 			time.Sleep(time.Second)
 			a.wantUsage("org="+org, 250, 1500)
-			a.want("POST /v1/topup/credits/"+org+"?tokens=999999999000", `^400 .*add up to at most`)
+			a.want("POST /v1/topup/credits/"+org+"?tokens=999999999000", `^400 .*top-ups cannot exceed`)
 		}
 	})
 }
@@ -223,8 +223,8 @@ plans: {pro: {burst: {capacity: 20, refill_rate: 86400/d}}}`, func(_ *memnet.Net
 		a.ok(`PUT /-/plans/org=acme {"overrides":{"burst":{"refill_rate":"120/m"}}}`)
 		a.want("GET /v1/buckets/burst/acme|ann", `"used":20,"reserved":0,"capacity":20,"refill_rate":2,`)
 		for overrides, detail := range map[string]string{
-			`{"dayly":5}`: "did you mean daily", `{"daily":0}`: "from 1 to", `{"daily":{"refill_rate":1}}`: "has no refill_rate", `{"per-user":5}`: "does not count by org",
-			`{"daily":{}}`: "write a capacity", `{"daily":{"capacty":1}}`: "unknown field", `[5]`: "overrides: write", `{"daily":1,"daily":2}`: "twice",
+			`{"dayly":5}`: "did you mean daily", `{"daily":0}`: "from 1 to", `{"daily":{"refill_rate":1}}`: "has no refill_rate", `{"per-user":5}`: "is not keyed by org",
+			`{"daily":{}}`: "capacity must be from 1", `{"daily":{"capacty":1}}`: "unknown field", `[5]`: "overrides: expected", `{"daily":1,"daily":2}`: "twice",
 		} {
 			a.want(`PUT /-/plans/org=acme {"blocked":"x","overrides":`+overrides+`}`, "^400 .*"+detail)
 		}

@@ -127,7 +127,7 @@ func TestThrottleWithAQuantityOfZeroOnlyReads(t *testing.T) {
 	f.expect(f.commands("CL.THROTTLE ann 0 1 60", "CL.THROTTLE ann 0 1 60 0"), ` \*5 :0 :1 :0 :-1 :[1-6]?\d \+OK`)
 	f.mustCall("PUT", "/-/plans/key=ann?blocked=unpaid")
 	f.expect(f.commands("CL.THROTTLE ann 0 1 60 0", "CL.THROTTLE ann 0 1 60"), `^(\*5 :1 :1 :0 :-1 :-1 ){2}`)
-	f.expect(f.commands("TAKE throttle ann 0", "TAKE throttle ann -1", "TAKE throttle ann 1.5"), `^(-ERR cost must be one whole number from 1 to \d+ ){3}`)
+	f.expect(f.commands("TAKE throttle ann 0", "TAKE throttle ann -1", "TAKE throttle ann 1.5"), `^(-ERR cost must be an integer from 1 to \d+ ){3}`)
 }
 
 // Without a burst, the bucket refills several times within one tick of the refill clock.

@@ -88,7 +88,7 @@ func TestAnOverrideIsNotIgnoredWithoutAWord(t *testing.T) {
 		a.ask("ai", d)
 	}
 	n.scrape(t, "envoy_overrides_ignored_total 3")
-	if said := strings.Count(log.String(), "override"); said != 1 {
+	if said := strings.Count(log.String(), "ignoring the limit override"); said != 1 {
 		t.Errorf("the log speaks of it %d times: %s", said, log.String())
 	}
 }

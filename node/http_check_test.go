@@ -134,7 +134,7 @@ func TestARefusedCheckSaysWhatToDoAndTakesNothing(t *testing.T) {
 		{"/v1/check/user", []string{"X-User-ID", ""}, 400, "X-User-Id is missing"},
 		{"/v1/check/user", []string{"X-User-ID", "alice", "X-User-ID", "bob"}, 400, "send it once"},
 		{"/v1/check/api", nil, 400, "Authorization is missing"},
-		{"/v1/check/path", nil, 400, "have the proxy set it"},
+		{"/v1/check/path", nil, 400, "configure the proxy to set it"},
 		{"/v1/check/path", []string{"X-Original-URI", "/a", "X-Forwarded-Uri", "/b"}, 400, "differ"},
 		{"/v1/check/path", []string{"X-Original-URI", "/a", "X-Original-URI", "/b"}, 400, "send it once"},
 		{"/v1/check/route", alice, 400, "X-Original-Method is missing"},
@@ -144,9 +144,9 @@ func TestARefusedCheckSaysWhatToDoAndTakesNothing(t *testing.T) {
 		{"/v1/check/", alice, 400, "/v1/check/LIMIT"},
 		{"/v1/check/user/alice", alice, 400, "/v1/check/LIMIT"},
 		{"/v1/check", alice, 404, ""},
-		{"/v1/check/user?cost=0", alice, 400, "whole number"},
+		{"/v1/check/user?cost=0", alice, 400, "must be an integer"},
 		{"/v1/check/user?cost_header=", alice, 400, "name of a request header"},
-		{"/v1/check/user?cost_header=X-Cost", append(alice, "X-Cost", "-1"), 400, "X-Cost must be one whole number"},
+		{"/v1/check/user?cost_header=X-Cost", append(alice, "X-Cost", "-1"), 400, "X-Cost must be an integer"},
 		{"/v1/check/user?cost_header=X-Cost", append(alice, "X-Cost", "1", "X-Cost", "1"), 400, "send it once"},
 	} {
 		w := s.ask(c.path, c.headers...)

@@ -77,17 +77,17 @@ func TestBulkRoutesRejectBadRequests(t *testing.T) {
 		status     int
 		says       string
 	}{
-		{"GET /-/usage", "", 400, "name a limit"},
-		{"GET /-/usage?limit=weekly", "", 404, "no limit is named"},
+		{"GET /-/usage", "", 400, "the limit parameter is required"},
+		{"GET /-/usage?limit=weekly", "", 404, "unknown limit"},
 		{"GET /-/usage?limit=api", "", 400, "is a group"},
 		{"GET /-/usage?limit=daily&window=last", "", 400, "current or previous"},
 		{"GET /-/usage?limit=daily&windw=previous", "", 400, "windw"},
-		{"GET /-/usage?limit=hourly&window=previous", "", 400, "keeps no previous window"},
-		{"GET /-/usage?limit=daily&from=7", "", 409, "start the export again"},
-		{"POST /-/plans", "org,plan\na,pro\n\nb,por\n", 400, "line 4: no plan is named"},
+		{"GET /-/usage?limit=hourly&window=previous", "", 400, "does not keep its previous window"},
+		{"GET /-/usage?limit=daily&from=7", "", 409, "restart the export"},
+		{"POST /-/plans", "org,plan\na,pro\n\nb,por\n", 400, "line 4: unknown plan"},
 		{"POST /-/plans", "org,daily\na,5\nb,many\n", 400, "line 3: daily:"},
 		{"POST /-/plans", "org,daily.refill_rate\na,5/s\n", 400, "line 2: "},
-		{"POST /-/plans?dry_run=true", "org,plan\na,pro\n", 400, "has no parameters"},
+		{"POST /-/plans?dry_run=true", "org,plan\na,pro\n", 400, "does not accept parameters"},
 		{"GET /-/plans", "", 200, `"customers":[]`},
 	} {
 		method, path, _ := strings.Cut(c.call, " ")

@@ -26,21 +26,21 @@ plans:
 		status     int
 		says       string // a pattern
 	}{
-		{"PUT /-/plans/org=acme", `{"plan":"sclae"}`, 400, `no plan is named .*did you mean scale\?`},
-		{"PUT /-/plans/og=acme", `{"plan":"scale"}`, 400, `no limit counts by og: write one of model, org, user`},
-		{"PUT /-/plans/acme", `{"plan":"scale"}`, 400, `write a key and its value, as in org=acme. The keys are model, org, user`},
-		{"PUT /-/plans/org=acme", ``, 400, `an empty text, or null for an override, takes it back`},
+		{"PUT /-/plans/org=acme", `{"plan":"sclae"}`, 400, `unknown plan .*did you mean scale\?`},
+		{"PUT /-/plans/og=acme", `{"plan":"scale"}`, 400, `no limit is keyed by og \(available keys: model, org, user\)`},
+		{"PUT /-/plans/acme", `{"plan":"scale"}`, 400, `expected KEY=VALUE, as in org=acme \(available keys: model, org, user\)`},
+		{"PUT /-/plans/org=acme", ``, 400, `an empty string removes a plan or block, and null removes an override`},
 		{"PUT /-/plans/org=acme", `{"plan":"scale"}`, 200, `^{"customer":"org=acme","plan":"scale","changed":"20`},
 		{"POST /v1/take/requests?org=acme&user=ann", ``, 200, `"remaining":599,"capacity":600`},
 		{"PUT /-/plans/model=m1", `plan=scale`, 200, `"plan":"scale"`},
 		{"POST /v1/reserve/chat?org=acme&user=ann&model=m1&tokens=4000&usd_micros=9000", ``, 200, `"limit":"gpu","key":"m1","cost":1,"remaining":4,"capacity":5`},
 		{"POST /v1/topup/money?org=acme&usd_micros=500", ``, 200, `^{"limit":"money","key":"acme","tokens":500,"topped_up":500,"remaining":4991500,"capacity":5000000,"window":"year",`},
 		{"POST /v1/topup/requests?org=acme&user=ann", ``, 400, `requests has no window`},
-		{"POST /v1/topup/chat?org=acme", ``, 400, `is a group, and this takes one limit`},
+		{"POST /v1/topup/chat?org=acme", ``, 400, `is a group, but this operation requires a single limit`},
 		{"GET /v1/usage?org=acme&user=ann", ``, 200, `^{"customers":\[{"customer":"org=acme","plan":"scale",[^}]*},{"customer":"user=ann","plan":""}\],"limits":\[` +
 			`{"limit":"money","key":"acme","counts":"usd_micros","used":9000,"reserved":9000,"remaining":4991500,"capacity":5000000,"topped_up":500,"refill_rate":0,"window":"year","resets_at":"[^"]*","starts_at":"[^"]*"},` +
 			`{"limit":"requests","key":"acme\|ann","plan":"scale","used":2,"reserved":0,"remaining":598,"capacity":600,"refill_rate":[^}]*},{"limit":"tokens",`},
-		{"GET /v1/usage?og=acme", ``, 400, `no limit counts by og`},
+		{"GET /v1/usage?og=acme", ``, 400, `no limit is keyed by og`},
 		{"GET /v1/usage", ``, 400, `/v1/usage\?org=acme`},
 		{"PUT /-/plans/org=acme", `{"blocked":"card \"declined\""}`, 200, `"plan":"scale","blocked":"card \\"declined\\""`},
 		{"POST /v1/take/tokens?org=acme&tokens=5", ``, 403, `org=acme is blocked: card \\"declined\\"`},

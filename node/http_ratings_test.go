@@ -65,19 +65,19 @@ func TestRefusedRatingsSayWhatToDo(t *testing.T) {
 	n, long := take100(t), strings.Repeat("x", 256)
 	const post = "POST /v1/ratings/latte"
 	n.refuses(t,
-		refusal{post, `{"vote":2,"rater":"a"}`, 400, "write 1, -1, or 0 to withdraw one"},
-		refusal{post, `{"vote":1.5}`, 400, "bad JSON"},
+		refusal{post, `{"vote":2,"rater":"a"}`, 400, "expected 1, -1, or 0 to withdraw a vote"},
+		refusal{post, `{"vote":1.5}`, 400, "invalid JSON"},
 		refusal{post, `{"rater":"a"}`, 400, "the vote is missing"},
 		refusal{post, `{"vote":1,"voter":"a"}`, 400, `unknown field "voter"`},
-		refusal{post, `{"vote":1}{}`, 400, "something follows"},
-		refusal{post, "{\"vote\":1,\"rater\":\"\xff\"}", 400, "not UTF-8"},
+		refusal{post, `{"vote":1}{}`, 400, "unexpected data after"},
+		refusal{post, "{\"vote\":1,\"rater\":\"\xff\"}", 400, "not valid UTF-8"},
 		refusal{post, `{"vote":0}`, 400, "Idempotency-Key"},
-		refusal{post, `{"vote":1,"rater":"` + long + `"}`, 400, "the rater has 256 bytes"},
-		refusal{post, strings.Repeat(" ", 1<<20+1), 413, "over 1 MiB"},
-		refusal{"POST /v1/ratings/", `{"vote":1}`, 400, "the subject has 0 bytes"},
-		refusal{"POST /v1/ratings/" + long, `{"vote":1}`, 400, "the subject has 256 bytes"},
-		refusal{"GET /v1/ratings/" + long, "", 400, "the subject has 256 bytes"},
-		refusal{"GET /v1/ratings/a/b", "", 400, "write it as %2F"},
+		refusal{post, `{"vote":1,"rater":"` + long + `"}`, 400, "invalid rater (256 bytes)"},
+		refusal{post, strings.Repeat(" ", 1<<20+1), 413, "larger than 1 MiB"},
+		refusal{"POST /v1/ratings/", `{"vote":1}`, 400, "invalid subject (0 bytes)"},
+		refusal{"POST /v1/ratings/" + long, `{"vote":1}`, 400, "invalid subject (256 bytes)"},
+		refusal{"GET /v1/ratings/" + long, "", 400, "invalid subject (256 bytes)"},
+		refusal{"GET /v1/ratings/a/b", "", 400, "encode it as %2F"},
 		refusal{"GET /v1/ratings/%ff", "", 400, "percent-encoded UTF-8"},
 		refusal{"GET /v1/ratings?top=0", "", 400, "from 1 to 1000"},
 		refusal{"GET /v1/ratings?top=1001", "", 400, "from 1 to 1000"},
@@ -90,5 +90,5 @@ func TestRefusedRatingsSayWhatToDo(t *testing.T) {
 	}
 	c := testConfig(t)
 	c.RatingsLimit = "raters"
-	startNode(t, c).refuses(t, refusal{post, `{"vote":1,"rater":"alice"}`, 404, "under ratings.limit"})
+	startNode(t, c).refuses(t, refusal{post, `{"vote":1,"rater":"alice"}`, 404, "ratings.limit refers to"})
 }

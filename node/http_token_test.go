@@ -89,7 +89,7 @@ func TestRefusalsAreLoggedOnceAMinute(t *testing.T) {
 	if strings.Contains(log.String(), "grpc") {
 		t.Errorf("gRPC is off, and it says %s", log.String())
 	}
-	for _, want := range []string{`takes_and_checks="whoever reaches the port"`, `other_api_calls="the token in TEST_API_TOKEN"`, `operator.token or in this node's TEST_ADMIN_TOKEN"`} {
+	for _, want := range []string{`takes_and_checks="no authentication"`, `other_api_calls="the token in TEST_API_TOKEN"`, `operator.token or in the node's environment variable TEST_ADMIN_TOKEN"`} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("no %s in %s", want, log.String())
 		}

@@ -59,7 +59,7 @@ func TestAnUntrustedProxyIsNamed(t *testing.T) {
 			t.Errorf("%d: %d", i, w.Code)
 		}
 	}
-	if n := strings.Count(log.String(), "trusted_proxies"); n != 1 {
+	if n := strings.Count(log.String(), "not in trusted_proxies"); n != 1 {
 		t.Errorf("%d lines:\n%s", n, log)
 	}
 	w := httptest.NewRecorder()

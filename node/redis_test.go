@@ -61,27 +61,27 @@ func TestCommandsOfTheRedisPort(t *testing.T) {
 		{"CL.THROTTLE user123 15 30 60 1", "*5 :0 :16 :15 :-1 :2 "},
 		{"CL.THROTTLE u 0 1 2 1\r\nCL.THROTTLE u 0 1 2 1", "*5 :0 :1 :0 :-1 :2 *5 :1 :1 :0 :2 :2 "},
 		{"CL.THROTTLE u 0 1", "-ERR Usage: CL.THROTTLE <key> <max_burst> <count per period> <period> [<quantity>] "},
-		{"CL.THROTTLE u 1000000 1 1", "-ERR throttle: a capacity of 1000001; write 1 to 100000, the most that its config allows "},
+		{"CL.THROTTLE u 1000000 1 1", "-ERR throttle: capacity 1000001 is out of range; the limit's config allows 1 to 100000 "},
 		{"CL.THROTTLE u 1 1 0", "-ERR 1 tokens in 0s: write a rate of up to 1000000 tokens a second "},
-		{"CL.THROTTLE u -1 1 1", `-ERR "-1" must be a whole number that is not negative `},
+		{"CL.THROTTLE u -1 1 1", `-ERR "-1" must be a non-negative integer `},
 		{"TAKE per-user alice\r\ntake per-user alice 99", "*5 :0 :100 :99 :-1 :1 *5 :0 :100 :0 :-1 :10 "},
 		{"TAKE per-user a=b 5", "*5 :0 :100 :95 :-1 :1 "},
-		{"TAKE per-usr alice", `-ERR unknown limit "per-usr": GET /v1/limits lists those in force `},
-		{"TAKE per-user", "-ERR write TAKE LIMIT KEY [COST], or TAKE GROUP org=acme user=ann tokens=900 "},
+		{"TAKE per-usr alice", `-ERR unknown limit "per-usr"; GET /v1/limits lists the active limits `},
+		{"TAKE per-user", "-ERR usage: TAKE LIMIT KEY [COST], or TAKE GROUP org=acme user=ann tokens=900 "},
 		{"TAKE burst org=acme user=ann tokens=900", "*5 :0 :60 :59 :-1 :86400 "},
-		{"TAKE burst org=acme", "-ERR burst needs org, user; the key user is missing: write TAKE burst org=… user=… "},
+		{"TAKE burst org=acme", "-ERR burst is keyed by org, user, and the key user is missing; write TAKE burst org=… user=… "},
 		{"TAKE throttle tenant-7 capacity=100 refill_rate=10", "*5 :0 :100 :99 :-1 :1 "},
 		{"CHARGE tokens org=acme tokens=900", "*5 :0 :1000000 :998200 :-1 "},
 		{"SETTLE x used=1", "-ERR "},
-		{"SELECT 0\r\nSELECT 1", "+OK -ERR there is one database, 0 "},
+		{"SELECT 0\r\nSELECT 1", "+OK -ERR only database 0 is supported "},
 		{"PING\r\nPING hi\r\nCLIENT ID", "+PONG $2 hi :"},
-		{"SET a b", "-ERR unknown command 'SET': this node knows TAKE, CL.THROTTLE, DECIDE, RESERVE, SETTLE, RENEW and CHARGE "},
+		{"SET a b", "-ERR unknown command 'SET'; the rate limiting commands are TAKE, CL.THROTTLE, DECIDE, RESERVE, SETTLE, RENEW and CHARGE "},
 	} {
 		if got := said(t, address, c[0]+"\r\nQUIT\r\n"); !strings.HasPrefix(got, c[1]) || !strings.HasSuffix(got, "+OK ") {
 			t.Errorf("%s: %s\nwant %s", c[0], got, c[1])
 		}
 	}
-	if got := said(t, address, "POST / HTTP/1.1\r\nHost: x\r\n\r\nTAKE per-user alice\r\n"); got != "-ERR this is the port for Redis clients, not for HTTP " {
+	if got := said(t, address, "POST / HTTP/1.1\r\nHost: x\r\n\r\nTAKE per-user alice\r\n"); got != "-ERR this port serves the Redis protocol, not HTTP " {
 		t.Errorf("a web page gets %q", got)
 	}
 }
@@ -128,11 +128,11 @@ func TestAClientOfRedis(t *testing.T) {
 // Takes are open, and the rest needs the API's token.
 func TestTheRedisPortAsksForTheToken(t *testing.T) {
 	t.Setenv("TEST_API_TOKEN", clientsToken)
-	for require, take := range map[bool]string{false: "*5 ", true: "-NOAUTH send AUTH TOKEN"} {
+	for require, take := range map[bool]string{false: "*5 ", true: "-NOAUTH authentication required: send AUTH TOKEN"} {
 		_, address := redisNode(t, func(c *config.Config) { c.APITokenEnv, c.APIRequireToken = "TEST_API_TOKEN", require })
 		for _, c := range [][2]string{
 			{"TAKE per-user alice", take},
-			{"CHARGE per-user alice", "-NOAUTH send AUTH TOKEN"},
+			{"CHARGE per-user alice", "-NOAUTH authentication required: send AUTH TOKEN"},
 			{"AUTH wrong", "-WRONGPASS"},
 			{"AUTH " + clientsToken + "\r\nCHARGE per-user alice", "+OK *5 "},
 			{"HELLO 3 AUTH default " + clientsToken + "\r\nTAKE per-user alice", "%7 "},

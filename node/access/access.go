@@ -48,17 +48,17 @@ func (g *Gate) admit(who Who, here bool, authorization string) *api.Refusal {
 	case who <= g.Free, g.operators.has(token), who < Operator && g.clients.has(token), who == Reads && g.readers.has(token):
 		return nil
 	case who == Operator && g.operators == nil:
-		return &api.Refusal{Status: http.StatusForbidden, Detail: "this is the operator's, and the node has no token for him. Give it a data directory that it can write to, or admin.token_env in its config"}
+		return &api.Refusal{Status: http.StatusForbidden, Detail: "this endpoint requires the operator token, but the node has none; give the node a writable data directory, or set admin.token_env in its config"}
 	case who == Operator:
-		return &api.Refusal{Status: http.StatusUnauthorized, Detail: "this is the operator's: send Authorization: Bearer TOKEN, with the token in " + g.operatorsIn}
+		return &api.Refusal{Status: http.StatusUnauthorized, Detail: "operator authentication required: send Authorization: Bearer TOKEN, using the token in " + g.operatorsIn}
 	case who == Reads && g.readers != nil:
-		return &api.Refusal{Status: http.StatusUnauthorized, Detail: "send Authorization: Bearer TOKEN, with the token that this node has in " + g.readersIn}
+		return &api.Refusal{Status: http.StatusUnauthorized, Detail: "authentication required: send Authorization: Bearer TOKEN, using the token in the node's environment variable " + g.readersIn}
 	case g.clients != nil:
-		return &api.Refusal{Status: http.StatusUnauthorized, Detail: "send Authorization: Bearer TOKEN, with the token that this node has in " + g.clientsIn}
+		return &api.Refusal{Status: http.StatusUnauthorized, Detail: "authentication required: send Authorization: Bearer TOKEN, using the token in the node's environment variable " + g.clientsIn}
 	case !here:
-		return &api.Refusal{Status: http.StatusForbidden, Detail: "this needs a token, as other machines reach this node, or the request is not for localhost. " +
-			"Write api: {token_env: OPENCLAW_API_TOKEN} into the node's config. Start it with a token in that variable, such as `openssl rand -hex 32` prints. " +
-			"Send Authorization: Bearer TOKEN"}
+		return &api.Refusal{Status: http.StatusForbidden, Detail: "authentication is required because the node listens on a non-loopback address or the request is not from a local client, but no API token is configured; " +
+			"add api: {token_env: OPENCLAW_API_TOKEN} to the node's config, restart the node with that variable set to a token (generate one with `openssl rand -hex 32`), " +
+			"and send Authorization: Bearer TOKEN"}
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func (g *Gate) Ask(who Who, here bool, authorization, peer string) *api.Refusal 
 		return nil
 	}
 	g.said.Do(func() {
-		g.log.Warn("a call was refused for want of a valid token; for a minute, more of them are only counted", "peer", peer, "status", no.Status, "detail", no.Detail)
+		g.log.Warn("rejected a request with a missing or invalid authentication token (logged at most once a minute)", "peer", peer, "status", no.Status, "detail", no.Detail)
 	})
 	return no
 }
@@ -79,17 +79,17 @@ func (g *Gate) Ask(who Who, here bool, authorization, peer string) *api.Refusal 
 func (g *Gate) Whom(who Who, here bool) string {
 	switch {
 	case who <= g.Free:
-		return "whoever reaches the port"
+		return "no authentication"
 	case who == Operator && g.operators == nil:
-		return "nobody, as there is neither a data directory nor admin.token_env"
+		return "disabled (no data directory or admin.token_env)"
 	case who == Operator:
 		return "the token in " + g.operatorsIn
 	case g.clients != nil:
 		return "the token in " + g.clientsIn
 	case here:
-		return "this machine"
+		return "local clients only"
 	}
-	return "the operator alone, as api.token_env is not set"
+	return "operator token only (api.token_env is not set)"
 }
 
 // Loopback tells whether HOST or HOST:PORT is this machine alone, and nothing that a name

@@ -113,7 +113,7 @@ func TestATokenIsTheSameHoweverItWasSaved(t *testing.T) {
 		}
 		var log bytes.Buffer
 		token, err := operatorToken(path, slog.New(slog.NewTextHandler(&log, nil)))
-		if err != nil || (token == operators) != kept || strings.Contains(log.String(), "a new one is in its place") == kept {
+		if err != nil || (token == operators) != kept || strings.Contains(log.String(), "has been replaced with a new token") == kept {
 			t.Errorf("%q: %q %v %s", saved, token, err, &log)
 		}
 	}

@@ -60,14 +60,14 @@ func New(c *config.Config, log *slog.Logger) (*Gate, error) {
 	var places []string
 	if path := c.DataFile("operator.token"); path != "" {
 		if token, err := operatorToken(path, log); err != nil {
-			log.Warn("operator.token cannot be written; only admin.token_env lets an operator in", "err", err)
+			log.Warn("cannot write operator.token; operators can authenticate only through admin.token_env", "err", err)
 		} else {
 			g.operators = append(g.operators, sha256.Sum256([]byte(token)))
 			places = append(places, path)
 		}
 	}
 	if c.AdminTokenEnv != "" {
-		places = append(places, "this node's "+c.AdminTokenEnv)
+		places = append(places, "the node's environment variable "+c.AdminTokenEnv)
 	}
 	g.operatorsIn = strings.Join(places, " or in ")
 	return g, nil
@@ -96,10 +96,10 @@ func (g *Gate) read(c *config.Config) (err error) {
 	}{
 		{g.clients, g.operators, c.APITokenEnv, c.AdminTokenEnv, "use the API", "operate the node"},
 		{g.readers, g.operators, c.APIReadTokenEnv, c.AdminTokenEnv, "read usage", "operate the node"},
-		{g.readers, g.clients, c.APIReadTokenEnv, c.APITokenEnv, "read usage", "change it"},
+		{g.readers, g.clients, c.APIReadTokenEnv, c.APITokenEnv, "read usage", "change usage"},
 	} {
 		if slices.ContainsFunc(pair.one, pair.other.has) {
-			return fmt.Errorf("%s and %s hold the same token, so whoever may %s could %s. Put another into one of them", pair.oneIn, pair.otherIn, pair.weak, pair.couldAsWell)
+			return fmt.Errorf("%s and %s contain the same token, so anyone allowed to %s could also %s; use different tokens", pair.oneIn, pair.otherIn, pair.weak, pair.couldAsWell)
 		}
 	}
 	return nil
@@ -113,13 +113,13 @@ func envTokens(setting, env string) (all tokenSet, err error) {
 	}
 	text, set := os.LookupEnv(env)
 	if !set { // perhaps it is the token itself: do not repeat it
-		return nil, fmt.Errorf("%s names no environment variable that is set. Write a variable's name there, such as OPENCLAW_API_TOKEN, and put the token into that", setting)
+		return nil, fmt.Errorf("%s refers to an environment variable that is not set; it must be the name of a variable that contains the token, such as OPENCLAW_API_TOKEN", setting)
 	}
 	for _, token := range strings.Split(text, ",") {
 		token = bare(token)
 		if !goodToken.MatchString(token) || len(all) == 2 {
-			return nil, fmt.Errorf("%s names %s, which holds no good token. Put one of 16 or more letters, digits and signs into it, such as `openssl rand -hex 32` prints. "+
-				"Two are separated by a comma", setting, env)
+			return nil, fmt.Errorf("%s: %s does not contain a valid token; expected at least 16 printable ASCII characters without spaces (generate one with `openssl rand -hex 32`), "+
+				"or two such tokens separated by a comma", setting, env)
 		}
 		all = append(all, sha256.Sum256([]byte(token)))
 	}
@@ -137,9 +137,9 @@ func operatorToken(path string, log *slog.Logger) (string, error) {
 		case err == nil && good && !open:
 			return token, nil
 		case good && open:
-			log.Warn("every user of this machine could read operator.token: a new token is in its place", "file", path)
+			log.Warn("operator.token was world-readable and has been replaced with a new token", "file", path)
 		case len(text) > 0:
-			log.Warn("operator.token held no good token, which is one line of 16 or more letters, digits and signs: a new one is in its place", "file", path)
+			log.Warn("operator.token was invalid and has been replaced with a new token; a token is one line of at least 16 printable ASCII characters without spaces or commas", "file", path)
 		}
 	}
 	os.Remove(path) // so that the new one has the mode that we give it

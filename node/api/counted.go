@@ -31,7 +31,7 @@ func Counted(place, value string) (string, error) {
 	case "ip":
 		a, ok := ParseAddr(value)
 		if !ok {
-			return "", Refuse("%.64q is no address: write it like 203.0.113.7 or 2001:db8::1", value)
+			return "", Refuse("invalid IP address %.64q; expected an address such as 203.0.113.7 or 2001:db8::1", value)
 		}
 		return string(AppendNet(nil, a, prefixOf(width))), nil
 	}

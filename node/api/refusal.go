@@ -40,7 +40,7 @@ func Blocked(customer, reason string) *Refusal {
 
 // ExceedsCapacity returns the error for a cost that a full bucket cannot pay.
 func ExceedsCapacity(limit string, cost, capacity int64) *Refusal {
-	r := Refuse("%d"+exceedsCapacity+"%q, %d: it could never succeed; ask for less at a time", cost, limit, capacity)
+	r := Refuse("%d"+exceedsCapacity+"%q (%d), so the request can never succeed; reduce its cost", cost, limit, capacity)
 	r.Reason = ReasonExceedsCapacity
 	return r
 }

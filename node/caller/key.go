@@ -98,9 +98,9 @@ func ParseSpec(text string) (k Spec) {
 func (k *Spec) Append(b []byte, r *http.Request, trusted Proxies) ([]byte, error) {
 	switch {
 	case k.unknown:
-		return b, &api.Refusal{Status: http.StatusNotImplemented, Detail: "the cluster's definition of this limit has a key that this node's version does not know; upgrade the node"}
+		return b, &api.Refusal{Status: http.StatusNotImplemented, Detail: "this limit uses a key source that this node's version does not support; upgrade the node"}
 	case len(k.parts) == 0:
-		return b, api.Refuse("this limit does not say what its key is; write key: {header: X-User-ID}, or {ip: true}, in its config, or ask /v1/take/LIMIT/KEY")
+		return b, api.Refuse("this limit has no key source; set key: {header: X-User-ID} or key: {ip: true} in its config, or pass the key in POST /v1/take/LIMIT/KEY")
 	}
 	var room [2 * crdt.MaxKey]byte
 	var ends [config.MaxKeyParts]int
@@ -137,7 +137,7 @@ func (p *keyPart) append(b []byte, r *http.Request, trusted Proxies) ([]byte, er
 	case keyIP:
 		peer, err := netip.ParseAddrPort(r.RemoteAddr)
 		if err != nil {
-			return b, api.Refuse("the peer has no IP address; ask over TCP")
+			return b, api.Refuse("this limit is keyed by IP address, but the connection has none; connect over TCP")
 		}
 		return api.AppendNet(b, Address(peer.Addr(), r.Header["X-Forwarded-For"], trusted), p.prefix), nil
 	case keyPath:
@@ -151,7 +151,7 @@ func (p *keyPart) append(b []byte, r *http.Request, trusted Proxies) ([]byte, er
 	}
 	value, err := Single(r, p.header)
 	if err == nil && value == "" {
-		err = api.Refuse("the header %s is missing: the limit counts by it; send it, and see that the proxy passes it on", p.header)
+		err = api.Refuse("the header %s is missing, and the limit is keyed by it; make sure that the client sends it and the proxy forwards it", p.header)
 	}
 	value = api.Credentials(p.header, value)
 	if p.hash {
@@ -169,7 +169,7 @@ func Single(r *http.Request, header string) (string, error) {
 	case 1:
 		return values[0], nil
 	default:
-		return "", api.Refuse("the header %s stands %d times; send it once", header, len(values))
+		return "", api.Refuse("the header %s appears %d times; send it once", header, len(values))
 	}
 }
 
@@ -185,9 +185,9 @@ func forwarded(r *http.Request, a, b string) (string, error) {
 	case err != nil:
 		return "", err
 	case one == "" && other == "":
-		return "", api.Refuse("%s is missing: the limit counts by it; have the proxy set it (or %s)", a, b)
+		return "", api.Refuse("the header %s is missing, and the limit is keyed by it; configure the proxy to set it or %s", a, b)
 	case one != "" && other != "" && one != other:
-		return "", api.Refuse("%s and %s differ; have the proxy set one, and clear the other", a, b)
+		return "", api.Refuse("the headers %s and %s differ; configure the proxy to set one and remove the other", a, b)
 	}
 	return cmp.Or(one, other), nil
 }

@@ -87,13 +87,13 @@ func New(cfg Config) (*Client, error) {
 	at, err := url.Parse(cfg.Addr)
 	switch {
 	case err != nil || at.Host == "" || at.Scheme != "http" && at.Scheme != "https":
-		return nil, fmt.Errorf("client: Addr %q: write http://HOST:PORT, the address of a node's API", cfg.Addr)
+		return nil, fmt.Errorf("client: invalid Addr %q: expected the URL of a node's HTTP API, such as http://HOST:PORT", cfg.Addr)
 	case cfg.OnFailure != FailOpen && cfg.OnFailure != FailClosed:
 		return nil, errors.New("client: OnFailure is not set: choose FailOpen or FailClosed")
 	case cfg.TLS != nil && (cfg.Transport != nil || at.Scheme != "https"):
-		return nil, errors.New("client: TLS needs an https Addr, and no Transport: that has its own TLS settings")
+		return nil, errors.New("client: TLS requires an https Addr and cannot be combined with Transport, which has its own TLS settings")
 	case cfg.Cost < 0 || cfg.Timeout < 0 || cfg.MaxConns < 0:
-		return nil, errors.New("client: Cost, Timeout and MaxConns are positive, or 0 for the default")
+		return nil, errors.New("client: Cost, Timeout and MaxConns must be positive, or 0 for the default")
 	}
 	cfg.Cost, cfg.Timeout, cfg.MaxConns = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Timeout, defaultTimeout), cmp.Or(cfg.MaxConns, 128)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
@@ -102,7 +102,7 @@ func New(cfg Config) (*Client, error) {
 		cfg.Token = strings.TrimSpace(cfg.Token)
 	}
 	if cfg.Key != nil && cfg.Keys != nil {
-		return nil, errors.New("client: there are Key and Keys: leave one out")
+		return nil, errors.New("client: Key and Keys are mutually exclusive")
 	}
 	if cfg.Transport == nil {
 		cfg.Transport = &http.Transport{ // no proxy of the environment: it is for the world, not for a neighbour
@@ -197,14 +197,14 @@ func decided(resp *http.Response, r *Result) bool {
 func ask[T any](ctx context.Context, c *Client, path string, valid func(resp *http.Response, out *T) bool) (*T, error) {
 	out := new(T)
 	_, err := c.breaker.Execute(func() (struct{}, error) {
-		within, cancel := context.WithTimeoutCause(ctx, c.cfg.Timeout, fmt.Errorf("no answer within %v", c.cfg.Timeout))
+		within, cancel := context.WithTimeoutCause(ctx, c.cfg.Timeout, fmt.Errorf("no response within %v", c.cfg.Timeout))
 		defer cancel()
 		resp, body, err := c.post(within, path)
 		if err == nil {
 			err = refusal(resp, body)
 		}
 		if err == nil && (json.Unmarshal(body, out) != nil || !valid(resp, out)) {
-			err = fmt.Errorf("client: %s answered %s: not the answer of a node that works; is Addr that of its API?", c.base, resp.Status)
+			err = fmt.Errorf("client: unexpected response from %s: %s; check that the node is healthy and that Addr is its HTTP API", c.base, resp.Status)
 		}
 		if err != nil && ctx.Err() != nil && !errors.As(err, new(*CallError)) {
 			err = fmt.Errorf("%w: %w", errAbandoned, ctx.Err())

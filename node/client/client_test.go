@@ -141,7 +141,7 @@ func TestADeadNodeCostsNoTimeoutEach(t *testing.T) {
 			if *served != 1000*btoi(choice == client.FailOpen) {
 				t.Errorf("%d served", *served)
 			}
-			if lines := strings.Count(log.String(), "\n"); lines != 1 || !strings.Contains(log.String(), "no answer within 100ms") {
+			if lines := strings.Count(log.String(), "\n"); lines != 1 || !strings.Contains(log.String(), "no response within 100ms") {
 				t.Errorf("%d lines: %s", lines, log.String())
 			}
 			alive = true
@@ -341,11 +341,11 @@ func TestANodeAsksWhoWeAre(t *testing.T) {
 
 func TestNewSaysWhatIsMissing(t *testing.T) {
 	for want, cfg := range map[string]client.Config{
-		"write http://HOST:PORT":                    {Addr: "127.0.0.1:8080", OnFailure: client.FailOpen},
-		"choose FailOpen or":                        {Addr: "http://127.0.0.1:8080"},
-		"TLS needs an https Addr":                   {Addr: "http://127.0.0.1:8080", OnFailure: client.FailOpen, TLS: &tls.Config{}},
-		"TLS needs an https Addr, and no Transport": {Addr: "https://127.0.0.1:8080", OnFailure: client.FailOpen, TLS: &tls.Config{}, Transport: http.DefaultTransport},
-		"Timeout and MaxConns are ":                 {Addr: "http://127.0.0.1:8080", OnFailure: client.FailOpen, Timeout: -1},
+		"such as http://HOST:PORT":   {Addr: "127.0.0.1:8080", OnFailure: client.FailOpen},
+		"choose FailOpen or":         {Addr: "http://127.0.0.1:8080"},
+		"TLS requires an https Addr": {Addr: "http://127.0.0.1:8080", OnFailure: client.FailOpen, TLS: &tls.Config{}},
+		"TLS requires an https Addr and cannot be combined with Transport": {Addr: "https://127.0.0.1:8080", OnFailure: client.FailOpen, TLS: &tls.Config{}, Transport: http.DefaultTransport},
+		"Timeout and MaxConns must be ":                                    {Addr: "http://127.0.0.1:8080", OnFailure: client.FailOpen, Timeout: -1},
 	} {
 		if _, err := client.New(cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)

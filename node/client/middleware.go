@@ -17,7 +17,7 @@ import (
 // Without a Limit there is nothing to ask for: Middleware panics, when the server is put together.
 func (c *Client) Middleware(next http.Handler) http.Handler {
 	if c.cfg.Limit == "" {
-		panic("client: Middleware needs Config.Limit")
+		panic("client: Middleware requires Config.Limit")
 	}
 	return c.guard.Handler(next, c.takeFor)
 }

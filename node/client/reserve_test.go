@@ -20,15 +20,15 @@ func TestReservationsOfOneCallEach(t *testing.T) {
 		body   string
 		want   string // of Reserve, then of Settle
 	}{
-		{200, `{"id":"` + id + `","expires_at":"2026-11-22T10:00:00Z",` + yes[1:], "true " + id + " 2026-11-22 | not the answer of a node"},
-		{429, strings.Replace(yes, "true", "false", 1), "false  0001-01-01 | not the answer of a node"},
-		{200, yes, "not the answer of a node | not the answer of a node"},
-		{200, `{"id":"` + id + `","limit":"uploads","key":"a","reserved":2,"used":1,"applied":true,"again":true}`, "not the answer of a node | uploads 2 1 true true"},
-		{202, `{"id":"` + id + `","used":1,"known":false}`, "answered Accepted |  0 1 false false"},
-		{200, `{"id":"another","used":1}`, "not the answer of a node | not the answer of a node"},
+		{200, `{"id":"` + id + `","expires_at":"2026-11-22T10:00:00Z",` + yes[1:], "true " + id + " 2026-11-22 | unexpected response from"},
+		{429, strings.Replace(yes, "true", "false", 1), "false  0001-01-01 | unexpected response from"},
+		{200, yes, "unexpected response from | unexpected response from"},
+		{200, `{"id":"` + id + `","limit":"uploads","key":"a","reserved":2,"used":1,"applied":true,"again":true}`, "unexpected response from | uploads 2 1 true true"},
+		{202, `{"id":"` + id + `","used":1,"known":false}`, "unexpected response from http://node: Accepted |  0 1 false false"},
+		{200, `{"id":"another","used":1}`, "unexpected response from | unexpected response from"},
 		{503, `{"detail":"as many as it may"}`, "503: as many as it may | 503: as many as it may"},
 		{410, `{"detail":"it ended"}`, "410: it ended | 410: it ended"},
-		{500, `{"detail":"a fault"}`, "answered Internal Server Error | not the answer of a node"},
+		{500, `{"detail":"a fault"}`, "unexpected response from http://node: Internal Server Error | unexpected response from"},
 	} {
 		c, err := client.New(client.Config{Addr: "http://node", OnFailure: client.FailOpen, Transport: fakeNode(func(r *http.Request) (*http.Response, error) {
 			path = r.URL.RequestURI()

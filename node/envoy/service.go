@@ -95,11 +95,11 @@ func (e *Service) Replace(domains map[string][]config.EnvoyRule) {
 func (e *Service) ShouldRateLimit(ctx context.Context, q *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
 	switch n := len(q.GetDescriptors()); {
 	case q.GetDomain() == "":
-		return nil, status.Error(codes.InvalidArgument, "the domain is empty; write that of the config's section envoy")
+		return nil, status.Error(codes.InvalidArgument, "the domain is empty; set it to envoy.domain from the node's config")
 	case n == 0:
-		return nil, status.Error(codes.InvalidArgument, "no descriptors; send at least one")
+		return nil, status.Error(codes.InvalidArgument, "the request has no descriptors; send at least one")
 	case n > maxDescriptors:
-		return nil, status.Errorf(codes.InvalidArgument, "%d descriptors; send at most %d at once", n, maxDescriptors)
+		return nil, status.Errorf(codes.InvalidArgument, "the request has %d descriptors; the maximum is %d", n, maxDescriptors)
 	}
 	who := access.Open
 	if slices.ContainsFunc(q.Descriptors, func(d *commonv3.RateLimitDescriptor) bool { return d.GetIsNegativeHits() }) {
@@ -188,7 +188,7 @@ func statusOf(err error) error {
 func (e *Service) noteOverride(r *rule) {
 	e.overridden.Inc()
 	if !r.overridden.Swap(true) {
-		e.Logger.Warn("envoy: a descriptor has a limit of its own (override), which has no effect; the limit of the rule decides. Write sized_by: caller into that limit, with a capacity and a refill rate that allow it, or remove it from Envoy's route", "limit", r.Limit, "descriptor", r.shape())
+		e.Logger.Warn("envoy: ignoring the limit override in a descriptor; to apply it, set sized_by: caller on the limit, with a capacity and refill_rate at least as large as the override; otherwise remove the override from the Envoy route", "limit", r.Limit, "descriptor", r.shape())
 	}
 }
 

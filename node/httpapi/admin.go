@@ -22,7 +22,7 @@ func (s *API) reloadFile(w http.ResponseWriter, r *http.Request, _ string) (int,
 	case errors.As(err, new(*api.Refusal)): // there is no file, or its version is too old
 		return 0, err
 	case err != nil: // the file is at fault, not the request
-		return 0, &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the limits have not changed; correct the file: " + err.Error()}
+		return 0, &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the config file is invalid, so the limits were not changed: " + err.Error()}
 	}
 	return reply(w, done)
 }
@@ -31,13 +31,13 @@ func (s *API) reloadFile(w http.ResponseWriter, r *http.Request, _ string) (int,
 func (s *API) refill(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	paused, given, err := readBool(r, "paused")
 	if err == nil && !given {
-		err = api.Refuse("write ?paused=true or ?paused=false")
+		err = api.Refuse("the paused parameter is required; use ?paused=true or ?paused=false")
 	}
 	if err != nil {
 		return 0, err
 	}
 	s.PauseRefill(paused)
-	s.Logger.Warn("operator: refill", "paused", paused, "peer", r.RemoteAddr)
+	s.Logger.Warn("operator: refill pause set", "paused", paused, "peer", r.RemoteAddr)
 	return reply(w, map[string]bool{"refill_paused": paused})
 }
 
@@ -45,7 +45,7 @@ func (s *API) refill(w http.ResponseWriter, r *http.Request, _ string) (int, err
 func (s *API) forget(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	node, err := pathText(r, rest)
 	if err != nil || !config.IsLabel(node) {
-		return 0, api.Refuse("the path ends in a node's name; GET /v1/cluster lists them")
+		return 0, api.Refuse("missing or invalid node name; use /-/forget/NODE with a name from GET /v1/cluster")
 	}
 	force, _, err := readBool(r, "force")
 	if err == nil {
@@ -54,7 +54,7 @@ func (s *API) forget(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	if err != nil {
 		return 0, err
 	}
-	s.Logger.Warn("operator: forget", "member", node, "force", force, "peer", r.RemoteAddr)
+	s.Logger.Warn("operator: node removed from the member list", "member", node, "force", force, "peer", r.RemoteAddr)
 	return reply(w, map[string]string{"forgotten": node})
 }
 
@@ -69,7 +69,7 @@ func (s *API) failover(w http.ResponseWriter, r *http.Request, _ string) (int, e
 		return 0, err
 	}
 	s.Limiter.SetFailover(on)
-	s.Logger.Warn("operator: failover", "on", on, "peer", r.RemoteAddr)
+	s.Logger.Warn("operator: failover set", "on", on, "peer", r.RemoteAddr)
 	return reply(w, map[string]bool{"failover": on})
 }
 
@@ -85,7 +85,7 @@ func readWebhook(w http.ResponseWriter, r *http.Request) (firing bool, err error
 		} `json:"alerts"`
 	}
 	if err := json.Unmarshal(body, &hook); err != nil || hook.Version != "4" || len(hook.Alerts) == 0 {
-		return false, api.Refuse("write ?on=true or ?on=false, or send an Alertmanager webhook of version 4 with its alerts")
+		return false, api.Refuse("expected ?on=true, ?on=false, or an Alertmanager webhook body (version 4) with at least one alert")
 	}
 	for _, a := range hook.Alerts {
 		switch a.Status {
@@ -93,7 +93,7 @@ func readWebhook(w http.ResponseWriter, r *http.Request) (firing bool, err error
 			firing = true
 		case "resolved":
 		default:
-			return false, api.Refuse("an alert has the status %q; send firing or resolved", a.Status)
+			return false, api.Refuse("invalid alert status %q; expected firing or resolved", a.Status)
 		}
 	}
 	return firing, nil

@@ -20,7 +20,7 @@ func (s *API) backup(t *transfer) (int, error) {
 		s.Logger.Error("operator: backup failed", "err", err, "peer", t.r.RemoteAddr)
 		return http.StatusInternalServerError, nil
 	}
-	s.Logger.Info("operator: backup", "peer", t.r.RemoteAddr)
+	s.Logger.Info("operator: backup downloaded", "peer", t.r.RemoteAddr)
 	return http.StatusOK, nil
 }
 
@@ -34,6 +34,6 @@ func (s *API) restore(t *transfer) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	s.Logger.Warn("operator: restore", "from_cluster", done.Cluster, "made", done.Time, "buckets", done.Buckets, "dropped", done.Dropped, "peer", t.r.RemoteAddr)
+	s.Logger.Warn("operator: backup restored", "from_cluster", done.Cluster, "made", done.Time, "buckets", done.Buckets, "dropped", done.Dropped, "peer", t.r.RemoteAddr)
 	return reply(t.w, done)
 }

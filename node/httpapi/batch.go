@@ -25,7 +25,7 @@ type batch struct {
 // batchTake has limit, key or keys, and the parameters of a take, such as cost.
 type batchTake map[string]json.RawMessage
 
-const batchHelp = `write {"takes":[{"limit":"per-user","key":"alice","cost":1}],"atomic":false}`
+const batchHelp = `expected {"takes":[{"limit":"per-user","key":"alice","cost":1}],"atomic":false}`
 
 // takeBatch is POST /v1/take. It answers 200 if every take was allowed, and otherwise 429, with the
 // body of each take in order: {"allowed":false,"takes":[…]}.
@@ -43,7 +43,7 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 			return 0, fmt.Errorf("takes[%d]: %w", i, err)
 		}
 		if limits += len(results[i].Asks()); limits > maxTakes {
-			return 0, api.Refuse("takes from more than %d limits, those of groups counted; send fewer at once", maxTakes)
+			return 0, api.Refuse("the batch uses more than %d limits, counting each limit of a group; split it into smaller batches", maxTakes)
 		}
 	}
 	if in.Atomic {
@@ -123,12 +123,12 @@ func (s *API) parseInBatch(req *decision.Request, t batchTake) error {
 			}
 		}
 		if err != nil {
-			return unreadable(err, "bad JSON (%v); "+batchHelp)
+			return unreadable(err, "invalid JSON (%v); "+batchHelp)
 		}
 	}
 	switch {
 	case keys != nil && req.Key != "":
-		return api.Refuse("there are key and keys; leave one out")
+		return api.Refuse("key and keys are mutually exclusive; send only one of them")
 	case keys == nil && req.Key == "":
 		return api.Refuse("the key is missing; %s", batchHelp)
 	}
@@ -152,13 +152,13 @@ func readBatch(w http.ResponseWriter, r *http.Request) (in batch, err error) {
 		return in, err
 	}
 	if commas(body) > 8*maxTakes { // to decode 340,000 takes of a megabyte takes 200 ms
-		return in, api.Refuse("too many takes; send 1 to %d at once", maxTakes)
+		return in, api.Refuse("too many takes; a batch must have 1 to %d", maxTakes)
 	}
 	if err := readJSON(body, &in, batchHelp); err != nil {
 		return in, err
 	}
 	if n := len(in.Takes); n < 1 || n > maxTakes {
-		return in, api.Refuse("%d takes; send 1 to %d at once", n, maxTakes)
+		return in, api.Refuse("the batch has %d takes; it must have 1 to %d", n, maxTakes)
 	}
 	return in, nil
 }

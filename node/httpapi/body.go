@@ -51,10 +51,10 @@ func (s *API) refuse(w http.ResponseWriter, err error) int {
 		p.Status = http.StatusNotFound
 	case errors.As(err, &large):
 		p.Status = http.StatusRequestEntityTooLarge
-		p.Detail = "the body is over 1 MiB; send less at once"
+		p.Detail = "the request body is larger than 1 MiB; split it into smaller requests"
 	default:
 		s.Logger.Error("http: request failed", "err", err)
-		p.Detail = "a fault of this node, not of the request; its log says more"
+		p.Detail = "internal error; see the node's log for details"
 	}
 	if len(p.Detail) > maxDetail {
 		p.Detail = strings.ToValidUTF8(p.Detail[:maxDetail], "") + "…"
@@ -66,15 +66,15 @@ func (s *API) refuse(w http.ResponseWriter, err error) int {
 // readJSON reads a body that is one JSON object, and has no field that v lacks. help is an example of one.
 func readJSON(body []byte, v any, help string) error {
 	if !utf8.Valid(body) {
-		return api.Refuse("the body is not UTF-8; JSON has to be")
+		return api.Refuse("the JSON body is not valid UTF-8")
 	}
 	dec := json.NewDecoder(bytes.NewReader(body))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(v); err != nil {
-		return unreadable(err, "bad JSON (%v); "+help)
+		return unreadable(err, "invalid JSON (%v); "+help)
 	}
 	if _, err := dec.Token(); err != io.EOF {
-		return api.Refuse("something follows the JSON object; %s", help)
+		return api.Refuse("unexpected data after the JSON object; %s", help)
 	}
 	return nil
 }
@@ -116,5 +116,5 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		rest, err = io.ReadAll(in)
 		body = append(body, rest...)
 	}
-	return body, unreadable(err, "the body ended early: %v")
+	return body, unreadable(err, "incomplete request body: %v")
 }

@@ -28,7 +28,7 @@ type transfer struct {
 func (s *API) bulk(serve func(*transfer) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 		if r.URL.RawQuery != "" { // somebody who writes ?dry_run=true must not get the real thing
-			return 0, api.Refuse("%s has no parameters", r.URL.Path)
+			return 0, api.Refuse("%s does not accept parameters", r.URL.Path)
 		}
 		if err := s.requireCaughtUp(); err != nil {
 			return 0, err
@@ -69,7 +69,7 @@ func (t *transfer) Write(p []byte) (int, error) {
 
 // readAll reads a body of up to most bytes.
 func (t *transfer) readAll(most int64) ([]byte, error) {
-	tooLarge := &api.Refusal{Status: http.StatusRequestEntityTooLarge, Detail: fmt.Sprintf("the file is larger than %d MiB. Nothing was changed", most>>20)}
+	tooLarge := &api.Refusal{Status: http.StatusRequestEntityTooLarge, Detail: fmt.Sprintf("the file is larger than %d MiB; nothing was changed", most>>20)}
 	if t.r.ContentLength > most {
 		return nil, tooLarge
 	}
@@ -78,7 +78,7 @@ func (t *transfer) readAll(most int64) ([]byte, error) {
 	case errors.As(err, new(*http.MaxBytesError)):
 		return nil, tooLarge
 	case err != nil:
-		return nil, api.Refuse("the upload ended after %d bytes: %v. Nothing was changed", len(body), err)
+		return nil, api.Refuse("the upload was interrupted after %d bytes (%v); nothing was changed", len(body), err)
 	}
 	_ = t.conn.SetReadDeadline(t.until)
 	return body, nil

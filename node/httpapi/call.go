@@ -102,11 +102,11 @@ func bucketPath(r *http.Request, rest string) (limit, key string, err error) {
 	limit, key, found := strings.Cut(rest, "/")
 	switch {
 	case limit == "":
-		return "", "", api.Refuse("the limit is missing; the path ends in LIMIT/KEY")
+		return "", "", api.Refuse("the limit name is missing; the path must end in LIMIT/KEY")
 	case found && key == "":
-		return "", "", api.Refuse("the key is missing; the path ends in LIMIT/KEY, and a key has 1 to 255 bytes")
+		return "", "", api.Refuse("the key is missing; the path must end in LIMIT/KEY, with a key of 1 to 255 bytes")
 	case strings.Contains(key, "/"):
-		return "", "", api.Refuse("a bare slash in the key; write it as %%2F")
+		return "", "", api.Refuse("the key contains an unescaped slash; encode it as %%2F")
 	}
 	if limit, err = pathText(r, limit); err == nil {
 		key, err = pathText(r, key)
@@ -120,7 +120,7 @@ func pathText(r *http.Request, part string) (text string, err error) {
 		text, err = url.PathUnescape(part)
 	}
 	if err != nil || !utf8.ValidString(text) {
-		return "", api.Refuse("the path is not percent-encoded UTF-8")
+		return "", api.Refuse("the path is not valid percent-encoded UTF-8")
 	}
 	return text, nil
 }

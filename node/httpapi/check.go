@@ -33,7 +33,7 @@ var noStore = []string{"no-store"}
 func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	limit, err := pathText(r, rest)
 	if err != nil || limit == "" || strings.Contains(limit, "/") {
-		return 0, api.Refuse("the path is /v1/check/LIMIT; the key comes from the request, as the limit's config says")
+		return 0, api.Refuse("the path must be /v1/check/LIMIT, without a key; the key is read from the request according to the limit's key setting")
 	}
 	c := calls.Get().(*call)
 	defer calls.Put(c)
@@ -78,7 +78,7 @@ func (f *forwardedKeys) Key(l *limiter.Limit) (key string, parts []string, err e
 	case err != nil:
 		return "", nil, err
 	case len(f.keys) == start:
-		return "", nil, api.Refuse("the key of %s is empty", l.Name)
+		return "", nil, api.Refuse("the key for %s is empty", l.Name)
 	}
 	return unsafe.String(&f.keys[start], len(f.keys)-start), parts, nil
 }
@@ -124,7 +124,7 @@ func checkCost(r *http.Request) (cost int64, given bool, err error) {
 	}
 	name := query.Get("cost_header")
 	if !config.IsHeaderName(name) {
-		return 0, true, api.Refuse("cost_header: write the name of a request header, such as ?cost_header=X-Tokens")
+		return 0, true, api.Refuse("cost_header must be the name of a request header, such as ?cost_header=X-Tokens")
 	}
 	value, err := caller.Single(r, textproto.CanonicalMIMEHeaderKey(name))
 	if err != nil || value == "" {
@@ -145,6 +145,6 @@ func (s *API) noteUntrusted(r *http.Request, asks []limiter.Ask) {
 	}
 	s.untrusted.Inc()
 	if !s.saidUntrusted.Swap(true) {
-		s.Logger.Warn("a request has X-Forwarded-For, and its sender is not in trusted_proxies: everybody who comes through it counts as one address", "sender", peer.Addr())
+		s.Logger.Warn("ignoring X-Forwarded-For from a sender that is not in trusted_proxies, so all of its clients are limited as one address; if it is your proxy, add it to trusted_proxies", "sender", peer.Addr())
 	}
 }

@@ -50,7 +50,7 @@ func topKeys(rows []hotkeys.Key) []api.TopKey {
 // page is GET / and what that page needs.
 func (s *API) page(w http.ResponseWriter, _ *http.Request, file string) (int, error) {
 	if !page.Serve(w, cmp.Or(file, "page.html")) {
-		return 0, &api.Refusal{Status: http.StatusNotFound, Detail: "the page has no such file; GET / is the page"}
+		return 0, &api.Refusal{Status: http.StatusNotFound, Detail: "file not found; the status page is at /"}
 	}
 	return http.StatusOK, nil
 }

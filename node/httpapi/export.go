@@ -21,7 +21,7 @@ var processID = rand.Text()[:8]
 func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	p, err := readQueryArgs(r)
 	if err == nil {
-		err = p.Only("this call", " and ", []string{"limit", "window", "from"})
+		err = p.Only("parameter", []string{"limit", "window", "from"})
 	}
 	if err == nil {
 		err = s.requireCaughtUp()
@@ -60,17 +60,17 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 func (s *API) exportedLimit(name, window string) (l, listed *limiter.Limit, err error) {
 	switch l = s.Limiter.Find(name); {
 	case name == "":
-		return nil, nil, api.Refuse("name a limit, as in /-/usage?limit=monthly")
+		return nil, nil, api.Refuse("the limit parameter is required, as in /-/usage?limit=monthly")
 	case l == nil && s.Limiter.Named(name) != nil:
-		return nil, nil, api.Refuse("%q is a group; name one of its limits, such as %q", name, s.Limiter.Named(name)[0].Name)
+		return nil, nil, api.Refuse("%q is a group; specify one of its limits, such as %q", name, s.Limiter.Named(name)[0].Name)
 	case l == nil:
-		return nil, nil, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("no limit is named %.64q", name)}
+		return nil, nil, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("unknown limit %.64q", name)}
 	case window == "" || window == "current":
 		return l, l, nil
 	case window != "previous":
-		return nil, nil, api.Refuse("window: write current or previous")
+		return nil, nil, api.Refuse("window must be current or previous")
 	case l.Previous() == nil:
-		return nil, nil, api.Refuse("%q keeps no previous window; only quotas with a window from a day to a year do", name)
+		return nil, nil, api.Refuse("%q does not keep its previous window; only quotas with a window between a day and a year do", name)
 	}
 	return l, l.Previous(), nil
 }
@@ -83,7 +83,7 @@ func readCursor(cursor, scope string) (place uint32, err error) {
 	n, err := strconv.ParseUint(rest, 10, 32)
 	if !inScope || err != nil {
 		return 0, &api.Refusal{Status: http.StatusConflict,
-			Detail: "from: this cursor is not valid here, as it is from another node, from before a restart, or from another window; start the export again, and ask one node for all pages"}
+			Detail: "from: the cursor belongs to another node, an earlier run of this node, or another window; restart the export and request all pages from the same node"}
 	}
 	return uint32(n), nil
 }

@@ -23,8 +23,8 @@ type field struct {
 }
 
 const (
-	badQuery = "the query cannot be read (%v); write it like ?cost=1"
-	badBody  = `the body cannot be read (%v); write it like the query, cost=1, or as JSON, {"cost": 1}`
+	badQuery = "invalid query string (%v); expected parameters such as ?cost=1"
+	badBody  = `invalid request body (%v); expected a form such as cost=1, or JSON such as {"cost": 1}`
 )
 
 // eachBodyField visits the fields of a JSON object, a form or a multipart form. The error is visit's, or says that the body is malformed.
@@ -38,7 +38,7 @@ func eachBodyField(contentType string, body []byte, visit func(field) error) err
 	case len(body) == 0, string(body) == "[]", string(body) == "null": // as PHP and others write an object without fields
 		return nil
 	case isUTF16Object(body):
-		return api.Refuse(badBody, "it is not UTF-8")
+		return api.Refuse(badBody, "not valid UTF-8")
 	case body[0] == '{' || strings.HasSuffix(mediaType, "json") && !bytes.Contains(body, []byte("=")):
 		return eachJSONField(body, visit)
 	}
@@ -99,10 +99,10 @@ func eachPart(in *multipart.Reader, visit func(field) error) error {
 func eachJSONField(body []byte, visit func(field) error) error {
 	var raw json.RawMessage
 	if err := json.Unmarshal(body, &raw); err != nil {
-		return api.Refuse(badBody, "bad JSON: "+err.Error())
+		return api.Refuse(badBody, "invalid JSON: "+err.Error())
 	}
 	if body[0] != '{' {
-		return visit(field{bare: true, invalid: errors.New("it is not a JSON object")})
+		return visit(field{bare: true, invalid: errors.New("not a JSON object")})
 	}
 	in := json.NewDecoder(bytes.NewReader(body))
 	_, _ = in.Token() // {; this and the next calls cannot fail, as the text is valid
@@ -113,11 +113,11 @@ func eachJSONField(body []byte, visit func(field) error) error {
 		var value word
 		switch {
 		case string(raw) == "null": // JavaScript writes NaN so
-			f.invalid = api.Refuse("%.64s is null: write its value, or leave it out", f.name)
+			f.invalid = api.Refuse("%.64s must not be null; set a value or omit it", f.name)
 		case !utf8.Valid(raw):
-			f.invalid = errors.New("it is not UTF-8")
+			f.invalid = errors.New("not valid UTF-8")
 		case value.UnmarshalJSON(raw) != nil:
-			f.invalid = api.Refuse("%.64s is neither a text nor a number", f.name)
+			f.invalid = api.Refuse("%.64s must be a string or a number", f.name)
 		}
 		f.value = string(value)
 		if err := visit(f); err != nil {

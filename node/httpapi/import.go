@@ -42,7 +42,7 @@ func (s *API) importPlans(t *transfer) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	s.Logger.Info("operator: import", "customers", len(changes), "peer", t.r.RemoteAddr)
+	s.Logger.Info("operator: plans imported", "customers", len(changes), "peer", t.r.RemoteAddr)
 	return reply(t.w, api.Imported{Customers: len(changes), IgnoredColumns: file.Ignored, Nodes: receipt.Nodes})
 }
 

@@ -77,7 +77,7 @@ func (w *word) UnmarshalJSON(b []byte) error {
 	}
 	var n json.Number
 	if err := json.Unmarshal(b, &n); err != nil || n == "" {
-		return fmt.Errorf("%.64s is neither a text nor a number", b)
+		return fmt.Errorf("%.64s must be a string or a number", b)
 	}
 	*w = word(plainNumber(n.String()))
 	return nil
@@ -86,7 +86,7 @@ func (w *word) UnmarshalJSON(b []byte) error {
 // readQuery reads a query, such as the example.
 func readQuery(r *http.Request, example string) (url.Values, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
-	return query, unreadable(err, "the query cannot be read (%v); write it like "+example)
+	return query, unreadable(err, "invalid query string (%v); expected parameters such as "+example)
 }
 
 // readBool reads true or false from the query.
@@ -97,7 +97,7 @@ func readBool(r *http.Request, name string) (value, given bool, err error) {
 	}
 	text := strings.Join(query[name], ",") // of several, none counts
 	if text != "true" && text != "false" {
-		err = api.Refuse("write ?%s=true or ?%s=false", name, name)
+		err = api.Refuse("invalid boolean; use ?%s=true or ?%s=false", name, name)
 	}
 	return text == "true", true, err
 }
@@ -110,7 +110,7 @@ func readCount(r *http.Request, name string, without, most int) (int, error) {
 	}
 	n, err := strconv.Atoi(query.Get(name))
 	if err != nil || n < 1 || n > most {
-		return 0, api.Refuse("%s must be one whole number from 1 to %d", name, most)
+		return 0, api.Refuse("%s must be a single integer from 1 to %d", name, most)
 	}
 	return n, nil
 }

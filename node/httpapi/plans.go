@@ -34,7 +34,7 @@ func (s *API) customerPath(r *http.Request, rest string) (key, value string, err
 	key, value, _ = strings.Cut(text, "=")
 	key, value = strings.TrimSpace(key), strings.TrimSpace(value) // no header has these spaces
 	if err != nil || key == "" || value == "" {
-		return "", "", api.Refuse("%.64q is no customer: write a key and its value, as in org=acme. The keys are %s", text, strings.Join(s.Limiter.KeyNames(), ", "))
+		return "", "", api.Refuse("invalid customer %.64q; expected KEY=VALUE, as in org=acme (available keys: %s)", text, strings.Join(s.Limiter.KeyNames(), ", "))
 	}
 	return key, value, nil
 }
@@ -56,7 +56,7 @@ func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int
 func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	p, err := readParamsWith(w, r, "overrides")
 	if err == nil {
-		err = p.Only("this call", " and ", []string{"plan", "blocked", "overrides"})
+		err = p.Only("parameter", []string{"plan", "blocked", "overrides"})
 	}
 	var c account.Change
 	if name, given := p.Get("plan"); given {
@@ -76,14 +76,14 @@ func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (
 
 // readOverrides reads numbers in the shape of a plan: {"daily":250000,"burst":{"capacity":200,"refill_rate":"600/m"},"old":null}.
 func readOverrides(text string) (map[string]*account.Override, error) {
-	const help = `write {"LIMIT":1000}, {"LIMIT":{"capacity":200,"refill_rate":"600/m"}}, or {"LIMIT":null} to remove one`
+	const help = `expected {"LIMIT":1000}, {"LIMIT":{"capacity":200,"refill_rate":"600/m"}}, or {"LIMIT":null} to remove an override`
 	all := map[string]*account.Override{}
 	if !strings.HasPrefix(text, "{") {
 		return nil, api.Refuse("overrides: %s", help)
 	}
 	return all, eachJSONField([]byte(text), func(f field) (err error) {
 		if _, twice := all[f.name]; twice || len(all) == crdt.MaxLimits {
-			return api.Refuse("overrides: %.64s stands there twice, or there are more than %d", f.name, crdt.MaxLimits)
+			return api.Refuse("overrides: %.64s appears twice, or there are more than %d overrides", f.name, crdt.MaxLimits)
 		}
 		var numbers struct {
 			Capacity   *word `json:"capacity"`
@@ -100,7 +100,7 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 		}
 		o := new(account.Override)
 		if all[f.name] = o; err == nil && numbers.Capacity != nil {
-			o.Capacity, err = decision.ParseTokens("its capacity", string(*numbers.Capacity), 1)
+			o.Capacity, err = decision.ParseTokens("capacity", string(*numbers.Capacity), 1)
 		}
 		if err == nil && numbers.RefillRate != nil {
 			o.Rate, err = crdt.ParseRate(string(*numbers.RefillRate))
@@ -115,7 +115,7 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 // clearCustomer is DELETE /-/plans/{customer}: no plan, no block and no overrides.
 func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	if r.URL.Query().Has("overrides") {
-		return 0, api.Refuse(`this call would remove the plan and the block too: to remove one override, PUT {"overrides":{"LIMIT":null}}`)
+		return 0, api.Refuse(`DELETE does not accept overrides, because it also removes the plan and the block; to remove one override, PUT {"overrides":{"LIMIT":null}}`)
 	}
 	return s.change(w, r, rest, account.Change{Plan: new(string), Blocked: new(string), Clear: true})
 }
@@ -124,7 +124,7 @@ func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string)
 func noParams(w http.ResponseWriter, r *http.Request) error {
 	p, err := readParams(w, r)
 	if err == nil && len(p) > 0 {
-		err = api.Refuse("%.64s: this call has no parameters, and nothing was changed", p[0].Name)
+		err = api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", p[0].Name)
 	}
 	return err
 }
@@ -141,7 +141,7 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	s.Logger.Info("operator: plan", "customer", body.Customer, "plan", body.Plan, "blocked", body.Blocked, "overrides", body.Overrides, "peer", r.RemoteAddr)
+	s.Logger.Info("operator: customer updated", "customer", body.Customer, "plan", body.Plan, "blocked", body.Blocked, "overrides", body.Overrides, "peer", r.RemoteAddr)
 	body.Nodes = receipt.Nodes
 	for _, m := range s.Cluster().Members {
 		if m.Version < plan.Since && m.State == "alive" {
@@ -203,7 +203,7 @@ const maxCustomers = 10_000
 func (s *API) customers(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	from, err := strconv.ParseUint("0"+r.URL.Query().Get("from"), 10, 32)
 	if err != nil {
-		return 0, api.Refuse("from: write what the last answer has as next")
+		return 0, api.Refuse("from must be the value of next in the previous response")
 	}
 	var orphaned bool
 	if r.URL.Query().Has("orphaned") {

@@ -15,7 +15,7 @@ import (
 const (
 	defaultTop = 10
 	maxRanked  = 1000
-	ballotHelp = `write {"vote":1,"rater":"alice"}: 1, -1, or 0 to withdraw; without a rater the vote is anonymous`
+	ballotHelp = `expected {"vote":1,"rater":"alice"}, where vote is 1, -1, or 0 to withdraw, and rater is omitted for an anonymous vote`
 )
 
 // ratingBody is one rating, alone and in a ranking.
@@ -92,7 +92,7 @@ func raterAddress(r *http.Request, trusted caller.Proxies) string {
 // subjectPath reads {subject}; a slash in it is written %2F, as in the key of a bucket.
 func subjectPath(r *http.Request, rest string) (string, error) {
 	if strings.Contains(rest, "/") {
-		return "", api.Refuse("a bare slash in the subject; write it as %%2F")
+		return "", api.Refuse("the subject contains an unescaped slash; encode it as %%2F")
 	}
 	subject, err := pathText(r, rest)
 	if err == nil {
@@ -141,7 +141,7 @@ func (s *API) removePrefix(w http.ResponseWriter, r *http.Request, _ string) (in
 	}
 	prefix := query.Get("prefix")
 	if prefix == "" || len(query) > 1 || len(query["prefix"]) > 1 {
-		return 0, api.Refuse("write ?prefix=spam- and nothing else: all subjects whose names begin so are removed")
+		return 0, api.Refuse("expected only a prefix parameter, as in ?prefix=spam-, which removes all subjects that start with it")
 	}
 	return s.removeRatings(w, r, prefix, true)
 }

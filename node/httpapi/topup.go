@@ -37,7 +37,7 @@ func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	}
 	id := args.Value("id")
 	if id == "" {
-		return 0, api.Refuse("id is missing: write ?id=ID, with the id that the top-up answered, which is its Idempotency-Key")
+		return 0, api.Refuse("id is missing; add ?id=ID with the id from the top-up response (the top-up's Idempotency-Key)")
 	}
 	if err = s.decisions.Parse(&req, slices.DeleteFunc(args, func(a decision.Arg) bool { return strings.EqualFold(a.Name, "id") })); err == nil {
 		err = s.decisions.Do(&req, &res)
@@ -49,7 +49,7 @@ func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, 
 		return 0, err
 	}
 	if req.HasCost || req.Amounts != nil {
-		return 0, api.Refuse("a top-up is revoked as a whole: leave out the amount")
+		return 0, api.Refuse("a top-up cannot be partially revoked; omit the amount")
 	}
 	out, err := s.accounts.Revoke(r.Context(), account.TopUp{Limit: res.Tightest().Limit.Name, Key: res.Tightest().Key, ID: id})
 	if err != nil {

@@ -50,12 +50,12 @@ func (s *API) usage(w http.ResponseWriter, r *http.Request, _ string) (int, erro
 	previous := false
 	if window, given := p.Get("window"); given && !decision.HasName(s.Limiter.KeyNames(), "window") {
 		if previous = window == "previous"; !previous && window != "current" {
-			return 0, api.Refuse("window: write current or previous")
+			return 0, api.Refuse("window must be current or previous")
 		}
 		p = slices.DeleteFunc(p, func(a decision.Arg) bool { return strings.EqualFold(a.Name, "window") })
 	}
 	if len(p) == 0 {
-		return 0, api.Refuse("whose usage? Write the customer's key, as in /v1/usage?org=acme")
+		return 0, api.Refuse("the customer is missing; specify a key, as in /v1/usage?org=acme")
 	}
 	body := api.Usage{Customers: []api.Customer{}, Limits: []api.Used{}}
 	for _, customer := range p {

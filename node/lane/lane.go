@@ -130,7 +130,7 @@ func (l *Listener) serve(c net.Conn) {
 func (l *Listener) answer(c net.Conn) (rest []byte) {
 	defer func() {
 		if fault := recover(); fault != nil {
-			l.Log.Error("http: a request failed", "fault", fault, "stack", string(debug.Stack()))
+			l.Log.Error("http: panic in handler", "fault", fault, "stack", string(debug.Stack()))
 			rest = nil
 		}
 	}()

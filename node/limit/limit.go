@@ -107,7 +107,7 @@ func (l *Limit) KeyBy(value func(name string) string) (string, error) {
 	for i, name := range l.Keys {
 		given := value(name)
 		if given == "" {
-			return "", api.Refuse("%s needs %s", l.Name, name)
+			return "", api.Refuse("%s requires the key %s", l.Name, name)
 		}
 		var err error
 		if values[i], err = api.Counted(l.Places[i], given); err != nil {

@@ -12,7 +12,7 @@ import (
 
 // MustGiveBack is the refusal of a take from a limit of calls in flight: nobody would say when the call ends.
 func (l *Limit) MustGiveBack() error {
-	return api.Refuse("%s must be given back: use /v1/reserve, and settle when the call has ended", l.Name)
+	return api.Refuse("%s is a concurrency limit; acquire it with /v1/reserve and release it with /v1/settle", l.Name)
 }
 
 // Unsupported is the refusal of a limit that this version cannot keep to; nil: it can.
@@ -21,7 +21,7 @@ func (l *Limit) Unsupported() error {
 	if unknown == "" {
 		return nil
 	}
-	return &api.Refusal{Status: http.StatusNotImplemented, Detail: fmt.Sprintf("%s has %s, which this node's version does not know; nothing was taken. Upgrade it. If all nodes are upgraded, raise version in the config", l.Name, unknown)}
+	return &api.Refusal{Status: http.StatusNotImplemented, Detail: fmt.Sprintf("%s uses %s, which this node's version does not support; no tokens were taken. Upgrade the node or, if all nodes are upgraded, increase version in the config", l.Name, unknown)}
 }
 
 // Exempts is ExemptsCustomer for a bucket's key.

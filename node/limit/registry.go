@@ -31,7 +31,7 @@ type Registry struct {
 const maxNames = 1 << 13
 
 // errNames refuses limits with one name too many.
-var errNames = fmt.Errorf("node: limits have had more than %d names since the start of this node: restart it", maxNames)
+var errNames = fmt.Errorf("node: more than %d distinct limit names have been used since this node started; restart it", maxNames)
 
 // indexOf gives a name its index.
 func (g *Registry) indexOf(name string) (int, error) {

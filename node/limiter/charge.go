@@ -30,7 +30,7 @@ func (n *Limiter) MayCharge(l *Limit) error {
 	if l == nil || l.Window == crdt.NoWindow || n.KnowsTime() {
 		return nil
 	}
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node does not know the cluster's time yet, and so not to which quota of " + l.Name + " this belongs; nothing was counted: send it again in a second, or to another node"}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node has not learned the cluster time yet, so it cannot determine the current window of " + l.Name + "; nothing was counted; retry in a second or on another node"}
 }
 
 // ChargeTogether charges all that asks names, or on an error nothing.
@@ -141,11 +141,11 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 	most := crdt.MaxCapacity.Whole()
 	switch {
 	case l.InFlight || l.Window == crdt.NoWindow:
-		return api.Refuse("%s has no window, in which a top-up could be used: give the customer another plan", l.Name)
+		return api.Refuse("%s has no window, and top-ups apply only to quotas with one; change the customer's plan instead", l.Name)
 	case tokens <= 0 || tokens > most:
-		return api.Refuse("a top-up has 1 to %d tokens, not %d", most, tokens)
+		return api.Refuse("a top-up must be 1 to %d tokens, not %d", most, tokens)
 	case tokens > most-l.ToppedUp().Whole():
-		return api.Refuse("the top-ups of one window add up to at most %d tokens, and this key has %d", most, l.ToppedUp().Whole())
+		return api.Refuse("top-ups cannot exceed %d tokens per window, and this key already has %d", most, l.ToppedUp().Whole())
 	}
 	return n.MayCharge(l)
 }
@@ -165,7 +165,7 @@ func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
 		b = n.table.admit(b.shard, l, r, key)
 	}
 	if b.entry == nil {
-		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: "there is no memory for one more key of " + l.Name + ": raise its max_buckets"}
+		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: l.Name + " has reached its maximum number of buckets; increase its max_buckets"}
 	}
 	b.TopUp(&l.Definition, r, crdt.Milli(tokens)*crdt.Token, n.table.slot())
 	b.touch(dirtyBucket)

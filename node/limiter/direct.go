@@ -99,7 +99,7 @@ func (n *Limiter) askOne(name, key string, cost int64) (Ask, error) {
 	case l.InFlight:
 		err = l.MustGiveBack()
 	case cost <= 0 || cost > crdt.MaxUsed:
-		err = api.Refuse("the amount must be a whole number of tokens from 1 to %d, not %d", crdt.MaxUsed, cost)
+		err = api.Refuse("the amount must be an integer from 1 to %d, not %d", crdt.MaxUsed, cost)
 	}
 	if err != nil {
 		return Ask{}, err
@@ -115,21 +115,21 @@ func (n *Limiter) notOne(name string) error {
 		for i, l := range group {
 			names[i] = l.Name
 		}
-		return api.Refuse("%q is a group, and this takes one limit: write %s", name, strings.Join(names, " or "))
+		return api.Refuse("%q is a group, but this operation requires a single limit; use one of: %s", name, strings.Join(names, ", "))
 	}
 	return unknown(name)
 }
 
 func unknown(name string) error {
-	return fmt.Errorf("%w %.64q: GET /v1/limits lists those in force", ErrUnknownLimit, name)
+	return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", ErrUnknownLimit, name)
 }
 
 func checkKey(limit, key string) error {
 	switch {
 	case key == "":
-		return api.Refuse("the key is empty: name what is limited, as in /v1/take/%s/alice", limit)
+		return api.Refuse("the key is empty; specify one, as in /v1/take/%s/alice", limit)
 	case len(key) > crdt.MaxKey:
-		return api.Refuse("the key has %d bytes, at most %d: hash longer ones", len(key), crdt.MaxKey)
+		return api.Refuse("the key is too long (%d bytes, maximum %d); hash longer keys", len(key), crdt.MaxKey)
 	}
 	return nil
 }

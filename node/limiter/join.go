@@ -37,7 +37,7 @@ func (b *Buckets) Join(batch []byte, learnt func(id uint32)) error {
 		}
 	}
 	if notYet {
-		return fmt.Errorf("limiter: limits not in force yet: %w", gossip.ErrNotYet)
+		return fmt.Errorf("limiter: limits are not active yet: %w", gossip.ErrNotYet)
 	}
 	return nil
 }

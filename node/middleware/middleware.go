@@ -70,13 +70,13 @@ func (c *Config) Params(r *http.Request) map[string]string {
 func (c *Config) Check() error {
 	switch {
 	case c.Limit == "":
-		return errors.New("there is no Limit: name one, or a group of them")
+		return errors.New("Limit is not set: specify a limit or group")
 	case c.OnFailure != FailOpen && c.OnFailure != FailClosed:
-		return errors.New("there is no OnFailure: choose FailOpen or FailClosed")
+		return errors.New("OnFailure is not set: choose FailOpen or FailClosed")
 	case c.Key != nil && c.Keys != nil:
-		return errors.New("there are Key and Keys: leave one out")
+		return errors.New("Key and Keys are mutually exclusive")
 	case c.Cost < 0:
-		return errors.New("a negative Cost: write a positive one, or 0 for 1")
+		return errors.New("Cost must be positive, or 0 for the default of 1")
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key, keys := g.keysOf(r)
 		if key == "" && keys == nil {
-			api.Problem{Status: http.StatusBadRequest, Detail: "the request does not say whose it is, and requests are limited by client"}.Write(w)
+			api.Problem{Status: http.StatusBadRequest, Detail: "the request does not identify its client, which is required for rate limiting"}.Write(w)
 			return
 		}
 		refusedBy, err := take(r, w.Header(), key, keys)
@@ -109,7 +109,7 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 		case denial == api.ReasonBlocked:
 			api.Problem{Status: http.StatusForbidden, Reason: denial, Detail: "your requests are blocked"}.Write(w) // the note is for the operators
 		case denial != "":
-			api.Problem{Status: http.StatusTooManyRequests, Reason: denial, Violated: []string{g.Limit}, Detail: "the request costs more than your limit allows, and waiting does not help"}.Write(w)
+			api.Problem{Status: http.StatusTooManyRequests, Reason: denial, Violated: []string{g.Limit}, Detail: "the request costs more than your limit allows; retrying will not help"}.Write(w)
 		case err != nil:
 			g.complain(err)
 			if g.OnFailure == FailOpen {
@@ -117,11 +117,11 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 				return
 			}
 			w.Header().Set("Retry-After", "1")
-			api.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter does not answer, and nothing passes without it; try again in a second"}.Write(w)
+			api.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter is unavailable; try again in a second"}.Write(w)
 		case refusedBy == "":
 			next.ServeHTTP(w, r)
 		default:
-			detail := "too many requests, and waiting does not help"
+			detail := "too many requests; retrying will not help"
 			if wait := w.Header().Get("Retry-After"); wait != "" {
 				detail = "too many requests; try again in " + wait + " s"
 			}
@@ -165,7 +165,7 @@ func (g *Guard) complain(err error) {
 	if g.OnFailure == FailOpen {
 		fate = "admitted without a limit"
 	}
-	cmp.Or(g.Logger, slog.Default()).Error("rate limiter: no decision", "requests", fate, "limit", g.Limit, "err", err)
+	cmp.Or(g.Logger, slog.Default()).Error("rate limit check failed", "requests", fate, "limit", g.Limit, "err", err)
 }
 
 // peer is the address that opened the connection: behind a proxy, the proxy. A client that has one

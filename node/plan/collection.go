@@ -202,7 +202,7 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 		won, lost ledger.Register
 	}{{"plan", in.Plan, a.Plan}, {"blocked", in.Block, a.Block}} {
 		if r.won.Overrules(r.lost) {
-			c.Logger.Warn("plans: two changes of one customer at once, and the later one holds", "customer", in.Name, r.name, r.won.Value, "lost_"+r.name, r.lost.Value)
+			c.Logger.Warn("plans: concurrent changes to the same customer; keeping the later one", "customer", in.Name, r.name, r.won.Value, "lost_"+r.name, r.lost.Value)
 		}
 	}
 	if !a.Merge(in) {

@@ -213,7 +213,7 @@ func (c *Customers) Set(key, value string, change func(plan, blocked string) (st
 // CheckName rejects a customer that cannot be stored.
 func CheckName(key, value string) error {
 	if key == "" || value == "" || len(key)+1+len(value) > crdt.MaxCustomer {
-		return api.Refuse("a customer is a key and its value, as in org=acme, of up to %d bytes", crdt.MaxCustomer)
+		return api.Refuse("a customer must be KEY=VALUE, as in org=acme, and at most %d bytes long", crdt.MaxCustomer)
 	}
 	return nil
 }
@@ -264,8 +264,8 @@ func (c *Customers) checkRoom(updates []ledger.Update) error {
 		}
 	}
 	if len(added) > max(0, room) {
-		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("at most %d customers can have a plan, a block or an override, and there is room for %d more: "+
-			"give the plan that most customers have under limits, and name only the others", c.most, max(0, room))}
+		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("at most %d customers can have a plan, a block or an override, and there is room for %d more; "+
+			"make the most common plan the default under limits, and assign plans only to the other customers", c.most, max(0, room))}
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func (c *Customers) WriteGrant(g *ledger.Grant) error {
 	defer c.table.Unlock()
 	if c.grants.get(g.GrantName) == nil {
 		if len(c.grants.places) >= c.mostGrants {
-			return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("there are %d top-ups, and no more are kept until some expire: give frequent buyers an override instead", c.mostGrants)}
+			return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("the maximum of %d top-ups has been reached; wait until some expire, or give frequent buyers an override instead", c.mostGrants)}
 		}
 		g.At = max(now, c.erasedAt(g.Owners...)+1)
 	}

@@ -67,7 +67,7 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	}
 	d, err := r.Takes.Take(r.Limit, b.Payer, 1)
 	if errors.Is(err, limiter.ErrUnknownLimit) {
-		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("ratings take from the limit %q, and no such limit is in force: write the name of one of GET /v1/limits under ratings.limit, and restart the node", r.Limit)}
+		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("ratings.limit refers to %q, which is not an active limit; set it to a name from GET /v1/limits and restart the node", r.Limit)}
 	}
 	if err != nil {
 		return Rated{}, err
@@ -93,15 +93,15 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 func (b *Ballot) Check() error {
 	switch {
 	case b.Subject == "" || len(b.Subject) > ratings.MaxSubject || !utf8.ValidString(b.Subject):
-		return api.Refuse("the subject has %d bytes; write 1 to %d of UTF-8, and hash longer ones", len(b.Subject), ratings.MaxSubject)
+		return api.Refuse("invalid subject (%d bytes); it must be 1 to %d bytes of UTF-8, so hash longer subjects", len(b.Subject), ratings.MaxSubject)
 	case b.Vote < -1 || b.Vote > 1:
-		return api.Refuse("a vote of %d; write 1, -1, or 0 to withdraw one", b.Vote)
+		return api.Refuse("invalid vote %d; expected 1, -1, or 0 to withdraw a vote", b.Vote)
 	case len(b.Rater) > maxRater || !utf8.ValidString(b.Rater):
-		return api.Refuse("the rater has %d bytes; write up to %d of UTF-8, and hash longer ones", len(b.Rater), maxRater)
+		return api.Refuse("invalid rater (%d bytes); it must be at most %d bytes of UTF-8, so hash longer names", len(b.Rater), maxRater)
 	case len(b.Once) > maxRater:
-		return api.Refuse("the Idempotency-Key has %d bytes; write up to %d", len(b.Once), maxRater)
+		return api.Refuse("the Idempotency-Key is too long (%d bytes, maximum %d)", len(b.Once), maxRater)
 	case b.Vote == 0 && b.Rater == "" && b.Once == "":
-		return api.Refuse("an anonymous vote cannot be found again to withdraw it: send the rater, or the Idempotency-Key that it was given with")
+		return api.Refuse("to withdraw a vote, send the rater or the Idempotency-Key that it was cast with")
 	}
 	return nil
 }
@@ -140,8 +140,8 @@ func (r *Ratings) admit(b *Ballot, rater uint64) error {
 }
 
 func errFull(b *Ballot) error {
-	return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("there is no room for another vote on %q: the cluster has reached its maximum of subjects, of votes, or of raters of this subject "+
-		"(openclaw_ratings_subjects, openclaw_ratings_votes); existing votes can still be changed; for more, run a second cluster", b.Subject)}
+	return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("cannot add a vote on %q: the cluster has reached its maximum number of subjects, votes, or raters per subject "+
+		"(see openclaw_ratings_subjects and openclaw_ratings_votes); existing votes can still be changed; to store more, run a second cluster", b.Subject)}
 }
 
 // record records a vote, if there is still room for it.

@@ -36,7 +36,7 @@ func (r *Ratings) clear(sub *subject) {
 	r.removed++
 }
 
-var errRemoved = &api.Refusal{Status: http.StatusGone, Detail: "an operator has removed this subject, and it takes no more votes"}
+var errRemoved = &api.Refusal{Status: http.StatusGone, Detail: "this subject was removed by an operator and no longer accepts votes"}
 
 // RemoveRatings removes the subject of that name, or with prefix all whose names begin so, and tells how many
 // there were.
@@ -53,7 +53,7 @@ func (r *Ratings) RemoveRatings(name string, prefix bool) (removed int, err erro
 		switch {
 		case sub.isRemoved():
 		case r.removed >= r.bounds.subjects:
-			err = &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("%d subjects are removed, and no more can be remembered; for more, run a second cluster", r.bounds.subjects)}
+			err = &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("the maximum of %d removed subjects has been reached; to store more, run a second cluster", r.bounds.subjects)}
 		default:
 			r.clear(sub)
 			p := sub.page(remover)

@@ -46,11 +46,11 @@ func (t *session) dispatch(words [][]byte) {
 		return
 	case isHTTP(words):
 		c.name = unknownCommand
-		t.fail("this is the port for Redis clients, not for HTTP")
+		t.fail("this port serves the Redis protocol, not HTTP")
 		t.quit = true
 	default:
 		c.name = unknownCommand
-		t.fail("unknown command " + quoted(words[0]) + ": this node knows " + decisionNames())
+		t.fail("unknown command " + quoted(words[0]) + "; the rate limiting commands are " + decisionNames())
 	}
 	t.count(c.name, resultOf(t.out[start:]))
 	t.tx.abort(previousErrors)
@@ -86,7 +86,7 @@ func (t *session) execute(c *command, args [][]byte) {
 		if fault := recover(); fault != nil {
 			t.reportPanic(fault, c.name, t.peer)
 			t.out = t.out[:start]
-			t.fail("internal error; see the log of this node")
+			t.fail("internal error; see the node's log for details")
 		}
 		t.count(c.name, resultOf(t.out[start:]))
 	}()

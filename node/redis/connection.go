@@ -88,7 +88,7 @@ func (t *session) authenticate(token []byte) bool {
 		}
 	}
 	if t.level < access.Authorized {
-		t.failWith("WRONGPASS", "that is not the token of the API")
+		t.failWith("WRONGPASS", "invalid API token")
 		return false
 	}
 	return true
@@ -96,7 +96,7 @@ func (t *session) authenticate(token []byte) bool {
 
 func (t *session) replySelect(args [][]byte) {
 	if view(args[0]) != "0" {
-		t.fail("there is one database, 0")
+		t.fail("only database 0 is supported")
 		return
 	}
 	t.say("OK")
@@ -153,7 +153,7 @@ var configParameters = [][2]string{{"databases", "1"}, {"timeout", "0"}, {"save"
 // replyConfig is CONFIG GET PATTERN...
 func (t *session) replyConfig(args [][]byte) {
 	if !is(args[0], "GET") {
-		t.fail("unknown subcommand " + quoted(args[0]) + ": CONFIG supports only GET; settings are in the config file of the node")
+		t.fail("unknown subcommand " + quoted(args[0]) + ": CONFIG supports only GET; change settings in the node's config file")
 		return
 	}
 	var pairs []string
@@ -178,7 +178,7 @@ func (t *session) replyGet(args [][]byte) {
 		t.null()
 		return
 	}
-	t.fail("GET is not supported, as a rate limiter stores no values: this node knows " + decisionNames())
+	t.fail("GET is not supported because a rate limiter stores no values; the rate limiting commands are " + decisionNames())
 }
 
 func (t *session) replyQuit([][]byte) {

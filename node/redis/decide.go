@@ -65,7 +65,7 @@ const throttled = "throttle"
 // take is TAKE limit key [cost], or TAKE chat org=acme user=ann tokens=900.
 func (t *session) take(words [][]byte) {
 	if len(words) < 2 {
-		t.fail("write TAKE LIMIT KEY [COST], or TAKE GROUP org=acme user=ann tokens=900")
+		t.fail("usage: TAKE LIMIT KEY [COST], or TAKE GROUP org=acme user=ann tokens=900")
 	} else if t.decideWords(decision.Take, words) {
 		t.head('*', 5)
 		t.numbers()
@@ -75,7 +75,7 @@ func (t *session) take(words [][]byte) {
 // describe is DECIDE: a TAKE whose reply has names, the reason for a denial, and warnings.
 func (t *session) describe(words [][]byte) {
 	if len(words) < 2 {
-		t.fail("write DECIDE LIMIT KEY [COST], or DECIDE GROUP org=acme user=ann tokens=900")
+		t.fail("usage: DECIDE LIMIT KEY [COST], or DECIDE GROUP org=acme user=ann tokens=900")
 		return
 	}
 	if !t.decideWords(decision.Take, words) {
@@ -102,7 +102,7 @@ func (t *session) describe(words [][]byte) {
 // reserve is RESERVE chat org=acme user=ann tokens=4000 ttl=2m.
 func (t *session) reserve(words [][]byte) {
 	if len(words) == 0 {
-		t.fail("write RESERVE GROUP org=acme tokens=4000 ttl=2m")
+		t.fail("usage: RESERVE GROUP org=acme tokens=4000 ttl=2m")
 	} else if t.decideWords(decision.Reserve, words) {
 		t.head('*', 6)
 		t.text(t.res.ID)
@@ -113,7 +113,7 @@ func (t *session) reserve(words [][]byte) {
 // charge is CHARGE tokens org=acme tokens=900.
 func (t *session) charge(words [][]byte) {
 	if len(words) == 0 {
-		t.fail("write CHARGE LIMIT org=acme tokens=900")
+		t.fail("usage: CHARGE LIMIT org=acme tokens=900")
 	} else if t.decideWords(decision.Charge, words) {
 		t.head('*', 5)
 		t.numbers()
@@ -172,12 +172,12 @@ func (t *session) throttle(words [][]byte) {
 	for i, word := range words[1:] {
 		var err error
 		if n[i], err = strconv.ParseInt(view(word), 10, 64); err != nil || n[i] < 0 || n[i] > int64(crdt.MaxCapacity/crdt.Token)-1 {
-			t.fail(strconv.QuoteToASCII(view(word[:min(len(word), 32)])) + " must be a whole number that is not negative")
+			t.fail(strconv.QuoteToASCII(view(word[:min(len(word), 32)])) + " must be a non-negative integer")
 			return
 		}
 	}
 	if l := t.Limiter.Find(throttled); l == nil || !l.Sized() {
-		t.fail("CL.THROTTLE counts on a limit that the config has to have: {name: throttle, capacity: 100000, refill_rate: 10000, sized_by: caller}")
+		t.fail("CL.THROTTLE requires a limit named throttle; add this to limits in the node's config: {name: throttle, capacity: 100000, refill_rate: 10000, sized_by: caller}")
 		return
 	}
 	rate, err := crdt.RateOf(uint64(n[1]), time.Duration(min(n[2], math.MaxInt64/int64(time.Second)))*time.Second)
@@ -189,7 +189,7 @@ func (t *session) throttle(words [][]byte) {
 		Size: limit.Size{Capacity: crdt.Milli(n[0]+1) * crdt.Token, Rate: rate}, HasSize: true}
 	switch key := t.req.Key; {
 	case key == "":
-		t.fail("the key is empty: name what is limited")
+		t.fail("the key is empty")
 		return
 	case len(key) > crdt.MaxKey: // Redis keys have no such bound
 		t.req.Key = string(api.AppendHash(nil, key))
@@ -210,7 +210,7 @@ func (t *session) throttle(words [][]byte) {
 // settle is SETTLE id tokens=1152.
 func (t *session) settle(words [][]byte) {
 	if len(words) == 0 {
-		t.fail("write SETTLE ID tokens=1152")
+		t.fail("usage: SETTLE ID tokens=1152")
 		return
 	}
 	service := t.decisions()
@@ -228,7 +228,7 @@ func (t *session) settle(words [][]byte) {
 // renew is RENEW id tokens=230 ttl=60s.
 func (t *session) renew(words [][]byte) {
 	if len(words) == 0 {
-		t.fail("write RENEW ID tokens=230 ttl=60s")
+		t.fail("usage: RENEW ID tokens=230 ttl=60s")
 		return
 	}
 	var out reserve.Reserved
@@ -273,5 +273,5 @@ func (t *session) refuse(err error) {
 		return
 	}
 	t.Log.Error("redis: command failed", "err", err)
-	t.fail("a fault of this node, not of the command; its log says more")
+	t.fail("internal error; see the node's log for details")
 }

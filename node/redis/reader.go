@@ -16,7 +16,7 @@ const (
 	maxCommand = 8 << 10 // bytes: so much memory has a connection, and no more
 )
 
-var errCommand = errors.New("a command has up to 24 words, and 8 kB")
+var errCommand = errors.New("malformed or oversized command; the maximum is 24 arguments and 8 KiB")
 
 // reader reads commands. They are part of its memory, and valid until the next fill.
 type reader struct {

@@ -106,7 +106,7 @@ func TestTransactions(t *testing.T) {
 		{"DISCARD", "-ERR DISCARD without MULTI", 0},
 		{"MULTI x; COUNT", "-ERR wrong number of arguments for 'multi' command :1", 1},
 		{"MULTI; COUNT; MULTI; EXEC", "+OK +QUEUED -ERR MULTI calls can not be nested *1 :1", 1},
-		{"MULTI; COUNT; SELECT 1; COUNT; EXEC", "+OK +QUEUED +QUEUED +QUEUED *3 :1 -ERR there is one database, 0 :2", 2},
+		{"MULTI; COUNT; SELECT 1; COUNT; EXEC", "+OK +QUEUED +QUEUED +QUEUED *3 :1 -ERR only database 0 is supported :2", 2},
 		{"NOPE; MULTI; COUNT; EXEC", "-ERR unknown command … +OK +QUEUED *1 :1", 1},
 		{"MULTI; COUNT; NOPE; COUNT; EXEC; COUNT", "+OK +QUEUED -ERR unknown command 'NOPE'… +QUEUED " + aborted + " :1", 1},
 		{"MULTI; NOPE; DISCARD; MULTI; COUNT; EXEC", "… +OK +OK +QUEUED *1 :1", 1},
@@ -235,7 +235,7 @@ func TestHandshakeOfStackExchangeRedis(t *testing.T) {
 }
 
 func TestHTTPRequestsEndBeforeTheirBody(t *testing.T) {
-	const notHTTP = "-ERR this is the port for Redis clients, not for HTTP"
+	const notHTTP = "-ERR this port serves the Redis protocol, not HTTP"
 	p := newPort(t)
 	for start, want := range map[string]string{
 		"GET / HTTP/1.1":                  notHTTP,
@@ -254,7 +254,7 @@ func TestHTTPRequestsEndBeforeTheirBody(t *testing.T) {
 }
 
 func TestAPanicFailsOnlyItsCommand(t *testing.T) {
-	const failed = "-ERR internal error; see the log of this node"
+	const failed = "-ERR internal error; see the node's log for details"
 	p := newPort(t)
 	if got, want := p.send(t, "COUNT; PANIC secret; COUNT"), ":1 "+failed+" :2"; got != want { // without a counter
 		t.Errorf("%s\nwant %s", got, want)

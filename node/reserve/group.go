@@ -85,7 +85,7 @@ func (r *Reservations) ReserveTogether(group string, asks []limiter.Ask, ttl tim
 // CheckTTL rejects a time for which nothing can be reserved.
 func CheckTTL(ttl time.Duration) error {
 	if ttl < MinTTL || ttl > MaxTTL {
-		return api.Refuse("a ttl of %v: write %v to %v, as in ttl=90s; choose it a little longer than the call that you reserve for", ttl, MinTTL, MaxTTL)
+		return api.Refuse("ttl %v is out of range (%v to %v); choose a value slightly longer than the work you are reserving for, as in ttl=90s", ttl, MinTTL, MaxTTL)
 	}
 	return nil
 }

@@ -51,14 +51,14 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 	text, group, _ := strings.Cut(client, ".")
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil || len(b) != len(id) {
-		return id, api.Refuse("%.64q is no reservation's id: it has %d letters, digits, '-' and '_'; write what POST /v1/reserve answered", text, base64.RawURLEncoding.EncodedLen(len(id)))
+		return id, api.Refuse("invalid reservation id %.64q; expected %d letters, digits, '-' or '_', as returned by POST /v1/reserve", text, base64.RawURLEncoding.EncodedLen(len(id)))
 	}
 	id = reservations.ID(b)
 	switch {
 	case !r.checkID(&id, group) || early(&id, now):
-		return id, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: this cluster has never made that id; write all of what POST /v1/reserve answered"}
+		return id, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: this cluster did not issue that id; send the complete id returned by POST /v1/reserve"}
 	case id.Absent(now):
-		return id, &api.Refusal{Status: http.StatusGone, Detail: fmt.Sprintf("this reservation ended at %s, and its estimate was given back; unless it was settled before, count what was used with POST /v1/charge, and reserve for longer next time",
+		return id, &api.Refusal{Status: http.StatusGone, Detail: fmt.Sprintf("this reservation expired at %s and its estimate was refunded; if it was not already settled, record the usage with POST /v1/charge/LIMIT/KEY, and use a longer ttl next time",
 			time.Unix(id.Deadline(), 0).UTC().Format(time.RFC3339))}
 	}
 	return id, nil

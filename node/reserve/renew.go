@@ -19,7 +19,7 @@ const MaxRenewal = 30 * time.Minute
 // never refused for want of tokens. Sent again, with the same ttl, it finds the same new id on every node.
 func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error)) (out Reserved, err error) {
 	if ttl < MinTTL || ttl > MaxRenewal {
-		return out, api.Refuse("a ttl of %v: write %v to %v, as in ttl=60s", ttl, MinTTL, MaxRenewal)
+		return out, api.Refuse("ttl %v is out of range for a renewal (%v to %v); use a value such as ttl=60s", ttl, MinTTL, MaxRenewal)
 	}
 	now := r.Wall().Unix()
 	r.mu.Lock()
@@ -73,7 +73,7 @@ func (r *Reservations) renewable(p *part, next reservations.ID) error {
 	if heard {
 		return nil
 	}
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node has not heard of the reservation yet, or it was settled, or renewed with another ttl; nothing has changed: send the same again in a second, three times at most; then reserve anew"}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "the reservation has not reached this node yet, was already settled, or was renewed with a different ttl; nothing was changed; retry up to three times, a second apart, then make a new reservation"}
 }
 
 // renewalID is nextID, made in the present window of all quotas: the rest of the estimate is taken there, and has to be settled there. A retry

@@ -41,8 +41,8 @@ func TestARenewalKeepsTheRestOfTheEstimate(t *testing.T) {
 			t.Errorf("%v are used", b.Used.Tokens())
 		}
 		_, err = n.Renew(last.ID, time.Minute, used(0))
-		wantRefusal(t, err, 503, "or it was settled")
+		wantRefusal(t, err, 503, "was already settled")
 		_, err = n.Renew(last.ID, time.Hour, used(0))
-		wantRefusal(t, err, 400, "write 1s to 30m0s")
+		wantRefusal(t, err, 400, "(1s to 30m0s)")
 	})
 }

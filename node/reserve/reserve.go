@@ -75,7 +75,7 @@ func (r *Reservations) settledBefore(rec *reservation, before, used int64) error
 	if l := r.Takes.Find(rec.Limit); l != nil && l.Amount != "" {
 		what = l.Amount
 	}
-	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("this reservation was settled before: %d %s were used; if that was wrong, %s; if it was renewed, settle its newest id", before, what, correction(rec, used-before))}
+	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("this reservation was already settled with %d %s; if that was wrong, %s; if it was renewed, settle its newest id", before, what, correction(rec, used-before))}
 }
 
 // correction is the call that makes up for a settlement with a wrong figure.
@@ -85,15 +85,15 @@ func correction(rec *reservation, more int64) string {
 		bucket = url.PathEscape(rec.Limit) + "/" + url.PathEscape(rec.Key)
 	}
 	if more > 0 {
-		return fmt.Sprintf("charge the difference: POST /v1/charge/%s?cost=%d", bucket, more)
+		return fmt.Sprintf("charge the difference with POST /v1/charge/%s?cost=%d", bucket, more)
 	}
-	return fmt.Sprintf("give the difference back: POST /v1/credit/%s?tokens=%d", bucket, -more)
+	return fmt.Sprintf("refund the difference with POST /v1/credit/%s?tokens=%d", bucket, -more)
 }
 
-var errFull = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "this node holds as many reservations as it can (openclaw_reservations_held); reserve for a shorter ttl, " +
-	"as each is kept until five minutes after it; until there is room, POST /v1/take before a call, and /v1/charge after it, do without one"}
+var errFull = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "this node has reached its maximum number of reservations (see openclaw_reservations_held); use a shorter ttl, " +
+	"because each is kept until five minutes after it expires; meanwhile, use POST /v1/take before the work and POST /v1/charge after it"}
 
 func errKeyFull(held int) error {
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Detail: fmt.Sprintf("this key has %d reservations, and no key may have more: reserve for a shorter ttl, as each is remembered until five minutes after it, "+
-		"also when it is settled; until then POST /v1/take before a call, and /v1/charge after it, do without one", held)}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Detail: fmt.Sprintf("this key has reached its maximum of %d reservations; use a shorter ttl, because each is kept until five minutes after it expires, "+
+		"even if settled; meanwhile, use POST /v1/take before the work and POST /v1/charge after it", held)}
 }

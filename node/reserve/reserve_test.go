@@ -124,7 +124,7 @@ func TestASettlementReplacesTheEstimate(t *testing.T) {
 			wantLevel(t, n, "alice", c.left)
 		}
 		_, err := n.Settle(less.ID, 31)
-		wantRefusal(t, err, 409, "30 tokens were used")
+		wantRefusal(t, err, 409, "already settled with 30 tokens")
 		none := mustReserve(t, n, "alice", 20, time.Minute)
 		mustSettle(t, n, none.ID, 0)
 		wantLevel(t, n, "alice", 20)
@@ -169,7 +169,7 @@ func TestAnAbandonedReservationFreesItself(t *testing.T) {
 		wantLevel(t, n, "bob", 960)
 		time.Sleep(2 * time.Second)
 		_, err := n.Settle(end.ID, 40)
-		wantRefusal(t, err, 410, "count what was used")
+		wantRefusal(t, err, 410, "record the usage")
 		wantLevel(t, n, "carol", 1000)
 		time.Sleep(2 * time.Minute)
 		n.Reservations.Tick()
@@ -207,18 +207,18 @@ func TestIDsThatAreNoneAreRefused(t *testing.T) {
 	wantRefusal(t, err, 404, "no such reservation")
 	for _, text := range []string{"", "x", id[:31], id + "A", id[:31] + "=", strings.Repeat("/", 32), strings.Repeat("x", 5000)} {
 		_, err := n.Settle(text, 1)
-		wantRefusal(t, err, 400, "it has 32 letters")
+		wantRefusal(t, err, 400, "expected 32 letters")
 	}
 	for _, used := range []int64{-1, crdt.MaxUsed + 1} {
 		_, err := n.Settle(id, used)
-		wantRefusal(t, err, 400, "write a whole number of 0 to 1000000000")
+		wantRefusal(t, err, 400, "expected an integer from 0 to 1000000000")
 	}
 	future := n.newID(time.Now().Unix(), time.Now().Add(2*time.Hour).Unix())
 	_, err = n.Settle(idText(future), 1)
 	wantRefusal(t, err, 404, "no such reservation")
 	for _, ttl := range []time.Duration{0, -time.Second, time.Second - 1, time.Hour + 1} {
 		_, err := n.Reserve("bench", "alice", 1, ttl)
-		wantRefusal(t, err, 400, "write 1s to 1h0m0s")
+		wantRefusal(t, err, 400, "(1s to 1h0m0s)")
 	}
 	_, err = n.Reserve("bench", "alice", 1001, time.Minute)
 	wantRefusal(t, err, 400, "more than the capacity")
@@ -245,7 +245,7 @@ func TestReservationsAreBounded(t *testing.T) {
 	}
 	mustSettle(t, n, unknown(), 5)
 	_, err := n.Settle(unknown(), 5)
-	wantRefusal(t, err, 503, "reserve for a shorter ttl")
+	wantRefusal(t, err, 503, "use a shorter ttl")
 	for range 6 {
 		mustReserve(t, n, "alice", 10, time.Minute)
 	}
@@ -273,7 +273,7 @@ func TestOneKeyCannotUseUpTheReservations(t *testing.T) {
 		}
 		replicatest.Exchange(t, newReplica(peer), newReplica(n), 1200)
 		_, err := n.Reserve("bench", "alice", 1, time.Second)
-		wantRefusal(t, err, 503, "this key has 4 reservations")
+		wantRefusal(t, err, 503, "this key has reached its maximum of 4 reservations")
 		mustReserve(t, n, "bob", 1, time.Hour)
 		time.Sleep(time.Second + reservations.Kept + 2*time.Second)
 		n.Reservations.Tick()

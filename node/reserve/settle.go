@@ -110,7 +110,7 @@ func (r *Reservations) parts(id string, now int64, used func(l *limiter.Limit) (
 	parts := []part{r.partAt(base, "", nil)}
 	if group != "" {
 		if parts = r.groupParts(base, group); len(parts) == 0 {
-			return nil, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: there is no group " + group + " any more; its estimates are given back when they end"}
+			return nil, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: the group " + group + " no longer exists; its reservations are refunded when they expire"}
 		}
 	}
 	for i := range parts {
@@ -119,7 +119,7 @@ func (r *Reservations) parts(id string, now int64, used func(l *limiter.Limit) (
 			return nil, err
 		}
 		if p.used < 0 || p.used > crdt.MaxUsed {
-			return nil, api.Refuse("%d tokens used: write a whole number of 0 to %d", p.used, crdt.MaxUsed)
+			return nil, api.Refuse("invalid usage of %d tokens; expected an integer from 0 to %d", p.used, crdt.MaxUsed)
 		}
 	}
 	return parts, nil

@@ -113,7 +113,7 @@ func (s *Service) updatesOf(c *Change, upgraded error) ([]ledger.Update, error) 
 	if c.Blocked != nil {
 		note := strings.TrimSpace(*c.Blocked)
 		if len(*c.Blocked) > crdt.MaxBlocked || !utf8.ValidString(note) || note == "" && *c.Blocked != "" || strings.ContainsFunc(*c.Blocked, unicode.IsControl) {
-			return nil, api.Refuse("blocked: write a reason in one line of up to %d bytes, or an empty text to lift the block", crdt.MaxBlocked)
+			return nil, api.Refuse("blocked must be a one-line reason of at most %d bytes, or an empty string to remove the block", crdt.MaxBlocked)
 		}
 		u.Block = &note
 	}
@@ -136,9 +136,9 @@ func (s *Service) updatesOf(c *Change, upgraded error) ([]ledger.Update, error) 
 	}
 	switch sets := new(ledger.Account).Write(&u, 0); {
 	case sets.Changed() == 0:
-		return nil, api.Refuse(`write {"plan":"NAME"}, {"blocked":"REASON"} or {"overrides":{"LIMIT":1000}}; an empty text, or null for an override, takes it back`)
+		return nil, api.Refuse(`no change specified; send {"plan":"NAME"}, {"blocked":"REASON"} or {"overrides":{"LIMIT":1000}}; an empty string removes a plan or block, and null removes an override`)
 	case orphaned && sets.IsSet():
-		return nil, api.Refuse("no limit counts by %.64s any more, so this customer's entry can only be removed", c.Key)
+		return nil, api.Refuse("no limit is keyed by %.64s any longer, so this customer's entry can only be removed", c.Key)
 	}
 	updates := make([]ledger.Update, len(values))
 	for i, value := range values {
@@ -154,9 +154,9 @@ func (s *Service) updatesOf(c *Change, upgraded error) ([]ledger.Update, error) 
 func (s *Service) checkPlan(name string) error {
 	switch plans := s.Limiter.Plans(); {
 	case len(plans) == 0:
-		return api.Refuse("no plans are in force: write them into the config, as in plans: {scale: {tokens: 50000000}}, and raise its version")
+		return api.Refuse("no plans are configured; add them to the config, as in plans: {scale: {tokens: 50000000}}, and increase its version")
 	case !s.Limiter.HasPlan(name):
-		return api.Refuse("no plan is named %.64q; %s", name, api.DidYouMean(name, plans, "write one of "+strings.Join(plans[:min(len(plans), 20)], ", ")))
+		return api.Refuse("unknown plan %.64q; %s", name, api.DidYouMean(name, plans, "expected one of "+strings.Join(plans[:min(len(plans), 20)], ", ")))
 	}
 	return nil
 }
@@ -177,15 +177,15 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 		for i, l := range limits {
 			names[i] = l.Name
 		}
-		return fail("no limit has this name; %s", api.DidYouMean(name, names, "GET /v1/limits lists them"))
+		return fail("unknown limit; %s", api.DidYouMean(name, names, "GET /v1/limits lists them"))
 	case !slices.ContainsFunc(l.Keys, func(key string) bool { return strings.EqualFold(key, c.Key) }):
-		return fail("this limit does not count by %s", c.Key)
+		return fail("this limit is not keyed by %s", c.Key)
 	case l.Sized():
-		return fail("callers bring the numbers of this limit")
+		return fail("this limit cannot be overridden because callers supply its capacity and refill rate (sized_by: caller)")
 	case o.Capacity < 0 || o.Capacity > most || *o == Override{}:
-		return fail("write a capacity from 1 to %d, or null to remove the override", most)
+		return fail("capacity must be from 1 to %d; use null to remove the override", most)
 	case o.Rate != crdt.Rate{} && l.Rate == crdt.Rate{}:
-		return fail("this limit has no refill_rate; write its capacity alone")
+		return fail("this limit has no refill_rate; override only its capacity")
 	}
 	out.Capacity, out.Rate = crdt.Milli(o.Capacity)*crdt.Token, o.Rate
 	return out, nil

@@ -95,7 +95,7 @@ func (s *Service) awaitStart(ctx context.Context) error {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
 	for waited := time.Duration(0); s.Starting != nil && s.Starting(); waited += step {
 		if waited >= most || !sleep(ctx, step) {
-			return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is starting, and nothing was changed: send it again when /readyz answers 200, or to another node"}
+			return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is still starting; nothing was changed; retry when /readyz returns 200, or on another node"}
 		}
 	}
 	return nil
@@ -104,7 +104,7 @@ func (s *Service) awaitStart(ctx context.Context) error {
 // needUpgraded rejects a feature while there are members that would ignore it.
 func (s *Service) needUpgraded(feature string) error {
 	if s.Members == nil {
-		return &api.Refusal{Status: http.StatusNotImplemented, Detail: feature + " need a whole node"}
+		return &api.Refusal{Status: http.StatusNotImplemented, Detail: feature + " are available only on a full node"}
 	}
 	var older []string
 	for _, m := range s.Members() {
@@ -115,7 +115,7 @@ func (s *Service) needUpgraded(feature string) error {
 	if older == nil {
 		return nil
 	}
-	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("%s need all nodes upgraded, and nothing was changed: upgrade or forget %s", feature, strings.Join(older, ", "))}
+	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("%s require all nodes to be upgraded; nothing was changed; upgrade or forget these nodes: %s", feature, strings.Join(older, ", "))}
 }
 
 // write collects the batches of one write.

@@ -40,7 +40,7 @@ type Granted struct {
 // TopUp grants a top-up, unless one with its id was granted before. Either way it is durable afterwards, as the first try may have failed in that.
 func (s *Service) TopUp(ctx context.Context, t TopUp) (Granted, error) {
 	if len(t.ID) > ledger.MaxGrantID {
-		return Granted{}, api.Refuse("the Idempotency-Key has %d bytes; write up to %d", len(t.ID), ledger.MaxGrantID)
+		return Granted{}, api.Refuse("the Idempotency-Key is too long (%d bytes, maximum %d)", len(t.ID), ledger.MaxGrantID)
 	}
 	return s.writeGrant(ctx, t, s.grant)
 }
@@ -76,7 +76,7 @@ func (s *Service) grant(t TopUp, w *write) (Granted, error) {
 	name := ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: cmp.Or(t.ID, rand.Text())}
 	if g, known := s.Customers.Grant(name); known {
 		if g.Amount.Whole() != t.Tokens {
-			return Granted{}, &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("a top-up of %d tokens has this Idempotency-Key: send the same amount, or use a new key for a new top-up", g.Amount.Whole())}
+			return Granted{}, &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("this Idempotency-Key was already used for a top-up of %d tokens; send the same amount to retry it, or use a new Idempotency-Key for a new top-up", g.Amount.Whole())}
 		}
 		w.add(&g)
 		return Granted{ID: g.ID, Tokens: t.Tokens, Again: true, Idempotent: true, Revoked: g.Revoked}, nil
@@ -107,7 +107,7 @@ func (s *Service) grant(t TopUp, w *write) (Granted, error) {
 func (s *Service) revoke(t TopUp, w *write) (Granted, error) {
 	g, known := s.Customers.Grant(ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: t.ID})
 	if !known {
-		return Granted{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("this node knows no top-up %.64q for this limit and key: write the id that the top-up answered", t.ID)}
+		return Granted{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("top-up %.64q was not found on this node for this limit and key; use the id from the top-up response", t.ID)}
 	}
 	out := Granted{ID: g.ID, Tokens: g.Amount.Whole(), Again: g.Revoked, Idempotent: true, Revoked: true}
 	g.Revoked = true

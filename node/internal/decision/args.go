@@ -1,6 +1,7 @@
 package decision
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,20 +42,21 @@ func (args Args) Value(name string) string {
 // Add appends an argument. It rejects a repeated name, as it would be unclear which value counts.
 func (args *Args) Add(name, value string) error {
 	if _, given := args.Get(name); given {
-		return api.Refuse("%.64s stands there twice: write it once", name)
+		return api.Refuse("%.64s appears twice; specify it once", name)
 	}
 	if len(*args) == maxArgs {
-		return api.Refuse("more than %d parameters: leave out what the call does not know", maxArgs)
+		return api.Refuse("too many parameters (maximum %d)", maxArgs)
 	}
 	*args = append(*args, Arg{name, value})
 	return nil
 }
 
-// Only rejects all arguments but the named ones. subject and separator shape the message.
-func (args Args) Only(subject, separator string, names []string) error {
+// Only rejects all arguments but the named ones. kind is what the message calls an argument. The message must begin with the argument's name
+// and a colon: by that, released command lines recognize that "a=b" is a key and not a parameter.
+func (args Args) Only(kind string, names []string) error {
 	for _, a := range args {
 		if !HasName(names, a.Name) {
-			return api.Refuse("%.64s: %s knows %s; %s", a.Name, subject, strings.Join(names, separator), api.DidYouMean(a.Name, slices.Clone(names), "leave it out"))
+			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", a.Name, kind, cmp.Or(strings.Join(names, ", "), "none"), api.DidYouMean(a.Name, slices.Clone(names), "remove it"))
 		}
 	}
 	return nil
@@ -68,7 +70,7 @@ func (args Args) TTL() (time.Duration, error) {
 	}
 	ttl, err := time.ParseDuration(text)
 	if err != nil {
-		return 0, api.Refuse("ttl must be one time with its unit, as in 90s or 5m, of %v to %v (in a renewal, %v)", reserve.MinTTL, reserve.MaxTTL, reserve.MaxRenewal)
+		return 0, api.Refuse("ttl must be a duration with a unit, such as 90s or 5m, from %v to %v (at most %v for a renewal)", reserve.MinTTL, reserve.MaxTTL, reserve.MaxRenewal)
 	}
 	return ttl, nil
 }
@@ -99,7 +101,7 @@ func appendAmountNames(names []string, limits []*limiter.Limit) []string {
 func ParseTokens(name, text string, least int64) (int64, error) {
 	n, err := strconv.ParseUint(text, 10, 63)
 	if err != nil || int64(n) < least || int64(n) > crdt.MaxUsed {
-		return 0, api.Refuse("%s must be one whole number from %d to %d", name, least, crdt.MaxUsed)
+		return 0, api.Refuse("%s must be an integer from %d to %d", name, least, crdt.MaxUsed)
 	}
 	return int64(n), nil
 }
@@ -109,7 +111,7 @@ func ParseSize(name, capacity, refillRate string) (limit.Size, error) {
 	tokens, err := ParseTokens("capacity", capacity, 0)
 	rate, rateErr := crdt.ParseRate(refillRate)
 	if err != nil || rateErr != nil {
-		return limit.Size{}, api.Refuse("%s takes both numbers from the caller: write capacity=100&refill_rate=10, or refill_rate=600/m", name)
+		return limit.Size{}, api.Refuse("%s requires a valid capacity and refill_rate together, as in capacity=100&refill_rate=10 or capacity=100&refill_rate=600/m", name)
 	}
 	return limit.Size{Capacity: crdt.Milli(tokens) * crdt.Token, Rate: rate}, nil
 }
@@ -154,11 +156,7 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 	if len(args) == 0 || limits == nil { // Do reports an unknown name, which matters more
 		return nil
 	}
-	subject, separator := req.Name, ", "
-	if req.Key != "" {
-		subject, separator = "this call", " and "
-	}
-	if err := args.Only(subject, separator, s.ArgNames(req)); err != nil {
+	if err := args.Only("parameter", s.ArgNames(req)); err != nil {
 		return err
 	}
 	var keyRoom, amountRoom [8]string
@@ -215,7 +213,7 @@ func (s *Service) ParseWords(req *Request, words []string) error {
 		case req.Key == "":
 			req.Key = word
 		default:
-			return api.Refuse("%.64q: %s has a key already; it knows %s", word, req.Name, strings.Join(names, ", "))
+			return api.Refuse("unexpected argument %.64q: the key for %s was already given (accepted parameters: %s)", word, req.Name, strings.Join(names, ", "))
 		}
 	}
 	return s.Parse(req, args)
@@ -226,7 +224,7 @@ func Pairs(words []string) (args Args, err error) {
 	for _, word := range words {
 		name, value, named := strings.Cut(word, "=")
 		if !named {
-			return nil, api.Refuse("%.64q: write NAME=VALUE, as in used=812", word)
+			return nil, api.Refuse("invalid argument %.64q; expected NAME=VALUE, as in used=812", word)
 		}
 		if err := args.Add(name, value); err != nil {
 			return nil, err

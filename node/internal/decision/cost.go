@@ -57,7 +57,7 @@ func (s *Service) needsSize(largest *limiter.Limit, customer string) error {
 			continue
 		}
 		if used := s.Limiter.LookAt(l, l.SizedKey(customer)).Used; used > 0 {
-			return api.Refuse("callers size %s, and this key has %v tokens used at a refill rate of %v: to read that bucket, add capacity=N and refill_rate=%v",
+			return api.Refuse("%s is sized by its callers, and this key has used %v tokens at a refill rate of %v; to read that bucket, add capacity=N and refill_rate=%v",
 				l.Name, used.Tokens(), rate, rate)
 		}
 	}
@@ -81,7 +81,7 @@ func (req *Request) costOf(l *limiter.Limit, all []limiter.Ask) (int64, error) {
 	at := slices.IndexFunc(req.Amounts, func(a Amount) bool { return strings.EqualFold(a.Name, l.Amount) })
 	switch {
 	case req.HasCost && (req.Op == Credit || req.Op == TopUp) && (at >= 0 || len(all) > 1):
-		return 0, api.Refuse("tokens: %s counts %s; leave it out", req.Name, l.Amount)
+		return 0, api.Refuse("tokens: %s counts %s; omit tokens and send the amount as %s", req.Name, l.Amount, l.Amount)
 	case at >= 0:
 		return req.Amounts[at].Value, nil
 	case req.HasCost && len(all) == 1:
@@ -93,5 +93,5 @@ func (req *Request) costOf(l *limiter.Limit, all []limiter.Ask) (int64, error) {
 }
 
 func missingAmount(name string) error {
-	return api.Refuse("%s is missing: write %s=…, 0 if there was none", name, name)
+	return api.Refuse("%s is missing; add %s=N, using 0 if there was none", name, name)
 }

@@ -42,9 +42,9 @@ func (req *Request) singleKey(l *limiter.Limit) (string, error) {
 	}
 	switch key := l.InPath(req.Key); {
 	case key == "":
-		return "", api.Refuse("the key is empty: name what is limited, as in /v1/take/%s/alice", req.Name)
+		return "", api.Refuse("the key is empty; specify one, as in /v1/take/%s/alice", req.Name)
 	case len(key) > crdt.MaxKey:
-		return "", api.Refuse("the key has %d bytes, at most %d: hash longer ones", len(key), crdt.MaxKey)
+		return "", api.Refuse("the key is too long (%d bytes, maximum %d); hash longer keys", len(key), crdt.MaxKey)
 	case limit.IsOverflow(key): // it would drain a bucket that other customers share
 		return string(api.AppendHash(nil, key)), nil
 	default:
@@ -82,11 +82,11 @@ func (req *Request) namedKey(l *limiter.Limit, parts []string) (string, []string
 func (req *Request) checkNames(limits []*limiter.Limit) error {
 	for _, a := range req.Amounts {
 		if !slices.ContainsFunc(limits, func(l *limiter.Limit) bool { return strings.EqualFold(l.Amount, a.Name) }) || a.Name == "" {
-			return api.Refuse("%.64s: no limit of %s counts this amount; leave it out", a.Name, req.Name)
+			return api.Refuse("%.64s: no limit of %s counts this unit; omit it", a.Name, req.Name)
 		}
 	}
 	if req.HasSize && !req.Clamp && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {
-		return api.Refuse("%s has a size of its own: leave out capacity and refill_rate, or write sized_by: caller in its config", req.Name)
+		return api.Refuse("%s has a fixed capacity and refill rate; omit capacity and refill_rate, or set sized_by: caller in its config", req.Name)
 	}
 	if req.Source != nil || req.Key != "" && len(limits) == 1 && req.Keys == nil {
 		return nil
@@ -95,13 +95,13 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 	names := appendKeyNames(room[:0], limits)
 	switch {
 	case req.Key != "" && req.Keys != nil:
-		return api.Refuse("there are key and keys; leave one out")
+		return api.Refuse("key and keys are mutually exclusive; send only one of them")
 	case req.Key != "" && len(names) > 1:
 		return req.needs(names)
 	case req.Key != "":
 		return nil
 	}
-	if err := req.Keys.Only(req.Name, ", ", names); err != nil {
+	if err := req.Keys.Only("key", names); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -121,16 +121,16 @@ func appendKeyNames(names []string, limits []*limiter.Limit) []string {
 }
 
 func (req *Request) needs(keys []string) error {
-	return api.Refuse("%s needs %s: write %s", req.Name, strings.Join(keys, ", "), req.example(keys))
+	return api.Refuse("%s is keyed by %s; write %s", req.Name, strings.Join(keys, ", "), req.example(keys))
 }
 
 func (req *Request) lacks(key string, keys []string) error {
-	return api.Refuse("%s needs %s; the key %s is missing: write %s", req.Name, strings.Join(keys, ", "), key, req.example(keys))
+	return api.Refuse("%s is keyed by %s, and the key %s is missing; write %s", req.Name, strings.Join(keys, ", "), key, req.example(keys))
 }
 
 func (req *Request) example(keys []string) string {
 	if req.Example == nil {
-		return "each in Keys, or join them with | for a single limit"
+		return "each key in Keys, or join them with | for a single limit"
 	}
 	return req.Example(req.Op, req.Name, slices.Clone(keys)) // a copy, so that the caller's list can stay on its stack
 }

@@ -78,6 +78,6 @@ func (s *Service) usedBy(id string, used Args) func(l *limiter.Limit) (int64, er
 		case names[0] != "used":
 			return 0, missingAmount(names[0])
 		}
-		return 0, api.Refuse("used must be one whole number from 0 to %d: how many tokens it really took, as in ?used=812", crdt.MaxUsed)
+		return 0, api.Refuse("used must be the number of tokens actually used, an integer from 0 to %d, as in ?used=812", crdt.MaxUsed)
 	}
 }

@@ -62,9 +62,9 @@ func (s *Service) TakeOne(name, key string, cost int64) (limiter.Decision, error
 	case s.Limiter.Find(name) == nil:
 		return limiter.Decision{}, s.notALimit(name)
 	case key == "":
-		return limiter.Decision{}, api.Refuse("the key is empty: name what is limited, as in /v1/take/%s/alice", name)
+		return limiter.Decision{}, api.Refuse("the key is empty; specify one, as in /v1/take/%s/alice", name)
 	case cost < 1 || cost > crdt.MaxUsed:
-		return limiter.Decision{}, api.Refuse("the amount must be a whole number of tokens from 1 to %d, not %d", crdt.MaxUsed, cost)
+		return limiter.Decision{}, api.Refuse("the amount must be an integer from 1 to %d, not %d", crdt.MaxUsed, cost)
 	}
 	var res Result
 	if err := s.Do(&Request{Name: name, Key: key, Cost: cost, HasCost: true}, &res); err != nil {
@@ -147,9 +147,9 @@ func (s *Service) notALimit(name string) error {
 		members = append(members, l.Name)
 	}
 	if members == nil {
-		return fmt.Errorf("%w %.64q: GET /v1/limits lists those in force", limiter.ErrUnknownLimit, name)
+		return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", limiter.ErrUnknownLimit, name)
 	}
-	return api.Refuse("%q is a group, and this takes one limit: write %s", name, strings.Join(members, " or "))
+	return api.Refuse("%q is a group, but this operation requires a single limit; use one of: %s", name, strings.Join(members, ", "))
 }
 
 // Execute carries out a request that Prepare has accepted.

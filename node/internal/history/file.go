@@ -51,7 +51,7 @@ func (h *History) Open(path string) {
 		set, list, err = decode(raw)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		h.log.Warn("the limits of the previous run cannot be read, so the config is not compared with them", "file", path, "err", err)
+		h.log.Warn("cannot read the limits of the previous run; skipping the check for config changes that affect customer data", "file", path, "err", err)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

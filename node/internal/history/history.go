@@ -81,7 +81,7 @@ func (h *History) update(change func()) {
 		return
 	}
 	if err := content.write(path); err != nil {
-		h.log.Error("the limits in force were not saved; the next start cannot compare its config with them", "file", path, "err", err)
+		h.log.Error("cannot save the active limits; the next start cannot check for config changes that affect customer data", "file", path, "err", err)
 	}
 }
 

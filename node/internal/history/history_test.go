@@ -91,7 +91,7 @@ func TestFileFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := m.start(counting(t, "usd"))
-	if h.Begin(); !strings.Contains(m.log.String(), "cannot be read") {
+	if h.Begin(); !strings.Contains(m.log.String(), "cannot read the limits of the previous run") {
 		t.Errorf("log: %s", &m.log)
 	}
 	m.second = 10

@@ -155,7 +155,7 @@ func eachField(b []byte, visit func(field) error) error {
 		case protowire.VarintType:
 			f.number, n = protowire.ConsumeVarint(rest)
 		default:
-			return errors.New("a field that is neither bytes nor a number")
+			return errors.New("unsupported field type")
 		}
 		if n < 0 {
 			return protowire.ParseError(n)
@@ -171,7 +171,7 @@ func eachField(b []byte, visit func(field) error) error {
 // valid returns err, or else an error about the record unless ok.
 func valid(err error, ok bool, record string) error {
 	if err == nil && !ok {
-		return errors.New("impossible " + record)
+		return errors.New("invalid " + record)
 	}
 	return err
 }

@@ -16,7 +16,7 @@ func blockReason(cell string) (*string, error) {
 		cell = "blocked"
 	}
 	if formulaError.MatchString(cell) {
-		return nil, fmt.Errorf("blocked: %s is the error of a formula; write a reason, or leave the cell empty", cell)
+		return nil, fmt.Errorf("blocked: %s is a spreadsheet formula error; enter a reason, or leave the cell empty", cell)
 	}
 	return &cell, nil
 }
@@ -47,7 +47,7 @@ func capacity(cell string, delimiter rune) (int64, error) {
 	}
 	n, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil || n < 1 {
-		return 0, fmt.Errorf("%.64q is not a capacity; write a whole number from 1 in plain digits, or %s to remove the override", cell, remove)
+		return 0, fmt.Errorf("invalid capacity %.64q; expected a positive integer in plain digits, or %s to remove the override", cell, remove)
 	}
 	return n, nil
 }
@@ -56,7 +56,7 @@ func capacity(cell string, delimiter rune) (int64, error) {
 func refillRate(cell string, delimiter rune) (string, error) {
 	number, _, _ := strings.Cut(cell, "/")
 	if oneSeparator.MatchString(strings.TrimSpace(number)) {
-		return "", fmt.Errorf("the refill rate %.64q is ambiguous; write it without thousands separators, or with another number of decimals", cell)
+		return "", fmt.Errorf("the refill rate %.64q is ambiguous; write it without thousands separators, or with a different number of decimal places", cell)
 	}
 	if delimiter != ',' {
 		cell = strings.Replace(cell, ",", ".", 1)

@@ -75,13 +75,13 @@ func findHeader(text []byte, schema Schema) (h *header, body []byte, err error) 
 				}
 				return h, text, nil
 			case customer:
-				closest = cmp.Or(closest, fmt.Errorf("line %d: the header has no column with a change; add plan, blocked, or a limit: %s", number, list(schema.Limits)))
+				closest = cmp.Or(closest, fmt.Errorf("line %d: the header has no column to import; add a column named plan, blocked, or one of the limits: %s", number, list(schema.Limits)))
 			case change:
-				closest = cmp.Or(closest, fmt.Errorf("line %d: the header has no column for the customer; name it customer, or after a key: %s", number, list(schema.Keys)))
+				closest = cmp.Or(closest, fmt.Errorf("line %d: the header has no customer column; add a column named customer, or one of the keys: %s", number, list(schema.Keys)))
 			}
 		}
 	}
-	return nil, nil, cmp.Or(closest, errors.New("the file has no header; begin it with a line such as: customer,plan"))
+	return nil, nil, cmp.Or(closest, errors.New("the file has no header; start it with a line such as: customer,plan"))
 }
 
 // limitField is a column for one of a limit's numbers.
@@ -128,7 +128,7 @@ func (h *header) check(cells []string) error {
 		}
 		same := func(o column) bool { return o == c || o.isCustomer() && c.isCustomer() }
 		if first := slices.IndexFunc(h.columns, same); first < i {
-			return fmt.Errorf("the columns %.64q and %.64q have the same purpose; keep one of them", strings.TrimSpace(cells[first]), name)
+			return fmt.Errorf("the columns %.64q and %.64q set the same field; keep one of them", strings.TrimSpace(cells[first]), name)
 		}
 	}
 	return nil

@@ -74,7 +74,7 @@ func Read(data []byte, schema Schema) (*File, error) {
 		case errors.Is(err, io.EOF):
 			return file, file.checkLastRow()
 		case errors.As(err, &syntax):
-			return nil, fmt.Errorf(`line %d: %w; put the cell in quotes, and write a quote within it as ""`, h.line+syntax.StartLine, syntax.Err)
+			return nil, fmt.Errorf(`line %d: %w; enclose the cell in quotes, and escape each quote inside it as ""`, h.line+syntax.StartLine, syntax.Err)
 		case err != nil:
 			return nil, err
 		case !slices.ContainsFunc(cells, notBlank):
@@ -111,7 +111,7 @@ func (f *File) add(row Row, seen map[uint64]int32) error {
 	customer := maphash.Comparable(seed, [2]string{row.Key, row.Value})
 	if i, ok := seen[customer]; ok && f.Rows[i].Key == row.Key && f.Rows[i].Value == row.Value {
 		if row.Line = f.Rows[i].Line; !reflect.DeepEqual(row, f.Rows[i]) {
-			return fmt.Errorf("%s=%.64s has other values in line %d; keep one of the two rows", row.Key, row.Value, row.Line)
+			return fmt.Errorf("%s=%.64s already appears on line %d with different values; keep one of the two rows", row.Key, row.Value, row.Line)
 		}
 		return nil
 	}
@@ -129,7 +129,7 @@ func (f *File) checkLastRow() error {
 		return nil
 	}
 	if last := f.Rows[len(f.Rows)-1]; last.Plan == nil && last.Blocked == nil && totalLabel.MatchString(last.Value) {
-		return fmt.Errorf("line %d: %q looks like a row of totals; delete it, or move it up if it is a customer", last.Line, last.Value)
+		return fmt.Errorf("line %d: %q looks like a totals row; delete it, or move it up if it is a customer", last.Line, last.Value)
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (h *header) row(cells []string) (row Row, err error) {
 			continue
 		}
 		if i >= len(h.columns) {
-			return row, fmt.Errorf("the cell %.64q is beyond the last column; put a cell that contains %q in quotes", cell, h.delimiter)
+			return row, fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", cell, h.delimiter)
 		}
 		switch c := h.columns[i]; c.role {
 		case customerColumn:
@@ -176,7 +176,7 @@ func (h *header) customer(cell string) (key, value string, err error) {
 		key = h.Keys[0]
 	}
 	if key == "" || hasKey && cell[0] != '=' && key != "customer" {
-		return "", "", fmt.Errorf("customer %.64q: write KEY=VALUE, or name the column after the key; the keys are %s", cell, list(h.Keys))
+		return "", "", fmt.Errorf("invalid customer %.64q; use KEY=VALUE, or name the column after the key (available keys: %s)", cell, list(h.Keys))
 	}
 	return key, cell, nil
 }

@@ -16,7 +16,7 @@ func decode(data []byte) (text []byte, err error) {
 	utf16 := true
 	switch {
 	case startsWith("PK\x03\x04") || startsWith("\xd0\xcf\x11\xe0"):
-		return nil, errors.New("this is a workbook or an archive; save the sheet as CSV")
+		return nil, errors.New("the file is a spreadsheet workbook or an archive; save the sheet as CSV")
 	case startsWith("\xfe\xff") || startsWith("\x00"):
 		text, err = unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewDecoder().Bytes(data)
 	case startsWith("\xff\xfe") || len(data) > 1 && data[1] == 0:
