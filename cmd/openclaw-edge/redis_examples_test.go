@@ -104,7 +104,7 @@ end
 	}
 }
 
-// The example for Go, as it stands in REDIS.md.
+// The Go example of docs/integrations/redis.md.
 var edge = redis.NewClient(&redis.Options{
 	Addr: "127.0.0.1:6379", Password: os.Getenv("OPENCLAW_API_TOKEN"),
 	DialTimeout: 250 * time.Millisecond, ReadTimeout: 250 * time.Millisecond, MaxRetries: -1,
@@ -132,7 +132,7 @@ func forEachExample(t *testing.T, test func(*testing.T, startExample)) {
 		t.Run(c.language, func(t *testing.T) {
 			t.Parallel()
 			c.require(t)
-			examples := blocks(documents(t)["cmd/openclaw-edge/REDIS.md"], c.language)
+			examples := blocks(documents(t)["cmd/openclaw-edge/docs/integrations/redis.md"], c.language)
 			if len(examples) != 1 {
 				t.Fatalf("%d examples", len(examples))
 			}

@@ -60,11 +60,15 @@ pod: {nodeSelector: {disk: ssd}, priorityClassName: high}
 prometheus: {monitor: true, rules: true, labels: {release: prometheus}}
 config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, capacity: 5000000000, window: month, warn_at: 80%}]}`,
 	}
-	page, err := os.ReadFile(filepath.Join(folder, "README.md"))
+	page, err := os.ReadFile("../../cmd/openclaw-edge/docs/operations/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
+	examples := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindAllStringSubmatch(string(page), -1)
+	if len(examples) == 0 {
+		t.Fatal("the manual has no example values")
+	}
+	for _, m := range examples {
 		name, _, _ := strings.Cut(m[1], "\n")
 		all[name] = m[1]
 	}

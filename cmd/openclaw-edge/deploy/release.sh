@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Makes the files of a release for amd64 and arm64: a tar.gz, a deb and an rpm each, and checksums.txt.
+# Builds a tar.gz, a deb and an rpm for amd64 and arm64, and writes their checksums to checksums.txt.
 #
 #   bash cmd/openclaw-edge/deploy/release.sh v0.1.0 DIR
 set -euo pipefail
-version=${1:?the version is missing, such as v0.1.0}
-mkdir -p "${2:?the directory is missing}"
+version=${1:?missing version; usage: release.sh v0.1.0 DIR}
+mkdir -p "${2:?missing output directory; usage: release.sh v0.1.0 DIR}"
 out=$(realpath "$2")
 cd "$(dirname "$0")"
 
@@ -12,7 +12,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 GOBIN=$work go install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-# grpcnotrace: the pages for grpc's traces, which nobody serves, would make the program half as large again.
+# grpcnotrace omits gRPC's unused trace pages, which would make the binary 50% larger.
 for arch in amd64 arm64; do
 	files=$work/$arch
 	mkdir "$files"

@@ -1,50 +1,50 @@
-image: "" # example: registry.example/openclaw-edge:v0.1.0
+image: "" # required, for example registry.example/openclaw-edge:v0.1.0
 replicas: 3
 
-# The nodes' config file. cmd/openclaw-edge/README.md lists all settings. The chart adds to it the addresses of its pods.
+# The nodes' config file: see cmd/openclaw-edge/docs/reference/configuration.md. The chart adds its own pods to gossip.join.
 config:
-  version: 1 # raise it with every change of the limits
+  version: 1 # increase with every change to the limits
   region: default
   # cluster: default.openclaw   # default: NAMESPACE.RELEASE. It must be the same in all regions
   limits:
     - {name: per-ip, key: {ip: true}, capacity: 300, refill_rate: 30}
     - {name: per-user, key: {header: X-User-ID}, capacity: 100, refill_rate: 10}
-  # trusted_proxies: [10.0.0.0/8]   # example: the pods' network, if an Ingress asks. Else its clients have one address
+  # trusted_proxies: [10.0.0.0/8]   # behind an Ingress, set this to the pod network, or all clients share one bucket
   gossip:
-    join: [] # example: [edge.us-east.example:7946], the pods of other regions
+    join: [] # pods in other regions, for example [edge.us-east.example:7946]
     keys: ["${GOSSIP_KEY}"]
-    forget_after: 1h # the majority forgets pods that do not come back
+    forget_after: 1h # remove members that have been unreachable for this long
   api: {token_env: OPENCLAW_API_TOKEN}
 
-# A Secret with the variables that the config names. "": the chart makes one, and keeps it on upgrades.
-# Name your own if you apply the output of `helm template`, as Argo CD does: each rendering has new keys, which split the cluster.
+# Name of a Secret with the environment variables that the config refers to. If empty, the chart generates one and keeps it across upgrades.
+# Set this if you apply the output of `helm template`, as Argo CD does. Otherwise every run generates a new gossip key and splits the cluster.
 secret: ""
 
-# A Secret with a certificate. Its files stand beside the config, which names them: `tls: {cert: tls.crt, key: tls.key}`.
+# Name of a Secret with a TLS certificate. Its files are mounted next to the config, which can refer to them: `tls: {cert: tls.crt, key: tls.key}`.
 files: ""
 
-# Pods without a majority get no requests. true: they do, for limits with a `backup`, or with `on_partition: share` or `open`.
+# Whether pods without a majority receive requests. Enable it for limits with `backup`, `on_partition: share` or `on_partition: open`.
 publishNotReadyAddresses: false
 
-# A port for Redis clients, on the pods and the Service. cmd/openclaw-edge/REDIS.md lists its commands.
+# A port for Redis clients, on the pods and the Service. See cmd/openclaw-edge/docs/integrations/redis.md.
 redis:
   enabled: false
   port: 6379
 
 resources:
-  requests: {cpu: 100m, memory: 256Mi} # a million buckets take 160 MB
+  requests: {cpu: 100m, memory: 256Mi} # a million buckets use about 160 MB
 
-# What a pod remembers of the cluster and its counts. null: nothing, once it is deleted.
+# Volume for the data directory (member list, snapshots and journal). If null, the data is lost when the pod is deleted.
 volumeClaim:
   accessModes: [ReadWriteOnce]
   resources: {requests: {storage: 1Gi}}
 
-# More of the pods' specification, such as nodeSelector or imagePullSecrets. `containers`, `volumes` and `securityContext` add to the
-# chart's own, all else replaces it.
+# Additional fields of the pod spec, such as nodeSelector or imagePullSecrets. `containers`, `volumes` and `securityContext` are merged
+# with the chart's own. All other fields replace them.
 pod: {}
 
-# For the Prometheus operator.
+# Resources for the Prometheus Operator.
 prometheus:
-  monitor: false # a ServiceMonitor
-  rules: false # the alerts
-  labels: {} # example: {release: kube-prometheus-stack}, if your Prometheus selects by labels
+  monitor: false # create a ServiceMonitor
+  rules: false # create PrometheusRules with the alerts
+  labels: {} # labels that your Prometheus selects by, for example {release: kube-prometheus-stack}

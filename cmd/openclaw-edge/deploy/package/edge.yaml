@@ -1,17 +1,17 @@
-# The limits and settings of this node. After a change:
+# Limits and settings of this node. After you edit this file, run:
 #
 #   openclaw-edge check /etc/openclaw-edge/edge.yaml
 #   systemctl reload openclaw-edge
 #
-# Addresses, the node's name and secrets stand in /etc/openclaw-edge/environment.
-version: 1                 # raise it with every change
+# Set listen addresses, the node name and secrets in /etc/openclaw-edge/environment.
+version: 1                 # increase with every change
 limits:
   - name: per-user         # POST /v1/take/per-user/alice
     key: {header: X-User-ID}
     capacity: 100          # a burst of 100 requests
-    refill_rate: 10        # then 10 a second
+    refill_rate: 10        # then 10 per second
   - name: per-ip
-    key: {ip: true}        # one bucket for each client address, where a proxy asks
+    key: {ip: true}        # one bucket per client address
     capacity: 300
     refill_rate: 30
 #gossip:                   # for a cluster

@@ -1,4 +1,4 @@
-{{- /* name is that of all objects. Releases of one namespace differ in it. */}}
+{{- /* name is the base name of all objects. It is unique per release within a namespace. */}}
 {{- define "name" -}}
 {{ .Release.Name }}-edge
 {{- end }}
@@ -8,22 +8,22 @@ app.kubernetes.io/name: {{ .Chart.Name }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{- /* cluster is the same in all regions, and has at most 64 letters. */}}
+{{- /* cluster is the default cluster name, shortened to at most 64 characters. */}}
 {{- define "cluster" -}}
 {{- $name := printf "%s.%s" .Release.Namespace .Release.Name -}}
 {{- if le (len $name) 64 }}{{ $name }}{{ else }}{{ trunc 55 $name }}-{{ $name | sha256sum | trunc 8 }}{{ end -}}
 {{- end }}
 
-{{- /* node is the name of a pod's node: pods of other regions have the same names. */}}
+{{- /* node is a pod's node name. It includes the region, because pod names repeat across regions. */}}
 {{- define "node" -}}
 {{- $region := .Values.config.region | default "default" -}}
 {{- if gt (len (printf "%s-99.%s" (include "name" .) $region)) 64 }}
-{{- fail (printf "the nodes' names would have more than 64 letters: %s-0.%s. Choose a shorter name for the release, or for config.region" (include "name" .) $region) }}
+{{- fail (printf "node names such as %s-0.%s could exceed 64 characters. Choose a shorter name for the release or for config.region" (include "name" .) $region) }}
 {{- end -}}
 $(POD_NAME).{{ $region }}
 {{- end }}
 
-{{- /* config is the nodes' file: that of the values, with a name for the cluster, and with the pods' addresses. */}}
+{{- /* config is the nodes' config file: .Values.config plus the cluster name and the pods' join address. */}}
 {{- define "config" -}}
 {{- $config := deepCopy .Values.config -}}
 {{- $gossip := $config.gossip | default dict -}}

@@ -14,6 +14,6 @@ kind: Secret
 metadata:
   name: {{ include "name" . }}
   labels: {{- include "labels" . | nindent 4 }}
-data: # made once: other keys would split the cluster
+data: # generated once, because a new gossip key would split the cluster
   {{- merge $old (dict "GOSSIP_KEY" (randBytes 32 | b64enc) "OPENCLAW_API_TOKEN" (randAlphaNum 43 | b64enc)) | toYaml | nindent 2 }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- /* What a running node reads again by itself restarts no pod. */}}
+{{- /* Settings that a node reloads at runtime are left out of the checksum, so changing them restarts no pod. */}}
 {{- $lasting := omit (include "config" . | fromYaml) "version" "limits" "keys" "groups" "plans" "envoy" }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -8,7 +8,7 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "name" . }}-pods
-  podManagementPolicy: Parallel # a lonely first pod would found a cluster of its own
+  podManagementPolicy: Parallel # a first pod that started alone would form a separate cluster
   selector:
     matchLabels: {{- include "labels" . | nindent 6 }}
   template:
@@ -41,18 +41,18 @@ metadata:
   labels: {{- include "labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
-  unhealthyPodEvictionPolicy: AlwaysAllow # a pod that does not start keeps no machine from maintenance
+  unhealthyPodEvictionPolicy: AlwaysAllow # a pod that fails to start must not block a drain
   selector:
     matchLabels: {{- include "labels" . | nindent 6 }}
-{{- /* pod is the specification of a pod, before .Values.pod changes it. */}}
+{{- /* pod is the pod spec before .Values.pod is applied. */}}
 {{- define "pod" -}}
-topologySpreadConstraints: # a machine that is lost should not take the majority with it
+topologySpreadConstraints: # losing one machine should not lose the majority
   - maxSkew: 1
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
       matchLabels: {{- include "labels" . | nindent 8 }}
-terminationGracePeriodSeconds: 300 # a pod that stops stores all its counts first, which mostly takes a second
+terminationGracePeriodSeconds: 300 # time to save the final snapshot, which usually takes a second
 automountServiceAccountToken: false
 enableServiceLinks: false # a Service named openclaw-http would set OPENCLAW_HTTP_PORT and the like
 securityContext:
@@ -63,7 +63,7 @@ securityContext:
   seccompProfile: {type: RuntimeDefault}
 containers:
   - name: openclaw-edge
-    image: {{ required "image: none is published yet. Build it and name it, as the chart's README.md says" .Values.image }}
+    image: {{ required "image is required: build and push an image, then set this value (see cmd/openclaw-edge/docs/operations/kubernetes.md)" .Values.image }}
     env:
       - name: POD_NAME
         valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -108,7 +108,7 @@ containers:
       periodSeconds: 5
       timeoutSeconds: 5
     lifecycle:
-      preStop: {sleep: {seconds: 3}} # until all have heard that this pod gets no more requests
+      preStop: {sleep: {seconds: 3}} # keep serving until the pod is removed from the Service endpoints
     resources: {{- toYaml .Values.resources | nindent 6 }}
     securityContext:
       allowPrivilegeEscalation: false

@@ -15,7 +15,7 @@ spec:
       {{- with $.Values.config.tls }}
       scheme: https
       tlsConfig:
-        insecureSkipVerify: true # pods are scraped by address, which no certificate names
+        insecureSkipVerify: true # pods are scraped by IP address, which the certificate does not include
         cert: {secret: {name: {{ $.Values.files }}, key: {{ .cert }}}}
         keySecret: {name: {{ $.Values.files }}, key: {{ .key }}}
       {{- end }}

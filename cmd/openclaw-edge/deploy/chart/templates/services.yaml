@@ -15,7 +15,7 @@ spec:
     - {name: redis, port: {{ . }}}
     {{- end }}
 ---
-# Where pods find each other. They do so before they are ready.
+# Headless Service for peer discovery. Pods must find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
