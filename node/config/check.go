@@ -13,21 +13,6 @@ import (
 
 // What a file says of /v1/check: where limits find their keys, and which proxies to believe.
 
-// keySchema is a part of a key: all that are listed make it together.
-type keySchema struct {
-	position
-	Name   at[string] // ip, global, or one under keys, in the place of all below
-	Header at[string] `yaml:"header"`
-	Hash   at[bool]   `yaml:"hash"`
-	IP     at[bool]   `yaml:"ip"`
-	Prefix at[uint64] `yaml:"ipv6_prefix"`
-	Path   at[uint64] `yaml:"path"`
-	Method at[bool]   `yaml:"method"`
-	Global at[bool]   `yaml:"global"`
-}
-
-func (k *keySchema) word() *at[string] { return &k.Name }
-
 const maxProxies = 512
 
 const (

@@ -32,25 +32,6 @@ const (
 	maxEnvoyText    = 255  // bytes of a domain, key or value
 )
 
-// envoySchema is the section envoy.
-type envoySchema struct {
-	Domains mapping[[]envoyRuleSchema] `yaml:"domains"`
-}
-
-type envoyRuleSchema struct {
-	position
-	Match []envoyEntrySchema `yaml:"match"`
-	Limit at[string]         `yaml:"limit"`
-
-	Charge at[bool] `yaml:"charge"`
-}
-
-type envoyEntrySchema struct {
-	position
-	Key   at[string] `yaml:"key"`
-	Value at[string] `yaml:"value"`
-}
-
 func (r *reader) envoy(f *fileSchema, c *Config) {
 	if f.Envoy == nil {
 		return

@@ -9,18 +9,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// planNumbers is what a plan makes of a limit: {capacity: 600, refill_rate: 600/m}, or its capacity alone.
-type planNumbers struct {
-	position
-	Capacity   at[uint64]    `yaml:"capacity"`
-	RefillRate at[crdt.Rate] `yaml:"refill_rate"`
-}
-
-func (n *planNumbers) number() *at[uint64] { return &n.Capacity }
-
-// planSchema has the numbers of a plan, by the name of the limit.
-type planSchema = mapping[lenient[planNumbers]]
-
 // plans reads the numbers that some customers have in the place of a limit's own. They travel as further definitions.
 func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
 	names, full := namesOf(limits), false

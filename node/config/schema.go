@@ -6,97 +6,161 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// The schema of the configuration file. cmd/openclaw-edge/README.md is its reference.
+// The structs in this file declare every setting of the config file. The reader, the JSON Schema and the reference page all follow them, so a
+// new setting is one field here, and the code that uses it. The tags are described in setting.go. After a change, regenerate the page:
+//
+//	OPENCLAW_UPDATE=1 go test ./node/config
+
 type fileSchema struct {
-	Version at[uint64]    `yaml:"version"`
-	Cluster at[string]    `yaml:"cluster"`
-	Node    at[string]    `yaml:"node"`
-	Region  at[string]    `yaml:"region"`
-	Limits  []limitSchema `yaml:"limits"`
+	Version at[uint64] `yaml:"version" range:"1..281474976710655" apply:"cluster" doc:"Revision of the limits. The cluster applies the highest version, so increase it with every change. Required with 'gossip.join'."`
+	Cluster at[string] `yaml:"cluster" default:"openclaw" apply:"restart" doc:"Name of the cluster: 1 to 64 letters, digits, '.', '_' or '-'. Nodes with different cluster names never join each other."`
+	Node    at[string] `yaml:"node" unset:"the host name" apply:"restart" doc:"Name of this node, in the same format as 'cluster'. It must be unique in the cluster and stable across restarts. '--node' overrides it."`
+	Region  at[string] `yaml:"region" default:"default" apply:"restart" doc:"Region of this node, in the same format as 'cluster'. Nodes in the same region gossip more often. '--region' overrides it."`
 
-	Keys   mapping[keySchema]    `yaml:"keys"`
-	Groups mapping[[]at[string]] `yaml:"groups"`
-	Plans  mapping[planSchema]   `yaml:"plans"`
+	TrustedProxies []at[string] `yaml:"trusted_proxies" default:"[127.0.0.1, \"::1\"]" items:"0..512" apply:"restart" doc:"IP addresses and CIDR ranges of the proxies whose 'X-Forwarded-For' header is trusted. List every proxy that runs on another host, or all of its clients share one bucket."`
+	LegacyHeaders  at[bool]     `yaml:"legacy_headers" default:"false" apply:"restart" doc:"Also send the 'X-RateLimit-Limit', 'X-RateLimit-Remaining' and 'X-RateLimit-Reset' response headers."`
 
-	Gossip struct {
-		Join             []at[string]      `yaml:"join"`
-		Keys             []at[string]      `yaml:"keys"`       // base64, or ${NAME} for what that variable holds
-		KeysFile         at[string]        `yaml:"keys_file"`  // one key a line; as seen from the config; read again with it
-		Encryption       at[string]        `yaml:"encryption"` // accept, send or require; see gossip.Encryption
-		MaxExtrapolation at[time.Duration] `yaml:"max_extrapolation"`
-		Lease            at[time.Duration] `yaml:"lease"`
-		ForgetAfter      at[time.Duration] `yaml:"forget_after"`
-		Round            struct {
-			Region at[time.Duration] `yaml:"region"`
-			WAN    at[time.Duration] `yaml:"wan"`
-		} `yaml:"round"`
-	} `yaml:"gossip"`
-	Persist *struct {
-		SnapshotEvery  at[time.Duration] `yaml:"snapshot_every"`
-		ReconcileEvery at[time.Duration] `yaml:"reconcile_every"`
-		KV             *kvSchema         `yaml:"kv"`
-		Redis          *redisSchema      `yaml:"redis"`
-	} `yaml:"persist"`
-	TrustedProxies []at[string] `yaml:"trusted_proxies"`
-	LegacyHeaders  at[bool]     `yaml:"legacy_headers"`
-	Admin          struct {
-		TokenEnv at[string] `yaml:"token_env"`
-	} `yaml:"admin"`
-	API struct {
-		TokenEnv     at[string] `yaml:"token_env"`
-		ReadTokenEnv at[string] `yaml:"read_token_env"`
-		RequireToken at[bool]   `yaml:"require_token"`
-	} `yaml:"api"`
-	TLS     *tlsSchema `yaml:"tls"`
-	Ratings *struct {
-		position
-		Limit at[string] `yaml:"limit"`
-	} `yaml:"ratings"`
-	Envoy *envoySchema `yaml:"envoy"`
-}
+	Limits []limitSchema         `yaml:"limits" required:"true" items:"1..1000" apply:"cluster" doc:"The limits that the cluster enforces. Each limit needs exactly one of 'refill_rate' (a token bucket), 'window' (a fixed-window quota) and 'in_flight' (a concurrency limit)."`
+	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'ip', 'path', 'method' and 'global'."`
+	Groups mapping[[]at[string]] `yaml:"groups" items:"1..16" apply:"cluster" doc:"Named lists of 1 to 16 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
+	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. An invalid entry is ignored with a warning."`
 
-type kvSchema struct {
-	position
-	Backend     at[string] `yaml:"backend"`
-	AccountID   at[string] `yaml:"account_id"`
-	NamespaceID at[string] `yaml:"namespace_id"`
-	TokenEnv    at[string] `yaml:"token_env"`
-	BaseURL     at[string] `yaml:"base_url"`
-}
-
-type redisSchema struct {
-	position
-	URL     at[string] `yaml:"url"`
-	Cluster at[bool]   `yaml:"cluster"`
+	Gossip  gossipSchema   `yaml:"gossip" apply:"restart" doc:"Cluster membership and replication."`
+	Persist *persistSchema `yaml:"persist" apply:"restart" doc:"Where and how often snapshots are saved."`
+	API     apiSchema      `yaml:"api" apply:"restart" doc:"Authentication of API clients. Each environment variable holds one bearer token, or two separated by a comma during a rotation."`
+	Admin   adminSchema    `yaml:"admin" apply:"restart" doc:"Authentication of operators."`
+	TLS     *tlsSchema     `yaml:"tls" apply:"restart" doc:"TLS for the HTTP API, gRPC and metrics. Relative paths are resolved from the directory of the config file. Changing a path needs a restart, but the node reloads the files when their contents change."`
+	Ratings *ratingsSchema `yaml:"ratings" apply:"restart" doc:"The Rating API."`
+	Envoy   *envoySchema   `yaml:"envoy" apply:"reload" doc:"Rules for Envoy's rate limit service protocol."`
 }
 
 type limitSchema struct {
 	position
-	Name        at[string]             `yaml:"name"`
-	Capacity    at[uint64]             `yaml:"capacity"`
-	RefillRate  at[crdt.Rate]          `yaml:"refill_rate"`
-	Key         oneOrMore[keySchema]   `yaml:"key"`
-	OnPartition at[crdt.Policy]        `yaml:"on_partition"`
-	Backup      *backupSchema          `yaml:"backup"`
-	MaxBuckets  at[uint64]             `yaml:"max_buckets"`
-	TTL         at[time.Duration]      `yaml:"ttl"`
-	Shadow      at[bool]               `yaml:"shadow"`
-	WarnAt      oneOrMore[at[percent]] `yaml:"warn_at"`
-	Window      at[crdt.Window]        `yaml:"window"`
-	Starts      at[uint64]             `yaml:"starts"`
-	TimeZone    at[string]             `yaml:"time_zone"`
-	InFlight    lenient[at[bool]]      `yaml:"in_flight"`
-	Counts      lenient[at[string]]    `yaml:"counts"`
-	SizedBy     at[string]             `yaml:"sized_by"`
-	Exempt      oneOrMore[at[string]]  `yaml:"exempt"`
+	Name        at[string]             `yaml:"name" required:"true" doc:"Unique name of the limit: 1 to 64 lowercase letters, digits, '.', '_' or '-'."`
+	Capacity    at[uint64]             `yaml:"capacity" required:"true" range:"1..1000000000000" doc:"Tokens in a full bucket: the burst size, the quota per window, or the number of concurrent requests."`
+	RefillRate  at[crdt.Rate]          `yaml:"refill_rate" doc:"Rate at which the bucket refills. An empty bucket must fill within 50 years."`
+	Window      at[crdt.Window]        `yaml:"window" doc:"Period after which the quota resets. A 'week' starts on Monday, and 'lifetime' does not reset. Fixed-duration windows such as '5h' are aligned to 2000-01-01 00:00 UTC. '1h' means 'hour', and '24h' means 'day'."`
+	Starts      at[uint64]             `yaml:"starts" default:"1" range:"1..28" doc:"Day of the month on which the quota resets. Requires 'window: month'."`
+	TimeZone    at[string]             `yaml:"time_zone" default:"UTC" doc:"IANA time zone of a calendar window, such as 'Europe/Berlin'. Fixed-duration windows always use UTC."`
+	InFlight    lenient[at[bool]]      `yaml:"in_flight" default:"false" doc:"Makes this a concurrency limit, which counts open reservations."`
+	Key         oneOrMore[keySchema]   `yaml:"key" items:"1..3" doc:"Source of the bucket key: 'ip', 'global', a name from 'keys', or an inline source such as '{header: X-User-ID}'. A list forms a composite key and cannot include 'global'. Without 'key', callers pass the bucket key themselves, and proxy checks return 400."`
+	Counts      lenient[at[string]]    `yaml:"counts" unset:"requests" doc:"Name of the unit that the limit counts, such as 'tokens' or 'usd_micros': up to 57 letters, digits, '.', '_' or '-', starting with a letter. It is case-insensitive and cannot be the name of a key or of a request parameter such as 'ttl'. Not allowed with 'in_flight'."`
+	WarnAt      oneOrMore[at[percent]] `yaml:"warn_at" items:"1..5" doc:"Usage thresholds above which responses carry a warning."`
+	Shadow      at[bool]               `yaml:"shadow" default:"false" doc:"Track usage without enforcing the limit. Blocked customers are still denied."`
+	Exempt      oneOrMore[at[string]]  `yaml:"exempt" items:"0..4000" doc:"IP addresses and CIDR ranges that pass without being counted, unless they are blocked. Requires a 'key' that includes the IP address. Not allowed with 'in_flight'."`
+	SizedBy     at[string]             `yaml:"sized_by" enum:"caller" doc:"Each request supplies its own capacity and refill rate, up to the values of this limit. Not allowed with 'window', 'in_flight' or 'backup'."`
+	OnPartition at[crdt.Policy]        `yaml:"on_partition" default:"quorum" enum:"quorum,share,open" doc:"Behavior in a network partition. With 'quorum', only the majority refills. With 'share', each side refills in proportion to its number of nodes. With 'open', each side refills at the full rate."`
+	MaxBuckets  at[uint64]             `yaml:"max_buckets" default:"1000000" range:"1..16000000" doc:"Maximum number of buckets in memory. Beyond it, nearly unused buckets are evicted, and then new bucket keys share overflow buckets."`
+	TTL         at[time.Duration]      `yaml:"ttl" unset:"twice the time to fill the bucket, and at least 10 minutes" range:"1s..8760h" doc:"Idle time after which a full bucket is evicted. A quota that is in use is kept until its window ends."`
+	Backup      *backupSchema          `yaml:"backup" doc:"Local fallback allowance for a node that has no majority. Requests that it admits are in addition to the limit. Not allowed with 'window'."`
 
 	inFlight bool // InFlight is true; set by reader.inFlight
 }
 
 type backupSchema struct {
 	position
-	Capacity   at[uint64]    `yaml:"capacity"`
-	RefillRate at[crdt.Rate] `yaml:"refill_rate"`
+	Capacity   at[uint64]    `yaml:"capacity" required:"true" range:"1..1000000000000" doc:"Tokens in a full backup bucket."`
+	RefillRate at[crdt.Rate] `yaml:"refill_rate" required:"true" doc:"Rate at which the backup bucket refills."`
+}
+
+// keySchema is the source of one part of a bucket key.
+type keySchema struct {
+	position
+	Name   at[string] // ip, global, or a name under keys, instead of the fields below
+	Header at[string] `yaml:"header" doc:"One bucket per value of this request header. 'Host' is not allowed; use 'X-Forwarded-Host'."`
+	Hash   at[bool]   `yaml:"hash" default:"false" doc:"Keep only a hash of the header value. Use it for credentials, because bucket keys are replicated, stored and displayed. Requires 'header'."`
+	IP     at[bool]   `yaml:"ip" default:"false" doc:"One bucket per client IP address."`
+	Prefix at[uint64] `yaml:"ipv6_prefix" default:"64" range:"16..128" doc:"Length of the IPv6 prefix that counts as one client. Requires 'ip'."`
+	Path   at[uint64] `yaml:"path" range:"1..16" doc:"One bucket per URL path prefix of this many segments."`
+	Method at[bool]   `yaml:"method" default:"false" doc:"One bucket per HTTP method."`
+	Global at[bool]   `yaml:"global" default:"false" doc:"One bucket for all requests."`
+}
+
+func (k *keySchema) word() *at[string] { return &k.Name }
+
+// planSchema has the entries of a plan, by the name of the limit.
+type planSchema = mapping[lenient[planNumbers]]
+
+// planNumbers is one entry of a plan: {capacity: 600, refill_rate: 600/m}, or the capacity alone.
+type planNumbers struct {
+	position
+	Capacity   at[uint64]    `yaml:"capacity" shorthand:"true" unset:"that of the limit" range:"1..1000000000000" doc:"Capacity for customers on this plan."`
+	RefillRate at[crdt.Rate] `yaml:"refill_rate" unset:"that of the limit" doc:"Refill rate for customers on this plan. The limit must have a 'refill_rate'."`
+}
+
+type gossipSchema struct {
+	Join             []at[string]      `yaml:"join" doc:"Gossip addresses of other nodes, as 'HOST:PORT'. One reachable node is enough."`
+	Keys             []at[string]      `yaml:"keys" apply:"reload" doc:"Gossip encryption keys from 'openclaw-edge keygen', each in base64 or as '${NAME}' to read an environment variable. The first key encrypts, and all keys decrypt. Adding the first key or removing the last one needs a restart."`
+	KeysFile         at[string]        `yaml:"keys_file" apply:"reload" doc:"File with one gossip key per line, relative to the config file. Its keys follow those in 'gossip.keys'."`
+	Encryption       at[string]        `yaml:"encryption" default:"require" enum:"accept,send,require" doc:"Stage of enabling encryption in a running cluster. 'accept' sends plaintext and 'send' sends encrypted messages, while both accept either. 'require' accepts only encrypted messages. Applies only if there is a gossip key."`
+	Lease            at[time.Duration] `yaml:"lease" default:"3s" range:"100ms..5m" doc:"Failure-detection timeout: a peer that is silent for this long is unreachable. It must be at least 'max_extrapolation' and twice the longer gossip interval."`
+	MaxExtrapolation at[time.Duration] `yaml:"max_extrapolation" default:"600ms" range:"10ms..10s" doc:"How long a peer can be silent before refilling slows down. A higher value tolerates more jitter but admits more requests at the start of a partition."`
+	ForgetAfter      at[time.Duration] `yaml:"forget_after" unset:"never" range:"10s..8760h" doc:"Time after which the majority removes an unreachable node from the cluster, as 'openclaw-edge forget' does."`
+	Round            struct {
+		Region at[time.Duration] `yaml:"region" default:"50ms" range:"1ms..10s" doc:"Gossip interval for peers in the same region."`
+		WAN    at[time.Duration] `yaml:"wan" default:"200ms" range:"1ms..10s" doc:"Gossip interval for peers in other regions."`
+	} `yaml:"round" doc:"Gossip intervals. Shorter intervals replicate usage sooner and send more packets."`
+}
+
+type persistSchema struct {
+	SnapshotEvery  at[time.Duration] `yaml:"snapshot_every" default:"10s" range:"1s..1h" doc:"Interval between snapshots. If all nodes crash, usage since the last snapshot is lost."`
+	ReconcileEvery at[time.Duration] `yaml:"reconcile_every" default:"5m" range:"1s..24h" doc:"Interval at which stored data left by other nodes and earlier runs is merged."`
+	KV             *kvSchema         `yaml:"kv" doc:"The primary snapshot store. The settings other than 'backend' are allowed only with 'backend: cloudflare'."`
+	Redis          *redisSchema      `yaml:"redis" doc:"Redis as the fallback store when the primary store fails, or as the only store with 'backend: none'."`
+}
+
+type kvSchema struct {
+	position
+	Backend     at[string] `yaml:"backend" default:"local" enum:"local,cloudflare,none" doc:"'local' uses the data directory, 'cloudflare' uses Workers KV, and 'none' disables the primary store."`
+	AccountID   at[string] `yaml:"account_id" doc:"Cloudflare account ID. Required for Workers KV."`
+	NamespaceID at[string] `yaml:"namespace_id" doc:"Workers KV namespace ID. Use one namespace per cluster. Required for Workers KV."`
+	TokenEnv    at[string] `yaml:"token_env" doc:"Environment variable that holds a Cloudflare API token with the permission Workers KV Storage: Edit. Required for Workers KV."`
+	BaseURL     at[string] `yaml:"base_url" unset:"the Cloudflare API" doc:"Base URL of the Cloudflare API, for access through a proxy."`
+}
+
+type redisSchema struct {
+	position
+	URL     at[string] `yaml:"url" required:"true" doc:"'redis://[[USER]:PASSWORD@]HOST[:PORT][/DB]', 'rediss://' for TLS, or 'unix:///PATH'. Add '?master_name=NAME' for Sentinel. '${NAME}' inserts an environment variable, which is URL-escaped unless it is the whole value."`
+	Cluster at[bool]   `yaml:"cluster" default:"false" doc:"Connect to a Redis Cluster."`
+}
+
+type apiSchema struct {
+	TokenEnv     at[string] `yaml:"token_env" doc:"Environment variable that holds the API token. It protects the endpoints under '/v1/' other than takes and checks."`
+	ReadTokenEnv at[string] `yaml:"read_token_env" doc:"Environment variable that holds a read-only token, which is valid for the 'GET' requests that the API token protects."`
+	RequireToken at[bool]   `yaml:"require_token" default:"false" doc:"Require the API token for takes and checks too. Requires 'api.token_env'."`
+}
+
+type adminSchema struct {
+	TokenEnv at[string] `yaml:"token_env" doc:"Environment variable that holds an admin token. It is valid in addition to the token in the file 'operator.token' in the data directory."`
+}
+
+type tlsSchema struct {
+	position
+	Cert     at[string] `yaml:"cert" required:"true" doc:"PEM file with the certificate chain."`
+	Key      at[string] `yaml:"key" required:"true" doc:"PEM file with the private key."`
+	ClientCA at[string] `yaml:"client_ca" doc:"PEM file with CA certificates. If set, clients must present a certificate signed by one of them (mutual TLS)."`
+}
+
+type ratingsSchema struct {
+	position
+	Limit at[string] `yaml:"limit" required:"true" doc:"Name of the limit that each vote consumes a token from. Without the 'ratings' section, votes use the limit 'per-user'."`
+}
+
+type envoySchema struct {
+	Domains mapping[[]envoyRuleSchema] `yaml:"domains" doc:"Lists of rules by rate limit domain, with up to 1000 rules in total. The first matching rule applies to a descriptor, and a descriptor that matches no rule is allowed. Domains, entry keys and entry values have 1 to 255 bytes."`
+}
+
+type envoyRuleSchema struct {
+	position
+	Match  []envoyEntrySchema `yaml:"match" required:"true" items:"1..16" doc:"The entries of the descriptor. It must have exactly these entries, in this order."`
+	Limit  at[string]         `yaml:"limit" required:"true" doc:"Name of the limit or group to apply."`
+	Charge at[bool]           `yaml:"charge" default:"false" doc:"Record the descriptor's 'hits_addend' as usage that has already happened, even if it exceeds the limit. Not allowed for a group."`
+}
+
+type envoyEntrySchema struct {
+	position
+	Key   at[string] `yaml:"key" required:"true" doc:"Key of the descriptor entry."`
+	Value at[string] `yaml:"value" unset:"any value" doc:"Value that the entry must have."`
 }
 
 func (p *position) stands(at position) { *p = at }

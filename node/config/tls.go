@@ -25,14 +25,6 @@ type TLS struct {
 	tolerated [][sha256.Size]byte // hashes of files whose damaged blocks are skipped; see checkAtStart
 }
 
-// tlsSchema is the section tls.
-type tlsSchema struct {
-	position
-	Cert     at[string] `yaml:"cert"`
-	Key      at[string] `yaml:"key"`
-	ClientCA at[string] `yaml:"client_ca"`
-}
-
 // tls reads the section. Paths that are not absolute are as seen from the config file. The
 // files themselves are read when a node starts: see TLS.check.
 func (r *reader) tls(f *fileSchema, c *Config) {

@@ -187,8 +187,8 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 			r.value(n, reflect.ValueOf(w.word()).Elem(), path)
 			return
 		}
-		if w, ok := v.Addr().Interface().(interface{ number() *at[uint64] }); ok && n.Type() != ast.MappingType && n.Type() != ast.MappingValueType { // and so does a number
-			r.value(n, reflect.ValueOf(w.number()).Elem(), path)
+		if s, ok := shorthandOf(v.Type()); ok && n.Type() != ast.MappingType && n.Type() != ast.MappingValueType {
+			r.value(n, v.FieldByIndex(s.Index), path)
 			return
 		}
 		r.fields(n, v, path)
