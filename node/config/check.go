@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -35,15 +36,15 @@ func (r *reader) keySpec(l *limitSchema, path string) string {
 		}
 		part := r.keyPart(k, at)
 		if part != "" && slices.Contains(parts, part) {
-			r.fail(k.position, "%s: %s a second time; write each part once", at, part)
+			r.fail(k.position, "%s: duplicate part of a composite key; remove it", at)
 		}
 		if part == "global" && len(l.Key) > 1 {
-			r.fail(k.position, "%s: global cannot be combined with other parts; leave it out", at)
+			r.fail(k.position, "%s: global cannot be part of a composite key; remove it", at)
 		}
 		parts = append(parts, part)
 	}
 	if l.Key != nil && len(parts) == 0 || len(parts) > MaxKeyParts {
-		r.fail(l.position, "%s: %d parts; write 1 to %d", path, len(parts), MaxKeyParts)
+		r.fail(l.position, "%s: has %d parts; a key needs 1 to %d", path, len(parts), MaxKeyParts)
 	}
 	return strings.Join(parts, "+")
 }
@@ -53,9 +54,30 @@ func (r *reader) keyName(name at[string], path string) string {
 	if text, ok := r.called[keyword(name).value]; ok || !name.good {
 		return text
 	}
-	r.fail(name.pos, "%s: no key is named %q; %s", path, name.value, api.DidYouMean(name.value, slices.Sorted(maps.Keys(r.called)),
-		"write ip, global, or a name under keys, as in keys: {"+name.value+": {header: X-Customer-ID}}"))
+	advice := api.DidYouMean(name.value, slices.Sorted(maps.Keys(r.called)), "use "+inlineSource(name.value)+", or define a named key under keys")
+	r.fail(name.pos, "%s: unknown key %q; %s", path, name.value, advice)
 	return ""
+}
+
+// inlineSource suggests the key source that a bare word probably means.
+func inlineSource(word string) string {
+	switch lower := strings.ToLower(word); {
+	case lower == "path":
+		return "`{path: 1}` for the first path segment"
+	case lower == "method":
+		return "`{method: true}` for the HTTP method"
+	case lower == "ip" || slices.Contains(addressHeaders, lower):
+		return "`{ip: true}` for the client address"
+	case lower == "global":
+		return "`{global: true}` for one shared bucket"
+	case lower == "host":
+		word = "X-Forwarded-Host"
+	case slices.Contains(secretHeaders, lower):
+		word += ", hash: true"
+	case !headerName.MatchString(word) || !strings.ContainsFunc(word[:1], unicode.IsLetter):
+		word = "X-User-ID"
+	}
+	return "`{header: " + word + "}` for a request header"
 }
 
 // reserved are words that a call's query has, or that are keys already.
@@ -70,11 +92,13 @@ func (r *reader) names(keys mapping[keySchema]) {
 		name, where := keys[i].Name, &keys[i].Value
 		switch {
 		case !keyNameText.MatchString(name.value):
-			r.fail(name.pos, "keys: %q; write a name of 1 to 32 of a-z, 0-9 and '_' that begins with a letter", name.value)
+			r.fail(name.pos, "keys: invalid name %q; use 1 to 32 lowercase letters, digits or underscores, starting with a letter", name.value)
 		case slices.Contains(reserved, name.value):
-			r.fail(name.pos, "keys: %s means something else in a call; write another name, such as %s_id", name.value, name.value)
+			r.fail(name.pos, "keys: the name %s is reserved; use another name, such as `%s_id`", name.value, name.value)
 		case where.Name.set:
-			r.fail(where.Name.pos, "keys.%s: write where requests have it, such as {header: X-Customer-ID}", name.value)
+			r.fail(where.Name.pos, "keys.%s: expected a key source, got %q; use %s", name.value, where.Name.value, inlineSource(where.Name.value))
+			r.called[name.value] = name.value + ":"
+			continue
 		}
 		part := r.keyPart(where, "keys."+name.value)
 		if part != "global" { // nobody has to name what all share
@@ -94,9 +118,6 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 		r.keyHeader(k, path)
 	}
 	if k.Path.set {
-		if k.Path.good && (k.Path.value < 1 || k.Path.value > api.MaxSegments) {
-			r.fail(k.Path.pos, "%s.path: write how many segments of the path count, 1 to %d", path, api.MaxSegments)
-		}
 		specs = append(specs, fmt.Sprintf("path=%d", k.Path.value))
 	}
 	for _, it := range []struct {
@@ -108,14 +129,14 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 		}
 	}
 	if len(specs) != 1 {
-		r.fail(k.position, "%s: write exactly one of {header: NAME}, {ip: true}, {path: SEGMENTS}, {method: true} and {global: true}, a name under keys, or a list of such", path)
+		r.fail(k.position, "%s: needs exactly one key source, such as `{header: X-User-ID}`, `{ip: true}`, `{path: 1}`, `{method: true}` or `{global: true}`", path)
 		return ""
 	}
 	if k.Path.set && !k.Path.good {
 		return ""
 	}
 	if k.Hash.value && !k.Header.set {
-		r.fail(k.Hash.pos, "%s.hash: only a header is hashed; write {header: NAME, hash: true}", path)
+		r.fail(k.Hash.pos, "%s.hash: applies only to a header; remove it", path)
 	}
 	if k.Hash.value {
 		return specs[0] + ",hash"
@@ -127,9 +148,7 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 func (r *reader) ipSpec(k *keySchema, path string) string {
 	switch bits := k.Prefix; {
 	case bits.set && !k.IP.value:
-		r.fail(bits.pos, "%s.ipv6_prefix: only an address has one; write {ip: true, ipv6_prefix: 48}", path)
-	case bits.good && (bits.value < MinPrefix || bits.value > 128):
-		r.fail(bits.pos, "%s.ipv6_prefix: write how many bits of an IPv6 address count, %d to 128", path, MinPrefix)
+		r.fail(bits.pos, "%s.ipv6_prefix: applies only with ip: true; remove it", path)
 	case bits.good && bits.value != api.Subscriber:
 		return fmt.Sprintf("ip=%d", bits.value)
 	}
@@ -143,15 +162,17 @@ func (r *reader) keyHeader(k *keySchema, path string) {
 	name := strings.ToLower(k.Header.value)
 	switch {
 	case !headerName.MatchString(name):
-		r.fail(k.Header.pos, "%s.header: %q; write the name of a request header, such as X-User-ID", path, k.Header.value)
+		r.fail(k.Header.pos, "%s.header: invalid header name %q; use 1 to 64 letters, digits, dashes or underscores, such as `X-User-ID`", path, k.Header.value)
 	case name == "host":
-		r.fail(k.Header.pos, "%s.header: when a proxy asks, Host names this node and not your API; write X-Forwarded-Host", path)
-	case name == "x-forwarded-for" || name == "x-real-ip" || name == "forwarded":
-		r.warn(k.Header.pos, "%s.header: a client may send any %s, and so get around the limit; write {ip: true}, with trusted_proxies", path, k.Header.value)
+		r.fail(k.Header.pos, "%s.header: in a proxy check, Host names this node instead of your API; use `X-Forwarded-Host`", path)
+	case slices.Contains(addressHeaders, name):
+		r.warn(k.Header.pos, "%s.header: clients can forge %s to bypass the limit; use the key `{ip: true}`, and list your proxies in trusted_proxies", path, k.Header.value)
 	case !k.Hash.value && slices.Contains(secretHeaders, name):
-		r.warn(k.Header.pos, "%s.header: %s holds a secret, and keys are gossiped, stored and shown; add hash: true", path, k.Header.value)
+		r.warn(k.Header.pos, "%s.header: %s contains a credential, and bucket keys are replicated, stored and displayed; add `hash: true`", path, k.Header.value)
 	}
 }
+
+var addressHeaders = []string{"x-forwarded-for", "x-real-ip", "forwarded"}
 
 var secretHeaders = []string{"authorization", "proxy-authorization", "cookie", "x-api-key", "api-key", "apikey", "x-auth-token"}
 
@@ -165,7 +186,7 @@ func (r *reader) proxies(list []at[string], otherwise []netip.Prefix) []netip.Pr
 		return otherwise
 	}
 	if len(list) > maxProxies {
-		r.fail(list[maxProxies].pos, "trusted_proxies: %d of them; write at most %d", len(list), maxProxies)
+		r.fail(list[maxProxies].pos, "trusted_proxies: has %d entries; the maximum is %d", len(list), maxProxies)
 		return nil
 	}
 	nets := make([]netip.Prefix, 0, len(list))
@@ -175,9 +196,9 @@ func (r *reader) proxies(list []at[string], otherwise []netip.Prefix) []netip.Pr
 		}
 		net, ok := parseNet(a.value)
 		if !ok {
-			r.fail(a.pos, "trusted_proxies[%d]: %q; write an address or a network, such as 10.0.0.0/8", i, a.value)
+			r.fail(a.pos, "trusted_proxies[%d]: invalid address %q; use an IP address or a CIDR range, such as `10.0.0.0/8`", i, a.value)
 		} else if net.Bits() == 0 {
-			r.warn(a.pos, "trusted_proxies[%d]: %s trusts everybody, so each client may choose its address", i, a.value)
+			r.warn(a.pos, "trusted_proxies[%d]: %s trusts every client, so clients can forge their address; list only your proxies", i, a.value)
 		}
 		nets = append(nets, net)
 	}

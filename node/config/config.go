@@ -1,8 +1,10 @@
-// Package config reads what flags, environment and file say about a node. Each mistake gets its line, its column, and what to
-// write in its place.
+// Package config reads what flags, environment and file say about a node. Each error has a line, a column and advice. Text in
+// backquotes is a snippet that fixes the error, and advice_test.go applies each one.
 //
 //	config.go        all settings, and their defaults
-//	schema.go        what a file may say
+//	schema.go        every setting of the file, with its description and range
+//	setting.go       the struct tags of schema.go
+//	jsonschema.go    the JSON Schema that is derived from them
 //	yaml.go          how a file is read
 //	lenient.go       settings whose mistakes are warnings
 //	datawarnings.go  which changes of the limits affect customer data
@@ -139,7 +141,7 @@ var label = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,64}$`)
 
 func IsLabel(text string) bool { return label.MatchString(text) }
 
-const labelHelp = "write 1 to 64 letters, digits, '.', '_' or '-'"
+const labelHelp = "use 1 to 64 letters, digits, '.', '_' or '-'"
 
 // Check tells what is wrong with the settings that flags can give, and the flag that
 // mends it. What a file says has been checked when it was read, with line and column.
@@ -163,10 +165,10 @@ func (c *Config) Check() error {
 		}
 	}
 	if c.Gossip == "" && c.Transport == nil && len(c.Join) > 0 {
-		return fmt.Errorf("there are nodes to join, and no address at which they reach this one: set Gossip to HOST:PORT")
+		return fmt.Errorf("cannot join other nodes without a gossip address: set Gossip to HOST:PORT")
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
-		return fmt.Errorf("--metrics-port %d: write 0 (any free port) to 65535", c.MetricsPort)
+		return fmt.Errorf("--metrics-port %d: use a port from 1 to 65535, or 0 for any free port", c.MetricsPort)
 	}
 	return c.checkGossip()
 }
@@ -177,7 +179,7 @@ func checkAddr(text string) error {
 		_, err = strconv.ParseUint(port, 10, 16)
 	}
 	if err != nil {
-		return fmt.Errorf("write HOST:PORT, such as edge-2.example:7946")
+		return fmt.Errorf("expected HOST:PORT")
 	}
 	return nil
 }

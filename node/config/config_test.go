@@ -140,9 +140,9 @@ func TestKeysThatEverybodyCanReadAreWarnedOf(t *testing.T) {
 	}{
 		{keys, 0o600, ""}, {keys, 0o640, ""}, {"", 0o666, ""},
 		{"persist: {redis: {url: \"redis://:${REDIS_PASSWORD}@127.0.0.1\"}}\n", 0o644, ""},
-		{keys, 0o644, ":2:17: warning: gossip.keys: every user of this machine can read this file; run chmod o= "},
-		{keys, 0o646, ":2:17: warning: gossip.keys: every user of this machine can change this file; run chmod o= "},
-		{password, 0o644, ":2:24: warning: persist.redis.url: every user of this machine can read this file; run chmod o= "},
+		{keys, 0o644, ":2:17: warning: gossip.keys: contains a secret, and every user on this host can read the file; run chmod o= "},
+		{keys, 0o646, ":2:17: warning: gossip.keys: contains a secret, and every user on this host can change the file; run chmod o= "},
+		{password, 0o644, ":2:24: warning: persist.redis.url: contains a secret, and every user on this host can read the file; run chmod o= "},
 	} {
 		file := filepath.Join(t.TempDir(), "edge.yaml")
 		if err := os.WriteFile(file, []byte("limits: [{name: a, capacity: 1, refill_rate: 1}]\n"+c.text), 0o600); err != nil {

@@ -28,7 +28,9 @@ const (
 	unsupportedInFlight = "in_flight=invalid"
 )
 
-func answers501(d *crdt.Definition) string { return "Every call on " + d.Name + " gets 501" }
+func answers501(d *crdt.Definition) string {
+	return "Until this is fixed, every request to limit " + d.Name + " returns 501"
+}
 
 // inFlight reads whether the limit is a concurrency limit. It returns false if the limit has nothing but an unusable in_flight.
 func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usable bool) {
@@ -44,7 +46,7 @@ func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usab
 	return r.tolerate(answers501(d), func() {
 		on := l.InFlight.decode(r, path)
 		if l.inFlight = on.good && on.value; on.good && !on.value {
-			r.fail(on.pos, "%s: false, and there is neither refill_rate nor window; write one of the three", path)
+			r.fail(on.pos, "%s: false, but the limit has no refill_rate or window either; use `in_flight: true`, `refill_rate: 10` or `window: day`", path)
 		}
 	})
 }
@@ -58,10 +60,10 @@ func (r *reader) measure(l *limitSchema, d *crdt.Definition, path string) {
 	path += ".counts"
 	switch l.Counts.node.(type) {
 	case *ast.NullNode:
-		r.warn(l.Counts.pos(), "%s: empty, so it is ignored; write the name of an amount, such as tokens, or leave the line out", path)
+		r.warn(l.Counts.pos(), "%s: empty, so it is ignored; name a unit, such as `counts: tokens`, or remove it", path)
 	case *ast.MappingNode, *ast.MappingValueNode:
 		d.Settings = crdt.Settings{UnknownWords: unsupportedCounts}
-		r.warn(l.Counts.pos(), "%s: no weights yet; this version answers 501 to every call on %s. Write one name, and have callers add up", path, d.Name)
+		r.warn(l.Counts.pos(), "%s: weighted units are not supported; name one unit, such as `counts: tokens`, and let callers send the weighted sum. %s", path, answers501(d))
 	default:
 		if d.UnknownWords != unsupportedInFlight && !r.tolerate(answers501(d), func() { r.amount(l, d, path) }) {
 			d.Settings = crdt.Settings{UnknownWords: unsupportedCounts}
@@ -75,13 +77,13 @@ func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
 	switch _, key := r.called[c.value]; {
 	case !c.good:
 	case l.inFlight:
-		r.fail(c.pos, "%s: %s counts calls at once; leave it out", path, d.Name)
+		r.fail(c.pos, "%s: does not apply to a concurrency limit; remove it", path)
 	case c.value == "cost":
-		r.warn(c.pos, "%s: every limit without counts consumes the cost of a call, and so does %s; leave it out, or write another name for a separate amount, such as usd_micros", path, d.Name)
+		r.warn(c.pos, "%s: cost has no effect, because a limit consumes the cost of a request by default; name a separate unit, such as `counts: usd_micros`, or remove it", path)
 	case !amountName.MatchString(c.value) || len(c.value) > maxAmountName:
-		r.fail(c.pos, "%s: %q; write the name of an amount, 1 to %d of a-z, 0-9, '-', '_' and '.' that begin with a letter, such as tokens", path, c.text, maxAmountName)
+		r.fail(c.pos, "%s: invalid unit name %q; use 1 to %d letters, digits, '.', '_' or '-', starting with a letter, such as `tokens`", path, c.text, maxAmountName)
 	case key || c.value != "tokens" && slices.Contains(reserved, c.value) || c.value == "capacity" || c.value == "refill_rate":
-		r.fail(c.pos, "%s: %s means something else in a call; write another name, such as %s_used", path, c.value, c.value)
+		r.fail(c.pos, "%s: %s is the name of a key or a request parameter; use another name, such as `%s_used`", path, c.value, c.value)
 	default:
 		d.Amount = c.value
 	}
@@ -93,10 +95,8 @@ func (r *reader) sizedBy(l *limitSchema, d *crdt.Definition, path string) {
 	by := l.SizedBy
 	switch {
 	case !by.good:
-	case by.value != "caller":
-		r.fail(by.pos, "%s.sized_by: %q; write caller, or leave it out", path, by.value)
 	case d.Window != crdt.NoWindow || l.inFlight || l.Backup != nil:
-		r.fail(by.pos, "%s.sized_by: callers bring a capacity and a refill rate; leave out window, in_flight and backup", path)
+		r.fail(by.pos, "%s.sized_by: cannot be combined with window, in_flight or backup; remove it", path)
 	case d.Rate != crdt.Rate{}:
 		d.MaxRate, d.Rate = d.Rate, crdt.Rate{}
 	}
@@ -119,8 +119,12 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 	if len(l.Key) > 0 && d.Key == "" { // it could not be read, which is told already
 		return
 	}
-	if bits == 0 || l.inFlight {
-		r.fail(l.Exempt[0].pos, "%s.exempt: only a limit that counts requests by address has it; write key: ip", path)
+	if l.inFlight {
+		r.fail(l.Exempt[0].pos, "%s.exempt: does not apply to a concurrency limit; remove it", path)
+		return
+	}
+	if bits == 0 {
+		r.fail(l.Exempt[0].pos, "%s.exempt: the limit is not keyed by IP address; use `key: ip`, or remove exempt", path)
 		return
 	}
 	for _, a := range l.Exempt {
@@ -128,7 +132,7 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 		switch {
 		case !a.good:
 		case !ok:
-			r.fail(a.pos, "%s.exempt: %q; write an address or a network, such as 10.0.0.0/8", path, a.value)
+			r.fail(a.pos, "%s.exempt: invalid address %q; use an IP address or a CIDR range, such as `10.0.0.0/8`", path, a.value)
 		default:
 			if net.Addr().Is6() && net.Bits() > bits { // it counts together with its network
 				net = netip.PrefixFrom(net.Addr(), bits).Masked()
@@ -151,7 +155,7 @@ func parsePercent(text string) (percent, error) {
 		n, clear = math.Round(n*1e6)/1e4, true // 0.07 times 100 is more than 7
 	}
 	if err != nil || !clear || n != math.Trunc(n) || n < 1 || n > 100 {
-		return 0, fmt.Errorf("%q is no share; write 1%% to 100%%, such as 80%% or [80%%, 95%%]", text)
+		return 0, fmt.Errorf("invalid threshold %q; use a whole percentage from 1%% to 100%%, such as `80%%`, or a list for several thresholds", text)
 	}
 	return percent(n), nil
 }
@@ -168,7 +172,7 @@ func (r *reader) warnAt(l *limitSchema, d *crdt.Definition, path string) {
 	all = slices.Compact(all)
 	switch {
 	case l.WarnAt != nil && len(l.WarnAt) == 0 || len(all) > maxShares:
-		r.fail(l.position, "%s.warn_at: %d shares; write 1 to %d, such as [80%%, 95%%]", path, len(all), maxShares)
+		r.fail(l.position, "%s.warn_at: has %d thresholds; use 1 to %d, such as `[80%%, 95%%]`", path, len(all), maxShares)
 	case len(all) > 1:
 		d.WarnMore = all[1:]
 		fallthrough

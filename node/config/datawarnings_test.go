@@ -52,7 +52,7 @@ func TestParseRejectsASetThatIsTooLarge(t *testing.T) {
 	for i := range 15 {
 		fmt.Fprintf(&text, "  - {name: l%d, key: ip, capacity: 1, window: day, exempt: [%s]}\n", i, strings.Repeat("fe80::/64,", 3999))
 	}
-	if _, _, err := Parse("edge.yaml", []byte(text.String())); err == nil || !strings.Contains(err.Error(), "bytes, at most 1048576") {
+	if _, _, err := Parse("edge.yaml", []byte(text.String())); err == nil || !strings.Contains(err.Error(), "bytes (maximum 1048576)") {
 		t.Error(err)
 	}
 }

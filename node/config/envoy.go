@@ -43,23 +43,23 @@ func (r *reader) envoy(f *fileSchema, c *Config) {
 		for i := range list {
 			in, path := &list[i], fmt.Sprintf("envoy.domains.%s[%d]", domain, i)
 			if count++; count > maxEnvoyRules {
-				r.fail(in.position, "%s: more than %d rules; write fewer", path, maxEnvoyRules)
+				r.fail(in.position, "%s: too many Envoy rules; the maximum is %d across all domains", path, maxEnvoyRules)
 				return
 			}
 			if i == 0 && (domain == "" || len(domain) > maxEnvoyText) {
-				r.fail(in.position, "%s: write a domain of 1 to %d bytes, that of Envoy's rate limit filter", path, maxEnvoyText)
+				r.fail(in.position, "%s: the domain must have 1 to %d bytes; use the domain of Envoy's rate limit filter", path, maxEnvoyText)
 			}
 			r.refer(in.Limit, in.position, path+".limit", slices.Concat(namesOf(c.Limits), groupsOf(c.Limits)))
 			keepWhiteSpace(in.Match, c.Envoy[domain])
 			rule := EnvoyRule{Match: r.envoyMatch(in, path), Limit: in.Limit.value, Charge: in.Charge.value}
 			if rule.Charge && slices.Contains(groupsOf(c.Limits), rule.Limit) { // the same hits would be tokens for one limit and requests for another
-				r.fail(in.Charge.pos, "%s.charge: %s is a group, and a charge is for one limit; write a rule for that limit", path, rule.Limit)
+				r.fail(in.Charge.pos, "%s.charge: applies only to a single limit, and %s is a group; name one limit in this rule, or remove charge", path, rule.Limit)
 			}
 			r.envoyKeys(in, &rule, c.Limits, path)
 			r.envoyMeasure(in, &rule, c.Limits, path)
 			for j, earlier := range c.Envoy[domain] {
 				if len(rule.Match) > 0 && earlier.covers(rule.Match) {
-					r.fail(in.position, "%s: never reached: rule %d of the domain matches all that this one does; put this one before it", path, j)
+					r.fail(in.position, "%s: unreachable, because rule %d of this domain matches the same descriptors first; move this rule before it if it is more specific, or remove it", path, j)
 				}
 			}
 			c.Envoy[domain] = append(c.Envoy[domain], rule)
@@ -86,19 +86,19 @@ func keepWhiteSpace(entries []envoyEntrySchema, earlier []EnvoyRule) {
 
 func (r *reader) envoyMatch(in *envoyRuleSchema, path string) (match []EnvoyEntry) {
 	if n := len(in.Match); n == 0 || n > MaxEnvoyEntries {
-		r.fail(in.position, "%s.match: %d entries; write 1 to %d, such as [{key: user}]", path, n, MaxEnvoyEntries)
+		r.fail(in.position, "%s.match: has %d entries; use 1 to %d, such as `match: [{key: user}]`", path, n, MaxEnvoyEntries)
 		return nil
 	}
 	for i := range in.Match {
 		e, path := &in.Match[i], fmt.Sprintf("%s.match[%d]", path, i)
 		switch {
 		case !e.Key.set:
-			r.fail(e.position, "%s.key: missing; write the key of a descriptor entry", path)
+			r.fail(e.position, "%s.key: missing; add the key of the descriptor entry, such as `key: user`", path)
 		case e.Key.good && !envoyText(e.Key.value):
-			r.fail(e.Key.pos, "%s.key: write 1 to %d bytes", path, maxEnvoyText)
+			r.fail(e.Key.pos, "%s.key: must be 1 to %d bytes of UTF-8", path, maxEnvoyText)
 		}
 		if e.Value.good && !envoyText(e.Value.value) {
-			r.fail(e.Value.pos, "%s.value: write 1 to %d bytes, or leave it out for any value", path, maxEnvoyText)
+			r.fail(e.Value.pos, "%s.value: must be 1 to %d bytes of UTF-8; remove it to match any value", path, maxEnvoyText)
 		}
 		match = append(match, EnvoyEntry{e.Key.value, e.Value.value})
 	}
@@ -118,19 +118,36 @@ func (r *reader) envoyKeys(in *envoyRuleSchema, rule *EnvoyRule, limits []crdt.D
 	for i := range limits {
 		keys, _ := limits[i].KeyNames()
 		if limits[i].Name == rule.Limit && len(keys) > 1 && slices.ContainsFunc(keys, func(key string) bool { return !slices.Contains(names, key) }) {
-			r.warn(in.Limit.pos, "%s.limit: %s counts by %s, and the descriptor does not have these names; its entries are taken in their order", path, rule.Limit, strings.Join(keys, ", "))
+			r.warn(in.Limit.pos, "%s.limit: %s is keyed by %s, but the entries in match have other names, so they are used in order; rename them to match", path, rule.Limit, strings.Join(keys, ", "))
 		}
 		if !slices.Contains(limits[i].Groups, rule.Limit) || len(keys) == 1 && open == 1 {
 			continue
 		}
 		for _, key := range keys {
 			if !slices.Contains(names, key) {
-				r.fail(in.Limit.pos, "%s.limit: %s of the group %s counts by %s, and the descriptor has no such entry; write {key: %s} under match, and have Envoy send it",
-					path, limits[i].Name, rule.Limit, key, key)
+				r.fail(in.Limit.pos, "%s.limit: limit %s in group %s is keyed by %s, but match has no such entry; add `%s` to match, and configure Envoy to send the same entries",
+					path, limits[i].Name, rule.Limit, key, missingEntries(names, rule.Limit, limits))
 				return
 			}
 		}
 	}
+}
+
+// missingEntries returns, in YAML, the entries that a rule needs in addition to names so that every limit of the group finds its key by name.
+func missingEntries(names []string, group string, limits []crdt.Definition) string {
+	var entries []string
+	for i := range limits {
+		if !slices.Contains(limits[i].Groups, group) {
+			continue
+		}
+		keys, _ := limits[i].KeyNames()
+		for _, key := range keys {
+			if entry := "{key: " + key + "}"; !slices.Contains(names, key) && !slices.Contains(entries, entry) {
+				entries = append(entries, entry)
+			}
+		}
+	}
+	return strings.Join(entries, ", ")
 }
 
 // envoyMeasure warns of what one number in a descriptor cannot say.
@@ -143,9 +160,9 @@ func (r *reader) envoyMeasure(in *envoyRuleSchema, rule *EnvoyRule, limits []crd
 	}
 	switch {
 	case inFlight:
-		r.warn(in.Limit.pos, "%s.limit: %s counts calls at once, and Envoy does not say when one has ended; leave it out, and have the gateway reserve", path, rule.Limit)
+		r.warn(in.Limit.pos, "%s.limit: %s limits concurrency, but Envoy does not report when a request ends; use reserve and settle for concurrency limits", path, rule.Limit)
 	case len(amounts) > 1:
-		r.warn(in.Limit.pos, "%s.limit: the limits of %s count different things, and a descriptor brings one number; write a rule for each limit", path, rule.Limit)
+		r.warn(in.Limit.pos, "%s.limit: the limits in group %s count different units, but a descriptor carries one number; use a separate rule for each limit", path, rule.Limit)
 	}
 }
 

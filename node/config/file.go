@@ -108,11 +108,8 @@ func Parse(path string, text []byte) (Config, []string, error) {
 		return c, nil, r.err() // no YAML at all
 	}
 	c.LimitsVersion = f.Version.or(0)
-	if f.Version.good && (c.LimitsVersion < 1 || c.LimitsVersion > crdt.MaxVersion) {
-		r.fail(f.Version.pos, "version: write a whole number from 1 to %d", uint64(crdt.MaxVersion))
-	}
 	if len(f.Gossip.Join) > 0 && !f.Version.set {
-		r.fail(f.Gossip.Join[0].pos, "gossip.join: several nodes need to know whose limits are the newest; write version: 1, and a higher one with each change")
+		r.fail(f.Gossip.Join[0].pos, "gossip.join: requires version, which tells nodes whose limits are newest; add `version: 1` at the top level, and increase it with every change")
 	}
 	c.Cluster = r.label(f.Cluster, c.Cluster, "cluster")
 	c.Node = r.overridableLabel(f.Node, c.Node, "node")
@@ -144,7 +141,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 
 func (r *reader) label(a at[string], otherwise, path string) string {
 	if a.good && !label.MatchString(a.value) {
-		r.fail(a.pos, "%s: %q; %s", path, a.value, labelHelp)
+		r.fail(a.pos, "%s: invalid name %q; %s", path, a.value, labelHelp)
 	}
 	return a.or(otherwise)
 }
@@ -155,18 +152,10 @@ var longLabel = regexp.MustCompile(`^[A-Za-z0-9_.-]{65,128}$`)
 // overridableLabel reads a label that a flag may replace. Config.Check rejects one that is too long and was not replaced.
 func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
 	if a.good && longLabel.MatchString(a.value) {
-		r.warn(a.pos, "%s: too long; %s. The node starts only with --%s", path, labelHelp, path)
+		r.warn(a.pos, "%s: the name is too long; %s. The node starts only if --%s overrides it", path, labelHelp, path)
 		return a.value
 	}
 	return r.label(a, otherwise, path)
-}
-
-// duration reads one that has bounds into its setting.
-func (r *reader) duration(into *time.Duration, a at[time.Duration], path string, low, high time.Duration) {
-	if a.good && (a.value < low || a.value > high) {
-		r.fail(a.pos, "%s: %v; write %v to %v", path, a.value, low, high)
-	}
-	*into = a.or(*into)
 }
 
 // SameButLimits tells whether a reload applies all that is new in b.

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -22,20 +21,20 @@ func (r *reader) gossip(f *fileSchema, c *Config) {
 	g := &f.Gossip
 	for i, a := range g.Join {
 		if err := checkAddr(a.value); err != nil && a.good {
-			r.fail(a.pos, "gossip.join[%d]: %q; %v", i, a.value, err)
+			r.fail(a.pos, "gossip.join[%d]: invalid address %q; use HOST:PORT, such as `edge-2.example:7946`", i, a.value)
 		}
 		c.Join = append(c.Join, a.value)
 	}
 	r.keys(f, c)
 	r.encryption(g.Encryption, c)
-	r.duration(&c.MaxExtrapolation, g.MaxExtrapolation, "gossip.max_extrapolation", 10*time.Millisecond, 10*time.Second)
-	r.duration(&c.Lease, g.Lease, "gossip.lease", 100*time.Millisecond, 5*time.Minute)
-	r.duration(&c.ForgetAfter, g.ForgetAfter, "gossip.forget_after", 10*time.Second, 365*24*time.Hour)
-	r.duration(&c.RoundRegion, g.Round.Region, "gossip.round.region", time.Millisecond, 10*time.Second)
-	r.duration(&c.RoundWAN, g.Round.WAN, "gossip.round.wan", time.Millisecond, 10*time.Second)
+	c.MaxExtrapolation = g.MaxExtrapolation.or(c.MaxExtrapolation)
+	c.Lease = g.Lease.or(c.Lease)
+	c.ForgetAfter = g.ForgetAfter.or(c.ForgetAfter)
+	c.RoundRegion = g.Round.Region.or(c.RoundRegion)
+	c.RoundWAN = g.Round.WAN.or(c.RoundWAN)
 	for _, d := range []at[time.Duration]{g.Lease, g.MaxExtrapolation, g.Round.WAN, g.Round.Region} {
 		if least := max(c.MaxExtrapolation, 2*c.RoundWAN, 2*c.RoundRegion); d.good && c.Lease < least {
-			r.fail(d.pos, "gossip.lease: %v is too short, so healthy peers would look unreachable; write at least %v, the longer of max_extrapolation and two rounds",
+			r.fail(d.pos, "gossip.lease: %v is too short, so healthy peers would appear unreachable; use at least `lease: %v`, the longer of max_extrapolation and two gossip rounds",
 				c.Lease, least)
 			break
 		}
@@ -51,7 +50,7 @@ func (r *reader) keys(f *fileSchema, c *Config) {
 		text := a.value
 		if name := variable.FindStringSubmatch(text); name != nil && name[0] == text {
 			if text = env(name[1]); text == "" {
-				r.fail(a.pos, "gossip.keys[%d]: the environment variable %s is empty; put a key into it, as `openclaw-edge keygen` prints it", i, name[1])
+				r.fail(a.pos, "gossip.keys[%d]: environment variable %s is empty or not set; set it to a key from `openclaw-edge keygen`", i, name[1])
 				continue
 			}
 		}
@@ -71,12 +70,12 @@ func (r *reader) keys(f *fileSchema, c *Config) {
 	}
 	text, err := ReadFile(path)
 	if err != nil {
-		r.fail(file.pos, "gossip.keys_file: %v; write the path of a file with one key a line, as `openclaw-edge keygen` prints it", reasonOnly(err))
+		r.fail(file.pos, "gossip.keys_file: %v; use the path of a file with one key per line, from `openclaw-edge keygen`", reasonOnly(err))
 		return
 	}
 	lines := strings.FieldsFunc(comment.ReplaceAllString(string(text), ""), betweenKeys)
 	if len(lines) == 0 {
-		r.fail(file.pos, "gossip.keys_file: %s is empty; write one key a line into it, as `openclaw-edge keygen` prints it", path)
+		r.fail(file.pos, "gossip.keys_file: %s contains no keys; add one from `openclaw-edge keygen`", path)
 	}
 	for i, line := range lines {
 		key, err := parseKey(line)
@@ -94,14 +93,9 @@ var comment = regexp.MustCompile(`#.*`)
 func betweenKeys(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r) }
 
 func (r *reader) encryption(a at[string], c *Config) {
-	a = keyword(a)
 	c.GossipEncryption = gossip.Encryption(a.or(""))
-	switch {
-	case !a.good:
-	case !slices.Contains([]gossip.Encryption{gossip.Accept, gossip.Send, gossip.Require}, c.GossipEncryption):
-		r.fail(a.pos, "gossip.encryption: %q; write accept, send or require", a.value)
-	case len(c.GossipKeys) == 0:
-		r.fail(a.pos, "gossip.encryption: there is no key to encrypt with; write gossip.keys or gossip.keys_file, too")
+	if a.good && len(c.GossipKeys) == 0 {
+		r.fail(a.pos, "gossip.encryption: requires a gossip key; set gossip.keys or gossip.keys_file, or remove it")
 	}
 }
 
@@ -113,7 +107,7 @@ func parseKey(text string) ([]byte, error) {
 	}
 	key, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
-		return nil, errors.New("not base64; write a key as `openclaw-edge keygen` prints it")
+		return nil, errors.New("invalid base64; generate a key with `openclaw-edge keygen`")
 	}
 	return key, gossip.CheckKey(key)
 }
@@ -133,14 +127,14 @@ func (c *Config) checkGossip() error {
 	if c.Insecure || !c.OpenGossip() {
 		return nil
 	}
-	where := "edge.yaml on each node, and start it with --config edge.yaml:\n  limits: [{name: per-user, capacity: 100, refill_rate: 10}]"
+	where := "edge.yaml on each node, and start the node with --config edge.yaml:\n  limits: [{name: per-user, capacity: 100, refill_rate: 10}]"
 	if c.File != "" {
 		where = c.File + " on each node:"
 	}
-	help := fmt.Sprintf("--gossip %q: other machines reach this address, and there is no gossip key. Anybody could join and change every limit.\n"+
-		"Make one key for all nodes, and copy the file to each of them, next to its config:\n  openclaw-edge keygen > gossip.key\n"+
-		"Write this into %s\n  gossip:\n    keys_file: gossip.key\n"+
-		"Do other nodes run without a key? Then `openclaw-edge keygen --help` says how to switch without a gap.\n"+
-		"In a network that no stranger reaches, --insecure starts the node without a key.", c.Gossip, where)
+	help := fmt.Sprintf("--gossip %q: this address is reachable from other hosts, but no gossip key is set, so anyone could join the cluster and change its limits.\n"+
+		"Generate one key, and copy the file to the config directory of every node:\n  openclaw-edge keygen > gossip.key\n"+
+		"Add this to %s\n  gossip:\n    keys_file: gossip.key\n"+
+		"If other nodes already run without a key, see `openclaw-edge keygen --help` to enable encryption without downtime.\n"+
+		"On a trusted network, pass --insecure to start without a key.", c.Gossip, where)
 	return errors.New(help)
 }

@@ -59,7 +59,7 @@ func objectSchema(t reflect.Type) jsonSchema {
 
 func (s setting) schema() jsonSchema {
 	schema, description := s.schemaOf(valueType(s.Type)), s.doc()
-	if low, high, ok := s.bounds("range"); ok {
+	if low, high, ok := boundsOf(s.Tag, "range"); ok {
 		description += fmt.Sprintf(" Range: %s to %s.", low, high)
 	}
 	if unset := s.Tag.Get("unset"); unset != "" {
@@ -78,7 +78,7 @@ func (s setting) schema() jsonSchema {
 
 // schemaOf returns the schema of the setting's type, or of a type nested in it.
 func (s setting) schemaOf(t reflect.Type) jsonSchema {
-	if values := s.enum(); len(values) > 0 {
+	if values := enumOf(s.Tag); len(values) > 0 {
 		return keywordSchema(values)
 	}
 	switch t {
@@ -127,7 +127,7 @@ func (s setting) listSchema(t reflect.Type) jsonSchema {
 }
 
 func (s setting) withBounds(schema jsonSchema, tag, lowKeyword, highKeyword string) jsonSchema {
-	if low, high, ok := s.bounds(tag); ok {
+	if low, high, ok := boundsOf(s.Tag, tag); ok {
 		schema[lowKeyword], schema[highKeyword] = json.Number(low), json.Number(high)
 	}
 	return schema

@@ -29,14 +29,14 @@ func mustStart(t *testing.T, text, warning string) Config {
 }
 
 func TestAnyCountsAndInFlightStart(t *testing.T) {
-	const unsupported = "Every call on a gets 501"
+	const unsupported = "every request to limit a returns 501"
 	longest := strings.Repeat("x", 57)
 	for _, c := range []struct{ settings, later, warning string }{
 		{"window: day, counts: Tokens", "counts=tokens", ""},
 		{"window: day, counts: input-tokens", "counts=input-tokens", ""},
 		{"window: day, counts: " + longest, "counts=" + longest, ""},
-		{"window: day, counts: cost", "", "consumes the cost of a call"},
-		{"window: day, counts: Cost", "", "consumes the cost of a call"},
+		{"window: day, counts: cost", "", "consumes the cost of a request"},
+		{"window: day, counts: Cost", "", "consumes the cost of a request"},
 		{"window: day, counts: null", "", "empty, so it is ignored"},
 		{"window: day, counts: x" + longest, unsupportedCounts, unsupported},
 		{"window: 5h, counts: " + longest, "counts=" + longest, ""},
@@ -121,7 +121,7 @@ func TestCommentMayContainZeroBytes(t *testing.T) {
 }
 
 func TestLongNodeNameStartsIfAFlagReplacesIt(t *testing.T) {
-	c := mustStart(t, oneLimit+"node: "+strings.Repeat("x", 65), "starts only with --node")
+	c := mustStart(t, oneLimit+"node: "+strings.Repeat("x", 65), "starts only if --node")
 	if c.Check() == nil {
 		t.Error("a name of 65 bytes passed Check")
 	}

@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/openclaw/edge/persist"
@@ -52,8 +51,8 @@ func (r *reader) persist(f *fileSchema, c *Config) {
 	if p == nil {
 		return
 	}
-	r.duration(&c.Persist.SnapshotEvery, p.SnapshotEvery, "persist.snapshot_every", time.Second, time.Hour)
-	r.duration(&c.Persist.ReconcileEvery, p.ReconcileEvery, "persist.reconcile_every", time.Second, 24*time.Hour)
+	c.Persist.SnapshotEvery = p.SnapshotEvery.or(c.Persist.SnapshotEvery)
+	c.Persist.ReconcileEvery = p.ReconcileEvery.or(c.Persist.ReconcileEvery)
 	if p.KV != nil {
 		r.backend(p.KV, &c.Persist)
 	}
@@ -63,10 +62,8 @@ func (r *reader) persist(f *fileSchema, c *Config) {
 }
 
 func (r *reader) backend(kv *kvSchema, c *Persist) {
-	b := keyword(kv.Backend)
-	c.Backend = b.or(BackendLocal)
-	if b.good && !slices.Contains([]string{BackendLocal, BackendCloudflare, BackendNone}, b.value) {
-		r.fail(b.pos, "persist.kv.backend: %q; write local, cloudflare or none", b.value)
+	c.Backend = kv.Backend.or(BackendLocal)
+	if kv.Backend.set && !kv.Backend.good {
 		return
 	}
 	const dashboard = "copy it from the Workers KV page of the Cloudflare dashboard"
@@ -78,7 +75,7 @@ func (r *reader) backend(kv *kvSchema, c *Persist) {
 	}{
 		{kv.AccountID, &c.AccountID, "account_id", dashboard},
 		{kv.NamespaceID, &c.NamespaceID, "namespace_id", dashboard},
-		{kv.TokenEnv, &c.TokenEnv, "token_env", "write the name of the environment variable that holds the API token, such as CF_API_TOKEN"},
+		{kv.TokenEnv, &c.TokenEnv, "token_env", "set it to the name of the environment variable that holds the Cloudflare API token, such as `token_env: CF_API_TOKEN`"},
 		{kv.BaseURL, &c.BaseURL, "base_url", ""},
 	} {
 		if c.Backend == BackendCloudflare {
@@ -87,7 +84,7 @@ func (r *reader) backend(kv *kvSchema, c *Persist) {
 				r.fail(cmp.Or(it.at.pos, kv.position), "persist.kv.%s: missing; %s", it.name, it.help)
 			}
 		} else if it.at.set {
-			r.fail(it.at.pos, "persist.kv.%s: only Cloudflare has one; write backend: cloudflare, or leave the line out", it.name)
+			r.fail(it.at.pos, "persist.kv.%s: applies only when persist.kv.backend is cloudflare; change the backend, or remove it", it.name)
 		}
 	}
 	if c.Backend != BackendCloudflare {
@@ -98,7 +95,7 @@ func (r *reader) backend(kv *kvSchema, c *Persist) {
 	case c.TokenEnv == "" || c.AccountID == "" || c.NamespaceID == "":
 		return
 	case token == "":
-		r.fail(kv.TokenEnv.pos, "persist.kv.token_env: the environment variable %s is empty; put an API token with the right \"Workers KV Storage: Edit\" into it", c.TokenEnv)
+		r.fail(kv.TokenEnv.pos, "persist.kv.token_env: environment variable %s is empty or not set; set it to a Cloudflare API token with the permission \"Workers KV Storage: Edit\"", c.TokenEnv)
 		token = "not-known"
 	}
 	_, err := cloudflare.New(cloudflare.Config{AccountID: c.AccountID, NamespaceID: c.NamespaceID, Token: token, BaseURL: c.BaseURL})
@@ -115,7 +112,7 @@ func (r *reader) backend(kv *kvSchema, c *Persist) {
 func (r *reader) redis(section *redisSchema, c *Persist) {
 	switch {
 	case !section.URL.set || section.URL.good && section.URL.value == "":
-		r.fail(section.position, "persist.redis.url: missing; write url: \"rediss://:${REDIS_PASSWORD}@HOST:6379\", or leave redis out")
+		r.fail(section.position, "persist.redis.url: missing; add the address of the server, such as `url: \"redis://redis.example:6379\"`")
 		return
 	case !section.URL.good:
 		return

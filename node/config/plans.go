@@ -21,7 +21,7 @@ func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (def
 		}
 		more := r.plan(plan, limits)
 		if full = len(more) > 0 && len(limits)+len(defs)+len(more) > crdt.MaxLimits; full {
-			r.warn(plan.Name.pos, "plans.%s: too many limits and numbers of plans; write at most %d together. This plan and those after it are ignored", plan.Name.value, crdt.MaxLimits)
+			r.warn(plan.Name.pos, "plans.%s: too many limits and plan entries; the maximum is %d in total. This plan and all later plans are ignored", plan.Name.value, crdt.MaxLimits)
 			continue
 		}
 		defs = append(defs, more...)
@@ -34,7 +34,7 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 	name := plan.Name.value
 	empty := crdt.EmptyPlan(name)
 	if strings.TrimSpace(name) == "" || len(empty.Name) > crdt.MaxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
-		r.warn(plan.Name.pos, "plans: %q; write a name of 1 to %d bytes on one line. This plan is ignored", name, crdt.MaxName-1)
+		r.warn(plan.Name.pos, "plans: invalid name %q; use 1 to %d bytes without control characters. This plan is ignored", name, crdt.MaxName-1)
 		return nil
 	}
 	for _, numbers := range plan.Value {
@@ -47,11 +47,11 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 		usable := r.tolerate("This entry is ignored", func() {
 			n := numbers.Value.decode(r, path)
 			if d = r.planned(&n, limits[i], path).ForPlan(name); len(d.Name) > crdt.MaxName {
-				r.fail(numbers.Name.pos, "%s: the names of the plan and the limit have %d bytes; write at most %d together", path, len(d.Name)-1, crdt.MaxName-1)
+				r.fail(numbers.Name.pos, "%s: the plan name and the limit name have %d bytes together; shorten them to at most %d", path, len(d.Name)-1, crdt.MaxName-1)
 			}
 		})
 		if limits[i].MaxRate != (crdt.Rate{}) {
-			r.fail(numbers.Value.pos(), "%s: callers bring the numbers of this limit, so no plan can; leave it out", path)
+			r.fail(numbers.Value.pos(), "%s: a plan cannot override a limit with sized_by: caller; remove it", path)
 		}
 		if usable {
 			defs = append(defs, d)
@@ -66,15 +66,15 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 // planned is a limit with the numbers of a plan. What the plan leaves out stays.
 func (r *reader) planned(n *planNumbers, d crdt.Definition, path string) crdt.Definition {
 	if d.Key == "global" {
-		r.fail(n.position, "%s: all customers share this limit, so no plan can have another one; leave it out", path)
+		r.fail(n.position, "%s: a plan cannot override a global limit, because all customers share its bucket; remove it", path)
 	}
 	if n.Capacity.set {
 		d.Capacity = r.capacity(n.Capacity, n.position, path)
 	}
 	if n.RefillRate.set && (d.Rate == crdt.Rate{}) {
-		r.fail(n.RefillRate.pos, "%s.refill_rate: this limit has none; write its capacity alone", path)
+		r.fail(n.RefillRate.pos, "%s.refill_rate: the limit has no refill rate to override; remove it", path)
 	} else if n.RefillRate.set {
-		d.Rate = r.rate(n.RefillRate, d.Capacity, n.position, path)
+		d.Rate = r.rate(n.RefillRate, d.Capacity, path)
 	}
 	return d
 }

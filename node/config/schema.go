@@ -29,7 +29,7 @@ type fileSchema struct {
 	Persist *persistSchema `yaml:"persist" apply:"restart" doc:"Where and how often snapshots are saved."`
 	API     apiSchema      `yaml:"api" apply:"restart" doc:"Authentication of API clients. Each environment variable holds one bearer token, or two separated by a comma during a rotation."`
 	Admin   adminSchema    `yaml:"admin" apply:"restart" doc:"Authentication of operators."`
-	TLS     *tlsSchema     `yaml:"tls" apply:"restart" doc:"TLS for the HTTP API, gRPC and metrics. Relative paths are resolved from the directory of the config file. Changing a path needs a restart, but the node reloads the files when their contents change."`
+	TLS     *tlsSchema     `yaml:"tls" apply:"restart" doc:"TLS for the HTTP API, gRPC, the Redis protocol and metrics. Relative paths are resolved from the directory of the config file. Changing a path needs a restart, but the node reloads the files when their contents change."`
 	Ratings *ratingsSchema `yaml:"ratings" apply:"restart" doc:"The Rating API."`
 	Envoy   *envoySchema   `yaml:"envoy" apply:"reload" doc:"Rules for Envoy's rate limit service protocol."`
 }

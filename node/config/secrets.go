@@ -49,7 +49,7 @@ func expand(text string) (string, error) {
 		return value
 	})
 	if len(missing) > 0 {
-		return "", fmt.Errorf("the environment variable %s is empty; set it, or write the URL without it", strings.Join(missing, ", "))
+		return "", fmt.Errorf("environment variable %s is empty or not set; set it, or delete the reference from the URL", strings.Join(missing, ", "))
 	}
 	return out, nil
 }
@@ -65,7 +65,7 @@ func (r *reader) exposed(f *fileSchema) {
 		may = "change"
 	}
 	warn := func(a at[string], what string) {
-		r.warn(a.pos, "%s: every user of this machine can %s this file; run chmod o= %s", what, may, r.file)
+		r.warn(a.pos, "%s: contains a secret, and every user on this host can %s the file; run chmod o= %s", what, may, r.file)
 	}
 	for _, key := range f.Gossip.Keys {
 		if key.good && !strings.Contains(key.value, "${") {
@@ -85,10 +85,10 @@ func (r *reader) exposed(f *fileSchema) {
 func (r *reader) api(f *fileSchema, c *Config) {
 	a := &f.API
 	if a.TokenEnv.good && a.TokenEnv.value == "" {
-		r.fail(a.TokenEnv.pos, "api.token_env: empty; write the name of the environment variable that holds the token, such as OPENCLAW_API_TOKEN")
+		r.fail(a.TokenEnv.pos, "api.token_env: empty; use the name of the environment variable that holds the API token, such as `OPENCLAW_API_TOKEN`")
 	}
 	if a.ReadTokenEnv.good && a.ReadTokenEnv.value == "" {
-		r.fail(a.ReadTokenEnv.pos, "api.read_token_env: empty; write the name of the environment variable that holds the token, such as OPENCLAW_READ_TOKEN")
+		r.fail(a.ReadTokenEnv.pos, "api.read_token_env: empty; use the name of the environment variable that holds the read-only token, such as `OPENCLAW_READ_TOKEN`")
 	}
 	c.APIReadTokenEnv = a.ReadTokenEnv.or("")
 	c.APITokenEnv, c.APIRequireToken = a.TokenEnv.or(""), a.RequireToken.or(false)
@@ -96,11 +96,11 @@ func (r *reader) api(f *fileSchema, c *Config) {
 		return
 	}
 	if !a.TokenEnv.set {
-		r.fail(a.RequireToken.pos, "api.require_token: there is no token to ask for; write token_env: OPENCLAW_API_TOKEN beside it")
+		r.fail(a.RequireToken.pos, "api.require_token: requires an API token; add `token_env: OPENCLAW_API_TOKEN` under api, and set that environment variable")
 	}
 	for i := range c.Limits {
 		if strings.Contains(strings.ToLower(c.Limits[i].Key), "header=authorization") {
-			r.warn(a.RequireToken.pos, "api.require_token: checks have the API's token in Authorization, so all clients would share one bucket of %s; let its key be another header", c.Limits[i].Name)
+			r.warn(a.RequireToken.pos, "api.require_token: proxy checks carry the API token in the Authorization header, so all clients would share one bucket of limit %s; key that limit by another header", c.Limits[i].Name)
 		}
 	}
 }

@@ -13,9 +13,9 @@ import (
 //	required   "true" if the enclosing mapping must have it
 //	default    the default, in YAML
 //	unset      the default in words, if it is not a constant
-//	range      MIN..MAX of an integer or a duration
-//	enum       the valid values, separated by commas
-//	items      MIN..MAX length of a list
+//	range      MIN..MAX; every integer and duration needs it, and the reader enforces it
+//	enum       the valid values, separated by commas; the reader enforces it, ignoring case
+//	items      MIN..MAX length of a list; the code that uses the list enforces it
 //	shorthand  "true" if a scalar in place of the enclosing mapping sets this field
 //	apply      how a change takes effect: cluster, reload or restart. Nested settings inherit it
 type setting struct {
@@ -45,12 +45,12 @@ func shorthandOf(t reflect.Type) (setting, bool) {
 
 func (s setting) is(tag string) bool { return s.Tag.Get(tag) == "true" }
 
-func (s setting) bounds(tag string) (low, high string, ok bool) {
-	return strings.Cut(s.Tag.Get(tag), "..")
+func boundsOf(tag reflect.StructTag, key string) (low, high string, ok bool) {
+	return strings.Cut(tag.Get(key), "..")
 }
 
-func (s setting) enum() []string {
-	return strings.FieldsFunc(s.Tag.Get("enum"), func(r rune) bool { return r == ',' })
+func enumOf(tag reflect.StructTag) []string {
+	return strings.FieldsFunc(tag.Get("enum"), func(r rune) bool { return r == ',' })
 }
 
 var quotedCode = regexp.MustCompile(`(^|[ (])'([^']+)'`)

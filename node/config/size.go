@@ -27,7 +27,7 @@ func tokenize(text string) (tokens token.Tokens, tooMuch string, at position) {
 			continue
 		}
 		if signs++; signs > maxSigns {
-			return nil, fmt.Sprintf("more than %d commas, colons, brackets and lines up to here; no config needs so many", maxSigns), position{line, 1}
+			return nil, fmt.Sprintf("the file is too complex: it has more than %d commas, colons, brackets and lines", maxSigns), position{line, 1}
 		}
 	}
 	tokens = lexer.Tokenize(text)
@@ -35,9 +35,9 @@ func tokenize(text string) (tokens token.Tokens, tooMuch string, at position) {
 	for _, t := range tokens {
 		switch deep, entries := size.add(t); {
 		case deep > maxDepth:
-			return nil, fmt.Sprintf("more than %d lists or mappings within each other; no setting has so many", maxDepth), positionOf(t)
+			return nil, fmt.Sprintf("lists and mappings are nested more than %d levels deep", maxDepth), positionOf(t)
 		case entries > maxEntries:
-			return nil, fmt.Sprintf("more than %d entries in one list or mapping; no setting has so many", maxEntries), positionOf(t)
+			return nil, fmt.Sprintf("a list or mapping has more than %d entries", maxEntries), positionOf(t)
 		}
 	}
 	return tokens, "", position{}

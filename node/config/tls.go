@@ -44,9 +44,9 @@ func (r *reader) tls(f *fileSchema, c *Config) {
 	} {
 		switch {
 		case !it.at.set && it.required:
-			r.fail(cmp.Or(f.TLS.position, position{1, 1}), "%s: missing; write the path of a PEM file, or leave tls out", it.path)
+			r.fail(cmp.Or(f.TLS.position, position{1, 1}), "%s: missing; set it to the path of a PEM file, or delete the tls section", it.path)
 		case it.at.good && it.at.value == "":
-			r.fail(it.at.pos, "%s: empty; write the path of a PEM file", it.path)
+			r.fail(it.at.pos, "%s: empty; set it to the path of a PEM file", it.path)
 		case it.at.good:
 			if *it.into = it.at.value; !filepath.IsAbs(it.at.value) {
 				*it.into = filepath.Join(filepath.Dir(r.file), it.at.value)
@@ -92,14 +92,14 @@ func checkPEM(path string, text []byte) error {
 	blocks := bytes.Count(text, []byte("-----BEGIN "))
 	switch {
 	case len(text) == 0:
-		return fmt.Errorf("%s is empty; copy it again", path)
+		return fmt.Errorf("%s is empty; copy the file again", path)
 	case blocks == 0:
-		return fmt.Errorf("%s is no PEM file, as it has no line -----BEGIN …-----; `openssl x509 -in FILE` turns a certificate into one, and `openssl pkey -in FILE` a key", path)
+		return fmt.Errorf("%s is not a PEM file: it has no -----BEGIN line; convert a DER certificate with `openssl x509 -inform DER -in FILE`, or a DER key with `openssl pkey -inform DER -in FILE`", path)
 	}
 	for i := range blocks {
 		var block *pem.Block
 		if block, text = pem.Decode(text); block == nil {
-			return fmt.Errorf("%s is damaged: of the parts that begin with -----BEGIN, %d of %d can be read; copy it again, with all its lines as they are", path, i, blocks)
+			return fmt.Errorf("%s is damaged: only %d of %d PEM blocks can be decoded; copy the file again without changing its lines", path, i, blocks)
 		}
 	}
 	return nil
@@ -147,7 +147,7 @@ func (f *TLS) checkAtStart(now time.Time) (warnings []string, err error) {
 	for i, path := range f.Paths() {
 		if err := checkPEM(path, texts[i]); err != nil {
 			f.tolerated = append(f.tolerated, sha256.Sum256(texts[i]))
-			warnings = append(warnings, strings.Replace(f.at(path, err).Error(), ": tls.", ": warning: tls.", 1)+". The damaged parts are ignored")
+			warnings = append(warnings, strings.Replace(f.at(path, err).Error(), ": tls.", ": warning: tls.", 1)+". The damaged blocks are ignored")
 		}
 	}
 	if f.check(now) != nil {
@@ -166,13 +166,13 @@ func (f *TLS) Parse(texts [][]byte, now time.Time) (*tls.Config, *x509.Certifica
 	}
 	pair, err := tls.X509KeyPair(texts[0], texts[1])
 	if err != nil {
-		return nil, nil, f.at(f.Cert, fmt.Errorf("no certificate that goes with the key in %s: %w", f.Key, err))
+		return nil, nil, f.at(f.Cert, fmt.Errorf("cannot load the certificate with the private key in %s: %w", f.Key, err))
 	}
 	switch leaf := pair.Leaf; {
 	case now.After(leaf.NotAfter):
 		return nil, nil, f.at(f.Cert, fmt.Errorf("%s expired on %s; renew the certificate", f.Cert, leaf.NotAfter.UTC().Format(time.DateTime)))
 	case now.Before(leaf.NotBefore):
-		return nil, nil, f.at(f.Cert, fmt.Errorf("%s is not valid before %s; check the clock of this machine", f.Cert, leaf.NotBefore.UTC().Format(time.DateTime)))
+		return nil, nil, f.at(f.Cert, fmt.Errorf("%s is not valid before %s; check the system clock", f.Cert, leaf.NotBefore.UTC().Format(time.DateTime)))
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: ALPN, Certificates: []tls.Certificate{pair}}
 	if f.ClientCA != "" {

@@ -81,9 +81,9 @@ func TestFilesAsPeopleTypeThem(t *testing.T) {
 // One mistake is told once, with what to write.
 func TestOneMistakeIsOneLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"limits: [{name: a, capacity: Infinity, refill_rate: 1}]":                              `"Infinity" is not a whole number`,
-		"limits: [{name: a, capacity: 1, refill_rate: 1, key: address, exempt: [10.0.0.0/8]}]": `no key is named "address"`,
-		"// ours\n{\"limits\": [{\"name\": \"a\", \"capacity\": 1, \"refill_rate\": 1}]}":      "a comment begins with #",
+		"limits: [{name: a, capacity: Infinity, refill_rate: 1}]":                              `invalid value "Infinity"; use an integer`,
+		"limits: [{name: a, capacity: 1, refill_rate: 1, key: address, exempt: [10.0.0.0/8]}]": `unknown key "address"`,
+		"// ours\n{\"limits\": [{\"name\": \"a\", \"capacity\": 1, \"refill_rate\": 1}]}":      "comments start with #",
 	} {
 		if _, _, err := Parse("", []byte(text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s:\n%v", text, err)
@@ -96,7 +96,7 @@ func TestALongValueDoesNotHideWhatToWrite(t *testing.T) {
 	long := strings.Repeat("ä", 100_000)
 	for _, text := range []string{"limits: [{name: " + long + ", capacity: 1, refill_rate: 1}]", "limits: [{name: a, capacity: " + long + ", refill_rate: 1}]"} {
 		_, _, err := Parse("", []byte(text))
-		if err == nil || len(err.Error()) > 1100 || !strings.Contains(err.Error(), "limits[0].") || !strings.Contains(err.Error(), "write ") || !utf8.ValidString(err.Error()) {
+		if err == nil || len(err.Error()) > 1100 || !strings.Contains(err.Error(), "limits[0].") || !strings.Contains(err.Error(), "; use ") || !utf8.ValidString(err.Error()) {
 			t.Errorf("%.2000v", err)
 		}
 	}
@@ -176,7 +176,7 @@ func TestEachCertificateOfAFileCounts(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"": "is empty", "0\x82\x01": "is no PEM file", one + strings.Replace(other, "-----END", "----END", 1): "1 of 2 can be read",
+		"": "is empty", "0\x82\x01": "is not a PEM file", one + strings.Replace(other, "-----END", "----END", 1): "1 of 2 PEM blocks can be decoded",
 	} {
 		write(files.ClientCA, text)
 		if err := files.check(time.Now()); err == nil || !strings.Contains(err.Error(), want) {

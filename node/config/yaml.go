@@ -20,6 +20,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
 )
 
 // A strict reading of YAML into a struct: every mistake is reported, each with line, column
@@ -42,9 +43,10 @@ func positionOf(t *token.Token) position {
 type at[T any] struct {
 	value T
 	pos   position
-	text  string // as written, with any white space around it
-	set   bool   // the file has the field
-	good  bool   // and its value could be read: what is not has been reported, and is not checked further
+	tag   reflect.StructTag // of its setting, for the range and the enum
+	text  string            // as written, with any white space around it
+	set   bool              // the file has the field
+	good  bool              // and its value could be read: what is not has been reported, and is not checked further
 }
 
 func (a at[T]) or(otherwise T) T {
@@ -104,7 +106,7 @@ const maxShown = 500 // bytes of each end of a message
 // read parses text into the struct that v points to. An empty document leaves it alone.
 func (r *reader) read(text []byte, v any) {
 	if bytes.IndexByte(text, 0) >= 0 && bytes.IndexByte(comment.ReplaceAll(text, nil), 0) >= 0 { // a comment may contain anything
-		r.fail(position{1, 1}, "not a text in UTF-8, as it has bytes that are zero; save it as UTF-8")
+		r.fail(position{1, 1}, "the file contains zero bytes and is not UTF-8 text; save it as UTF-8")
 		return
 	}
 	tokens, tooMuch, where := tokenize(string(text))
@@ -117,9 +119,9 @@ func (r *reader) read(text []byte, v any) {
 		var e yaml.Error
 		if errors.As(err, &e) {
 			pos := positionOf(e.GetToken())
-			r.fail(pos, "%s%s", e.GetMessage(), syntaxHelp(text, pos.line))
+			r.fail(pos, "invalid YAML: %s%s", e.GetMessage(), syntaxHelp(text, pos.line))
 		} else {
-			r.fail(position{1, 1}, "not YAML: %v", err)
+			r.fail(position{1, 1}, "invalid YAML: %v", err)
 		}
 		return
 	}
@@ -127,7 +129,7 @@ func (r *reader) read(text []byte, v any) {
 		switch {
 		case doc.Body == nil:
 		case i > 0:
-			r.fail(positionOf(doc.Body.GetToken()), "a second document; write one, without ---")
+			r.fail(positionOf(doc.Body.GetToken()), "the file contains more than one YAML document; merge them and delete the --- separator")
 		default:
 			r.value(doc.Body, reflect.ValueOf(v).Elem(), "")
 		}
@@ -144,15 +146,15 @@ func syntaxHelp(text []byte, line int) string {
 	}
 	switch here := lines[line-1]; {
 	case strings.Contains(here[:len(here)-len(strings.TrimLeft(here, " \t"))], "\t"):
-		return "; this line begins with a tab: write spaces"
+		return "; indent with spaces, not tabs"
 	case strings.HasPrefix(here, "```"):
-		return "; leave out the lines with ```"
+		return "; remove the Markdown code fence lines"
 	case strings.HasPrefix(strings.TrimSpace(here), "//"):
-		return "; a comment begins with #"
+		return "; comments start with #"
 	case strings.HasPrefix(here, ">"):
-		return "; leave out the > that a mail program has put before each line"
+		return "; remove the > at the start of each line"
 	case noField.MatchString(here):
-		return "; write field: value, with a colon and a space"
+		return "; separate the field from its value with a colon and a space"
 	}
 	return ""
 }
@@ -163,7 +165,7 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 	}
 	switch n.(type) {
 	case *ast.AnchorNode, *ast.AliasNode, *ast.TagNode:
-		r.fail(positionOf(n.GetToken()), "%s: anchors, aliases and tags are not supported; write the value out", name(path))
+		r.fail(positionOf(n.GetToken()), "%s: YAML anchors, aliases and tags are not supported; use a literal value", name(path))
 		return
 	}
 	if s, ok := v.Addr().Interface().(scalar); ok {
@@ -174,7 +176,7 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 	}
 	if _, null := n.(*ast.NullNode); null {
 		if v.Type() == reflect.TypeFor[oneOrMore[keySchema]]() {
-			r.warn(positionOf(n.GetToken()), "%s: nothing is written here, so callers name the key; write key: ip for the client's address, or delete the line", path)
+			r.warn(positionOf(n.GetToken()), "%s: empty, so callers must pass the bucket key; use `key: ip` to limit by client address, or remove it", path)
 		}
 		return // a section whose lines are all commented out
 	}
@@ -188,7 +190,7 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 			return
 		}
 		if s, ok := shorthandOf(v.Type()); ok && n.Type() != ast.MappingType && n.Type() != ast.MappingValueType {
-			r.value(n, v.FieldByIndex(s.Index), path)
+			r.setting(n, v, s, path)
 			return
 		}
 		r.fields(n, v, path)
@@ -204,7 +206,7 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 			return
 		}
 		if !ok {
-			r.fail(positionOf(n.GetToken()), "%s: not a list; write [a, b] or lines that begin with -", name(path))
+			r.fail(positionOf(n.GetToken()), "%s: expected a list; enclose the items in [ ], or put each on a line that starts with a dash", name(path))
 			return
 		}
 		v.Set(reflect.MakeSlice(v.Type(), len(seq.Values), len(seq.Values)))
@@ -248,11 +250,9 @@ var flags = map[string]string{"http": "--http HOST:PORT", "grpc": "--grpc HOST:P
 // fields reads a mapping into a struct whose fields are tagged with their names in the
 // file. A struct that embeds a position is told where the mapping stands.
 func (r *reader) fields(n ast.Node, v reflect.Value, path string) {
-	known := map[string]int{}
-	for i := range v.NumField() {
-		if tag := v.Type().Field(i).Tag.Get("yaml"); tag != "" {
-			known[tag] = i
-		}
+	known := map[string]setting{}
+	for _, s := range settingsOf(v.Type()) {
+		known[s.name] = s
 	}
 	pairs := r.pairs(n, path)
 	if here, ok := v.Addr().Interface().(interface{ stands(position) }); ok && len(pairs) > 0 {
@@ -260,22 +260,37 @@ func (r *reader) fields(n ast.Node, v reflect.Value, path string) {
 	}
 	for _, pair := range pairs {
 		key := pair.Key.GetToken()
-		i, ok := known[key.Value]
+		s, ok := known[key.Value]
 		if !ok {
 			if flag := flags[key.Value]; flag != "" && path == "" {
-				r.fail(positionOf(key), "%s differs between nodes, so it is no setting of the file; write %s, or set OPENCLAW_%s", key.Value, flag, strings.ToUpper(key.Value))
+				r.fail(positionOf(key), "%s: not a config file setting; remove it, and pass %s or set OPENCLAW_%s", key.Value, flag, strings.ToUpper(key.Value))
 				continue
 			}
 			if _, err := strconv.Atoi(key.Value); err == nil {
-				r.fail(positionOf(key), "%s: the comma before %s ends a value; write numbers without one, such as 5000 or 1.5", name(path), key.Value)
+				r.fail(positionOf(key), "%s: the comma before %s ends the value; use no thousands separator, and a dot for decimals", name(path), key.Value)
 				continue
 			}
-			r.fail(positionOf(key), "%s: unknown field %q; write one of %s", name(path), key.Value,
-				strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+			if len(r.problems) >= maxProblems {
+				continue // it would not be reported, and finding the nearest name is slow
+			}
+			names, hint := slices.Sorted(maps.Keys(known)), ""
+			if near := api.Nearest(key.Value, names); near != "" {
+				hint = " (did you mean " + near + "?)"
+			}
+			r.fail(positionOf(key), "%s: unknown field %q%s; expected one of %s", name(path), key.Value, hint, strings.Join(names, ", "))
 			continue
 		}
-		r.value(pair.Value, v.Field(i), join(path, key.Value))
+		r.setting(pair.Value, v, s, join(path, key.Value))
 	}
+}
+
+// setting reads n into the field s of the struct v.
+func (r *reader) setting(n ast.Node, v reflect.Value, s setting, path string) {
+	field := v.FieldByIndex(s.Index)
+	if a, ok := field.Addr().Interface().(interface{ constrain(reflect.StructTag) }); ok {
+		a.constrain(s.Tag)
+	}
+	r.value(n, field, path)
 }
 
 func (r *reader) pairs(n ast.Node, path string) []*ast.MappingValueNode {
@@ -285,7 +300,7 @@ func (r *reader) pairs(n ast.Node, path string) []*ast.MappingValueNode {
 	case *ast.MappingValueNode:
 		return []*ast.MappingValueNode{n}
 	}
-	r.fail(positionOf(n.GetToken()), "%s: not a mapping; write {field: value} or lines of field: value", name(path))
+	r.fail(positionOf(n.GetToken()), "%s: expected a mapping of fields to values", name(path))
 	return nil
 }
 
@@ -301,6 +316,8 @@ func join(path, field string) string { return strings.TrimPrefix(path+"."+field,
 // scalar is a leaf of the schema: at[T] for the types of parse.
 type scalar interface{ read(n ast.Node) error }
 
+func (a *at[T]) constrain(tag reflect.StructTag) { a.tag = tag }
+
 func (a *at[T]) read(n ast.Node) error {
 	err := a.parse(n)
 	a.pos, a.set, a.good = positionOf(n.GetToken()), true, err == nil
@@ -313,7 +330,7 @@ func keyword(a at[string]) at[string] {
 	return a
 }
 
-var errNotPlain = errors.New("not a plain value; write text, a number, true or false here")
+var errNotPlain = errors.New("expected a single value: a string, a number, true or false")
 
 // parse keeps a number's own text (a refill rate never becomes a float) and does not guess
 // at types: 42 is no name, "yes" no truth value.
@@ -321,7 +338,7 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 	text, quoted, number := n.GetToken().Value, false, false
 	switch n := n.(type) {
 	case *ast.NullNode:
-		return errors.New("empty; write a value, or leave the line out")
+		return errors.New("the value is missing")
 	case *ast.StringNode:
 		text, quoted = n.Value, true
 	case *ast.LiteralNode:
@@ -344,39 +361,81 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 	a.text, text = text, strings.TrimSpace(text)
 	switch v := any(&a.value).(type) {
 	case *string:
-		if *v = text; !quoted {
-			err = fmt.Errorf("%s is not text; write it in quotes: %q", text, text)
+		if valid := enumOf(a.tag); len(valid) > 0 {
+			*v, err = parseKeyword(text, valid)
+		} else if *v = text; !quoted {
+			err = fmt.Errorf("expected a string, got %s; quote it: `%q`", text, text)
 		}
 	case *bool:
 		if *v = strings.EqualFold(text, "true"); number || !*v && !strings.EqualFold(text, "false") {
-			err = fmt.Errorf("%q is neither true nor false; write one of them", text)
+			err = fmt.Errorf("invalid boolean %q; use `true` or `false`", text)
 		}
 	case *uint64:
-		var whole bool
-		if thousands.MatchString(text) {
-			err = fmt.Errorf("%q may mean %s or %s; write one of them", text, strings.TrimRight(strings.TrimRight(text, "0"), "."), strings.Replace(text, ".", "", 1))
-		} else if *v, whole = parseWhole(text); !whole {
-			*v = 0 // not infinity, which would make a rate look too low
-			err = fmt.Errorf("%q is not a whole number; write digits only, such as 100", text)
-		}
+		*v, err = parseInteger(text, a.tag)
 	case *time.Duration:
-		if *v, err = time.ParseDuration(text); err != nil {
-			err = fmt.Errorf("%q is not a duration; write a number with its unit, such as 600ms, 3s or 10m", text)
-		}
+		*v, err = parseDuration(text, a.tag)
 	case *crdt.Rate:
-		if *v, err = crdt.ParseRate(text); err == nil && !quoted && !number {
-			err = fmt.Errorf("%q is not a rate", text)
+		if *v, err = crdt.ParseRate(text); err != nil || !quoted && !number {
+			err = fmt.Errorf("invalid rate %q; use tokens per second, such as `10`, or per s, m, h or d, such as `600/m` (above 0 and at most %d per second)", text, crdt.MaxRate)
 		}
 	case *percent:
 		*v, err = parsePercent(text)
 	case *crdt.Window:
-		*v, err = crdt.ParseWindow(strings.ToLower(text))
+		if *v, err = crdt.ParseWindow(strings.ToLower(text)); err != nil {
+			err = fmt.Errorf("invalid window %q; use %s, or whole hours from `1h` to `168h`, or whole days from `1d` to `31d`", text, alternatives(calendarWindows))
+		}
 	case *crdt.Policy:
-		*v, err = crdt.ParsePolicy(strings.ToLower(text))
+		if text, err = parseKeyword(text, enumOf(a.tag)); err == nil {
+			*v, err = crdt.ParsePolicy(text)
+		}
 	default:
 		panic(fmt.Sprintf("config: no rule for %T", a.value))
 	}
 	return err
+}
+
+// parseKeyword returns the valid value that equals text, ignoring case.
+func parseKeyword(text string, valid []string) (string, error) {
+	if word := strings.ToLower(text); slices.Contains(valid, word) {
+		return word, nil
+	}
+	return "", fmt.Errorf("invalid value %q; use %s", text, alternatives(valid))
+}
+
+// alternatives formats values as "`a`, `b` or `c`".
+func alternatives(values []string) string {
+	last := len(values) - 1
+	if last == 0 {
+		return "`" + values[0] + "`"
+	}
+	return "`" + strings.Join(values[:last], "`, `") + "` or `" + values[last] + "`"
+}
+
+// parseInteger reads an integer within the range of its setting.
+func parseInteger(text string, tag reflect.StructTag) (uint64, error) {
+	if thousands.MatchString(text) {
+		return 0, fmt.Errorf("%q is ambiguous, because the dot may be a thousands separator; use digits only, such as `%s`", text, strings.Replace(text, ".", "", 1))
+	}
+	from, to, _ := boundsOf(tag, "range")
+	low, _ := parseWhole(from)
+	high, _ := parseWhole(to)
+	n, ok := parseWhole(text)
+	if !ok || n < low || n > high {
+		return 0, fmt.Errorf("invalid value %q; use an integer from %d to %d", text, low, high)
+	}
+	return n, nil
+}
+
+// parseDuration reads a duration within the range of its setting.
+func parseDuration(text string, tag reflect.StructTag) (time.Duration, error) {
+	from, to, _ := boundsOf(tag, "range")
+	low, _ := time.ParseDuration(from)
+	high, _ := time.ParseDuration(to)
+	d, err := time.ParseDuration(text)
+	if err != nil || d < low || d > high {
+		return 0, fmt.Errorf("invalid value %q; use a duration from %s to %s with the unit ms, s, m or h, such as `%s`", text, from, to, cmp.Or(tag.Get("default"), "1h"))
+	}
+	return d, nil
 }
 
 // thousands is what is a thousand times as much in German or Spanish as in English. Of whole numbers alone: rates such as
