@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -251,4 +252,45 @@ func (w *proxiedAPI) call(c *http.Client, method, path, body string, headers ...
 		w.Fatal(err)
 	}
 	return reply{resp.StatusCode, resp.Header, string(text)}
+}
+
+// The manual's recipe, with its config and its edit of nginx.conf, gives each API key its own bucket.
+func TestNginxLimitsByAPIKey(t *testing.T) {
+	if testing.Short() {
+		t.Skip("short: it starts nginx")
+	}
+	binary, err := exec.LookPath("nginx")
+	if err != nil {
+		t.Skip(err)
+	}
+	page, err := os.ReadFile("docs/integrations/proxies.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	edit := regexp.MustCompile(`sed 's/(.+?)/(.+?)/'`).FindStringSubmatch(string(page))
+	if edit == nil {
+		t.Fatal("the page has no sed command")
+	}
+	limits := strings.Replace(blocks(string(page), "yaml")[0], "600/m", "1/d", 1) // no refill during the test
+	n := process.Start(t, process.Options{Config: limits})
+	n.Ready(patience)
+	w := newProxied(t, &proxied[0], binary)
+	w.with(w.node, n.HTTP, edit[1], edit[2])
+
+	c := from("127.0.0.2")
+	for i := range 101 {
+		want := 200
+		if i == 100 {
+			want = 429
+		}
+		if r := w.call(c, "GET", "/orders", "", "X-API-Key", "sk-123"); r.status != want {
+			t.Fatalf("request %d: %+v, want %d", i, r, want)
+		}
+	}
+	if r := w.call(c, "GET", "/orders", "", "X-API-Key", "sk-456"); r.status != 200 {
+		t.Errorf("another API key: %+v, want 200", r)
+	}
+	if r := w.call(c, "GET", "/orders", ""); r.status != 400 {
+		t.Errorf("no API key: %+v, want 400", r)
+	}
 }

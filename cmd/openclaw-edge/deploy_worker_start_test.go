@@ -113,7 +113,7 @@ func startWorker(t testing.TB) *worker {
 
 // workersOfTheDocument are the whole Worker that a reader copies, and the lines for a stream, without and with amounts.
 func workersOfTheDocument(t testing.TB) (example, stream, budget string) {
-	text, err := os.ReadFile("deploy/README.md")
+	text, err := os.ReadFile("docs/integrations/workers.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,8 +2,8 @@ import { env } from "cloudflare:workers";
 import { limiter } from "./openclaw-edge.js";
 
 const edge = limiter({
-  nodes: ["https://edge-1.example:8443", "https://edge-2.example:8443"], // the nearest first
-  limit: "per-api-key", // of their config
+  nodes: ["https://edge-1.example:8443", "https://edge-2.example:8443"], // nearest first
+  limit: "per-api-key", // a limit or group in the nodes' config
   token: env.OPENCLAW_API_TOKEN,
   fallback: env.BACKUP,
   onFailure: "open",
@@ -13,7 +13,7 @@ export default {
   async fetch(request) {
     const key = request.headers.get("X-API-Key");
     if (!key) return new Response("X-API-Key is missing\n", { status: 401 });
-    const taken = await edge.take({ key, hash: true }); // an invented key passes here: the API refuses it
+    const taken = await edge.take({ key, hash: true }); // your API must still validate the key
     return taken.allowed ? taken.annotate(await fetch(request)) : taken.response();
   },
 };
