@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// A server that limits uploads by itself: two a user, and one more an hour.
+// This server embeds a node. It limits each user to a burst of two uploads, refilled at one per hour.
 func ExampleNode_Middleware() {
 	const file = "testdata/edge.yaml"
 
@@ -46,7 +46,7 @@ func ExampleNode_Middleware() {
 		resp.Body.Close()
 		fmt.Println(resp.Status, resp.Header.Get("RateLimit-Policy"))
 	}
-	d, err := limiter.Take("uploads", "bob", 1) // what is no HTTP request
+	d, err := limiter.Take("uploads", "bob", 1) // outside an HTTP handler
 	fmt.Println(d.Allowed, d.Level.Whole(), err)
 
 	server.Close()
@@ -71,7 +71,7 @@ groups: {chat: [requests, tokens]}
 	if err != nil {
 		log.Panic(err)
 	}
-	limiter, err := node.New(cfg.Embedded()) // and Run it, as in the example of Middleware
+	limiter, err := node.New(cfg.Embedded()) // also call Run, as in the Middleware example
 	if err != nil {
 		log.Panic(err)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/openclaw/edge/node/client"
 )
 
-// A server whose uploads are limited by user: two, and one more an hour, wherever the user's
-// requests arrive.
+// This server limits each user to a burst of two uploads, refilled at one per hour,
+// across all servers that share the cluster.
 func ExampleClient_Middleware() {
 	addr, stop := startNode()
 	defer stop()
@@ -47,7 +47,7 @@ func ExampleClient_Middleware() {
 	// 429 Too Many Requests "uploads";q=2;w=7200 application/problem+json
 }
 
-// One call, for what is no HTTP request: a job of a queue, say.
+// Take limits work that is not an HTTP request, such as a job from a queue.
 func ExampleClient_Take() {
 	addr, stop := startNode()
 	defer stop()
@@ -70,8 +70,8 @@ func ExampleClient_Take() {
 	// client: 404: unknown limit "upload": GET /v1/limits lists those in force
 }
 
-// A call of a language model: its tokens are estimated before, and known after. If the call is cut short in
-// between, the estimate comes back after the ttl.
+// Reserve an estimate before an LLM request, and settle the actual usage after it.
+// An estimate that is never settled is refunded after the TTL.
 func ExampleClient_Reserve() {
 	addr, stop := startNode()
 	defer stop()
@@ -87,7 +87,7 @@ func ExampleClient_Reserve() {
 	}
 	fmt.Println(res.Allowed, res.Remaining)
 
-	for range 2 { // a retry settles once
+	for range 2 { // settling is idempotent
 		done, err := limiter.Settle(context.Background(), res.ID, 1)
 		if err != nil {
 			log.Fatal(err)
@@ -97,7 +97,7 @@ func ExampleClient_Reserve() {
 	_, err = limiter.Settle(context.Background(), res.ID, 2)
 	fmt.Println(err)
 
-	more, err := limiter.Charge(context.Background(), "uploads", "carol", 7) // used without a reservation
+	more, err := limiter.Charge(context.Background(), "uploads", "carol", 7) // usage without a reservation
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -110,7 +110,8 @@ func ExampleClient_Reserve() {
 	// 0 true
 }
 
-// A gateway for language models holds several limits with one call before, and one after. A long answer renews what it reserved.
+// An LLM gateway enforces all limits of a group with one reservation and one settlement.
+// It renews the reservation during a long response.
 func ExampleClient_ReserveAmounts() {
 	addr, stop := startNode()
 	defer stop()

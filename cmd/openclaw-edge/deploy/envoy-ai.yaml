@@ -1,7 +1,8 @@
-# Envoy in front of language models: each API key may use so many tokens a day.
+# A daily LLM token budget per API key, using Envoy and OpenClaw Edge.
+# Documentation: cmd/openclaw-edge/docs/integrations/envoy.md
 #
-#   before the call   a descriptor with 0 hits asks whether any tokens are left
-#   after the answer  the same descriptor tells how many it took: usage.total_tokens of OpenAI's format
+#   before the request   a descriptor with 0 hits checks that some budget is left
+#   after the response   a second one reports usage.total_tokens (OpenAI format)
 #
 # The node's config:
 #
@@ -14,13 +15,13 @@
 #       ai:
 #         - {match: [{key: api_key}], limit: tokens, charge: true}
 #
-# and Envoy, 1.40 or later: envoy -c envoy-ai.yaml
+# Then start Envoy 1.40 or later: envoy -c envoy-ai.yaml
 #
-# A request without a key, or with an invented one, passes here: the API refuses it. For more nodes, and TLS to them,
-# see envoy.yaml.
+# This file does not authenticate: your API must reject missing and invalid API keys.
+# See envoy.yaml for failover and for TLS to the nodes.
 #
-# Envoy AI Gateway counts tokens itself. There, the three filters between ratelimit and router can go, and
-# io.envoy.ai_gateway:llm_total_token stands in the place of ai:tokens.
+# Envoy AI Gateway counts LLM tokens itself. With it, delete the three filters between
+# ratelimit and router, and replace ai:tokens with io.envoy.ai_gateway:llm_total_token.
 
 static_resources:
   listeners:
@@ -39,7 +40,7 @@ static_resources:
                       domains: ["*"]
                       routes:
                         - match: {prefix: /}
-                          route: {cluster: api, timeout: 0s} # an answer may take minutes
+                          route: {cluster: api, timeout: 0s} # a response may take minutes
                           typed_per_filter_config: # Envoy ignores hits_addend in the rate_limits of a route
                             envoy.filters.http.ratelimit:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
@@ -57,13 +58,13 @@ static_resources:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: ai
                       timeout: 0.05s
-                      failure_mode_deny: false # true: no calls while no node answers
+                      failure_mode_deny: false # true rejects requests while no node responds
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: {cluster_name: openclaw_edge}
-                  # What a call costs whose answer does not say: a stream that the client has left, or for which it did
-                  # not set stream_options.include_usage. This stands behind ratelimit, as refused calls cost nothing.
+                  # The default cost, for streams that the client abandons or that were requested without
+                  # stream_options.include_usage. This filter follows ratelimit, so denied requests are free.
                   - name: envoy.filters.http.set_metadata
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.set_metadata.v3.Config
@@ -76,7 +77,7 @@ static_resources:
                         rules:
                           - selectors: [{key: usage}, {key: total_tokens}]
                             on_present: {metadata_namespace: ai, key: tokens, type: NUMBER}
-                            on_missing: {metadata_namespace: ai, key: tokens, value: 0} # an error, for example
+                            on_missing: {metadata_namespace: ai, key: tokens, value: 0} # such as an error response
                   - name: envoy.filters.http.sse_to_metadata
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.sse_to_metadata.v3.SseToMetadata

@@ -1,11 +1,12 @@
-# Envoy in front of an API, with an OpenClaw Edge node beside it that says who may pass.
+# Rate limiting for an API behind Envoy, with OpenClaw Edge as the rate limit service.
+# Documentation: cmd/openclaw-edge/docs/integrations/envoy.md
 #
 #   client ──▶ Envoy :8000 ──▶ API :3000
 #                  │ ShouldRateLimit, gRPC
 #                  ▼
 #              openclaw-edge :8081
 #
-# The node's config, next to its limits:
+# Add these rules to the node's config, and define the limits that they name:
 #
 #   envoy:
 #     domains:
@@ -14,12 +15,12 @@
 #         - {match: [{key: user}], limit: per-user}
 #         - {match: [{key: remote_address}], limit: per-ip}
 #
-# and Envoy: envoy -c envoy.yaml
+# Then start Envoy: envoy -c envoy.yaml
 #
-# It limits by the client's address, which a client cannot choose. The lines with #user add one limit for each
-# user who has logged in. To switch them on, delete each #user, and put the filter that checks the login
-# before the one that limits: it has to write x-user-id in the place of the client's own, as jwt_authn does by
-# claim_to_headers. A client that may write it invents names, and empties the buckets of others.
+# By default, requests are limited by client address. To also limit by authenticated user,
+# remove every "#user" marker and put your authentication filter before the rate limit
+# filter. It must overwrite x-user-id, as jwt_authn does with claim_to_headers. Otherwise
+# a client could invent names, or use up the limits of other users.
 
 static_resources:
   listeners:
@@ -31,10 +32,10 @@ static_resources:
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: api
-                # The client's address is the connection's. Behind another proxy, say how many
-                # hops of X-Forwarded-For to trust: xff_num_trusted_hops.
+                # Take the client address from the connection. Behind another proxy, also set
+                # xff_num_trusted_hops.
                 use_remote_address: true
-                # For pages of another site to see a refusal, delete each #cors, and write their site.
+                # To let cross-origin pages read a 429, remove every "#cors" marker and set the origin.
                 #cors local_reply_config:
                 #cors   mappers:
                 #cors     - filter: {status_code_filter: {comparison: {op: EQ, value: {default_value: 429, runtime_key: openclaw.refused}}}}
@@ -47,7 +48,7 @@ static_resources:
                     - name: api
                       domains: ["*"]
                       routes:
-                        # What browsers ask before a page of another site calls the API (a preflight) is not counted.
+                        # CORS preflight requests are not counted.
                         - match:
                             prefix: /
                             headers:
@@ -58,8 +59,8 @@ static_resources:
                           route:
                             cluster: api
                             rate_limits:
-                              # One descriptor each. All are asked for in one call, each takes
-                              # from its own bucket, and one that is over its limit refuses.
+                              # Each list of actions makes one descriptor with its own bucket. The
+                              # request is denied if any descriptor is over its limit.
                               - actions:
                                   - generic_key: {descriptor_key: route, descriptor_value: login}
                                   - remote_address: {}
@@ -78,20 +79,19 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: edge
-                      # How long a request waits for the node, which answers in microseconds.
+                      # How long a request waits for the node.
                       timeout: 0.05s
-                      # A node that does not answer lets requests through: an outage of the
-                      # limiter is not to be one of the API. Where passing the limit is worse
-                      # than not serving (logins, paid calls), write true: then it is 500, or
-                      # what status_on_error says. The node itself returns no error for what a
-                      # client can make Envoy send, so no client can choose this way.
+                      # Fail open: allow requests if the node does not respond. Set this to true
+                      # where exceeding the limit is worse than an outage (logins, paid calls).
+                      # Envoy then returns 500, or status_on_error. The node never returns an
+                      # error for client-supplied values, so clients cannot trigger this path.
                       failure_mode_deny: false
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:
                           envoy_grpc: {cluster_name: openclaw_edge}
-                      # The node sends RateLimit, RateLimit-Policy and Retry-After (draft-12)
-                      # itself. Envoy's own x-ratelimit-* of draft-03 can stand beside them:
+                      # The node sends RateLimit and RateLimit-Policy (draft 12), and Retry-After.
+                      # To add Envoy's own x-ratelimit-* headers (draft 03), uncomment:
                       # enable_x_ratelimit_headers: DRAFT_VERSION_03
                   - name: envoy.filters.http.router
                     typed_config:
@@ -108,15 +108,15 @@ static_resources:
     - name: openclaw_edge
       connect_timeout: 0.25s
       type: STATIC
-      # gRPC is HTTP/2. The pings find a node that is gone without a word.
+      # gRPC needs HTTP/2. Keepalive pings detect dead connections.
       typed_extension_protocol_options:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
           "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
           explicit_http_config:
             http2_protocol_options:
               connection_keepalive: {interval: 30s, timeout: 5s}
-      # NOT_SERVING, as /readyz: restoring, leaving, or cut off from the majority. With nodes of
-      # other regions among the endpoints, at a lower priority, traffic goes there meanwhile.
+      # A node reports NOT_SERVING whenever /readyz fails: while restoring, leaving or without
+      # a majority. For failover, add nodes of other regions as lower-priority endpoints.
       health_checks:
         - timeout: 1s
           interval: 5s
@@ -128,7 +128,7 @@ static_resources:
         endpoints:
           - lb_endpoints:
               - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 8081}}}
-      # With tls in the node's config (client_ca: the certificate is asked for):
+      # If the node uses TLS (tls_certificates is needed only if it sets client_ca):
       #
       # transport_socket:
       #   name: envoy.transport_sockets.tls

@@ -1,13 +1,15 @@
--- http-request lua.openclaw URL: asks a node of OpenClaw Edge about this request, by the HTTP client
--- that HAProxy has built in since 2.5. The answer stands in txn.openclaw_status, and in the variables of
--- its fields below; when there is none, nothing does. haproxy.cfg says what follows from it.
+-- Defines the HAProxy action "http-request lua.openclaw URL", which checks the request
+-- against an OpenClaw Edge node. Requires the HTTP client of HAProxy 2.5 or later.
+-- The action stores the response status in txn.openclaw_status and the response headers in
+-- the variables listed below. If no node responds, it sets none. haproxy.cfg acts on them.
 
-local wait = 500 -- milliseconds; a node answers from memory
+local wait = 500 -- timeout in milliseconds
 
--- The headers that your limits have as their key, in lower case. The node gets no others of the client's.
+-- The request headers that your limits are keyed by, in lower case. No other client
+-- headers are sent to the node.
 local keys = { "x-user-id", "authorization" }
 
--- The fields of the answer, and what follows txn.openclaw_ in the names of their variables.
+-- Maps each response header to the suffix of its txn.openclaw_ variable.
 local fields = {
 	["ratelimit"] = "ratelimit",
 	["ratelimit-policy"] = "policy",
@@ -22,8 +24,9 @@ local fields = {
 }
 
 core.register_action("openclaw", { "http-req" }, function(txn, url)
-	-- The address that HAProxy was called from. Behind another proxy, put the client's in its place, by
-	-- http-request set-src. HAProxy has to be among the node's trusted_proxies, as 127.0.0.1 is by default.
+	-- Send the source address of the connection. Behind another proxy, set it to the client
+	-- address with http-request set-src. HAProxy must be in the node's trusted_proxies,
+	-- which includes 127.0.0.1 by default.
 	local headers = {
 		["x-forwarded-for"] = { txn.f:src() },
 		["x-forwarded-uri"] = { txn.f:pathq() },
@@ -33,7 +36,7 @@ core.register_action("openclaw", { "http-req" }, function(txn, url)
 	for _, name in ipairs(keys) do
 		if received[name] then
 			headers[name] = {}
-			for i = 0, #received[name] do -- HAProxy counts them from 0
+			for i = 0, #received[name] do -- HAProxy indexes header values from 0
 				table.insert(headers[name], received[name][i])
 			end
 		end
@@ -41,7 +44,7 @@ core.register_action("openclaw", { "http-req" }, function(txn, url)
 
 	local answer = core.httpclient():get { url = url, headers = headers, timeout = wait }
 	if not answer or not answer.headers or answer.status < 200 or answer.status > 501 then
-		return -- 502 to 504: there is no node
+		return -- 502 to 504: no node is reachable
 	end
 	txn:set_var("txn.openclaw_status", answer.status)
 	for name, var in pairs(fields) do

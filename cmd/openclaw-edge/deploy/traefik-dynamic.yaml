@@ -1,27 +1,26 @@
-# An API behind Traefik, limited by OpenClaw Edge: a file of Traefik's dynamic configuration, for
+# Rate limiting for an API behind Traefik, using OpenClaw Edge. Set the addresses of the
+# node and the API, and the limit name. Then load this file as dynamic configuration:
 #   traefik --entrypoints.web.address=:8000 --providers.file.filename=traefik-dynamic.yaml
-# Change the two addresses, and the limit.
+# Do not name it traefik.yaml: Traefik would read it as static configuration and fail to
+# start. Tested with Traefik 3.7.
+# Documentation: cmd/openclaw-edge/docs/integrations/proxies.md
 #
-# Here it is per-ip, whose key is the client's address: a client cannot choose it. The lines with #user
-# change that to one limit for each user who has logged in. To switch them on, delete each #user and
-# write per-user for per-ip.
+# By default, requests are limited by client address (the limit per-ip). To limit by
+# authenticated user, remove every "#user" marker and replace per-ip with per-user.
+# Users then authenticate with basicAuth. Any other method must set X-User-Id.
+# Never key a limit by a user name that the client supplies: a client could invent
+# names, or use up the limits of other users.
 #
-# They log in by basicAuth. Another login has to set X-User-Id in its place. Never count by a header that
-# the client writes: it invents names, and empties the buckets of others.
+# A denied request gets the node's response: 429 with RateLimit, RateLimit-Policy and
+# Retry-After. A request without its key gets 400 with an explanation. For allowed
+# requests, Traefik sends the RateLimit headers to the API, which may return them.
 #
-# A refusal is the node's own answer: 429 with RateLimit, RateLimit-Policy and Retry-After, or 400
-# with what is missing. On allowed requests Traefik has no way to give the node's fields to the
-# client; the API gets them, and may pass them on.
+# If the node does not respond, forwardAuth returns 500 (fail closed): immediately if the
+# node is down, or after 30 s if it hangs. Neither is configurable, so run a node next to
+# each Traefik instance. A node decides without contacting other nodes.
 #
-# When the node does not answer, forwardAuth refuses every request with 500 (fail closed): at once if
-# nothing listens there, after 30 s if the node hangs. Traefik has no switch for either. So run a node
-# beside each Traefik: it needs no other to answer.
-#
-# Browsers first ask whether a page of another site may call the API (a preflight). That is not counted, and needs no login.
-# For such pages to see a refusal, too, delete each #cors, and write their site.
-#
-# Do not call this file traefik.yaml: Traefik would take it for its own settings, and not start.
-# All of this was tried with Traefik 3.7.
+# CORS preflight requests are neither authenticated nor counted. To let cross-origin
+# pages read a 429 response, remove every "#cors" marker and set the allowed origin.
 
 http:
   routers:
@@ -36,8 +35,8 @@ http:
   middlewares:
     openclaw:
       chain:
-        # The node refuses two proxies' headers that differ: what a client says in those that
-        # Traefik does not set is taken away.
+        # The node rejects conflicting forwarding headers, so first remove those that
+        # Traefik does not set.
         middlewares:
           - openclaw-clean
           #user - openclaw-login
@@ -53,15 +52,15 @@ http:
         #cors accessControlExposeHeaders: [RateLimit, RateLimit-Policy, Retry-After, X-RateLimit-Reason]
     #user openclaw-login:
     #user   basicAuth:
-    #user     usersFile: accounts       # NAME:HASH, as `htpasswd -nB NAME` prints it
-    #user     headerField: X-User-Id    # spelt like this: Traefik writes it as it stands here
+    #user     usersFile: accounts       # NAME:HASH lines from `htpasswd -nB NAME`
+    #user     headerField: X-User-Id    # keep this capitalization: Traefik uses the name verbatim
     openclaw-check:
       forwardAuth:
         address: http://127.0.0.1:8080/v1/check/per-ip
-        # Traefik writes the address that it was called from into X-Forwarded-For, in the place of
-        # what the client wrote. The node has to trust Traefik, as it does 127.0.0.1 by default.
-        # Behind another proxy, name that one in the entry point's forwardedHeaders.trustedIPs, and among the
-        # node's trusted_proxies. The entry point has removed what others wrote, so the rest can be trusted here.
+        # Traefik overwrites X-Forwarded-For with the client address, so the header can be
+        # trusted here. Traefik must be in the node's trusted_proxies, which includes
+        # 127.0.0.1 by default. If another proxy is in front of Traefik, add it to both the
+        # entry point's forwardedHeaders.trustedIPs and the node's trusted_proxies.
         trustForwardHeader: true
         authResponseHeaders: [RateLimit, RateLimit-Policy, X-RateLimit-Warning, X-RateLimit-Warned-At, X-RateLimit-Blocked, X-RateLimit-Reason,
           X-RateLimit-Limit, X-RateLimit-Remaining, X-RateLimit-Reset] # with legacy_headers

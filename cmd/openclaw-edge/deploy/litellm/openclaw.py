@@ -1,12 +1,15 @@
-"""The limits of OpenClaw Edge in LiteLLM's proxy. Copy this file beside the proxy's config, and change its last lines.
+"""OpenClaw Edge callback for the LiteLLM proxy.
 
-A call is reserved before it is made, with an estimate of its tokens and its price. A task of its own then renews the
-reservation until the call has ended, and settles it with what was used:
+Copy this file next to the proxy's config.yaml, and edit the Limiter(...) call at the end.
+Documentation: cmd/openclaw-edge/docs/integrations/litellm.md
+
+Before each LLM request, the callback reserves an estimate of its tokens and price. A background task renews the
+reservation while the request runs, and then settles it with the actual usage:
 
     async_pre_call_hook ──▶ reserve ──▶ renew, every 30 s ──▶ settle
                                               ▲                 ▲
-         async_post_call_streaming_iterator_hook           async_log_success_event: tokens and price, from LiteLLM
-         counts what has come so far                       a call that fails, breaks off or is left: what has come so far
+         async_post_call_streaming_iterator_hook           async_log_success_event: tokens and price from LiteLLM
+         counts the output so far                          failed or abandoned request: the output so far
 """
 
 from __future__ import annotations
@@ -24,22 +27,22 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, AsyncGenerator, Iterable, Mapping, NamedTuple, Sequence
 from urllib.parse import quote, urlencode, urlsplit
 
-from fastapi import HTTPException  # what LiteLLM's own limits raise
+from fastapi import HTTPException  # also raised by LiteLLM's built-in limits
 from litellm.integrations.custom_logger import CustomLogger
 
 log = logging.getLogger("openclaw")
 
-MARK = "openclaw_call"  # in LiteLLM's metadata of a call: which of our calls it is. Clients choose litellm_call_id
-PAUSE = 2.0  # seconds in which a node that did not answer is left alone
-LONGEST = 3600.0  # seconds after which a call has ended, if LiteLLM never says so
-PATIENCE = 5.0  # seconds in which async_log_success_event comes, once a call has succeeded
-# Where text stands in requests, answers and pieces of streams, in the formats of OpenAI, Anthropic and Google.
+MARK = "openclaw_call"  # metadata field that identifies a call; litellm_call_id is client-controlled
+PAUSE = 2.0  # seconds to skip a node after it fails
+LONGEST = 3600.0  # seconds after which a call is settled even if LiteLLM never reports its end
+PATIENCE = 5.0  # seconds to wait for async_log_success_event after a successful call
+# Fields that hold text in requests, responses and stream chunks, in the OpenAI, Anthropic and Google formats.
 PROMPT = ("messages", "prompt", "input", "system", "instructions", "contents", "tools")
 TEXT = {*PROMPT, *"content text description arguments reasoning_content thinking partial_json delta".split()}
 
 
 class Amounts(NamedTuple):
-    """What a call uses, by the names in the nodes' config."""
+    """The usage of a call, named as in the nodes' config."""
 
     tokens: int
     usd_micros: int
@@ -52,32 +55,32 @@ class Answer(NamedTuple):
 
 
 class Call:
-    """A call that is under way. (LiteLLM loads this file in a way that a dataclass does not survive.)"""
+    """A call in progress. Not a dataclass, because those break when LiteLLM loads this file."""
 
     def __init__(self, id: str, who: dict[str, str], model: str, prompt: int) -> None:
-        self.id = id  # of the reservation. Limiter._hold changes it, and told
-        self.who = who  # pays, by the names of the limits' keys
+        self.id = id  # the reservation ID; each renewal updates it and told
+        self.who = who  # the keys to charge, by name
         self.model = model
-        self.prompt = prompt  # tokens, as estimated
-        self.output = 0  # bytes of text that have come so far
-        self.told = Amounts(0, 0)  # what renewals have settled already
+        self.prompt = prompt  # estimated tokens
+        self.output = 0  # bytes of text received so far
+        self.told = Amounts(0, 0)  # usage already reported by renewals
         self.used: asyncio.Future[Amounts] = asyncio.get_running_loop().create_future()
 
 
 class Limiter(CustomLogger):
     """Reserves, renews and settles each call of LiteLLM's proxy.
 
-    nodes       their addresses, the nearest first. The next one is asked when one does not answer.
-    limit       its name in the nodes' config, or a group's
-    keys        by their names in that config: which fields of LiteLLM's UserAPIKeyAuth say who calls. The first one that
-                is set counts. "model" is the request's.
-    amounts     those that the limit counts, of tokens and usd_micros
-    on_failure  when no node answers, calls pass ("open"), uncounted, or are refused with 503 ("closed")
-    token       what the nodes' api.token_env asks for
-    timeout     seconds that a call waits for all nodes together
-    ttl         seconds after which the calls of a LiteLLM that has died are given back
-    answer      tokens that an answer is expected to have, if the request does not limit it
-    usd_per_million_tokens  for estimates, until the first answer of a model has shown its price
+    nodes       node URLs, nearest first; they are tried in order
+    limit       a limit or group in the nodes' config
+    keys        maps each key name in that config to fields of LiteLLM's UserAPIKeyAuth. The first field that is set
+                is used. The field "model" is the requested model.
+    amounts     the amounts that the limit counts: tokens, usd_micros or both
+    on_failure  if no node responds, "open" allows requests without counting them, and "closed" returns 503
+    token       the API token (api.token_env in the nodes' config)
+    timeout     total seconds to wait for all nodes
+    ttl         lifetime of a reservation in seconds; it is released if this proxy dies and stops renewing it
+    answer      estimated output tokens for requests that set no maximum
+    usd_per_million_tokens  the price used for estimates until a model's first response reports its actual price
     """
 
     def __init__(
@@ -96,24 +99,24 @@ class Limiter(CustomLogger):
         super().__init__()
         amounts = frozenset(amounts)
         if not nodes or on_failure not in ("open", "closed") or not amounts <= set(Amounts._fields):
-            raise ValueError('write nodes, on_failure="open" or "closed", and amounts of tokens and usd_micros')
+            raise ValueError('nodes is required, on_failure must be "open" or "closed", and amounts accepts only tokens and usd_micros')
         self.nodes, self.limit, self.keys, self.amounts = list(nodes), limit, dict(keys), amounts
         self.on_failure, self.token, self.timeout, self.ttl, self.answer = on_failure, token, timeout, ttl, answer
-        self._default_price = usd_per_million_tokens  # which is micro-dollars a token
-        self._prices: dict[str, float] = {}  # by model, as its last answer had it
-        self._down: dict[str, float] = {}  # nodes that did not answer, and until when they are left alone
-        self._calls: dict[str, Call] = {}  # by their MARK, while they are under way
-        self._tasks: set[asyncio.Task[None]] = set()  # asyncio itself would forget them
+        self._default_price = usd_per_million_tokens  # equal to micro-dollars per token
+        self._prices: dict[str, float] = {}  # by model, from its latest response
+        self._down: dict[str, float] = {}  # failed nodes, and when to retry each
+        self._calls: dict[str, Call] = {}  # calls in progress, by MARK
+        self._tasks: set[asyncio.Task[None]] = set()  # asyncio holds only weak references to tasks
         self._threads = ThreadPoolExecutor(32, "openclaw-edge")
 
     # LiteLLM's hooks.
 
     async def async_pre_call_hook(self, user_api_key_dict: Any, cache: Any, data: dict[str, Any], call_type: str) -> None:
-        """Reserves, or refuses the call."""
+        """Reserves an estimate, or denies the call."""
         if not data.get("model"):
-            return  # a list of files, for example
+            return  # not an LLM call, such as listing files
         model = str(data["model"])
-        prompt = letters({name: data.get(name) for name in PROMPT}) // 4 + 1  # a token has some four bytes
+        prompt = letters({name: data.get(name) for name in PROMPT}) // 4 + 1  # about four bytes per token
         limits = [data.get(name) for name in ("max_completion_tokens", "max_tokens", "max_output_tokens")]
         output = next((n for n in limits if isinstance(n, int) and n > 0), self.answer)
         estimate = self._priced(model, prompt + (0 if "embedding" in call_type else output))
@@ -124,16 +127,16 @@ class Limiter(CustomLogger):
         if answer is None:
             if self.on_failure == "open":
                 return
-            raise HTTPException(503, "no rate limiter answers; try again", {"retry-after": "1"})
+            raise HTTPException(503, "the rate limiter is unavailable; try again", {"retry-after": "1"})
         if answer.status == 429:
             wait = answer.headers.get("retry-after")
-            advice = f"try again in {wait} s" if wait else "waiting does not help"
-            raise HTTPException(429, f'the limit "{answer.body.get("limit")}" is reached; {advice}', answer.headers)
-        # A denial, and no 500 that callers would retry elsewhere. Older nodes send no reason. The detail is for operators.
+            advice = f"try again in {wait} s" if wait else "retrying will not help"
+            raise HTTPException(429, f'rate limit "{answer.body.get("limit")}" exceeded; {advice}', answer.headers)
+        # Return 403, as callers would retry a 500. Older nodes send no reason. The detail is for operators only.
         if answer.status == 403 and (answer.body.get("reason") == "blocked" or " is blocked: " in str(answer.body.get("detail"))):
             raise HTTPException(403, "rate limiter: this customer is blocked")
-        if answer.status != 200:  # a wrong token or limit is no outage: it would let everybody pass, unnoticed
-            log.error("no decision: %s", answer.body.get("detail"))
+        if answer.status != 200:  # failing open on a wrong token or limit would silently allow everything
+            log.error("rate limit check failed: %s", answer.body.get("detail"))
             raise HTTPException(400 if answer.status == 400 else 500, f"rate limiter: {answer.body.get('detail')}")
 
         mark = uuid.uuid4().hex
@@ -146,7 +149,7 @@ class Limiter(CustomLogger):
     async def async_post_call_streaming_iterator_hook(
         self, user_api_key_dict: Any, response: Any, request_data: dict[str, Any]
     ) -> AsyncGenerator[Any, None]:
-        """Passes a stream on, and counts it. It ends here, too, when it breaks or the client has gone."""
+        """Forwards and counts a stream. Also ends the call if the stream breaks or the client disconnects."""
         call, complete = self._call(request_data), False
         try:
             async for chunk in response:
@@ -170,13 +173,13 @@ class Limiter(CustomLogger):
         user_api_key_dict: Any,
         traceback_str: str | None = None,
     ) -> None:
-        """A call has failed for good, after all retries and fallbacks."""
+        """Ends a call that failed after all retries and fallbacks."""
         self._end(self._call(request_data))
 
     async def async_log_success_event(
         self, kwargs: dict[str, Any], response_obj: Any, start_time: Any, end_time: Any
     ) -> None:
-        """Has the real usage and price, shortly after the end of a call."""
+        """Receives the actual usage and price shortly after a call ends."""
         call = self._call(kwargs.get("litellm_params") or {})
         if not call or call.used.done():
             return
@@ -186,7 +189,7 @@ class Limiter(CustomLogger):
             self._prices[call.model] = usd * 1e6 / tokens
         call.used.set_result(self._priced(call.model, tokens) if usd is None else Amounts(tokens, math.ceil(usd * 1e6)))
 
-    # What becomes of a call.
+    # The life cycle of a call.
 
     async def _hold(self, mark: str, call: Call) -> None:
         """Owns a reservation: renews it until the call has ended, and settles it."""
@@ -198,23 +201,23 @@ class Limiter(CustomLogger):
                 renewed = await self._renew(call)
         del self._calls[mark]
         if not renewed:
-            await self._renew(call)  # there may be another id, whose answer got lost
+            await self._renew(call)  # a lost response may have carried a new ID
         used = self._since(call, call.used.result())
         for pause in (1, 2, 4, 8, 16, 0):
-            answer = await self._ask(f"/v1/settle/{call.id}", used)  # counts once, however often it is sent
+            answer = await self._ask(f"/v1/settle/{call.id}", used)  # idempotent
             if answer and answer.status < 500:
                 break
             await asyncio.sleep(pause)
-        if answer and answer.status == 410:  # it could not be renewed for minutes, and was given back. The request has counted
+        if answer and answer.status == 410:  # the reservation expired; the request itself was already counted
             answer = await self._ask(f"/v1/charge/{quote(self.limit, safe='')}", {**call.who, **used, "cost": 0})
         if not answer or answer.status >= 300:
-            reason = answer.body.get("detail") if answer else "no node answers"
-            log.error("not counted: %s of a call to %s: %s", used, call.model, reason)
+            reason = answer.body.get("detail") if answer else "no node responded"
+            log.error("could not record usage %s of a call to %s: %s", used, call.model, reason)
 
     async def _renew(self, call: Call) -> bool:
-        """Settles what has come so far, and goes on with another id. Asked again, a node gives the same one."""
+        """Reports the usage so far and continues with a new ID. A retry returns the same ID."""
         so_far = self._so_far(call)
-        if call.model not in self._prices:  # what is told cannot be taken back
+        if call.model not in self._prices:  # reported usage cannot be corrected, so do not guess the price
             so_far = so_far._replace(usd_micros=0)
         answer = await self._ask(f"/v1/renew/{call.id}", {**self._since(call, so_far), "ttl": f"{self.ttl}s"})
         if not answer or answer.status != 200:
@@ -223,7 +226,7 @@ class Limiter(CustomLogger):
         return True
 
     def _end(self, call: Call | None, patience: float = 0) -> None:
-        """The call has used what has come so far, unless LiteLLM says better within its patience."""
+        """Ends a call with its usage so far, unless LiteLLM reports the actual usage within patience seconds."""
         if not call or call.used.done():
             return
         if patience:
@@ -244,7 +247,7 @@ class Limiter(CustomLogger):
         return Amounts(tokens, math.ceil(tokens * self._prices.get(model, self._default_price)))
 
     def _since(self, call: Call, used: Amounts) -> dict[str, int]:
-        """What was used since the last renewal."""
+        """Returns the usage since the last renewal."""
         return self._named(Amounts(*(max(0, now - told) for now, told in zip(used, call.told))))
 
     def _named(self, amounts: Amounts) -> dict[str, int]:
@@ -257,14 +260,14 @@ class Limiter(CustomLogger):
     # The nodes.
 
     async def _ask(self, path: str, query: Mapping[str, Any]) -> Answer | None:
-        """The answer of the first node that has one."""
+        """Returns the first response from a node, or None."""
         loop, url = asyncio.get_running_loop(), f"{path}?{urlencode(query)}"
         up = [node for node in self.nodes if self._down.get(node, 0) <= time.monotonic()]
         for node in up:
             try:
                 return await loop.run_in_executor(self._threads, self._post, node, url, self.timeout / len(up))
             except (OSError, http.client.HTTPException, ValueError) as reason:
-                log.warning("no answer from %s: %s", node, reason)
+                log.warning("request to %s failed: %s", node, reason)
                 self._down[node] = time.monotonic() + PAUSE
         return None
 
@@ -285,7 +288,7 @@ class Limiter(CustomLogger):
 
 
 def letters(value: Any) -> int:
-    """How many bytes of text there are. Images and sound are none."""
+    """Counts the bytes of text in a value, ignoring images and audio."""
     if hasattr(value, "model_dump"):
         value = value.model_dump()
     if isinstance(value, str):
@@ -296,16 +299,16 @@ def letters(value: Any) -> int:
 
 
 def events(piece: str | bytes) -> list[Any]:
-    """The events in a piece of a stream that LiteLLM passes on as it came."""
+    """Parses the server-sent events in a raw stream chunk."""
     found = []
     for line in (piece.decode(errors="replace") if isinstance(piece, bytes) else piece).splitlines():
-        with contextlib.suppress(ValueError):  # half a line
+        with contextlib.suppress(ValueError):  # an incomplete line
             found += [json.loads(line[5:])] if line.startswith("data:") else []
     return found
 
 
 limiter = Limiter(
-    nodes=["http://127.0.0.1:8080"],  # the nearest first
+    nodes=["http://127.0.0.1:8080"],  # nearest first
     limit="chat",
     keys={"org": ["org_id", "team_id", "api_key"], "user": ["user_id", "api_key"], "model": ["model"]},
     on_failure="open",

@@ -1,74 +1,74 @@
-// The limits of OpenClaw Edge in a Cloudflare Worker. One file without dependencies: copy it beside your own.
+// OpenClaw Edge client for Cloudflare Workers. It has no dependencies: copy it next to your Worker.
 // TypeScript reads its types if you set allowJs.
 //
-//	take ─▶ refused a moment ago? ─▶ the first node that answers ─▶ fallback, if there is one ─▶ onFailure
-//	             memory                         node                        fallback               failure
+// A decision comes from the first available source: a cached denial ("memory"), the first node that
+// responds ("node"), Cloudflare's limiter ("fallback"), or onFailure ("failure").
 //
-// Make a limiter once, outside of the handler: it remembers who was refused, and which nodes are down. It keeps
-// values and no promises, as Cloudflare lets no request wait for what another one began.
+// Create a limiter once, outside the handler: it caches denials and tracks failed nodes. It holds no
+// promises, because Cloudflare does not let one request await another's I/O.
 
-const pause = 2_000; // ms in which a node that did not answer is left alone. Then one request tries it
-const longest = 10_000; // ms in which a refusal is remembered at most, as somebody may raise the limit
-const most = 10_000; // refusals that are remembered. The oldest goes first
+const pause = 2_000; // ms to skip a failed node before one request retries it
+const longest = 10_000; // maximum ms to cache a denial, as the limit may be raised
+const most = 10_000; // maximum cached denials; the oldest is evicted
 
 /**
  * @typedef {object} Config
- * @property {string[]} nodes  Their addresses, the nearest first. The next one is asked when one does not answer.
- * @property {string} limit  Its name in the nodes' config, or a group's.
- * @property {"open" | "closed"} onFailure  When nobody decides, requests pass, or are refused with 503.
- * @property {string} [token]  What the nodes' `api.token_env` asks for.
- * @property {number} [timeout]  Milliseconds that a request waits for all nodes together. Default: 500
+ * @property {string[]} nodes  Node URLs, nearest first. They are tried in order.
+ * @property {string} limit  A limit or group in the nodes' config.
+ * @property {"open" | "closed"} onFailure  Without a decision, allow the request or return 503.
+ * @property {string} [token]  The API token (`api.token_env`).
+ * @property {number} [timeout]  Total milliseconds to wait for all nodes. Default: 500
  * @property {{limit(by: {key: string}): Promise<{success: boolean}>}} [fallback]  Cloudflare's own limiter. It
  *   decides when no node answers.
  *
  * @typedef {object} Options
- * @property {string} [key]  Who is limited.
- * @property {Record<string, string>} [keys]  In the place of `key`, where limits count by several: {org, user}.
- * @property {boolean} [hash]  `key` is a secret. Nodes see a hash, the same as with `hash: true` in their config.
+ * @property {string} [key]  The bucket key.
+ * @property {Record<string, string>} [keys]  Named keys, instead of `key`: {org, user}.
+ * @property {boolean} [hash]  Send only a hash of `key`, matching `hash: true` in the config.
  * @property {number} [cost]  Tokens. Default: 1
- * @property {Amounts} [amounts]  In the place of `cost`, where limits count them.
+ * @property {Amounts} [amounts]  Instead of `cost`, for limits with `counts`.
  *
  * @typedef {Record<string, number>} Amounts  By name: {tokens: 4000, usd_micros: 9000}.
- * @typedef {Record<string, string>} Fields  RateLimit, Retry-After and their like.
+ * @typedef {Record<string, string>} Fields  Response headers such as RateLimit and Retry-After.
  */
 
 /** @param {Config} config */
 export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
   if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
-    throw new TypeError('limiter: write nodes, limit, and onFailure: "open" or "closed"');
+    throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
   }
-  /** @type {Map<string, number>} Nodes that did not answer, and when one request may try them again. */
+  /** @type {Map<string, number>} Failed nodes, and when to retry each. */
   const down = new Map();
-  /** @type {Map<string, {amounts: Amounts, at: number, wait: number, fields: Fields}>} By key, the oldest first. */
+  /** @type {Map<string, {amounts: Amounts, at: number, wait: number, fields: Fields}>} Denials by key, oldest first. */
   const refused = new Map();
 
   /**
-   * The answer of the first node that gives one. What a node took without being heard stays taken.
+   * Returns the first response from a node. A request that timed out may still have been counted.
    * @param {string} path @param {(body: any) => boolean} [expected]  Problems that are returned, not thrown.
    */
   async function ask(path, expected) {
     const now = Date.now();
     const up = nodes.filter((node) => (down.get(node) ?? 0) <= now);
     for (const node of up) {
-      if (down.has(node)) down.set(node, now + pause); // this request tries it, and no other one
+      if (down.has(node)) down.set(node, now + pause); // only this request retries it
       const answer = await post(new URL(path, node), token, timeout / up.length);
       if (!answer) {
         down.set(node, Date.now() + pause);
         continue;
       }
       down.delete(node);
-      // A wrong token or limit is no outage: it would let everybody pass, unnoticed.
+      // Throw on a wrong token or limit: failing open would silently allow everything.
       if (answer.body.detail && !expected?.(answer.body)) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
       return answer;
     }
   }
 
-  /** @param {"take" | "reserve"} call @param {string} key  As nameOf has it. @param {Amounts} amounts @param {string} [more] */
+  /** @param {"take" | "reserve"} call @param {string} key  From nameOf. @param {Amounts} amounts @param {string} [more] */
   async function decide(call, key, amounts, more = "") {
     const last = refused.get(key);
     const age = Date.now() - (last?.at ?? 0);
     const asMuch = last && Object.keys(last.amounts).every((name) => amounts[name] >= last.amounts[name]);
-    if (asMuch && age < Math.min(last.wait, longest)) { // who was refused 100 may still get 1
+    if (asMuch && age < Math.min(last.wait, longest)) { // a smaller cost may still fit
       const fields = { ...last.fields };
       for (const name of ["retry-after", "ratelimit", "x-ratelimit-reset"]) { // these count down
         fields[name] &&= fields[name].replace(/(?<=^|;[wt]=)\d+/g, (left) => `${Math.max(0, Math.ceil(+left - age / 1000))}`);
@@ -84,7 +84,7 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
     if (answer.body.detail) return new Decision("node", false, answer.fields);
     const { allowed, retry_after_ms: wait, id } = answer.body;
     if (!allowed) {
-      refused.delete(key); // to become the youngest
+      refused.delete(key); // reinsert as the newest entry
       refused.set(key, { amounts, at: Date.now(), wait, fields: answer.fields });
       if (refused.size > most) refused.delete(refused.keys().next().value ?? "");
     }
@@ -98,25 +98,25 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
     },
 
     /**
-     * Takes an estimate, where the cost is known only afterwards. Unless it is settled, it comes back after `ttl`.
+     * Reserves an estimated cost. It is refunded after `ttl` unless settled.
      * @param {Options & {ttl?: string}} options  ttl: 1s to 1h. Default: 1m
-     * @param {{waitUntil(promise: Promise<unknown>): void}} ctx  The handler's.
+     * @param {{waitUntil(promise: Promise<unknown>): void}} ctx  The handler's context.
      */
     async reserve({ cost = 1, amounts, ttl = "1m", ...who }, ctx) {
       const name = await nameOf(who);
       const decision = await decide("reserve", name, amounts ?? { cost }, `&ttl=${ttl}`);
 
-      /** Replaces the estimate by what was used. @param {number | Amounts} used */
+      /** Replaces the estimate with actual usage. @param {number | Amounts} used */
       async function settle(used) {
-        if (!decision.id) return; // no node took anything
+        if (!decision.id) return; // nothing was reserved
         await ask(`/v1/settle/${decision.id}?${query(byName(used))}`);
-        refused.delete(name); // as tokens may have come back
+        refused.delete(name); // tokens may have been refunded
       }
 
       /**
-       * Passes a stream on. Settles when it ends, or when the client has hung up, which shows with the next piece. If that takes more
-       * than 30 s, Cloudflare ends the Worker before, and the estimate comes back after its `ttl`.
-       * @param {Response} response @param {(chunk: Uint8Array) => number | Amounts} count  What a piece of it uses.
+       * Forwards a stream, and settles when it ends or at the first chunk after a disconnect. If no chunk
+       * arrives within 30 s, Cloudflare stops the Worker and the estimate is refunded after `ttl`.
+       * @param {Response} response @param {(chunk: Uint8Array) => number | Amounts} count  Returns the usage of a chunk.
        */
       function meter(response, count) {
         /** @type {Amounts} */
@@ -128,7 +128,7 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
             out.enqueue(chunk);
           },
         });
-        // When a client hangs up, Cloudflare drops what waitUntil does not hold. So it holds the whole stream.
+        // On disconnect, Cloudflare cancels all work outside waitUntil, so it covers the whole stream.
         const passed = response.body?.pipeTo(counter.writable).catch(() => {});
         ctx.waitUntil(Promise.resolve(passed).then(() => settle(used)));
         return decision.annotate(new Response(response.body && counter.readable, response));
@@ -139,13 +139,13 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
   };
 }
 
-/** What becomes of a request. */
+/** The rate limit decision for one request. */
 class Decision {
   /**
-   * @param {"node" | "memory" | "fallback" | "failure"} source  Who decided.
+   * @param {"node" | "memory" | "fallback" | "failure"} source  Where the decision came from.
    * @param {boolean} allowed
    * @param {Fields} fields
-   * @param {string} [id]  The reservation's.
+   * @param {string} [id]  The reservation ID.
    */
   constructor(source, allowed, fields, id) {
     this.source = source;
@@ -155,14 +155,14 @@ class Decision {
     this.id = id;
   }
 
-  /** The API's answer, with where the client stands. @param {Response} response */
+  /** Adds the rate limit headers to a response. @param {Response} response */
   annotate(response) {
     const annotated = new Response(response.body, response); // a fetched response's headers are immutable
     for (const name in this.fields) annotated.headers.set(name, this.fields[name]);
     return annotated;
   }
 
-  /** The refusal: 429, or 503 if nobody could decide. */
+  /** The response for a denied request: 429, or 503 if there was no decision. */
   response() {
     const [status, title, type] =
       this.source === "failure"
@@ -172,7 +172,7 @@ class Decision {
       type: `https://iana.org/assignments/http-problem-types#${type}`,
       title,
       status,
-      detail: this.retryAfter < Infinity ? `try again in ${this.retryAfter} s` : "waiting does not help",
+      detail: this.retryAfter < Infinity ? `try again in ${this.retryAfter} s` : "the request is not allowed; retrying will not help",
     };
     const headers = { "Content-Type": "application/problem+json", "Cache-Control": "no-store" };
     return this.annotate(Response.json(body, { status, headers }));
@@ -192,12 +192,12 @@ const byName = (used) => (typeof used === "number" ? { used } : used);
 const query = (amounts) => Object.entries(amounts).map(([name, n]) => `${name}=${Math.ceil(n)}`).join("&");
 
 /**
- * What a call's path has between the limit and the cost: /alice? or ?org=acme&user=ann&
- * A key is hashed if it is a secret, too long, or would get lost in a path.
+ * Returns the key part of a URL: /alice? or ?org=acme&user=ann&
+ * A key is hashed if it is secret, too long, or a dot segment.
  * @param {Options} who
  */
 async function nameOf({ key = "", keys, hash }) {
-  if (!Object.values(keys ?? { key }).every(Boolean)) throw new TypeError("openclaw-edge: a key is empty, so there is nobody to limit");
+  if (!Object.values(keys ?? { key }).every(Boolean)) throw new TypeError("openclaw-edge: a key is missing or empty");
   if (keys) {
     const query = new URLSearchParams(keys);
     if (`${query}`.length > 16_000) // too long
@@ -208,13 +208,13 @@ async function nameOf({ key = "", keys, hash }) {
   return hash || long || /^\.\.?$/.test(key) ? `/${await digest(key)}?` : `/${encodeURIComponent(key)}?`;
 }
 
-/** As nodes hash. @param {string} text */
+/** The same hash that nodes use. @param {string} text */
 async function digest(text) {
   return new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text)), 0, 16).toHex();
 }
 
 /**
- * One call. Undefined if it is not answered by a node, and in time.
+ * Sends one request. Returns undefined unless a node responds in time.
  * @param {URL} url @param {string | undefined} token @param {number} within  Milliseconds.
  */
 async function post(url, token, within) {
@@ -222,16 +222,16 @@ async function post(url, token, within) {
     const response = await fetch(url, {
       method: "POST",
       headers: token ? { Authorization: `Bearer ${token}` } : {},
-      redirect: "manual", // nobody else is to see the token
+      redirect: "manual", // never send the token to another host
       signal: AbortSignal.timeout(within),
     });
     const { status } = response;
     /** @type {any} */
     const body = await response.json().catch(() => ({}));
-    if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // too long, which is no outage
-    if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`${status}, not from a node`);
+    if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
+    if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
     return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => /ratelimit|retry-after/.test(name))) };
   } catch (reason) {
-    console.warn(`openclaw-edge: no answer from ${url.origin}: ${reason}`);
+    console.warn(`openclaw-edge: request to ${url.origin} failed: ${reason}`);
   }
 }
