@@ -91,9 +91,9 @@ func TestAMillionBuckets(t *testing.T) {
 	}
 }
 
-// A node that holds many buckets is stopped before its first snapshot, and started: all of them are there. They are five million with
+// A node that holds many buckets is stopped before its first snapshot, and started: all of them are there. There are 100,000, or five million with
 // OPENCLAW_LONG=1, which takes 2 GB of memory, and -v tells how long it takes.
-func TestAStopKeepsAllOfFiveMillionBuckets(t *testing.T) {
+func TestAStopKeepsAllBuckets(t *testing.T) {
 	long(t)
 	count := 100_000
 	if seeds.Long() {

@@ -74,8 +74,8 @@ var layers = map[string][]string{
 	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/..."},
 }
 
-// The program is built on these libraries: what they do is not written again here.
-func TestLibrariesAreInUse(t *testing.T) {
+// The product's own code, and not only a test, imports each required library.
+func TestRequiredLibrariesAreImported(t *testing.T) {
 	used := make(map[string]bool)
 	for name, file := range sources(t) {
 		for _, spec := range file.Imports {

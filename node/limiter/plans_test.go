@@ -82,7 +82,28 @@ func TestASmallerPlanMakesNoDebt(t *testing.T) {
 	}
 }
 
-// A blocked customer takes nothing from any limit that counts by him, in shadow mode or not. What he has used counts.
+// A block applies to a limit in shadow mode, and to a new key when the limit has no room for its bucket.
+func TestBlockAppliesInShadowModeAndAtMaxBuckets(t *testing.T) {
+	for name, d := range map[string]crdt.Definition{"shadow": {Shadow: true, MaxBuckets: 100}, "full": {MaxBuckets: 1}} {
+		n := withPlans(t)
+		d.Name, d.Key, d.Capacity, d.Window = name, "org:header=X-Org", 10*crdt.Token, crdt.Day
+		if err := n.Force([]crdt.Definition{d}, 4); err != nil {
+			t.Fatal(err)
+		}
+		wantTake(t, n, name, "first", 5, 10, 5)
+		n.give(t, "org", "acme", "", "unpaid")
+		var no *api.Refusal
+		if d, err := n.Take(name, "acme", 1); !errors.As(err, &no) || !no.Blocks() {
+			t.Errorf("%s: Take: %+v, %v", name, d, err)
+		}
+		asks := []Ask{{Key: "first", Decision: Decision{Limit: n.Find(name), Cost: 1}}, {Key: "acme", Decision: Decision{Limit: n.Find(name), Cost: 1}}}
+		if n.TakeTogether(asks) || !asks[1].Blocked {
+			t.Errorf("%s: TakeTogether: %+v", name, asks[1].Decision)
+		}
+	}
+}
+
+// A blocked customer takes nothing from any limit that is keyed by it. A charge still counts.
 func TestABlockedCustomerTakesNothing(t *testing.T) {
 	n := withPlans(t)
 	wantTake(t, n, "requests", "acme|ann", 1, 60, 59)
