@@ -24,7 +24,7 @@ import (
 // route's prefix in the path, still percent-encoded if the URL has a RawPath.
 type handler func(w http.ResponseWriter, r *http.Request, rest string) (status int, err error)
 
-// route is one line of the table in cmd/openclaw-edge/API.md. Its pattern is also the label of its requests
+// route is one path of openapi.yaml. Its pattern is also the label of its requests
 // in openclaw_http_requests_total, so series stay bounded whatever is asked for.
 //
 // Why not http.ServeMux: it cleans paths, so that a key such as ".." is redirected and not
@@ -81,6 +81,7 @@ func (s *API) buildRoutes() {
 		{"GET", "/v1/stats", access.Operator, s.stats},
 		{"GET", "/", access.Always, s.page},
 		{"GET", "/page/{file}", access.Always, s.page},
+		{"GET", "/openapi.json", access.Always, s.openAPI},
 		{"GET", "/healthz", access.Always, s.healthz},
 		{"GET", "/readyz", access.Always, s.readyz},
 		{"POST", "/-/reload", access.Operator, s.reloadFile},
@@ -162,11 +163,11 @@ func (s *API) admit(at *route, m *method, w http.ResponseWriter, r *http.Request
 	switch {
 	case at == s.unknown:
 		return &api.Refusal{Status: http.StatusNotFound,
-			Detail: "nothing is at this path; POST /v1/take/{limit}/{key} takes a token, GET /v1/limits lists the limits"}
+			Detail: "unknown endpoint; POST /v1/take/{limit}/{key} consumes a token, and GET /openapi.json lists all endpoints"}
 	case m == nil:
 		allow := strings.Join(slices.Sorted(maps.Keys(at.methods)), ", ")
 		w.Header().Set("Allow", allow)
-		return &api.Refusal{Status: http.StatusMethodNotAllowed, Detail: at.pattern + " answers to " + allow + " only"}
+		return &api.Refusal{Status: http.StatusMethodNotAllowed, Detail: "method not allowed; " + at.pattern + " supports " + allow}
 	case m.who <= s.Gate.Free:
 		return nil
 	}

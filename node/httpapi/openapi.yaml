@@ -1,0 +1,822 @@
+# Served as JSON at /openapi.json. Aliases are expanded there.
+openapi: 3.1.0
+info:
+  title: OpenClaw Edge
+  version: "1"
+  description: >-
+    The HTTP API of a distributed rate limiter. Any node of a cluster serves every endpoint. Parameters shown in the query string
+    can also be sent as a form or a JSON object on take, charge, credit, reserve, settle, renew and top-up. Every GET endpoint also supports HEAD.
+servers: [{url: /}]
+tags:
+  - {name: decisions, description: Consume and refund tokens.}
+  - {name: reservations, description: "Reserve an estimate, then settle the actual usage."}
+  - {name: usage, description: Read state without consuming tokens.}
+  - {name: customers, description: "Plans, blocks, overrides and top-ups."}
+  - {name: ratings, description: The Rating API.}
+  - {name: operations, description: Monitor and administer a node.}
+
+components:
+  securitySchemes:
+    apiToken: {type: http, scheme: bearer, description: "The token named by api.token_env. If there is none, a node that listens on loopback needs no token from local callers."}
+    readToken: {type: http, scheme: bearer, description: The token named by api.read_token_env.}
+    operatorToken: {type: http, scheme: bearer, description: "The file operator.token in the data directory, or the token named by admin.token_env."}
+
+  parameters:
+    limit: {name: limit, in: path, required: true, description: The name of a limit or a group., schema: {type: string}}
+    key: {name: key, in: path, required: true, description: "The bucket key, 1 to 255 bytes. Encode a slash as %2F.", schema: {type: string}}
+    id: {name: id, in: path, required: true, description: The reservation ID., schema: {type: string}}
+    subject: {name: subject, in: path, required: true, description: "What is rated, 1 to 255 bytes. Encode a slash as %2F.", schema: {type: string}}
+    customer: {name: customer, in: path, required: true, description: "A key name and its value, such as org=acme.", schema: {type: string}}
+    cost: {name: cost, in: query, description: Tokens to consume from each limit that counts requests. The default is 1., schema: {type: integer, minimum: 0}}
+    tokens: {name: tokens, in: query, description: Tokens to add., schema: {type: integer, minimum: 0}}
+    used: {name: used, in: query, description: "Tokens that were used. For a group, name each amount instead.", schema: {type: integer, minimum: 0}}
+    ttl: {name: ttl, in: query, description: "How long the reservation lasts, from 1s to 1h. The default is 1m.", schema: {type: string}}
+    capacity: {name: capacity, in: query, description: "The bucket's capacity, for a limit with sized_by: caller.", schema: {type: integer, minimum: 1}}
+    refill_rate: {name: refill_rate, in: query, description: "The refill rate, such as 10 or 600/m, for a limit with sized_by: caller.", schema: {type: string}}
+    named:
+      name: named
+      in: query
+      description: "Keys and amounts under the names that the config gives them, such as org=acme&tokens=900."
+      style: form
+      explode: true
+      schema: {type: object, additionalProperties: {type: string}}
+    window: {name: window, in: query, description: Which quota window to report., schema: {type: string, enum: [current, previous], default: current}}
+    force: {name: force, in: query, description: Skip the safety check., schema: {type: boolean}}
+    topUpID: {name: id, in: query, required: true, description: The ID that the top-up returned., schema: {type: string}}
+    idempotencyKey: {name: Idempotency-Key, in: header, description: Requests with the same value are applied once., schema: {type: string}}
+    amounts: {name: X-RateLimit-Amounts, in: header, description: "An amount that is not given consumes nothing, but requires one token to be left.", schema: {type: string, enum: [optional]}}
+
+  responses:
+    Error:
+      description: The request was rejected, and nothing was consumed. A blocked customer gets 403, and a cost above the capacity 400, both with a reason.
+      content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
+    Allowed:
+      description: The request is allowed.
+      headers: &headers
+        RateLimit: {description: "Tokens left (a, r), and seconds until the same cost fits again or the quota resets (w, t).", schema: {type: string}}
+        RateLimit-Policy: {description: "The capacity (q), and the seconds that it covers (w).", schema: {type: string}}
+        X-RateLimit-Warning: {description: The limits that are past a warn_at threshold., schema: {type: string}}
+        X-RateLimit-Warned-At: {description: The highest threshold that each of them has passed., schema: {type: string}}
+        X-RateLimit-Ignored: {description: Parameters that had no effect., schema: {type: string}}
+      content: {application/json: {schema: {$ref: "#/components/schemas/Take"}}}
+    Denied:
+      description: The request is denied, and nothing was consumed.
+      headers: &deniedHeaders
+        <<: *headers
+        Retry-After: {description: Seconds to wait. Absent if waiting will not help., schema: {type: integer}}
+        X-RateLimit-Reason: {description: Why the request was denied., schema: {$ref: "#/components/schemas/Reason"}}
+      content: {application/json: {schema: {$ref: "#/components/schemas/Take"}}}
+
+  schemas:
+    Reason: {type: string, enum: [rate_limited, blocked, exceeds_capacity]}
+    State: {type: string, enum: [ready, joining, syncing, restoring, other_limits, no_majority, leaving]}
+    Problem:
+      description: An error, as defined by RFC 9457.
+      type: object
+      required: [type, title, status, detail]
+      properties:
+        type: &string {type: string}
+        title: *string
+        status: &integer {type: integer}
+        detail: {type: string, description: What is wrong and what to do.}
+        reason: {$ref: "#/components/schemas/Reason"}
+        state: {$ref: "#/components/schemas/State"}
+    Quota:
+      description: The fields that only a limit with a window has.
+      type: object
+      properties: &quota
+        window: *string
+        resets_at: &time {type: string, format: date-time}
+    Balance:
+      description: The fields that describe any bucket.
+      type: object
+      properties: &bucket
+        <<: *quota
+        limit: *string
+        key: *string
+        capacity: {type: number, description: Excludes top-ups.}
+        topped_up: {type: number, description: Tokens added to the capacity in this window.}
+        refill_rate: {type: number, description: Tokens per second; 0 for a quota.}
+    LimitResult:
+      type: object
+      required: [limit, key, cost, remaining, capacity, refill_rate]
+      properties: &result
+        <<: *bucket
+        cost: *integer
+        remaining: {type: integer, description: Whole tokens left.}
+    Take:
+      description: A decision. For a group, the top-level fields describe the limit that is closest to empty.
+      type: object
+      required: [allowed, limit, key, cost, remaining, capacity, refill_rate, retry_after_ms, backup]
+      properties: &take
+        <<: *result
+        allowed: &boolean {type: boolean}
+        reason: {$ref: "#/components/schemas/Reason"}
+        retry_after_ms: {type: integer, maximum: 2147483647, description: The maximum also means never.}
+        backup: {type: boolean, description: The backup bucket served the request.}
+        warning: {type: array, items: *string, description: The limits that are past a warn_at threshold.}
+        warned_at: {type: object, additionalProperties: &number {type: number}, description: The highest threshold that each of them has passed.}
+        limits: {type: array, items: {$ref: "#/components/schemas/LimitResult"}, description: All limits of a group.}
+    BatchRequest:
+      type: object
+      required: [takes]
+      properties:
+        atomic: {type: boolean, description: Allow all takes or none.}
+        takes:
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items:
+            type: object
+            required: [limit]
+            additionalProperties: {type: [string, number], description: "An amount, capacity or refill_rate."}
+            properties:
+              limit: *string
+              key: {type: [string, number]}
+              keys: {type: object, additionalProperties: {type: [string, number]}, description: "Named keys, instead of key."}
+              cost: *integer
+    Batch:
+      type: object
+      required: [allowed, takes]
+      properties:
+        allowed: {type: boolean, description: Every take was allowed.}
+        takes: {type: array, items: {$ref: "#/components/schemas/Take"}}
+    ChargedLimit:
+      type: object
+      required: [limit, key, cost, used, remaining, debt]
+      properties: &charged
+        <<: *result
+        used: *number
+        debt: &debt {type: number, description: Usage above the capacity.}
+    Charged:
+      type: object
+      required: [limit, key, cost, used, remaining, debt]
+      properties:
+        <<: *charged
+        limits: {type: array, items: {$ref: "#/components/schemas/ChargedLimit"}}
+    CreditedLimit:
+      type: object
+      required: [limit, key, tokens, remaining]
+      properties: &credited
+        <<: *bucket
+        tokens: {type: integer, description: "Tokens refunded, at most what was used."}
+        remaining: *integer
+    Credited:
+      type: object
+      required: [limit, key, tokens, remaining]
+      properties:
+        <<: *credited
+        limits: {type: array, items: {$ref: "#/components/schemas/CreditedLimit"}}
+    Reserved:
+      type: object
+      required: [id, expires_at, allowed, limit, key, cost, remaining]
+      properties:
+        <<: *take
+        id: *string
+        expires_at: *time
+    SettledLimit:
+      type: object
+      required: [limit, key, reserved, used]
+      properties: &settled {limit: *string, key: *string, reserved: *integer, used: *integer}
+    Settled:
+      description: A single limit is described by the top-level fields, and a group by limits.
+      type: object
+      required: [id, applied, again]
+      properties:
+        <<: *settled
+        id: *string
+        applied: {type: boolean, description: The usage has replaced the estimate in the buckets.}
+        again: {type: boolean, description: The reservation was already settled with these amounts.}
+        limits: {type: array, items: {$ref: "#/components/schemas/SettledLimit"}}
+    ToppedUp:
+      type: object
+      required: [limit, key, tokens, topped_up, remaining, capacity, again, idempotent, nodes]
+      properties:
+        <<: *credited
+        tokens: {type: integer, description: Tokens added by this request.}
+        id: {type: string, description: Use it to revoke the top-up.}
+        again: {type: boolean, description: "This is a retry, and nothing changed."}
+        idempotent: {type: boolean, description: "If false, a retry would add the tokens again."}
+        revoked: *boolean
+        nodes: &nodes {type: integer, description: Nodes that confirmed the write.}
+    Bucket:
+      type: object
+      required: [limit, key, tokens, used, reserved, capacity, debt, slots]
+      properties:
+        <<: *bucket
+        tokens: {type: integer, description: Whole tokens left.}
+        used: *number
+        reserved: &reserved {type: number, description: The part of used that is not settled yet.}
+        debt: *debt
+        slots:
+          description: What each run of each node has contributed.
+          type: array
+          items: {type: object, properties: {node: *string, writer: *string, taken: *number, credited: *number}}
+    Buckets:
+      type: object
+      required: [limits]
+      properties:
+        limits: {type: array, items: {$ref: "#/components/schemas/Bucket"}}
+    Used:
+      type: object
+      required: [limit, key, used, reserved, remaining, capacity]
+      properties:
+        <<: *bucket
+        counts: &counts {type: string, description: The amount that the limit counts. Absent for requests.}
+        plan: *string
+        used: *number
+        reserved: *reserved
+        remaining: *integer
+        starts_at: *time
+    Size:
+      type: object
+      required: [limit, capacity, refill_rate]
+      properties: {limit: *string, capacity: *number, refill_rate: *number}
+    Customer:
+      type: object
+      required: [customer, plan]
+      properties:
+        customer: *string
+        plan: {type: string, description: Empty for the default limits.}
+        missing: {type: boolean, description: "The config has no such plan, so the default limits apply."}
+        blocked: {type: string, description: The reason for the block.}
+        changed: *time
+        ignored_by: {type: array, items: *string, description: Nodes that are too old to apply plans.}
+        overrides: {type: array, items: {$ref: "#/components/schemas/Size"}, description: A value of 0 is inherited from the plan.}
+        orphaned: {type: boolean, description: "The config no longer has the customer's key, plan or overridden limit."}
+        nodes: *nodes
+    CustomerChange:
+      description: Omitted fields are unchanged.
+      type: object
+      properties:
+        plan: {type: string, description: An empty string removes the plan.}
+        blocked: {type: string, description: The reason for a block. An empty string lifts it.}
+        overrides:
+          description: "By limit: a capacity, an object with capacity and refill_rate, or null to remove the override."
+          type: object
+          additionalProperties:
+            type: [integer, string, object, "null"]
+            properties: {capacity: {type: [integer, string]}, refill_rate: {type: [number, string]}}
+    Limit:
+      description: An active limit. The configuration reference explains the settings.
+      type: object
+      required: [name, capacity, refill_rate, rate, on_partition, max_buckets, ttl_seconds, drift]
+      properties:
+        <<: *quota
+        name: *string
+        capacity: *number
+        refill_rate: *number
+        rate: {type: string, description: "The exact rate, in the syntax of the config."}
+        starts: *integer
+        time_zone: *string
+        on_partition: *string
+        key: *string
+        shadow: *boolean
+        warn_at: {type: number, description: "The lowest warning threshold, as a fraction."}
+        warn_at_all: {type: array, items: *number}
+        counts: *counts
+        in_flight: *boolean
+        sized_by: *string
+        exempt: &strings {type: array, items: *string}
+        backup: {type: object, properties: {capacity: *number, refill_rate: *number}}
+        max_buckets: *integer
+        ttl_seconds: *number
+        drift: {type: boolean, description: This node's config file differs from the active limit.}
+    Limits:
+      type: object
+      required: [version, limits]
+      properties:
+        version: *integer
+        limits: {type: array, items: {$ref: "#/components/schemas/Limit"}}
+        groups: {type: object, additionalProperties: *strings}
+        plans:
+          type: array
+          items: {type: object, properties: {name: *string, limits: {type: [array, "null"], items: {$ref: "#/components/schemas/Size"}}}}
+    Rating:
+      type: object
+      required: [subject, up, down, votes, score, wilson_lower_bound]
+      properties: &rating
+        subject: *string
+        up: *integer
+        down: *integer
+        votes: {type: integer, description: up + down}
+        score: {type: integer, description: up - down}
+        wilson_lower_bound: {type: number, description: Rankings are sorted by this value.}
+    Voted:
+      type: object
+      required: [subject, up, down, vote, changed]
+      properties:
+        <<: *rating
+        vote: *integer
+        changed: *boolean
+    Store:
+      type: object
+      properties:
+        fallback_active: *boolean
+        pending_segments: {type: integer, description: Segments that only the fallback store has.}
+        last_snapshot: {type: [string, "null"], format: date-time}
+    Cluster:
+      type: object
+      required: [node, region, members, ready, state]
+      properties:
+        node: *string
+        region: *string
+        time_ms: {type: number, description: "The wall clock, as Unix time."}
+        members:
+          type: array
+          items:
+            type: object
+            properties:
+              node: *string
+              region: *string
+              state: {type: string, enum: [alive, unreachable]}
+              lag_ms: *number
+              rtt_ms: *number
+              clock_skew_ms: *number
+              version: {type: integer, description: The gossip protocol version; 0 if unknown.}
+        expected_members: *integer
+        reachable_members: {type: integer, description: Includes this node.}
+        lease_ms: {type: integer, description: The failure-detection timeout.}
+        policies:
+          description: The refill clock of each on_partition policy. A speed of 1 is real time.
+          type: object
+          additionalProperties: {type: object, properties: {speed: *number, clock_ms: *number, own_ms: *number}}
+        refill_paused: *boolean
+        ready: *boolean
+        state: {$ref: "#/components/schemas/State"}
+        store: {$ref: "#/components/schemas/Store"}
+    TopKey:
+      type: object
+      properties:
+        <<: *bucket
+        tokens: *integer
+        debt: *debt
+        taken_per_second: {type: number, description: Across the cluster.}
+    Top:
+      type: object
+      required: [node, hot, dry, debts]
+      properties:
+        node: *string
+        window_ms: {type: integer, description: How long takes were sampled.}
+        live_keys: {type: integer, description: Buckets that are not full.}
+        dry_keys: {type: integer, description: Empty buckets.}
+        debt_keys: *integer
+        hot: &topKeys {type: array, items: {$ref: "#/components/schemas/TopKey"}}
+        dry: *topKeys
+        debts: *topKeys
+    Stats:
+      description: Counters start at 0 when the node starts.
+      type: object
+      required: [failover, members, limits]
+      properties:
+        failover: *boolean
+        stores: &optionalStrings {type: [array, "null"], items: *string}
+        snapshot_every: {type: number, description: Seconds; 0 without a store.}
+        join: *optionalStrings
+        file_error: {type: string, description: Why the config file was not reloaded.}
+        members:
+          type: array
+          items: {type: object, properties: {node: *string, heard: *boolean, lost_ms: *number, misses: *optionalStrings}}
+        limits:
+          type: array
+          items:
+            type: object
+            properties: {name: *string, refill: *number, allowed: *integer, backup: *integer, shadow: *integer, refused: *integer, live: *integer, dry: *integer, left: *integer, reserved: *integer}
+
+paths:
+  /v1/take/{limit}/{key}:
+    parameters: &byKey [{$ref: "#/components/parameters/limit"}, {$ref: "#/components/parameters/key"}]
+    post:
+      <<: &takeOp
+        tags: [decisions]
+        description: Needs a token only with api.require_token.
+        security: &open [{}, {apiToken: []}, {operatorToken: []}]
+        parameters:
+          - &cost {$ref: "#/components/parameters/cost"}
+          - &named {$ref: "#/components/parameters/named"}
+          - &capacity {$ref: "#/components/parameters/capacity"}
+          - &rate {$ref: "#/components/parameters/refill_rate"}
+          - {$ref: "#/components/parameters/amounts"}
+        responses:
+          "200": {$ref: "#/components/responses/Allowed"}
+          "429": &denied {$ref: "#/components/responses/Denied"}
+          default: &error {$ref: "#/components/responses/Error"}
+      operationId: take
+      summary: Consume tokens
+  /v1/take/{limit}:
+    parameters: &byName [{$ref: "#/components/parameters/limit"}]
+    post: {<<: *takeOp, operationId: takeNamed, summary: "Consume tokens, with named keys"}
+  /v1/take:
+    post:
+      operationId: takeBatch
+      summary: Consume tokens from several buckets
+      tags: [decisions]
+      security: *open
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/BatchRequest"}}}}
+      responses:
+        "200": {description: All takes are allowed., headers: *headers, content: &batch {application/json: {schema: {$ref: "#/components/schemas/Batch"}}}}
+        "429": {description: At least one take is denied., headers: *deniedHeaders, content: *batch}
+        default: *error
+  /v1/check/{limit}:
+    parameters: *byName
+    get:
+      <<: &checkOp
+        summary: Decide a request that a proxy forwards
+        description: The keys come from the request's address and headers. A decision has no body.
+        tags: [decisions]
+        security: *open
+        parameters: [*cost, *named, *capacity, *rate, {name: cost_header, in: query, description: A request header that holds the cost., schema: *string}]
+        responses:
+          "200": {description: The request is allowed., headers: *headers}
+          "429":
+            description: The request is denied.
+            headers: {<<: *deniedHeaders, X-RateLimit-Blocked: {description: The operator's reason for a block., schema: *string}}
+          default: *error
+      operationId: check
+    post: {<<: *checkOp, operationId: checkPost}
+  /v1/charge/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &chargeOp
+        description: Never denied. Usage above the capacity becomes debt. A repeated request counts again.
+        tags: [decisions]
+        security: &write [{apiToken: []}, {operatorToken: []}]
+        parameters: [*cost, *named, *capacity, *rate]
+        responses: {"200": {description: The usage is recorded., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Charged"}}}}, default: *error}
+      operationId: charge
+      summary: Record usage that has already happened
+  /v1/charge/{limit}:
+    parameters: *byName
+    post: {<<: *chargeOp, operationId: chargeNamed, summary: "Record usage, with named keys"}
+  /v1/credit/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &creditOp
+        tags: [decisions]
+        security: *write
+        parameters: [&tokens {$ref: "#/components/parameters/tokens"}, *named, *capacity, *rate]
+        responses: {"200": {description: The tokens are refunded., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Credited"}}}}, default: *error}
+      operationId: credit
+      summary: Refund tokens
+  /v1/credit/{limit}:
+    parameters: *byName
+    post: {<<: *creditOp, operationId: creditNamed, summary: "Refund tokens, with named keys"}
+  /v1/reserve/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &reserveOp
+        tags: [reservations]
+        security: *write
+        parameters: [*cost, &ttl {$ref: "#/components/parameters/ttl"}, *named]
+        responses:
+          "200": {description: The estimate is reserved., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Reserved"}}}}
+          "429": *denied
+          default: *error
+      operationId: reserve
+      summary: Reserve an estimate
+  /v1/reserve/{limit}:
+    parameters: *byName
+    post: {<<: *reserveOp, operationId: reserveNamed, summary: "Reserve an estimate, with named keys"}
+  /v1/settle/{id}:
+    post:
+      operationId: settle
+      summary: Replace an estimate with the actual usage
+      description: Idempotent. Returns 409 if the reservation was settled with other amounts, and 410 if it has ended or no node has it.
+      tags: [reservations]
+      security: *write
+      parameters: [&id {$ref: "#/components/parameters/id"}, &used {$ref: "#/components/parameters/used"}, *named]
+      responses:
+        "200": {description: The reservation is settled., content: {application/json: {schema: {$ref: "#/components/schemas/Settled"}}}}
+        "202":
+          description: The node does not know the reservation yet, and forwards the settlement.
+          content: {application/json: {schema: {type: object, required: [id, used, known], properties: {id: *string, used: *integer, known: *boolean}}}}
+        default: *error
+  /v1/renew/{id}:
+    post:
+      operationId: renew
+      summary: Report usage so far and extend a reservation
+      tags: [reservations]
+      security: *write
+      parameters: [*id, *used, *ttl, *named]
+      responses:
+        "200":
+          description: The reservation continues under a new ID.
+          content: {application/json: {schema: {type: object, required: [id, expires_at], properties: {id: *string, expires_at: *time}}}}
+        default: *error
+  /v1/topup/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &topUpOp
+        tags: [customers]
+        security: *write
+        parameters: [*tokens, *named, &once {$ref: "#/components/parameters/idempotencyKey"}]
+        responses: &toppedUp {"200": {description: The change is stored., content: {application/json: {schema: {$ref: "#/components/schemas/ToppedUp"}}}}, default: *error}
+      operationId: topUp
+      summary: Add to a quota until its window ends
+    delete:
+      <<: &revokeOp {tags: [customers], security: *write, parameters: [{$ref: "#/components/parameters/topUpID"}, *named], responses: *toppedUp}
+      operationId: revokeTopUp
+      summary: Revoke a top-up
+  /v1/topup/{limit}:
+    parameters: *byName
+    post: {<<: *topUpOp, operationId: topUpNamed, summary: "Add to a quota, with named keys"}
+    delete: {<<: *revokeOp, operationId: revokeTopUpNamed, summary: "Revoke a top-up, with named keys"}
+  /v1/buckets/{limit}/{key}:
+    parameters: *byKey
+    get:
+      <<: &bucketOp
+        tags: [usage]
+        security: &read [{readToken: []}, {apiToken: []}, {operatorToken: []}]
+        parameters: [*named, *capacity, *rate]
+        responses:
+          "200":
+            description: The bucket of a limit, or the buckets of a group.
+            headers: *headers
+            content: {application/json: {schema: {oneOf: [{$ref: "#/components/schemas/Bucket"}, {$ref: "#/components/schemas/Buckets"}]}}}
+          default: *error
+      operationId: getBucket
+      summary: Read a bucket
+  /v1/buckets/{limit}:
+    parameters: *byName
+    get: {<<: *bucketOp, operationId: getBucketNamed, summary: "Read a bucket, with named keys"}
+  /v1/usage:
+    get:
+      operationId: getUsage
+      summary: Read a customer's usage of every limit whose keys are given
+      tags: [usage]
+      security: *read
+      parameters: [*named, &window {$ref: "#/components/parameters/window"}]
+      responses:
+        "200":
+          description: The customer's plan and usage.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [customers, limits]
+                properties:
+                  customers: &customers {type: array, items: {$ref: "#/components/schemas/Customer"}}
+                  limits: &usage {type: array, items: {$ref: "#/components/schemas/Used"}}
+        default: *error
+  /v1/limits:
+    get:
+      operationId: listLimits
+      summary: List the active limits, groups and plans
+      tags: [usage]
+      security: *read
+      responses: {"200": {description: The active config., content: {application/json: {schema: {$ref: "#/components/schemas/Limits"}}}}, default: *error}
+  /v1/ratings/{subject}:
+    parameters: [{$ref: "#/components/parameters/subject"}]
+    post:
+      operationId: vote
+      summary: Vote on a subject
+      tags: [ratings]
+      security: *write
+      parameters: [*once]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [vote]
+              properties:
+                vote: {type: integer, enum: [1, -1, 0], description: 0 withdraws the rater's vote.}
+                rater: {type: string, description: Each rater has one vote per subject.}
+      responses:
+        "200": {description: The vote is counted., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Voted"}}}}
+        "429": *denied
+        default: *error
+    get:
+      operationId: getRating
+      summary: Read a rating
+      tags: [ratings]
+      security: *read
+      responses: {"200": {description: The rating., content: {application/json: {schema: {$ref: "#/components/schemas/Rating"}}}}, default: *error}
+    delete:
+      operationId: removeRating
+      summary: Remove a subject permanently
+      tags: [ratings]
+      security: &operator [{operatorToken: []}]
+      responses: &removed
+        "200": {description: The number of removed subjects., content: {application/json: {schema: {type: object, required: [removed], properties: {removed: *integer}}}}}
+        default: *error
+  /v1/ratings:
+    get:
+      operationId: rankRatings
+      summary: List the best-rated subjects
+      tags: [ratings]
+      security: *read
+      parameters:
+        - {name: top, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 10}}
+        - {name: prefix, in: query, schema: *string}
+      responses:
+        "200":
+          description: The ranking.
+          content: {application/json: {schema: {type: object, required: [ratings], properties: {ratings: {type: array, items: {$ref: "#/components/schemas/Rating"}}}}}}
+        default: *error
+    delete:
+      operationId: removeRatings
+      summary: Remove all subjects with a prefix permanently
+      tags: [ratings]
+      security: *operator
+      parameters: [{name: prefix, in: query, required: true, schema: *string}]
+      responses: *removed
+  /-/plans/{customer}:
+    parameters: &customer [{$ref: "#/components/parameters/customer"}]
+    get:
+      operationId: getCustomer
+      summary: Read a customer's plan, block and overrides
+      tags: [customers]
+      security: *operator
+      responses: &customerResponse {"200": {description: The customer., content: {application/json: {schema: {$ref: "#/components/schemas/Customer"}}}}, default: *error}
+    put:
+      operationId: setCustomer
+      summary: Change a customer's plan, block or overrides
+      tags: [customers]
+      security: *operator
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/CustomerChange"}}}}
+      responses: *customerResponse
+    delete: {operationId: clearCustomer, summary: "Remove a customer's plan, block and overrides", tags: [customers], security: *operator, responses: *customerResponse}
+  /-/plans:
+    get:
+      operationId: listCustomers
+      summary: List customers with a plan, block or override
+      tags: [customers]
+      security: *operator
+      parameters:
+        - &from {name: from, in: query, description: The value of next on the previous page., schema: *string}
+        - {name: orphaned, in: query, description: List only entries that the config no longer covers., schema: *boolean}
+      responses:
+        "200": {description: "Up to 10,000 customers.", content: {application/json: {schema: {type: object, required: [customers], properties: {customers: *customers, next: *integer}}}}}
+        default: *error
+    post:
+      operationId: importCustomers
+      summary: Import plans, blocks and overrides from CSV
+      description: Up to 256 MiB. All rows are applied or none.
+      tags: [customers]
+      security: *operator
+      requestBody: {required: true, content: {text/csv: {schema: *string}}}
+      responses:
+        "200":
+          description: All rows are stored.
+          content: {application/json: {schema: {type: object, required: [customers, nodes], properties: {customers: *integer, ignored_columns: *strings, nodes: *nodes}}}}
+        default: *error
+  /-/erase/{customer}:
+    parameters: *customer
+    post:
+      operationId: eraseCustomer
+      summary: Erase all data of a customer
+      tags: [customers]
+      security: *operator
+      responses:
+        "200":
+          description: The customer is erased.
+          content: {application/json: {schema: {type: object, required: [customer, unblocked, nodes], properties: {customer: *string, unblocked: *boolean, nodes: *nodes}}}}
+        default: *error
+  /-/usage:
+    get:
+      operationId: exportUsage
+      summary: List all customers' usage of a limit
+      description: Request all pages from the same node.
+      tags: [customers]
+      security: *operator
+      parameters: [{name: limit, in: query, required: true, schema: *string}, *window, *from]
+      responses:
+        "200": {description: One page., content: {application/json: {schema: {type: object, required: [keys, usage], properties: {keys: *strings, usage: *usage, next: *string}}}}}
+        default: *error
+  /-/backup:
+    get:
+      operationId: backup
+      summary: Download a backup
+      tags: [operations]
+      security: *operator
+      responses: {"200": {description: The backup file., content: {application/octet-stream: {}}}, default: *error}
+  /-/restore:
+    post:
+      operationId: restore
+      summary: Merge a backup into the cluster
+      description: Up to 4 GiB.
+      tags: [operations]
+      security: *operator
+      requestBody: {required: true, content: {application/octet-stream: {}}}
+      responses:
+        "200":
+          description: The backup is merged. cluster, node and time say where and when it was made.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [cluster, node, time, buckets, stored, dropped]
+                properties: {cluster: *string, node: *string, time: *time, buckets: *integer, stored: *boolean, dropped: *integer, unknown_limits: *strings}
+        default: *error
+  /-/reload:
+    post:
+      operationId: reload
+      summary: Reload the config file
+      description: Returns 422 if the file is invalid. With force, the file applies even if its version is not newer.
+      tags: [operations]
+      security: *operator
+      parameters: [&force {$ref: "#/components/parameters/force"}]
+      responses:
+        "200":
+          description: The file is applied. restart says that another changed setting needs a restart.
+          content: {application/json: {schema: {type: object, required: [reloaded, version], properties: {reloaded: *boolean, version: *integer, restart: *boolean, warnings: *strings}}}}
+        default: *error
+  /-/refill:
+    post:
+      operationId: pauseRefill
+      summary: Pause or resume refill on this node, to test alerts
+      tags: [operations]
+      security: *operator
+      parameters: [{name: paused, in: query, required: true, schema: *boolean}]
+      responses: {"200": {description: The new state., content: {application/json: {schema: {type: object, required: [refill_paused], properties: {refill_paused: *boolean}}}}}, default: *error}
+  /-/failover:
+    post:
+      operationId: failover
+      summary: Turn the backup buckets on or off
+      description: Pass on, or send an Alertmanager webhook of version 4. A firing alert turns the backup buckets on.
+      tags: [operations]
+      security: *operator
+      parameters: [{name: "on", in: query, schema: *boolean}]
+      requestBody: {content: {application/json: {schema: {type: object}}}}
+      responses: {"200": {description: The new state., content: {application/json: {schema: {type: object, required: [failover], properties: {failover: *boolean}}}}}, default: *error}
+  /-/snapshot:
+    post:
+      operationId: snapshot
+      summary: Save a snapshot now
+      tags: [operations]
+      security: *operator
+      responses:
+        "200":
+          description: Everything before this request is stored.
+          content: {application/json: {schema: {type: object, required: [stored, store], properties: {stored: *boolean, store: {$ref: "#/components/schemas/Store"}}}}}
+        default: *error
+  /-/forget/{node}:
+    post:
+      operationId: forget
+      summary: Remove a dead node from the cluster
+      tags: [operations]
+      security: *operator
+      parameters: [{name: node, in: path, required: true, schema: *string}, *force]
+      responses: {"200": {description: The node is removed., content: {application/json: {schema: {type: object, required: [forgotten], properties: {forgotten: *string}}}}}, default: *error}
+  /v1/cluster:
+    get:
+      operationId: getCluster
+      summary: Read this node's view of the cluster
+      tags: [operations]
+      security: *read
+      responses: {"200": {description: The cluster., content: {application/json: {schema: {$ref: "#/components/schemas/Cluster"}}}}, default: *error}
+  /v1/top:
+    get:
+      operationId: getTop
+      summary: List the busiest, empty and indebted buckets
+      description: Samples takes for one second.
+      tags: [operations]
+      security: *operator
+      parameters: [{name: "n", in: query, description: Rows per list., schema: {type: integer, minimum: 1, default: 20}}]
+      responses: {"200": {description: The lists., content: {application/json: {schema: {$ref: "#/components/schemas/Top"}}}}, default: *error}
+  /v1/stats:
+    get:
+      operationId: getStats
+      summary: Read decision counts and connectivity
+      tags: [operations]
+      security: *operator
+      responses: {"200": {description: The statistics., content: {application/json: {schema: {$ref: "#/components/schemas/Stats"}}}}, default: *error}
+  /healthz:
+    get:
+      operationId: liveness
+      summary: Check that the process is alive
+      tags: [operations]
+      security: []
+      responses: &status {"200": {description: OK., content: {application/json: {schema: {type: object, required: [status], properties: {status: *string}}}}}, default: *error}
+  /readyz:
+    get:
+      operationId: readiness
+      summary: Check that the node is ready for traffic
+      description: Otherwise returns 503 with the node's state.
+      tags: [operations]
+      security: []
+      responses: *status
+  /openapi.json:
+    get:
+      operationId: getOpenAPI
+      summary: Read this document
+      tags: [operations]
+      security: []
+      responses: {"200": {description: The document., content: {application/json: {schema: {type: object}}}}, default: *error}
+  /:
+    get:
+      operationId: getStatusPage
+      summary: Open the status page
+      tags: [operations]
+      security: []
+      responses: {"200": {description: The page., content: {text/html: {}}}, default: *error}
+  /page/{file}:
+    get:
+      operationId: getStatusPageAsset
+      summary: Read a script or style sheet of the status page
+      tags: [operations]
+      security: []
+      parameters: [{name: file, in: path, required: true, schema: *string}]
+      responses: {"200": {description: The file., content: {"*/*": {}}}, default: *error}
