@@ -38,7 +38,7 @@ func TestTemplatesRender(t *testing.T) {
 		}]
 	}`)
 	for name, want := range map[string]string{
-		"title": "1 firing: SUMMARY", "text": "SAID\nSince 10:00:00 UTC. What to do: URL",
+		"title": "1 firing: SUMMARY", "text": "SAID\nSince 10:00:00 UTC. Runbook: URL",
 		"html": "<b>A</b><br>SAID", "color": "danger", "runbook": "URL",
 	} {
 		use := `{{ template "openclaw.` + name + `" . }}`

@@ -1,15 +1,13 @@
-// Package alerts watches clusters of OpenClaw Edge: rules for Prometheus and their tests, routing
-// for Alertmanager, a runbook, a dashboard. The Go code is their tests.
+// Package alerts holds the monitoring configuration for OpenClaw Edge: Prometheus rules, Alertmanager
+// routing, a Grafana dashboard and a runbook. Its Go code tests them, and generates the metrics reference.
 //
 //	nodes :9100 ──┐           rules/          rules fire               alertmanager/
-//	              ├─▶ Prometheus ──────────────────────▶ Alertmanager ─┬─▶ Slack, PagerDuty, e-mail
+//	              ├─▶ Prometheus ──────────────────────▶ Alertmanager ─┬─▶ Slack, PagerDuty, email
 //	exporter :9101┘      │  ▲                                          ├─▶ POST /-/failover of a node
 //	                     │  └ tests/: promtool, mutated                └─▶ dead man's switch
 //	                     ▼
 //	                  grafana/                            RUNBOOK.md: a section for each alert
 //
-// What a rule promises stands in its annotation "promised": the delay between the trouble and
-// the alert, which is its window and its for together. Rules join on (job, instance), and take the
-// node's name from openclaw_build_info: no job is hard-coded, and its label cluster tells the clusters of
-// one job apart.
+// Rules join on (job, instance) and take the node, region and cluster from openclaw_build_info, so no
+// job name is hard-coded. Installation is described in cmd/openclaw-edge/docs/operations/monitoring.md.
 package alerts

@@ -49,6 +49,7 @@ func TestDrill(t *testing.T) {
 		return up == 4 && slices.Equal(d.firing(), []string{"OpenClawWatchdog"})
 	})
 	d.metricsExist()
+	checkAgainstReference(t, get(t, d.metrics["edge-1"])+get(t, "http://"+d.exporter+"/metrics"))
 	d.playRunbook()
 
 	others := []string{"edge-2", "edge-3"}

@@ -134,10 +134,10 @@ func TestRulesHoldInPrometheus3(t *testing.T) {
 	run(t, "SUCCESS", append([]string{promtool, "test", "rules"}, glob(t, filepath.Join(dir, "tests/*_test.yml"))...)...)
 }
 
-// The configuration that README.md shows is one, and finds the rules.
-func TestThePrometheusConfigInTheReadmeIsGood(t *testing.T) {
+// The Prometheus configuration in the manual is valid and finds the rules.
+func TestDocumentedPrometheusConfigIsValid(t *testing.T) {
 	promtool := tool(t, "promtool")
-	m := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindStringSubmatch(read(t, "README.md"))
+	m := regexp.MustCompile("(?ms)^```yaml\n(# prometheus.yml\n.*?)^```$").FindStringSubmatch(read(t, monitoringPage))
 	here, err := os.Getwd()
 	if m == nil || err != nil {
 		t.Fatal(m, err)

@@ -11,7 +11,10 @@ import (
 	"github.com/openclaw/edge/testnet/process"
 )
 
-const runbookURL = "https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#"
+const (
+	runbookURL     = "https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#"
+	monitoringPage = "../cmd/openclaw-edge/docs/operations/monitoring.md"
+)
 
 var alertName = regexp.MustCompile(`\bOpenClaw[A-Z]\w+`)
 
@@ -30,7 +33,7 @@ func TestEveryAlertHasItsSection(t *testing.T) {
 			t.Errorf("%s: runbook_url %s, want %s", r.Alert, r.Annotations["runbook_url"], want)
 		}
 		last := 0
-		for _, part := range []string{"**Means.** ", "**See.**", "```sh\n", "**Do.** ", "**Else.** "} {
+		for _, part := range []string{"**Meaning.** ", "**Impact.** ", "**Diagnosis.** ", "```sh\n", "**Mitigation.** "} {
 			at := strings.Index(sections[r.Alert], part)
 			if at < last {
 				t.Errorf("%s: no section, no %s, or not in its order", r.Alert, part)
@@ -42,7 +45,7 @@ func TestEveryAlertHasItsSection(t *testing.T) {
 	for name := range sections {
 		t.Errorf("section %s is of no alert", name)
 	}
-	for _, name := range alertName.FindAllString(text+read(t, "README.md"), -1) {
+	for _, name := range alertName.FindAllString(text+read(t, monitoringPage), -1) {
 		if !slices.ContainsFunc(all, func(r rule) bool { return r.Alert == name }) {
 			t.Errorf("no alert is called %s", name)
 		}

@@ -37,7 +37,7 @@ func newMetrics(n *Node) *metrics {
 		errors:   slog.NewLogLogger(n.log.Handler(), slog.LevelWarn),
 		registry: prometheus.NewRegistry(),
 		grpc: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "openclaw_grpc_request_duration_seconds", Help: "Time that a call took to be answered, by method and status code.",
+			Name: "openclaw_grpc_request_duration_seconds", Help: "Latency of gRPC requests, by method and status code.",
 			Buckets: []float64{25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5},
 		}, []string{"route", "status"}),
 		refused: listen.NewRefused(),
@@ -53,7 +53,7 @@ func newMetrics(n *Node) *metrics {
 func newCounts(n *Node) *prometheus.Registry {
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "openclaw_build_info",
-		Help: "Always 1; the labels tell node, region, cluster and version.",
+		Help: "Always 1. The labels identify the node, its region, its cluster and its version.",
 		ConstLabels: prometheus.Labels{
 			"node": n.cfg.Node, "region": n.cfg.Region, "cluster": n.cfg.Cluster, "version": Version(),
 		},
@@ -61,7 +61,7 @@ func newCounts(n *Node) *prometheus.Registry {
 	build.Set(1)
 	n.reloaded = prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "openclaw_config_last_reload_successful",
-		Help: "1 if the configuration file was good when last read, 0 if the limits in force are older than it.",
+		Help: "1 if the last reload of the config file succeeded, 0 if it failed and the previous limits remain active.",
 	})
 	n.reloaded.Set(1)
 	counts := prometheus.NewRegistry()

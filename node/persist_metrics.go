@@ -25,11 +25,11 @@ func newStoreMetrics() storeMetrics {
 	return storeMetrics{
 		operations: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "openclaw_store_operations_total",
-			Help: "Calls of a store, by store, operation and result.",
+			Help: "Snapshot store operations, by store, operation and result.",
 		}, []string{"store", "op", "result"}),
 		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "openclaw_store_operation_duration_seconds",
-			Help:    "How long calls of a store took, by store and operation.",
+			Help:    "Latency of snapshot store operations, by store and operation.",
 			Buckets: []float64{.001, .005, .02, .1, .25, .5, 1, 2.5, 5, 10, 30, 120},
 		}, []string{"store", "op"}),
 	}
@@ -74,14 +74,14 @@ func (n *Node) storeStats() StoreStats {
 }
 
 var (
-	descFallback      = desc("store_fallback_active", "1 while snapshots go to the fallback store.")
-	descPending       = desc("store_pending_segments", "Segments that wait in the fallback store for the store that failed.", "store")
-	descSnapshot      = desc("snapshot_last_success_timestamp_seconds", "When the newest complete snapshot began, as a Unix time; 0 before the first. All older changes are stored.")
-	descSnapshotEvery = desc("snapshot_interval_seconds", "Time between snapshot rounds; 0 where nothing is persisted.")
-	descReconcile     = desc("reconcile_last_success_timestamp_seconds", "When the stores were last reconciled, as a Unix time; 0 before the first time.")
-	descReconcileRate = desc("reconcile_interval_seconds", "Time between reconciles; 0 where nothing is persisted.")
-	descReconciles    = desc("reconcile_runs_total", "Reconciles of the stores, by result.", "result")
-	descSetAside      = desc("store_set_aside_total", "Stored values that could not be used, by reason.", "reason")
+	descFallback      = desc("store_fallback_active", "1 while snapshots are written to the fallback store.")
+	descPending       = desc("store_pending_segments", "Snapshot segments in the fallback store that are waiting to be written to the primary store.", "store")
+	descSnapshot      = desc("snapshot_last_success_timestamp_seconds", "Unix time at which the last complete snapshot started, or 0 if there is none. All earlier changes are stored.")
+	descSnapshotEvery = desc("snapshot_interval_seconds", "Configured interval between snapshots, or 0 if persistence is off.")
+	descReconcile     = desc("reconcile_last_success_timestamp_seconds", "Unix time of the last successful reconciliation of the stores, or 0 if there is none.")
+	descReconcileRate = desc("reconcile_interval_seconds", "Configured interval between reconciliations, or 0 if persistence is off.")
+	descReconciles    = desc("reconcile_runs_total", "Reconciliations of the stores, by result.", "result")
+	descSetAside      = desc("store_set_aside_total", "Stored values that were skipped because they could not be loaded, by reason.", "reason")
 )
 
 var asideReasons = []string{"damaged", "newer", "cluster", "key", "refused"}

@@ -1,11 +1,13 @@
-# Alertmanager for OpenClaw Edge; needs 0.25 or newer. Secrets are read from the files named *_file,
-# one secret each, without a line break at the end; nothing secret stands here. Change the names of nodes and
-# addresses (example) to yours, then: amtool check-config alertmanager.yml
+# Alertmanager configuration for OpenClaw Edge. Requires Alertmanager 0.25 or later.
 #
-#                    ┌─ watchdog ─────────────────▶ deadman: calls for help when it hears nothing
-#   Prometheus ──▶ route ─ failover: backup, node=N ─▶ failover-N: POST /-/failover of that node, and on
-#                    ├─ critical ─────────────────▶ page: PagerDuty, Slack, e-mail
-#                    └─ the rest ─────────────────▶ tell: Slack
+# Replace the node names and the "example" addresses with yours. Put each secret in the file that its
+# *_file setting names, without a trailing newline. Then run: amtool check-config alertmanager.yml
+#
+#   Alert                      Receiver     Destination
+#   OpenClawWatchdog           deadman      a dead man's switch, which pages when notifications stop
+#   failover=backup, node=N    failover-N   POST /-/failover on node N; the routes below also apply
+#   severity=critical          page         PagerDuty, Slack and email
+#   everything else            tell         Slack
 global:
   resolve_timeout: 5m
   slack_api_url_file: /etc/alertmanager/secrets/slack_url
@@ -29,9 +31,9 @@ route:
       group_interval: 30s
       repeat_interval: 1m
 
-    # Backup buckets belong to one node, so each node has a receiver of its own. All alerts of a node are
-    # one group: the webhook turns its backup on while any of them fires, and off when the last has
-    # resolved. The node turns it off by itself after an hour, so the call is repeated before that.
+    # Failover applies to one node, so each node has its own receiver. A node's alerts form one group: the
+    # webhook enables its backup buckets while any of them fires, and disables them when all have resolved.
+    # Failover expires after an hour, so repeat_interval must be shorter than that.
     - matchers: [failover = backup, node = edge-1]
       receiver: failover-edge-1
       group_by: &failover [job, node]
@@ -57,8 +59,8 @@ route:
     - matchers: [severity = critical]
       receiver: page
 
-# A cause silences its effects, on the same node or in the same cluster. What has the label failover
-# is silenced only by what has it, too: the node's backup bucket would not be turned on.
+# An alert for a cause inhibits the alerts for its symptoms, on the same node or in the same job. Do not
+# inhibit an alert that has the failover label: the node's backup buckets would not be enabled.
 inhibit_rules:
   - source_matchers: [alertname = OpenClawAbsent]
     target_matchers: [alertname = OpenClawNodeDown]
@@ -123,7 +125,7 @@ receivers:
         http_config: {authorization: {credentials_file: /etc/alertmanager/secrets/deadman_token}}
         send_resolved: false
 
-  # The token that admin.token_env names on the nodes.
+  # openclaw_admin_token holds the operator token that the nodes read from the variable named by admin.token_env.
   - name: failover-edge-1
     webhook_configs:
       - url: http://edge-1.example:8080/-/failover

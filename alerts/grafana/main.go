@@ -41,7 +41,7 @@ func dashboard() object {
 	}
 	return object{
 		"uid": "openclaw-edge", "title": "OpenClaw Edge", "tags": []string{"openclaw"},
-		"description":   "Offered and configured refill of each node: a partition shows here first. Below: members, takes, and what a crash would lose.",
+		"description":   "Refill rates, cluster membership, rate limit decisions, replication and snapshots of an OpenClaw Edge cluster.",
 		"schemaVersion": 39, "version": 1, "editable": true, "graphTooltip": 1, "refresh": "15s", "timezone": "browser",
 		"time":       object{"from": "now-1h", "to": "now"},
 		"templating": object{"list": variables()}, "panels": all,
@@ -69,7 +69,7 @@ func variables() []object {
 		ask("job", "Cluster (job)", "label_values(openclaw_build_info, job)", false),
 		ask("region", "Region", `label_values(openclaw:node:info{job="$job"}, region)`, true),
 		ask("node", "Node", `label_values(openclaw:node:info{job="$job",region=~"$region"}, node)`, true),
-		ask("bucket", "Bucket", `label_values(openclaw_token_bucket_capacity_tokens{job="$job"}, bucket)`, false),
+		ask("bucket", "Limit", `label_values(openclaw_token_bucket_capacity_tokens{job="$job"}, bucket)`, false),
 	}
 }
 

@@ -1,11 +1,11 @@
-# Buckets: is refill offered, are requests refused, do new keys share buckets.
+# Token bucket alerts: low refill, denied requests and overflow buckets.
 #
-# promised is the delay between the trouble and the alert: window and for together.
+# The annotation "promised" is the longest delay before an alert fires: its window plus its "for".
 groups:
   - name: openclaw-buckets
     interval: 15s
     rules:
-      # The rate offered, not the tokens added: a full idle bucket adds none and is well.
+      # Compares the refill rate, not the tokens added: a full, idle bucket gains no tokens but is healthy.
       - alert: OpenClawTokenBucketRefillLow
         expr: |
           (
@@ -17,13 +17,13 @@ groups:
           severity: critical
           failover: backup
         annotations:
-          summary: "Refill of {{ $labels.bucket }} is critically low on {{ $labels.node }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}, region {{ $labels.region }}) refills bucket {{ $labels.bucket }} with {{ printf \"%.3g\" $value }} tokens a second, less than a fifth of the configured rate. It is cut off from the majority, or its refill has stopped."
+          summary: "Refill of limit {{ $labels.bucket }} is critically low on {{ $labels.node }}"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}, region {{ $labels.region }}) is refilling limit {{ $labels.bucket }} at {{ printf \"%.3g\" $value }} tokens per second, less than 20% of the configured rate. It cannot reach a majority of the cluster, or refill has stopped."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrefilllow
 
-      # By instance: a sum over all of them hides the failing one behind the busy ones. Health
-      # checks are no requests. A handful of refusals at night is nobody's incident.
+      # Evaluated per instance, because a cluster-wide ratio would hide one failing node behind busy ones.
+      # Health checks are excluded. The floor of 0.1 per second ignores a few denials during low traffic.
       - alert: OpenClawTokenBucketRejectionSpike
         expr: |
           (
@@ -37,14 +37,13 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value | humanizePercentage }} of requests are refused on {{ $labels.node }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) refuses {{ $value | humanizePercentage }} of its requests with 429, mostly from bucket {{ with printf \"topk(1, sum by (bucket) (rate(openclaw_token_bucket_takes_total{job='%s',instance='%s',result='rejected'}[3m])))\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ else }}(not known){{ end }}."
+          summary: "{{ $value | humanizePercentage }} of requests are denied on {{ $labels.node }}"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is denying {{ $value | humanizePercentage }} of its requests with 429. Limit with the most denials: {{ with printf \"topk(1, sum by (bucket) (rate(openclaw_token_bucket_takes_total{job='%s',instance='%s',result='rejected'}[3m])))\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ else }}unknown{{ end }}."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrejectionspike
 
-      # Under one token, as none can be paid with 0.37. Every live bucket of the limit is dry then;
-      # one that nobody asks for is nobody's trouble. Scraped once a minute the window is empty half
-      # of the time: then the last sample has to do.
+      # A sum below one token means that every bucket in use is empty. The second condition ignores limits
+      # without traffic. With a scrape interval above 30s the window can be empty, so the last sample is the fallback.
       - alert: OpenClawTokenBucketEmpty
         expr: |
           (
@@ -56,12 +55,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Bucket {{ $labels.bucket }} is empty on {{ $labels.node }}"
-          description: "For 30 seconds all buckets of {{ $labels.bucket }} in use have been empty on node {{ $labels.node }} ({{ $labels.instance }}). Requests are refused."
+          summary: "Limit {{ $labels.bucket }} is exhausted on {{ $labels.node }}"
+          description: "All buckets in use for limit {{ $labels.bucket }} have been empty for 30 seconds on node {{ $labels.node }} ({{ $labels.instance }}). Requests are being denied."
           promised: 30s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketempty
 
-      # For longer than the window, so that one key on one occasion is not enough.
+      # "for" is longer than the window, so a single overflow does not fire the alert.
       - alert: OpenClawTokenBucketOverflowInUse
         expr: |
           (sum without (result) (rate(openclaw_token_bucket_takes_total{result="overflow"}[3m])) > 0)
@@ -70,7 +69,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "New keys of {{ $labels.bucket }} share overflow buckets on {{ $labels.node }}"
-          description: "Bucket {{ $labels.bucket }} has reached max_buckets on node {{ $labels.node }} ({{ $labels.instance }}). New keys, {{ printf \"%.3g\" $value }} takes a second, now share overflow buckets and limit each other. This is a flood of keys, or max_buckets is too small."
+          summary: "New keys of limit {{ $labels.bucket }} share overflow buckets on {{ $labels.node }}"
+          description: "Limit {{ $labels.bucket }} has reached max_buckets on node {{ $labels.node }} ({{ $labels.instance }}). New keys share overflow buckets ({{ printf \"%.3g\" $value }} requests per second) and limit each other. Either clients are sending a flood of distinct keys, or max_buckets is too small."
           promised: 4m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketoverflowinuse

@@ -1,10 +1,10 @@
-# The cluster: who is there, who hears whom, whose settings are old, and whether alerts work.
+# Cluster alerts: node availability, connectivity, configuration, and the monitoring itself.
 groups:
   - name: openclaw-cluster
     interval: 15s
     rules:
-      # A crashed node exports nothing, so no other rule speaks of it. Or only its API is out of reach:
-      # the exporter sees that.
+      # A crashed node exports no metrics, so no other rule covers it. The exporter also detects a node whose
+      # API is unreachable while scrapes succeed.
       - alert: OpenClawNodeDown
         expr: |
           openclaw:node:down
@@ -15,12 +15,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Node {{ or $labels.node $labels.target $labels.instance }} does not answer"
-          description: "Node {{ or $labels.node \"(never seen)\" }} has not answered for a minute: {{ with $labels.target }}its API at {{ . }}{{ else }}scrapes of {{ $labels.instance }}{{ end }}. If it is down and the others are a majority, they refill at the full rate after 1.5 leases."
+          summary: "Node {{ or $labels.node $labels.target $labels.instance }} is not responding"
+          description: "Node {{ or $labels.node \"(name unknown)\" }} has not responded to {{ with $labels.target }}API requests at {{ . }}{{ else }}scrapes at {{ $labels.instance }}{{ end }} for a minute. If the remaining nodes form a majority, they continue to refill at the full rate."
           promised: 1m30s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawnodedown
 
-      # Nothing is scraped: either no node at all, or none of a cluster that was there today.
+      # Fires if no node is scraped at all, or none of a job that had nodes in the last 24 hours.
       - alert: OpenClawAbsent
         expr: |
           absent_over_time(openclaw_build_info[1m])
@@ -31,8 +31,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No node of {{ or $labels.job \"any cluster\" }} is seen"
-          description: "Prometheus has scraped no OpenClaw Edge node of {{ or $labels.job \"any job\" }} for a minute. All are down, or service discovery has lost them. No other alert about nodes and buckets can fire."
+          summary: "No metrics from any node{{ with $labels.job }} of job {{ . }}{{ end }}"
+          description: "Prometheus has not scraped any OpenClaw Edge node{{ with $labels.job }} of job {{ . }}{{ end }} for a minute. All nodes are down, or service discovery has lost them. Other alerts about these nodes cannot fire."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawabsent
 
@@ -44,14 +44,14 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} misses {{ $value }} member(s)"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) does not reach {{ $value }} member(s) of its cluster. For a minute it has heard nothing from:{{ range printf \"rate(openclaw_gossip_frames_received_total{job='%s',instance='%s'}[1m]) == 0\" $labels.job $labels.instance | query }} {{ .Labels.peer }}{{ else }} nobody: it hears all of them, but some do not hear it{{ end }}."
+          summary: "{{ $labels.node }} cannot reach {{ $value }} member(s)"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) cannot reach {{ $value }} member(s) of its cluster. Peers that sent nothing in the last minute:{{ range printf \"rate(openclaw_gossip_frames_received_total{job='%s',instance='%s'}[1m]) == 0\" $labels.job $labels.instance | query }} {{ .Labels.peer }}{{ else }} none, so the node's outgoing traffic is being lost{{ end }}."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmembersmissing
 
-      # A live node that others do not reach. After a crash the survivors reach as many as are up,
-      # so it does not look like this; both sides look back a minute, else it would for a scrape.
-      # The exporter sees splits among nodes that are not scraped here, too.
+      # Fires when a node reaches fewer nodes than are up. A crash lowers both numbers, so it does not fire.
+      # Both sides use a one-minute window; otherwise they would differ for one scrape after a crash.
+      # The exporter also detects partitions among nodes that this Prometheus does not scrape.
       - alert: OpenClawClusterSplit
         expr: |
           (
@@ -64,13 +64,13 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The cluster is split: {{ with $labels.node }}{{ . }} reaches {{ $value }} nodes{{ else }}{{ $value }} groups{{ end }}"
-          description: "{{ if $labels.node }}Node {{ $labels.node }} ({{ $labels.instance }}) reaches {{ $value }} nodes, itself included, but more than that are up.{{ else }}The nodes form {{ $value }} groups:{{ range printf \"sort(openclaw_exporter_node_group{job='%s',instance='%s'})\" $labels.job $labels.instance | query }} {{ .Labels.node }} in {{ .Value }};{{ end }} as seen by {{ $labels.instance }}.{{ end }} This is a partition, not a crash. Each side now follows on_partition of each limit."
+          summary: "The cluster is partitioned: {{ with $labels.node }}{{ . }} reaches only {{ $value }} node(s){{ else }}{{ $value }} groups{{ end }}"
+          description: "{{ if $labels.node }}Node {{ $labels.node }} ({{ $labels.instance }}) reaches {{ $value }} node(s) including itself, but more are up.{{ else }}Exporter {{ $labels.instance }} sees {{ $value }} groups of nodes:{{ range printf \"sort(openclaw_exporter_node_group{job='%s',instance='%s'})\" $labels.job $labels.instance | query }} {{ .Labels.node }} (group {{ .Value }}){{ end }}.{{ end }} This is a network partition, not a crash. Each limit follows its on_partition policy."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawclustersplit
 
-      # Silence shows that a link is broken where nobody takes; lag, that it is slow. Only peers that are
-      # members still, and not those that are known to be down.
+      # Missing frames reveal a broken link even without traffic; lag reveals a slow one. Peers that have left
+      # the cluster or are known to be down are excluded.
       - alert: OpenClawLinkFailing
         expr: |
           (
@@ -85,12 +85,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The link between {{ $labels.node }} and {{ $labels.peer }} fails"
-          description: "{{ if $value }}{{ $labels.peer }} has not acknowledged what node {{ $labels.node }} ({{ $labels.instance }}) took {{ printf \"%.1f\" $value }} seconds ago. Until it does, both may spend the same tokens.{{ else }}Node {{ $labels.node }} ({{ $labels.instance }}) has received nothing from {{ $labels.peer }} for two minutes, and {{ $labels.peer }} is not known to be down.{{ end }}"
+          summary: "The gossip link between {{ $labels.node }} and {{ $labels.peer }} is failing"
+          description: "{{ if $value }}{{ $labels.peer }} has not acknowledged a change that node {{ $labels.node }} ({{ $labels.instance }}) made {{ printf \"%.1f\" $value }} seconds ago. Until it does, both nodes may spend the same tokens.{{ else }}Node {{ $labels.node }} ({{ $labels.instance }}) has received nothing from {{ $labels.peer }} for two minutes, although that peer is not known to be down.{{ end }}"
           promised: 3m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawlinkfailing
 
-      # The reasons left out are those of ordinary starts, stops and losses, which mend themselves.
+      # The excluded reasons occur during normal starts, stops and packet loss, and need no action.
       - alert: OpenClawGossipFramesDropped
         expr: |
           (
@@ -102,13 +102,13 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} drops gossip frames: {{ $labels.reason }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) drops {{ printf \"%.2g\" $value }} frames a second for the reason {{ $labels.reason }}."
+          summary: "{{ $labels.node }} is dropping gossip frames ({{ $labels.reason }})"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is dropping {{ printf \"%.2g\" $value }} gossip frames per second. Reason: {{ $labels.reason }}."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawgossipframesdropped
 
-      # The median over all clocks, the node's own (0) among them: so the odd clock is named, and
-      # two of one region that are wrong by the same are, too.
+      # Takes the median offset of all clocks, including the node's own (0). This identifies the node whose clock
+      # is wrong, even if two nodes in one region are off by the same amount.
       - alert: OpenClawClockSkew
         expr: |
           (
@@ -120,31 +120,31 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The clock of {{ $labels.node }} is {{ printf \"%.1f\" $value }} s off"
-          description: "The wall clock of node {{ $labels.node }} ({{ $labels.instance }}) differs by {{ printf \"%.1f\" $value }} seconds from most of its peers'. Quotas by the day or the month go by the middle one of all clocks."
+          summary: "The clock of {{ $labels.node }} is off by {{ printf \"%.1f\" $value }} s"
+          description: "The wall clock of node {{ $labels.node }} ({{ $labels.instance }}) differs from the cluster median by {{ printf \"%.1f\" $value }} seconds. Quota windows follow the median clock, so they shift only if most clocks are wrong."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawclockskew
 
-      # Three losses or four starts within ten minutes. A rolling restart leaves and joins: that
-      # makes nobody unreachable, and starts each process once.
+      # Fires on three losses of a member or four restarts in ten minutes. A rolling restart does not fire it:
+      # nodes leave cleanly, so none becomes unreachable, and each process restarts once.
       - alert: OpenClawFlapping
         expr: |
           (
             max without (state) (changes(openclaw_cluster_members{state="unreachable"}[10m])) > 4
               or
-            changes(process_start_time_seconds[10m]) > 3 # encryption is switched on by three
+            changes(process_start_time_seconds[10m]) > 3 # enabling encryption takes three restarts
           ) * on (job, instance) group_left (node, region) openclaw:node:info
         for: 0s
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} loses its peers, or restarts, over and over"
-          description: "Within ten minutes node {{ $labels.node }} ({{ $labels.instance }}) has lost and found members, or has started, {{ $value }} times. Each time the refill slows down for a lease or more."
+          summary: "{{ $labels.node }} is repeatedly losing peers or restarting"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has restarted, or seen members become unreachable or return, {{ $value }} times in ten minutes. Each loss slows refill for at least one failure-detection timeout (gossip.lease)."
           promised: 10m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawflapping
 
-      # Against the median, so that the odd node is named and not everybody. A reload changes all
-      # nodes at one reading of the refill clock, but scrapes see it one after the other.
+      # Compares with the median, so that only the outlier fires. A reload applies on all nodes at the same
+      # time, but their scrapes are staggered, which "for" absorbs.
       - alert: OpenClawNodesDisagree
         expr: |
           openclaw:bucket:configured_rate
@@ -161,7 +161,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} disagrees with its peers on {{ or $labels.about $labels.bucket }}"
-          description: "{{ if $labels.about }}Node {{ $labels.node }} ({{ $labels.target }}) answers with other {{ $labels.about }} than most nodes do.{{ else }}Capacity or refill rate of bucket {{ $labels.bucket }} on node {{ $labels.node }} ({{ $labels.instance }}) is {{ $value }}, which most nodes of cluster {{ $labels.cluster }} do not have.{{ end }}"
+          description: "{{ if $labels.about }}Node {{ $labels.node }} ({{ $labels.target }}) reports different {{ $labels.about }} than most nodes.{{ else }}The capacity or refill rate of limit {{ $labels.bucket }} is {{ $value }} on node {{ $labels.node }} ({{ $labels.instance }}), which differs from most nodes of cluster {{ $labels.cluster }}.{{ end }}"
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawnodesdisagree
 
@@ -173,8 +173,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The config file of {{ $labels.node }} differs from the cluster on {{ $labels.bucket }}"
-          description: "The config file of node {{ $labels.node }} ({{ $labels.instance }}) differs from the definition of bucket {{ $labels.bucket }} that the cluster uses. Its version is older, or it is the same with other content."
+          summary: "The config file of {{ $labels.node }} differs from the cluster for limit {{ $labels.bucket }}"
+          description: "Limit {{ $labels.bucket }} in the config file of node {{ $labels.node }} ({{ $labels.instance }}) differs from the definition that is active in the cluster. The file has an older version, or the same version with different content."
           promised: 10m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawconfigdrift
 
@@ -189,12 +189,13 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} cannot use its new config file or certificate"
-          description: "The config file or the certificate of node {{ $labels.node }} ({{ $labels.instance }}) has a mistake, so the node keeps the one that it had. Its log says where."
+          summary: "{{ $labels.node }} failed to reload its config file or certificate"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) could not load its new config file or TLS certificate, and is still using the previous one. Its log has the error."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawreloadfailed
 
-      # Two days, so that certificates of a week do not raise it. Without TLS there is no metric.
+      # The threshold is two days, so that seven-day certificates renewed on schedule do not fire.
+      # The metric exists only with TLS.
       - alert: OpenClawCertificateExpiring
         expr: |
           (last_over_time(openclaw_tls_certificate_expiry_timestamp_seconds[1m]) - time() < 172800)
@@ -204,12 +205,12 @@ groups:
           severity: warning
         annotations:
           summary: "The certificate of {{ $labels.node }} {{ if gt $value 0.0 }}expires in {{ humanizeDuration $value }}{{ else }}has expired{{ end }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) uses a certificate that {{ if gt $value 0.0 }}expires in {{ humanizeDuration $value }}. Then clients{{ else }}has expired. Clients{{ end }} refuse to connect."
+          description: "The TLS certificate of node {{ $labels.node }} ({{ $labels.instance }}) {{ if gt $value 0.0 }}expires in {{ humanizeDuration $value }}. After that, clients{{ else }}has expired. Clients{{ end }} cannot connect."
           promised: 1m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcertificateexpiring
 
-      # Rules that fail show in a Prometheus that scrapes itself. An exporter that was there today has
-      # not asked its nodes for a minute: dead, stuck or lost to service discovery.
+      # Rule failures are visible only if Prometheus scrapes itself. The last clause matches an exporter that ran
+      # in the last 24 hours but has not polled for a minute: it is down, stuck, or missing from service discovery.
       - alert: OpenClawMonitoringFailing
         expr: |
           increase(prometheus_rule_evaluation_failures_total{rule_group=~".*;openclaw-.*"}[5m]) > 0
@@ -222,19 +223,19 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ with $labels.rule_group }}Rules of {{ . }} are not evaluated{{ else }}The exporter of {{ $labels.job }} is down{{ end }}"
-          description: "{{ with $labels.rule_group }}Prometheus has failed to evaluate, or skipped, rules of {{ . }} within five minutes.{{ else }}No exporter of {{ $labels.job }} has asked its nodes for a minute.{{ end }} Some alerts may not fire."
+          summary: "{{ with $labels.rule_group }}Rule group {{ . }} is not being evaluated{{ else }}The exporter of job {{ $labels.job }} is down{{ end }}"
+          description: "{{ with $labels.rule_group }}Prometheus failed or skipped evaluations of rule group {{ . }} in the last five minutes.{{ else }}No exporter of job {{ $labels.job }} has polled its nodes for a minute.{{ end }} Some alerts may not fire."
           promised: 6m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmonitoringfailing
 
-      # Always firing. Who stops hearing it knows that alerts no longer arrive.
+      # Always fires. If its notifications stop, the alerting pipeline is broken.
       - alert: OpenClawWatchdog
         expr: vector(1)
         for: 0s
         labels:
           severity: none
         annotations:
-          summary: "Alerts arrive"
-          description: "This alert always fires, to show that alerts arrive. When it stops, the dead man's switch behind Alertmanager calls for help."
+          summary: "The alerting pipeline is working"
+          description: "This alert always fires. Route it to a dead man's switch, which pages you when the notifications stop."
           promised: 0s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawwatchdog

@@ -1,10 +1,10 @@
-# Data and faults: what a node has discarded, tables that are about to reject customers, and handlers that have panicked.
+# Data alerts: discarded data, customer tables that are nearly full, and handler panics.
 groups:
   - name: openclaw-data
     interval: 15s
     rules:
-      # A single item is enough. A node drops most while it loads its stores, before its first scrape. increase() cannot see
-      # that, so in the first ten minutes of a process the counter's value counts.
+      # Fires on a single item. Most drops happen while a node loads its stores, before the first scrape, where
+      # increase() cannot see them. For the first ten minutes of a process, the rule therefore also checks the raw counter.
       - alert: OpenClawDataDropped
         expr: |
           (
@@ -17,8 +17,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} has dropped data: {{ $labels.kind }}, {{ $labels.reason }}"
-          description: "In the last ten minutes, node {{ $labels.node }} ({{ $labels.instance }}) has discarded data of the kind {{ $labels.kind }}, for the reason {{ $labels.reason }}. Usage, plans or top-ups may be wrong on this node."
+          summary: "{{ $labels.node }} dropped data: {{ $labels.kind }}, {{ $labels.reason }}"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) discarded data in the last ten minutes (kind {{ $labels.kind }}, reason {{ $labels.reason }}). Usage, plans or top-ups may be wrong on this node."
           promised: 0s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawdatadropped
 
@@ -30,8 +30,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The table of {{ $labels.table }} is {{ $value | humanizePercentage }} full on {{ $labels.node }}"
-          description: "The table of {{ $labels.table }} on node {{ $labels.node }} ({{ $labels.instance }}) is {{ $value | humanizePercentage }} full. When it is full, new entries are rejected or dropped."
+          summary: "The {{ $labels.table }} table is {{ $value | humanizePercentage }} full on {{ $labels.node }}"
+          description: "The {{ $labels.table }} table on node {{ $labels.node }} ({{ $labels.instance }}) is {{ $value | humanizePercentage }} full. Once it is full, entries are rejected or dropped."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcustomertablenearlyfull
 
@@ -43,7 +43,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A request handler has panicked on {{ $labels.node }}"
-          description: "In the last ten minutes, a handler of the {{ $labels.front_end }} front end has panicked on node {{ $labels.node }} ({{ $labels.instance }}). The request failed. This is a bug, and the log has the stack trace."
+          summary: "A request handler panicked on {{ $labels.node }}"
+          description: "A request handler ({{ $labels.front_end }}) panicked on node {{ $labels.node }} ({{ $labels.instance }}) in the last ten minutes, and the request failed. This is a bug. The log has the stack trace."
           promised: 0s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawhandlerpanics

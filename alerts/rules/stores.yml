@@ -1,5 +1,5 @@
-# Stores: snapshots to KV, to Redis while KV fails, and what reconcile brings together. No failure
-# of a store stops a take; these say what a crash would lose.
+# Store alerts: snapshots, the Redis fallback and reconciliation. A store failure does not stop rate
+# limit decisions, but increases what a crash would lose.
 groups:
   - name: openclaw-stores
     interval: 15s
@@ -12,13 +12,13 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Snapshots of {{ $labels.node }} go to Redis"
-          description: "KV does not accept all snapshots of node {{ $labels.node }} ({{ $labels.instance }}). Redis has them instead, {{ with printf \"sum(openclaw_store_pending_segments{job='%s',instance='%s'})\" $labels.job $labels.instance | query }}{{ . | first | value }}{{ else }}?{{ end }} segments now."
+          summary: "{{ $labels.node }} is writing snapshots to the Redis fallback"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) cannot write all snapshots to KV and is using Redis instead. Segments waiting for KV: {{ with printf \"sum(openclaw_store_pending_segments{job='%s',instance='%s'})\" $labels.job $labels.instance | query }}{{ . | first | value }}{{ else }}unknown{{ end }}."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstorefallbackactive
 
-      # Since the last success, or since the start if there was none: the metric is 0 then. With
-      # the default of ten seconds that is a minute.
+      # Measures from the last success, or from process start if there was none (the metric is then 0).
+      # With the default interval of 10s, the threshold is one minute.
       - alert: OpenClawSnapshotTooOld
         expr: |
           (
@@ -31,12 +31,12 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The newest snapshot of {{ $labels.node }} is {{ humanizeDuration $value }} old"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) last stored everything {{ humanizeDuration $value }} ago, more than six of its intervals. A crash of the whole cluster now loses what came since."
+          summary: "The last snapshot of {{ $labels.node }} is {{ humanizeDuration $value }} old"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not completed a snapshot for {{ humanizeDuration $value }}, more than six snapshot intervals. If all nodes crash, changes made since then may be lost."
           promised: 3m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawsnapshottooold
 
-      # The same for reconciles: with the default of five minutes, twenty.
+      # Works like OpenClawSnapshotTooOld. With the default interval of 5m, the threshold is 20 minutes.
       - alert: OpenClawReconcileStale
         expr: |
           (
@@ -50,6 +50,6 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} has not reconciled its stores for {{ humanizeDuration $value }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) last reconciled its stores {{ humanizeDuration $value }} ago, more than four of its intervals. Old keys, and copies in Redis, pile up."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not reconciled its stores for {{ humanizeDuration $value }}, more than four reconciliation intervals. Obsolete keys and fallback copies in Redis are accumulating."
           promised: 25m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawreconcilestale

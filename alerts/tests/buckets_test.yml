@@ -49,8 +49,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, bucket: low, severity: critical, failover: backup}
             exp_annotations:
-              summary: Refill of low is critically low on edge-1
-              description: Node edge-1 (n1, region eu) refills bucket low with 1.5 tokens a second, less than a fifth of the configured rate. It is cut off from the majority, or its refill has stopped.
+              summary: "Refill of limit low is critically low on edge-1"
+              description: "Node edge-1 (n1, region eu) is refilling limit low at 1.5 tokens per second, less than 20% of the configured rate. It cannot reach a majority of the cluster, or refill has stopped."
               promised: 2m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrefilllow
 
@@ -91,8 +91,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
-              summary: 5.5% of requests are refused on edge-1
-              description: Node edge-1 (n1) refuses 5.5% of its requests with 429, mostly from bucket per-user.
+              summary: "5.5% of requests are denied on edge-1"
+              description: "Node edge-1 (n1) is denying 5.5% of its requests with 429. Limit with the most denials: per-user."
               promised: 5m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrejectionspike
 

@@ -57,8 +57,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
-              summary: edge-1 misses 1 member(s)
-              description: "Node edge-1 (n1) does not reach 1 member(s) of its cluster. For a minute it has heard nothing from: edge-3."
+              summary: "edge-1 cannot reach 1 member(s)"
+              description: "Node edge-1 (n1) cannot reach 1 member(s) of its cluster. Peers that sent nothing in the last minute: edge-3."
               promised: 2m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmembersmissing
 
@@ -203,8 +203,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: exporter, instance: x, severity: critical}
             exp_annotations:
-              summary: "The cluster is split: 2 groups"
-              description: "The nodes form 2 groups: edge-1 in 1; edge-3 in 2; as seen by x. This is a partition, not a crash. Each side now follows on_partition of each limit."
+              summary: "The cluster is partitioned: 2 groups"
+              description: "Exporter x sees 2 groups of nodes: edge-1 (group 1) edge-3 (group 2). This is a network partition, not a crash. Each limit follows its on_partition policy."
               promised: 2m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawclustersplit
 
@@ -290,13 +290,13 @@ tests:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
               summary: The certificate of edge-1 expires in 1d 23h 50m 0s
-              description: Node edge-1 (n1) uses a certificate that expires in 1d 23h 50m 0s. Then clients refuse to connect.
+              description: "The TLS certificate of node edge-1 (n1) expires in 1d 23h 50m 0s. After that, clients cannot connect."
               promised: 1m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcertificateexpiring
           - exp_labels: {job: edge, instance: n2, node: edge-2, region: us, severity: warning}
             exp_annotations:
               summary: The certificate of edge-2 has expired
-              description: Node edge-2 (n2) uses a certificate that has expired. Clients refuse to connect.
+              description: "The TLS certificate of node edge-2 (n2) has expired. Clients cannot connect."
               promised: 1m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcertificateexpiring
 

@@ -30,8 +30,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, kind: grant, reason: no_memory, severity: warning}
             exp_annotations:
-              summary: "edge-1 has dropped data: grant, no_memory"
-              description: In the last ten minutes, node edge-1 (n1) has discarded data of the kind grant, for the reason no_memory. Usage, plans or top-ups may be wrong on this node.
+              summary: "edge-1 dropped data: grant, no_memory"
+              description: "Node edge-1 (n1) discarded data in the last ten minutes (kind grant, reason no_memory). Usage, plans or top-ups may be wrong on this node."
               promised: 0s
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawdatadropped
 
@@ -82,8 +82,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, table: customers, severity: warning}
             exp_annotations:
-              summary: The table of customers is 91% full on edge-1
-              description: The table of customers on node edge-1 (n1) is 91% full. When it is full, new entries are rejected or dropped.
+              summary: "The customers table is 91% full on edge-1"
+              description: "The customers table on node edge-1 (n1) is 91% full. Once it is full, entries are rejected or dropped."
               promised: 5m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcustomertablenearlyfull
 
@@ -110,7 +110,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, front_end: redis, severity: warning}
             exp_annotations:
-              summary: A request handler has panicked on edge-1
-              description: In the last ten minutes, a handler of the redis front end has panicked on node edge-1 (n1). The request failed. This is a bug, and the log has the stack trace.
+              summary: "A request handler panicked on edge-1"
+              description: "A request handler (redis) panicked on node edge-1 (n1) in the last ten minutes, and the request failed. This is a bug. The log has the stack trace."
               promised: 0s
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawhandlerpanics

@@ -34,8 +34,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
-              summary: Snapshots of edge-1 go to Redis
-              description: "KV does not accept all snapshots of node edge-1 (n1). Redis has them instead, 7 segments now."
+              summary: "edge-1 is writing snapshots to the Redis fallback"
+              description: "Node edge-1 (n1) cannot write all snapshots to KV and is using Redis instead. Segments waiting for KV: 7."
               promised: 5m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstorefallbackactive
 

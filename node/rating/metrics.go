@@ -3,10 +3,10 @@ package rating
 import "github.com/prometheus/client_golang/prometheus"
 
 var (
-	descSubjects = prometheus.NewDesc("openclaw_ratings_subjects", "Subjects that somebody has rated; a cluster keeps 2 million.", nil, nil)
-	descVotes    = prometheus.NewDesc("openclaw_ratings_votes", "Votes held that have a rater or an Idempotency-Key, withdrawn ones included.", nil, nil)
-	descRequests = prometheus.NewDesc("openclaw_ratings_requests_total", "Requests to rate, by result.", []string{"result"}, nil)
-	descRefused  = prometheus.NewDesc("openclaw_ratings_refused_votes_total", "Votes from peers and stores that this node did not accept, by reason.", []string{"reason"}, nil)
+	descSubjects = prometheus.NewDesc("openclaw_ratings_subjects", "Number of rated subjects. A cluster stores at most 2 million.", nil, nil)
+	descVotes    = prometheus.NewDesc("openclaw_ratings_votes", "Number of stored votes that have a rater or an Idempotency-Key, including withdrawn votes.", nil, nil)
+	descRequests = prometheus.NewDesc("openclaw_ratings_requests_total", "Requests to rate a subject, by result.", []string{"result"}, nil)
+	descRefused  = prometheus.NewDesc("openclaw_ratings_refused_votes_total", "Votes from peers and stores that this node rejected, by reason.", []string{"reason"}, nil)
 )
 
 // Collect tells what the table of ratings counts.

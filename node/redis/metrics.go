@@ -58,12 +58,12 @@ func newMetrics(registry prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "openclaw_redis_requests_total",
-			Help: "Commands answered on the Redis port, by command and result.",
+			Help: "Commands handled on the Redis port, by command and result.",
 		}, []string{"command", "result"}),
 		counters: map[series]prometheus.Counter{},
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "openclaw_redis_request_duration_seconds",
-			Help:    "Time from reading commands on the Redis port until their replies are ready. Pipelined commands that are answered together are one observation.",
+			Help:    "Time from reading commands on the Redis port until their replies are ready. A batch of pipelined commands is one observation.",
 			Buckets: []float64{10e-6, 25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 10e-3, 50e-3, 250e-3, 1, 5},
 		}),
 	}

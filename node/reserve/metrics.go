@@ -3,10 +3,10 @@ package reserve
 import "github.com/prometheus/client_golang/prometheus"
 
 var (
-	descReservationsHeld    = prometheus.NewDesc("openclaw_reservations_held", "Reservations that this node knows, by state. freed: not settled in time. waiting: settled here before the reservation arrived.", []string{"state"}, nil)
-	descReservations        = prometheus.NewDesc("openclaw_reservations_total", "Requests to reserve and to settle, by result. freed: estimates that were given back, as nobody settled them.", []string{"result"}, nil)
-	descReserved            = prometheus.NewDesc("openclaw_reservations_open_tokens", "Tokens that open reservations hold, over all keys; of a limit of calls at once, the calls that run.", []string{"bucket"}, nil)
-	descReservationsRefused = prometheus.NewDesc("openclaw_reservations_refused_total", "Reservations from peers and stores that this node did not accept, by reason.", []string{"reason"}, nil)
+	descReservationsHeld    = prometheus.NewDesc("openclaw_reservations_held", "Number of reservations that this node tracks, by state.", []string{"state"}, nil)
+	descReservations        = prometheus.NewDesc("openclaw_reservations_total", "Reserve, renew and settle requests, and expired reservations, by result.", []string{"result"}, nil)
+	descReserved            = prometheus.NewDesc("openclaw_reservations_open_tokens", "Tokens held by open reservations, summed over all keys. For a concurrency limit, the number of requests in flight.", []string{"bucket"}, nil)
+	descReservationsRefused = prometheus.NewDesc("openclaw_reservations_refused_total", "Reservations from peers and stores that this node rejected, by reason.", []string{"reason"}, nil)
 )
 
 // Collect tells what the table of reservations counts.

@@ -14,15 +14,15 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	descNodes     = desc("nodes", "Nodes that are watched.")
-	descGroups    = desc("split_groups", "Groups of nodes that reach each other, by what both ends say; 1 in a whole cluster, 0 if nobody answers.")
-	descAnswering = desc("node_answering", "1 if the node answered when it was asked last.", "target", "node")
-	descReady     = desc("node_ready", "1 if the node says that it is ready for traffic.", "target", "node")
-	descGroup     = desc("node_group", "Number of the group that the node is in; 1 is the largest.", "target", "node")
-	descDisagrees = desc("node_disagrees", "1 if the node's answer differs from that of most nodes, by what it is about: members or limits.", "target", "node", "about")
-	descTook      = desc("node_answer_seconds", "How long the node took to answer, or how long it was waited for.", "target", "node")
-	descPolls     = desc("polls_total", "Times that the node was asked, by what came of it.", "target", "result")
-	descLast      = desc("last_poll_timestamp_seconds", "When all nodes were last asked, as a Unix time.")
+	descNodes     = desc("nodes", "Number of nodes that the exporter polls.")
+	descGroups    = desc("split_groups", "Number of groups of nodes that can reach each other: 1 in a healthy cluster, more in a partition, 0 if no node responds.")
+	descAnswering = desc("node_answering", "1 if the node responded to the last poll.", "target", "node")
+	descReady     = desc("node_ready", "1 if the node reports that it is ready for traffic.", "target", "node")
+	descGroup     = desc("node_group", "Index of the group that the node belongs to. Group 1 is the largest.", "target", "node")
+	descDisagrees = desc("node_disagrees", "1 if the node reports different members or limits than most nodes do.", "target", "node", "about")
+	descTook      = desc("node_answer_seconds", "Duration of the last poll of the node, whether or not it succeeded.", "target", "node")
+	descPolls     = desc("polls_total", "Polls of the node, by result.", "target", "result")
+	descLast      = desc("last_poll_timestamp_seconds", "Unix time of the last poll of all nodes.")
 )
 
 // Describe names everything: the labels' values change, the metrics do not.

@@ -54,7 +54,7 @@ type Recorder struct {
 // New returns a Recorder with all series at zero.
 func New(log *slog.Logger) *Recorder {
 	r := &Recorder{log: log, logged: map[Cause]time.Time{}, CounterVec: prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "openclaw_data_dropped_total", Help: "Items of data that this node has discarded, by kind and reason.",
+		Name: "openclaw_data_dropped_total", Help: "Data items that this node discarded, by kind and reason.",
 	}, []string{"kind", "reason"})}
 	for _, c := range causes {
 		r.WithLabelValues(c.Kind, c.Reason)
@@ -80,6 +80,6 @@ func (r *Recorder) Record(c Cause, attrs ...any) {
 	}
 	r.mu.Unlock()
 	if due {
-		r.log.Error("data dropped; for a minute, more of this kind is only counted in openclaw_data_dropped_total", append([]any{"kind", c.Kind, "reason", c.Reason}, attrs...)...)
+		r.log.Error("data dropped; each cause is logged once a minute, and openclaw_data_dropped_total counts every item", append([]any{"kind", c.Kind, "reason", c.Reason}, attrs...)...)
 	}
 }
