@@ -19,6 +19,7 @@
 //	placeholder  what stands for the value in the help
 //	required     a flag that must be given
 //	optional     an argument that need not be given
+//	group        of a command: the heading under which a Compact help lists it and the commands that follow it
 //	complete     what the shell may complete it with; the program knows these names
 //
 // Why not a library: those that read structs look methods up by name. Then the linker keeps every method of every
@@ -26,6 +27,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -36,8 +38,11 @@ import (
 // Command is a program, or one of its commands.
 type Command struct {
 	Name, Help string
-	Struct     any  // pointer to what it is read into; with a method Help() string, its --help says more
-	Compact    bool // a program's help has its flags last, one line a command, and Help as it is
+	Group      string      // heading in the list of commands; "": none
+	Struct     any         // pointer to what it is read into; see Details and Examples for its optional methods
+	Compact    bool        // a program's help has its flags last, and one line a command
+	Env        [][2]string // of a program: variables that belong to no flag, each with its help
+	ExitCodes  [][2]string // of a program: each with its meaning
 	Parent     *Command
 	Flags      []*Value
 	Args       []*Value
@@ -67,6 +72,7 @@ func New(name, help string, target any) *Command {
 }
 
 func (c *Command) describe(fields reflect.Value) {
+	group := ""
 	for i := range fields.NumField() {
 		field, kind := fields.Field(i), fields.Type().Field(i)
 		_, isCommand := kind.Tag.Lookup("cmd")
@@ -74,7 +80,8 @@ func (c *Command) describe(fields reflect.Value) {
 		case kind.Anonymous: // what several commands have
 			c.describe(field)
 		case isCommand:
-			sub := &Command{Name: nameOf(kind), Help: kind.Tag.Get("help"), Struct: field.Addr().Interface(), Parent: c}
+			group = cmp.Or(kind.Tag.Get("group"), group)
+			sub := &Command{Name: nameOf(kind), Help: kind.Tag.Get("help"), Group: group, Struct: field.Addr().Interface(), Parent: c}
 			sub.describe(field)
 			c.Commands = append(c.Commands, sub)
 			if kind.Tag.Get("default") != "" {
@@ -124,6 +131,34 @@ func (c *Command) Path() string {
 		return c.Name
 	}
 	return c.Parent.Path() + " " + c.Name
+}
+
+// Details returns the paragraphs that follow Help in the command's own help: the result of Struct's method Help, if it has one.
+func (c *Command) Details() string {
+	if s, ok := c.Struct.(interface{ Help() string }); ok {
+		return s.Help()
+	}
+	return ""
+}
+
+// Examples returns lines for a shell, including comments: the result of Struct's method Examples, if it has one.
+func (c *Command) Examples() string {
+	if s, ok := c.Struct.(interface{ Examples() string }); ok {
+		return s.Examples()
+	}
+	return ""
+}
+
+// Groups returns the commands by Group, in the order in which each group first appears.
+func (c *Command) Groups() (groups [][]*Command) {
+	for _, sub := range c.Commands {
+		i := slices.IndexFunc(groups, func(g []*Command) bool { return g[0].Group == sub.Group })
+		if i < 0 {
+			i, groups = len(groups), append(groups, nil)
+		}
+		groups[i] = append(groups[i], sub)
+	}
+	return groups
 }
 
 // Program is the command that all others belong to.

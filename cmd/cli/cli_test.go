@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/openclaw/edge/cmd/cli"
@@ -68,10 +69,10 @@ func Example_help() {
 
 func TestMistakesInCommandsOfCommands(t *testing.T) {
 	for want, args := range map[string][]string{
-		`edge plan: expected one of "set", "list"`:                      {"plan"},
-		`edge plan: unexpected argument lst, did you mean "list"?`:      {"plan", "lst"},
-		`edge plan set: expected "<plan>"`:                              {"plan", "set", "acme"},
-		`edge plan set: <plan> must be one of "free","pro" but got "x"`: {"plan", "set", "acme", "x"},
+		`edge plan: missing command; expected one of "set", "list"`:      {"plan"},
+		`edge plan: unknown command lst, did you mean "list"?`:           {"plan", "lst"},
+		`edge plan set: missing argument <plan>`:                         {"plan", "set", "acme"},
+		`edge plan set: <plan> must be one of "free", "pro" but got "x"`: {"plan", "set", "acme", "x"},
 	} {
 		command, err := cli.New("edge", "A program.", &program{}).Parse(args)
 		if got := fmt.Sprintf("%s: %v", command.Path(), err); got != want {
@@ -102,6 +103,33 @@ func TestVariablesMayComeFromAnEnvFile(t *testing.T) {
 		}
 		if _, err := cli.New("edge", "A program.", &p).Parse(nil); err != nil || p.Node != "edge-7" {
 			t.Errorf("%q is read as %q: %v", saved, p.Node, err)
+		}
+	}
+}
+
+func TestShortFlagsTakeTheirValueInEveryForm(t *testing.T) {
+	for line, want := range map[string]string{"-a :80": ":80", "-a:80": ":80", "-a=:80": ":80", "-a==80": "=80", "-a=": "", "-h=false": ":8080"} {
+		var p struct {
+			Addr string `short:"a" default:":8080"`
+		}
+		if _, err := cli.New("edge", "A program.", &p).Parse(strings.Fields(line)); err != nil || p.Addr != want {
+			t.Errorf("%s is read as %q, want %q: %v", line, p.Addr, want, err)
+		}
+	}
+}
+
+func TestLeadingZerosAreNotOctal(t *testing.T) {
+	for text, want := range map[string]int{"010": 10, "0089": 89, "0": 0, "000": 0, "100": 100, "01_000": 1000, "0_10": 10, "0x10": 16} {
+		t.Setenv("CLI_TEST_PORT", text)
+		var p struct {
+			Port  int `env:"CLI_TEST_PORT"`
+			Cost  int64
+			Seed  uint64
+			Count int `arg:""`
+		}
+		_, err := cli.New("edge", "A program.", &p).Parse([]string{"--cost=-" + text, "--seed", text, text})
+		if err != nil || p.Port != want || p.Cost != int64(-want) || p.Seed != uint64(want) || p.Count != want {
+			t.Errorf("%s is read as %+v, want %d: %v", text, p, want, err)
 		}
 	}
 }

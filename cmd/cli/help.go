@@ -12,54 +12,57 @@ import (
 	"golang.org/x/term"
 )
 
-// PrintHelp says what the command does, and lists its arguments, flags and commands.
+// PrintHelp says what the command does, and lists its examples, arguments, flags and commands.
 func (c *Command) PrintHelp(out io.Writer) {
 	program := c.Program()
 	p := printer{out, width(out)}
 	if program.Compact {
 		p.width = min(p.width, 100)
 	}
-	fmt.Fprintf(out, "Usage: %s%s\n", c.Path(), c.usage())
-	fmt.Fprintln(out)
-	if program.Compact && c == program {
-		fmt.Fprintln(out, c.Help)
-	} else {
-		p.text("", c.Help)
-	}
-	if more, ok := c.Struct.(interface{ Help() string }); ok {
+	fmt.Fprintf(out, "Usage: %s\n\n", c.Usage())
+	p.text("", c.Help)
+	if details := c.Details(); details != "" {
 		fmt.Fprintln(out)
-		p.text("", more.Help())
+		p.text("", details)
 	}
-	if len(c.Args) > 0 {
-		fmt.Fprintln(out, "\nArguments:")
-		p.columns(rows(c.Args))
+	if examples := c.Examples(); examples != "" {
+		fmt.Fprintln(out, "\nExamples:")
+		for line := range strings.SplitSeq(examples, "\n") { // not wrapped, so that they can be copied
+			fmt.Fprintln(out, strings.TrimRight("  "+line, " "))
+		}
 	}
+	p.section("Arguments", rows(c.Args))
 	if !program.Compact {
-		p.flags(c)
+		p.section("Flags", c.flagRows())
 	}
 	if len(c.Commands) > 0 {
 		p.commands(c, program.Compact)
 	}
 	if program.Compact {
-		p.flags(c)
+		p.section("Flags", c.flagRows())
 	}
+	p.section("Environment", c.Env)
+	p.section("Exit codes", c.ExitCodes)
 	if len(c.Commands) > 0 {
 		fmt.Fprintf(out, "\nRun \"%s <command> --help\" for more information on a command.\n", c.Path())
 	}
 }
+
+// Usage returns the synopsis: openclaw-edge take <limit> <key> ... [flags].
+func (c *Command) Usage() string { return c.Path() + c.usage() }
 
 // usage is what follows the command's name.
 func (c *Command) usage() (text string) {
 	some := false
 	for _, f := range c.allFlags() {
 		if f.required {
-			text += " " + f.summary()
+			text += " " + f.Summary()
 		} else {
 			some = some || f.Name != "help"
 		}
 	}
 	for _, a := range c.Args {
-		text += " " + a.summary()
+		text += " " + a.Summary()
 	}
 	if len(c.Commands) > 0 {
 		text += " <command>"
@@ -73,7 +76,7 @@ func (c *Command) usage() (text string) {
 // rows are pairs of a flag or argument and its help.
 func rows(values []*Value) (all [][2]string) {
 	for _, v := range values {
-		left, help := v.summary(), v.Help
+		left, help := v.Summary(), v.Help
 		switch {
 		case v.Short != "":
 			left = "-" + v.Short + ", " + left
@@ -93,9 +96,12 @@ type printer struct {
 	width int
 }
 
-func (p *printer) flags(c *Command) {
-	fmt.Fprintln(p.out, "\nFlags:")
-	p.columns(c.flagRows())
+// section prints rows under a title, if there are any.
+func (p *printer) section(title string, rows [][2]string) {
+	if len(rows) > 0 {
+		fmt.Fprintf(p.out, "\n%s:\n", title)
+		p.columns(rows)
+	}
 }
 
 // flagRows are the program's, an empty line, and those of the command.
@@ -111,19 +117,33 @@ func (c *Command) flagRows() [][2]string {
 
 func (p *printer) commands(c *Command, compact bool) {
 	fmt.Fprintln(p.out, "\nCommands:")
-	var all [][2]string
+	if compact {
+		p.groups(c)
+		return
+	}
 	for i, sub := range c.Commands {
-		all = append(all, [2]string{sub.Name, sub.Help})
-		if compact {
-			continue
-		}
 		if i > 0 {
 			fmt.Fprintln(p.out)
 		}
 		fmt.Fprintf(p.out, "  %s%s\n", sub.Name, sub.usage())
 		p.text("    ", sub.Help)
 	}
-	if compact {
+}
+
+// groups lists the commands under their headings, aligned across all groups.
+func (p *printer) groups(c *Command) {
+	widest := 0
+	for _, sub := range c.Commands {
+		widest = max(widest, len(sub.Name))
+	}
+	for _, group := range c.Groups() {
+		if heading := group[0].Group; heading != "" {
+			fmt.Fprintf(p.out, "\n%s\n", heading)
+		}
+		var all [][2]string
+		for _, sub := range group {
+			all = append(all, [2]string{fmt.Sprintf("%-*s", widest, sub.Name), sub.Help})
+		}
 		p.columns(all)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrHelp is what Parse returns for --help. PrintHelp shows it.
-var ErrHelp = errors.New("help is wanted")
+var ErrHelp = errors.New("help requested")
 
 // EnvError is a variable that cannot be read.
 type EnvError struct{ error }
@@ -38,10 +38,8 @@ func (c *Command) Parse(args []string) (*Command, error) {
 		}
 	}
 	switch {
-	case l.flag != nil && l.flag.many():
-		return l.at, fmt.Errorf(`--%s: missing value, expecting "<arg>,..."`, l.flag.Name)
 	case l.flag != nil:
-		return l.at, fmt.Errorf(`--%s: expected %s value but got "EOL" (<EOL>)`, l.flag.Name, l.flag.kind())
+		return l.at, fmt.Errorf("--%s needs a value", l.flag.Name)
 	case c.help:
 		return l.at, ErrHelp
 	case l.at.byDefault != nil:
@@ -65,11 +63,7 @@ func (l *line) read(word string) error {
 	isFlag := len(word) > 1 && word[0] == '-'
 	switch flag := l.flag; {
 	case flag != nil && isFlag:
-		kind := "short flag"
-		if strings.HasPrefix(word, "--") {
-			kind = "long flag"
-		}
-		return fmt.Errorf("--%s: expected %s value but got %q (%s); perhaps try --%[1]s=%[3]q?", flag.Name, flag.kind(), word, kind)
+		return fmt.Errorf("--%s needs a value; if %q is the value, use --%[1]s=%[2]q", flag.Name, word)
 	case flag != nil:
 		l.flag = nil
 		return flag.set(word)
@@ -85,8 +79,8 @@ func (l *line) read(word string) error {
 
 func (l *line) readFlag(word string) error {
 	name, value, found := strings.Cut(word, "=")
-	if word[1] != '-' { // -ojson
-		name, value, found = word[:2], word[2:], len(word) > 2
+	if word[1] != '-' { // -ojson or -o=json
+		name, value, found = word[:2], strings.TrimPrefix(word[2:], "="), len(word) > 2
 	}
 	var known []string
 	for _, f := range l.at.allFlags() {
@@ -99,7 +93,7 @@ func (l *line) readFlag(word string) error {
 			continue
 		case found:
 			return f.set(value)
-		case f.kind() == "bool":
+		case f.isBool():
 			return f.set("true")
 		}
 		l.flag = f
@@ -131,7 +125,10 @@ func (l *line) readWord(word string) error {
 		}
 		known = append(known, c.Name)
 	}
-	return unknown("unexpected argument", word, known)
+	if len(known) > 0 {
+		return unknown("unknown command", word, known)
+	}
+	return fmt.Errorf("unexpected argument %s", word)
 }
 
 // unknown adds the words that may have been meant.
@@ -160,7 +157,7 @@ func (c *Command) fill() error {
 		case v.given:
 		case found:
 			if err := v.set(text); err != nil {
-				return EnvError{fmt.Errorf("%w (from envar %s=%q)", err, v.Env, text)}
+				return EnvError{fmt.Errorf("%w (from the environment variable %s)", err, v.Env)}
 			}
 		case v.Default != "":
 			if err := v.set(v.Default); err != nil {
@@ -177,12 +174,12 @@ func (c *Command) check() error {
 	for _, v := range slices.Concat(c.allFlags(), c.Args) {
 		switch {
 		case v.given && len(v.Enum) > 0 && !slices.Contains(v.Enum, v.field.String()):
-			return fmt.Errorf(`%s must be one of "%s" but got %q`, v.label(), strings.Join(v.Enum, `","`), v.field.String())
+			return fmt.Errorf(`%s must be one of "%s" but got %q`, v.label(), strings.Join(v.Enum, `", "`), v.field.String())
 		case v.given || !v.required:
 		case v.arg:
-			args = append(args, v.summary())
+			args = append(args, v.Summary())
 		default:
-			flags = append(flags, v.summary())
+			flags = append(flags, v.Summary())
 		}
 	}
 	for _, sub := range c.Commands {
@@ -193,11 +190,11 @@ func (c *Command) check() error {
 	}
 	switch {
 	case len(flags) > 0:
-		return fmt.Errorf("missing flags: %s", strings.Join(flags, ", "))
+		return fmt.Errorf("missing required flag %s", strings.Join(flags, ", "))
 	case len(args) > 0:
-		return fmt.Errorf("expected %q", strings.Join(args, " "))
+		return fmt.Errorf("missing argument %s", strings.Join(args, " "))
 	case len(commands) > 0:
-		return fmt.Errorf("expected one of %s", strings.Join(commands, ", "))
+		return fmt.Errorf("missing command; expected one of %s", strings.Join(commands, ", "))
 	}
 	return nil
 }

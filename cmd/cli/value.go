@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -27,21 +30,21 @@ func (v *Value) set(text string) error {
 		case "false", "0", "no":
 			*field = false
 		default:
-			err = fmt.Errorf("bool value must be true, 1, yes, false, 0 or no but got %q", text)
+			err = fmt.Errorf("expected true, false, yes, no, 1 or 0 but got %q", text)
 		}
 	case *time.Duration:
 		if *field, err = time.ParseDuration(text); err != nil {
-			err = fmt.Errorf("expected duration but got %q: %w", text, err)
+			err = fmt.Errorf("expected a duration such as 500ms, 30s or 2m but got %q", text)
 		}
 	case *int, *int64:
 		var n int64
-		if n, err = strconv.ParseInt(text, 0, v.field.Type().Bits()); err != nil {
-			err = fmt.Errorf("expected a valid %d bit int but got %q", v.field.Type().Bits(), text)
+		if n, err = strconv.ParseInt(unpadded(text), 0, v.field.Type().Bits()); err != nil {
+			err = numberError(err, "an integer", text)
 		}
 		v.field.SetInt(n)
 	case *uint64:
-		if *field, err = strconv.ParseUint(text, 0, 64); err != nil {
-			err = fmt.Errorf("expected a valid 64 bit uint but got %q", text)
+		if *field, err = strconv.ParseUint(unpadded(text), 0, 64); err != nil {
+			err = numberError(err, "a non-negative integer", text)
 		}
 	default:
 		panic(fmt.Sprintf("cli: --%s is a %T, which set cannot read", v.Name, field))
@@ -53,20 +56,21 @@ func (v *Value) set(text string) error {
 	return nil
 }
 
-// kind names the type of a value, or of each of several.
-func (v *Value) kind() string {
-	switch v.field.Interface().(type) {
-	case bool:
-		return "bool"
-	case time.Duration:
-		return "duration"
-	case int, int64:
-		return "int"
-	case uint64:
-		return "uint"
+// leadingZeros matches a zero-padded decimal number.
+var leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*(\d[\d_]*)$`)
+
+// unpadded removes leading zeros, so that strconv reads 010 as ten and not as octal. 0x10 and 1_000 keep their meaning.
+func unpadded(text string) string { return leadingZeros.ReplaceAllString(text, "$1$2") }
+
+// numberError describes an error of strconv.
+func numberError(err error, want, text string) error {
+	if errors.Is(err, strconv.ErrRange) {
+		return fmt.Errorf("%s is out of range", text)
 	}
-	return "string"
+	return fmt.Errorf("expected %s but got %q", want, text)
 }
+
+func (v *Value) isBool() bool { return v.field.Kind() == reflect.Bool }
 
 // many tells whether it may be given several times.
 func (v *Value) many() bool {
@@ -89,15 +93,15 @@ func (v *Value) label() string {
 	return text
 }
 
-// summary is the label, and what stands for a flag's value.
-func (v *Value) summary() string {
-	if v.arg || v.kind() == "bool" {
+// Summary returns the name as the help shows it, with a placeholder for the value of a flag: --cost=N.
+func (v *Value) Summary() string {
+	if v.arg || v.isBool() {
 		return v.label()
 	}
 	text := v.Placeholder
 	switch {
 	case text != "":
-	case v.Default != "" && v.kind() == "string":
+	case v.Default != "" && (v.field.Kind() == reflect.String || v.many()):
 		text = strconv.Quote(v.Default)
 	case v.Default != "":
 		text = v.Default

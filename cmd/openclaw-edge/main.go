@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/cmd/cli"
@@ -22,35 +23,83 @@ import (
 )
 
 type flags struct {
-	Config      string   `env:"OPENCLAW_CONFIG" placeholder:"FILE" help:"Limits and settings (YAML); without one, built-in limits."`
-	Node        string   `env:"OPENCLAW_NODE" placeholder:"NAME" help:"Stable name of this node, unique in the cluster (default: the host's)."`
+	Config      string   `env:"OPENCLAW_CONFIG" placeholder:"FILE" help:"YAML config file (default: built-in limits)."`
+	Node        string   `env:"OPENCLAW_NODE" placeholder:"NAME" help:"Node name; must be unique in the cluster and stable across restarts (default: the host name)."`
 	Region      string   `env:"OPENCLAW_REGION" placeholder:"NAME" help:"Region that this node runs in."`
-	HTTP        string   `env:"OPENCLAW_HTTP" help:"Address of the API (default ${default})."`
-	GRPC        string   `env:"OPENCLAW_GRPC" help:"Address of gRPC, for Envoy (default ${default})."`
-	Redis       string   `env:"OPENCLAW_REDIS" placeholder:"HOST:PORT" help:"Address for clients of Redis, such as 127.0.0.1:6379 (default: off)."`
-	MetricsPort int      `env:"OPENCLAW_METRICS_PORT" help:"Port of /metrics, on the host of --http (default ${default})."`
-	Gossip      string   `env:"OPENCLAW_GOSSIP" help:"Address of gossip, UDP and TCP (default ${default})."`
-	Advertise   string   `env:"OPENCLAW_ADVERTISE" placeholder:"HOST:PORT" help:"Address at which other nodes reach this one, if not --gossip."`
-	Join        []string `env:"OPENCLAW_JOIN" placeholder:"HOST:PORT" help:"Nodes of the cluster to join; one that is up is enough."`
-	Insecure    bool     `env:"OPENCLAW_INSECURE" help:"Allow --gossip beyond this machine without a key, for networks that no stranger reaches."`
-	DataDir     string   `env:"OPENCLAW_DATA_DIR" help:"Directory for what must survive a restart (default ${default})."`
-	LogLevel    string   `env:"OPENCLAW_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"debug, info, warn or error (default ${default})."`
-	LogFormat   string   `env:"OPENCLAW_LOG_FORMAT" default:"text" enum:"text,json" help:"text or json (default ${default})."`
+	HTTP        string   `env:"OPENCLAW_HTTP" help:"Listen address of the HTTP API (default ${default})."`
+	GRPC        string   `env:"OPENCLAW_GRPC" help:"Listen address of the gRPC service for Envoy (default ${default})."`
+	Redis       string   `env:"OPENCLAW_REDIS" placeholder:"HOST:PORT" help:"Listen address for Redis clients, such as 127.0.0.1:6379 (default: off)."`
+	MetricsPort int      `env:"OPENCLAW_METRICS_PORT" help:"Port that serves /metrics, on the same host as --http (default ${default})."`
+	Gossip      string   `env:"OPENCLAW_GOSSIP" help:"Listen address for gossip, on UDP and TCP (default ${default})."`
+	Advertise   string   `env:"OPENCLAW_ADVERTISE" placeholder:"HOST:PORT" help:"Gossip address that other nodes connect to, if it differs from --gossip."`
+	Join        []string `env:"OPENCLAW_JOIN" placeholder:"HOST:PORT" help:"Gossip addresses of nodes to join. One reachable node is enough."`
+	Insecure    bool     `env:"OPENCLAW_INSECURE" help:"Allow unencrypted gossip on a non-loopback address. Use only on trusted networks."`
+	DataDir     string   `env:"OPENCLAW_DATA_DIR" help:"Directory for state that survives a restart (default ${default})."`
+	LogLevel    string   `env:"OPENCLAW_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"Log level: debug, info, warn or error (default ${default})."`
+	LogFormat   string   `env:"OPENCLAW_LOG_FORMAT" default:"text" enum:"text,json" help:"Log format: text or json (default ${default})."`
 	LogFile     string   `env:"OPENCLAW_LOG_FILE" placeholder:"FILE" help:"Append the log to this file (default: standard error)."`
 
-	Run     runCmd     `cmd:"" default:"1" help:"Run the node; the default."`
-	Check   checkCmd   `cmd:"" help:"Check a config file; exit 1, with line and column, on a mistake."`
+	Run     runCmd     `cmd:"" default:"1" group:"Set up and run" help:"Run a node. This is the default command."`
+	Check   checkCmd   `cmd:"" help:"Validate a config file."`
+	Schema  schemaCmd  `cmd:"" help:"Print the JSON Schema of the config file."`
 	Version versionCmd `cmd:"" help:"Print the version."`
 }
 
-type (
-	runCmd   struct{}
-	checkCmd struct {
-		File    string `arg:"" help:"The file to check."`
-		Against string `placeholder:"OLD" help:"Also warn of changes since this file that reset or orphan customer data."`
-	}
-	versionCmd struct{}
-)
+func (*flags) Help() string {
+	return `Without a command, openclaw-edge runs a node, configured by the flags below. Most other commands are clients: they send
+a request to the node at --addr, which is http://127.0.0.1:8080 by default.`
+}
+
+func (*flags) Examples() string {
+	return `openclaw-edge --config edge.yaml
+openclaw-edge take per-user alice
+openclaw-edge members --addr edge-2:8080 -o json`
+}
+
+type runCmd struct{}
+
+func (*runCmd) Help() string {
+	return `The node runs until it receives SIGTERM or SIGINT. Flags take precedence over environment variables, which take precedence over
+the config file.`
+}
+
+func (*runCmd) Examples() string {
+	return `# Run a single node with the built-in limits.
+openclaw-edge run
+
+# Join a cluster. The config file must name a gossip key.
+openclaw-edge run --config edge.yaml --gossip 10.0.0.2:7946 --join 10.0.0.1:7946`
+}
+
+type checkCmd struct {
+	File    string `arg:"" help:"Config file to validate."`
+	Against string `placeholder:"OLD" help:"Compare with this earlier config file, and warn about changes that reset or orphan customer data."`
+}
+
+func (*checkCmd) Help() string {
+	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code.
+Environment variables and files that the config refers to must be present.`
+}
+
+func (*checkCmd) Examples() string {
+	return `openclaw-edge check edge.yaml
+openclaw-edge check new.yaml --against edge.yaml`
+}
+
+type schemaCmd struct{}
+
+func (*schemaCmd) Help() string {
+	return `Editors use the schema to complete and validate a config file. If your editor uses the YAML language server, save the schema next
+to the config file and start that file with this line:
+
+    # yaml-language-server: $schema=edge.schema.json`
+}
+
+func (*schemaCmd) Examples() string { return `openclaw-edge schema > edge.schema.json` }
+
+type versionCmd struct{}
+
+func (*versionCmd) Examples() string { return `openclaw-edge version` }
 
 func main() {
 	args := cli.Typed(os.Args[1:])
@@ -60,9 +109,7 @@ func main() {
 	case word == "exporter":
 		os.Exit(exporter.Main(args[1:]))
 	case word == ctl.CompleteCommand:
-		program := describe()
-		program.Commands = append(program.Commands, others()...)
-		ctl.Complete(context.Background(), os.Stdout, program, args[1:])
+		ctl.Complete(context.Background(), os.Stdout, overview(), args[1:])
 	case name == "openclawctl" || ctl.Knows(word):
 		os.Exit(ctl.Main(args))
 	default:
@@ -72,15 +119,25 @@ func main() {
 
 func describe() *cli.Command {
 	d := config.Default()
-	return cli.New("openclaw-edge", "A distributed rate limiter: every node answers at once, all of them share one count.",
+	program := cli.New("openclaw-edge", "OpenClaw Edge is a distributed rate limiter.",
 		&flags{HTTP: d.HTTP, GRPC: d.GRPC, MetricsPort: d.MetricsPort, Gossip: d.Gossip, DataDir: d.DataDir})
+	program.Compact = true
+	return program
 }
 
 // others are the commands of the other packages.
 func others() []*cli.Command {
 	watch := exporter.Program()
-	watch.Name, watch.Help = "exporter", "Watch a cluster from outside, for Prometheus."
+	watch.Name, watch.Group = "exporter", "Monitor"
 	return append(ctl.Program().Commands, watch)
+}
+
+// overview is the program with the commands of all packages, for help and completion. Each package parses its own.
+func overview() *cli.Command {
+	program, client := describe(), ctl.Program()
+	program.Commands = append(program.Commands, others()...)
+	program.Env, program.ExitCodes = client.Env, client.ExitCodes
+	return program
 }
 
 // start runs the node, or a command of this package, and returns the exit status.
@@ -89,19 +146,14 @@ func start(args []string) int {
 	command, err := program.Parse(args)
 	switch {
 	case errors.Is(err, cli.ErrHelp):
-		command.PrintHelp(os.Stdout)
 		if command == program {
-			fmt.Println("\nCommands that ask and operate a node, and their help with --help:")
-			for _, c := range others() {
-				fmt.Printf("  %-12s%s\n", c.Name, c.Help)
-			}
+			command = overview()
 		}
+		command.PrintHelp(os.Stdout)
 		return 0
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "openclaw-edge: error:", err)
-		if near := nearest(args); near != "" {
-			fmt.Fprintf(os.Stderr, "Did you mean openclaw-edge %s?\n", near)
-		}
+		fmt.Fprintln(os.Stderr, hint(command, args))
 		if errors.As(err, new(cli.EnvError)) {
 			return 1
 		}
@@ -110,6 +162,8 @@ func start(args []string) int {
 	switch c := command.Struct.(type) {
 	case *checkCmd:
 		err = check(c.File, c.Against)
+	case *schemaCmd:
+		_, err = os.Stdout.Write(config.JSONSchema())
 	case *versionCmd:
 		fmt.Println("openclaw-edge", node.Version())
 	default:
@@ -122,16 +176,22 @@ func start(args []string) int {
 	return 0
 }
 
-// nearest is the command of another package that a first word may have been meant for; "": none.
-func nearest(args []string) string {
+// hint says what to try after a parse error in the command at.
+func hint(at *cli.Command, args []string) string {
 	var names []string
 	for _, c := range others() {
 		names = append(names, c.Name)
 	}
-	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
-		return ""
+	if at.Parent == nil && len(args) > 0 {
+		if !strings.HasPrefix(args[0], "-") {
+			if near := api.Nearest(args[0], names); near != "" {
+				return fmt.Sprintf("Did you mean \"openclaw-edge %s\"?", near)
+			}
+		} else if i := slices.IndexFunc(args, func(word string) bool { return slices.Contains(names, word) }); i > 0 {
+			return fmt.Sprintf("To run %q, put it before the flags: openclaw-edge %[1]s [flags]", args[i])
+		}
 	}
-	return api.Nearest(args[0], names)
+	return fmt.Sprintf("Run \"%s --help\" for usage.", at.Path())
 }
 
 // check validates a config file as a starting node does, and compares it with the file against, if that is given.
@@ -146,7 +206,7 @@ func check(file, against string) error {
 	if err != nil {
 		return err
 	}
-	verdict := "good"
+	verdict := "valid"
 	if against != "" {
 		old, err := config.ReadLimits(against)
 		if err != nil {

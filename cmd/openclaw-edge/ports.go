@@ -41,7 +41,7 @@ func withFreePorts(err error, c *config.Config) error {
 	if len(busy) == 0 {
 		return err
 	}
-	return fmt.Errorf("%w\nIn use by other programs: %s. These are free:\n  %s", err, strings.Join(busy, ", "), strings.Join(free, " "))
+	return fmt.Errorf("%w\nAddresses in use by other programs: %s. To use free ports, add these flags:\n  %s", err, strings.Join(busy, ", "), strings.Join(free, " "))
 }
 
 // nextFree is the address with the next port that is free and not one of ours, of which it becomes one.

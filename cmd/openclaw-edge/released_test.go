@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// The command lines of testdata/released.txt are answered as the release answered them: with the same words and exit status.
-// Commands that were added since are in the lists, too. To record it anew, name a directory with programs that are right:
+// The command lines of testdata/released.txt keep their meaning: the request that they send, and their exit status. The file also
+// records their messages. After a change of wording, record it again from a directory with the new programs, and review the diff:
 //
 //	RELEASED=DIR go test -run TestReleasedCommandLines ./cmd/openclaw-edge
 func TestReleasedCommandLines(t *testing.T) {

@@ -118,7 +118,7 @@ func (f *flags) logger() (log *slog.Logger, closeLog func() error, err error) {
 	}
 	out, err := os.OpenFile(f.LogFile, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
-		return nil, nil, fmt.Errorf("log: %w", err)
+		return nil, nil, fmt.Errorf("--log-file: %w", err)
 	}
 	return cli.Logger(out, f.LogLevel, f.LogFormat), out.Close, nil
 }

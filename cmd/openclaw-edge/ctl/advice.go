@@ -27,13 +27,13 @@ func (s *session) unreachable(err error) error {
 	case errors.Is(err, context.Canceled):
 		return errors.New("interrupted")
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return fmt.Errorf("no node answers at %s: connection refused\nIs it running? \"openclaw-edge\" starts one here; --addr or OPENCLAW_ADDR names another", s.base)
+		return fmt.Errorf("cannot connect to %s: connection refused\nStart a node with \"openclaw-edge\", or set --addr or OPENCLAW_ADDR to the address of a running node", s.base)
 	case errors.As(err, &dns):
-		return fmt.Errorf("no node at %s: %w\nIs the name in --addr or OPENCLAW_ADDR right?", s.base, dns)
+		return fmt.Errorf("cannot connect to %s: %w\nCheck the host name in --addr or OPENCLAW_ADDR", s.base, dns)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no answer from %s within %v\nIs the address right, and not behind a firewall? --timeout waits longer", s.base, s.timeout)
+		return fmt.Errorf("no response from %s within %v\nCheck the address and any firewall in between, or increase --timeout", s.base, s.timeout)
 	case strings.Contains(err.Error(), "server gave HTTP response to HTTPS client"):
-		return fmt.Errorf("%s does not speak TLS\nWrite --addr http://…", s.base)
+		return fmt.Errorf("%s does not use TLS\nUse --addr %s", s.base, strings.Replace(s.base, "https://", "http://", 1))
 	case s.who.asked.Load():
 		return s.who.refused(s.base, err)
 	}
@@ -49,10 +49,10 @@ func (s *session) advice(status int, detail, method, path string) string {
 	case status == http.StatusUnauthorized:
 		return s.tokens.advice(method, path)
 	case status == http.StatusForbidden && s.tokens.of(method, path).text == "":
-		return "On the node's own machine, it is enough to name its data directory with --data-dir"
+		return "On the node's machine, set --data-dir to its data directory to authenticate with the operator token"
 	case status == http.StatusNotFound && strings.HasPrefix(detail, "nothing is at this path"):
 		path, _, _ = strings.Cut(path, "?")
-		return fmt.Sprintf("This node does not know %s: it is older than this program, or --addr is not its API", path)
+		return fmt.Sprintf("The node has no endpoint %s: either it runs an older release, or --addr is not its HTTP API", path)
 	}
 	return ""
 }
@@ -67,7 +67,7 @@ func (s *session) meant(err error, name string, names func() ([]string, error)) 
 	if failed != nil || len(there) == 0 || slices.Contains(there, name) { // then something else was not found
 		return err
 	}
-	p.advice = "There are: " + strings.Join(there, ", ")
+	p.advice = "Available: " + strings.Join(there, ", ")
 	if near := api.Nearest(name, there); near != "" {
 		p.advice += fmt.Sprintf("\nDid you mean %q?", near)
 	}

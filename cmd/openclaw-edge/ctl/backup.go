@@ -18,20 +18,25 @@ import (
 )
 
 type backupCmd struct {
-	File string `arg:"" help:"The file to write. An existing one is replaced once the new one is complete."`
+	File string `arg:"" help:"File to write. An existing file is replaced only when the backup is complete."`
 }
 
 func (*backupCmd) Help() string {
-	return `Saves usage, plans, blocks, overrides, top-ups, reservations and ratings, while the node keeps serving. Any node has the data of
-the whole cluster. The config is not included. The file names your customers, so only you may read it.
+	return `The backup contains usage, plans, blocks, overrides, top-ups, reservations and ratings, but not the config. Every node holds the
+data of the whole cluster, and keeps serving requests during the backup. The file identifies your customers, so it is
+created with mode 0600.
 
-    openclaw-edge backup edge.backup`
+Requires the operator token.`
+}
+
+func (*backupCmd) Examples() string {
+	return `openclaw-edge backup edge.backup`
 }
 
 func (c *backupCmd) Run(s *session) error {
 	// A rename would replace a device such as /dev/stdout, or the link to it.
 	if info, err := os.Lstat(c.File); c.File == "-" || err == nil && !info.Mode().IsRegular() {
-		return usageError{fmt.Errorf("%s is not a regular file; name one, as in edge.backup", c.File)}
+		return usageError{fmt.Errorf("%s is not a regular file; give a file name such as edge.backup", c.File)}
 	}
 	dir := filepath.Dir(c.File)
 	tmp, err := os.CreateTemp(dir, "."+filepath.Base(c.File)+".*") // with mode 0600
@@ -83,11 +88,11 @@ func (s *session) download(out io.Writer) (size int64, err error) {
 		if _, err := s.decode(status, body, err, new(any)); err != nil {
 			return 0, err
 		}
-		return 0, fmt.Errorf("%s answered %s", s.base, resp.Status)
+		return 0, fmt.Errorf("%s returned %s", s.base, resp.Status)
 	}
 	size, err = io.Copy(io.MultiWriter(out, &received), resp.Body)
 	if err != nil && !errors.As(err, new(*os.PathError)) {
-		err = fmt.Errorf("the download ended after %s: %w", fileSize(size), s.unreachable(err))
+		err = fmt.Errorf("the download was interrupted after %s: %w", fileSize(size), s.unreachable(err))
 	}
 	return size, err
 }
@@ -104,20 +109,24 @@ func verifyChecksum(file io.ReaderAt, size int64) error {
 		}
 	}
 	if !bytes.Equal(sum.Sum(nil), want) {
-		return errors.New("the download is incomplete or damaged: its checksum does not match; the node's log may say why")
+		return errors.New("the download is incomplete or damaged: its checksum does not match; check the node's log")
 	}
 	return nil
 }
 
 type restoreCmd struct {
-	File string `arg:"" help:"What \"openclaw-edge backup\" has written, or - for standard input."`
+	File string `arg:"" help:"File written by \"openclaw-edge backup\", or - for standard input."`
 }
 
 func (*restoreCmd) Help() string {
-	return `Merges a backup into the cluster, which may be another one with the same limits. Newer changes stay, and restoring
-twice changes nothing. The node verifies the whole file first: a damaged one has no effect.
+	return `The backup may come from another cluster with the same limits. Changes that are newer than the backup are kept, and
+restoring the same file twice has no further effect. The node verifies the whole file first, so a damaged backup changes nothing.
 
-    openclaw-edge restore edge.backup`
+Requires the operator token.`
+}
+
+func (*restoreCmd) Examples() string {
+	return `openclaw-edge restore edge.backup`
 }
 
 func (c *restoreCmd) Run(s *session) error {
@@ -125,16 +134,16 @@ func (c *restoreCmd) Run(s *session) error {
 	if err := s.upload("/-/restore", c.File, &got); err != nil {
 		return err
 	}
-	where := "stored on this node, and on its way to the others"
+	where := "stored on this node and replicating to the others"
 	if !got.Stored {
-		where = "in memory only, as this node has no store"
+		where = "in memory only, because this node has no storage"
 	}
 	s.say("restored the backup of cluster %s from %s, with %s; %s", name(got.Cluster), got.Time.Local().Format(time.RFC3339), Plural(got.Buckets, "bucket"), where)
 	if len(got.UnknownLimits) > 0 {
-		s.warn("the config lacks these limits of the backup: %s. Add them, and restore again", strings.Join(got.UnknownLimits, ", "))
+		s.warn("the backup contains limits that are not in the config: %s; add them and restore again", strings.Join(got.UnknownLimits, ", "))
 	}
 	if got.Dropped > 0 {
-		return fmt.Errorf("the node dropped %s during the restore, and its log says why\nIf a limit is at max_buckets, raise that and restore again", Plural(got.Dropped, "item"))
+		return fmt.Errorf("the node dropped %s during the restore; see its log for the reason\nIf a limit has reached max_buckets, increase that setting and restore again", Plural(got.Dropped, "item"))
 	}
 	return nil
 }

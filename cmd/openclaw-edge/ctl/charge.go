@@ -9,14 +9,16 @@ import (
 
 type chargeCmd struct {
 	bucketArgs
-	Cost int64 `default:"1" placeholder:"N" help:"Tokens that were used (default ${default})."`
+	Cost int64 `default:"1" placeholder:"N" help:"Number of tokens used (default ${default})."`
 }
 
 func (*chargeCmd) Help() string {
-	return `Counts what has been used already, say the tokens of a call that has ended. It is never refused. What exceeds the
-capacity is a debt: takes are refused until it is paid.
+	return `Use it when the cost is known only afterwards, such as the LLM tokens of a finished request. A charge succeeds even if the
+bucket has too few tokens. The excess becomes debt, and takes are denied until the debt is repaid.`
+}
 
-    openclaw-edge charge per-api-key 3f2a… --cost 1152`
+func (*chargeCmd) Examples() string {
+	return `openclaw-edge charge per-user alice --cost 1152`
 }
 
 func (c *chargeCmd) Run(s *session) error {
@@ -34,13 +36,15 @@ func (c *chargeCmd) Run(s *session) error {
 
 type creditCmd struct {
 	bucketArgs
-	Tokens int64 `default:"1" placeholder:"N" help:"Tokens to give back (default ${default})."`
+	Tokens int64 `default:"1" placeholder:"N" help:"Number of tokens to refund (default ${default})."`
 }
 
 func (*creditCmd) Help() string {
-	return `Gives tokens back, say the part of an estimate that was not used. No more comes back than was used.
+	return `Use it to return the unused part of an estimate, for example. The refund never exceeds what was used.`
+}
 
-    openclaw-edge credit per-api-key 3f2a… --tokens 800`
+func (*creditCmd) Examples() string {
+	return `openclaw-edge credit per-user alice --tokens 800`
 }
 
 func (c *creditCmd) Run(s *session) error {

@@ -14,8 +14,12 @@ import (
 type limitsCmd struct{}
 
 func (*limitsCmd) Help() string {
-	return `One line a limit: what a bucket holds, how fast it refills, where its key comes from when a proxy asks,
-and what a network partition does to it. DRIFT marks a limit that differs from this node's config file.`
+	return `For each limit, the table shows the capacity, the refill rate or window, the key source for proxy requests, and the partition
+policy. DRIFT marks a limit that differs from this node's config file.`
+}
+
+func (*limitsCmd) Examples() string {
+	return `openclaw-edge limits`
 }
 
 func (*limitsCmd) Run(s *session) error {
@@ -38,15 +42,17 @@ func (*limitsCmd) Run(s *session) error {
 		back := rate(l.RefillRate)
 		switch {
 		case l.InFlight:
-			back = "at once"
+			back = "concurrency limit"
+		case l.Window == "lifetime":
+			back = "never resets"
 		case l.Window != "":
-			back = "each " + l.Window
+			back = "resets every " + l.Window
 			if l.Starts > 0 {
-				back += fmt.Sprintf(" from day %d", l.Starts)
+				back += fmt.Sprintf(" on day %d", l.Starts)
 			}
 		}
 		if l.Counts != "" {
-			back += ", of " + l.Counts
+			back += ", counts " + l.Counts
 		}
 		rows = append(rows, []string{name(l.Name), number(l.Capacity), back, key, l.OnPartition, backup, fmt.Sprint(l.MaxBuckets), drift})
 	}
@@ -69,13 +75,16 @@ func (*limitsCmd) Run(s *session) error {
 }
 
 type healthCmd struct {
-	Ready bool `help:"Fit for traffic; if not, say why and exit with 1."`
+	Ready bool `help:"Check readiness. If the node is not ready, print the reason and exit with code 1."`
 }
 
 func (*healthCmd) Help() string {
-	return `For a container, which has no curl. The node answers GET /healthz and GET /readyz with the same.
+	return `Use it as a probe in containers that have no curl. It calls GET /healthz, or GET /readyz with --ready. The TLS certificate of a
+node on a loopback address is not verified.`
+}
 
-    openclaw-edge health --ready`
+func (*healthCmd) Examples() string {
+	return `openclaw-edge health --ready`
 }
 
 func (c *healthCmd) Run(s *session) error {
@@ -97,9 +106,15 @@ func (c *healthCmd) Run(s *session) error {
 type membersCmd struct{}
 
 func (*membersCmd) Help() string {
-	return `The members by region, as the asked node sees them: lag is the age of the oldest change that a member
-has not acknowledged, skew how far its clock is ahead. Below, how fast the refill clock of each partition
-policy runs here (0 %: frozen), and when the node last stored a snapshot.`
+	return `The table shows the cluster as the queried node sees it. LAG is the age of the oldest change that a member has not acknowledged.
+CLOCK SKEW is how far the member's clock is ahead.
+
+Below the table are the refill speed of each partition policy on this node (0% means that refill has stopped) and the time of the last snapshot.`
+}
+
+func (*membersCmd) Examples() string {
+	return `openclaw-edge members
+openclaw-edge members --addr edge-2:8080 -o json`
 }
 
 func storeText(st *api.StoreState) string {
@@ -108,10 +123,10 @@ func storeText(st *api.StoreState) string {
 		text = "last snapshot " + st.LastSnapshot.UTC().Format(time.RFC3339)
 	}
 	if st.FallbackActive {
-		text += ", to the fallback (Redis)"
+		text += ", using the Redis fallback"
 	}
 	if st.PendingSegments > 0 {
-		text += ", " + Plural(st.PendingSegments, "segment") + " waiting there for KV"
+		text += ", " + Plural(st.PendingSegments, "segment") + " waiting to be copied to KV"
 	}
 	return text
 }
@@ -138,19 +153,19 @@ func (*membersCmd) Run(s *session) error {
 			fit += ": " + why.detail
 		}
 	}
-	s.say("%s reaches %d of %d members, itself included; %s", name(c.Node), c.ReachableMembers, c.ExpectedMembers, fit)
+	s.say("%s reaches %d of %d members, including itself; %s", name(c.Node), c.ReachableMembers, c.ExpectedMembers, fit)
 	var speeds []string
 	for _, p := range []string{"quorum", "share", "open"} {
-		speeds = append(speeds, fmt.Sprintf("%s %.0f %%", p, 100*c.Policies[p].Speed))
+		speeds = append(speeds, fmt.Sprintf("%s %.0f%%", p, 100*c.Policies[p].Speed))
 	}
-	refill := "refill: " + strings.Join(speeds, ", ")
+	refill := "refill speed: " + strings.Join(speeds, ", ")
 	if c.RefillPaused {
-		refill += "; paused: \"openclaw-edge refill resume\" lets it go on"
+		refill += "; paused until you run \"openclaw-edge refill resume\""
 	}
 	s.say("%s", refill)
 	s.say("store: %s", storeText(&c.Store))
 	if old := older(c.Members); len(old) > 0 {
-		s.say("upgrade: %s; until then, write no settings that the older release does not know", strings.Join(old, ", "))
+		s.say("older release on %s: upgrade these nodes before you use settings that their release does not support", strings.Join(old, ", "))
 	}
 	return nil
 }

@@ -10,16 +10,17 @@ import (
 )
 
 type completionCmd struct {
-	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"Shell to print the script for: bash, zsh or fish."`
 }
 
 func (*completionCmd) Help() string {
-	return `Prints a script that completes commands, flags, and the names of limits and members, for which it asks
-the node. To try it:
+	return `The script completes commands and flags. If a node is reachable, it also completes the names of limits, plans and members.`
+}
 
-    source <(openclaw-edge completion bash)
-    source <(openclaw-edge completion zsh)
-    openclaw-edge completion fish | source`
+func (*completionCmd) Examples() string {
+	return `source <(openclaw-edge completion bash)
+source <(openclaw-edge completion zsh)
+openclaw-edge completion fish | source`
 }
 
 // CompleteCommand is what the scripts call, with the words up to the cursor: this program alone knows the commands.

@@ -9,10 +9,14 @@ import (
 type eraseCmd struct{ customerArg }
 
 func (*eraseCmd) Help() string {
-	return `Deletes a customer's usage, plan, overrides and top-ups on all nodes, and lifts a block. It cannot be undone. The name leaves
-the stores with their next snapshot, but stays in backups that were made before. Later usage counts as that of a new customer.
+	return `Deletes the customer's usage, plan, overrides, top-ups and block on all nodes. This cannot be undone. The customer's name is removed from
+storage with the next snapshot, but remains in earlier backups. Later requests count as those of a new customer.
 
-    openclaw-edge erase org=acme`
+Requires the operator token.`
+}
+
+func (*eraseCmd) Examples() string {
+	return `openclaw-edge erase org=acme`
 }
 
 func (c *eraseCmd) Run(s *session) error {
@@ -22,7 +26,7 @@ func (c *eraseCmd) Run(s *session) error {
 	}
 	lifted := ""
 	if got.Unblocked {
-		lifted = ", and lifted the block"
+		lifted = " and removed the block"
 	}
 	s.say("erased %s%s", name(got.Customer), lifted)
 	s.sayNodes(got.Nodes)

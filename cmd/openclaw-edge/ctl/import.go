@@ -7,18 +7,23 @@ import (
 )
 
 type planImportCmd struct {
-	File string `arg:"" help:"A CSV file, or - for standard input."`
+	File string `arg:"" help:"CSV file to import, or - for standard input."`
 }
 
 func (*planImportCmd) Help() string {
-	return `Sets plans, blocks and overrides from a CSV file, as a spreadsheet saves it. If a row is bad, its line is named and nothing is applied.
-
-The header has a column for the customer, named after the key (org) or "customer" (org=acme). The others are plan, blocked,
-LIMIT for an override of its capacity, and LIMIT.refill_rate. An empty cell changes nothing, and - removes the value.
+	return `The header row needs a customer column, named either after the key (org, with values such as acme) or "customer" (with values
+such as org=acme). The other columns are plan, blocked, LIMIT to override a capacity, and LIMIT.refill_rate to override a rate. An empty cell
+changes nothing, and "-" removes the value:
 
     org,plan,blocked,daily
     acme,pro,,250000
-    initech,-,card declined,`
+    initech,-,card declined,
+
+If any row is invalid, the error names its line and nothing is applied.`
+}
+
+func (*planImportCmd) Examples() string {
+	return `openclaw-edge plan import customers.csv`
 }
 
 func (c *planImportCmd) Run(s *session) error {

@@ -9,18 +9,24 @@ import (
 type keygenCmd struct{}
 
 func (*keygenCmd) Help() string {
-	return `Prints a key that keeps strangers out of gossip: 32 random bytes in base64. All nodes need the same one.
+	return `The key is 32 random bytes in base64. Copy the same key file to every node, and name it in the config:
 
-  openclaw-edge keygen > gossip.key      then, in the config of every node:  gossip: {keys_file: gossip.key}
+    gossip: {keys_file: gossip.key}
 
-The file has one key a line. The first encrypts, all decrypt. To change the key, append the new one everywhere
-and reload. Then move it to the front everywhere. Then drop the old one.
+The file holds one key per line. The first key encrypts, and all keys decrypt. To rotate keys, append the new key, then move it to the
+first line, then remove the old key. Reload all nodes after each step.
 
-Nodes that run without a key change over in three rounds. In each, restart one node after the other:
-  1. gossip: {keys_file: gossip.key, encryption: accept}
-  2. gossip: {keys_file: gossip.key, encryption: send}
-  3. gossip: {keys_file: gossip.key}
-A node that listens beyond its machine needs --insecure until it has the key.`
+To enable encryption on a running cluster, do three rolling restarts, one with each of these settings:
+
+    gossip: {keys_file: gossip.key, encryption: accept}
+    gossip: {keys_file: gossip.key, encryption: send}
+    gossip: {keys_file: gossip.key}
+
+A node that gossips on a non-loopback address needs --insecure until it has a key.`
+}
+
+func (*keygenCmd) Examples() string {
+	return `openclaw-edge keygen > gossip.key`
 }
 
 func (*keygenCmd) Run(s *session) error {

@@ -8,8 +8,8 @@
 // Mistakes are answered with what to do (advice.go): which address was asked, which token is
 // wanted, which limits there are.
 //
-// To add a command, write its struct with Help and Run, as in charge.go, and name it in flags, below. The lists of commands,
-// --help and completion have it from there. A struct may have commands of its own, as in "plan set": package cli says how.
+// To add a command, write its struct with Help, Examples and Run, as in charge.go, and name it in flags, below. The lists of commands,
+// --help, completion and docs/reference/cli.md have it from there. A struct may have commands of its own, as in "plan set": package cli says how.
 package ctl
 
 import (
@@ -17,6 +17,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -24,67 +25,66 @@ import (
 )
 
 type flags struct {
-	Addr    string        `env:"OPENCLAW_ADDR" default:"http://127.0.0.1:8080" placeholder:"URL|HOST:PORT" help:"Node to ask (default ${default})."`
-	Output  string        `short:"o" enum:"table,json,csv" default:"table" placeholder:"table|json" help:"table, or json for the node's own answer (default ${default}). usage --all also has csv."`
-	Timeout time.Duration `default:"10s" placeholder:"10s" help:"Longest wait for one answer (default ${default})."`
-	DataDir string        `env:"OPENCLAW_DATA_DIR" placeholder:"DIR" help:"Data directory of the node: its operator.token lets us operate it (default: ./openclaw-data and /var/lib/openclaw-edge, for a node on this machine)."`
-	TLSCA   string        `name:"tls-ca" env:"OPENCLAW_TLS_CA" placeholder:"FILE" help:"CA certificates (PEM) to trust for https, instead of the system's."`
-	TLSCert string        `name:"tls-cert" env:"OPENCLAW_TLS_CERT" placeholder:"FILE" help:"Client certificate (PEM), if the node asks for one."`
-	TLSKey  string        `name:"tls-key" env:"OPENCLAW_TLS_KEY" placeholder:"FILE" help:"Its key (PEM)."`
+	Addr    string        `env:"OPENCLAW_ADDR" default:"http://127.0.0.1:8080" placeholder:"URL|HOST:PORT" help:"Address of the node's HTTP API (default ${default})."`
+	Output  string        `short:"o" enum:"table,json,csv" default:"table" placeholder:"table|json" help:"Output format: table, json, or csv for \"usage --all\" (default ${default})."`
+	Timeout time.Duration `default:"10s" placeholder:"10s" help:"Timeout for each request (default ${default})."`
+	DataDir string        `env:"OPENCLAW_DATA_DIR" placeholder:"DIR" help:"The node's data directory, from which operator.token is read (default: ./openclaw-data or /var/lib/openclaw-edge if --addr is a loopback address)."`
+	TLSCA   string        `name:"tls-ca" env:"OPENCLAW_TLS_CA" placeholder:"FILE" help:"CA certificates (PEM) to trust instead of the system's."`
+	TLSCert string        `name:"tls-cert" env:"OPENCLAW_TLS_CERT" placeholder:"FILE" help:"Client certificate (PEM) for mutual TLS."`
+	TLSKey  string        `name:"tls-key" env:"OPENCLAW_TLS_KEY" placeholder:"FILE" help:"Private key (PEM) of the client certificate."`
 
-	Take   takeCmd   `cmd:"" help:"Take tokens; exit 3 if refused. --watch: one take a second."`
-	Charge chargeCmd `cmd:"" help:"Count tokens that were used already."`
-	Credit creditCmd `cmd:"" help:"Give tokens back."`
-	Bucket bucketCmd `cmd:"" help:"Look at a bucket without taking."`
+	Take    takeCmd    `cmd:"" group:"Use limits" help:"Take tokens from a bucket."`
+	Charge  chargeCmd  `cmd:"" help:"Record usage that has already happened."`
+	Credit  creditCmd  `cmd:"" help:"Refund tokens to a bucket."`
+	Bucket  bucketCmd  `cmd:"" help:"Show a bucket without consuming tokens."`
+	Reserve reserveCmd `cmd:"" help:"Reserve an estimated cost, to be settled later."`
+	Settle  settleCmd  `cmd:"" help:"Settle a reservation with the actual usage."`
+	Renew   renewCmd   `cmd:"" help:"Extend the reservation of a long-running request."`
 
-	Reserve reserveCmd `cmd:"" help:"Take an estimate, to be settled later; exit 3 if refused."`
-	Settle  settleCmd  `cmd:"" help:"Replace a reservation's estimate by what was used."`
-	Renew   renewCmd   `cmd:"" help:"Keep the reservation of a long call alive."`
-
-	Plan   planCmd   `cmd:"" help:"Who has which plan, and who is blocked."`
-	Usage  usageCmd  `cmd:"" help:"What a customer has used. --all: every customer."`
-	Topup  topupCmd  `cmd:"" help:"Let a key use more of a quota, until its window ends."`
-	Revoke revokeCmd `cmd:"" help:"Take back a top-up."`
+	Plan   planCmd   `cmd:"" group:"Manage customers" help:"Manage plans, blocks and overrides."`
+	Usage  usageCmd  `cmd:"" help:"Show or export customer usage."`
+	Topup  topupCmd  `cmd:"" help:"Add tokens to a quota until its window ends."`
+	Revoke revokeCmd `cmd:"" help:"Revoke a top-up."`
 	Erase  eraseCmd  `cmd:"" help:"Delete all data about a customer."`
 
-	Limits  limitsCmd  `cmd:"" help:"The limits in force."`
-	Members membersCmd `cmd:"" help:"The cluster as this node sees it."`
-	Top     topCmd     `cmd:"" help:"Live view of the busiest keys, empty keys and debts."`
-	Health  healthCmd  `cmd:"" help:"Whether the node is alive. --ready: fit for traffic."`
-	Ratings ratingsCmd `cmd:"" help:"A subject's rating, or with --top the ranking."`
+	Limits  limitsCmd  `cmd:"" group:"Monitor" help:"List the active limits, groups and plans."`
+	Members membersCmd `cmd:"" help:"List the cluster members and their state."`
+	Top     topCmd     `cmd:"" help:"Show the busiest, empty and overdrawn buckets live."`
+	Health  healthCmd  `cmd:"" help:"Check whether a node is alive or ready."`
+	Ratings ratingsCmd `cmd:"" help:"Show, rank or remove ratings."`
 
-	Refill   refillCmd   `cmd:"" help:"Pause or resume the refill of this node, to test the alerts."`
-	Failover failoverCmd `cmd:"" help:"Let the backup buckets of this node serve, for an hour at most."`
-	Snapshot snapshotCmd `cmd:"" help:"Store everything now."`
-	Backup   backupCmd   `cmd:"" help:"Save usage, plans and top-ups to a file."`
+	Refill   refillCmd   `cmd:"" group:"Operate a cluster" help:"Pause or resume refill on a node, to test alerts."`
+	Failover failoverCmd `cmd:"" help:"Turn a node's local fallback allowance on or off."`
+	Snapshot snapshotCmd `cmd:"" help:"Write a snapshot to storage now."`
+	Backup   backupCmd   `cmd:"" help:"Save the cluster's data to a file."`
 	Restore  restoreCmd  `cmd:"" help:"Merge a backup into the cluster."`
-	Reload   reloadCmd   `cmd:"" help:"Read the node's config file again."`
-	Forget   forgetCmd   `cmd:"" help:"Take a node that is gone for good out of the cluster."`
+	Reload   reloadCmd   `cmd:"" help:"Reload a node's config file."`
+	Forget   forgetCmd   `cmd:"" help:"Remove a permanently lost node from the cluster."`
 
-	Keygen     keygenCmd     `cmd:"" help:"Make a key for encrypted gossip."`
+	Keygen     keygenCmd     `cmd:"" group:"Set up and run" help:"Generate a gossip encryption key."`
 	Completion completionCmd `cmd:"" help:"Print a completion script for bash, zsh or fish."`
 }
 
-const description = `Asks and operates one node of OpenClaw Edge, a rate limiter that many regions share.
-
-  openclaw-edge take per-user alice             spend a token of alice's bucket
-  openclaw-edge limits                          which limits there are
-  openclaw-edge top                             which keys are busy, which are empty
-  openclaw-edge members --addr edge-2:8080      ask another node
-  openclaw-edge bucket per-user alice -o json   for scripts
-
-A bucket is one LIMIT ("per-user") applied to one KEY ("alice"). top, refill, failover, snapshot,
-backup, restore, reload, forget, plan, revoke, erase, usage --all and ratings --remove are for operators.
-On the node's own machine they find its token in its data directory. From elsewhere, put the token into the
-environment variable OPENCLAW_ADMIN_TOKEN. All other commands send OPENCLAW_API_TOKEN, if it is set. For
-those that only look, OPENCLAW_READ_TOKEN will do.
-
-Exit status: 0 done, 1 failed, 2 wrong command line, 3 take refused.`
+func (*flags) Examples() string {
+	return `openclaw-edge take per-user alice
+openclaw-edge members --addr edge-2:8080 -o json`
+}
 
 // Program describes the commands.
 func Program() *cli.Command {
-	p := cli.New("openclaw-edge", description, &flags{})
+	p := cli.New("openclaw-edge", "Query and operate a node of OpenClaw Edge, a distributed rate limiter.", &flags{})
 	p.Compact = true
+	p.Env = [][2]string{
+		{adminEnv, "Operator token for client commands. If it is not set, they read operator.token from the node's data directory."},
+		{apiEnv, "API token, sent by client commands that do not require the operator token."},
+		{readEnv, "Read token, sent by read-only client commands if no API token is set."},
+	}
+	p.ExitCodes = [][2]string{
+		{"0", "Success."},
+		{strconv.Itoa(exitFailed), "The command failed."},
+		{strconv.Itoa(exitUsage), "The command line is invalid."},
+		{strconv.Itoa(exitRefused), "A limit denied the take or reserve command."},
+	}
 	return p
 }
 

@@ -182,7 +182,7 @@ func TestAWatchOutlivesItsNode(t *testing.T) {
 		nodetest.Eventually(t, want, func() bool { return strings.Contains(out.String()[seen:], want) })
 	}
 	interrupt()
-	if code := <-ended; code != 0 || !strings.Contains(out.String(), " allowed, 0 refused, ") {
+	if code := <-ended; code != 0 || !strings.Contains(out.String(), " allowed, 0 denied, ") {
 		t.Errorf("exit %d: %s%s", code, &out, &errs)
 	}
 }

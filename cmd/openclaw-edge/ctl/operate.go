@@ -8,15 +8,18 @@ import (
 )
 
 type refillCmd struct {
-	Action string `arg:"" enum:"pause,resume" help:"pause or resume."`
+	Action string `arg:"" enum:"pause,resume" help:"Either pause or resume."`
 }
 
 func (*refillCmd) Help() string {
-	return `While paused, only the buckets of this node do not refill. Its critical alert fires after two minutes.
-The other nodes refill as before.
+	return `While refill is paused, the buckets on this node do not refill, and its critical alert fires after two minutes. Other nodes are not affected.
 
-    openclaw-edge refill pause
-    openclaw-edge refill resume`
+Requires the operator token.`
+}
+
+func (*refillCmd) Examples() string {
+	return `openclaw-edge refill pause
+openclaw-edge refill resume`
 }
 
 func (c *refillCmd) Run(s *session) error {
@@ -27,7 +30,7 @@ func (c *refillCmd) Run(s *session) error {
 		return err
 	}
 	if body.Paused {
-		s.say("paused: buckets of this node do not refill until \"openclaw-edge refill resume\"")
+		s.say("paused: buckets on this node will not refill until you run \"openclaw-edge refill resume\"")
 	} else {
 		s.say("resumed")
 	}
@@ -35,15 +38,19 @@ func (c *refillCmd) Run(s *session) error {
 }
 
 type failoverCmd struct {
-	Action string `arg:"" enum:"on,off" help:"on or off."`
+	Action string `arg:"" enum:"on,off" help:"Either on or off."`
 }
 
 func (*failoverCmd) Help() string {
-	return `For a node without a majority whose clients cannot go elsewhere. Its limits with a backup in the config serve
-from that. This comes on top of the limit.
+	return `Use it when a node has lost its majority and its clients cannot move to another node. Limits that have a "backup" setting then admit
+requests from a local backup bucket, in addition to the cluster-wide limit. Failover turns itself off after one hour.
 
-    openclaw-edge failover on
-    openclaw-edge failover off`
+Requires the operator token.`
+}
+
+func (*failoverCmd) Examples() string {
+	return `openclaw-edge failover on
+openclaw-edge failover off`
 }
 
 func (c *failoverCmd) Run(s *session) error {
@@ -54,7 +61,7 @@ func (c *failoverCmd) Run(s *session) error {
 		return err
 	}
 	if body.On {
-		s.say("on: backup buckets serve for an hour, or until \"openclaw-edge failover off\"")
+		s.say("on: backup buckets are active for one hour, or until you run \"openclaw-edge failover off\"")
 	} else {
 		s.say("off")
 	}
@@ -64,7 +71,13 @@ func (c *failoverCmd) Run(s *session) error {
 type snapshotCmd struct{}
 
 func (*snapshotCmd) Help() string {
-	return `Returns when everything up to now is stored: before a risky change, or to see that the stores work.`
+	return `The command returns once all earlier changes are stored. Use it before a risky change, or to verify that storage works.
+
+Requires the operator token.`
+}
+
+func (*snapshotCmd) Examples() string {
+	return `openclaw-edge snapshot`
 }
 
 func (*snapshotCmd) Run(s *session) error {
@@ -79,13 +92,20 @@ func (*snapshotCmd) Run(s *session) error {
 }
 
 type reloadCmd struct {
-	Force bool `help:"Also if the cluster obeys a higher version: the way back from a wrong one."`
+	Force bool `help:"Apply the file even if the cluster has a higher version. Use this to roll back a bad change."`
 }
 
 func (*reloadCmd) Help() string {
-	return `Reads the limits of the node's config file again. A file with a mistake changes nothing, and the error
-names line and column. A set of a higher version than the cluster's comes into force everywhere.
-A change that resets or orphans customer data prints a warning; check NEW --against OLD shows it beforehand.`
+	return `If the limits in the file have a higher version than the cluster's, they become active on all nodes. If the file is invalid, nothing
+changes, and the error gives the line and column.
+
+A change that resets or orphans customer data prints a warning. To see these warnings beforehand, run "openclaw-edge check NEW --against OLD".
+
+Requires the operator token.`
+}
+
+func (*reloadCmd) Examples() string {
+	return `openclaw-edge reload`
 }
 
 func (c *reloadCmd) Run(s *session) error {
@@ -93,26 +113,30 @@ func (c *reloadCmd) Run(s *session) error {
 	if _, err := s.ask("POST", fmt.Sprintf("/-/reload?force=%v", c.Force), &body); err != nil {
 		return err
 	}
-	s.say("reloaded: the file's limits have version %d", body.Version)
+	s.say("reloaded: the limits in the file have version %d", body.Version)
 	for _, warning := range body.Warnings.List() {
 		s.say("warning: %s", warning)
 	}
 	if body.Restart {
-		s.say("something other than limits, gossip keys and Envoy's rules has changed: restart the node to apply it")
+		s.say("some changes need a restart: only limits, gossip keys and Envoy rules are reloaded")
 	}
 	return nil
 }
 
 type forgetCmd struct {
-	Nodes []string `arg:"" name:"node" complete:"members" help:"Name of the member, or several; \"openclaw-edge members\" lists them."`
-	Force bool     `help:"Also where no majority of the members is reachable: only if the others are gone for good."`
+	Nodes []string `arg:"" name:"node" complete:"members" help:"Names of the nodes to remove, as listed by \"openclaw-edge members\"."`
+	Force bool     `help:"Remove the nodes even if no majority is reachable. Use only if the unreachable nodes will never return."`
 }
 
 func (*forgetCmd) Help() string {
-	return `For a node that will not come back: until it is forgotten it counts as a member, and its part of the
-refill may be missing. If a forgotten node does come back, it joins as a new one, without its old state.
+	return `A lost node counts as a member until it is removed, which can reduce the refill rate. If a removed node returns, it joins as a new member
+without its old state.
 
-    openclaw-edge forget edge-3`
+Requires the operator token.`
+}
+
+func (*forgetCmd) Examples() string {
+	return `openclaw-edge forget edge-3`
 }
 
 func (c *forgetCmd) Run(s *session) error {
@@ -123,7 +147,7 @@ func (c *forgetCmd) Run(s *session) error {
 		if _, err := s.ask("POST", fmt.Sprintf("/-/forget/%s?force=%v", url.PathEscape(node), c.Force), &body); err != nil {
 			return s.meant(err, node, s.memberNames)
 		}
-		s.say("forgotten: %s", name(body.Forgotten))
+		s.say("removed from the cluster: %s", name(body.Forgotten))
 	}
 	return nil
 }

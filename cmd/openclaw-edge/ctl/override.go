@@ -17,12 +17,14 @@ type planOverrideCmd struct {
 }
 
 func (*planOverrideCmd) Help() string {
-	return `Gives one customer numbers of their own, which take precedence over the plan's. An override replaces the earlier one of
-that limit, so give a capacity and a rate in one command. Other limits keep theirs.
+	return `An override takes precedence over the customer's plan. It replaces any earlier override of the same limit, so set the capacity and the rate
+in one command. Overrides of other limits are kept.`
+}
 
-    openclaw-edge plan override org=acme daily=250000
-    openclaw-edge plan override org=acme burst=200 burst.refill_rate=100/s
-    openclaw-edge plan override org=acme daily=none`
+func (*planOverrideCmd) Examples() string {
+	return `openclaw-edge plan override org=acme daily=250000
+openclaw-edge plan override org=acme burst=200 burst.refill_rate=100/s
+openclaw-edge plan override org=acme daily=none`
 }
 
 func (c *planOverrideCmd) Run(s *session) error {
@@ -52,7 +54,7 @@ func parseOverrides(words []string) (map[string]map[string]any, error) {
 		fields, named := all[limit]
 		switch {
 		case limit == "" || text == "" || !isRate && !remove && err != nil:
-			return nil, fmt.Errorf("%q: write daily=250000, burst.refill_rate=100/s, or daily=none to remove an override", word)
+			return nil, fmt.Errorf("invalid override %q: expected LIMIT=CAPACITY, LIMIT.refill_rate=RATE, or LIMIT=none to remove an override", word)
 		case named && (remove || fields == nil || fields[field] != nil):
 			return nil, fmt.Errorf("%s is given twice", name(limit))
 		case remove:

@@ -14,28 +14,30 @@ import (
 )
 
 type planCmd struct {
-	Set      planSetCmd      `cmd:"" help:"Give a customer a plan."`
-	Remove   planRemoveCmd   `cmd:"" help:"Take the plan away: the numbers under limits hold."`
-	Block    planBlockCmd    `cmd:"" help:"Refuse everything to a customer."`
-	Unblock  planUnblockCmd  `cmd:"" help:"Lift a block."`
-	Override planOverrideCmd `cmd:"" help:"Give a customer a capacity or rate of their own."`
+	Set      planSetCmd      `cmd:"" help:"Assign a plan to a customer."`
+	Remove   planRemoveCmd   `cmd:"" help:"Remove a customer's plan, so that the default limits apply."`
+	Block    planBlockCmd    `cmd:"" help:"Deny all requests from a customer."`
+	Unblock  planUnblockCmd  `cmd:"" help:"Unblock a customer."`
+	Override planOverrideCmd `cmd:"" help:"Override a capacity or refill rate for one customer."`
 	Clear    planClearCmd    `cmd:"" help:"Remove a customer's plan, block and overrides."`
-	Import   planImportCmd   `cmd:"" help:"Set many plans, blocks and overrides from a CSV file."`
-	Show     planShowCmd     `cmd:"" help:"What a customer has."`
-	List     planListCmd     `cmd:"" help:"All who have a plan, a block or an override."`
+	Import   planImportCmd   `cmd:"" help:"Import plans, blocks and overrides from a CSV file."`
+	Show     planShowCmd     `cmd:"" help:"Show a customer's plan, block and overrides."`
+	List     planListCmd     `cmd:"" help:"List customers that have a plan, block or override."`
 }
 
 func (*planCmd) Help() string {
-	return `Who has which plan, and who is blocked. A change holds on all nodes at once, and what was used stays used.
+	return `Changes apply to all nodes and do not reset usage. All plan commands require the operator token.`
+}
 
-    openclaw-edge plan set org=acme scale
-    openclaw-edge plan block org=acme "card declined"
-    openclaw-edge plan override org=acme daily=250000`
+func (*planCmd) Examples() string {
+	return `openclaw-edge plan set org=acme pro
+openclaw-edge plan block org=acme "card declined"
+openclaw-edge plan override org=acme daily=250000`
 }
 
 // customerArg is who a plan is for.
 type customerArg struct {
-	Customer string `arg:"" help:"A key and its value, as in org=acme."`
+	Customer string `arg:"" help:"Customer as KEY=VALUE, such as org=acme."`
 }
 
 func (c *customerArg) path() string { return "/-/plans/" + url.PathEscape(c.Customer) }
@@ -60,7 +62,7 @@ func (c *customerArg) send(s *session, r request) error {
 		what = "has the plan " + name(got.Plan)
 	}
 	if got.Missing {
-		what += ", which the config does not have any more"
+		what += ", which is no longer in the config"
 	}
 	if got.Blocked != "" {
 		what += ", and is blocked: " + name(got.Blocked)
@@ -71,7 +73,7 @@ func (c *customerArg) send(s *session, r request) error {
 	}
 	s.sayNodes(got.Nodes)
 	if len(got.IgnoredBy) > 0 {
-		s.say("not on %s: upgrade these nodes", strings.Join(got.IgnoredBy, " "))
+		s.say("not applied on %s: upgrade these nodes", strings.Join(got.IgnoredBy, " "))
 	}
 	return nil
 }
@@ -81,50 +83,79 @@ type planSetCmd struct {
 	Plan string `arg:"" complete:"plans" help:"Name of a plan in the config."`
 }
 
+func (*planSetCmd) Examples() string {
+	return `openclaw-edge plan set org=acme pro`
+}
+
 func (c *planSetCmd) Run(s *session) error {
 	if strings.TrimSpace(c.Plan) == "" {
-		return usageError{errors.New("the plan is empty; to take a plan away: openclaw-edge plan remove CUSTOMER")}
+		return usageError{errors.New("the plan name is empty; to remove a plan, run: openclaw-edge plan remove CUSTOMER")}
 	}
 	return c.put(s, "PUT", url.Values{"plan": {c.Plan}})
 }
 
 type planRemoveCmd struct{ customerArg }
 
+func (*planRemoveCmd) Examples() string {
+	return `openclaw-edge plan remove org=acme`
+}
+
 func (c *planRemoveCmd) Run(s *session) error { return c.put(s, "PUT", url.Values{"plan": {""}}) }
 
 type planBlockCmd struct {
 	customerArg
-	Reason []string `arg:"" help:"Why: the customer reads it with each refusal."`
+	Reason []string `arg:"" help:"Reason for the block. The customer sees it in every denied response."`
+}
+
+func (*planBlockCmd) Examples() string {
+	return `openclaw-edge plan block org=acme "card declined"`
 }
 
 func (c *planBlockCmd) Run(s *session) error {
 	reason := strings.TrimSpace(strings.Join(c.Reason, " "))
 	if reason == "" {
-		return usageError{errors.New("a block needs a reason; to lift one: openclaw-edge plan unblock CUSTOMER")}
+		return usageError{errors.New("a block needs a reason; to remove a block, run: openclaw-edge plan unblock CUSTOMER")}
 	}
 	return c.put(s, "PUT", url.Values{"blocked": {reason}})
 }
 
 type planUnblockCmd struct{ customerArg }
 
+func (*planUnblockCmd) Examples() string {
+	return `openclaw-edge plan unblock org=acme`
+}
+
 func (c *planUnblockCmd) Run(s *session) error { return c.put(s, "PUT", url.Values{"blocked": {""}}) }
 
 type planClearCmd struct{ customerArg }
+
+func (*planClearCmd) Examples() string {
+	return `openclaw-edge plan clear org=acme`
+}
 
 func (c *planClearCmd) Run(s *session) error { return c.put(s, "DELETE", nil) }
 
 type planShowCmd struct{ customerArg }
 
+func (*planShowCmd) Examples() string {
+	return `openclaw-edge plan show org=acme`
+}
+
 func (c *planShowCmd) Run(s *session) error { return c.put(s, "GET", nil) }
 
 type planListCmd struct {
-	Orphaned bool `help:"Only entries that name a key, plan or limit that the config no longer has. \"plan clear\" removes one."`
+	Orphaned bool `help:"List only entries whose key, plan or limit is no longer in the config. Remove them with \"openclaw-edge plan clear\"."`
+}
+
+func (*planListCmd) Examples() string {
+	return `openclaw-edge plan list
+openclaw-edge plan list --orphaned`
 }
 
 func (c *planListCmd) Run(s *session) error {
-	filter, nobody := "", "nobody has a plan"
+	filter, nobody := "", "no customer has a plan, block or override"
 	if c.Orphaned {
-		filter, nobody = "&orphaned=true", "no entry is orphaned"
+		filter, nobody = "&orphaned=true", "no orphaned entries"
 	}
 	var all []api.Customer
 	for from, more := uint32(0), true; more; more = from > 0 {
@@ -158,7 +189,7 @@ func customerTable(w io.Writer, all []api.Customer) {
 			changed = c.Changed.Format(time.RFC3339)
 		}
 		if c.Missing {
-			changed += " (the config has no such plan)"
+			changed += " (plan is not in the config)"
 		}
 		rows[i] = []string{name(c.Customer), orDash(c.Plan), orDash(changed), orDash(c.Blocked)}
 		if withOverrides {

@@ -10,18 +10,20 @@ import (
 )
 
 type ratingsCmd struct {
-	Subject string `arg:"" optional:"" help:"What was rated."`
-	Top     int    `placeholder:"N" help:"The best N, by the lower bound of the Wilson interval."`
-	Prefix  string `placeholder:"TEXT" help:"With --top or --remove: only subjects that begin so."`
-	Remove  bool   `help:"For operators: remove the subject for good, or all that begin with --prefix. They take no more votes."`
+	Subject string `arg:"" optional:"" help:"Subject to show or remove."`
+	Top     int    `placeholder:"N" help:"List the N highest-ranked subjects."`
+	Prefix  string `placeholder:"TEXT" help:"With --top or --remove, select only subjects that start with this prefix."`
+	Remove  bool   `help:"Permanently remove the subject, or all subjects that match --prefix. Removed subjects accept no more votes. Requires the operator token."`
 }
 
 func (*ratingsCmd) Help() string {
-	return `One subject's votes, score and lower Wilson bound, or a ranking by that bound.
+	return `Shows the votes, score and Wilson lower bound of one subject. With --top, ranks subjects by that bound.`
+}
 
-    openclaw-edge ratings product-17
-    openclaw-edge ratings --top 10 --prefix product-
-    openclaw-edge ratings --remove --prefix spam-`
+func (*ratingsCmd) Examples() string {
+	return `openclaw-edge ratings product-17
+openclaw-edge ratings --top 10 --prefix product-
+openclaw-edge ratings --remove --prefix spam-`
 }
 
 func (c *ratingsCmd) Run(s *session) error {
@@ -30,9 +32,11 @@ func (c *ratingsCmd) Run(s *session) error {
 	case c.Remove:
 		return c.remove(s)
 	case (c.Subject == "") == (c.Top == 0):
-		return usageError{errors.New("name a subject or write --top N, as in: openclaw-edge ratings --top 10")}
-	case c.Top < 0 || c.Prefix != "" && c.Top == 0:
-		return usageError{errors.New("--prefix goes with --top N, and N is positive")}
+		return usageError{errors.New("specify either a subject or --top N, for example: openclaw-edge ratings --top 10")}
+	case c.Top < 0:
+		return usageError{errors.New("--top must be positive")}
+	case c.Prefix != "" && c.Top == 0:
+		return usageError{errors.New("--prefix requires --top N or --remove")}
 	case c.Top > 0:
 		path = fmt.Sprintf("/v1/ratings?top=%d&prefix=%s", c.Top, url.QueryEscape(c.Prefix))
 	}
@@ -64,7 +68,7 @@ func (c *ratingsCmd) remove(s *session) error {
 	path := "/v1/ratings/" + url.PathEscape(c.Subject)
 	switch {
 	case (c.Subject == "") == (c.Prefix == "") || c.Top != 0:
-		return usageError{errors.New("--remove takes a subject, or --prefix TEXT")}
+		return usageError{errors.New("--remove requires either a subject or --prefix, and cannot be combined with --top")}
 	case c.Prefix != "":
 		path = "/v1/ratings?prefix=" + url.QueryEscape(c.Prefix)
 	}
@@ -74,7 +78,7 @@ func (c *ratingsCmd) remove(s *session) error {
 	if _, err := s.ask("DELETE", path, &body); err != nil || s.json {
 		return err
 	}
-	s.say("removed: %d subjects", body.Removed)
+	s.say("removed: %s", Plural(body.Removed, "subject"))
 	return nil
 }
 
@@ -82,7 +86,7 @@ func (c *ratingsCmd) remove(s *session) error {
 // subject than this program knows of.
 func rankingTable(s *session, ratings []json.RawMessage) error {
 	if len(ratings) == 0 {
-		s.say("nothing is rated yet")
+		s.say("no ratings found")
 		return nil
 	}
 	var header []string
@@ -108,7 +112,7 @@ func rankingTable(s *session, ratings []json.RawMessage) error {
 func ordered(object []byte) (fields, values []string, err error) {
 	d := json.NewDecoder(bytes.NewReader(object))
 	if t, err := d.Token(); err != nil || t != json.Delim('{') {
-		return nil, nil, errors.New("the node's answer is no JSON object; -o json shows it as it is")
+		return nil, nil, errors.New("the response is not a JSON object; use -o json to see it")
 	}
 	for d.More() {
 		field, err := d.Token()

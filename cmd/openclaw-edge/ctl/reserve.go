@@ -11,16 +11,18 @@ import (
 
 type reserveCmd struct {
 	bucketArgs
-	Cost int64         `default:"1" placeholder:"N" help:"Tokens that it may take (default ${default})."`
-	TTL  time.Duration `default:"1m" placeholder:"1m" help:"Given back after so long, if nobody settles (default ${default})."`
+	Cost int64         `default:"1" placeholder:"N" help:"Estimated number of tokens (default ${default})."`
+	TTL  time.Duration `default:"1m" placeholder:"1m" help:"Refund the reservation if it is not settled within this time (default ${default})."`
 }
 
 func (*reserveCmd) Help() string {
-	return `Takes an estimate, say of an LLM's tokens before a call, and shows the id to settle it with, on any node;
-exit status 3 if the bucket has too few. Unless it is settled, the estimate is given back after --ttl.
+	return `Reserve before a request whose cost is not yet known, such as an LLM call. The command prints a reservation ID, which you can settle on
+any node. A reservation that is not settled within --ttl is refunded. If the bucket has too few tokens, the exit code is 3.`
+}
 
-    openclaw-edge reserve per-api-key 3f2a… --cost 4000 --ttl 2m
-    openclaw-edge settle gfjR…tQ --used 812`
+func (*reserveCmd) Examples() string {
+	return `openclaw-edge reserve llm alice --cost 4000 --ttl 2m
+openclaw-edge reserve chat org=acme user=ann tokens=4000`
 }
 
 func (c *reserveCmd) Run(s *session) error {
@@ -40,8 +42,8 @@ func (c *reserveCmd) Run(s *session) error {
 
 // usedArgs say what a call has used: a number, or the amounts of a group.
 type usedArgs struct {
-	ID   string `arg:"" help:"What \"openclaw-edge reserve\" showed."`
-	Used string `required:"" placeholder:"N" help:"Tokens that it really took; 0: none. Of several limits: tokens=1152,usd_micros=1730."`
+	ID   string `arg:"" help:"Reservation ID, as printed by reserve or renew."`
+	Used string `required:"" placeholder:"N" help:"Number of tokens actually used, which may be 0. For a group, list each unit: tokens=1152,usd_micros=1730."`
 }
 
 func (u *usedArgs) path(call string, more url.Values) string {
@@ -59,11 +61,12 @@ func (u *usedArgs) path(call string, more url.Values) string {
 type settleCmd struct{ usedArgs }
 
 func (*settleCmd) Help() string {
-	return `Replaces a reservation's estimate by what was used: the rest is given back, or taken. Any node will do, and
-sending it again changes nothing.
+	return `The difference between the estimate and the actual usage is refunded or charged. Any node can settle a reservation, and it is safe to retry.`
+}
 
-    openclaw-edge settle gfjR…tQ --used 812
-    openclaw-edge settle gfjR…tQ.chat --used tokens=1152,usd_micros=1730`
+func (*settleCmd) Examples() string {
+	return `openclaw-edge settle "$id" --used 812
+openclaw-edge settle "$id" --used tokens=1152,usd_micros=1730`
 }
 
 func (c *settleCmd) Run(s *session) error {
@@ -76,15 +79,15 @@ func (c *settleCmd) Run(s *session) error {
 		return err
 	}
 	if status == 202 {
-		s.say("noted: this node has not heard of the reservation yet; the settlement waits for it")
+		s.say("accepted: the settlement will be applied when the reservation reaches this node")
 		return nil
 	}
 	note := ""
 	if !t.Applied {
-		note += "; on its way to the node that reserved it"
+		note += "; forwarding to the node that made the reservation"
 	}
 	if t.Again {
-		note += "; it was settled before"
+		note += "; already settled"
 	}
 	if t.Limits == nil {
 		t.Limits = []api.SettledPart{{Limit: t.Limit, Key: t.Key, Reserved: t.Reserved, Used: t.Settled.Used}}
@@ -97,14 +100,15 @@ func (c *settleCmd) Run(s *session) error {
 
 type renewCmd struct {
 	usedArgs
-	TTL time.Duration `default:"1m" placeholder:"1m" help:"The rest of the estimate is given back after so long, if nobody renews or settles (default ${default})."`
+	TTL time.Duration `default:"1m" placeholder:"1m" help:"Refund the rest of the estimate if it is not renewed or settled within this time (default ${default})."`
 }
 
 func (*renewCmd) Help() string {
-	return `Keeps the reservation of a long call alive: counts what it has used so far, and shows a new id for the rest. If no answer
-comes, send the same again.
+	return `Records the usage so far, and prints a new reservation ID for the rest of the estimate. If you get no response, retry with the same arguments.`
+}
 
-    openclaw-edge renew gfjR…tQ.chat --used tokens=230,usd_micros=345 --ttl 60s`
+func (*renewCmd) Examples() string {
+	return `openclaw-edge renew "$id" --used tokens=230,usd_micros=345 --ttl 60s`
 }
 
 func (c *renewCmd) Run(s *session) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/cmd/cli"
 )
 
-// Exit codes, as the description has them.
+// Exit codes, as Program documents them.
 const (
 	exitFailed = 1 + iota
 	exitUsage
@@ -31,18 +31,18 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 		Complete(ctx, out, program, args[1:])
 		return 0
 	}
-	command, err := program.Parse(args)
+	command, err := program.Parse(cli.Typed(args))
 	switch {
 	case errors.Is(err, cli.ErrHelp):
 		command.PrintHelp(out)
 		return 0
 	case err != nil:
-		fmt.Fprintf(errs, "openclaw-edge: %v\nHelp: %s --help\n", err, command.Path())
+		fmt.Fprintf(errs, "openclaw-edge: %v\nRun \"%s --help\" for usage.\n", err, command.Path())
 		return exitUsage
 	}
 	s, err := newSession(ctx, program.Struct.(*flags), out, errs)
 	if usage, _ := command.Struct.(*usageCmd); err == nil && s.csv && (usage == nil || !usage.All) {
-		err = usageError{errors.New("-o csv is only for \"usage --all\"; write table or json")}
+		err = usageError{errors.New("-o csv is only supported by \"usage --all\"; use table or json")}
 	}
 	if err == nil {
 		err = command.Struct.(interface{ Run(*session) error }).Run(s)

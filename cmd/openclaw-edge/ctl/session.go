@@ -86,7 +86,7 @@ func baseURL(addr, scheme string) (string, error) {
 	if !strings.Contains(addr, "://") {
 		host, port, err := net.SplitHostPort(addr)
 		if err != nil {
-			return "", usageError{fmt.Errorf("--addr %q: write HOST:PORT or a URL, as in 127.0.0.1:8080 or https://edge-1.example", addr)}
+			return "", usageError{fmt.Errorf("--addr %q: expected HOST:PORT or a URL, such as 127.0.0.1:8080 or https://edge-1.example", addr)}
 		}
 		if host == "" {
 			host = "127.0.0.1"
@@ -95,7 +95,7 @@ func baseURL(addr, scheme string) (string, error) {
 	}
 	u, err := url.Parse(full)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" {
-		return "", usageError{fmt.Errorf("--addr %q: write HOST:PORT or a URL, as in 127.0.0.1:8080 or https://edge-1.example", addr)}
+		return "", usageError{fmt.Errorf("--addr %q: expected HOST:PORT or a URL, such as 127.0.0.1:8080 or https://edge-1.example", addr)}
 	}
 	return strings.TrimSuffix(u.String(), "/"), nil
 }
@@ -166,10 +166,10 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 	// An answer means that the server has accepted who we are.
 	s.who.asked.Store(false)
 	if strings.HasPrefix(string(body), "Client sent an HTTP request to an HTTPS server") { // net/http's own words
-		return 0, nil, fmt.Errorf("%s speaks TLS\nWrite --addr https://…", s.base)
+		return 0, nil, fmt.Errorf("%s requires TLS\nUse --addr %s", s.base, strings.Replace(s.base, "http://", "https://", 1))
 	}
 	if !json.Valid(body) {
-		return 0, nil, fmt.Errorf("%s answered %s, and that is no JSON: is this the address of a node's API?", s.base, resp.Status)
+		return 0, nil, fmt.Errorf("%s returned %s with a body that is not JSON; check that --addr is a node's HTTP API", s.base, resp.Status)
 	}
 	kind := resp.Header.Get("Content-Type")
 	if resp.StatusCode < 300 || resp.StatusCode == http.StatusTooManyRequests && !strings.HasPrefix(kind, "application/problem+json") {
@@ -177,7 +177,7 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 	}
 	var said struct{ Detail string }
 	if err := json.Unmarshal(body, &said); err != nil || said.Detail == "" {
-		return 0, nil, fmt.Errorf("%s answered %s without a detail: is this the address of a node's API?", s.base, resp.Status)
+		return 0, nil, fmt.Errorf("%s returned %s without an error message; check that --addr is a node's HTTP API", s.base, resp.Status)
 	}
 	return 0, nil, &problem{resp.StatusCode, body, said.Detail, s.advice(resp.StatusCode, said.Detail, r.method, r.path)}
 }

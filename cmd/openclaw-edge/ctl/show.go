@@ -40,7 +40,7 @@ func (s *session) decode(status int, body []byte, err error, v any) (int, error)
 
 func (s *session) unmarshal(body []byte, v any) error {
 	if err := json.Unmarshal(body, v); err != nil {
-		return fmt.Errorf("%s answered what this program cannot read (%w); -o json shows it as it is", s.base, err)
+		return fmt.Errorf("cannot parse the response from %s: %w; use -o json to see it", s.base, err)
 	}
 	return nil
 }

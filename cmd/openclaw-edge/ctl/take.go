@@ -13,15 +13,15 @@ import (
 )
 
 type bucketArgs struct {
-	Limit string   `arg:"" complete:"limits" help:"Name of a limit or group; \"openclaw-edge limits\" lists them."`
-	Key   []string `arg:"" help:"Who is limited: a user, an address, an API key. Or several, by name: org=acme user=ann."`
+	Limit string   `arg:"" complete:"limits" help:"Name of a limit or group, as listed by \"openclaw-edge limits\"."`
+	Key   []string `arg:"" help:"Bucket key, such as a user ID or an IP address. Give multiple keys as NAME=VALUE: org=acme user=ann."`
 }
 
 // check looks for names. One word is a key, whatever it has in it.
 func (b *bucketArgs) check() error {
 	for _, word := range b.Key {
 		if name, value, _ := strings.Cut(word, "="); len(b.Key) > 1 && (name == "" || value == "") {
-			return usageError{fmt.Errorf("several keys have names: write NAME=VALUE, as in org=acme user=ann, not %q", word)}
+			return usageError{fmt.Errorf("invalid key %q: multiple keys must each be NAME=VALUE, such as org=acme user=ann", word)}
 		}
 	}
 	return nil
@@ -65,19 +65,24 @@ func (b *bucketArgs) path(call string, byName bool, params []string) string {
 
 type takeCmd struct {
 	bucketArgs
-	Cost  int64         `default:"1" placeholder:"N" help:"Tokens to take (default ${default})."`
-	Watch bool          `help:"Take again and again until Ctrl-C, or --count times; exit 0 also if refused."`
-	Every time.Duration `default:"1s" placeholder:"1s" help:"With --watch: time between takes (default ${default})."`
-	Count int           `placeholder:"N" help:"With --watch: stop after so many."`
+	Cost  int64         `default:"1" placeholder:"N" help:"Number of tokens to take (default ${default})."`
+	Watch bool          `help:"Repeat the take until Ctrl-C or --count is reached. The exit code is 0 even if takes are denied."`
+	Every time.Duration `default:"1s" placeholder:"1s" help:"With --watch, the interval between takes (default ${default})."`
+	Count int           `placeholder:"N" help:"With --watch, stop after this many takes."`
 }
 
 func (*takeCmd) Help() string {
-	return `Spends tokens, as a request of the key's would; exit status 3 if the bucket has too few.
+	return `Consumes tokens exactly as an API request does. If the bucket has too few tokens, the take is denied and the exit code is 3.`
+}
 
-    openclaw-edge take per-user alice --cost 5
-    openclaw-edge take per-user alice --watch
-    openclaw-edge take chat org=acme user=ann
-    openclaw-edge take per-user alice > /dev/null || echo "come back later"`
+func (*takeCmd) Examples() string {
+	return `openclaw-edge take per-user alice --cost 5
+
+# Take from every limit in a group.
+openclaw-edge take chat org=acme user=ann
+
+# Take one token every second until Ctrl-C.
+openclaw-edge take per-user alice --watch`
 }
 
 // taken says what came of a take.
@@ -85,14 +90,14 @@ func taken(t *api.Take) string {
 	word, end := "allowed", ""
 	switch {
 	case !t.Allowed && t.RetryAfterMS == math.MaxInt32: // or more, or never
-		word = "refused"
+		word = "denied"
 	case !t.Allowed:
-		word, end = "refused", "; try again in "+span(float64(t.RetryAfterMS))
+		word, end = "denied", "; retry in "+span(float64(t.RetryAfterMS))
 	case t.Backup:
-		end = "; from the backup bucket, as refill has stopped here or failover is on"
+		end = "; served from the backup bucket because refill has stopped on this node or failover is on"
 	}
 	for i, limit := range t.Warning {
-		end += [...]string{"; much is used of ", ", "}[min(i, 1)] + limit
+		end += [...]string{"; warning threshold reached for ", ", "}[min(i, 1)] + limit
 		if share := t.WarnedAt[limit]; share > 0 { // an older node does not say
 			end += fmt.Sprintf(" (over %.0f%%)", 100*share)
 		}
@@ -125,7 +130,7 @@ func (c *takeCmd) once(s *session) (t *api.Take, refused bool, err error) {
 // a while is waited for: that is what one watches for.
 func (c *takeCmd) watch(s *session) error {
 	if c.Every <= 0 {
-		return usageError{errors.New("--every must be more than 0, as in 500ms")}
+		return usageError{errors.New("--every must be a positive duration, such as 500ms")}
 	}
 	tick := time.NewTicker(c.Every)
 	defer tick.Stop()
@@ -161,7 +166,7 @@ func (c *takeCmd) watch(s *session) error {
 	if s.live {
 		s.say("")
 	}
-	s.say("%s: %d allowed, %d refused, %d failed", Plural(int(takes), "take"), takes-refusals-failures, refusals, failures)
+	s.say("%s: %d allowed, %d denied, %d failed", Plural(int(takes), "take"), takes-refusals-failures, refusals, failures)
 	return nil
 }
 
@@ -178,10 +183,12 @@ func (c *takeCmd) line(s *session, text string) {
 type bucketCmd struct{ bucketArgs }
 
 func (*bucketCmd) Help() string {
-	return `Shows what is left, and which node took and credited how much, without taking anything.
-A writer is one run of a node; a bucket's debt is what several nodes admitted at once beyond the limit.
+	return `Shows the remaining tokens, and how many each node has taken and credited. WRITER identifies one run of a node, from start to stop. Debt is
+usage beyond the limit, from a charge or from requests that several nodes admitted at the same time.`
+}
 
-    openclaw-edge bucket per-user alice`
+func (*bucketCmd) Examples() string {
+	return `openclaw-edge bucket per-user alice`
 }
 
 func (c *bucketCmd) Run(s *session) error {

@@ -30,7 +30,7 @@ func (f *flags) tls() (*tls.Config, *identity, error) {
 		}
 	}
 	if (f.TLSCert == "") != (f.TLSKey == "") {
-		return nil, nil, usageError{errors.New("--tls-cert and --tls-key belong together: give both")}
+		return nil, nil, usageError{errors.New("--tls-cert and --tls-key must be used together")}
 	}
 	if f.TLSCert != "" {
 		files := config.TLS{Cert: f.TLSCert, Key: f.TLSKey}
@@ -62,9 +62,9 @@ func (who *identity) show(*tls.CertificateRequestInfo) (*tls.Certificate, error)
 // may be lost on the way: then all there is is a reset.
 func (who *identity) refused(base string, err error) error {
 	if who.pair == nil {
-		return fmt.Errorf("%s asks for a client's certificate: %w\nGive one with --tls-cert and --tls-key, or OPENCLAW_TLS_CERT and OPENCLAW_TLS_KEY", base, err)
+		return fmt.Errorf("%s requires a client certificate: %w\nSet --tls-cert and --tls-key, or OPENCLAW_TLS_CERT and OPENCLAW_TLS_KEY", base, err)
 	}
-	return fmt.Errorf("%s does not accept this client certificate: %w\nIs it signed by an authority in the node's tls.client_ca, made for clients, and not expired?", base, err)
+	return fmt.Errorf("%s rejected the client certificate: %w\nCheck that it is signed by a CA in the node's tls.client_ca, allows client authentication, and has not expired", base, err)
 }
 
 // distrusted explains a node whose certificate we do not take; nil: that was not it.
@@ -73,9 +73,9 @@ func distrusted(base string, err error) error {
 	var invalid *tls.CertificateVerificationError
 	switch {
 	case errors.As(err, &name):
-		return fmt.Errorf("%s: %w\nWrite --addr with a name that its certificate is for", base, err)
+		return fmt.Errorf("%s: %w\nSet --addr to a host name that the node's certificate is valid for", base, err)
 	case errors.As(err, &invalid):
-		return fmt.Errorf("%s: %w\n--tls-ca names the certificates to trust, as does OPENCLAW_TLS_CA", base, err)
+		return fmt.Errorf("%s: %w\nSet --tls-ca or OPENCLAW_TLS_CA to the certificate of the CA that signed the node's certificate", base, err)
 	}
 	return nil
 }

@@ -91,13 +91,13 @@ func (t *tokens) of(method, path string) token {
 func (t *tokens) advice(method, path string) string {
 	switch shown := t.of(method, path); {
 	case shown.text != "" && strings.HasSuffix(shown.from, "operator.token"):
-		return "The token in " + shown.from + " is not that node's: --data-dir names its data directory"
+		return "The node rejected the token in " + shown.from + ". Set --data-dir to this node's data directory"
 	case shown.text != "":
-		return "The token in " + shown.from + " is not that node's; without that variable, --data-dir counts"
+		return "The node rejected the token in " + shown.from + ". Correct it, or unset it to use the operator token from --data-dir"
 	case strings.HasSuffix(shown.from, "operator.token"):
-		return "You may not read " + shown.from + ": run this as the node's user, or as root"
+		return "Permission to read " + shown.from + " was denied. Run this command as the node's user or as root"
 	case operators(method, path):
-		return "Put that token into the environment variable " + adminEnv + ", or name the node's data directory with --data-dir"
+		return "Set " + adminEnv + " to the operator token, or set --data-dir to the node's data directory"
 	}
-	return "Put that token into the environment variable " + apiEnv
+	return "Set " + apiEnv + " to the API token"
 }

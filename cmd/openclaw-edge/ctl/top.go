@@ -11,19 +11,26 @@ import (
 )
 
 type topCmd struct {
-	N    int  `short:"n" default:"20" placeholder:"N" help:"Keys in each list, 1 to 100 (default ${default})."`
-	Once bool `help:"Show it once, and end."`
+	N    int  `short:"n" default:"20" placeholder:"N" help:"Number of buckets in each list, from 1 to 100 (default ${default})."`
+	Once bool `help:"Print the lists once and exit."`
 }
 
 func (*topCmd) Help() string {
-	return `Three lists, counted anew each second until Ctrl-C:
+	return `Shows three lists, updated every second until Ctrl-C:
 
-    HOT    what was taken most in the last second, by the whole cluster
-    EMPTY  buckets without a whole token; those still asked for come first
-    DEBT   what several nodes admitted at once beyond the limit; refill pays it first
+    HOT    most tokens taken in the last second, across the cluster
+    EMPTY  less than one token left; buckets still in use come first
+    DEBT   usage beyond the limit, which refill repays first
 
-Refused takes are not counted: a key that keeps asking an empty bucket shows under EMPTY, with the
-takes that refill allows. Keys are shown as the node keeps them: a hashed API key as its hash.`
+Denied takes are not counted, so a client that keeps retrying an empty bucket appears under EMPTY with the rate that refill allows.
+Hashed keys, such as API keys, are shown as their hash.
+
+Requires the operator token.`
+}
+
+func (*topCmd) Examples() string {
+	return `openclaw-edge top
+openclaw-edge top --once -n 5 -o json`
 }
 
 // Run shows the lists. The node answers when it has counted for a second; the ticker paces what

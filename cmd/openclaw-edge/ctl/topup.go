@@ -10,14 +10,16 @@ import (
 
 type topupCmd struct {
 	bucketArgs
-	Tokens int64  `required:"" placeholder:"N" help:"Tokens that were bought."`
-	ID     string `name:"id" placeholder:"ID" help:"Names the top-up, for example after its invoice. Sent again, it counts once."`
+	Tokens int64  `required:"" placeholder:"N" help:"Number of tokens to add."`
+	ID     string `name:"id" placeholder:"ID" help:"Idempotency key, such as an invoice number. Top-ups with the same ID are applied once."`
 }
 
 func (*topupCmd) Help() string {
-	return `Lets a key use so much more of a quota, until its window ends. With --id it is safe to retry. Without, each call counts.
+	return `With --id, the command is safe to retry. Without it, every call adds tokens.`
+}
 
-    openclaw-edge topup tokens org=acme --tokens 50000 --id invoice-1042`
+func (*topupCmd) Examples() string {
+	return `openclaw-edge topup monthly org=acme --tokens 50000 --id invoice-1042`
 }
 
 func (c *topupCmd) Run(s *session) error {
@@ -31,34 +33,38 @@ func (c *topupCmd) Run(s *session) error {
 	what := "topped up by "
 	switch {
 	case t.Revoked:
-		what = "not topped up, as that id was revoked; it was for "
+		what = "not topped up: this ID belongs to a revoked top-up of "
 	case t.Again:
 		what = "already topped up by "
 	}
 	s.say("%s%d: %s", what, t.Tokens, leftAfter(&t))
 	s.sayNodes(t.Nodes)
 	if c.ID == "" && t.ID != "" {
-		s.note("its id is %s", name(t.ID))
+		s.note("top-up ID: %s", name(t.ID))
 	}
 	switch {
 	case t.Idempotent:
 	case c.ID != "":
-		s.warn("a retry would count again: --id has no effect until all nodes are upgraded")
+		s.warn("a retry would add the tokens again: --id has no effect until all nodes are upgraded")
 	default:
-		s.warn("a retry would count again; with --id it counts once")
+		s.warn("a retry would add the tokens again; use --id to make retries safe")
 	}
 	return nil
 }
 
 type revokeCmd struct {
 	bucketArgs
-	ID string `name:"id" required:"" placeholder:"ID" help:"The id of the top-up."`
+	ID string `name:"id" required:"" placeholder:"ID" help:"ID of the top-up to revoke."`
 }
 
 func (*revokeCmd) Help() string {
-	return `Takes a top-up back, for example after a refund. What was used of it stays used.
+	return `Use it after a refund, for example. Tokens that were already used still count as usage.
 
-    openclaw-edge revoke tokens org=acme --id invoice-1042`
+Requires the operator token.`
+}
+
+func (*revokeCmd) Examples() string {
+	return `openclaw-edge revoke monthly org=acme --id invoice-1042`
 }
 
 func (c *revokeCmd) Run(s *session) error {

@@ -17,19 +17,23 @@ import (
 )
 
 type usageCmd struct {
-	Keys   []string `arg:"" optional:"" help:"Whose: org=acme, or several keys."`
-	Window string   `enum:"current,previous" placeholder:"current|previous" help:"previous: the last window of quotas, such as last month (default current)."`
-	All    bool     `help:"List all customers who have used the limit. For operators."`
-	Limit  string   `complete:"limits" placeholder:"NAME" help:"With --all: the limit to list."`
+	Keys   []string `arg:"" optional:"" help:"One or more keys as NAME=VALUE, such as org=acme."`
+	Window string   `enum:"current,previous" placeholder:"current|previous" help:"Quota window to show: current, or previous for the last completed window (default current)."`
+	All    bool     `help:"List all customers who have used the limit. Requires --limit and the operator token."`
+	Limit  string   `complete:"limits" placeholder:"NAME" help:"With --all, the limit to list."`
 }
 
 func (*usageCmd) Help() string {
-	return `Shows each limit whose keys are all given: what is used, what is left, and when it begins anew.
-With --all it lists every customer of one limit, also as CSV.
+	return `Shows the used and remaining tokens and the reset time of every limit that the given keys identify. With --all, lists every customer of one
+limit as a table, JSON or CSV.`
+}
 
-    openclaw-edge usage org=acme user=ann
-    openclaw-edge usage org=acme --window previous
-    openclaw-edge usage --all --limit monthly --window previous -o csv > usage.csv`
+func (*usageCmd) Examples() string {
+	return `openclaw-edge usage org=acme user=ann
+openclaw-edge usage org=acme --window previous
+
+# Export last month's usage for billing.
+openclaw-edge usage --all --limit monthly --window previous -o csv > usage.csv`
 }
 
 func (c *usageCmd) Run(s *session) error {
@@ -39,21 +43,21 @@ func (c *usageCmd) Run(s *session) error {
 	}
 	switch {
 	case c.All && len(c.Keys) > 0:
-		return usageError{errors.New("name a customer or write --all, but not both")}
+		return usageError{errors.New("specify either a customer or --all, not both")}
 	case c.All && c.Limit == "":
-		return usageError{errors.New(`--all needs a limit, as in --limit monthly; "openclaw-edge limits" lists them`)}
+		return usageError{errors.New(`--all requires --limit NAME; run "openclaw-edge limits" to list the names`)}
 	case c.All:
 		query.Set("limit", c.Limit)
 		return s.meant(exportUsage(s, query), c.Limit, s.limitNames)
 	case len(c.Keys) == 0:
-		return usageError{errors.New("name a customer, as in org=acme, or write --all --limit NAME")}
+		return usageError{errors.New("specify a customer, such as org=acme, or use --all --limit NAME")}
 	case c.Limit != "":
-		return usageError{errors.New("--limit needs --all")}
+		return usageError{errors.New("--limit requires --all")}
 	}
 	for _, word := range c.Keys {
 		key, value, ok := strings.Cut(word, "=")
 		if !ok || key == "" || value == "" {
-			return usageError{fmt.Errorf("write NAME=VALUE, as in org=acme, not %q", word)}
+			return usageError{fmt.Errorf("invalid key %q: expected NAME=VALUE, such as org=acme", word)}
 		}
 		query.Add(key, value)
 	}
@@ -70,9 +74,9 @@ func (c *usageCmd) Run(s *session) error {
 	case len(got.Limits) > 0:
 		usageTable(s.out, got.Limits, c.Window == "previous")
 	case c.Window == "previous":
-		s.say("no limit of that customer keeps a previous window: only quotas with a window from a day to a year do")
+		s.say("no previous window for this customer: it is kept only for quotas with a window between one day and one year")
 	default:
-		s.say("no limit counts by that alone: add its other keys, as in org=acme user=ann")
+		s.say("no limit uses only these keys; add the remaining keys of the limit, such as org=acme user=ann")
 	}
 	return nil
 }
@@ -86,7 +90,7 @@ func usageTable(w io.Writer, usage []api.Used, previous bool) {
 		}
 		rows[i] = []string{name(u.Limit), name(u.Key), number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity + u.ToppedUp), orDash(u.Plan), when}
 	}
-	table(w, "LIMIT|KEY|USED|RESERVED|LEFT|OF|PLAN|", rows)
+	table(w, "LIMIT|KEY|USED|RESERVED|LEFT|TOTAL|PLAN|", rows)
 }
 
 // exportUsage fetches all pages before it writes, so that a failure leaves no partial list that somebody could bill from.
@@ -131,7 +135,7 @@ func exportUsage(s *session, query url.Values) error {
 	case s.json:
 		return json.NewEncoder(s.out).Encode(all)
 	case len(all.Usage) == 0:
-		s.say("nobody has used %s in that window", name(query.Get("limit")))
+		s.say("no usage of %s in this window", name(query.Get("limit")))
 	default:
 		usageTable(s.out, all.Usage, query.Has("window"))
 	}

@@ -23,18 +23,20 @@ const maxNodes = 64
 func newWatcher(f *flags) (*watcher, error) {
 	switch {
 	case len(f.Nodes) == 0:
-		return nil, errors.New("no node to watch: write --nodes=http://HOST:PORT,…")
+		return nil, errors.New("--nodes is empty: list the nodes as http://HOST:PORT, separated by commas")
 	case len(f.Nodes) > maxNodes:
-		return nil, fmt.Errorf("%d nodes are more than %d: watch a part of them with another exporter", len(f.Nodes), maxNodes)
-	case f.Interval < 100*time.Millisecond || f.Timeout <= 0:
-		return nil, fmt.Errorf("--interval %v, --timeout %v: write at least 100ms between rounds, and some time to answer", f.Interval, f.Timeout)
+		return nil, fmt.Errorf("--nodes lists %d nodes, but the maximum is %d: split them across several exporters", len(f.Nodes), maxNodes)
+	case f.Interval < 100*time.Millisecond:
+		return nil, fmt.Errorf("--interval must be at least 100ms, got %v", f.Interval)
+	case f.Timeout <= 0:
+		return nil, fmt.Errorf("--timeout must be positive, got %v", f.Timeout)
 	}
 	seen := map[string]bool{}
 	targets := make([]*target, len(f.Nodes))
 	for i, text := range f.Nodes {
 		u, err := url.Parse(text)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" {
-			return nil, fmt.Errorf("--nodes: %q is no node: write http://HOST:PORT", text)
+			return nil, fmt.Errorf("--nodes: invalid URL %q: expected http://HOST:PORT", text)
 		}
 		if seen[u.Host] {
 			return nil, fmt.Errorf("--nodes: %s is listed twice", u.Host)
@@ -61,7 +63,7 @@ func newWatcher(f *flags) (*watcher, error) {
 func (w *watcher) run(ctx context.Context) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(w.Host, strconv.Itoa(w.MetricsPort)))
 	if err != nil {
-		return fmt.Errorf("%w; choose another port with --metrics-port (0: any free one), another host with --host", err)
+		return fmt.Errorf("%w; choose another port with --metrics-port (0 picks a free port) or another host with --host", err)
 	}
 	server := &http.Server{
 		Handler: w.handler(), ReadTimeout: 5 * time.Second, WriteTimeout: 15 * time.Second, IdleTimeout: time.Minute,

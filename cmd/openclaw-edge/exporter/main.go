@@ -25,13 +25,22 @@ import (
 )
 
 type flags struct {
-	Nodes       []string      `env:"OPENCLAW_EXPORTER_NODES" default:"http://127.0.0.1:8080" placeholder:"URL" help:"All nodes of one cluster, as http://HOST:PORT of their API (default ${default})."`
-	MetricsPort int           `env:"OPENCLAW_EXPORTER_METRICS_PORT" default:"9101" help:"Port of /metrics; 0 picks a free one (default ${default})."`
+	Nodes       []string      `env:"OPENCLAW_EXPORTER_NODES" default:"http://127.0.0.1:8080" placeholder:"URL" help:"HTTP API URLs of all nodes in one cluster (default ${default})."`
+	MetricsPort int           `env:"OPENCLAW_EXPORTER_METRICS_PORT" default:"9101" help:"Port that serves /metrics; 0 picks a free port (default ${default})."`
 	Host        string        `env:"OPENCLAW_EXPORTER_HOST" default:"127.0.0.1" help:"Host to listen on (default ${default})."`
-	Interval    time.Duration `env:"OPENCLAW_EXPORTER_INTERVAL" default:"5s" help:"How often all nodes are asked (default ${default})."`
-	Timeout     time.Duration `env:"OPENCLAW_EXPORTER_TIMEOUT" default:"2s" help:"Longest wait for a node's answer (default ${default})."`
-	LogLevel    string        `env:"OPENCLAW_EXPORTER_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"debug, info, warn or error (default ${default})."`
-	LogFormat   string        `env:"OPENCLAW_EXPORTER_LOG_FORMAT" default:"text" enum:"text,json" help:"text or json (default ${default})."`
+	Interval    time.Duration `env:"OPENCLAW_EXPORTER_INTERVAL" default:"5s" help:"How often to poll the nodes (default ${default})."`
+	Timeout     time.Duration `env:"OPENCLAW_EXPORTER_TIMEOUT" default:"2s" help:"Timeout for polling one node (default ${default})."`
+	LogLevel    string        `env:"OPENCLAW_EXPORTER_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"Log level: debug, info, warn or error (default ${default})."`
+	LogFormat   string        `env:"OPENCLAW_EXPORTER_LOG_FORMAT" default:"text" enum:"text,json" help:"Log format: text or json (default ${default})."`
+}
+
+func (*flags) Help() string {
+	return `The exporter polls every node and reports what no single node can see: whether the cluster is partitioned, which nodes
+disagree about members or limits, and which nodes are down.`
+}
+
+func (*flags) Examples() string {
+	return `openclaw-edge exporter --nodes http://edge-1:8080,http://edge-2:8080`
 }
 
 // tokenEnv holds the API's token: not a flag, as those are for all to see in ps.
@@ -39,8 +48,9 @@ const tokenEnv = "OPENCLAW_API_TOKEN"
 
 // Program describes the flags.
 func Program() *cli.Command {
-	return cli.New("openclaw-edge exporter", "Watches a cluster of OpenClaw Edge from outside, for Prometheus. Nodes that other machines reach ask for a token: "+
-		"put it into the environment variable "+tokenEnv+".", &flags{})
+	p := cli.New("openclaw-edge exporter", "Export cluster-wide metrics for Prometheus.", &flags{})
+	p.Env = [][2]string{{tokenEnv, "Token to send to nodes that require authentication. The read token is sufficient."}}
+	return p
 }
 
 // Main does what args say, and returns the exit status.

@@ -116,9 +116,9 @@ func (w *watcher) look(ctx context.Context) {
 		t.polls[a.result].Add(1)
 		if up := a.err == nil; up != t.up {
 			t.up = up
-			what := "a node answers again"
+			what := "node poll succeeded again"
 			if !up {
-				what = "a node does not answer"
+				what = "node poll failed"
 			}
 			w.log.Warn(what, "target", t.label, "node", t.node, "error", a.err)
 		}
@@ -126,7 +126,7 @@ func (w *watcher) look(ctx context.Context) {
 	r.groups, r.disagree = judge(r.answers)
 	if g := len(r.groups); g != w.groups {
 		w.groups = g
-		w.log.Warn("the number of groups that reach each other has changed", "groups", g)
+		w.log.Warn("number of connected node groups changed", "groups", g)
 	}
 	r.at = time.Now()
 	w.newest.Store(r)
@@ -177,16 +177,16 @@ func (w *watcher) get(ctx context.Context, t *target, path string, into any) err
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return &refused{fmt.Sprintf("%s: answered %s; put the token that the node's api.token_env names into %s", path, resp.Status, tokenEnv)}
+		return &refused{fmt.Sprintf("%s returned %s; set %s to the node's read token or API token", path, resp.Status, tokenEnv)}
 	default:
-		return &refused{fmt.Sprintf("%s: answered %s; is this the API of a node (--http), and not its metrics?", path, resp.Status)}
+		return &refused{fmt.Sprintf("%s returned %s; check that --nodes lists the node's HTTP API (--http), not its metrics port", path, resp.Status)}
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody+1))
 	if err != nil {
 		return err
 	}
 	if len(body) > maxBody {
-		return &refused{fmt.Sprintf("%s: an answer of more than %d bytes", path, maxBody)}
+		return &refused{fmt.Sprintf("%s: response is larger than %d bytes", path, maxBody)}
 	}
 	if err := json.Unmarshal(body, into); err != nil {
 		return &refused{fmt.Sprintf("%s: %v", path, err)}
@@ -201,7 +201,7 @@ func (w *watcher) cluster(ctx context.Context, t *target, a *answer) error {
 		return err
 	}
 	if !name.MatchString(c.Node) || len(c.Members) > maxMembers {
-		return &refused{fmt.Sprintf("/v1/cluster: a node called %.40q with %d members", c.Node, len(c.Members))}
+		return &refused{fmt.Sprintf("/v1/cluster: invalid node name (%.40q) or too many members (%d)", c.Node, len(c.Members))}
 	}
 	a.node, a.ready, a.alive = c.Node, c.Ready, map[string]bool{c.Node: true}
 	names := make([]string, len(c.Members))
