@@ -247,7 +247,7 @@ func TestExamplesForRedisClientsRaiseConfigurationErrors(t *testing.T) {
 	const withToken = "\napi: {token_env: TOKEN_OF_THE_NODE, require_token: true}"
 	forEachExample(t, func(t *testing.T, start startExample) {
 		n, address := startRedisPort(t, "limits: [{name: renamed, capacity: 1, refill_rate: 1}]"+withToken)
-		for token, want := range map[string]string{"": "AUTH TOKEN", "a-wrong-token": "not the token", apiToken: "unknown limit"} {
+		for token, want := range map[string]string{"": "AUTH TOKEN", "a-wrong-token": "invalid API token", apiToken: "unknown limit"} {
 			call := start(t, address, token)
 			n.Eventually(patience, fmt.Sprintf("makes the example raise %q", want), func() bool { // some clients connect in the background
 				_, err := call("ann", 1)
