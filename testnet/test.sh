@@ -9,7 +9,7 @@ began=$SECONDS
 # What the tests need besides Go: ip and nft for the namespaces, Prometheus and Alertmanager for
 # the alerts, Redis, a browser for the page, the proxies that are shipped with a configuration, openssl
 # for the certificate that the README makes, npm for Cloudflare's runtime, buildah and podman for the image,
-# and the clients of Redis that REDIS.md has examples for.
+# and the clients of Redis that the manual has examples for.
 install_missing() {
 	local packages=()
 	command -v ip >/dev/null || packages+=(iproute2)
@@ -80,7 +80,7 @@ released=667cf90 # the oldest one: a clone that has it has the others. See testn
 without_history=0
 if ! git cat-file -e "$released^{commit}" 2>/dev/null; then
 	without_history=4 # tests that build a release
-	echo "commit $released is not here, so golangci-lint and $without_history tests are skipped: git fetch --unshallow gets it" >&2
+	echo "commit $released is missing, so golangci-lint and $without_history tests are skipped; fetch it with git fetch --unshallow" >&2
 fi
 
 # run NAME ARGS…: go test, its events into the log; what failed is printed with all it said.

@@ -13,8 +13,8 @@ import (
 )
 
 type flags struct {
-	Page    pageCmd    `cmd:"" help:"Start a cluster under load, and a web page to break it. This is the default."`
-	Run     runCmd     `cmd:"" help:"Run scenarios in virtual time, check the results and write reports. Exit with 1 if a check fails."`
+	Page    pageCmd    `cmd:"" help:"Start a cluster under load, with a web page for injecting faults. This is the default command."`
+	Run     runCmd     `cmd:"" help:"Run scenarios in virtual time, check the results and write reports. Exits with status 1 if a check fails."`
 	Version versionCmd `cmd:"" help:"Print the version."`
 }
 
@@ -33,7 +33,7 @@ func main() {
 	if len(args) == 0 || strings.HasPrefix(args[0], "-") && args[0] != "-h" && args[0] != "--help" {
 		args = append([]string{"page"}, args...)
 	}
-	program := cli.New("openclaw-testnet", "Run an OpenClaw Edge cluster on this machine and break it on purpose.", &flags{})
+	program := cli.New("openclaw-testnet", "Run an OpenClaw Edge cluster on this machine and inject faults into it.", &flags{})
 	command, err := program.Parse(args)
 	switch {
 	case errors.Is(err, cli.ErrHelp):

@@ -17,9 +17,9 @@ import (
 
 // pageCmd is the command without arguments: a cluster in this process, load on it, and a page.
 type pageCmd struct {
-	Listen string `default:"127.0.0.1:8088" help:"Address of the page (default ${default}). If the port is in use, the next free one."`
-	Nodes  int    `default:"2" help:"Nodes in each of the three regions (default ${default})."`
-	Seed   uint64 `default:"1" help:"Random seed of the load and the links (default ${default})."`
+	Listen string `default:"127.0.0.1:8088" help:"Address of the web page (default ${default}). If the port is in use, the next free port is used."`
+	Nodes  int    `default:"2" help:"Number of nodes in each of the three regions (default ${default})."`
+	Seed   uint64 `default:"1" help:"Random seed for the load and the simulated network (default ${default})."`
 }
 
 // Run runs until SIGINT or SIGTERM, and leaves nothing behind.
@@ -34,7 +34,7 @@ const mostNodes = 10
 
 func (c *pageCmd) play(ctx context.Context, out io.Writer) (err error) {
 	if c.Nodes < 1 || c.Nodes > mostNodes {
-		return fmt.Errorf("--nodes=%d: choose 1 to %d in each region", c.Nodes, mostNodes)
+		return fmt.Errorf("--nodes=%d: must be 1 to %d per region", c.Nodes, mostNodes)
 	}
 	l, taken, err := listenOn(c.Listen)
 	if err != nil {
@@ -60,11 +60,11 @@ func (c *pageCmd) greet(out io.Writer, addr string, taken bool, testnet *local.T
 		aside = fmt.Sprintf(" (%s is in use)", c.Listen)
 	}
 	fmt.Fprintf(out, "Open this page in a browser: http://%s%s\n", addr, aside)
-	fmt.Fprintf(out, "There you can break an OpenClaw Edge cluster: three regions, %d nodes in each, under load.\n", c.Nodes)
+	fmt.Fprintf(out, "It controls an OpenClaw Edge cluster under load: three regions with %d nodes each.\n", c.Nodes)
 	for _, m := range testnet.Machines() {
 		fmt.Fprintf(out, "  %-6s API http://%s  metrics http://%s/metrics\n", m.Name, m.HTTP, m.Metrics)
 	}
-	fmt.Fprintln(out, "Ctrl-C stops everything.")
+	fmt.Fprintln(out, "Press Ctrl-C to stop.")
 }
 
 // nextPorts is how many ports after a taken one are tried.
@@ -74,14 +74,14 @@ const nextPorts = 100
 func listenOn(addr string) (l net.Listener, taken bool, err error) {
 	host, text, err := net.SplitHostPort(addr)
 	if err != nil {
-		return nil, false, fmt.Errorf("--listen: %w; write HOST:PORT, as in 127.0.0.1:8088", err)
+		return nil, false, fmt.Errorf("--listen: %w; expected HOST:PORT, such as 127.0.0.1:8088", err)
 	}
 	if ip := net.ParseIP(host); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return nil, false, fmt.Errorf("--listen=%s: the page can crash nodes, so it listens on loopback only; write 127.0.0.1:PORT", addr)
+		return nil, false, fmt.Errorf("--listen=%s: the page can crash nodes, so it listens on loopback only; use 127.0.0.1:PORT", addr)
 	}
 	port, err := strconv.ParseUint(text, 10, 16)
 	if err != nil {
-		return nil, false, fmt.Errorf("--listen=%s: %q is not a port; write a number up to 65535", addr, text)
+		return nil, false, fmt.Errorf("--listen=%s: %q is not a port; use a number up to 65535", addr, text)
 	}
 	for next := port; ; next++ {
 		l, err := net.Listen("tcp", net.JoinHostPort(host, strconv.FormatUint(next, 10)))

@@ -97,7 +97,7 @@ func admits(t *testing.T, url string) {
 
 func TestTheWrongAddressIsAnsweredWithWhatToDo(t *testing.T) {
 	for listen, want := range map[string]string{
-		"8088":           "write HOST:PORT",
+		"8088":           "expected HOST:PORT",
 		"0.0.0.0:8088":   "listens on loopback only",
 		"example.org:80": "listens on loopback only",
 		"127.0.0.1:http": "is not a port",
@@ -111,7 +111,7 @@ func TestTheWrongAddressIsAnsweredWithWhatToDo(t *testing.T) {
 			t.Errorf("%s: %v, want %q", listen, err, want)
 		}
 	}
-	if err := (&pageCmd{Listen: "127.0.0.1:0", Nodes: 99}).play(t.Context(), io.Discard); err == nil || !strings.Contains(err.Error(), "choose 1 to 10") {
+	if err := (&pageCmd{Listen: "127.0.0.1:0", Nodes: 99}).play(t.Context(), io.Discard); err == nil || !strings.Contains(err.Error(), "must be 1 to 10") {
 		t.Errorf("99 nodes a region: %v", err)
 	}
 }

@@ -15,11 +15,11 @@ import (
 
 // runCmd plays scenarios, one after the other, in virtual time.
 type runCmd struct {
-	Scenarios []string `arg:"" optional:"" name:"scenario" help:"Names from --list, or files that end in .txt."`
-	All       bool     `help:"Run all scenarios of --list."`
-	List      bool     `help:"List the scenarios, with one sentence about each."`
+	Scenarios []string `arg:"" optional:"" name:"scenario" help:"Scenario names from --list, or paths of .txt scenario files."`
+	All       bool     `help:"Run all built-in scenarios."`
+	List      bool     `help:"List the built-in scenarios with a short description of each."`
 	Report    string   `default:"openclaw-report" placeholder:"DIR" help:"Directory for the reports, NAME.html (default ${default})."`
-	Seed      uint64   `default:"1" help:"Random seed of the load and the links (default ${default})."`
+	Seed      uint64   `default:"1" help:"Random seed for the load and the simulated network (default ${default})."`
 }
 
 // Run plays and judges. It does not return after a play: package testing ends the process.
@@ -50,9 +50,9 @@ func list(out io.Writer) error {
 func (c *runCmd) pick() (scenarios []*scenario.Scenario, err error) {
 	switch {
 	case c.All && len(c.Scenarios) > 0:
-		return nil, errors.New("run: --all runs all scenarios; leave the names out")
+		return nil, errors.New("run: --all cannot be combined with scenario names")
 	case !c.All && len(c.Scenarios) == 0:
-		return nil, errors.New("run: which scenario? Write its name or --all; --list shows the names")
+		return nil, errors.New("run: no scenario given; pass a name from --list, or --all")
 	case c.All:
 		return scenario.All()
 	}
@@ -77,7 +77,7 @@ func (c *runCmd) playAll(ctx context.Context, out io.Writer, scenarios []*scenar
 		var err error
 		bubble(func() { result, err = scenario.Play(ctx, s, c.Seed) })
 		if ctx.Err() != nil {
-			return errors.New("stopped; nothing is left behind")
+			return errors.New("interrupted")
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.Name, err)

@@ -49,7 +49,7 @@ func TestAnInterruptLeavesNothing(t *testing.T) {
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Wait(); err == nil || !strings.Contains(errs.String(), "stopped") {
+	if err := cmd.Wait(); err == nil || !strings.Contains(errs.String(), "interrupted") {
 		t.Errorf("ended with %v: %s", err, errs.String())
 	}
 	if left, err := os.ReadDir(temp); err != nil || len(left) > 0 {

@@ -40,7 +40,7 @@ func testnet(t *testing.T, c local.Config) *local.Testnet {
 // enter opens the page of a node, and shows it the token.
 func enter(b *chromium.Person, node string) {
 	b.Do(chromedp.Navigate(node))
-	b.Until("it says whether the node is fit", chromium.Says("#status", "fit for traffic"))
+	b.Until("it says whether the node is fit", chromium.Says("#status", "ready"))
 	b.Do(chromedp.SendKeys("#token", token+"\r"))
 	b.Until("it shows more", `document.querySelector("#members .member") !== null`)
 }
@@ -68,10 +68,10 @@ func TestAnOperatorSeesWhatIsGoingOn(t *testing.T) {
 	b.Do(chromedp.Navigate(strings.Replace(node, "127.0.0.1", "0.0.0.0", 1))) // to the browser, that is another machine
 	b.Until("it warns of a line that others can read", `document.querySelector("#plain").checkVisibility()`)
 	b.Do(chromedp.Navigate(node))
-	b.Until("on this machine it does not", chromium.Says("#status", "fit for traffic")+` && !document.querySelector("#plain").checkVisibility()`)
-	b.Until("a stranger sees whether the node is fit, and no more", chromium.Says("#wrong", "This node is fit for traffic")+` && document.querySelector("#members").children.length === 0`)
+	b.Until("on this machine it does not", chromium.Says("#status", "ready")+` && !document.querySelector("#plain").checkVisibility()`)
+	b.Until("a stranger sees whether the node is fit, and no more", chromium.Says("#wrong", "This node is ready for traffic")+` && document.querySelector("#members").children.length === 0`)
 	b.Do(chromedp.SendKeys("#token", "not-the-right-token\r"))
-	b.Until("a wrong token is told", chromium.Says("#refused", "This is not the operator’s token")+` && sessionStorage.length === 0`)
+	b.Until("a wrong token is told", chromium.Says("#refused", "does not accept that operator token")+` && sessionStorage.length === 0`)
 	enter(b, node)
 	b.Until("all is well", chromium.Says("#wrong", "reaches 3 of 3 members")+` && !location.href.includes("token")`)
 
@@ -79,18 +79,18 @@ func TestAnOperatorSeesWhatIsGoingOn(t *testing.T) {
 	take := fmt.Sprintf(`self.flood = setInterval(() => fetch("/v1/take/per-user/" + encodeURIComponent(%q), { method: "POST" }), 20)`, hostile)
 	b.Do(chromedp.Evaluate[chromedp.Void](take))
 	b.Until("a key is text", chromium.Says("#keys", hostile)+` && document.scripts.length === 1`)
-	b.Until("it says who is refused", chromium.Says("#wrong", "per-user refuses requests of “"+hostile+"”"))
+	b.Until("it says who is refused", chromium.Says("#wrong", "per-user is denying requests for “"+hostile+"”"))
 	b.Do(chromedp.Evaluate[chromedp.Void](`clearInterval(self.flood)`))
 
 	b.Do(chromedp.Click("#pause"))
-	b.Until("it says what pausing does", `document.querySelector("#sure").open && `+chromium.Says("#sure", "run empty"))
+	b.Until("it says what pausing does", `document.querySelector("#sure").open && `+chromium.Says("#sure", "stop refilling"))
 	b.Do(chromedp.Click("#sure .primary"))
-	b.Until("the refill is paused", chromium.Says("#wrong", "Somebody has paused the refill"))
+	b.Until("the refill is paused", chromium.Says("#wrong", "Refill is paused on this node"))
 	if !w.State("eu-1").Cluster.RefillPaused {
 		t.Error("the page says that the refill is paused, and it is not")
 	}
 	b.Do(chromedp.Focus("#pause"), chromedp.KeyEvent(kb.Enter), chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter)) // Cancel comes first
-	b.Until("it goes on", `!`+chromium.Says("#wrong", "Somebody has paused the refill"))
+	b.Until("it goes on", `!`+chromium.Says("#wrong", "Refill is paused on this node"))
 
 	apart := func(do func(from, to []string) error, ready int) {
 		if err := errors.Join(do([]string{"eu-1"}, []string{"us-1", "ap-1"}), do([]string{"us-1", "ap-1"}, []string{"eu-1"})); err != nil {
@@ -121,14 +121,14 @@ func TestAnOperatorSeesWhatIsGoingOn(t *testing.T) {
 	b.Do(chromedp.SendKeys("#token", token+"\r"))
 	b.Until("the token tells it", chromium.Says("#wrong", "No majority")+" && !"+chromium.Says("#wrong", "or earlier"))
 	b.Do(chromedp.Click(`[data-node="us-1"] button`), chromedp.Click("#sure .primary"))
-	b.Until("a minority forgets nobody without a warning", chromium.Says("#sure .bad", "both sides of the partition refill at the full rate")+" && "+chromium.Says("#sure .primary", "all the same"))
+	b.Until("a minority forgets nobody without a warning", chromium.Says("#sure .bad", "both sides of the partition refill at the full rate")+" && "+chromium.Says("#sure .primary", "anyway"))
 	b.Do(chromedp.EmulateViewport(320, 640))
 	b.Until("nothing sticks out on a phone", `document.documentElement.scrollWidth <= 320 && [...document.querySelectorAll("main *")].every((e) => e.getBoundingClientRect().right <= 320.5)`)
 
 	if err := w.Crash("eu-1"); err != nil {
 		t.Fatal(err)
 	}
-	b.Until("it says that the node is silent", chromium.Says("#status", "does not answer"))
+	b.Until("it says that the node is silent", chromium.Says("#status", "not responding"))
 	b.Quiet("401", "409", "429", "503", "net::ERR", "Cross-Origin-Opener-Policy header has been ignored")
 }
 
@@ -182,6 +182,6 @@ func TestAThousandLimitsDoNotBreakThePage(t *testing.T) {
 	b.Until("it shows some of them", chromium.Says("#chosen", "30 of 1000 limits")+` && document.querySelectorAll(".limit").length === 30`)
 	b.Do(chromedp.SendKeys("#find", "limit-777"))
 	b.Until("it finds another one", `document.querySelectorAll(".limit").length === 1 && `+chromium.Says(".limit", "limit-777"))
-	b.Until("it keeps up", chromium.Says("#status", "fit for traffic"))
+	b.Until("it keeps up", chromium.Says("#status", "ready"))
 	b.Quiet()
 }

@@ -33,12 +33,12 @@ func TestAPersonCutsAndHeals(t *testing.T) {
 
 	b.Do(chromedp.Click(`#map [data-region="eu"]`))
 	b.Until("eu refills again", share("eu")+" >= 0.95")
-	b.Until("the log tells", chromium.Says("#log", "refill in eu is back"))
-	b.Until("the nodes agree", chromium.Says("#log", "ms after the network was repaired: every node knows"))
+	b.Until("the log tells", chromium.Says("#log", "refill in eu recovered"))
+	b.Until("the nodes agree", chromium.Says("#log", "ms after the network was repaired: every node has all earlier usage"))
 	b.Until("all is well", chromium.Says("#why", "Every node reaches every other node"))
 
 	b.Do(chromedp.Click(`button[aria-label="500, KV"]`))
-	b.Until("the fallback is active", chromium.Says(`[data-store="redis"]`, "fallback active")+" && "+chromium.Says("#log", "fallback began"))
+	b.Until("the fallback is active", chromium.Says(`[data-store="redis"]`, "fallback active")+" && "+chromium.Says("#log", "fallback started"))
 	b.Do(chromedp.Click(`button[aria-label="500, KV"]`))
 	b.Until("it ends", chromium.Says(`[data-store="kv"]`, "healthy")+" && "+chromium.Says("#log", "fallback ended"))
 

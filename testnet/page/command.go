@@ -43,10 +43,10 @@ func readCommand(r io.Reader) (c command, err error) {
 	d := json.NewDecoder(r)
 	d.DisallowUnknownFields()
 	if err := d.Decode(&c); err != nil {
-		return c, mistaken(`the body is not a command (%v): send one JSON object such as {"do":"region","name":"eu","mode":"both"}`, err)
+		return c, mistaken(`invalid command (%v); send one JSON object such as {"do":"region","name":"eu","mode":"both"}`, err)
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return c, mistaken("there is more than one command in the body: send one at a time")
+		return c, mistaken("the body contains more than one command; send one at a time")
 	}
 	return c, nil
 }
@@ -66,7 +66,7 @@ func (h *hub) do(c command) (done string, err error) {
 	case "store":
 		done, err = h.doStore(c.Name, c.Fault)
 	case "slow":
-		done = "the WAN is slow and lossy: 3 times the delay, 10 % of packets lost"
+		done = "the WAN is slow and lossy: 3× latency and 10 % packet loss"
 		if !c.On {
 			done = "the WAN is normal again"
 		}
@@ -74,20 +74,20 @@ func (h *hub) do(c command) (done string, err error) {
 		err = h.cutOrMend()
 	case "flood":
 		h.load.flooding = c.On
-		done = "a flood of new keys begins"
+		done = "flood of new keys started"
 		if !c.On {
-			done = "the flood of new keys ends"
+			done = "flood of new keys stopped"
 		}
 	case "load":
 		if !slices.Contains(loads, c.Times) {
-			return "", mistaken("load times %g: one of %v is possible", c.Times, loads)
+			return "", mistaken("load times %g: must be one of %v", c.Times, loads)
 		}
 		h.load.times = c.Times
 		done = fmt.Sprintf("load: %g times the normal load", c.Times)
 	case "repair":
 		return h.healAll()
 	default:
-		return "", mistaken(`"do":%q is unknown: write region, link, node, store, slow, flood, load or repair`, c.Do)
+		return "", mistaken(`"do":%q is unknown; use region, link, node, store, slow, flood, load or repair`, c.Do)
 	}
 	if err != nil {
 		return "", err
@@ -106,16 +106,16 @@ func toneOf(c command) string {
 
 func (h *hub) doRegion(c command) (string, error) {
 	if !slices.Contains(h.faults.names, c.Name) {
-		return "", mistaken("no region %q: there are %s", c.Name, strings.Join(h.faults.names, ", "))
+		return "", mistaken("unknown region %q; use one of %s", c.Name, strings.Join(h.faults.names, ", "))
 	}
 	if !slices.Contains(regionModes, c.Mode) {
-		return "", mistaken(`"mode":%q is unknown for a region: write "both", "in", "out", "flap" or ""`, c.Mode)
+		return "", mistaken(`"mode":%q is unknown for a region; use "both", "in", "out", "flap" or ""`, c.Mode)
 	}
 	says := map[string]string{
 		whole: c.Name + " is reconnected",
 		both:  c.Name + " is cut off",
-		in:    "nothing from other regions reaches " + c.Name,
-		out:   "nothing from " + c.Name + " reaches other regions",
+		in:    "dropping traffic from other regions to " + c.Name,
+		out:   "dropping traffic from " + c.Name + " to other regions",
 		flap:  fmt.Sprintf("%s flaps: cut off for %v, connected for %v", c.Name, flapDown, flapUp),
 	}
 	h.faults.regions[c.Name] = mode{c.Mode, h.w.Now()}
@@ -125,10 +125,10 @@ func (h *hub) doRegion(c command) (string, error) {
 func (h *hub) doLink(c command) (string, error) {
 	p, turned, ok := h.faults.link(c.From, c.To)
 	if !ok {
-		return "", mistaken("no link from %q to %q: there are the regions %s", c.From, c.To, strings.Join(h.faults.names, ", "))
+		return "", mistaken("no link from %q to %q; the regions are %s", c.From, c.To, strings.Join(h.faults.names, ", "))
 	}
 	if !slices.Contains(linkModes, c.Mode) {
-		return "", mistaken(`"mode":%q is unknown for a link: write "both", "there", "back", "flap" or ""`, c.Mode)
+		return "", mistaken(`"mode":%q is unknown for a link; use "both", "there", "back", "flap" or ""`, c.Mode)
 	}
 	how := c.Mode
 	if turned && how == there {
@@ -140,8 +140,8 @@ func (h *hub) doLink(c command) (string, error) {
 	says := map[string]string{
 		whole: "link " + name + " is reconnected",
 		both:  "link " + name + " is cut off",
-		there: fmt.Sprintf("link %s: nothing from %s reaches %s", name, p.From, p.To),
-		back:  fmt.Sprintf("link %s: nothing from %s reaches %s", name, p.To, p.From),
+		there: fmt.Sprintf("link %s: dropping traffic from %s to %s", name, p.From, p.To),
+		back:  fmt.Sprintf("link %s: dropping traffic from %s to %s", name, p.To, p.From),
 		flap:  fmt.Sprintf("link %s flaps: cut off for %v, connected for %v", name, flapDown, flapUp),
 	}
 	h.faults.links[p] = mode{how, h.w.Now()}
@@ -150,27 +150,27 @@ func (h *hub) doLink(c command) (string, error) {
 
 func (h *hub) doNode(c command) (string, error) {
 	if !slices.ContainsFunc(h.machines, func(m local.Machine) bool { return m.Name == c.Name }) {
-		return "", mistaken("no node %q: the page shows all nodes", c.Name)
+		return "", mistaken("unknown node %q; the page lists all nodes", c.Name)
 	}
 	switch c.Act {
 	case "crash":
 		delete(h.starting, c.Name)
-		return c.Name + " is killed", h.w.Crash(c.Name)
+		return c.Name + " was killed", h.w.Crash(c.Name)
 	case "start":
 		h.starting[c.Name] = h.w.Now()
-		return c.Name + " is started", nil
+		return c.Name + " is starting", nil
 	case "restart":
 		err := h.w.Stop(c.Name)
 		if err == nil {
 			h.starting[c.Name] = h.w.Now()
 		}
-		return c.Name + " is restarted: it stops cleanly and comes back", err
+		return c.Name + " is restarting gracefully", err
 	case "pause":
 		return c.Name + "'s refill daemon is paused", h.w.Pause(c.Name, true)
 	case "resume":
-		return c.Name + "'s refill daemon runs again", h.w.Pause(c.Name, false)
+		return c.Name + "'s refill daemon is running again", h.w.Pause(c.Name, false)
 	}
-	return "", mistaken(`"act":%q is unknown: write crash, start, restart, pause or resume`, c.Act)
+	return "", mistaken(`"act":%q is unknown; use crash, start, restart, pause or resume`, c.Act)
 }
 
 var storeNames = map[string]string{"kv": "KV", "redis": "Redis"}
@@ -178,7 +178,7 @@ var storeNames = map[string]string{"kv": "KV", "redis": "Redis"}
 func (h *hub) doStore(name, fault string) (string, error) {
 	shown, ok := storeNames[name]
 	if !ok {
-		return "", mistaken("no store %q: write kv or redis", name)
+		return "", mistaken("unknown store %q; use kv or redis", name)
 	}
 	if err := h.w.Fault(name, fault); err != nil {
 		return "", err
@@ -186,11 +186,11 @@ func (h *hub) doStore(name, fault string) (string, error) {
 	h.stores[name] = fault
 	switch fault {
 	case "":
-		return shown + " works again", nil
+		return shown + " is working again", nil
 	case "429", "500":
-		return shown + " answers " + fault, nil
+		return shown + " returns " + fault, nil
 	case "hang":
-		return shown + " hangs: it accepts requests and never answers", nil
+		return shown + " hangs: it accepts requests but never responds", nil
 	}
 	return shown + " is " + fault, nil
 }
@@ -225,7 +225,7 @@ func (h *hub) healAll() (string, error) {
 			errs = append(errs, h.w.Pause(m.Name, false))
 		}
 	}
-	done := "everything is repaired"
+	done := "all faults are cleared"
 	h.did(done, good)
 	return done, errors.Join(errs...)
 }

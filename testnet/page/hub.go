@@ -76,7 +76,7 @@ func (h *hub) turn() {
 	}
 	h.start()
 	if _, err := h.faults.apply(h.w, h.w.Now()); err != nil {
-		h.saw(fmt.Sprintf("a switch failed: %v", err), bad)
+		h.saw(fmt.Sprintf("cannot apply a fault: %v", err), bad)
 	}
 	h.converged()
 	if now := h.w.Now(); now-h.published >= publishEvery || h.seq == 0 {
@@ -103,7 +103,7 @@ func (h *hub) converged() {
 		}
 	}
 	h.agreeing = false
-	h.saw(fmt.Sprintf("converged %d ms after the network was repaired: every node knows every take from before. %s", after.Milliseconds(), h.overdrafts()), good)
+	h.saw(fmt.Sprintf("converged %d ms after the network was repaired: every node has all earlier usage. %s", after.Milliseconds(), h.overdrafts()), good)
 }
 
 // overdrafts says how far over the limits the cluster ever was.
@@ -112,5 +112,5 @@ func (h *hub) overdrafts() string {
 	for _, d := range h.w.Limits() {
 		each = append(each, fmt.Sprintf("%s by %.0f tokens", d.Name, h.w.Observed.Tallies[d.Name].Overdraft))
 	}
-	return "Most over the limit so far: " + strings.Join(each, ", ")
+	return "Peak overshoot so far: " + strings.Join(each, ", ")
 }

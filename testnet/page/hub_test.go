@@ -71,14 +71,14 @@ func TestThePageSaysWhy(t *testing.T) {
 			log    []string
 		}{
 			{nil, time.Second, []string{"Every node reaches every other node"}, "all 6 nodes reach each other", nil},
-			{[]command{{Do: "region", Name: "eu", Mode: both}}, time.Second, []string{"eu has just been cut off. Its nodes notice when no other node has answered for the lease, 3s"}, "", nil},
+			{[]command{{Do: "region", Name: "eu", Mode: both}}, time.Second, []string{"eu has just been cut off. Its nodes detect this after the failure-detection timeout of 3s"}, "", nil},
 			{[]command{{Do: "region", Name: "eu", Mode: both}}, 7 * time.Second, []string{
-				"eu reaches 2 of 6 members: no majority. Quorum limits (per-user) do not refill. The backup bucket is in use. Share limits (per-tenant) refill at 2/6 of the rate. Of a quota that begins anew (per-minute) they may spend 2/6. Open limits (per-ip)",
+				"eu reaches 2 of 6 members: no majority. Quorum limits (per-user) do not refill. The backup bucket is in use. Share limits (per-tenant) refill at 2/6 of the rate. After a quota (per-minute) resets, this side may spend 2/6 of it. Open limits (per-ip)",
 				"us and ap each reach 4 of 6 members: still a majority. Quorum limits refill at the full rate. Share limits refill at 4/6 of the rate.",
-			}, "no majority in eu", []string{"eu is cut off", "eu does not reach us and ap", "us does not reach eu", "refill in eu fell below 20 %: per-user", "eu-1 is not ready: no majority"}},
+			}, "no majority in eu", []string{"eu is cut off", "eu cannot reach us and ap", "us cannot reach eu", "refill in eu fell below 20 %: per-user", "eu-1 is not ready: no majority"}},
 			{[]command{{Do: "link", From: "eu", To: "us", Mode: both}}, 5 * time.Second, []string{"eu and us each reach 4 of 6 members: still a majority"}, "eu: reaches 4 of 6", nil},
 			{[]command{{Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us-2 is down. The other nodes refill at the full rate after 4.5s"}, "eu: reaches 5 of 6", []string{"us-2 is down"}},
-			{[]command{{Do: "node", Name: "us-1", Act: "crash"}, {Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us: no node runs"}, "no node runs in us", nil},
+			{[]command{{Do: "node", Name: "us-1", Act: "crash"}, {Do: "node", Name: "us-2", Act: "crash"}}, 5 * time.Second, []string{"us: all nodes are down"}, "all nodes are down in us", nil},
 			{[]command{{Do: "node", Name: "ap-1", Act: "pause"}}, time.Second, []string{"ap-1's refill daemon is paused"}, "ap-1: paused", nil},
 		} {
 			h.log = nil
@@ -121,7 +121,7 @@ func TestRepairRepairsEverything(t *testing.T) {
 				t.Errorf("%s: %+v", m.Name, s)
 			}
 		}
-		if logged(h, "after the network was repaired: every node knows") == 0 || logged(h, "refill in eu is back") == 0 || len(h.load.now()) != 3 {
+		if logged(h, "after the network was repaired: every node has all earlier usage") == 0 || logged(h, "refill in eu recovered") == 0 || len(h.load.now()) != 3 {
 			t.Errorf("%d flows, log %+v", len(h.load.now()), h.log)
 		}
 		before := len(h.log)

@@ -41,8 +41,8 @@ func (h *hub) handler() http.Handler {
 			http.NotFound(w, r)
 		}
 	})
-	mux.HandleFunc("GET /events", atMost(maxBrowsers, "page: 32 browsers are connected, and no more can be: close one of them", h.events))
-	mux.HandleFunc("POST /do", atMost(maxOrders, "too many commands are waiting: send it again in a second", h.take))
+	mux.HandleFunc("GET /events", atMost(maxBrowsers, "page: the maximum of 32 browsers is connected; close one of them", h.events))
+	mux.HandleFunc("POST /do", atMost(maxOrders, "too many commands are queued; retry in a second", h.take))
 	return guard(mux)
 }
 
@@ -64,7 +64,7 @@ func atMost(n int, full string, next http.HandlerFunc) http.HandlerFunc {
 func guard(next http.Handler) http.Handler {
 	origins := http.NewCrossOriginProtection()
 	origins.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		problem(w, http.StatusForbidden, "this request came from another website: only the page of the testnet may send commands")
+		problem(w, http.StatusForbidden, "this request came from another website; only the testnet page may send commands")
 	}))
 	next = origins.Handler(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -75,9 +75,9 @@ func guard(next http.Handler) http.Handler {
 		head.Set("Cache-Control", "no-cache")
 		switch {
 		case !access.Loopback(r.Host):
-			problem(w, http.StatusForbidden, "this page is only for this machine: open it as http://127.0.0.1:PORT or http://localhost:PORT")
+			problem(w, http.StatusForbidden, "this page is available only on this machine; open http://127.0.0.1:PORT or http://localhost:PORT")
 		case r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Header.Get("Sec-Fetch-Mode") != "navigate":
-			problem(w, http.StatusForbidden, "this request came from another website: open the page of the testnet itself")
+			problem(w, http.StatusForbidden, "this request came from another website; open the testnet page directly")
 		default:
 			next.ServeHTTP(w, r)
 		}
@@ -87,7 +87,7 @@ func guard(next http.Handler) http.Handler {
 // take hands a command to the hub and waits for what came of it.
 func (h *hub) take(w http.ResponseWriter, r *http.Request) {
 	if kind, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";"); kind != "application/json" {
-		problem(w, http.StatusUnsupportedMediaType, "send the command as Content-Type: application/json")
+		problem(w, http.StatusUnsupportedMediaType, "send the command with Content-Type: application/json")
 		return
 	}
 	http.NewResponseController(w).SetReadDeadline(time.Now().Add(readBody)) // a client that sends no body delays only itself

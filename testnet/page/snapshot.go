@@ -167,28 +167,28 @@ func (h *hub) storeStates(s *sight) (kv, redis storeState) {
 	kv = storeState{Fault: h.stores["kv"], Word: "healthy", Tone: good}
 	redis = storeState{Fault: h.stores["redis"], Word: "standing by", Tone: good, Active: falling > 0}
 	if oldest >= 0 {
-		kv.Detail = fmt.Sprintf("newest snapshots: at most %.0f s old", oldest)
+		kv.Detail = fmt.Sprintf("latest snapshots are at most %.0f s old", oldest)
 	}
 	if kv.Fault != "" {
-		kv.Word, kv.Tone = "fault set: "+kv.Fault, note
+		kv.Word, kv.Tone = "fault injected: "+kv.Fault, note
 	}
 	switch {
 	case falling > 0 && kv.Fault != "":
 		kv.Word, kv.Tone = fmt.Sprintf("failing (%s) for %d of %d nodes", kv.Fault, falling, up), bad
 	case falling > 0:
-		kv.Word, kv.Tone = fmt.Sprintf("not used again yet by %d of %d nodes", falling, up), note
+		kv.Word, kv.Tone = fmt.Sprintf("recovering: %d of %d nodes still use the fallback", falling, up), note
 	}
 	if falling > 0 {
 		redis.Word, redis.Tone = "fallback active", note
 	}
 	if redis.Fault != "" {
-		redis.Word, redis.Tone = "fault set: "+redis.Fault, note
+		redis.Word, redis.Tone = "fault injected: "+redis.Fault, note
 		if falling > 0 {
-			redis.Word, redis.Tone = "failing, too: "+redis.Fault, bad
+			redis.Word, redis.Tone = "also failing: "+redis.Fault, bad
 		}
 	}
 	if pending > 0 {
-		redis.Detail = fmt.Sprintf("%d segments wait to go to KV", pending)
+		redis.Detail = fmt.Sprintf("%d segments are waiting to be copied to KV", pending)
 	}
 	return kv, redis
 }
@@ -208,9 +208,9 @@ func status(st *state) line {
 	case len(lost) > 0:
 		return line{bad, "no majority in " + enumerate(lost)}
 	case len(down) > 0:
-		return line{bad, "no node runs in " + enumerate(down)}
+		return line{bad, "all nodes are down in " + enumerate(down)}
 	case st.Redis.Active:
-		return line{note, "KV fails: snapshots go to Redis"}
+		return line{note, "KV is failing: snapshots go to Redis"}
 	}
 	for _, r := range st.Regions {
 		if r.Tone != good {

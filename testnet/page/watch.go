@@ -61,7 +61,7 @@ func (w *watch) nodes(s *sight, say func(text, tone string)) {
 		was := w.last.nodes[i]
 		switch {
 		case n.Up && !was.Up:
-			say(n.Name+" runs again", good)
+			say(n.Name+" is running again", good)
 		case !n.Up && was.Up:
 			say(n.Name+" is down", bad)
 		}
@@ -108,7 +108,7 @@ func (w *watch) hearing(s *sight, r *regionSight, say func(text, tone string)) {
 		}
 	}
 	if names := s.collect(lost); names != "" {
-		say(fmt.Sprintf("%s does not reach %s", r.name, names), bad)
+		say(fmt.Sprintf("%s cannot reach %s", r.name, names), bad)
 	}
 	if names := s.collect(found); names != "" {
 		say(fmt.Sprintf("%s reaches %s again", r.name, names), good)
@@ -165,7 +165,7 @@ func (w *watch) refill(s *sight, r *regionSight, say func(text, tone string)) {
 		say(fmt.Sprintf("refill in %s fell below 20 %%: %s", r.name, enumerate(fell)), bad)
 	}
 	if len(back) > 0 {
-		say(fmt.Sprintf("refill in %s is back: %s", r.name, enumerate(back)), good)
+		say(fmt.Sprintf("refill in %s recovered: %s", r.name, enumerate(back)), good)
 	}
 }
 
@@ -174,7 +174,7 @@ func (w *watch) stores(s *sight, say func(text, tone string)) {
 	was, falls := w.last.falling(), s.falling()
 	if len(falls) > 0 && len(was) == 0 {
 		slices.Sort(falls)
-		say("fallback began: snapshots go to Redis on "+strings.Join(falls, ", "), bad)
+		say("fallback started: snapshots go to Redis on "+strings.Join(falls, ", "), bad)
 	} else if len(falls) == 0 && len(was) > 0 {
 		say("fallback ended: snapshots go to KV again", good)
 	}

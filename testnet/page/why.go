@@ -32,11 +32,11 @@ func why(s *sight) (lines []line) {
 		reachable, n, ok := r.hears()
 		switch {
 		case len(r.up()) == 0:
-			say(bad, "%s: no node runs. The other regions refill at the full rate after %v.", r.name, s.lease*3/2)
+			say(bad, "%s: all nodes are down. The other regions refill at the full rate after %v.", r.name, s.lease*3/2)
 		case !ok:
-			say(note, "%s: its nodes are starting. They do not know the cluster yet.", r.name)
+			say(note, "%s: the nodes are starting and have not joined the cluster yet.", r.name)
 		case reachable == n && r.cut.how == both && s.at-r.cut.since < s.lease+s.lease/2:
-			say(note, "%s has just been cut off. Its nodes notice when no other node has answered for the lease, %v.", r.name, s.lease)
+			say(note, "%s has just been cut off. Its nodes detect this after the failure-detection timeout of %v.", r.name, s.lease)
 		case reachable < n && r.stopped(crdt.Quorum):
 			minority, few, members = append(minority, r.name), max(few, reachable), n
 		case reachable < n:
@@ -55,7 +55,7 @@ func why(s *sight) (lines []line) {
 	for _, n := range s.nodes {
 		switch {
 		case !n.Up && len(s.region(n.Region).up()) > 0:
-			say(bad, "%s is down. The other nodes refill at the full rate after %v. So the limits stay the same.", n.Name, s.lease*3/2)
+			say(bad, "%s is down. The other nodes refill at the full rate after %v, so the limits stay the same.", n.Name, s.lease*3/2)
 		case n.Up && n.Cluster.RefillPaused:
 			say(bad, "%s's refill daemon is paused. This node does not refill its buckets. All other nodes refill at the full rate.", n.Name)
 		case n.joined() && !n.Ready && !s.region(n.Region).stopped(crdt.Quorum) && n.Reason != "":
@@ -63,7 +63,7 @@ func why(s *sight) (lines []line) {
 		}
 	}
 	if len(lines) == 0 {
-		say(good, "Every node reaches every other node. So every region refills every limit at the full rate.")
+		say(good, "Every node reaches every other node, so all limits refill at the full rate in every region.")
 	}
 	return lines
 }
@@ -98,12 +98,12 @@ func (s *sight) minority(regions []string, reachable, members int) string {
 		fmt.Fprintf(&b, "Share limits (%s) refill at %d/%d of the rate. ", names, reachable, members)
 	}
 	if names := s.limitsOf(crdt.Share, true); names != "" {
-		fmt.Fprintf(&b, "Of a quota that begins anew (%s) they may spend %d/%d. ", names, reachable, members)
+		fmt.Fprintf(&b, "After a quota (%s) resets, this side may spend %d/%d of it. ", names, reachable, members)
 	}
 	if names := s.limitsOf(crdt.Open, false); names != "" {
 		fmt.Fprintf(&b, "Open limits (%s) refill at the full rate, so each side admits the whole limit. ", names)
 	}
-	b.WriteString("The nodes answer 503 on /readyz, so load balancers send traffic elsewhere.")
+	b.WriteString("The nodes return 503 from /readyz, so load balancers send traffic elsewhere.")
 	return b.String()
 }
 

@@ -44,7 +44,7 @@ func Open(name string) (*Scenario, error) {
 	}
 	text, err := files.ReadFile("stories/" + name + ".txt")
 	if err != nil {
-		return nil, fmt.Errorf("no scenario %q: write the name of a file that ends in .txt, or one of %s", name, strings.Join(names(), ", "))
+		return nil, fmt.Errorf("unknown scenario %q; use the path of a .txt file, or one of %s", name, strings.Join(names(), ", "))
 	}
 	return Parse(name+".txt", string(text))
 }

@@ -5,7 +5,7 @@
 //	                     expectations ────────────────────────▶ checks, each with what was measured
 //
 // A scenario is a text file, a thing a line; what follows a # is a comment, and the comment on
-// top says what is played, and what is broken if this breaks.
+// top says what happens and what must hold.
 //
 //	lasts 40s                      # under load; it is followed by quiet, in which all must agree
 //	limit burst capacity 100 rate 100/s policy quorum backup 10 1/s

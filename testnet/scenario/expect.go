@@ -10,11 +10,11 @@ import (
 
 // within reads an expectation that has to come true some time after each of its steps.
 func (p *parser) within(l *line) {
-	e := &Expect{within: l.duration("within what time")}
+	e := &Expect{within: l.duration("a time limit")}
 	l.must("of")
 	from := l.read
 	for first := true; first || l.peek() != "expect"; first = false {
-		if l.next(`how a step begins, such as disconnect, and then "expect"`); l.err != nil {
+		if l.next(`the first words of a step, such as disconnect, followed by "expect"`); l.err != nil {
 			return
 		}
 	}
@@ -39,7 +39,7 @@ func (p *parser) resolve(l *line, from int, e *Expect) {
 			}
 		}
 		if len(e.steps) == 0 {
-			l.fail(l.words[from], "no step begins with %q; write how one of the steps begins: %s", prefix, strings.Join(beginnings, ", "))
+			l.fail(l.words[from], "no step begins with %q; use the first words of one of the steps: %s", prefix, strings.Join(beginnings, ", "))
 		}
 	})
 }
@@ -50,7 +50,7 @@ func (p *parser) expect(l *line, e *Expect, text string) {
 	p.s.Expects = append(p.s.Expects, e)
 	p.after = append(p.after, func() {
 		if e.to > p.s.Lasts || e.from > e.to {
-			l.fail(l.words[0], "the load lasts %v; write times from 0s to that, the earlier one first", p.s.Lasts)
+			l.fail(l.words[0], "the load lasts %v; use times within that range, the earlier one first", p.s.Lasts)
 		}
 	})
 }
@@ -79,7 +79,7 @@ var (
 			w := l.next("a percentage, such as 20%")
 			text, ok := strings.CutSuffix(w.text, "%")
 			if !ok {
-				l.fail(w, "%q; write a percentage, such as 20%%", w.text)
+				l.fail(w, "%q; expected a percentage, such as 20%%", w.text)
 			}
 			return l.parseNumber(w, text, "a percentage, such as 20%") / 100
 		},
@@ -116,7 +116,7 @@ func (l *line) compare(u unit) bounds {
 	case "between":
 		l.must("and")
 		if b.least, b.most = x, u.read(l); l.err == nil && b.most < x {
-			l.fail(l.words[l.read-1], "the lower number comes first; write between %s and %s", u.show(b.most), u.show(x))
+			l.fail(l.words[l.read-1], "the lower number must come first; use between %s and %s", u.show(b.most), u.show(x))
 		}
 	}
 	return b

@@ -12,7 +12,7 @@ import (
 func (p *parser) limit(l *line) (d crdt.Definition) {
 	w := l.next("the limit's name")
 	if l.err == nil && !nameText.MatchString(w.text) {
-		l.fail(w, "%q; write a limit's name: a-z, 0-9, '-' and '.', beginning with a letter", w.text)
+		l.fail(w, "%q; expected a limit name of a-z, 0-9, '-' and '.', beginning with a letter", w.text)
 	}
 	d.Name, d.MaxBuckets = w.text, 1_000_000
 	l.must("capacity")
@@ -25,7 +25,7 @@ func (p *parser) limit(l *line) (d crdt.Definition) {
 			d.Backup = new(crdt.Backup)
 			d.Backup.Capacity, d.Backup.Rate = p.allowance(l, "")
 		case "buckets":
-			d.MaxBuckets = uint32(l.count("how many buckets a node may hold", 16_000_000))
+			d.MaxBuckets = uint32(l.count("the maximum number of buckets per node", 16_000_000))
 		}
 	}
 	return d
@@ -50,28 +50,28 @@ func (p *parser) allowance(l *line, between string) (crdt.Milli, crdt.Rate) {
 func (p *parser) load(l *line) {
 	w := l.next("the name of a limit")
 	if l.err == nil && !slices.Contains(p.limitNames(), w.text) {
-		l.fail(w, "no limit %q above; write its limit line first", w.text)
+		l.fail(w, "unknown limit %q; define it in an earlier limit line", w.text)
 	}
 	load := Load{Flow: sim.Flow{ID: judge.ID{Limit: w.text, Key: "k"}}, To: longest}
 	f := &load.Flow
-	f.PerSecond = l.rate("how many takes", maxRate)
+	f.PerSecond = l.rate("the request rate", maxRate)
 	for l.more() {
 		switch l.choose("evenly", "keys", "new", "cost", "in", "from") {
 		case "evenly":
 			f.Even = true
 		case "keys":
-			f.Keys = int(l.count("how many keys", maxKeys))
+			f.Keys = int(l.count("the number of keys", maxKeys))
 		case "new":
 			f.New = true
 		case "cost":
-			f.Cost = l.count("the cost of a take in tokens", int64(crdt.MaxCapacity/crdt.Token))
+			f.Cost = l.count("the cost of a request in tokens", int64(crdt.MaxCapacity/crdt.Token))
 		case "in":
 			load.Nodes = p.place(l, nil)
 		case "from":
-			load.From = l.duration("since when")
+			load.From = l.duration("the start time")
 			l.must("to")
-			if load.To = l.duration("until when"); l.err == nil && load.To <= load.From {
-				l.fail(l.words[l.read-1], "it ends before it begins; write a time after %v", load.From)
+			if load.To = l.duration("the end time"); l.err == nil && load.To <= load.From {
+				l.fail(l.words[l.read-1], "the end is before the start; use a time after %v", load.From)
 			}
 		}
 	}

@@ -116,7 +116,7 @@ func (e *Expect) meanRefill(of []pair, b bounds) func(*Result) Finding {
 // figure is of every node that runs.
 func figure(nodes []string, b bounds, of func(local.State) float64) moment {
 	return func(s *Sample) Finding {
-		worst := none("none of " + strings.Join(nodes, ", ") + " runs")
+		worst := none("none of " + strings.Join(nodes, ", ") + " is running")
 		for _, n := range nodes {
 			if s.Nodes[n].Up {
 				worst = worst.or(b.judge(n, of(s.Nodes[n])))
@@ -129,7 +129,7 @@ func figure(nodes []string, b bounds, of func(local.State) float64) moment {
 // skew is how nodes see the clocks of others, against their own.
 func skew(nodes, of []string, b bounds) moment {
 	return func(s *Sample) Finding {
-		worst := none("no node is seen")
+		worst := none("no node is visible")
 		for _, n := range nodes {
 			for _, m := range s.Nodes[n].Cluster.Members {
 				if slices.Contains(of, m.Node) {

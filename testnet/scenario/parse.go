@@ -30,7 +30,7 @@ type parser struct {
 // Parse reads a scenario. Its error has a line for each mistake, with file, line and column.
 func Parse(file, text string) (*Scenario, error) {
 	if len(text) > maxText {
-		return nil, fmt.Errorf("%s:1:1: longer than a scenario may be; write at most %d bytes", file, maxText)
+		return nil, fmt.Errorf("%s:1:1: the scenario is too long (maximum %d bytes)", file, maxText)
 	}
 	name := strings.TrimSuffix(file[strings.LastIndex(file, "/")+1:], ".txt")
 	p := &parser{s: &Scenario{Name: name}}
@@ -74,11 +74,11 @@ func (p *parser) errors() (errs []error) {
 func (p *parser) line(l *line) {
 	switch l.choose("lasts", "limit", "load", "at", "within", "from", "expect") {
 	case "lasts":
-		p.s.Lasts = l.duration("how long the load lasts")
+		p.s.Lasts = l.duration("the duration of the load")
 	case "limit":
 		d := p.limit(l)
 		if l.err == nil && slices.Contains(p.limitNames(), d.Name) {
-			l.fail(l.words[1], "a second limit %q; give it a name of its own", d.Name)
+			l.fail(l.words[1], "duplicate limit %q; use a different name", d.Name)
 		}
 		p.s.Limits = append(p.s.Limits, d)
 	case "load":
@@ -88,9 +88,9 @@ func (p *parser) line(l *line) {
 	case "within":
 		p.within(l)
 	case "from":
-		e := &Expect{from: l.duration("since when")}
+		e := &Expect{from: l.duration("the start time")}
 		l.must("to")
-		e.to = l.duration("until when")
+		e.to = l.duration("the end time")
 		l.must("expect")
 		p.expect(l, e, l.text(0, len(l.words)))
 		if subject := l.choose(append(subjects, "mean")...); subject == "mean" {
@@ -108,26 +108,26 @@ func (p *parser) line(l *line) {
 
 // place reads regions and nodes with commas between them, or *: all but others.
 func (p *parser) place(l *line, others []string) (names []string) {
-	w := l.next("a region, a node, several with commas, or *")
+	w := l.next("a region, a node, a comma-separated list of them, or *")
 	if l.err != nil {
 		return nil
 	}
 	if w.text == "*" {
 		names = slices.DeleteFunc(slices.Clone(nodes), func(n string) bool { return slices.Contains(others, n) })
 		if len(names) == 0 {
-			l.fail(w, "* means no node here: the line names all nodes already")
+			l.fail(w, "* matches no node here, because the line already names all nodes")
 		}
 		return names
 	}
 	for part := range strings.SplitSeq(w.text, ",") {
 		of := nodesOf(part)
 		if of == nil {
-			l.fail(w, "no node or region %q; write some of %s, %s or *", part, strings.Join(regions, ", "), strings.Join(nodes, ", "))
+			l.fail(w, "unknown node or region %q; use any of %s, %s or *", part, strings.Join(regions, ", "), strings.Join(nodes, ", "))
 			return nil
 		}
 		for _, n := range of {
 			if slices.Contains(names, n) || slices.Contains(others, n) {
-				l.fail(w, "%s twice; name each node once", n)
+				l.fail(w, "%s is listed twice; name each node once", n)
 			}
 			names = append(names, n)
 		}
@@ -157,15 +157,15 @@ func (p *parser) complete() error {
 	s := p.s
 	switch {
 	case s.About == "":
-		return errors.New("no comment at the top; say there what happens, and what is broken if this fails")
+		return errors.New("missing comment at the top; describe what happens and what must hold")
 	case s.Lasts == 0:
-		return errors.New("no line says how long the load lasts; write, for example, lasts 30s")
+		return errors.New("missing duration; add a line such as: lasts 30s")
 	case len(s.Limits) == 0:
-		return errors.New("no limit; write, for example, limit burst capacity 100 rate 100/s")
+		return errors.New("missing limit; add a line such as: limit burst capacity 100 rate 100/s")
 	case len(s.Loads) == 0:
-		return fmt.Errorf("no load; write, for example, load %s 300/s", s.Limits[0].Name)
+		return fmt.Errorf("missing load; add a line such as: load %s 300/s", s.Limits[0].Name)
 	case len(s.Expects) == 0:
-		return errors.New("nothing is expected; write, for example, expect laws")
+		return errors.New("missing expectation; add a line such as: expect laws")
 	}
 	slices.SortStableFunc(s.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
 	for _, f := range p.after {
@@ -176,7 +176,7 @@ func (p *parser) complete() error {
 
 // at reads what is done, or expected, at one or several times.
 func (p *parser) at(l *line) {
-	w := l.next("a time, or several with commas")
+	w := l.next("a time or a comma-separated list of times")
 	var times []time.Duration
 	for part := range strings.SplitSeq(w.text, ",") {
 		times = append(times, l.parseDuration(w, part, "a time"))
@@ -198,7 +198,7 @@ func (p *parser) at(l *line) {
 	}
 	p.after = append(p.after, func() {
 		if slices.Max(times) >= p.s.Lasts {
-			l.fail(w, "%v is after the load, which lasts %v; write an earlier time, or a longer lasts", slices.Max(times), p.s.Lasts)
+			l.fail(w, "%v is after the load ends at %v; use an earlier time, or increase lasts", slices.Max(times), p.s.Lasts)
 		}
 	})
 }

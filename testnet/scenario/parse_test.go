@@ -25,35 +25,35 @@ expect laws
 // A mistake is answered with file, line, column, and what to write instead.
 func TestMistakesSayWhatToWrite(t *testing.T) {
 	for _, m := range []struct{ old, new, want string }{
-		{"disconnect eu", "cut eu", `test.txt:5:7: "cut" is unknown here; write one of disconnect, reconnect,`},
-		{"disconnect eu from *", "disconnect eu of *", `test.txt:5:21: "of" is unknown here; write one of from, ->`},
-		{"disconnect eu from *", "disconnect eu-7 from *", `test.txt:5:18: no node or region "eu-7"; write some of eu, us, ap, eu-1`},
-		{"disconnect eu from *", "disconnect eu,eu-2 from *", `eu-2 twice`},
+		{"disconnect eu", "cut eu", `test.txt:5:7: "cut" is unknown here; expected one of disconnect, reconnect,`},
+		{"disconnect eu from *", "disconnect eu of *", `test.txt:5:21: "of" is unknown here; expected one of from, ->`},
+		{"disconnect eu from *", "disconnect eu-7 from *", `test.txt:5:18: unknown node or region "eu-7"; use any of eu, us, ap, eu-1`},
+		{"disconnect eu from *", "disconnect eu,eu-2 from *", `eu-2 is listed twice`},
 		{"disconnect eu from *", "disconnect * from *", `no node here`},
-		{"at 5s disconnect", "at 5 disconnect", `test.txt:5:4: "5"; write a time, such as 5s or 250ms`},
-		{"at 5s disconnect", "at 35s disconnect", `test.txt:5:4: 35s is after the load, which lasts 30s`},
-		{"at 5s disconnect eu from *", "at 5s disconnect eu", `test.txt:5:20: the line ends too soon; write one of from, ->`},
-		{"at 5s disconnect eu from *", "at 5s disconnect eu from * please", `"please" is one word too many`},
-		{"of disconnect eu expect", "of crash expect", `test.txt:7:14: no step begins with "crash"; write how one of the steps begins: disconnect eu from *, reconnect all`},
-		{"< 20%", "< 20", `"20"; write a percentage, such as 20%`},
-		{"< 20%", "under 20%", `"under" is unknown here; write one of <, <=, =, >, >=, between`},
-		{"< 20%", "between 20% and 10%", `the lower number comes first; write between 10 % and 20 %`},
-		{"refill eu", "refil eu", `"refil" is unknown here; write one of refill,`},
-		{"expect laws", "expect lawsuits", `test.txt:9:8: "lawsuits" is unknown here; write one of admitted/ideal,`},
-		{"of reconnect", "of", `the line ends too soon; write "reconnect"`},
-		{"of reconnect", "of heal", `"heal"; write "reconnect"`},
+		{"at 5s disconnect", "at 5 disconnect", `test.txt:5:4: "5"; expected a time, such as 5s or 250ms`},
+		{"at 5s disconnect", "at 35s disconnect", `test.txt:5:4: 35s is after the load ends at 30s`},
+		{"at 5s disconnect eu from *", "at 5s disconnect eu", `test.txt:5:20: unexpected end of line; expected one of from, ->`},
+		{"at 5s disconnect eu from *", "at 5s disconnect eu from * please", `unexpected "please"; expected the end of the line`},
+		{"of disconnect eu expect", "of crash expect", `test.txt:7:14: no step begins with "crash"; use the first words of one of the steps: disconnect eu from *, reconnect all`},
+		{"< 20%", "< 20", `"20"; expected a percentage, such as 20%`},
+		{"< 20%", "under 20%", `"under" is unknown here; expected one of <, <=, =, >, >=, between`},
+		{"< 20%", "between 20% and 10%", `the lower number must come first; use between 10 % and 20 %`},
+		{"refill eu", "refil eu", `"refil" is unknown here; expected one of refill,`},
+		{"expect laws", "expect lawsuits", `test.txt:9:8: "lawsuits" is unknown here; expected one of admitted/ideal,`},
+		{"of reconnect", "of", `unexpected end of line; expected "reconnect"`},
+		{"of reconnect", "of heal", `"heal"; expected "reconnect"`},
 		{"of reconnect", "of reconnect eu", `no step begins with "reconnect eu"`},
 		{"rate 100/s", "rate 100/w", `expected tokens per second`},
-		{"capacity 100", "capacity 0", `write the capacity in tokens: a whole number from 1 to 1000000000`},
-		{"load burst 600/s", "load burts 600/s", `no limit "burts" above`},
-		{"to 20s", "to 2s", `it ends before it begins`},
+		{"capacity 100", "capacity 0", `expected the capacity in tokens: a whole number from 1 to 1000000000`},
+		{"load burst 600/s", "load burts 600/s", `unknown limit "burts"; define it`},
+		{"to 20s", "to 2s", `the end is before the start`},
 		{"load burst 600/s", "load burst 1000000/s", `at most 20000/s`},
-		{"lasts 30s", "", `write, for example, lasts 30s`},
-		{"# Something is played. If this breaks, something is broken.", "", `no comment at the top`},
-		{"expect laws", "from 20s to 10s expect ready * yes", `write times from 0s to that, the earlier one first`},
-		{"expect laws", "from 20s to 40s expect ready * yes", `write times from 0s to that, the earlier one first`},
-		{"expect laws", "at 3s reload eu burst capacity 1 rate 1/s", `no node "eu"; write one of eu-1`},
-		{"expect laws", "at 3s reload eu-1 other capacity 1 rate 1/s", `no limit "other"`},
+		{"lasts 30s", "", `add a line such as: lasts 30s`},
+		{"# Something is played. If this breaks, something is broken.", "", `missing comment at the top`},
+		{"expect laws", "from 20s to 10s expect ready * yes", `use times within that range, the earlier one first`},
+		{"expect laws", "from 20s to 40s expect ready * yes", `use times within that range, the earlier one first`},
+		{"expect laws", "at 3s reload eu burst capacity 1 rate 1/s", `unknown node "eu"; use one of eu-1`},
+		{"expect laws", "at 3s reload eu-1 other capacity 1 rate 1/s", `unknown limit "other"`},
 		{"expect laws", "at 3s link eu -> us loss 110%", `at most 100%`},
 	} {
 		if !strings.Contains(good, m.old) {
@@ -69,7 +69,7 @@ func TestMistakesSayWhatToWrite(t *testing.T) {
 // All mistakes are told at once, in the order of the file.
 func TestAllMistakesAreTold(t *testing.T) {
 	_, err := Parse("dir/x.txt", "# About.\nlasts x\nfoo\nlimit burst\n")
-	want := []string{`dir/x.txt:2:7: "x"`, `dir/x.txt:3:1: "foo"`, `dir/x.txt:4:12: the line ends too soon; write "capacity"`}
+	want := []string{`dir/x.txt:2:7: "x"`, `dir/x.txt:3:1: "foo"`, `dir/x.txt:4:12: unexpected end of line; expected "capacity"`}
 	lines := strings.Split(err.Error(), "\n")
 	for i, w := range want {
 		if len(lines) != len(want) || !strings.HasPrefix(lines[i], w) {

@@ -77,10 +77,10 @@ func (r *Result) Tiles() []Tile {
 	return []Tile{
 		{"admitted/ideal, " + limit, fmt.Sprintf("%.3f", tally.Ratio())},
 		{"worst 5 s, tokens of " + limit, fmt.Sprintf("+%d −%d", tally.Above, tally.Below)},
-		{"metric shows the partition after", slowest(shown)},
-		{"refill is back after", slowest(back)},
-		{"all agree after", slowest(agreed)},
-		{"refill of all sides, worst 5 s", fmt.Sprintf("%.2f %%", 100*r.Verdict.Growth)},
+		{"partition visible in metrics after", slowest(shown)},
+		{"refill recovered after", slowest(back)},
+		{"converged after", slowest(agreed)},
+		{"total refill of all sides, worst 5 s", fmt.Sprintf("%.2f %%", 100*r.Verdict.Growth)},
 	}
 }
 
@@ -89,7 +89,7 @@ func slowest(times []time.Duration) string {
 	longest := slices.Max(append(times, 0))
 	switch {
 	case slices.Contains(times, judge.Never):
-		return "not seen"
+		return "not observed"
 	case longest == 0:
 		return "–"
 	}
@@ -97,7 +97,7 @@ func slowest(times []time.Duration) string {
 }
 
 // TableHead and Row make a Markdown table of results.
-const TableHead = "| scenario | admitted/ideal | worst 5 s, tokens | metric shows the partition after | refill is back after | all agree after |\n" +
+const TableHead = "| scenario | admitted/ideal | worst 5 s, tokens | partition visible in metrics after | refill recovered after | converged after |\n" +
 	"| --- | ---: | ---: | ---: | ---: | ---: |\n"
 
 // Row is the result's line of the table.

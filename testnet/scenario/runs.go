@@ -22,7 +22,7 @@ func (p *parser) ofRun(l *line, e *Expect) {
 		e.find = ofTally(p.anyLimit(l), l.compare(plain), func(t *judge.Tally) float64 { return float64(t.Backup) })
 	case "converged":
 		l.must("within")
-		e.within = l.duration("within what time")
+		e.within = l.duration("a time limit")
 		l.must("of")
 		from := l.read
 		l.must("reconnect")
@@ -58,7 +58,7 @@ func (e *Expect) converged(r *Result) Finding {
 		at := r.Scenario.Steps[step].At
 		heal := slices.IndexFunc(heals, func(h judge.HealFigures) bool { return h.At-r.Began >= at })
 		if heal < 0 || heals[heal].Agreed == judge.Never {
-			return Finding{Measured: fmt.Sprintf("not seen after %v", at)}
+			return Finding{Measured: fmt.Sprintf("not observed after %v", at)}
 		}
 		slowest = max(slowest, heals[heal].Agreed)
 	}
@@ -69,7 +69,7 @@ func (e *Expect) converged(r *Result) Finding {
 func lawful(r *Result) Finding {
 	v := r.Verdict
 	if len(v.Breaches) == 0 {
-		return Finding{OK: true, Measured: fmt.Sprintf("all hold %v after the load. Overdraft: %.0f %% of what is allowed. Refill of all sides together: at most %.2f %% of the full rate",
+		return Finding{OK: true, Measured: fmt.Sprintf("all invariants hold, checked %v after the load ended. Overshoot: %.0f %% of the allowed bound. Total refill of all sides: at most %.2f %% of the full rate",
 			r.Settled.Round(time.Millisecond), 100*v.Overdraft, 100*v.Growth)}
 	}
 	var said []string

@@ -43,7 +43,7 @@ func (p *parser) step(l *line) func(*local.Testnet) error {
 	case "link":
 		return p.link(l)
 	case "skew":
-		nodes, ahead := p.place(l, nil), l.offset("how far ahead its clock is")
+		nodes, ahead := p.place(l, nil), l.offset("the clock offset")
 		return each(nodes, func(net *local.Testnet, node string) error { return net.Skew(node, ahead) })
 	case "reload":
 		return p.reload(l)
@@ -71,15 +71,15 @@ func (p *parser) link(l *line) func(*local.Testnet) error {
 	for ok := true; ok && l.err == nil; ok = l.more() {
 		switch l.choose("delay", "jitter", "loss", "duplicate", "reorder") {
 		case "delay":
-			link.Delay = l.duration("the delay one way")
+			link.Delay = l.duration("the one-way delay")
 		case "jitter":
 			link.Jitter = l.duration("the jitter")
 		case "loss":
-			link.Loss = l.share("the share of packets lost")
+			link.Loss = l.share("the percentage of packets lost")
 		case "duplicate":
-			link.Duplicate = l.share("the share of packets that come twice")
+			link.Duplicate = l.share("the percentage of packets duplicated")
 		case "reorder":
-			link.Reorder = l.share("the share of packets that arrive out of order")
+			link.Reorder = l.share("the percentage of packets reordered")
 		}
 	}
 	return func(net *local.Testnet) error {
@@ -93,14 +93,14 @@ func (p *parser) link(l *line) func(*local.Testnet) error {
 
 // reload reads the node that gets a new file, and the one limit that differs in it.
 func (p *parser) reload(l *line) func(*local.Testnet) error {
-	w := l.next("the node that gets the new file")
+	w := l.next("the node that reloads its config")
 	if l.err == nil && (!slices.Contains(nodes, w.text)) {
-		l.fail(w, "no node %q; write one of %s", w.text, strings.Join(nodes, ", "))
+		l.fail(w, "unknown node %q; use one of %s", w.text, strings.Join(nodes, ", "))
 	}
 	name := l.peek()
 	d := p.limit(l)
 	if l.err == nil && !slices.Contains(p.limitNames(), name) {
-		l.fail(l.words[0], "no limit %q; write the name of a limit that exists", name)
+		l.fail(l.words[0], "unknown limit %q; use the name of a defined limit", name)
 	}
 	return func(net *local.Testnet) error {
 		limits := net.Limits()

@@ -62,7 +62,7 @@ func (l *line) next(what string) word {
 	if n := len(l.words); n > 0 {
 		behind.column = l.words[n-1].column + len(l.words[n-1].text)
 	}
-	l.fail(behind, "the line ends too soon; write %s", what)
+	l.fail(behind, "unexpected end of line; expected %s", what)
 	return behind
 }
 
@@ -89,7 +89,7 @@ func (l *line) accept(text string) bool {
 // must reads a word that has to be there.
 func (l *line) must(text string) {
 	if w := l.next(strconv.Quote(text)); l.err == nil && w.text != text {
-		l.fail(w, "%q; write %q", w.text, text)
+		l.fail(w, "%q; expected %q", w.text, text)
 	}
 }
 
@@ -100,7 +100,7 @@ func (l *line) choose(of ...string) string {
 	if slices.Contains(of, w.text) {
 		return w.text
 	}
-	l.fail(w, "%q is unknown here; write one of %s", w.text, list)
+	l.fail(w, "%q is unknown here; expected one of %s", w.text, list)
 	return ""
 }
 
@@ -108,7 +108,7 @@ func (l *line) choose(of ...string) string {
 func (l *line) done() {
 	if l.more() {
 		w := l.next("")
-		l.fail(w, "%q is one word too many; end the line before it", w.text)
+		l.fail(w, "unexpected %q; expected the end of the line", w.text)
 	}
 }
 
@@ -124,7 +124,7 @@ func (l *line) duration(what string) time.Duration {
 func (l *line) parseDuration(w word, text, what string) time.Duration {
 	d, err := time.ParseDuration(text)
 	if err != nil || d < 0 || d > longest {
-		l.fail(w, "%q; write %s, such as 5s or 250ms, at most %v", text, what, longest)
+		l.fail(w, "%q; expected %s, such as 5s or 250ms, at most %v", text, what, longest)
 		return 0
 	}
 	return d
@@ -146,7 +146,7 @@ func (l *line) count(what string, most int64) int64 {
 	w := l.next(what)
 	n, err := strconv.ParseInt(w.text, 10, 64)
 	if err != nil || n < 1 || n > most {
-		l.fail(w, "%q; write %s: a whole number from 1 to %d", w.text, what, most)
+		l.fail(w, "%q; expected %s: a whole number from 1 to %d", w.text, what, most)
 		return 0
 	}
 	return n
@@ -161,7 +161,7 @@ func (l *line) number(what string) float64 {
 func (l *line) parseNumber(w word, text, what string) float64 {
 	x, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(x) || x < 0 || x > 1e12 {
-		l.fail(w, "%q; write %s", w.text, what)
+		l.fail(w, "%q; expected %s", w.text, what)
 		return 0
 	}
 	return x
@@ -176,7 +176,7 @@ func (l *line) share(what string) float64 {
 		x /= 100
 	}
 	if x > 1 {
-		l.fail(w, "%q; write %s, at most 100%%", w.text, what)
+		l.fail(w, "%q; expected %s, at most 100%%", w.text, what)
 		return 0
 	}
 	return x
@@ -187,7 +187,7 @@ func (l *line) rate(what string, most float64) float64 {
 	w := l.next(what + ", such as 60/s")
 	x := l.parseNumber(w, strings.TrimSuffix(w.text, "/s"), what+", such as 60/s")
 	if l.err == nil && (x <= 0 || x > most) {
-		l.fail(w, "%q; write %s: more than 0/s, at most %g/s", w.text, what, most)
+		l.fail(w, "%q; expected %s: more than 0/s, at most %g/s", w.text, what, most)
 	}
 	return x
 }

@@ -41,7 +41,7 @@ async function look() {
 }
 
 function learn(stats, cluster, terms) {
-  if (!stats.ok) return leave(stats.status === 401 ? "This is not the operator’s token of this node." : stats.body.detail);
+  if (!stats.ok) return leave(stats.status === 401 ? "This node does not accept that operator token." : stats.body.detail);
   Object.assign(s, { stats: stats.body, cluster: cluster.body });
   if (terms) [s.terms, again.limits] = [terms.body.limits, Date.now() + 10000];
   join(Boolean(terms));
@@ -77,15 +77,15 @@ function show() {
   for (const id of since.keys()) if (!found.some((f) => f.id === id)) since.delete(id);
   for (const f of found) if (!since.has(f.id) || (f.lost && since.get(f.id).early)) since.set(f.id, { at: now - (f.lost ?? 0), early: !f.lost && now - opened < 3000 });
   const lines = found.filter((f) => now - since.get(f.id).at >= (f.after ?? 0)).sort((a, b) => (b.tone === "bad") - (a.tone === "bad"));
-  const [sign, word, tone] = !s.answers ? ["✕", "does not answer", "bad"] : !s.ready ? ["✕", "not fit for traffic", "bad"]
-    : lines.some((f) => f.tone) ? ["!", "fit for traffic, but look", "note"] : ["✓", "fit for traffic", "good"];
+  const [sign, word, tone] = !s.answers ? ["✕", "not responding", "bad"] : !s.ready ? ["✕", "not ready", "bad"]
+    : lines.some((f) => f.tone) ? ["!", "ready, with warnings", "note"] : ["✓", "ready", "good"];
   text($("status"), `${sign} ${word}`);
   $("status").className = "status " + tone;
   text($("name"), s.cluster ? `${s.cluster.node} in ${s.cluster.region}` : location.host);
   document.title = `${sign} ${$("name").textContent} – OpenClaw Edge`;
   if (!lines.some((f) => f.tone))
-    lines.unshift({ id: "well", tone: "good", text: !s.cluster ? "This node is fit for traffic."
-      : `All is well. This node ${s.cluster.expected_members === 1 ? "is the only member" : `reaches ${s.cluster.reachable_members} of ${s.cluster.expected_members} members`}.` });
+    lines.unshift({ id: "well", tone: "good", text: !s.cluster ? "This node is ready for traffic."
+      : `No problems found. This node ${s.cluster.expected_members === 1 ? "is the only member" : `reaches ${s.cluster.reachable_members} of ${s.cluster.expected_members} members`}.` });
   each($("wrong"), lines, (f) => f.id, finding);
   $("enter").hidden = Boolean(token);
   for (const column of document.querySelectorAll(".column")) {
@@ -114,32 +114,32 @@ function showMore() {
   const find = $("find"), many = s.limits.length > shown, asked = find.value.trim();
   find.hidden = !many;
   const chosen = !many ? s.limits : s.limits.filter((l) => (asked ? l.name.includes(asked) : busiest.includes(l.name))).slice(0, shown);
-  text($("chosen"), `takes on this node${many ? `, ${chosen.length} of ${s.limits.length} limits` : ""}`);
+  text($("chosen"), `requests on this node${many ? `, ${chosen.length} of ${s.limits.length} limits` : ""}`);
   limits($("limits"), chosen);
   members($("members"), s.members, forget);
   stores($("stores"), s);
   if (s.top) {
     keys($("keys"), s.top);
-    text($("keys-sum"), `${number(s.top.live_keys)} not full, ${number(s.top.dry_keys)} empty. Rates of all nodes that it reaches`);
+    text($("keys-sum"), `${number(s.top.live_keys)} not full, ${number(s.top.dry_keys)} empty. Rates include all reachable nodes.`);
   }
-  text($("pause"), s.cluster.refill_paused ? "Resume the refill" : "Pause the refill");
-  text($("failover"), s.stats.failover ? "Turn the backup buckets off" : "Turn the backup buckets on");
+  text($("pause"), s.cluster.refill_paused ? "Resume refill" : "Pause refill");
+  text($("failover"), s.stats.failover ? "Disable backup buckets" : "Enable backup buckets");
 }
 
 $("pause").onclick = () => {
   const paused = s.cluster.refill_paused;
-  sure($("pause").textContent, paused ? "This node refills its buckets again." :
-    "The buckets of this node run empty. Then it refuses all requests, until you resume the refill. The other nodes go on. This is for practising an alert.", `/-/refill?paused=${!paused}`);
+  sure($("pause").textContent, paused ? "This node will refill its buckets again." :
+    "This node will stop refilling its buckets. Once they are empty, it denies requests until you resume refill. Other nodes keep refilling. Use this to test alerts.", `/-/refill?paused=${!paused}`);
 };
 
 $("failover").onclick = () => {
   const on = s.stats.failover;
-  sure($("failover").textContent, on ? "Keys that are empty are refused again." :
-    "For an hour, this node serves a few requests of keys that are empty. They come on top of the limit. Only limits with a backup have that.", `/-/failover?on=${!on}`);
+  sure($("failover").textContent, on ? "Requests for keys with empty buckets will be denied again." :
+    "For one hour, this node will admit some requests for keys with empty buckets, in addition to the limit. This affects only limits that have a backup setting.", `/-/failover?on=${!on}`);
 };
 
 function forget(node) {
-  sure("Forget " + node, `The other nodes do the part of ${node} in the refill for good. Do this only if ${node} never comes back. If it still runs, behind a broken network, both sides could refill in full.`, "/-/forget/" + encodeURIComponent(node));
+  sure("Forget " + node, `This removes ${node} from the cluster, and the other nodes take over its share of the refill. Do this only if ${node} is permanently gone. If it is still running behind a network partition, both sides could refill at the full rate.`, "/-/forget/" + encodeURIComponent(node));
 }
 
 // sure says what will happen, and does it if that is wanted. What the node refuses it explains, and what can be forced may be.
@@ -151,7 +151,7 @@ function sure(title, consequence, path) {
   refusal.hidden = true;
   cancel.onclick = () => dialog.close();
   go.onclick = async () => {
-    const { ok, status, body } = await ask(path, "POST").catch(() => ({ body: { detail: "The node does not answer." } }));
+    const { ok, status, body } = await ask(path, "POST").catch(() => ({ body: { detail: "The node is not responding." } }));
     if (ok) {
       dialog.close();
       return look();
@@ -160,7 +160,7 @@ function sure(title, consequence, path) {
     refusal.hidden = false;
     if (status === 409 && !path.includes("?")) {
       path += "?force=true";
-      text(go, title + " all the same");
+      text(go, title + " anyway");
     }
   };
   dialog.showModal();
@@ -170,7 +170,7 @@ $("enter").onsubmit = (e) => {
   e.preventDefault();
   token = $("token").value.trim();
   $("token").value = "";
-  if (!/^[!-~]+$/.test(token)) return leave("This is no token.");
+  if (!/^[!-~]+$/.test(token)) return leave("A token contains only printable ASCII characters and no spaces.");
   sessionStorage.setItem(saved, token);
   $("refused").hidden = true;
   opened = Date.now();

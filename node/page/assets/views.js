@@ -34,8 +34,8 @@ function member({ node }, forget) {
     const alive = m.state === "alive";
     attribute(root, "class", "member " + (!alive ? "bad" : m.misses?.length ? "note" : "good"));
     text(sign, !alive ? "✕" : m.misses?.length ? "◐" : "●");
-    text(word, m.self ? "this node" : alive ? `${number(m.rtt_ms)} ms away` : m.heard ? "does not hear this node" : m.lost_ms ? `no answer for ${ago(m.lost_ms)}` : "no answer");
-    text(hears, !m.misses ? "" : m.misses.length ? "does not reach " + names(m.misses) : "reaches all members");
+    text(word, m.self ? "this node" : alive ? `${number(m.rtt_ms)} ms round trip` : m.heard ? "receives nothing from this node" : m.lost_ms ? `unreachable for ${ago(m.lost_ms)}` : "unreachable");
+    text(hears, !m.misses ? "" : m.misses.length ? "cannot reach " + names(m.misses) : "reaches all members");
     button.hidden = alive || Boolean(m.witness);
   } };
 }
@@ -53,29 +53,29 @@ function limit({ name }) {
   };
   const slow = h("span", {}, h("span", { class: "swatch low" }, "▬"), " slow refill");
   const policy = h("span", { class: "policy" }), terms = h("small"), top = h("span");
-  const offers = tile("offers"), allows = tile("allows"), refuses = tile("refuses"), keys = tile("keys");
+  const offers = tile("refill"), allows = tile("allowed"), refuses = tile("denied"), keys = tile("keys");
   const lines = Object.fromEntries(["low", "allowed", "refused"].map((c) => [c, svg("path", { class: c })]));
-  const chart = svg("svg", { class: "chart", viewBox: "0 0 300 46", preserveAspectRatio: "none", role: "img", "aria-label": "Takes a second that were allowed and refused" });
+  const chart = svg("svg", { class: "chart", viewBox: "0 0 300 46", preserveAspectRatio: "none", role: "img", "aria-label": "Allowed and denied requests per second" });
   chart.append(...Object.values(lines));
   const root = h("article", { class: "limit", "data-limit": name }, h("h3", {}, name, " ", policy, terms),
     h("div", { class: "tiles" }, offers.root, allows.root, refuses.root, keys.root), chart,
-    h("p", { class: "sum" }, h("span", {}, h("span", { class: "swatch" }, "—"), " allowed  ", h("span", { class: "swatch refused" }, "- -"), " refused  ", slow), top));
+    h("p", { class: "sum" }, h("span", {}, h("span", { class: "swatch" }, "—"), " allowed  ", h("span", { class: "swatch refused" }, "- -"), " denied  ", slow), top));
   return { root, show(l) {
     text(policy, l.on_partition + (l.shadow ? ", shadow" : ""));
-    const back = l.in_flight ? "calls at once" : l.window ? `${l.counts ?? ""} per ${l.window}` : `${l.counts ?? "tokens"}, ${few(l.refill_rate)}/s`;
-    text(terms, `${number(l.capacity)} ${back.trim()}${l.key ? ", by " + l.key : ""}`);
+    const back = l.in_flight ? "concurrent requests" : l.window ? `${l.counts ?? ""} per ${l.window}` : `${l.counts ?? "tokens"}, ${few(l.refill_rate)}/s`;
+    text(terms, `${number(l.capacity)} ${back.trim()}${l.key ? ", keyed by " + l.key : ""}`);
     if (l.in_flight) {
-      text(offers.label, "running");
-      say(offers, number(l.reserved), "calls of all", "");
+      text(offers.label, "in flight");
+      say(offers, number(l.reserved), "across all keys", "");
     } else if (l.window) {
-      text(offers.label, "used by all");
-      say(offers, number(Math.max(1, l.live) * l.capacity - l.left), "anew in " + ago(Date.parse(l.resets_at) - Date.now()), "");
+      text(offers.label, "used by all keys");
+      say(offers, number(Math.max(1, l.live) * l.capacity - l.left), "resets in " + ago(Date.parse(l.resets_at) - Date.now()), "");
     } else {
       const share = l.refill_rate ? l.refill / l.refill_rate : 1;
-      say(offers, few(l.refill) + "/s", share >= 0.95 ? "a key, in full" : share >= 0.01 ? `a key, ${number(100 * share)} %` : "▼ refill stopped", share >= 0.95 ? "" : share >= 0.2 ? "note" : "bad");
+      say(offers, few(l.refill) + "/s", share >= 0.95 ? "per key, full rate" : share >= 0.01 ? `per key, ${number(100 * share)} %` : "▼ refill stopped", share >= 0.95 ? "" : share >= 0.2 ? "note" : "bad");
     }
-    say(allows, few(l.allowed) + "/s", l.backup > 0 ? few(l.backup) + "/s by backup" : l.shadowed > 0 ? few(l.shadowed) + "/s too many" : "", "");
-    say(refuses, few(l.refused) + "/s", l.refused > 0 ? `${number((100 * l.refused) / (l.allowed + l.refused))} % of all` : "", l.refused > 0 ? "note" : "");
+    say(allows, few(l.allowed) + "/s", l.backup > 0 ? few(l.backup) + "/s from backup" : l.shadowed > 0 ? few(l.shadowed) + "/s over the limit" : "", "");
+    say(refuses, few(l.refused) + "/s", l.refused > 0 ? `${number((100 * l.refused) / (l.allowed + l.refused))} % of requests` : "", l.refused > 0 ? "note" : "");
     say(keys, number(l.live), l.dry ? `${number(l.dry)} empty` : "not full", "");
     if (l.reserved && !l.in_flight) text(keys.word, `${keys.word.textContent}, ${number(l.reserved)} reserved`);
     slow.hidden = !l.past.some((p) => p.low);
@@ -101,12 +101,12 @@ function draw(lines, past, top) {
   attribute(lines.allowed, "d", path((p) => 44 - (40 * p.allowed) / most));
   attribute(lines.refused, "d", path((p, before) => (p.refused > 0 || before.refused > 0 ? 44 - (40 * p.refused) / most : null)));
   attribute(lines.low, "d", path((p) => (p.low ? 44 : null)));
-  text(top, `last ${ago(1000 * shown)}, at most ${few(most)}/s`);
+  text(top, `last ${ago(1000 * shown)}, peak ${few(most)}/s`);
 }
 
 // keys shows those that take most, and those that are empty.
 export function keys(root, top) {
-  const lists = [["Take most", top.hot], ["Empty", top.dry]].map(([title, rows]) => ({ title, rows }));
+  const lists = [["Highest usage", top.hot], ["Empty", top.dry]].map(([title, rows]) => ({ title, rows }));
   each(root, lists, (l) => l.title, ({ title }) => {
     const list = h("div"), none = h("p", { class: "aside" }, "none");
     return { root: h("div", {}, h("h3", {}, title), none, list), show({ rows }) {
@@ -118,20 +118,20 @@ export function keys(root, top) {
 
 function taken(k) {
   const left = h("small"), rate = h("span"), bar = h("span", { class: "bar" });
-  const root = h("div", { class: "taken" }, h("span", { class: "key" }, h("b", {}, visible(k.key) || "(new keys, which share a bucket)"), " ", h("small", {}, k.limit)), h("span", {}, rate, " ", left), h("span", { class: "gauge", "aria-hidden": "true" }, bar));
+  const root = h("div", { class: "taken" }, h("span", { class: "key" }, h("b", {}, visible(k.key) || "(new keys sharing a bucket)"), " ", h("small", {}, k.limit)), h("span", {}, rate, " ", left), h("span", { class: "gauge", "aria-hidden": "true" }, bar));
   return { root, show(k) {
     text(rate, few(k.taken_per_second) + "/s");
-    text(left, k.debt > 0 ? `empty, owes ${few(k.debt)}` : k.tokens < 1 ? "empty" : `${number(k.tokens)} of ${number(k.capacity)} left`);
+    text(left, k.debt > 0 ? `empty, debt ${few(k.debt)}` : k.tokens < 1 ? "empty" : `${number(k.tokens)} of ${number(k.capacity)} left`);
     bar.style.width = `${Math.min(100, (100 * k.tokens) / k.capacity)}%`;
   } };
 }
 
 export function stores(root, { cluster: { store, time_ms: now }, stats }) {
-  const rows = stats.stores.length === 0 ? [["None", "What this node knows lives in its memory, and in that of its peers."]] : [
-    ["Snapshots", `go to ${called(stats.stores[store.fallback_active ? 1 : 0])}, every ${ago(1000 * stats.snapshot_every)}`],
-    ["Newest", store.last_snapshot ? `${ago(now - Date.parse(store.last_snapshot))} old` : "none yet"],
+  const rows = stats.stores.length === 0 ? [["None", "State is kept only in the memory of this node and its peers."]] : [
+    ["Snapshots", `written to ${called(stats.stores[store.fallback_active ? 1 : 0])} every ${ago(1000 * stats.snapshot_every)}`],
+    ["Latest", store.last_snapshot ? `${ago(now - Date.parse(store.last_snapshot))} old` : "none yet"],
   ];
-  if (store.pending_segments > 0) rows.push(["Waiting", `${number(store.pending_segments)} parts for ${called(stats.stores[0])}`]);
+  if (store.pending_segments > 0) rows.push(["Pending", `${number(store.pending_segments)} segments for ${called(stats.stores[0])}`]);
   each(root, rows, (r) => r[0], ([label]) => {
     const value = h("dd");
     return { root: h("div", {}, h("dt", {}, label), value), show: (r) => text(value, r[1]) };

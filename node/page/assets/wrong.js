@@ -30,7 +30,7 @@ export function wrong(s) {
   const list = [];
   const say = (id, tone, text, todo, alert, more) => list.push({ id, tone, text, todo, alert, ...more });
   if (!s.answers) {
-    say("silent", "bad", "This node does not answer.", "Look whether it runs, and whether you reach its machine. Ask another node: each has this page.", "OpenClawNodeDown");
+    say("silent", "bad", "This node is not responding.", "Check that it is running and that you can reach its host. Every other node serves this page too.", "OpenClawNodeDown");
     return list;
   }
   if (!s.ready) notReady(s, say);
@@ -49,12 +49,12 @@ const alone = (s) => s.state === "no_majority";
 function notReady(s, say) {
   const [what, ...todo] = s.reason.split("; ");
   if (todo.length === 0 && ["joining", "syncing", "restoring", "no_majority"].includes(s.state))
-    todo.push("wait: a start takes some seconds", "if it takes longer, compare its --join, its gossip key and its cluster with another node’s");
+    todo.push("startup normally takes a few seconds", "if it takes longer, check that its --join, gossip key and cluster name match those of the other nodes");
   else if (s.state === "other_limits")
-    todo.push("it obeys its old ones meanwhile", "if its version is older than that of the other nodes, update it");
+    todo.push("it keeps enforcing its previous limits", "if it runs an older version than the other nodes, upgrade it");
   else if (alone(s))
-    todo.splice(0, todo.length - 1, "a key that has used up its tokens is refused from then on", "send traffic to another region",
-      "do the others run? Then repair the network between them, and restart nothing", "are they down? Start them, even with empty disks"); // the last one stays: how to forget them
+    todo.splice(0, todo.length - 1, "once a key has used up its tokens, its requests are denied", "send traffic to another region",
+      "if the missing nodes are running, repair the network and do not restart anything", "if they are down, start them (an empty disk is fine)"); // the last one stays: how to forget them
   say("ready", "bad", sentence(what), todo.map(sentence).join(" "), alone(s) ? "OpenClawClusterSplit" : "", { lost: alone(s) ? longest(s) : 0 });
 }
 
@@ -69,35 +69,35 @@ function where(s, gone) {
 function members(s, say) {
   const gone = s.members.filter((m) => m.state !== "alive"), cut = gone.filter((m) => m.witness), silent = gone.filter((m) => !m.witness).map((m) => m.node);
   if (cut.length > 0)
-    say("link", "note", `This node does not reach ${names(cut.map((m) => m.node))}, but ${cut[0].witness} does. So a link is broken, and no node.`,
-      "Nothing is lost: the others pass on what is said. Repair the network between these nodes: the gossip port, UDP and TCP, both ways.", "OpenClawLinkFailing", { lost: longest(s), after: 6000 }); // what others say is a little older
+    say("link", "note", `This node cannot reach ${names(cut.map((m) => m.node))}, but ${cut[0].witness} can. A network link has failed, not a node.`,
+      "No data is lost, because other nodes relay the updates. Check that the gossip port is open between these nodes for UDP and TCP, in both directions.", "OpenClawLinkFailing", { lost: longest(s), after: 6000 }); // what others say is a little older
   if (silent.length > 0 && !alone(s))
-    say("members", "note", `${where(s, silent)}: no answer.${slow(s).length ? "" : " The other nodes do that part of the refill."}`,
-      "Those that run are cut off: repair the network, and restart nothing. Start those that have crashed. Press Forget only for those that are gone for good.",
+    say("members", "note", `${where(s, silent)}: unreachable.${slow(s).length ? "" : " The remaining nodes refill at the full rate."}`,
+      "If a node is still running, repair the network and do not restart anything. If it crashed, start it. Use Forget only for nodes that are permanently gone.",
       "OpenClawMembersMissing", { lost: longest(s) });
   if (s.ready && s.members.length === 1 && s.stats.join.length > 0)
-    say("founded", "note", `This node is the only member, though it is to join ${names(s.stats.join)}.`,
-      "If there is a cluster, this node is a second one, with full limits of its own. Compare its gossip key and its cluster with another node’s, and open the gossip port, UDP and TCP.", "OpenClawClusterSplit");
+    say("founded", "note", `This node is the only member, although it is configured to join ${names(s.stats.join)}.`,
+      "If a cluster already exists, this node has formed a second cluster and admits the full limits on its own. Check that its gossip key and cluster name match those of the other nodes, and open the gossip port for UDP and TCP.", "OpenClawClusterSplit");
   const late = s.members.filter((m) => m.state === "alive" && m.lag_ms > 5000).map((m) => m.node);
-  if (late.length > 0) say("lag", "note", `Changes arrive late at ${names(late)}.`, "Packets are lost, the line is full, or the peer has too little CPU.", "OpenClawLinkFailing");
+  if (late.length > 0) say("lag", "note", `Replication to ${names(late)} is lagging.`, "Check for packet loss, a saturated link, or a peer that is short of CPU.", "OpenClawLinkFailing");
   const here = s.members.filter((m) => m.state === "alive").sort((a, b) => a.clock_skew_ms - b.clock_skew_ms);
   const two = here.length === 2; // then nobody can tell whose clock is right
   const off = Math.abs(two ? here[1].clock_skew_ms - here[0].clock_skew_ms : here[Math.floor(here.length / 2)]?.clock_skew_ms);
   if (off > 500)
-    say("skew", "note", two ? `The clocks of ${names(here.map((m) => m.node))} are ${ago(off)} apart.` : `The clock of this machine is ${ago(off)} off.`,
-      "Repair the time synchronisation.", "OpenClawClockSkew");
+    say("skew", "note", two ? `The clocks of ${names(here.map((m) => m.node))} are ${ago(off)} apart.` : `This machine’s clock is off by ${ago(off)}.`,
+      "Check time synchronization (NTP).", "OpenClawClockSkew");
 }
 
 const slow = (s) => s.limits.filter((l) => !l.window && l.refill < 0.95 * l.refill_rate);
 
 function refill(s, say) {
   if (s.cluster.refill_paused)
-    return say("paused", "bad", "Somebody has paused the refill of this node. Its buckets run empty, and then it refuses requests.", "Press “Resume the refill” below.", "OpenClawTokenBucketRefillLow");
+    return say("paused", "bad", "Refill is paused on this node. Once its buckets are empty, it denies requests.", "Click “Resume refill” below.", "OpenClawTokenBucketRefillLow");
   const low = slow(s);
   const missing = s.members.some((m) => m.state !== "alive");
   if (low.length > 0 && s.ready) // else that is why
     say("refill", missing ? "" : "note", `Refill is slow: ${names(low.map((l) => `${l.name} ${number((100 * l.refill) / l.refill_rate)} %`), 4)}.`,
-      missing ? "That is the part of the members that are missing. It comes back with them." : "This node has too little CPU, or a node has just come back.",
+      missing ? "The share of the unreachable members is missing. The rate recovers when they return." : "This node is short of CPU, or another node has just rejoined.",
       missing ? "" : "OpenClawTokenBucketRefillLow", { after: 6000 });
 }
 
@@ -109,10 +109,10 @@ function stores({ ready, cluster: { store, time_ms: now }, stats }, say) {
   const most = 6000 * stats.snapshot_every; // ms
   const age = store.last_snapshot ? now - Date.parse(store.last_snapshot) : 0;
   if (most > 0 && (age > most || (!store.last_snapshot && ready))) // a node that starts has nothing to store
-    say("snapshot", "bad", age ? "The newest snapshot is old. If all nodes crash now, the counts since then are lost." : "There is no snapshot yet. If all nodes crash now, the counts are lost.",
-      `Do not restart this node: only its memory has them. Look whether ${store.fallback_active ? `${first} or ${second}` : first} can be written to.`, "OpenClawSnapshotTooOld", age ? { lost: age } : { after: most });
+    say("snapshot", "bad", age ? "The latest snapshot is too old. If all nodes crash now, usage since that snapshot is lost." : "There is no snapshot yet. If all nodes crash now, all usage is lost.",
+      `Do not restart this node, because recent usage is only in memory. Check that ${store.fallback_active ? `${first} or ${second}` : first} accepts writes.`, "OpenClawSnapshotTooOld", age ? { lost: age } : { after: most });
   else if (store.fallback_active)
-    say("fallback", "note", `${sentence(first + " fails, or is still behind")} Snapshots go to ${second}. Requests are not affected.`, `Repair ${first}, or wait. What is in ${second} goes there by itself.`, "OpenClawStoreFallbackActive");
+    say("fallback", "note", `${sentence(first + " is failing or still catching up")} Snapshots go to ${second}. Requests are not affected.`, `Repair ${first} or wait for it to recover. The data in ${second} is then copied back automatically.`, "OpenClawStoreFallbackActive");
 }
 
 function limits(s, say) {
@@ -120,18 +120,18 @@ function limits(s, say) {
   for (const l of refusing.slice(0, 3)) {
     const dry = (s.top?.dry ?? []).filter((k) => k.limit === l.name).map((k) => (k.key ? quoted(k.key) : "new keys that share a bucket"));
     const all = l.live > 1 && l.dry === l.live, stopped = !l.window && l.refill < 0.2 * l.refill_rate;
-    say("refused " + l.name, all || stopped ? "note" : "", `${l.name} refuses requests${dry.length ? " of " + names(dry, 3) : ""}.`,
-      stopped ? "It hardly refills here: see above." : all ? `All its keys are empty: there is more traffic than it allows. If that is right, raise its ${l.window ? "capacity" : "refill_rate"}.`
-        : "The limiter does its work. If a client ignores Retry-After, talk to its owner.",
+    say("refused " + l.name, all || stopped ? "note" : "", `${l.name} is denying requests${dry.length ? " for " + names(dry, 3) : ""}.`,
+      stopped ? "Its refill has almost stopped on this node; see above." : all ? `All of its buckets are empty because traffic exceeds the limit. If the traffic is legitimate, raise its ${l.window ? "capacity" : "refill_rate"}.`
+        : "The limit is working as configured. If a client ignores Retry-After, contact its owner.",
       all ? "OpenClawTokenBucketEmpty" : "OpenClawTokenBucketRejectionSpike", { after: 3000 });
   }
-  if (refusing.length > 3) say("refused more", "", `${refusing.length - 3} more limits refuse requests.`, "", "OpenClawTokenBucketRejectionSpike");
+  if (refusing.length > 3) say("refused more", "", `${refusing.length - 3} more limits are denying requests.`, "", "OpenClawTokenBucketRejectionSpike");
   if (s.stats.file_error)
-    say("file", "note", `The config file cannot be used. What was in force stays: ${s.stats.file_error}.`, "Correct the file, and save it.", "OpenClawReloadFailed");
+    say("file", "note", `The config file could not be loaded, so the previous config remains active: ${s.stats.file_error}.`, "Correct the file and save it.", "OpenClawReloadFailed");
   const drift = s.limits.filter((l) => l.drift).map((l) => l.name);
   if (drift.length > 0)
-    say("drift", "note", `The config file of this node is not what is in force: ${names(drift)}.`, "Give it the newest file. Is this the newest? Raise its version, and reload it.", "OpenClawConfigDrift", { after: 10000 });
+    say("drift", "note", `This node’s config file differs from the active limits: ${names(drift)}.`, "Copy the latest file to this node. If this file is the latest, raise its version and reload.", "OpenClawConfigDrift", { after: 10000 });
   if (!s.stats.failover && s.limits.some((l) => l.backup > 0))
-    say("backup", "", "Backup buckets serve a few requests of keys that are empty.", "They do so by themselves while there is no refill. The button below is for when there is refill, and it is not enough.", "");
-  if (s.stats.failover) say("failover", "note", "The backup buckets are on. What they serve comes on top of the limits.", "They go off by themselves after an hour.", "");
+    say("backup", "", "Backup buckets are admitting some requests for keys whose buckets are empty.", "They activate automatically while refill is stopped. Use the button below to enable them while refill is running.", "");
+  if (s.stats.failover) say("failover", "note", "Backup buckets are enabled. They admit requests in addition to the limits.", "They are disabled automatically after an hour.", "");
 }

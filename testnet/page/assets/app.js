@@ -25,7 +25,7 @@ async function act(command) {
     });
     if (!reply.ok) problem = (await reply.json()).detail;
   } catch {
-    problem = "The testnet does not answer. Is openclaw-testnet still running?";
+    problem = "The testnet is not responding. Is openclaw-testnet still running?";
   }
   if (problem) say(problem);
 }
@@ -61,7 +61,7 @@ function top(s) {
   text($("status"), s.status.text);
   attribute($("status"), "class", "status " + s.status.tone);
   text($("clock"), clock(s.t));
-  text($("offered"), "· " + number(s.offered) + " takes/s offered");
+  text($("offered"), "· " + number(s.offered) + " requests/s");
   lines($("why"), s.why);
 }
 
@@ -83,7 +83,7 @@ function listen() {
   });
   events.onerror = () => {
     document.body.dataset.live = "no";
-    text($("status"), connected ? "connection lost, trying again" : "connecting…");
+    text($("status"), connected ? "connection lost, reconnecting…" : "connecting…");
     attribute($("status"), "class", "status note");
     if (events.readyState === EventSource.CLOSED) setTimeout(listen, 3000); // refused: the browser alone would not try again
   };

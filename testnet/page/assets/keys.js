@@ -9,7 +9,7 @@ const off = "openclaw-keys-off";
 export function keys(dialog, hello, act, state) {
   const list = [];
   hello.regions.slice(0, 9).forEach((region, i) =>
-    list.push([String(i + 1), "disconnect " + region + ", or reconnect it", () => {
+    list.push([String(i + 1), "disconnect or reconnect " + region, () => {
       const now = state().regions[i].mode;
       act({ do: "region", name: region, mode: now === "" ? "both" : "" });
     }]),
@@ -20,18 +20,18 @@ export function keys(dialog, hello, act, state) {
     if (at >= 0 && at < hello.loads.length) act({ do: "load", times: hello.loads[at] });
   };
   list.push(
-    ["k", "KV outage (429), on or off", store("kv", "429")],
-    ["r", "Redis outage, on or off", store("redis", "down")],
-    ["w", "slow and lossy WAN, on or off", () => act({ do: "slow", on: !state().slow })],
-    ["f", "flood of new keys, on or off", () => act({ do: "flood", on: !state().flood })],
+    ["k", "toggle a KV outage (429)", store("kv", "429")],
+    ["r", "toggle a Redis outage", store("redis", "down")],
+    ["w", "toggle a slow and lossy WAN", () => act({ do: "slow", on: !state().slow })],
+    ["f", "toggle a flood of new keys", () => act({ do: "flood", on: !state().flood })],
     ["+", "more load", load(1)],
     ["-", "less load", load(-1)],
     ["0", "repair everything", () => act({ do: "repair" })],
-    ["?", "this list", () => dialog.showModal()],
+    ["?", "show this list", () => dialog.showModal()],
   );
   dialog.querySelector("dl").replaceChildren(
     ...list.flatMap(([key, what]) => [h("dt", {}, h("kbd", {}, key)), h("dd", {}, what)]),
-    h("dt", {}, h("kbd", {}, "Tab")), h("dd", {}, "go to the next button, Enter or Space presses it"),
+    h("dt", {}, h("kbd", {}, "Tab")), h("dd", {}, "focus the next button; Enter or Space activates it"),
     h("dt", {}, h("kbd", {}, "Esc")), h("dd", {}, "close this list"),
   );
   const box = dialog.querySelector("input");

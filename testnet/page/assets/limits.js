@@ -32,10 +32,10 @@ export class Limits {
     });
     c.hover = h("span", { class: "hover" });
     c.chart = h("div", { class: "chart", role: "img",
-      "aria-label": `${limit.window ? "What is left" : "Refill rate"} of ${limit.name} in each region over the last two minutes. The figures above are the newest.` });
+      "aria-label": `${limit.window ? "Remaining quota" : "Refill rate"} of ${limit.name} in each region over the last two minutes. The latest values are shown above.` });
     c.sum = { admitted: h("span"), ratio: h("b"), minute: h("b"), over: h("b"), backup: h("b") };
     c.sums = h("p", { class: "sum" }, c.sum.admitted, h("span", {}, c.sum.ratio, " of ideal, last minute ", c.sum.minute),
-      h("span", {}, "most over the limit: ", c.sum.over), limit.backup ? h("span", {}, "served by backup: ", c.sum.backup) : "");
+      h("span", {}, "peak overshoot: ", c.sum.over), limit.backup ? h("span", {}, "served by backup: ", c.sum.backup) : "");
     const comes = limit.window ? ` per ${limit.window}, shown for one key` : `, ${number(limit.rate, limit.rate % 1 ? 2 : 0)}/s`;
     const terms = `${number(limit.capacity)} tokens${comes}${limit.backup ? ", backup bucket" : ""}`;
     c.root = h("article", { class: "limit", "aria-label": "limit " + limit.name },
@@ -145,9 +145,9 @@ export class Limits {
   tile(t, value, limit) {
     if (limit.window && value < 0) value = 0; // a few are late
     const share = value === null ? 0 : value / full(limit);
-    const [word, tone] = value === null ? ["no node runs", "bad"]
-      : limit.window ? (value < 1 ? ["left: used up", "note"] : ["left", "good"])
-      : share >= 0.95 ? ["", "good"] : share >= 0.2 ? ["slowed", "note"] : ["▼ stopped", "bad"];
+    const [word, tone] = value === null ? ["all nodes down", "bad"]
+      : limit.window ? (value < 1 ? ["left (exhausted)", "note"] : ["left", "good"])
+      : share >= 0.95 ? ["", "good"] : share >= 0.2 ? ["of full rate", "note"] : ["▼ stopped", "bad"];
     text(t.rate, rate(value));
     text(t.share, value === null ? word : `${number(100 * share)} % ${word}`);
     attribute(t.root, "class", "tile " + tone);

@@ -13,7 +13,7 @@ export class Log {
     this.entries = this.entries.concat(news).slice(-200);
     for (const e of news)
       this.root.prepend(h("li", { class: e.tone, "data-did": e.did ? "yes" : "no", "data-t": e.t },
-        h("time", {}, clock(e.t)), h("span", { class: "sort" }, e.did ? "done" : "seen"), h("span", {}, e.text)));
+        h("time", {}, clock(e.t)), h("span", { class: "sort" }, e.did ? "action" : "event"), h("span", {}, e.text)));
     while (this.root.children.length > this.entries.length) this.root.lastChild.remove();
   }
 
@@ -68,7 +68,7 @@ export class Buckets {
   row(b) {
     const cells = ["ideal", ...this.hello.nodes.map((n) => n.name)].map((name, i) => {
       const c = { value: h("b"), bar: h("span", { class: "bar" }) };
-      c.root = h("span", { class: "cell" + (i ? "" : " one"), title: i ? "" : "what a single shared bucket would hold after the same takes" },
+      c.root = h("span", { class: "cell" + (i ? "" : " one"), title: i ? "" : "the balance of a single shared bucket after the same requests" },
         h("span", { class: "of" }, name), c.value, h("span", { class: "gauge", "aria-hidden": "true" }, c.bar));
       return c;
     });

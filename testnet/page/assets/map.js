@@ -136,7 +136,7 @@ export class WorldMap {
       const [look, tone] = nodeLook[n.word];
       text(sign, look);
       attribute(button, "class", "node " + tone);
-      attribute(button, "aria-label", `${n.name}: ${n.word}, reaches ${n.reachable} of ${n.members} members. More`);
+      attribute(button, "aria-label", `${n.name}: ${n.word}, reaches ${n.reachable} of ${n.members} members. Show details`);
       attribute(button, "title", `${n.word}, reaches ${n.reachable} of ${n.members} members`);
     }
     s.links.forEach((now, i) => this.showLink(this.links[i], now));
@@ -153,7 +153,7 @@ export class WorldMap {
     attribute(k.chip, "aria-pressed", now.mode !== "");
     const says = cut ? "cut off" + (now.there && now.back ? "" : ", " + (now.there ? ways.there : ways.back)) : `${number(now.delay)} ms one way${now.slow ? ", slow and lossy" : ""}`;
     attribute(k.chip, "aria-label", `Link ${k.from}–${k.to}: ${says}, lag ${milliseconds(now.lag)}. ${now.mode ? "Reconnect it" : "Disconnect it"}`);
-    attribute(k.chip, "title", `${k.from}–${k.to}: ${says}. Press to ${now.mode ? "reconnect" : "disconnect"} it.`);
+    attribute(k.chip, "title", `${k.from}–${k.to}: ${says}. Click to ${now.mode ? "reconnect" : "disconnect"} it.`);
     for (const { way, line, sign } of k.ways) {
       attribute(line, "class", "way" + (now[way] ? " cut" : now.slow ? " slow" : ""));
       attribute(sign, "class", "head" + (now[way] ? " cut" : ""));

@@ -23,7 +23,7 @@ export class Node {
     this.buttons.replaceChildren(...nodeSwitches(name, (s) => s.nodes[at]).map((x) => this.board.switch(name, x)));
     this.values = {};
     this.facts.replaceChildren();
-    for (const label of ["State", "Reaches", "Quorum refill", "Newest snapshot"]) {
+    for (const label of ["State", "Reaches", "Quorum refill", "Latest snapshot"]) {
       this.values[label] = h("dd");
       this.facts.append(h("dt", {}, label), this.values[label]);
     }
@@ -43,7 +43,7 @@ export class Node {
     text(this.values.State, n.word + (n.reason ? ": " + n.reason : ""));
     text(this.values.Reaches, `${n.reachable} of ${n.members} members`);
     text(this.values["Quorum refill"], `${number(100 * n.speed)} % of the full rate`);
-    text(this.values["Newest snapshot"], n.snapshot < 0 ? "none yet" : number(n.snapshot) + " s ago");
+    text(this.values["Latest snapshot"], n.snapshot < 0 ? "none yet" : number(n.snapshot) + " s ago");
     this.board.show(s);
   }
 }

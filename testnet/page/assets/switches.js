@@ -42,12 +42,12 @@ export class Switches extends Board {
       this.group("Regions", hello.regions.map((r, i) => this.region(r, i))),
       this.group("Links", hello.links.map((l, i) => this.link(l, i))),
       this.group("Nodes", hello.nodes.map((n, i) => this.row(n.name, nodeSwitches(n.name, (s) => s.nodes[i])))),
-      this.group("Network", [this.row("WAN", [{ label: "slow and lossy", title: "3 times the delay, 10 % of packets lost", on: (s) => s.slow, does: (on) => ({ do: "slow", on }) }])]),
+      this.group("Network", [this.row("WAN", [{ label: "slow and lossy", title: "3× latency and 10 % packet loss", on: (s) => s.slow, does: (on) => ({ do: "slow", on }) }])]),
       this.group("Stores", [
         this.store("KV", "kv", ["429", "500", "hang", "down"]),
         this.store("Redis", "redis", ["down", "hang"]),
       ]),
-      this.group("Load", [this.load(hello), this.row("keys", [{ label: "flood of new ones", title: number(hello.flood) + " takes a second, each with a new key", on: (s) => s.flood, does: (on) => ({ do: "flood", on }) }])]),
+      this.group("Load", [this.load(hello), this.row("keys", [{ label: "flood of new keys", title: number(hello.flood) + " requests per second, each with a new key", on: (s) => s.flood, does: (on) => ({ do: "flood", on }) }])]),
     );
   }
 
@@ -65,30 +65,30 @@ export class Switches extends Board {
   region(name, i) {
     return this.modes(name, { do: "region", name }, [
       ["cut off", "both", `disconnect ${name} in both directions`],
-      ["in", "in", `nothing from other regions reaches ${name}`],
-      ["out", "out", `nothing from ${name} reaches other regions`],
-      ["flap", "flap", "cut off for 4 s, connected for 4 s, and so on"],
+      ["in", "in", `drop traffic from other regions to ${name}`],
+      ["out", "out", `drop traffic from ${name} to other regions`],
+      ["flap", "flap", "alternate between 4 s disconnected and 4 s connected"],
     ], (s) => s.regions[i].mode);
   }
 
   link(l, i) {
     return this.modes(`${l.from}–${l.to}`, { do: "link", from: l.from, to: l.to }, [
       ["cut off", "both", "disconnect this link in both directions"],
-      [`${l.from}→${l.to}`, "there", `nothing from ${l.from} reaches ${l.to} on this link`],
-      [`${l.to}→${l.from}`, "back", `nothing from ${l.to} reaches ${l.from} on this link`],
-      ["flap", "flap", "cut off for 4 s, connected for 4 s, and so on"],
+      [`${l.from}→${l.to}`, "there", `drop traffic from ${l.from} to ${l.to}`],
+      [`${l.to}→${l.from}`, "back", `drop traffic from ${l.to} to ${l.from}`],
+      ["flap", "flap", "alternate between 4 s disconnected and 4 s connected"],
     ], (s) => s.links[i].mode);
   }
 
   store(label, name, faults) {
-    const titles = { 429: "it answers 429, too many requests", 500: "it answers 500", hang: "it accepts requests and never answers", down: "it refuses connections" };
+    const titles = { 429: "return 429 Too Many Requests", 500: "return 500 Internal Server Error", hang: "accept requests but never respond", down: "refuse connections" };
     return this.row(label, faults.map((fault) => ({
       label: fault, title: titles[fault], on: (s) => s[name].fault === fault, does: (on) => ({ do: "store", name, fault: on ? fault : "" }),
     })));
   }
 
   load(hello) {
-    return this.row("takes", hello.loads.map((times) => ({
+    return this.row("rate", hello.loads.map((times) => ({
       label: times === 0 ? "off" : times === 0.5 ? "×½" : "×" + times, title: `${times} times the normal load`, on: (s) => s.load === times, does: () => ({ do: "load", times }),
     })));
   }
@@ -98,8 +98,8 @@ export class Switches extends Board {
 export function nodeSwitches(name, of) {
   const down = (s) => of(s).word === "down";
   return [
-    { label: "kill", says: (s) => (down(s) ? "start" : "kill"), title: "kill -9. Press again to start it.", on: down, does: (on) => ({ do: "node", name, act: on ? "crash" : "start" }) },
-    { label: "restart", title: "stop it cleanly and start it again", on: (s) => of(s).word === "starting", does: () => ({ do: "node", name, act: "restart" }) },
+    { label: "kill", says: (s) => (down(s) ? "start" : "kill"), title: "kill the node as with kill -9; click again to start it", on: down, does: (on) => ({ do: "node", name, act: on ? "crash" : "start" }) },
+    { label: "restart", title: "stop the node gracefully and start it again", on: (s) => of(s).word === "starting", does: () => ({ do: "node", name, act: "restart" }) },
     { label: "pause refill", title: "pause the refill daemon of this node", on: (s) => of(s).word === "paused", does: (on) => ({ do: "node", name, act: on ? "pause" : "resume" }) },
   ];
 }
