@@ -35,7 +35,7 @@ plans:
 		{"PUT /-/plans/model=m1", `plan=scale`, 200, `"plan":"scale"`},
 		{"POST /v1/reserve/chat?org=acme&user=ann&model=m1&tokens=4000&usd_micros=9000", ``, 200, `"limit":"gpu","key":"m1","cost":1,"remaining":4,"capacity":5`},
 		{"POST /v1/topup/money?org=acme&usd_micros=500", ``, 200, `^{"limit":"money","key":"acme","tokens":500,"topped_up":500,"remaining":4991500,"capacity":5000000,"window":"year",`},
-		{"POST /v1/topup/requests?org=acme&user=ann", ``, 400, `requests has no window`},
+		{"POST /v1/topup/requests?org=acme&user=ann", ``, 400, `top-ups apply only to quotas`},
 		{"POST /v1/topup/chat?org=acme", ``, 400, `is a group, but this operation requires a single limit`},
 		{"GET /v1/usage?org=acme&user=ann", ``, 200, `^{"customers":\[{"customer":"org=acme","plan":"scale",[^}]*},{"customer":"user=ann","plan":""}\],"limits":\[` +
 			`{"limit":"money","key":"acme","counts":"usd_micros","used":9000,"reserved":9000,"remaining":4991500,"capacity":5000000,"topped_up":500,"refill_rate":0,"window":"year","resets_at":"[^"]*","starts_at":"[^"]*"},` +

@@ -90,5 +90,5 @@ func TestRefusedRatingsSayWhatToDo(t *testing.T) {
 	}
 	c := testConfig(t)
 	c.RatingsLimit = "raters"
-	startNode(t, c).refuses(t, refusal{post, `{"vote":1,"rater":"alice"}`, 404, "ratings.limit refers to"})
+	startNode(t, c).refuses(t, refusal{post, `{"vote":1,"rater":"alice"}`, 404, "set ratings.limit in the config"})
 }

@@ -69,7 +69,7 @@ func TestCommandsOfTheRedisPort(t *testing.T) {
 		{"TAKE per-usr alice", `-ERR unknown limit "per-usr"; GET /v1/limits lists the active limits `},
 		{"TAKE per-user", "-ERR usage: TAKE LIMIT KEY [COST], or TAKE GROUP org=acme user=ann tokens=900 "},
 		{"TAKE burst org=acme user=ann tokens=900", "*5 :0 :60 :59 :-1 :86400 "},
-		{"TAKE burst org=acme", "-ERR burst is keyed by org, user, and the key user is missing; write TAKE burst org=… user=… "},
+		{"TAKE burst org=acme", "-ERR the key user is missing (burst is keyed by org, user); write TAKE burst org=… user=… "},
 		{"TAKE throttle tenant-7 capacity=100 refill_rate=10", "*5 :0 :100 :99 :-1 :1 "},
 		{"CHARGE tokens org=acme tokens=900", "*5 :0 :1000000 :998200 :-1 "},
 		{"SETTLE x used=1", "-ERR "},

@@ -119,7 +119,7 @@ func (r *reader) read(text []byte, v any) {
 		var e yaml.Error
 		if errors.As(err, &e) {
 			pos := positionOf(e.GetToken())
-			r.fail(pos, "invalid YAML: %s%s", e.GetMessage(), syntaxHelp(text, pos.line))
+			r.fail(pos, "invalid YAML: %s%s", strings.ReplaceAll(e.GetMessage(), "character '\t' that cannot start any token", "a tab"), syntaxHelp(text, pos.line))
 		} else {
 			r.fail(position{1, 1}, "invalid YAML: %v", err)
 		}

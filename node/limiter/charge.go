@@ -141,7 +141,7 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 	most := crdt.MaxCapacity.Whole()
 	switch {
 	case l.InFlight || l.Window == crdt.NoWindow:
-		return api.Refuse("%s has no window, and top-ups apply only to quotas with one; change the customer's plan instead", l.Name)
+		return api.Refuse("top-ups apply only to quotas, and limit %q is not a quota; change the customer's plan instead", l.Name)
 	case tokens <= 0 || tokens > most:
 		return api.Refuse("a top-up must be 1 to %d tokens, not %d", most, tokens)
 	case tokens > most-l.ToppedUp().Whole():

@@ -67,7 +67,7 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	}
 	d, err := r.Takes.Take(r.Limit, b.Payer, 1)
 	if errors.Is(err, limiter.ErrUnknownLimit) {
-		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("ratings.limit refers to %q, which is not an active limit; set it to a name from GET /v1/limits and restart the node", r.Limit)}
+		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits and restart the node", r.Limit)}
 	}
 	if err != nil {
 		return Rated{}, err

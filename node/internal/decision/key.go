@@ -125,7 +125,7 @@ func (req *Request) needs(keys []string) error {
 }
 
 func (req *Request) lacks(key string, keys []string) error {
-	return api.Refuse("%s is keyed by %s, and the key %s is missing; write %s", req.Name, strings.Join(keys, ", "), key, req.example(keys))
+	return api.Refuse("the key %s is missing (%s is keyed by %s); write %s", key, req.Name, strings.Join(keys, ", "), req.example(keys))
 }
 
 func (req *Request) example(keys []string) string {
