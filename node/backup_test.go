@@ -277,9 +277,9 @@ func TestABadBackupChangesNothing(t *testing.T) {
 		"truncated":               file[:len(file)-1],
 		"checksum does not match": strings.Replace(file, "acme", "acne", 1),
 		"kind 9":                  withBatch(backup.Batch{Kind: 9, Data: []byte("new")}),
-		"buckets cannot be read":  withBatch(backup.Batch{Kind: bucketsKind, Data: []byte("new")}),
+		"cannot read the buckets": withBatch(backup.Batch{Kind: bucketsKind, Data: []byte("new")}),
 	} {
-		if a := n.call(t, "POST", "/-/restore", body); a.StatusCode != 400 || !regexp.MustCompile(want+".*Nothing was changed").MatchString(a.body) {
+		if a := n.call(t, "POST", "/-/restore", body); a.StatusCode != 400 || !regexp.MustCompile(want+".*nothing was changed").MatchString(a.body) {
 			t.Errorf("got %d %s, want %q", a.StatusCode, a.body, want)
 		}
 	}

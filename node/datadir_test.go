@@ -68,7 +68,7 @@ func TestADiskThatFailsIsToldOnce(t *testing.T) {
 	}
 	inTheWay()
 	for range 3 {
-		if n.writeClock(); strings.Count(log.String(), "refill clock not saved") != 1 {
+		if n.writeClock(); strings.Count(log.String(), "cannot save the refill clock") != 1 {
 			t.Errorf("told %s", log.String())
 		}
 	}
@@ -80,7 +80,7 @@ func TestADiskThatFailsIsToldOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	inTheWay()
-	if n.writeClock(); strings.Count(log.String(), "refill clock not saved") != 2 {
+	if n.writeClock(); strings.Count(log.String(), "cannot save the refill clock") != 2 {
 		t.Errorf("a second time: %s", log.String())
 	}
 }

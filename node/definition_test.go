@@ -30,10 +30,10 @@ func TestAnOldFileIsRefused(t *testing.T) {
 			refused  string
 		}{
 			{"newer", b, 5, 50, false, ""},
-			{"older", a, 4, 60, false, "write version: 6"},
-			{"the same version, other limits", a, 5, 60, false, "write version: 6"},
+			{"older", a, 4, 60, false, "set version: 6"},
+			{"the same version, other limits", a, 5, 60, false, "set version: 6"},
 			{"the same file", a, 5, 50, false, ""},
-			{"no version", a, 0, 60, false, "write version: 6"},
+			{"no version", a, 0, 60, false, "set version: 6"},
 			{"a slip", b, crdt.MaxVersion, 1, false, ""},
 			{"too late", a, 6, 50, false, "force=true"},
 			{"forced", a, 6, 50, true, ""},

@@ -116,7 +116,7 @@ func TestACheckAnswersAsATakeWithoutItsBody(t *testing.T) {
 		!strings.HasPrefix(a.Header.Get("RateLimit"), `"per-user";a=0;w=3`) || a.Header.Get("RateLimit-Policy") != `"per-user";q=100;w=3600` {
 		t.Errorf("%v %q", a.Response, a.body)
 	}
-	n.refuses(t, refusal{"DELETE /v1/check/per-user", "", 405, "GET, POST only"})
+	n.refuses(t, refusal{"DELETE /v1/check/per-user", "", 405, "supports GET, POST"})
 	n.scrape(t, `http_requests_total{method="GET",route="/v1/check/{limit}",status="429"} 1`,
 		`http_requests_total{method="POST",route="/v1/check/{limit}",status="200"} 1`)
 }

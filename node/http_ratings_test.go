@@ -82,8 +82,8 @@ func TestRefusedRatingsSayWhatToDo(t *testing.T) {
 		refusal{"GET /v1/ratings?top=0", "", 400, "from 1 to 1000"},
 		refusal{"GET /v1/ratings?top=1001", "", 400, "from 1 to 1000"},
 		refusal{"GET /v1/ratings?top=ten", "", 400, "from 1 to 1000"},
-		refusal{"PUT /v1/ratings/latte", "", 405, "answers to DELETE, GET, HEAD, POST only"},
-		refusal{"POST /v1/ratings", "", 405, "answers to DELETE, GET, HEAD only"},
+		refusal{"PUT /v1/ratings/latte", "", 405, "supports DELETE, GET, HEAD, POST"},
+		refusal{"POST /v1/ratings", "", 405, "supports DELETE, GET, HEAD"},
 	)
 	if a := n.call(t, "GET", "/v1/ratings", ""); a.body != "{\"ratings\":[]}\n" {
 		t.Error(a.body)

@@ -61,8 +61,8 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 		refusal{"POST /v1/take/per-user/alice?cots=5", "", 400, "cots: unknown parameter (accepted: cost); did you mean cost?"},
 		refusal{"POST /v1/reserve/per-user/", "", 400, "the key is missing"},
 		refusal{"POST /v1/reserve/nope/alice", "", 404, "unknown limit"},
-		refusal{"GET " + settle, "", 405, "answers to POST only"},
-		refusal{"GET /v1/reserve/per-user/alice", "", 405, "answers to POST only"},
+		refusal{"GET " + settle, "", 405, "supports POST"},
+		refusal{"GET /v1/reserve/per-user/alice", "", 405, "supports POST"},
 	)
 	n.scrape(t,
 		`reservations_held{state="open"} 0`, `reservations_held{state="settled"} 1`,

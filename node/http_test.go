@@ -128,7 +128,7 @@ func TestARefusedRequestSaysWhatToDoAndTakesNothing(t *testing.T) {
 		refusal{"POST /v1/limits", "", 405, "GET"},
 		refusal{"BREW /v1/take", "", 405, "POST"},
 		refusal{"GET /nothing", "", 404, "/v1/take"},
-		refusal{"GET /v1/limits/", "", 404, "/v1/limits"},
+		refusal{"GET /v1/limits/", "", 404, "GET /openapi.json"},
 
 		refusal{batch, "", 400, `"takes"`},
 		refusal{batch, "{", 400, `"takes"`},

@@ -107,13 +107,13 @@ func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
 			}
 			part(net, true, last, ms[:count-1]...)
 			time.Sleep(10 * time.Second)
-			if log := first.log.String(); !strings.Contains(log, "members are missing") || !strings.Contains(log, "refill.missing="+last.cfg.Node) {
+			if log := first.log.String(); !strings.Contains(log, "members are unreachable") || !strings.Contains(log, "refill.missing="+last.cfg.Node) {
 				t.Errorf("one of %d is cut off:\n%s", count, log)
 			}
 			part(net, false, last, ms[:count-1]...)
 			time.Sleep(10 * time.Second)
 			before := first.log.String()
-			if strings.Count(before, "no member is missing any more") != 1 {
+			if strings.Count(before, "all members are reachable again") != 1 {
 				t.Errorf("all %d are back:\n%s", count, before)
 			}
 			stopAll(ms[1:]...)

@@ -51,7 +51,7 @@ func TestASlowStopStoresEverythingAndSaysHowFarItIs(t *testing.T) {
 			m.take("hourly", fmt.Sprint("key-", i), 500)
 		}
 		m.stop()
-		if !strings.Contains(m.log.String(), "storing all counts before the stop: 0 of 60 segments are on the disk") {
+		if !strings.Contains(m.log.String(), "writing the final snapshot: 0 of 60 segments are on disk") {
 			t.Errorf("the log:\n%s", m.log)
 		}
 		m.start()
@@ -76,7 +76,7 @@ func TestADiskThatHangsDoesNotHoldUpAStopForEver(t *testing.T) {
 			time.Sleep(before)
 			began := time.Now()
 			err := m.end()
-			if err == nil || !strings.Contains(err.Error(), "nothing was added for 2m0s") {
+			if err == nil || !strings.Contains(err.Error(), "no progress for 2m0s") {
 				t.Errorf("Run returned %v", err)
 			}
 			if took := time.Since(began); took > lastIdle+10*time.Second {

@@ -212,7 +212,7 @@ func TestANodeWithoutStoresKeepsNothing(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 		m.stop()
-		if strings.Count(m.log.String(), "nothing is persisted") != 1 {
+		if strings.Count(m.log.String(), "persistence is disabled") != 1 {
 			t.Errorf("the log:\n%s", m.log)
 		}
 		m.start()

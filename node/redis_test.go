@@ -62,7 +62,7 @@ func TestCommandsOfTheRedisPort(t *testing.T) {
 		{"CL.THROTTLE u 0 1 2 1\r\nCL.THROTTLE u 0 1 2 1", "*5 :0 :1 :0 :-1 :2 *5 :1 :1 :0 :2 :2 "},
 		{"CL.THROTTLE u 0 1", "-ERR Usage: CL.THROTTLE <key> <max_burst> <count per period> <period> [<quantity>] "},
 		{"CL.THROTTLE u 1000000 1 1", "-ERR throttle: capacity 1000001 is out of range; the limit's config allows 1 to 100000 "},
-		{"CL.THROTTLE u 1 1 0", "-ERR 1 tokens in 0s: write a rate of up to 1000000 tokens a second "},
+		{"CL.THROTTLE u 1 1 0", "-ERR 1 tokens in 0s: the rate must be at most 1000000 tokens per second "},
 		{"CL.THROTTLE u -1 1 1", `-ERR "-1" must be a non-negative integer `},
 		{"TAKE per-user alice\r\ntake per-user alice 99", "*5 :0 :100 :99 :-1 :1 *5 :0 :100 :0 :-1 :10 "},
 		{"TAKE per-user a=b 5", "*5 :0 :100 :95 :-1 :1 "},

@@ -207,9 +207,9 @@ func TestTheFilesOfTLSAreCheckedWithLineAndColumn(t *testing.T) {
 	for files, want := range map[string]string{
 		"cert: cert, key: key, client_ca: ca":             "",
 		"cert: " + path("cert") + ", key: " + path("key"): "",
-		"cert: cert, key: other":                          ":3:13: tls.cert: no certificate that goes with the key in " + path("other"),
+		"cert: cert, key: other":                          ":3:13: tls.cert: cannot load the certificate with the private key in " + path("other"),
 		"cert: late, key: lateKey":                        ":3:13: tls.cert: " + path("late") + " expired on ",
-		"cert: cert, key: key, client_ca: empty":          "tls.client_ca: " + path("empty") + " is empty; copy it again",
+		"cert: cert, key: key, client_ca: empty":          "tls.client_ca: " + path("empty") + " is empty; copy the file again",
 		"cert: cert, key: none":                           "tls.key: no such file",
 	} {
 		write(t, path("edge.yaml"), "\nlimits: [{name: a, capacity: 1, refill_rate: 1}]\ntls: {"+files+"}\n")
