@@ -74,6 +74,8 @@ func timeBulkCommands(t *testing.T, customers int) map[string]seconds {
 	var nodeFlags []string
 	timed := func(label string, args ...string) string {
 		var out, errs bytes.Buffer
+		out.Write(make([]byte, 128*customers)) // so that the measurement does not include growing the test's buffer
+		out.Reset()
 		debug.FreeOSMemory() // or a small run would reuse the pages of the large run before it
 		began, cpu := time.Now(), cpuSeconds()
 		if code := run(t.Context(), append(args, nodeFlags...), &out, &errs); code != 0 {

@@ -93,19 +93,21 @@ func usageTable(w io.Writer, usage []api.Used, previous bool) {
 	table(w, "LIMIT|KEY|USED|RESERVED|LEFT|TOTAL|PLAN|", rows)
 }
 
+// usageRow is small, so that a million are quick to append and to sort.
+type usageRow struct {
+	key  string
+	used *api.Used
+}
+
 // exportUsage fetches all pages before it writes, so that a failure leaves no partial list that somebody could bill from.
 func exportUsage(s *session, query url.Values) error {
 	var all api.UsagePage
-	type row struct { // small, so that a million are quick to append and to sort
-		key  string
-		used *api.Used
-	}
-	var received []row
+	var received []usageRow
 	var rows atomic.Int64
 	stop := s.progress(func() string { return "received " + Plural(int(rows.Load()), "row") })
 	defer stop()
-	for more := true; more; {
-		var page api.UsagePage
+	for more, pageSize := true, 0; more; {
+		page := api.UsagePage{Usage: make([]api.Used, 0, pageSize)}
 		status, body, err := s.call("GET", "/-/usage?"+query.Encode())
 		if err != nil {
 			stop()
@@ -117,21 +119,22 @@ func exportUsage(s *session, query url.Values) error {
 		}
 		all.Keys = page.Keys
 		for i := range page.Usage {
-			received = append(received, row{page.Usage[i].Key, &page.Usage[i]})
+			received = append(received, usageRow{page.Usage[i].Key, &page.Usage[i]})
 		}
 		rows.Store(int64(len(received)))
 		query.Set("from", page.Next)
-		more = page.Next != ""
+		more, pageSize = page.Next != "", len(page.Usage)
 	}
-	slices.SortFunc(received, func(a, b row) int { return strings.Compare(a.key, b.key) })
+	slices.SortFunc(received, func(a, b usageRow) int { return strings.Compare(a.key, b.key) })
+	stop()
+	if s.csv {
+		return writeUsageCSV(s.out, all.Keys, received)
+	}
 	all.Usage = make([]api.Used, len(received))
 	for i, r := range received {
 		all.Usage[i] = *r.used
 	}
-	stop()
 	switch {
-	case s.csv:
-		return writeUsageCSV(s.out, &all)
 	case s.json:
 		return json.NewEncoder(s.out).Encode(all)
 	case len(all.Usage) == 0:
@@ -143,9 +146,8 @@ func exportUsage(s *session, query url.Values) error {
 }
 
 // writeUsageCSV writes a column for each part of the key, named as "plan import" expects it, and then api.UsageColumns.
-func writeUsageCSV(w io.Writer, all *api.UsagePage) error {
+func writeUsageCSV(w io.Writer, keys []string, rows []usageRow) error {
 	out := csv.NewWriter(w)
-	keys := all.Keys
 	if len(keys) == 0 { // a global limit
 		keys = []string{"key"}
 	}
@@ -156,7 +158,8 @@ func writeUsageCSV(w io.Writer, all *api.UsagePage) error {
 		_ = out.Write(append(texts, others...)) // Error reports it
 	}
 	write(slices.Clone(keys), api.UsageColumns()...)
-	for _, u := range all.Usage {
+	for _, row := range rows {
+		u := row.used
 		texts := api.Values(u.Key, len(keys))
 		if texts == nil { // hashed as a whole
 			texts = append([]string{u.Key}, make([]string, len(keys)-1)...)
