@@ -16,6 +16,5 @@
 //
 // A server may run a node in its own process: see [Node.Middleware] and its example.
 //
-// DESIGN.md beside this file explains buckets, refill clock and partitions, follows a request through
-// the code, and says why the rules that look odd are there.
+// DESIGN.md beside this file follows a request through the code, and gives the reason for each replication rule.
 package node

@@ -24,7 +24,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-// frontEnds sends the same take to one node in every way. Each method checks the encoding that API.md documents for its front end, and decodes
+// frontEnds sends the same take to one node in every way. Each method checks the encoding that http-api.md documents for its front end, and decodes
 // the outcome.
 type frontEnds struct {
 	running

@@ -27,7 +27,7 @@ envoy:
     edge:
 `
 
-// Every front end comes to the same outcome, usage and count. The only differences are the encodings in API.md: frontEnds checks them, and
+// Every front end comes to the same outcome, usage and count. The only differences are the encodings in http-api.md: frontEnds checks them, and
 // except lists those that show in the outcome.
 func TestEveryFrontEndDecidesAlike(t *testing.T) {
 	yaml := matrixLimits

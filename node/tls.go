@@ -38,11 +38,11 @@ func newCertificates(files config.TLS, log *slog.Logger, registry prometheus.Reg
 	c := &certificates{files: files, log: log,
 		ok: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "openclaw_tls_last_reload_successful",
-			Help: "1 if the certificate, key and client CA were good when last read, 0 if those in force are older.",
+			Help: "1 if the last reload of the certificate, private key and client CA succeeded, 0 if the previous ones remain active.",
 		}),
 		expiry: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "openclaw_tls_certificate_expiry_timestamp_seconds",
-			Help: "When the certificate in force expires.",
+			Help: "Unix time at which the active TLS certificate expires.",
 		}),
 	}
 	texts, err := files.Read()

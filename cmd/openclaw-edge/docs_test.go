@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -14,6 +16,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/goccy/go-yaml"
+	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/openclaw/edge/cmd/openclaw-edge/ctl"
 	"github.com/openclaw/edge/node/config"
@@ -177,6 +182,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--config": true, "--listen": true, "--offline": true, // caddy's, systemd-analyze's
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
 		"--name": true, "--build-arg": true, "--from-literal": true, // podman's, kubectl's
+		"--entrypoints": true, "--providers": true, // traefik's
 		"--data-urlencode": true} // curl's
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true
@@ -200,8 +206,9 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		for _, block := range blocks(text, "sh") {
 			for line := range strings.Lines(strings.ReplaceAll(block, "\\\n", " ")) {
 				line, _, _ = strings.Cut(line, " #")
+				line, _, _ = strings.Cut(line, " >")
 				words := strings.Fields(line)
-				if len(words) == 0 || words[0] != "openclaw-edge" || len(words) > 1 && (ctl.Knows(words[1]) || words[1] == "exporter") {
+				if len(words) == 0 || words[0] != "openclaw-edge" || len(words) > 1 && (ctl.Knows(words[1]) || words[1] == "exporter" || words[1] == "schema") {
 					continue
 				}
 				if _, err := describe().Parse(words[1:]); err != nil {
@@ -220,6 +227,7 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 	t.Setenv("CF_API_TOKEN", "token")
 	t.Setenv("REDIS_PASSWORD", "password")
 	t.Setenv("GOSSIP_KEY", process.GossipKey)
+	validate := schemaValidator(t)
 	const minimal = "limits: [{name: per-ip, key: ip, capacity: 100, refill_rate: 10}]\n"
 	others := regexp.MustCompile(`^# (prometheus\.yml|values[\w-]*\.yaml)\n`) // tested by alerts and testnet/chart
 	found := 0
@@ -242,6 +250,12 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 			if _, warnings, err := config.Read(filepath.Join(dir, "edge.yaml")); err != nil || len(warnings) > 0 {
 				t.Errorf("%s: %v %v", name, err, warnings)
 			}
+			if err := validate(text); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			if validate(strings.Replace(text, "capacity:", "capacty:", 1)) == nil {
+				t.Errorf("%s: the schema accepts a misspelled key", name)
+			}
 		}
 	}
 	if found < 5 {
@@ -249,11 +263,29 @@ func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 	}
 }
 
+// schemaValidator returns a function that validates a config against the JSON Schema.
+func schemaValidator(t *testing.T) func(text string) error {
+	doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(config.JSONSchema()))
+	compiler := jsonschema.NewCompiler()
+	if err := errors.Join(err, compiler.AddResource("edge.schema.json", doc)); err != nil {
+		t.Fatal(err)
+	}
+	schema := compiler.MustCompile("edge.schema.json")
+	bareAddress := regexp.MustCompile(`(\[|, )([\w.-]+:\d+)`) // a string in YAML, which this parser takes for a mapping
+	return func(text string) error {
+		var value any
+		if err := yaml.Unmarshal([]byte(bareAddress.ReplaceAllString(text, `$1"$2"`)), &value); err != nil {
+			return err
+		}
+		return schema.Validate(value)
+	}
+}
+
 // Every metric that a page names is in the generated reference. alerts/ checks the runbook.
 func TestMetricsInTheDocumentsExist(t *testing.T) {
 	all := documents(t)
-	metric := regexp.MustCompile(`[^$\w/](openclaw_\w+?)(?:_bucket|_sum|_count)?\b`) // $openclaw_… is a variable of nginx
-	known := map[string]bool{"openclaw_exporter": true}
+	metric := regexp.MustCompile(`[^$\w/](openclaw_\w+?)(?:_bucket|_sum|_count)?\b`)                       // $openclaw_… is a variable of nginx
+	known := map[string]bool{"openclaw_exporter": true, "openclaw_edge": true, "openclaw_undecided": true} // a program, and names in proxy configs
 	for _, m := range metric.FindAllStringSubmatch(all[manual+"reference/metrics.md"], -1) {
 		known[m[1]] = true
 	}

@@ -67,16 +67,16 @@ func New(cfg Config, registry prometheus.Registerer) *Service {
 	e := &Service{Config: cfg, decisions: decision.Service{Limiter: cfg.Limiter}, unmatched: map[string]prometheus.Counter{}, limits: limit.NewDerived(limitOf),
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "openclaw_envoy_descriptors_total",
-			Help: "Descriptors of Envoy judged, by limit and result.",
+			Help: "Envoy descriptors evaluated, by limit and result.",
 		}, []string{"bucket", "result"}),
 		overridden: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "openclaw_envoy_overrides_ignored_total",
-			Help: "Descriptors of Envoy that came with a limit of their own, and were judged by the node's limit.",
+			Help: "Envoy descriptors whose limit override was ignored because the limit does not set sized_by: caller.",
 		}),
 	}
 	missing := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "openclaw_envoy_unmatched_total",
-		Help: "Descriptors of Envoy told to be OK because there is no such domain, rule or limit.",
+		Help: "Envoy descriptors that were allowed because no domain, rule or limit matched.",
 	}, []string{"missing"})
 	for _, what := range []string{"domain", "descriptor", "limit"} {
 		e.unmatched[what] = missing.WithLabelValues(what)

@@ -82,7 +82,7 @@ func New(cfg Config) *API {
 	s := &API{Config: cfg, origin: http.NewCrossOriginProtection(), rendered: limit.NewDerived(render),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "openclaw_http_requests_total",
-			Help: "Requests answered, by status, route of the API and method.",
+			Help: "HTTP requests, by status code, route and method.",
 		}, []string{"status", "route", "method"}),
 		decisions: decision.Service{Limiter: cfg.Limiter, Reservations: cfg.Reservations},
 		accounts:  cmp.Or(cfg.Accounts, &account.Service{Limiter: cfg.Limiter, Customers: cfg.Customers, Reservations: cfg.Reservations}),
@@ -92,12 +92,12 @@ func New(cfg Config) *API {
 		}, []string{"operation"}),
 		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "openclaw_http_request_duration_seconds",
-			Help:    "Time from a request's header to its answer, by route of the API and class of the status.",
+			Help:    "Latency of HTTP requests from the end of the request headers to the response, by route and status class.",
 			Buckets: latencyBounds,
 		}, []string{"route", "status"}),
 		untrusted: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "openclaw_untrusted_proxy_refusals_total",
-			Help: "Checks refused by address whose sender is not in trusted_proxies and has X-Forwarded-For: all clients of that proxy count as one.",
+			Help: "Checks denied by an IP-keyed limit that carried X-Forwarded-For from a sender outside trusted_proxies. All clients of such a proxy share one bucket.",
 		}),
 	}
 	cfg.Metrics.MustRegister(s.requests, s.ignored, s.took, s.untrusted)

@@ -37,7 +37,7 @@ func (s *API) writeTake(w http.ResponseWriter, first string, res *decision.Resul
 	return status
 }
 
-// appendTake is the fields of a take, as cmd/openclaw-edge/API.md has them. They speak of the tightest limit, and of several
+// appendTake is the fields of a take, as openapi.yaml has them. They speak of the tightest limit, and of several
 // they list all.
 func (s *API) appendTake(b []byte, res *decision.Result) []byte {
 	d := res.Tightest()

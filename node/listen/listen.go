@@ -70,7 +70,7 @@ type listener struct {
 func NewRefused() *prometheus.CounterVec {
 	c := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "openclaw_connections_refused_total",
-		Help: "Connections closed at once or not accepted, by listener and reason: address and total (too many are open), error.",
+		Help: "Connections that were closed immediately or could not be accepted, by listener and reason.",
 	}, []string{"listener", "reason"})
 	for _, share := range []Share{API, GRPC, Metrics, Redis} {
 		for _, reason := range []string{"address", "total", "error"} {
