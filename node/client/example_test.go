@@ -67,7 +67,7 @@ func ExampleClient_Take() {
 	fmt.Println(err)
 	// Output:
 	// true 0
-	// client: 404: unknown limit "upload": GET /v1/limits lists those in force
+	// client: 404: unknown limit "upload"; GET /v1/limits lists the active limits
 }
 
 // Reserve an estimate before an LLM request, and settle the actual usage after it.
@@ -106,7 +106,7 @@ func ExampleClient_Reserve() {
 	// true 0
 	// carol 2 1 true false
 	// carol 2 1 true true
-	// client: 409: this reservation was settled before: 1 tokens were used; if that was wrong, charge the difference: POST /v1/charge/uploads/carol?cost=1; if it was renewed, settle its newest id
+	// client: 409: this reservation was already settled with 1 tokens; if that was wrong, charge the difference with POST /v1/charge/uploads/carol?cost=1; if it was renewed, settle its newest id
 	// 0 true
 }
 

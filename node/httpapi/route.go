@@ -163,7 +163,7 @@ func (s *API) admit(at *route, m *method, w http.ResponseWriter, r *http.Request
 	switch {
 	case at == s.unknown:
 		return &api.Refusal{Status: http.StatusNotFound,
-			Detail: "unknown endpoint; POST /v1/take/{limit}/{key} consumes a token, and GET /openapi.json lists all endpoints"}
+			Detail: "nothing is at this path; POST /v1/take/{limit}/{key} consumes a token, and GET /openapi.json lists all endpoints"} // released CLIs match the prefix
 	case m == nil:
 		allow := strings.Join(slices.Sorted(maps.Keys(at.methods)), ", ")
 		w.Header().Set("Allow", allow)
