@@ -33,6 +33,9 @@ func ParsePolicy(text string) (Policy, error) {
 // MaxCapacity is the largest capacity of a limit.
 const MaxCapacity = 1_000_000_000_000 * Token
 
+// Unlimited stands for the capacity of a limit, a plan or an override that counts usage and denies nothing.
+const Unlimited = MaxCapacity + 1
+
 // MaxUsed is the most tokens that may be charged for one request.
 const MaxUsed = int64(MaxCapacity / Token)
 

@@ -32,6 +32,23 @@ const (
 	maxEnvoyText    = 255  // bytes of a domain, key or value
 )
 
+type envoySchema struct {
+	Domains mapping[[]envoyRuleSchema] `yaml:"domains" doc:"Lists of rules by rate limit domain, with up to 1000 rules in total. The first matching rule applies to a descriptor, and a descriptor that matches no rule is allowed. Domains, entry keys and entry values have 1 to 255 bytes."`
+}
+
+type envoyRuleSchema struct {
+	position
+	Match  []envoyEntrySchema `yaml:"match" required:"true" items:"1..16" doc:"The entries of the descriptor. It must have exactly these entries, in this order."`
+	Limit  at[string]         `yaml:"limit" required:"true" doc:"Name of the limit or group to apply."`
+	Charge at[bool]           `yaml:"charge" default:"false" doc:"Record the descriptor's 'hits_addend' as usage that has already happened, even if it exceeds the limit. Not allowed for a group."`
+}
+
+type envoyEntrySchema struct {
+	position
+	Key   at[string] `yaml:"key" required:"true" doc:"Key of the descriptor entry."`
+	Value at[string] `yaml:"value" unset:"any value" doc:"Value that the entry must have."`
+}
+
 func (r *reader) envoy(f *fileSchema, c *Config) {
 	if f.Envoy == nil {
 		return

@@ -6,7 +6,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// The structs in this file declare every setting of the config file. The reader, the JSON Schema and the reference page all follow them, so a
+// The structs in this file and in envoy.go declare every setting of the config file. The reader, the JSON Schema and the reference page all follow them, so a
 // new setting is one field here, and the code that uses it. The tags are described in setting.go. After a change, regenerate the page:
 //
 //	OPENCLAW_UPDATE=1 go test ./node/config
@@ -144,23 +144,6 @@ type tlsSchema struct {
 type ratingsSchema struct {
 	position
 	Limit at[string] `yaml:"limit" required:"true" doc:"Name of the limit that each vote consumes a token from. Without the 'ratings' section, votes use the limit 'per-user'."`
-}
-
-type envoySchema struct {
-	Domains mapping[[]envoyRuleSchema] `yaml:"domains" doc:"Lists of rules by rate limit domain, with up to 1000 rules in total. The first matching rule applies to a descriptor, and a descriptor that matches no rule is allowed. Domains, entry keys and entry values have 1 to 255 bytes."`
-}
-
-type envoyRuleSchema struct {
-	position
-	Match  []envoyEntrySchema `yaml:"match" required:"true" items:"1..16" doc:"The entries of the descriptor. It must have exactly these entries, in this order."`
-	Limit  at[string]         `yaml:"limit" required:"true" doc:"Name of the limit or group to apply."`
-	Charge at[bool]           `yaml:"charge" default:"false" doc:"Record the descriptor's 'hits_addend' as usage that has already happened, even if it exceeds the limit. Not allowed for a group."`
-}
-
-type envoyEntrySchema struct {
-	position
-	Key   at[string] `yaml:"key" required:"true" doc:"Key of the descriptor entry."`
-	Value at[string] `yaml:"value" unset:"any value" doc:"Value that the entry must have."`
 }
 
 func (p *position) stands(at position) { *p = at }
