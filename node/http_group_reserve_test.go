@@ -40,7 +40,7 @@ func TestAGroupIsReservedAndSettled(t *testing.T) {
 		status int
 		says   string // a pattern
 	}{
-		{"/v1/settle/" + id + "?tokens=1152", 400, `usd_micros is missing; add usd_micros=N, using 0 if there was none`},
+		{"/v1/settle/" + id + "?tokens=1152", 400, `usd_micros is missing; add usd_micros=N \(in JSON, a field of that name\), where N is the amount and can be 0`},
 		{"/v1/settle/" + alone + "?tokens=1152", 404, `send the complete id returned by POST /v1/reserve`},
 		{"/v1/settle/" + alone + ".chats?tokens=1152&usd_micros=1730", 404, `no such reservation`},
 		{"/v1/renew/" + alone + "?tokens=1152", 404, `no such reservation`},

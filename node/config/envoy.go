@@ -135,7 +135,7 @@ func (r *reader) envoyKeys(in *envoyRuleSchema, rule *EnvoyRule, limits []crdt.D
 	for i := range limits {
 		keys, _ := limits[i].KeyNames()
 		if limits[i].Name == rule.Limit && len(keys) > 1 && slices.ContainsFunc(keys, func(key string) bool { return !slices.Contains(names, key) }) {
-			r.warn(in.Limit.pos, "%s.limit: %s is keyed by %s, but the entries in match have other names, so they are used in order; rename them to match", path, rule.Limit, strings.Join(keys, ", "))
+			r.warn(in.Limit.pos, "%s.limit: %s is keyed by %s, but match does not name all of these keys, so its entries are assigned to them by position; give match one entry for each key, with the key's name", path, rule.Limit, strings.Join(keys, ", "))
 		}
 		if !slices.Contains(limits[i].Groups, rule.Limit) || len(keys) == 1 && open == 1 {
 			continue

@@ -71,6 +71,9 @@ func readJSON(body []byte, v any, help string) error {
 	dec := json.NewDecoder(bytes.NewReader(body))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(v); err != nil {
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field == "" && wrong.Value == "array" {
+			return api.Refuse("found a JSON array instead of an object; %s", help)
+		}
 		return unreadable(err, "invalid JSON (%v); "+help)
 	}
 	if _, err := dec.Token(); err != io.EOF {

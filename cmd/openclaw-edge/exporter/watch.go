@@ -177,7 +177,7 @@ func (w *watcher) get(ctx context.Context, t *target, path string, into any) err
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return &refused{fmt.Sprintf("%s returned %s; set %s to the node's read token or API token", path, resp.Status, tokenEnv)}
+		return &refused{fmt.Sprintf("%s returned %s; set %s to the node's read token or API token: the value of the variable that api.read_token_env or api.token_env names in the node's config", path, resp.Status, tokenEnv)}
 	default:
 		return &refused{fmt.Sprintf("%s returned %s; check that --nodes lists the node's HTTP API (--http), not its metrics port", path, resp.Status)}
 	}

@@ -60,7 +60,7 @@ func TestTheTokenIsShown(t *testing.T) {
 		(&fake{name: "a", members: []string{"a"}, limits: `{"version":1}`}).ServeHTTP(w, r)
 	}
 	c.shows("node_answering", `{node="",target="@a"} 0`)
-	if err := c.w.newest.Load().answers[0].err; err == nil || !strings.Contains(err.Error(), tokenEnv) {
+	if err := c.w.newest.Load().answers[0].err; err == nil || !strings.Contains(err.Error(), tokenEnv) || !strings.Contains(err.Error(), "api.read_token_env") {
 		t.Error(err)
 	}
 	t.Setenv(tokenEnv, "first, next")

@@ -70,7 +70,7 @@ func (args Args) TTL() (time.Duration, error) {
 	}
 	ttl, err := time.ParseDuration(text)
 	if err != nil {
-		return 0, api.Refuse("ttl must be a duration with a unit, such as 90s or 5m, from %v to %v (at most %v for a renewal)", reserve.MinTTL, reserve.MaxTTL, reserve.MaxRenewal)
+		return 0, api.Refuse("ttl must be a duration with a unit, such as 90s or 5m, from %v to %gh (at most %gm for a renewal)", reserve.MinTTL, reserve.MaxTTL.Hours(), reserve.MaxRenewal.Minutes())
 	}
 	return ttl, nil
 }

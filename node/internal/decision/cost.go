@@ -93,5 +93,5 @@ func (req *Request) costOf(l *limiter.Limit, all []limiter.Ask) (int64, error) {
 }
 
 func missingAmount(name string) error {
-	return api.Refuse("%s is missing; add %s=N, using 0 if there was none", name, name)
+	return api.Refuse("%s is missing; add %s=N (in JSON, a field of that name), where N is the amount and can be 0", name, name)
 }
