@@ -104,6 +104,7 @@ func (d *grpcDoor) watch(ctx context.Context) {
 		}
 		d.health.SetServingStatus("", now)
 		d.health.SetServingStatus(ratelimitv3.RateLimitService_ServiceDesc.ServiceName, now)
+		d.health.SetServingStatus("ratelimit", now) // the name that envoyproxy/ratelimit serves
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

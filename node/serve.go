@@ -65,7 +65,7 @@ func newServer(n *Node) (*server, error) {
 		Node: n.cfg.Node, Address: n.cfg.HTTP, Limiter: n.Limiter, Ratings: n.Ratings, Reservations: n.Reservations, Customers: n.customers, Accounts: n.accounts, Gate: gate,
 		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
 		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
-		Reload: reload.onRequest,
+		Reload: reload.onRequest, EnvoyJSON: s.envoy.DecideJSON,
 		Backup: n.writeBackup, Restore: n.restoreBackup,
 	})
 	s.envoy.Replace(n.cfg.Envoy)

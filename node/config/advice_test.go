@@ -62,6 +62,9 @@ func adviceCases() (cases []string) {
 		`envoy: {domains: {d: [{limit: a, match: [{key: k, «value: ""»}]}]}}`,
 		"envoy: {domains: {d: [{limit: a, match: [{key: k}]}, «{limit: a, match: [{key: k}]}»]}}",
 		"groups: {g: [a]}\nenvoy: {domains: {d: [{limit: g, match: [{key: k}], «charge: true»}]}}",
+		"envoy: {domains: {d: [{exempt: true, match: [{key: k}], «charge: true»}]}}", "envoy: {domains: {d: [{limit: a, match: [{key: k}], «replaces: b»}]}}",
+		`envoy: {domains: {d: [{limit: a, match: [{key: k, «pattern: ""»}]}]}}`, "envoy: {domains: {d: [{limit: a, match: [{key: k, «shared: true»}]}]}}",
+		"envoy: {«overrides: a»}",
 	} {
 		cases = append(cases, oneLimit+section)
 	}

@@ -111,8 +111,8 @@ func TestTheWholeSchemaIsRead(t *testing.T) {
 	want.TLS = TLS{Cert: "a", Key: "b", ClientCA: "c", where: map[string]string{
 		"a": "edge.yaml:30:13: tls.cert", "b": "edge.yaml:30:21: tls.key", "c": "edge.yaml:30:35: tls.client_ca"}}
 	want.Envoy = map[string][]EnvoyRule{"edge": {
-		{Match: []EnvoyEntry{{"route", "/login"}, {"user", ""}}, Limit: "per-user"},
-		{Match: []EnvoyEntry{{"user", ""}}, Limit: "per-user"},
+		{Match: []EnvoyEntry{{Key: "route", Value: "/login"}, {Key: "user"}}, Limit: "per-user"},
+		{Match: []EnvoyEntry{{Key: "user"}}, Limit: "per-user"},
 	}}
 	want.Persist = Persist{
 		SnapshotEvery: 10 * time.Second, ReconcileEvery: 5 * time.Minute,

@@ -30,9 +30,12 @@ func (e *Service) answer(parts []part, all *decision.Result) *ratelimitv3.RateLi
 		if parts[i].over() {
 			s.Code = overLimit
 		}
-		if a := limiter.Tightest(parts[i].asks()); a != nil && !a.Limit.Shadow {
+		switch a := parts[i].reported(); {
+		case parts[i].unlimited:
+			s.LimitRemaining = math.MaxUint32
+		case a != nil:
 			s.CurrentLimit = *e.limits.Of(a.Limit)
-			s.LimitRemaining = uint32(min(a.Level.Whole(), math.MaxUint32))
+			s.LimitRemaining = uint32(min(max(0, a.Level.Whole()), math.MaxUint32))
 			if a.ResetAfter != api.Never {
 				s.DurationUntilReset = durationpb.New(a.ResetAfter)
 			}
@@ -44,6 +47,17 @@ func (e *Service) answer(parts []part, all *decision.Result) *ratelimitv3.RateLi
 		out.DynamicMetadata = refusals(parts)
 	}
 	return out
+}
+
+// reported returns the limit that a descriptor's status describes, or nil.
+func (p *part) reported() *limiter.Ask {
+	switch a := limiter.Tightest(p.asks()); {
+	case a != nil && !a.Limit.Shadow:
+		return a
+	case len(p.asks()) > 0 && p.rule.ReportShadow:
+		return p.result.Tightest()
+	}
+	return nil
 }
 
 // headers returns the fields for Envoy to put on the response to its client.

@@ -28,10 +28,10 @@ type ruleSet struct {
 
 type rule struct {
 	config.EnvoyRule
-	fixed bool // every entry has a value: the rule has one bucket
+	fixed bool // every entry has a value or is shared: the rule has one bucket
 
-	ok, over, credited, charged prometheus.Counter
-	overridden                  *atomic.Bool // a descriptor came with a limit of its own, and the log has said so
+	ok, over, credited, charged prometheus.Counter // nil without a limit
+	overridden                  *atomic.Bool       // a descriptor came with a limit of its own, and the log has said so
 }
 
 func newRules(domains map[string][]config.EnvoyRule, count *prometheus.CounterVec, before *ruleSet) *ruleSet {
@@ -39,8 +39,13 @@ func newRules(domains map[string][]config.EnvoyRule, count *prometheus.CounterVe
 	for domain, list := range domains {
 		compiled := make([]rule, len(list))
 		for i, r := range list {
-			counter := func(result string) prometheus.Counter { return count.WithLabelValues(r.Limit, result) }
-			compiled[i] = rule{EnvoyRule: r, fixed: !slices.ContainsFunc(r.Match, func(e config.EnvoyEntry) bool { return e.Value == "" }),
+			counter := func(result string) prometheus.Counter {
+				if r.Limit == "" {
+					return nil
+				}
+				return count.WithLabelValues(r.Limit, result)
+			}
+			compiled[i] = rule{EnvoyRule: r, fixed: !slices.ContainsFunc(r.Match, divides),
 				ok: counter("ok"), over: counter("over_limit"), credited: counter("credited"), charged: counter("charged"), overridden: new(atomic.Bool)}
 		}
 		rules.domains[domain] = compiled
@@ -51,24 +56,27 @@ func newRules(domains map[string][]config.EnvoyRule, count *prometheus.CounterVe
 	return rules
 }
 
+// divides reports whether the values of an entry have separate buckets.
+func divides(e config.EnvoyEntry) bool { return e.Value == "" && !e.Shared }
+
 // find is the rule that a descriptor goes by. A new file's limits come into force
 // a moment after its rules: until then a descriptor whose limits are not there yet goes by the
 // rules before. missing says what there is none of, if there is none.
-func (rs *ruleSet) find(limits func(name string) []*limiter.Limit, domain string, entries []*commonv3.RateLimitDescriptor_Entry) (rule *rule, missing string) {
+func (rs *ruleSet) find(limits func(name string) []*limiter.Limit, domain string, d *commonv3.RateLimitDescriptor) (rule *rule, missing string) {
 	list, known := rs.domains[domain]
 	missing = "descriptor"
 	if !known {
 		missing = "domain"
 	}
 	for i := range list {
-		if !list[i].matches(entries) {
+		if !list[i].matches(d) {
 			continue
 		}
-		if limits(list[i].Limit) != nil {
+		if list[i].Limit == "" || limits(list[i].Limit) != nil {
 			return &list[i], ""
 		}
 		if rs.before != nil {
-			if rule, _ := rs.before.find(limits, domain, entries); rule != nil {
+			if rule, _ := rs.before.find(limits, domain, d); rule != nil {
 				return rule, ""
 			}
 		}
@@ -77,16 +85,39 @@ func (rs *ruleSet) find(limits func(name string) []*limiter.Limit, domain string
 	return nil, missing
 }
 
-func (r *rule) matches(entries []*commonv3.RateLimitDescriptor_Entry) bool {
-	if len(entries) != len(r.Match) {
+func (r *rule) matches(d *commonv3.RateLimitDescriptor) bool {
+	if r.Override {
+		return d.GetLimit() != nil && units[d.GetLimit().GetUnit()] != 0
+	}
+	entries := d.GetEntries()
+	if len(entries) < len(r.Match) || len(entries) > len(r.Match) && !r.Prefix {
 		return false
 	}
-	for i, e := range entries {
-		if m := &r.Match[i]; m.Key != e.GetKey() || m.Value != "" && m.Value != e.GetValue() {
+	for i := range r.Match {
+		if m := &r.Match[i]; m.Key != entries[i].GetKey() || !m.Accepts(entries[i].GetValue()) {
 			return false
 		}
 	}
 	return true
+}
+
+// value returns what the i-th entry of a descriptor counts as: its value, or the pattern that it shares.
+func (r *rule) value(i int, e *commonv3.RateLimitDescriptor_Entry) string {
+	if i < len(r.Match) && r.Match[i].Shared {
+		return r.Match[i].Pattern
+	}
+	return e.GetValue()
+}
+
+// overrideKey returns the bucket key for a descriptor that no rule describes: the domain, and all keys and values.
+func overrideKey(domain string, entries []*commonv3.RateLimitDescriptor_Entry) string {
+	var room [1 + 2*config.MaxEnvoyEntries]string
+	values := append(room[:0], domain)
+	for _, e := range entries {
+		values = append(values, e.GetKey(), e.GetValue())
+	}
+	var key [api.MaxKey + 1]byte
+	return string(api.AppendKey(key[:0], values...))
 }
 
 // hides tells whether a part of the limit's key is a secret.
@@ -98,7 +129,7 @@ func (r *rule) hides(l *limiter.Limit) bool {
 func (r *rule) shape() string {
 	var entries []string
 	for _, e := range r.Match {
-		entries = append(entries, strings.TrimSuffix(e.Key+"="+e.Value, "="))
+		entries = append(entries, strings.TrimSuffix(e.Key+"="+e.Value+e.Pattern, "="))
 	}
 	return strings.Join(entries, " ")
 }
@@ -114,18 +145,18 @@ func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Ent
 	var room [config.MaxEnvoyEntries]string
 	values := room[:0]
 	for _, name := range l.Keys {
-		for _, e := range entries {
+		for i, e := range entries {
 			if strings.EqualFold(e.GetKey(), name) {
-				values = append(values, e.GetValue())
+				values = append(values, r.value(i, e))
 				break
 			}
 		}
 	}
 	if len(values) < len(l.Keys) {
 		values = room[:0]
-		for i, e := range entries {
-			if r.fixed || r.Match[i].Value == "" {
-				values = append(values, e.GetValue())
+		for i := range r.Match {
+			if r.fixed || divides(r.Match[i]) {
+				values = append(values, r.value(i, entries[i]))
 			}
 		}
 	}
@@ -167,9 +198,9 @@ func (r *rule) namedParts(l *limiter.Limit, entries []*commonv3.RateLimitDescrip
 		return nil
 	}
 	parts := make([]string, len(l.Keys))
-	for _, e := range entries {
+	for at, e := range entries {
 		if i := slices.IndexFunc(l.Keys, func(name string) bool { return strings.EqualFold(e.GetKey(), name) }); i >= 0 {
-			parts[i] = r.counted(l, i, e.GetValue())
+			parts[i] = r.counted(l, i, r.value(at, e))
 		}
 	}
 	return parts

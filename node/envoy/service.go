@@ -93,6 +93,11 @@ func (e *Service) Replace(domains map[string][]config.EnvoyRule) {
 // ShouldRateLimit is envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit. It returns an
 // error only for what Envoy would not send: where Envoy fails open, an error admits.
 func (e *Service) ShouldRateLimit(ctx context.Context, q *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
+	return e.decide(q, access.Open, func(who access.Who) error { return e.refusal(ctx, who) })
+}
+
+// decide answers a request of either transport. charges is who may report usage to a rule with charge.
+func (e *Service) decide(q *ratelimitv3.RateLimitRequest, charges access.Who, authorize func(access.Who) error) (*ratelimitv3.RateLimitResponse, error) {
 	switch n := len(q.GetDescriptors()); {
 	case q.GetDomain() == "":
 		return nil, status.Error(codes.InvalidArgument, "the domain is empty; set it to envoy.domain from the node's config")
@@ -106,20 +111,24 @@ func (e *Service) ShouldRateLimit(ctx context.Context, q *ratelimitv3.RateLimitR
 		who = access.Authorized // they give tokens back, as POST /v1/credit does
 	}
 	if who > e.Gate.Free {
-		if err := e.refusal(ctx, who); err != nil {
+		if err := authorize(who); err != nil {
 			return nil, err
 		}
 	}
-	rules, parts, takes := e.rules.Load(), make([]part, len(q.Descriptors)), make([]decision.Result, len(q.Descriptors))
-	for i, d := range q.Descriptors {
-		rule, missing := rules.find(e.Limiter.Named, q.Domain, d.GetEntries())
-		if rule == nil {
-			e.unmatched[missing].Inc()
+	parts, takes := e.match(q), make([]decision.Result, len(q.Descriptors))
+	for i := range parts {
+		p := &parts[i]
+		if p.rule == nil {
 			continue
 		}
-		parts[i] = part{rule: rule, descriptor: d, result: &takes[i]}
-		if err := e.prepare(&parts[i], hits(d, q.HitsAddend)); err != nil {
+		p.result = &takes[i]
+		if err := e.prepare(p, hits(p.descriptor, q.HitsAddend)); err != nil {
 			return nil, statusOf(err)
+		}
+		if p.is(decision.Charge) && charges > who {
+			if err := authorize(charges); err != nil {
+				return nil, err
+			}
 		}
 	}
 	e.execute(parts, decision.Credit)
@@ -136,6 +145,32 @@ func (e *Service) ShouldRateLimit(ctx context.Context, q *ratelimitv3.RateLimitR
 		parts[i].count()
 	}
 	return e.answer(parts, &all), nil
+}
+
+// match returns a part for each descriptor. Those that are unmatched, exempt, unlimited or replaced have no rule.
+func (e *Service) match(q *ratelimitv3.RateLimitRequest) []part {
+	rules, parts := e.rules.Load(), make([]part, len(q.Descriptors))
+	var room [8]*rule
+	replacing := room[:0] // a rule that is itself replaced still replaces others
+	for i, d := range q.Descriptors {
+		rule, missing := rules.find(e.Limiter.Named, q.Domain, d)
+		if rule == nil {
+			e.unmatched[missing].Inc()
+			continue
+		}
+		if len(rule.Replaces) > 0 && !slices.Contains(replacing, rule) {
+			replacing = append(replacing, rule)
+		}
+		parts[i] = part{rule: rule, domain: q.Domain, descriptor: d, unlimited: rule.Unlimited}
+	}
+	for i := range parts {
+		p := &parts[i]
+		replaces := func(r *rule) bool { return slices.Contains(r.Replaces, p.rule.Limit) }
+		if p.rule != nil && (p.rule.Limit == "" || slices.ContainsFunc(replacing, replaces)) {
+			p.rule = nil
+		}
+	}
+	return parts
 }
 
 // prepare translates a descriptor. Its take is left empty for a credit, and for a charge it only asks whether anything was left.
@@ -195,6 +230,8 @@ func (e *Service) noteOverride(r *rule) {
 // part is what becomes of one descriptor.
 type part struct {
 	rule       *rule // nil: no limit is for it
+	unlimited  bool  // it matched a rule with unlimited
+	domain     string
 	descriptor *commonv3.RateLimitDescriptor
 	result     *decision.Result // that its status shows
 	extra      *operation       // a credit or a charge; nil for most
@@ -207,6 +244,9 @@ type operation struct {
 
 // Key implements decision.KeySource.
 func (p *part) Key(l *limiter.Limit) (key string, parts []string, err error) {
+	if p.rule.Override {
+		return overrideKey(p.domain, p.descriptor.GetEntries()), nil, nil
+	}
 	key, parts = p.rule.key(l, p.descriptor.GetEntries())
 	return key, parts, nil
 }

@@ -72,6 +72,9 @@ type Config struct {
 	Backup      func(context.Context, io.Writer) error
 	Restore     func(ctx context.Context, file []byte) (api.Restored, error)
 	Reload      func(force bool) (api.Reloaded, error)
+
+	// EnvoyJSON decides the body of POST /json. It calls authorize if the request needs more than access.Open.
+	EnvoyJSON func(body []byte, authorize func(access.Who) error) (status int, response []byte, err error)
 }
 
 // latencyBounds fit what is measured: a take is some ten microseconds, a snapshot seconds.

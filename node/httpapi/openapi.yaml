@@ -798,6 +798,30 @@ paths:
       tags: [operations]
       security: []
       responses: *status
+  /healthcheck:
+    get:
+      operationId: envoyReadiness
+      summary: Check readiness as envoyproxy/ratelimit reports it
+      tags: [operations]
+      security: []
+      responses:
+        "200": {description: The node is ready. The body is OK., content: {text/plain: {}}}
+        "500": {description: The node is not ready., content: {text/plain: {}}}
+        default: *error
+  /json:
+    post:
+      operationId: envoyShouldRateLimit
+      summary: Decide a request of Envoy's rate limit protocol
+      description: The bodies are RateLimitRequest and RateLimitResponse of envoy.service.ratelimit.v3, in protobuf JSON. Negative hits and charges need the API token.
+      tags: [decisions]
+      security: *open
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, additionalProperties: true}, example: {domain: edge, descriptors: [{entries: [{key: user, value: alice}]}]}}}
+      responses:
+        "200": {description: The request is allowed., content: &envoy {application/json: {schema: {type: object, additionalProperties: true}}}}
+        "429": {description: At least one descriptor is over its limit., content: *envoy}
+        default: *error
   /openapi.json:
     get:
       operationId: getOpenAPI

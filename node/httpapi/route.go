@@ -84,6 +84,8 @@ func (s *API) buildRoutes() {
 		{"GET", "/openapi.json", access.Always, s.openAPI},
 		{"GET", "/healthz", access.Always, s.healthz},
 		{"GET", "/readyz", access.Always, s.readyz},
+		{"POST", "/json", access.Open, s.envoyJSON},
+		{"GET", "/healthcheck", access.Always, s.envoyHealth},
 		{"POST", "/-/reload", access.Operator, s.reloadFile},
 		{"POST", "/-/refill", access.Operator, s.refill},
 		{"POST", "/-/failover", access.Operator, s.failover},
@@ -168,12 +170,18 @@ func (s *API) admit(at *route, m *method, w http.ResponseWriter, r *http.Request
 		allow := strings.Join(slices.Sorted(maps.Keys(at.methods)), ", ")
 		w.Header().Set("Allow", allow)
 		return &api.Refusal{Status: http.StatusMethodNotAllowed, Detail: "method not allowed; " + at.pattern + " supports " + allow}
-	case m.who <= s.Gate.Free:
+	}
+	return s.authorize(m.who, w, r)
+}
+
+// authorize rejects a request that lacks the token for who.
+func (s *API) authorize(who access.Who, w http.ResponseWriter, r *http.Request) error {
+	if who <= s.Gate.Free {
 		return nil
 	}
 	// A page of another origin could make a browser on this machine send a call.
 	here := access.Loopback(s.Address) && access.Loopback(r.Host) && s.origin.Check(r) == nil
-	no := s.Gate.Ask(m.who, here, r.Header.Get("Authorization"), r.RemoteAddr)
+	no := s.Gate.Ask(who, here, r.Header.Get("Authorization"), r.RemoteAddr)
 	if no == nil {
 		return nil
 	}

@@ -32,6 +32,7 @@ limits:
 groups: {api: [burst, daily], llm: [daily, pool]}
 plans: {pro: {daily: 1000}, empty: {}}
 ratings: {limit: burst}
+envoy: {domains: {edge: [{match: [{key: org}], limit: burst}]}}
 `
 
 // exchanges are sent in order. ID stands for the last id in a response, and BACKUP for the last backup.
@@ -44,6 +45,9 @@ var exchanges = []struct {
 	{"GET /openapi.json", "", 200},
 	{"GET /healthz", "", 200},
 	{"GET /readyz", "", 200},
+	{"GET /healthcheck", "", 200},
+	{"POST /json", `{"domain":"edge","descriptors":[{"entries":[{"key":"org","value":"envoy"}],"hitsAddend":5}]}`, 200},
+	{"POST /json", `{"domain":"edge","descriptors":[{"entries":[{"key":"org","value":"envoy"}]}]}`, 429},
 	{"POST /v1/take/burst/a?cost=5", "", 200},
 	{"POST /v1/take/burst/a", "", 429},
 	{"POST /v1/take/burst/a?cost=6", "", 400},

@@ -1,0 +1,35 @@
+package envoy
+
+import (
+	"net/http"
+
+	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/api"
+)
+
+// DecideJSON is ShouldRateLimit in protobuf JSON, with the status codes of POST /json in envoyproxy/ratelimit: 200, 429, or an
+// *api.Refusal with 400. The error of authorize is returned unchanged.
+func (e *Service) DecideJSON(body []byte, authorize func(access.Who) error) (code int, response []byte, err error) {
+	var q ratelimitv3.RateLimitRequest
+	if err := protojson.Unmarshal(body, &q); err != nil {
+		return 0, nil, api.Refuse(`invalid JSON (%v); send an object such as {"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"alice"}]}]}`, err)
+	}
+	// A charge needs the API token, as it does everywhere on the HTTP port. Operators protect charges by restricting the gRPC port alone.
+	a, err := e.decide(&q, access.Authorized, authorize)
+	if err != nil {
+		if s, ok := status.FromError(err); ok {
+			err = api.Refuse("%s", s.Message())
+		}
+		return 0, nil, err
+	}
+	code = http.StatusOK
+	if a.OverallCode == overLimit {
+		code = http.StatusTooManyRequests
+	}
+	response, err = protojson.Marshal(a)
+	return code, response, err
+}

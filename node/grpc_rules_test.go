@@ -1,0 +1,169 @@
+package node
+
+import (
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/config"
+)
+
+// withRules returns c with the limits and Envoy rules of a config file.
+func withRules(t *testing.T, c config.Config, text string) config.Config {
+	t.Helper()
+	file, warnings, err := config.Parse("edge.yaml", []byte(text))
+	if err != nil || len(warnings) > 0 {
+		t.Fatal(warnings, err)
+	}
+	c.Limits, c.Envoy = file.Limits, file.Envoy
+	return c
+}
+
+const treeRules = `
+limits:
+  - {name: two, capacity: 2, window: lifetime}
+  - {name: five, capacity: 5, refill_rate: 5/d}
+  - {name: nine, capacity: 9, refill_rate: 9/d}
+  - {name: trial, capacity: 1, window: lifetime, shadow: true}
+  - {name: overrides, capacity: 100, refill_rate: 100, sized_by: caller}
+envoy:
+  overrides: overrides
+  domains:
+    empty: []
+    edge:
+      - {match: [{key: path, value: "/star/*"}], limit: nine}
+      - {match: [{key: path, pattern: "/api/*/items*"}], limit: two}
+      - {match: [{key: path, pattern: "/files/*", shared: true}], limit: five}
+      - {match: [{key: path, pattern: "/files/*", shared: true}, {key: user}], limit: two}
+      - {match: [{key: user, value: admin}], prefix: true, exempt: true}
+      - {match: [{key: user, value: robot}], unlimited: true, replaces: nine}
+      - {match: [{key: user}], limit: five, replaces: [two]}
+      - {match: [{key: user}, {key: path}], limit: five}
+      - {match: [{key: plan}], limit: nine, replaces: five}
+      - {match: [{key: trial}], limit: trial, report_shadow: true}
+      - {match: [{key: usage}], limit: nine, charge: true}
+`
+
+func TestPatternsCountEachValueUnlessShared(t *testing.T) {
+	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
+	a.expect("OK: OK 1/2", a.ask("edge", descriptor("path", "/api/a/b/items")))
+	a.expect("OK: OK 0/2", a.ask("edge", descriptor("path", "/api/a/b/items")))
+	a.expect("OK: OK 1/2", a.ask("edge", descriptor("path", "/api//items/7")))
+	a.expect("OK: OK", a.ask("edge", descriptor("path", "/api/items")))
+
+	a.expect("OK: OK 4/5", a.ask("edge", descriptor("path", "/files/a")))
+	a.expect("OK: OK 3/5", a.ask("edge", descriptor("path", "/files/b")))
+	a.expect("OK: OK 1/2", a.ask("edge", descriptor("path", "/files/a", "user", "alice")))
+	a.expect("OK: OK 0/2", a.ask("edge", descriptor("path", "/files/b", "user", "alice")))
+	a.expect("OK: OK 1/2", a.ask("edge", descriptor("path", "/files/b", "user", "bob")))
+
+	a.expect("OK: OK", a.ask("edge", descriptor("path", "/star/a")))
+	a.expect("OK: OK 8/9", a.ask("edge", descriptor("path", "/star/*")))
+}
+
+func TestExemptAndUnlimitedRulesCountNothing(t *testing.T) {
+	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
+	a.expect("OK: OK OK OK 4/5", a.ask("edge", hits(99, descriptor("user", "admin")), descriptor("user", "admin", "path", "/"), descriptor("user", "bob", "path", "/")))
+	r := a.ask("edge", hits(99, descriptor("user", "robot")))
+	if a.expect("OK: OK", r); r.Statuses[0].LimitRemaining != 1<<32-1 || len(r.ResponseHeadersToAdd) > 0 {
+		t.Errorf("unlimited: %v", r)
+	}
+}
+
+func TestReplacedLimitsAreSkipped(t *testing.T) {
+	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
+	items, alice, plan := descriptor("path", "/api/1/items"), descriptor("user", "alice"), descriptor("plan", "pro")
+	a.expect("OK: OK OK 4/5", a.ask("edge", items, alice))
+	a.expect("OK: OK 3/5 OK", a.ask("edge", alice, items))
+	a.expect("OK: OK OK OK 8/9", a.ask("edge", items, alice, plan)) // alice's rule is replaced, and still replaces
+	a.expect("OK: OK OK", a.ask("edge", plan, descriptor("user", "robot")))
+	a.expect("OK: OK 1/2", a.ask("edge", items))
+}
+
+func TestReportShadowShowsTheLimit(t *testing.T) {
+	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
+	for range 2 {
+		a.expect("OK: OK 0/1", a.ask("edge", descriptor("trial", "x")))
+	}
+}
+
+func TestOverridesSkipTheRulesOfAKnownDomain(t *testing.T) {
+	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
+	daily := func(entries ...string) *descriptorPB {
+		d := descriptor(entries...)
+		d.Limit = &overridePB{RequestsPerUnit: 1, Unit: typev3.RateLimitUnit_DAY}
+		return d
+	}
+	a.expect("OK: OK 0/1", a.ask("edge", daily("user", "admin")))
+	a.expect("OVER_LIMIT: OVER_LIMIT 0/1", a.ask("edge", daily("user", "admin")))
+	a.expect("OK: OK 0/1", a.ask("edge", daily("other", "admin")))
+	a.expect("OK: OK 0/1", a.ask("empty", daily("user", "admin")))
+	a.expect("OK: OK", a.ask("unknown", daily("user", "admin")))
+}
+
+func jsonCall(key, more string) string {
+	return `{"domain":"edge","descriptors":[{"entries":[{"key":"` + key + `","value":"x"}]` + more + `}]}`
+}
+
+func TestJSONAndHealthEndpointsOfEnvoysService(t *testing.T) {
+	n := startNode(t, withRules(t, testConfig(t), treeRules))
+	for _, c := range []struct {
+		body   string
+		status int
+		want   string
+	}{
+		{jsonCall("user", `,"hits_addend":4`), 200, `"limitRemaining":1`},
+		{jsonCall("user", ""), 200, `"overallCode":"OK"`},
+		{jsonCall("user", ""), 429, `"overallCode":"OVER_LIMIT"`},
+		{jsonCall("user", `,"hits":1`), 400, "invalidJSON"},
+		{"", 400, "invalidJSON"},
+		{`{"domain":"edge"}`, 400, "nodescriptors"},
+	} {
+		if r := n.call(t, "POST", "/json", c.body); r.StatusCode != c.status || !strings.Contains(strings.ReplaceAll(r.body, " ", ""), c.want) {
+			t.Errorf("%s: %d %s", c.body, r.StatusCode, r.body)
+		}
+	}
+	if r := n.call(t, "GET", "/healthcheck", ""); r.StatusCode != 200 || r.body != "OK" {
+		t.Errorf("/healthcheck: %d %q", r.StatusCode, r.body)
+	}
+	watch, err := grpc_health_v1.NewHealthClient(dialGRPC(t, n.grpc)).Watch(t.Context(), &grpc_health_v1.HealthCheckRequest{Service: "ratelimit"})
+	for r := (*grpc_health_v1.HealthCheckResponse)(nil); r.GetStatus() != grpc_health_v1.HealthCheckResponse_SERVING; r, err = watch.Recv() {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestHealthcheckFailsUntilTheNodeIsReady(t *testing.T) {
+	s := newTestServer(t, testConfig(t))
+	s.State = func() (api.State, string) { return "starting", "not yet" }
+	w := httptest.NewRecorder()
+	if s.ServeHTTP(w, httptest.NewRequest("GET", "/healthcheck", nil)); w.Code != 500 {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}
+
+func TestJSONNeedsTheTokenForCreditsAndCharges(t *testing.T) {
+	for _, require := range []bool{false, true} {
+		c := withRules(t, withTokens(t), treeRules)
+		c.APIRequireToken = require
+		s := newTestServer(t, c)
+		for body, open := range map[string]bool{
+			jsonCall("user", ""): !require, jsonCall("user", `,"isNegativeHits":true`): false, jsonCall("usage", `,"hitsAddend":1`): false,
+		} {
+			for _, token := range []string{"", clientsToken} {
+				r, w, want := httptest.NewRequest("POST", "/json", strings.NewReader(body)), httptest.NewRecorder(), 401
+				if r.Header.Set("Authorization", "Bearer "+token); open || token != "" {
+					want = 200
+				}
+				if s.ServeHTTP(w, r); w.Code != want {
+					t.Errorf("require_token %v, token %q, %s: %d %s", require, token, body, w.Code, w.Body)
+				}
+			}
+		}
+	}
+}

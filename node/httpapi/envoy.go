@@ -1,0 +1,37 @@
+package httpapi
+
+import (
+	"io"
+	"net/http"
+
+	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/api"
+)
+
+// The HTTP endpoints of envoyproxy/ratelimit, for callers and probes that were set up for it.
+
+func (s *API) envoyJSON(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
+	body, err := readBody(w, r)
+	if err != nil {
+		return 0, err
+	}
+	status, response, err := s.EnvoyJSON(body, func(who access.Who) error { return s.authorize(who, w, r) })
+	if err != nil {
+		return 0, err
+	}
+	w.Header()["Content-Type"] = jsonType
+	w.WriteHeader(status)
+	w.Write(response)
+	return status, nil
+}
+
+func (s *API) envoyHealth(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
+	status, text := http.StatusOK, "OK"
+	if state, why := s.State(); state != api.Ready {
+		status, text = http.StatusInternalServerError, why
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(status)
+	io.WriteString(w, text)
+	return status, nil
+}
