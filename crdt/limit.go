@@ -56,7 +56,7 @@ type Backup struct {
 // Definition is a limit as somebody has written it.
 type Definition struct {
 	Name       string
-	Capacity   Milli
+	Capacity   Milli // may be 0 or Unlimited
 	Rate       Rate
 	Window     Window // instead of Rate: everything comes back when the next window begins
 	Zone       string // time zone of Window; "": UTC
@@ -69,6 +69,7 @@ type Definition struct {
 	Shadow     bool          // counts, and refuses nothing
 	WarnAt     uint8         // percent of the capacity from which on callers are warned; 0: they are not
 	WarnMore   []uint8       // more of these, in ascending order
+	Lockout    time.Duration // how long a key is denied after it has exhausted the limit; 0: there is no lockout
 	Settings
 
 	// Later is Settings as text, such as "counts=tokens". Normalize keeps the two in agreement.
@@ -149,7 +150,7 @@ func EmptyPlan(name string) Definition {
 
 // ForPlan returns the definition as a plan's entry for the limit. Its name is LIMIT@PLAN, and only its capacity and its rate count.
 func (d Definition) ForPlan(plan string) Definition {
-	d.Name, d.Groups, d.WarnMore = d.Name+"@"+plan, nil, nil
+	d.Name, d.Groups, d.WarnMore, d.Lockout = d.Name+"@"+plan, nil, nil, 0
 	d.Settings, d.Later, d.normalized = Settings{PlanEntry: true}, "", ""
 	d.Normalize()
 	return d

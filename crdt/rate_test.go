@@ -72,7 +72,7 @@ func TestRateText(t *testing.T) {
 func TestRateErrorsSayWhatToWrite(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "expected tokens per second", "ten": "expected tokens per second", "-1": "expected tokens per second",
-		"1e3": "expected tokens per second", "10/w": "units: s, m, h, d", "1/s/s": "expected tokens", ".5": "expected tokens",
+		"1e3": "expected tokens per second", "10/y": "units: s, m, h, d", "1/s/s": "expected tokens", ".5": "expected tokens",
 		"0": "must be positive", "0.000/h": "must be positive", "1000001": "at most 1000000",
 		"0.000000001/d": "too many digits", "10\n": "expected tokens",
 	} {
@@ -82,8 +82,44 @@ func TestRateErrorsSayWhatToWrite(t *testing.T) {
 	}
 }
 
+func TestRatesPerDuration(t *testing.T) {
+	for text, want := range map[string]string{"5/15m": "20/h", "5 per 15 minutes": "20/h", "3/7m": "3/7m", "1/7d": "1/7d", "7/week": "1/d", "9/1h30m": "6/h",
+		"1/300ms": "200/m", "10/ms": "10/m", "0.5/7s": "1/14s"} {
+		r, err := ParseRate(text)
+		if back, _ := ParseRate(want); err != nil || back != r {
+			t.Errorf("%s is %s, %v; want %s", text, r, err, want)
+		}
+	}
+	for _, text := range []string{"5/0m", "5/15", "5/m15", "5/-1m"} {
+		if r, err := ParseRate(text); err == nil {
+			t.Errorf("%s is %s", text, r)
+		}
+	}
+}
+
+func FuzzDurations(f *testing.F) {
+	f.Add("1h30m")
+	f.Add("1.5 days")
+	f.Fuzz(func(t *testing.T, text string) {
+		d, err := ParseDuration(text)
+		if std, stdErr := time.ParseDuration(text); err == nil && (d < 0 || stdErr == nil && (d-std).Abs() > time.Microsecond) {
+			t.Errorf("%q is %v, and %v for package time", text, d, std)
+		}
+		if w, err := ParseWindow(text); err == nil {
+			if back, _ := ParseWindow(w.String()); back != w {
+				t.Errorf("%q is shown as %s", text, w)
+			}
+		}
+		if r, err := ParseRate("3/" + text); err == nil {
+			if back, _ := ParseRate(r.String()); back != r {
+				t.Errorf("3/%s is shown as %s", text, r)
+			}
+		}
+	})
+}
+
 func TestDecodedRatesAreThoseThatCanBeWritten(t *testing.T) {
-	for _, c := range [][2]uint64{{0, 1}, {1, 0}, {2, 4}, {2, 1}, {1, 7}, {1, 1<<64 - 1}, {1<<64 - 1, 1<<64 - 1}} {
+	for _, c := range [][2]uint64{{0, 1}, {1, 0}, {2, 4}, {2, 1}, {1, 1<<64 - 1}, {1<<64 - 1, 1<<64 - 1}} {
 		if r, err := makeRate(c[0], c[1]); err == nil {
 			t.Errorf("%d/%d was accepted as %s", c[0], c[1], r)
 		}

@@ -14,7 +14,7 @@ import (
 // Bounds of a set.
 const (
 	MaxLimits   = 1000
-	MaxGroup    = 16        // limits of a group
+	MaxGroup    = 64        // limits of a group
 	MaxName     = 64        // bytes of a limit's name
 	maxKeySpec  = 400       // bytes of a definition's Key
 	MaxVersion  = 1<<48 - 1 // that a file may have: a date with seconds fits
@@ -147,8 +147,16 @@ func (d *Definition) validate() error {
 	switch {
 	case d.Name == "" || len(d.Name) > MaxName:
 		return fail("the name must be 1 to 64 bytes long")
-	case d.Capacity < Token || d.Capacity > MaxCapacity:
-		return fail(fmt.Sprintf("capacity must be 1 to %d tokens", MaxCapacity/Token))
+	case d.Capacity < Token && d.Capacity != 0 || d.Capacity > Unlimited:
+		return fail(fmt.Sprintf("capacity must be 0 to %d tokens, or unlimited", MaxCapacity/Token))
+	case d.MaxRate != Rate{} && (d.Capacity == 0 || d.Capacity == Unlimited):
+		return fail("a limit that callers size needs a maximum capacity")
+	case d.Window.Length() > maxLength:
+		return fail("the window is too long")
+	case d.Capacity != Unlimited && d.Capacity > d.Window.MaxCapacity():
+		return fail(fmt.Sprintf("a window shorter than a minute allows at most %d tokens per second", MaxRate))
+	case d.Lockout != 0 && (d.Lockout < time.Second || d.Lockout > MaxLockout || d.Lockout%time.Millisecond > 0 || d.InFlight):
+		return fail("lockout must be 1s to 365d, and does not apply to a concurrency limit")
 	case d.Rate == Rate{} && d.Window == NoWindow && d.Later == "" && d.Unknown() == "":
 		return fail("refill rate must be positive")
 	case d.Rate != Rate{} && d.Window != NoWindow || d.Window >= windows && !d.Window.Own():

@@ -107,7 +107,7 @@ func TestBadSetsAreRefused(t *testing.T) {
 	good := define(t, "a", 10, "1")
 	for want, change := range map[string]func(*Definition){
 		"1 to 64 bytes":    func(d *Definition) { d.Name = strings.Repeat("a", 65) },
-		"capacity must":    func(d *Definition) { d.Capacity = MaxCapacity + 1 },
+		"capacity must":    func(d *Definition) { d.Capacity = Unlimited + 1 },
 		"refill rate must": func(d *Definition) { d.Rate = Rate{} },
 		"unknown policy":   func(d *Definition) { d.Policy = Policies },
 		"ttl must":         func(d *Definition) { d.TTL = -1 },
@@ -145,3 +145,36 @@ func TestBadSetsAreRefused(t *testing.T) {
 }
 
 func failure(_ *Set, err error) error { return err }
+
+// Released nodes would reject or misread these, so they must wait for the tagged format.
+func TestNewerSettingsUseTheTaggedFormat(t *testing.T) {
+	odd, _ := ParseRate("3/7m")
+	group := make([]Definition, 17)
+	for i := range group {
+		group[i] = define(t, string(rune('a'+i)), 10, "1")
+		group[i].Groups = []string{"all"}
+	}
+	sets := map[string][]Definition{"17 limits in a group": group}
+	for name, change := range map[string]func(*Definition){
+		"capacity 0":  func(d *Definition) { d.Capacity = 0 },
+		"unlimited":   func(d *Definition) { d.Capacity = Unlimited },
+		"second":      func(d *Definition) { d.Rate, d.Window = Rate{}, Second },
+		"15m":         func(d *Definition) { d.Rate, d.Window = Rate{}, secondsFrom+900 },
+		"rate":        func(d *Definition) { d.Rate = odd },
+		"backup rate": func(d *Definition) { d.Backup = &Backup{Token, odd} },
+		"sized rate":  func(d *Definition) { d.Rate, d.MaxRate = Rate{}, odd },
+		"lockout":     func(d *Definition) { d.Lockout = 30 * time.Minute },
+	} {
+		sets[name] = []Definition{define(t, "a", 10, "1")}
+		change(&sets[name][0])
+	}
+	for name, defs := range sets {
+		s, err := NewSet(0, 1, defs)
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		if back, err := DecodeSet(s.Bytes()); err != nil || !s.Tagged() || !back.Same(s) || back.Limits[0].Lockout != defs[0].Lockout {
+			t.Errorf("%s: tagged %v, %v", name, s.Tagged(), err)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -18,15 +19,16 @@ import (
 // A later version adds a setting, or a value that a known tag cannot hold, under a new tag. This version passes such a field on, and does not
 // enforce the limit: see Settings.Unknown.
 const (
-	tagAmount       = 1 // the name
-	tagInFlight     = 2 // empty
-	tagMaxRate      = 3 // numerator and denominator, 8 bytes each, big-endian
-	tagExempt       = 4 // for each network: 1 byte with the length of the address (4 or 16), the address, 1 byte with the prefix length
-	tagPlanEntry    = 5 // empty
-	tagWindowLength = 6 // as in a config file: 5h, 14d
-	tagMonthStarts  = 7 // the day, in decimal digits
-	tagWarnMore     = 8 // 1 byte for each percentage
-	tagUnknownWords = 9 // the text
+	tagAmount       = 1  // the name
+	tagInFlight     = 2  // empty
+	tagMaxRate      = 3  // numerator and denominator, 8 bytes each, big-endian
+	tagExempt       = 4  // for each network: 1 byte with the length of the address (4 or 16), the address, 1 byte with the prefix length
+	tagPlanEntry    = 5  // empty
+	tagWindowLength = 6  // as in a config file: 5h, 14d
+	tagMonthStarts  = 7  // the day, in decimal digits
+	tagWarnMore     = 8  // 1 byte for each percentage
+	tagUnknownWords = 9  // the text
+	tagLockout      = 10 // milliseconds, in decimal digits
 
 	maxTag    = 1<<16 - 1
 	maxFields = 256
@@ -60,7 +62,14 @@ func (d *Definition) fields() (all []field) {
 	}
 	add(tagWarnMore, len(d.WarnMore) > 0, d.WarnMore)
 	add(tagUnknownWords, d.UnknownWords != "", []byte(d.UnknownWords))
+	add(tagLockout, d.Lockout > 0, []byte(strconv.FormatInt(d.Lockout.Milliseconds(), 10)))
 	return append(all, d.unknownFields...)
+}
+
+// needsTags tells whether released nodes would reject or misread a definition, even if its words fit the text format.
+func (d *Definition) needsTags() bool {
+	return len(d.unknownFields) > 0 || d.Capacity == 0 || d.Capacity == Unlimited || d.Window > secondsFrom || d.Lockout > 0 ||
+		!d.Rate.isDecimal() || !d.MaxRate.isDecimal() || d.Backup != nil && !d.Backup.Rate.isDecimal()
 }
 
 func (d *Definition) encodeFields(e *msgpack.Encoder) {
@@ -113,6 +122,9 @@ func (d *Definition) setField(f field) {
 		d.WarnMore = slices.Clip(v)
 	case tagUnknownWords:
 		d.UnknownWords = string(v)
+	case tagLockout:
+		ms, _ := strconv.ParseUint(string(v), 10, 40)
+		d.Lockout = time.Duration(ms) * time.Millisecond
 	default:
 		d.unknownFields = append(d.unknownFields, f)
 	}

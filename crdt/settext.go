@@ -21,8 +21,9 @@ import (
 // A node passes on words that it does not know, and answers 501 for the limit. Definition.Later shows the words of Settings to Go programs.
 // The format is frozen: new settings get a tag in settags.go.
 const (
-	maxWords = 64 // bytes
-	planWord = "plan"
+	maxWords     = 64 // bytes
+	maxTextGroup = 16 // limits of a group
+	planWord     = "plan"
 )
 
 // Normalize makes Settings and the deprecated field Later agree. If Later was assigned since the last call it replaces Settings; otherwise it
@@ -146,7 +147,7 @@ func (d *Definition) setText(text string) {
 		}
 	}
 	read.Later = strings.Join(rest, " ")
-	asWritten := read.Window.fixed() == d.Window && read.text() == text
+	asWritten := read.Window < secondsFrom && read.Window.fixed() == d.Window && read.text() == text
 	if d.Later = text; asWritten && read.warnsInOrder() && (d.Rate == Rate{} || read.Window == NoWindow) {
 		*d = read
 	}
@@ -155,8 +156,9 @@ func (d *Definition) setText(text string) {
 // fitText reports whether the text format can hold the normalized definitions. Before it gives up, it rewrites their words in the standard
 // spelling: a receiver of the tagged format knows no other, and has to reach the same result.
 func fitText(defs []Definition) bool {
-	tooLarge := func(d Definition) bool { return len(d.unknownFields) > 0 || len(d.text()) > maxWords }
-	if !slices.ContainsFunc(defs, tooLarge) {
+	tooLarge := func(d Definition) bool { return d.needsTags() || len(d.text()) > maxWords }
+	smallGroups := largestGroup(defs) <= maxTextGroup
+	if smallGroups && !slices.ContainsFunc(defs, tooLarge) {
 		return true
 	}
 	for i := range defs {
@@ -164,5 +166,16 @@ func fitText(defs []Definition) bool {
 		d.Later = d.words()
 		d.normalized = d.Later
 	}
-	return !slices.ContainsFunc(defs, tooLarge)
+	return smallGroups && !slices.ContainsFunc(defs, tooLarge)
+}
+
+func largestGroup(defs []Definition) (most int) {
+	sizes := map[string]int{}
+	for i := range defs {
+		for _, name := range defs[i].Groups {
+			sizes[name]++
+			most = max(most, sizes[name])
+		}
+	}
+	return most
 }

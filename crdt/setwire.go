@@ -128,7 +128,7 @@ func readDefinition(r *wire.Reader, tagged bool) Definition {
 	r.Tuple(14)
 	d := Definition{
 		Name:       string(r.String(1, MaxName)),
-		Capacity:   Milli(r.Uint(uint64(MaxCapacity))),
+		Capacity:   Milli(r.Uint(uint64(Unlimited))),
 		Rate:       readRate(r),
 		Window:     Window(r.Uint(windows)),
 		Zone:       string(r.String(0, MaxName)),

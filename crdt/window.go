@@ -8,7 +8,7 @@ import (
 )
 
 // Window is a period after which everything that was used of a quota comes back.
-type Window uint8
+type Window uint32
 
 // The windows. A limit that refills has none.
 const (
@@ -26,13 +26,13 @@ const (
 var windowNames = []string{"", "minute", "hour", "day", "week", "month", "year", "lifetime"}
 
 func (w Window) String() string {
-	switch n := w.Length() / time.Hour; {
+	switch {
 	case w.Starts() > 0:
 		return Month.String()
-	case n > 0 && n%24 == 0:
-		return fmt.Sprintf("%dd", n/24)
-	case n > 0:
-		return fmt.Sprintf("%dh", n)
+	case w == Second:
+		return "second"
+	case w.Length() > 0:
+		return formatDuration(w.Length())
 	}
 	return windowNames[w]
 }
@@ -45,7 +45,7 @@ func ParseWindow(text string) (Window, error) {
 	if w, ok := parseLength(text); ok {
 		return w, nil
 	}
-	return NoWindow, fmt.Errorf("window %q: must be one of %s, or a duration from 1h to 168h or from 1d to 31d", text, strings.Join(windowNames[1:], ", "))
+	return NoWindow, fmt.Errorf("window %q: must be one of second, %s, or whole seconds from 1s to 3650d", text, strings.Join(windowNames[1:], ", "))
 }
 
 var (

@@ -62,12 +62,12 @@ func TestAMonthBeginsOnItsDay(t *testing.T) {
 // A length has one name, however it is written.
 func TestLengthsAsPeopleWriteThem(t *testing.T) {
 	for text, want := range map[string]string{"5h": "5h", "5 h": "5h", "5 hours": "5h", "05h": "5h", "23h": "23h", "1h": "hour", "24h": "day", "1 day": "day", "1d": "day",
-		"48h": "2d", "120h": "5d", "31d": "31d", "744h": "31d", "36h": "36h"} {
+		"48h": "2d", "120h": "5d", "31d": "31d", "744h": "31d", "36h": "36h", "1s": "second", "second": "second", "60s": "minute", "90s": "90s", "15 minutes": "15m", "1.5h": "90m", "2w": "14d", "90d": "90d"} {
 		if w, err := ParseWindow(text); err != nil || w.String() != want {
 			t.Errorf("%s is %s, %v; want %s", text, w, err, want)
 		}
 	}
-	for _, text := range []string{"", "5", "h", "0h", "-5h", "90m", "1.5h", "32d", "745h", "2w", "99999999999999999999h", "5h 5h", "5hd"} {
+	for _, text := range []string{"", "5", "h", "0h", "-5h", "500ms", "1.5s", "3651d", "99999999999999999999h", "5hd"} {
 		if w, err := ParseWindow(text); err == nil {
 			t.Errorf("%q is %s", text, w)
 		}

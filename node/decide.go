@@ -29,6 +29,7 @@ type Result struct {
 	Limit      string
 	Capacity   int64 // with top-ups
 	Remaining  int64
+	Locked     bool          // the key is locked out
 	RetryAfter time.Duration // 0 if allowed; api.Never if waiting does not help
 	Warnings   []Warning
 }
@@ -67,9 +68,24 @@ func (n *Node) Decide(r Request) (Result, error) {
 		return Result{}, err
 	}
 	t := res.Tightest()
-	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: t.Limit.Effective().Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter}
+	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: t.Limit.Effective().Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter,
+		Locked: t.LockedFor > 0}
 	for _, w := range res.Warnings() {
 		out.Warnings = append(out.Warnings, Warning(w))
 	}
 	return out, nil
+}
+
+// Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay. The errors are those of Decide.
+func (n *Node) Reset(limit, key string) error {
+	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Key: key}, new(decision.Result))
+}
+
+// ResetNamed is Reset with named keys.
+func (n *Node) ResetNamed(limit string, keys map[string]string) error {
+	args, err := decision.ArgsOf(keys)
+	if err != nil {
+		return err
+	}
+	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Keys: args}, new(decision.Result))
 }

@@ -74,7 +74,7 @@ func (a *Agreement) checkMembers(file *crdt.Set) error {
 		return nil
 	}
 	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf(
-		"older nodes cannot read these limits because the exempt, counts, sized_by, window and warn_at settings of one limit exceed 64 bytes: %s, then reload", strings.Join(todo, " and "))}
+		"older nodes cannot read these limits, which use newer settings or a long exempt list: %s, then reload", strings.Join(todo, " and "))}
 }
 
 // heard notes a set that a peer sent. Caller holds mu.

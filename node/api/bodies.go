@@ -20,6 +20,7 @@ type Take struct {
 	RetryAfterMS int64   `json:"retry_after_ms"`
 	Backup       bool    `json:"backup"`           // served by the backup bucket
 	Reason       Reason  `json:"reason,omitempty"` // why it was not allowed
+	Locked       bool    `json:"locked,omitempty"` // the key is locked out
 
 	Quota
 	Warning  []string           `json:"warning,omitempty"`   // limits of which more is used than their warn_at
@@ -39,10 +40,11 @@ type Part struct {
 	Quota
 }
 
-// Quota is what only limits with a window say: there is no refill rate then.
+// Quota describes the window of a limit that has one instead of a refill rate, and whether it is unlimited.
 type Quota struct {
-	Window   string     `json:"window,omitempty"` // day
-	ResetsAt *time.Time `json:"resets_at,omitempty"`
+	Window    string     `json:"window,omitempty"` // day
+	ResetsAt  *time.Time `json:"resets_at,omitempty"`
+	Unlimited bool       `json:"unlimited,omitempty"` // usage is counted and never denied
 }
 
 // Reserved is the answer to a reservation. Without Allowed there is none.
@@ -131,6 +133,8 @@ type Bucket struct {
 	Quota
 	Debt  float64 `json:"debt"`
 	Slots []Slot  `json:"slots"`
+
+	LockedForMS int64 `json:"locked_for_ms,omitempty"` // what is left of a lockout
 }
 
 // Buckets is what a look at a group sees.
@@ -174,6 +178,8 @@ type Limit struct {
 	SizedBy     string    `json:"sized_by,omitempty"` // caller: each call brings its numbers, up to these
 
 	Exempt []netip.Prefix `json:"exempt,omitempty"` // addresses that pass
+
+	LockoutSeconds float64 `json:"lockout_seconds,omitempty"`
 
 	Backup     *Backup `json:"backup,omitempty"`
 	MaxBuckets uint32  `json:"max_buckets"`

@@ -166,7 +166,10 @@ func onKey(call, limit, key string, cost int64) string {
 const maxQuery = 16 << 10
 
 func onKeys(call, limit string, keys map[string]string, cost int64) string {
-	query := url.Values{"cost": {strconv.FormatInt(cost, 10)}}
+	return withKeys(call, limit, keys, url.Values{"cost": {strconv.FormatInt(cost, 10)}})
+}
+
+func withKeys(call, limit string, keys map[string]string, query url.Values) string {
 	for name, value := range keys {
 		query.Set(name, value)
 	}

@@ -54,7 +54,7 @@ func adviceCases() (cases []string) {
 		"groups: {g: [a, «a»]}", "plans: {p: {a: {capacity: 5, «refill_rate: 1»}}}",
 		"«»\ngossip: {join: [edge-2:7946]}", "version: 1\ngossip: {join: [«edge-2»]}", "gossip: {«encryption: send»}",
 		"gossip: {keys: [MDEyMzQ1Njc4OWFiY2RlZg==], encryption: «true»}", "gossip: {«lease: 100ms»}", "gossip: {max_extrapolation: 10s, «»}",
-		"gossip: {lease: «3»}", "gossip: {max_extrapolation: «1h»}", "gossip: {forget_after: «1d»}", "gossip: {round: {wan: «0s»}}",
+		"gossip: {lease: «3»}", "gossip: {max_extrapolation: «1h»}", "gossip: {forget_after: «1y»}", "gossip: {round: {wan: «0s»}}",
 		"persist: {snapshot_every: «10»}", "persist: {kv: {«account_id: x»}}",
 		"persist: {kv: {backend: cloudflare, account_id: x, namespace_id: y, «»}}", "persist: {redis: {cluster: false, «»}}",
 		`api: {token_env: «""»}`, `api: {read_token_env: «""»}`, "api: {require_token: true, «»}",
@@ -73,6 +73,7 @@ func adviceCases() (cases []string) {
 		"limits: [{capacity: 1, window: day, «»}]",
 		"limits: [{name: daily, capacity: 1, window: day}]\nratings: {limit: «dayly»}",
 		"limits: [{name: a, capacity: 1, window: day, key: global}]\nplans: {p: {«a: 5»}}",
+		"limits: [{name: a, capacity: 0, refill_rate: 1, «sized_by: caller»}]", "limits: [{name: a, capacity: 9, in_flight: true, «lockout: 1m»}]",
 		"limits: [{name: a, capacity: 9, refill_rate: 1, sized_by: caller}]\nplans: {p: {«a: 5»}}",
 		`keys: {org: {header: X-Org}, user: {header: X-User}, team: {header: X-Team}}
 limits: [{name: a, capacity: 1, window: day, key: org}, {name: b, capacity: 1, window: day, key: [user, team]}]

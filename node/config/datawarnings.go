@@ -80,7 +80,7 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 	case kindOf(old) != kindOf(next):
 		compare("type", kindOf, "usage and top-ups do not carry over")
 		return changes
-	case old.Window != crdt.NoWindow:
+	case old.Window != crdt.NoWindow && !old.Window.Short():
 		compare("window", windowOf, "usage and top-ups are reset, unless both windows began at the same moment")
 	case !old.InFlight:
 		compare("on_partition", func(d *crdt.Definition) string { return d.Policy.String() }, "usage is reset")
@@ -102,7 +102,7 @@ func kindOf(d *crdt.Definition) string {
 	switch {
 	case d.InFlight:
 		return "concurrency limit"
-	case d.Window != crdt.NoWindow:
+	case d.Window != crdt.NoWindow && !d.Window.Short():
 		return "quota"
 	case d.MaxRate != crdt.Rate{}:
 		return "caller-sized limit"

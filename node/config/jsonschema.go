@@ -34,12 +34,13 @@ type jsonSchema map[string]any
 // The strings that at.parse accepts, in the syntax that Go and ECMAScript have in common.
 const (
 	integerPattern  = `[0-9][0-9_]*(\.[0-9]+)?([eE][+-]?[0-9]+)?[kK]?`
-	durationPattern = `(([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|ms|s|m|h))+`
-	ratePattern     = `[0-9]{1,12}(\.[0-9]{1,9})?( ?r?/ ?(s|m|h|d|sec|min|second|minute|hour|day)s?)?`
+	durationPattern = `(([0-9]+\.?[0-9]*|\.[0-9]+) *(ns|us|µs|ms|` + unitPattern + `) *)+`
+	unitPattern     = `[smhdw]|(sec|second|min|minute|hr|hour|day|week)s?`
+	ratePattern     = `[0-9]{1,12}(\.[0-9]{1,9})?(( ?r?/ ?| per )((` + unitPattern + `)s?|` + durationPattern + `))?`
 	percentPattern  = `(100|[1-9][0-9]?)(\.0+)? *%|0?\.[0-9]+`
 )
 
-var calendarWindows = []string{"minute", "hour", "day", "week", "month", "year", "lifetime"}
+var calendarWindows = []string{"second", "minute", "hour", "day", "week", "month", "year", "lifetime"}
 
 func objectSchema(t reflect.Type) jsonSchema {
 	properties, required := jsonSchema{}, []string{}
@@ -88,6 +89,8 @@ func (s setting) schemaOf(t reflect.Type) jsonSchema {
 		return scalarSchema("boolean", anyCase("true|false"))
 	case reflect.TypeFor[uint64]():
 		return s.withBounds(scalarSchema("integer", integerPattern), "range", "minimum", "maximum")
+	case reflect.TypeFor[capacity]():
+		return s.withBounds(scalarSchema("integer", integerPattern+"|"+anyCase("unlimited")), "range", "minimum", "maximum").with(jsonSchema{"examples": []any{100, "unlimited"}})
 	case reflect.TypeFor[time.Duration]():
 		return stringSchema(durationPattern)
 	case reflect.TypeFor[crdt.Rate]():
@@ -95,7 +98,7 @@ func (s setting) schemaOf(t reflect.Type) jsonSchema {
 	case reflect.TypeFor[percent]():
 		return scalarSchema("number", percentPattern).with(jsonSchema{"minimum": 0.01, "exclusiveMaximum": 1, "examples": []any{"80%"}})
 	case reflect.TypeFor[crdt.Window]():
-		return anyOf(keywordSchema(calendarWindows), stringSchema("[0-9]+ *("+anyCase("h|hours?|d|days?")+")"))
+		return anyOf(keywordSchema(calendarWindows), stringSchema(`([0-9.]+ *(`+anyCase("s|m|h|d|w|secs?|seconds?|mins?|minutes?|hrs?|hours?|days?|weeks?")+") *)+"))
 	}
 	switch {
 	case isMapping(t):

@@ -69,9 +69,9 @@ func TestAnyPlanStarts(t *testing.T) {
 	for _, c := range []struct{ plans, want, warning string }{
 		{"Free Tier: {a: 5}", "a@Free Tier=5", ""},
 		{"Pro: {a: 5}, pro: {a: 6}, für@alle: {}", "a@Pro=5 a@pro=6 @für@alle=1", ""},
-		{"p: {a: unlimited}", "@p=1", "This entry is ignored"},
+		{"p: {a: plenty}", "@p=1", "This entry is ignored"},
 		{"p: {a: null}", "a@p=9", ""},
-		{"p: {a: 0}", "@p=1", "This entry is ignored"},
+		{"p: {a: -1}", "@p=1", "This entry is ignored"},
 		{"p: {a: {capacity: 5, window: week}}", "@p=1", "This entry is ignored"},
 		{"p: {a: 5, all: 5}", "a@p=5", "This entry is ignored"},
 		{longest + ": {a: 5}", "@" + longest + "=1", "This entry is ignored"},

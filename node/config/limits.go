@@ -50,12 +50,16 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 	case l.Name.good && !limitName.MatchString(l.Name.value):
 		r.fail(l.Name.pos, "%s.name: invalid name %q; use 1 to 64 lowercase letters, digits, '.', '_' or '-'", path, l.Name.value)
 	}
-	d.Capacity = r.capacity(l.Capacity, l.position, path)
+	r.needCapacity(l.Capacity.set, l.position, path)
+	d.Capacity = crdt.Milli(l.Capacity.value)
 	r.comesBack(l, &d, path)
+	r.fitsWindow(l.Capacity, d.Window, path)
+	r.lockout(l, &d, path)
 	r.warnAt(l, &d, path)
 	d.TTL = l.TTL.or(d.TTL)
 	if b := l.Backup; b != nil {
-		d.Backup = &crdt.Backup{Capacity: r.capacity(b.Capacity, b.position, path+".backup")}
+		r.needCapacity(b.Capacity.set, b.position, path+".backup")
+		d.Backup = &crdt.Backup{Capacity: crdt.Milli(b.Capacity.value) * crdt.Token}
 		d.Backup.Rate = r.rate(b.RefillRate, d.Backup.Capacity, path+".backup")
 		if !b.RefillRate.set {
 			r.fail(b.position, "%s.backup.refill_rate: missing; add the tokens per second, such as `refill_rate: 10`", path)
@@ -88,7 +92,9 @@ func (r *reader) comesBack(l *limitSchema, d *crdt.Definition, path string) {
 			r.fail(it.pos, "%s.%s: a limit can have only one of refill_rate, window and in_flight; remove all but one", path, it.name)
 		}
 	}
-	if ways == 0 {
+	if ways == 0 && isZeroOrUnlimited(l.Capacity) {
+		l.Window = at[crdt.Window]{value: crdt.Lifetime, pos: l.position, set: true, good: true}
+	} else if ways == 0 {
 		r.fail(l.position, "%s.refill_rate: missing; add `refill_rate: 10` for a token bucket, `window: day` for a quota, or `in_flight: true` for a concurrency limit", path)
 	}
 	d.Rate = r.rate(l.RefillRate, d.Capacity, path)
@@ -128,16 +134,34 @@ func (r *reader) starts(l *limitSchema, d *crdt.Definition, path string) {
 	}
 }
 
-// capacity is that of a limit or of its backup bucket.
-func (r *reader) capacity(capacity at[uint64], pos position, path string) crdt.Milli {
-	if !capacity.set {
+func (r *reader) needCapacity(given bool, pos position, path string) {
+	if !given {
 		r.fail(pos, "%s.capacity: missing; add the number of tokens in a full bucket, such as `capacity: 100`", path)
 	}
-	return crdt.Milli(capacity.value) * crdt.Token
+}
+
+// isZeroOrUnlimited tells whether a capacity is 0 or unlimited. Such a limit does not depend on when tokens come back.
+func isZeroOrUnlimited(c at[capacity]) bool {
+	return c.good && (c.value == 0 || c.value == capacity(crdt.Unlimited))
+}
+
+func (r *reader) fitsWindow(c at[capacity], w crdt.Window, path string) {
+	if most := w.MaxCapacity(); !isZeroOrUnlimited(c) && crdt.Milli(c.value) > most {
+		r.fail(c.pos, "%s.capacity: the maximum for the window %s is %d; reduce it, or use a window of at least a minute", path, w, most.Whole())
+	}
+}
+
+func (r *reader) lockout(l *limitSchema, d *crdt.Definition, path string) {
+	if l.Lockout.good {
+		d.Lockout = l.Lockout.value.Truncate(time.Millisecond)
+	}
+	if l.Lockout.set && l.inFlight {
+		r.fail(l.Lockout.pos, "%s.lockout: does not apply to a concurrency limit; remove it", path)
+	}
 }
 
 func (r *reader) rate(rate at[crdt.Rate], capacity crdt.Milli, path string) crdt.Rate {
-	if rate.good && rate.value.Time(capacity) > maxFill {
+	if rate.good && capacity != crdt.Unlimited && rate.value.Time(capacity) > maxFill {
 		r.fail(rate.pos, "%s.refill_rate: at %s, the bucket takes more than 50 years to fill; increase the rate or reduce the capacity", path, rate.value)
 	}
 	return rate.value

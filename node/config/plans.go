@@ -69,7 +69,8 @@ func (r *reader) planned(n *planNumbers, d crdt.Definition, path string) crdt.De
 		r.fail(n.position, "%s: a plan cannot override a global limit, because all customers share its bucket; remove it", path)
 	}
 	if n.Capacity.set {
-		d.Capacity = r.capacity(n.Capacity, n.position, path)
+		d.Capacity = crdt.Milli(n.Capacity.value)
+		r.fitsWindow(n.Capacity, d.Window, path)
 	}
 	if n.RefillRate.set && (d.Rate == crdt.Rate{}) {
 		r.fail(n.RefillRate.pos, "%s.refill_rate: the limit has no refill rate to override; remove it", path)

@@ -22,7 +22,7 @@ type fileSchema struct {
 
 	Limits []limitSchema         `yaml:"limits" required:"true" items:"1..1000" apply:"cluster" doc:"The limits that the cluster enforces. Each limit needs exactly one of 'refill_rate' (a token bucket), 'window' (a fixed-window quota) and 'in_flight' (a concurrency limit)."`
 	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'ip', 'path', 'method' and 'global'."`
-	Groups mapping[[]at[string]] `yaml:"groups" items:"1..16" apply:"cluster" doc:"Named lists of 1 to 16 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
+	Groups mapping[[]at[string]] `yaml:"groups" items:"1..64" apply:"cluster" doc:"Named lists of 1 to 64 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
 	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. An invalid entry is ignored with a warning."`
 
 	Gossip  gossipSchema   `yaml:"gossip" apply:"restart" doc:"Cluster membership and replication."`
@@ -37,15 +37,16 @@ type fileSchema struct {
 type limitSchema struct {
 	position
 	Name        at[string]             `yaml:"name" required:"true" doc:"Unique name of the limit: 1 to 64 lowercase letters, digits, '.', '_' or '-'."`
-	Capacity    at[uint64]             `yaml:"capacity" required:"true" range:"1..1000000000000" doc:"Tokens in a full bucket: the burst size, the quota per window, or the number of concurrent requests."`
+	Capacity    at[capacity]           `yaml:"capacity" required:"true" range:"0..1000000000000" doc:"Tokens in a full bucket: the burst size, the quota per window, or the number of concurrent requests. '0' denies everything that top-ups do not pay for. 'unlimited' counts usage and denies nothing. With either, the default is 'window: lifetime'."`
 	RefillRate  at[crdt.Rate]          `yaml:"refill_rate" doc:"Rate at which the bucket refills. An empty bucket must fill within 50 years."`
-	Window      at[crdt.Window]        `yaml:"window" doc:"Period after which the quota resets. A 'week' starts on Monday, and 'lifetime' does not reset. Fixed-duration windows such as '5h' are aligned to 2000-01-01 00:00 UTC. '1h' means 'hour', and '24h' means 'day'."`
+	Window      at[crdt.Window]        `yaml:"window" doc:"Period after which the quota resets. A window shorter than a minute deducts any overshoot from the following windows, and allows up to 1000000 tokens per second. A 'week' starts on Monday, and 'lifetime' does not reset. Fixed-duration windows such as '5h' are aligned to 2000-01-01 00:00 UTC. '1h' means 'hour', and '24h' means 'day'."`
 	Starts      at[uint64]             `yaml:"starts" default:"1" range:"1..28" doc:"Day of the month on which the quota resets. Requires 'window: month'."`
 	TimeZone    at[string]             `yaml:"time_zone" default:"UTC" doc:"IANA time zone of a calendar window, such as 'Europe/Berlin'. Fixed-duration windows always use UTC."`
 	InFlight    lenient[at[bool]]      `yaml:"in_flight" default:"false" doc:"Makes this a concurrency limit, which counts open reservations."`
 	Key         oneOrMore[keySchema]   `yaml:"key" items:"1..3" doc:"Source of the bucket key: 'ip', 'global', a name from 'keys', or an inline source such as '{header: X-User-ID}'. A list forms a composite key and cannot include 'global'. Without 'key', callers pass the bucket key themselves, and proxy checks return 400."`
 	Counts      lenient[at[string]]    `yaml:"counts" unset:"requests" doc:"Name of the unit that the limit counts, such as 'tokens' or 'usd_micros': up to 57 letters, digits, '.', '_' or '-', starting with a letter. It is case-insensitive and cannot be the name of a key or of a request parameter such as 'ttl'. Not allowed with 'in_flight'."`
 	WarnAt      oneOrMore[at[percent]] `yaml:"warn_at" items:"1..5" doc:"Usage thresholds above which responses carry a warning."`
+	Lockout     at[time.Duration]      `yaml:"lockout" unset:"none" range:"1s..365d" doc:"After a request is denied because this limit is exhausted, deny its bucket key for this long. Later denials do not extend the lockout, and a reset ends it. Not allowed with 'in_flight'."`
 	Shadow      at[bool]               `yaml:"shadow" default:"false" doc:"Track usage without enforcing the limit. Blocked customers are still denied."`
 	Exempt      oneOrMore[at[string]]  `yaml:"exempt" items:"0..4000" doc:"IP addresses and CIDR ranges that pass without being counted, unless they are blocked. Requires a 'key' that includes the IP address. Not allowed with 'in_flight'."`
 	SizedBy     at[string]             `yaml:"sized_by" enum:"caller" doc:"Each request supplies its own capacity and refill rate, up to the values of this limit. Not allowed with 'window', 'in_flight' or 'backup'."`
@@ -84,7 +85,7 @@ type planSchema = mapping[lenient[planNumbers]]
 // planNumbers is one entry of a plan: {capacity: 600, refill_rate: 600/m}, or the capacity alone.
 type planNumbers struct {
 	position
-	Capacity   at[uint64]    `yaml:"capacity" shorthand:"true" unset:"that of the limit" range:"1..1000000000000" doc:"Capacity for customers on this plan."`
+	Capacity   at[capacity]  `yaml:"capacity" shorthand:"true" unset:"that of the limit" range:"0..1000000000000" doc:"Capacity for customers on this plan."`
 	RefillRate at[crdt.Rate] `yaml:"refill_rate" unset:"that of the limit" doc:"Refill rate for customers on this plan. The limit must have a 'refill_rate'."`
 }
 

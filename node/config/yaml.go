@@ -372,17 +372,19 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 		}
 	case *uint64:
 		*v, err = parseInteger(text, a.tag)
+	case *capacity:
+		*v, err = parseCapacity(text, a.tag)
 	case *time.Duration:
 		*v, err = parseDuration(text, a.tag)
 	case *crdt.Rate:
 		if *v, err = crdt.ParseRate(text); err != nil || !quoted && !number {
-			err = fmt.Errorf("invalid rate %q; use tokens per second, such as `10`, or per s, m, h or d, such as `600/m` (above 0 and at most %d per second)", text, crdt.MaxRate)
+			err = fmt.Errorf("invalid rate %q; use tokens per second, such as `10`, or per unit or duration, such as `600/m` or `5/15m` (above 0 and at most %d per second)", text, crdt.MaxRate)
 		}
 	case *percent:
 		*v, err = parsePercent(text)
 	case *crdt.Window:
 		if *v, err = crdt.ParseWindow(strings.ToLower(text)); err != nil {
-			err = fmt.Errorf("invalid window %q; use %s, or whole hours from `1h` to `168h`, or whole days from `1d` to `31d`", text, alternatives(calendarWindows))
+			err = fmt.Errorf("invalid window %q; use %s, or a duration from 1s to 3650d in whole seconds, such as `15m`", text, alternatives(calendarWindows))
 		}
 	case *crdt.Policy:
 		if text, err = parseKeyword(text, enumOf(a.tag)); err == nil {
@@ -426,14 +428,31 @@ func parseInteger(text string, tag reflect.StructTag) (uint64, error) {
 	return n, nil
 }
 
+// capacity is a number of tokens, or crdt.Unlimited.
+type capacity crdt.Milli
+
+func parseCapacity(text string, tag reflect.StructTag) (capacity, error) {
+	if strings.EqualFold(text, "unlimited") {
+		return capacity(crdt.Unlimited), nil
+	}
+	n, err := parseInteger(text, tag)
+	if err != nil && !thousands.MatchString(text) {
+		err = fmt.Errorf("invalid value %q; use an integer from 0 to %d, or the word unlimited", text, crdt.MaxUsed)
+	}
+	return capacity(crdt.Milli(n) * crdt.Token), err
+}
+
 // parseDuration reads a duration within the range of its setting.
 func parseDuration(text string, tag reflect.StructTag) (time.Duration, error) {
 	from, to, _ := boundsOf(tag, "range")
-	low, _ := time.ParseDuration(from)
-	high, _ := time.ParseDuration(to)
+	low, _ := crdt.ParseDuration(from)
+	high, _ := crdt.ParseDuration(to)
 	d, err := time.ParseDuration(text)
+	if err != nil {
+		d, err = crdt.ParseDuration(text)
+	}
 	if err != nil || d < low || d > high {
-		return 0, fmt.Errorf("invalid value %q; use a duration from %s to %s with the unit ms, s, m or h, such as `%s`", text, from, to, cmp.Or(tag.Get("default"), "1h"))
+		return 0, fmt.Errorf("invalid value %q; use a duration from %s to %s with the unit ms, s, m, h or d, such as `%s`", text, from, to, cmp.Or(tag.Get("default"), "1h"))
 	}
 	return d, nil
 }

@@ -13,7 +13,7 @@ func (s *API) charge(w http.ResponseWriter, c *call) (int, error) {
 	for i, b := range c.res.Buckets {
 		a := &asks[i]
 		parts[i] = api.ChargedPart{Limit: a.Limit.Name, Key: a.Limit.Shown(a.Key), Cost: a.Cost, Used: b.Used.Tokens(), Remaining: b.Level.Whole(),
-			Debt: b.Debt.Tokens(), Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.Rate.PerSecond(), Quota: quotaOf(a.Limit)}
+			Debt: b.Debt.Tokens(), Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: quotaOf(a.Limit)}
 	}
 	s.setRateLimit(w.Header(), &c.res)
 	out := api.Charged{ChargedPart: parts[c.res.TightestIndex()]}
@@ -30,7 +30,7 @@ func (s *API) credit(w http.ResponseWriter, c *call) (int, error) {
 	for i := range asks {
 		a := &asks[i]
 		parts[i] = api.Credited{Limit: a.Limit.Name, Key: a.Limit.Shown(a.Key), Tokens: a.Cost, Remaining: a.Level.Whole(),
-			Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.Rate.PerSecond(), Quota: quotaOf(a.Limit)}
+			Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: quotaOf(a.Limit)}
 	}
 	s.setRateLimit(w.Header(), &c.res)
 	out := parts[c.res.TightestIndex()]

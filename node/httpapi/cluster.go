@@ -42,7 +42,7 @@ func topKeys(rows []hotkeys.Key) []api.TopKey {
 	keys := make([]api.TopKey, len(rows))
 	for i, k := range rows {
 		keys[i] = api.TopKey{Limit: k.Limit.Name, Key: k.Limit.Shown(k.Key), Tokens: k.Level.Whole(), Capacity: k.Limit.Base().Tokens(), ToppedUp: k.Limit.ToppedUp().Tokens(),
-			RefillRate: k.Limit.Rate.PerSecond(), Debt: max(0, -k.Level).Tokens(), Taken: k.Taken.Tokens()}
+			RefillRate: k.Limit.RefillRate().PerSecond(), Debt: max(0, -k.Level).Tokens(), Taken: k.Taken.Tokens()}
 	}
 	return keys
 }
@@ -64,7 +64,7 @@ func (s *API) limits(w http.ResponseWriter, _ *http.Request, _ string) (int, err
 			OnPartition: l.Policy.String(), Key: l.Key, Shadow: l.Shadow, WarnAt: float64(l.WarnAt) / 100, TimeZone: l.Zone, Quota: quotaOf(l), MaxBuckets: l.MaxBuckets,
 			Counts: l.Amount, InFlight: l.InFlight, Exempt: l.Exempt, TTLSeconds: time.Duration(l.IdleTTL()).Seconds(), Drift: s.Limiter.Drift(l.Name),
 		}
-		all.Limits[i].Starts = l.Window.Starts()
+		all.Limits[i].Starts, all.Limits[i].LockoutSeconds = l.Window.Starts(), l.Lockout.Seconds()
 		if l.WarnAt > 0 {
 			for _, share := range append([]uint8{l.WarnAt}, l.WarnMore...) {
 				all.Limits[i].WarnAtAll = append(all.Limits[i].WarnAtAll, float64(share)/100)
@@ -82,11 +82,11 @@ func (s *API) limits(w http.ResponseWriter, _ *http.Request, _ string) (int, err
 
 // quotaOf is what only limits with a window say.
 func quotaOf(l *limiter.Limit) api.Quota {
-	if l.Window == crdt.NoWindow {
-		return api.Quota{}
+	if l.Quota() == crdt.NoWindow {
+		return api.Quota{Unlimited: l.Unlimited}
 	}
 	end := l.End().UTC()
-	return api.Quota{Window: l.Window.String(), ResetsAt: &end}
+	return api.Quota{Window: l.Quota().String(), ResetsAt: &end, Unlimited: l.Unlimited}
 }
 
 func (s *API) healthz(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {

@@ -32,7 +32,7 @@ components:
     used: {name: used, in: query, description: "Tokens that were used. For a group, name each amount instead.", schema: {type: integer, minimum: 0}}
     ttl: {name: ttl, in: query, description: "How long the reservation lasts, from 1s to 1h. The default is 1m.", schema: {type: string}}
     capacity: {name: capacity, in: query, description: "The bucket's capacity, for a limit with sized_by: caller.", schema: {type: integer, minimum: 1}}
-    refill_rate: {name: refill_rate, in: query, description: "The refill rate, such as 10 or 600/m, for a limit with sized_by: caller.", schema: {type: string}}
+    refill_rate: {name: refill_rate, in: query, description: "The refill rate, such as 10, 600/m or 5/15m, for a limit with sized_by: caller.", schema: {type: string}}
     named:
       name: named
       in: query
@@ -82,11 +82,12 @@ components:
         reason: {$ref: "#/components/schemas/Reason"}
         state: {$ref: "#/components/schemas/State"}
     Quota:
-      description: The fields that only a limit with a window has.
+      description: The fields that only some limits have.
       type: object
       properties: &quota
         window: *string
         resets_at: &time {type: string, format: date-time}
+        unlimited: {type: boolean, description: Usage is counted and never denied.}
     Balance:
       description: The fields that describe any bucket.
       type: object
@@ -112,6 +113,7 @@ components:
         <<: *result
         allowed: &boolean {type: boolean}
         reason: {$ref: "#/components/schemas/Reason"}
+        locked: {type: boolean, description: The key is locked out.}
         retry_after_ms: {type: integer, maximum: 2147483647, description: The maximum also means never.}
         backup: {type: boolean, description: The backup bucket served the request.}
         warning: {type: array, items: *string, description: The limits that are past a warn_at threshold.}
@@ -208,6 +210,7 @@ components:
         used: *number
         reserved: &reserved {type: number, description: The part of used that is not settled yet.}
         debt: *debt
+        locked_for_ms: {type: integer, description: What is left of a lockout.}
         slots:
           description: What each run of each node has contributed.
           type: array
@@ -281,6 +284,7 @@ components:
         backup: {type: object, properties: {capacity: *number, refill_rate: *number}}
         max_buckets: *integer
         ttl_seconds: *number
+        lockout_seconds: *number
         drift: {type: boolean, description: This node's config file differs from the active limit.}
     Limits:
       type: object
@@ -461,6 +465,20 @@ paths:
   /v1/credit/{limit}:
     parameters: *byName
     post: {<<: *creditOp, operationId: creditNamed, summary: "Refund tokens, with named keys"}
+  /v1/reset/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &resetOp
+        description: Top-ups, plans and blocks stay.
+        tags: [decisions]
+        security: *write
+        parameters: [*named]
+        responses: {"200": {description: The buckets after the reset., content: {application/json: {schema: {$ref: "#/components/schemas/Buckets"}}}}, default: *error}
+      operationId: reset
+      summary: Clear a key's usage and lockout
+  /v1/reset/{limit}:
+    parameters: *byName
+    post: {<<: *resetOp, operationId: resetNamed, summary: "Clear usage and lockout, with named keys"}
   /v1/reserve/{limit}/{key}:
     parameters: *byKey
     post:

@@ -24,14 +24,20 @@ func render(l *limiter.Limit) rendered {
 	f := rendered{
 		limit: `"limit":"` + l.Name + `","key":`, // no quote needs escaping: see limitName
 		terms: fmt.Sprintf(`,"capacity":%s,"refill_rate":%s`,
-			strconv.FormatFloat(l.Base().Tokens(), 'f', -1, 64), strconv.FormatFloat(l.Rate.PerSecond(), 'f', -1, 64)),
+			strconv.FormatFloat(l.Base().Tokens(), 'f', -1, 64), strconv.FormatFloat(l.RefillRate().PerSecond(), 'f', -1, 64)),
 		key: caller.ParseSpec(l.Key),
 	}
 	if l.ToppedUp() > 0 {
 		f.terms += `,"topped_up":` + strconv.FormatFloat(l.ToppedUp().Tokens(), 'f', -1, 64)
 	}
+	if l.Unlimited {
+		f.terms += `,"unlimited":true`
+	}
 	if l.Window != crdt.NoWindow {
 		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"%s"`, l.Window, l.End().UTC().Format(time.RFC3339))
+	}
+	if l.Steps() { // appendLimit adds the time, which changes while the limit stays
+		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"`, l.Quota())
 	}
 	return f
 }

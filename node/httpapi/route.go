@@ -55,6 +55,7 @@ func (s *API) buildRoutes() {
 		{"GET POST", "/v1/check/{limit}", access.Open, s.check},
 		{"POST", "/v1/credit/{limit}/{key}", access.Authorized, s.call(decision.Credit, s.credit)},
 		{"POST", "/v1/charge/{limit}/{key}", access.Authorized, s.call(decision.Charge, s.charge)},
+		{"POST", "/v1/reset/{limit}/{key}", access.Authorized, s.call(decision.Reset, s.reset)},
 		{"POST", "/v1/topup/{limit}/{key}", access.Authorized, s.call(decision.TopUp, s.topUp)},
 		{"DELETE", "/v1/topup/{limit}/{key}", access.Authorized, s.revoke},
 		{"GET", "/v1/buckets/{limit}/{key}", access.Reads, s.call(decision.Read, s.bucket)},

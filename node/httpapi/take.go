@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
@@ -52,6 +53,9 @@ func (s *API) appendTake(b []byte, res *decision.Result) []byte {
 	if !res.Allowed {
 		b = append(append(append(b, `,"reason":"`...), res.Reason...), '"')
 	}
+	if d.LockedFor > 0 {
+		b = append(b, `,"locked":true`...)
+	}
 	if len(res.Asks()) > 1 || d.Limit.WarnAt > 0 {
 		b = s.appendMore(b, res)
 	}
@@ -85,7 +89,10 @@ func (s *API) appendLimit(b []byte, a *limiter.Ask) []byte {
 	b = strconv.AppendInt(b, a.Cost, 10)
 	b = append(b, `,"remaining":`...)
 	b = strconv.AppendInt(b, a.Level.Whole(), 10)
-	return append(b, f.terms...)
+	if b = append(b, f.terms...); a.Limit.Steps() {
+		b = append(a.Limit.End().UTC().AppendFormat(b, time.RFC3339), '"')
+	}
+	return b
 }
 
 func appendString(b []byte, s string) []byte {

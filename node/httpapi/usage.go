@@ -27,13 +27,23 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 	return reply(w, all)
 }
 
+// reset is POST /v1/reset/{limit}/{key}. It returns the buckets as they are afterwards.
+func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
+	var all api.Buckets
+	for i, a := range c.res.Asks() {
+		all.Limits = append(all.Limits, s.bucketBody(a.Key, &c.res.Buckets[i]))
+	}
+	return reply(w, all)
+}
+
 func (s *API) bucketBody(key string, b *limiter.Bucket) api.Bucket {
 	slots := make([]api.Slot, len(b.Slots))
 	for i, o := range b.Slots {
 		slots[i] = api.Slot{Node: o.Node, Writer: o.Writer, Taken: o.Taken.Tokens(), Credited: o.Credited.Tokens()}
 	}
 	return api.Bucket{Limit: b.Limit.Name, Key: b.Limit.Shown(key), Tokens: b.Level.Whole(), Used: b.Used.Tokens(), Reserved: s.reserved(b, key),
-		Capacity: b.Limit.Base().Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: b.Limit.Rate.PerSecond(), Quota: quotaOf(b.Limit), Debt: b.Debt.Tokens(), Slots: slots}
+		Capacity: b.Limit.Base().Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: b.Limit.RefillRate().PerSecond(), Quota: quotaOf(b.Limit), Debt: b.Debt.Tokens(), Slots: slots,
+		LockedForMS: b.LockedFor.Milliseconds()}
 }
 
 // reserved is how much of what is used is estimates.
@@ -114,11 +124,12 @@ func (s *API) usedOf(l *limiter.Limit, key string, previous bool) api.Used {
 	}
 	b := s.decisions.Bucket(window, key)
 	used := api.Used{Limit: l.Name, Key: key, Counts: l.Amount, Plan: numbers.Plan(), Used: b.Used.Tokens(), Reserved: s.reserved(&b, key),
-		Remaining: b.Level.Whole(), Capacity: numbers.Base().Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: numbers.Rate.PerSecond(), Quota: quotaOf(window)}
+		Remaining: b.Level.Whole(), Capacity: numbers.Base().Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: numbers.RefillRate().PerSecond(), Quota: quotaOf(window)}
+	used.Unlimited = numbers.Unlimited
 	if previous {
 		used.Remaining = (numbers.Base() + b.ToppedUp - b.Used).Whole()
 	}
-	if start := window.Start().UTC(); window.Window != crdt.NoWindow && window.Window != crdt.Lifetime {
+	if start := window.Start().UTC(); window.Quota() != crdt.NoWindow && window.Window != crdt.Lifetime {
 		used.StartsAt = &start
 	}
 	return used

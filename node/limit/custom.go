@@ -42,14 +42,14 @@ const maxCustoms = 50_000
 
 // with returns a plan's limit with an override and top-ups.
 func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
-	n := numbers{l, Size{l.Capacity, l.Rate}, bought}
+	n := numbers{l, Size{l.configured(), l.Rate}, bought}
 	if o.Capacity > 0 {
 		n.Capacity = o.Capacity
 	}
-	if o.Rate != (crdt.Rate{}) && l.Rate != (crdt.Rate{}) { // the limit may have become a quota
+	if o.Rate != (crdt.Rate{}) && l.RefillRate() != (crdt.Rate{}) { // the limit may have become a quota
 		n.Rate = o.Rate
 	}
-	if n == (numbers{plan: l, Size: Size{l.Capacity, l.Rate}}) {
+	if n == (numbers{plan: l, Size: Size{l.configured(), l.Rate}}) {
 		return l
 	}
 	c := &l.plans.customs
@@ -60,9 +60,10 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 		return known
 	}
 	custom := *l
-	custom.Capacity, custom.Rate, custom.topUps, custom.derived = n.Capacity+bought.granted, n.Rate, bought, new(sync.Map)
-	custom.Withheld = crdt.Milli(float64(l.Withheld) / float64(l.Capacity) * float64(custom.Capacity)) // the same part of it
-	custom.Early, custom.Idle = early(n.Rate, l.plans.tick), custom.IdleTTL()
+	custom.Rate, custom.topUps, custom.derived = n.Rate, bought, new(sync.Map)
+	custom.setCapacity(n.Capacity)
+	custom.Capacity += bought.granted
+	custom.Withheld, custom.Early, custom.Idle = custom.withheld(), custom.early(l.plans.tick), custom.IdleTTL()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.by == nil || len(c.by) >= maxCustoms {

@@ -19,19 +19,27 @@ type InForce struct {
 	named  map[string][]*Limit // by name or group, in the order of their names
 	byID   []*Limit            // with those that were removed: as they were last in force
 	counts []*Counts           // by ID
+	locks  map[string]*Limit   // by name: see Limit.Locks
+	steps  []*stepClock
 }
 
 // newInForce takes the limits of a set in the order of their names. Those of old that are missing are removed from now on.
 func newInForce(set *crdt.Set, limits []*Limit, old *InForce, counts []*Counts) *InForce {
 	f := &InForce{
 		Set: set, All: slices.Clone(limits), Tick: tickOf(set), counts: counts,
-		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, byID: make([]*Limit, len(counts)),
+		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, locks: map[string]*Limit{}, byID: make([]*Limit, len(counts)),
 	}
 	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.ID, b.ID) })
 	for _, l := range limits {
 		f.byID[l.ID], f.byName[l.Name] = l, l
 		if l.previous != nil {
 			f.byID[l.previous.ID], f.byID[l.next.ID] = l.previous, l.next
+		}
+		if l.Locks != nil {
+			f.byID[l.Locks.ID], f.locks[l.Locks.Name] = l.Locks, l.Locks
+		}
+		if l.step != nil && !slices.Contains(f.steps, l.step) {
+			f.steps = append(f.steps, l.step)
 		}
 		for _, name := range append([]string{l.Name}, l.Groups...) {
 			f.named[name] = append(f.named[name], l)
@@ -73,6 +81,9 @@ func (f *InForce) Named(name string) []*Limit { return f.named[name] }
 // Of is the limit of this name, if it has this policy or is a quota, whose buckets do not depend on one; nil: none is in force.
 func (f *InForce) Of(name string, p crdt.Policy) *Limit {
 	if l := f.byName[name]; l != nil && (l.Policy == p || l.Window != crdt.NoWindow) {
+		return l
+	}
+	if l := f.locks[name]; l != nil && l.Policy == p {
 		return l
 	}
 	return nil
@@ -121,12 +132,22 @@ func tickOf(set *crdt.Set) time.Duration {
 	tick := coarsestTick
 	for i := range set.Limits {
 		l := &set.Limits[i]
-		tick = min(tick, l.Rate.Time(l.Capacity)/ticksToFill) // a hundred years without a rate
+		if l.Capacity > 0 {
+			tick = min(tick, l.Rate.Time(l.Capacity)/ticksToFill) // a hundred years without a rate
+		}
 		if l.Backup != nil {
 			tick = min(tick, l.Backup.Rate.Time(l.Backup.Capacity)/ticksToFill)
 		}
 	}
 	return max(tick, finestTick)
+}
+
+// early returns the limit's Early. A short window starts on time, so nothing is spent in advance.
+func (l *Limit) early(tick time.Duration) crdt.Milli {
+	if l.step != nil {
+		return 0
+	}
+	return early(l.Rate, tick)
 }
 
 // early is how much of a limit's refill a take may spend before it has come.

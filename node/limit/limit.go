@@ -6,6 +6,8 @@
 //	plans.go     other numbers for some customers, and who is blocked
 //	custom.go    numbers for one customer: overrides and top-ups
 //	window.go    quotas, and when they begin anew
+//	step.go      windows shorter than a minute
+//	lockout.go   where locked keys are kept
 //	inforce.go   the limits that hold now
 //	registry.go  how they are made
 package limit
@@ -14,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -30,6 +33,9 @@ type Limit struct {
 	Index     int           // of its counters; a name keeps its index for good
 	ID        uint16        // of its buckets, see identity
 	Removed   bool          // not in force any more, or not yet
+	Unlimited bool          // it counts usage and denies nothing; its Capacity is crdt.MaxCapacity
+	Locks     *Limit        // holds the keys that are locked out; nil: there is no lockout
+	step      *stepClock    // nil: it has no short window
 	plan      string        // whose numbers these are; "": everybody's
 	size      Size          // that a caller brought
 	topUps    topUps
@@ -68,6 +74,26 @@ func (l *Limit) Reading() crdt.Instant { return crdt.Instant(l.shown.Load()) }
 // Plain tells whether a take of this cost depends on nothing but its bucket and the customer's account: the limit counts requests in buckets of
 // its own size, exempts nobody, and the cost fits its capacity.
 func (l *Limit) Plain(cost int64) bool { return uint64(cost-1) < uint64(l.plainUpTo) }
+
+// setCapacity sets a capacity, which may be crdt.Unlimited, and what follows from it.
+func (l *Limit) setCapacity(capacity crdt.Milli) {
+	l.Capacity, l.Unlimited = min(capacity, crdt.MaxCapacity), capacity == crdt.Unlimited
+	if l.step != nil {
+		w := l.step.window
+		l.Rate, _ = crdt.RateOf(uint64(max(1, min(l.Capacity, w.MaxCapacity()).Whole())), w.Length())
+	}
+	if l.Unlimited && l.TTL == 0 {
+		l.TTL = 10 * time.Minute // the default would be twice the time to fill
+	}
+}
+
+// configured returns the capacity as setCapacity takes it.
+func (l *Limit) configured() crdt.Milli {
+	if l.Unlimited {
+		return crdt.Unlimited
+	}
+	return l.Base()
+}
 
 // WarnsAt is the largest share in warn_at, in percent, of which more is used at a level; 0: none.
 func (l *Limit) WarnsAt(level crdt.Milli) (share uint8) {

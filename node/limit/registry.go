@@ -24,6 +24,7 @@ type Registry struct {
 
 	indices map[string]int // by name
 	counts  []*Counts      // by ID
+	steps   map[stepKey]*stepClock
 }
 
 // maxNames bounds how many names of limits a process ever gives an index: each costs 4 kB of
@@ -82,6 +83,9 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 			if g.Customers != nil {
 				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick}
 			}
+			if err := g.addLocks(l); err != nil {
+				return nil, err
+			}
 			l.addWindows(g.counts)
 		}
 		limits = append(limits, l)
@@ -101,14 +105,13 @@ func (g *Registry) addPlans(next, old *InForce) error {
 		if was != nil {
 			was = was.InPlan(planName)
 		}
-		numbers := base.Definition
+		numbers := *next.Set.Find(name)
 		numbers.Capacity, numbers.Rate = d.Capacity, d.Rate
 		l, err := g.newLimit(numbers, was, next.Tick)
 		if err != nil {
 			return err
 		}
-		l.plan = planName
-		l.Count = base.Count
+		l.plan, l.Count, l.Locks = planName, base.Count, base.Locks
 		base.plans.add(g.Customers.ID(planName), l)
 	}
 	return nil
@@ -124,11 +127,16 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		Definition: d, Index: index, ID: identity(index, int(d.Policy)), hash: xxhash.Sum64String(d.Name),
 		shown: &g.Refill.Shown[d.Policy],
 	}
+	if d.Window.Short() {
+		l.step, l.Window = g.stepClockOf(d.Window, d.Policy), crdt.NoWindow
+		l.shown = &l.step.shown
+	}
+	l.setCapacity(d.Capacity)
 	l.Keys, l.Places = d.KeyNames()
 	if d.MaxRate != (crdt.Rate{}) {
 		l.sizes = newSizes(Size{d.Capacity, d.MaxRate}, was)
 	}
-	if l.Amount == "" && !l.InFlight && l.sizes == nil && len(l.Exempt) == 0 && l.Unknown() == "" {
+	if l.Amount == "" && !l.InFlight && l.sizes == nil && len(l.Exempt) == 0 && l.Lockout == 0 && l.Unknown() == "" {
 		l.plainUpTo = l.Capacity.Whole()
 	}
 	l.AsGiven = len(l.Places) > 0 && api.AsGiven(l.Places)
@@ -144,14 +152,14 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	case was.Window != l.Window || was.Zone != l.Zone || was.Policy != l.Policy || was.start.After(now):
 		g.NewSlots()
 	default:
-		l.start, l.Withheld = was.start, crdt.Milli(float64(l.Capacity)/float64(was.Capacity)*float64(was.Withheld)) // the same part of it
+		l.start, l.spendable = was.start, was.spendable
 	}
 	l.setWindow(now, g.authority())
 	if l.Window != crdt.NoWindow {
 		l.ID = l.quotaID(was)
 	}
 	l.Counts = g.counts[l.ID]
-	l.Early = early(l.Rate, tick)
+	l.Early = l.early(tick)
 	return l, nil
 }
 

@@ -123,7 +123,7 @@ func (l *Limit) MostRate() crdt.Rate {
 	if l.sizes != nil {
 		return l.sizes.most.Rate
 	}
-	return l.Rate
+	return l.RefillRate()
 }
 
 // SizedBy is who brings the limit's numbers, in the word of the config; "": nobody.

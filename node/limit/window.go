@@ -19,10 +19,11 @@ type span struct {
 	zone       *time.Location
 	start, end time.Time // zero: it has none
 	until      time.Time // when to look again
+	spendable  float64   // the part of the quota that this side of a partition may spend
 
 	previous, next *Limit // see Previous and Holding; nil for short windows
 	nextIsNear     bool   // another node may have begun the next window
-	beside         bool   // this is the previous or the next window of a quota
+	beside         bool   // this is the previous or the next window of a quota, or holds lockouts
 }
 
 // A quota with a window of a day or longer keeps its previous window, for billing. Its buckets stay where they are: the previous, the present
@@ -67,7 +68,7 @@ func (l *Limit) addWindows(counts []*Counts) {
 	l.nextIsNear, l.Count = l.Count > crdt.Generations, crdt.Generations
 	beside := func(steps int, at time.Time) *Limit {
 		other := *l
-		other.ID, other.span, other.derived = windowID(l.ID, steps), span{zone: l.zone, beside: true}, new(sync.Map)
+		other.ID, other.span, other.derived = windowID(l.ID, steps), span{zone: l.zone, beside: true, spendable: 1}, new(sync.Map)
 		other.Counts, other.Withheld = counts[other.ID], 0
 		other.start, other.end = l.Window.Around(at, l.zone)
 		other.First = crdt.Generation(other.start)
@@ -101,30 +102,36 @@ func (l *Limit) Holding(gen uint32) *Limit {
 
 // setWindow brings a limit up to a time. Within a window, the part of the quota that this side may spend never shrinks.
 func (l *Limit) setWindow(now time.Time, a *refill.Authority) {
-	before, withheld := l.start, l.Withheld
+	before := l.start
 	l.Present, l.start, l.end, l.until = l.Span(now, l.zone)
-	if l.Window == crdt.NoWindow {
-		return
+	if !l.start.Equal(before) {
+		l.spendable = 0
 	}
-	l.Withheld = l.Capacity - a.Spendable(l.Policy, l.Capacity)
-	if l.start.Equal(before) {
-		l.Withheld = min(l.Withheld, withheld)
+	l.spendable = max(l.spendable, a.Speeds[l.Policy])
+	l.Withheld = l.withheld()
+}
+
+// withheld returns the part of a quota that the other side of a partition may spend.
+func (l *Limit) withheld() crdt.Milli {
+	if l.Window == crdt.NoWindow || l.Unlimited {
+		return 0
 	}
+	return crdt.Milli(float64(l.Capacity) * (1 - l.spendable))
 }
 
 // isLate tells whether a quota has to be brought up to now: its window is over, or has not begun, as the clock was wrong by more than nodes
 // differ. Or this side may spend more of it.
 func (l *Limit) isLate(now time.Time, a *refill.Authority) bool {
-	return !now.Before(l.until) || l.start.Sub(now) > time.Minute || l.Withheld > l.Capacity-a.Spendable(l.Policy, l.Capacity)
+	return !now.Before(l.until) || l.start.Sub(now) > time.Minute || l.spendable < a.Speeds[l.Policy]
 }
 
 // Spread is how long after the next window begins a refused caller should come back: when this node's clock has surely ticked, and
 // after a long window not all callers at once.
 func (l *Limit) Spread() time.Duration {
-	switch l.Window {
-	case crdt.NoWindow:
+	switch length := l.Window.Length(); {
+	case l.Window == crdt.NoWindow:
 		return 0
-	case crdt.Minute:
+	case l.Window == crdt.Minute || length > 0 && length < time.Hour:
 		return TwoTicks
 	}
 	return TwoTicks + 6*time.Duration(rand.Uint32()) // up to 26 s: each refusal asks for it, and rand.N takes twice as long
@@ -135,14 +142,26 @@ func (l *Limit) Period() time.Duration {
 	switch {
 	case l.InFlight || l.Window == crdt.Lifetime:
 		return api.Never
-	case l.Window == crdt.NoWindow:
+	case l.Quota() == crdt.NoWindow:
 		return l.Rate.Time(l.Capacity)
+	case l.step != nil:
+		return l.step.window.Length()
 	}
 	return l.end.Sub(l.start)
 }
 
 // Start is when the present quota began; zero: it refills.
-func (l *Limit) Start() time.Time { return l.start }
+func (l *Limit) Start() time.Time {
+	if l.step != nil {
+		return l.End().Add(-l.step.window.Length())
+	}
+	return l.start
+}
 
 // End is when a quota begins anew; zero: it refills.
-func (l *Limit) End() time.Time { return l.end }
+func (l *Limit) End() time.Time {
+	if l.step != nil {
+		return time.Unix(l.step.end.Load(), 0)
+	}
+	return l.end
+}

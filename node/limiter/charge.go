@@ -140,6 +140,8 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 	most := crdt.MaxCapacity.Whole()
 	switch {
+	case l.Steps():
+		return api.Refuse("%s has a window shorter than a minute, which top-ups do not support; change the customer's plan instead", l.Name)
 	case l.InFlight || l.Window == crdt.NoWindow:
 		return api.Refuse("top-ups apply only to quotas, and limit %q is not a quota; change the customer's plan instead", l.Name)
 	case tokens <= 0 || tokens > most:

@@ -151,7 +151,7 @@ func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 // keep joins a bucket. One that came from a store is to be told to peers.
 func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt bool) {
 	n, theirs, key := b.n, &in.Bucket, string(in.Key)
-	at := crdt.MergeAt(l.Reading(), theirs.Mark, crdt.Instant(n.cfg.MaxExtrapolation))
+	at := l.MergeAt(theirs.Mark, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
 	erasure := l.Erasure(key)
@@ -215,7 +215,7 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 // started, or others have begun a new generation.
 func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id uint32, learnt bool, err error) {
 	n, key := b.n, string(in.Key)
-	at := crdt.MergeAt(l.Reading(), in.Taken.Touched, crdt.Instant(n.cfg.MaxExtrapolation))
+	at := l.MergeAt(in.Taken.Touched, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
 	if !n.caughtUp.Load() && l.Window == crdt.NoWindow { // the bucket has to be refilled first, and its rate is not known

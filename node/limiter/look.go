@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
@@ -20,6 +21,7 @@ type Bucket struct {
 	Debt        crdt.Milli // used beyond the capacity
 	ToppedUp    crdt.Milli // what may be used beyond it in this window
 	Slots       []SlotInfo
+	LockedFor   time.Duration // what is left of a lockout
 }
 
 // Look reads a bucket without taking. A key that was never met has a full bucket.
@@ -46,7 +48,7 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 		l = l.For(key)
 	}
 	look := Bucket{Limit: l, Level: b.Level(&l.Definition), Used: b.Used(), Slots: slotInfo(n.cfg.View(), b.Slots()), ToppedUp: max(l.ToppedUp(), b.ToppedUp())}
-	look.Debt = max(0, look.Used-l.Base()-look.ToppedUp)
+	look.Debt, look.LockedFor = max(0, look.Used-l.Base()-look.ToppedUp), n.lockedFor(l, key)
 	return look
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
 )
 
 // Restore merges a batch that Save made at a time, maybe in another cluster. theirs is what the refill clock of that cluster would read now, had it
@@ -41,7 +42,11 @@ func catchUp(l *Limit, in *crdt.Entry, r crdt.Instant) bool {
 
 // Count decodes a batch that Save made, and adds its buckets to a count by the name of their limit.
 func (b *Buckets) Count(batch []byte, byLimit map[string]int) error {
-	return b.eachSaved(batch, func(in *crdt.Entry) { byLimit[in.Limit]++ })
+	return b.eachSaved(batch, func(in *crdt.Entry) {
+		if !limit.IsLocksName(in.Limit) {
+			byLimit[in.Limit]++
+		}
+	})
 }
 
 func (b *Buckets) eachSaved(batch []byte, visit func(*crdt.Entry)) error {

@@ -23,6 +23,7 @@ type Decision struct {
 	Level      crdt.Milli
 	RetryAfter time.Duration // until the cost fits; 0 when allowed, api.Never if it never does
 	ResetAfter time.Duration // until the cost fits, again if it was taken; 0 when it fits now
+	LockedFor  time.Duration // what is left of a lockout, which denies the take
 }
 
 // want is what has to be left for a take. A cost of 0 asks whether there is a token.
@@ -112,7 +113,9 @@ func (n *Limiter) draw(d *Decision, b row, r crdt.Instant) dirty {
 	want := d.want()
 	slots, rested := len(b.Slots()), r-b.Touched > l.Idle/2 // peers may have evicted a bucket that nobody used for so long
 	if d.Level, d.Allowed = b.Take(&l.Definition, r, want, n.table.slot()); !d.Allowed {
-		if l.Backup != nil {
+		if l.Unlimited { // it has counted all that it can
+			d.Allowed, d.Exempt = true, true
+		} else if l.Backup != nil {
 			n.takeBackup(d, b)
 		}
 		return clean
@@ -137,6 +140,7 @@ func (n *Limiter) note(d *Decision, b row, what dirty) {
 		} else {
 			s.counting(i).allowed++
 		}
+	case d.Exempt:
 	case d.Backup:
 		s.tallyOf(i).backup++
 	case d.Limit.Shadow && !d.Blocked:

@@ -20,6 +20,11 @@ type Ask struct {
 // blocked customers. A cost of 0 takes nothing, and requires that a token is left. A concurrency limit has no bucket: the caller
 // sets Level to its free slots.
 func (n *Limiter) Draw(asks []Ask) (ok bool) {
+	for i := range asks {
+		if a := &asks[i]; a.Limit.Locks != nil && a.usesBucket() {
+			a.LockedFor = n.lockedFor(a.Limit, a.Key)
+		}
+	}
 	shards := n.lockTogether(asks)
 	ok = true
 	for i := range asks {
@@ -33,13 +38,15 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 			if a.Level >= crdt.Token {
 				a.Allowed, a.Level = true, a.Level-crdt.Token
 			}
+		case a.LockedFor > 0 && a.at.entry != nil:
+			a.Level = a.at.LevelAt(&a.Limit.Definition, a.Limit.Reading())
 		case a.at.entry != nil:
 			if a.Limit.Varies() { // an overflow bucket has the limit's own numbers
 				a.Limit, a.Blocked = a.at.of(a.Limit)
 			}
 			a.at.touched = a.at.Touched
 			a.at.changed = n.draw(&a.Decision, a.at.row, n.readingFor(a.Limit))
-			if a.Allowed && a.Cost == 0 { // at once, or a later take from the same bucket would lack this token
+			if a.Allowed && a.Cost == 0 && !a.Exempt { // at once, or a later take from the same bucket would lack this token
 				n.undo(a)
 			}
 		}
@@ -58,8 +65,12 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 	}
 	n.table.unlock(shards)
 	for i := range asks {
-		if a := &asks[i]; a.TooLarge || a.mayWait() {
+		a := &asks[i]
+		if a.TooLarge || a.mayWait() {
 			n.waitFor(&a.Decision, a.Key)
+		}
+		if a.LockedFor > 0 || a.startsLockout() {
+			n.applyLockout(a)
 		}
 	}
 	return ok
@@ -74,7 +85,9 @@ func (n *Limiter) readingFor(l *Limit) crdt.Instant {
 }
 
 // usesBucket tells whether Draw needs the bucket.
-func (a *Ask) usesBucket() bool { return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Limit.InFlight }
+func (a *Ask) usesBucket() bool {
+	return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Limit.InFlight && a.Limit.Effective() > 0
+}
 
 // spot is where a question's bucket is, and what its take did there.
 type spot struct {

@@ -9,7 +9,7 @@ import (
 )
 
 // mayWait tells whether somebody may have to wait: this request, or the next one like it.
-func (d *Decision) mayWait() bool { return d.Level < d.want() || d.Limit.Window != crdt.NoWindow }
+func (d *Decision) mayWait() bool { return d.Level < d.want() || d.Limit.Quota() != crdt.NoWindow }
 
 // waitFor tells an answer how long to wait. It divides, for which no lock need be held.
 func (n *Limiter) waitFor(d *Decision, key string) {
@@ -28,11 +28,13 @@ func (n *Limiter) Waits(d *Decision) {
 		if d.ResetAfter = 0; d.Level < crdt.Token {
 			d.ResetAfter = time.Second // nobody knows when a call ends
 		}
+	case l.Steps():
+		d.ResetAfter = n.untilSteps(d)
 	case l.Window == crdt.NoWindow:
 		d.ResetAfter = n.RetryAfter(l, d.want()-d.Level)
 	case !d.Allowed && d.want() <= d.Level+l.Withheld: // the partition may end long before the window
 		d.ResetAfter = min(n.cfg.Lease, n.untilReset(l))
-	case l.Window == crdt.Lifetime:
+	case l.Window == crdt.Lifetime || l.Base() == 0: // top-ups end with their window
 		d.ResetAfter = api.Never
 	default:
 		d.ResetAfter = n.untilReset(l)
@@ -51,13 +53,29 @@ func (n *Limiter) untilReset(l *Limit) time.Duration {
 	return max(time.Millisecond, n.clock.Until(l.End()))
 }
 
+// untilSteps is untilReset for a short window. A denied take also waits for the windows that pay off a debt.
+func (n *Limiter) untilSteps(d *Decision) time.Duration {
+	l := d.Limit
+	wait := n.untilReset(l)
+	if d.Allowed {
+		return wait
+	}
+	if n.refill.Speeds()[l.Policy] == 0 {
+		wait = max(wait, n.cfg.Lease)
+	}
+	return wait + time.Duration(max(0, d.want()-d.Level-1)/l.Capacity)*l.Period()
+}
+
 // FullAfter is how long a bucket takes until nothing of it is used.
 func (d *Decision) FullAfter() time.Duration {
 	switch {
-	case d.Limit.Window != crdt.NoWindow:
+	case d.Limit.Quota() != crdt.NoWindow:
 		return d.ResetAfter
 	case d.Limit.InFlight || d.Blocked:
 		return api.Never
+	}
+	if d.LockedFor > 0 {
+		return d.ResetAfter
 	}
 	return d.Limit.Rate.Time(max(0, d.Limit.Capacity-d.Level))
 }

@@ -33,6 +33,7 @@ var decisionCommands = []decisionCommand{
 	{"SETTLE", access.Authorized, (*session).settle},
 	{"RENEW", access.Authorized, (*session).renew},
 	{"CHARGE", access.Authorized, (*session).charge},
+	{"RESET", access.Authorized, (*session).resetKey},
 }
 
 // findDecisionCommand returns the command of this name, in any letter case, or nil.
@@ -117,6 +118,15 @@ func (t *session) charge(words [][]byte) {
 	} else if t.decideWords(decision.Charge, words) {
 		t.head('*', 5)
 		t.numbers()
+	}
+}
+
+// resetKey is RESET login alice.
+func (t *session) resetKey(words [][]byte) {
+	if len(words) == 0 {
+		t.fail("usage: RESET LIMIT KEY, or RESET GROUP org=acme user=ann")
+	} else if t.decideWords(decision.Reset, words) {
+		t.say("OK")
 	}
 }
 

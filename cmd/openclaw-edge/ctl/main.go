@@ -36,6 +36,7 @@ type flags struct {
 	Take    takeCmd    `cmd:"" group:"Use limits" help:"Take tokens from a bucket."`
 	Charge  chargeCmd  `cmd:"" help:"Record usage that has already happened."`
 	Credit  creditCmd  `cmd:"" help:"Refund tokens to a bucket."`
+	Reset   resetCmd   `cmd:"" help:"Clear a key's usage and lockout."`
 	Bucket  bucketCmd  `cmd:"" help:"Show a bucket without consuming tokens."`
 	Reserve reserveCmd `cmd:"" help:"Reserve an estimated cost, to be settled later."`
 	Settle  settleCmd  `cmd:"" help:"Settle a reservation with the actual usage."`

@@ -21,7 +21,7 @@ type Args []Arg
 // Arg is one of Args.
 type Arg struct{ Name, Value string }
 
-const maxArgs = 32
+const maxArgs = 256 // a group of 64 limits can have three keys and an amount for each
 
 // Get returns the value of an argument.
 func (args Args) Get(name string) (value string, given bool) {
@@ -134,6 +134,9 @@ func (s *Service) ArgNames(req *Request) []string {
 	limits, names := s.Limiter.Named(req.Name), make([]string, 0, 8)
 	if req.Key == "" && req.Source == nil {
 		names = appendKeyNames(names, limits)
+	}
+	if req.Op == Reset {
+		return names
 	}
 	names = appendNew(names, req.Op.CostName())
 	switch req.Op {

@@ -24,6 +24,9 @@ func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
 	if req.Op.takes() && !a.Blocked && !a.Exempt && max(1, a.Cost) > a.Limit.Capacity.Whole() {
 		b := s.Bucket(a.Limit, a.Key)
 		a.Limit, a.Level, a.TooLarge = b.Limit, b.Level, max(1, a.Cost) > b.Limit.Effective().Whole()
+		if b.Limit.Base() == 0 && !b.Limit.Sized() { // the balance is too low, which is not the caller's mistake
+			a.TooLarge = false
+		}
 	}
 	return nil
 }
@@ -71,6 +74,8 @@ func (req *Request) costOf(l *limiter.Limit, all []limiter.Ask) (int64, error) {
 		return 0, l.MustGiveBack()
 	case l.InFlight:
 		return 1, nil
+	case req.Op == Reset:
+		return 0, nil
 	case req.Missing == MissingIsCost:
 		return req.cost(), nil
 	case l.Amount == "" && req.Op == Credit && slices.ContainsFunc(all, func(a limiter.Ask) bool { return a.Limit.Amount != "" }):

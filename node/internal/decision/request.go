@@ -18,10 +18,11 @@ const (
 	Credit     // give tokens back
 	TopUp      // a Read with the arguments of a top-up, which the account service carries out
 	Read       // change nothing
+	Reset      // clear the usage and the lockout
 )
 
 func (op Op) String() string {
-	return [...]string{"take", "reserve", "charge", "credit", "topup", "buckets"}[op]
+	return [...]string{"take", "reserve", "charge", "credit", "topup", "buckets", "reset"}[op]
 }
 
 func (op Op) takes() bool { return op == Take || op == Reserve }

@@ -18,6 +18,7 @@ package decision
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -121,16 +122,19 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 		if err := l.Unsupported(); err != nil {
 			return nil, err
 		}
-		if req.Op == Charge {
+		if req.Op == Charge || req.Op == Reset {
 			if err := s.Limiter.MayCharge(l); err != nil {
 				return nil, err
 			}
 		}
 	}
+	if req.Op == Reset && !s.Limiter.CaughtUp() {
+		return nil, &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is still loading its data, so nothing was reset; retry in a second or on another node"}
+	}
 	if err := req.checkNames(limits); err != nil {
 		return nil, err
 	}
-	if inFlight := func(l *limiter.Limit) bool { return l.InFlight }; req.Op == Charge || req.Op == Credit {
+	if inFlight := func(l *limiter.Limit) bool { return l.InFlight }; req.Op == Charge || req.Op == Credit || req.Op == Reset {
 		if others := slices.DeleteFunc(slices.Clone(limits), inFlight); len(others) > 0 { // the call has ended, and holds no slot
 			return others, nil
 		}
@@ -161,6 +165,10 @@ func (s *Service) Execute(req *Request, res *Result) error {
 		return nil
 	case Reserve:
 		return s.reserve(req, res)
+	case Reset:
+		for i := range asks {
+			s.Limiter.ResetKey(asks[i].Limit, asks[i].Key)
+		}
 	case Charge:
 		for i := range asks {
 			if a := &asks[i]; !a.Exempt {

@@ -38,9 +38,9 @@ func Set(h http.Header, res *decision.Result, opts Options) {
 	}
 }
 
-// Append appends the fields of a result: the policies of all limits, and the state of the tightest. Limits in shadow mode are not shown.
+// Append appends the fields of a result: the policies of all limits, and the state of the tightest.
 func Append(fields []Field, res *decision.Result, opts Options) []Field {
-	if t := limiter.Tightest(res.Asks()); t != nil && !t.Limit.Shadow {
+	if t := limiter.Tightest(res.Asks()); t != nil && isShown(t.Limit) {
 		var room [96]byte
 		fields = append(fields, Field{api.HeaderPolicy, policies(res.Asks())},
 			field(api.HeaderRateLimit, string(api.AppendRateLimit(room[:0], t.Limit.Name, t.Level.Whole(), t.ResetAfter))))
@@ -68,6 +68,9 @@ func Append(fields []Field, res *decision.Result, opts Options) []Field {
 	}
 	return fields
 }
+
+// isShown tells whether clients are told about a limit. One that denies nothing is hidden.
+func isShown(l *limiter.Limit) bool { return !l.Shadow && !l.Unlimited }
 
 func field(name, value string) Field { return Field{name, []string{value}} }
 
@@ -100,9 +103,9 @@ func policies(asks []limiter.Ask) []string {
 	if len(asks) == 1 {
 		return *policy.Of(asks[0].Limit)
 	}
-	all := make([]string, 0, crdt.MaxGroup)
+	all := make([]string, 0, 8)
 	for i := range asks {
-		if l := asks[i].Limit; !l.Shadow && len(all) < crdt.MaxGroup {
+		if l := asks[i].Limit; isShown(l) && len(all) < crdt.MaxGroup {
 			if p := (*policy.Of(l))[0]; !slices.Contains(all, p) {
 				all = append(all, p)
 			}

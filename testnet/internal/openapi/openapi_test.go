@@ -29,6 +29,8 @@ limits:
   - {name: pool, key: org, capacity: 1, in_flight: true}
   - {name: sized, capacity: 100, refill_rate: 100, sized_by: caller}
   - {name: by-ip, key: ip, capacity: 100, refill_rate: 1, exempt: [10.0.0.0/8], shadow: true}
+  - {name: login, capacity: 1, refill_rate: 1/7d, lockout: 30m}
+  - {name: metered, capacity: unlimited, window: second}
 groups: {api: [burst, daily], llm: [daily, pool]}
 plans: {pro: {daily: 1000}, empty: {}}
 ratings: {limit: burst}
@@ -62,6 +64,12 @@ var exchanges = []struct {
 	{"POST /v1/charge/api?org=c&tokens=200", "", 200},
 	{"POST /v1/credit/burst/c?tokens=1", "", 200},
 	{"POST /v1/credit/api?org=c&tokens=1", "", 200},
+	{"POST /v1/take/login/c", "", 200},
+	{"POST /v1/take/login/c", "", 429},
+	{"GET /v1/buckets/login/c", "", 200},
+	{"POST /v1/reset/login/c", "", 200},
+	{"POST /v1/reset/api?org=c", "", 200},
+	{"POST /v1/take/metered/c", "", 200},
 	{"POST /v1/reserve/burst/d?cost=2&ttl=1m", "", 200},
 	{"POST /v1/renew/ID?used=1&ttl=1m", "", 200},
 	{"POST /v1/settle/ID?used=1", "", 200},

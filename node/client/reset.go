@@ -1,0 +1,24 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay. It needs the API token.
+func (c *Client) Reset(ctx context.Context, limit, key string) error {
+	return c.reset(ctx, "/v1/reset/"+url.PathEscape(limit)+"/"+url.PathEscape(key))
+}
+
+// ResetNamed is Reset with named keys.
+func (c *Client) ResetNamed(ctx context.Context, limit string, keys map[string]string) error {
+	return c.reset(ctx, withKeys("reset", limit, keys, url.Values{}))
+}
+
+func (c *Client) reset(ctx context.Context, path string) error {
+	_, err := ask(ctx, c, path, func(_ *http.Response, got *api.Buckets) bool { return got.Limits != nil })
+	return err
+}
