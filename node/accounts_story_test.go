@@ -223,8 +223,8 @@ plans: {pro: {burst: {capacity: 20, refill_rate: 86400/d}}}`, func(_ *memnet.Net
 		a.ok(`PUT /-/plans/org=acme {"overrides":{"burst":{"refill_rate":"120/m"}}}`)
 		a.want("GET /v1/buckets/burst/acme|ann", `"used":20,"reserved":0,"capacity":20,"refill_rate":2,`)
 		for overrides, detail := range map[string]string{
-			`{"dayly":5}`: "did you mean daily", `{"daily":0}`: "from 1 to", `{"daily":{"refill_rate":1}}`: "has no refill_rate", `{"per-user":5}`: "is not keyed by org",
-			`{"daily":{}}`: "capacity must be from 1", `{"daily":{"capacty":1}}`: "unknown field", `[5]`: "overrides: expected", `{"daily":1,"daily":2}`: "twice",
+			`{"dayly":5}`: "did you mean daily", `{"daily":-1}`: "from 0 to", `{"daily":{"refill_rate":1}}`: "has no refill_rate", `{"per-user":5}`: "is not keyed by org",
+			`{"daily":{}}`: "capacity must be from 0", `{"daily":{"capacty":1}}`: "unknown field", `[5]`: "overrides: expected", `{"daily":1,"daily":2}`: "twice",
 		} {
 			a.want(`PUT /-/plans/org=acme {"blocked":"x","overrides":`+overrides+`}`, "^400 .*"+detail)
 		}

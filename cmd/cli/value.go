@@ -16,6 +16,8 @@ func (v *Value) set(text string) error {
 	switch field := v.field.Addr().Interface().(type) {
 	case *string:
 		*field = text
+	case **string: // nil unless it is given, which tells an empty value from none
+		*field = &text
 	case *[]string: // a flag has several with commas between, or is given several times
 		switch {
 		case v.arg:

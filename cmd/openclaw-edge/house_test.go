@@ -61,7 +61,7 @@ var layers = map[string][]string{
 	"node/internal/decision": {"crdt", "node/api", "node/limit", "node/limiter", "node/reserve"},
 	"node/internal/headers":  {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
 	"node/internal/ledger":   {"crdt/..."},
-	"node/internal/account":  {"crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limiter", "node/plan", "node/reserve"},
+	"node/internal/account":  {"crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
 	"node/internal/dropped":  {},
 	"node/internal/durable":  {"crdt/...", "gossip", "node/api", "node/refill", "node/replica"},
 	"node/internal/history":  {"crdt", "node/config", "persist/datafile"},

@@ -13,6 +13,9 @@ type PlanNumber struct {
 	Limit      string  `json:"limit"`
 	Capacity   float64 `json:"capacity"`
 	RefillRate float64 `json:"refill_rate"`
+
+	Unlimited    bool `json:"unlimited,omitempty"`     // usage is counted and never denied
+	ZeroCapacity bool `json:"zero_capacity,omitempty"` // of an override: its capacity is 0, and not taken from the plan
 }
 
 // Customer is a customer that has a plan, or is blocked.
@@ -27,6 +30,9 @@ type Customer struct {
 	Overrides []PlanNumber `json:"overrides,omitempty"` // numbers of its own; a field that is 0 is taken from the plan
 	Orphaned  bool         `json:"orphaned,omitempty"`  // the config no longer has its key, its plan, or the limit of an override
 	Nodes     int          `json:"nodes,omitempty"`     // after a write: how many nodes have confirmed it
+
+	BlockedUntil *time.Time `json:"blocked_until,omitempty"` // when the block ends; nil: never
+	BlockedBy    string     `json:"blocked_by,omitempty"`    // a blocked network that contains this address, as in ip=203.0.113.0/24; not in lists
 }
 
 // Customers is some of the customers that have a plan, or are blocked.

@@ -69,7 +69,7 @@ type forwardedKeys struct {
 func (f *forwardedKeys) Key(l *limiter.Limit) (key string, parts []string, err error) {
 	spec, start := &f.api.rendered.Of(l).key, len(f.keys)
 	f.keys, err = spec.Append(f.keys, f.request, f.api.TrustedProxies)
-	if err == nil && len(l.Keys) > 1 && l.Exempt != nil { // the address is hashed if another part is long
+	if err == nil && len(l.Keys) > 1 && (l.Exempt != nil || l.HidesAddress(unsafe.String(unsafe.SliceData(f.keys[start:]), len(f.keys)-start))) { // the address is hashed if another part is long
 		parts, err = spec.Parts(f.request, f.api.TrustedProxies)
 	}
 	switch {

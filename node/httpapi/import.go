@@ -55,19 +55,23 @@ func rejectImport(why error) error {
 }
 
 func changeOf(row *plancsv.Row) (c account.Change, err error) {
-	c = account.Change{Key: row.Key, Value: row.Value, Plan: row.Plan, Blocked: row.Blocked}
+	c = account.Change{Key: row.Key, Value: row.Value, Plan: row.Plan, Blocked: row.Blocked, Expiry: account.Expiry{For: row.For, Until: row.Until}}
 	if len(row.Overrides) > 0 {
 		c.Overrides = make(map[string]*account.Override, len(row.Overrides))
 	}
 	for _, o := range row.Overrides {
-		numbers := &account.Override{Capacity: o.Capacity}
-		switch {
-		case o.Rate != "":
-			if numbers.Rate, err = crdt.ParseRate(o.Rate); err != nil {
-				return c, fmt.Errorf("%s: %w", o.Limit, err)
-			}
-		case o.Capacity == 0:
-			numbers = nil
+		var numbers *account.Override
+		if o.Capacity != "" || o.Rate != "" {
+			numbers = new(account.Override)
+		}
+		if o.Capacity != "" {
+			err = numbers.SetCapacity(o.Capacity)
+		}
+		if err == nil && o.Rate != "" {
+			numbers.Rate, err = crdt.ParseRate(o.Rate)
+		}
+		if err != nil {
+			return c, fmt.Errorf("%s: %w", o.Limit, err)
 		}
 		c.Overrides[o.Limit] = numbers
 	}

@@ -234,7 +234,12 @@ components:
     Size:
       type: object
       required: [limit, capacity, refill_rate]
-      properties: {limit: *string, capacity: *number, refill_rate: *number}
+      properties:
+        limit: *string
+        capacity: *number
+        refill_rate: *number
+        unlimited: {type: boolean, description: Usage is counted and never denied.}
+        zero_capacity: {type: boolean, description: The override sets the capacity to 0.}
     Customer:
       type: object
       required: [customer, plan]
@@ -243,9 +248,11 @@ components:
         plan: {type: string, description: Empty for the default limits.}
         missing: {type: boolean, description: "The config has no such plan, so the default limits apply."}
         blocked: {type: string, description: The reason for the block.}
+        blocked_until: {type: string, format: date-time, description: When the block ends. Absent for a permanent block.}
+        blocked_by: {type: string, description: "A blocked network that contains this address, as in ip=203.0.113.0/24. Lists omit it."}
         changed: *time
         ignored_by: {type: array, items: *string, description: Nodes that are too old to apply plans.}
-        overrides: {type: array, items: {$ref: "#/components/schemas/Size"}, description: A value of 0 is inherited from the plan.}
+        overrides: {type: array, items: {$ref: "#/components/schemas/Size"}, description: "A value of 0 is inherited from the plan, unless zero_capacity is set."}
         orphaned: {type: boolean, description: "The config no longer has the customer's key, plan or overridden limit."}
         nodes: *nodes
     CustomerChange:
@@ -254,8 +261,10 @@ components:
       properties:
         plan: {type: string, description: An empty string removes the plan.}
         blocked: {type: string, description: The reason for a block. An empty string lifts it.}
+        blocked_for: {type: string, description: "Ends the block after a duration, such as 24h or 7d. Requires blocked."}
+        blocked_until: {type: string, format: date-time, description: "Ends the block at this time. Requires blocked, and excludes blocked_for."}
         overrides:
-          description: "By limit: a capacity, an object with capacity and refill_rate, or null to remove the override."
+          description: "By limit: a capacity (which may be 0 or unlimited), an object with capacity and refill_rate, or null to remove the override."
           type: object
           additionalProperties:
             type: [integer, string, object, "null"]

@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/plan"
 )
@@ -20,7 +19,7 @@ func (s *API) plans() (all []api.Plan) {
 		limits, _ := s.Limiter.Limits()
 		for _, l := range limits {
 			if n := l.InPlan(name); n != l {
-				p.Limits = append(p.Limits, api.PlanNumber{Limit: l.Name, Capacity: n.Capacity.Tokens(), RefillRate: n.Rate.PerSecond()})
+				p.Limits = append(p.Limits, api.PlanNumber{Limit: l.Name, Capacity: n.Capacity.Tokens(), RefillRate: n.RefillRate().PerSecond(), Unlimited: n.Unlimited})
 			}
 		}
 		all = append(all, p)
@@ -45,7 +44,7 @@ func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int
 	if err != nil {
 		return 0, err
 	}
-	body, err := s.customerOf(key, value)
+	body, err := s.accountOf(key, value)
 	if err != nil {
 		return 0, err
 	}
@@ -53,18 +52,19 @@ func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int
 }
 
 // setCustomer is PUT /-/plans/{customer} with any of {"plan":"scale","blocked":"unpaid","overrides":{"daily":250000}}. What is not named stays.
+// A block may have blocked_for or blocked_until.
 func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	p, err := readParamsWith(w, r, "overrides")
 	if err == nil {
-		err = p.Only("parameter", []string{"plan", "blocked", "overrides"})
+		err = p.Only("parameter", []string{"plan", "blocked", "blocked_for", "blocked_until", "overrides"})
 	}
-	var c account.Change
-	if name, given := p.Get("plan"); given {
-		c.Plan = &name
+	optional := func(name string) *string {
+		if value, given := p.Get(name); given {
+			return &value
+		}
+		return nil
 	}
-	if note, given := p.Get("blocked"); given {
-		c.Blocked = &note
-	}
+	c := account.Change{Plan: optional("plan"), Blocked: optional("blocked"), Expiry: account.Expiry{For: optional("blocked_for"), Until: optional("blocked_until")}}
 	if text, given := p.Get("overrides"); given && err == nil {
 		c.Overrides, err = readOverrides(text)
 	}
@@ -100,7 +100,7 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 		}
 		o := new(account.Override)
 		if all[f.name] = o; err == nil && numbers.Capacity != nil {
-			o.Capacity, err = decision.ParseTokens("capacity", string(*numbers.Capacity), 1)
+			err = o.SetCapacity(string(*numbers.Capacity))
 		}
 		if err == nil && numbers.RefillRate != nil {
 			o.Rate, err = crdt.ParseRate(string(*numbers.RefillRate))
@@ -137,11 +137,15 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	body, err := s.customerOf(c.Key, c.Value)
+	body, err := s.accountOf(c.Key, c.Value)
 	if err != nil {
 		return 0, err
 	}
-	s.Logger.Info("operator: customer updated", "customer", body.Customer, "plan", body.Plan, "blocked", body.Blocked, "overrides", body.Overrides, "peer", r.RemoteAddr)
+	log := s.Logger
+	if body.BlockedUntil != nil {
+		log = log.With("blocked_until", *body.BlockedUntil)
+	}
+	log.Info("operator: customer updated", "customer", body.Customer, "plan", body.Plan, "blocked", body.Blocked, "overrides", body.Overrides, "peer", r.RemoteAddr)
 	body.Nodes = receipt.Nodes
 	for _, m := range s.Cluster().Members {
 		if m.Version < plan.Since && m.State == "alive" {
@@ -160,7 +164,7 @@ func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	if err != nil {
 		return 0, err
 	}
-	was, err := s.customerOf(key, value)
+	was, err := s.accountOf(key, value)
 	if err != nil {
 		return 0, err
 	}
@@ -172,13 +176,24 @@ func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	return reply(w, api.Erased{Customer: was.Customer, Unblocked: out.Unblocked, Nodes: out.Nodes})
 }
 
+// customerOf is accountOf for a customer that can have usage.
 func (s *API) customerOf(key, value string) (api.Customer, error) {
+	if err := s.accounts.CheckClient(key, value); err != nil {
+		return api.Customer{}, err
+	}
+	return s.accountOf(key, value)
+}
+
+// accountOf returns the plan, block and overrides of a customer or a network.
+func (s *API) accountOf(key, value string) (api.Customer, error) {
 	values, _, err := s.accounts.Values(key, value)
 	if err != nil {
 		return api.Customer{}, err
 	}
 	a := s.Customers.Account(strings.ToLower(key), values[0])
-	return s.customerBody(&a), nil
+	body := s.customerBody(&a)
+	body.BlockedBy = s.accounts.BlockedNetwork(key, values[0])
+	return body, nil
 }
 
 func (s *API) customerBody(a *ledger.Account) api.Customer {
@@ -188,12 +203,22 @@ func (s *API) customerBody(a *ledger.Account) api.Customer {
 		at := changed.Time().UTC()
 		body.Changed = &at
 	}
+	if a.Block.Until != 0 {
+		body.BlockedUntil = new(a.Block.Until.Time().UTC())
+	}
 	for _, o := range a.Overrides {
 		if o.IsSet() {
-			body.Overrides = append(body.Overrides, api.PlanNumber{Limit: o.Limit, Capacity: o.Capacity.Tokens(), RefillRate: o.Rate.PerSecond()})
+			body.Overrides = append(body.Overrides, overrideBody(o))
 		}
 	}
 	return body
+}
+
+func overrideBody(o ledger.Override) api.PlanNumber {
+	if o.Special == ledger.Unlimited {
+		o.Capacity = crdt.MaxCapacity
+	}
+	return api.PlanNumber{Limit: o.Limit, Capacity: o.Capacity.Tokens(), RefillRate: o.Rate.PerSecond(), Unlimited: o.Special == ledger.Unlimited, ZeroCapacity: o.Special == ledger.Zero}
 }
 
 // maxCustomers is how many one answer has.

@@ -43,8 +43,11 @@ const maxCustoms = 50_000
 // with returns a plan's limit with an override and top-ups.
 func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 	n := numbers{l, Size{l.configured(), l.Rate}, bought}
-	if o.Capacity > 0 {
-		n.Capacity = o.Capacity
+	switch {
+	case o.Special == ledger.Unlimited:
+		n.Capacity = crdt.Unlimited
+	case o.Special == ledger.Zero || o.Capacity > 0:
+		n.Capacity = min(o.Capacity, l.Quota().MaxCapacity()) // the limit may have got a shorter window
 	}
 	if o.Rate != (crdt.Rate{}) && l.RefillRate() != (crdt.Rate{}) { // the limit may have become a quota
 		n.Rate = o.Rate

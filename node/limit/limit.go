@@ -4,6 +4,7 @@
 //	measure.go   what it counts, and whose addresses pass
 //	sized.go     numbers that each call brings
 //	plans.go     other numbers for some customers, and who is blocked
+//	network.go   customers that are networks
 //	custom.go    numbers for one customer: overrides and top-ups
 //	window.go    quotas, and when they begin anew
 //	step.go      windows shorter than a minute

@@ -179,6 +179,7 @@ func (l *Limit) standingOf(key string, parts []string) (all plan.Standing) {
 			all.Plan = s.Plan
 		}
 	}
+	all.Blocked = all.Blocked || l.networkBlock(parts).Blocked != ""
 	if l.Window != crdt.NoWindow && l.plans.customers.Granted(l.Name, key, l.First) > 0 {
 		all.Flags |= plan.HasGrant
 	}
@@ -200,6 +201,9 @@ func (l *Limit) CustomerOf(parts []string) (c crdt.Customer) {
 		case c.Plan == "" && one.Plan != "" && (l.plan == "" || one.Plan == l.plan):
 			c = one
 		}
+	}
+	if network := l.networkBlock(parts); network.Blocked != "" {
+		return network
 	}
 	return c
 }

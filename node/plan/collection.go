@@ -185,23 +185,24 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 		c.recorded.Or(1 << segment(in.Name))
 	}
 	var a ledger.Account
+	wasSet, isSet := false, c.isSetNow(*in)
 	if place = c.places[whos[0]]; place != 0 {
-		a = c.table.All[place].account()
+		a, wasSet = c.table.All[place].account(), c.table.All[place].isSet()
 	}
 	switch {
 	case in.Changed() == 0:
 		return 0
-	case in.IsSet() && !a.IsSet() && c.live >= c.most+c.most/4:
+	case isSet && !wasSet && c.live >= c.most+c.most/4:
 		c.Dropped.Record(dropped.CustomerNoMemory, "most", c.most)
 		return 0
-	case place == 0 && !in.IsSet() && c.refusesTombstone():
+	case place == 0 && !isSet && c.refusesTombstone():
 		return 0
 	}
 	for _, r := range []struct {
 		name      string
 		won, lost ledger.Register
 	}{{"plan", in.Plan, a.Plan}, {"blocked", in.Block, a.Block}} {
-		if r.won.Overrules(r.lost) {
+		if r.won.Overrules(r.lost) && !c.hasEnded(r.lost.Terms) {
 			c.Logger.Warn("plans: concurrent changes to the same customer; keeping the later one", "customer", in.Name, r.name, r.won.Value, "lost_"+r.name, r.lost.Value)
 		}
 	}
@@ -225,7 +226,7 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 		var stays bool
 		switch record := e.Record.(type) {
 		case *ledger.Account:
-			record.Drop(func(at crdt.Stamp, isSet bool) bool { return !isSet && at <= expired }) // it is a copy
+			record.DropTombstones(expired) // it is a copy
 			name, stays = xxhash.Sum64String(record.Name), record.Changed() > 0
 		case *ledger.Grant:
 			name, stays = crdt.HashKey(record.ID, record.Key), record.Until > soon.Unix()

@@ -60,7 +60,9 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 	}
 	e.changed = c.Local()
 	if place := c.places[in.Who]; place != 0 {
-		c.drop(place, func(at crdt.Stamp, _ bool) bool { return at <= e.At })
+		if a := c.table.All[place].account(); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) {
+			c.shrink(place, &a)
+		}
 	}
 	c.hasErased.Store(true)
 	c.erasureCount.Add(1)
@@ -81,14 +83,12 @@ func (c *Customers) refusesTombstone() bool {
 	return full
 }
 
-// drop resets some registers of an account, and frees its place if none is left. Caller holds the lock.
-func (c *Customers) drop(place uint32, drop func(at crdt.Stamp, isSet bool) bool) {
-	switch a := c.table.All[place].account(); {
-	case !a.Drop(drop):
-	case a.Changed() == 0:
+// shrink stores an account that has lost some registers, and frees its place if none is left. Caller holds the lock.
+func (c *Customers) shrink(place uint32, a *ledger.Account) {
+	if a.Changed() == 0 {
 		c.remove(place)
-	default:
-		c.put(place, &a)
+	} else {
+		c.put(place, a)
 	}
 }
 
@@ -161,7 +161,7 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 	var stamps []crdt.Stamp
 	c.table.Walk(func(_ uint32, e *customer) {
 		if a := e.account(); e.Name != "" && !e.isSet() {
-			stamps = append(stamps, a.Changed())
+			stamps = append(stamps, max(a.Changed(), a.Block.Until))
 		}
 	})
 	c.walk(1, c.erasures.len, false, func(place uint32) bool {
@@ -180,8 +180,13 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 // dropTombstones forgets those up to a stamp, and returns how many entries that freed.
 func (c *Customers) dropTombstones(until crdt.Stamp) (freed int) {
 	c.walk(1, func() int { return len(c.table.All) }, true, func(place uint32) bool {
-		before := len(c.free)
-		c.drop(place, func(at crdt.Stamp, isSet bool) bool { return !isSet && at <= until })
+		before, until := len(c.free), until
+		if e := c.table.All[place]; e.terms != nil && e.terms.Until != 0 && !e.terms.ended {
+			until = min(until, e.terms.Until-1) // stamps can be ahead of the clock, and the block is still in force
+		}
+		if a := c.table.All[place].account(); a.DropTombstones(until) {
+			c.shrink(place, &a)
+		}
 		freed += len(c.free) - before
 		return true
 	})

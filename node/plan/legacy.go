@@ -27,7 +27,7 @@ func (c *Customers) Values() *Values { return &Values{Table: &c.table, c: c} }
 
 // Pack appends a batch with the leading customers.
 func (v *Values) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
-	covered := v.Lead(ids, func(e *customer) bool { return e.At == 0 || v.packer.Add(&e.Customer, max) })
+	covered := v.Lead(ids, func(e *customer) bool { return e.At == 0 || v.packer.Add(e.legacy(), max) })
 	return v.packer.Take(dst), covered
 }
 
@@ -58,7 +58,7 @@ func (v *Values) Sums(_ crdt.Readings, each func(id uint32, name, state uint64))
 	v.Walk(func(place uint32, e *customer) {
 		if e.At != 0 && now-e.changed >= int64(v.c.Quiet) {
 			name := xxhash.Sum64String(e.Name)
-			each(place, name, crdt.Mix(name, crdt.Mix(uint64(e.At), crdt.HashKey(e.Plan, e.Blocked))))
+			each(place, name, crdt.Mix(name, crdt.Mix(uint64(e.At), crdt.HashKey(e.Plan, e.legacy().Blocked))))
 		}
 	})
 }
@@ -72,9 +72,9 @@ func (v *Values) Save(ctx context.Context, which []int, max int, emit func(segme
 		var p crdt.CustomerPacker
 		var batches [][]byte
 		v.Walk(func(_ uint32, e *customer) {
-			if e.At != 0 && int(e.segment) == segment && !p.Add(&e.Customer, max) {
+			if e.At != 0 && int(e.segment) == segment && !p.Add(e.legacy(), max) {
 				batches = append(batches, p.Take(nil))
-				p.Add(&e.Customer, max)
+				p.Add(e.legacy(), max)
 			}
 		})
 		if err := emitAll(ctx, segment, append(batches, p.Take(nil)), emit); err != nil {

@@ -12,8 +12,8 @@ type planImportCmd struct {
 
 func (*planImportCmd) Help() string {
 	return `The header row needs a customer column, named either after the key (org, with values such as acme) or "customer" (with values
-such as org=acme). The other columns are plan, blocked, LIMIT to override a capacity, and LIMIT.refill_rate to override a rate. An empty cell
-changes nothing, and "-" removes the value:
+such as org=acme). The other columns are plan, blocked, blocked_for or blocked_until for the expiry of a block, LIMIT to override a capacity,
+and LIMIT.refill_rate to override a rate. An empty cell changes nothing, and "-" removes the value:
 
     org,plan,blocked,daily
     acme,pro,,250000

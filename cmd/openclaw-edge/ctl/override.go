@@ -18,12 +18,13 @@ type planOverrideCmd struct {
 
 func (*planOverrideCmd) Help() string {
 	return `An override takes precedence over the customer's plan. It replaces any earlier override of the same limit, so set the capacity and the rate
-in one command. Overrides of other limits are kept.`
+in one command. Overrides of other limits are kept. A capacity of 0 allows only top-ups, and "unlimited" counts usage without ever denying it.`
 }
 
 func (*planOverrideCmd) Examples() string {
 	return `openclaw-edge plan override org=acme daily=250000
 openclaw-edge plan override org=acme burst=200 burst.refill_rate=100/s
+openclaw-edge plan override org=acme daily=unlimited
 openclaw-edge plan override org=acme daily=none`
 }
 
@@ -50,6 +51,9 @@ func parseOverrides(words []string) (map[string]map[string]any, error) {
 		remove := !isRate && text == "none"
 		if !isRate {
 			limit, field, value = strings.TrimSuffix(limit, ".capacity"), "capacity", capacity
+			if text == "unlimited" {
+				value, err = text, nil
+			}
 		}
 		fields, named := all[limit]
 		switch {
@@ -72,7 +76,9 @@ func parseOverrides(words []string) (map[string]map[string]any, error) {
 func overridesText(c *api.Customer) string {
 	var words []string
 	for _, o := range c.Overrides {
-		if o.Capacity > 0 {
+		if o.Unlimited {
+			words = append(words, name(o.Limit)+"=unlimited")
+		} else if o.Capacity > 0 || o.ZeroCapacity {
 			words = append(words, name(o.Limit)+"="+number(o.Capacity))
 		}
 		if o.RefillRate > 0 {

@@ -16,8 +16,8 @@ import (
 type planCmd struct {
 	Set      planSetCmd      `cmd:"" help:"Assign a plan to a customer."`
 	Remove   planRemoveCmd   `cmd:"" help:"Remove a customer's plan, so that the default limits apply."`
-	Block    planBlockCmd    `cmd:"" help:"Deny all requests from a customer."`
-	Unblock  planUnblockCmd  `cmd:"" help:"Unblock a customer."`
+	Block    planBlockCmd    `cmd:"" help:"Deny all requests from a customer or a network."`
+	Unblock  planUnblockCmd  `cmd:"" help:"Unblock a customer or a network."`
 	Override planOverrideCmd `cmd:"" help:"Override a capacity or refill rate for one customer."`
 	Clear    planClearCmd    `cmd:"" help:"Remove a customer's plan, block and overrides."`
 	Import   planImportCmd   `cmd:"" help:"Import plans, blocks and overrides from a CSV file."`
@@ -65,9 +65,10 @@ func (c *customerArg) send(s *session, r request) error {
 		what += ", which is no longer in the config"
 	}
 	if got.Blocked != "" {
-		what += ", and is blocked: " + name(got.Blocked)
+		what += ", and is " + blockText(&got)
 	}
 	s.say("%s %s", name(got.Customer), what)
+	s.sayBlockedBy(&got)
 	if text := overridesText(&got); text != "" {
 		s.say("overrides: %s", text)
 	}
@@ -76,6 +77,21 @@ func (c *customerArg) send(s *session, r request) error {
 		s.say("not applied on %s: upgrade these nodes", strings.Join(got.IgnoredBy, " "))
 	}
 	return nil
+}
+
+// blockText describes a customer's own block.
+func blockText(c *api.Customer) string {
+	if c.BlockedUntil != nil {
+		return "blocked until " + c.BlockedUntil.Format(time.RFC3339) + ": " + name(c.Blocked)
+	}
+	return "blocked: " + name(c.Blocked)
+}
+
+// sayBlockedBy names the blocked network that contains a customer, if there is one.
+func (s *session) sayBlockedBy(c *api.Customer) {
+	if c.BlockedBy != "" {
+		s.say("%s is in the blocked network %s", name(c.Customer), name(c.BlockedBy))
+	}
 }
 
 type planSetCmd struct {
@@ -105,10 +121,18 @@ func (c *planRemoveCmd) Run(s *session) error { return c.put(s, "PUT", url.Value
 type planBlockCmd struct {
 	customerArg
 	Reason []string `arg:"" help:"Reason for the block. The customer sees it in every denied response."`
+	For    *string  `placeholder:"DURATION" help:"End the block after this long, such as 30m, 24h or 7d."`
+	Until  *string  `placeholder:"TIME" help:"End the block at this time, such as 2030-01-31T18:00:00Z."`
+}
+
+func (*planBlockCmd) Help() string {
+	return `Without --for or --until, the block lasts until you lift it. A new block replaces the customer's previous one, including its expiry.
+For a key that is the client's address, the customer can be a network in CIDR notation.`
 }
 
 func (*planBlockCmd) Examples() string {
-	return `openclaw-edge plan block org=acme "card declined"`
+	return `openclaw-edge plan block org=acme "card declined"
+openclaw-edge plan block ip=203.0.113.0/24 abuse --for 24h`
 }
 
 func (c *planBlockCmd) Run(s *session) error {
@@ -116,7 +140,17 @@ func (c *planBlockCmd) Run(s *session) error {
 	if reason == "" {
 		return usageError{errors.New("a block needs a reason; to remove a block, run: openclaw-edge plan unblock CUSTOMER")}
 	}
-	return c.put(s, "PUT", url.Values{"blocked": {reason}})
+	if c.For != nil && c.Until != nil {
+		return usageError{errors.New("--for and --until are mutually exclusive; use only one of them")}
+	}
+	params := url.Values{"blocked": {reason}}
+	if c.For != nil {
+		params.Set("blocked_for", *c.For)
+	}
+	if c.Until != nil {
+		params.Set("blocked_until", *c.Until)
+	}
+	return c.put(s, "PUT", params)
 }
 
 type planUnblockCmd struct{ customerArg }
@@ -175,9 +209,13 @@ func (c *planListCmd) Run(s *session) error {
 	return nil
 }
 
-// customerTable has a column for overrides only if there are any.
+// customerTable has columns for expiries and overrides only if there are any.
 func customerTable(w io.Writer, all []api.Customer) {
 	header := "CUSTOMER|PLAN|CHANGED|BLOCKED"
+	withExpiries := slices.ContainsFunc(all, func(c api.Customer) bool { return c.BlockedUntil != nil })
+	if withExpiries {
+		header += "|UNTIL"
+	}
 	withOverrides := slices.ContainsFunc(all, func(c api.Customer) bool { return overridesText(&c) != "" })
 	if withOverrides {
 		header += "|OVERRIDES"
@@ -192,6 +230,11 @@ func customerTable(w io.Writer, all []api.Customer) {
 			changed += " (plan is not in the config)"
 		}
 		rows[i] = []string{name(c.Customer), orDash(c.Plan), orDash(changed), orDash(c.Blocked)}
+		if c.BlockedUntil != nil {
+			rows[i] = append(rows[i], c.BlockedUntil.Format(time.RFC3339))
+		} else if withExpiries {
+			rows[i] = append(rows[i], "-")
+		}
 		if withOverrides {
 			rows[i] = append(rows[i], cmp.Or(overridesText(&c), "-"))
 		}

@@ -67,8 +67,9 @@ func (c *usageCmd) Run(s *session) error {
 	}
 	for _, customer := range got.Customers {
 		if customer.Blocked != "" {
-			s.say("%s is blocked: %s", name(customer.Customer), name(customer.Blocked))
+			s.say("%s is %s", name(customer.Customer), blockText(&customer))
 		}
+		s.sayBlockedBy(&customer)
 	}
 	switch {
 	case len(got.Limits) > 0:

@@ -1,13 +1,13 @@
 package account
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
@@ -21,6 +21,7 @@ import (
 type Change struct {
 	Key, Value    string // as a request has them, or as responses show them
 	Plan, Blocked *string
+	Expiry        Expiry               // of the block
 	Overrides     map[string]*Override // by limit
 	Clear         bool                 // remove all overrides, too
 }
@@ -28,7 +29,24 @@ type Change struct {
 // Override is one customer's numbers for one limit. A zero field is taken from the plan.
 type Override struct {
 	Capacity int64
+	Special  ledger.Special // takes the place of Capacity
 	Rate     crdt.Rate
+}
+
+// SetCapacity reads a whole number of tokens, which may be 0, or the word unlimited.
+func (o *Override) SetCapacity(text string) error {
+	tokens, err := strconv.ParseUint(text, 10, 63)
+	switch {
+	case strings.EqualFold(text, "unlimited"):
+		o.Special = ledger.Unlimited
+	case err != nil || int64(tokens) > crdt.MaxCapacity.Whole():
+		return fmt.Errorf(`capacity must be an integer from 0 to %d, or "unlimited"`, crdt.MaxCapacity.Whole())
+	case tokens == 0:
+		o.Special = ledger.Zero
+	default:
+		o.Capacity = int64(tokens)
+	}
+	return nil
 }
 
 // ChangeError says which change is invalid.
@@ -56,7 +74,7 @@ func (s *Service) apply(changes []Change) (*write, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	updates, replanned := make([]ledger.Update, 0, len(changes)), make([]limiter.Customer, 0, len(changes))
-	upgraded := s.needUpgraded("overrides")
+	upgraded := s.needUpgraded("overrides") == nil
 	for i := range changes {
 		these, err := s.updatesOf(&changes[i], upgraded)
 		if err != nil {
@@ -86,6 +104,9 @@ func (s *Service) apply(changes []Change) (*write, error) {
 // itself if the customer has an account, so that this can be read and removed.
 func (s *Service) Values(key, value string) (values []string, orphaned bool, err error) {
 	if values, err = s.Limiter.Counted(key, value); err == nil {
+		if network := s.networkOf(key, value); network.isWide() { // first, as responses show that one
+			values = slices.Insert(slices.DeleteFunc(values, func(v string) bool { return v == network.String() }), 0, network.String())
+		}
 		return values, false, nil
 	}
 	if a := s.Customers.Account(key, value); a.Changed() > 0 {
@@ -94,33 +115,33 @@ func (s *Service) Values(key, value string) (values []string, orphaned bool, err
 	return nil, false, err
 }
 
-// updatesOf validates a change. upgraded is the error for an override that is set.
-func (s *Service) updatesOf(c *Change, upgraded error) ([]ledger.Update, error) {
+// updatesOf validates a change. upgraded tells whether all members are; it is asked once for a whole import.
+func (s *Service) updatesOf(c *Change, upgraded bool) ([]ledger.Update, error) {
 	values, orphaned, err := s.Values(c.Key, c.Value)
 	if err != nil {
 		return nil, err
 	}
+	network := s.networkOf(c.Key, c.Value)
 	// An API key can look like a hash. So a value is taken for the hash that an export shows only if it has a bucket, and its own hash has none.
-	if !slices.Contains(values, c.Value) && s.Limiter.HasBucket(c.Key, c.Value) && !s.Limiter.HasBucket(c.Key, values[0]) {
+	if !network.IsValid() && !slices.Contains(values, c.Value) && s.Limiter.HasBucket(c.Key, c.Value) && !s.Limiter.HasBucket(c.Key, values[0]) {
 		values = []string{c.Value}
 	}
 	u := ledger.Update{Key: c.Key, Plan: c.Plan}
 	if c.Plan != nil && *c.Plan != "" {
-		if err := s.checkPlan(*c.Plan); err != nil {
+		if err := cmp.Or(network.checkPlan(), s.checkPlan(*c.Plan)); err != nil {
 			return nil, err
 		}
 	}
-	if c.Blocked != nil {
-		note := strings.TrimSpace(*c.Blocked)
-		if len(*c.Blocked) > crdt.MaxBlocked || !utf8.ValidString(note) || note == "" && *c.Blocked != "" || strings.ContainsFunc(*c.Blocked, unicode.IsControl) {
-			return nil, api.Refuse("blocked must be a one-line reason of at most %d bytes, or an empty string to remove the block", crdt.MaxBlocked)
-		}
-		u.Block = &note
+	if err := s.setBlock(&u, c, upgraded); err != nil {
+		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Overrides)) {
 		o, err := s.override(c, name, values[0])
 		if err == nil && o.IsSet() {
-			err = upgraded
+			err = network.checkOverride(name)
+		}
+		if err == nil && o.IsSet() && !upgraded {
+			err = s.needUpgraded("overrides")
 		}
 		if err != nil {
 			return nil, err
@@ -137,6 +158,9 @@ func (s *Service) updatesOf(c *Change, upgraded error) ([]ledger.Update, error) 
 	switch sets := new(ledger.Account).Write(&u, 0); {
 	case sets.Changed() == 0:
 		return nil, api.Refuse(`no change specified; send {"plan":"NAME"}, {"blocked":"REASON"} or {"overrides":{"LIMIT":1000}}; an empty string removes a plan or block, and null removes an override`)
+	case orphaned && sets.IsSet() && s.hasKey(c.Key): // the value is no longer valid
+		_, err := s.Limiter.Counted(c.Key, c.Value)
+		return nil, err
 	case orphaned && sets.IsSet():
 		return nil, api.Refuse("no limit is keyed by %.64s any longer, so this customer's entry can only be removed", c.Key)
 	}
@@ -147,8 +171,18 @@ func (s *Service) updatesOf(c *Change, upgraded error) ([]ledger.Update, error) 
 		}
 		u.Value = value
 		updates[i] = u
+		updates[i].Terms.Network = upgraded && network.isWide() && value == network.String()
 	}
-	return updates, nil
+	if u.Block != nil && *u.Block != "" && !upgraded && network.isWide() && !network.counted {
+		if err := s.needUpgraded("blocks of networks"); err != nil {
+			return nil, err
+		}
+	}
+	return append(updates, s.leftovers(c, network, values)...), nil
+}
+
+func (s *Service) hasKey(key string) bool {
+	return slices.ContainsFunc(s.Limiter.KeyNames(), func(name string) bool { return strings.EqualFold(name, key) })
 }
 
 func (s *Service) checkPlan(name string) error {
@@ -170,7 +204,7 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 	fail := func(format string, args ...any) (ledger.Override, error) {
 		return out, api.Refuse("overrides.%.64s: %s", name, fmt.Sprintf(format, args...))
 	}
-	switch most := crdt.MaxCapacity.Whole(); {
+	switch {
 	case l == nil:
 		limits, _ := s.Limiter.Limits()
 		names := make([]string, len(limits))
@@ -182,18 +216,21 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 		return fail("this limit is not keyed by %s", c.Key)
 	case l.Sized():
 		return fail("this limit cannot be overridden because callers supply its capacity and refill rate (sized_by: caller)")
-	case o.Capacity < 0 || o.Capacity > most || *o == Override{}:
-		return fail("capacity must be from 1 to %d; use null to remove the override", most)
-	case o.Rate != crdt.Rate{} && l.Rate == crdt.Rate{}:
+	case o.Capacity < 0 || o.Capacity > l.Quota().MaxCapacity().Whole() || *o == Override{}:
+		return fail(`capacity must be from 0 to %d, or "unlimited"; use null to remove the override`, l.Quota().MaxCapacity().Whole())
+	case o.Rate != crdt.Rate{} && l.RefillRate() == crdt.Rate{}:
 		return fail("this limit has no refill_rate; override only its capacity")
 	}
-	out.Capacity, out.Rate = crdt.Milli(o.Capacity)*crdt.Token, o.Rate
+	out.Capacity, out.Special, out.Rate = crdt.Milli(o.Capacity)*crdt.Token, o.Special, o.Rate
 	return out, nil
 }
 
-// IsOrphaned tells whether the config has left something of an account without effect: its key, its plan, or the limit of an override.
+// IsOrphaned tells whether the config has left something of an account without effect: its key, its plan, its blocked network, or the limit of an override.
 func (s *Service) IsOrphaned(a *ledger.Account) bool {
-	key, _, _ := strings.Cut(a.Name, "=")
+	key, value, _ := strings.Cut(a.Name, "=")
+	if a.Block.Network && !s.networkOf(key, value).reached {
+		return true
+	}
 	countsBy := func(l *limiter.Limit) bool {
 		return l != nil && slices.ContainsFunc(l.Keys, func(name string) bool { return strings.EqualFold(name, key) })
 	}

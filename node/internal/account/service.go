@@ -3,6 +3,8 @@
 //
 //	service.go  what all writes share
 //	change.go   plans, blocks and overrides
+//	block.go    the note and the expiry of a block
+//	network.go  customers that are networks
 //	topup.go    grants
 //	erase.go    erasures
 package account

@@ -29,6 +29,8 @@ func (req *Request) keyFor(l *limiter.Limit, room []string) (key string, parts [
 		return key, parts, err
 	case len(l.Keys) == 1:
 		return key, append(room, key), nil
+	case req.Source == nil && l.HidesAddress(key):
+		return key, l.PartsInPath(req.Key), nil
 	}
 	return key, api.Values(key, len(l.Keys)), nil
 }

@@ -43,7 +43,7 @@ func (s *Service) Do(req *Request, res *Result) error {
 		}
 		res.reset(1)
 		a := &res.one[0]
-		if a.Limit, a.Cost, a.Key = l, req.cost(), key; s.Limiter.TryTake(&a.Decision, key) { // the fast path
+		if a.Limit, a.Cost, a.Key = l, req.cost(), key; !l.HidesAddress(key) && s.Limiter.TryTake(&a.Decision, key) { // the fast path
 			if a.Blocked {
 				res.noteBlock(a.Limit.Customer(key))
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/wire"
 )
 
 // TombstoneTTL is how long the removal of a value, and an erasure, are remembered. A node that was away for longer can bring the value back.
@@ -28,30 +29,53 @@ type Register struct {
 	Value    string
 	At       crdt.Stamp // 0: never written
 	Replaces crdt.Stamp // At of the value that the writer saw
+	Terms               // only a block has any
 }
 
+// Terms says how long a block lasts, and whom it covers. The zero value is a permanent block of one customer.
+type Terms struct {
+	Until   crdt.Stamp // when the block ends; 0: never
+	Network bool       // the customer's value is a network, and the block covers all addresses in it
+}
+
+// Ended tells whether the block is over. It then counts as a tombstone, but its record stays as it is, so merging never depends on a clock.
+func (t Terms) Ended(now crdt.Stamp) bool { return t.Until != 0 && t.Until <= now }
+
+// compare ranks a write above its copy in the legacy format, which has the same stamp and lacks the terms.
 func (r Register) compare(o Register) int {
-	return cmp.Or(cmp.Compare(r.At, o.At), strings.Compare(r.Value, o.Value), cmp.Compare(r.Replaces, o.Replaces))
+	return cmp.Or(cmp.Compare(r.At, o.At), strings.Compare(r.Value, o.Value), cmp.Compare(r.Until, o.Until),
+		cmp.Compare(wire.Bit(r.Network), wire.Bit(o.Network)), cmp.Compare(r.Replaces, o.Replaces))
 }
 
 // Overrules tells whether r replaces another value that its writer had not seen.
 func (r Register) Overrules(o Register) bool {
-	return r.compare(o) > 0 && r.Replaces < o.At && r.Value != o.Value
+	isLegacyCopy := r.At == o.At && o.Value == r.Legacy(r.Value)
+	return r.compare(o) > 0 && r.Replaces < o.At && r.Value != o.Value && !isLegacyCopy
 }
 
-// Override is a register with one customer's numbers for one limit. A zero field is taken from the plan. If both are zero it is a tombstone.
+// Override is a register with one customer's numbers for one limit. A zero field is taken from the plan. If all are zero it is a tombstone.
 type Override struct {
 	Limit    string
 	Capacity crdt.Milli
 	Rate     crdt.Rate
 	At       crdt.Stamp
+	Special  Special // takes the place of Capacity, which is then 0
 }
 
+// Special is a capacity that Override.Capacity cannot express.
+type Special uint8
+
+// The special capacities.
+const (
+	Zero Special = iota + 1
+	Unlimited
+)
+
 // IsSet tells whether o is not a tombstone.
-func (o Override) IsSet() bool { return o.Capacity > 0 || o.Rate != crdt.Rate{} }
+func (o Override) IsSet() bool { return o.Capacity > 0 || o.Special != 0 || o.Rate != crdt.Rate{} }
 
 func (o Override) replaces(old Override) bool {
-	order := cmp.Or(cmp.Compare(o.At, old.At), cmp.Compare(o.Capacity, old.Capacity))
+	order := cmp.Or(cmp.Compare(o.At, old.At), cmp.Compare(o.Capacity, old.Capacity), cmp.Compare(o.Special, old.Special))
 	return order > 0 || order == 0 && o.Rate != old.Rate && (o.Rate.Above(old.Rate) || old.Rate == crdt.Rate{})
 }
 
@@ -143,10 +167,19 @@ func (a *Account) Drop(drop func(at crdt.Stamp, isSet bool) bool) (changed bool)
 	return changed
 }
 
+// DropTombstones drops the tombstones up to a stamp, and a block that had ended by then. It tells whether there were any.
+func (a *Account) DropTombstones(until crdt.Stamp) (changed bool) {
+	if a.Block.Ended(until) && a.Block.At <= until {
+		a.Block, changed = Register{}, true
+	}
+	return a.Drop(func(at crdt.Stamp, isSet bool) bool { return !isSet && at <= until }) || changed
+}
+
 // Update is a write to some registers of one customer. nil leaves a register alone, and an empty value removes it.
 type Update struct {
 	Key, Value  string
 	Plan, Block *string
+	Terms       Terms      // of a Block that is not empty
 	Overrides   []Override // without stamps
 }
 
@@ -156,11 +189,14 @@ func (a *Account) Write(u *Update, now crdt.Stamp) Account {
 	w, last := Account{Name: a.Name}, max(now, a.Changed())
 	if u.Plan != nil {
 		last = nextStamp(last, false)
-		w.Plan = Register{*u.Plan, last, a.Plan.At}
+		w.Plan = Register{Value: *u.Plan, At: last, Replaces: a.Plan.At}
 	}
 	if u.Block != nil {
 		last = nextStamp(last, true)
-		w.Block = Register{*u.Block, last, a.Block.At}
+		w.Block = Register{Value: *u.Block, At: last, Replaces: a.Block.At}
+		if *u.Block != "" {
+			w.Block.Terms = u.Terms
+		}
 	}
 	for _, o := range u.Overrides {
 		o.At = last + 1

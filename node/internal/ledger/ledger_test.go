@@ -27,10 +27,14 @@ func history(r *rand.Rand) (states []Account) {
 		case 0:
 			in = a.Write(&Update{Plan: text(value())}, now)
 		case 1:
-			in = a.Write(&Update{Block: text(value())}, now)
+			in = a.Write(&Update{Block: text(value()), Terms: Terms{noon * crdt.Stamp(r.IntN(3)), r.IntN(2) == 0}}, now)
 		case 2:
 			rate, _ := crdt.RateOf(uint64(r.IntN(3)), time.Second)
-			in = a.Write(&Update{Overrides: []Override{{Limit: "x" + value(), Capacity: crdt.Milli(r.IntN(3)), Rate: rate}}}, now)
+			o := Override{Limit: "x" + value(), Capacity: crdt.Milli(r.IntN(2) * r.IntN(3)), Rate: rate}
+			if o.Capacity == 0 {
+				o.Special = Special(r.IntN(3))
+			}
+			in = a.Write(&Update{Overrides: []Override{o}}, now)
 		case 3:
 			in = replicas[r.IntN(2)]
 		case 4:
@@ -76,8 +80,30 @@ func TestTheLegacyFormatKeepsBothStamps(t *testing.T) {
 		for _, a := range history(rand.New(rand.NewPCG(seed, 0))) {
 			c := a.Legacy()
 			back := FromLegacy(c)
-			if c.At != 0 && c.At <= c.Replaces || back.Plan.At != a.Plan.At || back.Block.At != a.Block.At || back.Plan.Value != a.Plan.Value || back.Block.Value != a.Block.Value {
+			if c.At != 0 && c.At <= c.Replaces || back.Plan.At != a.Plan.At || back.Block.At != a.Block.At || back.Plan.Value != a.Plan.Value || back.Block.Value != a.Block.Legacy(a.Block.Value) {
 				t.Fatalf("seed %d: %+v comes back as %+v", seed, a, back)
+			}
+			if merged := a; a.Block.Terms != (Terms{}) && (merged.Merge(&back) && merged.Block != a.Block || a.Block.Overrules(back.Block)) {
+				t.Fatalf("seed %d: %+v conflicts with its own copy %+v", seed, a, back)
+			}
+		}
+	}
+}
+
+// Writes with the same stamp differ only in their values and terms, which random histories rarely produce.
+func TestTiesAreBrokenAlikeOnAllNodes(t *testing.T) {
+	var all []Account
+	for _, terms := range []Terms{{}, {Until: 1}, {Until: 2}, {Network: true}, {Until: 1, Network: true}} {
+		for special := range Unlimited + 1 {
+			all = append(all, (&Account{Name: "org=acme"}).Write(&Update{Block: text("abuse"), Terms: terms, Overrides: []Override{{Limit: "x", Special: special}}}, noon))
+		}
+	}
+	for _, a := range all {
+		for _, b := range all {
+			ab, ba := a, b
+			ab.Merge(&b)
+			if ba.Merge(&a); !reflect.DeepEqual(ab, ba) || ab.Merge(&a) || ab.Merge(&b) {
+				t.Fatalf("%+v and %+v merge to %+v or %+v", a, b, ab, ba)
 			}
 		}
 	}
@@ -111,9 +137,10 @@ func TestOfTwoGrantsWithOneIDTheLargerCounts(t *testing.T) {
 func examples() []Record {
 	rate, _ := crdt.ParseRate("600/m")
 	return []Record{
-		&Account{Name: "org=acme", Plan: Register{"pro", 300, 200}, Block: Register{At: 400}, Overrides: []Override{{"burst", 200_000, rate, 500}, {Limit: "old", At: 600}}},
+		&Account{Name: "org=acme", Plan: Register{Value: "pro", At: 300, Replaces: 200}, Block: Register{At: 400}, Overrides: []Override{{"burst", 200_000, rate, 500, 0}, {Limit: "old", At: 600}}},
 		&Grant{GrantName{"daily", "acme", "evt_1"}, []Who{WhoIs("org", "acme")}, 50_000, 64, 700, 1_800_000_000, true},
 		&Erasure{WhoIs("ORG", "acme"), 800, crdt.Readings{5, 0, 7}},
+		&Account{Name: "ip=10.0.0.0/8", Block: Register{"abuse", 9, 0, Terms{99, true}}, Overrides: []Override{{Limit: "a", At: 1, Special: Zero}, {Limit: "b", At: 2, Special: Unlimited}}},
 	}
 }
 
@@ -130,7 +157,8 @@ func unpack(batch []byte) (records []Record, err error) {
 	return records, err
 }
 
-const golden = "080a400a086f72673d61636d65120b0a0370726f10ac0218c8011a0310900322180a05627572737410c09a0c1a08312f31303030303020f40322080a036f6c6420d80412370a056461696c79120461636d651a056576745f3122109700da984ae7c963a20a5ba7cd5ebcaa28d08603304038bc054080a4a7da0648011a190a109700da984ae7c963a20a5ba7cd5ebcaa10a00618052807"
+const golden = "080a400a086f72673d61636d65120b0a0370726f10ac0218c8011a0310900322180a05627572737410c09a0c1a08312f31303030303020f40322080a036f6c6420d80412370a056461696c79120461636d651a056576745f3122109700da984ae7c963a20a5ba7cd5ebcaa28d08603304038bc054080a4a7da0648011a190a109700da984ae7c963a20a5ba7cd5ebcaa10a00618052807" +
+	"0a300a0d69703d31302e302e302e302f381a0d0a05616275736510092063280122070a01612001280122070a016220022802"
 
 func TestTheFormatIsStable(t *testing.T) {
 	batch := pack(examples())
@@ -149,7 +177,7 @@ func TestTheFormatIsStable(t *testing.T) {
 func TestABatchKeepsToItsSize(t *testing.T) {
 	var p Packer
 	n := 0
-	for p.Add(&Account{Name: fmt.Sprint("org=", n), Plan: Register{"pro", noon, 0}}, 1000) {
+	for p.Add(&Account{Name: fmt.Sprint("org=", n), Plan: Register{Value: "pro", At: noon}}, 1000) {
 		n++
 	}
 	batch := p.Take(nil)

@@ -33,9 +33,17 @@ func nextStamp(after crdt.Stamp, block bool) crdt.Stamp {
 
 func isRegisterStamp(at crdt.Stamp) bool { return at&(stampMark|(stampBlock-1)) == stampMark }
 
+// Legacy returns a block's note for the legacy format. A block with an expiry is left out, as it would be permanent there.
+func (t Terms) Legacy(note string) string {
+	if t.Until != 0 {
+		return ""
+	}
+	return note
+}
+
 // Legacy returns the account as older nodes keep it. Its At is 0 if neither plan nor block was written.
 func (a *Account) Legacy() crdt.Customer {
-	c := crdt.Customer{Name: a.Name, Plan: a.Plan.Value, Blocked: a.Block.Value, At: max(a.Plan.At, a.Block.At), Replaces: min(a.Plan.At, a.Block.At)}
+	c := crdt.Customer{Name: a.Name, Plan: a.Plan.Value, Blocked: a.Block.Legacy(a.Block.Value), At: max(a.Plan.At, a.Block.At), Replaces: min(a.Plan.At, a.Block.At)}
 	if c.At == c.Replaces { // an older node wrote both
 		c.Replaces = a.Plan.Replaces
 	}
@@ -44,7 +52,7 @@ func (a *Account) Legacy() crdt.Customer {
 
 // FromLegacy reverses Account.Legacy. A write of an older node sets both registers.
 func FromLegacy(c crdt.Customer) Account {
-	a := Account{Name: c.Name, Plan: Register{c.Plan, c.At, c.Replaces}, Block: Register{c.Blocked, c.At, c.Replaces}}
+	a := Account{Name: c.Name, Plan: Register{Value: c.Plan, At: c.At, Replaces: c.Replaces}, Block: Register{Value: c.Blocked, At: c.At, Replaces: c.Replaces}}
 	if !isRegisterStamp(c.At) {
 		return a
 	}

@@ -16,8 +16,8 @@ import (
 //
 //	batch     8  then any number of  1: account  2: grant  3: erasure
 //	account   1: name  2: plan register  3: block register  4: override, repeated and sorted by limit
-//	register  1: value  2: at  3: replaces
-//	override  1: limit  2: capacity  3: rate, as an exact fraction  4: at
+//	register  1: value  2: at  3: replaces  4: until  5: network
+//	override  1: limit  2: capacity  3: rate, as an exact fraction  4: at  5: special capacity (1: zero, 2: unlimited)
 //	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked
 //	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy
 const format = 8
@@ -42,14 +42,15 @@ func (a *Account) appendFields(b []byte) []byte {
 	var room [128]byte
 	b = appendBytes(b, 1, a.Name)
 	for i, r := range [...]Register{a.Plan, a.Block} {
-		b = appendBytes(b, protowire.Number(2+i), appendNumber(appendNumber(appendBytes(room[:0], 1, r.Value), 2, r.At), 3, r.Replaces))
+		fields := appendNumber(appendNumber(appendBytes(room[:0], 1, r.Value), 2, r.At), 3, r.Replaces)
+		b = appendBytes(b, protowire.Number(2+i), appendNumber(appendNumber(fields, 4, r.Until), 5, wire.Bit(r.Network)))
 	}
 	for _, o := range a.Overrides {
 		fields := appendNumber(appendBytes(room[:0], 1, o.Limit), 2, o.Capacity)
 		if o.Rate != (crdt.Rate{}) {
 			fields = appendBytes(fields, 3, o.Rate.AppendExact(nil))
 		}
-		b = appendBytes(b, 4, appendNumber(fields, 4, o.At))
+		b = appendBytes(b, 4, appendNumber(appendNumber(fields, 4, o.At), 5, uint64(o.Special)))
 	}
 	return b
 }
@@ -199,7 +200,7 @@ func readAccount(b []byte) (*Account, error) {
 		return err
 	})
 	key, value, _ := strings.Cut(a.Name, "=")
-	return a, valid(err, key != "" && value != "" && len(a.Name) <= crdt.MaxCustomer && a.Changed() > 0, "account")
+	return a, valid(err, key != "" && value != "" && len(a.Name) <= crdt.MaxCustomer && a.Changed() > 0 && a.Plan.Terms == Terms{}, "account")
 }
 
 func readRegister(b []byte, most int) (r Register, err error) {
@@ -211,10 +212,15 @@ func readRegister(b []byte, most int) (r Register, err error) {
 			r.At = crdt.Stamp(f.number)
 		case 3:
 			r.Replaces = crdt.Stamp(f.number)
+		case 4:
+			r.Until = crdt.Stamp(f.number)
+		case 5:
+			r.Network = f.number != 0
 		}
 		return nil
 	})
-	return r, valid(err, len(r.Value) <= most && isStamp(r.At) && r.Replaces < r.At, "register")
+	validTerms := r.Terms == Terms{} || r.Value != "" && r.Until < maxStamp
+	return r, valid(err, len(r.Value) <= most && isStamp(r.At) && r.Replaces < r.At && validTerms, "register")
 }
 
 func readOverride(b []byte) (o Override, err error) {
@@ -229,10 +235,12 @@ func readOverride(b []byte) (o Override, err error) {
 			o.Rate, ok = crdt.ParseExact(string(f.bytes))
 		case 4:
 			o.At = crdt.Stamp(f.number)
+		case 5:
+			o.Special, ok = Special(f.number), f.number <= uint64(Unlimited)
 		}
 		return valid(nil, ok, "override")
 	})
-	return o, valid(err, hasLength(o.Limit, crdt.MaxName) && isStamp(o.At), "override")
+	return o, valid(err, hasLength(o.Limit, crdt.MaxName) && isStamp(o.At) && (o.Special == 0 || o.Capacity == 0), "override")
 }
 
 func readGrant(b []byte) (*Grant, error) {

@@ -21,6 +21,14 @@ func blockReason(cell string) (*string, error) {
 	return &cell, nil
 }
 
+// expiry returns nil for a permanent block.
+func expiry(cell string) *string {
+	if cell == remove || strings.EqualFold(cell, "never") {
+		return nil
+	}
+	return &cell
+}
+
 var (
 	formulaError = regexp.MustCompile(`^#(N/?[AV]|[A-Z/0]+[!?])$`)
 	totalLabel   = regexp.MustCompile(`(?i)^((grand |sub)?totals?|sum|summe|gesamt):?$`)
@@ -31,25 +39,28 @@ var (
 	oneSeparator = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
 )
 
-// capacity reads a whole number, which may have thousands separators and a fraction of zero. It rejects scientific notation, in which spreadsheets
-// round.
-func capacity(cell string, delimiter rune) (int64, error) {
-	if n, err := strconv.ParseInt(cell, 10, 64); err == nil && n > 0 {
-		return n, nil
+// capacity reads the word unlimited, or a whole number, which may have thousands separators and a fraction of zero. It returns the number in plain
+// digits. It rejects scientific notation, in which spreadsheets round.
+func capacity(cell string, delimiter rune) (string, error) {
+	if strings.EqualFold(cell, "unlimited") {
+		return "unlimited", nil
+	}
+	if _, err := strconv.ParseUint(cell, 10, 63); err == nil {
+		return cell, nil
 	}
 	// Locales with a decimal comma do not separate cells by commas.
 	if oneSeparator.MatchString(cell) && (delimiter != ',' || strings.Contains(cell, ".")) {
-		return 0, fmt.Errorf("%q is ambiguous; write the number without separators", cell)
+		return "", fmt.Errorf("%q is ambiguous; write the number without separators", cell)
 	}
 	digits := zeroFraction.ReplaceAllString(cell, "")
 	if grouped.MatchString(digits) {
 		digits = strings.Join(strings.FieldsFunc(digits, func(r rune) bool { return r < '0' || r > '9' }), "")
 	}
 	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || n < 1 {
-		return 0, fmt.Errorf("invalid capacity %.64q; expected a positive integer in plain digits, or %s to remove the override", cell, remove)
+	if err != nil || n < 0 {
+		return "", fmt.Errorf("invalid capacity %.64q; expected a whole number in plain digits, unlimited, or %s to remove the override", cell, remove)
 	}
-	return n, nil
+	return strconv.FormatInt(n, 10), nil
 }
 
 // refillRate returns a rate as the config writes it, for the caller to validate.

@@ -21,6 +21,8 @@ const (
 	keyColumn           // acme, in a column that is named org
 	planColumn
 	blockedColumn
+	forColumn      // blocked_for
+	untilColumn    // blocked_until
 	capacityColumn // named after a limit
 	rateColumn     // named LIMIT.refill_rate
 )
@@ -90,8 +92,8 @@ var limitField = regexp.MustCompile(`(?i)^(.+?)[._ ]+(capacity|refill[_ ]rate)$`
 // column returns the meaning of a cell of the header.
 func (s Schema) column(cell string) column {
 	cell = api.UnescapeCell(cell)
-	for role, name := range map[role]string{customerColumn: "customer", planColumn: "plan", blockedColumn: "blocked"} {
-		if strings.EqualFold(cell, name) {
+	for role, name := range map[role]string{customerColumn: "customer", planColumn: "plan", blockedColumn: "blocked", forColumn: "blocked_for", untilColumn: "blocked_until"} {
+		if strings.EqualFold(strings.ReplaceAll(cell, " ", "_"), name) {
 			return column{role: role}
 		}
 	}
@@ -113,7 +115,7 @@ func (s Schema) column(cell string) column {
 
 // check rejects a header that is ambiguous or looks misspelled, and notes the columns that are ignored.
 func (h *header) check(cells []string) error {
-	known := slices.Concat([]string{"plan", "blocked"}, h.Limits)
+	known := slices.Concat([]string{"plan", "blocked", "blocked_for", "blocked_until"}, h.Limits)
 	for i, c := range h.columns {
 		name := strings.TrimSpace(cells[i])
 		if c.role == ignoredColumn {

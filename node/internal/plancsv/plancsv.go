@@ -37,13 +37,14 @@ type Row struct {
 	Line          int // in the file, from 1
 	Key, Value    string
 	Plan, Blocked *string
+	For, Until    *string // the expiry of the block, for the caller to validate
 	Overrides     []Override
 }
 
 // Override is a customer's own numbers for one limit. Without any, the override is removed.
 type Override struct {
 	Limit    string
-	Capacity int64  // 0: not given
+	Capacity string // plain digits, or unlimited; "": not given
 	Rate     string // "": not given
 }
 
@@ -105,7 +106,7 @@ var seed = maphash.MakeSeed()
 
 // add appends a row, unless it changes nothing or repeats an earlier one.
 func (f *File) add(row Row, seen map[uint64]int32) error {
-	if row.Plan == nil && row.Blocked == nil && row.Overrides == nil {
+	if row.Plan == nil && row.Blocked == nil && row.For == nil && row.Until == nil && row.Overrides == nil {
 		return nil
 	}
 	customer := maphash.Comparable(seed, [2]string{row.Key, row.Value})
@@ -153,6 +154,10 @@ func (h *header) row(cells []string) (row Row, err error) {
 			row.Plan = new(h.plan(cell))
 		case blockedColumn:
 			row.Blocked, err = blockReason(cell)
+		case forColumn:
+			row.For = expiry(cell)
+		case untilColumn:
+			row.Until = expiry(cell)
 		case capacityColumn, rateColumn:
 			err = row.override(c, cell, h.delimiter)
 		}
@@ -162,6 +167,9 @@ func (h *header) row(cells []string) (row Row, err error) {
 	}
 	if row.Value == "" {
 		return row, errors.New("the customer is missing")
+	}
+	if row.Blocked != nil && *row.Blocked == "" { // a sheet may keep the expiry of a block that it lifts
+		row.For, row.Until = nil, nil
 	}
 	return row, nil
 }

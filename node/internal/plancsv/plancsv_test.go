@@ -26,8 +26,14 @@ func describe(text string, schema Schema) string {
 		if row.Blocked != nil {
 			part += " blocked:" + *row.Blocked
 		}
+		if row.For != nil {
+			part += " for:" + *row.For
+		}
+		if row.Until != nil {
+			part += " until:" + *row.Until
+		}
 		for _, o := range row.Overrides {
-			part += fmt.Sprintf(" %s:%d,%s", o.Limit, o.Capacity, o.Rate)
+			part += fmt.Sprintf(" %s:%s,%s", o.Limit, o.Capacity, o.Rate)
 		}
 		parts = append(parts, part)
 	}
@@ -76,13 +82,16 @@ func TestSpreadsheetVariantsGiveTheSameRows(t *testing.T) {
 
 func TestCells(t *testing.T) {
 	for text, want := range map[string]string{
-		"org,plan,blocked,daily\na,-,-,-\nb,,,":           "org=a plan: blocked: daily:0,",
+		"org,plan,blocked,daily\na,-,-,-\nb,,,":           "org=a plan: blocked: daily:,",
+		"org,daily\na,0\nb,Unlimited\nc,0.00":             "org=a daily:0, | org=b daily:unlimited, | org=c daily:0,",
+		"org,blocked,Blocked for\na,x,7d\nb,x,-\nc,no,1h": "org=a blocked:blocked for:7d | org=b blocked:blocked | org=c blocked:",
+		"org,blocked_until\na,2030-01-01T00:00:00Z":       "org=a until:2030-01-01T00:00:00Z",
 		"org,blocked\na,FALSE\nb,TRUE":                    "org=a blocked: | org=b blocked:blocked",
 		"org,plan\n'=1+1,pro\n't,pro":                     "org==1+1 plan:pro | org='t plan:pro",
 		"org;burst;Burst refill rate\na;200;0,5/S":        "org=a burst:200,0.5/s",
-		"org,burst.refill_rate,daily.capacity\na,10/m,7":  "org=a burst:0,10/m daily:7,",
+		"org,burst.refill_rate,daily.capacity\na,10/m,7":  "org=a burst:,10/m daily:7,",
 		"org,daily\na,\"250,000\"\nb,1 000\nc,12.00":      "org=a daily:250000, | org=b daily:1000, | org=c daily:12,",
-		"org,burst.refill_rate\na,5E-05":                  "org=a burst:0,0.00005",
+		"org,burst.refill_rate\na,5E-05":                  "org=a burst:,0.00005",
 		"org;daily\na;1.250.000\nb;1.000,00":              "org=a daily:1250000, | org=b daily:1000,",
 		"Company,user,plan,Notes\nAcme Inc.,ann,pro,call": "user=ann plan:pro | ignored[Company Notes]",
 	} {
@@ -103,6 +112,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		"title\nname,plan":                 "line 2: the header has no customer column",
 		"org,tier":                         "line 1: the header has no column to import",
 		"org,plan,dayly":                   `line 1: unknown column "dayly"; did you mean "daily"?`,
+		"org,blocked,blocked_untill":       `did you mean "blocked_until"?`,
 		"org,user,plan":                    `line 1: the columns "org" and "user" set the same field`,
 		"org,plan,Plan":                    `line 1: the columns "plan" and "Plan"`,
 		"title\n\norg,plan\n\n,pro":        "line 5: the customer is missing",
@@ -110,7 +120,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		"org,plan\nm\xfcller,pro":          "line 2: the text is neither UTF-8 nor UTF-16",
 		"org,plan\na,pro\n\"b,pro\nc,":     "line 3: extraneous or missing",
 		"org,daily\na,250,000":             `line 2: the cell "000" is beyond the last column`,
-		"org,daily\n\"a\nb\",1\nc,0":       `line 4: daily: invalid capacity "0"`,
+		"org,daily\n\"a\nb\",1\nc,-1":      `line 4: daily: invalid capacity "-1"`,
 		"org,daily\na,1.23457E+11":         "line 2: daily: invalid capacity \"1.23457E+11\"",
 		"org,daily\na,250.000":             `line 2: daily: "250.000" is ambiguous`,
 		"org;daily\na;250,000":             `line 2: daily: "250,000" is ambiguous`,

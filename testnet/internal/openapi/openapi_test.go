@@ -88,6 +88,7 @@ var exchanges = []struct {
 	{"GET /v1/usage?org=b&window=previous", "", 200},
 	{"GET /-/usage?limit=daily", "", 200},
 	{"DELETE /v1/topup/daily?org=b&id=ID", "", 200},
+	{"PUT /-/plans/org=b", `{"blocked":"unpaid","blocked_for":"1h","overrides":{"daily":0,"burst":"unlimited"}}`, 200},
 	{"GET /-/plans/org=b", "", 200},
 	{"POST /-/plans", "org,plan,note\ne,pro,x\n", 200},
 	{"GET /-/plans", "", 200},

@@ -1,0 +1,70 @@
+package account
+
+import (
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/ledger"
+)
+
+// Expiry is when a block ends, as a request gives it. At most one field may be set, and without any the block is permanent.
+type Expiry struct {
+	For   *string // a duration, such as 24h or 7d
+	Until *string // a time in RFC 3339 format
+}
+
+// maxBlockYears bounds an expiry.
+const maxBlockYears = 100
+
+// setBlock validates the block of a change, and adds it to an update.
+func (s *Service) setBlock(u *ledger.Update, c *Change, upgraded bool) error {
+	var note string
+	if c.Blocked != nil {
+		note = strings.TrimSpace(*c.Blocked)
+		if len(*c.Blocked) > crdt.MaxBlocked || !utf8.ValidString(note) || note == "" && *c.Blocked != "" || strings.ContainsFunc(*c.Blocked, unicode.IsControl) {
+			return api.Refuse("blocked must be a one-line reason of at most %d bytes, or an empty string to remove the block", crdt.MaxBlocked)
+		}
+		u.Block = &note
+	}
+	if c.Expiry == (Expiry{}) {
+		return nil
+	}
+	if note == "" {
+		return api.Refuse("blocked_for and blocked_until need a reason in blocked; to change an expiry, send the whole block again")
+	}
+	end, err := c.Expiry.end(s.Limiter.Now())
+	if err == nil && !upgraded {
+		err = s.needUpgraded("blocks with an expiry")
+	}
+	u.Terms.Until = crdt.StampAt(end)
+	return err
+}
+
+// end returns when a block ends that is made now.
+func (e Expiry) end(now time.Time) (end time.Time, err error) {
+	switch {
+	case e.For != nil && e.Until != nil:
+		return end, api.Refuse("blocked_for and blocked_until are mutually exclusive; send only one of them")
+	case e.For != nil:
+		d, err := crdt.ParseDuration(*e.For)
+		if err != nil || d < time.Second {
+			return end, api.Refuse("invalid blocked_for %.64q; expected a duration of at least one second, such as 90s, 30m, 24h or 7d", *e.For)
+		}
+		end = now.Add(d)
+	default:
+		if end, err = time.Parse(time.RFC3339, *e.Until); err != nil {
+			return end, api.Refuse("invalid blocked_until %.64q; expected an RFC 3339 time with a time zone, such as 2030-01-31T18:00:00Z", *e.Until)
+		}
+	}
+	switch {
+	case !end.After(now):
+		return end, api.Refuse("blocked_until %s is in the past; the cluster's time is %s", end.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	case end.After(now.AddDate(maxBlockYears, 0, 0)):
+		return end, api.Refuse("a block must end within %d years; omit the expiry for a permanent block", maxBlockYears)
+	}
+	return end, nil
+}

@@ -1,0 +1,79 @@
+package plan
+
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/ledger"
+)
+
+// Len is how many records a node has.
+type Len struct{ Customers, Grants, Tombstones int }
+
+// Len returns the numbers that Most, MostGrants and MostTombstones bound.
+func (c *Customers) Len() Len {
+	c.table.RLock()
+	defer c.table.RUnlock()
+	return Len{c.live, len(c.grants.places), c.tombstones()}
+}
+
+func (c *Customers) tombstones() int {
+	return max(0, len(c.table.All)-1) - len(c.free) - c.live + len(c.erasures.places)
+}
+
+// PerPlan counts the customers of each plan.
+func (c *Customers) PerPlan() map[string]int {
+	counts := map[string]int{}
+	c.table.Walk(func(_ uint32, e *customer) {
+		if e.Plan != "" {
+			counts[e.Plan]++
+		}
+	})
+	return counts
+}
+
+// Page is up to most customers from a place on who have a plan or a block, and where to go on; 0: there are no more.
+func (c *Customers) Page(from uint32, most int) (page []crdt.Customer, next uint32) {
+	accounts, next := c.Select(from, most, func(a *ledger.Account) bool { return a.Plan.Value != "" || a.Block.Value != "" })
+	for i := range accounts {
+		page = append(page, summary(&accounts[i]))
+	}
+	return page, next
+}
+
+// Select is Page for the accounts that have more than tombstones and for which keep is true. keep must not call c.
+func (c *Customers) Select(from uint32, most int, keep func(*ledger.Account) bool) (page []ledger.Account, next uint32) {
+	var a ledger.Account
+	next = c.walk(from, func() int { return len(c.table.All) }, false, func(place uint32) bool {
+		e := c.table.All[place]
+		if a = c.current(e); !a.IsSet() || !keep(&a) {
+			return true
+		}
+		if len(page) == most {
+			return false
+		}
+		page = append(page, a)
+		return true
+	})
+	return page, next
+}
+
+// walk visits the places from one on, a few at a time under the lock, which is exclusive if it writes. It returns the place for which visit
+// returned false, or 0.
+func (c *Customers) walk(from uint32, end func() int, writes bool, visit func(place uint32) bool) uint32 {
+	const atOnce = 256
+	lock := c.table.RLocker()
+	if writes {
+		lock = &c.table
+	}
+	lock.Lock()
+	defer lock.Unlock()
+	for place := max(1, from); int(place) < end(); place++ {
+		if !visit(place) {
+			return place
+		}
+		if place%atOnce == 0 {
+			lock.Unlock()
+			lock.Lock() //nolint:staticcheck // lets takes in
+		}
+	}
+	return 0
+}

@@ -1,0 +1,94 @@
+package plan
+
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/ledger"
+)
+
+// Standing is what a limit needs to know of a customer.
+type Standing struct {
+	Plan    uint16 // its id; 0: none
+	Blocked bool
+	Flags   Flags
+}
+
+// Flags says what else there is to look up.
+type Flags uint8
+
+// The flags.
+const (
+	HasPlan Flags = 1 << iota // even if it has no numbers for a given limit
+	HasOverride
+	HasGrant // set by the limit, as grants belong to buckets
+	WasErased
+)
+
+// Changes is another number after each change. What was asked before holds until then. It is 0 until there is a record.
+func (c *Customers) Changes() uint32 { return c.changes.Load() }
+
+// Invalidate makes everybody ask again: plans have other numbers now.
+func (c *Customers) Invalidate() {
+	if c.changes.Add(1) == 0 {
+		c.changes.Add(1)
+	}
+}
+
+// Of is how a customer stands, by the name of a key and the value that a limit counts by. It does not consider blocked networks: see NetworkBlock.
+func (c *Customers) Of(key, value string) (s Standing) {
+	who := ledger.WhoIs(key, value)
+	c.table.RLock()
+	defer c.table.RUnlock()
+	if c.erasures.get(who) != nil {
+		s.Flags |= WasErased
+	}
+	if e := c.at(who); e != nil {
+		if s.Plan, s.Blocked = e.plan, c.isBlocked(e); e.Plan != "" {
+			s.Flags |= HasPlan
+		}
+		if e.hasOverride() {
+			s.Flags |= HasOverride
+		}
+	}
+	return s
+}
+
+// at is nil for a customer of whom nothing is known. Caller holds the lock.
+func (c *Customers) at(who ledger.Who) *customer {
+	if place := c.places[who]; place != 0 {
+		return c.table.All[place]
+	}
+	return nil
+}
+
+// Look returns a customer's plan and block.
+func (c *Customers) Look(key, value string) crdt.Customer {
+	a := c.Account(key, value)
+	return summary(&a)
+}
+
+// summary returns an account's plan and block.
+func summary(a *ledger.Account) crdt.Customer {
+	c := a.Legacy()
+	c.Blocked = a.Block.Value
+	return c
+}
+
+// current returns an entry's account, with a tombstone in the place of a block that has ended. Caller holds the lock.
+func (c *Customers) current(e *customer) ledger.Account {
+	a := e.account()
+	if !c.isBlocked(e) {
+		a.Block.Value, a.Block.Terms = "", ledger.Terms{}
+	}
+	return a
+}
+
+// Account returns all that is known of a customer. A block that has ended appears as lifted.
+func (c *Customers) Account(key, value string) ledger.Account {
+	who := ledger.WhoIs(key, value)
+	c.table.RLock()
+	defer c.table.RUnlock()
+	if e := c.at(who); e != nil {
+		return c.current(e)
+	}
+	return ledger.Account{Name: key + "=" + value}
+}

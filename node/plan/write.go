@@ -1,0 +1,104 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/ledger"
+)
+
+// Set changes one customer: what change makes of the plan and the block. It answers what holds now. It writes only the values that change,
+// and neither waits for the disk nor forgives usage on a downgrade, as the node's API does.
+func (c *Customers) Set(key, value string, change func(plan, blocked string) (string, string)) (crdt.Customer, error) {
+	was, u := c.Look(key, value), ledger.Update{Key: key, Value: value}
+	plan, blocked := change(was.Plan, was.Blocked)
+	if plan != was.Plan {
+		u.Plan = &plan
+	}
+	if blocked != was.Blocked {
+		u.Block = &blocked
+	}
+	err := CheckName(key, value)
+	if err == nil && (u.Plan != nil || u.Block != nil) {
+		err = c.Write([]ledger.Update{u}, func(*ledger.Account) {})
+	}
+	return c.Look(key, value), err
+}
+
+// CheckName rejects a customer that cannot be stored.
+func CheckName(key, value string) error {
+	if key == "" || value == "" || len(key)+1+len(value) > crdt.MaxCustomer {
+		return api.Refuse("a customer must be KEY=VALUE, as in org=acme, and at most %d bytes long", crdt.MaxCustomer)
+	}
+	return nil
+}
+
+// Write applies updates in order, and calls written with the registers that each has set. If the table has no room for all of them, it applies
+// none. The names must have passed CheckName.
+func (c *Customers) Write(updates []ledger.Update, written func(*ledger.Account)) error {
+	if err := c.checkRoom(updates); err != nil {
+		return err
+	}
+	c.reserve(len(updates))
+	now := crdt.StampAt(c.Now())
+	for i := range updates {
+		w := c.write(&updates[i], now)
+		written(&w)
+	}
+	return nil
+}
+
+// reserve sizes the index for a write that is much larger than the table, so that it is not rehashed again and again. Copying a larger index
+// would block takes for too long.
+func (c *Customers) reserve(more int) {
+	c.table.RLock()
+	held := len(c.places)
+	c.table.RUnlock()
+	if more <= 100*(1+held) {
+		return
+	}
+	places := make(map[ledger.Who]uint32, held+more)
+	c.table.Lock()
+	defer c.table.Unlock()
+	maps.Copy(places, c.places)
+	c.places = places
+}
+
+// checkRoom counts the customers that updates would add. Those that they remove make room only for the next write.
+func (c *Customers) checkRoom(updates []ledger.Update) error {
+	room := c.most - c.Len().Customers
+	if len(updates) <= room {
+		return nil
+	}
+	added := map[ledger.Who]bool{}
+	for i := range updates {
+		u := &updates[i]
+		known := c.Account(u.Key, u.Value)
+		if w := known.Write(u, 0); w.IsSet() && !known.IsSet() {
+			added[ledger.WhoIs(u.Key, u.Value)] = true
+		}
+	}
+	if len(added) > max(0, room) {
+		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("at most %d customers can have a plan, a block or an override, and there is room for %d more; "+
+			"make the most common plan the default under limits, and assign plans only to the other customers", c.most, max(0, room))}
+	}
+	return nil
+}
+
+func (c *Customers) write(u *ledger.Update, now crdt.Stamp) ledger.Account {
+	who := ledger.WhoIs(u.Key, u.Value)
+	c.table.Lock()
+	defer c.table.Unlock()
+	a := ledger.Account{Name: strings.ToLower(u.Key) + "=" + u.Value}
+	if e := c.at(who); e != nil {
+		a = e.account()
+	}
+	w := a.Write(u, max(now, c.erasedAt(who)))
+	a.Merge(&w)
+	c.touchAccount(c.put(c.places[who], &a))
+	return w
+}
