@@ -70,6 +70,8 @@ type Definition struct {
 	WarnAt     uint8         // percent of the capacity from which on callers are warned; 0: they are not
 	WarnMore   []uint8       // more of these, in ascending order
 	Lockout    time.Duration // how long a key is denied after it has exhausted the limit; 0: there is no lockout
+	When       []Condition   // the limit applies only to requests that match one of these; none: to all
+	Unless     []Condition   // it does not apply to requests that match one of these
 	Settings
 
 	// Later is Settings as text, such as "counts=tokens". Normalize keeps the two in agreement.
@@ -95,7 +97,7 @@ type Present struct {
 func (p *Present) Stale(b *Bucket) bool { return b.Gen-p.First > p.Count-1 }
 
 // KeyNames returns the names of the key's parts for callers, such as org and user, and where a request carries each part, such as
-// header=X-Org. A part without a name is called by its header, or ip, path or method. If all requests share one bucket there are no parts, and
+// header=X-Org. A part without a name is called by its header, query parameter or cookie, or ip, path or method. If all requests share one bucket there are no parts, and
 // if the config says nothing there is one: key.
 func (d *Definition) KeyNames() (names, places []string) {
 	switch d.Key {
@@ -108,9 +110,10 @@ func (d *Definition) KeyNames() (names, places []string) {
 		name, place, named := strings.Cut(part, ":")
 		if !named {
 			place = part
-			kind, value, _ := strings.Cut(part, "=")
-			if name = kind; kind == "header" {
-				name, _, _ = strings.Cut(value, ",")
+			source, _, _ := strings.Cut(part, ",")
+			kind, value, _ := strings.Cut(source, "=")
+			if name = kind; kind == "header" || kind == "query" || kind == "cookie" {
+				name = value
 			}
 		}
 		names, places = append(names, name), append(places, place)
@@ -151,6 +154,7 @@ func EmptyPlan(name string) Definition {
 // ForPlan returns the definition as a plan's entry for the limit. Its name is LIMIT@PLAN, and only its capacity and its rate count.
 func (d Definition) ForPlan(plan string) Definition {
 	d.Name, d.Groups, d.WarnMore, d.Lockout = d.Name+"@"+plan, nil, nil, 0
+	d.When, d.Unless = nil, nil
 	d.Settings, d.Later, d.normalized = Settings{PlanEntry: true}, "", ""
 	d.Normalize()
 	return d

@@ -144,6 +144,9 @@ func (d *Definition) validate() error {
 	if problem := d.problem(); problem != "" {
 		return fail(problem)
 	}
+	if err := d.checkConditions(); err != nil {
+		return fail(err.Error())
+	}
 	switch {
 	case d.Name == "" || len(d.Name) > MaxName:
 		return fail("the name must be 1 to 64 bytes long")

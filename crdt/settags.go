@@ -29,6 +29,8 @@ const (
 	tagWarnMore     = 8  // 1 byte for each percentage
 	tagUnknownWords = 9  // the text
 	tagLockout      = 10 // milliseconds, in decimal digits
+	tagWhen         = 11 // see encodeConditions
+	tagUnless       = 12 // the same
 
 	maxTag    = 1<<16 - 1
 	maxFields = 256
@@ -63,13 +65,15 @@ func (d *Definition) fields() (all []field) {
 	add(tagWarnMore, len(d.WarnMore) > 0, d.WarnMore)
 	add(tagUnknownWords, d.UnknownWords != "", []byte(d.UnknownWords))
 	add(tagLockout, d.Lockout > 0, []byte(strconv.FormatInt(d.Lockout.Milliseconds(), 10)))
+	add(tagWhen, len(d.When) > 0, encodeConditions(d.When))
+	add(tagUnless, len(d.Unless) > 0, encodeConditions(d.Unless))
 	return append(all, d.unknownFields...)
 }
 
 // needsTags tells whether released nodes would reject or misread a definition, even if its words fit the text format.
 func (d *Definition) needsTags() bool {
 	return len(d.unknownFields) > 0 || d.Capacity == 0 || d.Capacity == Unlimited || d.Window > secondsFrom || d.Lockout > 0 ||
-		!d.Rate.isDecimal() || !d.MaxRate.isDecimal() || d.Backup != nil && !d.Backup.Rate.isDecimal()
+		d.Conditional() || d.HasExtendedKey() || !d.Rate.isDecimal() || !d.MaxRate.isDecimal() || d.Backup != nil && !d.Backup.Rate.isDecimal()
 }
 
 func (d *Definition) encodeFields(e *msgpack.Encoder) {
@@ -125,6 +129,10 @@ func (d *Definition) setField(f field) {
 	case tagLockout:
 		ms, _ := strconv.ParseUint(string(v), 10, 40)
 		d.Lockout = time.Duration(ms) * time.Millisecond
+	case tagWhen:
+		d.When = decodeConditions(v)
+	case tagUnless:
+		d.Unless = decodeConditions(v)
 	default:
 		d.unknownFields = append(d.unknownFields, f)
 	}

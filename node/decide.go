@@ -1,12 +1,15 @@
 package node
 
 import (
+	"net/http"
 	"strconv"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/inbound"
 )
 
 // Request is a take from a limit, or from all limits of a group. Its fields are the parameters of POST /v1/take.
@@ -17,12 +20,17 @@ type Request struct {
 	Cost    int64             // requests; 0: 1. For a single limit that counts an amount, it may stand for the amount
 	Amounts map[string]int64  // one for each amount that the limits count, such as tokens
 
+	// HTTP is the request that is being limited. Limits whose conditions do not select it are skipped, and without Key and Keys, the keys are
+	// read from it. nil: all limits apply.
+	HTTP *http.Request
+
 	// For limits with sized_by: caller. Without both, they have their configured maximum.
 	Capacity   int64
 	RefillRate string // such as "10" or "600/m"
 }
 
-// Result is the decision on a Request. Of a group, it describes the limit that denies, or else the one that has the least left.
+// Result is the decision on a Request. Of a group, it describes the limit that denies, or else the one that has the least left. If all
+// limits were skipped, only Allowed is set.
 type Result struct {
 	Allowed    bool
 	Reason     api.Reason // why not
@@ -53,6 +61,11 @@ func (n *Node) Decide(r Request) (Result, error) {
 		}
 		req.Amounts = append(req.Amounts, decision.Amount{Name: name, Value: value})
 	}
+	if r.HTTP != nil {
+		source := sources.Get().(*inbound.Source)
+		defer sources.Put(source)
+		source.Bind(&req, caller.Direct(r.HTTP), n.cfg.TrustedProxies, r.Key == "" && r.Keys == nil)
+	}
 	var err error
 	if r.Keys != nil {
 		req.Keys, err = decision.ArgsOf(r.Keys)
@@ -66,6 +79,9 @@ func (n *Node) Decide(r Request) (Result, error) {
 	}
 	if err != nil {
 		return Result{}, err
+	}
+	if res.Skipped() {
+		return Result{Allowed: true}, nil
 	}
 	t := res.Tightest()
 	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: t.Limit.Effective().Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter,

@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/headers"
+	"github.com/openclaw/edge/node/internal/inbound"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -23,9 +26,13 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 		panic("node: Middleware: " + err.Error())
 	}
 	cfg.Cost, cfg.Logger = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Logger, n.log)
-	guard := &middleware.Guard{Config: cfg}
+	guard := &middleware.Guard{Config: cfg, EmptyKeys: true}
 	take := func(r *http.Request, answer http.Header, key string, keys map[string]string) (string, error) {
 		req := decision.Request{Name: cfg.Limit, Key: key, Cost: cfg.Cost, HasCost: true, Missing: decision.MissingIsZero}
+		ownKeys := cfg.Key == nil && cfg.Keys == nil && inbound.OwnKeys(n.decisions.Limiter.Named(cfg.Limit))
+		source := sources.Get().(*inbound.Source)
+		defer sources.Put(source)
+		source.Bind(&req, caller.Direct(r), n.cfg.TrustedProxies, ownKeys)
 		if params := cfg.Params(r); params != nil || keys != nil {
 			args, err := decision.ArgsOf(keys, params)
 			if err = cmp.Or(err, n.decisions.Parse(&req, args)); err != nil {
@@ -34,7 +41,7 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 		}
 		var res decision.Result
 		if err := n.decisions.Do(&req, &res); err != nil {
-			return "", err
+			return "", inbound.ForMiddleware(err)
 		}
 		if err := res.Err(); err != nil {
 			return "", err
@@ -46,6 +53,8 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 	}
 	return func(next http.Handler) http.Handler { return guard.Handler(next, take) }
 }
+
+var sources = sync.Pool{New: func() any { return new(inbound.Source) }}
 
 // Metrics is all that the node counts, for the registry of the server that it runs in. What is about the process or the node's own
 // listeners is left out.

@@ -8,7 +8,7 @@ import (
 )
 
 // What a limit's key says holds for every caller. A place is a part of that key: where requests carry it, as in
-// header=Authorization,hash or ip=48. There are three ways to a bucket's key:
+// header=Authorization,hash, query=user,lower or ip=48. There are three ways to a bucket's key:
 //
 //	Counted   a value by name, from a query or a descriptor: always as a request has it
 //	InPath    the key in a path: as a request has it, or as answers show it
@@ -17,16 +17,14 @@ import (
 // Counted is what a value counts as that a caller gives by name: the same as where place finds it in a request. The hash of an
 // API key, the network of an address.
 func Counted(place, value string) (string, error) {
-	kind, width, _ := strings.Cut(place, "=")
-	switch kind {
+	place, hashed := strings.CutSuffix(place, ",hash")
+	place, lower := strings.CutSuffix(place, ",lower")
+	switch kind, width, _ := strings.Cut(place, "="); kind {
 	case "header":
-		header, hashed := strings.CutSuffix(width, ",hash")
-		if value = Credentials(header, value); hashed {
-			return string(AppendHash(nil, value)), nil
-		}
+		value = Credentials(width, value)
 	case "path":
 		if n, err := strconv.Atoi(width); err == nil && n <= MaxSegments {
-			return string(AppendPath(nil, value, n)), nil
+			value = string(AppendPath(nil, value, n))
 		}
 	case "ip":
 		a, ok := ParseAddr(value)
@@ -34,6 +32,12 @@ func Counted(place, value string) (string, error) {
 			return "", Refuse("invalid IP address %.64q; expected an address such as 203.0.113.7 or 2001:db8::1", value)
 		}
 		return string(AppendNet(nil, a, prefixOf(width))), nil
+	}
+	if lower {
+		value = strings.ToLower(value)
+	}
+	if hashed {
+		return string(AppendHash(nil, value)), nil
 	}
 	return value, nil
 }
@@ -57,17 +61,20 @@ func Stored(places []string, key string) string { return eachPart(places, key, s
 func AsGiven(places []string) bool {
 	return !slices.ContainsFunc(places, func(place string) bool {
 		kind, header, _ := strings.Cut(place, "=")
-		return kind == "ip" || kind == "path" || strings.HasSuffix(header, ",hash") || isCredentials(header)
+		return kind == "ip" || kind == "path" || strings.HasSuffix(place, ",hash") || strings.HasSuffix(place, ",lower") || kind == "header" && isCredentials(header)
 	})
 }
 
 func storedPart(place, value string) string {
+	if source, lower := strings.CutSuffix(place, ",lower"); lower {
+		return strings.ToLower(storedPart(source, value))
+	}
 	kind, width, _ := strings.Cut(place, "=")
 	switch {
 	case isHash(value) || value == NoValue:
-	case kind == "header" && strings.HasSuffix(width, ",hash"):
+	case strings.HasSuffix(place, ",hash"):
 		value, _ = Counted(place, value)
-	case isCredentials(width):
+	case kind == "header" && isCredentials(width):
 		if words := strings.Fields(value); len(words) == 2 { // a scheme, and what counts
 			value = words[1]
 		}

@@ -4,7 +4,6 @@ package caller
 import (
 	"cmp"
 	"net/http"
-	"net/netip"
 	"net/textproto"
 	"strconv"
 	"strings"
@@ -21,6 +20,9 @@ import (
 //	header=X-User-ID          the header's value, alice
 //	header=Authorization,hash SHA-256 of it, the first 128 bits in hex; of the credentials alone,
 //	                          as "Bearer" may be written in any case
+//	query=api_key             a query parameter, decoded; may have ,hash
+//	cookie=session            a cookie, decoded; may have ,hash
+//	header=X-User-ID,lower    in lower case; any source may have ,lower, which stands before ,hash
 //	ip                        203.0.113.7; 2001:db8:1:2::/64
 //	ip=48                     203.0.113.7; 2001:db8:1::/48
 //	path=2                    the first two segments of the path, cleaned: /v1/users
@@ -30,13 +32,15 @@ import (
 // What is found becomes a key by api.AppendKey, as for everybody who asks.
 type Spec struct {
 	parts   []keyPart
-	unknown bool // a newer version's
+	needs   []string // see Needs
+	unknown bool     // a newer version's
 }
 
 type keyPart struct {
 	kind     keyKind
-	header   string // canonical
+	name     string // of the header (canonical), query parameter or cookie
 	hash     bool
+	lower    bool
 	segments int
 	prefix   int // of an IPv6 address, in bits
 }
@@ -49,6 +53,8 @@ const (
 	keyPath
 	keyMethod
 	keyGlobal
+	keyQuery
+	keyCookie
 )
 
 // ParseSpec reads the text of a limit's key.
@@ -60,14 +66,26 @@ func ParseSpec(text string) (k Spec) {
 		if _, where, named := strings.Cut(part, ":"); named {
 			part = where
 		}
-		name, value, _ := strings.Cut(part, "=")
 		var p keyPart
+		part, p.hash = strings.CutSuffix(part, ",hash")
+		part, p.lower = strings.CutSuffix(part, ",lower")
+		if strings.Contains(part, ",") {
+			return Spec{unknown: true}
+		}
+		name, value, _ := strings.Cut(part, "=")
 		switch name {
 		case "header":
-			value, p.hash = strings.CutSuffix(value, ",hash")
-			p.kind, p.header = keyHeader, textproto.CanonicalMIMEHeaderKey(value)
+			p.kind, p.name = keyHeader, textproto.CanonicalMIMEHeaderKey(value)
+			k.needs = append(k.needs, api.AttrHeader+strings.ToLower(value))
+		case "query":
+			p.kind, p.name = keyQuery, value
+			k.needs = append(k.needs, api.AttrQuery+value)
+		case "cookie":
+			p.kind, p.name = keyCookie, value
+			k.needs = append(k.needs, api.AttrCookie+value)
 		case "ip":
 			p.kind, p.prefix = keyIP, api.Subscriber
+			k.needs = append(k.needs, api.AttrPeer, api.AttrHeader+"x-forwarded-for")
 			if value != "" {
 				n, err := strconv.ParseUint(value, 10, 8)
 				if err != nil || n < config.MinPrefix || n > 128 {
@@ -81,8 +99,10 @@ func ParseSpec(text string) (k Spec) {
 				return Spec{unknown: true}
 			}
 			p.kind, p.segments = keyPath, int(n)
+			k.needs = append(k.needs, api.AttrPath)
 		case "method":
 			p.kind = keyMethod
+			k.needs = append(k.needs, api.AttrMethod)
 		case "global":
 			p.kind = keyGlobal
 		default:
@@ -93,9 +113,17 @@ func ParseSpec(text string) (k Spec) {
 	return k
 }
 
-// Append appends r's key to b. The error says what the request, or the
-// limit, lacks; it never repeats what the request holds.
+// Needs returns the attributes of api.Describe that the key is made of. The result must not be changed.
+func (k *Spec) Needs() []string { return k.needs }
+
+// Append is AppendOf for the request that a proxy asks about in the check r.
 func (k *Spec) Append(b []byte, r *http.Request, trusted Proxies) ([]byte, error) {
+	request := Forwarded(r)
+	return k.AppendOf(b, &request, trusted)
+}
+
+// AppendOf appends r's key to b. The error says what the request or the limit lacks; it never repeats a value from the request.
+func (k *Spec) AppendOf(b []byte, r *Request, trusted Proxies) ([]byte, error) {
 	switch {
 	case k.unknown:
 		return b, &api.Refusal{Status: http.StatusNotImplemented, Detail: "this limit uses a key source that this node's version does not support; upgrade the node"}
@@ -118,8 +146,14 @@ func (k *Spec) Append(b []byte, r *http.Request, trusted Proxies) ([]byte, error
 	return api.AppendKey(b, values[:len(k.parts)]...), nil
 }
 
-// Parts returns the values that Append joins, before anything is escaped or hashed for its length. The spec must be one that Append accepts.
+// Parts is PartsOf for the request that a proxy asks about in the check r.
 func (k *Spec) Parts(r *http.Request, trusted Proxies) ([]string, error) {
+	request := Forwarded(r)
+	return k.PartsOf(&request, trusted)
+}
+
+// PartsOf returns the values that AppendOf joins, before anything is escaped or hashed for its length. The spec must be one that AppendOf accepts.
+func (k *Spec) PartsOf(r *Request, trusted Proxies) ([]string, error) {
 	parts := make([]string, len(k.parts))
 	for i := range k.parts {
 		var room [crdt.MaxKey]byte
@@ -132,32 +166,64 @@ func (k *Spec) Parts(r *http.Request, trusted Proxies) ([]string, error) {
 	return parts, nil
 }
 
-func (p *keyPart) append(b []byte, r *http.Request, trusted Proxies) ([]byte, error) {
+func (p *keyPart) append(b []byte, r *Request, trusted Proxies) (_ []byte, err error) {
+	var value string
 	switch p.kind {
 	case keyIP:
-		peer, err := netip.ParseAddrPort(r.RemoteAddr)
-		if err != nil {
+		peer, ok := r.peer()
+		if !ok {
 			return b, api.Refuse("this limit is keyed by IP address, but the connection has none; connect over TCP")
 		}
-		return api.AppendNet(b, Address(peer.Addr(), r.Header["X-Forwarded-For"], trusted), p.prefix), nil
-	case keyPath:
-		uri, err := forwarded(r, "X-Original-Uri", "X-Forwarded-Uri")
-		return api.AppendPath(b, uri, p.segments), err
-	case keyMethod:
-		method, err := forwarded(r, "X-Original-Method", "X-Forwarded-Method")
-		return append(b, Method(method)...), err
+		hops, _ := r.Header("X-Forwarded-For")
+		return api.AppendNet(b, Address(peer, hops, trusted), p.prefix), nil
 	case keyGlobal:
 		return append(b, limit.GlobalKey...), nil
+	case keyPath:
+		if value, err = r.required(r.Target(), originalURI, forwardedURI); !p.lower {
+			return api.AppendPath(b, value, p.segments), err
+		}
+		value = string(api.AppendPath(nil, value, p.segments))
+	case keyMethod:
+		value, err = r.required(r.Method(), originalMethod, forwardedMethod)
+		value = Method(value)
+	default:
+		value, err = p.named(r)
 	}
-	value, err := Single(r, p.header)
-	if err == nil && value == "" {
-		err = api.Refuse("the header %s is missing, and the limit is keyed by it; make sure that the client sends it and the proxy forwards it", p.header)
+	if p.lower {
+		value = strings.ToLower(value)
 	}
-	value = api.Credentials(p.header, value)
 	if p.hash {
 		return api.AppendHash(b, value), err
 	}
 	return append(b, value...), err
+}
+
+// named returns the only value of a header, a query parameter or a cookie. See Single for why a second one is an error.
+func (p *keyPart) named(r *Request) (_ string, err error) {
+	var room [2]string
+	var values []string
+	var what string
+	switch p.kind {
+	case keyQuery:
+		what = "query parameter"
+		values, err = r.query(room[:0], p.name)
+	case keyCookie:
+		what, values = "cookie", r.cookie(room[:0], p.name)
+	default:
+		what = "header"
+		values, _ = r.Header(p.name)
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case len(values) > 1:
+		return "", api.Refuse("the %s %s appears %d times; send it once", what, p.name, len(values))
+	case len(values) == 0 || values[0] == "":
+		return "", api.Refuse("the %s %s is missing, and the limit is keyed by it; make sure that the client sends it and the proxy forwards it", what, p.name)
+	case p.kind == keyHeader:
+		return api.Credentials(p.name, values[0]), nil
+	}
+	return values[0], nil
 }
 
 // Single is a header's only value. A second one is refused: whichever counted, a client could

@@ -25,6 +25,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -48,7 +49,7 @@ type Config struct {
 	OnFailure Fallback // when the node does not decide in time
 
 	Limit string                                  // that requests are counted against, or a group of limits
-	Key   func(r *http.Request) string            // who is limited; nil: the peer's address, of IPv6 its /64. "" is refused with 400
+	Key   func(r *http.Request) string            // who is limited; see middleware.Config for the default
 	Keys  func(r *http.Request) map[string]string // in the place of Key, where limits count by several, as in org and user
 	Cost  int64                                   // tokens for each request; 0: 1
 
@@ -71,6 +72,7 @@ type Client struct {
 	http    *http.Client
 	breaker *gobreaker.CircuitBreaker[struct{}]
 	guard   *middleware.Guard
+	needs   atomic.Pointer[[]string] // the attributes that the node last asked Middleware for
 }
 
 // What the breaker goes by.
@@ -109,7 +111,7 @@ func New(cfg Config) (*Client, error) {
 			MaxConnsPerHost: cfg.MaxConns, MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, TLSClientConfig: cfg.TLS,
 		}
 	}
-	c := &Client{cfg: cfg, base: strings.TrimSuffix(cfg.Addr, "/"), guard: &middleware.Guard{Config: middleware.Config{
+	c := &Client{cfg: cfg, base: strings.TrimSuffix(cfg.Addr, "/"), guard: &middleware.Guard{EmptyKeys: true, Config: middleware.Config{
 		Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Amounts: cfg.Amounts, Size: cfg.Size,
 		OnFailure: middleware.Fallback(cfg.OnFailure), Logger: cfg.Logger.With("node", cfg.Addr),
 	}}}
@@ -191,7 +193,7 @@ func decided(resp *http.Response, r *Result) bool {
 		r.Reason = cmp.Or(r.Reason, api.ReasonRateLimited) // older nodes send none
 	}
 	if r.Allowed {
-		return r.Limit != "" && resp.StatusCode == http.StatusOK
+		return r.Limit != "" && resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusNoContent
 	}
 	return r.Limit != "" && resp.StatusCode == http.StatusTooManyRequests
 }
@@ -204,7 +206,11 @@ func ask[T any](ctx context.Context, c *Client, path string, valid func(resp *ht
 		defer cancel()
 		resp, body, err := c.post(within, path)
 		if err == nil {
+			c.noteNeeds(resp)
 			err = refusal(resp, body)
+		}
+		if err == nil && resp.StatusCode == http.StatusNoContent && ctx.Value(describing{}) != nil {
+			body = []byte(`{"allowed":true}`) // no limit applies
 		}
 		if err == nil && (json.Unmarshal(body, out) != nil || !valid(resp, out)) {
 			err = fmt.Errorf("client: unexpected response from %s: %s; check that the node is healthy and that Addr is its HTTP API", c.base, resp.Status)
@@ -229,7 +235,8 @@ func (c *Client) post(ctx context.Context, path string) (*http.Response, []byte,
 	if c.cfg.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
 	}
-	if ctx.Value(optionalAmounts{}) != nil {
+	if description, ok := ctx.Value(describing{}).(string); ok {
+		req.Header.Set(api.HeaderRequest, description)
 		req.Header.Set(api.HeaderAmounts, "optional")
 	}
 	resp, err := c.http.Do(req)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -37,6 +38,9 @@ func (r *reader) keySpec(l *limitSchema, path string) string {
 		part := r.keyPart(k, at)
 		if part != "" && slices.Contains(parts, part) {
 			r.fail(k.position, "%s: duplicate part of a composite key; remove it", at)
+		}
+		if name := cmp.Or(k.Query.value, k.Cookie.value); isParameter(name) {
+			r.fail(k.position, "%s: callers could not pass this key by name, because %s is reserved; define it with another name under keys", at, name)
 		}
 		if part == "global" && len(l.Key) > 1 {
 			r.fail(k.position, "%s: global cannot be part of a composite key; remove it", at)
@@ -117,6 +121,14 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 		specs = append(specs, "header="+k.Header.value)
 		r.keyHeader(k, path)
 	}
+	if k.Query.set {
+		specs = append(specs, "query="+k.Query.value)
+		r.keyParameter(k, k.Query, path+".query")
+	}
+	if k.Cookie.set {
+		specs = append(specs, "cookie="+k.Cookie.value)
+		r.keyParameter(k, k.Cookie, path+".cookie")
+	}
 	if k.Path.set {
 		specs = append(specs, fmt.Sprintf("path=%d", k.Path.value))
 	}
@@ -129,14 +141,17 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 		}
 	}
 	if len(specs) != 1 {
-		r.fail(k.position, "%s: needs exactly one key source, such as `{header: X-User-ID}`, `{ip: true}`, `{path: 1}`, `{method: true}` or `{global: true}`", path)
+		r.fail(k.position, "%s: needs exactly one key source, such as `{header: X-User-ID}`, `{query: user}`, `{cookie: user}`, `{ip: true}`, `{path: 1}`, `{method: true}` or `{global: true}`", path)
 		return ""
 	}
 	if k.Path.set && !k.Path.good {
 		return ""
 	}
-	if k.Hash.value && !k.Header.set {
-		r.fail(k.Hash.pos, "%s.hash: applies only to a header; remove it", path)
+	if k.Hash.value && !k.Header.set && !k.Query.set && !k.Cookie.set {
+		r.fail(k.Hash.pos, "%s.hash: applies only to a header, query parameter or cookie; remove it", path)
+	}
+	if k.Lowercase.value && !k.IP.value && !k.Global.value { // these keys have no upper-case letters
+		specs[0] += ",lower"
 	}
 	if k.Hash.value {
 		return specs[0] + ",hash"
@@ -170,6 +185,27 @@ func (r *reader) keyHeader(k *keySchema, path string) {
 	case !k.Hash.value && slices.Contains(secretHeaders, name):
 		r.warn(k.Header.pos, "%s.header: %s contains a credential, and bucket keys are replicated, stored and displayed; add `hash: true`", path, k.Header.value)
 	}
+}
+
+var parameterName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.\[\]-]{0,63}$`)
+
+// keyParameter checks the name of a query parameter or a cookie.
+func (r *reader) keyParameter(k *keySchema, name at[string], path string) {
+	switch {
+	case !name.good:
+	case !parameterName.MatchString(name.value):
+		r.fail(name.pos, "%s: invalid name %q; use 1 to 64 letters, digits, dashes, underscores, dots or brackets, such as `user_id`", path, name.value)
+	case !k.Hash.value && secretParameter.MatchString(name.value):
+		r.warn(name.pos, "%s: %s appears to contain a credential, and bucket keys are replicated, stored and displayed; add `hash: true`", path, name.value)
+	}
+}
+
+var secretParameter = regexp.MustCompile(`(?i)api[_-]?key|token|secret|passw|sess|jwt|(^|[._-])sid$`)
+
+// isParameter reports whether a key of this name would be mistaken for another parameter of a take, or for a built-in key.
+func isParameter(name string) bool {
+	name = strings.ToLower(name)
+	return name != "key" && slices.Contains(reserved, name) || name == "capacity" || name == "refill_rate"
 }
 
 var addressHeaders = []string{"x-forwarded-for", "x-real-ip", "forwarded"}

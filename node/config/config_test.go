@@ -70,6 +70,7 @@ limits:
     backup: {capacity: 10, refill_rate: 0.5}
     max_buckets: 1000000
     ttl: 10m
+    when: {method: [put, POST], host: "*.Example.com.", path: //a%20b/*/, header: {X-Tier: free}}
 gossip:
   join: [edge-2.example:7946]
   keys: [MDEyMzQ1Njc4OWFiY2RlZg==, "${GOSSIP_KEY}"]
@@ -109,7 +110,7 @@ func TestTheWholeSchemaIsRead(t *testing.T) {
 	want.GossipEncryption = gossip.Send
 	want.AdminTokenEnv, want.APITokenEnv, want.APIRequireToken = "OPENCLAW_ADMIN_TOKEN", "OPENCLAW_API_TOKEN", true
 	want.TLS = TLS{Cert: "a", Key: "b", ClientCA: "c", where: map[string]string{
-		"a": "edge.yaml:30:13: tls.cert", "b": "edge.yaml:30:21: tls.key", "c": "edge.yaml:30:35: tls.client_ca"}}
+		"a": "edge.yaml:31:13: tls.cert", "b": "edge.yaml:31:21: tls.key", "c": "edge.yaml:31:35: tls.client_ca"}}
 	want.Envoy = map[string][]EnvoyRule{"edge": {
 		{Match: []EnvoyEntry{{Key: "route", Value: "/login"}, {Key: "user"}}, Limit: "per-user"},
 		{Match: []EnvoyEntry{{Key: "user"}}, Limit: "per-user"},
@@ -123,6 +124,8 @@ func TestTheWholeSchemaIsRead(t *testing.T) {
 		Name: "per-user", Capacity: 100 * crdt.Token, Rate: rate(t, "10"), Policy: crdt.Share,
 		TTL: 10 * time.Minute, MaxBuckets: 1_000_000, Key: "header=X-User-ID",
 		Backup: &crdt.Backup{Capacity: 10 * crdt.Token, Rate: rate(t, "0.5")},
+		When: []crdt.Condition{{Methods: []string{"POST", "PUT"}, Hosts: []string{"*.example.com"}, Paths: []string{"/a b/*"},
+			Headers: []crdt.HeaderCondition{{Name: "x-tier", Values: []string{"free"}}}}},
 	}}
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("got  %+v\nwant %+v", c, want)

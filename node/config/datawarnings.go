@@ -93,7 +93,9 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 func sameKeyValues(old, next *crdt.Definition) bool {
 	_, oldPlaces := old.KeyNames()
 	_, places := next.KeyNames()
-	return slices.EqualFunc(oldPlaces, places, strings.EqualFold)
+	return slices.EqualFunc(oldPlaces, places, func(a, b string) bool {
+		return a == b || strings.HasPrefix(a, "header=") && strings.EqualFold(a, b) // the names of query parameters and cookies are case-sensitive
+	})
 }
 
 func keyOf(d *crdt.Definition) string { return cmp.Or(d.Key, "none") }

@@ -122,11 +122,11 @@ func TestSchemaRejectsMisspelledSettings(t *testing.T) {
 		list, isList := value.([]any)
 		fields, isObject := value.(map[string]any)
 		switch {
-		case isList:
+		case isList && typ != reflect.TypeFor[headerSchema]():
 			for _, item := range list {
 				misspell(item, elemType(typ))
 			}
-		case !isObject:
+		case !isObject, typ == reflect.TypeFor[headerSchema]():
 		case isMapping(typ):
 			misspell(slices.Collect(maps.Values(fields)), typ)
 		case isOneOrMore(typ):

@@ -10,6 +10,7 @@ import (
 // still start, so a mistake in these settings is a warning, and the setting then behaves as it did in that release.
 
 // lenient is a setting whose mistakes are not reported when the file is decoded. The code that interprets it decides what they mean.
+// Conditions use it too, and report their mistakes as errors.
 type lenient[T any] struct {
 	node ast.Node // nil: the file does not have the setting
 }

@@ -56,6 +56,7 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 	r.fitsWindow(l.Capacity, d.Window, path)
 	r.lockout(l, &d, path)
 	r.warnAt(l, &d, path)
+	d.When, d.Unless = r.conditions(&l.When, path+".when"), r.conditions(&l.Unless, path+".unless")
 	d.TTL = l.TTL.or(d.TTL)
 	if b := l.Backup; b != nil {
 		r.needCapacity(b.Capacity.set, b.position, path+".backup")

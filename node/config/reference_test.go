@@ -61,7 +61,7 @@ func settingsReference() string {
 		case top:
 			section = s.name
 			sections += fmt.Sprintf("\n## `%s`\n\n%s%s\n\n%s", s.name, s.doc(), sectionShape(s), tableHead)
-		case strings.HasPrefix(s.path, "limits[].key[]"): // the same settings as under keys
+		case strings.HasPrefix(s.path, "limits[].key[]"), strings.HasPrefix(s.path, "limits[].unless[]"): // the same settings as under keys and when
 		default:
 			sections += tableRow(s, strings.TrimLeft(strings.TrimPrefix(s.path, section), "[]."))
 		}
@@ -100,6 +100,7 @@ func typeName(s setting, t reflect.Type) string {
 		reflect.TypeFor[string](): "string", reflect.TypeFor[bool](): "boolean", reflect.TypeFor[uint64](): "integer",
 		reflect.TypeFor[time.Duration](): "duration", reflect.TypeFor[crdt.Rate](): "rate", reflect.TypeFor[crdt.Window](): "window",
 		reflect.TypeFor[capacity](): "`unlimited` or integer", reflect.TypeFor[percent](): "percentage", reflect.TypeFor[keySchema](): "key source",
+		reflect.TypeFor[conditionSchema](): "condition", reflect.TypeFor[headerSchema](): "string, list or mapping",
 	}[t]
 	if low, high, ok := boundsOf(s.Tag, "range"); ok {
 		return fmt.Sprintf("%s, %s to %s", name, low, high)
@@ -128,6 +129,12 @@ func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 		"limits[].capacity": {0, capacity}, "limits[].backup.capacity": {1, capacity}, "plans.NAME.NAME.capacity": {0, capacity},
 		"limits[].key": {1, MaxKeyParts}, "limits[].warn_at": {1, maxShares}, "limits[].exempt": {0, crdt.MaxExempt},
 		"keys.NAME.ipv6_prefix": {MinPrefix, 128}, "keys.NAME.path": {1, api.MaxSegments}, "envoy.domains.NAME[].match": {1, MaxEnvoyEntries},
+	}
+	for _, path := range []string{"limits[].when", "limits[].unless"} {
+		want[path] = [2]uint64{1, crdt.MaxConditions}
+		for _, field := range []string{"method", "host", "path"} {
+			want[path+"[]."+field] = [2]uint64{1, crdt.MaxConditionValues}
+		}
 	}
 	for _, s := range allSettings() {
 		got := s.Tag.Get("range") + s.Tag.Get("items")

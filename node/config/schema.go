@@ -21,7 +21,7 @@ type fileSchema struct {
 	LegacyHeaders  at[bool]     `yaml:"legacy_headers" default:"false" apply:"restart" doc:"Also send the 'X-RateLimit-Limit', 'X-RateLimit-Remaining' and 'X-RateLimit-Reset' response headers."`
 
 	Limits []limitSchema         `yaml:"limits" required:"true" items:"1..1000" apply:"cluster" doc:"The limits that the cluster enforces. Each limit needs exactly one of 'refill_rate' (a token bucket), 'window' (a fixed-window quota) and 'in_flight' (a concurrency limit)."`
-	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'ip', 'path', 'method' and 'global'."`
+	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'query', 'cookie', 'ip', 'path', 'method' and 'global'."`
 	Groups mapping[[]at[string]] `yaml:"groups" items:"1..64" apply:"cluster" doc:"Named lists of 1 to 64 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
 	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. An invalid entry is ignored with a warning."`
 
@@ -36,24 +36,26 @@ type fileSchema struct {
 
 type limitSchema struct {
 	position
-	Name        at[string]             `yaml:"name" required:"true" doc:"Unique name of the limit: 1 to 64 lowercase letters, digits, '.', '_' or '-'."`
-	Capacity    at[capacity]           `yaml:"capacity" required:"true" range:"0..1000000000000" doc:"Tokens in a full bucket: the burst size, the quota per window, or the number of concurrent requests. '0' denies everything that top-ups do not pay for. 'unlimited' counts usage and denies nothing. With either, the default is 'window: lifetime'."`
-	RefillRate  at[crdt.Rate]          `yaml:"refill_rate" doc:"Rate at which the bucket refills. An empty bucket must fill within 50 years."`
-	Window      at[crdt.Window]        `yaml:"window" doc:"Period after which the quota resets. A window shorter than a minute deducts any overshoot from the following windows, and allows up to 1000000 tokens per second. A 'week' starts on Monday, and 'lifetime' does not reset. Fixed-duration windows such as '5h' are aligned to 2000-01-01 00:00 UTC. '1h' means 'hour', and '24h' means 'day'."`
-	Starts      at[uint64]             `yaml:"starts" default:"1" range:"1..28" doc:"Day of the month on which the quota resets. Requires 'window: month'."`
-	TimeZone    at[string]             `yaml:"time_zone" default:"UTC" doc:"IANA time zone of a calendar window, such as 'Europe/Berlin'. Fixed-duration windows always use UTC."`
-	InFlight    lenient[at[bool]]      `yaml:"in_flight" default:"false" doc:"Makes this a concurrency limit, which counts open reservations."`
-	Key         oneOrMore[keySchema]   `yaml:"key" items:"1..3" doc:"Source of the bucket key: 'ip', 'global', a name from 'keys', or an inline source such as '{header: X-User-ID}'. A list forms a composite key and cannot include 'global'. Without 'key', callers pass the bucket key themselves, and proxy checks return 400."`
-	Counts      lenient[at[string]]    `yaml:"counts" unset:"requests" doc:"Name of the unit that the limit counts, such as 'tokens' or 'usd_micros': up to 57 letters, digits, '.', '_' or '-', starting with a letter. It is case-insensitive and cannot be the name of a key or of a request parameter such as 'ttl'. Not allowed with 'in_flight'."`
-	WarnAt      oneOrMore[at[percent]] `yaml:"warn_at" items:"1..5" doc:"Usage thresholds above which responses carry a warning."`
-	Lockout     at[time.Duration]      `yaml:"lockout" unset:"none" range:"1s..365d" doc:"After a request is denied because this limit is exhausted, deny its bucket key for this long. Later denials do not extend the lockout, and a reset ends it. Not allowed with 'in_flight'."`
-	Shadow      at[bool]               `yaml:"shadow" default:"false" doc:"Track usage without enforcing the limit. Blocked customers are still denied."`
-	Exempt      oneOrMore[at[string]]  `yaml:"exempt" items:"0..4000" doc:"IP addresses and CIDR ranges that pass without being counted, unless they are blocked. Requires a 'key' that includes the IP address. Not allowed with 'in_flight'."`
-	SizedBy     at[string]             `yaml:"sized_by" enum:"caller" doc:"Each request supplies its own capacity and refill rate, up to the values of this limit. Not allowed with 'window', 'in_flight' or 'backup'."`
-	OnPartition at[crdt.Policy]        `yaml:"on_partition" default:"quorum" enum:"quorum,share,open" doc:"Behavior in a network partition. With 'quorum', only the majority refills. With 'share', each side refills in proportion to its number of nodes. With 'open', each side refills at the full rate."`
-	MaxBuckets  at[uint64]             `yaml:"max_buckets" default:"1000000" range:"1..16000000" doc:"Maximum number of buckets in memory. Beyond it, nearly unused buckets are evicted, and then new bucket keys share overflow buckets."`
-	TTL         at[time.Duration]      `yaml:"ttl" unset:"twice the time to fill the bucket, and at least 10 minutes" range:"1s..8760h" doc:"Idle time after which a full bucket is evicted. A quota that is in use is kept until its window ends."`
-	Backup      *backupSchema          `yaml:"backup" doc:"Local fallback allowance, used while a partition has stopped refilling on this node, or after 'openclaw-edge failover on'. Requests that it admits are in addition to the limit. Not allowed with 'window'."`
+	Name        at[string]                          `yaml:"name" required:"true" doc:"Unique name of the limit: 1 to 64 lowercase letters, digits, '.', '_' or '-'."`
+	Capacity    at[capacity]                        `yaml:"capacity" required:"true" range:"0..1000000000000" doc:"Tokens in a full bucket: the burst size, the quota per window, or the number of concurrent requests. '0' denies everything that top-ups do not pay for. 'unlimited' counts usage and denies nothing. With either, the default is 'window: lifetime'."`
+	RefillRate  at[crdt.Rate]                       `yaml:"refill_rate" doc:"Rate at which the bucket refills. An empty bucket must fill within 50 years."`
+	Window      at[crdt.Window]                     `yaml:"window" doc:"Period after which the quota resets. A window shorter than a minute deducts any overshoot from the following windows, and allows up to 1000000 tokens per second. A 'week' starts on Monday, and 'lifetime' does not reset. Fixed-duration windows such as '5h' are aligned to 2000-01-01 00:00 UTC. '1h' means 'hour', and '24h' means 'day'."`
+	Starts      at[uint64]                          `yaml:"starts" default:"1" range:"1..28" doc:"Day of the month on which the quota resets. Requires 'window: month'."`
+	TimeZone    at[string]                          `yaml:"time_zone" default:"UTC" doc:"IANA time zone of a calendar window, such as 'Europe/Berlin'. Fixed-duration windows always use UTC."`
+	InFlight    lenient[at[bool]]                   `yaml:"in_flight" default:"false" doc:"Makes this a concurrency limit, which counts open reservations."`
+	Key         oneOrMore[keySchema]                `yaml:"key" items:"1..3" doc:"Source of the bucket key: 'ip', 'global', a name from 'keys', or an inline source such as '{header: X-User-ID}'. A list forms a composite key and cannot include 'global'. Without 'key', callers pass the bucket key themselves, and proxy checks return 400."`
+	When        lenient[oneOrMore[conditionSchema]] `yaml:"when" items:"1..32" unset:"all requests" doc:"Apply the limit only to requests that match this condition, or any condition of a list. A request must match every field of a condition, and one value of each field. If the caller does not supply an attribute, the limit applies."`
+	Unless      lenient[oneOrMore[conditionSchema]] `yaml:"unless" items:"1..32" doc:"Skip the limit for requests that match this condition, or any condition of a list. The fields are those of 'when'."`
+	Counts      lenient[at[string]]                 `yaml:"counts" unset:"requests" doc:"Name of the unit that the limit counts, such as 'tokens' or 'usd_micros': up to 57 letters, digits, '.', '_' or '-', starting with a letter. It is case-insensitive and cannot be the name of a key or of a request parameter such as 'ttl'. Not allowed with 'in_flight'."`
+	WarnAt      oneOrMore[at[percent]]              `yaml:"warn_at" items:"1..5" doc:"Usage thresholds above which responses carry a warning."`
+	Lockout     at[time.Duration]                   `yaml:"lockout" unset:"none" range:"1s..365d" doc:"After a request is denied because this limit is exhausted, deny its bucket key for this long. Later denials do not extend the lockout, and a reset ends it. Not allowed with 'in_flight'."`
+	Shadow      at[bool]                            `yaml:"shadow" default:"false" doc:"Track usage without enforcing the limit. Blocked customers are still denied."`
+	Exempt      oneOrMore[at[string]]               `yaml:"exempt" items:"0..4000" doc:"IP addresses and CIDR ranges that pass without being counted, unless they are blocked. Requires a 'key' that includes the IP address. Not allowed with 'in_flight'."`
+	SizedBy     at[string]                          `yaml:"sized_by" enum:"caller" doc:"Each request supplies its own capacity and refill rate, up to the values of this limit. Not allowed with 'window', 'in_flight' or 'backup'."`
+	OnPartition at[crdt.Policy]                     `yaml:"on_partition" default:"quorum" enum:"quorum,share,open" doc:"Behavior in a network partition. With 'quorum', only the majority refills. With 'share', each side refills in proportion to its number of nodes. With 'open', each side refills at the full rate."`
+	MaxBuckets  at[uint64]                          `yaml:"max_buckets" default:"1000000" range:"1..16000000" doc:"Maximum number of buckets in memory. Beyond it, nearly unused buckets are evicted, and then new bucket keys share overflow buckets."`
+	TTL         at[time.Duration]                   `yaml:"ttl" unset:"twice the time to fill the bucket, and at least 10 minutes" range:"1s..8760h" doc:"Idle time after which a full bucket is evicted. A quota that is in use is kept until its window ends."`
+	Backup      *backupSchema                       `yaml:"backup" doc:"Local fallback allowance, used while a partition has stopped refilling on this node, or after 'openclaw-edge failover on'. Requests that it admits are in addition to the limit. Not allowed with 'window'."`
 
 	inFlight bool // InFlight is true; set by reader.inFlight
 }
@@ -67,14 +69,17 @@ type backupSchema struct {
 // keySchema is the source of one part of a bucket key.
 type keySchema struct {
 	position
-	Name   at[string] // ip, global, or a name under keys, instead of the fields below
-	Header at[string] `yaml:"header" doc:"One bucket per value of this request header. 'Host' is not allowed; use 'X-Forwarded-Host'."`
-	Hash   at[bool]   `yaml:"hash" default:"false" doc:"Keep only a hash of the header value. Use it for credentials, because bucket keys are replicated, stored and displayed. Requires 'header'."`
-	IP     at[bool]   `yaml:"ip" default:"false" doc:"One bucket per client IP address."`
-	Prefix at[uint64] `yaml:"ipv6_prefix" default:"64" range:"16..128" doc:"Length of the IPv6 prefix that counts as one client. Requires 'ip'."`
-	Path   at[uint64] `yaml:"path" range:"1..16" doc:"One bucket per URL path prefix of this many segments."`
-	Method at[bool]   `yaml:"method" default:"false" doc:"One bucket per HTTP method."`
-	Global at[bool]   `yaml:"global" default:"false" doc:"One bucket for all requests."`
+	Name      at[string] // ip, global, or a name under keys, instead of the fields below
+	Header    at[string] `yaml:"header" doc:"One bucket per value of this request header. 'Host' is not allowed; use 'X-Forwarded-Host'."`
+	Query     at[string] `yaml:"query" doc:"One bucket per value of this query parameter. A request that repeats it is rejected."`
+	Cookie    at[string] `yaml:"cookie" doc:"One bucket per value of this cookie. A request that repeats it is rejected."`
+	Lowercase at[bool]   `yaml:"lowercase" default:"false" doc:"Convert the value to lower case, before any hashing, so that all spellings share a bucket."`
+	Hash      at[bool]   `yaml:"hash" default:"false" doc:"Keep only a hash of the value. Use it for credentials, because bucket keys are replicated, stored and displayed. Requires 'header', 'query' or 'cookie'."`
+	IP        at[bool]   `yaml:"ip" default:"false" doc:"One bucket per client IP address."`
+	Prefix    at[uint64] `yaml:"ipv6_prefix" default:"64" range:"16..128" doc:"Length of the IPv6 prefix that counts as one client. Requires 'ip'."`
+	Path      at[uint64] `yaml:"path" range:"1..16" doc:"One bucket per URL path prefix of this many segments."`
+	Method    at[bool]   `yaml:"method" default:"false" doc:"One bucket per HTTP method."`
+	Global    at[bool]   `yaml:"global" default:"false" doc:"One bucket for all requests."`
 }
 
 func (k *keySchema) word() *at[string] { return &k.Name }

@@ -165,7 +165,11 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 	}
 	switch n.(type) {
 	case *ast.AnchorNode, *ast.AliasNode, *ast.TagNode:
-		r.fail(positionOf(n.GetToken()), "%s: YAML anchors, aliases and tags are not supported; use a literal value", name(path))
+		advice := "use a literal value"
+		if strings.Contains(path, ".host") {
+			advice = "put a value that starts with * in quotes"
+		}
+		r.fail(positionOf(n.GetToken()), "%s: YAML anchors, aliases and tags are not supported; %s", name(path), advice)
 		return
 	}
 	if s, ok := v.Addr().Interface().(scalar); ok {

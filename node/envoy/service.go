@@ -176,7 +176,7 @@ func (e *Service) match(q *ratelimitv3.RateLimitRequest) []part {
 // prepare translates a descriptor. Its take is left empty for a credit, and for a charge it only asks whether anything was left.
 func (e *Service) prepare(p *part, hits int64) error {
 	d := p.descriptor
-	req := decision.Request{Name: p.rule.Limit, Source: p, Cost: hits, HasCost: true, Missing: decision.MissingIsCost, Clamp: true}
+	req := decision.Request{Name: p.rule.Limit, Source: p, Attributes: p, Cost: hits, HasCost: true, Missing: decision.MissingIsCost, Clamp: true}
 	if d.GetLimit() != nil {
 		req.Size, req.HasSize = sizeOf(d.GetLimit())
 		if !req.HasSize || slices.ContainsFunc(e.Limiter.Named(req.Name), func(l *limiter.Limit) bool { return !l.Sized() }) {

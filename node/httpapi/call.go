@@ -11,6 +11,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/inbound"
 )
 
 // A call names a limit, or a group of them, and a key. There are two ways to do that:
@@ -20,9 +21,10 @@ import (
 
 // call is the memory that one request needs. It is pooled, as a take is too quick to allocate it.
 type call struct {
-	req    decision.Request
-	res    decision.Result
-	source forwardedKeys
+	req     decision.Request
+	res     decision.Result
+	source  inbound.Source
+	request *http.Request
 }
 
 var calls = sync.Pool{New: func() any { return new(call) }}
@@ -32,10 +34,15 @@ func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 		c := calls.Get().(*call)
 		defer calls.Put(c)
-		c.req, c.source.request = decision.Request{Op: op, Example: pathExample}, r
+		c.req, c.request = decision.Request{Op: op, Example: pathExample}, r
 		var err error
 		if c.req.Name, c.req.Key, err = bucketPath(r, rest); err != nil {
 			return 0, err
+		}
+		if op == decision.Take && r.Header[requestHeader] != nil {
+			if err := s.describe(w, r, c); err != nil {
+				return 0, err
+			}
 		}
 		if r.URL.RawQuery != "" || r.ContentLength != 0 {
 			if err := s.parse(w, r, &c.req); err != nil {
@@ -47,6 +54,8 @@ func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 		}
 		if err = s.decisions.Do(&c.req, &c.res); err == nil {
 			err = c.res.Err() // 403 for a block, 400 for a cost above the capacity
+		} else if c.req.Attributes != nil {
+			err = inbound.ForMiddleware(err)
 		}
 		if err != nil {
 			return 0, err

@@ -2,13 +2,11 @@ package httpapi
 
 import (
 	"cmp"
-	"fmt"
 	"net/http"
 	"net/netip"
 	"net/textproto"
 	"slices"
 	"strings"
-	"unsafe"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
@@ -24,7 +22,7 @@ var noStore = []string{"no-store"}
 // check is GET and POST /v1/check/{limit}, which proxies ask before they pass a request on: nginx
 // by auth_request, Traefik by forwardAuth, Caddy by forward_auth (cmd/openclaw-edge/deploy). It
 // takes from the bucket of the key that the limit's config says to look for in the request, or from
-// those of all limits of a group. The answer is a take's without its body: 200 or 429. (A block and a cost
+// those of all limits of a group whose conditions match. The answer is a take's without its body: 200 or 429. (A block and a cost
 // above the capacity get 429 as well, without Retry-After: proxies turn every other refusal into a fault of theirs.)
 //
 // A request without such a key is refused with 400, as a take without one is: one bucket for
@@ -37,8 +35,8 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	}
 	c := calls.Get().(*call)
 	defer calls.Put(c)
-	c.source = forwardedKeys{api: s, request: r, named: limit, keys: c.source.keys[:0]}
-	c.req = decision.Request{Name: limit, Source: &c.source, Missing: decision.MissingIsZero}
+	c.req = decision.Request{Name: limit, Missing: decision.MissingIsZero}
+	c.source.Bind(&c.req, caller.Forwarded(r), s.TrustedProxies, true)
 	if r.URL.RawQuery != "" {
 		if err := s.parseCheck(r, &c.req); err != nil {
 			return 0, err
@@ -56,31 +54,6 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	}
 	w.WriteHeader(status)
 	return status, nil
-}
-
-// forwardedKeys is the decision.KeySource of a check.
-type forwardedKeys struct {
-	api     *API
-	request *http.Request
-	named   string // the limit or group
-	keys    []byte // all keys of this request, which are not copied
-}
-
-func (f *forwardedKeys) Key(l *limiter.Limit) (key string, parts []string, err error) {
-	spec, start := &f.api.rendered.Of(l).key, len(f.keys)
-	f.keys, err = spec.Append(f.keys, f.request, f.api.TrustedProxies)
-	if err == nil && len(l.Keys) > 1 && (l.Exempt != nil || l.HidesAddress(unsafe.String(unsafe.SliceData(f.keys[start:]), len(f.keys)-start))) { // the address is hashed if another part is long
-		parts, err = spec.Parts(f.request, f.api.TrustedProxies)
-	}
-	switch {
-	case err != nil && l.Name != f.named:
-		return "", nil, fmt.Errorf("%s: %w", l.Name, err)
-	case err != nil:
-		return "", nil, err
-	case len(f.keys) == start:
-		return "", nil, api.Refuse("the key for %s is empty", l.Name)
-	}
-	return unsafe.String(&f.keys[start], len(f.keys)-start), parts, nil
 }
 
 // parseCheck reads the cost, the amounts and the size from the query. Other parameters may be the client's own.

@@ -45,6 +45,14 @@ components:
     topUpID: {name: id, in: query, required: true, description: The ID that the top-up returned., schema: {type: string}}
     idempotencyKey: {name: Idempotency-Key, in: header, description: Requests with the same value are applied once., schema: {type: string}}
     amounts: {name: X-RateLimit-Amounts, in: header, description: "An amount that is not given consumes nothing, but requires one token to be left.", schema: {type: string, enum: [optional]}}
+    request:
+      name: X-RateLimit-Request
+      in: header
+      description: >-
+        A form-encoded description of the HTTP request that is being limited, of at most 8000 bytes. Limits whose conditions do not select it are
+        skipped. Its fields are peer, method, host, path, header.NAME, query.NAME and cookie.NAME; send only peer and those in X-RateLimit-Needs.
+        With keys=auto, the node may read the keys from the description, and the key in the URL is only a default.
+      schema: {type: string, maxLength: 8000}
 
   responses:
     Error:
@@ -410,8 +418,17 @@ paths:
           - &capacity {$ref: "#/components/parameters/capacity"}
           - &rate {$ref: "#/components/parameters/refill_rate"}
           - {$ref: "#/components/parameters/amounts"}
+          - {$ref: "#/components/parameters/request"}
         responses:
           "200": {$ref: "#/components/responses/Allowed"}
+          "204": {description: "The described request is allowed, because no limit applies to it."}
+          "422":
+            description: The described request lacks or repeats the key of a limit that applies. Reject it with 400, and do not fail open.
+            content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
+          "428":
+            description: The description lacks attributes, and nothing was consumed. Add them and retry.
+            headers: {X-RateLimit-Needs: {description: "All attributes that the limits need, separated by commas.", schema: {type: string}}}
+            content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
           "429": &denied {$ref: "#/components/responses/Denied"}
           default: &error {$ref: "#/components/responses/Error"}
       operationId: take
@@ -435,7 +452,7 @@ paths:
     get:
       <<: &checkOp
         summary: Decide a request that a proxy forwards
-        description: The keys come from the request's address and headers. A decision has no body.
+        description: The keys and the attributes for conditions come from the request's address and headers. A decision has no body.
         tags: [decisions]
         security: *open
         parameters: [*cost, *named, *capacity, *rate, {name: cost_header, in: query, description: A request header that holds the cost., schema: *string}]

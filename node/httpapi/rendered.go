@@ -7,17 +7,15 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// rendered is what never changes about a limit in force in its answers, and where a check finds its key.
+// rendered is what never changes about a limit in force in its answers.
 type rendered struct {
 	limit string // of a take's body: from "limit" up to the key
 	terms string // of a take's body: capacity and refill rate
-	key   caller.Spec
 }
 
 func render(l *limiter.Limit) rendered {
@@ -25,7 +23,6 @@ func render(l *limiter.Limit) rendered {
 		limit: `"limit":"` + l.Name + `","key":`, // no quote needs escaping: see limitName
 		terms: fmt.Sprintf(`,"capacity":%s,"refill_rate":%s`,
 			strconv.FormatFloat(l.Base().Tokens(), 'f', -1, 64), strconv.FormatFloat(l.RefillRate().PerSecond(), 'f', -1, 64)),
-		key: caller.ParseSpec(l.Key),
 	}
 	if l.ToppedUp() > 0 {
 		f.terms += `,"topped_up":` + strconv.FormatFloat(l.ToppedUp().Tokens(), 'f', -1, 64)

@@ -15,6 +15,10 @@ import (
 
 // take answers POST /v1/take/{limit}/{key}?cost=1, or of a group.
 func (s *API) take(w http.ResponseWriter, c *call) (int, error) {
+	if c.res.Skipped() {
+		w.WriteHeader(http.StatusNoContent)
+		return http.StatusNoContent, nil
+	}
 	return s.writeTake(w, "", &c.res), nil
 }
 

@@ -16,8 +16,8 @@ func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
 		return 0, err
 	}
 	a := c.res.Tightest()
-	id := strings.Trim(c.source.request.Header.Get("Idempotency-Key"), `"`) // the draft has it in quotes
-	out, err := s.accounts.TopUp(c.source.request.Context(), account.TopUp{Limit: a.Limit.Name, Key: a.Key, ID: id, Tokens: a.Cost})
+	id := strings.Trim(c.request.Header.Get("Idempotency-Key"), `"`) // the draft has it in quotes
+	out, err := s.accounts.TopUp(c.request.Context(), account.TopUp{Limit: a.Limit.Name, Key: a.Key, ID: id, Tokens: a.Cost})
 	if err != nil {
 		return 0, err
 	}

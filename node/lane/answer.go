@@ -56,7 +56,9 @@ func (w *answer) finish(t time.Time) []byte {
 		}
 	}
 	b = append(append(b, "Date: "...), date(t)...)
-	b = strconv.AppendInt(append(b, "\r\nContent-Length: "...), int64(len(w.body)), 10)
+	if w.status != http.StatusNoContent {
+		b = strconv.AppendInt(append(b, "\r\nContent-Length: "...), int64(len(w.body)), 10)
+	}
 	b = append(append(b, headEnd...), w.body...)
 	clear(w.header)
 	w.out, w.body, w.status = b, w.body[:0], 0

@@ -23,11 +23,13 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/match"
 )
 
 // Limit is a limit in force. It is immutable: a reload puts another in its place. A take that still uses the old one does no harm, as no
 // bucket depends on it.
 type Limit struct {
+	Rule      *match.Rule   // its compiled conditions; nil: it has none
 	shown     *atomic.Int64 // the refill clock that its buckets live on
 	plans     *byPlan       // nil: there can be none
 	sizes     *sizes        // nil: the limit has numbers of its own

@@ -10,6 +10,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/match"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/timeofday"
@@ -133,6 +134,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	}
 	l.setCapacity(d.Capacity)
 	l.Keys, l.Places = d.KeyNames()
+	l.Rule = match.Compile(&d)
 	if d.MaxRate != (crdt.Rate{}) {
 		l.sizes = newSizes(Size{d.Capacity, d.MaxRate}, was)
 	}

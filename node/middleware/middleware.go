@@ -5,6 +5,7 @@
 //	             ├─ allowed:      next handler, RateLimit fields set
 //	             ├─ refused:      429 problem+json; Retry-After unless the cost exceeds the capacity
 //	             ├─ blocked:      403
+//	             ├─ no valid key: 400
 //	             └─ no decision:  as OnFailure says: next handler, or 503
 package middleware
 
@@ -31,10 +32,13 @@ const (
 )
 
 // Config says which requests are limited, and by what. Limit and OnFailure are required.
+//
+// Without Key and Keys, the key is the peer's address (of IPv6, its /64). But if the limits have conditions, several key names, or a key with
+// query, cookie or lowercase, each key is read from the request as its limit's config says.
 type Config struct {
 	Limit     string                                  // that requests are counted against, or a group of limits
-	Key       func(r *http.Request) string            // who is limited; nil: the peer's address, of IPv6 its /64. "" is refused with 400
-	Keys      func(r *http.Request) map[string]string // in the place of Key, where limits count by several, as in org and user
+	Key       func(r *http.Request) string            // who is limited; "" is rejected with 400
+	Keys      func(r *http.Request) map[string]string // instead of Key, by name, such as org and user; a key may be "" if its limits are skipped
 	Cost      int64                                   // tokens for each request; 0: 1
 	OnFailure Fallback                                // when there is no decision, as with a limit that does not exist
 	Logger    *slog.Logger                            // nil: slog.Default(). Says when there is none, every ten seconds at most
@@ -84,11 +88,16 @@ func (c *Config) Check() error {
 // Guard limits requests. Handlers may share one.
 type Guard struct {
 	Config
+
+	// EmptyKeys passes keys with empty values to Take, which knows whether a limit needs them. Otherwise they are rejected with 400.
+	EmptyKeys bool
+
 	said atomic.Int64 // when the last complaint was logged, Unix nanoseconds
 }
 
 // Take takes what a request costs from the bucket of key, or if that is "", of keys. It sets the RateLimit fields of the answer.
 // refusedBy is the limit that is in the way; "": none is. A block and a cost above the capacity are an *api.Refusal with a Denial.
+// A Refusal with the status 422 (a key is missing or invalid) or 431 (the request is too large) rejects the request, whatever OnFailure says.
 type Take func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, err error)
 
 // Handler lets a request pass to next if take allows it. One that its client has given up meanwhile is not passed on.
@@ -96,13 +105,14 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key, keys := g.keysOf(r)
 		if key == "" && keys == nil {
-			api.Problem{Status: http.StatusBadRequest, Detail: "the request does not identify its client, which is required for rate limiting"}.Write(w)
+			unidentified.Write(w)
 			return
 		}
 		refusedBy, err := take(r, w.Header(), key, keys)
 		var denial api.Reason
+		status := 0
 		if refusal := (*api.Refusal)(nil); err != nil && errors.As(err, &refusal) {
-			denial = refusal.Denial()
+			denial, status = refusal.Denial(), refusal.Status
 		}
 		switch {
 		case r.Context().Err() != nil: // nobody is there to read an answer
@@ -110,6 +120,11 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 			api.Problem{Status: http.StatusForbidden, Reason: denial, Detail: "your requests are blocked"}.Write(w) // the note is for the operators
 		case denial != "":
 			api.Problem{Status: http.StatusTooManyRequests, Reason: denial, Violated: []string{g.Limit}, Detail: "the request costs more than your limit allows; retrying will not help"}.Write(w)
+		case status == http.StatusUnprocessableEntity, status == http.StatusBadRequest && hasEmpty(keys):
+			cmp.Or(g.Logger, slog.Default()).Debug("rejected a request without a valid rate limit key", "limit", g.Limit, "err", err)
+			unidentified.Write(w)
+		case status == http.StatusRequestHeaderFieldsTooLarge:
+			api.Problem{Status: status, Detail: "the request's URL or headers are too large"}.Write(w)
 		case err != nil:
 			g.complain(err)
 			if g.OnFailure == FailOpen {
@@ -130,15 +145,24 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 	})
 }
 
+var unidentified = api.Problem{Status: http.StatusBadRequest, Detail: "the request does not identify its client, which is required for rate limiting"}
+
+func hasEmpty(keys map[string]string) bool {
+	for _, value := range keys {
+		if value == "" {
+			return true
+		}
+	}
+	return false
+}
+
 // keysOf is whose request it is; nothing: it does not say.
 func (g *Guard) keysOf(r *http.Request) (key string, keys map[string]string) {
 	switch {
 	case g.Keys != nil:
 		keys = g.Keys(r)
-		for _, value := range keys {
-			if value == "" {
-				return "", nil
-			}
+		if !g.EmptyKeys && hasEmpty(keys) {
+			return "", nil
 		}
 		if keys == nil {
 			keys = map[string]string{} // the limit says what it misses

@@ -18,7 +18,7 @@ func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
 			return err
 		}
 	}
-	if a.Cost, err = req.costOf(a.Limit, res.Asks()); err != nil {
+	if a.Cost, err = req.costOf(a.Limit, res); err != nil {
 		return err
 	}
 	if req.Op.takes() && !a.Blocked && !a.Exempt && max(1, a.Cost) > a.Limit.Capacity.Whole() {
@@ -68,7 +68,8 @@ func (s *Service) needsSize(largest *limiter.Limit, customer string) error {
 }
 
 // costOf returns what a request costs one of its limits.
-func (req *Request) costOf(l *limiter.Limit, all []limiter.Ask) (int64, error) {
+func (req *Request) costOf(l *limiter.Limit, res *Result) (int64, error) {
+	all := res.Asks()
 	switch {
 	case l.InFlight && req.Op != Reserve && req.Op != Read:
 		return 0, l.MustGiveBack()
@@ -89,7 +90,7 @@ func (req *Request) costOf(l *limiter.Limit, all []limiter.Ask) (int64, error) {
 		return 0, api.Refuse("tokens: %s counts %s; omit tokens and send the amount as %s", req.Name, l.Amount, l.Amount)
 	case at >= 0:
 		return req.Amounts[at].Value, nil
-	case req.HasCost && len(all) == 1:
+	case req.HasCost && len(all)+res.skipped == 1:
 		return req.Cost, nil
 	case req.Missing == MissingIsZero || req.Op == Credit || req.Op == Read:
 		return 0, nil

@@ -19,10 +19,12 @@ func (req *Request) keyFor(l *limiter.Limit, room []string) (key string, parts [
 	switch {
 	case req.Source != nil:
 		key, parts, err = req.Source.Key(l)
+		err = keyError(err)
 	case req.Key != "":
 		key, err = req.singleKey(l)
 	default:
-		return req.namedKey(l, room)
+		key, parts, err = req.namedKey(l, room)
+		return key, parts, keyError(err)
 	}
 	switch {
 	case err != nil || room == nil || parts != nil:
@@ -105,6 +107,9 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 	}
 	if err := req.Keys.Only("key", names); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(limits, req.hasConditions) { // namedKey reports what the limits that apply lack
+		return nil
 	}
 	for _, name := range names {
 		if req.Keys.Value(name) == "" {

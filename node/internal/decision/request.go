@@ -37,6 +37,9 @@ type Request struct {
 	Keys   Args      // the parts, by the names that the config gives them
 	Source KeySource // where a proxy's request has them
 
+	// Attributes describes the HTTP request that is being limited. Limits whose conditions do not select it are skipped. nil: all limits apply.
+	Attributes Attributes
+
 	Cost    int64 // requests; for a single limit that counts an amount, it may stand for that amount
 	HasCost bool  // otherwise the cost is 1
 	Amounts []Amount

@@ -22,10 +22,11 @@ type Result struct {
 
 	Buckets []limiter.Bucket // for each of Asks, after a charge, a top-up or a read
 
-	one  [1]limiter.Ask // most requests have one limit
-	many []limiter.Ask
-	n    int
-	keys []byte // storage keys of sized limits
+	one     [1]limiter.Ask // most requests have one limit
+	many    []limiter.Ask
+	n       int
+	skipped int    // limits whose conditions did not match
+	keys    []byte // storage keys of sized limits
 }
 
 // Asks returns what each limit decided.
@@ -99,8 +100,14 @@ func ReasonOf(a *limiter.Ask) api.Reason {
 }
 
 // Tightest returns the limit that a response is about: see limiter.Tightest. If all are in shadow mode it is the first, as the caller asked
-// for it by name.
-func (r *Result) Tightest() *limiter.Ask { return &r.Asks()[r.TightestIndex()] }
+// for it by name. If all were skipped, it is an empty placeholder.
+func (r *Result) Tightest() *limiter.Ask {
+	if r.Skipped() {
+		r.one[0].Limit, r.one[0].Allowed = noLimit, true
+		return &r.one[0]
+	}
+	return &r.Asks()[r.TightestIndex()]
+}
 
 // TightestIndex returns where Tightest is in Asks and Buckets.
 func (r *Result) TightestIndex() int {

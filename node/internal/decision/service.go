@@ -2,6 +2,7 @@
 // Service, and encodes the Result. None of them applies a rule.
 //
 //	resolve     the name to a limit, or to the limits of a group
+//	select      the limits whose conditions match                       conditions.go
 //	normalize   the key, as each limit counts it                        key.go
 //	block       a blocked customer is denied, whatever follows
 //	exempt      an exempt address is allowed, and nothing is taken
@@ -36,7 +37,7 @@ type Service struct {
 
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
-	if l := s.Limiter.Find(req.Name); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) {
+	if l := s.Limiter.Find(req.Name); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) && !req.hasConditions(l) {
 		key, _, err := req.keyFor(l, nil)
 		if err != nil {
 			return err
@@ -81,7 +82,11 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	if err != nil {
 		return err
 	}
+	var selected [crdt.MaxGroup]*limiter.Limit
+	named := len(limits)
+	limits = req.applying(limits, selected[:0])
 	res.reset(len(limits))
+	res.skipped = named - len(limits)
 	asks := res.Asks()
 	for i, l := range limits {
 		var room [maxKeyParts]string

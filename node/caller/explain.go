@@ -1,0 +1,71 @@
+package caller
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// Explanation says how a limit treats a request.
+type Explanation struct {
+	Limit   string   `json:"limit"`
+	Applies bool     `json:"applies"`          // false: the limit is skipped, and the fields below Reasons are not set
+	Reasons []string `json:"reasons"`          // which conditions matched, failed or were unknown
+	Key     string   `json:"key,omitempty"`    // of the bucket
+	Error   string   `json:"error,omitempty"`  // why there is no key; the request is rejected then
+	Exempt  bool     `json:"exempt,omitempty"` // the client's address is exempt
+	Shadow  bool     `json:"shadow,omitempty"` // the limit counts, but does not deny
+}
+
+// Explain evaluates the conditions and keys of a limit or group for a request, as a proxy check would. An empty name stands for all limits.
+// It needs no node, and knows nothing of usage, plans or blocks.
+func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) {
+	set, err := crdt.NewSet(0, cfg.LimitsVersion, cfg.Limits)
+	if err != nil {
+		return nil, err
+	}
+	var all []Explanation
+	var names []string
+	subject := match.Request{Attributes: r}
+	for i := range set.Limits {
+		d := &set.Limits[i]
+		if d.PlanEntry {
+			continue
+		}
+		if names = append(append(names, d.Name), d.Groups...); name != "" && name != d.Name && !slices.Contains(d.Groups, name) {
+			continue
+		}
+		rule := match.Compile(d)
+		e := Explanation{Limit: d.Name, Applies: rule.Applies(&subject), Reasons: rule.Explain(&subject)}
+		if e.Applies {
+			if err := e.setKey(d, r, cfg.TrustedProxies); err != nil {
+				e.Error = err.Error()
+			}
+		}
+		all = append(all, e)
+	}
+	if all == nil {
+		return nil, fmt.Errorf("unknown limit or group %.64q; %s", name, api.DidYouMean(name, names, "omit the name to explain all limits"))
+	}
+	return all, nil
+}
+
+func (e *Explanation) setKey(d *crdt.Definition, r *Request, trusted Proxies) error {
+	l, spec := limit.Limit{Definition: *d}, ParseSpec(d.Key)
+	l.Keys, l.Places = d.KeyNames()
+	if err := l.Unsupported(); err != nil {
+		return err
+	}
+	key, err := spec.AppendOf(nil, r, trusted)
+	if err != nil {
+		return err
+	}
+	parts, err := spec.PartsOf(r, trusted)
+	e.Key, e.Exempt, e.Shadow = string(key), l.ExemptsCustomer(parts), d.Shadow
+	return err
+}

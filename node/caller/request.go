@@ -1,0 +1,142 @@
+package caller
+
+import (
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// Request is the HTTP request that is being limited, as far as the node can see it. Keys and conditions both read it. Make it with Forwarded,
+// Direct or Described.
+type Request struct {
+	http      *http.Request // nil if it is described
+	forwarded bool
+	form      url.Values
+}
+
+// Forwarded returns the request that a proxy asks about in the check r. It has the headers of r, some of which give its method, host and URI.
+func Forwarded(r *http.Request) Request { return Request{http: r, forwarded: true} }
+
+// Direct returns a request that this process is serving.
+func Direct(r *http.Request) Request { return Request{http: r} }
+
+// Described returns the request in a value of api.HeaderRequest. Unknown attributes are ignored.
+func Described(description string) (Request, error) {
+	if len(description) > api.MaxDescription {
+		return Request{}, &api.Refusal{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: api.HeaderRequest + " is longer than 8000 bytes; reject the request that it describes"}
+	}
+	form, err := url.ParseQuery(description)
+	if err != nil {
+		return Request{}, api.Refuse("%s is not form-encoded; write it like a query, as in method=POST&path=%%2Flogin", api.HeaderRequest)
+	}
+	return Request{form: form}, nil
+}
+
+// Has reports whether an attribute of api.Describe was supplied. Only a described request can lack one.
+func (r *Request) Has(attribute string) bool { return r.http != nil || r.form.Has(attribute) }
+
+// AutoKeys reports whether the description leaves the choice of keys to the node.
+func (r *Request) AutoKeys() bool { return r.form.Get(api.AttrKeys) == "auto" }
+
+// Method returns the method, or "" if it is unknown or ambiguous.
+func (r *Request) Method() string {
+	switch {
+	case r.forwarded:
+		return agreed(r.http.Header[originalMethod], r.http.Header[forwardedMethod])
+	case r.http != nil:
+		return r.http.Method
+	}
+	return agreed(r.form[api.AttrMethod], nil)
+}
+
+// Host returns the host, possibly with a port, or "" if it is unknown or ambiguous.
+func (r *Request) Host() string {
+	switch {
+	case r.forwarded:
+		return agreed(r.http.Header["X-Forwarded-Host"], nil)
+	case r.http != nil:
+		return r.http.Host
+	}
+	return agreed(r.form[api.AttrHost], nil)
+}
+
+// Target returns the URI of the request line, or "" if it is unknown or ambiguous.
+func (r *Request) Target() string {
+	switch {
+	case r.forwarded:
+		return agreed(r.http.Header[originalURI], r.http.Header[forwardedURI])
+	case r.http != nil:
+		return api.Target(r.http)
+	}
+	return agreed(r.form[api.AttrPath], nil)
+}
+
+// Header returns the values of a header, given its canonical name. known is false if a description does not mention it.
+func (r *Request) Header(name string) (values []string, known bool) {
+	if r.http != nil {
+		return r.http.Header[name], true
+	}
+	values, known = r.form[api.AttrHeader+strings.ToLower(name)]
+	return values, known
+}
+
+// Proxies write one header of each pair, and pass on the other one if the client sent it.
+const (
+	originalMethod, forwardedMethod = "X-Original-Method", "X-Forwarded-Method"
+	originalURI, forwardedURI       = "X-Original-Uri", "X-Forwarded-Uri"
+)
+
+// agreed returns the value of two alternative headers, or "" if one is repeated or they differ.
+func agreed(a, b []string) string {
+	switch {
+	case len(a) > 1 || len(b) > 1:
+		return ""
+	case len(a) == 0 || a[0] == "":
+		return strings.Join(b, "")
+	case len(b) == 0 || b[0] == "" || b[0] == a[0]:
+		return a[0]
+	}
+	return ""
+}
+
+// required returns the value of the method or the target for a key. If it is empty, the error says why. a and b are the headers of a proxy.
+func (r *Request) required(value, a, b string) (string, error) {
+	switch {
+	case value != "":
+		return value, nil
+	case r.forwarded:
+		return forwarded(r.http, a, b)
+	}
+	return "", api.Refuse("the limit is keyed by the method or URI of the request, which is missing or repeated")
+}
+
+// peer returns the address of the connection.
+func (r *Request) peer() (netip.Addr, bool) {
+	if r.http == nil {
+		return api.ParseAddr(r.form.Get(api.AttrPeer))
+	}
+	if at, err := netip.ParseAddrPort(r.http.RemoteAddr); err == nil {
+		return at.Addr(), true
+	}
+	return api.ParseAddr(r.http.RemoteAddr) // other middleware may have removed the port
+}
+
+// query appends the values of a query parameter.
+func (r *Request) query(values []string, name string) ([]string, error) {
+	if r.http == nil {
+		return r.form[api.AttrQuery+name], nil
+	}
+	target, err := r.required(r.Target(), originalURI, forwardedURI)
+	return api.AppendQueryValues(values, target, name), err
+}
+
+// cookie appends the values of a cookie.
+func (r *Request) cookie(values []string, name string) []string {
+	if r.http == nil {
+		return r.form[api.AttrCookie+name]
+	}
+	return api.AppendCookieValues(values, r.http.Header["Cookie"], name)
+}

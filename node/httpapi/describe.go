@@ -1,0 +1,34 @@
+package httpapi
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/inbound"
+)
+
+var requestHeader = http.CanonicalHeaderKey(api.HeaderRequest)
+
+// describe applies api.HeaderRequest to a take that has its name and its key, but no parameters yet. If the limits need attributes that the
+// description lacks, it asks for them with 428.
+func (s *API) describe(w http.ResponseWriter, r *http.Request, c *call) error {
+	description, err := caller.Single(r, requestHeader)
+	if err != nil {
+		return err
+	}
+	described, err := caller.Described(description)
+	if err != nil {
+		return err
+	}
+	limits := s.Limiter.Named(c.req.Name)
+	ownKeys := described.AutoKeys() && (c.req.Key == "" || inbound.OwnKeys(limits))
+	if needs := inbound.Needs(&described, limits, ownKeys); needs != nil {
+		w.Header()[api.HeaderNeeds] = []string{strings.Join(needs, ", ")}
+		return &api.Refusal{Status: http.StatusPreconditionRequired,
+			Detail: "the limits need more attributes of the request; add those in " + api.HeaderNeeds + " to " + api.HeaderRequest + " and retry"}
+	}
+	c.source.Bind(&c.req, described, s.TrustedProxies, ownKeys)
+	return nil
+}

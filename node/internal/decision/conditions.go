@@ -1,0 +1,56 @@
+package decision
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Attributes is what a front end knows about the HTTP request that is being limited.
+type Attributes = match.Attributes
+
+// hasConditions reports whether a limit may be skipped.
+func (req *Request) hasConditions(l *limiter.Limit) bool {
+	return l.Rule != nil && req.Attributes != nil
+}
+
+// applying returns the limits whose conditions select the request. It may store them in room.
+func (req *Request) applying(limits, room []*limiter.Limit) []*limiter.Limit {
+	if !slices.ContainsFunc(limits, req.hasConditions) {
+		return limits
+	}
+	subject := match.Request{Attributes: req.Attributes}
+	for _, l := range limits {
+		if l.Rule.Applies(&subject) {
+			room = append(room, l)
+		}
+	}
+	return room
+}
+
+// Skipped reports whether no limit applies to the request. It is allowed then, and has no Asks.
+func (r *Result) Skipped() bool { return r.n == 0 }
+
+// noLimit stands in for the tightest limit of a skipped request. It has no name and no capacity.
+var noLimit = new(limiter.Limit)
+
+// KeyError means that a limit applies, but the request lacks its key, repeats it, or has an invalid one. The client of the limited request
+// can cause this error at will, so it must never be a reason to fail open.
+type KeyError struct{ error }
+
+func (e *KeyError) Unwrap() error { return e.error }
+
+// keyError marks a bad request as a KeyError, and returns other errors unchanged.
+func keyError(err error) error {
+	if err == nil {
+		return nil
+	}
+	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && refusal.Status == http.StatusBadRequest {
+		return &KeyError{err}
+	}
+	return err
+}

@@ -1,0 +1,110 @@
+// Package inbound connects a decision to the HTTP request that it is about: a proxy's check, a request in the embedded middleware, or the
+// description in a remote middleware's take. The request supplies the attributes for conditions and, if the caller names none, the keys.
+package inbound
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// Source is a decision.KeySource. It may be reused for the next request, which saves its allocations.
+type Source struct {
+	request    caller.Request
+	trusted    caller.Proxies
+	name       string // the limit or group
+	defaultKey string // for limits without a key setting
+	keys       []byte // all keys of this request, which are not copied
+}
+
+// Bind makes req evaluate conditions on r. With ownKeys, req also finds its keys there, and its Key remains only for limits without a key
+// setting. req must have its Name.
+func (s *Source) Bind(req *decision.Request, r caller.Request, trusted caller.Proxies, ownKeys bool) {
+	*s = Source{request: r, trusted: trusted, name: req.Name, keys: s.keys[:0]}
+	if req.Attributes = &s.request; ownKeys {
+		req.Source, s.defaultKey, req.Key = s, req.Key, ""
+	}
+}
+
+var specs = limit.NewDerived(func(l *limit.Limit) caller.Spec { return caller.ParseSpec(l.Key) })
+
+// Key implements decision.KeySource.
+func (s *Source) Key(l *limit.Limit) (key string, parts []string, err error) {
+	spec, start := specs.Of(l), len(s.keys)
+	if l.Key == "" && s.defaultKey != "" {
+		s.keys = api.AppendKey(s.keys, s.defaultKey)
+	} else {
+		s.keys, err = spec.AppendOf(s.keys, &s.request, s.trusted)
+	}
+	key = unsafe.String(unsafe.SliceData(s.keys[start:]), len(s.keys)-start)
+	if err == nil && len(l.Keys) > 1 && (l.Exempt != nil || l.HidesAddress(key)) { // the address is hashed if another part is long
+		parts, err = spec.PartsOf(&s.request, s.trusted)
+	}
+	switch {
+	case err != nil && l.Name != s.name:
+		return "", nil, fmt.Errorf("%s: %w", l.Name, err)
+	case err != nil:
+		return "", nil, err
+	case key == "":
+		return "", nil, api.Refuse("the key for %s is empty", l.Name)
+	}
+	return key, parts, nil
+}
+
+// OwnKeys reports whether a middleware without a key function takes the keys of these limits from the request. Otherwise it keys them all
+// by the peer's address, as released versions do.
+func OwnKeys(limits []*limit.Limit) bool {
+	first := ""
+	for _, l := range limits {
+		if l.Rule != nil || l.HasExtendedKey() {
+			return true
+		}
+		for _, name := range l.Keys {
+			if first = cmp.Or(first, name); !strings.EqualFold(name, first) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Needs returns all attributes that the limits read if r lacks any of them, and otherwise nil. ownKeys is as in Bind.
+func Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (all []string) {
+	each := func(f func(attributes []string)) {
+		for _, l := range limits {
+			if f(l.Rule.Needs()); ownKeys {
+				f(specs.Of(l).Needs())
+			}
+		}
+	}
+	complete := true
+	each(func(attributes []string) {
+		for _, name := range attributes {
+			complete = complete && r.Has(name)
+		}
+	})
+	if complete {
+		return nil
+	}
+	each(func(attributes []string) { all = append(all, attributes...) })
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// ForMiddleware gives the status 422 to an error that the limited request has caused by lacking or repeating a key. Middleware rejects such a
+// request, whereas it may fail open on any other error.
+func ForMiddleware(err error) error {
+	if err != nil && errors.As(err, new(*decision.KeyError)) {
+		return &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: err.Error()}
+	}
+	return err
+}

@@ -1,0 +1,72 @@
+package match
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Explain says why Applies decides as it does. It has one sentence for each condition that contributes to the decision.
+func (r *Rule) Explain(req *Request) []string {
+	if r == nil {
+		return []string{"the limit has no conditions"}
+	}
+	when, selected := explain("when", r.when, req, uncertain)
+	if r.when != nil && !selected {
+		return when
+	}
+	unless, excluded := explain("unless", r.unless, req, yes)
+	if excluded {
+		return unless
+	}
+	return append(when, unless...)
+}
+
+// explain describes the first condition that matches, or else why each one fails.
+func explain(setting string, conditions []condition, req *Request, least outcome) (reasons []string, matched bool) {
+	for i, c := range conditions {
+		name := setting
+		if len(conditions) > 1 {
+			name = fmt.Sprintf("%s[%d]", setting, i)
+		}
+		if failed := c.firstBelow(req, least); failed != nil {
+			reasons = append(reasons, name+" does not match: "+failed.describe(req))
+			continue
+		}
+		clauses := make([]string, len(c))
+		for j := range c {
+			clauses[j] = c[j].describe(req)
+		}
+		return []string{name + " matches: " + strings.Join(clauses, ", and ")}, true
+	}
+	return reasons, false
+}
+
+// describe states the outcome of a clause. It does not repeat the request's values, which may be credentials.
+func (c *clause) describe(req *Request) string {
+	subject, known := c.attribute(), false
+	switch c.field {
+	case methodField:
+		known = req.method() != ""
+	case hostField:
+		known = req.host() != ""
+	case pathField:
+		req.parsePath()
+		known = req.ordinary || req.readings != nil
+	case headerField:
+		subject = "header " + c.header
+		_, known = req.header(c.header)
+	}
+	want := strings.Join(c.values, " or ")
+	if want == "" {
+		want = "present"
+	}
+	switch o := c.evaluate(req); {
+	case !known:
+		return subject + " is unknown"
+	case o == uncertain:
+		return subject + " may be read as " + want
+	case o == no:
+		return subject + " is not " + want
+	}
+	return subject + " is " + want
+}

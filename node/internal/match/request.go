@@ -1,0 +1,122 @@
+package match
+
+import "strings"
+
+// Attributes is what a front end knows about the HTTP request that is being limited. Method, Host and Target return "" if the attribute was
+// not supplied or is ambiguous.
+type Attributes interface {
+	Method() string
+	Host() string   // as in the Host header
+	Target() string // as in the request line: not decoded, and possibly with a query
+
+	// Header returns the values of a header, given its canonical name. A header that is known to be absent has no values.
+	Header(name string) (values []string, known bool)
+}
+
+// Request evaluates the rules of several limits on the same Attributes. It reads and parses each attribute when a rule first needs it.
+type Request struct {
+	Attributes Attributes
+
+	hasMethod, hasHost, hasPath bool
+	methodText, hostText        string // "": unknown
+
+	ordinary bool // the path has one reading, which is segments[:depth]
+	depth    int
+	segments [24]string
+	readings [][]string // of any other path; none: it is unknown
+
+	// The last header that was read. The limits of a group tend to test the same one.
+	headerName   string
+	headerValues []string
+	headerKnown  bool
+}
+
+func (r *Request) method() string {
+	if !r.hasMethod {
+		r.hasMethod, r.methodText = true, r.Attributes.Method()
+		if strings.ContainsAny(r.methodText, ", \t") { // a proxy has joined repeated headers
+			r.methodText = ""
+		}
+	}
+	return r.methodText
+}
+
+func (r *Request) host() string {
+	if !r.hasHost {
+		r.hasHost, r.hostText = true, normalHost(r.Attributes.Host())
+	}
+	return r.hostText
+}
+
+// normalHost returns a host in lower case, without its port and trailing dot. It returns "" for anything but a single plain host.
+func normalHost(host string) string {
+	if i := strings.LastIndexByte(host, ':'); i >= 0 && strings.Trim(host[i+1:], "0123456789") == "" {
+		host = host[:i]
+	}
+	literal := strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]")
+	for i := range len(host) {
+		switch c := host[i]; {
+		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '.', c == '-', c == '_':
+		case literal && (c == ':' || i == 0 || i == len(host)-1):
+		default:
+			return ""
+		}
+	}
+	return strings.ToLower(strings.TrimRight(host, "."))
+}
+
+func (r *Request) header(name string) (values []string, known bool) {
+	if name != r.headerName {
+		r.headerName = name
+		r.headerValues, r.headerKnown = r.Attributes.Header(name)
+	}
+	return r.headerValues, r.headerKnown
+}
+
+func (r *Request) parsePath() {
+	if !r.hasPath {
+		r.hasPath = true
+		r.setPath(pathOf(r.Attributes.Target()))
+	}
+}
+
+func (r *Request) setPath(path string) {
+	if path == "" || len(path) > maxPath {
+		return
+	}
+	r.ordinary = !strings.ContainsAny(path, `%\;#`)
+	for rest := path; r.ordinary && rest != ""; {
+		var segment string
+		switch segment, rest, _ = strings.Cut(rest, "/"); {
+		case segment == "":
+		case segment == "." || segment == ".." || r.depth == len(r.segments):
+			r.ordinary = false
+		default:
+			r.segments[r.depth] = segment
+			r.depth++
+		}
+	}
+	if !r.ordinary {
+		r.readings = readingsOf(path)
+	}
+}
+
+// pathOf returns the path of a request target, or "" if it has none.
+func pathOf(target string) string {
+	target, _, _ = strings.Cut(target, "?")
+	if strings.HasPrefix(target, "/") {
+		return target
+	}
+	scheme, rest, absolute := strings.Cut(target, "://")
+	if !absolute || !strings.EqualFold(scheme, "http") && !strings.EqualFold(scheme, "https") {
+		return ""
+	}
+	switch i := strings.IndexAny(rest, `/\#`); {
+	case i < 0:
+		return "/"
+	case i == 0 || rest[i] != '/': // URL parsers disagree on where the host ends
+		return ""
+	default:
+		return rest[i:]
+	}
+}
