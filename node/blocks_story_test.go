@@ -214,3 +214,20 @@ func TestNewKindsOfBlocksWaitForOlderNodes(t *testing.T) {
 		a.ok("PUT /-/plans/ip=2001:db8::%2F64?blocked=x", "PUT /-/plans/ip=10.0.0.0%2F8?blocked=")
 	})
 }
+
+func TestBlockedNetworksAddNoAllocationsToATake(t *testing.T) {
+	story(t, 1, blockLimits, func(_ *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		allocs := func() [2]float64 {
+			return [2]float64{
+				testing.AllocsPerRun(100, func() { a.Take("address", "203.0.113.7", 1) }),
+				testing.AllocsPerRun(100, func() { a.Take("pair", "ann|203.0.113.7", 1) }),
+			}
+		}
+		before := allocs()
+		a.ok("PUT /-/plans/ip=10.0.0.0%2F8?blocked=abuse&blocked_for=1h")
+		if after := allocs(); after != before {
+			t.Errorf("%v allocations, and %v without a blocked network", after, before)
+		}
+	})
+}
