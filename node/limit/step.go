@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/ledger"
 )
 
 // A window shorter than a minute lasts only a few gossip rounds. If its buckets began anew like those of other quotas, every window would be
@@ -85,6 +86,15 @@ func (l *Limit) MergeAt(mark, maxAhead crdt.Instant) crdt.Instant {
 		return crdt.Instant(l.step.mergeAt(int64(mark)))
 	}
 	return crdt.MergeAt(l.Reading(), mark, maxAhead)
+}
+
+// ErasedBefore returns the reading before which an erasure covers the limit's buckets. A step can lag the refill clock by up to a window, and
+// what is used after the erasure must count. So a copy from the window of the erasure is discarded only while that is in progress.
+func (l *Limit) ErasedBefore(e ledger.Erasure) crdt.Instant {
+	if l.step != nil {
+		return e.Clock[l.Policy] - crdt.Instant(l.step.window.Length())
+	}
+	return e.Clock[l.Policy]
 }
 
 // Steps tells whether the limit has a window shorter than a minute. Its Window is then NoWindow, as its buckets refill: see Quota.

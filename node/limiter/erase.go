@@ -11,7 +11,7 @@ import (
 // isErased tells whether an erasure covers a bucket: while it is in progress, all of the customer's buckets, and then those last used before it.
 // That goes by the refill clock. Its readings cannot be converted to a time of day, as it stalls and jumps in partitions.
 func (n *Limiter) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
-	return e.At > 0 && (b.Touched < e.Clock[l.Policy] || !n.Now().After(e.At.Time()))
+	return e.At > 0 && (b.Touched < l.ErasedBefore(e) || !n.Now().After(e.At.Time()))
 }
 
 // noteErasure copies an erasure of the bucket's customer into the bucket, before that is sent or stored.
@@ -20,7 +20,7 @@ func (n *Limiter) noteErasure(e *entry) {
 		return
 	}
 	if l := limitOf(n.force.Load(), e); l != nil {
-		e.NoteErasure(l.Erasure(e.key).Clock[l.Policy])
+		e.NoteErasure(l.ErasedBefore(l.Erasure(e.key)))
 	}
 }
 

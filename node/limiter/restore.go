@@ -15,6 +15,9 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 	return b.eachSaved(batch, func(in *crdt.Entry) {
 		then, now := theirs[in.Policy], ours[in.Policy]
 		if l := b.n.force.Load().Of(in.Limit, in.Policy); l != nil {
+			if l.Steps() {
+				return // the backup does not say which step its clock showed, and the window has usually ended
+			}
 			// The erasure may be older than this cluster's clock, and then load cannot tell what preceded it.
 			if e := l.Erasure(string(in.Key)); e.At > 0 && !made.After(e.At.Time()) {
 				return

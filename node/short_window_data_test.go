@@ -1,0 +1,43 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+const shortWindowFile = "limits: [{name: a, key: org, capacity: 20, window: 45s}]"
+
+// sleepIntoWindow waits for an offset into the next window of shortWindowFile.
+func sleepIntoWindow(offset time.Duration) {
+	const length = 45 * time.Second
+	time.Sleep(length - time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))%length + offset)
+}
+
+func TestShortWindowCountsUsageAfterErasure(t *testing.T) {
+	story(t, 3, shortWindowFile, func(_ *memnet.Network, nodes []*operator) {
+		for _, offset := range []time.Duration{time.Second, 15 * time.Second, 25 * time.Second} {
+			sleepIntoWindow(offset)
+			nodes[0].ok("POST /v1/take/a/acme?cost=3", "POST /-/erase/org=acme")
+			time.Sleep(time.Second)
+			nodes[0].ok("POST /v1/take/a/acme?cost=5")
+			time.Sleep(15 * time.Second)
+			for _, n := range nodes {
+				n.wantUsage("org=acme", 5, 0)
+			}
+		}
+	})
+}
+
+func TestRestoreLeavesShortWindowsAlone(t *testing.T) {
+	story(t, 1, shortWindowFile, func(_ *memnet.Network, nodes []*operator) {
+		api := operatorAPIOf(nodes[0].life)
+		for _, offset := range []time.Duration{time.Second, 20 * time.Second, 40 * time.Second} {
+			sleepIntoWindow(offset)
+			nodes[0].ok("POST /v1/take/a/acme?cost=20")
+			api.do("POST /-/restore", api.do("GET /-/backup", ""))
+			nodes[0].wantUsage("org=acme", 20, 0)
+		}
+	})
+}
