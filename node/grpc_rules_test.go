@@ -29,6 +29,8 @@ limits:
   - {name: five, capacity: 5, refill_rate: 5/d}
   - {name: nine, capacity: 9, refill_rate: 9/d}
   - {name: trial, capacity: 1, window: lifetime, shadow: true}
+  - {name: counted, capacity: unlimited}
+  - {name: closed, capacity: 0, window: minute}
   - {name: overrides, capacity: 100, refill_rate: 100, sized_by: caller}
 envoy:
   overrides: overrides
@@ -45,6 +47,8 @@ envoy:
       - {match: [{key: user}, {key: path}], limit: five}
       - {match: [{key: plan}], limit: nine, replaces: five}
       - {match: [{key: trial}], limit: trial, report_shadow: true}
+      - {match: [{key: counted}], limit: counted}
+      - {match: [{key: closed}], limit: closed}
       - {match: [{key: usage}], limit: nine, charge: true}
 `
 
@@ -72,6 +76,24 @@ func TestExemptAndUnlimitedRulesCountNothing(t *testing.T) {
 	if a.expect("OK: OK", r); r.Statuses[0].LimitRemaining != 1<<32-1 || len(r.ResponseHeadersToAdd) > 0 {
 		t.Errorf("unlimited: %v", r)
 	}
+}
+
+func TestZeroAndUnlimitedCapacitiesInAStatus(t *testing.T) {
+	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
+	a.expect("OVER_LIMIT: OVER_LIMIT 0/0", a.ask("edge", descriptor("closed", "x")))
+	r := a.ask("edge", descriptor("counted", "x"))
+	if a.expect("OK: OK", r); r.Statuses[0].LimitRemaining != 1<<32-1 {
+		t.Errorf("unlimited: %v", r)
+	}
+}
+
+func TestSkippedLimitsAllowEveryKindOfHit(t *testing.T) {
+	a := newAsker(t, startNode(t, withRules(t, testConfig(t), `
+limits: [{name: posts, capacity: 2, window: lifetime, when: {method: POST}}]
+envoy: {domains: {edge: [{match: [{key: user}], prefix: true, limit: posts, charge: true, report_shadow: true}]}}`)))
+	call := func(method string) *descriptorPB { return descriptor("user", "alice", "method", method) }
+	a.expect("OK: OK OK OK", a.ask("edge", call("GET"), hits(5, call("GET")), givenBack(1, call("GET"))))
+	a.expect("OK: OK OK 1/2", a.ask("edge", hits(5, call("GET")), call("POST")))
 }
 
 func TestReplacedLimitsAreSkipped(t *testing.T) {

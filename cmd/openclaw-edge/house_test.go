@@ -74,6 +74,8 @@ var layers = map[string][]string{
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
 	"alerts":  {"node/..."},
 	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/..."},
+
+	"cmd/openclaw-edge/internal/envoyconv": {"crdt", "node/api", "node/config"},
 }
 
 // The product's own code, and not only a test, imports each required library.

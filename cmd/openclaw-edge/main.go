@@ -41,6 +41,7 @@ type flags struct {
 
 	Run     runCmd     `cmd:"" default:"1" group:"Set up and run" help:"Run a node. This is the default command."`
 	Check   checkCmd   `cmd:"" help:"Validate a config file."`
+	Convert convertCmd `cmd:"" help:"Convert the config of another rate limiter."`
 	Schema  schemaCmd  `cmd:"" help:"Print the JSON Schema of the config file."`
 	Version versionCmd `cmd:"" help:"Print the version."`
 }
@@ -162,6 +163,8 @@ func start(args []string) int {
 	switch c := command.Struct.(type) {
 	case *checkCmd:
 		err = check(c.File, c.Against)
+	case *convertCmd:
+		err = c.run()
 	case *schemaCmd:
 		_, err = os.Stdout.Write(config.JSONSchema())
 	case *versionCmd:

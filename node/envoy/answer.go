@@ -31,7 +31,7 @@ func (e *Service) answer(parts []part, all *decision.Result) *ratelimitv3.RateLi
 			s.Code = overLimit
 		}
 		switch a := parts[i].reported(); {
-		case parts[i].unlimited:
+		case parts[i].unlimited, a != nil && a.Allowed && a.Limit.Unlimited:
 			s.LimitRemaining = math.MaxUint32
 		case a != nil:
 			s.CurrentLimit = *e.limits.Of(a.Limit)

@@ -1,0 +1,135 @@
+package envoyconv
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/node/config"
+)
+
+// On each level of its tree, the service takes the exact value, else the first wildcard, else the key without a value, and it never
+// backtracks. Listing the branches in that order gives the precedence. Where a descriptor that finds nothing in its branch could match a rule
+// of a later one, an exempt rule ends the branch.
+
+// rule is a rule of the node config. Of the embedded fields, only Match and Prefix are set.
+type rule struct {
+	config.EnvoyRule
+	at    position
+	limit *rateLimit // nil: exempt
+}
+
+func (c *converter) flatten() {
+	count := 0
+	for _, d := range c.domains {
+		d.rules = c.rulesBelow(&d.root)
+		if count += len(d.rules); count > config.MaxEnvoyRules {
+			c.tooManyRules(d.rules[len(d.rules)-1].at)
+			return
+		}
+	}
+}
+
+// rulesBelow returns the rules for the entries that follow that of parent.
+func (c *converter) rulesBelow(parent *node) (rules []rule) {
+	children := c.byPrecedence(parent.children)
+	branches := make([][]rule, len(children))
+	for i, n := range children {
+		if n.limit != nil || len(n.children) == 0 {
+			branches[i] = []rule{{at: n.at, limit: n.limit}}
+		}
+		branches[i] = append(branches[i], c.rulesBelow(n)...)
+	}
+	for i, n := range children {
+		var reachable []rule
+		for j := i + 1; j < len(children); j++ {
+			if mayOverlap(n.entry, children[j].entry) {
+				reachable = append(reachable, branches[j]...)
+			}
+		}
+		for _, r := range endBranch(branches[i], reachable, n.at) {
+			r.Match = slices.Concat([]config.EnvoyEntry{n.entry}, r.Match)
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
+
+// byPrecedence returns the reachable siblings in the order in which the service tries them, with those of one key together.
+func (c *converter) byPrecedence(siblings []*node) (ordered []*node) {
+	var wildcards []config.EnvoyEntry
+	firstOfKey := map[string]int{}
+	hidden := func(n *node) bool {
+		return slices.ContainsFunc(wildcards, func(e config.EnvoyEntry) bool { return e.Covers(n.entry) })
+	}
+	for i, n := range siblings {
+		firstOfKey[n.entry.Key] = cmp.Or(firstOfKey[n.entry.Key], i+1)
+		switch {
+		case n.entry.Pattern == "":
+		case hidden(n): // the service still finds it by an exact lookup
+			c.warn(n.at, "an earlier wildcard hides this one, so it applies only to its literal text, as in envoyproxy/ratelimit")
+			n.entry = config.EnvoyEntry{Key: n.entry.Key, Value: n.entry.Pattern}
+		default:
+			wildcards = append(wildcards, n.entry)
+		}
+	}
+	for _, n := range siblings {
+		if rank(n.entry) == anyValue && hidden(n) {
+			c.warn(n.at, "this descriptor is omitted, because a wildcard beside it matches every value")
+			continue
+		}
+		ordered = append(ordered, n)
+	}
+	slices.SortStableFunc(ordered, func(a, b *node) int {
+		return cmp.Or(cmp.Compare(firstOfKey[a.entry.Key], firstOfKey[b.entry.Key]), cmp.Compare(rank(a.entry), rank(b.entry)))
+	})
+	return ordered
+}
+
+const (
+	exactValue = iota
+	wildcard
+	anyValue
+)
+
+func rank(e config.EnvoyEntry) int {
+	switch {
+	case e.Value != "":
+		return exactValue
+	case e.Pattern != "":
+		return wildcard
+	}
+	return anyValue
+}
+
+// mayOverlap reports whether a value can match both an entry and one of lower precedence.
+func mayOverlap(first, later config.EnvoyEntry) bool {
+	if first.Value != "" {
+		return later.Covers(first)
+	}
+	a, _, _ := strings.Cut(first.Pattern, "*")
+	b, _, _ := strings.Cut(later.Pattern, "*")
+	return first.Key == later.Key && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a))
+}
+
+// endBranch returns the rules of a branch, with an exempt rule added if a descriptor of the branch could otherwise reach a limit of later.
+func endBranch(branch, later []rule, at position) []rule {
+	var end *rule
+	for i := range later {
+		l := &later[i]
+		if l.limit == nil || slices.ContainsFunc(branch, func(r rule) bool { return r.Covers(&l.EnvoyRule) }) {
+			continue
+		}
+		if end = (&rule{at: at}); len(l.Match) > 0 {
+			end.Prefix = true
+			break
+		}
+	}
+	switch {
+	case end == nil:
+		return branch
+	case len(branch) == 1 && len(branch[0].Match) == 0 && branch[0].limit == nil: // the new rule includes this one
+		return []rule{*end}
+	}
+	return append(slices.Clip(branch), *end)
+}
