@@ -44,7 +44,9 @@ install_missing() {
 # install_traefik: no package of Debian has it, but conda-forge does.
 install_traefik() {
 	local dir=${XDG_CACHE_HOME:-$HOME/.cache}/openclaw-edge/traefik
-	[[ -x $dir/bin/traefik ]] || micromamba create -qy -p "$dir" -c conda-forge traefik >/dev/null
+	if [[ ! -x $dir/bin/traefik ]] && command -v micromamba >/dev/null; then
+		micromamba create -qy -p "$dir" -c conda-forge traefik >/dev/null
+	fi
 	PATH+=:$dir/bin
 }
 
@@ -61,7 +63,7 @@ PATH=$PATH:/usr/sbin:/sbin
 install_missing
 command -v traefik >/dev/null || install_traefik || true
 without_traefik=0
-command -v traefik >/dev/null || { without_traefik=1; echo 'not installed: traefik; a test will be skipped' >&2; }
+command -v traefik >/dev/null || { without_traefik=3; echo "not installed: traefik; $without_traefik tests will be skipped" >&2; }
 (install_npm deploy/worker) || echo 'not installed: workerd; some tests will be skipped' >&2
 (install_npm testdata/redis) || echo 'not installed: ioredis; a test will be skipped' >&2
 without_jedis=0

@@ -37,10 +37,12 @@ type proxiedAPI struct {
 	api              *httptest.Server
 	node             string // its address
 	operatorToken    string // of the node that was started last
+	lastNode         string // the address of that node
 	stopNode         func()
 	stop             func()
 	config, shipped  string // its name, and what it says
 	inner            string // where HAProxy listens for itself
+	limits           string // the config of the next node to start
 	log              program.Output
 }
 
@@ -53,7 +55,7 @@ groups: {api: [per-user, per-day]}
 `
 
 func newProxied(t *testing.T, p *proxy, binary string) *proxiedAPI {
-	w := &proxiedAPI{T: t, proxy: p, binary: binary, dir: t.TempDir(), config: p.file, stop: func() {}}
+	w := &proxiedAPI{T: t, proxy: p, binary: binary, dir: t.TempDir(), config: p.file, limits: limitsOfTheTest, stop: func() {}}
 	w.api = httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		rw.Header().Set("X-Seen-User", strings.Join(r.Header.Values("X-User-ID"), ", "))
@@ -142,7 +144,7 @@ func (w *proxiedAPI) with(oldnew ...string) {
 
 // startNode runs a node in this process, with or without legacy_headers.
 func (w *proxiedAPI) startNode(legacy bool) (address string, stop func()) {
-	w.write("edge.yaml", limitsOfTheTest)
+	w.write("edge.yaml", w.limits)
 	c, _, err := config.Read(filepath.Join(w.dir, "edge.yaml"))
 	if err != nil {
 		w.Fatal(err)
@@ -154,7 +156,7 @@ func (w *proxiedAPI) startNode(legacy bool) (address string, stop func()) {
 	if err != nil {
 		w.Fatal(err)
 	}
-	w.operatorToken = strings.TrimSpace(string(token))
+	w.lastNode, w.operatorToken = at.HTTP, strings.TrimSpace(string(token))
 	return at.HTTP, stop
 }
 
@@ -242,6 +244,7 @@ func (w *proxiedAPI) call(c *http.Client, method, path, body string, headers ...
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Add(headers[i], headers[i+1])
 	}
+	r.Host = r.Header.Get("Host")
 	resp, err := c.Do(r)
 	if err != nil {
 		w.Fatalf("%v\n%s", err, w.log.String())

@@ -5,9 +5,11 @@
 
 local wait = 500 -- timeout in milliseconds
 
--- The request headers that your limits are keyed by, in lower case. No other client
--- headers are sent to the node.
-local keys = { "x-user-id", "authorization" }
+-- The node receives all request headers, for keys and conditions, except these. They describe
+-- the client's connection and body, which the check does not share.
+local omitted = {
+	"connection", "content-length", "expect", "host", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade",
+}
 
 -- Maps each response header to the suffix of its txn.openclaw_ variable.
 local fields = {
@@ -24,27 +26,30 @@ local fields = {
 }
 
 core.register_action("openclaw", { "http-req" }, function(txn, url)
+	txn:set_var("txn.openclaw_status", 500) -- an error in this script must not fail open
+
+	-- Without these defaults, the HTTP client would send values of its own.
+	local headers = { ["accept"] = { "" }, ["user-agent"] = { "" } }
+	for name, values in pairs(txn.http:req_get_headers()) do
+		headers[name] = {}
+		for i = 0, #values do -- HAProxy indexes header values from 0
+			table.insert(headers[name], values[i])
+		end
+	end
+	for _, name in ipairs(omitted) do
+		headers[name] = nil
+	end
 	-- Send the source address of the connection. Behind another proxy, set it to the client
 	-- address with http-request set-src. HAProxy must be in the node's trusted_proxies,
 	-- which includes 127.0.0.1 by default.
-	local headers = {
-		["x-forwarded-for"] = { txn.f:src() },
-		["x-forwarded-uri"] = { txn.f:pathq() },
-		["x-forwarded-method"] = { txn.f:method() },
-	}
-	local received = txn.http:req_get_headers()
-	for _, name in ipairs(keys) do
-		if received[name] then
-			headers[name] = {}
-			for i = 0, #received[name] do -- HAProxy indexes header values from 0
-				table.insert(headers[name], received[name][i])
-			end
-		end
-	end
+	headers["x-forwarded-for"] = { txn.f:src() }
+	headers["x-forwarded-uri"] = { txn.f:pathq() }
+	headers["x-forwarded-method"] = { txn.f:method() }
 
 	local answer = core.httpclient():get { url = url, headers = headers, timeout = wait }
 	if not answer or not answer.headers or answer.status < 200 or answer.status > 501 then
-		return -- 502 to 504: no node is reachable
+		txn:unset_var("txn.openclaw_status") -- 502 to 504: no node is reachable
+		return
 	end
 	txn:set_var("txn.openclaw_status", answer.status)
 	for name, var in pairs(fields) do

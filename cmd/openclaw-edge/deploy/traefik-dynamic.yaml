@@ -8,6 +8,7 @@
 # By default, requests are limited by client address (the limit per-ip). To limit by
 # authenticated user, remove every "#user" marker and replace per-ip with per-user.
 # Users then authenticate with basicAuth. Any other method must set X-User-Id.
+# To also admit requests without credentials, remove every "#anon" marker as well.
 # Never key a limit by a user name that the client supplies: a client could invent
 # names, or use up the limits of other users.
 #
@@ -28,28 +29,43 @@ http:
       rule: PathPrefix(`/`)
       middlewares: [openclaw]
       service: api
-    preflight:
+    #anon anonymous: # keep this rule longer than that of api, so that it has priority
+    #anon   rule: PathPrefix(`/`) && !HeaderRegexp(`Authorization`, `.`)
+    #anon   middlewares: [openclaw-prepare, openclaw-check]
+    #anon   service: api
+    preflight: # the longest rule, so it has the highest priority
       rule: Method(`OPTIONS`) && HeaderRegexp(`Access-Control-Request-Method`, `.`)
+      middlewares: [openclaw-clean]
       service: api
 
   middlewares:
     openclaw:
       chain:
-        # The node rejects conflicting forwarding headers, so first remove those that
-        # Traefik does not set.
         middlewares:
-          - openclaw-clean
+          - openclaw-prepare
           #user - openclaw-login
           - openclaw-check
+    openclaw-prepare:
+      chain:
+        middlewares:
+          - openclaw-clean
+          #cors - openclaw-cors
+    # Removes the client's identity and forwarding headers, for the node and the API.
+    # Traefik itself overwrites X-Forwarded-For and X-Forwarded-Host.
     openclaw-clean:
       headers:
         customRequestHeaders:
-          X-Original-URI: ""
-          X-Original-Method: ""
           X-User-Id: ""
-        #cors accessControlAllowOriginList: [https://app.example]
-        #cors accessControlAllowCredentials: true
-        #cors accessControlExposeHeaders: [RateLimit, RateLimit-Policy, Retry-After, X-RateLimit-Reason]
+          X-Forwarded-Method: ""
+          X-Forwarded-Uri: ""
+          X-Original-Host: ""
+          X-Original-Method: ""
+          X-Original-URI: ""
+    #cors openclaw-cors:
+    #cors   headers:
+    #cors     accessControlAllowOriginList: [https://app.example]
+    #cors     accessControlAllowCredentials: true
+    #cors     accessControlExposeHeaders: [RateLimit, RateLimit-Policy, Retry-After, X-RateLimit-Reason]
     #user openclaw-login:
     #user   basicAuth:
     #user     usersFile: accounts       # NAME:HASH lines from `htpasswd -nB NAME`

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+// eachProxy runs test for each shipped configuration. The proxy is not started yet, and accepts any host name.
+// testnet/test.sh counts the callers of this function, which are skipped without Traefik.
+func eachProxy(t *testing.T, test func(w *proxiedAPI)) {
+	if testing.Short() {
+		t.Skip("short: it starts proxies")
+	}
+	for _, p := range proxied {
+		t.Run(p.program, func(t *testing.T) {
+			binary, err := exec.LookPath(p.program)
+			if err != nil {
+				t.Skipf("%v; apt-get install nginx-light haproxy caddy; traefik is on conda-forge", err)
+			}
+			w := newProxied(t, &p, binary)
+			w.write("accounts", w.accounts)
+			if p.program == "caddy" {
+				_, port, _ := net.SplitHostPort(strings.TrimPrefix(w.url, "http://"))
+				w.replace(w.url+" {", "http://:"+port+" {\nbind 127.0.0.1")
+				w.shipped = w.read()
+			}
+			test(w)
+		})
+	}
+}
+
+// optionalLogin returns the replacements that authenticate the clients that send credentials.
+func (w *proxiedAPI) optionalLogin() []string {
+	return append([]string{"#user ", "", "#anon ", ""}, w.inPlace...)
+}
+
+// forged are the identity and forwarding headers that a client must not be able to set.
+var forged = []string{
+	"X-User-ID", "forged", "X-User-ID", "forged-again",
+	"X-Forwarded-Method", "forged", "X-Forwarded-Uri", "/forged", "X-Forwarded-Host", "forged.example",
+	"X-Original-Method", "forged", "X-Original-URI", "/forged", "X-Original-Host", "forged.example",
+}
+
+// headerRecorder is a server that returns 200 and keeps the headers of the last request.
+type headerRecorder struct {
+	*httptest.Server
+	last atomic.Pointer[http.Header]
+}
+
+func newHeaderRecorder(t *testing.T) *headerRecorder {
+	rec := &headerRecorder{}
+	rec.Server = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		header := r.Header.Clone()
+		rec.last.Store(&header)
+	}))
+	t.Cleanup(rec.Close)
+	return rec
+}
+
+// expect checks that the last request had no forged value, and had these headers. A name such as
+// "A B" stands for the values of both headers.
+func (rec *headerRecorder) expect(t *testing.T, what string, want map[string]string) {
+	t.Helper()
+	header := rec.last.Swap(nil)
+	if header == nil {
+		t.Errorf("%s: no request", what)
+		return
+	}
+	for name, values := range *header {
+		if strings.Contains(strings.Join(values, ""), "forged") {
+			t.Errorf("%s: received %s: %q", what, name, values)
+		}
+	}
+	for names, value := range want {
+		var got []string
+		for name := range strings.FieldsSeq(names) {
+			got = append(got, header.Values(name)...)
+		}
+		if strings.Join(got, "|") != value {
+			t.Errorf("%s: %s is %q, want %q", what, names, got, value)
+		}
+	}
+}
+
+func TestProxiesDescribeTheRequestAndDropForgedHeaders(t *testing.T) {
+	eachProxy(t, func(w *proxiedAPI) {
+		node, api := newHeaderRecorder(w.T), newHeaderRecorder(w.T)
+		addresses := []string{w.node, node.Listener.Addr().String(), w.api.Listener.Addr().String(), api.Listener.Addr().String()}
+		send := func(method string, headers ...string) {
+			w.Helper()
+			headers = append(headers, "Host", "shop.example", "Cookie", "a=1; session=s", "X-Tier", "free, paid", "X-Tier", "", "X-Tier", "gold", "User-Agent", "")
+			if r := w.call(from("127.0.0.2"), method, "/orders/7?key=a%2Fb&key=c", "body", append(headers, forged...)...); r.status != 200 {
+				w.Errorf("%s with %q: %+v", method, headers, r)
+			}
+		}
+		expect := func(user string, headers ...string) {
+			w.Helper()
+			send("PUT", headers...)
+			node.expect(w.T, "node", map[string]string{
+				"X-Original-Method X-Forwarded-Method": "PUT", "X-Original-URI X-Forwarded-Uri": "/orders/7?key=a%2Fb&key=c",
+				"X-Forwarded-Host": "shop.example", "X-Forwarded-For": "127.0.0.2", "X-User-ID": user,
+				"Cookie": "a=1; session=s", "X-Tier": "free, paid||gold", "User-Agent": "", "Accept": "",
+			})
+			api.expect(w.T, "API", map[string]string{"X-Forwarded-Host": "shop.example", "X-Forwarded-For": "127.0.0.2", "X-User-ID": user})
+
+			// A preflight request is not authenticated, so its credentials identify nobody.
+			send("OPTIONS", "Access-Control-Request-Method", "PUT", "Authorization", login("alice", "wrong"))
+			api.expect(w.T, "API, preflight", map[string]string{"X-User-ID": ""})
+		}
+
+		w.with(addresses...)
+		expect("")
+		expect("", "Authorization", login("alice", "unchecked"))
+		expect("", "Connection", "X-Forwarded-For, X-Forwarded-Host, X-Forwarded-Method, X-Forwarded-Uri, X-Original-Method, X-Original-URI")
+
+		w.with(append(w.optionalLogin(), addresses...)...)
+		expect("")
+		expect("alice", "Authorization", login("alice", "secret"))
+		if r := w.call(from("127.0.0.2"), "GET", "/", "", "Authorization", login("alice", "wrong")); r.status != 401 {
+			w.Errorf("a wrong password: %+v, want 401", r)
+		}
+
+		// The manual's edits for a gateway that authenticates users in front of the proxy.
+		w.with(append(addresses, "$remote_user;\n    default \"\";", "$remote_user;\n    default $http_x_user_id;",
+			"request_header -X-User-ID", "", "http-request del-header X-User-ID", "", `X-User-Id: ""`, "")...)
+		w.call(from("127.0.0.2"), "GET", "/", "", "X-User-ID", "alice")
+		node.expect(w.T, "node, behind a gateway", map[string]string{"X-User-ID": "alice"})
+		api.expect(w.T, "API, behind a gateway", map[string]string{"X-User-ID": "alice"})
+
+		if w.program != "traefik" { // which fails closed
+			w.with(addresses...)
+			node.Close()
+			send("PUT")
+			api.expect(w.T, "API, without a node", map[string]string{"X-User-ID": ""})
+		}
+
+		w.with()
+		w.staysClosedForLargeRequests()
+	})
+}
+
+// A request that is too large to check must not be mistaken for an outage, which fails open.
+func (w *proxiedAPI) staysClosedForLargeRequests() {
+	w.Helper()
+	c := from("127.0.0.3")
+	for range 3 {
+		w.call(c, "GET", "/", "")
+	}
+	sizes := []int{1000, 4000, 8000, 32_000, 100_000, 900_000}
+	for size := 14_000; w.program == "haproxy" && size < 16_400; size += 20 { // around the size of its buffers
+		sizes = append(sizes, size)
+	}
+	for _, size := range sizes {
+		padding := strings.Repeat("x", size)
+		for _, r := range []struct{ path, cookie string }{{"/" + padding, "a"}, {"/", padding}, {"/" + padding[:size/2], padding[size/2:]}} {
+			request, err := http.NewRequest("GET", w.url+r.path, nil)
+			if err != nil {
+				w.Fatal(err)
+			}
+			request.Header.Set("Cookie", r.cookie)
+			resp, err := c.Do(request)
+			if err != nil && size > 4000 {
+				continue // the proxy may close the connection before it has read the request
+			} else if err != nil {
+				w.Fatal(err)
+			}
+			resp.Body.Close()
+			if resp.StatusCode < 400 || size <= 4000 && resp.StatusCode != 429 {
+				w.Errorf("a path of %d bytes and a cookie of %d: status %d from an empty bucket", len(r.path), len(r.cookie), resp.StatusCode)
+			}
+		}
+	}
+}
