@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// Repeated is a flag that may be given several times. Unlike with []string, a comma is part of the value.
+type Repeated []string
+
 // set reads a text into the field.
 func (v *Value) set(text string) error {
 	var err error
@@ -25,6 +28,8 @@ func (v *Value) set(text string) error {
 		case text != "":
 			*field = append(*field, strings.Split(strings.TrimSuffix(text, ","), ",")...)
 		}
+	case *Repeated:
+		*field = append(*field, text)
 	case *bool:
 		switch strings.ToLower(text) {
 		case "true", "1", "yes":

@@ -69,10 +69,10 @@ func ParseSpec(text string) (k Spec) {
 		var p keyPart
 		part, p.hash = strings.CutSuffix(part, ",hash")
 		part, p.lower = strings.CutSuffix(part, ",lower")
-		if strings.Contains(part, ",") {
+		name, value, _ := strings.Cut(part, "=")
+		if strings.Contains(part, ",") || p.hash && name != "header" && name != "query" && name != "cookie" {
 			return Spec{unknown: true}
 		}
-		name, value, _ := strings.Cut(part, "=")
 		switch name {
 		case "header":
 			p.kind, p.name = keyHeader, textproto.CanonicalMIMEHeaderKey(value)

@@ -63,6 +63,7 @@ type flags struct {
 	Forget   forgetCmd   `cmd:"" help:"Remove a permanently lost node from the cluster."`
 
 	Keygen     keygenCmd     `cmd:"" group:"Set up and run" help:"Generate a gossip encryption key."`
+	Explain    explainCmd    `cmd:"" help:"Show which limits and keys apply to a request, and why."`
 	Completion completionCmd `cmd:"" help:"Print a completion script for bash, zsh or fish."`
 }
 

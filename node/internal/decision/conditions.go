@@ -44,10 +44,10 @@ type KeyError struct{ error }
 
 func (e *KeyError) Unwrap() error { return e.error }
 
-// keyError marks a bad request as a KeyError, and returns other errors unchanged.
-func keyError(err error) error {
-	if err == nil {
-		return nil
+// keyError marks a bad request as a KeyError if the request has attributes. It returns other errors unchanged.
+func (req *Request) keyError(err error) error {
+	if err == nil || req.Attributes == nil {
+		return err
 	}
 	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && refusal.Status == http.StatusBadRequest {
 		return &KeyError{err}

@@ -19,12 +19,12 @@ func (req *Request) keyFor(l *limiter.Limit, room []string) (key string, parts [
 	switch {
 	case req.Source != nil:
 		key, parts, err = req.Source.Key(l)
-		err = keyError(err)
+		err = req.keyError(err)
 	case req.Key != "":
 		key, err = req.singleKey(l)
 	default:
 		key, parts, err = req.namedKey(l, room)
-		return key, parts, keyError(err)
+		return key, parts, req.keyError(err)
 	}
 	switch {
 	case err != nil || room == nil || parts != nil:

@@ -64,7 +64,7 @@ func (c *clause) describe(req *Request) string {
 	case !known:
 		return subject + " is unknown"
 	case o == uncertain:
-		return subject + " may be read as " + want
+		return subject + " is " + want + " in only some interpretations"
 	case o == no:
 		return subject + " is not " + want
 	}
