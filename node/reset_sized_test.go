@@ -1,0 +1,18 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+func TestResetFindsCallersRatesAfterLimitWasRemoved(t *testing.T) {
+	const file = "limits: [{name: a, key: org, capacity: 20, refill_rate: 1, sized_by: caller}]"
+	story(t, 1, file, func(_ *memnet.Network, nodes []*operator) {
+		n := nodes[0]
+		n.ok("POST /v1/take/a/acme?cost=5&capacity=5&refill_rate=5/15m")
+		n.reload(2, "limits: [{name: b, key: org, capacity: 1, window: day}]")
+		n.reload(3, file)
+		n.ok("POST /v1/reset/a/acme", "POST /v1/take/a/acme?cost=5&capacity=5&refill_rate=5/15m")
+	})
+}
