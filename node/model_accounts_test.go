@@ -1,11 +1,14 @@
 package node_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"math"
 	"net/http"
+	"net/url"
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/model"
@@ -24,7 +27,7 @@ func (w *world) pickCustomer(g *generator) (c model.Customer, ok bool) {
 }
 
 func customerPath(route string, c model.Customer) string {
-	return "/-/" + route + "/" + c.Name + "=" + c.Value
+	return "/-/" + route + "/" + c.Name + "=" + url.PathEscape(c.Value)
 }
 
 // newChange returns a change of one register, or sometimes of several. A few changes are invalid.
@@ -34,7 +37,7 @@ func (w *world) newChange(g *generator, c model.Customer) (change model.Change) 
 		case n < 4:
 			change.Plan = new(pick(g, slices.Concat(planNames, planNames, []string{""})...))
 		case n < 6:
-			change.Blocked = new(g.percent(40))
+			change.Blocked, change.BlockedFor = g.block(40)
 		default:
 			change.Overrides = w.newOverrides(g, c)
 		}
@@ -42,13 +45,32 @@ func (w *world) newChange(g *generator, c model.Customer) (change model.Change) 
 	return change
 }
 
+// block returns whether to block, and for how long.
+func (g *generator) block(percent int) (*bool, time.Duration) {
+	if !g.percent(percent) {
+		return new(false), 0
+	}
+	return new(true), pick(g, 0, 0, 15*time.Second, 15*time.Second, 30*time.Minute)
+}
+
+// blockNetwork blocks or unblocks a network. Some of the networks contain others.
+func blockNetwork(w *world, g *generator) {
+	c := model.Customer{Name: model.AddressKey, Value: pick(g, "10.0.0.0/8", "203.0.113.0/24", "203.0.0.0/16", "203.0.113.8/29", "2001:db8::/48", "2001:db8::/32")}
+	var change model.Change
+	change.Blocked, change.BlockedFor = g.block(70)
+	if slices.Contains(keyNames(w.limitsInForce()), c.Name) {
+		got, _ := w.change(c, change)
+		w.compareAccount(got, c)
+	}
+}
+
 func (w *world) newOverrides(g *generator, c model.Customer) map[string]model.Size {
 	overrides := map[string]model.Size{}
 	for len(overrides) == 0 {
 		for _, l := range w.model.Config.Limits {
-			size := model.Size{Capacity: pick(g, 0, g.capacity(), g.capacity(), g.capacity())}
-			if l.PerMinute > 0 && g.percent(40) {
-				size.PerMinute = g.rate()
+			size := model.Size{Capacity: pick(g, model.Inherited, g.anyCapacity(), g.anyCapacity(), g.anyCapacity())}
+			if l.Rate > 0 && g.percent(40) {
+				size.Rate = g.rate()
 			}
 			if g.percent(2) || slices.Contains(l.Key, c.Name) && !l.Sized && g.percent(60) {
 				overrides[l.Name] = size
@@ -66,16 +88,19 @@ func changeJSON(change model.Change) string {
 	if change.Blocked != nil {
 		body["blocked"] = when(*change.Blocked, blockReason)
 	}
+	if change.BlockedFor > 0 {
+		body["blocked_for"] = durationText(change.BlockedFor)
+	}
 	for name, size := range change.Overrides {
 		switch body["overrides"] = overrides; {
-		case size == model.Size{}:
+		case size == model.NoOverride:
 			overrides[name] = nil
-		case size.PerMinute == 0:
-			overrides[name] = size.Capacity
-		case size.Capacity == 0:
+		case size.Rate == 0:
+			overrides[name] = capacityValue(size.Capacity)
+		case size.Capacity == model.Inherited:
 			overrides[name] = map[string]any{"refill_rate": rateText(size)}
 		default:
-			overrides[name] = map[string]any{"capacity": size.Capacity, "refill_rate": rateText(size)}
+			overrides[name] = map[string]any{"capacity": capacityValue(size.Capacity), "refill_rate": rateText(size)}
 		}
 	}
 	text, err := json.Marshal(body)
@@ -143,9 +168,16 @@ func (w *world) afterWrite(nodes int) {
 func (w *world) compareAccount(got api.Customer, c model.Customer) {
 	want, overrides := w.model.Account(c), map[string]model.Size{}
 	for _, o := range got.Overrides {
-		overrides[o.Limit] = model.Size{Capacity: int64(o.Capacity), PerMinute: int64(math.Round(o.RefillRate * 60))}
+		capacity := int64(o.Capacity)
+		if capacity == 0 && !o.ZeroCapacity {
+			capacity = model.Inherited
+		}
+		overrides[o.Limit] = model.Size{Capacity: capacity, Rate: model.Rate(math.Round(o.RefillRate * float64(model.Per(1, time.Second))))}
 	}
 	if got.Customer != c.String() || got.Plan != want.Plan || got.Blocked != when(want.Blocked, blockReason) || !maps.Equal(overrides, want.Overrides) {
 		w.failf("%s has the plan %q, the block %q and the overrides %v\nmodel: %v has %+v", got.Customer, got.Plan, got.Blocked, overrides, c, want)
+	}
+	if ends := *cmp.Or(got.BlockedUntil, new(time.Time)); ends.Sub(want.BlockEnds).Abs() > 2*time.Second || (got.BlockedBy != "") != w.model.InBlockedNetwork(c) {
+		w.failf("%s is blocked until %v, and by the network %q\nmodel: until %v, by a network: %t", c, ends, got.BlockedBy, want.BlockEnds, w.model.InBlockedNetwork(c))
 	}
 }

@@ -14,11 +14,15 @@ type call struct {
 	model.Request
 	limits []model.Limit
 	key    string // the one positional key; "": keys are given by name
+
+	forwarded bool // a proxy sends X-Forwarded-Method and X-Forwarded-Uri instead of X-Original-*
 }
 
 var keyValues = map[string][]string{
 	"org":           {"acme", "globex"},
-	"user":          {"ann", "bob", "cy"},
+	model.LowerKey:  {"ann", "Ann", "bob", "BOB", "cy"},
+	queryKey:        {"a@example.com", "A@Example.com", "b@example.com"},
+	cookieKey:       {"s1", "S1"},
 	model.HashedKey: {"sk-1", "sk-2"},
 	// Several spellings of one IPv4 address, and two addresses of one IPv6 network.
 	model.AddressKey: {"10.1.2.3", "203.0.113.7", "203.0.113.7:50001", "::ffff:203.0.113.7", "2001:db8::1", "2001:db8::2", "2001:db8:1::1"},
@@ -73,7 +77,7 @@ func (g *generator) newCall(target string, limits []model.Limit) call {
 	for _, name := range amountNames {
 		amounts[name] = g.amount()
 	}
-	size := model.Size{Capacity: g.capacity(), PerMinute: pick[int64](g, 2, 30)}
+	size := model.Size{Capacity: g.capacity(), Rate: pick(g, perMinute(2), perMinute(30), perMinute(30), fivePer15m, threePer7m)}
 
 	c := call{Request: model.Request{Target: target, Keys: model.Keys{}, Amounts: map[string]int64{}}, limits: limits}
 	if hasCost {
@@ -87,7 +91,7 @@ func (g *generator) newCall(target string, limits []model.Limit) call {
 			c.Amounts[l.Counts] = amounts[l.Counts]
 		}
 		if l.Sized && hasSize {
-			size = model.Size{Capacity: min(size.Capacity, l.Capacity), PerMinute: min(size.PerMinute, l.PerMinute)}
+			size = model.Size{Capacity: min(size.Capacity, l.Capacity), Rate: min(size.Rate, l.Rate)}
 			c.Size = &size
 		}
 	}
@@ -116,7 +120,7 @@ func (g *generator) addMistake(c *call) {
 	case n < 12:
 		delete(c.Amounts, pick(g, amountNames...))
 	case n < 17 && c.Size != nil:
-		c.Size = pick(g, &model.Size{Capacity: 1000, PerMinute: c.Size.PerMinute}, &model.Size{Capacity: c.Size.Capacity, PerMinute: 600})
+		c.Size = pick(g, &model.Size{Capacity: 1000, Rate: c.Size.Rate}, &model.Size{Capacity: c.Size.Capacity, Rate: perMinute(600)})
 	case n >= 97 && len(c.limits) == 1 && len(c.Keys) == 2:
 		delete(c.Keys, c.limits[0].Key[1])
 		c.makePositional()

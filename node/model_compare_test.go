@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -18,6 +19,8 @@ type response struct {
 	warnings map[string]int64 // percent by limit; nil: the front end has no warnings
 	policies map[string]int64 // the capacities in RateLimit-Policy, by limit
 	id       string           // of a reservation
+
+	retryAfter time.Duration // 0: the response has none
 }
 
 // level is what a response says about one limit. Fields that a front end lacks are zero.
@@ -26,6 +29,7 @@ type level struct {
 	capacity   int64 // with top-ups
 	toppedUp   *int64
 	remaining  int64
+	locked     *bool
 }
 
 // outcomeOf decodes a reason. Only an allowed request has none.
@@ -59,16 +63,24 @@ func (w *world) compare(got response, want *model.Decision) {
 	if got.outcome > model.RateLimited {
 		return
 	}
+	if least, most := w.model.RetryAfter(*want); got.outcome == model.RateLimited && got.retryAfter > 0 && (got.retryAfter < least || got.retryAfter-time.Second > most) {
+		w.failf("the response says to retry after %v, want %v to %v\n%s", got.retryAfter, least, most, explain(want))
+	}
 	enforced := slices.DeleteFunc(slices.Clone(want.Verdicts), func(v model.Verdict) bool { return v.Limit.Shadow })
 	for i, l := range got.levels {
 		mustDeny := i == 0 && got.outcome == model.RateLimited
-		matches := func(v model.Verdict) bool { return l.matches(v, want.Left(v)) && (!mustDeny || v.Denies() || v.Unsure) }
+		matches := func(v model.Verdict) bool {
+			mayBeLocked := v.Limit.Lockout > 0 && time.Now().Before(w.model.LockAfter(*want, v).AtMost)
+			return l.matches(v, want.Left(v), mayBeLocked) && (!mustDeny || v.Denies() || v.Unsure)
+		}
 		if len(enforced) > 0 && !slices.ContainsFunc(enforced, matches) {
 			w.failf("the response reports %+v\n%s", l, explain(want))
 		}
 	}
 	for limit, capacity := range got.policies {
-		matches := func(v model.Verdict) bool { return v.Limit.Name == limit && (v.Unsure || v.Effective() == capacity) }
+		matches := func(v model.Verdict) bool {
+			return v.Limit.Name == limit && v.Capacity != model.Unlimited && (v.Unsure || v.Effective() == capacity)
+		}
 		if !slices.ContainsFunc(want.Verdicts, matches) {
 			w.failf("RateLimit-Policy has a capacity of %d for %s\n%s", capacity, limit, explain(want))
 		}
@@ -78,7 +90,7 @@ func (w *world) compare(got response, want *model.Decision) {
 	}
 }
 
-func (l level) matches(v model.Verdict, left int64) bool {
+func (l level) matches(v model.Verdict, left int64, mayBeLocked bool) bool {
 	b := v.Bucket
 	if cmp.Or(l.limit, b.Limit) != b.Limit || cmp.Or(l.key, b.Key) != b.Key {
 		return false
@@ -86,7 +98,13 @@ func (l level) matches(v model.Verdict, left int64) bool {
 	if l.toppedUp != nil && *l.toppedUp != v.ToppedUp || cmp.Or(l.capacity, v.Effective()) != v.Effective() {
 		return v.Unsure
 	}
-	return v.Unsure || isRemaining(l.remaining, left, b.Margin)
+	if l.locked != nil && (*l.locked && !mayBeLocked || !*l.locked && v.Locked) {
+		return false
+	}
+	if v.Locked {
+		return l.remaining == 0
+	}
+	return v.Unsure || b.Unknown || mayBeLocked && l.remaining == 0 || isRemaining(l.remaining, left, b.Margin)
 }
 
 // isRemaining reports whether a number of whole tokens fits a level.
@@ -131,7 +149,7 @@ func explain(d *model.Decision) string {
 	var lines []string
 	for _, v := range d.Verdicts {
 		lines = append(lines, fmt.Sprintf("model: %s/%s has %.2f of %d for a cost of %d: %v", v.Limit.Name, v.Bucket.Key, inTokens(v.Level), v.Effective(), v.Cost, v.Outcome)+
-			when(v.Exempt, ", exempt")+when(v.Limit.Shadow, ", shadow")+when(v.Unsure, ", unsure"))
+			when(v.Exempt, ", exempt")+when(v.Limit.Shadow, ", shadow")+when(v.Locked, ", locked")+when(v.Unsure, ", unsure"))
 	}
 	return strings.Join(lines, "\n")
 }

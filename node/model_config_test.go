@@ -25,8 +25,26 @@ func (g *generator) percent(p int) bool { return g.IntN(100) < p }
 
 func (g *generator) capacity() int64 { return pick[int64](g, 2, 3, 5, 8, 12, 20) }
 
-// rate returns tokens per minute. model.Tolerance assumes at most 60.
-func (g *generator) rate() int64 { return pick[int64](g, 2, 6, 12, 30, 60) }
+// anyCapacity is capacity for limits, plans and overrides, which may also be 0 or unlimited.
+func (g *generator) anyCapacity() int64 {
+	capacity, special := g.capacity(), pick[int64](g, 0, model.Unlimited)
+	if g.percent(16) {
+		return special
+	}
+	return capacity
+}
+
+// rate returns at most 60 tokens per minute, as model.Tolerance assumes.
+func (g *generator) rate() model.Rate {
+	return pick(g, perMinute(2), perMinute(6), perMinute(12), perMinute(30), perMinute(60), fivePer15m, threePer7m, model.Per(25, 90*time.Second))
+}
+
+func perMinute(tokens int64) model.Rate { return model.Per(tokens, time.Minute) }
+
+var (
+	fivePer15m = model.Per(5, 15*time.Minute)
+	threePer7m = model.Per(3, 7*time.Minute)
+)
 
 var (
 	amountNames = []string{"tokens", "usd"}
@@ -47,13 +65,15 @@ type setting struct {
 
 func hasBuckets(l model.Limit) bool { return !l.InFlight }
 
+func isSpecial(capacity int64) bool { return capacity == 0 || capacity == model.Unlimited }
+
 var settings = []setting{{
 	name: "counts", percent: 35, applies: hasBuckets,
 	set:   func(g *generator, l *model.Limit) { l.Counts = pick(g, amountNames...) },
 	clear: func(l *model.Limit) { l.Counts = "" },
 	yaml:  func(l model.Limit) string { return l.Counts },
 }, {
-	name: "sized_by", percent: 35, fixed: true, applies: func(l model.Limit) bool { return l.PerMinute > 0 },
+	name: "sized_by", percent: 35, fixed: true, applies: func(l model.Limit) bool { return l.Rate > 0 && !isSpecial(l.Capacity) },
 	set:   func(_ *generator, l *model.Limit) { l.Sized = true },
 	clear: func(l *model.Limit) { l.Sized = false },
 	yaml:  func(l model.Limit) string { return when(l.Sized, "caller") },
@@ -91,6 +111,21 @@ var settings = []setting{{
 	},
 	clear: func(l *model.Limit) { l.Zone = nil },
 	yaml:  func(l model.Limit) string { return when(l.Zone != nil, l.Zone.String()) },
+}, {
+	name: "lockout", percent: 30, applies: hasBuckets,
+	set:   func(g *generator, l *model.Limit) { l.Lockout = pick(g, 5*time.Second, 20*time.Second, 30*time.Minute) },
+	clear: func(l *model.Limit) { l.Lockout = 0 },
+	yaml:  func(l model.Limit) string { return when(l.Lockout > 0, durationText(l.Lockout)) },
+}, {
+	name: "when", percent: 25,
+	set:   func(g *generator, l *model.Limit) { l.When = g.conditions(limitedPaths) },
+	clear: func(l *model.Limit) { l.When = nil },
+	yaml:  func(l model.Limit) string { return conditionsYAML(l.When) },
+}, {
+	name: "unless", percent: 20,
+	set:   func(g *generator, l *model.Limit) { l.Unless = g.conditions(exemptPaths) },
+	clear: func(l *model.Limit) { l.Unless = nil },
+	yaml:  func(l model.Limit) string { return conditionsYAML(l.Unless) },
 }}
 
 func (s setting) appliesTo(l model.Limit) bool { return s.applies == nil || s.applies(l) }
@@ -115,15 +150,20 @@ func (g *generator) newConfig() model.Config {
 
 func (g *generator) newLimit(name string) model.Limit {
 	const ip, hashed = model.AddressKey, model.HashedKey
-	l := model.Limit{Name: name, Size: model.Size{Capacity: g.capacity()},
-		Key: pick(g, [][]string{{"org"}, {"org"}, {"user"}, {hashed}, {ip}, {ip}, {"org", "user"}, {"org", hashed}, {ip, "user"}, nil}...)}
+	l := model.Limit{Name: name, Size: model.Size{Capacity: g.anyCapacity()},
+		Key: pick(g, [][]string{{"org"}, {"org"}, {"user"}, {hashed}, {ip}, {ip}, {"org", "user"}, {"org", hashed}, {ip, "user"},
+			{queryKey}, {cookieKey}, {"org", queryKey}, nil}...)}
 	switch n := g.IntN(100); {
-	case n < 45:
-		l.PerMinute = g.rate()
-	case n < 88:
-		l.Window = pick(g, "minute", "minute", "hour", "day", "day", "week", "month", "5h", "lifetime")
+	case n < 40:
+		l.Rate = g.rate()
+	case n < 54:
+		l.Window = pick(g, "second", "3s", "10s", "45s")
+	case n < 90:
+		l.Window = pick(g, "minute", "minute", "90s", "7m", "15m", "hour", "5h", "day", "day", "week", "month", "30d", "lifetime", "lifetime")
 	default:
-		l.InFlight, l.Capacity = true, 1+g.Int64N(3)
+		if l.InFlight = true; !isSpecial(l.Capacity) {
+			l.Capacity = 1 + g.Int64N(3)
+		}
 	}
 	for _, s := range settings {
 		if s.appliesTo(l) && g.percent(s.percent) {
@@ -146,9 +186,9 @@ func (g *generator) plan(c model.Config) map[string]model.Size {
 		if len(l.Key) == 0 || l.Sized || g.percent(30) {
 			continue
 		}
-		size := model.Size{Capacity: g.capacity()}
-		if l.PerMinute > 0 && g.percent(40) {
-			size.PerMinute = g.rate()
+		size := model.Size{Capacity: g.anyCapacity()}
+		if l.Rate > 0 && g.percent(40) {
+			size.Rate = g.rate()
 		}
 		sizes[l.Name] = size
 	}
@@ -160,10 +200,12 @@ func (g *generator) editConfig(c *model.Config) {
 	l := &c.Limits[g.IntN(len(c.Limits))]
 	switch s := pick(g, settings...); g.IntN(11) {
 	case 0, 1:
-		l.Capacity = g.capacity()
+		if l.Capacity = g.anyCapacity(); l.Sized {
+			l.Capacity = g.capacity()
+		}
 	case 2:
-		if l.PerMinute > 0 {
-			l.PerMinute = g.rate()
+		if l.Rate > 0 {
+			l.Rate = g.rate()
 		}
 	case 3, 4:
 		c.Groups[pick(g, groupNames...)] = g.members(*c)
@@ -228,6 +270,20 @@ func removeLimit(c *model.Config, name string) {
 	}
 }
 
+// The keys that /v1/check finds in the query and in a cookie.
+const (
+	queryKey  = model.LowerHashedKey
+	cookieKey = "session"
+)
+
+const keysYAML = `keys:
+  org: {header: X-Org}
+  user: {header: X-User, lowercase: true}
+  apikey: {header: X-Api-Key, hash: true}
+  email: {query: login, lowercase: true, hash: true}
+  session: {cookie: sid}
+`
+
 // keyHeaders maps key names to the headers in which /v1/check finds them.
 var keyHeaders = map[string]string{"org": "X-Org", "user": "X-User", model.HashedKey: "X-Api-Key", model.AddressKey: "X-Forwarded-For"}
 
@@ -236,7 +292,14 @@ func configFile(c model.Config, version int) string {
 	var rules []string
 	rule := func(kind, target string) {
 		match := fmt.Sprintf("{key: %s, value: %s}", kind, target)
-		for _, name := range keyNames(c.Resolve(target)) {
+		entries := keyNames(c.Resolve(target))
+		if kind == envoyDescribe {
+			if !slices.ContainsFunc(c.Resolve(target), isConditional) {
+				return
+			}
+			entries = append(entries, envoyAttributes...)
+		}
+		for _, name := range entries {
 			match += ", {key: " + name + "}"
 		}
 		rules = append(rules, fmt.Sprintf("{match: [%s], limit: %s, charge: %t}", match, target, kind == envoyCharge))
@@ -244,12 +307,13 @@ func configFile(c model.Config, version int) string {
 	for _, l := range c.Limits {
 		rule(envoyTake, l.Name)
 		rule(envoyCharge, l.Name)
+		rule(envoyDescribe, l.Name)
 	}
 	for _, name := range sortedKeys(c.Groups) {
 		rule(envoyTake, name)
+		rule(envoyDescribe, name)
 	}
-	return fmt.Sprintf("version: %d\nkeys: {org: {header: X-Org}, user: {header: X-User}, apikey: {header: X-Api-Key, hash: true}}\n%senvoy: {domains: {%s: %s}}\n",
-		version, configYAML(c), envoyDomain, yamlList("%s", rules))
+	return fmt.Sprintf("version: %d\n%s%senvoy: {domains: {%s: %s}}\n", version, keysYAML, configYAML(c), envoyDomain, yamlList("%s", rules))
 }
 
 // configYAML returns the sections limits, groups and plans.
@@ -274,7 +338,8 @@ func configYAML(c model.Config) string {
 
 func limitYAML(l model.Limit) string {
 	text := fmt.Sprintf("{name: %s, key: %s, %s", l.Name, cmp.Or(yamlList("%s", l.Key), "global"), sizeYAML(l.Size))
-	text += when(l.Window != "", ", window: "+l.Window) + when(l.InFlight, ", in_flight: true")
+	implied := l.Window == "lifetime" && isSpecial(l.Capacity)
+	text += when(l.Window != "" && !implied, ", window: "+l.Window) + when(l.InFlight, ", in_flight: true")
 	for _, s := range settings {
 		text += when(s.yaml(l) != "", ", "+s.name+": "+s.yaml(l))
 	}
@@ -282,10 +347,41 @@ func limitYAML(l model.Limit) string {
 }
 
 func sizeYAML(s model.Size) string {
-	return fmt.Sprint("capacity: ", s.Capacity) + when(s.PerMinute > 0, ", refill_rate: "+rateText(s))
+	return fmt.Sprint("capacity: ", capacityValue(s.Capacity)) + when(s.Rate > 0, ", refill_rate: "+rateText(s))
 }
 
-func rateText(s model.Size) string { return fmt.Sprintf("%d/m", s.PerMinute) }
+// capacityValue returns a capacity as it is written in YAML and JSON.
+func capacityValue(capacity int64) any {
+	if capacity == model.Unlimited {
+		return "unlimited"
+	}
+	return capacity
+}
+
+// fraction returns a rate as whole tokens per period.
+func fraction(r model.Rate) (tokens int64, period time.Duration) {
+	for _, period := range []time.Duration{time.Minute, 90 * time.Second, 7 * time.Minute, 15 * time.Minute} {
+		if one := model.Per(1, period); r%one == 0 {
+			return int64(r / one), period
+		}
+	}
+	panic(fmt.Sprint("no period fits the rate ", r))
+}
+
+func rateText(s model.Size) string {
+	tokens, period := fraction(s.Rate)
+	if period == time.Minute {
+		return fmt.Sprint(tokens, "/m")
+	}
+	return fmt.Sprint(tokens, "/", durationText(period))
+}
+
+func durationText(d time.Duration) string {
+	if d%time.Minute == 0 {
+		return fmt.Sprint(d.Minutes(), "m")
+	}
+	return fmt.Sprint(d.Seconds(), "s")
+}
 
 func yamlList[T any](format string, values []T) string {
 	var items []string

@@ -20,7 +20,9 @@ func (w *world) startAgain() {
 	if w.model.ResetCounts(w.at); len(w.cluster.members) == 1 {
 		w.model.StopAll()
 	}
+	w.model.Disturb()
 	w.check(w.cluster.start(w.node()))
+	w.afterRestart()
 }
 
 // restartCluster stops all nodes cleanly. Time is cheap while no node runs, so this is also how histories reach the end of long windows.
@@ -36,9 +38,17 @@ func restartCluster(w *world, g *generator) {
 		w.model.ResetCounts(i)
 	}
 	w.model.StopAll()
+	w.model.Disturb()
 	time.Sleep(down)
 	w.check(w.cluster.start(w.cluster.members...))
 	time.Sleep(w.cluster.config.Lease + time.Second) // the downtime counts once all members have been back for a lease
+	w.afterRestart()
+}
+
+// afterRestart tells the model in which short windows the nodes have come back.
+func (w *world) afterRestart() {
+	w.sleep(0)
+	w.model.MaySkipReset()
 }
 
 // awaitSnapshot waits until a crash loses nothing that has happened so far. With several nodes, the peers have it.
@@ -72,9 +82,13 @@ func crashNode(w *world, g *generator) {
 	w.crashAndRestart()
 	w.settleDown()
 	lost.StopAll()
+	lost.Disturb()
 	lost.Advance(w.model.Now)
 	for _, v := range d.Verdicts {
 		b, without := w.model.Bucket(v.Bucket.BucketID), lost.Bucket(v.Bucket.BucketID)
+		if !v.Locked {
+			w.model.MayLoseLock(b)
+		}
 		if got, ok := w.readBucket(b); ok && isNear(got.Used, without.Used, without.Margin) {
 			b.Used, b.Margin, b.Unknown = without.Used, max(b.Margin, without.Margin), b.Unknown || without.Unknown
 		}
@@ -133,6 +147,12 @@ func removeLimitForAWhile(w *world, g *generator) {
 		pick(g, wait, wait, restartNode, restartNode, restartCluster, crossMinute, eraseCustomer)(w, g)
 	}
 	w.settleDown()
+	for _, b := range w.model.Buckets() {
+		// A node that starts without the limit does not know its window, and cannot tell whether usage preceded a recent erasure.
+		if b.Limit == name && w.model.Config.Limit(name).Carries() && b.Used+b.Margin > 0 && w.model.WasErased(b) {
+			b.Margin += b.Used
+		}
+	}
 	w.logf("reload all nodes with %s", name)
 	w.configure(w.model.Config)
 	w.absent = ""

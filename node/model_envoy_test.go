@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"time"
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -18,11 +20,18 @@ import (
 )
 
 // Every limit and group has an Envoy rule whose first entry is take=NAME. Every limit also has a charge rule, charge=NAME.
+// Those with conditions have a third rule, describe=NAME, whose descriptors end with attributes.
 const (
-	envoyDomain = "edge"
-	envoyTake   = "take"
-	envoyCharge = "charge"
+	envoyDomain   = "edge"
+	envoyTake     = "take"
+	envoyCharge   = "charge"
+	envoyDescribe = "describe"
 )
+
+// envoyAttributes are the last entries of a describe rule. X-Region is left out, so that it is unknown.
+var envoyAttributes = []string{"method", "host", "path", "x-tier"}
+
+func isConditional(l model.Limit) bool { return l.When != nil || l.Unless != nil }
 
 // envoyCall is one descriptor, and what it means.
 type envoyCall struct {
@@ -37,19 +46,30 @@ func (g *generator) newEnvoyCall(c call) envoyCall {
 	if g.percent(25) && c.limits[0].Name == c.Target {
 		kind = envoyCharge
 	}
+	var attributes *model.Attributes
+	if a := g.attributes(); g.percent(70) && kind == envoyTake && slices.ContainsFunc(c.limits, isConditional) {
+		kind, attributes = envoyDescribe, a
+		delete(a.Headers, "X-Region")
+	}
 	d := &commonv3.RateLimitDescriptor{Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: kind, Value: c.Target}}}
 	for _, name := range keyNames(c.limits) {
 		d.Entries = append(d.Entries, &commonv3.RateLimitDescriptor_Entry{Key: name, Value: c.Keys[name]})
 	}
 	e := envoyCall{descriptor: d, text: fmt.Sprintf("%s=%s %s", kind, c.Target, strings.Join(pairs(c.Keys), " "))}
+	if a := attributes; a != nil {
+		for i, value := range []string{a.Method, a.Host, a.Path, a.Headers["X-Tier"]} {
+			d.Entries = append(d.Entries, &commonv3.RateLimitDescriptor_Entry{Key: envoyAttributes[i], Value: value})
+			e.text += " " + envoyAttributes[i] + "=" + value
+		}
+	}
 	var size *model.Size
 	if g.percent(40) { // a limit that is not sized by callers ignores it
-		requests, minutes := pick[int64](g, 0, 2, 4, 12, 30, 120), pick[int64](g, 1, 1, 2)
+		requests, minutes := pick[int64](g, 0, 2, 4, 12, 30, 120), pick[int64](g, 1, 1, 2, 7, 15)
 		d.Limit = &commonv3.RateLimitDescriptor_RateLimitOverride{RequestsPerUnit: uint32(requests), Unit: typev3.RateLimitUnit_MINUTE}
 		if minutes > 1 {
 			d.Limit.UnitMultiplier = wrapperspb.UInt32(uint32(minutes))
 		}
-		size = &model.Size{Capacity: requests, PerMinute: requests / minutes}
+		size = &model.Size{Capacity: requests, Rate: model.Per(requests, time.Duration(minutes)*time.Minute)}
 		e.text += fmt.Sprintf(" override=%d/%dm", requests, minutes)
 	}
 	request := func(hits int64) model.Request {
@@ -57,7 +77,7 @@ func (g *generator) newEnvoyCall(c call) envoyCall {
 		for _, name := range amountNames {
 			amounts[name] = hits
 		}
-		return model.Request{Target: c.Target, Keys: c.Keys, Amounts: amounts, Size: size, ClampSize: true}
+		return model.Request{Target: c.Target, Keys: c.Keys, Amounts: amounts, Size: size, ClampSize: true, Attributes: attributes}
 	}
 	if !ownHits {
 		e.take = request(1)
@@ -88,7 +108,7 @@ func (w *world) envoy(calls []envoyCall) {
 	got := w.fromProxyHeaders(reply.GetOverallCode() == ratelimitv3.RateLimitResponse_OK, h)
 	for _, c := range calls {
 		if c.charge != nil {
-			got.levels, got.warnings = nil, nil // they include the charge, and Envoy ignores them
+			got.levels, got.warnings, got.retryAfter = nil, nil, 0 // they include the charge, and Envoy ignores them
 		}
 	}
 	w.decide(got, takes...)

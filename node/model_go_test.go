@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -50,13 +51,32 @@ func (w *world) nodeDecide(c call) response {
 	return got
 }
 
+func (w *world) nodeReset(c call) {
+	w.logf("Node.Reset %v", c)
+	if c.key != "" {
+		w.check(w.node().Reset(c.Target, c.key))
+	} else {
+		w.check(w.node().ResetNamed(c.Target, c.Keys))
+	}
+}
+
+func (w *world) clientReset(c call) {
+	w.logf("client.Reset %v", c)
+	remote, err := client.New(client.Config{Addr: "http://127.0.0.1", Transport: w, OnFailure: client.FailClosed, Logger: noLog, Limit: c.Target})
+	if w.check(err); c.key != "" {
+		w.check(remote.Reset(context.Background(), c.Target, c.key))
+	} else {
+		w.check(remote.ResetNamed(context.Background(), c.Target, c.Keys))
+	}
+}
+
 func (w *world) embeddedMiddleware(c call) response {
-	w.logf("Node.Middleware %v", c)
+	w.logf("Node.Middleware %v for %v", c, *c.Attributes)
 	return w.throughMiddleware(c, w.node().Middleware)
 }
 
 func (w *world) clientMiddleware(c call) response {
-	w.logf("client.Middleware %v", c)
+	w.logf("client.Middleware %v for %v", c, *c.Attributes)
 	return w.throughMiddleware(c, func(cfg middleware.Config) func(http.Handler) http.Handler {
 		limiter, err := client.New(client.Config{Addr: "http://127.0.0.1", Transport: w, OnFailure: client.FailOpen, Logger: cfg.Logger,
 			Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Cost: cfg.Cost, Amounts: cfg.Amounts, Size: cfg.Size})
@@ -96,7 +116,7 @@ func (w *world) throughMiddleware(c call, build func(middleware.Config) func(htt
 		cfg.Size = func(*http.Request) (int64, string) { return c.size() }
 	}
 	passed, rec := false, httptest.NewRecorder()
-	build(cfg)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { passed = true })).ServeHTTP(rec, newRequest("GET", "/", ""))
+	build(cfg)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { passed = true })).ServeHTTP(rec, c.incomingRequest())
 	if passed && log.Len() > 0 {
 		return response{outcome: model.Invalid}
 	}

@@ -14,7 +14,7 @@ import (
 var grantIDs = []string{"inv-1", "inv-2", "inv-3"}
 
 func isQuota(target string, limits []model.Limit) bool {
-	return limits[0].Name == target && limits[0].Window != ""
+	return limits[0].Name == target && limits[0].Window != "" && !limits[0].Carries()
 }
 
 // pickGrant returns a call that names a bucket of a quota, and an id. Often a grant has these already.

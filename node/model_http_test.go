@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/model"
@@ -71,11 +72,13 @@ func (w *world) httpTake(c call) response {
 	return w.decodeTake(w.send("POST", c.url("take"), ""))
 }
 
+func (w *world) httpReset(c call) { w.decodeOK(w.send("POST", c.url("reset"), ""), new(any)) }
+
 func (w *world) decodeTake(rec *httptest.ResponseRecorder) response {
 	var body takeBody
 	w.check(json.Unmarshal(rec.Body.Bytes(), &body))
 	got := w.fromStatus(rec.Code, body)
-	got.policies = w.parsePolicies(rec.Header())
+	got.policies, got.retryAfter = w.parsePolicies(rec.Header()), retryAfter(rec.Header())
 	return got
 }
 
@@ -96,10 +99,11 @@ func (w *world) fromStatus(status int, body takeBody) response {
 func (w *world) fromBody(body takeBody) response {
 	got := response{outcome: w.outcomeOf(body.Allowed, body.Reason), id: body.ID, warnings: map[string]int64{}}
 	if body.Limit != "" {
-		got.levels = []level{{body.Limit, body.Key, int64(body.Capacity + body.ToppedUp), new(int64(body.ToppedUp)), body.Remaining}}
+		got.retryAfter = time.Duration(body.RetryAfterMS) * time.Millisecond
+		got.levels = []level{{body.Limit, body.Key, int64(body.Capacity + body.ToppedUp), new(int64(body.ToppedUp)), body.Remaining, new(body.Locked)}}
 	}
 	for _, p := range body.Limits {
-		got.levels = append(got.levels, level{p.Limit, p.Key, int64(p.Capacity + p.ToppedUp), new(int64(p.ToppedUp)), p.Remaining})
+		got.levels = append(got.levels, level{p.Limit, p.Key, int64(p.Capacity + p.ToppedUp), new(int64(p.ToppedUp)), p.Remaining, nil})
 	}
 	for limit, share := range body.WarnedAt {
 		got.warnings[limit] = int64(math.Round(share * 100))
@@ -109,10 +113,8 @@ func (w *world) fromBody(body takeBody) response {
 
 func (w *world) httpCheck(c call) response {
 	r := newRequest("GET", "/v1/check/"+c.Target+query(c.numbers()), "")
-	for name, value := range c.Keys {
-		r.Header.Set(keyHeaders[name], value)
-	}
-	w.logf("GET %s with the headers for %v", r.URL.RequestURI(), pairs(c.Keys))
+	r.Header = c.proxyHeaders()
+	w.logf("GET %s with %v", r.URL.RequestURI(), r.Header)
 	rec := w.serve(r)
 	switch rec.Code {
 	case http.StatusOK, http.StatusTooManyRequests:
@@ -141,8 +143,14 @@ func (w *world) fromHeaders(allowed bool, h http.Header) response {
 		w.check(err)
 		got.levels = []level{l}
 	}
-	got.policies = w.parsePolicies(h)
+	got.policies, got.retryAfter = w.parsePolicies(h), retryAfter(h)
 	return got
+}
+
+// retryAfter returns the value of Retry-After, or 0.
+func retryAfter(h http.Header) time.Duration {
+	d, _ := time.ParseDuration(header(h, "Retry-After") + "s")
+	return d
 }
 
 // parsePolicies returns the capacities in RateLimit-Policy.

@@ -21,6 +21,9 @@ const (
 	drawFile    = "limiter/together.go"
 	takeFile    = "limiter/take.go"
 	plansFile   = "limit/plans.go"
+	stepFile    = "limit/step.go"
+	lockoutFile = "limiter/lockout.go"
+	matchFile   = "internal/match/match.go"
 	forCustomer = "if a.Limit, a.Blocked = l.ForCustomer(key, parts); a.Blocked {"
 )
 
@@ -48,6 +51,34 @@ var mutations = []mutation{
 	{"settle in the previous window", "reserve/apply.go", "more-excess, time.Unix", "0, time.Unix"},
 	{"erase usage", "limiter/erase.go", "return e.At > 0 &&", "return false &&"},
 	{"erase reservations", "reserve/erase.go", "rec != nil && r.isErased", "false && r.isErased"},
+
+	{"end a short window", stepFile, "c.shown.Store(max(held, due))", "_ = due"},
+	{"carry into the next short window", "limit/limit.go", "min(l.Capacity, w.MaxCapacity()).Whole()", "w.MaxCapacity().Whole()"},
+	{"count after an erasure in a short window", stepFile, " - crdt.Instant(l.step.window.Length())", ""},
+	{"restore no short window", "limiter/restore.go", "if l.Steps() {", "if false {"},
+	{"period of a rate", "../crdt/rate.go", "per = ratePeriod(part[3])", "per = min(ratePeriod(part[3]), 5*time.Minute)"},
+	{"capacity of 0", costFile, "if b.Limit.Base() == 0 &&", "if false &&"},
+	{"unlimited", "limit/limit.go", "capacity == crdt.Unlimited\n", "false\n"},
+	{"override of 0", "limit/custom.go", "o.Special == ledger.Zero || ", ""},
+	{"unlimited override", "limit/custom.go", "n.Capacity = crdt.Unlimited", ""},
+	{"when", matchFile, "r.when == nil ||", "true ||"},
+	{"when without the attribute", matchFile, "anyReaches(r.when, req, uncertain)", "anyReaches(r.when, req, yes)"},
+	{"unless", matchFile, " && !anyReaches(r.unless, req, yes)", ""},
+	{"unless in doubt", matchFile, "anyReaches(r.unless, req, yes)", "anyReaches(r.unless, req, uncertain)"},
+	{"decode paths", "internal/match/readings.go", "{api.Unescape, decodeSegments},", ""},
+	{"attributes from Envoy", "envoy/attributes.go", `p.single("path")`, `""`},
+	{"lower-case a forwarded key", "caller/key.go", "value = strings.ToLower(value)", ""},
+	{"lower-case a named key", "api/counted.go", "if lower {\n\t\tvalue", "if lower && false {\n\t\tvalue"},
+	{"reject a repeated key", "caller/key.go", "case len(values) > 1:", "case false:"},
+	{"block a network", "limit/network.go", "if !l.plans.customers.HasBlockedNetworks() {", "if true {"},
+	{"end a block", "plan/temporary.go", "c.endBlocks(now)", ""},
+	{"reset usage", lockoutFile, "\tn.reset(l, key)\n", ""},
+	{"reset all rates", lockoutFile, "if l.Sized() {", "if false {"},
+	{"reset the lockout", lockoutFile, "n.reset(l.Locks, l.Shown(key))", ""},
+	{"lock", lockoutFile, "b.Lock(&l.Locks.Definition, r, l.Lockout)", ""},
+	{"extend no lockout", lockoutFile, "if a.LockedFor == 0 {", "if n.reset(l.Locks, l.Shown(a.Key)); true {"},
+	{"lock no unlimited customer", lockoutFile, " || l.Unlimited {", " {"},
+	{"Retry-After of a lockout", lockoutFile, "max(a.RetryAfter, a.LockedFor)", "a.RetryAfter"},
 }
 
 // The model test must notice the loss of any step.

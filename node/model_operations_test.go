@@ -21,7 +21,7 @@ var operations = []struct {
 	run    operation
 }{
 	{8, takeThrough((*world).httpTake, nil)},
-	{6, takeThrough((*world).httpCheck, func(c *call) { c.ProbeMissing = true })},
+	{9, takeThrough((*world).httpCheck, forProxy)},
 	{5, takeThrough((*world).redisTake, nil)},
 	{4, takeThrough((*world).redisDecide, nil)},
 	{4, takeThrough((*world).nodeDecide, nil)},
@@ -36,9 +36,12 @@ var operations = []struct {
 	{3, renew},
 	{4, charge},
 	{3, credit},
+	{3, reset},
+	{2, exhaust},
 	{4, topUp},
 	{1, revoke},
 	{8, changeAccount},
+	{1, blockNetwork},
 	{1, clearAccount},
 	{1, eraseCustomer},
 	{3, readUsage},
@@ -51,6 +54,7 @@ var operations = []struct {
 	{1, crashNode},
 	{2, race},
 	{2, raceCredits},
+	{2, raceResets},
 	{1, removeLimitForAWhile},
 	{1, writeOnSeveralNodes},
 	{1, crashAfterWrite},
@@ -60,20 +64,21 @@ var operations = []struct {
 }
 
 // takeThrough returns a take through one front end. adapt, if not nil, applies what is special about that front end.
-func takeThrough(send func(*world, call) response, adapt func(*call)) operation {
+func takeThrough(send func(*world, call) response, adapt func(*generator, *call)) operation {
 	return func(w *world, g *generator) {
 		c, ok := w.callFor(g, takable)
 		if !ok {
 			return
 		}
 		if g.addMistake(&c); adapt != nil {
-			adapt(&c)
+			adapt(g, &c)
 		}
 		w.decide(send(w, c), c.Request)
 	}
 }
 
-func forMiddleware(c *call) {
+func forMiddleware(g *generator, c *call) {
+	c.Attributes = g.attributes()
 	c.ProbeMissing, c.Amounts[model.Cost] = true, cmp.Or(c.Amounts[model.Cost], 1)
 	if len(c.Keys) > 1 {
 		c.key = "" // Config.Key returns one value, in which | has no meaning

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/openclaw/edge/node/internal/model"
 )
@@ -103,7 +104,7 @@ func (w *world) fromNumbers(reply any, r model.Request) (got response) {
 	}
 	got.levels = []level{{capacity: numbers[1].(int64), remaining: numbers[2].(int64)}}
 	if numbers[0] == int64(1) {
-		got.outcome = model.RateLimited
+		got.outcome, got.retryAfter = model.RateLimited, time.Duration(max(0, numbers[3].(int64)))*time.Second
 		if want := w.model.Judge(r).Outcome; numbers[3] == int64(-1) && (want == model.Blocked || want == model.ExceedsCapacity) {
 			got.outcome = want
 		}
@@ -133,11 +134,18 @@ func (w *world) redisDecide(c call) response {
 		levels: []level{{limit: texts["limit"], capacity: numbers["capacity"], remaining: numbers["remaining"]}}}
 }
 
+func (w *world) redisReset(c call) {
+	if reply, failed := w.redis("RESET", c.words()...).(redisError); failed {
+		w.failf("the reply is %v", reply)
+	}
+}
+
 // throttle sends CL.THROTTLE. With a quantity of 0 it only reads.
 func (w *world) throttle(c call, size model.Size, quantity int64) {
 	c.makePositional()
 	c.Size, c.Amounts = &size, map[string]int64{model.Cost: quantity}
-	reply := w.redis("CL.THROTTLE", c.key, fmt.Sprint(size.Capacity-1), fmt.Sprint(size.PerMinute), "60", fmt.Sprint(quantity))
+	tokens, period := fraction(size.Rate)
+	reply := w.redis("CL.THROTTLE", c.key, fmt.Sprint(size.Capacity-1), fmt.Sprint(tokens), fmt.Sprint(period.Seconds()), fmt.Sprint(quantity))
 	got := w.fromNumbers(reply, c.Request)
 	if quantity > 0 {
 		w.decide(got, c.Request)
@@ -147,7 +155,7 @@ func (w *world) throttle(c call, size model.Size, quantity int64) {
 	switch l := w.model.Config.Limit("throttle"); {
 	case want.Outcome == model.RateLimited:
 		want.Outcome = model.Allowed
-	case want.Outcome == model.Blocked && (size.Capacity > l.Capacity || size.PerMinute > l.PerMinute):
+	case want.Outcome == model.Blocked && (size.Capacity > l.Capacity || size.Rate > l.Rate):
 		want.Outcome = model.Invalid // only in a take does a block precede the validation
 	}
 	w.compare(got, &want)

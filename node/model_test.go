@@ -10,6 +10,8 @@ package node_test
 //	model_grants_test.go       top-ups and their revocation
 //	model_writes_test.go       administrative writes during crashes, downtime and partitions; restores
 //	model_calls_test.go        random requests
+//	model_conditions_test.go   when and unless, and the attributes of requests
+//	model_resets_test.go       resets, and takes that lead to a lockout
 //	model_compare_test.go      what must be equal in decisions and metrics
 //	model_usage_test.go        what must be equal in buckets and usage
 //	model_mutations_test.go    proof that the test notices a missing step
@@ -204,7 +206,7 @@ func (w *world) sleep(d time.Duration) {
 }
 
 // settleDown waits until the next operation has one correct result: gossip has converged, no reservation is about to expire,
-// and no window is about to end. All windows end on a full minute.
+// and no window or block is about to end. All windows end on a full second.
 func (w *world) settleDown() {
 	const guard = 300 * time.Millisecond
 	var converge time.Duration
@@ -215,8 +217,11 @@ func (w *world) settleDown() {
 	for {
 		now := time.Now()
 		until := now
-		if minute := now.Round(time.Minute); now.Sub(minute).Abs() < guard {
-			until = minute.Add(guard)
+		if slices.ContainsFunc(w.model.Config.Limits, func(l model.Limit) bool { return l.ResetsBetween(now.Add(-guard), now.Add(guard)) }) {
+			until = now.Round(time.Second).Add(guard)
+		}
+		if w.model.BlockEndsWithin(0) {
+			until = now.Add(guard)
 		}
 		for _, r := range w.model.Reservations {
 			if end := r.ExpiredBy.Add(converge); now.After(r.ExpiresFrom.Add(-guard)) && end.After(until) {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/model"
@@ -14,6 +15,7 @@ func (w *world) audit() {
 	w.logf("read all buckets, accounts and metrics")
 	for _, b := range w.model.Buckets() {
 		if got, ok := w.readBucket(b); ok {
+			w.compareLock(time.Duration(got.LockedForMS)*time.Millisecond, b)
 			w.compareUsage(api.Used{Key: got.Key, Used: got.Used, Reserved: got.Reserved, Remaining: got.Tokens, Capacity: got.Capacity, ToppedUp: got.ToppedUp}, b)
 		}
 	}
@@ -38,9 +40,13 @@ func (w *world) callOf(b *model.Bucket) call {
 	return c
 }
 
-// readBucket reports false for a bucket with a rate that callers can no longer ask for.
+// isReachable reports false for a bucket with a rate that callers can no longer ask for.
+func (w *world) isReachable(b *model.Bucket) bool {
+	return b.Rate <= w.model.Config.Limit(b.Limit).Rate
+}
+
 func (w *world) readBucket(b *model.Bucket) (got api.Bucket, ok bool) {
-	if l := w.model.Config.Limit(b.Limit); l.Sized && b.PerMinute > l.PerMinute {
+	if !w.isReachable(b) {
 		return got, false
 	}
 	w.decodeOK(w.serve(newRequest("GET", w.callOf(b).url("buckets"), "")), &got)
@@ -55,6 +61,17 @@ func (w *world) compareUsage(got api.Used, b *model.Bucket) {
 		w.failf("%s/%s has used %v, reserved %v, remaining %d of %v+%v\nmodel: %s/%s has used %.2f, reserved %.2f, remaining %.2f of %d+%d",
 			b.Limit, got.Key, got.Used, got.Reserved, got.Remaining, got.Capacity, got.ToppedUp,
 			b.Limit, b.Key, inTokens(used), inTokens(reserved), inTokens(left), capacity, toppedUp)
+	}
+}
+
+// compareLock checks what is left of a lockout. Limits in shadow mode and unlimited customers have none.
+func (w *world) compareLock(got time.Duration, b *model.Bucket) {
+	want, end := w.model.LockOf(b), time.Now().Add(got)
+	if l := w.model.Config.Limit(b.Limit); l.Lockout == 0 || l.Shadow || w.model.SizeOf(b).Capacity == model.Unlimited {
+		want = model.Lock{}
+	}
+	if end.Before(want.AtLeast) || got > 0 && end.After(want.AtMost) {
+		w.failf("%s/%s is locked for %v, want %v to %v", b.Limit, b.Key, got, max(0, time.Until(want.AtLeast)), max(0, time.Until(want.AtMost)))
 	}
 }
 

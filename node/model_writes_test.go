@@ -11,7 +11,7 @@ import (
 
 // write makes one administrative write.
 func write(w *world, g *generator) {
-	pick(g, changeAccount, changeAccount, changeAccount, clearAccount, topUp, topUp, revoke, eraseCustomer)(w, g)
+	pick(g, changeAccount, changeAccount, changeAccount, blockNetwork, clearAccount, topUp, topUp, revoke, eraseCustomer)(w, g)
 }
 
 // writeOnSeveralNodes makes writes without waiting for gossip. Each is on all nodes when it is acknowledged.
@@ -23,10 +23,12 @@ func writeOnSeveralNodes(w *world, g *generator) {
 	}
 }
 
-// awayFromWindowEnd makes sure that no window ends during the next few writes.
+// awayFromWindowEnd makes sure that no block and no window of a minute or longer ends during the next few writes.
 func (w *world) awayFromWindowEnd() {
-	for untilNext(time.Minute) < 8*time.Second {
-		crossMinute(w, nil)
+	const writes = 8 * time.Second
+	ends := func(l model.Limit) bool { return !l.Carries() && l.ResetsBetween(time.Now(), time.Now().Add(writes)) }
+	for slices.ContainsFunc(w.model.Config.Limits, ends) || w.model.BlockEndsWithin(writes) {
+		w.sleep(time.Second)
 		w.settleDown()
 	}
 }
@@ -67,6 +69,7 @@ func writeInPartition(w *world, g *generator) {
 	sides := []int{w.at, (w.at + 1) % len(w.cluster.members)}
 	w.logf("lose the connection to all other nodes")
 	w.cluster.isolate(w.node())
+	w.model.Disturb()
 	w.topUpOnBothSides(g, sides)
 	for range 3 {
 		w.at = pick(g, sides...)
@@ -96,13 +99,14 @@ func (w *world) topUpOnBothSides(g *generator, sides []int) {
 // that refill are not predicted any more.
 func (w *world) changeInPartition(g *generator, c model.Customer) {
 	for _, b := range w.model.Buckets() {
-		if l := w.model.Config.Limit(b.Limit); l.PerMinute > 0 && b.Used+b.Margin > 0 && slices.Contains(l.Key, c.Name) {
+		if l := w.model.Config.Limit(b.Limit); l.UsesRefillClock() && b.Used+b.Margin > 0 && slices.Contains(l.Key, c.Name) {
 			b.Unknown = true
 		}
 	}
 	// What one side counts after the partition has begun survives an erasure on the other, and an expiry counts.
 	if g.percent(15) && !slices.ContainsFunc(w.model.Reservations, func(r model.Reservation) bool { return !r.Expired && time.Until(r.ExpiresFrom) < time.Minute }) {
 		w.erase(c)
+		w.model.Disturb()
 	} else {
 		w.change(c, w.newChange(g, c))
 	}

@@ -1,6 +1,10 @@
 package model
 
-import "cmp"
+import (
+	"cmp"
+	"math"
+	"time"
+)
 
 // Charge counts usage that has already happened. It also counts for blocked customers, and beyond the capacity.
 func (m *Model) Charge(r Request) {
@@ -35,7 +39,7 @@ func (m *Model) Credit(r Request, nodes int) {
 // adjust adds tokens to a bucket's usage, up to the bound on debts, or gives back at most what was used.
 func (m *Model) adjust(b *Bucket, tokens int64) {
 	used := max(0, b.Used+tokens*Token)
-	if m.Config.Limit(b.Limit).PerMinute > 0 {
+	if m.Config.Limit(b.Limit).UsesRefillClock() {
 		used = min(used, max(b.Used, m.maxUsed(b)))
 	}
 	b.Used, b.written, b.credited = used, true, b.credited || tokens < 0
@@ -44,8 +48,11 @@ func (m *Model) adjust(b *Bucket, tokens int64) {
 // maxUsed returns the bound on the usage of a bucket that refills. A shadow limit has no debt.
 func (m *Model) maxUsed(b *Bucket) int64 {
 	size := m.SizeOf(b)
-	if m.Config.Limit(b.Limit).Shadow {
+	switch l := m.Config.Limit(b.Limit); {
+	case l.Shadow:
 		return size.Capacity * Token
+	case l.Carries():
+		return math.MaxInt64 // histories do not reach a day's worth
 	}
-	return (size.Capacity + max(size.Capacity, size.PerMinute*24*60)) * Token
+	return size.Capacity*Token + max(size.Capacity*Token, size.Rate.Over(24*time.Hour))
 }

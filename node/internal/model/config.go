@@ -13,10 +13,34 @@ type Config struct {
 	Plans  map[string]map[string]Size // by plan, then by limit
 }
 
-// Size is a capacity and a refill rate. In a plan, a rate of 0 keeps the limit's own.
+// Special capacities.
+const (
+	Unlimited = 1_000_000_000_000 // counted, never denied; responses show this number
+	Inherited = -1                // in an override: the capacity of the plan or the limit
+)
+
+// Size is a capacity and a refill rate. In a plan or an override, a rate of 0 keeps the one that would apply otherwise.
 type Size struct {
-	Capacity  int64 // tokens
-	PerMinute int64 // tokens; 0 for quotas and concurrency limits
+	Capacity int64 // tokens
+	Rate     Rate  // 0 for quotas and concurrency limits
+}
+
+// Rate is a number of tokens per week, a unit in which 1/m, 5/15m and 3/7m are all whole numbers.
+type Rate int64
+
+const week = 7 * 24 * time.Hour
+
+// Per returns the rate of so many tokens per period. The period must divide a week.
+func Per(tokens int64, period time.Duration) Rate { return Rate(tokens * int64(week/period)) }
+
+// Over returns the refill during d, in units of Token.
+func (r Rate) Over(d time.Duration) int64 {
+	return int64(r) * d.Milliseconds() / (week.Milliseconds() / Token)
+}
+
+// timeFor returns how long it takes to refill an amount in units of Token.
+func (r Rate) timeFor(amount int64) time.Duration {
+	return time.Duration(float64(amount) / Token / float64(r) * float64(week))
 }
 
 // Limit is one entry under limits. It has a refill rate, a Window or InFlight.
@@ -34,7 +58,9 @@ type Limit struct {
 	WarnAt     []int64 // percent, ascending
 	MaxBuckets int     // 0: never reached
 
-	OnPartition string // "": quorum
+	OnPartition  string // "": quorum
+	When, Unless []Condition
+	Lockout      time.Duration
 }
 
 // Clone returns a copy whose limits, groups and plans can be replaced without changing c.
@@ -64,42 +90,4 @@ func (c Config) Resolve(target string) (limits []Limit) {
 		}
 	}
 	return limits
-}
-
-// KeepsPrevious reports whether the limit is a quota with a window of a day or longer.
-func (l Limit) KeepsPrevious() bool {
-	length, _ := time.ParseDuration(l.Window)
-	return length >= 24*time.Hour || slices.Contains([]string{"day", "week", "month"}, l.Window)
-}
-
-// windowBefore is windowAt for the window before the one that contains t.
-func (l Limit) windowBefore(t time.Time) int64 { return l.windowAt(time.Unix(l.windowAt(t)-1, 0)) }
-
-// windowAt returns the start of the window that contains t, in Unix seconds. It is 0 for a limit that never resets.
-func (l Limit) windowAt(t time.Time) int64 {
-	if t = t.UTC(); l.Zone != nil {
-		t = t.In(l.Zone)
-	}
-	year, month, day := t.Date()
-	switch l.Window {
-	case "", "lifetime":
-		return 0
-	case "minute":
-		return t.Truncate(time.Minute).Unix()
-	case "hour":
-		return t.Truncate(time.Hour).Unix()
-	case "day":
-	case "week":
-		day -= (int(t.Weekday()) + 6) % 7
-	case "month":
-		day = 1
-	default: // a length, such as 5h
-		length, err := time.ParseDuration(l.Window)
-		if err != nil {
-			panic(err)
-		}
-		epoch := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
-		return epoch.Add(t.Sub(epoch).Truncate(length)).Unix()
-	}
-	return time.Date(year, month, day, 0, 0, 0, 0, t.Location()).Unix()
 }

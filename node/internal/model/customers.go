@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 )
 
-// Customer is a key's name and a value for it, as a caller sends that.
+// Customer is a key's name and a value for it, as a caller sends that. The value of AddressKey may also be a network.
 type Customer struct{ Name, Value string }
 
 // String returns the normalized form, as in org=acme.
@@ -16,15 +18,20 @@ func (c Customer) String() string { return c.Name + "=" + normalize(c.Name, c.Va
 type Account struct {
 	Plan      string
 	Blocked   bool
-	Overrides map[string]Size // by limit; a field that is 0 comes from the plan. Never modified, so that copies can share it
+	BlockEnds time.Time       // zero: never
+	Overrides map[string]Size // by limit; never modified, so that copies can share it
 }
 
 // Change is a write to an account. What it does not name stays as it is.
 type Change struct {
-	Plan      *string
-	Blocked   *bool
-	Overrides map[string]Size // by limit; the zero Size removes an override
+	Plan       *string
+	Blocked    *bool
+	BlockedFor time.Duration   // with Blocked; 0: until it is lifted
+	Overrides  map[string]Size // by limit
 }
+
+// NoOverride removes an override in a Change.
+var NoOverride = Size{Capacity: Inherited}
 
 // Account returns a customer's account, which is empty if nothing is set.
 func (m *Model) Account(c Customer) Account { return m.accounts[c.String()] }
@@ -39,13 +46,16 @@ func (m *Model) Change(c Customer, change Change) bool {
 		a.Plan = *change.Plan
 	}
 	if change.Blocked != nil {
-		a.Blocked = *change.Blocked
+		a.Blocked, a.BlockEnds = *change.Blocked, time.Time{}
+		if change.BlockedFor > 0 {
+			a.BlockEnds = m.Now.Add(change.BlockedFor)
+		}
 	}
 	overrides := map[string]Size{}
 	maps.Copy(overrides, a.Overrides)
 	for name, size := range change.Overrides {
 		switch l := m.Config.Limit(name); {
-		case size == Size{}:
+		case size == NoOverride:
 			delete(overrides, name)
 		case l.Sized, !slices.Contains(l.Key, c.Name):
 			return false
@@ -63,25 +73,39 @@ func (m *Model) Clear(c Customer) {
 	m.resize(func() { delete(m.accounts, c.String()) })
 }
 
-// Erase discards a customer's account, and its grants, usage and reservations in all limits that count by its key.
+// Erase discards a customer's account, and its grants, usage, lockouts and reservations in all limits that count by its key.
 func (m *Model) Erase(c Customer) {
+	m.erased = append(slices.Clip(m.erased), c)
 	delete(m.accounts, c.String())
 	for id, b := range m.buckets {
-		same := func(other Customer) bool { return other.String() == c.String() }
-		if !slices.ContainsFunc(m.customersOf(b), same) {
+		if !m.belongsTo(b, c) {
 			continue
 		}
-		*b = Bucket{BucketID: id, Keys: b.Keys}
+		*b = Bucket{BucketID: id, Keys: b.Keys, mayReturn: b.mayReturn + b.Used + b.Margin}
 		maps.DeleteFunc(m.grants, func(g GrantID, _ Grant) bool { return g.Bucket == id })
 		m.eraseParts(id)
+		delete(m.locks, id.anyRate())
 	}
+}
+
+// WasErased reports whether any part of a bucket's key has ever been erased.
+func (m *Model) WasErased(b *Bucket) bool {
+	return slices.ContainsFunc(m.erased, func(c Customer) bool { return m.belongsTo(b, c) })
+}
+
+func (m *Model) belongsTo(b *Bucket, c Customer) bool {
+	return slices.ContainsFunc(m.customersOf(b), func(part Customer) bool { return part.String() == c.String() })
 }
 
 // Reload replaces the config. The limits must keep their names, keys and windows.
 func (m *Model) Reload(cfg Config) {
 	for _, b := range m.buckets {
-		if was, l := m.Config.Limit(b.Limit), cfg.Limit(b.Limit); l.PerMinute > 0 && l.OnPartition != was.OnPartition {
+		was, l := m.Config.Limit(b.Limit), cfg.Limit(b.Limit)
+		if l.UsesRefillClock() && l.OnPartition != was.OnPartition {
 			b.startAnew(was.OnPartition, l.OnPartition)
+		}
+		if l.Lockout < was.Lockout || l.OnPartition != was.OnPartition {
+			m.MayLoseLock(b)
 		}
 	}
 	m.resize(func() { m.Config = cfg })
@@ -96,7 +120,8 @@ func (b *Bucket) startAnew(from, to string) {
 	b.Used, b.Margin, b.Unknown = 0, 0, b.Unknown || slices.Contains(b.usedUnder, to)
 }
 
-// resize makes a change that may lower capacities. That creates no new debt on a limit that refills. A quota keeps its usage.
+// resize makes a change that may lower capacities. That creates no new debt on a limit that refills, or whose window carries
+// debts over. Other quotas keep their usage.
 func (m *Model) resize(change func()) {
 	before := map[*Bucket]Size{}
 	for _, b := range m.buckets {
@@ -104,7 +129,7 @@ func (m *Model) resize(change func()) {
 	}
 	change()
 	for b, was := range before {
-		if size := m.SizeOf(b); size.PerMinute > 0 && size.Capacity < was.Capacity {
+		if size := m.SizeOf(b); m.Config.Limit(b.Limit).UsesRefillClock() && size.Capacity < was.Capacity {
 			debt := max(0, b.Used-was.Capacity*Token)
 			b.Used = min(b.Used, size.Capacity*Token+debt, m.maxUsed(b))
 		}
@@ -119,9 +144,41 @@ func (m *Model) customersOf(b *Bucket) (customers []Customer) {
 	return customers
 }
 
-// isBlocked reports whether any part of a bucket's key is a blocked customer.
+// isBlocked reports whether any part of a bucket's key is a blocked customer, or an address in a blocked network.
 func (m *Model) isBlocked(b *Bucket) bool {
-	return slices.ContainsFunc(m.customersOf(b), func(c Customer) bool { return m.Account(c).Blocked })
+	return slices.ContainsFunc(m.customersOf(b), func(c Customer) bool { return m.Account(c).Blocked || m.InBlockedNetwork(c) })
+}
+
+// InBlockedNetwork reports whether a customer is an address or a network within a larger network that is blocked.
+func (m *Model) InBlockedNetwork(c Customer) bool {
+	for name, a := range m.accounts {
+		if network, ok := strings.CutPrefix(name, AddressKey+"="); ok && c.Name == AddressKey && a.Blocked {
+			outer, inner := parseNetwork(network), parseNetwork(normalize(c.Name, c.Value))
+			if outer.Bits() < inner.Bits() && outer.Contains(inner.Addr()) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// BlockEndsWithin reports whether a block may expire during the next d, or may not quite have expired yet.
+func (m *Model) BlockEndsWithin(d time.Duration) bool {
+	for _, a := range m.accounts {
+		if !a.BlockEnds.IsZero() && a.BlockEnds.Sub(m.Now) < d+lockTolerance {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *Model) expireBlocks() {
+	for name, a := range m.accounts {
+		if !a.BlockEnds.IsZero() && m.Now.Sub(a.BlockEnds) > lockTolerance {
+			a.Blocked, a.BlockEnds = false, time.Time{}
+			m.accounts[name] = a
+		}
+	}
 }
 
 // hasAccount reports whether a bucket has a grant, or any part of its key has a plan or an override.
@@ -135,13 +192,25 @@ func (m *Model) hasAccount(b *Bucket) bool {
 // or a plan that mentions the limit, decides. What an override leaves out comes from the plan that would apply without it.
 func (m *Model) SizeOf(b *Bucket) Size {
 	l := m.Config.Limit(b.Limit)
-	var override, plan Size
+	size, override := Size{l.Capacity, cmp.Or(b.Rate, l.Rate)}, NoOverride
 	for _, c := range slices.Backward(m.customersOf(b)) {
 		a := m.Account(c)
-		override = cmp.Or(override, a.Overrides[l.Name])
-		if plan = m.Config.Plans[a.Plan][l.Name]; plan != (Size{}) {
+		if own, ok := a.Overrides[l.Name]; ok && override == NoOverride {
+			override = own
+		}
+		if plan, ok := m.Config.Plans[a.Plan][l.Name]; ok {
+			size = size.with(plan)
 			break
 		}
 	}
-	return Size{cmp.Or(override.Capacity, plan.Capacity, l.Capacity), cmp.Or(override.PerMinute, plan.PerMinute, b.PerMinute, l.PerMinute)}
+	return size.with(override)
+}
+
+// with returns s with the fields that other sets.
+func (s Size) with(other Size) Size {
+	if other.Capacity != Inherited {
+		s.Capacity = other.Capacity
+	}
+	s.Rate = cmp.Or(other.Rate, s.Rate)
+	return s
 }

@@ -15,6 +15,9 @@ type Request struct {
 	Amounts map[string]int64 // those that the caller gives, including Cost
 	Size    *Size            // for limits that are sized by callers; nil: their maximum
 
+	Attributes *Attributes // nil: the front end has none, so all limits apply
+	Repeated   string      // a key that the request has twice
+
 	Reserve      bool // concurrency limits are allowed, and an estimate of 0 holds one token
 	ProbeMissing bool // an amount that is not given costs 0, instead of being invalid
 	ClampSize    bool // a size above the maximum, or a rate of 0, becomes the maximum instead of being invalid
@@ -41,8 +44,10 @@ func (o Outcome) String() string {
 type Verdict struct {
 	Limit    Limit
 	Bucket   Bucket // before the request
+	Lock     Lock   // before the request
 	Outcome  Outcome
 	Exempt   bool
+	Locked   bool  // by an earlier denial
 	Unsure   bool  // the product may answer either Allowed or RateLimited
 	Cost     int64 // tokens
 	Capacity int64 // tokens, without top-ups
@@ -75,6 +80,9 @@ func (m *Model) Judge(requests ...Request) (d Decision) {
 			return Decision{Outcome: Invalid}
 		}
 		for _, l := range limits {
+			if !l.AppliesTo(r.Attributes) {
+				continue
+			}
 			v := m.judge(r, l, d.Verdicts)
 			if d.Verdicts = append(d.Verdicts, v); v.Denies() {
 				d.Outcome = max(d.Outcome, v.Outcome)
@@ -87,7 +95,8 @@ func (m *Model) Judge(requests ...Request) (d Decision) {
 func (m *Model) wellFormed(r Request, limits []Limit) bool {
 	settles := m.Config.Limit(r.Target) != nil // a group needs a limit whose usage is known only afterwards
 	for _, l := range limits {
-		if !l.hasKeys(r.Keys) || l.InFlight && !r.Reserve {
+		badKey := !l.hasKeys(r.Keys) || slices.Contains(l.Key, r.Repeated)
+		if badKey && l.AppliesTo(r.Attributes) || l.InFlight && !r.Reserve {
 			return false
 		}
 		settles = settles || l.InFlight || l.Counts != ""
@@ -100,7 +109,7 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	size, sizeOK := callerSize(r, l)
 	cost, costOK := m.costOf(r, l)
 	b := m.getOrCreate(l, r.Keys, size)
-	v := Verdict{Limit: l, Bucket: *b, Cost: cost, Capacity: m.SizeOf(b).Capacity, ToppedUp: m.ToppedUp(b)}
+	v := Verdict{Limit: l, Bucket: *b, Lock: m.LockOf(b), Cost: cost, Capacity: m.SizeOf(b).Capacity, ToppedUp: m.ToppedUp(b)}
 	if size != nil {
 		v.Capacity = size.Capacity
 	}
@@ -120,14 +129,19 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 		v.Outcome = Invalid
 	case l.exempts(r.Keys):
 		v.Exempt, v.Level, v.Bucket = true, v.Effective()*Token, Bucket{BucketID: b.BucketID, Keys: b.Keys}
-	case need > v.Effective():
+	case v.Capacity == Unlimited:
+	case need > v.Effective() && (v.Capacity > 0 || l.Sized):
 		v.Outcome = ExceedsCapacity
+	case v.locks() && m.Now.Before(v.Lock.AtLeast):
+		v.Outcome, v.Locked = RateLimited, true
+	case need > v.Effective():
+		v.Outcome = RateLimited
 	case b.Unknown:
 		v.Unsure = true
 	case v.Level+b.Margin < need*Token:
 		v.Outcome, v.Unsure = RateLimited, afterUnsure
 	default:
-		v.Unsure = v.Level-b.Margin < need*Token
+		v.Unsure = v.Level-b.Margin < need*Token || v.locks() && m.Now.Before(v.Lock.AtMost)
 	}
 	return v
 }
@@ -137,7 +151,7 @@ func callerSize(r Request, l Limit) (size *Size, ok bool) {
 	if !l.Sized || r.Size == nil {
 		return nil, true
 	}
-	clamped := Size{min(r.Size.Capacity, l.Capacity), min(cmp.Or(r.Size.PerMinute, l.PerMinute), l.PerMinute)}
+	clamped := Size{min(r.Size.Capacity, l.Capacity), min(cmp.Or(r.Size.Rate, l.Rate), l.Rate)}
 	if clamped != *r.Size && !r.ClampSize {
 		return nil, false
 	}
@@ -166,8 +180,7 @@ func (m *Model) costOf(r Request, l Limit) (tokens int64, ok bool) {
 
 // Follow adopts the product's outcome if an unsure verdict can explain it.
 func (d *Decision) Follow(got Outcome) {
-	mayDeny := func(v Verdict) bool { return v.Unsure && !v.Limit.Shadow }
-	if d.Outcome == Allowed && got == RateLimited && slices.ContainsFunc(d.Verdicts, mayDeny) {
+	if d.Outcome == Allowed && got == RateLimited && slices.ContainsFunc(d.Verdicts, Verdict.mayDeny) {
 		d.Outcome = RateLimited
 	}
 }
@@ -223,6 +236,10 @@ func (m *Model) Apply(node int, d Decision) {
 		if taken && !v.Limit.InFlight {
 			b.Used, b.written = b.Used+v.Cost*Token, true
 			b.Unknown = b.Unknown || v.Unsure && v.Limit.Shadow // the response does not tell whether it was taken
+		}
+		if lock := m.LockAfter(d, v); lock != v.Lock {
+			lock.AtLeast = latest(lock.AtLeast, m.LockOf(b).AtLeast) // a decision may have several verdicts on one key
+			m.locks[b.anyRate()] = lock
 		}
 		switch {
 		case v.Outcome == Invalid: // another limit found the customer blocked; this one may or may not be judged

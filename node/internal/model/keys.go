@@ -8,10 +8,12 @@ import (
 	"strings"
 )
 
-// Keys with these names are normalized. All others are plain headers.
+// Keys with these names are normalized. All others are counted as they are.
 const (
-	AddressKey = "ip"
-	HashedKey  = "apikey"
+	AddressKey     = "ip"
+	HashedKey      = "apikey"
+	LowerKey       = "user"
+	LowerHashedKey = "email"
 )
 
 // Keys holds the values of a request's keys by name, as the caller sends them.
@@ -20,10 +22,17 @@ type Keys map[string]string
 // normalize returns the value under which a key is counted.
 func normalize(name, value string) string {
 	switch name {
+	case LowerKey:
+		return strings.ToLower(value)
+	case LowerHashedKey:
+		return normalize(HashedKey, strings.ToLower(value))
 	case HashedKey:
 		sum := sha256.Sum256([]byte(value))
 		return hex.EncodeToString(sum[:16])
 	case AddressKey:
+		if isNetwork(value) {
+			return value
+		}
 		addr := parseAddress(value)
 		if addr.Is6() {
 			return netip.PrefixFrom(addr, 64).Masked().String()
@@ -31,6 +40,17 @@ func normalize(name, value string) string {
 		return addr.String()
 	}
 	return value
+}
+
+func isNetwork(value string) bool { return strings.Contains(value, "/") }
+
+// parseNetwork treats an address as a network of one.
+func parseNetwork(value string) netip.Prefix {
+	if isNetwork(value) {
+		return netip.MustParsePrefix(value)
+	}
+	addr := parseAddress(value)
+	return netip.PrefixFrom(addr, addr.BitLen())
 }
 
 func parseAddress(value string) netip.Addr {
@@ -59,6 +79,6 @@ func (l Limit) bucketKey(keys Keys) string {
 
 func (l Limit) exempts(keys Keys) bool {
 	return slices.ContainsFunc(l.Exempt, func(network string) bool {
-		return netip.MustParsePrefix(network).Contains(parseAddress(keys[AddressKey]))
+		return parseNetwork(network).Contains(parseAddress(keys[AddressKey]))
 	})
 }

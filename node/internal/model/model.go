@@ -26,16 +26,19 @@ type Model struct {
 	accounts map[string]Account // by Customer.String
 	grants   map[GrantID]Grant
 	counts   map[counter]Counts
+	locks    map[BucketID]Lock // by BucketID.anyRate
+	unsteady []window          // short windows whose reset may be skipped
+	erased   []Customer
 }
 
 // BucketID identifies a bucket.
 type BucketID struct {
 	Limit, Key string
-	PerMinute  int64 // the caller's rate if the limit is sized by callers, otherwise 0
+	Rate       Rate // the caller's rate if the limit is sized by callers, otherwise 0
 }
 
 func (a BucketID) compare(b BucketID) int {
-	return cmp.Or(cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.Key, b.Key), cmp.Compare(a.PerMinute, b.PerMinute))
+	return cmp.Or(cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Rate, b.Rate))
 }
 
 // Bucket is what one key has used of one limit.
@@ -50,18 +53,20 @@ type Bucket struct {
 	written   bool     // something was taken or charged
 	credited  bool     // something was given back
 	usedUnder []string // earlier values of on_partition
+	mayReturn int64    // usage that was cleared during the current short window: see Disturb
 }
 
 // New returns a cluster in which nothing has been used.
 func New(cfg Config, now time.Time) *Model {
 	return &Model{Config: cfg, Now: now, buckets: map[BucketID]*Bucket{}, accounts: map[string]Account{},
-		grants: map[GrantID]Grant{}, counts: map[counter]Counts{}}
+		grants: map[GrantID]Grant{}, counts: map[counter]Counts{}, locks: map[BucketID]Lock{}}
 }
 
 // Clone returns an independent copy.
 func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
-		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts)}
+		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
+		unsteady: m.unsteady, erased: m.erased}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)
 	}
@@ -83,7 +88,7 @@ func (m *Model) Lookup(l Limit, keys Keys) *Bucket { return m.getOrCreate(l, key
 func (m *Model) getOrCreate(l Limit, keys Keys, size *Size) *Bucket {
 	id := BucketID{Limit: l.Name, Key: l.bucketKey(keys)}
 	if l.Sized {
-		id.PerMinute = cmp.Or(size, &l.Size).PerMinute
+		id.Rate = cmp.Or(size, &l.Size).Rate
 	}
 	if m.buckets[id] == nil {
 		m.buckets[id] = &Bucket{BucketID: id, Keys: keys}
@@ -132,19 +137,15 @@ func (m *Model) markEvictable(l Limit) {
 func (m *Model) Advance(now time.Time) {
 	for _, b := range m.buckets {
 		l := m.Config.Limit(b.Limit)
-		if l.windowAt(now) != l.windowAt(m.Now) {
-			if b.Previous = 0; l.windowBefore(now) == l.windowAt(m.Now) {
-				b.Previous = b.Used
-			}
-			b.Used = 0
-		}
-		if l.Shadow && l.PerMinute > 0 && b.Used > m.SizeOf(b).Capacity*Token {
+		m.endWindows(b, now)
+		if l.Shadow && l.UsesRefillClock() && b.Used > m.SizeOf(b).Capacity*Token {
 			b.Unknown = true // a shadow limit has no debt, but when it is forgiven is not specified
 		}
-		b.refill(m.SizeOf(b).PerMinute * (now.UnixMilli() - m.Now.UnixMilli()))
+		b.refill(m.SizeOf(b).Rate.Over(now.Sub(m.Now)))
 	}
 	m.Now = now
 	m.expire()
+	m.expireBlocks()
 	for _, l := range m.Config.Limits {
 		m.markEvictable(l)
 	}
@@ -162,8 +163,9 @@ func (b *Bucket) refill(amount int64) {
 // StopAll records that no node is running. The next start counts the downtime as refill, but withholds up to a second of it in
 // case the wall clock has changed. The clock also stands still during the last moments of a stop.
 func (m *Model) StopAll() {
+	m.PauseClock(time.Second * 5 / 4)
 	for _, b := range m.buckets {
-		if perSecond := m.SizeOf(b).PerMinute * 1000; perSecond > 0 && b.Used+b.Margin > 0 {
+		if perSecond := m.SizeOf(b).Rate.Over(time.Second); perSecond > 0 && b.Used+b.Margin > 0 {
 			b.Margin = max(b.Margin, Tolerance) + perSecond*5/4
 		}
 	}

@@ -141,6 +141,9 @@ func (m *Model) expire() {
 		for _, p := range res.Parts {
 			if m.WindowEnded(p) {
 				m.adjustPrevious(p, -p.Estimate)
+				if b := m.buckets[p.Bucket]; p.Limit.Carries() && p.taken && !p.Limit.ResetsBetween(p.Made, res.ExpiresFrom) {
+					b.Margin += min(p.Estimate*Token, b.Used) // if it expired before the end of its window, less was carried over
+				}
 			} else {
 				m.adjustPart(p, -p.Estimate)
 			}

@@ -1,0 +1,112 @@
+package model
+
+import "time"
+
+// lockTolerance is how far the end of a lock or a block may differ, as it is stored in whole seconds and read from a ticking clock.
+const lockTolerance = 1300 * time.Millisecond
+
+// Lock is the lockout of a key. It certainly lasts until AtLeast, and has certainly ended at AtMost.
+type Lock struct{ AtLeast, AtMost time.Time }
+
+// Reset clears a key's usage and lockout, for all rates that callers have used. Grants and running calls stay.
+func (m *Model) Reset(r Request) {
+	for _, l := range m.Config.Resolve(r.Target) {
+		if l.InFlight {
+			continue
+		}
+		id := m.Lookup(l, r.Keys).anyRate()
+		delete(m.locks, id)
+		for _, b := range m.buckets {
+			if b.anyRate() == id {
+				b.Used, b.Margin, b.credited = 0, 0, true
+			}
+		}
+	}
+}
+
+// anyRate returns what the buckets of one key have in common if callers size the limit. They share one lock.
+func (id BucketID) anyRate() BucketID { return BucketID{Limit: id.Limit, Key: id.Key} }
+
+// LockOf returns the lock of a bucket's key.
+func (m *Model) LockOf(b *Bucket) Lock { return m.locks[b.anyRate()] }
+
+// MayLoseLock records that the lock of a bucket's key may have ended early.
+func (m *Model) MayLoseLock(b *Bucket) { m.locks[b.anyRate()] = Lock{AtMost: m.LockOf(b).AtMost} }
+
+// PauseClock records that the refill clock may have stood still for up to d. Lockouts then last that much longer.
+func (m *Model) PauseClock(d time.Duration) {
+	for id, lock := range m.locks {
+		if m.Now.Before(lock.AtMost) {
+			m.locks[id] = Lock{lock.AtLeast, lock.AtMost.Add(d)}
+		}
+	}
+}
+
+// locks reports whether the limit's denials lock the key. A capacity of 0 without top-ups is closed, not exhausted.
+func (v Verdict) locks() bool {
+	return v.Limit.Lockout > 0 && !v.Limit.Shadow && !v.Exempt && v.Capacity != Unlimited && v.Effective() > 0
+}
+
+// LockAfter returns the lock of a verdict's bucket after the decision. A limit locks the key even if another limit has a more serious objection.
+func (m *Model) LockAfter(d Decision, v Verdict) Lock {
+	lock := v.Lock
+	switch {
+	case !v.locks() || v.Locked:
+		return lock // later denials do not extend it
+	case d.Outcome == Allowed:
+		return Lock{}
+	case v.Outcome != RateLimited && !v.Unsure:
+		return lock
+	}
+	end := m.Now.Add(v.Limit.Lockout)
+	if d.deniedBy(v) && !v.Bucket.Unknown && !m.Crowded(v.Limit) && m.Now.After(lock.AtMost) { // max_buckets also bounds the locks
+		lock.AtLeast = end.Add(-lockTolerance)
+	}
+	lock.AtMost = latest(lock.AtMost, end.Add(lockTolerance))
+	return lock
+}
+
+// deniedBy reports whether a denial is certainly due to a verdict: it is sure, or nothing else explains the denial.
+func (d *Decision) deniedBy(v Verdict) bool {
+	suspects := 0
+	for _, other := range d.Verdicts {
+		if other.mayDeny() {
+			suspects++
+		}
+	}
+	return v.Outcome == RateLimited && !v.Unsure || suspects == 1
+}
+
+func (v Verdict) mayDeny() bool { return v.Denies() || v.Unsure && !v.Limit.Shadow }
+
+// RetryAfter returns bounds on the wait that a rate_limited denial announces: the longest lock, or the longest time until a bucket
+// has refilled. The wait for a quota or a concurrency limit has no upper bound here.
+func (m *Model) RetryAfter(d Decision) (least, most time.Duration) {
+	const unbounded = 1<<63 - 1
+	for _, v := range d.Verdicts {
+		if !v.mayDeny() {
+			continue
+		}
+		if lock := m.LockAfter(d, v); v.locks() {
+			least, most = max(least, lock.AtLeast.Sub(m.Now)), max(most, lock.AtMost.Sub(m.Now))
+		}
+		lacking, rate := max(1, v.Cost)*Token-v.Level, m.SizeOf(&v.Bucket).Rate
+		switch {
+		case v.Bucket.Unknown, v.Capacity == 0, rate == 0 && lacking+v.Bucket.Margin > 0:
+			most = unbounded
+		case rate > 0:
+			most = max(most, rate.timeFor(lacking+v.Bucket.Margin)+lockTolerance)
+			if !v.Unsure && m.Reserved(&v.Bucket) == 0 { // the end of a reservation may free tokens sooner
+				least = max(least, rate.timeFor(lacking-v.Bucket.Margin)-lockTolerance)
+			}
+		}
+	}
+	return least, most
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,112 @@
+package model
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Length returns the length of the limit's window. It is 0 for calendar windows of a day or longer, and if nothing resets.
+func (l Limit) Length() time.Duration {
+	if days, err := strconv.Atoi(strings.TrimSuffix(l.Window, "d")); err == nil {
+		return time.Duration(days) * 24 * time.Hour
+	}
+	if length, err := time.ParseDuration(l.Window); err == nil {
+		return length
+	}
+	return map[string]time.Duration{"second": time.Second, "minute": time.Minute, "hour": time.Hour}[l.Window]
+}
+
+// Carries reports whether the window is shorter than a minute. Usage above the capacity then counts in the next windows.
+func (l Limit) Carries() bool { return 0 < l.Length() && l.Length() < time.Minute }
+
+// UsesRefillClock reports whether the limit has a refill rate or a window that is shorter than a minute.
+func (l Limit) UsesRefillClock() bool { return l.Rate > 0 || l.Carries() }
+
+// KeepsPrevious reports whether the limit is a quota with a window of a day or longer.
+func (l Limit) KeepsPrevious() bool {
+	return l.Length() >= 24*time.Hour || l.Window == "day" || l.Window == "week" || l.Window == "month"
+}
+
+// windowBefore is windowAt for the window before the one that contains t.
+func (l Limit) windowBefore(t time.Time) int64 { return l.windowAt(time.Unix(l.windowAt(t)-1, 0)) }
+
+// windowAt returns the start of the window that contains t, in Unix seconds. It is 0 for a limit that never resets.
+func (l Limit) windowAt(t time.Time) int64 {
+	if length := l.Length(); length > 0 {
+		epoch := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+		return epoch.Add(t.Sub(epoch).Truncate(length)).Unix()
+	}
+	if t = t.UTC(); l.Zone != nil {
+		t = t.In(l.Zone)
+	}
+	year, month, day := t.Date()
+	switch l.Window {
+	case "day":
+	case "week":
+		day -= (int(t.Weekday()) + 6) % 7
+	case "month":
+		day = 1
+	default:
+		return 0
+	}
+	return time.Date(year, month, day, 0, 0, 0, 0, t.Location()).Unix()
+}
+
+// ResetsBetween reports whether a window of the limit ends between two moments.
+func (l Limit) ResetsBetween(from, to time.Time) bool { return l.windowAt(from) != l.windowAt(to) }
+
+// window identifies a fixed-duration window.
+type window struct {
+	length time.Duration
+	start  int64 // in Unix seconds
+}
+
+// endWindows applies the ends of all windows up to now to a bucket.
+func (m *Model) endWindows(b *Bucket, now time.Time) {
+	switch l := m.Config.Limit(b.Limit); {
+	case l.Carries():
+		length := int64(l.Length().Seconds())
+		for start := l.windowAt(m.Now); start < l.windowAt(now) && b.Used+b.Margin+b.mayReturn > 0; start += length {
+			cleared, most := m.perWindow(b), b.Used+b.Margin
+			b.mayReturn = max(b.mayReturn-cleared, min(most, cleared))
+			if !slices.Contains(m.unsteady, window{l.Length(), start}) {
+				most = max(0, most-cleared)
+			}
+			b.Used = max(0, b.Used-cleared)
+			b.Margin = most - b.Used
+		}
+	case l.ResetsBetween(m.Now, now):
+		if b.Previous = 0; l.windowBefore(now) == l.windowAt(m.Now) {
+			b.Previous = b.Used
+		}
+		b.Used = 0
+	}
+}
+
+// perWindow returns how much usage the end of a short window clears. A capacity of 0 pays off one token of its debt.
+func (m *Model) perWindow(b *Bucket) int64 {
+	return min(max(1, m.SizeOf(b).Capacity), 1_000_000) * Token
+}
+
+// Disturb records a restart or a partition. A window that is shorter than a minute may then end once too few or too many times,
+// and usage that was erased in that window may return.
+func (m *Model) Disturb() {
+	for _, b := range m.buckets {
+		if !m.Config.Limit(b.Limit).Carries() {
+			continue
+		}
+		if b.Used+b.Margin > 0 {
+			b.Margin += m.perWindow(b)
+		}
+		b.Margin += b.mayReturn
+	}
+}
+
+// MaySkipReset records that the current short windows may end without a reset.
+func (m *Model) MaySkipReset() {
+	for _, l := range m.Config.Limits {
+		m.unsteady = append(slices.Clip(m.unsteady), window{l.Length(), l.windowAt(m.Now)})
+	}
+}

@@ -1,0 +1,64 @@
+package node_test
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+// resetCall returns a call without amounts. Half of them are for a locked bucket, if there is one.
+func (w *world) resetCall(g *generator) (c call, ok bool) {
+	c, ok = w.callFor(g, someBuckets)
+	if g.percent(50) {
+		for _, b := range w.model.Buckets() {
+			if time.Now().Before(w.model.LockOf(b).AtMost) {
+				c, ok = w.callOf(b), true
+			}
+		}
+	}
+	if c.Amounts, c.Size = nil, nil; ok && len(c.Keys) == 0 {
+		c.makePositional()
+	}
+	return c, ok
+}
+
+func reset(w *world, g *generator) {
+	if c, ok := w.resetCall(g); ok {
+		w.reset(g, c)
+		w.model.Reset(c.Request)
+	}
+}
+
+// reset sends a reset through any front end, and does not tell the model.
+func (w *world) reset(g *generator, c call) {
+	pick(g, (*world).httpReset, (*world).redisReset, (*world).nodeReset, (*world).clientReset)(w, c)
+}
+
+// raceResets sends one reset to every node within one gossip round, and a take to the first of them. The resets count once, and
+// none of them cancels the take.
+func raceResets(w *world, g *generator) {
+	c, ok := w.resetCall(g)
+	if !ok || len(w.cluster.members) == 1 {
+		return
+	}
+	w.logf("the next requests reach all nodes at the same moment")
+	w.model.Reset(c.Request)
+	for i, at := range g.Perm(len(w.cluster.members)) {
+		w.at = at
+		if w.reset(g, c); i == 0 && takable(c.Target, c.limits) {
+			take := c
+			take.Amounts = g.newCall(c.Target, c.limits).Amounts
+			w.decide(w.httpTake(take), take.Request)
+		}
+	}
+}
+
+// exhaust repeats a take until it has been denied twice, which random takes rarely achieve.
+func exhaust(w *world, g *generator) {
+	c, ok := w.callFor(g, takable)
+	for tries, denials := 0, 0; ok && tries < 8 && denials < 2; tries++ {
+		if w.decide(w.httpTake(c), c.Request).Outcome != model.Allowed {
+			denials++
+		}
+	}
+}
