@@ -26,7 +26,7 @@ func refused(status int) bool { return status == 401 || status == 403 }
 // Where other machines reach a node, or a name server could have led a web page to it, strangers
 // take and check, and see whether the node lives. Nothing else.
 func TestStrangersTakeAndCheckOnly(t *testing.T) {
-	free := []string{"GET /openapi.json", "HEAD /openapi.json", "POST /v1/take/{limit}/{key}", "POST /v1/take", "GET /v1/check/{limit}", "HEAD /v1/check/{limit}", "POST /v1/check/{limit}",
+	free := []string{"POST /json", "GET /healthcheck", "HEAD /healthcheck", "GET /openapi.json", "HEAD /openapi.json", "POST /v1/take/{limit}/{key}", "POST /v1/take", "GET /v1/check/{limit}", "HEAD /v1/check/{limit}", "POST /v1/check/{limit}",
 		"GET /healthz", "HEAD /healthz", "GET /readyz", "HEAD /readyz", "GET /", "HEAD /", "GET /page/{file}", "HEAD /page/{file}"}
 	for _, c := range []struct{ name, listens, host string }{
 		{"another machine", "10.0.0.1:8080", "10.0.0.1:8080"},
