@@ -72,6 +72,7 @@ type Definition struct {
 	Lockout    time.Duration // how long a key is denied after it has exhausted the limit; 0: there is no lockout
 	When       []Condition   // the limit applies only to requests that match one of these; none: to all
 	Unless     []Condition   // it does not apply to requests that match one of these
+	Strict     bool          // one node makes the decisions, and a majority stores them
 	Settings
 
 	// Later is Settings as text, such as "counts=tokens". Normalize keeps the two in agreement.
@@ -155,6 +156,7 @@ func EmptyPlan(name string) Definition {
 func (d Definition) ForPlan(plan string) Definition {
 	d.Name, d.Groups, d.WarnMore, d.Lockout = d.Name+"@"+plan, nil, nil, 0
 	d.When, d.Unless = nil, nil
+	d.Strict = false
 	d.Settings, d.Later, d.normalized = Settings{PlanEntry: true}, "", ""
 	d.Normalize()
 	return d

@@ -154,6 +154,8 @@ func (d *Definition) validate() error {
 		return fail(fmt.Sprintf("capacity must be 0 to %d tokens, or unlimited", MaxCapacity/Token))
 	case d.MaxRate != Rate{} && (d.Capacity == 0 || d.Capacity == Unlimited):
 		return fail("a limit that callers size needs a maximum capacity")
+	case d.Strict && (d.Policy != Quorum || d.Backup != nil):
+		return fail("a strict limit cannot have on_partition or backup")
 	case d.Window.Length() > maxLength:
 		return fail("the window is too long")
 	case d.Capacity != Unlimited && d.Capacity > d.Window.MaxCapacity():

@@ -1,6 +1,7 @@
 package crdt
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net/netip"
 	"slices"
@@ -31,6 +32,7 @@ const (
 	tagLockout      = 10 // milliseconds, in decimal digits
 	tagWhen         = 11 // see encodeConditions
 	tagUnless       = 12 // the same
+	tagStrict       = 20 // empty
 
 	maxTag    = 1<<16 - 1
 	maxFields = 256
@@ -67,12 +69,15 @@ func (d *Definition) fields() (all []field) {
 	add(tagLockout, d.Lockout > 0, []byte(strconv.FormatInt(d.Lockout.Milliseconds(), 10)))
 	add(tagWhen, len(d.When) > 0, encodeConditions(d.When))
 	add(tagUnless, len(d.Unless) > 0, encodeConditions(d.Unless))
-	return append(all, d.unknownFields...)
+	add(tagStrict, d.Strict, []byte{})
+	all = append(all, d.unknownFields...)
+	slices.SortFunc(all, func(a, b field) int { return cmp.Compare(a.tag, b.tag) })
+	return all
 }
 
 // needsTags tells whether released nodes would reject or misread a definition, even if its words fit the text format.
 func (d *Definition) needsTags() bool {
-	return len(d.unknownFields) > 0 || d.Capacity == 0 || d.Capacity == Unlimited || d.Window > secondsFrom || d.Lockout > 0 ||
+	return len(d.unknownFields) > 0 || d.Capacity == 0 || d.Capacity == Unlimited || d.Window > secondsFrom || d.Lockout > 0 || d.Strict ||
 		d.Conditional() || d.HasExtendedKey() || !d.Rate.isDecimal() || !d.MaxRate.isDecimal() || d.Backup != nil && !d.Backup.Rate.isDecimal()
 }
 
@@ -133,6 +138,8 @@ func (d *Definition) setField(f field) {
 		d.When = decodeConditions(v)
 	case tagUnless:
 		d.Unless = decodeConditions(v)
+	case tagStrict:
+		d.Strict = true
 	default:
 		d.unknownFields = append(d.unknownFields, f)
 	}

@@ -65,7 +65,7 @@ func newCounts(n *Node) *prometheus.Registry {
 	})
 	n.reloaded.Set(1)
 	counts := prometheus.NewRegistry()
-	counts.MustRegister(n.reloaded, n.dropped, build, n.stores.operations, n.stores.took, statsCollector{n})
+	counts.MustRegister(n.reloaded, n.dropped, build, n.stores.operations, n.stores.took, statsCollector{n}, n.strict)
 	return counts
 }
 

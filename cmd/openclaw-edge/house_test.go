@@ -58,18 +58,20 @@ var layers = map[string][]string{
 
 	"node/middleware": {"node/api"},
 
-	"node/internal/decision": {"crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match"},
-	"node/internal/headers":  {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
-	"node/internal/ledger":   {"crdt/..."},
-	"node/internal/account":  {"crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
-	"node/internal/dropped":  {},
-	"node/internal/durable":  {"crdt/...", "gossip", "node/api", "node/refill", "node/replica"},
-	"node/internal/history":  {"crdt", "node/config", "persist/datafile"},
-	"node/internal/backup":   {"crdt"},
-	"node/internal/plancsv":  {"node/api"},
-	"node/internal/match":    {"crdt", "node/api"},
-	"node/internal/inbound":  {"node/api", "node/caller", "node/internal/decision", "node/limit"},
-	"node/internal/model":    {},
+	"node/internal/decision":        {"crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match"},
+	"node/internal/headers":         {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
+	"node/internal/ledger":          {"crdt/..."},
+	"node/internal/account":         {"crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
+	"node/internal/strict":          {"crdt", "gossip", "node/internal/strict/election", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
+	"node/internal/strict/election": {},
+	"node/internal/dropped":         {},
+	"node/internal/durable":         {"crdt/...", "gossip", "node/api", "node/refill", "node/replica"},
+	"node/internal/history":         {"crdt", "node/config", "persist/datafile"},
+	"node/internal/backup":          {"crdt"},
+	"node/internal/plancsv":         {"node/api"},
+	"node/internal/match":           {"crdt", "node/api"},
+	"node/internal/inbound":         {"node/api", "node/caller", "node/internal/decision", "node/limit"},
+	"node/internal/model":           {},
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
 	"alerts":  {"node/..."},
@@ -152,12 +154,12 @@ func TestTheClientBringsNoModulesOfTheNode(t *testing.T) {
 	}
 }
 
-// crdt and gossip/protocol are values alone: no I/O, no clock, no goroutine, no lock. The protocol returns log records, and has a random generator of its own.
+// crdt, gossip/protocol and the election of strict limits are values alone: no I/O, no clock, no goroutine, no lock. The protocol returns log records, and has a random generator of its own.
 func TestTheCoreIsPure(t *testing.T) {
 	impure := []string{"os", "io", "io/fs", "net", "net/http", "sync", "sync/atomic", "context", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "runtime"}
 	for name, file := range sources(t) {
 		protocol := strings.HasPrefix(name, "gossip/protocol/")
-		if !strings.HasPrefix(name, "crdt/") && !protocol || strings.HasSuffix(name, "_test.go") {
+		if !strings.HasPrefix(name, "crdt/") && !strings.HasPrefix(name, "node/internal/strict/election/") && !protocol || strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		for _, spec := range file.Imports {

@@ -179,6 +179,7 @@ type Limit struct {
 
 	Exempt []netip.Prefix `json:"exempt,omitempty"` // addresses that pass
 
+	Strict         bool    `json:"strict,omitempty"`
 	LockoutSeconds float64 `json:"lockout_seconds,omitempty"`
 
 	Backup     *Backup `json:"backup,omitempty"`

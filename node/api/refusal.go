@@ -15,6 +15,7 @@ const (
 	ReasonRateLimited     Reason = "rate_limited"     // too few tokens are left
 	ReasonBlocked         Reason = "blocked"          // an operator has blocked the customer
 	ReasonExceedsCapacity Reason = "exceeds_capacity" // the cost is more than a full bucket holds
+	ReasonUndecided       Reason = "undecided"        // a strict limit could not be checked, so it fails closed
 )
 
 // Refusal is a request that can never succeed. Nothing was taken.

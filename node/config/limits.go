@@ -55,6 +55,7 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 	r.comesBack(l, &d, path)
 	r.fitsWindow(l.Capacity, d.Window, path)
 	r.lockout(l, &d, path)
+	r.strict(l, &d, path)
 	r.warnAt(l, &d, path)
 	d.When, d.Unless = r.conditions(&l.When, path+".when"), r.conditions(&l.Unless, path+".unless")
 	d.TTL = l.TTL.or(d.TTL)
@@ -66,7 +67,7 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 			r.fail(b.position, "%s.backup.refill_rate: missing; add the tokens per second, such as `refill_rate: 10`", path)
 		}
 	}
-	if tokens := float64(d.Capacity / crdt.Token); tokens > 0 && tokens < tightCapacity*d.Rate.PerSecond() {
+	if tokens := float64(d.Capacity / crdt.Token); !d.Strict && tokens > 0 && tokens < tightCapacity*d.Rate.PerSecond() {
 		r.warn(l.Capacity.pos, "%s.capacity: %.0f is less than %v seconds of refill, so traffic within the limit may be denied in a multi-region cluster; use at least `capacity: %.0f`",
 			path, tokens, tightCapacity, math.Ceil(tightCapacity*d.Rate.PerSecond()))
 	}
@@ -149,6 +150,16 @@ func isZeroOrUnlimited(c at[capacity]) bool {
 func (r *reader) fitsWindow(c at[capacity], w crdt.Window, path string) {
 	if most := w.MaxCapacity(); !isZeroOrUnlimited(c) && crdt.Milli(c.value) > most {
 		r.fail(c.pos, "%s.capacity: the maximum for the window %s is %d; reduce it, or use a window of at least a minute", path, w, most.Whole())
+	}
+}
+
+func (r *reader) strict(l *limitSchema, d *crdt.Definition, path string) {
+	d.Strict = l.Strict.value
+	if d.Strict && l.OnPartition.set {
+		r.fail(l.OnPartition.pos, "%s.on_partition: does not apply to a strict limit, which only a majority serves; remove it", path)
+	}
+	if d.Strict && l.Backup != nil {
+		r.fail(l.Backup.position, "%s.backup: would let a strict limit be exceeded; remove it", path)
 	}
 }
 

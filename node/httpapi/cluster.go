@@ -61,7 +61,7 @@ func (s *API) limits(w http.ResponseWriter, _ *http.Request, _ string) (int, err
 	for i, l := range limits {
 		all.Limits[i] = api.Limit{
 			Name: l.Name, Capacity: l.Capacity.Tokens(), RefillRate: l.MostRate().PerSecond(), Rate: l.MostRate().String(), SizedBy: l.SizedBy(),
-			OnPartition: l.Policy.String(), Key: l.Key, Shadow: l.Shadow, WarnAt: float64(l.WarnAt) / 100, TimeZone: l.Zone, Quota: quotaOf(l), MaxBuckets: l.MaxBuckets,
+			OnPartition: l.Policy.String(), Key: l.Key, Shadow: l.Shadow, Strict: l.Strict, WarnAt: float64(l.WarnAt) / 100, TimeZone: l.Zone, Quota: quotaOf(l), MaxBuckets: l.MaxBuckets,
 			Counts: l.Amount, InFlight: l.InFlight, Exempt: l.Exempt, TTLSeconds: time.Duration(l.IdleTTL()).Seconds(), Drift: s.Limiter.Drift(l.Name),
 		}
 		all.Limits[i].Starts, all.Limits[i].LockoutSeconds = l.Window.Starts(), l.Lockout.Seconds()

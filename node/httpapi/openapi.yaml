@@ -76,7 +76,7 @@ components:
       content: {application/json: {schema: {$ref: "#/components/schemas/Take"}}}
 
   schemas:
-    Reason: {type: string, enum: [rate_limited, blocked, exceeds_capacity]}
+    Reason: {type: string, enum: [rate_limited, blocked, exceeds_capacity, undecided]}
     State: {type: string, enum: [ready, joining, syncing, restoring, other_limits, no_majority, leaving]}
     Problem:
       description: An error, as defined by RFC 9457.
@@ -292,6 +292,7 @@ components:
         on_partition: *string
         key: *string
         shadow: *boolean
+        strict: *boolean
         warn_at: {type: number, description: "The lowest warning threshold, as a fraction."}
         warn_at_all: {type: array, items: *number}
         counts: *counts
@@ -363,6 +364,7 @@ components:
           type: object
           additionalProperties: {type: object, properties: {speed: *number, clock_ms: *number, own_ms: *number}}
         refill_paused: *boolean
+        coordinator: {type: string, description: "The node that decides strict limits, if there are any and this node reaches it."}
         ready: *boolean
         state: {$ref: "#/components/schemas/State"}
         store: {$ref: "#/components/schemas/Store"}

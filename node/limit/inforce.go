@@ -10,10 +10,11 @@ import (
 
 // InForce is the limits that hold now. It is immutable, and replaced as a whole. The zero value has none.
 type InForce struct {
-	Set   *crdt.Set
-	All   []*Limit      // by ID
-	Plans []string      // names, sorted
-	Tick  time.Duration // how often the refill clock has to tick for them
+	Set       *crdt.Set
+	All       []*Limit      // by ID
+	Plans     []string      // names, sorted
+	Tick      time.Duration // how often the refill clock has to tick for them
+	HasStrict bool          // one of them is strict
 
 	byName map[string]*Limit
 	named  map[string][]*Limit // by name or group, in the order of their names
@@ -35,6 +36,7 @@ func newInForce(set *crdt.Set, limits []*Limit, old *InForce, counts []*Counts) 
 		if l.previous != nil {
 			f.byID[l.previous.ID], f.byID[l.next.ID] = l.previous, l.next
 		}
+		f.HasStrict = f.HasStrict || l.Strict
 		if l.Locks != nil {
 			f.byID[l.Locks.ID], f.locks[l.Locks.Name] = l.Locks, l.Locks
 		}
@@ -142,9 +144,9 @@ func tickOf(set *crdt.Set) time.Duration {
 	return max(tick, finestTick)
 }
 
-// early returns the limit's Early. A short window starts on time, so nothing is spent in advance.
+// early returns the limit's Early. Nothing is spent in advance of a short window, which starts on time, or of a strict limit.
 func (l *Limit) early(tick time.Duration) crdt.Milli {
-	if l.step != nil {
+	if l.step != nil || l.Strict {
 		return 0
 	}
 	return early(l.Rate, tick)

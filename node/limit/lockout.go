@@ -24,7 +24,7 @@ func (g *Registry) addLocks(l *Limit) (err error) {
 	}
 	d := crdt.Definition{
 		Name:     fmt.Sprintf("%.40s%s%016x", l.Name, locksMark, xxhash.Sum64String(l.Name)),
-		Capacity: crdt.Milli(l.Lockout.Milliseconds()), Rate: crdt.LockRate, Policy: l.Policy, MaxBuckets: l.MaxBuckets, Key: l.Key,
+		Capacity: crdt.Milli(l.Lockout.Milliseconds()), Rate: crdt.LockRate, Policy: l.Policy, MaxBuckets: l.MaxBuckets, Key: l.Key, Strict: l.Strict,
 	}
 	if l.Locks, err = g.newLimit(d, nil, 0); err != nil {
 		return err

@@ -131,8 +131,11 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		Definition: d, Index: index, ID: identity(index, int(d.Policy)), hash: xxhash.Sum64String(d.Name),
 		shown: &g.Refill.Shown[d.Policy],
 	}
+	if l.Strict = d.Strict && !d.Shadow; l.Strict { // a limit in shadow mode denies nothing, so it must not fail closed
+		l.shown = &g.Refill.Steady
+	}
 	if d.Window.Short() {
-		l.step, l.Window = g.stepClockOf(d.Window, d.Policy), crdt.NoWindow
+		l.step, l.Window = g.stepClockOf(d.Window, l.shown), crdt.NoWindow
 		l.shown = &l.step.shown
 	}
 	l.setCapacity(d.Capacity)
@@ -141,7 +144,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	if d.MaxRate != (crdt.Rate{}) {
 		l.sizes = newSizes(Size{d.Capacity, d.MaxRate}, was)
 	}
-	if l.Amount == "" && !l.InFlight && l.sizes == nil && len(l.Exempt) == 0 && l.Lockout == 0 && l.Unknown() == "" {
+	if l.Amount == "" && !l.InFlight && l.sizes == nil && len(l.Exempt) == 0 && l.Lockout == 0 && !l.Strict && l.Unknown() == "" {
 		l.plainUpTo = l.Capacity.Whole()
 	}
 	l.AsGiven = len(l.Places) > 0 && api.AsGiven(l.Places)

@@ -73,7 +73,7 @@ func (l *Limit) sized(size Size) *Limit {
 	}
 	next := *l
 	next.size, next.Capacity, next.Rate, next.Early, next.derived = size, size.Capacity, size.Rate, early(size.Rate, coarsestTick), nil
-	if next.FillsQuickly() {
+	if next.FillsQuickly() || next.Strict {
 		next.Early = 0 // there is no tick to wait for
 	}
 	s.mu.Lock()

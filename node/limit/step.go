@@ -27,18 +27,18 @@ type stepClock struct {
 
 type stepKey struct {
 	window crdt.Window
-	policy crdt.Policy
+	refill *atomic.Int64
 }
 
-// stepClockOf returns the clock that all limits with this window and policy share.
-func (g *Registry) stepClockOf(w crdt.Window, p crdt.Policy) *stepClock {
-	c := g.steps[stepKey{w, p}]
+// stepClockOf returns the clock that all limits with this window and refill clock share.
+func (g *Registry) stepClockOf(w crdt.Window, refill *atomic.Int64) *stepClock {
+	c := g.steps[stepKey{w, refill}]
 	if c == nil {
 		if g.steps == nil {
 			g.steps = map[stepKey]*stepClock{}
 		}
-		c = &stepClock{window: w, refill: &g.Refill.Shown[p]}
-		g.steps[stepKey{w, p}] = c
+		c = &stepClock{window: w, refill: refill}
+		g.steps[stepKey{w, refill}] = c
 	}
 	c.advance(g.Time.Now())
 	return c

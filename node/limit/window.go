@@ -113,7 +113,7 @@ func (l *Limit) setWindow(now time.Time, a *refill.Authority) {
 
 // withheld returns the part of a quota that the other side of a partition may spend.
 func (l *Limit) withheld() crdt.Milli {
-	if l.Window == crdt.NoWindow || l.Unlimited {
+	if l.Window == crdt.NoWindow || l.Unlimited || l.Strict {
 		return 0
 	}
 	return crdt.Milli(float64(l.Capacity) * (1 - l.spendable))

@@ -44,20 +44,29 @@ func (n *Limiter) ChargeTogether(asks []Ask) error {
 		a := &asks[i]
 		n.Adjust(a.Limit.Name, a.Key, a.Cost)
 	}
+	n.Share(asks, nil)
 	return nil
 }
 
 // Credit gives up to tokens back to the bucket, and no more than was used. The answer's Cost is what it gave.
 func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 	a, err := n.askOne(limit, key, tokens)
+	asks := []Ask{a}
 	if err == nil {
-		n.CreditTo(&a.Decision, a.Key)
+		err = n.GiveBack(OpCredit, asks)
 	}
-	return a.Decision, err
+	return asks[0].Decision, err
 }
 
-// CreditTo answers d, which names a limit and a cost, as Credit does.
+// CreditTo answers d, which names a limit and a cost, as Credit does. If a strict limit has no coordinator, d is not Allowed.
 func (n *Limiter) CreditTo(d *Decision, key string) {
+	asks := []Ask{{Key: key, Decision: *d}}
+	err := n.GiveBack(OpCredit, asks)
+	*d = asks[0].Decision
+	d.Allowed = err == nil
+}
+
+func (n *Limiter) creditHere(d *Decision, key string) {
 	l, given := d.Limit, crdt.Milli(0)
 	r := l.Reading()
 	b := n.table.find(l, key)
@@ -120,6 +129,9 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 	r, amount := l.Reading(), crdt.Milli(more)*crdt.Token
 	b := n.table.getOrCreate(l, r, key)
 	defer b.unlock()
+	if b.entry == nil && l.Strict { // it has no overflow buckets
+		b = n.table.admit(b.shard, l, r, key)
+	}
 	if b.entry == nil {
 		return false
 	}

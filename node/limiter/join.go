@@ -94,12 +94,17 @@ func (b *Buckets) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bool,
 		n.dropInvalid(l)
 		return 0, false, nil
 	}
-	id, learnt = b.keep(l, in, false)
+	id, learnt = n.keep(l, in, false)
 	return id, learnt, nil
 }
 
+const maxStrictReading = crdt.Instant(1 << 61)
+
 // horizonOf returns the reading that no bucket of a limit is beyond. Those of a quota may have been marked under another policy.
 func horizonOf(l *Limit, of func(crdt.Policy) crdt.Instant) crdt.Instant {
+	if l.Strict { // its clock keeps running while the others stand still
+		return maxStrictReading
+	}
 	if l.Window == crdt.NoWindow {
 		return of(l.Policy)
 	}
@@ -149,8 +154,8 @@ func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 }
 
 // keep joins a bucket. One that came from a store is to be told to peers.
-func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt bool) {
-	n, theirs, key := b.n, &in.Bucket, string(in.Key)
+func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt bool) {
+	theirs, key := &in.Bucket, string(in.Key)
 	at := l.MergeAt(theirs.Mark, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
@@ -179,7 +184,7 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	}
 	if replace && mine == nil {
 		switch {
-		case unsure || theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(key):
+		case unsure || l.Strict || theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(key):
 			here = n.table.admit(here.shard, l, at, key)
 		case isFull(l) && mayForget(l, theirs, at, crdt.Token):
 			return 0, false // it would be the next one to be evicted, and each audit would bring it back
@@ -199,7 +204,7 @@ func (b *Buckets) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 		here.MoveInto(here.room[:])
 	}
 	if lacks && !stored {
-		b.echo(here)
+		n.echo(here)
 	}
 	if learnt {
 		n.changed.note(here.segmentBit())
@@ -256,8 +261,8 @@ const maxEchoing = 8
 
 // echo tells the sender of a bucket, and maybe others, what it lacks. It would get slots from other nodes, too, but only this one
 // knows how the refill of the two states differs.
-func (b *Buckets) echo(here row) {
-	if b.n.refill.State.Load().Reachable <= maxEchoing {
+func (n *Limiter) echo(here row) {
+	if n.refill.State.Load().Reachable <= maxEchoing {
 		here.touch(dirtyBucket)
 		return
 	}

@@ -56,7 +56,7 @@ func (t *table) makeRoom(s *shard, l *Limit, key string) bool {
 			continue
 		}
 		own, gain := b.own(l), crdt.Token
-		if b.customer.HasAccount() {
+		if b.customer.HasAccount() || l.Strict {
 			gain = 0
 		}
 		if mayForget(own, &b.Bucket, r, gain) {

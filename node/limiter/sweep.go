@@ -16,6 +16,10 @@ import (
 // key's owner starts a new generation.
 const maxDeadSlots = 32
 
+// maxStrictSlots is that number for a strict limit. It is high, because a coordinator that starts a generation just as it is replaced would
+// discard the takes of its successor.
+const maxStrictSlots = 1024
+
 // sweep goes over one shard. It evicts expired buckets, and those of removed limits after a month. It reduces debts that are too large, and starts new
 // generations of buckets with too many dead slots. While a member is not reachable, no bucket expires: that member may have taken from it.
 func (n *Limiter) sweep(i int) {
@@ -24,6 +28,7 @@ func (n *Limiter) sweep(i int) {
 	}
 	v := n.cfg.View()
 	all := n.refill.State.Load().Reachable >= len(v.Members)
+	coordinates, _ := n.Coordinates()
 	s := &n.table.shards[i]
 	crowded := n.force.Load().HeldOfRemoved() > maxRemoved
 	visit := func(b row) {
@@ -66,7 +71,7 @@ func (n *Limiter) sweep(i int) {
 		if len(b.Slots()) > fewSlots && n.cameToRest(r-b.Touched) && owner(v, b.key) == n.cfg.Node {
 			b.touch(dirtyBucket)
 		}
-		if len(b.Slots()) > maxDeadSlots && n.mayRegenerate(v, b.entry) {
+		if len(b.Slots()) > maxDeadSlots && n.regenerates(v, l, b.entry, coordinates) {
 			b.Regenerate(&l.Definition, r)
 			b.touch(dirtyBucket)
 		}
@@ -115,6 +120,14 @@ func (n *Limiter) noteAllReached(v *gossip.View, a *refill.Authority, restored b
 	if started && !n.apartSince.CompareAndSwap(0, now) && now-n.apartSince.Load() >= int64(n.cfg.Lease) {
 		n.partitionedAt.Store(now)
 	}
+}
+
+// regenerates tells whether this node starts a new generation of a bucket with many slots.
+func (n *Limiter) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool) bool {
+	if l.Strict {
+		return coordinates && len(e.Slots()) > maxStrictSlots
+	}
+	return n.mayRegenerate(v, e)
 }
 
 // mayRegenerate tells whether too many of the bucket's slots are dead, every member has been

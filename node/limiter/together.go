@@ -19,7 +19,19 @@ type Ask struct {
 // It applies no policy: the caller has set Blocked, Exempt and TooLarge, and such asks touch no bucket. A limit in shadow mode denies only
 // blocked customers. A cost of 0 takes nothing, and requires that a token is left. A concurrency limit has no bucket: the caller
 // sets Level to its free slots.
+//
+// If a limit is strict, Draw waits for the coordinator.
 func (n *Limiter) Draw(asks []Ask) (ok bool) {
+	if NeedsCoordinator(asks) {
+		op := &Operation{Kind: OpTake}
+		n.Coordinate(op, asks)
+		return op.Allowed
+	}
+	return n.DrawHere(asks)
+}
+
+// DrawHere is Draw from this node's buckets.
+func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
 	for i := range asks {
 		if a := &asks[i]; a.Limit.Locks != nil && a.usesBucket() {
 			a.LockedFor = n.lockedFor(a.Limit, a.Key)
@@ -78,7 +90,7 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 
 // readingFor returns the reading of the refill clock at which to take from a limit.
 func (n *Limiter) readingFor(l *Limit) crdt.Instant {
-	if l.FillsQuickly() {
+	if l.FillsQuickly() && !l.Strict {
 		return n.refill.Interpolate(l.Policy, limit.TwoTicks)
 	}
 	return l.Reading()
@@ -86,7 +98,7 @@ func (n *Limiter) readingFor(l *Limit) crdt.Instant {
 
 // usesBucket tells whether Draw needs the bucket.
 func (a *Ask) usesBucket() bool {
-	return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Limit.InFlight && a.Limit.Effective() > 0
+	return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Undecided && !a.Limit.InFlight && a.Limit.Effective() > 0
 }
 
 // spot is where a question's bucket is, and what its take did there.
@@ -135,6 +147,8 @@ func (n *Limiter) lockTogether(asks []Ask) (shards uint64) {
 				if a.at.row = s.find(a.at.hash, a.Limit.ID, a.Key); a.at.entry == nil {
 					a.at.row = n.table.admit(s, a.Limit, a.Limit.Reading(), a.Key)
 				}
+			case a.Limit.Strict && !a.Limit.Unlimited:
+				a.Undecided, a.at.row = true, row{shard: n.table.shard(a.at.hash)}
 			default:
 				a.Shared, missing = true, true
 			}

@@ -14,7 +14,7 @@ func (d *Decision) mayWait() bool { return d.Level < d.want() || d.Limit.Quota()
 // waitFor tells an answer how long to wait. It divides, for which no lock need be held.
 func (n *Limiter) waitFor(d *Decision, key string) {
 	n.Waits(d)
-	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Limit.InFlight && n.cfg.FreedBy != nil {
+	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided && !d.Limit.InFlight && n.cfg.FreedBy != nil {
 		n.untilSettled(d, key)
 	}
 }
@@ -24,6 +24,9 @@ func (n *Limiter) Waits(d *Decision) {
 	switch l := d.Limit; {
 	case d.Blocked || d.want() > l.Effective() && (!d.Allowed || l.Window == crdt.NoWindow):
 		d.ResetAfter = api.Never
+	case d.Undecided:
+		d.ResetAfter, d.RetryAfter = time.Second, time.Second
+		return
 	case l.InFlight:
 		if d.ResetAfter = 0; d.Level < crdt.Token {
 			d.ResetAfter = time.Second // nobody knows when a call ends
@@ -60,7 +63,7 @@ func (n *Limiter) untilSteps(d *Decision) time.Duration {
 	if d.Allowed {
 		return wait
 	}
-	if n.refill.Speeds()[l.Policy] == 0 {
+	if n.refill.Speeds()[l.Policy] == 0 && !l.Strict {
 		wait = max(wait, n.cfg.Lease)
 	}
 	return wait + time.Duration(max(0, d.want()-d.Level-1)/l.Capacity)*l.Period()
@@ -87,7 +90,7 @@ func (n *Limiter) RetryAfter(l *Limit, m crdt.Milli) time.Duration {
 		return 0
 	}
 	wait := l.Rate.Time(m)
-	if n.refill.Speeds()[l.Policy] == 0 {
+	if n.refill.Speeds()[l.Policy] == 0 && !l.Strict {
 		wait = max(wait, n.cfg.Lease)
 	}
 	return wait

@@ -59,7 +59,8 @@ func (r *Reservations) Tick() {
 }
 
 func (r *Reservations) ownership() ownership {
-	return ownership{r.View().Roster, r.Refill.State.Load().Reach, r.caughtUp(), r.Takes.KnowsTime(), r.Takes.Edition()}
+	coordinates, available := r.Takes.Coordinates()
+	return ownership{r.View().Roster, r.Refill.State.Load().Reach, r.caughtUp(), r.Takes.KnowsTime(), r.Takes.Edition(), coordinates, available}
 }
 
 // review charges or credits the bucket for a reservation, if this node is its owner. Caller holds mu.
@@ -72,7 +73,7 @@ func (r *Reservations) review(rec *reservation, now int64) {
 	}
 	r.unapplied[rec] = struct{}{}
 	l := r.Takes.Find(rec.Limit)
-	if !r.answersFor(rec) || l == nil || l.Window != crdt.NoWindow && !r.Takes.KnowsTime() { // it may come back, and so may the time
+	if !r.mayApply(rec, more) || l == nil || l.Window != crdt.NoWindow && !r.Takes.KnowsTime() { // it may come back, and so may the time
 		return
 	}
 	if more < 0 && r.holds > 0 {

@@ -96,12 +96,23 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 	if err := CheckTTL(ttl); err != nil {
 		return out, err
 	}
+	if !limiter.NeedsCoordinator(asks) {
+		out, _, err = r.ReserveHere(group, asks, ttl)
+		return out, err
+	}
+	op := &limiter.Operation{Kind: limiter.OpReserve, Group: group, TTL: ttl}
+	r.Takes.Coordinate(op, asks)
+	return Reserved{ID: op.ID, Expires: op.Expires}, nil
+}
+
+// ReserveHere is ReserveScreened on this node. It also returns the parts, if the cluster has strict limits.
+func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, parts []Part, err error) {
 	now := r.Wall()
 	base := r.newID(now.Unix(), now.Add(ttl+time.Second-1).Unix())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.hasRoom(asks, r.bounds); err != nil && !slices.ContainsFunc(asks, isDenied) {
-		return out, err
+		return out, nil, err
 	}
 	for i := range asks {
 		a := &asks[i]
@@ -112,19 +123,22 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 			a.Level = crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key)) * crdt.Token
 		}
 	}
-	if !r.Takes.Draw(asks) {
+	if !r.Takes.DrawHere(asks) {
 		r.counts.refused.Add(1)
-		return out, nil
+		return out, nil, nil
 	}
 	for i := range asks {
 		if a := &asks[i]; hasPart(group, a.Limit) {
-			r.begin(r.partID(base, group, a.Limit.Name), now.Unix(), r.bounds, crdt.Estimate{Limit: a.Limit.Name, Key: strings.Clone(a.Key), Node: r.Node,
+			rec := r.begin(r.partID(base, group, a.Limit.Name), now.Unix(), r.bounds, crdt.Estimate{Limit: a.Limit.Name, Key: strings.Clone(a.Key), Node: r.Node,
 				Cost: a.Cost, Apart: a.Limit.InFlight || a.Backup || a.Shared || a.Untaken || a.Exempt})
+			if r.Takes.HasStrict() {
+				parts = append(parts, rec.ID)
+			}
 		}
 	}
 	r.counts.reserved.Add(1)
 	out.ID, out.Expires = r.clientID(base, group), time.Unix(base.Deadline(), 0).UTC()
-	return out, nil
+	return out, parts, nil
 }
 
 // isDenied tells whether screening has denied an ask. It needs no memory then, and an error in place of the denial would look like an outage.

@@ -18,6 +18,16 @@ const MaxRenewal = 30 * time.Minute
 // can have a short ttl: if its client dies, what it reported stays counted, and the rest comes back soon. A running call is
 // never refused for want of tokens. Sent again, with the same ttl, it finds the same new id on every node.
 func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error)) (out Reserved, err error) {
+	var ids []Part
+	if out, err = r.renewHere(id, ttl, used, &ids); err == nil {
+		r.share(ids)
+	}
+	return out, err
+}
+
+// renewHere appends the parts that it has changed to ids. Each new one comes before the one that it replaces, here and in gossip, so that no
+// node sees a slot of a concurrency limit free in between.
+func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error), ids *[]Part) (out Reserved, err error) {
 	if ttl < MinTTL || ttl > MaxRenewal {
 		return out, api.Refuse("ttl %v is out of range for a renewal (%v to %v); use a value such as ttl=60s", ttl, MinTTL, MaxRenewal)
 	}
@@ -50,12 +60,13 @@ func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.
 			e := p.rec.Estimate
 			e.Node, e.Cost = r.Node, max(1, e.Cost-p.used)
 			rec := r.begin(to, now, most, e)
-			rec.limit, rec.fresh = p.reservedOn, true
+			rec.limit, rec.fresh, rec.charged = p.reservedOn, true, !e.Apart
 			if !e.Apart {
 				r.Takes.Adjust(e.Limit, e.Key, e.Cost)
 			}
 		}
 		r.end(p.rec, p.used, now)
+		*ids = append(*ids, r.partID(next, group, p.limit), p.id)
 	}
 	r.counts.renewed.Add(1)
 	out.ID, out.Expires = r.clientID(next, group), time.Unix(next.Deadline(), 0).UTC()

@@ -115,6 +115,8 @@ type ownership struct {
 	caughtUp bool
 	time     bool         // quotas can be charged
 	limits   crdt.Edition // a limit may be back
+
+	coordinates, available bool // see limiter.Limiter.Coordinates
 }
 
 // Config is what reservations need to know.

@@ -21,6 +21,16 @@ func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (in
 
 // settle returns errUnknown if this node has no record of the reservation, unless it may leave a placeholder.
 func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, error), placeholder bool) ([]Settled, error) {
+	var ids []Part
+	out, err := r.settleHere(id, used, placeholder, &ids)
+	if err == nil {
+		r.shareSettled(ids, out)
+	}
+	return out, err
+}
+
+// settleHere appends the parts that it has settled to ids.
+func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64, error), placeholder bool, ids *[]Part) ([]Settled, error) {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -48,6 +58,7 @@ func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, err
 			r.counts.full.Add(1)
 			return nil, errFull
 		}
+		*ids = append(*ids, p.id)
 		_, again := rec.Used()
 		if again {
 			r.counts.repeated.Add(1)

@@ -95,6 +95,8 @@ func ReasonOf(a *limiter.Ask) api.Reason {
 		return api.ReasonBlocked
 	case a.TooLarge:
 		return api.ReasonExceedsCapacity
+	case a.Undecided:
+		return api.ReasonUndecided
 	}
 	return api.ReasonRateLimited
 }

@@ -170,9 +170,10 @@ func (s *Service) Execute(req *Request, res *Result) error {
 		return nil
 	case Reserve:
 		return s.reserve(req, res)
-	case Reset:
-		for i := range asks {
-			s.Limiter.ResetKey(asks[i].Limit, asks[i].Key)
+	case Credit, Reset:
+		kind := map[Op]limiter.OpKind{Credit: limiter.OpCredit, Reset: limiter.OpReset}[req.Op]
+		if err := s.Limiter.GiveBack(kind, asks); err != nil {
+			return err
 		}
 	case Charge:
 		for i := range asks {
@@ -180,13 +181,11 @@ func (s *Service) Execute(req *Request, res *Result) error {
 				s.Limiter.Adjust(a.Limit.Name, a.Key, a.Cost)
 			}
 		}
+		s.Limiter.Share(asks, nil)
 	}
 	res.Allowed = true
 	for i := range asks { // a block does not stop these operations
 		asks[i].Allowed, asks[i].Blocked = true, false
-		if req.Op == Credit {
-			s.Limiter.CreditTo(&asks[i].Decision, asks[i].Key)
-		}
 	}
 	if req.Op != Credit {
 		s.Refresh(res)

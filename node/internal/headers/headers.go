@@ -76,6 +76,7 @@ func field(name, value string) Field { return Field{name, []string{value}} }
 
 var reasons = map[api.Reason][]string{
 	api.ReasonRateLimited:     {string(api.ReasonRateLimited)},
+	api.ReasonUndecided:       {string(api.ReasonUndecided)},
 	api.ReasonBlocked:         {string(api.ReasonBlocked)},
 	api.ReasonExceedsCapacity: {string(api.ReasonExceedsCapacity)},
 }

@@ -1,0 +1,236 @@
+package strict
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/strict/election"
+)
+
+// batch is operations that a node sends to the coordinator together.
+type batch struct {
+	origin     election.Member
+	id         uint64 // a retransmission has the same
+	floor      uint64 // the origin has finished all its batches with lower IDs
+	to         election.Member
+	term       election.Term
+	edition    uint64 // of the origin's limits
+	canStore   bool   // the origin is informed, and can be the second copy
+	operations [][]byte
+
+	storeFailed bool // not sent
+}
+
+type outcome uint8
+
+const (
+	outcomeRefused        outcome = iota // nothing was carried out
+	outcomeUnconfirmed                   // it was carried out, but is not on a majority
+	outcomeStoreToConfirm                // it is confirmed once the origin has stored it in this term
+	outcomeConfirmed
+)
+
+// verdict is the response to a batch.
+type verdict struct {
+	outcome outcome
+	term    election.Term
+	results [][]byte
+	changed state
+}
+
+func (v *verdict) confirmedResults() [][]byte {
+	if v.outcome != outcomeConfirmed {
+		return nil
+	}
+	return v.results
+}
+
+// origin is the batches of one run of a node that may still be retransmitted.
+type origin struct {
+	floor   uint64
+	batches map[uint64]*decided
+}
+
+type decided struct {
+	mu sync.Mutex // held while it is carried out and confirmed
+	verdict
+}
+
+func (o *origin) raiseFloor(floor uint64) {
+	if floor > o.floor {
+		o.floor = floor
+		maps.DeleteFunc(o.batches, func(id uint64, _ *decided) bool { return id < floor })
+	}
+}
+
+// forgetOrigins frees what is kept for nodes that have stopped.
+func (s *Service) forgetOrigins(members []election.Member) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.origins, func(writer uint64, _ *origin) bool {
+		return !slices.ContainsFunc(members, func(m election.Member) bool { return m.Writer == writer })
+	})
+	if o := s.origins[s.Writer]; o != nil {
+		o.raiseFloor(s.queue.floor())
+	}
+}
+
+// allDelivered tells whether every origin has finished the batches that this node has decided. Caller holds mu.
+func (s *Service) allDelivered() bool {
+	for _, o := range s.origins {
+		if len(o.batches) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *Service) answerDecide(request []byte) ([]byte, error) {
+	b, err := decodeBatch(request)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := s.whileRouteLasts()
+	defer cancel()
+	v := s.decide(ctx, &b)
+	return v.encode(), nil
+}
+
+// answerRelay passes a batch on for a peer that does not reach the coordinator.
+func (s *Service) answerRelay(request []byte) ([]byte, error) {
+	b, err := decodeBatch(request)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := s.whileRouteLasts()
+	defer cancel()
+	return s.call(ctx, b.to, methodDecide, request)
+}
+
+func (s *Service) whileRouteLasts() (context.Context, context.CancelFunc) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return context.WithTimeout(s.routeCtx, Deadline)
+}
+
+// decide carries a batch out, unless this node has done so before, and has it confirmed.
+func (s *Service) decide(ctx context.Context, b *batch) verdict {
+	d, term, decides := s.admit(b)
+	if d == nil {
+		return verdict{}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.outcome == outcomeRefused && decides {
+		d.verdict = s.execute(b)
+	}
+	if d.outcome != outcomeUnconfirmed {
+		return d.verdict
+	}
+	d.term = term
+	if b.canStore && s.confirms(term, []election.ID{b.origin.ID}) {
+		v := d.verdict
+		v.outcome = outcomeStoreToConfirm
+		return v
+	}
+	if s.replicate(ctx, term, d.changed) {
+		d.outcome = outcomeConfirmed
+	}
+	return d.verdict
+}
+
+// admit returns the record of a batch, or nil if it is refused. A coordinator that is handing over only finishes batches that it has begun.
+func (s *Service) admit(b *batch) (d *decided, term election.Term, decides bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.origins[b.origin.Writer]
+	if o == nil {
+		o = &origin{batches: map[uint64]*decided{}}
+		s.origins[b.origin.Writer] = o
+	}
+	o.raiseFloor(b.floor)
+	term = s.election.Status().Term
+	decides = s.election.Decides() && !s.draining && b.term == term
+	if d = o.batches[b.id]; d == nil && decides && b.id >= o.floor {
+		d = new(decided)
+		o.batches[b.id] = d
+	}
+	return d, term, decides
+}
+
+func (s *Service) confirms(term election.Term, stored []election.ID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.election.Confirms(term, stored)
+}
+
+// replicate sends changed state to the voters, and tells whether a majority has stored it before ctx ends.
+func (s *Service) replicate(ctx context.Context, term election.Term, changed state) bool {
+	if s.confirms(term, nil) {
+		return true
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	request := encodeStore(term, changed)
+	s.mu.Lock()
+	replicas := s.election.Replicas()
+	acks, pending := make(chan *election.Member, len(replicas)), 0
+	for _, m := range replicas {
+		if s.spawn(func() {
+			if _, err := s.call(ctx, m, methodStore, request); err != nil {
+				acks <- nil
+			} else {
+				acks <- &m
+			}
+		}) {
+			pending++
+		}
+	}
+	s.mu.Unlock()
+	var stored []election.ID
+	for range pending {
+		if m := <-acks; m != nil {
+			if stored = append(stored, m.ID); s.confirms(term, stored) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+var (
+	errFenced     = errors.New("strict: this node has accepted another term")
+	errUninformed = errors.New("strict: this node has not copied the coordinator's state yet")
+)
+
+func (s *Service) answerStore(request []byte) ([]byte, error) {
+	term, changed, err := decodeStore(request)
+	if err != nil {
+		return nil, err
+	}
+	return nil, s.storeInTerm(term, changed)
+}
+
+// storeInTerm merges changed state, and returns nil if that confirms it. The term is checked afterwards: if this node has not accepted a higher
+// one by then, the next coordinator will copy the state.
+func (s *Service) storeInTerm(term election.Term, changed state) error {
+	if err := s.store(changed); err != nil {
+		return err
+	}
+	own := s.status()
+	if term.Compare(own.Term) > 0 {
+		s.update(func(e *election.Node) { e.Accept(time.Now(), term) })
+		own = s.status()
+	}
+	switch {
+	case own.Term != term:
+		return errFenced
+	case !own.Informed():
+		return errUninformed
+	}
+	return nil
+}

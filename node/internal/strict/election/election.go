@@ -1,0 +1,233 @@
+// Package election decides which node coordinates strict limits, and which nodes must store a decision before it is released. It has no I/O,
+// clock, lock or goroutine: package strict exchanges the Status values, and copies the state.
+//
+// The invariant is that every released decision is stored on a majority of the voters, by nodes that had not yet accepted a higher term. A new
+// coordinator first makes a majority accept its term, and then copies their state, so it knows all of them. Timeouts affect only availability.
+//
+//	election.go  terms, and what a node knows of its peers
+//	takeover.go  replacing the coordinator
+//	voters.go    changing the voters
+//	route.go     where a request goes, and when a decision is confirmed
+package election
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Silence is how long a peer may not respond before it counts as unreachable.
+const Silence = time.Second
+
+// ID identifies a member across restarts. It is a hash of its name.
+type ID uint64
+
+// Member is a node of the cluster.
+type Member struct {
+	ID     ID
+	Writer uint64 // identifies one run of it
+	Votes  bool   // it counts for the cluster's majority
+}
+
+// Term is the period of one coordinator. The highest term wins.
+type Term struct {
+	Number uint64
+	Writer uint64 // of the coordinator
+	Node   ID
+}
+
+// Compare orders terms.
+func (t Term) Compare(o Term) int {
+	return cmp.Or(cmp.Compare(t.Number, o.Number), cmp.Compare(t.Writer, o.Writer))
+}
+
+// Epoch names a set of voters: the term in which it was chosen, and the number of changes since that term began.
+type Epoch struct {
+	Term    Term
+	Changes uint64
+}
+
+func (e Epoch) compare(o Epoch) int {
+	return cmp.Or(e.Term.Compare(o.Term), cmp.Compare(e.Changes, o.Changes))
+}
+
+// Saved is what a node must write to its disk before it acts on it, or tells anybody.
+type Saved struct {
+	Term   Term
+	Epoch  Epoch
+	Voters []ID // sorted, and never changed in place
+}
+
+// Status is what nodes tell each other.
+type Status struct {
+	Saved
+	Serial uint64 // orders the statuses of one run
+	Synced Epoch  // at which this run last had all the state of a serving coordinator; zero: it never had
+
+	Serving bool // it coordinates Term, and has finished its takeover
+	Working bool // it coordinates Term, and reaches enough voters to decide or to take over
+	Relays  bool // it reaches a working coordinator
+	Fit     bool // it could take over
+	Leaving bool
+}
+
+// Informed tells whether a node counts toward a majority. One that has restarted may have forgotten what it confirmed.
+func (s *Status) Informed() bool { return s.Synced != Epoch{} }
+
+// Cluster is what the rest of the node knows.
+type Cluster struct {
+	Members  []Member // sorted by name, with this node
+	CaughtUp bool     // this node has loaded its data, and knows the time
+	Majority bool     // it reaches a majority of the members that vote
+}
+
+// Node is one run of a member. It is not safe for concurrent use.
+type Node struct {
+	self    Member
+	status  Status
+	cluster Cluster
+	peers   map[ID]*peer
+	now     time.Time
+
+	startedAt time.Time // of the ticks, after a pause too
+	workedAt  time.Time // when the coordinator of this term last worked, or the term began
+	takeover  *takeover // nil: this node is not taking over
+	unfitTill time.Time // after a takeover that did not finish
+}
+
+type peer struct {
+	Status
+	writer      uint64
+	respondedAt time.Time
+}
+
+// New returns a node with what its previous run saved.
+func New(id ID, writer uint64, saved Saved) *Node {
+	return &Node{self: Member{ID: id, Writer: writer}, status: Status{Saved: saved}, peers: map[ID]*peer{}}
+}
+
+// Status returns this node's status.
+func (n *Node) Status() Status { return n.status }
+
+// Send returns the status for a message.
+func (n *Node) Send() Status {
+	n.status.Serial++
+	return n.status
+}
+
+// Hear takes in a peer's status. responded says that it answers a message of this node, which proves that the link works both ways.
+func (n *Node) Hear(now time.Time, from Member, s Status, responded bool) {
+	if !slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return m.ID == from.ID && m.Writer == from.Writer }) {
+		return
+	}
+	p := n.peers[from.ID]
+	if p == nil || p.writer != from.Writer {
+		p = &peer{writer: from.Writer}
+		n.peers[from.ID] = p
+	}
+	if responded {
+		p.respondedAt = now
+	}
+	if s.Serial > p.Serial {
+		p.Status = s
+	}
+	if s.Epoch.compare(n.status.Epoch) > 0 {
+		n.status.Epoch, n.status.Voters = s.Epoch, s.Voters
+	}
+	n.Accept(now, s.Term)
+	n.Tick(now, n.cluster)
+}
+
+// Accept adopts a term if it is higher than this node's, and tells whether it is this node's term now. That is the fence: a node confirms
+// nothing for any other term.
+func (n *Node) Accept(now time.Time, t Term) bool {
+	if t.Compare(n.status.Term) > 0 {
+		n.status.Term, n.workedAt, n.takeover = t, now, nil
+		n.status.Serving, n.status.Working, n.status.Relays = false, false, false
+	}
+	return t == n.status.Term
+}
+
+// Leave makes this node give up its role and its vote.
+func (n *Node) Leave() {
+	n.status.Leaving, n.status.Serving, n.takeover = true, false, nil
+}
+
+// Tick lets time pass.
+func (n *Node) Tick(now time.Time, c Cluster) {
+	if now.Sub(n.now) > Silence { // this node was not running, so the silence of others says nothing
+		n.startedAt, n.workedAt = now, now
+	}
+	n.now, n.cluster = now, c
+	for id, p := range n.peers {
+		if m, ok := n.member(id); !ok || m.Writer != p.writer {
+			delete(n.peers, id)
+		}
+	}
+	n.status.Fit = n.isFit()
+	n.updateRole()
+	if n.shouldTakeOver() {
+		n.startTakeover()
+	}
+	if n.takeover != nil {
+		n.continueTakeover()
+	}
+	if n.status.Serving {
+		n.changeVoters()
+	}
+	n.updateRole()
+}
+
+// updateRole sets what this node says about the coordinator.
+func (n *Node) updateRole() {
+	s := &n.status
+	s.Working = s.Serving && isMajority(s.Voters, n.follows) || n.takeover != nil && s.Fit
+	c := n.reachable(s.Term.Node)
+	s.Relays = c != nil && c.Term == s.Term && c.Working
+	if _, relayed := n.relay(); s.Working || s.Relays || relayed {
+		n.workedAt = n.now
+	}
+}
+
+func (n *Node) member(id ID) (Member, bool) {
+	i := slices.IndexFunc(n.cluster.Members, func(m Member) bool { return m.ID == id })
+	if i < 0 {
+		return Member{}, false
+	}
+	return n.cluster.Members[i], true
+}
+
+// reachable returns the status of a peer that has responded lately, or nil.
+func (n *Node) reachable(id ID) *Status {
+	if p := n.peers[id]; p != nil && n.now.Sub(p.respondedAt) < Silence {
+		return &p.Status
+	}
+	return nil
+}
+
+// statusOf is reachable, and also returns this node's own status.
+func (n *Node) statusOf(id ID) *Status {
+	if id == n.self.ID {
+		return &n.status
+	}
+	return n.reachable(id)
+}
+
+func (n *Node) reaches(id ID) bool { return n.statusOf(id) != nil }
+
+// follows tells whether a node is reachable and has accepted this node's term.
+func (n *Node) follows(id ID) bool {
+	s := n.statusOf(id)
+	return s != nil && s.Term == n.status.Term
+}
+
+// isMajority tells whether more than half of the voters count.
+func isMajority(voters []ID, counts func(ID) bool) bool {
+	count := 0
+	for _, id := range voters {
+		if counts(id) {
+			count++
+		}
+	}
+	return 2*count > len(voters)
+}

@@ -1,0 +1,100 @@
+package strict
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// state is some buckets and reservations, each in the format that gossip uses.
+type state struct{ buckets, reservations []byte }
+
+func (st state) isEmpty() bool { return len(st.buckets)+len(st.reservations) == 0 }
+
+// store merges state. It returns an error if any of it that belongs to a strict limit was not kept.
+func (s *Service) store(st state) error {
+	_, err := s.Reservations.StoreStrict(st.reservations)
+	return errors.Join(err, s.Limiter.StoreStrict(st.buckets))
+}
+
+// changes is what operations have changed.
+type changes struct {
+	buckets      []limiter.Ask
+	reservations []reserve.Part
+}
+
+func (s *Service) pack(c changes) state {
+	reservations, buckets := s.Reservations.PackParts(c.reservations)
+	return state{s.Limiter.PackAsks(append(c.buckets, buckets...)), reservations}
+}
+
+// execute carries out the operations of a batch on this node's limiter.
+func (s *Service) execute(b *batch) verdict {
+	operations := make([]*operation, len(b.operations))
+	for i, encoded := range b.operations {
+		op, err := decodeOperation(encoded)
+		if err == nil && s.resolve(op) {
+			operations[i] = op
+		} else if err == nil && b.edition > s.Limiter.Edition().Number {
+			return verdict{} // the origin's limits are on their way
+		}
+	}
+	s.Refill.SteadyNow()
+	v := verdict{outcome: outcomeConfirmed, results: make([][]byte, len(operations))}
+	var c changes
+	for i, op := range operations {
+		if op != nil && s.apply(op, &c) {
+			v.results[i] = encodeResult(&op.Operation)
+		}
+	}
+	if v.changed = s.pack(c); !v.changed.isEmpty() {
+		v.outcome = outcomeUnconfirmed
+	}
+	return v
+}
+
+// resolve finds the limits of an operation, with the plans and blocks that this node knows. It returns false if one is not in force.
+func (s *Service) resolve(op *operation) bool {
+	for i, name := range op.names {
+		a, l := &op.Asks[i], s.Limiter.Find(name.limit)
+		if l == nil {
+			return false
+		}
+		if a.Limit = l.For(a.Key); l.Sized() {
+			a.Limit = a.Limit.Clamped(limit.Size{Capacity: name.capacity, Rate: a.Limit.Rate})
+		}
+		a.Blocked = op.Kind.Takes() && l.Blocked(a.Key) != nil
+	}
+	return true
+}
+
+// apply carries out one operation, and adds what it has changed to c. It returns false if it has no result.
+func (s *Service) apply(op *operation, c *changes) bool {
+	switch op.Kind {
+	case limiter.OpTake:
+		op.Allowed = s.Limiter.DrawHere(op.Asks)
+	case limiter.OpReserve:
+		out, parts, err := s.Reservations.ReserveHere(op.Group, op.Asks, op.TTL)
+		if err != nil {
+			return false
+		}
+		op.Allowed, op.ID, op.Expires, c.reservations = out.ID != "", out.ID, out.Expires, append(c.reservations, parts...)
+	case limiter.OpCredit, limiter.OpReset:
+		s.Limiter.GiveBackHere(op.Kind, op.Asks)
+		op.Allowed = true
+	case limiter.OpShare:
+		if s.Limiter.StoreStrict(op.shared.buckets) != nil {
+			return false
+		}
+		parts, err := s.Reservations.StoreStrict(op.shared.reservations)
+		s.Reservations.Review(parts)
+		op.Allowed, c.reservations = err == nil, append(c.reservations, parts...)
+	}
+	if op.Allowed || slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.LockedFor > 0 }) {
+		c.buckets = append(c.buckets, op.Asks...)
+	}
+	return true
+}

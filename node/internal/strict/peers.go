@@ -1,0 +1,210 @@
+package strict
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/strict/election"
+)
+
+const (
+	statusEvery = 200 * time.Millisecond
+	tickEvery   = 50 * time.Millisecond
+	idleEvery   = time.Second // without strict limits; Wake ends the wait
+
+	copyParts   = 8               // of the buckets, fetched in parallel: each page takes several round trips
+	pageTimeout = 5 * time.Second // for one page of a copy
+	pageSize    = gossip.MaxCall - 64
+)
+
+var errInactive = errors.New("strict: this node has no strict limits")
+
+// Wake tells the service that the limits have changed.
+func (s *Service) Wake() { s.poke() }
+
+// Run exchanges statuses with the peers and copies their state as the election requires, until ctx ends. Waiting requests are then denied.
+// It starts a goroutine for each status, copy and batch, and waits for them.
+func (s *Service) Run(ctx context.Context) {
+	defer s.stop()
+	var sent time.Time
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.wake:
+			sent = time.Time{}
+		case <-timer.C:
+		}
+		if !s.Limiter.HasStrict() {
+			timer.Reset(idleEvery)
+			continue
+		}
+		timer.Reset(tickEvery)
+		cluster := s.cluster()
+		s.update(func(e *election.Node) { e.Tick(time.Now(), cluster) })
+		s.startCopies(ctx)
+		s.forgetOrigins(cluster.Members)
+		if time.Since(sent) >= statusEvery {
+			sent = time.Now()
+			s.sendStatuses(ctx)
+		}
+	}
+}
+
+func (s *Service) stop() {
+	s.mu.Lock()
+	s.running, s.route = false, election.Route{Way: election.Fail}
+	s.endRoute()
+	s.launch()
+	s.mu.Unlock()
+	s.tasks.Wait()
+}
+
+func (s *Service) cluster() election.Cluster {
+	v, a := s.View(), s.Refill.State.Load()
+	c := election.Cluster{CaughtUp: s.Limiter.CaughtUp() && s.Limiter.KnowsTime(), Majority: a.Majority}
+	for i := range v.Members {
+		m := &v.Members[i]
+		c.Members = append(c.Members, election.Member{ID: idOf(m.Node), Writer: m.Writer, Votes: a.HasVote(m.Node)})
+	}
+	return c
+}
+
+// ownStatus returns the message that this node sends, and responds with. Its term is on the disk.
+func (s *Service) ownStatus() []byte {
+	s.mu.Lock()
+	m := statusMessage{from: s.self, Status: s.election.Send(), floor: s.queue.floor()}
+	s.mu.Unlock()
+	s.save()
+	m.clock = s.Refill.SteadyNow()
+	return m.encode()
+}
+
+func (s *Service) sendStatuses(ctx context.Context) {
+	status, v := s.ownStatus(), s.View()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range v.Members {
+		if m.Node == v.Self {
+			continue
+		}
+		s.spawn(func() {
+			ctx, cancel := context.WithTimeout(ctx, max(election.Silence/2, 3*m.RTT))
+			defer cancel()
+			if response, err := s.Call(ctx, m, methodStatus, status); err == nil {
+				_ = s.hear(response, true) // a malformed status counts as silence
+			}
+		})
+	}
+}
+
+func (s *Service) answerStatus(request []byte) ([]byte, error) {
+	if !s.Limiter.HasStrict() {
+		return nil, errInactive
+	}
+	if err := s.hear(request, false); err != nil {
+		return nil, err
+	}
+	return s.ownStatus(), nil
+}
+
+func (s *Service) hear(message []byte, responded bool) error {
+	m, err := decodeStatus(message)
+	if err != nil {
+		return err
+	}
+	s.update(func(e *election.Node) {
+		// A node follows the clock of the coordinator, also backwards, so that it never refills a bucket ahead of it. In a takeover, the
+		// most advanced clock continues.
+		switch own := e.Status(); {
+		case m.Serving && m.Term.Compare(own.Term) >= 0:
+			s.Refill.SetSteady(m.clock)
+		case !own.Serving && own.Term.Writer == s.Writer && m.clock > s.Refill.SteadyNow():
+			s.Refill.SetSteady(m.clock)
+		}
+		e.Hear(time.Now(), m.from, m.Status, responded)
+		if o := s.origins[m.from.Writer]; o != nil {
+			o.raiseFloor(m.floor)
+		}
+	})
+	return nil
+}
+
+func (s *Service) startCopies(ctx context.Context) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.election.Copies() {
+		if s.copying[c.From] {
+			continue
+		}
+		s.copying[c.From] = s.spawn(func() {
+			err := s.copyFrom(ctx, c.From)
+			if err != nil {
+				s.Log.Debug("cannot copy the state of strict limits", "err", err)
+			}
+			s.update(func(e *election.Node) {
+				if delete(s.copying, c.From); err == nil {
+					e.Copied(time.Now(), c)
+				}
+			})
+		})
+	}
+}
+
+// copyFrom merges all strict buckets of a peer, and then its reservations: one that records a refund must not be missing if the refund is here.
+func (s *Service) copyFrom(ctx context.Context, from election.Member) error {
+	fetch := func(ctx context.Context, part uint64) error {
+		for page := (copyPage{part: part}); ; {
+			ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+			response, err := s.call(ctx, from, methodCopy, page.encode())
+			cancel()
+			if err == nil {
+				page, err = decodeCopyPage(response)
+			}
+			if err == nil {
+				err = s.store(page.state)
+			}
+			if page.state = (state{}); err != nil || page.cursor == 0 {
+				return err
+			}
+		}
+	}
+	g, parts := errgroup.WithContext(ctx)
+	for part := range uint64(copyParts) {
+		g.Go(func() error { return fetch(parts, part) })
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return fetch(ctx, copyParts)
+}
+
+func (s *Service) answerCopy(request []byte) ([]byte, error) {
+	page, err := decodeCopyPage(request)
+	if err != nil {
+		return nil, err
+	}
+	var next uint32
+	if page.part < copyParts {
+		page.state.buckets, next = s.Limiter.PackStrict(int(page.part), copyParts, uint32(page.cursor), pageSize)
+	} else {
+		page.state.reservations, next = s.Reservations.PackStrict(uint32(page.cursor), pageSize)
+	}
+	page.cursor = uint64(next)
+	return page.encode(), nil
+}
+
+// statusMessage is a status, and what travels with it.
+type statusMessage struct {
+	election.Status
+	from  election.Member
+	clock crdt.Instant // the refill clock of strict limits; 0: the sender has none yet
+	floor uint64       // see batch
+}

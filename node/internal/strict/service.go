@@ -1,0 +1,253 @@
+// Package strict enforces limits that no burst can exceed. One node, the coordinator, makes their decisions through the ordinary limiter, and a
+// result is released only when a majority of the voters has stored what it changed. The state is the same CRDT as that of other limits, so there
+// is no log.
+//
+//	election/      who coordinates and who votes, without I/O
+//	service.go     the service, its state and its shutdown
+//	peers.go       exchanging statuses, and copying state
+//	submit.go      a request on the node that received it: batches, retries and the deadline
+//	denials.go     denials that this node may repeat
+//	coordinate.go  a batch on the coordinator: deciding it once, and confirming it
+//	execute.go     the operations, and the state that they change
+//	wire.go        messages, and the file with the term
+package strict
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/strict/election"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/persist/datafile"
+)
+
+// Deadline is how long a request waits for a decision before it is denied.
+const Deadline = 3 * time.Second
+
+// The calls between members. Their numbers are part of the wire format.
+const (
+	methodStatus gossip.Method = 8 + iota
+	methodCopy
+	methodDecide
+	methodRelay
+	methodStore
+)
+
+// Config is what the service needs of the node.
+type Config struct {
+	Node         string
+	Writer       uint64
+	Limiter      *limiter.Limiter
+	Reservations *reserve.Reservations
+	Refill       *refill.Clock
+	View         func() *gossip.View
+	Call         func(context.Context, gossip.Member, gossip.Method, []byte) ([]byte, error)
+	Round        time.Duration // for how long a denial may be repeated
+	Log          *slog.Logger
+}
+
+// Service is this node's part in strict limits. It does nothing while the cluster has none. It is safe for concurrent use.
+type Service struct {
+	Config
+	self    election.Member
+	metrics metrics
+	denials denials
+	wake    chan struct{} // makes Run look at the election at once
+	tasks   sync.WaitGroup
+
+	mu       sync.Mutex // guards what follows
+	running  bool       // tasks may be started
+	draining bool       // this node is about to hand over, and decides nothing new
+	election *election.Node
+	route    election.Route
+	routeCtx context.Context // ends when the route changes
+	endRoute context.CancelFunc
+	copying  map[election.Member]bool
+	queue    queue
+	origins  map[uint64]*origin // by writer
+
+	saveMu sync.Mutex // held while the file is written, and guards what follows
+	file   string     // "": there is no data directory
+	saved  election.Saved
+}
+
+// New returns a service that denies all strict requests until it runs.
+func New(cfg Config) *Service {
+	s := &Service{Config: cfg, self: election.Member{ID: idOf(cfg.Node), Writer: cfg.Writer}, metrics: newMetrics(), wake: make(chan struct{}, 1),
+		copying: map[election.Member]bool{}, origins: map[uint64]*origin{}}
+	s.election = election.New(s.self.ID, cfg.Writer, election.Saved{})
+	s.routeCtx, s.endRoute = context.WithCancel(context.Background())
+	return s
+}
+
+func idOf(node string) election.ID { return election.ID(xxhash.Sum64String(node)) }
+
+// Handlers returns the calls that the service answers.
+func (s *Service) Handlers() map[gossip.Method]gossip.Handler {
+	return map[gossip.Method]gossip.Handler{
+		methodStatus: s.answerStatus, methodCopy: s.answerCopy, methodDecide: s.answerDecide, methodRelay: s.answerRelay, methodStore: s.answerStore,
+	}
+}
+
+// Open reads the term that the previous run saved, and accepts requests from now on. Call it once, before Run.
+func (s *Service) Open(file string) {
+	s.file = file
+	if file != "" {
+		text, err := datafile.Read(file, gossip.MaxCall)
+		if err == nil {
+			s.saved, err = decodeSaved(text)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.Log.Warn("cannot read the saved term of strict limits; continuing as a node without a disk", "file", file, "err", err)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running, s.election = true, election.New(s.self.ID, s.Writer, s.saved)
+}
+
+// update changes the election under the lock, and returns once the result is on the disk.
+func (s *Service) update(change func(e *election.Node)) {
+	s.mu.Lock()
+	before := s.election.Status()
+	change(s.election)
+	after := s.election.Status()
+	if route := s.election.Route(); route != s.route {
+		s.route = route
+		s.endRoute()
+		s.routeCtx, s.endRoute = context.WithCancel(context.Background())
+	}
+	if after.Serving && !before.Serving {
+		s.Refill.StartSteady(s.Limiter.Now())
+		s.metrics.takeovers.Inc()
+		s.Log.Info("this node is now the coordinator of strict limits", "term", after.Term.Number, "voters", len(after.Voters))
+	}
+	s.mu.Unlock()
+	s.save()
+	if differs(&before, &after) {
+		s.poke()
+	}
+}
+
+// differs tells whether peers should hear of a change at once.
+func differs(a, b *election.Status) bool {
+	return a.Term != b.Term || a.Epoch != b.Epoch || a.Synced != b.Synced ||
+		a.Serving != b.Serving || a.Working != b.Working || a.Relays != b.Relays || a.Fit != b.Fit || a.Leaving != b.Leaving
+}
+
+func (s *Service) poke() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// save writes the term and the voters if they have changed.
+func (s *Service) save() {
+	if s.file == "" {
+		return
+	}
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
+	now := s.status().Saved
+	if now.Term == s.saved.Term && now.Epoch == s.saved.Epoch {
+		return
+	}
+	s.saved = now
+	if err := datafile.WriteSynced(s.file, encodeSaved(&now), 0o600); err != nil {
+		s.Log.Error("cannot save the term of strict limits; a restart of this node during a partition could let them be exceeded", "err", err)
+	}
+}
+
+func (s *Service) status() election.Status {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.election.Status()
+}
+
+// spawn runs f on a goroutine that Run waits for, and returns false if the service has stopped. Caller holds mu.
+func (s *Service) spawn(f func()) bool {
+	if s.running {
+		s.tasks.Go(f)
+	}
+	return s.running
+}
+
+// Coordinates tells whether this node makes the decisions now.
+func (s *Service) Coordinates() bool { return s.way() == election.Local }
+
+// Available tells whether this node reaches a coordinator.
+func (s *Service) Available() bool { return s.way() >= election.Local }
+
+func (s *Service) way() election.Way {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.route.Way
+}
+
+// Coordinator returns the name of the coordinator, or "" if this node reaches none.
+func (s *Service) Coordinator() string {
+	if !s.Limiter.HasStrict() || !s.Available() {
+		return ""
+	}
+	t := s.status().Term
+	m, _ := s.member(election.Member{ID: t.Node, Writer: t.Writer})
+	return m.Node
+}
+
+// member returns what gossip knows of a member.
+func (s *Service) member(who election.Member) (gossip.Member, bool) {
+	members := s.View().Members
+	i := slices.IndexFunc(members, func(m gossip.Member) bool { return m.Writer == who.Writer })
+	if i < 0 {
+		return gossip.Member{}, false
+	}
+	return members[i], true
+}
+
+var errNoMember = errors.New("strict: the node is not a member any more")
+
+func (s *Service) call(ctx context.Context, to election.Member, method gossip.Method, request []byte) ([]byte, error) {
+	m, ok := s.member(to)
+	if !ok {
+		return nil, errNoMember
+	}
+	return s.Call(ctx, m, method, request)
+}
+
+// Leave lets waiting requests finish, hands over if this node is the coordinator, and gives up its vote. Gossip must still be running.
+func (s *Service) Leave() {
+	if !s.Limiter.HasStrict() {
+		return
+	}
+	s.await(Deadline, func() bool { return s.queue.isEmpty() })
+	s.mu.Lock()
+	s.draining = true
+	s.mu.Unlock()
+	// A result that is still on its way would be rejected under the next term, and its request would consume tokens twice.
+	s.await(election.Silence, s.allDelivered)
+	s.update((*election.Node).Leave)
+	s.await(Deadline, func() bool { return s.election.HasLeft() })
+}
+
+// await waits until done, which is called under the lock, or for at most so long.
+func (s *Service) await(most time.Duration, done func() bool) {
+	for end := time.Now().Add(most); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		s.mu.Lock()
+		finished := !s.running || done()
+		s.mu.Unlock()
+		if finished {
+			return
+		}
+	}
+}

@@ -1,0 +1,216 @@
+package strict
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/strict/election"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// Every message is a sequence of varints and byte strings (codec.go):
+//
+//	term       number, writer, node                  epoch  term, changes
+//	saved      term, epoch, [voter…]                 state  buckets, reservations
+//	file       format 1, saved
+//	status     member, saved, serial, synced, flags, clock, floor
+//	copy       part, cursor, state                   store  term, state
+//	batch      origin, id, floor, coordinator, term, edition, flags, [operation…]
+//	verdict    outcome, term, [result…], state
+//	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], state
+//	result     flags, id, expires, [flags, cost, level, retry, reset, locked …]
+const savedFormat = 1
+
+func (w writer) term(t election.Term) writer { return w.uint(t.Number, t.Writer, uint64(t.Node)) }
+
+func (r *reader) term() election.Term {
+	return election.Term{Number: r.upTo(math.MaxInt64), Writer: r.uint(), Node: election.ID(r.uint())}
+}
+
+func (w writer) epoch(e election.Epoch) writer { return w.term(e.Term).uint(e.Changes) }
+
+func (r *reader) epoch() election.Epoch { return election.Epoch{Term: r.term(), Changes: r.uint()} }
+
+func (w writer) member(m election.Member) writer { return w.uint(uint64(m.ID), m.Writer) }
+
+func (r *reader) member() election.Member {
+	return election.Member{ID: election.ID(r.uint()), Writer: r.uint()}
+}
+
+func (w writer) state(st state) writer { return w.bytes(st.buckets).bytes(st.reservations) }
+
+func (r *reader) state() state { return state{r.bytes(), r.bytes()} }
+
+func (w writer) saved(s *election.Saved) writer {
+	w = w.term(s.Term).epoch(s.Epoch).uint(uint64(len(s.Voters)))
+	for _, id := range s.Voters {
+		w = w.uint(uint64(id))
+	}
+	return w
+}
+
+func (r *reader) saved() election.Saved {
+	s := election.Saved{Term: r.term(), Epoch: r.epoch()}
+	for range r.count() {
+		id := election.ID(r.uint())
+		if n := len(s.Voters); n > 0 && s.Voters[n-1] >= id {
+			r.fail()
+			break
+		}
+		s.Voters = append(s.Voters, id)
+	}
+	return s
+}
+
+func encodeSaved(s *election.Saved) []byte { return writer{savedFormat}.saved(s) }
+
+func decodeSaved(b []byte) (election.Saved, error) {
+	r := reader{b: b}
+	format, s := r.uint(), r.saved()
+	if format != savedFormat || r.err != nil {
+		return election.Saved{}, errMalformed
+	}
+	return s, nil
+}
+
+func (m *statusMessage) flags() []*bool {
+	return []*bool{&m.Serving, &m.Working, &m.Relays, &m.Fit, &m.Leaving}
+}
+
+func (m *statusMessage) encode() []byte {
+	return writer{}.member(m.from).saved(&m.Saved).uint(m.Serial).epoch(m.Synced).flags(m.flags()...).uint(uint64(m.clock), m.floor)
+}
+
+func decodeStatus(b []byte) (m statusMessage, err error) {
+	r := reader{b: b}
+	m.from, m.Saved, m.Serial, m.Synced = r.member(), r.saved(), r.uint(), r.epoch()
+	r.flags(m.flags()...)
+	m.clock, m.floor = crdt.Instant(r.upTo(1<<61)), r.uint()
+	return m, r.err
+}
+
+// copyPage is the request for a page of a copy, and the response. The cursor of the first request and of the last response is 0.
+type copyPage struct {
+	part, cursor uint64 // parts below copyParts are buckets, and the last is reservations
+	state        state
+}
+
+func (p *copyPage) encode() []byte { return writer{}.uint(p.part, p.cursor).state(p.state) }
+
+func decodeCopyPage(b []byte) (copyPage, error) {
+	r := reader{b: b}
+	p := copyPage{r.upTo(copyParts), r.upTo(math.MaxUint32), r.state()}
+	return p, r.err
+}
+
+func encodeStore(t election.Term, st state) []byte { return writer{}.term(t).state(st) }
+
+func decodeStore(b []byte) (election.Term, state, error) {
+	r := reader{b: b}
+	t, st := r.term(), r.state()
+	return t, st, r.err
+}
+
+func (b *batch) encode() []byte {
+	return make(writer, 0, 512).member(b.origin).uint(b.id, b.floor).member(b.to).term(b.term).uint(b.edition).flags(&b.canStore).list(b.operations)
+}
+
+func decodeBatch(encoded []byte) (batch, error) {
+	r := reader{b: encoded}
+	b := batch{origin: r.member(), id: r.uint(), floor: r.uint(), to: r.member(), term: r.term(), edition: r.uint()}
+	r.flags(&b.canStore)
+	b.operations = r.list()
+	return b, r.err
+}
+
+func (v *verdict) encode() []byte {
+	return make(writer, 0, 1024).uint(uint64(v.outcome)).term(v.term).list(v.results).state(v.changed)
+}
+
+func decodeVerdict(b []byte) (verdict, error) {
+	r := reader{b: b}
+	v := verdict{outcome(r.upTo(uint64(outcomeConfirmed))), r.term(), r.list(), r.state()}
+	return v, r.err
+}
+
+// operation is a limiter.Operation as the coordinator receives it.
+type operation struct {
+	limiter.Operation
+	names  []askName // for each of Asks
+	shared state
+}
+
+type askName struct {
+	limit    string
+	capacity crdt.Milli // that the caller supplied
+}
+
+func (s *Service) encodeOperation(op *limiter.Operation) []byte {
+	w := make(writer, 0, 64).uint(uint64(op.Kind)).string(op.Group).uint(uint64(op.TTL), uint64(len(op.Asks)))
+	for i := range op.Asks {
+		a, capacity := &op.Asks[i], uint64(0)
+		if a.Limit.Sized() {
+			capacity = uint64(a.Limit.Capacity)
+		}
+		w = w.string(a.Limit.Name).string(a.Key).uint(uint64(a.Cost), capacity).flags(&a.Exempt, &a.TooLarge)
+	}
+	if op.Kind == limiter.OpShare {
+		return w.state(s.pack(changes{slices.Clone(op.Asks), op.Reservations}))
+	}
+	return w.state(state{})
+}
+
+func decodeOperation(b []byte) (*operation, error) {
+	r, op := reader{b: b}, new(operation)
+	op.Kind, op.Group, op.TTL = limiter.OpKind(r.upTo(uint64(limiter.OpShare))), string(r.bytes()), time.Duration(r.upTo(uint64(reserve.MaxTTL)))
+	for n := r.count(); n > 0 && r.err == nil; n-- {
+		name, a := askName{limit: string(r.bytes())}, limiter.Ask{Key: string(r.bytes())}
+		a.Cost, name.capacity = int64(r.upTo(uint64(crdt.MaxUsed)+1)), crdt.Milli(r.upTo(uint64(crdt.MaxCapacity)))
+		if r.flags(&a.Exempt, &a.TooLarge); a.Key == "" || len(a.Key) > crdt.MaxKey {
+			r.fail()
+		}
+		op.names, op.Asks = append(op.names, name), append(op.Asks, a)
+	}
+	op.shared = r.state()
+	return op, r.err
+}
+
+func resultFlags(d *limiter.Decision) [8]*bool {
+	return [...]*bool{&d.Allowed, &d.Backup, &d.Shared, &d.Untaken, &d.Blocked, &d.Exempt, &d.TooLarge, &d.Undecided}
+}
+
+func encodeResult(op *limiter.Operation) []byte {
+	w := make(writer, 0, 32).flags(&op.Allowed).string(op.ID)
+	if op.ID != "" {
+		w = w.int(op.Expires.Unix())
+	}
+	for i := range op.Asks {
+		d := &op.Asks[i].Decision
+		flags := resultFlags(d)
+		w = w.flags(flags[:]...).int(d.Cost).int(int64(d.Level)).int(int64(d.RetryAfter)).int(int64(d.ResetAfter)).int(int64(d.LockedFor))
+	}
+	return w
+}
+
+// decodeResult sets the result of an operation, and returns false if there is none.
+func decodeResult(b []byte, op *limiter.Operation) bool {
+	if len(b) == 0 {
+		return false
+	}
+	r := reader{b: b}
+	r.flags(&op.Allowed)
+	if op.ID = string(r.bytes()); op.ID != "" {
+		op.Expires = time.Unix(r.int(), 0).UTC()
+	}
+	for i := range op.Asks {
+		d := &op.Asks[i].Decision
+		flags := resultFlags(d)
+		r.flags(flags[:]...)
+		d.Cost, d.Level = r.int(), crdt.Milli(r.int())
+		d.RetryAfter, d.ResetAfter, d.LockedFor = time.Duration(r.int()), time.Duration(r.int()), time.Duration(r.int())
+	}
+	return r.err == nil
+}

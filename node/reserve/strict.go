@@ -1,0 +1,127 @@
+package reserve
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// The coordinator of strict limits makes their reservations and owns them: see node/internal/strict. A settlement or a renewal is recorded
+// where it arrives, and then shared with the coordinator.
+
+// Part identifies one limit's part of a reservation.
+type Part = reservations.ID
+
+// share sends parts to the coordinator if they may belong to a strict limit, and tells whether it has tried.
+func (r *Reservations) share(parts []Part) bool {
+	if !r.Takes.HasStrict() {
+		return false
+	}
+	r.mu.Lock()
+	strict := slices.ContainsFunc(parts, func(id Part) bool { rec := r.byID[id]; return rec != nil && (!rec.Known() || r.isStrict(rec)) })
+	r.mu.Unlock()
+	if strict {
+		r.Takes.Share(nil, parts)
+	}
+	return strict
+}
+
+// shareSettled is share for a settlement. It updates out with what the coordinator knows and has applied.
+func (r *Reservations) shareSettled(parts []Part, out []Settled) {
+	if !r.share(parts) {
+		return
+	}
+	now := r.Wall().Unix()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i, id := range parts {
+		if rec := r.byID[id]; rec != nil {
+			out[i].Known, out[i].Estimate, out[i].Applied = rec.Known(), rec.Estimate, rec.Known() && rec.Target(now) == rec.Net()
+		}
+	}
+}
+
+func (r *Reservations) isStrict(rec *reservation) bool {
+	l := r.Takes.Find(rec.Limit)
+	return l != nil && l.Strict
+}
+
+// mayApply tells whether this node is the one to charge a reservation's bucket with so many more tokens. Only the coordinator refunds to a strict
+// limit, or two nodes could both do it. Without a coordinator, usage above the estimate is charged as for any other limit.
+func (r *Reservations) mayApply(rec *reservation, more int64) bool {
+	if !r.isStrict(rec) {
+		return r.answersFor(rec)
+	}
+	here, available := r.Takes.Coordinates()
+	return here || !available && more > 0 && r.answersFor(rec)
+}
+
+// PackParts returns reservations as one batch, and the buckets that they belong to.
+func (r *Reservations) PackParts(parts []Part) (batch []byte, buckets []limiter.Ask) {
+	if len(parts) == 0 {
+		return nil, nil
+	}
+	var packer reservations.Packer
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, id := range parts {
+		rec := r.byID[id]
+		if rec == nil {
+			continue
+		}
+		packer.Add(&rec.Reservation, 1<<30)
+		if l := r.Takes.Find(rec.Limit); l != nil && !rec.Apart {
+			buckets = append(buckets, limiter.Ask{Key: rec.Key, Decision: limiter.Decision{Limit: l}})
+		}
+	}
+	return packer.Take(nil), buckets
+}
+
+// PackStrict returns a batch of at most size bytes with reservations of strict limits, from a cursor on. next is the cursor for the rest, or 0.
+func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next uint32) {
+	var packer reservations.Packer
+	for from, more := int(max(1, cursor)), true; more && next == 0; from += lookedAtOnce {
+		r.mu.Lock()
+		end := min(from+lookedAtOnce, len(r.places))
+		for place := from; place < end && next == 0; place++ {
+			if rec := r.places[place]; rec != nil && (!rec.Known() || r.isStrict(rec)) && !packer.Add(&rec.Reservation, size) {
+				next = uint32(place)
+			}
+		}
+		more = end < len(r.places)
+		r.mu.Unlock()
+	}
+	return packer.Take(nil), next
+}
+
+var errNotKept = errors.New("reserve: a reservation of a strict limit was not kept")
+
+// StoreStrict merges a batch, and returns the reservations in it. Unlike a merge from gossip, it returns an error if it drops one.
+func (r *Reservations) StoreStrict(batch []byte) (parts []Part, err error) {
+	if len(batch) == 0 {
+		return nil, nil
+	}
+	now, dropped := r.Wall().Unix(), r.counts.early.Load()+r.counts.noMemory.Load()
+	err = reservations.Each(batch, func(in *reservations.Reservation) {
+		parts = append(parts, in.ID)
+		r.join(in, now, false, func(uint32) {})
+	})
+	if err == nil && r.counts.early.Load()+r.counts.noMemory.Load() != dropped {
+		err = errNotKept
+	}
+	return parts, err
+}
+
+// Review applies the settlements of reservations at once, instead of with the next tick.
+func (r *Reservations) Review(parts []Part) {
+	now := r.Wall().Unix()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, id := range parts {
+		if rec := r.byID[id]; rec != nil {
+			r.review(rec, now)
+		}
+	}
+}
