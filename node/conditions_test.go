@@ -61,7 +61,7 @@ func (f *frontEnds) middlewares(cfg middleware.Config, transport http.RoundTripp
 		return func(r *http.Request) int {
 			w := httptest.NewRecorder()
 			wrap(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })).ServeHTTP(w, r)
-			if w.Code == http.StatusOK && strings.Contains(r.RequestURI, "limited") && w.Header()[api.HeaderRateLimit] == nil {
+			if w.Code == http.StatusOK && strings.Contains(r.RequestURI, "limited") && map[string][]string(w.Header())[api.HeaderRateLimit] == nil {
 				f.t.Errorf("%s was not limited", r.RequestURI)
 			}
 			return w.Code

@@ -72,7 +72,7 @@ func TestTheEnvoyConfigurationIsOne(t *testing.T) {
 	text := deployed(t, "envoy.yaml")
 	for by, text := range map[string]string{"address": text, "browser": strings.ReplaceAll(text, "#cors ", ""), "user": strings.ReplaceAll(text, "#user ", "")} {
 		t.Run(by, func(t *testing.T) {
-			if asked := envoyAsks(t, text); strings.Contains(fmt.Sprint(asked), "{user ?}") != (by == "user") {
+			if asked := envoyAsks(t, text); strings.Contains(fmt.Sprint(asked), "{user ? ") != (by == "user") {
 				t.Errorf("it asks for %v", asked)
 			}
 		})

@@ -32,6 +32,6 @@ func (s *API) envoyHealth(w http.ResponseWriter, _ *http.Request, _ string) (int
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)
-	io.WriteString(w, text)
+	_, _ = io.WriteString(w, text) // the client may be gone
 	return status, nil
 }

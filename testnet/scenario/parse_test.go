@@ -43,7 +43,7 @@ func TestMistakesSayWhatToWrite(t *testing.T) {
 		{"of reconnect", "of", `unexpected end of line; expected "reconnect"`},
 		{"of reconnect", "of heal", `"heal"; expected "reconnect"`},
 		{"of reconnect", "of reconnect eu", `no step begins with "reconnect eu"`},
-		{"rate 100/s", "rate 100/w", `expected tokens per second`},
+		{"rate 100/s", "rate 100/y", `expected tokens per second`},
 		{"capacity 100", "capacity 0", `expected the capacity in tokens: a whole number from 1 to 1000000000`},
 		{"load burst 600/s", "load burts 600/s", `unknown limit "burts"; define it`},
 		{"to 20s", "to 2s", `the end is before the start`},

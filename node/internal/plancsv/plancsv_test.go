@@ -112,7 +112,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		"title\nname,plan":                 "line 2: the header has no customer column",
 		"org,tier":                         "line 1: the header has no column to import",
 		"org,plan,dayly":                   `line 1: unknown column "dayly"; did you mean "daily"?`,
-		"org,blocked,blocked_untill":       `did you mean "blocked_until"?`,
+		"org,blocked,blocked_unti":         `did you mean "blocked_until"?`,
 		"org,user,plan":                    `line 1: the columns "org" and "user" set the same field`,
 		"org,plan,Plan":                    `line 1: the columns "plan" and "Plan"`,
 		"title\n\norg,plan\n\n,pro":        "line 5: the customer is missing",
