@@ -2,6 +2,7 @@ package node
 
 import (
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -12,6 +13,7 @@ func TestResetFindsCallersRatesAfterLimitWasRemoved(t *testing.T) {
 		n := nodes[0]
 		n.ok("POST /v1/take/a/acme?cost=5&capacity=5&refill_rate=5/15m")
 		n.reload(2, "limits: [{name: b, key: org, capacity: 1, window: day}]")
+		restartAfter(time.Second, n.life)
 		n.reload(3, file)
 		n.ok("POST /v1/reset/a/acme", "POST /v1/take/a/acme?cost=5&capacity=5&refill_rate=5/15m")
 	})

@@ -81,9 +81,6 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 			if l, err = g.newLimit(d, l, tick); err != nil {
 				return nil, err
 			}
-			if l.sizes != nil && old.Find(d.Name) == nil && int(l.ID) < len(old.byID) {
-				l.sizes = newSizes(l.sizes.most, old.byID[l.ID]) // a limit that was removed has kept its buckets
-			}
 			if g.Customers != nil {
 				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick}
 			}

@@ -107,6 +107,9 @@ func (n *Limiter) adoptReturned(returned map[int]*Limit, next *limit.InForce) {
 			switch to := returned[from.Index].Holding(b.Gen); {
 			case to == nil:
 			case to.ID == b.limit:
+				if to.Sized() {
+					to.For(b.key) // adds the caller's rate to Rates, by which a reset finds the bucket
+				}
 				b.touch(dirtyBucket)
 			case to.Window != crdt.NoWindow:
 				all = append(all, moved{to, b.key, b.Clone()})

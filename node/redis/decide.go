@@ -213,6 +213,11 @@ func (t *session) throttle(words [][]byte) {
 	if t.req.Op == decision.Read && t.res.Customer != "" { // a caller may go by a read alone, so it shows the block
 		t.res.Allowed, t.res.Tightest().Blocked, t.res.Tightest().RetryAfter = false, true, api.Never
 	}
+	if t.req.Op == decision.Read && t.res.Buckets[0].LockedFor > 0 { // and that nothing can be taken during a lockout
+		d := t.res.Tightest()
+		d.Level, d.LockedFor = 0, t.res.Buckets[0].LockedFor
+		d.ResetAfter = max(d.ResetAfter, d.LockedFor)
+	}
 	t.head('*', 5)
 	t.numbers()
 }
