@@ -78,6 +78,7 @@ var mutations = []mutation{
 	{"lock", lockoutFile, "b.Lock(&l.Locks.Definition, r, l.Lockout)", ""},
 	{"extend no lockout", lockoutFile, "if a.LockedFor == 0 {", "if n.reset(l.Locks, l.Shown(a.Key)); true {"},
 	{"lock no unlimited customer", lockoutFile, " || l.Unlimited {", " {"},
+	{"read a locked key", "redis/decide.go", "t.res.Buckets[0].LockedFor > 0 {", "false {"},
 	{"Retry-After of a lockout", lockoutFile, "max(a.RetryAfter, a.LockedFor)", "a.RetryAfter"},
 }
 

@@ -38,6 +38,7 @@ var operations = []struct {
 	{3, credit},
 	{3, reset},
 	{2, exhaust},
+	{1, lockAndRead},
 	{4, topUp},
 	{1, revoke},
 	{8, changeAccount},
@@ -122,8 +123,12 @@ func takeEnvoy(w *world, g *generator) {
 	}
 }
 
+func isThrottle(target string, limits []model.Limit) bool {
+	return target == throttleLimit && limits[0].Sized
+}
+
 func takeThrottle(w *world, g *generator) {
-	if c, ok := w.callFor(g, func(target string, limits []model.Limit) bool { return target == throttleLimit && limits[0].Sized }); ok {
+	if c, ok := w.callFor(g, isThrottle); ok {
 		g.addMistake(&c)
 		w.throttle(c, *cmp.Or(c.Size, &c.limits[0].Size), g.amount())
 	}

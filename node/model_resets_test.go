@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/openclaw/edge/node/internal/model"
@@ -59,6 +60,16 @@ func exhaust(w *world, g *generator) {
 	for tries, denials := 0, 0; ok && tries < 8 && denials < 2; tries++ {
 		if w.decide(w.httpTake(c), c.Request).Outcome != model.Allowed {
 			denials++
+		}
+	}
+}
+
+// lockAndRead exhausts a bucket of CL.THROTTLE, and reads it with a quantity of 0.
+func lockAndRead(w *world, g *generator) {
+	if c, ok := w.callFor(g, isThrottle); ok {
+		size := *cmp.Or(c.Size, &c.limits[0].Size)
+		for _, quantity := range []int64{1, size.Capacity, 0} {
+			w.throttle(c, size, quantity)
 		}
 	}
 }
