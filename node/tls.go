@@ -27,6 +27,7 @@ type certificates struct {
 	ok     prometheus.Gauge
 	expiry prometheus.Gauge
 	texts  [][]byte                   // of the files, as last read, good or bad; one reload at a time: see reloader
+	fault  string                     // why the last reload failed; empty if it succeeded
 	config atomic.Pointer[tls.Config] // in force
 }
 
@@ -62,14 +63,15 @@ func (c *certificates) reload(cause string) {
 		return
 	}
 	texts, err := c.files.Read()
-	if err == nil && cause == fileChanged && slices.EqualFunc(texts, c.texts, bytes.Equal) {
-		return
+	unchanged := slices.EqualFunc(texts, c.texts, bytes.Equal) && (err == nil || err.Error() == c.fault)
+	if unchanged && cause == fileChanged {
+		return // also for a missing file: a log in the same directory would wake the watcher again
 	}
 	if err == nil {
 		err = c.use(texts)
 	}
 	if err != nil {
-		c.texts = texts
+		c.texts, c.fault = texts, err.Error()
 		c.ok.Set(0)
 		c.log.Error("tls: reload failed; keeping the current certificate", "cause", cause, "err", err)
 		return
@@ -84,7 +86,7 @@ func (c *certificates) use(texts [][]byte) error {
 		return err
 	}
 	c.config.Store(config)
-	c.texts = texts
+	c.texts, c.fault = texts, ""
 	c.ok.Set(1)
 	c.expiry.Set(float64(leaf.NotAfter.Unix()))
 	return nil

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"encoding/base64"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/program"
 )
 
@@ -132,4 +136,73 @@ func TestRulesForEnvoyNeedARestartWhereGRPCIsOff(t *testing.T) {
 	if done, err := s.reload.now("test", false); err != nil || !done.Restart {
 		t.Errorf("with rules: %+v %v", done, err)
 	}
+}
+
+// A log file in a watched directory wakes the watcher with every line. So a wake-up must log nothing unless a file has changed.
+func TestTheWatcherLogsEachFaultOnce(t *testing.T) {
+	faults := map[string]func(path string) error{
+		"missing":   os.Remove,
+		"empty":     func(path string) error { return os.Truncate(path, 0) },
+		"invalid":   func(path string) error { return os.WriteFile(path, []byte("{?"), 0o600) },
+		"directory": func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o700)) },
+	}
+	for _, name := range []string{"edge.yaml", "gossip.keys", "cert.pem", "key.pem", "clients.pem"} {
+		for fault, spoil := range faults {
+			t.Run(name+" "+fault, func(t *testing.T) {
+				s, log := serverWithWatchedFiles(t)
+				wake := func() string {
+					before := len(log.String())
+					s.reload.changed()
+					return log.String()[before:]
+				}
+				path := filepath.Join(filepath.Dir(s.node.cfg.File), name)
+				good, err := os.ReadFile(path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for range 2 { // a fault that returns is logged again
+					edit := func() {
+						if name == "gossip.keys" { // it is read only with the config file
+							write(t, s.node.cfg.File, fmt.Sprintln(watchedFile, "#", len(log.String())))
+						}
+					}
+					if err := spoil(path); err != nil {
+						t.Fatal(err)
+					}
+					edit()
+					if first, second := wake(), wake(); strings.Count(first, "reload failed") != 1 || second != "" {
+						t.Fatalf("the first wake-up logged %q, and the second %q", first, second)
+					}
+					before := strings.Count(log.String(), "reload failed")
+					_, _ = s.reload.now("SIGHUP", false)
+					if strings.Count(log.String(), "reload failed") == before {
+						t.Error("SIGHUP did not log the fault")
+					}
+					os.Remove(path)
+					write(t, path, string(good))
+					edit()
+					if first, second := wake(), wake(); !strings.Contains(first, ": reloaded") || second != "" {
+						t.Fatalf("after the repair, the first wake-up logged %q, and the second %q", first, second)
+					}
+				}
+			})
+		}
+	}
+}
+
+const watchedFile = goodFile + `gossip: {keys_file: gossip.keys}
+tls: {cert: cert.pem, key: key.pem, client_ca: clients.pem}
+`
+
+// serverWithWatchedFiles returns a server that is configured by watchedFile, and its log.
+func serverWithWatchedFiles(t *testing.T) (*server, *program.Output) {
+	c, ca, log := fileConfig(t, goodFile), certs.New(t, "ours"), new(program.Output)
+	dir := filepath.Dir(c.File)
+	c.TLS = config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), ClientCA: filepath.Join(dir, "clients.pem")}
+	c.Logger = textLogger(log)
+	renew(t, dir, ca, 1)
+	write(t, c.TLS.ClientCA, ca.PEM)
+	write(t, filepath.Join(dir, "gossip.keys"), base64.StdEncoding.EncodeToString(make([]byte, 32)))
+	write(t, c.File, watchedFile)
+	return newTestServer(t, c), log
 }
