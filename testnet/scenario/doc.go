@@ -9,11 +9,13 @@
 //
 //	lasts 40s                      # under load; it is followed by quiet, in which all must agree
 //	limit burst capacity 100 rate 100/s policy quorum backup 10 1/s
+//	limit login capacity 5 rate 5/h strict
 //	load burst 600/s               # takes a second, on one key, by all nodes in turn
 //	load fair 60/s keys 20 in eu,us from 5s to 30s
 //
 //	at 5s disconnect eu from *     # disconnect us -> ap: this direction only
 //	at 7s,9s,11s reconnect all     # or: reconnect eu to us
+//	at 8s burst login 60           # simultaneous takes on a new key; the rest waits until they are decided
 //	at 9s expect ready eu no       # just before what else happens at 9s
 //	within 4s of disconnect eu expect refill eu < 20%
 //	from 10s to 24s expect mean refill us,ap > 95%

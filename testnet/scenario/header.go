@@ -18,7 +18,9 @@ func (p *parser) limit(l *line) (d crdt.Definition) {
 	l.must("capacity")
 	d.Capacity, d.Rate = p.allowance(l, "rate")
 	for l.more() {
-		switch l.choose("policy", "backup", "buckets") {
+		switch l.choose("policy", "backup", "buckets", "strict") {
+		case "strict":
+			d.Strict = true
 		case "policy":
 			d.Policy, _ = crdt.ParsePolicy(l.choose("quorum", "share", "open"))
 		case "backup":
@@ -29,6 +31,10 @@ func (p *parser) limit(l *line) (d crdt.Definition) {
 		}
 	}
 	return d
+}
+
+func (p *parser) isStrict(limit string) bool {
+	return slices.ContainsFunc(p.s.Limits, func(d crdt.Definition) bool { return d.Name == limit && d.Strict })
 }
 
 // allowance reads a capacity and a rate, with a word between them.
@@ -51,6 +57,9 @@ func (p *parser) load(l *line) {
 	w := l.next("the name of a limit")
 	if l.err == nil && !slices.Contains(p.limitNames(), w.text) {
 		l.fail(w, "unknown limit %q; define it in an earlier limit line", w.text)
+	}
+	if p.isStrict(w.text) { // a flow sends one request at a time, and each would wait for the coordinator
+		l.fail(w, "load does not support strict limits; use a step such as: at 5s burst %s 60", w.text)
 	}
 	load := Load{Flow: sim.Flow{ID: judge.ID{Limit: w.text, Key: "k"}}, To: longest}
 	f := &load.Flow

@@ -15,6 +15,7 @@ const (
 	maxText   = 64 << 10 // bytes
 	maxRate   = 20_000
 	maxKeys   = 100_000
+	maxBurst  = 1000
 	maxErrors = 20
 )
 

@@ -55,6 +55,10 @@ func TestMistakesSayWhatToWrite(t *testing.T) {
 		{"expect laws", "at 3s reload eu burst capacity 1 rate 1/s", `unknown node "eu"; use one of eu-1`},
 		{"expect laws", "at 3s reload eu-1 other capacity 1 rate 1/s", `unknown limit "other"`},
 		{"expect laws", "at 3s link eu -> us loss 110%", `at most 100%`},
+		{"expect laws", "at 3s burst other 60", `"other" is unknown here; expected one of burst`},
+		{"expect laws", "at 3s burst burst 1001", `from 1 to 1000`},
+		{"policy quorum backup 10 1/s", "strict", `load does not support strict limits`},
+		{"expect laws", "at 3s reload eu-1 burst capacity 1 rate 1/s strict", `cannot change whether burst is strict`},
 	} {
 		if !strings.Contains(good, m.old) {
 			t.Fatalf("%q is not in the good scenario", m.old)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/testnet/judge"
@@ -174,11 +175,14 @@ func (p *play) still(d time.Duration) error {
 }
 
 // judgeOf holds the run against the laws. Of a flood of new keys each bucket is used once and may
-// be forgotten as soon as it is full, or never have been: its slots say nothing.
+// be forgotten as soon as it is full, or never have been: its slots say nothing. The takes of a burst are not attributed to slots.
 func (s *Scenario) judgeOf(o *judge.Observed, l judge.Laws) *judge.Verdict {
 	calm := *o
 	calm.Holdings = maps.Clone(o.Holdings)
 	for id := range calm.Holdings {
+		if strings.HasPrefix(id.Key, burstKey) {
+			delete(calm.Holdings, id)
+		}
 		for _, load := range s.Loads {
 			if load.Flow.New && load.Flow.Limit == id.Limit {
 				delete(calm.Holdings, id)

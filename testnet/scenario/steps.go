@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/testnet/judge"
 	"github.com/openclaw/edge/testnet/local"
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -20,7 +21,7 @@ var ofNode = map[string]func(net *local.Testnet, node string) error{
 
 // step reads what is done to the testnet.
 func (p *parser) step(l *line) func(*local.Testnet) error {
-	switch verb := l.choose("disconnect", "reconnect", "link", "crash", "stop", "start", "pause", "resume", "skew", "reload"); verb {
+	switch verb := l.choose("disconnect", "reconnect", "link", "crash", "stop", "start", "pause", "resume", "skew", "reload", "burst"); verb {
 	case "disconnect":
 		from, way, to := p.sides(l, "from", "->")
 		return func(net *local.Testnet) error {
@@ -47,8 +48,21 @@ func (p *parser) step(l *line) func(*local.Testnet) error {
 		return each(nodes, func(net *local.Testnet, node string) error { return net.Skew(node, ahead) })
 	case "reload":
 		return p.reload(l)
+	case "burst":
+		return p.burst(l)
 	default:
 		return each(p.place(l, nil), ofNode[verb])
+	}
+}
+
+// burstKey begins the bucket key of every burst.
+const burstKey = "burst at "
+
+// burst reads a limit and a number of simultaneous requests. Bursts at different times use different buckets.
+func (p *parser) burst(l *line) func(*local.Testnet) error {
+	limit, count := p.anyLimit(l), l.count("the number of requests", maxBurst)
+	return func(net *local.Testnet) error {
+		return net.Burst(judge.ID{Limit: limit, Key: burstKey + net.Now().String()}, int(count))
 	}
 }
 
@@ -101,6 +115,9 @@ func (p *parser) reload(l *line) func(*local.Testnet) error {
 	d := p.limit(l)
 	if l.err == nil && !slices.Contains(p.limitNames(), name) {
 		l.fail(l.words[0], "unknown limit %q; use the name of a defined limit", name)
+	}
+	if d.Strict != p.isStrict(name) {
+		l.fail(l.words[0], "a reload cannot change whether %s is strict; write strict in both lines or in neither", name)
 	}
 	return func(net *local.Testnet) error {
 		limits := net.Limits()
