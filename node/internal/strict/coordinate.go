@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/node/internal/strict/election"
@@ -55,9 +56,14 @@ type origin struct {
 	batches map[uint64]*decided
 }
 
+// decided is a batch that this node has admitted.
 type decided struct {
-	mu sync.Mutex // held while it is carried out and confirmed
-	verdict
+	term      election.Term
+	confirmed atomic.Bool // by the replicas
+
+	once    sync.Once // carries it out, and sets what follows
+	results [][]byte
+	changes changes
 }
 
 func (o *origin) raiseFloor(floor uint64) {
@@ -117,34 +123,33 @@ func (s *Service) whileRouteLasts() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(s.routeCtx, Deadline)
 }
 
-// decide carries a batch out, unless this node has done so before, and has it confirmed.
+// decide carries a batch out, unless this node has done so in the batch's term, and has it confirmed. A decision is confirmed only in the term in
+// which it was made: the coordinator of a later one may have given the same tokens to somebody else.
 func (s *Service) decide(ctx context.Context, b *batch) verdict {
-	d, term, decides := s.admit(b)
+	d := s.admit(b)
 	if d == nil {
 		return verdict{}
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.outcome == outcomeRefused && decides {
-		d.verdict = s.execute(b)
+	d.once.Do(func() { d.results, d.changes = s.execute(b) })
+	if d.results == nil {
+		s.dismiss(b, d)
+		return verdict{}
 	}
-	if d.outcome != outcomeUnconfirmed {
-		return d.verdict
-	}
-	d.term = term
-	if b.canStore && s.confirms(term, []election.ID{b.origin.ID}) {
-		v := d.verdict
+	v := verdict{outcome: outcomeUnconfirmed, term: d.term, results: d.results, changed: s.pack(d.changes)}
+	switch {
+	case v.changed.isEmpty():
+		v.outcome = outcomeConfirmed
+	case b.canStore && s.confirms(d.term, []election.ID{b.origin.ID}):
 		v.outcome = outcomeStoreToConfirm
-		return v
+	case d.confirmed.Load() || s.replicate(ctx, d.term, v.changed):
+		d.confirmed.Store(true)
+		v.outcome = outcomeConfirmed
 	}
-	if s.replicate(ctx, term, d.changed) {
-		d.outcome = outcomeConfirmed
-	}
-	return d.verdict
+	return v
 }
 
 // admit returns the record of a batch, or nil if it is refused. A coordinator that is handing over only finishes batches that it has begun.
-func (s *Service) admit(b *batch) (d *decided, term election.Term, decides bool) {
+func (s *Service) admit(b *batch) *decided {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.origins[b.origin.Writer]
@@ -153,13 +158,24 @@ func (s *Service) admit(b *batch) (d *decided, term election.Term, decides bool)
 		s.origins[b.origin.Writer] = o
 	}
 	o.raiseFloor(b.floor)
-	term = s.election.Status().Term
-	decides = s.election.Decides() && !s.draining && b.term == term
-	if d = o.batches[b.id]; d == nil && decides && b.id >= o.floor {
-		d = new(decided)
-		o.batches[b.id] = d
+	if d := o.batches[b.id]; d != nil && d.term == b.term {
+		return d
 	}
-	return d, term, decides
+	if !s.election.Decides() || s.draining || b.term != s.election.Status().Term || b.id < o.floor {
+		return nil
+	}
+	d := &decided{term: b.term}
+	o.batches[b.id] = d
+	return d
+}
+
+// dismiss forgets a batch that was not carried out, so that its retransmission can be.
+func (s *Service) dismiss(b *batch, d *decided) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if o := s.origins[b.origin.Writer]; o != nil && o.batches[b.id] == d {
+		delete(o.batches, b.id)
+	}
 }
 
 func (s *Service) confirms(term election.Term, stored []election.ID) bool {

@@ -28,32 +28,28 @@ type changes struct {
 
 func (s *Service) pack(c changes) state {
 	reservations, buckets := s.Reservations.PackParts(c.reservations)
-	return state{s.Limiter.PackAsks(append(c.buckets, buckets...)), reservations}
+	return state{s.Limiter.PackAsks(append(slices.Clip(c.buckets), buckets...)), reservations}
 }
 
-// execute carries out the operations of a batch on this node's limiter.
-func (s *Service) execute(b *batch) verdict {
+// execute carries out the operations of a batch on this node's limiter. The results are nil if it cannot do that yet.
+func (s *Service) execute(b *batch) (results [][]byte, c changes) {
 	operations := make([]*operation, len(b.operations))
 	for i, encoded := range b.operations {
 		op, err := decodeOperation(encoded)
 		if err == nil && s.resolve(op) {
 			operations[i] = op
 		} else if err == nil && b.edition > s.Limiter.Edition().Number {
-			return verdict{} // the origin's limits are on their way
+			return nil, c // the origin's limits are on their way
 		}
 	}
 	s.Refill.SteadyNow()
-	v := verdict{outcome: outcomeConfirmed, results: make([][]byte, len(operations))}
-	var c changes
+	results = make([][]byte, len(operations))
 	for i, op := range operations {
 		if op != nil && s.apply(op, &c) {
-			v.results[i] = encodeResult(&op.Operation)
+			results[i] = encodeResult(&op.Operation)
 		}
 	}
-	if v.changed = s.pack(c); !v.changed.isEmpty() {
-		v.outcome = outcomeUnconfirmed
-	}
-	return v
+	return results, c
 }
 
 // resolve finds the limits of an operation, with the plans and blocks that this node knows. It returns false if one is not in force.

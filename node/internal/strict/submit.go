@@ -22,7 +22,7 @@ const (
 // request is an operation that waits for the coordinator.
 type request struct {
 	encoded []byte
-	once    bool // it must not be repeated under another coordinator
+	once    bool // it must not be repeated in another term
 	at      time.Time
 	done    chan struct{}
 	result  []byte // nil: undecided
@@ -143,7 +143,7 @@ func (s *Service) deliver(b *batch, requests []*request) {
 		b.operations = append(b.operations, r.encoded)
 	}
 	b.edition = s.Limiter.Edition().Number
-	var maybeApplied uint64 // the writer of a coordinator that may have carried the batch out
+	var maybeApplied election.Term // in which the batch may have been carried out
 	for time.Now().Before(deadline) {
 		s.mu.Lock()
 		route, routeCtx, running := s.route, s.routeCtx, s.running
@@ -154,7 +154,7 @@ func (s *Service) deliver(b *batch, requests []*request) {
 		}
 		ctx, cancel := context.WithDeadline(routeCtx, deadline)
 		if route.Way != election.Wait {
-			if maybeApplied != 0 && maybeApplied != route.Term.Writer {
+			if maybeApplied != (election.Term{}) && maybeApplied != route.Term {
 				dropUnrepeatable(b, requests)
 			}
 			results, refused := s.attempt(ctx, route, b)
@@ -166,7 +166,7 @@ func (s *Service) deliver(b *batch, requests []*request) {
 				return
 			}
 			if !refused {
-				maybeApplied = route.Term.Writer
+				maybeApplied = route.Term
 			}
 		}
 		select {

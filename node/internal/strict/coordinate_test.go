@@ -1,0 +1,144 @@
+package strict
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/strict/election"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// scripted is a real service on the first of three nodes. The test plays the other two.
+type scripted struct {
+	*Service
+	t       *testing.T
+	members []election.Member
+	serial  uint64
+	stores  atomic.Bool // the peers confirm what they are sent
+}
+
+// newScripted returns the coordinator of a limit "ten", which has 10 tokens and does not refill within a test.
+func newScripted(t *testing.T) *scripted {
+	s, view := &scripted{t: t}, &gossip.View{Self: "a"}
+	for _, name := range []string{"a", "b", "c"} {
+		writer := uint64(crdt.NewWriter(name, 1))
+		s.members = append(s.members, election.Member{ID: idOf(name), Writer: writer, Votes: true})
+		view.Members = append(view.Members, gossip.Member{Node: name, Writer: writer})
+	}
+	s.Service = New(Config{Node: "a", Writer: s.members[0].Writer, Round: time.Millisecond, Log: slog.New(slog.DiscardHandler),
+		Refill: refill.New(refill.Config{Lease: time.Second, MaxExtrapolation: time.Second}), View: func() *gossip.View { return view },
+		Call: func(context.Context, gossip.Member, gossip.Method, []byte) ([]byte, error) {
+			if !s.stores.Load() {
+				return nil, errors.New("lost")
+			}
+			return nil, nil
+		}})
+	rate, err := crdt.ParseRate("1/d")
+	if err == nil {
+		s.Limiter, err = limiter.New(limiter.Config{Node: "a", Writer: crdt.Writer(s.Writer), Refill: s.Refill, View: s.View, Logger: s.Log, Coordinator: s.Service,
+			Limits: []crdt.Definition{{Name: "ten", Capacity: 10 * crdt.Token, Rate: rate, MaxBuckets: 100, Strict: true}}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Reservations = reserve.New(reserve.Config{Cluster: "test", Node: "a", Writer: crdt.Writer(s.Writer), Takes: s.Limiter, Refill: s.Refill, View: s.View,
+		Settled: func() bool { return true }, Wall: time.Now})
+	s.Open(filepath.Join(t.TempDir(), "term"))
+	t.Cleanup(s.stop)
+	s.takeOver()
+	return s
+}
+
+// takeOver makes the service the coordinator of a new term: the peers report that the last one has ended, and follow.
+func (s *scripted) takeOver() {
+	s.t.Helper()
+	s.update(func(e *election.Node) {
+		e.Tick(time.Now(), election.Cluster{Members: s.members, CaughtUp: true, Majority: true})
+		for _, leaving := range []bool{true, false} {
+			for _, m := range s.members[1:] {
+				s.serial++
+				e.Hear(time.Now(), m, election.Status{Saved: e.Status().Saved, Serial: s.serial, Leaving: leaving}, true)
+			}
+		}
+		for _, c := range e.Copies() {
+			e.Copied(time.Now(), c)
+		}
+	})
+	if !s.Coordinates() {
+		s.t.Fatalf("no takeover: %+v", s.status())
+	}
+}
+
+// nextTerm returns a higher term, of the third node.
+func (s *scripted) nextTerm() election.Term {
+	return election.Term{Number: s.status().Term.Number + 1, Writer: s.members[2].Writer, Node: s.members[2].ID}
+}
+
+func (s *scripted) depose() {
+	next := s.nextTerm()
+	s.update(func(e *election.Node) { e.Accept(time.Now(), next) })
+}
+
+// take returns a batch of the second node.
+func (s *scripted) take(id uint64, cost int64) *batch {
+	op := &limiter.Operation{Asks: []limiter.Ask{{Key: "k", Decision: limiter.Decision{Limit: s.Limiter.Find("ten"), Cost: cost}}}}
+	return &batch{origin: s.members[1], id: id, term: s.status().Term, canStore: true, operations: [][]byte{s.encodeOperation(op)}}
+}
+
+// releases tells whether the origin of a batch would allow its take.
+func (s *scripted) releases(b *batch) bool {
+	v, op := s.decide(s.t.Context(), b), &limiter.Operation{Asks: make([]limiter.Ask, 1)}
+	return v.outcome >= outcomeStoreToConfirm && decodeResult(v.results[0], op) && op.Allowed
+}
+
+func (s *scripted) wantLeft(tokens int64) {
+	s.t.Helper()
+	if b, err := s.Limiter.Look("ten", "k"); err != nil || crdt.Milli(b.Level).Whole() != tokens {
+		s.t.Errorf("the level is %v, want %d tokens (%v)", b.Level, tokens, err)
+	}
+}
+
+func TestARetransmissionIsDecidedOnce(t *testing.T) {
+	s := newScripted(t)
+	first, second := s.take(1, 3), s.take(2, 3)
+	second.floor = 2
+	if !s.releases(first) || !s.releases(first) || !s.releases(second) {
+		t.Error("a take within the limit was denied")
+	}
+	if s.releases(first) {
+		t.Error("a batch that its origin has finished was decided again")
+	}
+	s.wantLeft(4)
+}
+
+func TestADecisionIsNotConfirmedInALaterTerm(t *testing.T) {
+	s := newScripted(t)
+	b := s.take(1, 10)
+	s.releases(b) // the response is lost, and the next coordinator may hand out the same tokens
+	s.depose()
+	if s.releases(b) {
+		t.Error("confirmed in the term of another coordinator")
+	}
+	s.takeOver()
+	if b.term = s.status().Term; s.releases(b) {
+		t.Error("confirmed in a later term of the same coordinator")
+	}
+}
+
+func TestTheFenceRejectsLowerTerms(t *testing.T) {
+	s := newScripted(t)
+	old := s.status().Term
+	s.depose()
+	if err := s.storeInTerm(old, state{}); !errors.Is(err, errFenced) {
+		t.Errorf("storing for a lower term: %v", err)
+	}
+}
