@@ -248,5 +248,6 @@ func (s *Service) storeInTerm(term election.Term, changed state) error {
 	case !own.Informed():
 		return errUninformed
 	}
+	s.save() // another goroutine may have accepted the term, and not written it yet
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -140,5 +141,18 @@ func TestTheFenceRejectsLowerTerms(t *testing.T) {
 	s.depose()
 	if err := s.storeInTerm(old, state{}); !errors.Is(err, errFenced) {
 		t.Errorf("storing for a lower term: %v", err)
+	}
+}
+
+func TestATermIsSavedBeforeItIsConfirmed(t *testing.T) {
+	s := newScripted(t)
+	next := s.nextTerm()
+	s.election.Accept(time.Now(), next) // as by a goroutine that has not reached save yet
+	if err := s.storeInTerm(next, state{}); err != nil {
+		t.Fatal(err)
+	}
+	text, _ := os.ReadFile(s.file)
+	if saved, err := decodeSaved(text); err != nil || saved.Term != next {
+		t.Errorf("the file has term %+v, want %+v (%v)", saved.Term, next, err)
 	}
 }
