@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -155,4 +157,21 @@ func TestATermIsSavedBeforeItIsConfirmed(t *testing.T) {
 	if saved, err := decodeSaved(text); err != nil || saved.Term != next {
 		t.Errorf("the file has term %+v, want %+v (%v)", saved.Term, next, err)
 	}
+}
+
+func TestTheDeadlineIncludesTheWaitForAnotherRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted(t)
+		submit := func(began time.Time) {
+			if s.submit(&limiter.Operation{}, s.take(1, 1).operations[0], began) != nil || time.Since(began) != Deadline {
+				t.Errorf("a request without a confirmation ended after %v", time.Since(began))
+			}
+		}
+		var all sync.WaitGroup
+		for _, waited := range []time.Duration{0, 0, 2 * time.Second} { // the last two share a batch
+			all.Go(func() { submit(time.Now().Add(-waited)) })
+			synctest.Wait()
+		}
+		all.Wait()
+	})
 }

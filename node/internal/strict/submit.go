@@ -74,7 +74,7 @@ func (s *Service) Forward(op *limiter.Operation) bool {
 
 // submit returns the encoded result of an operation, or nil.
 func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time) []byte {
-	r := &request{encoded: encoded, once: op.Kind == limiter.OpCredit || op.Kind == limiter.OpReset, at: began, done: make(chan struct{})}
+	r := &request{encoded: encoded, once: op.Kind == limiter.OpCredit || op.Kind == limiter.OpReset, at: time.Now(), done: make(chan struct{})}
 	weight := 2*len(encoded) + 40*len(op.Asks)
 	if op.Kind == limiter.OpReserve {
 		weight += 100 * len(op.Asks)
@@ -101,6 +101,13 @@ func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time)
 		})
 	}
 	s.mu.Unlock()
+	if r.at.Sub(began) > batchDelay { // it has waited for another request already, so its deadline is earlier than that of its batch
+		select {
+		case <-r.done:
+		case <-time.After(time.Until(began.Add(Deadline))):
+			return nil
+		}
+	}
 	<-r.done
 	return r.result
 }
