@@ -138,11 +138,14 @@ func (n *Limiter) GiveBackHere(kind OpKind, asks []Ask) {
 }
 
 // Share sends the buckets of a charge, or the reservations of a settlement, to the coordinator, so that the next decision sees them. If there is
-// none, gossip delivers them later. Merging is idempotent, so unlike a forwarded charge, this cannot count twice.
-func (n *Limiter) Share(asks []Ask, ids []reservations.ID) {
-	if len(ids) > 0 || slices.ContainsFunc(asks, func(a Ask) bool { return a.Limit.Strict }) {
-		n.forward(&Operation{Kind: OpShare, Reservations: ids}, slices.Clone(asks))
+// none, gossip delivers them later. Merging is idempotent, so unlike a forwarded charge, this cannot count twice. It returns false if a
+// strict limit needed the coordinator's confirmation, and did not get it.
+func (n *Limiter) Share(asks []Ask, ids []reservations.ID) (confirmed bool) {
+	if len(ids) == 0 && !slices.ContainsFunc(asks, func(a Ask) bool { return a.Limit.Strict }) {
+		return true
 	}
+	op := &Operation{Kind: OpShare, Reservations: ids}
+	return n.forward(op, slices.Clone(asks)) && op.Allowed
 }
 
 // Coordinates tells whether this node is the coordinator, and whether it reaches one.

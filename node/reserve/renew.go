@@ -19,10 +19,13 @@ const MaxRenewal = 30 * time.Minute
 // never refused for want of tokens. Sent again, with the same ttl, it finds the same new id on every node.
 func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error)) (out Reserved, err error) {
 	var ids []Part
-	if out, err = r.renewHere(id, ttl, used, &ids); err == nil {
-		r.share(ids)
+	if out, err = r.renewHere(id, ttl, used, &ids); err != nil {
+		return out, err
 	}
-	return out, err
+	if tried, confirmed := r.share(ids); tried && !confirmed {
+		return Reserved{}, errRenewalUndecided
+	}
+	return out, nil
 }
 
 // renewHere appends the parts that it has changed to ids. Each new one comes before the one that it replaces, here and in gossip, so that no

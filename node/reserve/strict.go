@@ -2,9 +2,11 @@ package reserve
 
 import (
 	"errors"
+	"net/http"
 	"slices"
 
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -14,23 +16,24 @@ import (
 // Part identifies one limit's part of a reservation.
 type Part = reservations.ID
 
-// share sends parts to the coordinator if they may belong to a strict limit, and tells whether it has tried.
-func (r *Reservations) share(parts []Part) bool {
+// share sends parts to the coordinator if they may belong to a strict limit, and tells whether it has tried, and whether that was confirmed.
+func (r *Reservations) share(parts []Part) (tried, confirmed bool) {
 	if !r.Takes.HasStrict() {
-		return false
+		return false, false
 	}
 	r.mu.Lock()
 	strict := slices.ContainsFunc(parts, func(id Part) bool { rec := r.byID[id]; return rec != nil && (!rec.Known() || r.isStrict(rec)) })
 	r.mu.Unlock()
-	if strict {
-		r.Takes.Share(nil, parts)
-	}
-	return strict
+	return strict, strict && r.Takes.Share(nil, parts)
 }
+
+// errRenewalUndecided keeps a client from relying on a renewal that the coordinator does not know: it would let the reservation expire.
+var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+	Detail: "the coordinator of strict limits did not confirm this renewal; retry it with the same ttl, and stop the work if the reservation expires first"}
 
 // shareSettled is share for a settlement. It updates out with what the coordinator knows and has applied.
 func (r *Reservations) shareSettled(parts []Part, out []Settled) {
-	if !r.share(parts) {
+	if tried, _ := r.share(parts); !tried {
 		return
 	}
 	now := r.Wall().Unix()

@@ -175,3 +175,27 @@ func TestTheDeadlineIncludesTheWaitForAnotherRequest(t *testing.T) {
 		all.Wait()
 	})
 }
+
+func (s *scripted) reserve(cost int64) string {
+	s.t.Helper()
+	s.stores.Store(true)
+	r, err := s.Reservations.Reserve("ten", "k", cost, time.Minute)
+	if err != nil || r.ID == "" {
+		s.t.Fatalf("no reservation: %v", err)
+	}
+	return r.ID
+}
+
+func TestARenewalNeedsAConfirmation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScripted(t)
+		id := s.reserve(4)
+		for _, stores := range []bool{false, true} {
+			s.stores.Store(stores)
+			if _, err := s.Reservations.Renew(id, 10*time.Minute, func(*limiter.Limit) (int64, error) { return 0, nil }); (err == nil) != stores {
+				t.Errorf("peers store: %v, error: %v", stores, err)
+			}
+		}
+		s.wantLeft(6)
+	})
+}
