@@ -50,6 +50,8 @@ type Coordinator interface {
 	// Coordinates tells whether this node is the coordinator, and Available whether it reaches one.
 	Coordinates() bool
 	Available() bool
+	// AfterStored calls refund once a majority has stored a reservation as it is now, or never if this node stops coordinating first.
+	AfterStored(id reservations.ID, refund func())
 }
 
 // HasStrict tells whether a strict limit is in force.
@@ -152,6 +154,11 @@ func (n *Limiter) Share(asks []Ask, ids []reservations.ID) (confirmed bool) {
 func (n *Limiter) Coordinates() (here, available bool) {
 	c := n.cfg.Coordinator
 	return c != nil && c.Coordinates(), c != nil && c.Available()
+}
+
+// AfterStored is Coordinator.AfterStored. Call it only if this node coordinates.
+func (n *Limiter) AfterStored(id reservations.ID, refund func()) {
+	n.cfg.Coordinator.AfterStored(id, refund)
 }
 
 // PackAsks returns the buckets and lockouts of asks as one batch.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 )
 
@@ -84,16 +85,10 @@ func (r *Reservations) review(rec *reservation, now int64) {
 		return
 	}
 	delete(r.unapplied, rec)
-	if rec.made() < l.Start().Unix() {
-		excess := beyond(rec, rec.Net()) - beyond(rec, rec.Net()-more)
-		r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
-		r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), excess)
+	if l.Strict && more < 0 {
+		r.refundStrict(rec, more)
 	} else {
-		twice := refundedTwice(rec, more)
-		if twice > 0 {
-			r.Takes.TakeBack(rec.Limit, l.Stored(rec.Key), twice)
-		}
-		r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), more-twice)
+		r.adjust(l, rec, rec.Net(), more)
 	}
 	if _, settled := rec.Used(); !settled && more < 0 {
 		r.counts.freed.Add(1)
@@ -101,6 +96,21 @@ func (r *Reservations) review(rec *reservation, now int64) {
 	r.touch(rec, more > 0)
 	rec.changed = r.local()
 	r.changed.Or(1 << segmentOf(rec.ID))
+}
+
+// adjust charges the bucket with so many more tokens, which have brought the reservation's account to net. Caller holds mu.
+func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int64) {
+	if rec.made() < l.Start().Unix() {
+		excess := beyond(rec, net) - beyond(rec, net-more)
+		r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
+		r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), excess)
+		return
+	}
+	twice := refundedTwice(rec, more)
+	if twice > 0 {
+		r.Takes.TakeBack(rec.Limit, l.Stored(rec.Key), twice)
+	}
+	r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), more-twice)
 }
 
 // refundedTwice returns how much of a charge only takes back what several nodes have refunded, on the sides of a partition.

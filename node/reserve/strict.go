@@ -61,6 +61,18 @@ func (r *Reservations) mayApply(rec *reservation, more int64) bool {
 	return here || !available && more > 0 && r.answersFor(rec)
 }
 
+// refundStrict credits the bucket once a majority has stored the reservation, whose account already shows the refund. Caller holds mu.
+func (r *Reservations) refundStrict(rec *reservation, more int64) {
+	net := rec.Net()
+	r.Takes.AfterStored(rec.ID, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if l := r.Takes.Find(rec.Limit); l != nil && rec.place != 0 {
+			r.adjust(l, rec, net, more)
+		}
+	})
+}
+
 // PackParts returns reservations as one batch, and the buckets that they belong to.
 func (r *Reservations) PackParts(parts []Part) (batch []byte, buckets []limiter.Ask) {
 	if len(parts) == 0 {

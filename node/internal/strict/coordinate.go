@@ -135,6 +135,7 @@ func (s *Service) decide(ctx context.Context, b *batch) verdict {
 		s.dismiss(b, d)
 		return verdict{}
 	}
+	s.confirmRefunds(ctx, d.term, d.changes.reservations)
 	v := verdict{outcome: outcomeUnconfirmed, term: d.term, results: d.results, changed: s.pack(d.changes)}
 	switch {
 	case v.changed.isEmpty():

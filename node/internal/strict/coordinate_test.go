@@ -199,3 +199,25 @@ func TestARenewalNeedsAConfirmation(t *testing.T) {
 		s.wantLeft(6)
 	})
 }
+
+func TestARefundWaitsUntilAMajorityHasItsReservation(t *testing.T) {
+	for deposed, left := range map[bool]int64{false: 9, true: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newScripted(t)
+			id := s.reserve(8)
+			s.stores.Store(false)
+			if _, err := s.Reservations.Settle(id, 1); err != nil {
+				t.Fatal(err)
+			}
+			s.wantLeft(2)
+			if deposed { // the other coordinator may have refunded it
+				s.depose()
+				s.takeOver()
+			}
+			s.stores.Store(true)
+			s.confirmPendingRefunds()
+			synctest.Wait()
+			s.wantLeft(left)
+		})
+	}
+}

@@ -1,7 +1,6 @@
 package strict
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/openclaw/edge/node/limit"
@@ -14,10 +13,14 @@ type state struct{ buckets, reservations []byte }
 
 func (st state) isEmpty() bool { return len(st.buckets)+len(st.reservations) == 0 }
 
-// store merges state. It returns an error if any of it that belongs to a strict limit was not kept.
+// store merges state. It returns an error if any of it that belongs to a strict limit was not kept. Buckets come first, so that
+// no reservation is refunded from a bucket that lacks its estimate.
 func (s *Service) store(st state) error {
+	if err := s.Limiter.StoreStrict(st.buckets); err != nil {
+		return err
+	}
 	_, err := s.Reservations.StoreStrict(st.reservations)
-	return errors.Join(err, s.Limiter.StoreStrict(st.buckets))
+	return err
 }
 
 // changes is what operations have changed.

@@ -50,6 +50,7 @@ func (s *Service) Run(ctx context.Context) {
 		cluster := s.cluster()
 		s.update(func(e *election.Node) { e.Tick(time.Now(), cluster) })
 		s.startCopies(ctx)
+		s.confirmPendingRefunds()
 		s.forgetOrigins(cluster.Members)
 		if time.Since(sent) >= statusEvery {
 			sent = time.Now()

@@ -9,6 +9,7 @@
 //	denials.go     denials that this node may repeat
 //	coordinate.go  a batch on the coordinator: deciding it once, and confirming it
 //	execute.go     the operations, and the state that they change
+//	refunds.go     refunds, which wait until a majority has stored their reservation
 //	wire.go        messages, and the file with the term
 package strict
 
@@ -76,6 +77,9 @@ type Service struct {
 	queue    queue
 	origins  map[uint64]*origin // by writer
 
+	refunds   map[reserve.Part]*refund // of this term, not credited yet
+	refunding bool                     // confirmPendingRefunds is under way
+
 	saveMu sync.Mutex // held while the file is written, and guards what follows
 	file   string     // "": there is no data directory
 	saved  election.Saved
@@ -84,7 +88,7 @@ type Service struct {
 // New returns a service that denies all strict requests until it runs.
 func New(cfg Config) *Service {
 	s := &Service{Config: cfg, self: election.Member{ID: idOf(cfg.Node), Writer: cfg.Writer}, metrics: newMetrics(), wake: make(chan struct{}, 1),
-		copying: map[election.Member]bool{}, origins: map[uint64]*origin{}}
+		copying: map[election.Member]bool{}, origins: map[uint64]*origin{}, refunds: map[reserve.Part]*refund{}}
 	s.election = election.New(s.self.ID, cfg.Writer, election.Saved{})
 	s.routeCtx, s.endRoute = context.WithCancel(context.Background())
 	return s
@@ -126,6 +130,9 @@ func (s *Service) update(change func(e *election.Node)) {
 		s.route = route
 		s.endRoute()
 		s.routeCtx, s.endRoute = context.WithCancel(context.Background())
+	}
+	if !after.Serving || after.Term != before.Term {
+		clear(s.refunds)
 	}
 	if after.Serving && !before.Serving {
 		s.Refill.StartSteady(s.Limiter.Now())
@@ -235,7 +242,7 @@ func (s *Service) Leave() {
 	s.draining = true
 	s.mu.Unlock()
 	// A result that is still on its way would be rejected under the next term, and its request would consume tokens twice.
-	s.await(election.Silence, s.allDelivered)
+	s.await(election.Silence, func() bool { return s.allDelivered() && len(s.refunds) == 0 })
 	s.update((*election.Node).Leave)
 	s.await(Deadline, func() bool { return s.election.HasLeft() })
 }
