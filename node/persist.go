@@ -99,7 +99,7 @@ func (n *Node) openStores() (s config.Stores, err error) {
 	case config.BackendCloudflare:
 		cf, err := cloudflare.New(cloudflare.Config{
 			AccountID: c.AccountID, NamespaceID: c.NamespaceID, Token: c.APIToken(), BaseURL: c.BaseURL,
-			Members: func() int { return len(n.gossip.View().Members) }, CallsFile: n.cfg.DataFile(callsFile), HTTPClient: n.cfg.KVClient,
+			Members: func() int { return len(n.refill.State.Load().Expected(n.gossip.View())) }, CallsFile: n.cfg.DataFile(callsFile), HTTPClient: n.cfg.KVClient,
 		})
 		if err != nil {
 			return s, err
@@ -267,7 +267,7 @@ func (n *Node) mayWriteIn(v *gossip.View, a *refill.Authority, node string, writ
 	}
 	for i := range v.Known {
 		if v.Known[i].Node == node { // left or forgotten
-			return a.Reachable < len(v.Members)
+			return !a.ReachesAll(v)
 		}
 	}
 	return true // a stranger: of the same cluster perhaps, which has not met us yet

@@ -356,6 +356,7 @@ components:
               rtt_ms: *number
               clock_skew_ms: *number
               version: {type: integer, description: The gossip protocol version; 0 if unknown.}
+              voter: {type: boolean, description: "Whether the member counts for the majority. False for a new member, and for one whose vote a replacement has taken over."}
         expected_members: *integer
         reachable_members: {type: integer, description: Includes this node.}
         lease_ms: {type: integer, description: The failure-detection timeout.}

@@ -27,7 +27,7 @@ func (n *Limiter) sweep(i int) {
 		return // plans and limits may be yet to come
 	}
 	v := n.cfg.View()
-	all := n.refill.State.Load().Reachable >= len(v.Members)
+	all := n.refill.State.Load().ReachesAll(v)
 	coordinates, _ := n.Coordinates()
 	s := &n.table.shards[i]
 	crowded := n.force.Load().HeldOfRemoved() > maxRemoved
@@ -68,7 +68,7 @@ func (n *Limiter) sweep(i int) {
 				b.touch(dirtyBucket)
 			}
 		}
-		if len(b.Slots()) > fewSlots && n.cameToRest(r-b.Touched) && owner(v, b.key) == n.cfg.Node {
+		if len(b.Slots()) > fewSlots && n.cameToRest(r-b.Touched) && n.owns(v, b.key) {
 			b.touch(dirtyBucket)
 		}
 		if len(b.Slots()) > maxDeadSlots && n.regenerates(v, l, b.entry, coordinates) {
@@ -103,7 +103,7 @@ func (n *Limiter) maxUsedNow(l *Limit) crdt.Milli {
 	case !healing:
 		return l.MostUsed()
 	}
-	others := crdt.Milli(max(1, len(n.cfg.View().Members)-1))
+	others := crdt.Milli(max(1, len(n.cfg.View().Members)-n.refill.State.Load().Absent()-1))
 	return min(l.MostUsed(), l.Capacity+others*(l.Capacity+l.Rate.Fill(0, crdt.Instant(n.cfg.Lease))))
 }
 
@@ -111,7 +111,7 @@ func (n *Limiter) maxUsedNow(l *Limit) crdt.Milli {
 // counts as a partition. A start or a shorter gap leaves no debt that maxUsedNow would have to forgive.
 func (n *Limiter) noteAllReached(v *gossip.View, a *refill.Authority, restored bool) {
 	now, started := max(1, n.refill.Local.Load()), v.Phase == gossip.Synced && restored
-	if started && a.Reachable > 0 && a.Reachable == len(v.Members) {
+	if started && a.Reachable > 0 && a.ReachesAll(v) {
 		n.allReachedSince.CompareAndSwap(0, now)
 		n.apartSince.Store(0)
 		return
@@ -138,12 +138,17 @@ func (n *Limiter) mayRegenerate(v *gossip.View, e *entry) bool {
 		return false
 	}
 	dead := len(e.Slots()) // but for one of each member: a writer that forgot the bucket opens another slot
-	for i := range v.Members {
-		if slices.ContainsFunc(e.Slots(), func(s crdt.Slot) bool { return uint64(s.Writer) == v.Members[i].Writer }) {
+	for _, m := range n.refill.State.Load().Expected(v) {
+		if slices.ContainsFunc(e.Slots(), func(s crdt.Slot) bool { return uint64(s.Writer) == m.Writer }) {
 			dead--
 		}
 	}
-	return dead > maxDeadSlots && owner(v, e.key) == n.cfg.Node
+	return dead > maxDeadSlots && n.owns(v, e.key)
+}
+
+// owns tells whether this node is the owner of a key among the members that are expected to run.
+func (n *Limiter) owns(v *gossip.View, key string) bool {
+	return owner(&gossip.View{Members: n.refill.State.Load().Expected(v)}, key) == n.cfg.Node
 }
 
 // owner is the member that answers for a key. Nodes of the first release choose by this hash, too. With two owners, each would begin a

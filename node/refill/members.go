@@ -35,6 +35,13 @@ func (s *Members) and(o *Members) (both Members) {
 	return both
 }
 
+func (s *Members) without(o *Members) (rest Members) {
+	for i := range s {
+		rest[i] = s[i] &^ o[i]
+	}
+	return rest
+}
+
 // majority tells whether some have more than half of the votes, or exactly half with the first by name. One of two is none: there, each refills its half.
 func majority(votes, some Members) bool {
 	both, first := votes.and(&some), 0

@@ -42,7 +42,7 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 // othersLack reports whether all other members confirm that they lack a reservation. It does not wait for members that are known to be silent.
 func (r *Reservations) othersLack(id string) bool {
 	v := r.View()
-	others := slices.DeleteFunc(slices.Clone(v.Members), func(m gossip.Member) bool { return m.Node == v.Self })
+	others := slices.DeleteFunc(slices.Clone(r.Refill.State.Load().Expected(v)), func(m gossip.Member) bool { return m.Node == v.Self })
 	if slices.ContainsFunc(others, func(m gossip.Member) bool {
 		return r.Confirm == nil || m.Version < gossip.CallsSince || v.At.Sub(m.HeardAt) >= r.Refill.Lease
 	}) {

@@ -75,7 +75,7 @@ func (c *Clock) middle() (_ time.Duration, known bool) {
 			ahead = append(ahead, m.Skew)
 		}
 	}
-	known = a.Members > 0 && 2*len(ahead) > a.Members
+	known = a.Members > 0 && 2*len(ahead) > a.Members-a.Absent()
 	if !c.met && len(ahead) > 1 {
 		ahead = ahead[1:] // the first of the others knows better than a node that has just come
 	}

@@ -1,0 +1,250 @@
+package refill
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+)
+
+// A member that stays silent is replaced: it remains listed, but counts for nothing until it returns. The voters agree on each such change by
+// single-decree Paxos, whose messages are the state in the frame headers. node/DESIGN.md has the safety argument.
+
+const (
+	replacesSince = 3   // the gossip version from which nodes take part
+	stableLeases  = 2   // how long a member must have been reachable to get a vote, or silent to lose it
+	maxReplacing  = 512 // members; with more, the set of replaced ones might not fit in a header
+	minKept       = 16  // replaced members that stay listed; a cluster with more voters keeps one for each voter
+)
+
+// Progress is how far the agreement on replacements has come. A ballot is a round in the upper 32 bits, and its proposer in the lower ones.
+type Progress struct {
+	Epoch    uint64 `json:"epoch,omitempty"`    // number of committed changes
+	Promised uint64 `json:"promised,omitempty"` // highest ballot for the next change
+	Accepted uint64 `json:"accepted,omitempty"` // highest ballot whose change is known; 0: none is pending
+}
+
+// After reports whether p is later than o.
+func (p Progress) After(o Progress) bool {
+	return cmp.Or(cmp.Compare(p.Epoch, o.Epoch), cmp.Compare(p.Accepted, o.Accepted), cmp.Compare(p.Promised, o.Promised)) > 0
+}
+
+// Change replaces the member Out, and gives the member In a vote. Either may be empty.
+type Change struct {
+	Out string `json:"out,omitempty"`
+	In  string `json:"in,omitempty"`
+}
+
+// replacing is this node's part in the agreement.
+type replacing struct {
+	progress Progress
+	pending  Change    // of progress.Accepted
+	durable  Progress  // what a restart would find
+	proposed uint64    // the last ballot that this process started
+	idleAt   time.Time // when there was last nothing to do, or a new ballot
+}
+
+// stance is a node's part in the agreement, as a header carries it.
+type stance struct {
+	Progress
+	durable  bool // Progress is on disk
+	out, in  int  // the pending change, as indices into the members plus one; 0: nobody
+	replaced Members
+}
+
+// knowsMore reports whether a peer knows of a change that this node does not.
+func (r *Clock) knowsMore(s *stance) bool {
+	return s.Epoch > r.progress.Epoch || s.Epoch == r.progress.Epoch && s.Accepted > r.progress.Accepted
+}
+
+// learn adopts the latest changes and ballots from the peers that have the same members.
+func (r *Clock) learn(now time.Time, v *gossip.View) {
+	name := func(i int) string {
+		if i < 1 || i > len(v.Members) {
+			return ""
+		}
+		return v.Members[i-1].Node
+	}
+	for i := range v.Members {
+		from := r.peers[v.Members[i].Node]
+		s := &from.report.stance
+		if from.report.roster != v.Roster || s.Epoch < r.progress.Epoch || s.Progress == (Progress{}) {
+			continue
+		}
+		newer := s.Epoch > r.progress.Epoch
+		if newer {
+			r.progress, r.pending = Progress{Epoch: s.Epoch}, Change{}
+		}
+		if newer || !from.replaced { // within an epoch, the sets differ only if a replaced member has left and joined again
+			for j := range v.Members {
+				p := r.peers[v.Members[j].Node]
+				p.replaced = s.replaced.Has(j) || p.replaced && !newer
+				p.vote = !p.replaced && (p.vote || newer && from.report.votes.Has(j))
+			}
+		}
+		if s.Promised > r.progress.Promised {
+			r.progress.Promised, r.idleAt = s.Promised, now
+		}
+		if s.Accepted > r.progress.Accepted {
+			r.progress.Accepted, r.pending = s.Accepted, Change{Out: name(s.out), In: name(s.in)}
+		}
+	}
+}
+
+// agree takes the next step of the agreement, if one is due. It takes effect with the next tick.
+func (r *Clock) agree(now time.Time, a *Authority) {
+	at, wanted := &r.progress, r.wanted(now, a)
+	switch {
+	case !a.Majority || !a.HasVote(a.view.Self) || at.Accepted == 0 && wanted == Change{}:
+		r.idleAt = now
+	case at.Accepted != 0 && at.Accepted == at.Promised && r.isBacked(a):
+		r.commit()
+		r.idleAt = now
+	case at.Accepted < at.Promised && at.Promised == r.proposed && r.isBacked(a):
+		if at.Accepted == 0 { // otherwise the pending change may have been committed elsewhere
+			r.pending = wanted
+		}
+		at.Accepted = at.Promised
+	case now.Sub(r.idleAt) >= r.Lease*time.Duration(1+a.rank()):
+		writer := r.peers[a.view.Self].writer
+		r.proposed = (at.Promised>>32+1)<<32 | uint64(uint32(writer^writer>>32))
+		at.Promised, r.idleAt = r.proposed, now
+	}
+}
+
+// isBacked reports whether a majority has saved the same progress as this node.
+func (r *Clock) isBacked(a *Authority) bool {
+	var backers Members
+	for i := range a.Members {
+		node := a.view.Members[i].Node
+		told := &r.peers[node].report
+		if node == a.view.Self && r.durable == r.progress || told.roster == r.roster && told.stance.durable && told.stance.Progress == r.progress {
+			backers.Add(i)
+		}
+	}
+	e := a.electorate()
+	return e.hasMembers(backers) && majority(e.votes, backers)
+}
+
+func (r *Clock) commit() {
+	if p := r.peers[r.pending.Out]; p != nil {
+		p.vote, p.replaced = false, true
+	}
+	if p := r.peers[r.pending.In]; p != nil {
+		p.vote, p.replaced = true, false
+	}
+	r.progress, r.pending, r.proposed = Progress{Epoch: r.progress.Epoch + 1}, Change{}, 0
+}
+
+// wanted returns the change that this node would propose. A voter is replaced only by another member, so the number of voters never falls.
+func (r *Clock) wanted(now time.Time, a *Authority) Change {
+	if !a.canReplace() {
+		return Change{}
+	}
+	var voter, nonVoter, candidate, returned string
+	for i := range a.Members {
+		node := a.view.Members[i].Node
+		p := r.peers[node]
+		dead := !a.Linked.Has(i) && !p.replaced && now.Sub(p.seenAt) >= stableLeases*r.Lease
+		switch {
+		case dead && p.vote:
+			voter = cmp.Or(voter, node)
+		case dead:
+			nonVoter = cmp.Or(nonVoter, node)
+		case !p.vote && a.recent.Has(i) && r.isStable(now, p):
+			candidate = cmp.Or(candidate, node)
+			if p.replaced {
+				returned = cmp.Or(returned, node)
+			}
+		}
+	}
+	if voter != "" && candidate != "" {
+		return Change{Out: voter, In: candidate}
+	}
+	return Change{Out: nonVoter, In: returned}
+}
+
+func (r *Clock) isStable(now time.Time, p *peer) bool {
+	return now.Sub(p.missedAt) >= stableLeases*r.Lease
+}
+
+// canReplace reports whether all members that count take part in the agreement.
+func (a *Authority) canReplace() bool {
+	for i := range a.Members {
+		if a.view.Members[i].Version < replacesSince && !a.replaced.Has(i) {
+			return false
+		}
+	}
+	return a.Members <= maxReplacing
+}
+
+// rank is the number of reachable voters before this node. They get the first chance to propose.
+func (a *Authority) rank() (n int) {
+	for i := range a.index(a.view.Self) {
+		if a.votes.Has(i) && a.Reach.Has(i) {
+			n++
+		}
+	}
+	return n
+}
+
+// Unsaved reports whether the agreement waits for this node to write Save's result to disk, and to call MarkSaved.
+func (r *Clock) Unsaved() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.durable != r.progress
+}
+
+// MarkSaved records that k survives a power failure, or that this node has no disk.
+func (r *Clock) MarkSaved(k Saved) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.durable = k.Progress
+}
+
+// IsReplaced reports whether a member has been replaced, and has not got its vote back.
+func (a *Authority) IsReplaced(node string) bool {
+	i := a.index(node)
+	return i >= 0 && a.replaced.Has(i)
+}
+
+// Absent is the number of members that are replaced and unreachable. Nothing waits for them.
+func (a *Authority) Absent() int { return a.absent.len() }
+
+// Expected returns the members of v without the absent ones. The caller must not change the result.
+func (a *Authority) Expected(v *gossip.View) []gossip.Member {
+	if a.Absent() == 0 {
+		return v.Members
+	}
+	expected := make([]gossip.Member, 0, len(v.Members))
+	for i := range v.Members {
+		j := i
+		if v.Roster != a.view.Roster {
+			j = a.index(v.Members[i].Node)
+		}
+		if j < 0 || !a.absent.Has(j) {
+			expected = append(expected, v.Members[i])
+		}
+	}
+	return expected
+}
+
+// ReachesAll reports whether this node reaches all expected members, and none of them has just returned with takes that the others lack.
+func (a *Authority) ReachesAll(v *gossip.View) bool {
+	return a.Reachable+a.Absent() >= len(v.Members) && !a.returning
+}
+
+// Surplus returns the absent member that started first if too many are listed, or else "".
+func (a *Authority) Surplus() string {
+	if !a.Majority || a.Absent() <= max(minKept, a.votes.len()) {
+		return ""
+	}
+	var absent []gossip.Member
+	for i, m := range a.view.Members {
+		if a.absent.Has(i) {
+			absent = append(absent, m)
+		}
+	}
+	return slices.MinFunc(absent, func(x, y gossip.Member) int { return cmp.Compare(x.Counter, y.Counter) }).Node
+}

@@ -1,0 +1,211 @@
+package refill
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// replacingWorld has nodes that replace dead members.
+func replacingWorld(t testing.TB, nodes int) *world {
+	w := newWorld(t, nodes)
+	for _, n := range w.nodes {
+		n.version = replacesSince
+	}
+	return w
+}
+
+// join adds a node that all members know.
+func (w *world) join() *node {
+	n := w.add(Saved{})
+	n.version = replacesSince
+	w.meet()
+	return n
+}
+
+// wantVoters compares the members that have a vote in the view of n.
+func (w *world) wantVoters(what string, n *node, want ...string) {
+	w.t.Helper()
+	if got := n.Save(w.now).Confirmed; !slices.Equal(got, want) {
+		w.t.Errorf("%s: the voters of %s are %v, want %v", what, n.name, got, want)
+	}
+}
+
+func TestNewMembersReplaceDeadVotersOneForOne(t *testing.T) {
+	w := replacingWorld(t, 5)
+	w.nodes[0].asleep, w.nodes[1].asleep = true, true
+	w.pass(time.Minute)
+	first := w.join()
+	w.pass(stableLeases * testLease)
+	w.wantVoters("not stable yet", first, "n0", "n1", "n2", "n3", "n4")
+	w.pass(time.Minute)
+	w.wantVoters("one new member", first, "n1", "n2", "n3", "n4", "n5")
+	w.join()
+	w.pass(15 * time.Second)
+	w.wantVoters("two new members", first, "n2", "n3", "n4", "n5", "n6")
+	for p := range crdt.Policies {
+		w.want(crdt.Policy(p).String(), w.grows(crdt.Policy(p), 10*time.Second)[2:], 10, 10, 10, 10, 10)
+	}
+	w.nodes[0].asleep = false
+	w.pass(15 * time.Second)
+	w.wantVoters("one has returned", w.nodes[0], "n0", "n2", "n3", "n4", "n5", "n6")
+}
+
+func TestANewMemberThatDiesBlocksNoOther(t *testing.T) {
+	w := replacingWorld(t, 3)
+	w.join().asleep = true
+	w.join()
+	w.pass(15 * time.Second)
+	w.wantVoters("later", w.nodes[0], "n0", "n1", "n2", "n4")
+}
+
+func TestReplacementsWaitForOlderNodesAndForDisks(t *testing.T) {
+	for what, hinder := range map[string]func(n *node, on bool){
+		"older release": func(n *node, on bool) { n.version = map[bool]int{true: replacesSince - 1, false: replacesSince}[on] },
+		"full disk":     func(n *node, on bool) { n.diskFull = on },
+	} {
+		w := replacingWorld(t, 3)
+		w.nodes[2].asleep = true
+		hinder(w.nodes[1], true)
+		w.join()
+		w.pass(time.Minute)
+		w.wantVoters(what, w.nodes[0], "n0", "n1", "n2")
+		hinder(w.nodes[1], false)
+		w.pass(15 * time.Second)
+		w.wantVoters(what+" fixed", w.nodes[0], "n0", "n1", "n3")
+	}
+}
+
+func TestAMinorityCannotPromoteItself(t *testing.T) {
+	w := replacingWorld(t, 3)
+	w.nodes[1].asleep, w.nodes[2].asleep = true, true
+	for range 4 {
+		w.join()
+	}
+	w.pass(time.Minute)
+	w.wantVoters("later", w.nodes[0], "n0", "n1", "n2")
+	w.want("quorum", w.grows(crdt.Quorum, 10*time.Second), 0, 0, 0, 0, 0, 0, 0)
+}
+
+func TestAStanceSurvivesTheHeader(t *testing.T) {
+	s := report{roster: 7, stance: stance{Progress: Progress{1, 3, 2}, durable: true, out: 4, in: 5, replaced: Members{6}}}
+	b := s.append(nil)
+	if got, err := decodeHeader(b); err != nil || got != s || string(b[len(b)-9:]) != "v\x01\x03\x02\x01\x04\x05\x01\x06" {
+		t.Errorf("%x is read as %+v, %v", b, got.stance, err)
+	}
+}
+
+// history is a cluster in which partitions move, nodes restart, and new ones join on any side.
+type history struct {
+	*world
+	random *rand.Rand
+	side   map[string]int
+}
+
+// step lets a round pass, in which the nodes of a side learn each other's members.
+func (h *history) step() {
+	for _, n := range h.nodes {
+		for _, o := range h.nodes {
+			if h.side[n.name] != h.side[o.name] || slices.Equal(n.sees, o.sees) || !slices.Contains(o.sees, n) {
+				continue
+			}
+			for _, m := range o.sees {
+				if !slices.Contains(n.sees, m) {
+					n.sees = append(slices.Clone(n.sees), m)
+					slices.SortFunc(n.sees, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
+				}
+			}
+		}
+	}
+	h.pass(round)
+}
+
+func (h *history) addNode() {
+	seed, n := h.nodes[h.random.IntN(len(h.nodes))], h.add(Saved{})
+	n.name, n.version = fmt.Sprintf("%08x", h.random.Uint32()), replacesSince
+	h.side[n.name], n.sees = h.side[seed.name], append(slices.Clone(seed.sees), n)
+	slices.SortFunc(n.sees, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
+	seed.sees = n.sees
+}
+
+// restart keeps only what is on disk of the agreement.
+func (h *history) restart(n *node) {
+	k, sees := n.Save(h.now), n.sees
+	if n.Unsaved() {
+		k = n.disk
+	}
+	writer := n.writer
+	h.start(n, k)
+	n.sees, n.writer = sees, writer // the member lists of this world do not carry restarts
+}
+
+func (h *history) hasJustProposed(n *node) bool {
+	return n.proposed != 0 && n.progress.Promised == n.proposed && n.idleAt.After(h.now.Add(-round)) && n.State.Load().Majority
+}
+
+// majorities returns the sides on which a node has a majority.
+func (h *history) majorities() map[int]string {
+	sides := make(map[int]string)
+	for _, n := range h.nodes {
+		if n.State.Load().Majority {
+			sides[h.side[n.name]] = n.name
+		}
+	}
+	return sides
+}
+
+func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
+	histories, changes := uint64(4), uint64(0)
+	if os.Getenv("OPENCLAW_LONG") != "" {
+		histories = 200
+	}
+	for seed := range histories {
+		h := &history{replacingWorld(t, 3+int(seed%3)), rand.New(rand.NewPCG(seed, 0)), make(map[string]int)}
+		h.link = func(from, to string) bool { return h.side[from] == h.side[to] }
+		for range 8 {
+			sides := 1 + h.random.IntN(3)
+			for _, n := range h.nodes {
+				if h.random.IntN(2) == 0 {
+					h.side[n.name] = h.random.IntN(sides)
+				}
+				if h.random.IntN(5) == 0 {
+					h.restart(n)
+				}
+			}
+			cutAt, joinAt := h.now, h.random.IntN(40)
+			for i, left := 0, 400; left > 0; i, left = i+1, left-1 {
+				if (i == joinAt || i == 2*joinAt) && len(h.nodes) < 12 {
+					h.addNode()
+				}
+				if h.step(); h.now.Sub(cutAt) <= testLease+silence+2*round {
+					continue
+				}
+				if sides := h.majorities(); len(sides) > 1 {
+					t.Fatalf("seed %d: majorities on the sides %v of %v", seed, sides, h.side)
+				}
+				if left > 8 && slices.ContainsFunc(h.nodes, h.hasJustProposed) {
+					left = 1 + h.random.IntN(8) // the next partition interrupts this ballot
+				}
+			}
+		}
+		clear(h.side)
+		for range 900 {
+			h.step()
+		}
+		for _, n := range h.nodes {
+			if all, missing := n.State.Load().Votes(); all != len(h.nodes) || len(missing) > 0 || n.Speeds()[crdt.Quorum] != 1 {
+				t.Fatalf("seed %d: in the end, %s has %d votes of %d nodes: %+v", seed, n.name, all, len(h.nodes), n.Save(h.now))
+			}
+		}
+		changes += h.nodes[0].progress.Epoch
+	}
+	if changes < histories {
+		t.Errorf("only %d changes were committed in %d histories", changes, histories)
+	}
+}
