@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -133,4 +134,38 @@ func TestMembersAreListedAndRemovedFromGo(t *testing.T) {
 		c.Run(2*time.Second, nil)
 		ready(t, c)
 	})
+}
+
+// Two nodes start at about the same time, and look for each other before one founds the cluster. That time refills nothing later.
+func TestFoundingTogetherGivesNoExtraRefill(t *testing.T) {
+	for i := range 6 {
+		tune := func(cfg *config.Config) error {
+			cfg.Join = []string{"10.0.0.1:7946", "10.0.0.2:7946"}
+			return nil
+		}
+		play(t, sim.Config{Seed: uint64(i), Limits: []crdt.Definition{limit("api", 100, "10")}, Tune: tune}, func(t *testing.T, c *sim.Cluster) {
+			both := []*sim.Machine{c.Add("a"), c.Add("a")}
+			must(t, c.Start(both[i%2]))
+			time.Sleep(time.Duration(i/2) * 30 * time.Millisecond)
+			must(t, c.Start(both[1-i%2]))
+			ahead := func(m *sim.Machine) time.Duration {
+				return time.Duration(m.Node.Cluster().Policies["quorum"].ClockMS*1e6) - c.Now()
+			}
+			atReady := make(map[*sim.Machine]time.Duration)
+			for c.Now() < 5*time.Second {
+				time.Sleep(5 * time.Millisecond)
+				for _, m := range both {
+					if _, known := atReady[m]; !known && m.Fit() {
+						atReady[m] = ahead(m)
+					}
+				}
+			}
+			ready(t, c)
+			for _, m := range both {
+				if extra := ahead(m) - atReady[m]; extra > 100*time.Millisecond {
+					t.Errorf("start %d: %s refilled %v more than the time since it was ready", i, m.Name, extra)
+				}
+			}
+		})
+	}
 }
