@@ -271,6 +271,11 @@ func (d *drill) metricsExist() {
 	d.t.Helper()
 	exported := map[string]bool{"up": true,
 		"openclaw_tls_last_reload_successful": true, "openclaw_tls_certificate_expiry_timestamp_seconds": true} // only with TLS
+	for name := range declaredFamilies(d.t) {
+		if strings.HasPrefix(name, "openclaw_strict_") { // only with a strict limit
+			exported[name], exported[name+"_count"], exported[name+"_bucket"] = true, true, true
+		}
+	}
 	for _, at := range []string{d.metrics["edge-1"], "http://" + d.exporter + "/metrics", d.prometheus + "/metrics"} {
 		for _, m := range regexp.MustCompile(`(?m)^(\w+)[{ ]`).FindAllStringSubmatch(get(d.t, at), -1) {
 			exported[m[1]] = true

@@ -28,6 +28,7 @@ type family struct {
 var metricSections = []struct{ title, prefixes, intro string }{
 	{"Limits and buckets", "token_bucket_", ""},
 	{"Reservations", "reservations_", ""},
+	{"Strict limits", "strict_", "These metrics exist only while the cluster has a [strict limit](../guides/strict-limits.md)."},
 	{"Ratings", "ratings_", ""},
 	{"Customer data", "customer_ data_", ""},
 	{"HTTP API", "http_ untrusted_", "A latency series appears after the first request that has its labels."},

@@ -95,6 +95,14 @@ var panels = []panel{
 		says:    "Requests per second that limits in shadow mode would have denied.",
 		queries: []query{{expr: `sum by (bucket) (rate(openclaw_token_bucket_takes_total{job="$job",result="shadow"}[$__rate_interval])) > 0`, legend: "{{bucket}}"}}},
 
+	{kind: "timeseries", title: "Strict limits: operations", unit: "reqps", width: 12, height: 8, from0: true,
+		says:    "Operations on strict limits per second, by result. Undecided requests were denied because no coordinator confirmed them. Empty without strict limits.",
+		queries: []query{{expr: `sum by (result) (` + onNode(`rate(openclaw_strict_request_duration_seconds_count{job="$job"}[$__rate_interval])`) + `)`, legend: "{{result}}"}}},
+	{kind: "timeseries", title: "Strict limits: latency", unit: "s", width: 12, height: 8, from0: true,
+		says: "99th percentile of the time that each node waits for the coordinator's decision.",
+		queries: []query{{expr: onNode(`histogram_quantile(0.99, rate(openclaw_strict_request_duration_seconds_bucket{job="$job",result="decided"}[$__rate_interval]))`),
+			legend: "{{node}}"}}},
+
 	{kind: "timeseries", title: "Replication lag", unit: "s", width: 12, height: 8, from0: true,
 		says:    "Age of the oldest change that a peer has not acknowledged.",
 		queries: []query{{expr: onNode(`openclaw_replication_lag_seconds{job="$job"}`), legend: "{{node}} to {{peer}}"}}},

@@ -7,7 +7,8 @@ rule_files:
   - ../rules/cluster.yml
   - ../rules/stores.yml
   - ../rules/data.yml
-group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-stores, openclaw-data] # as they are evaluated in any order otherwise
+  - ../rules/strict.yml
+group_eval_order: [openclaw-recording, openclaw-buckets, openclaw-cluster, openclaw-stores, openclaw-data, openclaw-strict] # as they are evaluated in any order otherwise
 evaluation_interval: 15s
 
 tests:

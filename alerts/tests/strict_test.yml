@@ -1,0 +1,61 @@
+# Trouble begins at 5m. Job old has a target of the same name, which a join must not mix up.
+rule_files: [../rules/recording.yml, ../rules/strict.yml]
+group_eval_order: [openclaw-recording, openclaw-strict]
+evaluation_interval: 15s
+
+tests:
+  - name: a node loses the coordinator
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 fails a scrape at 8m and recovers at 10m. n2 is scraped during a takeover.
+      - {series: 'openclaw_strict_available{job="edge",instance="n1"}', values: '1x19 0x11 stale 0x6 1x80'}
+      - {series: 'openclaw_strict_available{job="edge",instance="n2"}', values: '1x19 0 1x99'}
+    promql_expr_test:
+      - {expr: &unavailable 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictUnavailable",alertstate="firing"})', eval_time: 6m5s}
+      - &denying
+        expr: *unavailable
+        eval_time: 6m35s
+        exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]
+      - {<<: *denying, eval_time: 8m5s}
+      - {expr: *unavailable, eval_time: 10m20s}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: OpenClawStrictUnavailable
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: critical}
+            exp_annotations:
+              summary: "edge-1 is denying all requests to strict limits"
+              description: "Node edge-1 (n1) has not reached a coordinator for a minute. It denies every request to a strict limit with the reason undecided."
+              promised: 1m30s
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictunavailable
+
+  - name: a node takes over again and again
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 takes over at 11m, 13m, 15m and 17m, and n2 only three times.
+      - {series: 'openclaw_strict_takeovers_total{job="edge",instance="n1"}', values: '1x43 2x7 3x7 4x7 5x52'}
+      - {series: 'openclaw_strict_takeovers_total{job="edge",instance="n2"}', values: '0x47 1x7 2x7 3x56'}
+    promql_expr_test:
+      - {expr: &unstable 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictCoordinatorUnstable",alertstate="firing"})', eval_time: 16m50s}
+      - &changing
+        expr: *unstable
+        eval_time: 17m5s
+        exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}]
+      - {<<: *changing, eval_time: 20m20s}
+      - {expr: *unstable, eval_time: 21m20s}
+    alert_rule_test:
+      - eval_time: 18m
+        alertname: OpenClawStrictCoordinatorUnstable
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
+            exp_annotations:
+              summary: "The coordinator of strict limits keeps changing"
+              description: "Node edge-1 (n1) has taken over as coordinator at least four times in ten minutes. Each takeover delays requests to strict limits, and may deny some."
+              promised: 10m
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictcoordinatorunstable
