@@ -15,7 +15,7 @@ type limitsCmd struct{}
 
 func (*limitsCmd) Help() string {
 	return `For each limit, the table shows the capacity, the refill rate or window, the key source for proxy requests, and the partition
-policy. DRIFT marks a limit that differs from this node's config file.`
+policy, which is "strict" for a strict limit. DRIFT marks a limit that differs from this node's config file.`
 }
 
 func (*limitsCmd) Examples() string {
@@ -54,7 +54,11 @@ func (*limitsCmd) Run(s *session) error {
 		if l.Counts != "" {
 			back += ", counts " + l.Counts
 		}
-		rows = append(rows, []string{name(l.Name), number(l.Capacity), back, key, l.OnPartition, backup, fmt.Sprint(l.MaxBuckets), drift})
+		policy := l.OnPartition
+		if l.Strict {
+			policy = "strict"
+		}
+		rows = append(rows, []string{name(l.Name), number(l.Capacity), back, key, policy, backup, fmt.Sprint(l.MaxBuckets), drift})
 	}
 	table(s.out, "LIMIT|CAPACITY|REFILL|KEY|ON PARTITION|BACKUP|MAX BUCKETS|DRIFT", rows)
 	for _, group := range slices.Sorted(maps.Keys(body.Groups)) {
@@ -109,7 +113,8 @@ func (*membersCmd) Help() string {
 	return `The table shows the cluster as the queried node sees it. LAG is the age of the oldest change that a member has not acknowledged.
 CLOCK SKEW is how far the member's clock is ahead.
 
-Below the table are the refill speed of each partition policy on this node (0% means that refill has stopped) and the time of the last snapshot.`
+Below the table are the refill speed of each partition policy on this node (0% means that refill has stopped) and the time of the last snapshot.
+If the cluster has strict limits and this node reaches their coordinator, its name is shown too.`
 }
 
 func (*membersCmd) Examples() string {
@@ -148,6 +153,9 @@ func (*membersCmd) Run(s *session) error {
 		rows = append(rows, row)
 	}
 	table(s.out, "NODE|REGION|STATE|LAG|ROUND TRIP|CLOCK SKEW", rows)
+	if c.Coordinator != "" {
+		s.say("coordinator of strict limits: %s", name(c.Coordinator))
+	}
 	fit := "ready"
 	if !c.Ready {
 		fit = "not ready"

@@ -116,7 +116,7 @@ function showMore() {
   const chosen = !many ? s.limits : s.limits.filter((l) => (asked ? l.name.includes(asked) : busiest.includes(l.name))).slice(0, shown);
   text($("chosen"), `requests on this node${many ? `, ${chosen.length} of ${s.limits.length} limits` : ""}`);
   limits($("limits"), chosen);
-  members($("members"), s.members, forget);
+  members($("members"), s.members.map((m) => ({ ...m, coordinates: m.node === s.cluster.coordinator })), forget);
   stores($("stores"), s);
   if (s.top) {
     keys($("keys"), s.top);

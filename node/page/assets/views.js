@@ -28,14 +28,16 @@ export function members(root, all, forget) {
 
 function member({ node }, forget) {
   const sign = h("span", { class: "sign", "aria-hidden": "true" }), word = h("span", { class: "word" }), hears = h("small");
+  const role = h("span", { class: "policy", title: "Makes the decisions of strict limits" }, "coordinator");
   const button = h("button", { type: "button", "aria-label": "Forget " + node, click: () => forget(node) }, "Forget");
-  const root = h("div", { "data-node": node }, sign, h("span", {}, h("b", {}, node), " ", word, " ", hears), button);
+  const root = h("div", { "data-node": node }, sign, h("span", {}, h("b", {}, node), " ", role, " ", word, " ", hears), button);
   return { root, show(m) {
     const alive = m.state === "alive";
     attribute(root, "class", "member " + (!alive ? "bad" : m.misses?.length ? "note" : "good"));
     text(sign, !alive ? "✕" : m.misses?.length ? "◐" : "●");
     text(word, m.self ? "this node" : alive ? `${number(m.rtt_ms)} ms round trip` : m.heard ? "receives nothing from this node" : m.lost_ms ? `unreachable for ${ago(m.lost_ms)}` : "unreachable");
     text(hears, !m.misses ? "" : m.misses.length ? "cannot reach " + names(m.misses) : "reaches all members");
+    role.hidden = !m.coordinates;
     button.hidden = alive || Boolean(m.witness);
   } };
 }
@@ -61,7 +63,7 @@ function limit({ name }) {
     h("div", { class: "tiles" }, offers.root, allows.root, refuses.root, keys.root), chart,
     h("p", { class: "sum" }, h("span", {}, h("span", { class: "swatch" }, "—"), " allowed  ", h("span", { class: "swatch refused" }, "- -"), " denied  ", slow), top));
   return { root, show(l) {
-    text(policy, l.on_partition + (l.shadow ? ", shadow" : ""));
+    text(policy, (l.strict ? "strict" : l.on_partition) + (l.shadow ? ", shadow" : ""));
     const back = l.in_flight ? "concurrent requests" : l.window ? `${l.counts ?? ""} per ${l.window}` : `${l.counts ?? "tokens"}, ${few(l.refill_rate)}/s`;
     text(terms, `${number(l.capacity)} ${back.trim()}${l.key ? ", keyed by " + l.key : ""}`);
     if (l.in_flight) {

@@ -36,6 +36,7 @@ export function wrong(s) {
   if (!s.ready) notReady(s, say);
   if (s.cluster) {
     members(s, say);
+    strict(s, say);
     refill(s, say);
     stores(s, say);
     limits(s, say);
@@ -64,6 +65,13 @@ const longest = (s) => Math.max(0, ...(s.members ?? []).map((m) => m.lost_ms ?? 
 function where(s, gone) {
   const regions = [...new Set(s.members.filter((m) => gone.includes(m.node)).map((m) => m.region))];
   return s.members.some((m) => regions.includes(m.region) && !gone.includes(m.node)) ? names(gone) : `Region${regions.length > 1 ? "s" : ""} ${names(regions)} (${names(gone)})`;
+}
+
+function strict(s, say) {
+  const denying = s.limits.filter((l) => l.strict && !l.shadow).map((l) => l.name);
+  if (denying.length > 0 && !s.cluster.coordinator)
+    say("strict", "bad", `This node reaches no coordinator of strict limits, so it denies all requests to ${names(denying)}.`,
+      "Start the missing members or repair the network. Do not restart the nodes that are running.", "OpenClawStrictUnavailable", { after: 3000 }); // a takeover is shorter
 }
 
 function members(s, say) {
