@@ -58,7 +58,7 @@ type Config struct {
 
 	Token string // that the node's api.token_env asks for; "": what OPENCLAW_API_TOKEN holds, if anything
 
-	Timeout   time.Duration     // of one call; 0: 250 ms. More rides out slow moments, and costs a request as much when the node hangs
+	Timeout   time.Duration     // of one call; 0: 250 ms. More rides out slow moments, and costs a request as much when the node hangs. Strict limits need 4 s
 	MaxConns  int               // to the node, kept open; 0: 128. What finds none free waits, within Timeout
 	TLS       *tls.Config       // to an https node: authorities to trust, our certificate; nil: what the system trusts, and none
 	Transport http.RoundTripper // nil: a pool of MaxConns, with TLS

@@ -83,7 +83,7 @@ func (c *Client) noteNeeds(resp *http.Response) {
 
 // setHeader spells the names as the draft does, not as Go would (Ratelimit).
 func (r *Result) setHeader(h http.Header) {
-	for _, name := range []string{api.HeaderPolicy, api.HeaderRateLimit, api.HeaderRetryAfter, api.HeaderWarnedAt,
+	for _, name := range []string{api.HeaderPolicy, api.HeaderRateLimit, api.HeaderRetryAfter, api.HeaderWarnedAt, api.HeaderReason,
 		api.HeaderLegacyLimit, api.HeaderLegacyRemaining, api.HeaderLegacyReset} {
 		if value := r.header.Get(name); value != "" {
 			h[name] = []string{value}

@@ -15,6 +15,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -95,7 +96,7 @@ type Guard struct {
 	said atomic.Int64 // when the last complaint was logged, Unix nanoseconds
 }
 
-// Take takes what a request costs from the bucket of key, or if that is "", of keys. It sets the RateLimit fields of the answer.
+// Take takes what a request costs from the bucket of key, or if that is "", of keys. It sets the RateLimit fields and api.HeaderReason of the answer.
 // refusedBy is the limit that is in the way; "": none is. A block and a cost above the capacity are an *api.Refusal with a Denial.
 // A Refusal with the status 422 (a key is missing or invalid) or 431 (the request is too large) rejects the request, whatever OnFailure says.
 type Take func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, err error)
@@ -136,13 +137,21 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 		case refusedBy == "":
 			next.ServeHTTP(w, r)
 		default:
-			detail := "too many requests; retrying will not help"
-			if wait := w.Header().Get("Retry-After"); wait != "" {
-				detail = "too many requests; try again in " + wait + " s"
-			}
-			api.Problem{Status: http.StatusTooManyRequests, Reason: api.ReasonRateLimited, Violated: []string{refusedBy}, Detail: detail}.Write(w)
+			denied(w.Header(), refusedBy).Write(w)
 		}
 	})
+}
+
+// denied returns the response to a request that a limit has denied, given the headers that Take has set.
+func denied(h http.Header, limit string) api.Problem {
+	reason, cause, advice := api.ReasonRateLimited, "too many requests", "retrying will not help"
+	if slices.Contains(h[api.HeaderReason], string(api.ReasonUndecided)) { //nolint:staticcheck // the name is not in Go's canonical form
+		reason, cause = api.ReasonUndecided, "the rate limit could not be checked"
+	}
+	if wait := h.Get("Retry-After"); wait != "" {
+		advice = "try again in " + wait + " s"
+	}
+	return api.Problem{Status: http.StatusTooManyRequests, Reason: reason, Violated: []string{limit}, Detail: cause + "; " + advice}
 }
 
 var unidentified = api.Problem{Status: http.StatusBadRequest, Detail: "the request does not identify its client, which is required for rate limiting"}

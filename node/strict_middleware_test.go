@@ -1,0 +1,26 @@
+package node
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/middleware"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+func TestEmbeddedMiddlewareDeniesAnUndecidedRequest(t *testing.T) {
+	strictStory(t, 3, func(net *memnet.Network, nodes []*operator) {
+		part(net, true, nodes[0].life, nodes[1].life, nodes[2].life)
+		guard := nodes[0].Middleware(middleware.Config{Limit: "login", OnFailure: middleware.FailOpen, Key: func(*http.Request) string { return "ann" }})
+		w := httptest.NewRecorder()
+		guard(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+		reason := w.Header()[api.HeaderReason] //nolint:staticcheck // the name is not in Go's canonical form
+		if w.Code != 429 || !slices.Equal(reason, []string{"undecided"}) || !strings.Contains(w.Body.String(), `"reason":"undecided"`) {
+			t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+		}
+	})
+}
