@@ -79,6 +79,22 @@ func TestTheEnvoyConfigurationIsOne(t *testing.T) {
 	}
 }
 
+func TestEnvoyWaitsForStrictLimitsAndFailsClosed(t *testing.T) {
+	text := strictVariant(deployed(t, "envoy.yaml"))
+	envoyAsks(t, text)
+	var manager managerv3.HttpConnectionManager
+	if err := envoyConfig(t, text).StaticResources.Listeners[0].FilterChains[0].Filters[0].GetTypedConfig().UnmarshalTo(&manager); err != nil {
+		t.Fatal(err)
+	}
+	var filter ratelimitv3.RateLimit
+	if err := manager.HttpFilters[0].GetTypedConfig().UnmarshalTo(&filter); err != nil {
+		t.Fatal(err)
+	}
+	if filter.Timeout.AsDuration() <= slowDecision || !filter.FailureModeDeny || filter.StatusOnError.GetCode() != 503 {
+		t.Error(&filter)
+	}
+}
+
 // envoyAsks checks an Envoy configuration, and is what it asks the node for.
 func envoyAsks(t *testing.T, text string) (asked [][]config.EnvoyEntry) {
 	config := envoyConfig(t, text)

@@ -21,6 +21,9 @@
 # remove every "#user" marker and put your authentication filter before the rate limit
 # filter. It must overwrite x-user-id, as jwt_authn does with claim_to_headers. Otherwise
 # a client could invent names, or use up the limits of other users.
+#
+# Strict limits need a longer timeout and must fail closed. For them, delete the lines that
+# end in "#default" and remove every "#strict" marker: wait 4 s, then return 503.
 
 static_resources:
   listeners:
@@ -80,12 +83,15 @@ static_resources:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: edge
                       # How long a request waits for the node.
-                      timeout: 0.05s
+                      timeout: 0.05s #default
+                      #strict timeout: 4s
                       # Fail open: allow requests if the node does not respond. Set this to true
                       # where exceeding the limit is worse than an outage (logins, paid calls).
                       # Envoy then returns 500, or status_on_error. The node never returns an
                       # error for client-supplied values, so clients cannot trigger this path.
-                      failure_mode_deny: false
+                      failure_mode_deny: false #default
+                      #strict failure_mode_deny: true
+                      #strict status_on_error: {code: ServiceUnavailable}
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:

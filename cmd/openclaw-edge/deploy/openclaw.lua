@@ -3,7 +3,7 @@
 -- The action stores the response status in txn.openclaw_status and the response headers in
 -- the variables listed below. If no node responds, it sets none. haproxy.cfg acts on them.
 
-local wait = 500 -- timeout in milliseconds
+local wait = 5000 -- milliseconds. Keep it above the timeouts of "listen openclaw" in haproxy.cfg, which end the wait
 
 -- The node receives all request headers, for keys and conditions, except these. They describe
 -- the client's connection and body, which the check does not share.

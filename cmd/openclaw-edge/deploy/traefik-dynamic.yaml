@@ -18,7 +18,7 @@
 #
 # If the node does not respond, forwardAuth returns 500 (fail closed): immediately if the
 # node is down, or after 30 s if it hangs. Neither is configurable, so run a node next to
-# each Traefik instance. A node decides without contacting other nodes.
+# each Traefik instance. Strict limits need no change to this file.
 #
 # CORS preflight requests are neither authenticated nor counted. To let cross-origin
 # pages read a 429 response, remove every "#cors" marker and set the allowed origin.

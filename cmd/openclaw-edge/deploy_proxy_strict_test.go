@@ -1,0 +1,90 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// slowDecision is a little longer than a node waits for the coordinator of strict limits.
+const slowDecision = 3100 * time.Millisecond
+
+// strictVariant edits a shipped file as the manual's sed command does.
+func strictVariant(text string) string {
+	return strings.ReplaceAll(regexp.MustCompile(`(?m)^.*#default\n`).ReplaceAllString(text, ""), "#strict ", "")
+}
+
+// slowNode allows /allowed and denies /denied after slowDecision, and never responds to a check of any other path.
+func slowNode(rw http.ResponseWriter, r *http.Request) {
+	path := r.Header.Get("X-Forwarded-Uri") + r.Header.Get("X-Original-URI")
+	if path == "/" { // the test is waiting for the proxy to start
+		return
+	}
+	var decided <-chan time.Time
+	if path == "/allowed" || path == "/denied" {
+		decided = time.After(slowDecision)
+	}
+	select {
+	case <-decided:
+	case <-r.Context().Done():
+	}
+	if path == "/denied" {
+		rw.Header().Set("X-RateLimit-Reason", "undecided")
+		rw.WriteHeader(http.StatusTooManyRequests)
+	}
+}
+
+func TestProxiesWaitForStrictLimitsAndFailClosed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("short: it starts proxies")
+	}
+	var all sync.WaitGroup // not t.Parallel, because they only wait
+	defer all.Wait()
+	for _, p := range proxied {
+		binary, err := exec.LookPath(p.program)
+		if err != nil {
+			t.Log(err) // TestShippedConfigurationsOfProxies reports it as a skip
+			continue
+		}
+		all.Go(func() { t.Run(p.program, func(t *testing.T) { newProxied(t, &p, binary).failsClosed() }) })
+	}
+}
+
+func (w *proxiedAPI) failsClosed() {
+	slow := httptest.NewServer(http.HandlerFunc(slowNode))
+	defer slow.Close()
+	w.with(w.node, slow.Listener.Addr().String())
+	statuses, down := map[string]int{"/allowed": 200, "/denied": 429, "/hangs": 503}, 503
+	if w.program == "traefik" { // it waits 30 s for a node that hangs
+		delete(statuses, "/hangs")
+		down = 500
+	} else if r := w.call(from("127.0.0.2"), "GET", "/hangs", ""); r.status != 200 {
+		w.Errorf("the default file with a node that hangs: %+v, want 200", r)
+	}
+
+	w.shipped = strictVariant(w.shipped)
+	w.with(w.node, slow.Listener.Addr().String())
+	var calls sync.WaitGroup
+	for path, want := range statuses {
+		calls.Go(func() {
+			r := w.call(from("127.0.0.2"), "GET", path, "")
+			if r.status != want || (r.body == "GET "+path+" ") != (want == 200) || (r.header.Get("X-RateLimit-Reason") == "undecided") != (want == 429) {
+				w.Errorf("%s: %+v, want %d", path, r, want)
+			}
+		})
+	}
+	calls.Wait()
+
+	slow.Close()
+	if r := w.call(from("127.0.0.2"), "GET", "/orders", ""); r.status != down || strings.Contains(r.body, "/orders") {
+		w.Errorf("without a node: %+v, want %d", r, down)
+	}
+	if r := w.call(from("127.0.0.2"), "OPTIONS", "/orders", "", "Access-Control-Request-Method", "PUT"); r.status != 200 {
+		w.Errorf("a preflight request without a node: %+v, want 200", r)
+	}
+}
