@@ -18,3 +18,16 @@ func TestResetFindsCallersRatesAfterLimitWasRemoved(t *testing.T) {
 		n.ok("POST /v1/reset/a/acme", "POST /v1/take/a/acme?cost=5&capacity=5&refill_rate=5/15m")
 	})
 }
+
+func TestResetFindsARateAmongMoreSizesThanAreRemembered(t *testing.T) {
+	story(t, 1, "limits: [{name: a, key: org, capacity: 20000, refill_rate: 1, sized_by: caller}]", func(_ *memnet.Network, nodes []*operator) {
+		n := nodes[0]
+		n.ok("POST /v1/take/a/acme?cost=5&capacity=5&refill_rate=5/15m")
+		for capacity := range int64(10_001) {
+			if _, err := n.Decide(Request{Limit: "a", Key: "other", Capacity: capacity + 1, RefillRate: "1"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.ok("POST /v1/reset/a/acme", "POST /v1/take/a/acme?cost=5&capacity=5&refill_rate=5/15m")
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
@@ -26,12 +27,15 @@ type sizes struct {
 	most Size // what a caller may ask for
 	mu   sync.RWMutex
 	by   map[Size]*Limit // nil values were asked for before a reload
+
+	overflowed atomic.Bool // by has been cleared, so buckets may have rates that it lacks
 }
 
 // newSizes remembers the sizes of the limit's previous definition, if there is one.
 func newSizes(most Size, was *Limit) *sizes {
 	s := &sizes{most: most, by: map[Size]*Limit{}}
 	if was != nil && was.sizes != nil {
+		s.overflowed.Store(was.sizes.overflowed.Load())
 		for _, rate := range was.Rates() {
 			s.by[Size{most.Capacity, rate}] = nil
 		}
@@ -49,6 +53,9 @@ func (l *Limit) Rates() []crdt.Rate {
 	}
 	return slices.Collect(maps.Keys(rates))
 }
+
+// KnowsAllRates tells whether Rates has the rate of every bucket.
+func (l *Limit) KnowsAllRates() bool { return !l.sizes.overflowed.Load() }
 
 // FillsQuickly tells whether a caller's size refills within a few ticks of the refill clock. The tick is chosen for the configured limits, and
 // is too coarse for such a bucket: takes have to interpolate between ticks.
@@ -80,6 +87,7 @@ func (l *Limit) sized(size Size) *Limit {
 	defer s.mu.Unlock()
 	if len(s.by) >= maxSizes {
 		clear(s.by)
+		s.overflowed.Store(true)
 	}
 	s.by[size] = &next
 	return &next

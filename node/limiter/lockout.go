@@ -3,6 +3,7 @@ package limiter
 import (
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -57,7 +58,7 @@ func (n *Limiter) applyLockout(a *Ask) {
 func (n *Limiter) ResetKey(l *Limit, key string) {
 	n.reset(l, key)
 	if l.Sized() {
-		for _, rate := range l.Rates() {
+		for _, rate := range n.ratesOf(l, key) {
 			other := l.Clamped(limit.Size{Capacity: l.Capacity, Rate: rate})
 			n.reset(other, other.SizedKey(l.Shown(key)))
 		}
@@ -65,6 +66,19 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 	if l.Locks != nil {
 		n.reset(l.Locks, l.Shown(key))
 	}
+}
+
+// ratesOf returns the rates at which a key may have buckets of a limit that callers size. If they use very many sizes, that takes a walk.
+func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
+	if l.KnowsAllRates() {
+		return l.Rates()
+	}
+	n.table.walk(false, func(b row) {
+		if b.limit == l.ID && l.Shown(b.key) == l.Shown(key) {
+			rates = append(rates, l.For(b.key).Rate)
+		}
+	})
+	return rates
 }
 
 func (n *Limiter) reset(l *Limit, key string) {
