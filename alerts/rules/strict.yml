@@ -8,13 +8,13 @@ groups:
         expr: |
           (max_over_time(openclaw_strict_available[1m]) == 0)
             * on (job, instance) group_left (node, region) openclaw:node:info
-        for: 30s
+        for: 1m
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.node }} is denying all requests to strict limits"
           description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not reached a coordinator for a minute. It denies every request to a strict limit with the reason undecided."
-          promised: 1m30s
+          promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictunavailable
 
       # Takeovers are too short for the rule above. A rolling restart makes a node the coordinator once or twice.

@@ -14,22 +14,22 @@ tests:
       - {series: 'openclaw_strict_available{job="edge",instance="n1"}', values: '1x19 0x11 stale 0x6 1x80'}
       - {series: 'openclaw_strict_available{job="edge",instance="n2"}', values: '1x19 0 1x99'}
     promql_expr_test:
-      - {expr: &unavailable 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictUnavailable",alertstate="firing"})', eval_time: 6m5s}
+      - {expr: &unavailable 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictUnavailable",alertstate="firing"})', eval_time: 6m35s}
       - &denying
         expr: *unavailable
-        eval_time: 6m35s
+        eval_time: 7m5s
         exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]
       - {<<: *denying, eval_time: 8m5s}
       - {expr: *unavailable, eval_time: 10m20s}
     alert_rule_test:
-      - eval_time: 7m
+      - eval_time: 7m30s
         alertname: OpenClawStrictUnavailable
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: critical}
             exp_annotations:
               summary: "edge-1 is denying all requests to strict limits"
               description: "Node edge-1 (n1) has not reached a coordinator for a minute. It denies every request to a strict limit with the reason undecided."
-              promised: 1m30s
+              promised: 2m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictunavailable
 
   - name: a node takes over again and again
