@@ -1,0 +1,291 @@
+package sim_test
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/testnet/sim"
+)
+
+const strictYAML = `
+keys: {user: {header: X-User-ID}}
+limits:
+  - {name: rate, key: user, capacity: 4, refill_rate: 5, strict: true}
+  - {name: offer, key: user, capacity: 1, window: lifetime, strict: true}
+  - {name: budget, key: user, capacity: 40, window: lifetime, strict: true}
+  - {name: pool, key: user, capacity: 3, in_flight: true, strict: true}
+`
+
+// strictDeadline is the longest that a request may take.
+const strictDeadline = 3 * time.Second
+
+// strictCluster is a simulated cluster with clients that record what strict limits allow them.
+type strictCluster struct {
+	*sim.Cluster
+	t       *testing.T
+	random  *rand.Rand
+	loaded  bool // sleep sends random requests
+	probes  int
+	clients sync.WaitGroup
+	log     []string
+
+	mu      sync.Mutex   // guards what follows
+	nodes   []*node.Node // that a load balancer would use
+	grants  map[strictBucket][]*grant
+	slowest time.Duration
+}
+
+type strictBucket struct{ limit, key string }
+
+// grant is an allowed request. It was decided at some moment from start to end.
+type grant struct {
+	start, end time.Duration
+	tokens     int64
+	heldUntil  time.Duration // a reservation may have been given back from then on; 0: it is a take
+	kept       int64         // tokens that stay used after that
+}
+
+// playStrict starts so many nodes, runs a story, and checks everything that was allowed.
+func playStrict(t *testing.T, seed uint64, nodes int, yaml string, story func(c *strictCluster)) {
+	t.Helper()
+	file, _, err := config.Parse("", []byte(yaml))
+	must(t, err)
+	coarse := func(c *config.Config) error { c.Tick = 50 * time.Millisecond; return nil }
+	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: coarse}, func(t *testing.T, cluster *sim.Cluster) {
+		c := &strictCluster{Cluster: cluster, t: t, random: rand.New(rand.NewPCG(seed, 0x57c1)), grants: map[strictBucket][]*grant{}}
+		defer c.clients.Wait()
+		for range nodes {
+			c.Add("r")
+		}
+		must(t, c.Found(time.Minute))
+		c.recover()
+		story(c)
+		c.clients.Wait()
+		c.check(file.Limits)
+	})
+}
+
+func (c *strictCluster) note(format string, args ...any) {
+	c.log = append(c.log, fmt.Sprintf("%8.3f ", c.Now().Seconds())+fmt.Sprintf(format, args...))
+}
+
+// sleep lets time pass, with 50 random requests a second if the cluster is loaded.
+func (c *strictCluster) sleep(d time.Duration) {
+	for end := c.Now() + d; c.Now() < end; time.Sleep(min(20*time.Millisecond, end-c.Now())) {
+		var nodes []*node.Node
+		for _, m := range c.Up() {
+			nodes = append(nodes, m.Node)
+		}
+		c.mu.Lock()
+		c.nodes = nodes
+		c.mu.Unlock()
+		if c.loaded && len(nodes) > 0 {
+			random := rand.New(rand.NewPCG(c.random.Uint64(), 0))
+			c.clients.Go(func() { c.request(random) })
+		}
+	}
+}
+
+// request plays one client. The keys of quotas change with time, so that every fault meets some that are about to run out.
+func (c *strictCluster) request(random *rand.Rand) {
+	recent := func(every time.Duration, keys int) string { return fmt.Sprint(int(c.Now()/every) - random.IntN(keys)) }
+	switch n := c.anyNode(random); random.IntN(8) {
+	case 0, 1:
+		c.take(n, "rate", "k", 1)
+	case 2, 3, 4:
+		c.take(n, "offer", recent(150*time.Millisecond, 20), 1)
+	case 5:
+		c.reserve(random, strictBucket{"pool", "k"}, 1)
+	case 6:
+		c.reserve(random, strictBucket{"budget", recent(3*time.Second, 2)}, 10)
+	case 7:
+		c.take(n, "budget", recent(3*time.Second, 2), 3)
+	}
+}
+
+// anyNode returns a running node, or one that has just stopped.
+func (c *strictCluster) anyNode(random *rand.Rand) *node.Node {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.nodes[random.IntN(len(c.nodes))]
+}
+
+// timed runs a request, and returns when it started and ended.
+func (c *strictCluster) timed(request func()) (start, end time.Duration) {
+	start = c.Now()
+	request()
+	end = c.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.slowest = max(c.slowest, end-start)
+	return start, end
+}
+
+func (c *strictCluster) record(b strictBucket, g *grant) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.grants[b] = append(c.grants[b], g)
+}
+
+func (c *strictCluster) take(n *node.Node, limit, key string, cost int64) (d limiter.Decision) {
+	var err error
+	start, end := c.timed(func() { d, err = n.Take(limit, key, cost) })
+	if err != nil {
+		c.t.Error(err)
+	}
+	if d.Allowed {
+		c.record(strictBucket{limit, key}, &grant{start: start, end: end, tokens: cost})
+	}
+	return d
+}
+
+// reserve makes a reservation, perhaps renews it, and then settles it or lets it expire. Each step goes to a random node.
+func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64) {
+	var id string
+	var expires time.Duration
+	accept := func(newID string, at time.Time) { id, expires = newID, c.Now()+time.Until(at) }
+	work := func() { time.Sleep(time.Duration(random.IntN(900)) * time.Millisecond) }
+	start, end := c.timed(func() {
+		if r, err := c.anyNode(random).Reserve(b.limit, b.key, tokens, time.Duration(1+random.IntN(3))*time.Second); err == nil {
+			accept(r.ID, r.Expires)
+		}
+	})
+	if id == "" {
+		return
+	}
+	g := &grant{start: start, end: end, tokens: tokens, heldUntil: expires}
+	defer c.record(b, g)
+	for work(); random.IntN(3) == 0 && c.Now() < expires; work() {
+		renewed := false
+		c.timed(func() {
+			r, err := c.anyNode(random).Renew(id, 2*time.Second, func(*limiter.Limit) (int64, error) { return 0, nil })
+			if renewed = err == nil && c.Now() < expires; renewed { // a client stops when its reservation expires
+				accept(r.ID, r.Expires)
+			}
+		})
+		if g.heldUntil = expires; !renewed {
+			return
+		}
+	}
+	if random.IntN(5) == 0 {
+		return
+	}
+	g.heldUntil = min(expires, c.Now())
+	used := random.Int64N(tokens)
+	c.timed(func() {
+		if s, err := c.anyNode(random).Settle(id, used); err == nil && s.Applied && c.Now() < expires {
+			g.kept = used // otherwise the estimate may have been given back first, and the usage becomes debt
+		}
+	})
+}
+
+// recover heals the network, and waits until every running node gets decisions.
+func (c *strictCluster) recover() {
+	c.HealAll()
+	deadline := c.Now() + 30*time.Second
+	for _, m := range c.Machines {
+		for m.Node != nil && !c.decides(m) {
+			if c.Now() > deadline {
+				c.t.Errorf("stuck: %s gets no decision\n%q", m.Name, standing(c.Cluster))
+				return
+			}
+			c.sleep(100 * time.Millisecond)
+		}
+	}
+	c.sleep(time.Second) // for a node that has started to copy the state
+}
+
+// decides tells whether a node allows an offer that nobody has used.
+func (c *strictCluster) decides(m *sim.Machine) bool {
+	if !m.Fit() {
+		return false
+	}
+	c.probes++
+	n, key, allowed := m.Node, fmt.Sprint("probe-", c.probes), make(chan bool, 1)
+	c.clients.Go(func() { allowed <- c.take(n, "offer", key, 1).Allowed })
+	for len(allowed) == 0 {
+		c.sleep(20 * time.Millisecond)
+	}
+	return <-allowed
+}
+
+// roles returns the running machines, with the coordinator first if there is one.
+func (c *strictCluster) roles() (all []*sim.Machine) {
+	for _, m := range c.Machines {
+		if m.Node == nil {
+			continue
+		}
+		if here, _ := m.Node.Coordinates(); here {
+			all = slices.Insert(all, 0, m)
+		} else {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// check is the oracle.
+func (c *strictCluster) check(limits []crdt.Definition) {
+	if c.slowest > strictDeadline {
+		c.t.Errorf("slow: a request took %v", c.slowest)
+	}
+	for b, grants := range c.grants {
+		l := limits[slices.IndexFunc(limits, func(d crdt.Definition) bool { return d.Name == b.limit })]
+		slices.SortFunc(grants, func(a, b *grant) int { return cmp.Compare(a.end, b.end) })
+		excess := heldAbove(grants, l.Capacity.Whole())
+		if l.Rate != (crdt.Rate{}) {
+			excess = takenAbove(grants, l.Capacity.Whole(), l.Rate.PerSecond())
+		}
+		if excess != "" {
+			c.t.Errorf("exceeded: %s/%s: %s", b.limit, b.key, excess)
+		}
+	}
+	if c.t.Failed() {
+		for _, line := range c.log {
+			c.t.Log(line)
+		}
+	}
+}
+
+// takenAbove describes an interval in which more than capacity + rate × length was allowed, if there is one. grants are sorted by their end.
+func takenAbove(grants []*grant, capacity int64, rate float64) string {
+	for _, first := range grants {
+		var sum int64
+		for _, g := range grants {
+			if g.start < first.start {
+				continue
+			}
+			if sum += g.tokens; float64(sum) > float64(capacity)+rate*(g.end-first.start).Seconds()+0.001 {
+				return fmt.Sprintf("%d tokens from %v to %v", sum, first.start, g.end)
+			}
+		}
+	}
+	return ""
+}
+
+// heldAbove describes a moment at which more than the capacity was used or reserved, if there is one. grants are sorted by their end.
+func heldAbove(grants []*grant, capacity int64) string {
+	for i, last := range grants {
+		var sum int64
+		for _, g := range grants[:i+1] {
+			if g.heldUntil == 0 || last.end < g.heldUntil {
+				sum += g.tokens
+			} else {
+				sum += g.kept
+			}
+		}
+		if sum > capacity {
+			return fmt.Sprintf("%d tokens at %v", sum, last.end)
+		}
+	}
+	return ""
+}
