@@ -221,3 +221,30 @@ func TestARefundWaitsUntilAMajorityHasItsReservation(t *testing.T) {
 		})
 	}
 }
+
+func TestADroppedBucketIsNotConfirmed(t *testing.T) {
+	s := newScripted(t)
+	l := s.Limiter.Find("ten")
+	store := func(d crdt.Definition, of crdt.Edition, key string) error {
+		var packer crdt.Packer
+		packer.Reset(of)
+		bucket := crdt.NewBucket(l.Reading())
+		bucket.Take(&d, l.Reading(), crdt.Token, crdt.SlotID{Writer: crdt.Writer(s.members[1].Writer)})
+		packer.Add(&d, key, &bucket, l.Reading(), 1000)
+		return s.storeInTerm(s.status().Term, state{buckets: packer.Take(nil)})
+	}
+	unknown, later := l.Definition, s.Limiter.Edition()
+	unknown.Name = "new"
+	later.Number++
+	if store(unknown, later, "k") == nil {
+		t.Error("confirmed a bucket of a limit that is not known yet")
+	}
+	if err := store(l.Definition, s.Limiter.Edition(), "k"); err != nil {
+		t.Error(err)
+	}
+	s.wantLeft(9)
+	l.Held.Add(1 << 40)
+	if store(l.Definition, s.Limiter.Edition(), "other") == nil {
+		t.Error("confirmed a bucket for which there is no memory")
+	}
+}
