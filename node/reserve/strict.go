@@ -33,7 +33,8 @@ var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Ag
 
 // shareSettled is share for a settlement. It updates out with what the coordinator knows and has applied.
 func (r *Reservations) shareSettled(parts []Part, out []Settled) {
-	if tried, _ := r.share(parts); !tried {
+	tried, confirmed := r.share(parts)
+	if !tried {
 		return
 	}
 	now := r.Wall().Unix()
@@ -41,7 +42,7 @@ func (r *Reservations) shareSettled(parts []Part, out []Settled) {
 	defer r.mu.Unlock()
 	for i, id := range parts {
 		if rec := r.byID[id]; rec != nil {
-			out[i].Known, out[i].Estimate, out[i].Applied = rec.Known(), rec.Estimate, rec.Known() && rec.Target(now) == rec.Net()
+			out[i].Known, out[i].Estimate, out[i].Applied = rec.Known(), rec.Estimate, confirmed && rec.Known() && rec.Target(now) == rec.Net()
 		}
 	}
 }

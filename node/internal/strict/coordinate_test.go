@@ -206,8 +206,8 @@ func TestARefundWaitsUntilAMajorityHasItsReservation(t *testing.T) {
 			s := newScripted(t)
 			id := s.reserve(8)
 			s.stores.Store(false)
-			if _, err := s.Reservations.Settle(id, 1); err != nil {
-				t.Fatal(err)
+			if out, err := s.Reservations.Settle(id, 1); err != nil || out.Applied {
+				t.Fatalf("a settlement that no peer has stored: applied %v, %v", out.Applied, err)
 			}
 			s.wantLeft(2)
 			if deposed { // the other coordinator may have refunded it
