@@ -33,6 +33,8 @@ func (n *Node) State() (api.State, string) {
 		return api.OtherLimits, n.CannotObey().Error()
 	case !n.CaughtUp():
 		return api.Syncing, "syncing: waiting for the refill clock"
+	case n.strict.Starting():
+		return api.Syncing, "syncing: copying the state of strict limits"
 	case n.refill.RefillStopped(crdt.Quorum) && n.Uses(crdt.Quorum):
 		return api.NoMajority, noMajority(n.refill.State.Load(), n.gossip.OtherKey())
 	}

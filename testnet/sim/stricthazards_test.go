@@ -86,6 +86,18 @@ func TestARestartedNodeRemembersTheStrictTerm(t *testing.T) {
 	})
 }
 
+func TestAReadyNodeCountsTowardAStrictMajority(t *testing.T) {
+	farApart(t, func(c *strictCluster) {
+		all := c.roles()
+		c.kill(all[1])
+		for c.start(all[1]); !all[1].Fit(); {
+			c.sleep(time.Millisecond)
+		}
+		c.kill(all[0])
+		c.mustRedeem(all[2], "ann")
+	})
+}
+
 func TestHalfOfAClusterDeniesStrictRequests(t *testing.T) {
 	for _, nodes := range []int{2, 4} {
 		playStrict(t, 1, nodes, strictYAML, func(c *strictCluster) {

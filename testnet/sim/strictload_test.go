@@ -201,7 +201,7 @@ func (c *strictCluster) recover() {
 			c.sleep(100 * time.Millisecond)
 		}
 	}
-	c.sleep(time.Second) // for a node that has started to copy the state
+	c.sleep(time.Second) // a node that started without a coordinator was ready before it could copy the state
 }
 
 // decides tells whether a node allows an offer that nobody has used.
@@ -247,6 +247,9 @@ func (c *strictCluster) check(limits []crdt.Definition) {
 		}
 		if excess != "" {
 			c.t.Errorf("exceeded: %s/%s: %s", b.limit, b.key, excess)
+			for _, g := range grants {
+				c.t.Logf("%+v", *g)
+			}
 		}
 	}
 	if c.t.Failed() {

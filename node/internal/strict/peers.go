@@ -42,6 +42,7 @@ func (s *Service) Run(ctx context.Context) {
 			sent = time.Time{}
 		case <-timer.C:
 		}
+		s.checkStartup()
 		if !s.Limiter.HasStrict() {
 			timer.Reset(idleEvery)
 			continue

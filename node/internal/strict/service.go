@@ -5,6 +5,7 @@
 //	election/      who coordinates and who votes, without I/O
 //	service.go     the service, its state and its shutdown
 //	peers.go       exchanging statuses, and copying state
+//	ready.go       the wait for the first copy, before the node is ready
 //	submit.go      a request on the node that received it: batches, retries and the deadline
 //	denials.go     denials that this node may repeat
 //	coordinate.go  a batch on the coordinator: deciding it once, and confirming it
@@ -20,6 +21,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -65,6 +67,9 @@ type Service struct {
 	denials denials
 	wake    chan struct{} // makes Run look at the election at once
 	tasks   sync.WaitGroup
+
+	started    atomic.Bool // see Starting
+	caughtUpAt time.Time   // only Run uses it
 
 	mu       sync.Mutex // guards what follows
 	running  bool       // tasks may be started
