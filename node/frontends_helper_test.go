@@ -119,7 +119,7 @@ func (f *frontEnds) decode(status int, h http.Header, special statuses) outcome 
 	case ok && status != want, !ok && reason != "" && status != 429:
 		f.t.Errorf("%s has the status %d", reason, status)
 	}
-	if waits := h.Get(api.HeaderRetryAfter) != ""; waits != (reason == "rate_limited") {
+	if waits := h.Get(api.HeaderRetryAfter) != ""; waits != (reason == "rate_limited" || reason == "undecided") {
 		f.t.Errorf("%q with Retry-After %q", reason, h.Get(api.HeaderRetryAfter))
 	}
 	return outcomeOf(status == 200, reason, h.Get(api.HeaderWarnedAt))

@@ -165,9 +165,11 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 	g := &grant{start: start, end: end, tokens: tokens, heldUntil: expires}
 	defer c.record(b, g)
 	for work(); random.IntN(3) == 0 && c.Now() < expires; work() {
+		const ttl = 2 * time.Second
 		renewed := false
+		expires = min(expires, c.Now()+ttl) // a renewal that is not confirmed may still take effect, and shorten the reservation
 		c.timed(func() {
-			r, err := c.anyNode(random).Renew(id, 2*time.Second, func(*limiter.Limit) (int64, error) { return 0, nil })
+			r, err := c.anyNode(random).Renew(id, ttl, func(*limiter.Limit) (int64, error) { return 0, nil })
 			if renewed = err == nil && c.Now() < expires; renewed { // a client stops when its reservation expires
 				accept(r.ID, r.Expires)
 			}
