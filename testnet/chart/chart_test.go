@@ -84,7 +84,7 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 			if out, err := check.CombinedOutput(); err != nil || strings.Count(string(out), "\n") != 1 { // more are warnings
 				t.Errorf("%v\n%s%s", err, out, o.config().Data["edge.yaml"])
 			}
-			if name == "all on" && (len(o) != 11 || o["Secret/openclaw-edge"] != nil) {
+			if name == "all on" && (len(o) != 12 || o["Secret/openclaw-edge"] != nil) {
 				t.Errorf("%d objects: %v", len(o), o)
 			}
 		})
