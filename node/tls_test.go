@@ -187,7 +187,7 @@ func TestHangupReadsTheCertificates(t *testing.T) {
 		t.Error("clients need a certificate, though nobody said of whom")
 	}
 	hangup := make(chan os.Signal, 1)
-	go s.reload.watch(t.Context(), hangup, nil) // no events of files
+	go s.reload.watch(t.Context(), hangup, nil, nil) // no events of files
 	renew(t, dir, ca, 2)
 	hangup <- syscall.SIGHUP
 	eventually(t, "the signal is heard", func() bool {

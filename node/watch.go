@@ -179,6 +179,7 @@ func (r *reloader) watcher() func(context.Context) error {
 		signal.Notify(hangup, syscall.SIGHUP)
 	}
 	var events chan fsnotify.Event
+	var failures chan error
 	closeDir := func() error { return nil }
 	var files []string
 	if r.certs != nil {
@@ -189,7 +190,7 @@ func (r *reloader) watcher() func(context.Context) error {
 	}
 	if len(files) > 0 {
 		if w, err := watchDirs(files); err == nil {
-			events, closeDir = w.Events, w.Close
+			events, failures, closeDir = w.Events, w.Errors, w.Close
 		} else {
 			r.node.log.Warn("config: cannot watch the file for changes; reload with SIGHUP or POST /-/reload", "err", err)
 		}
@@ -197,13 +198,14 @@ func (r *reloader) watcher() func(context.Context) error {
 	return func(ctx context.Context) error {
 		defer signal.Stop(hangup)
 		defer closeDir()
-		return r.watch(ctx, hangup, events)
+		return r.watch(ctx, hangup, events, failures)
 	}
 }
 
-func (r *reloader) watch(ctx context.Context, hangup <-chan os.Signal, events <-chan fsnotify.Event) error {
+func (r *reloader) watch(ctx context.Context, hangup <-chan os.Signal, events <-chan fsnotify.Event, failures <-chan error) error {
 	quiet := time.NewTimer(0) // the first look catches what changed during the start
 	defer quiet.Stop()
+	var first time.Time // event since the last look
 	for {
 		select {
 		case <-ctx.Done():
@@ -217,8 +219,17 @@ func (r *reloader) watch(ctx context.Context, hangup <-chan os.Signal, events <-
 				events = nil
 				continue
 			}
+			if first.IsZero() {
+				first = time.Now()
+			}
+			quiet.Reset(min(settle, maxSettle-time.Since(first)))
+		case _, ok := <-failures: // events were lost, and no more arrive until the error is read
+			if !ok {
+				failures = nil
+			}
 			quiet.Reset(settle)
 		case <-quiet.C:
+			first = time.Time{}
 			r.changed()
 		}
 	}
@@ -226,6 +237,9 @@ func (r *reloader) watch(ctx context.Context, hangup <-chan os.Signal, events <-
 
 // watchDirs watches the directories of files: editors and config maps replace the file, and a
 // watch on the old one would see nothing more.
+// maxSettle bounds the wait for a quiet directory. A log file beside the config would otherwise postpone a reload for ever.
+const maxSettle = 2 * time.Second
+
 func watchDirs(files []string) (*fsnotify.Watcher, error) {
 	w, err := fsnotify.NewBufferedWatcher(64)
 	if err != nil {

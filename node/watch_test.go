@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
@@ -97,6 +98,17 @@ func TestAChangedFileIsReloadedHoweverItChanged(t *testing.T) {
 
 	write(t, c.File, strings.Replace(goodFile, "7", "10", 1))
 	eventually(t, "written in place after the rename", func() bool { return versionOf(n.Node) == 10 })
+}
+
+func TestABusyDirectoryDoesNotPostponeAReload(t *testing.T) {
+	c := fileConfig(t, goodFile)
+	n := startNode(t, c)
+	noise := func() { write(t, c.File+".log", time.Now().String()) }
+	for _, version := range []string{"8", "9"} { // the first may be found by the look at the start
+		noise()
+		write(t, c.File, strings.Replace(goodFile, "7", version, 1))
+		eventually(t, "reloaded", func() bool { noise(); return fmt.Sprint(versionOf(n.Node)) == version })
+	}
 }
 
 func TestHangupReloads(t *testing.T) {
