@@ -43,6 +43,7 @@ func (s *Service) Run(ctx context.Context) {
 		case <-timer.C:
 		}
 		s.checkStartup()
+		s.logOutage(time.Now())
 		if !s.Limiter.HasStrict() {
 			timer.Reset(idleEvery)
 			continue

@@ -5,6 +5,7 @@
 //	election/      who coordinates and who votes, without I/O
 //	service.go     the service, its state and its shutdown
 //	peers.go       exchanging statuses, and copying state
+//	outage.go      the log of outages
 //	ready.go       the wait for the first copy, before the node is ready
 //	submit.go      a request on the node that received it: batches, retries and the deadline
 //	denials.go     denials that this node may repeat
@@ -65,6 +66,7 @@ type Service struct {
 	self    election.Member
 	metrics metrics
 	denials denials
+	outage  outage
 	wake    chan struct{} // makes Run look at the election at once
 	tasks   sync.WaitGroup
 
