@@ -24,6 +24,8 @@ var strictBreakages = []breakage{
 		file: "node/internal/strict/election/election.go", from: "return s.Synced != Epoch{}", to: "return true"},
 	{name: "a restart forgets the term", law: "exceeded: ", story: "TestARestartedNodeRemembersTheStrictTerm",
 		file: "node/internal/strict/service.go", from: "s.Writer, s.saved)", to: "s.Writer, election.Saved{})"},
+	{name: "a node is ready before its copy", law: "denies the unused offer", story: "TestAReadyNodeCountsTowardAStrictMajority",
+		file: "node/ready.go", from: "case n.strict.Starting():", to: "case false:"},
 }
 
 // Without OPENCLAW_LONG, this only checks that the breakages still match the source.
@@ -36,9 +38,9 @@ func TestStrictBreakagesAreCaught(t *testing.T) {
 			if !seeds.Long() {
 				return
 			}
-			pkg := "./node/internal/strict"
-			if b.law == "exceeded: " {
-				pkg = "./testnet/sim"
+			pkg := "./testnet/sim"
+			if strings.HasPrefix(b.name, "no fence") {
+				pkg = "./node/internal/strict"
 			}
 			cmd := exec.Command("go", "test", "-overlay", replaced, "-vet=off", "-count=1", "-timeout=2m", "-run", b.story, pkg)
 			cmd.Dir = root
