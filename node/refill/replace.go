@@ -142,7 +142,7 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if !a.canReplace() {
 		return Change{}
 	}
-	var voter, nonVoter, candidate, returned string
+	var voter, nonVoter, candidate, added string
 	for i := range a.Members {
 		node := a.view.Members[i].Node
 		p := r.peers[node]
@@ -154,15 +154,15 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 			nonVoter = cmp.Or(nonVoter, node)
 		case !p.vote && a.recent.Has(i) && r.isStable(now, p):
 			candidate = cmp.Or(candidate, node)
-			if p.replaced {
-				returned = cmp.Or(returned, node)
+			if p.replaced || a.votes == a.votes.and(&a.Linked) { // a broken link can keep members from endorsing a new one
+				added = cmp.Or(added, node)
 			}
 		}
 	}
 	if voter != "" && candidate != "" {
 		return Change{Out: voter, In: candidate}
 	}
-	return Change{Out: nonVoter, In: returned}
+	return Change{Out: nonVoter, In: added}
 }
 
 func (r *Clock) isStable(now time.Time, p *peer) bool {

@@ -82,6 +82,15 @@ func TestReplacementsWaitForOlderNodesAndForDisks(t *testing.T) {
 	}
 }
 
+func TestABrokenLinkDoesNotKeepANewMemberFromVoting(t *testing.T) {
+	w := replacingWorld(t, 3)
+	w.link = func(from, to string) bool { return from+to != "n0n2" && from+to != "n2n0" }
+	w.pass(2 * testLease)
+	w.join()
+	w.pass(15 * time.Second)
+	w.wantVoters("later", w.nodes[0], "n0", "n1", "n2", "n3")
+}
+
 func TestAMinorityCannotPromoteItself(t *testing.T) {
 	w := replacingWorld(t, 3)
 	w.nodes[1].asleep, w.nodes[2].asleep = true, true
@@ -91,6 +100,29 @@ func TestAMinorityCannotPromoteItself(t *testing.T) {
 	w.pass(time.Minute)
 	w.wantVoters("later", w.nodes[0], "n0", "n1", "n2")
 	w.want("quorum", w.grows(crdt.Quorum, 10*time.Second), 0, 0, 0, 0, 0, 0, 0)
+}
+
+// n3 replaces n0. At each step of that, n2 restarts and changes over to n0, which has been running all along.
+func TestAnInterruptedReplacementGivesNoTwoMajorities(t *testing.T) {
+	for rounds := range 8 {
+		w := replacingWorld(t, 3)
+		w.cut([]int{1, 2}, []int{0}) // new nodes join the first side
+		w.pass(2 * testLease)
+		w.join()
+		for end := w.now.Add(time.Minute); w.nodes[1].proposed == 0 && w.now.Before(end); {
+			w.pass(round)
+		}
+		w.pass(time.Duration(rounds) * round)
+		w.cut([]int{0, 2}, []int{1, 3})
+		if n := w.nodes[2]; n.disk.Progress != (Progress{}) {
+			w.start(n, n.disk)
+			w.meet()
+		}
+		w.pass(2 * testLease)
+		if by := w.grows(crdt.Quorum, 10*time.Second); by[0]+by[1] > 10*time.Second+round {
+			t.Errorf("cut after %d rounds: the sides refill %v in 10 s", rounds, by)
+		}
+	}
 }
 
 func TestAStanceSurvivesTheHeader(t *testing.T) {
@@ -165,7 +197,8 @@ func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
 	if os.Getenv("OPENCLAW_LONG") != "" {
 		histories = 200
 	}
-	for seed := range histories {
+	for i := range histories {
+		seed := 110 + i // in 111, only one side learns of new votes, and more nodes join the other
 		h := &history{replacingWorld(t, 3+int(seed%3)), rand.New(rand.NewPCG(seed, 0)), make(map[string]int)}
 		h.link = func(from, to string) bool { return h.side[from] == h.side[to] }
 		for range 8 {
