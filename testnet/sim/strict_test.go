@@ -38,7 +38,9 @@ func TestStrictLimitsHoldUnderRandomFaults(t *testing.T) {
 func oneOf[T any](c *strictCluster, choices ...T) T { return choices[c.random.IntN(len(choices))] }
 
 // pause sleeps for a random time.
-func (c *strictCluster) pause(most time.Duration) { c.sleep(time.Duration(c.random.Int64N(int64(most)))) }
+func (c *strictCluster) pause(most time.Duration) {
+	c.sleep(time.Duration(c.random.Int64N(int64(most))))
+}
 
 // victim returns a running machine, which is the coordinator at least half of the time.
 func (c *strictCluster) victim() *sim.Machine {
