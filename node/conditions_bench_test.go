@@ -55,7 +55,8 @@ func TestSkippedLimitsAllocateNothing(t *testing.T) {
 		for range 50 {
 			least = min(least, testing.AllocsPerRun(1, func() { s.ServeHTTP(w, r) }))
 		}
-		if policies := strings.Join(w.Header()["RateLimit-Policy"], ""); w.Code != 200 || strings.Count(policies, ";q=") != 2 { //nolint:staticcheck // the name is not canonical
+		//lint:ignore SA1008 the header is sent with this spelling
+		if policies := strings.Join(w.Header()["RateLimit-Policy"], ""); w.Code != 200 || strings.Count(policies, ";q=") != 2 { //nolint:staticcheck // as above
 			t.Errorf("%s: %d %s", group, w.Code, policies)
 		}
 		return least

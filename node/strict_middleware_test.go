@@ -18,7 +18,8 @@ func TestEmbeddedMiddlewareDeniesAnUndecidedRequest(t *testing.T) {
 		guard := nodes[0].Middleware(middleware.Config{Limit: "login", OnFailure: middleware.FailOpen, Key: func(*http.Request) string { return "ann" }})
 		w := httptest.NewRecorder()
 		guard(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
-		reason := w.Header()[api.HeaderReason] //nolint:staticcheck // the name is not in Go's canonical form
+		//lint:ignore SA1008 the header is sent with this spelling
+		reason := w.Header()[api.HeaderReason] //nolint:staticcheck // as above
 		if w.Code != 429 || !slices.Equal(reason, []string{"undecided"}) || !strings.Contains(w.Body.String(), `"reason":"undecided"`) {
 			t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
 		}

@@ -75,13 +75,13 @@ func (c *Config) Params(r *http.Request) map[string]string {
 func (c *Config) Check() error {
 	switch {
 	case c.Limit == "":
-		return errors.New("Limit is not set: specify a limit or group")
+		return errors.New("Config.Limit is not set: specify a limit or group")
 	case c.OnFailure != FailOpen && c.OnFailure != FailClosed:
-		return errors.New("OnFailure is not set: choose FailOpen or FailClosed")
+		return errors.New("Config.OnFailure is not set: choose FailOpen or FailClosed")
 	case c.Key != nil && c.Keys != nil:
-		return errors.New("Key and Keys are mutually exclusive")
+		return errors.New("Config.Key and Config.Keys are mutually exclusive")
 	case c.Cost < 0:
-		return errors.New("Cost must be positive, or 0 for the default of 1")
+		return errors.New("Config.Cost must be positive, or 0 for the default of 1")
 	}
 	return nil
 }
@@ -145,7 +145,8 @@ func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 // denied returns the response to a request that a limit has denied, given the headers that Take has set.
 func denied(h http.Header, limit string) api.Problem {
 	reason, cause, advice := api.ReasonRateLimited, "too many requests", "retrying will not help"
-	if slices.Contains(h[api.HeaderReason], string(api.ReasonUndecided)) { //nolint:staticcheck // the name is not in Go's canonical form
+	//lint:ignore SA1008 the header is sent with this spelling
+	if slices.Contains(h[api.HeaderReason], string(api.ReasonUndecided)) { //nolint:staticcheck // as above
 		reason, cause = api.ReasonUndecided, "the rate limit could not be checked"
 	}
 	if wait := h.Get("Retry-After"); wait != "" {

@@ -39,7 +39,7 @@ func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	case cfg.Cluster && u.Scheme == "unix":
 		return nil, errors.New("cluster: true requires TCP addresses, not a unix socket")
 	case cfg.Cluster && u.Path != "" && u.Path != "/" && u.Path != "/0":
-		return nil, errors.New("Redis Cluster supports only database 0; remove /N from the Redis URL")
+		return nil, errors.New("cluster: true supports only database 0; remove /N from the Redis URL")
 	case cfg.Cluster:
 		o, err = clusterOptions(cfg.URL)
 	case sentinel:

@@ -55,7 +55,7 @@ func (c *strictCluster) partition() {
 	rest := slices.DeleteFunc(slices.Clone(c.Machines), func(m *sim.Machine) bool { return m == first })
 	c.random.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
 	with := c.random.IntN(len(rest))
-	a, b := append(rest[:with:with], first), rest[with:]
+	a, b := slices.Concat(rest[:with], []*sim.Machine{first}), rest[with:]
 	switch c.random.IntN(5) {
 	case 0:
 		a = []*sim.Machine{first} // the others reach both sides

@@ -105,7 +105,7 @@ func (s *scripted) releases(b *batch) bool {
 
 func (s *scripted) wantLeft(tokens int64) {
 	s.t.Helper()
-	if b, err := s.Limiter.Look("ten", "k"); err != nil || crdt.Milli(b.Level).Whole() != tokens {
+	if b, err := s.Limiter.Look("ten", "k"); err != nil || b.Level.Whole() != tokens {
 		s.t.Errorf("the level is %v, want %d tokens (%v)", b.Level, tokens, err)
 	}
 }
@@ -114,7 +114,8 @@ func TestARetransmissionIsDecidedOnce(t *testing.T) {
 	s := newScripted(t)
 	first, second := s.take(1, 3), s.take(2, 3)
 	second.floor = 2
-	if !s.releases(first) || !s.releases(first) || !s.releases(second) {
+	original, repeated := s.releases(first), s.releases(first)
+	if !original || !repeated || !s.releases(second) {
 		t.Error("a take within the limit was denied")
 	}
 	if s.releases(first) {
