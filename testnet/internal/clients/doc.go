@@ -1,0 +1,55 @@
+// Package clients has only tests. They play node/client/testdata/scenarios.json with the Go, JavaScript and Python clients.
+//
+//	test ── JSON lines ──▶ driver ─▶ client ─▶ three proxies ─▶ three nodes
+//	  └────── injects faults and counts requests ──┘
+//
+// To play one scenario with one driver:
+//
+//	go test ./testnet/internal/clients -run 'TestClients/scenarios/js/a_block'
+//
+// # Driver protocol
+//
+// A driver translates calls and has no logic of its own. It reads one JSON object per line from stdin, and prints one for each.
+// The next line is sent only after the reply. The driver exits at the end of its input. "op" selects the call:
+//
+//	op       other fields                                  reply
+//	new      nodes, timeout_ms, on_failure, token          {}
+//	take     REQUEST                                       DECISION
+//	wait     REQUEST, deadline_ms, cancel_ms               DECISION
+//	charge   REQUEST                                       {}
+//	reset    limit, key or keys                            {}
+//	usage    limit, key or keys                            {"used": {"LIMIT": 3}}, for each limit of GET /v1/buckets
+//	load     REQUEST, count, concurrency                   {"allowed": 9, "denied": 1, "degraded": 0, "errors": 0}
+//	reserve  REQUEST, ttl_ms                               DECISION
+//	report   cost or amounts                               {}
+//	exit     how                                           {}
+//
+//	REQUEST   limit, key or keys (an object), and optionally cost and amounts (an object)
+//	DECISION  {"allowed": false, "reason": "rate_limited", "degraded": false, "remaining": 0, "retry_after_ms": 900}
+//
+// A reply may have more fields. A field that is missing or null equals false, 0 and "".
+//
+// new replaces the client. nodes is a list of URLs, and on_failure is "open" or "closed". Without token, the client uses its default.
+//
+// wait gives up after deadline_ms. If cancel_ms is given, the driver cancels the wait after that time. A driver whose client
+// cannot cancel replies {"error": "canceled"} without making the call.
+//
+// load makes count takes, concurrency at a time, with one client. Each take adds to one counter: a degraded result only to "degraded".
+//
+// reserve enters a reservation scope. If the result is not allowed, the driver leaves the scope before it replies. Otherwise it replies from
+// inside the scope and stays there, while renewals run in the background, to read report lines and then one exit line.
+// report gives the total usage so far. exit leaves the scope as how says: "return", "throw" (an exception or panic) or "cancel"
+// (cancellation, or else like "throw"). The driver catches what it threw, and replies after the scope has ended.
+//
+// A call that fails replies {"error": KIND, "message": "..."}:
+//
+//	invalid      the request was rejected, as for a wrong token or an unknown limit
+//	unknown      a charge or reset may or may not have been applied
+//	unavailable  a charge, reset or usage call reached no node that could serve it, and nothing was applied
+//	canceled     the wait was canceled
+//
+// # Scenarios
+//
+// A scenario has a name, overrides for the fields of new (with "nodes" as a number), and steps. The type step describes a step, and the type
+// fault lists the faults. In a call, $K stands for a key that no other run uses.
+package clients

@@ -1,0 +1,179 @@
+package clients
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// A fault is what a proxy does with requests. "drop renew" applies drop to renewals only, and "" forwards everything.
+type fault string
+
+const (
+	refuse   fault = "refuse"    // close the port and all connections
+	hang     fault = "hang"      // neither forward nor respond
+	drop     fault = "drop"      // forward, then close the connection without a response
+	late     fault = "late"      // forward, and never respond
+	stale    fault = "stale"     // close a connection that is reused, without forwarding
+	gateway  fault = "gateway"   // forward, then respond with a load balancer's 502
+	internal fault = "internal"  // respond with a node's 500
+	starting fault = "starting"  // respond with a node's 503, which says that nothing was counted
+	website  fault = "website"   // respond with 200 and HTML
+	gone     fault = "gone"      // respond with a node's 410
+	noReason fault = "released"  // remove the reason, like a node of the first release
+	noQuorum fault = "undecided" // respond like a strict limit without a coordinator
+)
+
+// proxy stands between one client and one node.
+type proxy struct {
+	addr, node string
+
+	mu     sync.Mutex // guards the rest
+	server *http.Server
+	fault  fault
+	seen   map[string]int // requests by endpoint, such as "take"
+
+	pass int             // see holdAfter
+	hold <-chan struct{} // nil: no request is held
+}
+
+var upstream = &http.Transport{MaxIdleConnsPerHost: 64}
+
+// reused is the context key of a connection's *atomic.Bool, which is set by its first request.
+type reused struct{}
+
+func (p *proxy) inject(t *testing.T, f fault) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.fault = f
+	switch {
+	case f == refuse && p.server != nil:
+		p.server.Close()
+		p.server = nil
+	case f != refuse && p.server == nil:
+		l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", p.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		serving := make(chan struct{}) // Close releases the port only after Serve has begun
+		p.server = &http.Server{
+			Handler:     p,
+			BaseContext: func(net.Listener) context.Context { close(serving); return context.Background() },
+			ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
+				return context.WithValue(ctx, reused{}, new(atomic.Bool))
+			},
+		}
+		go p.server.Serve(l)
+		<-serving
+	}
+}
+
+// count returns the number of requests to an endpoint, or to all if it is "".
+func (p *proxy) count(endpoint string) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.seen[endpoint]
+}
+
+func (p *proxy) resetCounts() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.seen = map[string]int{}
+}
+
+// holdAfter makes all but the first n requests wait until hold is closed.
+func (p *proxy) holdAfter(n int, hold <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pass, p.hold = n, hold
+}
+
+// note counts a request and returns its fault, and what it has to wait for, if anything.
+func (p *proxy) note(r *http.Request) (_ fault, hold <-chan struct{}) {
+	endpoint, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v1/"), "/")
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.seen[endpoint]++
+	if p.seen[""]++; p.seen[""] > p.pass {
+		hold = p.hold
+	}
+	if f, only, _ := strings.Cut(string(p.fault), " "); only == "" || only == endpoint {
+		return fault(f), hold
+	}
+	return "", hold
+}
+
+func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	f, hold := p.note(r)
+	if hold != nil {
+		<-hold
+	}
+	sent, _ := io.ReadAll(r.Body)
+	if r.Context().Value(reused{}).(*atomic.Bool).Swap(true) && f == stale {
+		panic(http.ErrAbortHandler)
+	}
+	switch f {
+	case hang:
+		<-r.Context().Done()
+	case internal:
+		api.Problem{Status: 500, Detail: "internal error"}.Write(w)
+	case starting:
+		w.Header().Set("Retry-After", "1")
+		api.Problem{Status: 503, Detail: "this node has not learned the cluster time yet; nothing was counted; retry in a second or on another node"}.Write(w)
+	case gone:
+		api.Problem{Status: 410, Detail: "no node has this reservation"}.Write(w)
+	case website:
+		io.WriteString(w, "<html>Welcome</html>")
+	case noQuorum:
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Retry-After", "1")
+		w.Header().Set(api.HeaderReason, string(api.ReasonUndecided))
+		w.WriteHeader(http.StatusTooManyRequests)
+		json.NewEncoder(w).Encode(api.Take{Limit: "two", Key: "k", Cost: 1, Capacity: 2, RetryAfterMS: 1000, Reason: api.ReasonUndecided})
+	default:
+		p.forward(w, r, string(sent), f)
+	}
+}
+
+func (p *proxy) forward(w http.ResponseWriter, r *http.Request, sent string, f fault) {
+	out, err := http.NewRequestWithContext(r.Context(), r.Method, "http://"+p.node+r.RequestURI, strings.NewReader(sent))
+	if err != nil {
+		panic(err)
+	}
+	out.Header = r.Header
+	resp, err := upstream.RoundTrip(out)
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	switch {
+	case err != nil, f == drop:
+		panic(http.ErrAbortHandler)
+	case f == late:
+		<-r.Context().Done()
+		return
+	case f == gateway:
+		http.Error(w, "<html>Bad Gateway</html>", http.StatusBadGateway)
+		return
+	case f == noReason:
+		var fields map[string]any
+		json.Unmarshal(body, &fields)
+		delete(fields, "reason")
+		body, _ = json.Marshal(fields)
+		resp.Header.Del(api.HeaderReason)
+		resp.Header.Del("Content-Length")
+	}
+	maps.Copy(w.Header(), resp.Header)
+	w.WriteHeader(resp.StatusCode)
+	w.Write(body)
+}
