@@ -7,8 +7,12 @@
 //	              ├─ refused:            429 problem+json, Retry-After; 403 if the customer is blocked
 //	              └─ no decision:        as OnFailure says: next handler, or 503
 //
-// A node that is down costs its callers a few timeouts, not one each: after failuresToOpen in a row
-// the breaker answers at once, and lets one call a second through to see whether it is back.
+// A node that is down costs its callers a few timeouts, not one each. With [Config.Nodes], calls go to the first node that has not
+// failed in the last two seconds (failover.go). With Config.Addr, a circuit breaker rejects calls at once after five consecutive failures,
+// and lets one call per second through.
+//
+// Outside middleware, begin with [Client.Decide], [Client.Wait] and [Client.WithReservation]. They behave like the JavaScript and Python
+// clients: every denial is a result, and only an outage can fail open. They treat Addr as a list of one node.
 package client
 
 import (
@@ -23,10 +27,12 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/middleware"
@@ -43,10 +49,10 @@ const (
 	FailClosed                     // refuse it with 503
 )
 
-// Config of a Client. Addr and OnFailure are required, Limit for Middleware only.
+// Config of a Client. OnFailure and either Nodes or Addr are required, Limit for Middleware only.
 type Config struct {
 	Addr      string   // of a node: http://HOST:PORT or https://HOST:PORT
-	OnFailure Fallback // when the node does not decide in time
+	OnFailure Fallback // when no node decides in time
 
 	Limit string                                  // that requests are counted against, or a group of limits
 	Key   func(r *http.Request) string            // who is limited; see middleware.Config for the default
@@ -63,12 +69,16 @@ type Config struct {
 	TLS       *tls.Config       // to an https node: authorities to trust, our certificate; nil: what the system trusts, and none
 	Transport http.RoundTripper // nil: a pool of MaxConns, with TLS
 	Logger    *slog.Logger      // nil: slog.Default(). Says when the node does not decide, every ten seconds at most
+
+	// Nodes replaces Addr with the URLs of one or more nodes, nearest first. Calls fail over between them, and Timeout and MaxConns
+	// apply to each.
+	Nodes []string
 }
 
-// Client asks one node; any number of goroutines may use it. Make it with New.
+// Client calls the nodes of a cluster; any number of goroutines may use it. Make it with New.
 type Client struct {
 	cfg     Config
-	base    string
+	nodes   []*node
 	http    *http.Client
 	breaker *gobreaker.CircuitBreaker[struct{}]
 	guard   *middleware.Guard
@@ -86,13 +96,13 @@ var defaultTimeout = 250 * time.Millisecond // tests have more
 
 // New checks the configuration. It starts nothing and calls nobody.
 func New(cfg Config) (*Client, error) {
-	at, err := url.Parse(cfg.Addr)
+	nodes, err := parseNodes(cfg)
 	switch {
-	case err != nil || at.Host == "" || at.Scheme != "http" && at.Scheme != "https":
-		return nil, fmt.Errorf("client: invalid Addr %q: expected the URL of a node's HTTP API, such as http://HOST:PORT", cfg.Addr)
+	case err != nil:
+		return nil, err
 	case cfg.OnFailure != FailOpen && cfg.OnFailure != FailClosed:
 		return nil, errors.New("client: OnFailure is not set: choose FailOpen or FailClosed")
-	case cfg.TLS != nil && (cfg.Transport != nil || at.Scheme != "https"):
+	case cfg.TLS != nil && (cfg.Transport != nil || slices.ContainsFunc(nodes, func(n *node) bool { return !n.https })):
 		return nil, errors.New("client: TLS requires an https Addr and cannot be combined with Transport, which has its own TLS settings")
 	case cfg.Cost < 0 || cfg.Timeout < 0 || cfg.MaxConns < 0:
 		return nil, errors.New("client: Cost, Timeout and MaxConns must be positive, or 0 for the default")
@@ -103,6 +113,9 @@ func New(cfg Config) (*Client, error) {
 		cfg.Token, _, _ = strings.Cut(os.Getenv("OPENCLAW_API_TOKEN"), ",")
 		cfg.Token = strings.TrimSpace(cfg.Token)
 	}
+	if cfg.Addr == "" && strings.ContainsFunc(cfg.Token, unicode.IsControl) { // every call would look like an outage
+		return nil, errors.New("client: Token contains a control character, such as a line break")
+	}
 	if cfg.Key != nil && cfg.Keys != nil {
 		return nil, errors.New("client: Key and Keys are mutually exclusive")
 	}
@@ -111,9 +124,9 @@ func New(cfg Config) (*Client, error) {
 			MaxConnsPerHost: cfg.MaxConns, MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, TLSClientConfig: cfg.TLS,
 		}
 	}
-	c := &Client{cfg: cfg, base: strings.TrimSuffix(cfg.Addr, "/"), guard: &middleware.Guard{EmptyKeys: true, Config: middleware.Config{
+	c := &Client{cfg: cfg, nodes: nodes, guard: &middleware.Guard{EmptyKeys: true, Config: middleware.Config{
 		Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Amounts: cfg.Amounts, Size: cfg.Size,
-		OnFailure: middleware.Fallback(cfg.OnFailure), Logger: cfg.Logger.With("node", cfg.Addr),
+		OnFailure: middleware.Fallback(cfg.OnFailure), Logger: cfg.Logger.With("node", cmp.Or(cfg.Addr, strings.Join(cfg.Nodes, ","))),
 	}}}
 	c.http = &http.Client{Transport: cfg.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	c.breaker = gobreaker.NewCircuitBreaker[struct{}](gobreaker.Settings{
@@ -184,7 +197,7 @@ func withKeys(call, limit string, keys map[string]string, query url.Values) stri
 }
 
 func (c *Client) take(ctx context.Context, path string) (*Result, error) {
-	return ask(ctx, c, path, decided)
+	return ask(ctx, c, call{path: path}, decided)
 }
 
 // decided adds what the header says to a decision, and tells whether it is one.
@@ -198,39 +211,62 @@ func decided(resp *http.Response, r *Result) bool {
 	return r.Limit != "" && resp.StatusCode == http.StatusTooManyRequests
 }
 
-// ask is one call behind the breaker, whose answer is a T. valid tells whether a node can have given it.
-func ask[T any](ctx context.Context, c *Client, path string, valid func(resp *http.Response, out *T) bool) (*T, error) {
-	out := new(T)
-	_, err := c.breaker.Execute(func() (struct{}, error) {
-		within, cancel := context.WithTimeoutCause(ctx, c.cfg.Timeout, fmt.Errorf("no response within %v", c.cfg.Timeout))
+// call is one request to the API. It has no body.
+type call struct {
+	method string // "": POST
+	path   string
+	once   bool // it is not repeated if it may have been applied
+
+	// failover is set by the methods that never use the breaker, even if Config.Addr is set.
+	failover bool
+}
+
+// ask makes a call whose response is a T. valid tells whether a node can have given it.
+func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http.Response, out *T) bool) (*T, error) {
+	call.failover = call.failover || c.cfg.Addr == ""
+	var out *T
+	attempt := func(within context.Context, base string) error {
+		within, cancel := context.WithTimeoutCause(within, c.cfg.Timeout, fmt.Errorf("no response within %v", c.cfg.Timeout))
 		defer cancel()
-		resp, body, err := c.post(within, path)
+		resp, body, err := c.send(within, base, call)
 		if err == nil {
 			c.noteNeeds(resp)
 			err = refusal(resp, body)
 		}
+		if err == nil && call.failover {
+			err = gatewayRefusal(resp)
+		}
 		if err == nil && resp.StatusCode == http.StatusNoContent && ctx.Value(describing{}) != nil {
 			body = []byte(`{"allowed":true}`) // no limit applies
 		}
-		if err == nil && (json.Unmarshal(body, out) != nil || !valid(resp, out)) {
-			err = fmt.Errorf("client: unexpected response from %s: %s; check that the node is healthy and that Addr is its HTTP API", c.base, resp.Status)
+		if out = new(T); err == nil && (json.Unmarshal(body, out) != nil || !valid(resp, out)) {
+			err = fmt.Errorf("client: unexpected response from %s: %s; check that the node is healthy and that Addr is its HTTP API", base, resp.Status)
 		}
 		if err != nil && ctx.Err() != nil && !errors.As(err, new(*CallError)) {
 			err = fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
 		}
-		return struct{}{}, err
-	})
+		return err
+	}
+	var err error
+	if call.failover {
+		err = c.tryNodes(ctx, call.once, attempt)
+	} else {
+		_, err = c.breaker.Execute(func() (struct{}, error) { return struct{}{}, attempt(ctx, c.nodes[0].base) })
+	}
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
-// post is one call, without a body; the answer's is read and closed.
-func (c *Client) post(ctx context.Context, path string) (*http.Response, []byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+path, nil)
+// send makes a call to one node. The response's body is read and closed.
+func (c *Client) send(ctx context.Context, base string, call call) (*http.Response, []byte, error) {
+	req, err := http.NewRequestWithContext(ctx, cmp.Or(call.method, http.MethodPost), base+call.path, nil)
 	if err != nil {
 		return nil, nil, fmt.Errorf("client: %w", err)
+	}
+	if call.failover && !call.once {
+		req.Header["Idempotency-Key"] = nil // not sent, but net/http then repeats the request if a pooled connection was stale
 	}
 	if c.cfg.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
@@ -244,12 +280,12 @@ func (c *Client) post(ctx context.Context, path string) (*http.Response, []byte,
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
 		}
-		return nil, nil, fmt.Errorf("client: %s: %w", c.base, err)
+		return nil, nil, fmt.Errorf("client: %s: %w", base, err)
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxReply))
 	if err != nil {
-		return nil, nil, fmt.Errorf("client: %s: %w", c.base, err)
+		return nil, nil, fmt.Errorf("client: %s: %w", base, err)
 	}
 	return resp, body, nil
 }

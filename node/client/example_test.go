@@ -18,7 +18,7 @@ func ExampleClient_Middleware() {
 	defer stop()
 
 	limiter, err := client.New(client.Config{
-		Addr:      addr, // http://127.0.0.1:8080
+		Nodes:     []string{addr}, // nearest first, such as http://127.0.0.1:8080
 		Limit:     "uploads",
 		Key:       func(r *http.Request) string { return r.Header.Get("X-User-ID") },
 		OnFailure: client.FailOpen,
@@ -147,4 +147,85 @@ func ExampleClient_ReserveAmounts() {
 	// true false gpus
 	// gpus m1 1 0
 	// tokens acme 50 20
+}
+
+// Decide reports every denial as a result. Its error means that the request itself is wrong.
+func ExampleClient_Decide() {
+	addr, stop := startNode()
+	defer stop()
+
+	limiter, err := client.New(client.Config{Nodes: []string{addr}, OnFailure: client.FailOpen})
+	if err != nil {
+		log.Panic(err)
+	}
+	defer limiter.Close()
+	ctx := context.Background()
+	d, err := limiter.Decide(ctx, client.Request{Limit: "uploads", Key: "dana", Cost: 3})
+	if err != nil {
+		log.Panic(err) // a wrong token or an unknown limit
+	}
+	fmt.Println(d.Allowed, d.Reason, d.Degraded)
+	// Output: false exceeds_capacity false
+}
+
+// Wait paces outbound calls. Here the third would have to wait an hour, so it is denied at once.
+func ExampleClient_Wait() {
+	addr, stop := startNode()
+	defer stop()
+
+	limiter, err := client.New(client.Config{Nodes: []string{addr}, OnFailure: client.FailClosed})
+	if err != nil {
+		log.Panic(err)
+	}
+	defer limiter.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for range 3 {
+		d, err := limiter.Wait(ctx, client.Request{Limit: "uploads", Key: "erin"})
+		if err != nil {
+			log.Panic(err)
+		}
+		fmt.Println(d.Allowed)
+	}
+	// Output:
+	// true
+	// true
+	// false
+}
+
+// The reservation is renewed while the function runs, and settled when it ends.
+func ExampleClient_WithReservation() {
+	addr, stop := startNode()
+	defer stop()
+
+	limiter, err := client.New(client.Config{Nodes: []string{addr}, OnFailure: client.FailClosed})
+	if err != nil {
+		log.Panic(err)
+	}
+	defer limiter.Close()
+	ctx := context.Background()
+	request := client.Request{
+		Limit:   "chat",
+		Keys:    map[string]string{"org": "acme", "model": "m1"},
+		Amounts: map[string]int64{"tokens": 80}, // the estimate
+	}
+	d, err := limiter.WithReservation(ctx, request, time.Minute, func(s *client.Scope) error {
+		s.ReportAmounts(map[string]int64{"tokens": 30}) // the total so far
+		return nil
+	})
+	if err != nil {
+		log.Panic(err)
+	}
+	buckets, err := limiter.Usage(ctx, request)
+	if err != nil {
+		log.Panic(err)
+	}
+	fmt.Println(d.Allowed)
+	for _, b := range buckets {
+		fmt.Println(b.Limit, b.Tokens)
+	}
+	// Unordered output:
+	// true
+	// gpus 1
+	// tokens 70
 }

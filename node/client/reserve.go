@@ -38,9 +38,12 @@ func (c *Client) reserve(ctx context.Context, to string, ttl time.Duration) (*Re
 	if ttl > 0 {
 		to += "&ttl=" + ttl.String()
 	}
-	return ask(ctx, c, to, func(resp *http.Response, r *Reservation) bool {
-		return decided(resp, &r.Result) && (r.ID != "" || !r.Allowed)
-	})
+	return ask(ctx, c, call{path: to}, reserved)
+}
+
+// reserved is decided for a reservation.
+func reserved(resp *http.Response, r *Reservation) bool {
+	return decided(resp, &r.Result) && (r.ID != "" || !r.Allowed)
 }
 
 // Settle replaces a reservation's estimate by what was used, on whatever node c asks. Sent again it
@@ -48,7 +51,7 @@ func (c *Client) reserve(ctx context.Context, to string, ttl time.Duration) (*Re
 // no: with Status 409 another figure is recorded, with 410 the reservation has ended.
 func (c *Client) Settle(ctx context.Context, id string, used int64) (*Settlement, error) {
 	to := "/v1/settle/" + url.PathEscape(id) + "?used=" + strconv.FormatInt(used, 10)
-	return ask(ctx, c, to, func(_ *http.Response, s *Settlement) bool { return s.ID == id && s.Used == used })
+	return ask(ctx, c, call{path: to}, func(_ *http.Response, s *Settlement) bool { return s.ID == id && s.Used == used })
 }
 
 // ReserveAmounts is Reserve for limits that count amounts, as a group for language models does: tokens, money, calls at once. keys and amounts
@@ -59,15 +62,20 @@ func (c *Client) ReserveAmounts(ctx context.Context, limit string, keys map[stri
 
 // SettleAmounts is Settle for such a reservation. It names every amount that the group counts.
 func (c *Client) SettleAmounts(ctx context.Context, id string, used map[string]int64) (*api.SettledGroup, error) {
-	return ask(ctx, c, "/v1/settle/"+url.PathEscape(id)+"?"+query(used), func(_ *http.Response, s *api.SettledGroup) bool { return s.ID == id })
+	return ask(ctx, c, call{path: "/v1/settle/" + url.PathEscape(id) + "?" + query(used)}, func(_ *http.Response, s *api.SettledGroup) bool { return s.ID == id })
 }
 
 // Renew counts what a long call has used since the last id, and keeps the rest of its estimate for ttl, under a new id. Without an answer, it
 // is to be sent again, with the same ttl and what has been used by then.
 func (c *Client) Renew(ctx context.Context, id string, used map[string]int64, ttl time.Duration) (*api.Renewed, error) {
-	to := "/v1/renew/" + url.PathEscape(id) + "?ttl=" + ttl.String() + "&" + query(used)
-	return ask(ctx, c, to, func(_ *http.Response, r *api.Renewed) bool { return r.ID != "" })
+	return ask(ctx, c, call{path: renewPath(id, used, ttl)}, renewed)
 }
+
+func renewPath(id string, used map[string]int64, ttl time.Duration) string {
+	return "/v1/renew/" + url.PathEscape(id) + "?ttl=" + ttl.String() + "&" + query(used)
+}
+
+func renewed(_ *http.Response, r *api.Renewed) bool { return r.ID != "" }
 
 func query(amounts map[string]int64) string {
 	query := url.Values{}
@@ -78,16 +86,24 @@ func query(amounts map[string]int64) string {
 }
 
 // Charge counts cost tokens that key has used already, say those of a call of a language model that has ended. It is never refused for
-// want of tokens. The error is as Take's: sent again, it counts again.
+// want of tokens. The error is as Take's: sent again, it counts again. With Config.Nodes, an error that
+// matches [ErrUnavailable] means that nothing was counted, and [ErrOutcomeUnknown] that it may have been.
 func (c *Client) Charge(ctx context.Context, limit, key string, cost int64) (*api.Charged, error) {
-	return c.charge(ctx, onKey("charge", limit, key, cost))
+	return c.charge(ctx, call{path: onKey("charge", limit, key, cost)})
 }
 
 // ChargeNamed is Charge for a limit that counts by several keys.
 func (c *Client) ChargeNamed(ctx context.Context, limit string, keys map[string]string, cost int64) (*api.Charged, error) {
-	return c.charge(ctx, onKeys("charge", limit, keys, cost))
+	return c.charge(ctx, call{path: onKeys("charge", limit, keys, cost)})
 }
 
-func (c *Client) charge(ctx context.Context, path string) (*api.Charged, error) {
-	return ask(ctx, c, path, func(_ *http.Response, charged *api.Charged) bool { return charged.Limit != "" })
+// ChargeAmounts is Charge for limits that count amounts. cost is for the group's limits that count requests: pass 0 if a take or a
+// reservation has already counted the request.
+func (c *Client) ChargeAmounts(ctx context.Context, limit string, keys map[string]string, amounts map[string]int64, cost int64) (*api.Charged, error) {
+	return c.charge(ctx, call{path: onKeys("charge", limit, keys, cost) + "&" + query(amounts), failover: true})
+}
+
+func (c *Client) charge(ctx context.Context, call call) (*api.Charged, error) {
+	call.once = true
+	return ask(ctx, c, call, func(_ *http.Response, charged *api.Charged) bool { return charged.Limit != "" })
 }

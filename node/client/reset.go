@@ -9,6 +9,7 @@ import (
 )
 
 // Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay. It needs the API token.
+// Its errors are those of Charge.
 func (c *Client) Reset(ctx context.Context, limit, key string) error {
 	return c.reset(ctx, "/v1/reset/"+url.PathEscape(limit)+"/"+url.PathEscape(key))
 }
@@ -19,6 +20,6 @@ func (c *Client) ResetNamed(ctx context.Context, limit string, keys map[string]s
 }
 
 func (c *Client) reset(ctx context.Context, path string) error {
-	_, err := ask(ctx, c, path, func(_ *http.Response, got *api.Buckets) bool { return got.Limits != nil })
+	_, err := ask(ctx, c, call{path: path, once: true}, func(_ *http.Response, got *api.Buckets) bool { return got.Limits != nil })
 	return err
 }

@@ -45,6 +45,14 @@ groups:
 )
 
 func TestMain(m *testing.M) {
+	if os.Args[len(os.Args)-1] == goDriverArg {
+		runGoDriver()
+	}
+	self, err := os.Executable()
+	if err != nil {
+		panic(err)
+	}
+	drivers["go"] = []string{self, goDriverArg}
 	code := m.Run()
 	process.Cleanup()
 	os.Exit(code)

@@ -50,7 +50,7 @@ func startDriver(t *testing.T, command []string, nodes []*process.Node) *driver 
 	d.in, d.out, d.replies = in, out, bufio.NewReader(out)
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = clientDir, stdin, stdout, &d.stderr
-	cmd.Env = append(os.Environ(), "OPENCLAW_API_TOKEN="+token+", the-next-token-of-the-tests", "OPENCLAW_TEST_DRIVER=1", "PYTHONDONTWRITEBYTECODE=1")
+	cmd.Env = append(os.Environ(), "OPENCLAW_API_TOKEN="+token+", the-next-token-of-the-tests", "PYTHONDONTWRITEBYTECODE=1")
 	if d.child, err = program.Run(cmd); err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,146 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// Request names the buckets of a call, and what it uses of them.
+type Request struct {
+	Limit   string            // a limit or group
+	Key     string            // whose bucket it is
+	Keys    map[string]string // instead of Key, by name, such as org and user
+	Cost    int64             // 0: 1
+	Amounts map[string]int64  // for limits with counts, such as tokens
+}
+
+// path returns the URL path of an endpoint, with a query that can be extended with "&".
+func (r Request) path(endpoint string) (string, error) {
+	if r.Limit == "" || (r.Key == "") == (len(r.Keys) == 0) {
+		return "", &CallError{Status: http.StatusBadRequest, Detail: "a Request needs a Limit, and either Key or Keys"}
+	}
+	params := url.Values{}
+	if r.Cost != 0 {
+		params.Set("cost", strconv.FormatInt(r.Cost, 10))
+	}
+	for name, n := range r.Amounts {
+		params.Set(name, strconv.FormatInt(n, 10))
+	}
+	if r.Key == "" {
+		return withKeys(endpoint, r.Limit, r.Keys, params), nil
+	}
+	return "/v1/" + endpoint + "/" + url.PathEscape(r.Limit) + "/" + url.PathEscape(string(api.AppendKey(nil, r.Key))) + "?" + params.Encode(), nil
+}
+
+// Decision says whether a request may proceed. If not, Reason says why, unless it is Degraded.
+type Decision struct {
+	Result
+
+	Degraded bool  // no node decided, so Allowed follows Config.OnFailure
+	Outage   error `json:"-"` // why it is Degraded
+}
+
+// never is the RetryAfterMS of a denial that waiting does not end.
+const never = math.MaxInt32
+
+// Decide takes tokens for a request. Every denial is a Decision, including a block and a cost above the capacity, and so is an outage.
+// The error is a *CallError for an invalid request, such as a wrong token or an unknown limit, or wraps that of ctx. Do not fail open on it.
+func (c *Client) Decide(ctx context.Context, r Request) (*Decision, error) {
+	path, err := r.path("take")
+	if err != nil {
+		return nil, err
+	}
+	res, err := ask(ctx, c, call{path: path, failover: true}, decided)
+	if err != nil {
+		return c.decisionFor(r, err)
+	}
+	return &Decision{Result: *res}, nil
+}
+
+// decisionFor turns an outage or a denial into a Decision, and returns any other error.
+func (c *Client) decisionFor(r Request, err error) (*Decision, error) {
+	d := new(Decision)
+	d.Limit = r.Limit
+	var refused *CallError
+	switch {
+	case errors.Is(err, ErrUnavailable):
+		d.Degraded, d.Outage, d.Allowed = true, err, c.cfg.OnFailure == FailOpen
+		if !d.Allowed {
+			d.RetryAfterMS = time.Second.Milliseconds()
+		}
+	case errors.As(err, &refused) && refused.Reason != "":
+		d.Reason, d.RetryAfterMS = refused.Reason, never
+	default:
+		return nil, err
+	}
+	return d, nil
+}
+
+// Wait repeats Decide until the request is allowed, to pace outbound calls. It returns the denial at once if waiting cannot help, or if the
+// wait would pass the deadline of ctx. If ctx is canceled, the error wraps that of ctx.
+//
+// Waiting callers are not served in order. Jitter spreads their retries.
+func (c *Client) Wait(ctx context.Context, r Request) (*Decision, error) {
+	var denial *Decision
+	for {
+		d, err := c.Decide(ctx, r)
+		if denial != nil && errors.Is(err, context.DeadlineExceeded) {
+			return denial, nil
+		}
+		if err != nil || d.Allowed || d.RetryAfterMS >= never {
+			return d, err
+		}
+		denial = d
+		delay := time.Duration(max(d.RetryAfterMS, 1)) * time.Millisecond
+		jitter := min(delay/5+20*time.Millisecond, time.Second)
+		if deadline, ok := ctx.Deadline(); ok {
+			spare := time.Until(deadline) - delay
+			if spare <= 0 {
+				return d, nil
+			}
+			jitter = min(jitter, spare/2+1)
+		}
+		sleep(ctx, delay+rand.N(jitter)) // if ctx ends, Decide reports it
+	}
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// Usage reads the bucket of a limit, or of each limit of a group, without consuming tokens. It ignores Cost and Amounts.
+func (c *Client) Usage(ctx context.Context, r Request) ([]api.Bucket, error) {
+	r.Cost, r.Amounts = 0, nil
+	path, err := r.path("buckets")
+	if err != nil {
+		return nil, err
+	}
+	type oneOrMany struct {
+		api.Bucket
+		api.Buckets
+	}
+	got, err := ask(ctx, c, call{method: http.MethodGet, path: path, failover: true}, func(resp *http.Response, got *oneOrMany) bool {
+		return resp.StatusCode == http.StatusOK && (got.Limit != "" || got.Limits != nil)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if got.Limits == nil {
+		return []api.Bucket{got.Bucket}, nil
+	}
+	return got.Limits, nil
+}

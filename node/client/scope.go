@@ -1,0 +1,231 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+const (
+	defaultTTL    = time.Minute
+	maxRenewalTTL = 30 * time.Minute // that a node accepts
+
+	// A settlement's attempts are a second apart, so they outlast skipFor.
+	settleAttempts = 4
+
+	// used is the name of the only amount of a reservation on a single limit.
+	used = "used"
+)
+
+// WithReservation reserves the estimate in r, and calls work if that is allowed. While work runs, the reservation is renewed at a third of ttl
+// (0: one minute). It is settled when work returns or panics, even if ctx has ended: with the usage that work has reported, or else with the
+// estimate. If no node responds, settling takes up to three seconds plus the timeouts.
+//
+// The Decision and the errors of reserving are those of [Client.Decide]. If work was called, the error joins its error and that of settling.
+// A degraded reservation that is allowed calls work, but counts nothing.
+func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Duration, work func(s *Scope) error) (d *Decision, err error) {
+	path, err := r.path("reserve")
+	if err != nil {
+		return nil, err
+	}
+	ttl = cmp.Or(ttl, defaultTTL)
+	res, err := ask(ctx, c, call{path: path + "&ttl=" + url.QueryEscape(ttl.String()), failover: true}, reserved)
+	if err != nil {
+		if d, err = c.decisionFor(r, err); err != nil || !d.Allowed {
+			return d, err
+		}
+		return d, work(&Scope{Decision: *d})
+	}
+	if d = (&Decision{Result: res.Result}); !d.Allowed {
+		return d, nil
+	}
+
+	s := newScope(*d, r)
+	l := &lease{client: c, scope: s, request: r, id: res.ID, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
+	ctx = context.WithoutCancel(ctx)
+	working, stop := context.WithCancel(ctx)
+	var renewing sync.WaitGroup
+	renewing.Go(func() {
+		for sleep(working, l.ttl/3) {
+			l.renew(ctx) // not interrupted, or its outcome would be unknown
+		}
+	})
+	defer func() {
+		stop()
+		renewing.Wait()
+		if failed := errors.Join(s.misuse(), l.settle(ctx)); failed != nil {
+			err = errors.Join(err, failed)
+		}
+	}()
+	return d, work(s)
+}
+
+// Scope is a reservation in use. Any goroutine may report usage until the function that received the Scope returns.
+// An invalid report is ignored, and makes WithReservation return an error.
+type Scope struct {
+	Decision Decision // that allowed the work
+
+	group    bool
+	estimate map[string]int64
+
+	mu       sync.Mutex // guards the rest
+	reported map[string]int64
+	invalid  error // the first invalid report
+}
+
+func newScope(d Decision, r Request) *Scope {
+	s := &Scope{Decision: d, group: len(d.Limits) > 0 || d.Limit != r.Limit, estimate: maps.Clone(r.Amounts), reported: map[string]int64{}}
+	if !s.group {
+		s.estimate = map[string]int64{used: cmp.Or(r.Cost, 1)}
+		for _, n := range r.Amounts { // a node accepts only the limit's own amount
+			s.estimate[used] = n
+		}
+	}
+	return s
+}
+
+// Report sets the total usage so far of a single limit. Usage that a renewal has already recorded is not refunded.
+func (s *Scope) Report(total int64) { s.ReportAmounts(map[string]int64{used: total}) }
+
+// ReportAmounts is Report for named amounts. An amount that is never reported is settled with its estimate.
+func (s *Scope) ReportAmounts(totals map[string]int64) {
+	if s.Decision.Degraded {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name, n := range totals {
+		if !s.group && len(totals) == 1 {
+			name = used
+		}
+		if _, ok := s.estimate[name]; !ok || n < 0 {
+			s.invalid = cmp.Or(s.invalid, fmt.Errorf("client: ignored the report %s=%d: expected an amount that was reserved, and a total of 0 or more", name, n))
+			continue
+		}
+		s.reported[name] = n
+	}
+}
+
+func (s *Scope) misuse() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.invalid
+}
+
+// beyond returns the usage in excess of counted. If final, the estimate stands for an amount that was not reported.
+func (s *Scope) beyond(counted map[string]int64, final bool) map[string]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rest := map[string]int64{}
+	for name, estimate := range s.estimate {
+		total, ok := s.reported[name]
+		if !ok && final {
+			total = estimate
+		}
+		rest[name] = max(total-counted[name], 0)
+	}
+	return rest
+}
+
+// lease is what the nodes know of a Scope. The renewing goroutine owns it, and then the one that settles.
+type lease struct {
+	client  *Client
+	scope   *Scope
+	request Request
+	ttl     time.Duration
+
+	id      string
+	counted map[string]int64 // by confirmed renewals
+	pending map[string]int64 // of a renewal that may have been applied, and must be repeated unchanged; nil: none
+	ended   bool             // a node has rejected a renewal
+}
+
+func (l *lease) renew(ctx context.Context) {
+	if l.ended {
+		return
+	}
+	if l.pending == nil {
+		l.pending = l.scope.beyond(l.counted, false)
+	}
+	next, err := ask(ctx, l.client, call{path: renewPath(l.id, l.pending, l.ttl), failover: true}, renewed)
+	switch {
+	case err == nil:
+		l.id = next.ID
+		l.confirm()
+	case !errors.Is(err, ErrUnavailable):
+		l.ended = true
+		l.client.cfg.Logger.Warn("a reservation could not be renewed; its usage is recorded when the work ends", "limit", l.request.Limit, "err", err)
+	}
+}
+
+// confirm notes that the pending renewal was applied.
+func (l *lease) confirm() {
+	for name, n := range l.pending {
+		l.counted[name] += n
+	}
+	l.pending = nil
+}
+
+// settle records the rest of the usage, and releases the reservation.
+func (l *lease) settle(ctx context.Context) error {
+	var err error
+	var rest map[string]int64 // fixed at the first attempt, because a repeated settlement must be the same
+	for attempt := range settleAttempts {
+		if attempt > 0 {
+			time.Sleep(time.Second)
+		}
+		if l.pending != nil { // only its response has the ID to settle
+			if l.renew(ctx); l.pending != nil && !l.ended && attempt < settleAttempts-1 {
+				continue
+			}
+		}
+		if rest == nil {
+			rest = l.scope.beyond(l.counted, true)
+		}
+		_, err = ask(ctx, l.client, call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(rest), failover: true},
+			func(_ *http.Response, s *api.Settled) bool { return s.ID == l.id })
+		if !errors.Is(err, ErrUnavailable) {
+			break
+		}
+	}
+	var refused *CallError
+	switch {
+	case !errors.As(err, &refused):
+	case refused.Status == http.StatusConflict && l.pending != nil: // the renewal was applied, and its reservation will expire
+		l.confirm()
+		err = l.charge(ctx)
+	case refused.Status == http.StatusGone:
+		err = l.charge(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("client: the reservation was not settled: %w", err)
+	}
+	return nil
+}
+
+// charge records the rest of the usage without the reservation.
+func (l *lease) charge(ctx context.Context) error {
+	rest := l.scope.beyond(l.counted, true)
+	if !slices.ContainsFunc(slices.Collect(maps.Values(rest)), func(n int64) bool { return n > 0 }) {
+		return nil
+	}
+	r, suffix := l.request, ""
+	r.Cost, r.Amounts = rest[used], nil
+	if l.scope.group {
+		r.Cost, r.Amounts, suffix = 0, rest, "&cost=0" // the reservation has counted the request
+	}
+	path, err := r.path("charge")
+	if err == nil {
+		_, err = l.client.charge(ctx, call{path: path + suffix, failover: true})
+	}
+	return err
+}

@@ -1,0 +1,169 @@
+package clients
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"log"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/node/client"
+)
+
+// goDriver is the driver of the Go client. The test binary runs it instead of the tests if its argument is goDriverArg.
+type goDriver struct {
+	in     *json.Decoder
+	out    *json.Encoder
+	client *client.Client
+}
+
+const goDriverArg = "go-driver"
+
+type goLine struct {
+	client.Request
+	Op, How, Token     string
+	Nodes              []string
+	Count, Concurrency int
+	OnFailure          string       `json:"on_failure"`
+	Timeout            milliseconds `json:"timeout_ms"`
+	Deadline           milliseconds `json:"deadline_ms"`
+	Cancel             milliseconds `json:"cancel_ms"`
+	TTL                milliseconds `json:"ttl_ms"`
+}
+
+type milliseconds float64
+
+func (ms milliseconds) duration() time.Duration { return time.Duration(ms) * time.Millisecond }
+
+func runGoDriver() {
+	d := &goDriver{in: json.NewDecoder(os.Stdin), out: json.NewEncoder(os.Stdout)}
+	for {
+		d.reply(d.call(d.read()))
+	}
+}
+
+func (d *goDriver) read() (l goLine) {
+	if d.in.Decode(&l) != nil {
+		os.Exit(0)
+	}
+	return l
+}
+
+func (d *goDriver) reply(result any, err error) {
+	if err != nil {
+		kind := "other"
+		switch {
+		case errors.Is(err, client.ErrOutcomeUnknown):
+			kind = "unknown"
+		case errors.Is(err, client.ErrUnavailable):
+			kind = "unavailable"
+		case errors.Is(err, context.Canceled):
+			kind = "canceled"
+		case errors.As(err, new(*client.CallError)):
+			kind = "invalid"
+		}
+		result = object{"error": kind, "message": err.Error()}
+	} else if v, ok := result.(*client.Decision); ok {
+		result = object{"allowed": v.Allowed, "reason": v.Reason, "degraded": v.Degraded, "remaining": v.Remaining, "retry_after_ms": v.RetryAfterMS}
+	}
+	d.out.Encode(result)
+}
+
+func (d *goDriver) call(l goLine) (_ any, err error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	switch l.Op {
+	case "new":
+		onFailure := map[string]client.Fallback{"open": client.FailOpen, "closed": client.FailClosed}[l.OnFailure]
+		d.client, err = client.New(client.Config{Nodes: l.Nodes, Token: l.Token, Timeout: l.Timeout.duration(), OnFailure: onFailure})
+	case "take":
+		return d.client.Decide(ctx, l.Request)
+	case "wait":
+		if l.Cancel > 0 {
+			time.AfterFunc(l.Cancel.duration(), cancel)
+		}
+		ctx, stop := context.WithTimeout(ctx, l.Deadline.duration())
+		defer stop()
+		return d.client.Wait(ctx, l.Request)
+	case "charge":
+		if l.Keys != nil {
+			return d.client.ChargeAmounts(ctx, l.Limit, l.Keys, l.Amounts, cmp.Or(l.Cost, 1))
+		}
+		return d.client.Charge(ctx, l.Limit, l.Key, l.Cost)
+	case "reset":
+		if l.Keys != nil {
+			return object{}, d.client.ResetNamed(ctx, l.Limit, l.Keys)
+		}
+		err = d.client.Reset(ctx, l.Limit, l.Key)
+	case "usage":
+		buckets, err := d.client.Usage(ctx, l.Request)
+		used := object{}
+		for _, b := range buckets {
+			used[b.Limit] = b.Used
+		}
+		return object{"used": used}, err
+	case "load":
+		return d.load(ctx, l), nil
+	case "reserve":
+		return d.reserve(ctx, cancel, l)
+	default:
+		log.Panic("unknown op ", l.Op)
+	}
+	return object{}, err
+}
+
+func (d *goDriver) load(ctx context.Context, l goLine) object {
+	var started, allowed, denied, degraded, failed atomic.Int64
+	var wg sync.WaitGroup
+	for range l.Concurrency {
+		wg.Go(func() {
+			for started.Add(1) <= int64(l.Count) {
+				switch v, err := d.client.Decide(ctx, l.Request); {
+				case err != nil:
+					failed.Add(1)
+				case v.Degraded:
+					degraded.Add(1)
+				case v.Allowed:
+					allowed.Add(1)
+				default:
+					denied.Add(1)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return object{"allowed": allowed.Load(), "denied": denied.Load(), "degraded": degraded.Load(), "errors": failed.Load()}
+}
+
+func (d *goDriver) reserve(ctx context.Context, cancel func(), l goLine) (result any, err error) {
+	const thrown = "thrown by the driver"
+	defer func() {
+		if v := recover(); v == thrown {
+			result = object{}
+		} else if v != nil {
+			panic(v)
+		}
+	}()
+	return d.client.WithReservation(ctx, l.Request, l.TTL.duration(), func(s *client.Scope) error {
+		d.reply(&s.Decision, nil)
+		for l = d.read(); l.Op == "report"; l = d.read() {
+			if l.Amounts != nil {
+				s.ReportAmounts(l.Amounts)
+			} else {
+				s.Report(l.Cost)
+			}
+			d.reply(object{}, nil)
+		}
+		switch l.How {
+		case "throw":
+			panic(thrown)
+		case "cancel":
+			cancel()
+		}
+		return nil
+	})
+}
