@@ -1,0 +1,28 @@
+"""Client and middleware for OpenClaw Edge, a distributed rate limiter.
+
+The modules _calls, _failover, _ledger and _guard make all decisions and do no I/O: an operation is a generator that yields what to
+send or how long to sleep. _sync and _async run those generators, so both clients behave alike.
+"""
+
+from ._async import AsyncClient, AsyncReservation
+from ._guard import Request
+from ._middleware import ASGIMiddleware, WSGIMiddleware
+from ._sync import Client, Reservation
+from ._types import Error, Key, OutcomeUnknownError, RequestError, Result, UnavailableError, Usage
+
+__all__ = [
+    "ASGIMiddleware",
+    "AsyncClient",
+    "AsyncReservation",
+    "Client",
+    "Error",
+    "Key",
+    "OutcomeUnknownError",
+    "Request",
+    "RequestError",
+    "Reservation",
+    "Result",
+    "UnavailableError",
+    "Usage",
+    "WSGIMiddleware",
+]

@@ -1,0 +1,200 @@
+"""The asyncio client."""
+
+import asyncio
+import os
+import ssl
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from types import SimpleNamespace
+from typing import Any, Literal, Self
+
+import aiohttp
+from yarl import URL
+
+from . import _calls
+from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T
+from ._ledger import BaseReservation, Ledger
+from ._types import Amounts, Key, Result, Usage
+
+
+@dataclass
+class Progress:
+    """How far an attempt got."""
+
+    connected: bool = False
+    reused: bool = False
+
+
+async def _on_connect(_session: object, context: SimpleNamespace, _params: object) -> None:
+    context.trace_request_ctx.connected = True
+
+
+async def _on_reuse(_session: object, context: SimpleNamespace, _params: object) -> None:
+    context.trace_request_ctx.connected = context.trace_request_ctx.reused = True
+
+
+class LoopPool:
+    """The connections and reservations of one event loop."""
+
+    def __init__(self, timeout: float, tls: ssl.SSLContext | None) -> None:
+        trace: Any = aiohttp.TraceConfig()  # the types of its signals differ between versions
+        trace.on_connection_create_end.append(_on_connect)
+        trace.on_connection_reuseconn.append(_on_reuse)
+
+        def session(**options: Any) -> aiohttp.ClientSession:
+            if tls:
+                options["ssl"] = tls
+            # With a limit, waiting for a free connection would count as a timeout of the node.
+            connector = aiohttp.TCPConnector(limit=0, **options)
+            return aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar(), trace_configs=[trace])
+
+        self._timeout = timeout
+        self._pooled, self._fresh = session(keepalive_timeout=MAX_IDLE_SECONDS), session(force_close=True)
+        self.settling: set[asyncio.Task[None]] = set()
+        self.lifetime = self._lifetime()
+
+    async def _lifetime(self) -> AsyncGenerator[None, None]:
+        """Closes the pool when it is closed itself. asyncio does that to every started generator when the loop shuts down."""
+        try:
+            yield
+        finally:
+            await asyncio.gather(*self.settling, return_exceptions=True)
+            await self._pooled.close()
+            await self._fresh.close()
+
+    async def send(self, send: Send) -> Response | Failure:
+        progress = Progress()
+        options: dict[str, Any] = {"headers": send.headers, "allow_redirects": False, "trace_request_ctx": progress}
+        session, url = self._fresh if send.fresh else self._pooled, URL(send.origin + send.target, encoded=True)
+        try:
+            async with asyncio.timeout(self._timeout), session.request(send.method, url, **options) as response:
+                content = b""
+                while len(content) < MAX_BODY and (chunk := await response.content.readany()):
+                    content += chunk
+                return Response.parse(response.status, {name.lower(): value for name, value in response.headers.items()}, content)
+        except TimeoutError:
+            return Failure("timed out", progress.connected)
+        except (OSError, aiohttp.ClientError) as error:
+            stale = progress.reused and isinstance(error, ConnectionError | aiohttp.ClientConnectionError)
+            return Failure(str(error) or type(error).__name__, progress.connected, stale)
+
+
+class AsyncClient:
+    """A client for asyncio, with the options of Client. It can be created before the event loop, and used from several loops."""
+
+    def __init__(
+        self,
+        nodes: str | Sequence[str],
+        *,
+        on_outage: Literal["open", "closed"],
+        token: str | None = None,
+        timeout: float = 0.25,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        self._cluster = Cluster(nodes, on_outage, token, timeout)
+        self._timeout, self._tls = timeout, tls
+        # By process and loop. A forked child keeps its parent's pools untouched: closing them would change the parent's epoll set.
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop], LoopPool] = {}
+
+    async def take(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None) -> Result:
+        """Consumes tokens of a limit or group, one by default. A denial and an outage are results; an invalid request raises."""
+        return await self._run(_calls.take(self._cluster, limit, key, cost, amounts))
+
+    async def wait(self, limit: str, key: Key, *, timeout: float, cost: int | None = None, amounts: Amounts | None = None) -> Result:
+        """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds."""
+        return await self._run(_calls.wait(self._cluster, limit, key, cost, amounts, timeout))
+
+    def reserve(
+        self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, ttl: float = 60
+    ) -> "AsyncReservation":
+        """Returns an async context manager that reserves an estimate, renews it in the background, and settles it on exit."""
+        return AsyncReservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl))
+
+    async def charge(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None) -> list[Usage]:
+        """Records usage that has already happened. Raises OutcomeUnknownError if it may or may not have counted."""
+        return await self._run(_calls.charge(self._cluster, limit, key, cost, amounts))
+
+    async def reset(self, limit: str, key: Key) -> list[Usage]:
+        """Clears a key's usage and ends its lockout. Raises OutcomeUnknownError if it may or may not have been applied."""
+        return await self._run(_calls.reset(self._cluster, limit, key))
+
+    async def usage(self, limit: str, key: Key) -> list[Usage]:
+        """Reads the bucket of a limit, or of each limit in a group, without consuming tokens."""
+        return await self._run(_calls.usage(self._cluster, limit, key))
+
+    async def aclose(self) -> None:
+        """Waits for settlements in progress, and closes the running loop's connections."""
+        owner = (os.getpid(), asyncio.get_running_loop())
+        if pool := self._pools.get(owner):
+            await asyncio.gather(*pool.settling, return_exceptions=True)
+            self._pools.pop(owner, None)
+            await pool.lifetime.aclose()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def _pool(self) -> LoopPool:
+        """Returns the running loop's pool. It never suspends."""
+        owner = (os.getpid(), asyncio.get_running_loop())
+        if owner not in self._pools:
+            for pid, loop in list(self._pools):
+                if pid == os.getpid() and loop.is_closed():
+                    self._pools.pop((pid, loop), None)
+            self._pools[owner] = LoopPool(self._timeout, self._tls)
+            await anext(self._pools[owner].lifetime)
+        return self._pools[owner]
+
+    async def _run(self, steps: Steps[T]) -> T:
+        outcome = None
+        with closing(steps):
+            while True:
+                try:
+                    step = steps.send(outcome)
+                except StopIteration as done:
+                    result: T = done.value
+                    return result
+                if isinstance(step, Send):
+                    outcome = await (await self._pool()).send(step)
+                else:
+                    await asyncio.sleep(step)
+
+
+class AsyncReservation(BaseReservation):
+    """The scope of AsyncClient.reserve. The block also runs after a denial, so check `allowed` first."""
+
+    def __init__(self, client: AsyncClient, ledger: Ledger) -> None:
+        super().__init__(ledger)
+        self._client = client
+        self._ended = asyncio.Event()
+
+    async def __aenter__(self) -> Self:
+        await self._client._run(self._ledger.reserve())
+        if self._ledger.held:
+            self._renewer = asyncio.create_task(self._renew())
+        return self
+
+    async def __aexit__(self, exception_type: object, *_: object) -> None:
+        if self._ledger.held:
+            self._ended.set()
+            # A task of its own finishes even if the caller is canceled again, as AnyIO does at every await.
+            task = asyncio.create_task(self._settle(failing=exception_type is not None))
+            settling = (await self._client._pool()).settling
+            settling.add(task)
+            task.add_done_callback(settling.discard)
+            await asyncio.shield(task)
+
+    async def _renew(self) -> None:
+        while True:
+            try:
+                await asyncio.wait_for(self._ended.wait(), self._ledger.renew_every)
+                return
+            except TimeoutError:
+                await self._client._run(self._ledger.renew())
+
+    async def _settle(self, failing: bool) -> None:
+        await asyncio.wait([self._renewer])  # a renewal in progress changes the ID
+        await self._client._run(self._ledger.settle(failing))

@@ -1,0 +1,143 @@
+"""The operations of the HTTP API."""
+
+import hashlib
+import random
+import time
+from collections.abc import Mapping
+from urllib.parse import quote, urlencode
+
+from ._failover import Call, Cluster, Response, Steps
+from ._types import Amounts, Key, RequestError, Result, UnavailableError, Usage
+
+MAX_KEY = 255
+MAX_QUERY = 16 << 10  # a node accepts a request head of about 30 kB
+NEVER_MS = 2**31 - 1
+
+FORWARDED_HEADERS = (
+    "RateLimit",
+    "RateLimit-Policy",
+    "Retry-After",
+    "X-RateLimit-Reason",
+    "X-RateLimit-Warning",
+    "X-RateLimit-Warned-At",
+    "X-RateLimit-Limit",
+    "X-RateLimit-Remaining",
+    "X-RateLimit-Reset",
+)
+
+
+def to_bytes(text: str) -> bytes:
+    """Encodes any string, including one that was decoded from invalid UTF-8 or from JSON with a lone surrogate."""
+    try:
+        return text.encode("utf-8", "surrogateescape")
+    except UnicodeEncodeError:
+        return text.encode("utf-8", "surrogatepass")
+
+
+def path_key(key: str) -> str:
+    """Returns a key as a path segment. Like api.AppendKey in Go, it hashes the keys that a path cannot carry."""
+    raw = to_bytes(key)
+    if len(raw) > MAX_KEY or key in (".", "..") or raw.decode("utf-8", "ignore").encode() != raw:
+        return hashlib.sha256(raw).hexdigest()[:32]
+    return quote(raw, safe="")
+
+
+def bucket_path(limit: str, key: Key, cost: int | None = None, params: Mapping[str, int | str] | None = None) -> str:
+    path = quote(limit, safe="")
+    query: list[tuple[str, bytes | int | str]] = []
+    if isinstance(key, str):
+        if not key:
+            raise RequestError(400, "the key is empty")
+        path += "/" + path_key(key)
+    elif isinstance(key, Mapping) and all(isinstance(value, str) for value in key.values()):
+        query += [(name, to_bytes(value)) for name, value in key.items()]
+        if len(urlencode(query)) > MAX_QUERY:  # cut as in Go, so that both count the same bucket
+            query = [(name, to_bytes(value)[: MAX_QUERY // 3 // len(key)]) for name, value in key.items()]
+    else:
+        raise TypeError("the key must be a string, or a mapping from names to strings")
+    if cost is not None:
+        query.append(("cost", cost))
+    query += (params or {}).items()
+    return f"{path}?{urlencode(query)}" if query else path
+
+
+def decision(limit: str, response: Response) -> Result:
+    """Interprets the response to a take or a reservation."""
+    status, body = response.status, response.body
+    headers = {name: response.headers[name.lower()] for name in FORWARDED_HEADERS if name.lower() in response.headers}
+    if status == 204:  # no limit applies
+        return Result(True, limit=limit)
+    if status in (200, 429) and "allowed" in body:
+        allowed = status == 200 and body["allowed"] is True
+        wait = body.get("retry_after_ms", NEVER_MS)
+        # The field is also at its maximum if a quota resets in more than 24 days. Only then is there a Retry-After.
+        retry_after = wait / 1000 if wait < NEVER_MS else float(headers["Retry-After"]) if "Retry-After" in headers else None
+        return Result(
+            allowed,
+            reason=None if allowed else body.get("reason", "rate_limited"),
+            limit=body.get("limit", limit),
+            remaining=body.get("remaining"),
+            capacity=body.get("capacity"),
+            retry_after=None if allowed else retry_after,
+            headers=headers,
+            body=body,
+        )
+    reason = body.get("reason")
+    # Released nodes send no reason; see node/api/refusal.go.
+    if not reason and status == 403 and " is blocked: " in response.detail:
+        reason = "blocked"
+    if not reason and status == 400 and " tokens are more than the capacity of " in response.detail:
+        reason = "exceeds_capacity"
+    if not reason:
+        raise response.error()
+    return Result(False, reason=reason, limit=limit, headers=headers, body=body)
+
+
+def degraded(cluster: Cluster, limit: str, error: UnavailableError) -> Result:
+    cluster.warn_degraded(error)
+    return Result(cluster.fail_open, degraded=True, limit=limit)
+
+
+def decide(cluster: Cluster, operation: str, limit: str, path: str) -> Steps[Result]:
+    try:
+        return decision(limit, (yield from cluster.send(Call(operation, path, ("id",) if operation == "reserve" else ("allowed",)))))
+    except UnavailableError as error:
+        return degraded(cluster, limit, error)
+
+
+def take(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None) -> Steps[Result]:
+    return decide(cluster, "take", limit, bucket_path(limit, key, cost, amounts))
+
+
+def wait(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, timeout: float) -> Steps[Result]:
+    deadline = time.monotonic() + timeout
+    while True:
+        result = yield from take(cluster, limit, key, cost, amounts)
+        if result.retry_after is None:
+            return result
+        spare = deadline - time.monotonic() - result.retry_after
+        if not spare >= 0:
+            return result
+        yield result.retry_after + random.uniform(0, min(spare, 1, 0.02 + result.retry_after / 5))
+
+
+def _buckets(cluster: Cluster, operation: str, path: str) -> Steps[list[Usage]]:
+    response = yield from cluster.send(Call(operation, path, ("limit", "limits")))
+    if response.status >= 400:
+        raise response.error()
+    return [
+        Usage(part["limit"], part["used"], part.get("remaining", part.get("tokens")), part["capacity"], part.get("debt", 0), part)
+        for part in response.body.get("limits", [response.body])
+    ]
+
+
+def charge(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None) -> Steps[list[Usage]]:
+    return _buckets(cluster, "charge", bucket_path(limit, key, cost, amounts))
+
+
+def reset(cluster: Cluster, limit: str, key: Key) -> Steps[list[Usage]]:
+    return _buckets(cluster, "reset", bucket_path(limit, key))
+
+
+def usage(cluster: Cluster, limit: str, key: Key) -> Steps[list[Usage]]:
+    return _buckets(cluster, "buckets", bucket_path(limit, key))

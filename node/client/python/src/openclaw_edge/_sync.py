@@ -1,0 +1,196 @@
+"""The blocking client."""
+
+import http.client
+import os
+import selectors
+import ssl
+import threading
+import time
+import weakref
+from collections import deque
+from collections.abc import Sequence
+from concurrent.futures import CancelledError
+from contextlib import closing
+from typing import Literal, Self
+from urllib.parse import urlsplit
+
+from . import _calls
+from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T
+from ._ledger import BaseReservation, Ledger
+from ._types import Amounts, Key, Result, Usage
+
+MAX_IDLE_CONNECTIONS = 128
+
+_Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)  # select fails on high file descriptors
+
+
+class Pool:
+    """Connections to one node. The deque's atomic operations make it safe for threads without a lock that a fork could leave held."""
+
+    def __init__(self, origin: str, timeout: float, tls: ssl.SSLContext | None) -> None:
+        url = urlsplit(origin)
+        self._address, self._timeout = url.netloc, timeout
+        self._tls = (tls or ssl.create_default_context()) if url.scheme == "https" else None
+        self._idle: deque[tuple[http.client.HTTPConnection, int, float]] = deque()  # with the process that owns it, and its expiry
+
+    def send(self, send: Send) -> Response | Failure:
+        deadline = time.monotonic() + self._timeout
+        pooled = None if send.fresh else self._take_idle()
+        connection = pooled or self._new_connection()
+        sent = keep = False
+        try:
+            if not pooled:
+                connection.connect()
+            connection.sock.settimeout(max(0.001, deadline - time.monotonic()))
+            sent = True
+            connection.request(send.method, send.target, headers=dict(send.headers))
+            with connection.getresponse() as response:
+                content = response.read(MAX_BODY)
+                if response.length:
+                    raise http.client.IncompleteRead(content)
+                keep = response.isclosed() and not response.will_close and len(self._idle) < MAX_IDLE_CONNECTIONS
+                return Response.parse(response.status, {name.lower(): value for name, value in response.getheaders()}, content)
+        except (OSError, http.client.HTTPException) as error:
+            stale = pooled is not None and isinstance(error, ConnectionError | ssl.SSLEOFError)
+            return Failure(str(error) or type(error).__name__, sent, stale)
+        finally:
+            if keep:
+                self._idle.append((connection, os.getpid(), time.monotonic() + MAX_IDLE_SECONDS))
+            else:
+                connection.close()
+
+    def _new_connection(self) -> http.client.HTTPConnection:
+        if self._tls:
+            return http.client.HTTPSConnection(self._address, timeout=self._timeout, context=self._tls)
+        return http.client.HTTPConnection(self._address, timeout=self._timeout)
+
+    def _take_idle(self) -> http.client.HTTPConnection | None:
+        while True:
+            try:
+                connection, owner, expiry = self._idle.pop()
+            except IndexError:
+                return None
+            if owner == os.getpid() and time.monotonic() < expiry:
+                with _Selector() as selector:
+                    selector.register(connection.sock, selectors.EVENT_READ)
+                    if not selector.select(0):  # an idle connection is readable only if the node has closed it
+                        return connection
+            connection.close()  # after a fork, this leaves the parent's descriptor open
+
+    def close(self) -> None:
+        while connection := self._take_idle():
+            connection.close()
+
+
+class Client:
+    """A blocking client. Create one for the process: threads can share it, and it keeps working after a fork.
+
+    nodes: the URLs of the nodes, nearest first, as a list or separated by commas.
+    on_outage: whether requests are allowed ("open") or not ("closed") if no node decides.
+    token: the API token. The default is the first value of OPENCLAW_API_TOKEN.
+    timeout: seconds to wait for each node. Strict limits need 4.
+    tls: the settings for https nodes. The default trusts the system's certificate authorities.
+    """
+
+    def __init__(
+        self,
+        nodes: str | Sequence[str],
+        *,
+        on_outage: Literal["open", "closed"],
+        token: str | None = None,
+        timeout: float = 0.25,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        self._cluster = Cluster(nodes, on_outage, token, timeout)
+        self._pools = {node.origin: Pool(node.origin, timeout, tls) for node in self._cluster.nodes}
+        for pool in self._pools.values():
+            weakref.finalize(self, pool.close)
+
+    def take(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None) -> Result:
+        """Consumes tokens of a limit or group, one by default. A denial and an outage are results; an invalid request raises."""
+        return self._run(_calls.take(self._cluster, limit, key, cost, amounts))
+
+    def wait(
+        self,
+        limit: str,
+        key: Key,
+        *,
+        timeout: float,
+        cost: int | None = None,
+        amounts: Amounts | None = None,
+        cancel: threading.Event | None = None,
+    ) -> Result:
+        """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds.
+
+        Raises concurrent.futures.CancelledError if `cancel` is set.
+        """
+        if cancel and cancel.is_set():
+            raise CancelledError
+        return self._run(_calls.wait(self._cluster, limit, key, cost, amounts, timeout), cancel)
+
+    def reserve(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, ttl: float = 60) -> "Reservation":
+        """Returns a context manager that reserves an estimate, renews it in the background, and settles it on exit."""
+        return Reservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl))
+
+    def charge(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None) -> list[Usage]:
+        """Records usage that has already happened. Raises OutcomeUnknownError if it may or may not have counted."""
+        return self._run(_calls.charge(self._cluster, limit, key, cost, amounts))
+
+    def reset(self, limit: str, key: Key) -> list[Usage]:
+        """Clears a key's usage and ends its lockout. Raises OutcomeUnknownError if it may or may not have been applied."""
+        return self._run(_calls.reset(self._cluster, limit, key))
+
+    def usage(self, limit: str, key: Key) -> list[Usage]:
+        """Reads the bucket of a limit, or of each limit in a group, without consuming tokens."""
+        return self._run(_calls.usage(self._cluster, limit, key))
+
+    def close(self) -> None:
+        """Closes the idle connections."""
+        for pool in self._pools.values():
+            pool.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _run(self, steps: Steps[T], cancel: threading.Event | None = None) -> T:
+        outcome = None
+        with closing(steps):
+            while True:
+                try:
+                    step = steps.send(outcome)
+                except StopIteration as done:
+                    result: T = done.value
+                    return result
+                if isinstance(step, Send):
+                    outcome = self._pools[step.origin].send(step)
+                elif (cancel or threading.Event()).wait(step):
+                    raise CancelledError
+
+
+class Reservation(BaseReservation):
+    """The scope of Client.reserve. The block also runs after a denial, so check `allowed` first."""
+
+    def __init__(self, client: Client, ledger: Ledger) -> None:
+        super().__init__(ledger)
+        self._client = client
+        self._ended = threading.Event()
+        self._renewer = threading.Thread(target=self._renew, name="openclaw-edge-renew", daemon=True)
+
+    def __enter__(self) -> Self:
+        self._client._run(self._ledger.reserve())
+        if self._ledger.held:
+            self._renewer.start()
+        return self
+
+    def __exit__(self, exception_type: object, *_: object) -> None:
+        if self._ledger.held:
+            self._ended.set()
+            self._renewer.join()  # a renewal in progress changes the ID
+            self._client._run(self._ledger.settle(failing=exception_type is not None))
+
+    def _renew(self) -> None:
+        while not self._ended.wait(self._ledger.renew_every):
+            self._client._run(self._ledger.renew())

@@ -1,0 +1,70 @@
+"""Results and errors."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+Key = str | Mapping[str, str]
+"""One key, or named keys such as {"org": "acme", "user": "ann"}."""
+
+Amounts = Mapping[str, int]
+
+
+@dataclass(frozen=True)
+class Result:
+    """A decision. It is true if the request is allowed. For a group, it describes the limit that is closest to empty."""
+
+    allowed: bool
+    reason: str | None = None
+    """Why the request was denied: rate_limited, undecided, blocked or exceeds_capacity."""
+    degraded: bool = False
+    """No node decided, so `allowed` follows the client's on_outage."""
+    limit: str = ""
+    remaining: int | None = None
+    capacity: float | None = None
+    retry_after: float | None = None
+    """Seconds until a denied request may succeed. None if it was allowed, or if waiting cannot help."""
+    headers: Mapping[str, str] = field(default_factory=dict)
+    """The rate limit headers to pass on to your own client."""
+    body: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    """The node's complete response."""
+
+    def __bool__(self) -> bool:
+        return self.allowed
+
+
+@dataclass(frozen=True)
+class Usage:
+    """The state of one limit's bucket. `used` includes open reservations."""
+
+    limit: str
+    used: float
+    remaining: int
+    capacity: float
+    debt: float
+    body: Mapping[str, Any] = field(repr=False)
+    """All fields that the node returned for this bucket."""
+
+
+class Error(Exception):
+    """The base class of this package's errors."""
+
+
+class RequestError(Error):
+    """The request is invalid, for example because of a wrong token or an unknown limit. Nothing was counted."""
+
+    def __init__(self, status: int, detail: str) -> None:
+        super().__init__(status, detail)
+        self.status = status
+        self.detail = detail
+
+    def __str__(self) -> str:
+        return f"{self.status}: {self.detail}"
+
+
+class UnavailableError(Error):
+    """No node served the call. It is safe to repeat."""
+
+
+class OutcomeUnknownError(Error):
+    """A charge or reset was sent but not confirmed. It may have been applied, so it was not repeated."""

@@ -1,0 +1,136 @@
+"""Translates the JSON lines of testnet/internal/clients into calls. Usage: driver.py sync|async"""
+
+import asyncio
+import concurrent.futures
+import contextlib
+import json
+import logging
+import sys
+import threading
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "src"))
+
+import openclaw_edge as edge
+
+ERRORS = {
+    edge.RequestError: "invalid",
+    edge.OutcomeUnknownError: "unknown",
+    edge.UnavailableError: "unavailable",
+    asyncio.CancelledError: "canceled",
+    concurrent.futures.CancelledError: "canceled",
+}
+
+
+class Thrown(Exception):
+    pass
+
+
+def decision(result):
+    wait = round((result.retry_after or 0) * 1000)
+    return {name: getattr(result, name) for name in ("allowed", "reason", "degraded", "remaining")} | {"retry_after_ms": wait}
+
+
+def reply(fields):
+    print(json.dumps(fields), flush=True)
+
+
+async def read():
+    return json.loads(await asyncio.to_thread(sys.stdin.buffer.readline) or "null")
+
+
+class Driver:
+    def __init__(self, blocking):
+        self.blocking = blocking
+        self.client = None
+
+    async def call(self, method, line, **options):
+        options |= {name: line[name] for name in ("cost", "amounts") if name in line}
+        arguments = (line["limit"], line.get("keys") or line.get("key", ""))
+        if method == "reserve":
+            return self.client.reserve(*arguments, **options)
+        if self.blocking:
+            return await asyncio.to_thread(getattr(self.client, method), *arguments, **options)
+        return await getattr(self.client, method)(*arguments, **options)
+
+    async def new(self, line):
+        options = {"timeout": line["timeout_ms"] / 1000} if line.get("timeout_ms") else {}
+        kind = edge.Client if self.blocking else edge.AsyncClient
+        self.client = kind(line["nodes"], on_outage=line["on_failure"], token=line.get("token") or None, **options)
+
+    async def take(self, line):
+        return decision(await self.call("take", line))
+
+    async def charge(self, line):
+        await self.call("charge", line)
+
+    async def reset(self, line):
+        await self.call("reset", line)
+
+    async def usage(self, line):
+        return {"used": {bucket.limit: bucket.used for bucket in await self.call("usage", line)}}
+
+    async def wait(self, line):
+        options = {"cancel": threading.Event()} if self.blocking else {}
+        task = asyncio.create_task(self.call("wait", line, timeout=line["deadline_ms"] / 1000, **options))
+        if line.get("cancel_ms"):
+            asyncio.get_running_loop().call_later(line["cancel_ms"] / 1000, options["cancel"].set if self.blocking else task.cancel)
+        return decision(await task)
+
+    async def load(self, line):
+        counts = dict.fromkeys(("allowed", "denied", "degraded", "errors"), 0)
+        calls = iter(range(line["count"]))
+
+        async def work():
+            for _ in calls:
+                try:
+                    result = await self.call("take", line)
+                    counts["degraded" if result.degraded else "allowed" if result else "denied"] += 1
+                except edge.Error:
+                    counts["errors"] += 1
+
+        await asyncio.gather(*(work() for _ in range(line["concurrency"])))
+        return counts
+
+    async def reserve(self, line):
+        scope = await self.call("reserve", line, ttl=line["ttl_ms"] / 1000)
+
+        async def run():
+            if self.blocking:
+                with scope:
+                    await self.inside(scope)
+            else:
+                async with scope:
+                    await self.inside(scope)
+
+        with contextlib.suppress(Thrown, asyncio.CancelledError):
+            await asyncio.create_task(run())
+        return {} if scope.allowed else decision(scope.result)
+
+    async def inside(self, scope):
+        if not scope.allowed:
+            return
+        reply(decision(scope.result))
+        while (line := await read()) and line["op"] == "report":
+            scope.report(line.get("cost"), **line.get("amounts", {}))
+            reply({})
+        if line and line["how"] == "cancel":
+            asyncio.current_task().cancel()
+            await asyncio.Event().wait()
+        if line and line["how"] == "throw":
+            raise Thrown
+
+
+async def main():
+    logging.disable()
+    asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(64))
+    driver = Driver(blocking={"sync": True, "async": False}[sys.argv[1]])
+    while line := await read():
+        try:
+            reply(await getattr(driver, line["op"])(line) or {})
+        except tuple(ERRORS) as error:
+            reply({"error": ERRORS[type(error)], "message": str(error)})
+
+
+if __name__ == "__main__":
+    asyncio.run(main())
