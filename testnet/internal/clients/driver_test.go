@@ -17,8 +17,8 @@ import (
 var drivers = map[string][]string{
 	// "js": {"node", "js/test/driver.mjs"},
 
-	// "python-sync":  {"python3", "python/tests/driver.py", "sync"},
-	// "python-async": {"python3", "python/tests/driver.py", "async"},
+	"python-sync":  {"/usr/bin/python3", "python/tests/driver.py", "sync"},
+	"python-async": {"/usr/bin/python3", "python/tests/driver.py", "async"},
 }
 
 const clientDir = "../../../node/client"

@@ -42,9 +42,9 @@ def path_key(key: str) -> str:
     return quote(raw, safe="")
 
 
-def bucket_path(limit: str, key: Key, cost: int | None = None, params: Mapping[str, int | str] | None = None) -> str:
+def bucket_path(limit: str, key: Key, cost: int | None = None, params: Mapping[str, object] | None = None) -> str:
     path = quote(limit, safe="")
-    query: list[tuple[str, bytes | int | str]] = []
+    query: list[tuple[str, object]] = []
     if isinstance(key, str):
         if not key:
             raise RequestError(400, "the key is empty")

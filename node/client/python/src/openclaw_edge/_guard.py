@@ -15,6 +15,7 @@ from ._types import Amounts, Key, Result, UnavailableError
 
 MAX_DESCRIPTION = 8000
 MAX_ATTEMPTS = 3  # the config may change, or differ between nodes, while the guard learns what the limits need
+NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
 
 PROBLEM_TYPES = {
     429: "https://iana.org/assignments/http-problem-types#quota-exceeded",
@@ -120,12 +121,9 @@ def _peer(text: str) -> tuple[str, str]:
         return str(address), str(address)
     if address.ipv4_mapped:
         return str(address.ipv4_mapped), str(address.ipv4_mapped)
-    if address in _NAT64:
+    if address in NAT64:
         return str(address), str(ipaddress.IPv4Address(address.packed[12:]))
     return str(address), str(ipaddress.IPv6Network((address, 64), strict=False))
-
-
-_NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
 
 
 @dataclass(frozen=True)
@@ -188,7 +186,11 @@ class Guard:
     def check(self, request: Request, argument: object) -> Steps[Result | Problem]:
         """Returns the Result of an allowed request, or the response to send instead. `argument` goes to the application's functions."""
         address, default_key = _peer(request.peer)
-        chosen = self._key(argument) if self._key else default_key or {}
+        chosen: RequestKey = {}  # without a peer address, the node finds the keys
+        if self._key:
+            chosen = self._key(argument)
+        elif default_key:
+            chosen = default_key
         if chosen is None or chosen == "":
             return UNIDENTIFIED
         key: Key = {name: value or "" for name, value in chosen.items()} if isinstance(chosen, Mapping) else chosen

@@ -1,5 +1,6 @@
 """The accounting of one reservation."""
 
+from collections.abc import Mapping
 from urllib.parse import quote, urlencode
 
 from . import _calls
@@ -15,8 +16,9 @@ class Ledger:
     """Tracks what was reported and what the nodes have counted. Only `report` may be called while an operation is running."""
 
     def __init__(self, cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, ttl: float) -> None:
-        self._cluster, self._limit, self._key = cluster, limit, key if isinstance(key, str) else dict(key)
+        self._cluster, self._limit = cluster, limit
         self._path = _calls.bucket_path(limit, key, cost, {**(amounts or {}), "ttl": f"{ttl:.3f}s"})
+        self._key: Key = key if isinstance(key, str) else dict(key)
         self._estimate = dict(amounts or {"used": 1 if cost is None else cost})
         self._renewal_ttl = min(ttl, MAX_RENEWAL_TTL)
         self._id = ""
@@ -111,7 +113,7 @@ class Ledger:
             self._counted[name] = self._counted.get(name, 0) + amount
         self._unconfirmed = None
 
-    def _send(self, operation: str, params: dict[str, int] | dict[str, int | str]) -> Steps[Response]:
+    def _send(self, operation: str, params: Mapping[str, object]) -> Steps[Response]:
         return self._cluster.send(Call(operation, f"{quote(self._id, safe='')}?{urlencode(params)}", ("id",)))
 
 
