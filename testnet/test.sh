@@ -32,6 +32,7 @@ install_missing() {
 	/usr/bin/python3 -c 'import redis' 2>/dev/null || packages+=(python3-redis)
 	php -r 'new Redis;' &>/dev/null || packages+=(php-cli php-redis)
 	ruby -rredis -e 0 2>/dev/null || packages+=(ruby ruby-redis)
+	has_python_tools || packages+=(python3-{aiohttp,django,fastapi,httpx,pip,pytest,setuptools,uvicorn,wheel} flake8 gunicorn mypy)
 	((${#packages[@]})) || return 0
 	if [[ $(id -u) != 0 ]] || ! command -v apt-get >/dev/null; then
 		echo "not installed: ${packages[*]}; some tests will be skipped" >&2
@@ -39,6 +40,29 @@ install_missing() {
 	fi
 	apt-get update -q >/dev/null
 	DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends "${packages[@]}" >/dev/null
+}
+
+# has_python_tools: whether Debian's Python has what the Python client's checks need.
+has_python_tools() {
+	/usr/bin/python3 -c 'import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))' \
+		aiohttp django fastapi flake8 gunicorn httpx mypy pip pytest setuptools uvicorn wheel 2>/dev/null
+}
+
+# check_python lints, type-checks and tests the Python client. Debian has no ruff, so without micromamba, flake8 lints instead.
+check_python() {
+	local dir=${XDG_CACHE_HOME:-$HOME/.cache}/openclaw-edge/ruff failed=0
+	if [[ ! -x $dir/bin/ruff ]] && command -v micromamba >/dev/null; then
+		micromamba create -qy -p "$dir" -c conda-forge ruff=0.16 >/dev/null || true
+	fi
+	cd node/client/python
+	if [[ -x $dir/bin/ruff ]]; then
+		"$dir/bin/ruff" check . || failed=1
+	else
+		/usr/bin/python3 -m flake8 --max-line-length 140 --extend-ignore E203,E402 src tests || failed=1
+	fi
+	/usr/bin/python3 -m mypy --strict || failed=1
+	/usr/bin/python3 -m pytest -q || failed=1
+	return "$failed"
 }
 
 # install_traefik: no package of Debian has it, but conda-forge does.
@@ -105,6 +129,13 @@ step staticcheck
 go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./... || status=1
 step golangci-lint # of what has changed since then. The first time, it takes minutes to compile
 ((without_history)) || go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 run --new-from-rev="$released" || status=1
+step python
+if has_python_tools; then
+	(check_python) || status=1
+else
+	echo 'not installed: the Python tools; the Python client is not checked' >&2
+	[[ $(id -u) != 0 ]] || status=1
+fi
 
 # One processor for each package: Go's race detector crashes when two processors set timers of one bubble
 # of testing/synctest (golang.org/issue/78156). Packages run side by side, those that take longest first.

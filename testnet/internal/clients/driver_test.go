@@ -17,9 +17,17 @@ import (
 var drivers = map[string][]string{
 	// "js": {"node", "js/test/driver.mjs"},
 
-	"python-sync":  {"/usr/bin/python3", "python/tests/driver.py", "sync"},
-	"python-async": {"/usr/bin/python3", "python/tests/driver.py", "async"},
+	"python-sync":  {python, "python/tests/driver.py", "sync"},
+	"python-async": {python, "python/tests/driver.py", "async"},
 }
+
+// python is the interpreter that has Debian's packages. If it cannot run the client, it is empty, and its drivers are skipped.
+var python = func() string {
+	if exec.Command("/usr/bin/python3", "-c", "import aiohttp; from typing import Self").Run() != nil {
+		return ""
+	}
+	return "/usr/bin/python3"
+}()
 
 const clientDir = "../../../node/client"
 

@@ -95,7 +95,7 @@ def decision(limit: str, response: Response) -> Result:
 
 def degraded(cluster: Cluster, limit: str, error: UnavailableError) -> Result:
     cluster.warn_degraded(error)
-    return Result(cluster.fail_open, degraded=True, limit=limit)
+    return Result(cluster.fail_open, degraded=True, limit=limit, retry_after=None if cluster.fail_open else 1.0)
 
 
 def decide(cluster: Cluster, operation: str, limit: str, path: str) -> Steps[Result]:
@@ -118,7 +118,7 @@ def wait(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amou
         spare = deadline - time.monotonic() - result.retry_after
         if not spare >= 0:
             return result
-        yield result.retry_after + random.uniform(0, min(spare, 1, 0.02 + result.retry_after / 5))
+        yield result.retry_after + random.uniform(0, min(spare / 2, 1, 0.02 + result.retry_after / 5))
 
 
 def _buckets(cluster: Cluster, operation: str, path: str) -> Steps[list[Usage]]:
