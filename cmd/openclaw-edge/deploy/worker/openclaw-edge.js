@@ -1,3 +1,5 @@
+// Generated from node/client/js/src by `npm run generate`.
+
 // OpenClaw Edge client for Cloudflare Workers. It has no dependencies: copy it next to your Worker.
 // TypeScript reads its types if you set allowJs.
 //
@@ -7,7 +9,55 @@
 // Create a limiter once, outside the handler: it caches denials and tracks failed nodes. It holds no
 // promises, because Cloudflare does not let one request await another's I/O.
 
-const pause = 2_000; // ms to skip a failed node before one request retries it
+/** Milliseconds to skip a failed node before one request probes it. */
+const pause = 2_000;
+
+/** Tracks failed nodes. It holds no promises, so the requests of a Worker can share it. */
+class Health {
+  /** @type {Map<string, number>} When to probe each failed node. */
+  #down = new Map();
+
+  /** @param {string} node */
+  available(node) {
+    return (this.#down.get(node) ?? 0) <= Date.now();
+  }
+
+  /** Makes other requests skip a failed node during its probe. @param {string} node @param {number} timeout */
+  begin(node, timeout) {
+    if (this.#down.has(node)) this.#down.set(node, Date.now() + timeout + pause);
+  }
+
+  /** @param {string} node @param {boolean} ok */
+  end(node, ok) {
+    if (ok) this.#down.delete(node);
+    else this.#down.set(node, Date.now() + pause);
+  }
+}
+
+/**
+ * Returns the reason if a problem is a denial. Older nodes send no reason.
+ * @param {{reason?: string, status?: number, detail?: string}} problem
+ */
+function denialOf({ reason, status, detail = "" }) {
+  if (reason === "blocked" || (status === 403 && detail.includes(" is blocked: "))) return "blocked";
+  if (reason === "exceeds_capacity" || (status === 400 && detail.includes("more than the capacity"))) return "exceeds_capacity";
+}
+
+/** Reports whether a key is too long for a bucket, or is a dot segment. @param {string} key */
+const needsHash = (key) => key === "." || key === ".." || (key.length > 85 && new TextEncoder().encode(key).length > 255);
+
+/** The same hash that nodes use. @param {string} text */
+async function digest(text) {
+  const sum = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text)), 0, 16);
+  return Array.from(sum, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** Encodes a part of a URL, even if it has half of a surrogate pair. @param {string} text */
+const encode = (text) => encodeURIComponent(`${text}`.toWellFormed());
+
+/** @param {string} name  In lower case. */
+const isRateLimitHeader = (name) => name.includes("ratelimit") || name === "retry-after";
+
 const longest = 10_000; // maximum ms to cache a denial, as the limit may be raised
 const most = 10_000; // maximum cached denials; the oldest is evicted
 
@@ -37,26 +87,22 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
   if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
     throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
   }
-  /** @type {Map<string, number>} Failed nodes, and when to retry each. */
-  const down = new Map();
+  const health = new Health();
   /** @type {Map<string, {amounts: Amounts, at: number, wait: number, fields: Fields}>} Denials by key, oldest first. */
   const refused = new Map();
 
   /**
    * Returns the first response from a node. A request that timed out may still have been counted.
-   * @param {string} path @param {(body: any) => boolean} [expected]  Problems that are returned, not thrown.
+   * @param {string} path @param {(body: any) => unknown} [expected]  Problems that are returned, not thrown.
    */
   async function ask(path, expected) {
-    const now = Date.now();
-    const up = nodes.filter((node) => (down.get(node) ?? 0) <= now);
+    const up = nodes.filter((node) => health.available(node));
+    const share = Math.ceil(timeout / up.length); // Node.js rejects a fractional timeout
     for (const node of up) {
-      if (down.has(node)) down.set(node, now + pause); // only this request retries it
-      const answer = await post(new URL(path, node), token, timeout / up.length);
-      if (!answer) {
-        down.set(node, Date.now() + pause);
-        continue;
-      }
-      down.delete(node);
+      health.begin(node, 0);
+      const answer = await post(new URL(path, node), token, share);
+      health.end(node, Boolean(answer));
+      if (!answer) continue;
       // Throw on a wrong token or limit: failing open would silently allow everything.
       if (answer.body.detail && !expected?.(answer.body)) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
       return answer;
@@ -75,7 +121,7 @@ export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallbac
       }
       return new Decision("memory", false, fields);
     }
-    const answer = await ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, isDenial);
+    const answer = await ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, denialOf);
     if (!answer) {
       const backup = await fallback?.limit({ key }).catch(() => undefined);
       if (backup) return new Decision("fallback", backup.success, backup.success ? {} : { "retry-after": "10" }); // its shortest period
@@ -179,12 +225,6 @@ class Decision {
   }
 }
 
-/** A block, or a cost above the capacity. Older nodes send no reason. @param {any} problem */
-const isDenial = ({ reason, status, detail }) =>
-  ["blocked", "exceeds_capacity"].includes(reason) ||
-  (status === 403 && detail.includes(" is blocked: ")) ||
-  (status === 400 && detail.includes("more than the capacity"));
-
 /** @param {number | Amounts} used @returns {Amounts} */
 const byName = (used) => (typeof used === "number" ? { used } : used);
 
@@ -204,13 +244,7 @@ async function nameOf({ key = "", keys, hash }) {
       for (const name in keys) query.set(name, `${keys[name]}`.slice(0, 1500 / query.size));
     return `?${query}&`;
   }
-  const long = new TextEncoder().encode(key).length > 255;
-  return hash || long || /^\.\.?$/.test(key) ? `/${await digest(key)}?` : `/${encodeURIComponent(key)}?`;
-}
-
-/** The same hash that nodes use. @param {string} text */
-async function digest(text) {
-  return new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text)), 0, 16).toHex();
+  return `/${hash || needsHash(key) ? await digest(key) : encode(key)}?`;
 }
 
 /**
@@ -230,7 +264,7 @@ async function post(url, token, within) {
     const body = await response.json().catch(() => ({}));
     if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
     if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
-    return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => /ratelimit|retry-after/.test(name))) };
+    return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };
   } catch (reason) {
     console.warn(`openclaw-edge: request to ${url.origin} failed: ${reason}`);
   }

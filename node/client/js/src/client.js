@@ -1,0 +1,172 @@
+import { Cluster } from "./cluster.js";
+import { RequestError, UnavailableError } from "./errors.js";
+import { Lease, Meter } from "./lease.js";
+import { costParams, pathOf, prefixOf, whole } from "./request.js";
+import { degradedResult, isDecision, resultOf } from "./result.js";
+import { abortable, sleep } from "./sleep.js";
+
+/**
+ * @typedef {import("./request.js").Key} Key
+ * @typedef {import("./request.js").Cost} Cost
+ * @typedef {import("./result.js").Result} Result
+ *
+ * @typedef {object} Config
+ * @property {string[]} nodes  Node URLs, nearest first. They are tried in order.
+ * @property {"open" | "closed"} onFailure  Whether to allow or deny requests when no node answers.
+ * @property {string} [token]  The API token. Default: the first value of OPENCLAW_API_TOKEN
+ * @property {number} [timeout]  Milliseconds for each node's attempt. Strict limits need 4000. Default: 250
+ * @property {(error: Error) => void} [onError]  Receives errors that are not thrown: outages, and failed renewals and
+ *   settlements. Default: console.warn, at most every 10 seconds
+ *
+ * @typedef {Result & {report(used: number | import("./request.js").Amounts): void}} Reservation
+ *   `report` sets the total usage so far.
+ *
+ * @typedef {{limit: string, key: string, tokens: number, used: number, reserved: number, capacity: number, debt: number} & Record<string, any>} Bucket
+ */
+
+/** The key of the method that middleware uses. It is not part of the public API. */
+export const takeDescribed = Symbol("takeDescribed");
+
+/** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
+export class Client {
+  #cluster;
+  #open;
+  #onError;
+
+  /** @param {Config} config */
+  constructor({ nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning() }) {
+    if (!Array.isArray(nodes) || nodes.length === 0) throw new TypeError("openclaw-edge: nodes must be an array of at least one URL");
+    if (onFailure !== "open" && onFailure !== "closed") throw new TypeError('openclaw-edge: onFailure must be "open" or "closed"');
+    if (typeof timeout !== "number" || !(timeout > 0 && timeout < 2 ** 31 - 1)) throw new TypeError("openclaw-edge: timeout must be a positive number of milliseconds");
+    if (/[^ -~]/.test(token)) throw new TypeError("openclaw-edge: token must be printable ASCII; remove any trailing newline");
+    this.#cluster = new Cluster(nodes.map(nodeURL), { token, timeout: Math.ceil(timeout) });
+    this.#open = onFailure === "open";
+    this.#onError = (/** @type {unknown} */ error) => {
+      try {
+        onError(/** @type {Error} */ (error));
+      } catch (thrown) { // it must not prevent a decision or a settlement
+        console.warn("openclaw-edge: onError threw", thrown);
+      }
+    };
+  }
+
+  /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
+  async take(limit, key, options = {}) {
+    return this.#decide(limit, { method: "POST", path: await pathOf(prefixOf("take", limit), key, costParams(options)) }, isDecision);
+  }
+
+  /**
+   * Repeats a take until it is allowed. Returns the denial at once if waiting cannot help, or would exceed `maxWait`.
+   * @param {string} limit @param {Key} key
+   * @param {Cost & {maxWait: number, signal?: AbortSignal}} options  `maxWait` is in milliseconds, and may be Infinity.
+   * @returns {Promise<Result>}
+   */
+  async wait(limit, key, options) {
+    if (typeof options?.maxWait !== "number" || Number.isNaN(options.maxWait)) throw new TypeError("openclaw-edge: wait requires maxWait, in milliseconds");
+    const deadline = performance.now() + options.maxWait;
+    for (;;) {
+      options.signal?.throwIfAborted();
+      const result = await abortable(this.take(limit, key, options), options.signal);
+      const left = deadline - performance.now();
+      if (result.allowed || result.retryAfterMs === Infinity || result.retryAfterMs >= left) return result;
+      const jitter = Math.random() * Math.min(result.retryAfterMs / 5 + 10, 1000); // so that waiters do not return together
+      await sleep(Math.min(result.retryAfterMs + jitter, left), options.signal);
+    }
+  }
+
+  /**
+   * Reserves an estimate, and calls `work`, which must check `allowed`. The reservation is renewed while `work` runs, and
+   * settled when it returns or throws: with the usage that it reported, or else with the estimate.
+   * @template T
+   * @param {string} limit @param {Key} key
+   * @param {Cost & {ttl?: number}} options  `ttl` is in milliseconds, from 1 s to 1 h. Default: 60,000
+   * @param {(reservation: Reservation) => T | Promise<T>} work
+   * @returns {Promise<T>}
+   */
+  async reserve(limit, key, options, work) {
+    if (typeof work !== "function") throw new TypeError("openclaw-edge: the last argument of reserve must be a function");
+    const ttl = whole("ttl", options.ttl ?? 60_000);
+    const path = await pathOf(prefixOf("reserve", limit), key, [...costParams(options), `ttl=${ttl}ms`]);
+    const result = await this.#decide(limit, { method: "POST", path }, isDecision);
+    const meter = new Meter(options);
+    /** @type {Reservation} */
+    const reservation = { ...result, report: (used) => meter.report(used) };
+    if (!result.allowed || !result.body.id) return work(reservation);
+
+    const lease = new Lease(result.body.id, { cluster: this.#cluster, meter, ttl, charge: (cost) => this.charge(limit, key, cost) });
+    const done = new AbortController();
+    const renewals = lease.keepAlive(done.signal, this.#onError);
+    try {
+      return await work(reservation);
+    } finally {
+      done.abort();
+      await renewals;
+      await lease.settle().catch(this.#onError); // the work is done, so its result or error must reach the caller
+    }
+  }
+
+  /** Records usage that has already happened. Returns the node's response. @param {string} limit @param {Key} key @param {Cost} options */
+  async charge(limit, key, options) {
+    const path = await pathOf(prefixOf("charge", limit), key, costParams(options));
+    return this.#fetch({ method: "POST", path, once: true });
+  }
+
+  /** Clears a key's usage, and ends its lockout. @param {string} limit @param {Key} key */
+  async reset(limit, key) {
+    await this.#fetch({ method: "POST", path: await pathOf(prefixOf("reset", limit), key), once: true });
+  }
+
+  /** Reads a key's bucket for a limit, or for each limit of a group. @param {string} limit @param {Key} key @returns {Promise<Bucket[]>} */
+  async usage(limit, key) {
+    const body = await this.#fetch({ method: "GET", path: await pathOf(prefixOf("buckets", limit), key) });
+    return body.limits ?? [body];
+  }
+
+  /** Closes idle connections. They do not keep the process alive, so this is optional. */
+  close() {
+    this.#cluster.close();
+  }
+
+  /** @param {string} limit @param {string} path @param {string} description */
+  [takeDescribed](limit, path, description) {
+    return this.#decide(limit, { method: "POST", path, description }, (body, status) => status === 204 || isDecision(body, status));
+  }
+
+  /** @param {string} limit @param {import("./transport.js").Call} call @param {typeof isDecision} valid */
+  async #decide(limit, call, valid) {
+    try {
+      return resultOf(limit, await this.#cluster.ask(call, valid));
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) throw error;
+      this.#onError(error);
+      return degradedResult(limit, this.#open);
+    }
+  }
+
+  /** @param {import("./transport.js").Call} call @returns {Promise<Record<string, any>>} */
+  async #fetch(call) {
+    const { status, headers, body } = await this.#cluster.ask(call, (body, status) => status === 200 && ("limit" in body || "limits" in body));
+    if (status !== 200) throw new RequestError(status, body.detail, headers);
+    return body;
+  }
+}
+
+const defaultToken = () => globalThis.process?.env?.OPENCLAW_API_TOKEN?.split(",").map((token) => token.trim()).find(Boolean) ?? "";
+
+/** @param {string} node */
+function nodeURL(node) {
+  const url = URL.canParse(node) ? new URL(node) : undefined;
+  if (!url || !["http:", "https:"].includes(url.protocol) || url.username || url.password || url.search) {
+    throw new TypeError("openclaw-edge: each node must be a URL such as http://10.0.0.1:8080, without credentials or a query");
+  }
+  return url;
+}
+
+function throttledWarning() {
+  let next = 0;
+  return (/** @type {Error} */ error) => {
+    if (Date.now() < next) return;
+    next = Date.now() + 10_000;
+    console.warn(error.message);
+  };
+}

@@ -1,0 +1,79 @@
+import { connect } from "#transport";
+import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+import { denialOf, Health } from "./protocol.js";
+
+/** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
+
+/** Sends each call to the first node that serves it. */
+export class Cluster {
+  #health = new Health();
+  #nodes;
+  #timeout;
+
+  /** @param {URL[]} urls @param {{token?: string, timeout: number}} options */
+  constructor(urls, options) {
+    this.#nodes = urls.map((url) => ({ name: url.href, transport: connect(url, options) }));
+    this.#timeout = options.timeout;
+  }
+
+  /**
+   * Returns a success or a denial, and throws for anything else.
+   * @param {import("./transport.js").Call} call
+   * @param {(body: any, status: number) => boolean} valid  Whether a node can have sent this result.
+   * @returns {Promise<Answer>}
+   */
+  async ask(call, valid) {
+    const failures = [];
+    for (const { name, transport } of this.#nodes) {
+      if (!this.#health.available(name)) {
+        failures.push(`${name} failed recently`);
+        continue;
+      }
+      this.#health.begin(name, this.#timeout);
+      let reply;
+      try {
+        reply = await transport.send(call);
+      } catch (cause) {
+        const { message, unsent } = /** @type {Error & {unsent?: boolean}} */ (cause);
+        this.#health.end(name, false);
+        failures.push(failure(call, `${name}: ${message}`, unsent));
+        continue;
+      }
+
+      const { status, headers } = reply;
+      const body = parseObject(reply.text);
+      const detail = typeof body.detail === "string" ? body.detail : "unexpected response";
+      const rejected = status >= 400 && status < 500;
+      const served = status < 500 && valid(body, status);
+      // A node that declines one call, such as a renewal that it has not heard of, still serves the others.
+      const declined = status === 503 && /\bnothing was \w+/.test(detail);
+      this.#health.end(name, served || rejected || declined);
+      if (served || (rejected && denialOf({ reason: body.reason, status, detail }))) return { status, headers, body };
+      if (rejected) throw new RequestError(status, detail, headers);
+      failures.push(failure(call, `${name}: ${status}: ${detail}`, declined));
+    }
+    throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
+  }
+
+  close() {
+    for (const { transport } of this.#nodes) transport.close();
+  }
+}
+
+/**
+ * Returns the message if the call may go on to the next node, and throws otherwise.
+ * @param {import("./transport.js").Call} call @param {string} message @param {boolean} [uncounted]
+ */
+function failure(call, message, uncounted) {
+  if (call.once && !uncounted) throw new OutcomeUnknownError(`openclaw-edge: the outcome is unknown, so the call was not repeated: ${message}`);
+  return message;
+}
+
+/** @param {string} text @returns {any} */
+function parseObject(text) {
+  try {
+    return Object(JSON.parse(text));
+  } catch {
+    return {};
+  }
+}

@@ -1,0 +1,85 @@
+// The X-RateLimit-Request header, as node/api/describe.go writes it. Attributes are strings with one character per
+// byte, as in Node.js headers, so that bytes that are not UTF-8 reach the node unchanged.
+
+/** The maximum length of a description. */
+export const maxDescription = 8000;
+
+/**
+ * @typedef {object} Incoming  An HTTP request, independent of the framework.
+ * @property {string} peer  The address of the connection, or "".
+ * @property {string} method
+ * @property {string} target  The path and query, not decoded.
+ * @property {(name: string) => string[]} header  The values of a header, by lower-case name.
+ */
+
+/** @param {Incoming} request @param {string[]} needs @param {boolean} autoKeys */
+export function describe(request, needs, autoKeys) {
+  let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape(request.peer.replace(/^::ffff:(?=\d+\.)|%.*/gi, ""))}`;
+  for (const name of needs) {
+    if (name === "peer" || name === "keys") continue;
+    const values = attribute(request, name);
+    for (const value of values.length > 0 ? values : [""]) form += `&${escape(name)}=${escape(value)}`;
+  }
+  return form;
+}
+
+/** @param {Incoming} request @param {string} name @returns {string[]} */
+function attribute({ method, target, header }, name) {
+  if (name === "method") return [method];
+  if (name === "host") return [...header(":authority"), ...header("host")].slice(0, 1);
+  if (name === "path") return [cut(target, "?")[0]];
+  const [kind, field] = cut(name, ".");
+  if (kind === "header") return header(field);
+  if (kind === "query") return queryValues(cut(target, "?")[1], field);
+  if (kind === "cookie") return cookieValues(header("cookie"), field);
+  return [];
+}
+
+/**
+ * A client must not be able to show one value to the limiter and another to the application. So ; and # also end
+ * a value, and the name in another letter case counts as a repetition.
+ * @param {string} query @param {string} name
+ */
+function queryValues(query, name) {
+  const pairs = query.split(/[&;#]/).map((pair) => cut(pair.replaceAll("+", " "), "=").map(unescape));
+  if (!pairs.some(([key]) => key === name)) return [];
+  return pairs.filter(([key]) => key.toLowerCase() === name.toLowerCase()).map(([, value]) => value);
+}
+
+/** @param {string[]} headers @param {string} name */
+function cookieValues(headers, name) {
+  const pairs = headers.flatMap((header) => header.split(";")).map((pair) => cut(pair, "=").map(trim));
+  return pairs.filter(([key]) => unescape(key) === name).map(([, value]) => unescape(value.replace(/^"(.*)"$/s, "$1")));
+}
+
+/** Returns the bucket key of an address: itself for IPv4, and its /64 for IPv6. @param {string} address */
+export function addressKey(address) {
+  if (!address.includes(":")) return address;
+  if (/^::ffff:[\d.]+$/i.test(address)) return address.slice(7);
+  const url = `http://[${cut(address, "%")[0]}]`;
+  if (!URL.canParse(url)) return address;
+  const [left, right] = cut(new URL(url).hostname.slice(1, -1), "::").map((half) => (half ? half.split(":") : []));
+  const groups = [...left, ...Array(8 - left.length - right.length).fill("0"), ...right];
+  if (["0:0:0:0:0:ffff", "64:ff9b:0:0:0:0"].includes(groups.slice(0, 6).join(":"))) { // IPv4-mapped or NAT64
+    return groups.slice(6).flatMap((group) => [parseInt(group, 16) >> 8, parseInt(group, 16) & 255]).join(".");
+  }
+  return `${new URL(`http://[${groups.slice(0, 4).join(":")}::]`).hostname.slice(1, -1)}/64`;
+}
+
+/** @param {string} text @param {string} separator */
+function cut(text, separator) {
+  const at = text.indexOf(separator);
+  return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + separator.length)];
+}
+
+/** Removes surrounding spaces and tabs, in linear time. @param {string} text */
+const trim = (text) => /[^ \t](?:.*[^ \t])?/s.exec(text)?.[0] ?? "";
+
+/** Decodes percent-encoding, and keeps malformed escapes. @param {string} text */
+const unescape = (text) => text.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+
+/** @param {string} text */
+function escape(text) {
+  if (/[\u0100-\uffff]/.test(text)) return encodeURIComponent(text.toWellFormed()); // text that the runtime or the application has decoded
+  return text.replace(/[^\w.~-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`);
+}

@@ -1,0 +1,30 @@
+/** The base class of the client's errors. */
+export class EdgeError extends Error {
+  name = "EdgeError";
+}
+
+/** The request is invalid: for example, the token is wrong or the limit does not exist. It never fails open. */
+export class RequestError extends EdgeError {
+  name = "RequestError";
+
+  /** @param {number} status @param {string} detail @param {Record<string, string>} [headers] */
+  constructor(status, detail, headers = {}) {
+    super(`openclaw-edge: ${status}: ${detail}`);
+    /** The HTTP status. */
+    this.status = status;
+    /** The node's explanation. */
+    this.detail = detail;
+    /** The rate limit headers of the response. */
+    this.headers = headers;
+  }
+}
+
+/** No node served the call. */
+export class UnavailableError extends EdgeError {
+  name = "UnavailableError";
+}
+
+/** A charge or reset may have been applied, so it was not repeated. */
+export class OutcomeUnknownError extends EdgeError {
+  name = "OutcomeUnknownError";
+}

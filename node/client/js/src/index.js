@@ -1,0 +1,12 @@
+export { Client } from "./client.js";
+export { EdgeError, OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+
+/**
+ * @typedef {import("./client.js").Bucket} Bucket
+ * @typedef {import("./client.js").Config} Config
+ * @typedef {import("./client.js").Reservation} Reservation
+ * @typedef {import("./request.js").Amounts} Amounts
+ * @typedef {import("./request.js").Cost} Cost
+ * @typedef {import("./request.js").Key} Key
+ * @typedef {import("./result.js").Result} Result
+ */

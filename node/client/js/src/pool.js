@@ -1,0 +1,166 @@
+// The transport for Node.js: a pool of keep-alive connections to one node.
+//
+// Takes that start in the same turn of the event loop are pipelined: they share one write on one connection, and each
+// gets its own response. node:http cannot pipeline, and one of its requests costs about as much as Express spends on serving one.
+
+import net from "node:net";
+import tls from "node:tls";
+import { maxResponse, parseResponse } from "./response.js";
+
+const maxPipeline = 32; // takes per write
+const maxIdle = 64; // connections
+const idleTimeout = 30_000; // ms
+
+// A node answers pipelined takes one by one, and a strict limit may need this many milliseconds for each.
+// A client whose timeout allows for that does not pipeline.
+const strictTimeout = 3_000;
+
+// A call that cannot be repeated avoids connections that have been idle for longer, as they may be stale.
+const recent = 1_000;
+
+/** @typedef {import("./transport.js").Call} Call */
+/** @typedef {{call: Call, resolve: (reply: import("./transport.js").Reply) => void, reject: (error: Error) => void}} Job */
+
+/** @param {URL} url @param {{token?: string, timeout: number}} options @returns {import("./transport.js").Transport} */
+export const connect = (url, options) => new Pool(url, options);
+
+class Pool {
+  /** @type {Connection[]} The most recently used one is last. */
+  idle = [];
+  /** @type {Job[]} Takes that wait for the end of this turn of the event loop. */
+  #queue = [];
+  #prefix;
+  #head;
+
+  /** @param {URL} url @param {{token?: string, timeout: number}} options */
+  constructor(url, { token, timeout }) {
+    this.url = url;
+    this.timeout = timeout;
+    this.closed = false;
+    this.#prefix = url.pathname.replace(/\/$/, "");
+    this.#head = ` HTTP/1.1\r\nHost: ${url.host}\r\nContent-Length: 0\r\n${token ? `Authorization: Bearer ${token}\r\n` : ""}`;
+  }
+
+  /** @param {Call} call @returns {Promise<import("./transport.js").Reply>} */
+  send(call) {
+    return new Promise((resolve, reject) => {
+      const job = { call, resolve, reject };
+      // Waiting for the end of the turn also lets Node.js notice connections that the node has closed.
+      if (this.timeout >= strictTimeout || !call.path.startsWith("/v1/take/")) setImmediate(() => this.#start([job]));
+      else if (this.#queue.push(job) === 1) setImmediate(() => this.#flush());
+    });
+  }
+
+  #flush() {
+    while (this.#queue.length > 0) this.#start(this.#queue.splice(0, maxPipeline));
+  }
+
+  /** @param {Job[]} jobs */
+  #start(jobs) {
+    const last = this.idle.at(-1);
+    const reuse = last && !(jobs[0].call.once && Date.now() - last.idleSince > recent);
+    if (reuse) this.idle.pop();
+    (reuse ? last : new Connection(this)).start(jobs);
+  }
+
+  /** @param {Call} call */
+  format({ method, path, description }) {
+    const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
+    return `${method} ${this.#prefix}${path}${this.#head}${described}\r\n`;
+  }
+
+  close() {
+    this.closed = true;
+    for (const connection of this.idle.splice(0)) connection.drop();
+  }
+}
+
+class Connection {
+  idleSince = 0;
+  /** @type {Job[]} Sent and not answered, oldest first. */
+  #jobs = [];
+  #data = "";
+  #connected = false;
+  #used = false; // it has delivered a response
+  #progress = 0; // counts writes and responses
+  #pool;
+  #socket;
+  #timer;
+
+  /** @param {Pool} pool */
+  constructor(pool) {
+    const secure = pool.url.protocol === "https:";
+    const host = pool.url.hostname.replace(/^\[|\]$/g, "");
+    const port = Number(pool.url.port || (secure ? 443 : 80));
+    this.#pool = pool;
+    this.#socket = secure ? tls.connect({ host, port, servername: net.isIP(host) ? undefined : host }) : net.connect({ host, port });
+    this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref(); // only the timer keeps the process alive
+    this.#socket.on(secure ? "secureConnect" : "connect", () => (this.#connected = true));
+    this.#socket.on("data", (chunk) => this.#read(chunk.toString("latin1"), false));
+    this.#socket.on("end", () => this.#read("", true));
+    this.#socket.on("error", (error) => this.#fail(error, this.#used));
+    this.#socket.on("timeout", () => this.#jobs.length === 0 && this.drop());
+    this.#timer = setTimeout(() => this.#expire(), pool.timeout);
+  }
+
+  /** @param {Job[]} jobs */
+  start(jobs) {
+    this.#jobs = jobs;
+    this.#progress++;
+    this.#timer.refresh().ref();
+    this.#socket.write(jobs.map((job) => this.#pool.format(job.call)).join(""), "latin1");
+  }
+
+  /** Closes the connection, and returns the unanswered jobs. */
+  drop() {
+    clearTimeout(this.#timer);
+    this.#socket.destroy();
+    const at = this.#pool.idle.indexOf(this);
+    if (at >= 0) this.#pool.idle.splice(at, 1);
+    return this.#jobs.splice(0);
+  }
+
+  /** @param {string} chunk @param {boolean} ended */
+  #read(chunk, ended) {
+    this.#data += chunk;
+    const waiting = this.#jobs.length;
+    try {
+      if (this.#data.length > maxResponse) throw new Error("the response is too large");
+      for (let reply; this.#jobs.length > 0 && !this.#socket.destroyed && (reply = parseResponse(this.#data, ended)); ) {
+        this.#data = this.#data.slice(reply.size);
+        if (reply.status < 200) continue;
+        this.#used = true;
+        this.#progress++;
+        this.#jobs.shift()?.resolve(reply);
+        if (reply.close) return this.#fail(new Error("the node closed the connection"), true);
+      }
+    } catch (error) {
+      return this.#fail(/** @type {Error} */ (error), false);
+    }
+    if (ended) return this.#fail(new Error("the node closed the connection"), this.#used);
+    if (this.#jobs.length > 0) {
+      if (this.#jobs.length < waiting) this.#timer.refresh(); // the next take's attempt begins
+    } else if (this.#data !== "" || this.#pool.closed || this.#pool.idle.length >= maxIdle) {
+      this.drop();
+    } else {
+      this.#timer.unref();
+      this.idleSince = Date.now();
+      this.#pool.idle.push(this);
+    }
+  }
+
+  // Timers run before I/O. If this process was busy, the response may have arrived long ago, so read it first.
+  #expire() {
+    const progress = this.#progress;
+    if (this.#jobs.length === 0) return;
+    setImmediate(() => progress === this.#progress && this.#fail(new Error(`no response within ${this.#pool.timeout} ms`), false));
+  }
+
+  /** @param {Error} cause @param {boolean} stale  The connection worked before, so a new one may work too. */
+  #fail(cause, stale) {
+    for (const job of this.drop()) {
+      if (stale && !job.call.once) new Connection(this.#pool).start([job]);
+      else job.reject(Object.assign(new Error(cause.message || String(cause), { cause }), { unsent: !this.#connected }));
+    }
+  }
+}

@@ -1,0 +1,48 @@
+/** Milliseconds to skip a failed node before one request probes it. */
+export const pause = 2_000;
+
+/** Tracks failed nodes. It holds no promises, so the requests of a Worker can share it. */
+export class Health {
+  /** @type {Map<string, number>} When to probe each failed node. */
+  #down = new Map();
+
+  /** @param {string} node */
+  available(node) {
+    return (this.#down.get(node) ?? 0) <= Date.now();
+  }
+
+  /** Makes other requests skip a failed node during its probe. @param {string} node @param {number} timeout */
+  begin(node, timeout) {
+    if (this.#down.has(node)) this.#down.set(node, Date.now() + timeout + pause);
+  }
+
+  /** @param {string} node @param {boolean} ok */
+  end(node, ok) {
+    if (ok) this.#down.delete(node);
+    else this.#down.set(node, Date.now() + pause);
+  }
+}
+
+/**
+ * Returns the reason if a problem is a denial. Older nodes send no reason.
+ * @param {{reason?: string, status?: number, detail?: string}} problem
+ */
+export function denialOf({ reason, status, detail = "" }) {
+  if (reason === "blocked" || (status === 403 && detail.includes(" is blocked: "))) return "blocked";
+  if (reason === "exceeds_capacity" || (status === 400 && detail.includes("more than the capacity"))) return "exceeds_capacity";
+}
+
+/** Reports whether a key is too long for a bucket, or is a dot segment. @param {string} key */
+export const needsHash = (key) => key === "." || key === ".." || (key.length > 85 && new TextEncoder().encode(key).length > 255);
+
+/** The same hash that nodes use. @param {string} text */
+export async function digest(text) {
+  const sum = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text)), 0, 16);
+  return Array.from(sum, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** Encodes a part of a URL, even if it has half of a surrogate pair. @param {string} text */
+export const encode = (text) => encodeURIComponent(`${text}`.toWellFormed());
+
+/** @param {string} name  In lower case. */
+export const isRateLimitHeader = (name) => name.includes("ratelimit") || name === "retry-after";

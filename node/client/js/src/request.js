@@ -1,0 +1,55 @@
+import { RequestError } from "./errors.js";
+import { digest, encode, needsHash } from "./protocol.js";
+
+/**
+ * @typedef {string | Record<string, string | null | undefined>} Key  A bucket key, or named keys such as `{org, user}`.
+ * @typedef {Record<string, number>} Amounts  By name, such as `{tokens: 4000}`. Fractions are rounded up.
+ *
+ * @typedef {object} Cost
+ * @property {number} [cost]  Tokens. Default: 1
+ * @property {Amounts} [amounts]  For limits with `counts`.
+ */
+
+const maxQuery = 16 << 10; // bytes that named keys may fill
+
+/**
+ * Returns the path and query of a call.
+ * @param {string} prefix  Such as /v1/take/LIMIT.
+ * @param {Key} key
+ * @param {string[]} [params]  Encoded.
+ */
+export async function pathOf(prefix, key, params = []) {
+  if (typeof key === "string" && key !== "") prefix += `/${needsHash(key) ? await digest(key) : encode(key)}`;
+  else if (typeof key === "object" && key !== null) params = [...namedKeys(key), ...params];
+  else throw new RequestError(400, "the key must be a non-empty string or an object of named keys");
+  return params.length > 0 ? `${prefix}?${params.join("&")}` : prefix;
+}
+
+/** @param {string} operation @param {string} limit */
+export function prefixOf(operation, limit) {
+  if (typeof limit !== "string" || /^\.{0,2}$/.test(limit)) throw new RequestError(400, "the limit must be the name of a limit or group");
+  return `/v1/${operation}/${encode(limit)}`;
+}
+
+/** Shortens keys that would not fit in a URL, as the Go client does. @param {Exclude<Key, string>} keys */
+function namedKeys(keys) {
+  const entries = Object.entries(keys);
+  const params = entries.map(([name, value]) => `${encode(name)}=${encode(value ?? "")}`);
+  if (params.join("&").length <= maxQuery) return params;
+  return entries.map(([name, value]) => {
+    const bytes = new TextEncoder().encode(value ?? "").subarray(0, maxQuery / 3 / entries.length);
+    return `${encode(name)}=${Array.from(bytes, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join("")}`;
+  });
+}
+
+/** @param {Cost} options */
+export const costParams = ({ cost, amounts }) => amountParams(cost === undefined ? (amounts ?? {}) : { cost, ...amounts });
+
+/** @param {Amounts} amounts */
+export const amountParams = (amounts) => Object.entries(amounts).map(([name, n]) => `${encode(name)}=${whole(name, n)}`);
+
+/** Validates an amount, and rounds it up. @param {string} name @param {number} n */
+export function whole(name, n) {
+  if (typeof n !== "number" || !(n >= 0 && n <= Number.MAX_SAFE_INTEGER)) throw new RequestError(400, `${name} must be a non-negative number, not ${n}`);
+  return Math.ceil(n);
+}

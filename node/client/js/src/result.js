@@ -1,0 +1,51 @@
+import { denialOf } from "./protocol.js";
+
+/**
+ * @typedef {object} Result  The decision on a take or a reservation.
+ * @property {boolean} allowed
+ * @property {"rate_limited" | "undecided" | "blocked" | "exceeds_capacity" | undefined} reason  Why a node denied the request.
+ * @property {boolean} degraded  No node answered, so `onFailure` decided.
+ * @property {number} retryAfterMs  0 if allowed, and Infinity if waiting does not help.
+ * @property {string} limit  For a group, the limit that is closest to empty.
+ * @property {number | undefined} remaining  Tokens left, if the node reported them.
+ * @property {number | undefined} capacity
+ * @property {Record<string, string>} headers  RateLimit, Retry-After and related headers, by lower-case name.
+ * @property {Record<string, any>} body  The node's response.
+ */
+
+const never = 2 ** 31 - 1; // as retry_after_ms
+
+/** @param {any} body @param {number} status */
+export const isDecision = (body, status) => (status === 200 && body.allowed === true) || (status === 429 && body.allowed === false);
+
+/** @param {string} limit @param {import("./cluster.js").Answer} answer @returns {Result} */
+export function resultOf(limit, { status, headers, body }) {
+  const allowed = status < 300;
+  const wait = body.retry_after_ms < never ? body.retry_after_ms : Infinity;
+  return {
+    allowed,
+    reason: allowed ? undefined : (body.reason ?? denialOf({ status, detail: body.detail }) ?? "rate_limited"),
+    degraded: false,
+    retryAfterMs: allowed ? 0 : wait,
+    limit: body.limit || limit,
+    remaining: body.remaining,
+    capacity: body.capacity,
+    headers,
+    body,
+  };
+}
+
+/** @param {string} limit @param {boolean} allowed @returns {Result} */
+export function degradedResult(limit, allowed) {
+  return {
+    allowed,
+    reason: undefined,
+    degraded: true,
+    retryAfterMs: allowed ? 0 : 1000,
+    limit,
+    remaining: undefined,
+    capacity: undefined,
+    headers: allowed ? {} : { "retry-after": "1" },
+    body: {},
+  };
+}

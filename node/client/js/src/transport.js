@@ -1,0 +1,39 @@
+// The transport for runtimes other than Node.js. The package's "#transport" import selects it or pool.js.
+
+import { isRateLimitHeader } from "./protocol.js";
+
+/**
+ * @typedef {object} Call
+ * @property {"GET" | "POST"} method
+ * @property {string} path  Encoded, with the query.
+ * @property {string} [description]  The value of X-RateLimit-Request.
+ * @property {boolean} [once]  The call must not be repeated if it may have counted.
+ *
+ * @typedef {object} Reply
+ * @property {number} status
+ * @property {Record<string, string>} headers  The rate limit headers, by lower-case name.
+ * @property {string} text
+ *
+ * @typedef {object} Transport
+ * @property {(call: Call) => Promise<Reply>} send  Its error has `unsent: true` if no connection was made.
+ * @property {() => void} close
+ */
+
+/** @param {URL} url @param {{token?: string, timeout: number}} options @returns {Transport} */
+export function connect(url, { token, timeout }) {
+  const base = url.origin + url.pathname.replace(/\/$/, "");
+  return {
+    async send({ method, path, description }) {
+      const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
+      if (description) {
+        headers.set("X-RateLimit-Request", description);
+        headers.set("X-RateLimit-Amounts", "optional");
+      }
+      // Redirects are not followed, so the token never goes to another host.
+      const response = await fetch(base + path, { method, headers, redirect: "manual", signal: AbortSignal.timeout(timeout) });
+      const fields = [...response.headers].filter(([name]) => isRateLimitHeader(name));
+      return { status: response.status, headers: Object.fromEntries(fields), text: await response.text() };
+    },
+    close() {},
+  };
+}

@@ -1,0 +1,222 @@
+// OpenClaw Edge client for Cloudflare Workers. It has no dependencies: copy it next to your Worker.
+// TypeScript reads its types if you set allowJs.
+//
+// A decision comes from the first available source: a cached denial ("memory"), the first node that
+// responds ("node"), Cloudflare's limiter ("fallback"), or onFailure ("failure").
+//
+// Create a limiter once, outside the handler: it caches denials and tracks failed nodes. It holds no
+// promises, because Cloudflare does not let one request await another's I/O.
+
+import { denialOf, digest, encode, Health, isRateLimitHeader, needsHash } from "./protocol.js";
+
+const longest = 10_000; // maximum ms to cache a denial, as the limit may be raised
+const most = 10_000; // maximum cached denials; the oldest is evicted
+
+/**
+ * @typedef {object} Config
+ * @property {string[]} nodes  Node URLs, nearest first. They are tried in order.
+ * @property {string} limit  A limit or group in the nodes' config.
+ * @property {"open" | "closed"} onFailure  Without a decision, allow the request or return 503.
+ * @property {string} [token]  The API token (`api.token_env`).
+ * @property {number} [timeout]  Total milliseconds to wait for all nodes. Default: 500
+ * @property {{limit(by: {key: string}): Promise<{success: boolean}>}} [fallback]  Cloudflare's own limiter. It
+ *   decides when no node answers.
+ *
+ * @typedef {object} Options
+ * @property {string} [key]  The bucket key.
+ * @property {Record<string, string>} [keys]  Named keys, instead of `key`: {org, user}.
+ * @property {boolean} [hash]  Send only a hash of `key`, matching `hash: true` in the config.
+ * @property {number} [cost]  Tokens. Default: 1
+ * @property {Amounts} [amounts]  Instead of `cost`, for limits with `counts`.
+ *
+ * @typedef {Record<string, number>} Amounts  By name: {tokens: 4000, usd_micros: 9000}.
+ * @typedef {Record<string, string>} Fields  Response headers such as RateLimit and Retry-After.
+ */
+
+/** @param {Config} config */
+export function limiter({ nodes, limit, onFailure, token, timeout = 500, fallback }) {
+  if (!nodes?.length || !limit || !["open", "closed"].includes(onFailure)) {
+    throw new TypeError('limiter: nodes, limit and onFailure ("open" or "closed") are required');
+  }
+  const health = new Health();
+  /** @type {Map<string, {amounts: Amounts, at: number, wait: number, fields: Fields}>} Denials by key, oldest first. */
+  const refused = new Map();
+
+  /**
+   * Returns the first response from a node. A request that timed out may still have been counted.
+   * @param {string} path @param {(body: any) => unknown} [expected]  Problems that are returned, not thrown.
+   */
+  async function ask(path, expected) {
+    const up = nodes.filter((node) => health.available(node));
+    const share = Math.ceil(timeout / up.length); // Node.js rejects a fractional timeout
+    for (const node of up) {
+      health.begin(node, 0);
+      const answer = await post(new URL(path, node), token, share);
+      health.end(node, Boolean(answer));
+      if (!answer) continue;
+      // Throw on a wrong token or limit: failing open would silently allow everything.
+      if (answer.body.detail && !expected?.(answer.body)) throw new Error(`openclaw-edge: ${answer.body.detail}`, { cause: answer.body });
+      return answer;
+    }
+  }
+
+  /** @param {"take" | "reserve"} call @param {string} key  From nameOf. @param {Amounts} amounts @param {string} [more] */
+  async function decide(call, key, amounts, more = "") {
+    const last = refused.get(key);
+    const age = Date.now() - (last?.at ?? 0);
+    const asMuch = last && Object.keys(last.amounts).every((name) => amounts[name] >= last.amounts[name]);
+    if (asMuch && age < Math.min(last.wait, longest)) { // a smaller cost may still fit
+      const fields = { ...last.fields };
+      for (const name of ["retry-after", "ratelimit", "x-ratelimit-reset"]) { // these count down
+        fields[name] &&= fields[name].replace(/(?<=^|;[wt]=)\d+/g, (left) => `${Math.max(0, Math.ceil(+left - age / 1000))}`);
+      }
+      return new Decision("memory", false, fields);
+    }
+    const answer = await ask(`/v1/${call}/${encodeURIComponent(limit)}${key}${query(amounts)}${more}`, denialOf);
+    if (!answer) {
+      const backup = await fallback?.limit({ key }).catch(() => undefined);
+      if (backup) return new Decision("fallback", backup.success, backup.success ? {} : { "retry-after": "10" }); // its shortest period
+      return new Decision("failure", onFailure === "open", onFailure === "open" ? {} : { "retry-after": "1" });
+    }
+    if (answer.body.detail) return new Decision("node", false, answer.fields);
+    const { allowed, retry_after_ms: wait, id } = answer.body;
+    if (!allowed) {
+      refused.delete(key); // reinsert as the newest entry
+      refused.set(key, { amounts, at: Date.now(), wait, fields: answer.fields });
+      if (refused.size > most) refused.delete(refused.keys().next().value ?? "");
+    }
+    return new Decision("node", allowed, answer.fields, id);
+  }
+
+  return {
+    /** Takes tokens. @param {Options} options */
+    async take({ cost = 1, amounts = { cost }, ...who }) {
+      return decide("take", await nameOf(who), amounts);
+    },
+
+    /**
+     * Reserves an estimated cost. It is refunded after `ttl` unless settled.
+     * @param {Options & {ttl?: string}} options  ttl: 1s to 1h. Default: 1m
+     * @param {{waitUntil(promise: Promise<unknown>): void}} ctx  The handler's context.
+     */
+    async reserve({ cost = 1, amounts, ttl = "1m", ...who }, ctx) {
+      const name = await nameOf(who);
+      const decision = await decide("reserve", name, amounts ?? { cost }, `&ttl=${ttl}`);
+
+      /** Replaces the estimate with actual usage. @param {number | Amounts} used */
+      async function settle(used) {
+        if (!decision.id) return; // nothing was reserved
+        await ask(`/v1/settle/${decision.id}?${query(byName(used))}`);
+        refused.delete(name); // tokens may have been refunded
+      }
+
+      /**
+       * Forwards a stream, and settles when it ends or at the first chunk after a disconnect. If no chunk
+       * arrives within 30 s, Cloudflare stops the Worker and the estimate is refunded after `ttl`.
+       * @param {Response} response @param {(chunk: Uint8Array) => number | Amounts} count  Returns the usage of a chunk.
+       */
+      function meter(response, count) {
+        /** @type {Amounts} */
+        const used = {};
+        for (const name in amounts ?? { used: 0 }) used[name] = 0;
+        const counter = new TransformStream({
+          transform(chunk, out) {
+            for (const [name, n] of Object.entries(byName(count(chunk)))) used[name] += n;
+            out.enqueue(chunk);
+          },
+        });
+        // On disconnect, Cloudflare cancels all work outside waitUntil, so it covers the whole stream.
+        const passed = response.body?.pipeTo(counter.writable).catch(() => {});
+        ctx.waitUntil(Promise.resolve(passed).then(() => settle(used)));
+        return decision.annotate(new Response(response.body && counter.readable, response));
+      }
+
+      return Object.assign(decision, { settle, meter });
+    },
+  };
+}
+
+/** The rate limit decision for one request. */
+class Decision {
+  /**
+   * @param {"node" | "memory" | "fallback" | "failure"} source  Where the decision came from.
+   * @param {boolean} allowed
+   * @param {Fields} fields
+   * @param {string} [id]  The reservation ID.
+   */
+  constructor(source, allowed, fields, id) {
+    this.source = source;
+    this.allowed = allowed;
+    this.retryAfter = allowed ? 0 : Number(fields["retry-after"] ?? Infinity); // s; Infinity: never
+    this.fields = fields;
+    this.id = id;
+  }
+
+  /** Adds the rate limit headers to a response. @param {Response} response */
+  annotate(response) {
+    const annotated = new Response(response.body, response); // a fetched response's headers are immutable
+    for (const name in this.fields) annotated.headers.set(name, this.fields[name]);
+    return annotated;
+  }
+
+  /** The response for a denied request: 429, or 503 if there was no decision. */
+  response() {
+    const [status, title, type] =
+      this.source === "failure"
+        ? [503, "Service Unavailable", "temporary-reduced-capacity"]
+        : [429, "Too Many Requests", "quota-exceeded"];
+    const body = {
+      type: `https://iana.org/assignments/http-problem-types#${type}`,
+      title,
+      status,
+      detail: this.retryAfter < Infinity ? `try again in ${this.retryAfter} s` : "the request is not allowed; retrying will not help",
+    };
+    const headers = { "Content-Type": "application/problem+json", "Cache-Control": "no-store" };
+    return this.annotate(Response.json(body, { status, headers }));
+  }
+}
+
+/** @param {number | Amounts} used @returns {Amounts} */
+const byName = (used) => (typeof used === "number" ? { used } : used);
+
+/** @param {Amounts} amounts */
+const query = (amounts) => Object.entries(amounts).map(([name, n]) => `${name}=${Math.ceil(n)}`).join("&");
+
+/**
+ * Returns the key part of a URL: /alice? or ?org=acme&user=ann&
+ * A key is hashed if it is secret, too long, or a dot segment.
+ * @param {Options} who
+ */
+async function nameOf({ key = "", keys, hash }) {
+  if (!Object.values(keys ?? { key }).every(Boolean)) throw new TypeError("openclaw-edge: a key is missing or empty");
+  if (keys) {
+    const query = new URLSearchParams(keys);
+    if (`${query}`.length > 16_000) // too long
+      for (const name in keys) query.set(name, `${keys[name]}`.slice(0, 1500 / query.size));
+    return `?${query}&`;
+  }
+  return `/${hash || needsHash(key) ? await digest(key) : encode(key)}?`;
+}
+
+/**
+ * Sends one request. Returns undefined unless a node responds in time.
+ * @param {URL} url @param {string | undefined} token @param {number} within  Milliseconds.
+ */
+async function post(url, token, within) {
+  try {
+    const response = await fetch(url, {
+      method: "POST",
+      headers: token ? { Authorization: `Bearer ${token}` } : {},
+      redirect: "manual", // never send the token to another host
+      signal: AbortSignal.timeout(within),
+    });
+    const { status } = response;
+    /** @type {any} */
+    const body = await response.json().catch(() => ({}));
+    if ([413, 414, 431].includes(status)) body.detail ??= `${status}`; // an oversized request is not an outage
+    if (status === 500 || !(body.detail || "allowed" in body || "id" in body)) throw new Error(`unexpected response with status ${status}`);
+    return { body, fields: Object.fromEntries([...response.headers].filter(([name]) => isRateLimitHeader(name))) };
+  } catch (reason) {
+    console.warn(`openclaw-edge: request to ${url.origin} failed: ${reason}`);
+  }
+}

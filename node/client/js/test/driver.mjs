@@ -1,0 +1,73 @@
+// Plays the shared scenarios. The package comment of testnet/internal/clients defines the protocol.
+
+import readline from "node:readline";
+import { Client, OutcomeUnknownError, RequestError, UnavailableError } from "openclaw-edge";
+
+const lines = readline.createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+const print = (reply) => console.log(JSON.stringify(reply));
+const target = (call) => [call.limit, call.keys ?? call.key];
+const cost = ({ cost, amounts }) => ({ cost, amounts });
+const decision = ({ allowed, reason, degraded, remaining, retryAfterMs }) =>
+  ({ allowed, reason, degraded, remaining, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) });
+let client;
+
+async function read() {
+  const { value, done } = await lines.next();
+  return done ? undefined : JSON.parse(value);
+}
+
+const operations = {
+  new({ nodes, timeout_ms: timeout, on_failure: onFailure, token }) {
+    client?.close();
+    client = new Client({ nodes, timeout, onFailure, token });
+  },
+  take: async (call) => decision(await client.take(...target(call), cost(call))),
+  charge: async (call) => void (await client.charge(...target(call), cost(call))),
+  reset: (call) => client.reset(...target(call)),
+  usage: async (call) => ({ used: Object.fromEntries((await client.usage(...target(call))).map(({ limit, used }) => [limit, used])) }),
+
+  async wait(call) {
+    const signal = call.cancel_ms ? AbortSignal.timeout(call.cancel_ms) : undefined;
+    return decision(await client.wait(...target(call), { ...cost(call), maxWait: call.deadline_ms, signal }));
+  },
+
+  async load(call) {
+    const counts = { allowed: 0, denied: 0, degraded: 0, errors: 0 };
+    const outcome = ({ allowed, degraded }) => (degraded ? "degraded" : allowed ? "allowed" : "denied");
+    let left = call.count;
+    await Promise.all(Array.from({ length: call.concurrency }, async () => {
+      while (left-- > 0) counts[await client.take(...target(call), cost(call)).then(outcome, () => "errors")]++;
+    }));
+    return counts;
+  },
+
+  async reserve(call) {
+    const thrown = new Error("thrown by the driver");
+    const scope = client.reserve(...target(call), { ...cost(call), ttl: call.ttl_ms }, async (reservation) => {
+      if (!reservation.allowed) return decision(reservation);
+      print(decision(reservation));
+      let next;
+      while ((next = await read())?.op === "report") {
+        reservation.report(next.amounts ?? next.cost);
+        print({});
+      }
+      if (next?.how !== "return") throw thrown;
+    });
+    return scope.catch((error) => (error === thrown ? {} : Promise.reject(error)));
+  },
+};
+
+function kindOf(error) {
+  if (error instanceof RequestError) return "invalid";
+  if (error instanceof OutcomeUnknownError) return "unknown";
+  if (error instanceof UnavailableError) return "unavailable";
+  return error.name === "TimeoutError" ? "canceled" : error.name;
+}
+
+for (let call; (call = await read()); ) {
+  try {
+    print((await operations[call.op](call)) ?? {});
+  } catch (error) {
+    print({ error: kindOf(error), message: error.message });
+  }
+}

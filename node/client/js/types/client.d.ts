@@ -1,0 +1,92 @@
+export type Key = import("./request.js").Key;
+export type Cost = import("./request.js").Cost;
+export type Result = import("./result.js").Result;
+export type Config = {
+    /**
+     * Node URLs, nearest first. They are tried in order.
+     */
+    nodes: string[];
+    /**
+     * Whether to allow or deny requests when no node answers.
+     */
+    onFailure: "open" | "closed";
+    /**
+     * The API token. Default: the first value of OPENCLAW_API_TOKEN
+     */
+    token?: string;
+    /**
+     * Milliseconds for each node's attempt. Strict limits need 4000. Default: 250
+     */
+    timeout?: number;
+    /**
+     * Receives errors that are not thrown: outages, and failed renewals and
+     * settlements. Default: console.warn, at most every 10 seconds
+     */
+    onError?: (error: Error) => void;
+};
+export type Reservation = Result & {
+    report(used: number | import("./request.js").Amounts): void;
+};
+/**
+ * @typedef {import("./request.js").Key} Key
+ * @typedef {import("./request.js").Cost} Cost
+ * @typedef {import("./result.js").Result} Result
+ *
+ * @typedef {object} Config
+ * @property {string[]} nodes  Node URLs, nearest first. They are tried in order.
+ * @property {"open" | "closed"} onFailure  Whether to allow or deny requests when no node answers.
+ * @property {string} [token]  The API token. Default: the first value of OPENCLAW_API_TOKEN
+ * @property {number} [timeout]  Milliseconds for each node's attempt. Strict limits need 4000. Default: 250
+ * @property {(error: Error) => void} [onError]  Receives errors that are not thrown: outages, and failed renewals and
+ *   settlements. Default: console.warn, at most every 10 seconds
+ *
+ * @typedef {Result & {report(used: number | import("./request.js").Amounts): void}} Reservation
+ *   `report` sets the total usage so far.
+ */
+/** The key of the method that middleware uses. It is not part of the public API. */
+export declare const takeDescribed: unique symbol;
+/** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
+export declare class Client {
+    #private;
+    /** @param {Config} config */
+    constructor({ nodes, onFailure, token, timeout, onError }: Config);
+    /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
+    take(limit: string, key: Key, options?: Cost): Promise<Result>;
+    /**
+     * Repeats a take until it is allowed. Returns the denial at once if waiting cannot help, or would exceed `maxWait`.
+     * @param {string} limit @param {Key} key
+     * @param {Cost & {maxWait: number, signal?: AbortSignal}} options  `maxWait` is in milliseconds, and may be Infinity.
+     * @returns {Promise<Result>}
+     */
+    wait(limit: string, key: Key, options: Cost & {
+        maxWait: number;
+        signal?: AbortSignal;
+    }): Promise<Result>;
+    /**
+     * Reserves an estimate, and calls `work`, which must check `allowed`. The reservation is renewed while `work` runs, and
+     * settled when it returns or throws: with the usage that it reported, or else with the estimate.
+     * @template T
+     * @param {string} limit @param {Key} key
+     * @param {Cost & {ttl?: number}} options  `ttl` is in milliseconds, from 1 s to 1 h. Default: 60,000
+     * @param {(reservation: Reservation) => T | Promise<T>} work
+     * @returns {Promise<T>}
+     */
+    reserve<T>(limit: string, key: Key, options: Cost & {
+        ttl?: number;
+    }, work: (reservation: Reservation) => T | Promise<T>): Promise<T>;
+    /** Records usage that has already happened. Returns the node's response. @param {string} limit @param {Key} key @param {Cost} options */
+    charge(limit: string, key: Key, options: Cost): Promise<Record<string, any>>;
+    /** Clears a key's usage, and ends its lockout. @param {string} limit @param {Key} key */
+    reset(limit: string, key: Key): Promise<void>;
+    /**
+     * Reads a customer's plan, and the usage of each limit for which all keys are given.
+     * @param {Record<string, string>} keys @param {{window?: "current" | "previous"}} [options]
+     */
+    usage(keys: Record<string, string>, { window }?: {
+        window?: "current" | "previous";
+    }): Promise<Record<string, any>>;
+    /** Closes idle connections. They do not keep the process alive, so this is optional. */
+    close(): void;
+    /** @param {string} limit @param {string} path @param {string} description */
+    [takeDescribed](limit: string, path: string, description: string): Promise<import("./result.js").Result>;
+}

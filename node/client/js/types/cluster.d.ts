@@ -1,0 +1,23 @@
+export type Answer = {
+    status: number;
+    headers: Record<string, string>;
+    body: any;
+};
+/** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
+/** Sends each call to the first node that serves it. */
+export declare class Cluster {
+    #private;
+    /** @param {URL[]} urls @param {{token?: string, timeout: number}} options */
+    constructor(urls: URL[], options: {
+        token?: string;
+        timeout: number;
+    });
+    /**
+     * Returns a success or a denial, and throws for anything else.
+     * @param {import("./transport.js").Call} call
+     * @param {(body: any, status: number) => boolean} valid  Whether a node can have sent this result.
+     * @returns {Promise<Answer>}
+     */
+    ask(call: import("./transport.js").Call, valid: (body: any, status: number) => boolean): Promise<Answer>;
+    close(): void;
+}

@@ -1,0 +1,16 @@
+export { Client } from "./client.js";
+export { EdgeError, OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+export type Config = import("./client.js").Config;
+export type Reservation = import("./client.js").Reservation;
+export type Amounts = import("./request.js").Amounts;
+export type Cost = import("./request.js").Cost;
+export type Key = import("./request.js").Key;
+export type Result = import("./result.js").Result;
+/**
+ * @typedef {import("./client.js").Config} Config
+ * @typedef {import("./client.js").Reservation} Reservation
+ * @typedef {import("./request.js").Amounts} Amounts
+ * @typedef {import("./request.js").Cost} Cost
+ * @typedef {import("./request.js").Key} Key
+ * @typedef {import("./result.js").Result} Result
+ */

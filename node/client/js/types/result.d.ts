@@ -1,0 +1,38 @@
+export type Result = {
+    allowed: boolean;
+    /**
+     * Why a node denied the request.
+     */
+    reason: "rate_limited" | "undecided" | "blocked" | "exceeds_capacity" | undefined;
+    /**
+     * No node answered, so `onFailure` decided.
+     */
+    degraded: boolean;
+    /**
+     * 0 if allowed, and Infinity if waiting does not help.
+     */
+    retryAfterMs: number;
+    /**
+     * For a group, the limit that is closest to empty.
+     */
+    limit: string;
+    /**
+     * Tokens left, if the node reported them.
+     */
+    remaining: number | undefined;
+    capacity: number | undefined;
+    /**
+     * RateLimit, Retry-After and related headers, by lower-case name.
+     */
+    headers: Record<string, string>;
+    /**
+     * The node's response.
+     */
+    body: Record<string, any>;
+};
+/** @param {any} body @param {number} status */
+export declare const isDecision: (body: any, status: number) => boolean;
+/** @param {string} limit @param {import("./cluster.js").Answer} answer @returns {Result} */
+export declare function resultOf(limit: string, { status, headers, body }: import("./cluster.js").Answer): Result;
+/** @param {string} limit @param {boolean} allowed @returns {Result} */
+export declare function degradedResult(limit: string, allowed: boolean): Result;
