@@ -15,7 +15,7 @@ import (
 
 // drivers has the command of each driver, which runs in node/client.
 var drivers = map[string][]string{
-	// "js": {"node", "js/test/driver.mjs"},
+	"js": {"node", "js/test/driver.mjs"},
 
 	"python-sync":  {python, "python/tests/driver.py", "sync"},
 	"python-async": {python, "python/tests/driver.py", "async"},

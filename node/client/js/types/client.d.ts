@@ -27,6 +27,15 @@ export type Config = {
 export type Reservation = Result & {
     report(used: number | import("./request.js").Amounts): void;
 };
+export type Bucket = {
+    limit: string;
+    key: string;
+    tokens: number;
+    used: number;
+    reserved: number;
+    capacity: number;
+    debt: number;
+} & Record<string, any>;
 /**
  * @typedef {import("./request.js").Key} Key
  * @typedef {import("./request.js").Cost} Cost
@@ -42,6 +51,8 @@ export type Reservation = Result & {
  *
  * @typedef {Result & {report(used: number | import("./request.js").Amounts): void}} Reservation
  *   `report` sets the total usage so far.
+ *
+ * @typedef {{limit: string, key: string, tokens: number, used: number, reserved: number, capacity: number, debt: number} & Record<string, any>} Bucket
  */
 /** The key of the method that middleware uses. It is not part of the public API. */
 export declare const takeDescribed: unique symbol;
@@ -78,13 +89,8 @@ export declare class Client {
     charge(limit: string, key: Key, options: Cost): Promise<Record<string, any>>;
     /** Clears a key's usage, and ends its lockout. @param {string} limit @param {Key} key */
     reset(limit: string, key: Key): Promise<void>;
-    /**
-     * Reads a customer's plan, and the usage of each limit for which all keys are given.
-     * @param {Record<string, string>} keys @param {{window?: "current" | "previous"}} [options]
-     */
-    usage(keys: Record<string, string>, { window }?: {
-        window?: "current" | "previous";
-    }): Promise<Record<string, any>>;
+    /** Reads a key's bucket for a limit, or for each limit of a group. @param {string} limit @param {Key} key @returns {Promise<Bucket[]>} */
+    usage(limit: string, key: Key): Promise<Bucket[]>;
     /** Closes idle connections. They do not keep the process alive, so this is optional. */
     close(): void;
     /** @param {string} limit @param {string} path @param {string} description */

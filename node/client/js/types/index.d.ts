@@ -1,5 +1,6 @@
 export { Client } from "./client.js";
 export { EdgeError, OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+export type Bucket = import("./client.js").Bucket;
 export type Config = import("./client.js").Config;
 export type Reservation = import("./client.js").Reservation;
 export type Amounts = import("./request.js").Amounts;
@@ -7,6 +8,7 @@ export type Cost = import("./request.js").Cost;
 export type Key = import("./request.js").Key;
 export type Result = import("./result.js").Result;
 /**
+ * @typedef {import("./client.js").Bucket} Bucket
  * @typedef {import("./client.js").Config} Config
  * @typedef {import("./client.js").Reservation} Reservation
  * @typedef {import("./request.js").Amounts} Amounts
