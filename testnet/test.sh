@@ -90,6 +90,7 @@ without_traefik=0
 command -v traefik >/dev/null || { without_traefik=3; echo "not installed: traefik; $without_traefik tests will be skipped" >&2; }
 (install_npm deploy/worker) || echo 'not installed: workerd; some tests will be skipped' >&2
 (install_npm testdata/redis) || echo 'not installed: ioredis; a test will be skipped' >&2
+(install_npm ../../node/client/js) || echo 'not installed: the tools of the npm package; its checks will be skipped' >&2
 without_jedis=0
 javap redis.clients.jedis.RedisClient &>/dev/null || without_jedis=2 # tests of the example for Java
 
@@ -125,6 +126,12 @@ go build -o "$TESTNET_BINARIES" ./cmd/...
 step vet
 go vet ./... || status=1
 go -C testnet/chart vet ./... || status=1
+step 'npm package' # lint, types, generated files, and the tests that need no node
+if [[ -d node/client/js/node_modules/oxlint ]]; then
+	(cd node/client/js && npm run --silent check && npm test --silent) || status=1
+elif [[ $(id -u) == 0 ]]; then
+	status=1
+fi
 step staticcheck
 go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./... || status=1
 step golangci-lint # of what has changed since then. The first time, it takes minutes to compile
