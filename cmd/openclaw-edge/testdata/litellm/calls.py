@@ -6,18 +6,22 @@ The Proxy calls the hooks in the order in which LiteLLM 1.82.6 does.
 from __future__ import annotations
 
 import asyncio
+import copy
 import importlib.util
 import json
 import os
 import socket
 import sys
+import threading
 import types
 import unittest
 from types import SimpleNamespace
 from typing import Any, AsyncIterator
+from unittest import mock
 from urllib.request import urlopen
 
 NODE = os.environ["NODE"]
+PASS_THROUGH = "pass_through_endpoint"
 
 
 class HTTPException(Exception):
@@ -50,11 +54,12 @@ class Proxy:
         self.limiter = edge.Limiter(**settings)
         self.org, self.auth = org, SimpleNamespace(org_id=None, team_id=org, user_id="ann")
 
-    async def begin(self) -> dict[str, Any]:
+    async def begin(self, kind: str = "acompletion", **more: Any) -> dict[str, Any]:
         """8 bytes are 2 tokens, and one is added: 500 with the answer."""
         messages = [{"role": "user", "content": "8 bytes."}]
-        data = {"model": self.org, "messages": messages, "max_tokens": 497, "metadata": {}}
-        await self.limiter.async_pre_call_hook(self.auth, None, data, "acompletion")
+        metadata = {} if kind == PASS_THROUGH else {"user_api_key_auth": self.auth}
+        data = {"model": self.org, "messages": messages, "max_tokens": 497, "metadata": metadata, **more}
+        await self.limiter.async_pre_call_hook(self.auth, None, data, kind)
         return data
 
     async def stream(self, data: dict[str, Any], pieces: AsyncIterator[Any]) -> AsyncIterator[Any]:
@@ -67,10 +72,19 @@ class Proxy:
             if not most:
                 return  # asyncio closes what is left
 
-    async def succeed(self, data: dict[str, Any], tokens: int, usd: float | None) -> None:
-        copied = {"metadata": dict(data["metadata"])}
-        kwargs = {"litellm_params": copied, "standard_logging_object": {"total_tokens": tokens}, "response_cost": usd}
-        await self.limiter.async_log_success_event(kwargs, None, None, None)
+    async def succeed(self, data: dict[str, Any], tokens: int, usd: float | None, id: str = "a", **more: Any) -> None:
+        """Sends LiteLLM's report. no-log skips the second hook."""
+        params = {"metadata": copy.deepcopy(data["metadata"])}
+        logged = {"id": id, "total_tokens": tokens, "model_group": self.org}
+        report = {"litellm_params": params, "standard_logging_object": logged, "response_cost": usd, **more}
+        report, _ = await self.limiter.async_logging_hook(report, None, "acompletion")
+        if not data.get("no-log"):
+            await self.limiter.async_log_success_event(dict(report), None, None, None)
+
+    async def idle(self) -> None:
+        """Waits until the callback has nothing more to send."""
+        while self.limiter._tasks:
+            await asyncio.wait(self.limiter._tasks, timeout=60)
 
     def used(self) -> dict[str, int]:
         with urlopen(f"{NODE}/v1/buckets/chat?org={self.org}&user=ann&model={self.org}") as answer:
@@ -98,6 +112,9 @@ async def words(n: int, pause: float = 0, error: Exception | None = None) -> Asy
 
 
 class Calls(unittest.IsolatedAsyncioTestCase):
+    def setUp(self) -> None:
+        edge.PATIENCE = 0.1
+
     async def test_an_answer_is_settled_with_its_real_usage_and_price(self) -> None:
         proxy = Proxy("answer")
         data = await proxy.begin()
@@ -105,16 +122,16 @@ class Calls(unittest.IsolatedAsyncioTestCase):
         await proxy.limiter.async_post_call_success_hook(data, proxy.auth, {})
         await proxy.succeed(data, 1152, 0.00173)
         await proxy.uses(1152, 1730)
-        await proxy.begin()  # now the price is known: 1.5 micro-dollars a token
-        await proxy.uses(1152 + 500, 1730 + 751, gpu=1)
+        await proxy.begin()  # the estimate does not depend on earlier calls
+        await proxy.uses(1152 + 500, 1730 + 5000, gpu=1)
 
     async def test_a_stream_is_renewed_while_it_runs(self) -> None:
         proxy = Proxy("long", ttl=2)
         data = await proxy.begin()
         async for _ in proxy.stream(data, words(70, pause=0.1)):
             self.assertEqual(proxy.used()["gpu"], 1)
-        await proxy.succeed(data, 800, 0.002)
-        await proxy.uses(800, 2000)
+        await proxy.succeed(data, 80, 0.0002)  # far less than the text suggests
+        await proxy.uses(80, 200)
 
     async def test_a_renewal_whose_answer_gets_lost_holds_no_slot(self) -> None:
         proxy = Proxy("lost", ttl=20)
@@ -170,13 +187,169 @@ class Calls(unittest.IsolatedAsyncioTestCase):
         await proxy.uses(0, 0)
 
     async def test_a_call_that_nothing_is_said_of_is_settled(self) -> None:
-        edge.PATIENCE = 0.1
-        self.addCleanup(setattr, edge, "PATIENCE", 5)
         proxy = Proxy("silent")
         data = await proxy.begin()
         answer = {"choices": [{"message": {"content": "x" * 40}}]}
         await proxy.limiter.async_post_call_success_hook(data, proxy.auth, answer)
         await proxy.uses(13, 130)
+
+    async def test_a_late_report_corrects_the_count(self) -> None:
+        for org, tokens, micros in (("more", 900, 9000), ("less", 5, 7), ("mixed", 900, 7)):
+            proxy = Proxy(org)
+            data = await proxy.begin()
+            await proxy.read(data, words(4))
+            await proxy.uses(43, 430)
+            await proxy.succeed(data, tokens, micros / 1e6)
+            await proxy.idle()
+            await proxy.uses(tokens, micros)
+
+    async def test_each_response_of_a_call_counts_once(self) -> None:
+        proxy = Proxy("tools")
+        data = await proxy.begin()
+        for id in "aba":
+            await proxy.succeed(data, 100, 0.03753, id)
+        await proxy.idle()
+        await proxy.uses(200, 2 * 37530)
+
+    async def test_estimates_use_the_price_list(self) -> None:
+        prices = {"input_cost_per_token": 1e-6, "output_cost_per_token": 4e-6}
+        server = SimpleNamespace(llm_router=SimpleNamespace(get_model_group_info={"listed": prices}.get))
+        with mock.patch.dict(sys.modules, {"litellm.proxy.proxy_server": server}):
+            proxy = Proxy("listed")
+            await proxy.succeed(await proxy.begin(), 20, 0.5)  # mostly a fee
+            await proxy.begin(n=2)
+            await proxy.uses(20 + 3 + 2 * 497, 500_000 + 3 + 2 * 497 * 4, gpu=1)
+
+    async def test_no_log_is_counted(self) -> None:
+        proxy = Proxy("no-log")
+        await proxy.succeed(await proxy.begin(**{"no-log": True}), 7000, 0.07)
+        await proxy.uses(7000, 70_000)
+
+    async def test_without_a_report_the_usage_in_the_response_counts(self) -> None:
+        proxy = Proxy("unreported")
+        usage = {"input_tokens": 100, "cache_read_input_tokens": 50, "output_tokens": 700}
+        answer = SimpleNamespace(model_dump=lambda: {"usage": usage}, _hidden_params={"response_cost": 0.004})
+        await proxy.limiter.async_post_call_success_hook(await proxy.begin(), proxy.auth, answer)
+        await proxy.uses(850, 4000)
+
+    async def test_metadata_from_the_client_does_not_hide_a_call(self) -> None:
+        proxy = Proxy("forger")
+        other = await proxy.begin()
+        forged = {edge.MARK: str(other["metadata"][edge.MARK]), "user_api_key_auth": {"team_id": "victim"}}
+        await proxy.succeed(await proxy.begin(litellm_metadata=forged), 7000, 0.07)
+        await proxy.uses(7500, 75_000, gpu=1)
+
+    async def test_the_metadata_that_goes_to_the_provider_is_not_marked(self) -> None:
+        proxy = Proxy("private")
+        data = await proxy.begin("aresponses", metadata={"a": "b"}, litellm_metadata={"user_api_key_auth": proxy.auth})
+        self.assertEqual(data["metadata"], {"a": "b"})
+        self.assertIsNotNone(proxy.limiter._call(data))
+
+    async def test_a_client_cannot_set_prices_or_hide_usage(self) -> None:
+        free = {"input_cost_per_token": 0, "cache_read_input_token_cost": 0, "model_info": {}, "base_model": "cheap"}
+        tools = [{"function": {"parameters": {"base_model": "kept"}}}]
+        data = await Proxy("thrifty").begin(
+            **free,
+            _is_litellm_internal_call=True,
+            custom_llm_provider="ollama",
+            fallbacks=[{"model": "b", **free}, {"a": [{"model": "c", **free}]}],
+            stream=True,
+            stream_options={"include_usage": False},
+            tools=copy.deepcopy(tools),
+        )
+        self.assertFalse({*free, "_is_litellm_internal_call", "custom_llm_provider"} & set(data))
+        self.assertEqual(data["fallbacks"], [{"model": "b"}, {"a": [{"model": "c"}]}])
+        self.assertEqual((data["stream_options"], data["tools"]), ({"include_usage": True}, tools))
+
+    async def test_requests_that_cannot_be_counted_are_rejected(self) -> None:
+        proxy = Proxy("rejected", on_failure="open")
+        requests: list[tuple[str, dict[str, Any]]] = [
+            ("aresponses", {"background": True}),
+            (PASS_THROUGH, {"background": True, "input": "hi"}),
+            ("aresponses", {"extra_body": {"background": True}}),
+            ("acompletion", {"extra_body": {"model": "dearer"}}),
+            ("acreate_batch", {"model": None}),
+            ("acompletion", {"model": "a,b"}),
+            ("acompletion", {"user_config": {}}),
+            ("acompletion", {"stream": 1}),
+            ("acompletion", {"model": "x" * 2_000_000}),
+            ("acompletion", {"max_tokens": 10**400}),
+        ]
+        for kind, more in requests:
+            with self.assertRaises(HTTPException) as rejected:
+                await proxy.begin(kind, **more)
+            self.assertEqual(rejected.exception.status_code, 400)
+        await proxy.uses(0, 0)
+
+    async def test_an_abandoned_pass_through_stream_costs_its_estimate(self) -> None:
+        proxy = Proxy("abandoned")
+        await asyncio.create_task(proxy.begin(PASS_THROUGH, stream=True, max_completion_tokens=1))
+        await proxy.uses(500, 5000)
+
+    async def test_an_empty_report_of_a_pass_through_stream_costs_its_estimate(self) -> None:
+        proxy = Proxy("unreadable")
+        await proxy.succeed(await proxy.begin(PASS_THROUGH, stream=True), 0, None)
+        await proxy.uses(500, 5000)
+
+    async def test_a_pass_through_call_without_a_model_is_counted(self) -> None:
+        proxy = Proxy("nameless")
+        data = await proxy.begin(PASS_THROUGH, model=None)
+        await proxy.succeed(data, 0, None, passthrough_logging_payload={"response_body": {"usage": {"total_tokens": 70}}})
+        await proxy.uses(70, 700)
+
+    async def test_a_stream_that_is_never_closed_frees_its_slot(self) -> None:
+        proxy = Proxy("unclosed")
+        stream = proxy.stream(await proxy.begin(), words(9))
+
+        async def first() -> None:
+            await stream.__anext__()
+
+        await asyncio.create_task(first())
+        await proxy.uses(13, 130)
+
+    async def test_a_stream_left_before_its_first_word_pays_for_the_stated_input(self) -> None:
+        async def start() -> AsyncIterator[Any]:
+            yield b'data: {"message": {"usage": {"input_tokens": 900, "output_tokens": 1}}}\n\n'
+
+        proxy = Proxy("early")
+        await proxy.read(await proxy.begin(), start(), most=1)
+        await proxy.uses(901, 9010)
+
+    async def test_a_route_without_a_reservation_is_charged_once(self) -> None:
+        proxy = Proxy("google")
+        data = {"metadata": {"user_api_key_auth": proxy.auth}}
+        await proxy.succeed(data, 700, 0.001)
+        await proxy.succeed(data, 700, 0.001, call_type="aget_responses")  # reads a response that was already counted
+        await proxy.idle()
+        await proxy.uses(700, 1000)
+
+    async def test_overrides_are_rejected_on_a_route_without_a_reservation(self) -> None:
+        hook = Proxy("google").limiter.async_pre_call_deployment_hook
+        await hook({"input_cost_per_token": 1, "proxy_server_request": {"body": {"contents": []}}}, "agenerate_content")
+        for body in ({"_is_litellm_internal_call": True}, {"fallbacks": [{"input_cost_per_token": 0}]}):
+            with self.assertRaises(HTTPException):
+                await hook({"proxy_server_request": {"body": body}}, "agenerate_content")
+
+    async def test_a_pass_through_stream_asks_openai_for_its_usage(self) -> None:
+        proxy = Proxy("asks")
+        for route, asked in (("/openai/v1/chat/completions", True), ("/anthropic/v1/messages", False)):
+            proxy.auth.request_route = route
+            self.assertEqual("stream_options" in await proxy.begin(PASS_THROUGH, stream=True), asked)
+
+    async def test_a_charge_that_may_have_counted_is_not_repeated(self) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as drops:
+            threading.Thread(target=lambda: drops.accept()[0].close(), daemon=True).start()
+            proxy = Proxy("doubt", nodes=[f"http://127.0.0.1:{drops.getsockname()[1]}", NODE])
+            await proxy.succeed({"metadata": {"user_api_key_auth": proxy.auth}}, 700, 0.001)
+            await proxy.idle()
+        await proxy.uses(0, 0)
+
+    async def test_a_call_allowed_in_an_outage_is_charged_afterwards(self) -> None:
+        proxy = Proxy("outage", on_failure="open")
+        with mock.patch.object(proxy.limiter, "nodes", []):
+            data = await proxy.begin()
+        await proxy.succeed(data, 700, 0.001)
+        await proxy.uses(700, 1000)
 
     async def test_a_refusal_says_when_to_try_again(self) -> None:
         proxy = Proxy("busy")
