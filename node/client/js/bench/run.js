@@ -9,7 +9,7 @@ import os from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-const [binary, rounds = 9, connections = 64] = process.argv.slice(2);
+const [binary, rounds = 30, connections = 64] = process.argv.slice(2);
 const dir = fs.mkdtempSync(path.join(os.tmpdir(), "openclaw-edge-bench-"));
 const children = [];
 process.on("exit", () => {
@@ -33,7 +33,7 @@ async function startApp(limiter, url) {
 
 /** Returns the requests per second. */
 function measure(url) {
-  const report = execFileSync("wrk", ["-t1", `-c${connections}`, "-d3s", url], { encoding: "utf8" });
+  const report = execFileSync("wrk", ["-t1", `-c${connections}`, "-d1s", url], { encoding: "utf8" });
   if (report.includes("Non-2xx")) throw new Error(`some requests failed:\n${report}`);
   return Number(/Requests\/sec:\s*(\S+)/.exec(report)[1]);
 }
@@ -49,12 +49,15 @@ while (!(await fetch(`http://127.0.0.1:${http}/readyz`).catch(() => {}))?.ok) {
 }
 
 const apps = [await startApp("openclaw", `http://127.0.0.1:${http}`), await startApp("redis", `redis://127.0.0.1:${redis}`)];
-apps.forEach(measure); // warm up
+for (let i = 0; i < 5; i++) apps.forEach(measure); // warm up
 const ratios = [];
+const total = { ours: 0, theirs: 0 };
 for (let round = 0; round < rounds; round++) {
   const [ours, theirs] = round % 2 ? apps.toReversed().map(measure).reverse() : apps.map(measure);
   ratios.push(ours / theirs);
+  total.ours += ours;
+  total.theirs += theirs;
   console.log(`openclaw-edge ${ours.toFixed(0)}/s, express-rate-limit ${theirs.toFixed(0)}/s, ratio ${(ours / theirs).toFixed(2)}`);
 }
-console.log(`median ratio ${ratios.sort((a, b) => a - b)[ratios.length >> 1].toFixed(2)}, load average ${os.loadavg()[0].toFixed(1)}`);
+console.log(`overall ratio ${(total.ours / total.theirs).toFixed(2)}, median ${ratios.sort((a, b) => a - b)[ratios.length >> 1].toFixed(2)}, load average ${os.loadavg()[0].toFixed(1)}`);
 process.exit();

@@ -9,8 +9,9 @@ import { costParams, pathOf, prefixOf } from "./request.js";
  * @template Request
  * @typedef {object} Rule
  * @property {string} limit  A limit or group in the nodes' config.
- * @property {(request: Request) => Identity | Promise<Identity>} [key]  Returns a key or named keys. Default: the client's
+ * @property {(request: Request) => Identity | Promise<Identity>} [key]  Returns the key. Default: the client's
  *   address, or what the limits' `key` settings read from the request if they have conditions
+ * @property {(request: Request) => Record<string, Identity> | Promise<Record<string, Identity>>} [keys]  Returns named keys, instead of `key`.
  * @property {number | ((request: Request) => number)} [cost]  Default: 1
  * @property {(request: Request) => import("./request.js").Amounts} [amounts]  For limits with `counts`.
  */
@@ -21,7 +22,7 @@ import { costParams, pathOf, prefixOf } from "./request.js";
  */
 
 /**
- * @typedef {import("./request.js").Key | number | string[] | null | undefined} Identity  An array or an empty value is rejected with 400.
+ * @typedef {unknown} Identity  A string or a number. Anything else counts as a missing key.
  * @typedef {import("./result.js").Result} Result
  * @typedef {{headers: Record<string, string>, result?: Result, refusal?: {status: number, body: string}}} Verdict
  */
@@ -30,9 +31,10 @@ const maxAttempts = 3; // the config may change while the middleware learns what
 
 /** @template Request @param {Options<Request>} options */
 export function guard(options) {
-  const { limit, key, cost, amounts } = options;
+  const { limit, key, keys, cost, amounts } = options;
   const prefix = prefixOf("take", limit);
-  if (key !== undefined && typeof key !== "function") throw new TypeError("openclaw-edge: key must be a function of the request");
+  const custom = key ?? keys;
+  if ((key && keys) || (custom !== undefined && typeof custom !== "function")) throw new TypeError("openclaw-edge: set key or keys to a function of the request, but not both");
   const client = "client" in options ? options.client : new Client(options);
   /** @type {string[] | undefined} The attributes that the limits read, once a node has asked for any. */
   let needs;
@@ -40,7 +42,7 @@ export function guard(options) {
   /** @param {string} path @param {import("./describe.js").Incoming} incoming */
   async function take(path, incoming) {
     for (let attempt = 1; ; attempt++) {
-      const description = describe(incoming, needs ?? [], !key);
+      const description = describe(incoming, needs ?? [], !custom);
       if (description.length > maxDescription) throw new RequestError(431, "the request is too large to describe");
       try {
         return await client[takeDescribed](limit, path, description);
@@ -58,9 +60,9 @@ export function guard(options) {
    * @returns {Promise<Verdict>}
    */
   return async function decide(request, incoming, address = incoming.peer) {
-    const who = key ? validKey(await key(request)) : addressKey(address) || {};
+    const who = key ? validKey(await key(request)) : keys ? validKeys(await keys(request)) : addressKey(address) || {};
     if (!who) return unidentified();
-    const incomplete = key && typeof who === "object" && !Object.values(who).every(Boolean);
+    const incomplete = keys && !Object.values(who).every(Boolean);
     const params = costParams({ cost: typeof cost === "function" ? cost(request) : cost, amounts: amounts?.(request) });
     try {
       const result = await take(await pathOf(prefix, who, params), incoming);
@@ -76,13 +78,11 @@ export function guard(options) {
   };
 }
 
-/** Key functions often return parsed input, which a client can turn into an array. @param {Identity} key */
-function validKey(key) {
-  if (typeof key === "number") return `${key}`;
-  if (typeof key !== "object" || key === null) return typeof key === "string" ? key : undefined;
-  const scalar = (/** @type {unknown} */ value) => value === null || typeof value !== "object";
-  return Array.isArray(key) || !Object.values(key).every(scalar) ? undefined : key;
-}
+/** Keys often come from parsed input, which a client can turn into an array or an object. @param {unknown} key */
+const validKey = (key) => (typeof key === "string" || typeof key === "number" ? `${key}` : "");
+
+/** @param {Record<string, Identity>} keys */
+const validKeys = (keys) => Object.fromEntries(Object.entries(keys ?? {}).map(([name, key]) => [name, validKey(key)]));
 
 /** @param {Result} result @returns {Verdict} */
 function verdictOf(result) {

@@ -7,7 +7,7 @@ import net from "node:net";
 import tls from "node:tls";
 import { maxResponse, parseResponse } from "./response.js";
 
-const maxPipeline = 32; // takes per write
+const maxPipeline = 32; // takes per write; a full one is sent at once, so the node works while this process reads more requests
 const maxIdle = 64; // connections
 const idleTimeout = 30_000; // ms
 
@@ -48,11 +48,12 @@ class Pool {
       // Waiting for the end of the turn also lets Node.js notice connections that the node has closed.
       if (this.timeout >= strictTimeout || !call.path.startsWith("/v1/take/")) setImmediate(() => this.#start([job]));
       else if (this.#queue.push(job) === 1) setImmediate(() => this.#flush());
+      else if (this.#queue.length === maxPipeline) this.#flush();
     });
   }
 
   #flush() {
-    while (this.#queue.length > 0) this.#start(this.#queue.splice(0, maxPipeline));
+    if (this.#queue.length > 0) this.#start(this.#queue.splice(0));
   }
 
   /** @param {Job[]} jobs */

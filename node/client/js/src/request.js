@@ -34,6 +34,7 @@ export function prefixOf(operation, limit) {
 /** Shortens keys that would not fit in a URL, as the Go client does. @param {Exclude<Key, string>} keys */
 function namedKeys(keys) {
   const entries = Object.entries(keys);
+  if (entries.some(([name]) => name.toLowerCase() === "cost")) throw new RequestError(400, "cost is an option, not the name of a key");
   const params = entries.map(([name, value]) => `${encode(name)}=${encode(value ?? "")}`);
   if (params.join("&").length <= maxQuery) return params;
   return entries.map(([name, value]) => {

@@ -13,7 +13,7 @@ test("an invalid config is rejected", async (t) => {
 
 test("an invalid call is an error, and does not fail open", async (t) => {
   const client = new Client({ nodes: [await fakeNode(t, (req) => req.socket.destroy())], onFailure: "open" });
-  for (const call of [["", "k"], ["..", "k"], ["l", ""], ["l"], ["l", "k", { cost: NaN }], ["l", "k", { cost: -1 }], ["l", "k", { amounts: { a: "1" } }]]) {
+  for (const call of [["", "k"], ["..", "k"], ["l", ""], ["l"], ["l", { user: "k", Cost: "0" }], ["l", "k", { cost: NaN }], ["l", "k", { cost: -1 }], ["l", "k", { amounts: { a: "1" } }]]) {
     await assert.rejects(client.take(...call), RequestError);
   }
 });

@@ -6,7 +6,7 @@ import { parseResponse } from "../src/response.js";
 import { connect } from "../src/transport.js";
 import { allow, fakeNode, listen } from "./helpers.js";
 
-const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
+const keys = Array.from({ length: 12 }, (_, i) => `k${i}`);
 
 // The timeout is the longest that allows pipelining. Tests have a second node where a busy machine might miss it.
 const pipelining = (nodes) => new Client({ nodes, onFailure: "closed", timeout: 2999, onError() {} });

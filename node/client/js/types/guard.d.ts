@@ -5,10 +5,14 @@ export type Rule<Request> = {
      */
     limit: string;
     /**
-     * Returns a key or named keys. Default: the client's
+     * Returns the key. Default: the client's
      * address, or what the limits' `key` settings read from the request if they have conditions
      */
     key?: (request: Request) => Identity | Promise<Identity>;
+    /**
+     * Returns named keys, instead of `key`.
+     */
+    keys?: (request: Request) => Record<string, Identity> | Promise<Record<string, Identity>>;
     /**
      * Default: 1
      */
@@ -21,7 +25,7 @@ export type Rule<Request> = {
 export type Options<Request> = Rule<Request> & (import("./client.js").Config | {
     client: Client;
 });
-export type Identity = import("./request.js").Key | number | string[] | null | undefined;
+export type Identity = unknown;
 export type Result = import("./result.js").Result;
 export type Verdict = {
     headers: Record<string, string>;

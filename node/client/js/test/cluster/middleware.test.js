@@ -64,11 +64,13 @@ for (const [name, server] of Object.entries(servers)) {
       assert.deepEqual(await statuses(url, call, call), [200, 429]);
     }
     assert.deepEqual(await statuses(url, []), [400]);
-    assert.deepEqual(await statuses(await start(t, { limit: "two", key: () => ["a", "b"] }), []), [400]);
+    for (const parsed of [["a", "b"], { user: "a" }]) {
+      assert.deepEqual(await statuses(await start(t, { limit: "two", key: () => parsed }), []), [400]);
+    }
   });
 
   test(`${name}: named keys`, async (t) => {
-    const url = await start(t, { limit: "pair", key: async (req) => ({ org: "acme", user: user(req) }), cost: () => 2 });
+    const url = await start(t, { limit: "pair", keys: async (req) => ({ org: "acme", user: user(req) }), cost: () => 2 });
     const call = ["/", { "x-user-id": randomUUID() }];
     assert.deepEqual(await statuses(url, call, call, []), [200, 429, 400]);
   });
