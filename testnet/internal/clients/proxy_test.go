@@ -27,6 +27,7 @@ const (
 	gateway  fault = "gateway"   // forward, then respond with a load balancer's 502
 	internal fault = "internal"  // respond with a node's 500
 	starting fault = "starting"  // respond with a node's 503, which says that nothing was counted
+	crowded  fault = "crowded"   // respond with a node's 503 for a key that has too many reservations
 	website  fault = "website"   // respond with 200 and HTML
 	gone     fault = "gone"      // respond with a node's 410
 	noReason fault = "released"  // remove the reason, like a node of the first release
@@ -129,6 +130,8 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case starting:
 		w.Header().Set("Retry-After", "1")
 		api.Problem{Status: 503, Detail: "this node has not learned the cluster time yet; nothing was counted; retry in a second or on another node"}.Write(w)
+	case crowded:
+		api.Problem{Status: 503, Detail: "this key has reached its maximum of 10000 reservations; use a shorter ttl"}.Write(w)
 	case gone:
 		api.Problem{Status: 410, Detail: "no node has this reservation"}.Write(w)
 	case website:

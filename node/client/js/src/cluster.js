@@ -45,9 +45,10 @@ export class Cluster {
       const detail = typeof body.detail === "string" ? body.detail : "unexpected response";
       const rejected = status >= 400 && status < 500;
       const served = status < 500 && valid(body, status);
-      // A node that declines one call, such as a renewal that it has not heard of, still serves the others.
       const declined = status === 503 && /\bnothing was \w+/.test(detail);
-      this.#health.end(name, served || rejected || declined);
+      // A node that refuses one call, such as a reservation for a key that has too many, still serves the others.
+      const explained = (status === 501 || status === 503) && typeof body.detail === "string";
+      this.#health.end(name, served || rejected || explained);
       if (served || (rejected && denialOf({ reason: body.reason, status, detail }))) return { status, headers, body };
       if (rejected) throw new RequestError(status, detail, headers);
       failures.push(failure(call, `${name}: ${status}: ${detail}`, declined));
