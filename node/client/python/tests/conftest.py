@@ -105,7 +105,7 @@ def node(binary, node_directory):
 
 @pytest.fixture
 def options():
-    return {"on_outage": "open", "token": TOKEN, "timeout": PATIENCE}
+    return {"on_failure": "open", "token": TOKEN, "timeout": PATIENCE}
 
 
 @pytest.fixture

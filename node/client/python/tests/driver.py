@@ -56,7 +56,7 @@ class Driver:
     async def new(self, line):
         options = {"timeout": line["timeout_ms"] / 1000} if line.get("timeout_ms") else {}
         kind = edge.Client if self.blocking else edge.AsyncClient
-        self.client = kind(line["nodes"], on_outage=line["on_failure"], token=line.get("token") or None, **options)
+        self.client = kind(line["nodes"], on_failure=line["on_failure"], token=line.get("token") or None, **options)
 
     async def take(self, line):
         return decision(await self.call("take", line))

@@ -96,7 +96,7 @@ def test_odd_keys_are_limited(node, options, odd):
         assert [client.take("uploads", key).reason for _ in range(2)] == [None, "rate_limited"]
 
 
-@pytest.mark.parametrize("wrong", [{"nodes": []}, {"nodes": "edge:8080"}, {"on_outage": "maybe"}, {"timeout": 0}, {"token": "a\nb"}])
+@pytest.mark.parametrize("wrong", [{"nodes": []}, {"nodes": "edge:8080"}, {"on_failure": "maybe"}, {"timeout": 0}, {"token": "a\nb"}])
 def test_invalid_options(dead_node, options, wrong):
     with pytest.raises(ValueError):
         Client(**{"nodes": dead_node, **options, **wrong})

@@ -75,7 +75,7 @@ def test_example_protects_an_application(binary, installed, tmp_path, file, prel
         socket.create_server(("127.0.0.1", 0)) as listener,
     ):
         code = "".join(examples).replace("edge-1:8080", first_address).replace("edge-2:8080", second_address)
-        (tmp_path / file).write_text(prelude + code.replace("on_outage=", f"timeout={PATIENCE}, on_outage="))
+        (tmp_path / file).write_text(prelude + code.replace("on_failure=", f"timeout={PATIENCE}, on_failure="))
         address = f"127.0.0.1:{listener.getsockname()[1]}"
         environment = {**os.environ, "PYTHONPATH": str(installed), "OPENCLAW_API_TOKEN": TOKEN, "HOME": str(tmp_path)}
         command = [sys.executable, "-m", *server.format(listener.fileno()).split()]

@@ -73,7 +73,7 @@ def test_missing_key_never_fails_open(protect, dead_node, missing):
 
 def test_outage(protect, dead_node):
     assert protect("site", {"nodes": dead_node})("GET", "/").status_code == 200
-    response = protect("site", {"nodes": dead_node, "on_outage": "closed"})("GET", "/")
+    response = protect("site", {"nodes": dead_node, "on_failure": "closed"})("GET", "/")
     assert (response.status_code, response.headers["Retry-After"]) == (503, "1")
 
 

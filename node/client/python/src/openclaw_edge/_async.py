@@ -87,12 +87,12 @@ class AsyncClient:
         self,
         nodes: str | Sequence[str],
         *,
-        on_outage: Literal["open", "closed"],
+        on_failure: Literal["open", "closed"],
         token: str | None = None,
         timeout: float = 0.25,
         tls: ssl.SSLContext | None = None,
     ) -> None:
-        self._cluster = Cluster(nodes, on_outage, token, timeout)
+        self._cluster = Cluster(nodes, on_failure, token, timeout)
         self._timeout, self._tls = timeout, tls
         # By process and loop. A forked child keeps its parent's pools untouched: closing them would change the parent's epoll set.
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], LoopPool] = {}

@@ -124,18 +124,18 @@ class Node:
 class Cluster:
     """A client's options, and the health of its nodes. Threads may share it."""
 
-    def __init__(self, nodes: str | Sequence[str], on_outage: str, token: str | None, timeout: float) -> None:
+    def __init__(self, nodes: str | Sequence[str], on_failure: str, token: str | None, timeout: float) -> None:
         self.nodes = [Node(url.strip()) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
         if not self.nodes:
             raise ValueError("nodes is empty; specify the URL of at least one node")
-        if on_outage not in ("open", "closed"):
-            raise ValueError('on_outage must be "open" or "closed"')
+        if on_failure not in ("open", "closed"):
+            raise ValueError('on_failure must be "open" or "closed"')
         if not 0 < timeout < math.inf:
             raise ValueError("timeout must be a positive number of seconds")
         token = (os.environ.get("OPENCLAW_API_TOKEN", "").split(",")[0] if token is None else token).strip()
         if not (token.isascii() and token.isprintable()):
             raise ValueError("the token must consist of printable ASCII characters")
-        self.fail_open = on_outage == "open"
+        self.fail_open = on_failure == "open"
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._next_warning = 0.0
 
@@ -175,8 +175,8 @@ class Cluster:
             node.responded()
             return outcome
         cause = f"status {status}: {outcome.detail or 'unexpected response'}"
-        # These concern one limit or one reservation, and must not take the node away from other calls.
-        if outcome.detail and (status == 501 or (status == 503 and call.operation in ("reserve", "renew", "settle"))):
+        # These may concern only one limit, key or reservation, and must not take the node away from other calls.
+        if outcome.detail and status in (501, 503):
             node.responded()
         else:
             node.failed(cause)

@@ -86,7 +86,7 @@ class Client:
     """A blocking client. Create one for the process: threads can share it, and it keeps working after a fork.
 
     nodes: the URLs of the nodes, nearest first, as a list or separated by commas.
-    on_outage: whether requests are allowed ("open") or not ("closed") if no node decides.
+    on_failure: whether requests are allowed ("open") or not ("closed") if no node decides.
     token: the API token. The default is the first value of OPENCLAW_API_TOKEN.
     timeout: seconds to wait for each node. Strict limits need 4.
     tls: the settings for https nodes. The default trusts the system's certificate authorities.
@@ -96,12 +96,12 @@ class Client:
         self,
         nodes: str | Sequence[str],
         *,
-        on_outage: Literal["open", "closed"],
+        on_failure: Literal["open", "closed"],
         token: str | None = None,
         timeout: float = 0.25,
         tls: ssl.SSLContext | None = None,
     ) -> None:
-        self._cluster = Cluster(nodes, on_outage, token, timeout)
+        self._cluster = Cluster(nodes, on_failure, token, timeout)
         self._pools = {node.origin: Pool(node.origin, timeout, tls) for node in self._cluster.nodes}
         for pool in self._pools.values():
             weakref.finalize(self, pool.close)

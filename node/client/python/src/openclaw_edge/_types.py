@@ -18,7 +18,7 @@ class Result:
     reason: str | None = None
     """Why the request was denied: rate_limited, undecided, blocked or exceeds_capacity."""
     degraded: bool = False
-    """No node decided, so `allowed` follows the client's on_outage."""
+    """No node decided, so `allowed` follows the client's on_failure."""
     limit: str = ""
     remaining: int | None = None
     capacity: float | None = None
