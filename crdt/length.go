@@ -6,22 +6,18 @@ import (
 )
 
 // Windows with a length of their own, and months that begin on another day than the first. Each has a number: 15 is 5
-// hours, 184 is 14 days, 217 a month from the 17th on, and 346 is 90 seconds. These numbers are never sent: see fixed.
+// hours, 184 is 14 days, and 217 a month from the 17th on. These numbers are never sent: see fixed.
 const (
-	hoursFrom   Window = 10  // and 2 to 168; one is Hour, and 24 are Day
-	daysFrom    Window = 170 // and 9 to 31
-	monthsFrom  Window = 200 // and 2 to 28; one is Month
-	secondsFrom Window = 256 // and any other length; released nodes do not know these
+	hoursFrom  Window = 10  // and 2 to 168; one is Hour, and 24 are Day
+	daysFrom   Window = 170 // and 9 to 31
+	monthsFrom Window = 200 // and 2 to 28; one is Month
 
 	week      = 7 * 24 // hours
 	maxLength = 3650 * day
 )
 
-// Second is the shortest window.
-const Second = secondsFrom + 1
-
-// Short tells whether the window is shorter than a minute, which generations of buckets cannot express.
-func (w Window) Short() bool { return w > secondsFrom && w < secondsFrom+60 }
+// Custom is a window of any other length. The length is in the limit's [Interval]. Released nodes do not know these windows.
+const Custom Window = 255
 
 // lengthsBegan is when the first window of each length has begun. The next ones follow without a gap.
 var lengthsBegan = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -33,8 +29,6 @@ func (w Window) Length() time.Duration {
 		return time.Duration(w-hoursFrom) * time.Hour
 	case w > daysFrom+8 && w <= daysFrom+31:
 		return time.Duration(w-daysFrom) * 24 * time.Hour
-	case w > secondsFrom:
-		return time.Duration(w-secondsFrom) * time.Second
 	}
 	return 0
 }
@@ -56,7 +50,7 @@ func MonthFrom(day int) Window {
 }
 
 // Own tells whether the window is one of these, which nodes of the first release do not know.
-func (w Window) Own() bool { return w.Length() > 0 || w.Starts() > 0 }
+func (w Window) Own() bool { return w.Length() > 0 || w.Starts() > 0 || w == Custom }
 
 // fixed returns the window for its fixed position in an encoded definition. The windows of this file are encoded as a word or a tagged field instead.
 func (w Window) fixed() Window {
@@ -74,28 +68,6 @@ func parseStarts(text string) Window {
 	return NoWindow
 }
 
-// parseLength reads a duration such as 15m or "5 hours". Each length has one Window.
-func parseLength(text string) (Window, bool) {
-	d, err := ParseDuration(text)
-	switch {
-	case text == "second":
-		return Second, true
-	case err != nil || d == 0 || d > maxLength || d%time.Second > 0:
-		return NoWindow, false
-	case d == time.Minute:
-		return Minute, true
-	case d == time.Hour:
-		return Hour, true
-	case d == day:
-		return Day, true
-	case d%time.Hour == 0 && d <= week*time.Hour:
-		return hoursFrom + Window(d/time.Hour), true
-	case d%day == 0 && d <= 31*day:
-		return daysFrom + Window(d/day), true
-	}
-	return secondsFrom + Window(d/time.Second), true
-}
-
 // lengthAround returns the window of a length that contains a time.
 func lengthAround(at time.Time, length time.Duration) (start, end time.Time) {
 	into := at.Sub(lengthsBegan) % length
@@ -104,12 +76,4 @@ func lengthAround(at time.Time, length time.Duration) (start, end time.Time) {
 	}
 	start = at.Add(-into)
 	return start, start.Add(length)
-}
-
-// MaxCapacity returns the largest capacity of a limit with this window. A short window refills, so MaxRate bounds it.
-func (w Window) MaxCapacity() Milli {
-	if w.Short() {
-		return MaxRate * Token * Milli(w.Length()/time.Second)
-	}
-	return MaxCapacity
 }

@@ -81,6 +81,8 @@ type Definition struct {
 	Later      string
 	normalized string // Later, as Normalize left it
 
+	customLength time.Duration // of a Custom window, see Interval
+
 	Present // never sent
 }
 

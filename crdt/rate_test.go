@@ -105,8 +105,8 @@ func FuzzDurations(f *testing.F) {
 		if std, stdErr := time.ParseDuration(text); err == nil && (d < 0 || stdErr == nil && (d-std).Abs() > time.Microsecond) {
 			t.Errorf("%q is %v, and %v for package time", text, d, std)
 		}
-		if w, err := ParseWindow(text); err == nil {
-			if back, _ := ParseWindow(w.String()); back != w {
+		if w, err := ParseInterval(text); err == nil {
+			if back, _ := ParseInterval(w.String()); back != w {
 				t.Errorf("%q is shown as %s", text, w)
 			}
 		}

@@ -11,15 +11,18 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
+// MaxGroup is the most limits that a group can have while nodes of the first two releases are in the cluster. See MaxGroupSize.
+const MaxGroup = 16
+
 // Bounds of a set.
 const (
-	MaxLimits   = 1000
-	MaxGroup    = 64        // limits of a group
-	MaxName     = 64        // bytes of a limit's name
-	maxKeySpec  = 400       // bytes of a definition's Key
-	MaxVersion  = 1<<48 - 1 // that a file may have: a date with seconds fits
-	maxSetBytes = 1 << 20
-	maxTTL      = 10 * 365 * 24 * time.Hour
+	MaxLimits    = 1000
+	MaxGroupSize = 64        // limits of a group
+	MaxName      = 64        // bytes of a limit's name
+	maxKeySpec   = 400       // bytes of a definition's Key
+	MaxVersion   = 1<<48 - 1 // that a file may have: a date with seconds fits
+	maxSetBytes  = 1 << 20
+	maxTTL       = 10 * 365 * 24 * time.Hour
 )
 
 // Set is the limits of a cluster, and the groups that they are in. All of it is one value, and the newest one is in force on all nodes. It is
@@ -126,8 +129,8 @@ func (s *Set) validateGroups() error {
 				return fmt.Errorf("group %q: the name must be 1 to %d bytes long", name, MaxName)
 			case j > 0 && d.Groups[j-1] >= name:
 				return fmt.Errorf("group %q: limit %q is listed twice or out of order", name, d.Name)
-			case sizes[name] > MaxGroup:
-				return fmt.Errorf("group %q: must have at most %d limits", name, MaxGroup)
+			case sizes[name] > MaxGroupSize:
+				return fmt.Errorf("group %q: must have at most %d limits", name, MaxGroupSize)
 			case s.Find(name) != nil:
 				return fmt.Errorf("group %q: a limit already has this name", name)
 			}
@@ -156,9 +159,9 @@ func (d *Definition) validate() error {
 		return fail("a limit that callers size needs a maximum capacity")
 	case d.Strict && (d.Policy != Quorum || d.Backup != nil):
 		return fail("a strict limit cannot have on_partition or backup")
-	case d.Window.Length() > maxLength:
-		return fail("the window is too long")
-	case d.Capacity != Unlimited && d.Capacity > d.Window.MaxCapacity():
+	case d.Window == Custom && d.customLength == 0:
+		return fail("a custom window needs a length; use SetInterval")
+	case d.Capacity != Unlimited && d.Capacity > d.Interval().MaxCapacity():
 		return fail(fmt.Sprintf("a window shorter than a minute allows at most %d tokens per second", MaxRate))
 	case d.Lockout != 0 && (d.Lockout < time.Second || d.Lockout > MaxLockout || d.Lockout%time.Millisecond > 0 || d.InFlight):
 		return fail("lockout must be 1s to 365d, and does not apply to a concurrency limit")

@@ -158,8 +158,8 @@ func TestNewerSettingsUseTheTaggedFormat(t *testing.T) {
 	for name, change := range map[string]func(*Definition){
 		"capacity 0":  func(d *Definition) { d.Capacity = 0 },
 		"unlimited":   func(d *Definition) { d.Capacity = Unlimited },
-		"second":      func(d *Definition) { d.Rate, d.Window = Rate{}, Second },
-		"15m":         func(d *Definition) { d.Rate, d.Window = Rate{}, secondsFrom+900 },
+		"second":      func(d *Definition) { d.Rate = Rate{}; d.SetInterval(IntervalOf(time.Second)) },
+		"15m":         func(d *Definition) { d.Rate = Rate{}; d.SetInterval(IntervalOf(15 * time.Minute)) },
 		"rate":        func(d *Definition) { d.Rate = odd },
 		"backup rate": func(d *Definition) { d.Backup = &Backup{Token, odd} },
 		"sized rate":  func(d *Definition) { d.Rate, d.MaxRate = Rate{}, odd },

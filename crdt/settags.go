@@ -61,7 +61,7 @@ func (d *Definition) fields() (all []field) {
 	add(tagExempt, len(exempt) > 0, exempt)
 	add(tagPlanEntry, d.PlanEntry, []byte{})
 	if d.Window.Own() {
-		add(tagWindowLength, d.Window.Length() > 0, []byte(d.Window.String()))
+		add(tagWindowLength, d.Interval().Length() > 0, []byte(d.Interval().String()))
 		add(tagMonthStarts, d.Window.Starts() > 0, []byte(strconv.Itoa(d.Window.Starts())))
 	}
 	add(tagWarnMore, len(d.WarnMore) > 0, d.WarnMore)
@@ -77,7 +77,7 @@ func (d *Definition) fields() (all []field) {
 
 // needsTags tells whether released nodes would reject or misread a definition, even if its words fit the text format.
 func (d *Definition) needsTags() bool {
-	return len(d.unknownFields) > 0 || d.Capacity == 0 || d.Capacity == Unlimited || d.Window > secondsFrom || d.Lockout > 0 || d.Strict ||
+	return len(d.unknownFields) > 0 || d.Capacity == 0 || d.Capacity == Unlimited || d.Window == Custom || d.Lockout > 0 || d.Strict ||
 		d.Conditional() || d.HasExtendedKey() || !d.Rate.isDecimal() || !d.MaxRate.isDecimal() || d.Backup != nil && !d.Backup.Rate.isDecimal()
 }
 
@@ -124,7 +124,7 @@ func (d *Definition) setField(f field) {
 	case tagPlanEntry:
 		d.PlanEntry = true
 	case tagWindowLength:
-		d.Window, _ = parseLength(string(v))
+		d.SetInterval(parseLength(string(v)))
 	case tagMonthStarts:
 		d.Window = parseStarts(string(v))
 	case tagWarnMore:

@@ -21,9 +21,8 @@ import (
 // A node passes on words that it does not know, and answers 501 for the limit. Definition.Later shows the words of Settings to Go programs.
 // The format is frozen: new settings get a tag in settags.go.
 const (
-	maxWords     = 64 // bytes
-	maxTextGroup = 16 // limits of a group
-	planWord     = "plan"
+	maxWords = 64 // bytes
+	planWord = "plan"
 )
 
 // Normalize makes Settings and the deprecated field Later agree. If Later was assigned since the last call it replaces Settings; otherwise it
@@ -112,8 +111,8 @@ func (d *Definition) text() string {
 		words = append(words, d.Later)
 	}
 	switch {
-	case d.Window.Length() > 0:
-		words = append(words, "window="+d.Window.String())
+	case d.Interval().Length() > 0:
+		words = append(words, "window="+d.Interval().String())
 	case d.Window.Starts() > 0:
 		words = append(words, "starts="+strconv.Itoa(d.Window.Starts()))
 	}
@@ -147,7 +146,7 @@ func (d *Definition) setText(text string) {
 		}
 	}
 	read.Later = strings.Join(rest, " ")
-	asWritten := read.Window < secondsFrom && read.Window.fixed() == d.Window && read.text() == text
+	asWritten := read.Window.fixed() == d.Window && read.text() == text
 	if d.Later = text; asWritten && read.warnsInOrder() && (d.Rate == Rate{} || read.Window == NoWindow) {
 		*d = read
 	}
@@ -157,7 +156,7 @@ func (d *Definition) setText(text string) {
 // spelling: a receiver of the tagged format knows no other, and has to reach the same result.
 func fitText(defs []Definition) bool {
 	tooLarge := func(d Definition) bool { return d.needsTags() || len(d.text()) > maxWords }
-	smallGroups := largestGroup(defs) <= maxTextGroup
+	smallGroups := largestGroup(defs) <= MaxGroup
 	if smallGroups && !slices.ContainsFunc(defs, tooLarge) {
 		return true
 	}

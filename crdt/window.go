@@ -2,13 +2,12 @@ package crdt
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 )
 
 // Window is a period after which everything that was used of a quota comes back.
-type Window uint32
+type Window uint8
 
 // The windows. A limit that refills has none.
 const (
@@ -29,23 +28,20 @@ func (w Window) String() string {
 	switch {
 	case w.Starts() > 0:
 		return Month.String()
-	case w == Second:
-		return "second"
+	case w == Custom:
+		return "custom"
 	case w.Length() > 0:
 		return formatDuration(w.Length())
 	}
 	return windowNames[w]
 }
 
-// ParseWindow reads the name of a window, or its length.
+// ParseWindow reads the name of a window, or a length that a Window can hold. ParseInterval reads all lengths.
 func ParseWindow(text string) (Window, error) {
-	if i := slices.Index(windowNames, text); i > 0 {
-		return Window(i), nil
+	if i, err := ParseInterval(text); err == nil && i.Window != Custom {
+		return i.Window, nil
 	}
-	if w, ok := parseLength(text); ok {
-		return w, nil
-	}
-	return NoWindow, fmt.Errorf("window %q: must be one of second, %s, or whole seconds from 1s to 3650d", text, strings.Join(windowNames[1:], ", "))
+	return NoWindow, fmt.Errorf("window %q: must be one of %s, or a duration from 1h to 168h or from 1d to 31d", text, strings.Join(windowNames[1:], ", "))
 }
 
 var (
@@ -112,7 +108,7 @@ func (d *Definition) Span(at time.Time, zone *time.Location) (p Present, start, 
 	if d.Window == NoWindow {
 		return Present{Count: maxCompactions, Idle: d.IdleTTL()}, start, end, until
 	}
-	start, end = d.Window.Around(at, zone)
+	start, end = d.Interval().Around(at, zone)
 	p = Present{First: Generation(start), Count: Generations, Idle: d.IdleTTL()}
 	if until = end.Add(-maxAhead); !at.Before(until) { // on another node, the next window may have begun
 		p.Count, until = Generation(end)-p.First+Generations, end

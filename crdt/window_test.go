@@ -30,7 +30,7 @@ func TestWindows(t *testing.T) {
 		{"lifetime", "2026-06-01T00:00:00Z", "1970-01-01T00:00:00Z", "2120-01-01T00:00:00Z"},
 		{"lifetime", "1970-01-01T00:00:05Z", "1970-01-01T00:00:00Z", "2120-01-01T00:00:00Z"}, // a machine without a battery
 	} {
-		w, err := ParseWindow(c.window)
+		w, err := ParseInterval(c.window)
 		at, _ := time.Parse(time.RFC3339, c.at)
 		start, end := w.Around(at, berlin)
 		got := [2]string{start.UTC().Format(time.RFC3339), end.UTC().Format(time.RFC3339)}
@@ -63,12 +63,12 @@ func TestAMonthBeginsOnItsDay(t *testing.T) {
 func TestLengthsAsPeopleWriteThem(t *testing.T) {
 	for text, want := range map[string]string{"5h": "5h", "5 h": "5h", "5 hours": "5h", "05h": "5h", "23h": "23h", "1h": "hour", "24h": "day", "1 day": "day", "1d": "day",
 		"48h": "2d", "120h": "5d", "31d": "31d", "744h": "31d", "36h": "36h", "1s": "second", "second": "second", "60s": "minute", "90s": "90s", "15 minutes": "15m", "1.5h": "90m", "2w": "14d", "90d": "90d"} {
-		if w, err := ParseWindow(text); err != nil || w.String() != want {
+		if w, err := ParseInterval(text); err != nil || w.String() != want {
 			t.Errorf("%s is %s, %v; want %s", text, w, err, want)
 		}
 	}
 	for _, text := range []string{"", "5", "h", "0h", "-5h", "500ms", "1.5s", "3651d", "99999999999999999999h", "5hd"} {
-		if w, err := ParseWindow(text); err == nil {
+		if w, err := ParseInterval(text); err == nil {
 			t.Errorf("%q is %s", text, w)
 		}
 	}
@@ -98,5 +98,22 @@ func TestDaysOfOddZones(t *testing.T) {
 				last, end = start, next
 			}
 		}
+	}
+}
+
+func TestOnlyAnIntervalHoldsACustomLength(t *testing.T) {
+	if w, err := ParseWindow("15m"); err == nil {
+		t.Errorf("ParseWindow lost the length: %v", w)
+	}
+	d := Definition{Name: "a", Capacity: Token, Window: Custom, MaxBuckets: 1}
+	if _, err := NewSet(0, 1, []Definition{d}); err == nil {
+		t.Error("a custom window without a length was accepted")
+	}
+	d.SetInterval(IntervalOf(15 * time.Minute))
+	if _, start, end, _ := d.Span(time.Date(2026, 1, 1, 0, 20, 0, 0, time.UTC), time.UTC); start.Minute() != 15 || end.Minute() != 30 {
+		t.Errorf("the window is from %v to %v", start, end)
+	}
+	if d.Window = Day; d.Interval() != IntervalOf(24*time.Hour) {
+		t.Errorf("after assigning Window, the interval is %#v", d.Interval())
 	}
 }

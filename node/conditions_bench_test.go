@@ -24,7 +24,7 @@ func startRoutes(t testing.TB) running {
 	const limit = "  - {name: %s, key: %s, capacity: 1000000000000, refill_rate: 1000000, when: %s}\n"
 	yaml := "limits:\n" + fmt.Sprintf(limit, "lock", "ip", "{method: POST, path: /api/v1/flats/*/lock}") + fmt.Sprintf(limit, "members", "{header: X-User-ID}", "{header: X-User-ID}")
 	names := []string{"lock", "members"}
-	for i := len(names); i < crdt.MaxGroup; i++ {
+	for i := len(names); i < crdt.MaxGroupSize; i++ {
 		names = append(names, fmt.Sprint("route", i))
 		yaml += fmt.Sprintf(limit, names[i], "ip", fmt.Sprintf(conditions[i%len(conditions)], i))
 	}

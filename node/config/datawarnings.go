@@ -80,7 +80,7 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 	case kindOf(old) != kindOf(next):
 		compare("type", kindOf, "usage and top-ups do not carry over")
 		return changes
-	case old.Window != crdt.NoWindow && !old.Window.Short():
+	case old.Window != crdt.NoWindow && !old.Interval().Short():
 		compare("window", windowOf, "usage and top-ups are reset, unless both windows began at the same moment")
 	case !old.InFlight:
 		compare("on_partition", func(d *crdt.Definition) string { return d.Policy.String() }, "usage is reset")
@@ -104,7 +104,7 @@ func kindOf(d *crdt.Definition) string {
 	switch {
 	case d.InFlight:
 		return "concurrency limit"
-	case d.Window != crdt.NoWindow && !d.Window.Short():
+	case d.Window != crdt.NoWindow && !d.Interval().Short():
 		return "quota"
 	case d.MaxRate != crdt.Rate{}:
 		return "caller-sized limit"
@@ -113,11 +113,11 @@ func kindOf(d *crdt.Definition) string {
 }
 
 func windowOf(d *crdt.Definition) string {
-	text := d.Window.String()
+	text := d.Interval().String()
 	if day := d.Window.Starts(); day > 0 {
 		text += fmt.Sprintf(" (starts %d)", day)
 	}
-	if d.Window == crdt.Minute || d.Window == crdt.Lifetime || d.Window.Length() > 0 { // the same in all time zones
+	if d.Window == crdt.Minute || d.Window == crdt.Lifetime || d.Interval().Length() > 0 { // the same in all time zones
 		return text
 	}
 	return text + " in " + cmp.Or(d.Zone, "UTC")

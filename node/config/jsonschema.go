@@ -99,7 +99,7 @@ func (s setting) schemaOf(t reflect.Type) jsonSchema {
 		return anyOf(s.schemaOf(reflect.TypeFor[valueList]()), s.schemaOf(reflect.TypeFor[mapping[valueList]]()))
 	case reflect.TypeFor[percent]():
 		return scalarSchema("number", percentPattern).with(jsonSchema{"minimum": 0.01, "exclusiveMaximum": 1, "examples": []any{"80%"}})
-	case reflect.TypeFor[crdt.Window]():
+	case reflect.TypeFor[crdt.Interval]():
 		return anyOf(keywordSchema(calendarWindows), stringSchema(`([0-9.]+ *(`+anyCase("s|m|h|d|w|secs?|seconds?|mins?|minutes?|hrs?|hours?|days?|weeks?")+") *)+"))
 	}
 	switch {

@@ -53,7 +53,7 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 	r.needCapacity(l.Capacity.set, l.position, path)
 	d.Capacity = crdt.Milli(l.Capacity.value)
 	r.comesBack(l, &d, path)
-	r.fitsWindow(l.Capacity, d.Window, path)
+	r.fitsWindow(l.Capacity, d.Interval(), path)
 	r.lockout(l, &d, path)
 	r.strict(l, &d, path)
 	r.warnAt(l, &d, path)
@@ -95,7 +95,7 @@ func (r *reader) comesBack(l *limitSchema, d *crdt.Definition, path string) {
 		}
 	}
 	if ways == 0 && isZeroOrUnlimited(l.Capacity) {
-		l.Window = at[crdt.Window]{value: crdt.Lifetime, pos: l.position, set: true, good: true}
+		l.Window = at[crdt.Interval]{value: crdt.Interval{Window: crdt.Lifetime}, pos: l.position, set: true, good: true}
 	} else if ways == 0 {
 		r.fail(l.position, "%s.refill_rate: missing; add `refill_rate: 10` for a token bucket, `window: day` for a quota, or `in_flight: true` for a concurrency limit", path)
 	}
@@ -107,7 +107,8 @@ func (r *reader) comesBack(l *limitSchema, d *crdt.Definition, path string) {
 }
 
 func (r *reader) window(l *limitSchema, d *crdt.Definition, path string) {
-	d.Window, d.Zone = l.Window.value, l.TimeZone.value
+	d.SetInterval(l.Window.value)
+	d.Zone = l.TimeZone.value
 	r.starts(l, d, path)
 	if l.Backup != nil && l.Window.set {
 		r.fail(l.Backup.position, "%s.backup: does not apply to a quota; remove it, and use on_partition to control the quota in a partition", path)
@@ -118,8 +119,8 @@ func (r *reader) window(l *limitSchema, d *crdt.Definition, path string) {
 	switch _, err := time.LoadLocation(d.Zone); {
 	case !l.Window.set:
 		r.fail(l.TimeZone.pos, "%s.time_zone: applies only to a limit with a window; remove it", path)
-	case d.Window.Length() > 0 && d.Zone != "UTC":
-		r.fail(l.TimeZone.pos, "%s.time_zone: does not apply to the fixed-duration window %s, which always uses UTC; remove it", path, d.Window)
+	case d.Interval().Length() > 0 && d.Zone != "UTC":
+		r.fail(l.TimeZone.pos, "%s.time_zone: does not apply to the fixed-duration window %s, which always uses UTC; remove it", path, d.Interval())
 	case err != nil || d.Zone == "Local" || len(d.Zone) > crdt.MaxName:
 		r.fail(l.TimeZone.pos, "%s.time_zone: unknown time zone %q; use an IANA name, such as `Europe/Berlin` or `UTC`", path, d.Zone)
 	}
@@ -147,7 +148,7 @@ func isZeroOrUnlimited(c at[capacity]) bool {
 	return c.good && (c.value == 0 || c.value == capacity(crdt.Unlimited))
 }
 
-func (r *reader) fitsWindow(c at[capacity], w crdt.Window, path string) {
+func (r *reader) fitsWindow(c at[capacity], w crdt.Interval, path string) {
 	if most := w.MaxCapacity(); !isZeroOrUnlimited(c) && crdt.Milli(c.value) > most {
 		r.fail(c.pos, "%s.capacity: the maximum for the window %s is %d; reduce it, or use a window of at least a minute", path, w, most.Whole())
 	}
@@ -219,8 +220,8 @@ func (r *reader) groups(groups mapping[[]at[string]], limits []crdt.Definition) 
 			r.fail(g.Name.pos, "groups: invalid name %q; use 1 to 64 lowercase letters, digits, '.', '_' or '-'", name)
 		case slices.Contains(names, name):
 			r.fail(g.Name.pos, "%s: a limit has the same name; rename the group", path)
-		case n == 0 || n > crdt.MaxGroup:
-			r.fail(g.Name.pos, "%s: has %d limits; a group needs 1 to %d", path, n, crdt.MaxGroup)
+		case n == 0 || n > crdt.MaxGroupSize:
+			r.fail(g.Name.pos, "%s: has %d limits; a group needs 1 to %d", path, n, crdt.MaxGroupSize)
 		}
 		for i, member := range g.Value {
 			r.refer(member, g.Name.pos, fmt.Sprintf("%s[%d]", path, i), names)

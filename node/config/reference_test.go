@@ -98,7 +98,7 @@ func typeName(s setting, t reflect.Type) string {
 	}
 	name, scalar := map[reflect.Type]string{
 		reflect.TypeFor[string](): "string", reflect.TypeFor[bool](): "boolean", reflect.TypeFor[uint64](): "integer",
-		reflect.TypeFor[time.Duration](): "duration", reflect.TypeFor[crdt.Rate](): "rate", reflect.TypeFor[crdt.Window](): "window",
+		reflect.TypeFor[time.Duration](): "duration", reflect.TypeFor[crdt.Rate](): "rate", reflect.TypeFor[crdt.Interval](): "window",
 		reflect.TypeFor[capacity](): "`unlimited` or integer", reflect.TypeFor[percent](): "percentage", reflect.TypeFor[keySchema](): "key source",
 		reflect.TypeFor[conditionSchema](): "condition", reflect.TypeFor[headerSchema](): "string, list or mapping",
 	}[t]
@@ -125,7 +125,7 @@ func typeName(s setting, t reflect.Type) string {
 func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 	const capacity = uint64(crdt.MaxCapacity / crdt.Token)
 	want := map[string][2]uint64{
-		"version": {1, crdt.MaxVersion}, "trusted_proxies": {0, maxProxies}, "limits": {1, crdt.MaxLimits}, "groups": {1, crdt.MaxGroup},
+		"version": {1, crdt.MaxVersion}, "trusted_proxies": {0, maxProxies}, "limits": {1, crdt.MaxLimits}, "groups": {1, crdt.MaxGroupSize},
 		"limits[].capacity": {0, capacity}, "limits[].backup.capacity": {1, capacity}, "plans.NAME.NAME.capacity": {0, capacity},
 		"limits[].key": {1, MaxKeyParts}, "limits[].warn_at": {1, maxShares}, "limits[].exempt": {0, crdt.MaxExempt},
 		"keys.NAME.ipv6_prefix": {MinPrefix, 128}, "keys.NAME.path": {1, api.MaxSegments}, "envoy.domains.NAME[].match": {1, MaxEnvoyEntries},

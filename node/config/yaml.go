@@ -386,8 +386,8 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 		}
 	case *percent:
 		*v, err = parsePercent(text)
-	case *crdt.Window:
-		if *v, err = crdt.ParseWindow(strings.ToLower(text)); err != nil {
+	case *crdt.Interval:
+		if *v, err = crdt.ParseInterval(strings.ToLower(text)); err != nil {
 			err = fmt.Errorf("invalid window %q; use %s, or a duration from 1s to 3650d in whole seconds, such as `15m`", text, alternatives(calendarWindows))
 		}
 	case *crdt.Policy:

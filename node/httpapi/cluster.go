@@ -82,7 +82,7 @@ func (s *API) limits(w http.ResponseWriter, _ *http.Request, _ string) (int, err
 
 // quotaOf is what only limits with a window say.
 func quotaOf(l *limiter.Limit) api.Quota {
-	if l.Quota() == crdt.NoWindow {
+	if l.Quota().Window == crdt.NoWindow {
 		return api.Quota{Unlimited: l.Unlimited}
 	}
 	end := l.End().UTC()

@@ -31,7 +31,7 @@ func render(l *limiter.Limit) rendered {
 		f.terms += `,"unlimited":true`
 	}
 	if l.Window != crdt.NoWindow {
-		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"%s"`, l.Window, l.End().UTC().Format(time.RFC3339))
+		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"%s"`, l.Interval(), l.End().UTC().Format(time.RFC3339))
 	}
 	if l.Steps() { // appendLimit adds the time, which changes while the limit stays
 		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"`, l.Quota())

@@ -129,7 +129,7 @@ func (s *API) usedOf(l *limiter.Limit, key string, previous bool) api.Used {
 	if previous {
 		used.Remaining = (numbers.Base() + b.ToppedUp - b.Used).Whole()
 	}
-	if start := window.Start().UTC(); window.Quota() != crdt.NoWindow && window.Window != crdt.Lifetime {
+	if start := window.Start().UTC(); window.Quota().Window != crdt.NoWindow && window.Window != crdt.Lifetime {
 		used.StartsAt = &start
 	}
 	return used

@@ -131,8 +131,8 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	if l.Strict = d.Strict && !d.Shadow; l.Strict { // a limit in shadow mode denies nothing, so it must not fail closed
 		l.shown = &g.Refill.Steady
 	}
-	if d.Window.Short() {
-		l.step, l.Window = g.stepClockOf(d.Window, l.shown), crdt.NoWindow
+	if d.Interval().Short() {
+		l.step, l.Window = g.stepClockOf(d.Interval(), l.shown), crdt.NoWindow
 		l.shown = &l.step.shown
 	}
 	l.setCapacity(d.Capacity)
@@ -154,7 +154,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	}
 	switch {
 	case was == nil:
-	case was.Window != l.Window || was.Zone != l.Zone || was.Policy != l.Policy || was.start.After(now):
+	case was.Interval() != l.Interval() || was.Zone != l.Zone || was.Policy != l.Policy || was.start.After(now):
 		g.NewSlots()
 	default:
 		l.start, l.spendable = was.start, was.spendable

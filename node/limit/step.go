@@ -16,7 +16,7 @@ import (
 // stepClock is a refill clock, rounded up to a multiple of a window's length and held until the next window starts. The time of day only decides
 // when it steps. How far it steps follows the refill clock, so partitions and wrong clocks affect it like any other token bucket.
 type stepClock struct {
-	window crdt.Window
+	window crdt.Interval
 	refill *atomic.Int64 // the clock that it follows
 	shown  atomic.Int64
 	end    atomic.Int64 // of the present window, in Unix seconds
@@ -26,12 +26,12 @@ type stepClock struct {
 }
 
 type stepKey struct {
-	window crdt.Window
+	window crdt.Interval
 	refill *atomic.Int64
 }
 
 // stepClockOf returns the clock that all limits with this window and refill clock share.
-func (g *Registry) stepClockOf(w crdt.Window, refill *atomic.Int64) *stepClock {
+func (g *Registry) stepClockOf(w crdt.Interval, refill *atomic.Int64) *stepClock {
 	c := g.steps[stepKey{w, refill}]
 	if c == nil {
 		if g.steps == nil {
@@ -101,11 +101,11 @@ func (l *Limit) ErasedBefore(e ledger.Erasure) crdt.Instant {
 func (l *Limit) Steps() bool { return l.step != nil }
 
 // Quota returns the window in the config.
-func (l *Limit) Quota() crdt.Window {
+func (l *Limit) Quota() crdt.Interval {
 	if l.step != nil {
 		return l.step.window
 	}
-	return l.Window
+	return l.Interval()
 }
 
 // RefillRate returns the rate in the config, which is zero for all windows.

@@ -18,7 +18,7 @@ func (c *stepClock) runTo(offset, lead time.Duration) int64 {
 }
 
 func TestJitterSkipsNoWindow(t *testing.T) {
-	c := &stepClock{window: crdt.Second, refill: new(atomic.Int64)}
+	c := &stepClock{window: crdt.IntervalOf(time.Second), refill: new(atomic.Int64)}
 	last := c.runTo(0, time.Hour+time.Millisecond)
 	for i := 1; i < 10; i++ {
 		jitter := time.Duration(1-i%2*2) * time.Millisecond
@@ -30,7 +30,7 @@ func TestJitterSkipsNoWindow(t *testing.T) {
 }
 
 func TestAStoppedRefillClockStopsTheWindows(t *testing.T) {
-	c := &stepClock{window: crdt.Second, refill: new(atomic.Int64)}
+	c := &stepClock{window: crdt.IntervalOf(time.Second), refill: new(atomic.Int64)}
 	first := c.runTo(0, time.Hour)
 	for offset := time.Second; offset < time.Minute; offset += time.Second {
 		if step := c.runTo(offset, time.Hour-offset); step > first+1 {
@@ -40,7 +40,7 @@ func TestAStoppedRefillClockStopsTheWindows(t *testing.T) {
 }
 
 func TestANodeThatRoundsLowerCatchesUpWithItsPeers(t *testing.T) {
-	ahead, behind := &stepClock{window: crdt.Second, refill: new(atomic.Int64)}, &stepClock{window: crdt.Second, refill: new(atomic.Int64)}
+	ahead, behind := &stepClock{window: crdt.IntervalOf(time.Second), refill: new(atomic.Int64)}, &stepClock{window: crdt.IntervalOf(time.Second), refill: new(atomic.Int64)}
 	const lead = time.Hour + 40*time.Millisecond
 	if ahead.runTo(0, lead) == behind.runTo(0, lead-80*time.Millisecond) {
 		t.Fatal("both round alike")

@@ -32,7 +32,7 @@ const windowIDs = 3
 
 // keepsPrevious tells whether the limit is such a quota.
 func (l *Limit) keepsPrevious() bool {
-	switch length := l.Window.Length(); {
+	switch length := l.Interval().Length(); {
 	case length > 0:
 		return length >= 24*time.Hour
 	case l.Window == crdt.Lifetime:
@@ -70,7 +70,7 @@ func (l *Limit) addWindows(counts []*Counts) {
 		other := *l
 		other.ID, other.span, other.derived = windowID(l.ID, steps), span{zone: l.zone, beside: true, spendable: 1}, new(sync.Map)
 		other.Counts, other.Withheld = counts[other.ID], 0
-		other.start, other.end = l.Window.Around(at, l.zone)
+		other.start, other.end = l.Interval().Around(at, l.zone)
 		other.First = crdt.Generation(other.start)
 		if l.plans != nil { // it has the grants of its own window
 			other.plans = &byPlan{customers: l.plans.customers, limits: []*Limit{&other}}
@@ -128,7 +128,7 @@ func (l *Limit) isLate(now time.Time, a *refill.Authority) bool {
 // Spread is how long after the next window begins a refused caller should come back: when this node's clock has surely ticked, and
 // after a long window not all callers at once.
 func (l *Limit) Spread() time.Duration {
-	switch length := l.Window.Length(); {
+	switch length := l.Interval().Length(); {
 	case l.Window == crdt.NoWindow:
 		return 0
 	case l.Window == crdt.Minute || length > 0 && length < time.Hour:
@@ -142,7 +142,7 @@ func (l *Limit) Period() time.Duration {
 	switch {
 	case l.InFlight || l.Window == crdt.Lifetime:
 		return api.Never
-	case l.Quota() == crdt.NoWindow:
+	case l.Quota().Window == crdt.NoWindow:
 		return l.Rate.Time(l.Capacity)
 	case l.step != nil:
 		return l.step.window.Length()

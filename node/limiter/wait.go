@@ -9,7 +9,9 @@ import (
 )
 
 // mayWait tells whether somebody may have to wait: this request, or the next one like it.
-func (d *Decision) mayWait() bool { return d.Level < d.want() || d.Limit.Quota() != crdt.NoWindow }
+func (d *Decision) mayWait() bool {
+	return d.Level < d.want() || d.Limit.Quota().Window != crdt.NoWindow
+}
 
 // waitFor tells an answer how long to wait. It divides, for which no lock need be held.
 func (n *Limiter) waitFor(d *Decision, key string) {
@@ -72,7 +74,7 @@ func (n *Limiter) untilSteps(d *Decision) time.Duration {
 // FullAfter is how long a bucket takes until nothing of it is used.
 func (d *Decision) FullAfter() time.Duration {
 	switch {
-	case d.Limit.Quota() != crdt.NoWindow:
+	case d.Limit.Quota().Window != crdt.NoWindow:
 		return d.ResetAfter
 	case d.Limit.InFlight || d.Blocked:
 		return api.Never

@@ -128,7 +128,7 @@ func (o *Observed) Redefine(limits []crdt.Definition, at time.Duration) {
 		i.gone = i.gone || !slices.ContainsFunc(limits, func(d crdt.Definition) bool { return d.Name == name })
 	}
 	for _, d := range limits {
-		now := definition{int64(d.Capacity / crdt.Token), d.Rate.PerSecond(), o.renewals(d.Window)}
+		now := definition{int64(d.Capacity / crdt.Token), d.Rate.PerSecond(), o.renewals(d.Interval())}
 		i := o.Limits[d.Name]
 		if i == nil {
 			o.Limits[d.Name], o.Tallies[d.Name] = &Ideal{Capacity: now.capacity, Rate: now.rate, Policy: d.Policy, newest: now}, new(Tally)
@@ -151,8 +151,8 @@ func (o *Observed) Redefine(limits []crdt.Definition, at time.Duration) {
 }
 
 // renewals is when quotas begin anew, in UTC.
-func (o *Observed) renewals(w crdt.Window) func(time.Duration) time.Duration {
-	if w == crdt.NoWindow {
+func (o *Observed) renewals(w crdt.Interval) func(time.Duration) time.Duration {
+	if w.Window == crdt.NoWindow {
 		return nil
 	}
 	return func(after time.Duration) time.Duration {

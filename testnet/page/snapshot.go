@@ -39,7 +39,7 @@ func (h *hub) look() {
 func (h *hub) hello() hello {
 	m := hello{Regions: h.faults.names, Nodes: h.machines, Links: h.faults.pairs(), Loads: loads, Flood: h.load.flood.PerSecond}
 	for _, d := range h.w.Limits() {
-		m.Limits = append(m.Limits, helloLimit{d.Name, d.Policy.String(), float64(d.Capacity) / float64(crdt.Token), d.Rate.PerSecond(), d.Window.String(), d.Backup != nil})
+		m.Limits = append(m.Limits, helloLimit{d.Name, d.Policy.String(), float64(d.Capacity) / float64(crdt.Token), d.Rate.PerSecond(), d.Interval().String(), d.Backup != nil})
 	}
 	return m
 }

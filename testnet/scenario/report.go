@@ -97,7 +97,7 @@ func slowest(times []time.Duration) string {
 }
 
 // TableHead and Row make a Markdown table of results.
-const TableHead = "| scenario | admitted/ideal | worst 5 s, tokens | partition visible in metrics after | refill recovered after | converged after |\n" +
+const TableHead = "| scenario | admitted/ideal | worst 5 s, tokens | metric shows the partition after | refill is back after | all agree after |\n" +
 	"| --- | ---: | ---: | ---: | ---: | ---: |\n"
 
 // Row is the result's line of the table.

@@ -82,7 +82,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	if err != nil {
 		return err
 	}
-	var selected [crdt.MaxGroup]*limiter.Limit
+	var selected [crdt.MaxGroupSize]*limiter.Limit
 	named := len(limits)
 	limits = req.applying(limits, selected[:0])
 	res.reset(len(limits))

@@ -106,7 +106,7 @@ func policies(asks []limiter.Ask) []string {
 	}
 	all := make([]string, 0, 8)
 	for i := range asks {
-		if l := asks[i].Limit; isShown(l) && len(all) < crdt.MaxGroup {
+		if l := asks[i].Limit; isShown(l) && len(all) < crdt.MaxGroupSize {
 			if p := (*policy.Of(l))[0]; !slices.Contains(all, p) {
 				all = append(all, p)
 			}
