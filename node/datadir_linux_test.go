@@ -50,7 +50,7 @@ func TestANodeServesFromMemoryWhenItsDiskCannotBeWritten(t *testing.T) {
 				if d, err := n.Take("per-user", "alice", 1); err != nil || !d.Allowed {
 					t.Errorf("%+v %v", d, err)
 				}
-				if err := stop(); n.keeper.Load() != nil && (err == nil || !strings.Contains(err.Error(), "not all counts are stored")) {
+				if err := stop(); n.keeper.Load() != nil && (err == nil || !strings.Contains(err.Error(), incomplete)) {
 					t.Errorf("the stop says %v", err)
 				}
 				if said := log.String(); !strings.Contains(said, "ERROR") || strings.Contains(said, "damaged") {
