@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -121,7 +122,8 @@ func TestUncheckedSettingsWorkInAMixedCluster(t *testing.T) {
 	}
 	files := txtar.Parse([]byte(readFile(t, "testdata/configs.txtar"))).Files
 	unchecked := files[slices.IndexFunc(files, func(f txtar.File) bool { return f.Name == "unchecked-by-667cf90.yaml" })].Data
-	today := process.Start(t, process.Options{Config: "version: 2\n" + string(unchecked)})
+	// Released nodes cannot read an unlimited plan entry, so a file with one would wait for their upgrade.
+	today := process.Start(t, process.Options{Config: "version: 2\n" + strings.Replace(string(unchecked), "money: unlimited", "money: lots", 1)})
 	first := process.Start(t, process.Options{Node: "edge-2", Join: []string{today.Gossip}, Binary: releasedBinary(t, firstRelease), Config: "version: 1\n" + string(unchecked)})
 	second := process.Start(t, process.Options{Node: "edge-3", Join: []string{today.Gossip}, Binary: releasedBinary(t, secondRelease)})
 	whole([]*process.Node{today, first, second}, 2)
