@@ -2,16 +2,16 @@
 package items
 
 import (
-	"maps"
-	"slices"
 	"sync"
+
+	"github.com/openclaw/edge/node/internal/bitset"
 )
 
 // Table holds items by place. Its lock guards them, too, and is never held across I/O or a channel.
 type Table[T any] struct {
 	sync.RWMutex
-	All     []*T                // by place; 0 is nobody's
-	changed map[uint32]struct{} // places, since the last Drain
+	All     []*T       // by place; 0 is nobody's
+	changed bitset.Set // places, since the last Drain
 }
 
 const atOnce = 256 // items under one lock
@@ -26,12 +26,7 @@ func (t *Table[T]) Add(item *T) (place uint32) {
 }
 
 // Touch notes that peers are to hear of an item. Caller holds the lock.
-func (t *Table[T]) Touch(place uint32) {
-	if t.changed == nil {
-		t.changed = map[uint32]struct{}{}
-	}
-	t.changed[place] = struct{}{}
-}
+func (t *Table[T]) Touch(place uint32) { t.changed.Add(place) }
 
 // Drain appends the places that were touched since the last time, for the first of a round's two calls (replica.Collection).
 func (t *Table[T]) Drain(places []uint32, last bool) []uint32 {
@@ -39,10 +34,8 @@ func (t *Table[T]) Drain(places []uint32, last bool) []uint32 {
 		return places
 	}
 	t.Lock()
-	changed := t.changed
-	t.changed = nil
-	t.Unlock()
-	return append(places, slices.Sorted(maps.Keys(changed))...)
+	defer t.Unlock()
+	return t.changed.Drain(places, 0)
 }
 
 // Scan appends up to max places from one on, and returns where to go on; 0: there are no more.

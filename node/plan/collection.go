@@ -2,8 +2,6 @@ package plan
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -48,10 +46,7 @@ func (c *Customers) Records() *Records { return &Records{c: c} }
 
 // touch notes that peers are to hear of an item. Caller holds the lock.
 func (c *Customers) touch(item uint32) {
-	if c.dirty == nil {
-		c.dirty = map[uint32]struct{}{}
-	}
-	c.dirty[item] = struct{}{}
+	c.dirty[item>>placeBits].Add(item & (1<<placeBits - 1))
 }
 
 // touchAccount is touch for older peers, too.
@@ -110,10 +105,11 @@ func (r *Records) Drain(items []uint32, last bool) []uint32 {
 		return items
 	}
 	r.c.table.Lock()
-	dirty := r.c.dirty
-	r.c.dirty = nil
-	r.c.table.Unlock()
-	return append(items, slices.Sorted(maps.Keys(dirty))...)
+	defer r.c.table.Unlock()
+	for kind := range uint32(itemKinds) {
+		items = r.c.dirty[kind].Drain(items, itemOf(kind, 0))
+	}
+	return items
 }
 
 // Scan appends up to max items from one on, and returns where to go on; 0: there are no more.

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/bitset"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/items"
@@ -48,9 +49,9 @@ type Customers struct {
 	grants    keyed[ledger.GrantName, grant]
 	granted   map[grantedTo]crdt.Milli
 	erasures  keyed[ledger.Who, erasure]
-	dirty     map[uint32]struct{} // items of Records that peers have to hear of
-	ids       map[string]uint16   // of plans, by name; for good
-	names     []string            // of plans, by id
+	dirty     [itemKinds]bitset.Set // places of the records that peers have to hear of
+	ids       map[string]uint16     // of plans, by name; for good
+	names     []string              // of plans, by id
 
 	most, mostGrants, mostTombstones int // smaller in tests
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
@@ -45,12 +46,18 @@ func (c *Customers) Write(updates []ledger.Update, written func(*ledger.Account)
 	}
 	c.reserve(len(updates))
 	now := crdt.StampAt(c.Now())
-	for i := range updates {
-		w := c.write(&updates[i], now)
-		written(&w)
+	accounts := make([]ledger.Account, 0, min(len(updates), writeBatch))
+	for batch := range slices.Chunk(updates, writeBatch) {
+		accounts = c.write(accounts[:0], batch, now)
+		for i := range accounts {
+			written(&accounts[i])
+		}
 	}
 	return nil
 }
+
+// writeBatch is how many updates are applied under one lock. Decisions wait for that long.
+const writeBatch = 32
 
 // reserve sizes the index for a write that is much larger than the table, so that it is not rehashed again and again. Copying a larger index
 // would block takes for too long.
@@ -89,16 +96,28 @@ func (c *Customers) checkRoom(updates []ledger.Update) error {
 	return nil
 }
 
-func (c *Customers) write(u *ledger.Update, now crdt.Stamp) ledger.Account {
-	who := ledger.WhoIs(u.Key, u.Value)
+// write applies up to writeBatch updates, and appends the registers that each has set.
+func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now crdt.Stamp) []ledger.Account {
+	var whos [writeBatch]ledger.Who
+	for i := range updates {
+		whos[i] = ledger.WhoIs(updates[i].Key, updates[i].Value)
+	}
 	c.table.Lock()
 	defer c.table.Unlock()
-	a := ledger.Account{Name: strings.ToLower(u.Key) + "=" + u.Value}
-	if e := c.at(who); e != nil {
-		a = e.account()
+	// Prefetch. Each lookup in a large index is a cache miss, and the misses overlap only in a short loop.
+	for _, who := range whos[:len(updates)] {
+		_ = c.places[who]
 	}
-	w := a.Write(u, max(now, c.erasedAt(who)))
-	a.Merge(&w)
-	c.touchAccount(c.put(c.places[who], &a))
-	return w
+	for i := range updates {
+		u := &updates[i]
+		a := ledger.Account{Name: strings.ToLower(u.Key) + "=" + u.Value}
+		if e := c.at(whos[i]); e != nil {
+			a = e.account()
+		}
+		w := a.Write(u, max(now, c.erasedAt(whos[i])))
+		a.Merge(&w)
+		c.touchAccount(c.put(c.places[whos[i]], &a))
+		written = append(written, w)
+	}
+	return written
 }

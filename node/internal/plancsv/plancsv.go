@@ -48,7 +48,7 @@ type Override struct {
 	Rate     string // "": not given
 }
 
-// MaxRows is how many customers a file may have.
+// MaxRows is how many rows with a change a file may have.
 const MaxRows = 2_000_000
 
 // remove is the cell that removes a plan, a block or an override. An empty cell changes nothing, so that a sparse sheet does no harm.
@@ -64,31 +64,43 @@ func Read(data []byte, schema Schema) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	rows, badLine := h.rows(body)
+	file := &File{Ignored: h.ignored}
+	file.Rows, err = withoutRepeats(rows) // these rows precede the bad line
+	if err := cmp.Or(err, badLine, file.checkLastRow()); err != nil {
+		return nil, err
+	}
+	return file, nil
+}
+
+// rows returns the rows that change something, up to the first bad line.
+func (h *header) rows(body []byte) ([]Row, error) {
 	in := newReader(body, h.delimiter)
-	lines := min(MaxRows, 1+bytes.Count(body, []byte("\n"))) // growing to a million rows would cost more than parsing them
-	file := &File{Ignored: h.ignored, Rows: make([]Row, 0, lines)}
-	seen := make(map[uint64]int32, lines) // by a hash of the customer, the index in file.Rows
+	rows := make([]Row, 0, min(MaxRows, 1+bytes.Count(body, []byte("\n")))) // growing to a million rows would cost more than parsing them
 	for {
 		cells, err := in.Read()
 		var syntax *csv.ParseError
 		switch {
 		case errors.Is(err, io.EOF):
-			return file, file.checkLastRow()
+			return rows, nil
 		case errors.As(err, &syntax):
-			return nil, fmt.Errorf(`line %d: %w; enclose the cell in quotes, and escape each quote inside it as ""`, h.line+syntax.StartLine, syntax.Err)
+			return rows, fmt.Errorf(`line %d: %w; enclose the cell in quotes, and escape each quote inside it as ""`, h.line+syntax.StartLine, syntax.Err)
 		case err != nil:
-			return nil, err
+			return rows, err
 		case !slices.ContainsFunc(cells, notBlank):
 			continue
 		}
 		line, _ := in.FieldPos(0)
 		row, err := h.row(cells)
 		row.Line = h.line + line
-		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", row.Line, err)
-		}
-		if err := file.add(row, seen); err != nil {
-			return nil, fmt.Errorf("line %d: %w", row.Line, err)
+		switch {
+		case err != nil:
+			return rows, fmt.Errorf("line %d: %w", row.Line, err)
+		case row.Plan == nil && row.Blocked == nil && row.For == nil && row.Until == nil && row.Overrides == nil:
+		case len(rows) == MaxRows:
+			return rows, fmt.Errorf("line %d: more than %d rows; split the file", row.Line, MaxRows)
+		default:
+			rows = append(rows, row)
 		}
 	}
 }
@@ -104,24 +116,27 @@ func notBlank(cell string) bool { return strings.TrimSpace(cell) != "" }
 
 var seed = maphash.MakeSeed()
 
-// add appends a row, unless it changes nothing or repeats an earlier one.
-func (f *File) add(row Row, seen map[uint64]int32) error {
-	if row.Plan == nil && row.Blocked == nil && row.For == nil && row.Until == nil && row.Overrides == nil {
-		return nil
+// withoutRepeats removes the rows that repeat an earlier one, in place. Two different rows for one customer are an error.
+// This is a separate pass because each lookup is a cache miss in a large file, and the misses overlap only in a short loop.
+func withoutRepeats(rows []Row) ([]Row, error) {
+	hashes := make([]uint64, len(rows))
+	for i := range rows {
+		hashes[i] = maphash.Comparable(seed, [2]string{rows[i].Key, rows[i].Value})
 	}
-	customer := maphash.Comparable(seed, [2]string{row.Key, row.Value})
-	if i, ok := seen[customer]; ok && f.Rows[i].Key == row.Key && f.Rows[i].Value == row.Value {
-		if row.Line = f.Rows[i].Line; !reflect.DeepEqual(row, f.Rows[i]) {
-			return fmt.Errorf("%s=%.64s already appears on line %d with different values; keep one of the two rows", row.Key, row.Value, row.Line)
+	seen, kept := make(map[uint64]int32, len(rows)), rows[:0] // by hash, the index in kept
+	for i, hash := range hashes {
+		row := &rows[i]
+		j, ok := seen[hash]
+		if !ok || kept[j].Key != row.Key || kept[j].Value != row.Value {
+			seen[hash], kept = int32(len(kept)), append(kept, *row)
+			continue
 		}
-		return nil
+		line := row.Line
+		if row.Line = kept[j].Line; !reflect.DeepEqual(row, &kept[j]) {
+			return nil, fmt.Errorf("line %d: %s=%.64s already appears on line %d with different values; keep one of the two rows", line, row.Key, row.Value, row.Line)
+		}
 	}
-	if len(f.Rows) == MaxRows {
-		return fmt.Errorf("more than %d customers; split the file", MaxRows)
-	}
-	seen[customer] = int32(len(f.Rows))
-	f.Rows = append(f.Rows, row)
-	return nil
+	return kept, nil
 }
 
 // checkLastRow rejects a row of sums, which would give overrides to a customer called Total.

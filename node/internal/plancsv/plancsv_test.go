@@ -128,6 +128,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 		"org,daily\na,1\nb,2\nTotal,3":     `line 4: "Total" looks like a totals row`,
 		"org,blocked\na,#N/A":              "line 2: blocked: #N/A is a spreadsheet formula error",
 		"org,plan\na,pro\na,free":          "line 3: org=a already appears on line 2 with different values",
+		"org,plan\na,pro\na,free\n,pro":    "line 3: org=a already appears",
 	} {
 		if got := describe(text, schema); !strings.Contains(got, want) {
 			t.Errorf("%q: got %q, want %q", text, got, want)
