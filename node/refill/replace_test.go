@@ -125,6 +125,26 @@ func TestAnInterruptedReplacementGivesNoTwoMajorities(t *testing.T) {
 	}
 }
 
+// n2 has accepted that n3 replaces n0, and is then cut off together with n0. The two are a majority of the old voters, but n1 and n3 may have
+// committed the change. Full disks keep it pending here.
+func TestAPendingReplacementNeedsAMajorityOfTheNewVotersToo(t *testing.T) {
+	w := replacingWorld(t, 3)
+	w.cut([]int{1, 2}, []int{0})
+	w.pass(2 * testLease)
+	w.join()
+	for end := w.now.Add(time.Minute); w.nodes[2].pending == (Change{}) && w.now.Before(end); {
+		w.pass(round)
+	}
+	w.nodes[0].diskFull, w.nodes[2].diskFull = true, true
+	w.cut([]int{0, 2}, []int{1, 3})
+	w.pass(4 * testLease)
+	for _, n := range []*node{w.nodes[0], w.nodes[2]} {
+		if n.pending != (Change{Out: "n0", In: "n3"}) || n.State.Load().Majority {
+			t.Errorf("%s has the pending change %v and majority %v, want n3 in place of n0 and no majority", n.name, n.pending, n.State.Load().Majority)
+		}
+	}
+}
+
 func TestAStanceSurvivesTheHeader(t *testing.T) {
 	s := report{roster: 7, stance: stance{Progress: Progress{1, 3, 2}, durable: true, out: 4, in: 5, replaced: Members{6}}}
 	b := s.append(nil)
