@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -163,13 +162,10 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 		g.Go(grpc.serve)
 		g.Go(func() error { grpc.watch(ctx); return nil })
 	}
-	if s.certs == nil {
-		api = lane.Listen(lane.Config{Listener: api, Handler: s, Paths: []string{"/v1/take/", "/v1/check/"}, State: listen.NoteIdle, Timeout: callTimeout, Idle: idleTimeout, Log: s.log})
-	}
 	servers := []*http.Server{s.httpServer(s), s.httpServer(s.metrics.handler())}
-	for i, l := range []net.Listener{api, metrics} {
+	for i, l := range []net.Listener{s.fastPath(api), s.certs.listener(metrics)} {
 		g.Go(func() error {
-			if err := s.certs.serve(servers[i], l); !errors.Is(err, http.ErrServerClosed) {
+			if err := servers[i].Serve(l); !errors.Is(err, http.ErrServerClosed) {
 				return fmt.Errorf("http: %w", err)
 			}
 			return nil
@@ -197,15 +193,21 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	return nil
 }
 
-func (s *server) serveRedis(ctx context.Context, l net.Listener) error {
-	if s.certs != nil {
-		l = tls.NewListener(l, s.certs.server())
+// fastPath answers simple takes and checks itself, unless the config turns that off. It returns the other connections for net/http.
+func (s *server) fastPath(l net.Listener) net.Listener {
+	if s.node.cfg.NoFastPath {
+		return s.certs.listener(l)
 	}
+	return lane.Listen(lane.Config{Listener: l, Handler: s, Paths: []string{"/v1/take/", "/v1/check/"}, State: listen.NoteIdle,
+		Timeout: callTimeout, Idle: idleTimeout, Log: s.log, TLS: s.certs.server()})
+}
+
+func (s *server) serveRedis(ctx context.Context, l net.Listener) error {
 	srv := &redis.Server{
 		Limiter: s.node.Limiter, Reservations: s.node.Reservations, Gate: s.gate, Address: s.node.cfg.Redis, Timeout: callTimeout, Log: s.log,
 		Metrics: s.metrics.registry, Panics: s.metrics.panics.WithLabelValues("redis"),
 	}
-	if err := srv.Serve(ctx, l); err != nil {
+	if err := srv.Serve(ctx, s.certs.listener(l)); err != nil {
 		return fmt.Errorf("redis: %w", err)
 	}
 	return nil
@@ -214,6 +216,7 @@ func (s *server) serveRedis(ctx context.Context, l net.Listener) error {
 func (s *server) httpServer(h http.Handler) *http.Server {
 	return &http.Server{
 		Handler:        h,
+		TLSConfig:      s.certs.server(), // enables HTTP/2; the listener terminates TLS
 		ReadTimeout:    callTimeout,
 		WriteTimeout:   scrapeTimeout + callTimeout, // counted from the request's header
 		IdleTimeout:    idleTimeout,

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -94,6 +93,9 @@ func (c *certificates) use(texts [][]byte) error {
 
 // server is for listeners: each handshake gets what is in force then.
 func (c *certificates) server() *tls.Config {
+	if c == nil {
+		return nil
+	}
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		NextProtos:         config.ALPN,
@@ -101,11 +103,10 @@ func (c *certificates) server() *tls.Config {
 	}
 }
 
-// serve is srv.Serve, over TLS if there is any.
-func (c *certificates) serve(srv *http.Server, l net.Listener) error {
+// listener adds TLS to a listener, if there is any.
+func (c *certificates) listener(l net.Listener) net.Listener {
 	if c == nil {
-		return srv.Serve(l)
+		return l
 	}
-	srv.TLSConfig = c.server()
-	return srv.ServeTLS(l, "", "")
+	return tls.NewListener(l, c.server())
 }

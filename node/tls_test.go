@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/lane"
 	"github.com/openclaw/edge/testnet/certs"
 )
 
@@ -216,6 +218,42 @@ func TestTheFilesOfTLSAreCheckedWithLineAndColumn(t *testing.T) {
 		_, _, err := config.Read(path("edge.yaml"))
 		if (err == nil) != (want == "") || err != nil && (!strings.HasPrefix(err.Error(), path("edge.yaml")+":3:") || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v", files, err)
+		}
+	}
+}
+
+func TestBothHTTPVersionsWorkWithAndWithoutTheFastPath(t *testing.T) {
+	ca := certs.New(t, "ours")
+	for setting, wantLane := range map[string]bool{"": true, "fast_path: false": false} {
+		parsed, _, err := config.Parse("edge.yaml", []byte("limits: [{name: a, capacity: 1, refill_rate: 1}]\n"+setting))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, dir := envoyConfig(t), t.TempDir()
+		c.NoFastPath, c.TLS = parsed.NoFastPath, config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
+		renew(t, dir, ca, 1)
+		n := startNode(t, c)
+		for _, major := range []int{1, 2} {
+			client := http.Client{Transport: &http.Transport{TLSClientConfig: ca.Client(nil), ForceAttemptHTTP2: major == 2}}
+			response, err := client.Post(fmt.Sprintf("https://%s/v1/take/per-user/http%d", n.http, major), "", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			io.Copy(io.Discard, response.Body)
+			response.Body.Close()
+			client.CloseIdleConnections()
+			if got := response.Header.Get("RateLimit"); response.ProtoMajor != major || got != `"per-user";a=99;w=0;r=99;t=0` {
+				t.Errorf("%q, HTTP/%d: got %s %s with RateLimit: %s", setting, major, response.Proto, response.Status, got)
+			}
+		}
+		tcp, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := (&server{node: n.Node}).fastPath(tcp)
+		l.Close()
+		if _, isLane := l.(*lane.Listener); isLane != wantLane {
+			t.Errorf("%q: the listener is a %T", setting, l)
 		}
 	}
 }

@@ -64,6 +64,7 @@ type Config struct {
 
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too; costs three header lines an answer
+	NoFastPath     bool           // fast_path: false. net/http serves all requests, at a higher CPU cost
 
 	TLS   TLS
 	Envoy map[string][]EnvoyRule // by domain; a descriptor goes by the first that matches. nil: no section

@@ -117,6 +117,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.AdminTokenEnv = f.Admin.TokenEnv.or("")
 	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
 	c.LegacyHeaders = f.LegacyHeaders.or(false)
+	c.NoFastPath = !f.FastPath.or(true)
 	r.names(f.Keys)
 	c.Limits = r.limits(f.Limits)
 	r.groups(f.Groups, c.Limits)

@@ -1,9 +1,9 @@
 package lane
 
 import (
+	"bytes"
 	"net/http"
 	"net/textproto"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -16,7 +16,34 @@ type answer struct {
 	status int
 	body   []byte
 	out    []byte
-	names  []string
+	fields []field // sorted by name
+	values []byte  // of the fields
+}
+
+// field is a header field whose value is values[start:end].
+type field struct {
+	name       string
+	start, end int
+}
+
+// AddHeader adds a header field without the cost of a map and a string. A handler that uses it must not set the same name in Header.
+func (w *answer) AddHeader(name string, value []byte) {
+	start := len(w.values)
+	w.values = append(w.values, value...)
+	w.insert(name, start)
+}
+
+// insert adds the field whose value is values[start:], after those of the same name. As in net/http, line breaks become spaces.
+func (w *answer) insert(name string, start int) {
+	f := field{name, start, len(w.values)}
+	if value := w.values[start:]; bytes.IndexByte(value, '\n') >= 0 || bytes.IndexByte(value, '\r') >= 0 {
+		copy(value, oneLine.Replace(string(value)))
+	}
+	i := len(w.fields)
+	for w.fields = append(w.fields, f); i > 0 && w.fields[i-1].name > name; i-- {
+		w.fields[i] = w.fields[i-1]
+	}
+	w.fields[i] = f
 }
 
 func (w *answer) Header() http.Header { return w.header }
@@ -38,31 +65,37 @@ var oneLine = strings.NewReplacer("\r", " ", "\n", " ")
 // finish is the whole answer to a request that came at t. It is valid until the next one.
 func (w *answer) finish(t time.Time) []byte {
 	w.WriteHeader(http.StatusOK)
-	b := w.out[:0]
-	b = append(b, "HTTP/1.1 "...)
-	b = append(strconv.AppendInt(b, int64(w.status), 10), ' ')
-	b = append(append(b, http.StatusText(w.status)...), "\r\n"...)
-	w.names = w.names[:0]
-	for name := range w.header {
-		w.names = append(w.names, name)
-	}
-	slices.Sort(w.names)
-	for _, name := range w.names {
-		for _, value := range w.header[name] {
-			if strings.IndexByte(value, '\n') >= 0 || strings.IndexByte(value, '\r') >= 0 {
-				value = oneLine.Replace(value)
+	if len(w.header) > 0 {
+		for name, values := range w.header {
+			for _, value := range values {
+				w.values = append(w.values, value...)
+				w.insert(name, len(w.values)-len(value))
 			}
-			b = append(append(append(append(b, name...), ": "...), textproto.TrimString(value)...), "\r\n"...)
 		}
+		clear(w.header)
+	}
+	b := w.out[:0]
+	b = append(b, statusLine(w.status)...)
+	for _, f := range w.fields {
+		b = append(append(append(append(b, f.name...), ": "...), textproto.TrimBytes(w.values[f.start:f.end])...), "\r\n"...)
 	}
 	b = append(append(b, "Date: "...), date(t)...)
 	if w.status != http.StatusNoContent {
 		b = strconv.AppendInt(append(b, "\r\nContent-Length: "...), int64(len(w.body)), 10)
 	}
 	b = append(append(b, headEnd...), w.body...)
-	clear(w.header)
-	w.out, w.body, w.status = b, w.body[:0], 0
+	w.out, w.body, w.fields, w.values, w.status = b, w.body[:0], w.fields[:0], w.values[:0], 0
 	return b
+}
+
+func statusLine(status int) string {
+	switch status {
+	case http.StatusOK:
+		return "HTTP/1.1 200 OK\r\n"
+	case http.StatusTooManyRequests:
+		return "HTTP/1.1 429 Too Many Requests\r\n"
+	}
+	return "HTTP/1.1 " + strconv.Itoa(status) + " " + http.StatusText(status) + "\r\n"
 }
 
 // second is a date as headers have it.

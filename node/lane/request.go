@@ -174,10 +174,6 @@ func (r *request) readHeader(text []byte) bool {
 	return r.Host != ""
 }
 
-// ofNetHTTP are the headers whose meaning is left to net/http.
-var ofNetHTTP = map[string]bool{"Connection": true, "Transfer-Encoding": true, "Expect": true, "Upgrade": true, "Trailer": true, "Te": true, "Pragma": true, "Keep-Alive": true,
-	"Proxy-Connection": true, "Http2-Settings": true}
-
 // read reads one line, as simple as most are.
 func (l *line) read(text string) bool {
 	name, value, _ := strings.Cut(text, ":")
@@ -191,22 +187,34 @@ func (l *line) read(text string) bool {
 		}
 		l.name = textproto.CanonicalMIMEHeaderKey(name)
 	}
-	value = strings.Trim(value, " \t")
+	value = trimBlanks(value)
 	for i := range len(value) {
 		if c := value[i]; c < ' ' || c > '~' {
 			return false
 		}
 	}
 	l.text, l.written, l.values[0] = text, name, value
-	switch {
-	case l.name == "Connection":
+	switch l.name {
+	case "Connection":
 		return strings.EqualFold(value, "keep-alive")
-	case l.name == "Content-Length":
+	case "Content-Length":
 		return value == "0"
-	case l.name == "Host":
+	case "Host":
 		return value != "" && !strings.ContainsFunc(value, notInHost)
+	case "Transfer-Encoding", "Expect", "Upgrade", "Trailer", "Te", "Pragma", "Keep-Alive", "Proxy-Connection", "Http2-Settings":
+		return false // their meaning is left to net/http
 	}
-	return !ofNetHTTP[l.name]
+	return true
+}
+
+func trimBlanks(s string) string {
+	for s != "" && (s[0] == ' ' || s[0] == '\t') {
+		s = s[1:]
+	}
+	for s != "" && (s[len(s)-1] == ' ' || s[len(s)-1] == '\t') {
+		s = s[:len(s)-1]
+	}
+	return s
 }
 
 func notInName(c rune) bool {

@@ -189,15 +189,17 @@ func (c *conn) Read(b []byte) (int, error) {
 
 // NoteIdle is an http.Server's ConnState. A new connection is idle until its first request begins.
 func NoteIdle(c net.Conn, state http.ConnState) {
-	if outer, ok := c.(interface{ NetConn() net.Conn }); ok { // TLS, or one that began in the lane
-		c = outer.NetConn()
-	}
 	b, ok := c.(*conn)
-	switch {
-	case !ok:
-	case state == http.StateNew || state == http.StateIdle:
+	if !ok {
+		if outer, wraps := c.(interface{ NetConn() net.Conn }); wraps { // TLS, or one that began in the lane
+			NoteIdle(outer.NetConn(), state)
+		}
+		return
+	}
+	switch state {
+	case http.StateNew, http.StateIdle:
 		b.idle.Store(int64(time.Since(began)))
-	case state == http.StateActive:
+	case http.StateActive:
 		b.idle.Store(0)
 	}
 }

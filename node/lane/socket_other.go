@@ -2,4 +2,8 @@
 
 package lane
 
+import "net"
+
+type socket struct{ net.Conn }
+
 func (s *session) run() { s.runPlain() }

@@ -1,0 +1,108 @@
+package lane
+
+import (
+	"io"
+	"net"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// run saves two things that cost a fifth of an answer:
+//
+//   - Go's scheduler looks for other work around each call that may block. These calls never do, so it is not told of them.
+//   - After each read, net.Conn reads once more before it waits. Here, a read that does not fill the buffer means that the socket is empty.
+//
+// The second one misses a half-close that arrived with the data, as the poller reports both in one event. So a session that waits on that
+// assumption wakes up after recheckAfter, and reads again. TCP_INQ would tell at once, but needs the slower recvmsg.
+func (s *session) run() {
+	c, ok := s.conn.(syscall.Conn)
+	if !ok {
+		s.runPlain()
+		return
+	}
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return
+	}
+	defer func() { s.socket.direct = false }()
+	for raw.Read(s.readable) != nil && s.deadline.early { // it waits whenever readable returns false
+		s.deadline.early = false
+		if s.conn.SetReadDeadline(s.deadline.until) != nil || s.isEnding() {
+			return
+		}
+	}
+}
+
+const (
+	recheckAfter = 1500 * time.Millisecond // a busy connection moves its deadline once a second, and never gets there
+	carefulReads = 8                       // at the start of a connection, so that a client such as nc -N sees the end at once
+)
+
+// readable answers all requests that have arrived.
+func (s *session) readable(fd uintptr) (done bool) {
+	s.socket.direct, s.socket.fd, s.socket.seemsEmpty = true, fd, false
+	for {
+		n, err := s.stream.Read(s.in.room())
+		if errno, _ := err.(syscall.Errno); n == 0 && errno == unix.EAGAIN { //nolint:errorlint // neither the socket nor TLS wraps it
+			break
+		}
+		if !s.take(n, err) {
+			return true
+		}
+	}
+	if !s.socket.seemsEmpty || s.deadline.early {
+		return false
+	}
+	recheck := time.Now().Add(recheckAfter)
+	s.deadline.early = recheck.Before(s.deadline.until)
+	return s.deadline.early && (s.conn.SetReadDeadline(recheck) != nil || s.isEnding())
+}
+
+// socket is a connection that uses its file descriptor directly while run has it. Read then returns EAGAIN instead of waiting. To TLS that
+// is a timeout, after which it resumes with the part of a record that it has.
+//
+// It calls recvfrom and sendto because, unlike read and write, they bypass the kernel's file layer.
+type socket struct {
+	net.Conn
+	direct     bool
+	fd         uintptr
+	reads      uint64
+	seemsEmpty bool
+}
+
+func (s *socket) Read(b []byte) (int, error) {
+	switch {
+	case !s.direct:
+		return s.Conn.Read(b)
+	case s.seemsEmpty:
+		return 0, unix.EAGAIN
+	}
+	n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, s.fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0)
+	switch {
+	case errno != 0:
+		return 0, errno
+	case n == 0:
+		return 0, io.EOF
+	}
+	s.reads++
+	s.seemsEmpty = int(n) < len(b) && s.reads > carefulReads
+	return int(n), nil
+}
+
+func (s *socket) Write(b []byte) (int, error) {
+	if !s.direct {
+		return s.Conn.Write(b)
+	}
+	n, _, errno := unix.RawSyscall6(unix.SYS_SENDTO, s.fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), unix.MSG_NOSIGNAL, 0, 0)
+	if errno != 0 {
+		n = 0
+	}
+	if int(n) == len(b) {
+		return len(b), nil
+	}
+	more, err := s.Conn.Write(b[n:]) // it waits, or fails again
+	return int(n) + more, err
+}

@@ -1,0 +1,58 @@
+package lane
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"net/http"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// busyConn returns a connection that is past its careful reads.
+func busyConn(t *testing.T) (*net.TCPConn, *bufio.Reader) {
+	address, _, _ := served(t, true, time.Minute)
+	c, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	c.SetDeadline(time.Now().Add(30 * time.Second)) // less than the server's idle timeout
+	responses := bufio.NewReader(c)
+	for range 2 * carefulReads {
+		io.WriteString(c, check)
+		wantResponse(t, responses)
+	}
+	return c.(*net.TCPConn), responses
+}
+
+func wantResponse(t *testing.T, responses *bufio.Reader) {
+	t.Helper()
+	if response, err := http.ReadResponse(responses, nil); err != nil || response.StatusCode != http.StatusTooManyRequests {
+		t.Fatalf("got %v, %v", response, err)
+	}
+}
+
+func TestAHalfCloseInTheSegmentOfARequestIsNoticed(t *testing.T) {
+	t.Parallel()
+	c, responses := busyConn(t)
+	time.Sleep(50 * time.Millisecond) // so that the server waits for the poller
+	raw, _ := c.SyscallConn()
+	raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.SOL_TCP, unix.TCP_CORK, 1) })
+	io.WriteString(c, check)
+	c.CloseWrite()
+	wantResponse(t, responses)
+	if _, err := responses.ReadByte(); err != io.EOF {
+		t.Errorf("got %v, want the end of the connection", err)
+	}
+}
+
+func TestAConnectionOutlivesTheRecheck(t *testing.T) {
+	t.Parallel()
+	c, responses := busyConn(t)
+	time.Sleep(recheckAfter + 500*time.Millisecond)
+	io.WriteString(c, check)
+	wantResponse(t, responses)
+}
