@@ -2,6 +2,7 @@ package envoy
 
 import (
 	"math"
+	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -66,7 +67,7 @@ func (e *Service) headers(all *decision.Result) []*corev3.HeaderValue {
 	fields := headers.Append(room[:0], all, headers.Options{Legacy: e.LegacyHeaders, BlockNote: true})
 	values, out := make([]corev3.HeaderValue, len(fields)), make([]*corev3.HeaderValue, len(fields))
 	for i, f := range fields {
-		values[i].Key, values[i].Value, out[i] = f.Name, f.Value[0], &values[i]
+		values[i].Key, values[i].Value, out[i] = f.Name, strings.ToValidUTF8(f.Value, "?"), &values[i] // or protobuf would fail the call
 	}
 	return out
 }

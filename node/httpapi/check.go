@@ -16,9 +16,6 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// noStore is for answers that are not what the next request would get. Shared, never written to.
-var noStore = []string{"no-store"}
-
 // check is GET and POST /v1/check/{limit}, which proxies ask before they pass a request on: nginx
 // by auth_request, Traefik by forwardAuth, Caddy by forward_auth (cmd/openclaw-edge/deploy). It
 // takes from the bucket of the key that the limit's config says to look for in the request, or from
@@ -45,15 +42,10 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	if err := s.decisions.Do(&c.req, &c.res); err != nil {
 		return 0, err
 	}
-	h, status := w.Header(), http.StatusOK
-	h["Cache-Control"] = noStore
-	headers.Set(h, &c.res, headers.Options{Legacy: s.LegacyHeaders, BlockNote: true})
 	if !c.res.Allowed {
 		s.noteUntrusted(r, c.res.Asks())
-		status = http.StatusTooManyRequests
 	}
-	w.WriteHeader(status)
-	return status, nil
+	return writeHead(w, &c.res, headers.Options{Legacy: s.LegacyHeaders, BlockNote: true}, noStoreField), nil
 }
 
 // parseCheck reads the cost, the amounts and the size from the query. Other parameters may be the client's own.

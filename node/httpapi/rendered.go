@@ -43,3 +43,36 @@ func render(l *limiter.Limit) rendered {
 func (s *API) setRateLimit(h http.Header, res *decision.Result) {
 	headers.Set(h, res, headers.Options{Legacy: s.LegacyHeaders})
 }
+
+// fixedField is a header field that never changes, in the two forms that responses take. Neither is ever written to.
+type fixedField struct {
+	name   string
+	values []string
+	text   []byte
+}
+
+func newFixedField(name, value string) *fixedField {
+	return &fixedField{name, []string{value}, []byte(value)}
+}
+
+var (
+	noStoreField = newFixedField("Cache-Control", "no-store")
+	jsonField    = newFixedField("Content-Type", "application/json")
+)
+
+// writeHead writes the status and the header fields of a decision, with one more field, and returns the status.
+func writeHead(w http.ResponseWriter, res *decision.Result, opts headers.Options, more *fixedField) int {
+	if direct, ok := w.(headers.Adder); ok {
+		direct.AddHeader(more.name, more.text)
+		headers.Add(direct, res, opts)
+	} else {
+		w.Header()[more.name] = more.values
+		headers.Set(w.Header(), res, opts)
+	}
+	status := http.StatusOK
+	if !res.Allowed {
+		status = http.StatusTooManyRequests
+	}
+	w.WriteHeader(status)
+	return status
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -26,14 +27,7 @@ var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 512); return &b }
 
 // writeTake answers with the body of a take. first is fields that stand before it.
 func (s *API) writeTake(w http.ResponseWriter, first string, res *decision.Result) int {
-	h := w.Header()
-	h["Content-Type"] = jsonType
-	s.setRateLimit(h, res)
-	status := http.StatusOK
-	if !res.Allowed {
-		status = http.StatusTooManyRequests
-	}
-	w.WriteHeader(status)
+	status := writeHead(w, res, headers.Options{Legacy: s.LegacyHeaders}, jsonField)
 	b := buffers.Get().(*[]byte)
 	*b = append(append((*b)[:0], '{'), first...)
 	*b = append(s.appendTake(*b, res), "}\n"...)

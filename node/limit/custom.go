@@ -63,7 +63,7 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 		return known
 	}
 	custom := *l
-	custom.Rate, custom.topUps, custom.derived = n.Rate, bought, new(sync.Map)
+	custom.Rate, custom.topUps, custom.derived = n.Rate, bought, new(derivedValues)
 	custom.setCapacity(n.Capacity)
 	custom.Capacity += bought.granted
 	custom.Withheld, custom.Early, custom.Idle = custom.withheld(), custom.early(l.plans.tick), custom.IdleTTL()

@@ -15,7 +15,6 @@ package limit
 
 import (
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -54,7 +53,7 @@ type Limit struct {
 	Offered crdt.Milli   // by refill on this node's reading, up to Since
 	Since   crdt.Instant // a reading of shown
 
-	derived *sync.Map // by *Derived; nil: there may be thousands of limits like this one
+	derived *derivedValues // nil: there may be thousands of limits like this one
 }
 
 // Counts are what takes of one ID count at once, and not under the lock of a shard. They have a cache line of their own.
@@ -197,23 +196,3 @@ func OverflowKey(key string) string {
 
 // IsOverflow tells whether a key is that of an overflow bucket.
 func IsOverflow(key string) bool { return len(key) == overflowKeySize && key[0] == overflowMark }
-
-// Derived is what a caller makes of each limit in force, such as headers that never change. It is kept with the limit.
-type Derived[T any] struct{ derive func(*Limit) T }
-
-// NewDerived makes values by derive, each when it is first asked for.
-func NewDerived[T any](derive func(*Limit) T) *Derived[T] { return &Derived[T]{derive} }
-
-// Of is what was made of a limit.
-func (d *Derived[T]) Of(l *Limit) *T {
-	if l.derived != nil {
-		if kept, ok := l.derived.Load(d); ok {
-			return kept.(*T)
-		}
-	}
-	value := d.derive(l)
-	if l.derived != nil {
-		l.derived.Store(d, &value)
-	}
-	return &value
-}

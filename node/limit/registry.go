@@ -3,7 +3,6 @@ package limit
 import (
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -145,7 +144,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		l.plainUpTo = l.Capacity.Whole()
 	}
 	l.AsGiven = len(l.Places) > 0 && api.AsGiven(l.Places)
-	l.Since, l.derived = l.Reading(), new(sync.Map)
+	l.Since, l.derived = l.Reading(), new(derivedValues)
 	now := g.Time.Now()
 	if was != nil && was.Zone == l.Zone {
 		l.zone, l.Offered = was.zone, was.Offered

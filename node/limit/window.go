@@ -2,7 +2,6 @@ package limit
 
 import (
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -68,7 +67,7 @@ func (l *Limit) addWindows(counts []*Counts) {
 	l.nextIsNear, l.Count = l.Count > crdt.Generations, crdt.Generations
 	beside := func(steps int, at time.Time) *Limit {
 		other := *l
-		other.ID, other.span, other.derived = windowID(l.ID, steps), span{zone: l.zone, beside: true, spendable: 1}, new(sync.Map)
+		other.ID, other.span, other.derived = windowID(l.ID, steps), span{zone: l.zone, beside: true, spendable: 1}, new(derivedValues)
 		other.Counts, other.Withheld = counts[other.ID], 0
 		other.start, other.end = l.Interval().Around(at, l.zone)
 		other.First = crdt.Generation(other.start)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
@@ -21,35 +22,82 @@ type Options struct {
 	BlockNote bool // X-RateLimit-Blocked, for proxies: they answer every denial with 429
 }
 
-// Field is a header field. Value has one element, which may be shared and must not be changed.
-type Field struct {
-	Name  string
-	Value []string
-}
+// Field is a header field.
+type Field struct{ Name, Value string }
 
-// MaxFields is the most that Append appends.
+// MaxFields is the most fields that a result has.
 const MaxFields = 8
 
 // Set sets the fields of a result.
 func Set(h http.Header, res *decision.Result, opts Options) {
 	var room [MaxFields]Field
-	for _, f := range Append(room[:0], res, opts) {
-		h[f.Name] = f.Value
+	fields := Append(room[:0], res, opts)
+	values := make([]string, len(fields))
+	for i, f := range fields {
+		values[i] = f.Value
+		h[f.Name] = values[i : i+1 : i+1]
 	}
 }
 
-// Append appends the fields of a result: the policies of all limits, and the state of the tightest.
+// Append appends the fields of a result.
 func Append(fields []Field, res *decision.Result, opts Options) []Field {
+	l := encode(res, opts)
+	defer lists.Put(l)
+	text, start := string(l.text), 0
+	for _, f := range l.fields {
+		fields, start = append(fields, Field{f.name, text[start:f.end]}), f.end
+	}
+	return fields
+}
+
+// Adder is a response that takes header fields without an http.Header, as those of the fast path do. It copies the value.
+type Adder interface {
+	AddHeader(name string, value []byte)
+}
+
+// Add adds the fields of a result to a response. For an ordinary result it allocates nothing.
+func Add(to Adder, res *decision.Result, opts Options) {
+	l, start := encode(res, opts), 0
+	for _, f := range l.fields {
+		to.AddHeader(f.name, l.text[start:f.end])
+		start = f.end
+	}
+	lists.Put(l)
+}
+
+// list is the fields of one result, in memory that is reused.
+type list struct {
+	text   []byte // all values
+	fields []listed
+}
+
+type listed struct {
+	name string
+	end  int // of its value in text
+}
+
+var lists = sync.Pool{New: func() any { return new(list) }}
+
+// end adds a field. text is l.text with the value appended.
+func (l *list) end(name string, text []byte) {
+	l.text, l.fields = text, append(l.fields, listed{name, len(text)})
+}
+
+func (l *list) add(name, value string) { l.end(name, append(l.text, value...)) }
+
+// encode returns the fields of a result: the policies of all limits, and the state of the tightest. The caller returns the list to lists.
+func encode(res *decision.Result, opts Options) *list {
+	l := lists.Get().(*list)
+	l.text, l.fields = l.text[:0], l.fields[:0]
 	if t := limiter.Tightest(res.Asks()); t != nil && isShown(t.Limit) {
-		var room [96]byte
-		fields = append(fields, Field{api.HeaderPolicy, policies(res.Asks())},
-			field(api.HeaderRateLimit, string(api.AppendRateLimit(room[:0], t.Limit.Name, t.Level.Whole(), t.ResetAfter))))
+		l.end(api.HeaderPolicy, appendPolicies(l.text, res.Asks()))
+		l.end(api.HeaderRateLimit, api.AppendRateLimit(l.text, t.Limit.Name, t.Level.Whole(), t.ResetAfter))
 		if !res.Allowed && !t.Never() {
-			fields = append(fields, field(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter)))
+			l.add(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter))
 		}
 		if opts.Legacy {
 			for _, f := range api.LegacyFields(t.Limit.Effective().Whole(), t.Level.Whole(), t.FullAfter()) {
-				fields = append(fields, field(f[0], f[1]))
+				l.add(f[0], f[1])
 			}
 		}
 	}
@@ -58,28 +106,20 @@ func Append(fields []Field, res *decision.Result, opts Options) []Field {
 		for i, w := range warnings {
 			names[i] = w.Limit
 		}
-		fields = append(fields, field(api.HeaderWarning, strings.Join(names, ", ")), field(api.HeaderWarnedAt, WarnedAt(warnings)))
+		l.add(api.HeaderWarning, strings.Join(names, ", "))
+		l.add(api.HeaderWarnedAt, WarnedAt(warnings))
 	}
 	if res.Reason != "" {
-		fields = append(fields, Field{api.HeaderReason, reasons[res.Reason]})
+		l.add(api.HeaderReason, string(res.Reason))
 	}
 	if res.Reason == api.ReasonBlocked && opts.BlockNote {
-		fields = append(fields, field(api.HeaderBlocked, res.BlockNote))
+		l.add(api.HeaderBlocked, res.BlockNote)
 	}
-	return fields
+	return l
 }
 
 // isShown tells whether clients are told about a limit. One that denies nothing is hidden.
 func isShown(l *limiter.Limit) bool { return !l.Shadow && !l.Unlimited }
-
-func field(name, value string) Field { return Field{name, []string{value}} }
-
-var reasons = map[api.Reason][]string{
-	api.ReasonRateLimited:     {string(api.ReasonRateLimited)},
-	api.ReasonUndecided:       {string(api.ReasonUndecided)},
-	api.ReasonBlocked:         {string(api.ReasonBlocked)},
-	api.ReasonExceedsCapacity: {string(api.ReasonExceedsCapacity)},
-}
 
 // WarnedAt returns the value of X-RateLimit-Warned-At.
 func WarnedAt(warnings []decision.Warning) string {
@@ -91,26 +131,26 @@ func WarnedAt(warnings []decision.Warning) string {
 }
 
 // policy is a limit's member of RateLimit-Policy. It is rendered once.
-var policy = limit.NewDerived(func(l *limiter.Limit) []string {
+var policy = limit.NewDerived(func(l *limiter.Limit) string {
 	b := api.AppendPolicy(nil, l.Name, l.Effective().Whole(), l.Period())
 	if l.InFlight {
 		b = append(b, `;qu="concurrent-requests"`...)
 	}
-	return []string{string(b)}
+	return string(b)
 })
 
-// policies returns RateLimit-Policy. For a batch, it names no more limits than a group can have.
-func policies(asks []limiter.Ask) []string {
-	if len(asks) == 1 {
-		return *policy.Of(asks[0].Limit)
-	}
-	all := make([]string, 0, 8)
+// appendPolicies appends the value of RateLimit-Policy. For a batch, it names no more limits than a group can have.
+func appendPolicies(b []byte, asks []limiter.Ask) []byte {
+	seen := make([]string, 0, 8)
 	for i := range asks {
-		if l := asks[i].Limit; isShown(l) && len(all) < crdt.MaxGroupSize {
-			if p := (*policy.Of(l))[0]; !slices.Contains(all, p) {
-				all = append(all, p)
+		if l := asks[i].Limit; isShown(l) && len(seen) < crdt.MaxGroupSize {
+			if p := *policy.Of(l); !slices.Contains(seen, p) {
+				if len(seen) > 0 {
+					b = append(b, ", "...)
+				}
+				b, seen = append(b, p...), append(seen, p)
 			}
 		}
 	}
-	return []string{strings.Join(all, ", ")}
+	return b
 }
