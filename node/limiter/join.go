@@ -22,19 +22,20 @@ func (b *Buckets) Join(batch []byte, learnt func(id uint32)) error {
 		b.n.limits.Reject(&agreement.Rejected{Edition: b.reader.Edition, Why: b.reader.BadSet})
 	}
 	notYet := false
-	for {
-		e, err := b.reader.Next()
+	for more := true; more; {
+		entries, err := b.readAhead()
+		b.prefetch(entries)
+		for i := range entries {
+			id, grew, err := b.join(&entries[i], b.reader.Edition)
+			notYet = notYet || errors.Is(err, gossip.ErrNotYet)
+			if grew {
+				learnt(id)
+			}
+		}
 		if err != nil {
 			return fmt.Errorf("limiter: %w", err)
 		}
-		if e == nil {
-			break
-		}
-		id, grew, err := b.join(e, b.reader.Edition)
-		notYet = notYet || errors.Is(err, gossip.ErrNotYet)
-		if grew {
-			learnt(id)
-		}
+		more = len(entries) == len(b.ahead)
 	}
 	if notYet {
 		return fmt.Errorf("limiter: limits are not active yet: %w", gossip.ErrNotYet)
@@ -79,7 +80,7 @@ func (b *Buckets) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bool,
 	}
 	switch holding := l.Holding(gen); {
 	case holding != nil:
-		l = holding.For(string(in.Key))
+		l = holding.For(keyOf(in))
 	case in.Taken == nil && (!n.KnowsTime() || order > 0 && n.limits.Rejected() == nil):
 		return 0, false, gossip.ErrNotYet // of a window that is to come, with the limits that the sender applies
 	default:
@@ -155,7 +156,7 @@ func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 
 // keep joins a bucket. One that came from a store is to be told to peers.
 func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt bool) {
-	theirs, key := &in.Bucket, string(in.Key)
+	theirs, key := &in.Bucket, keyOf(in)
 	at := l.MergeAt(theirs.Mark, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
@@ -219,7 +220,7 @@ func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 // takes from the bucket itself. Then the others see what it lacks, and send it (echo). Or else the bucket is on its way, as this node has just
 // started, or others have begun a new generation.
 func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id uint32, learnt bool, err error) {
-	n, key := b.n, string(in.Key)
+	n, key := b.n, keyOf(in)
 	at := l.MergeAt(in.Taken.Touched, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
