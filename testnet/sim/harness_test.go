@@ -123,7 +123,9 @@ func within(t *testing.T, c *sim.Cluster, id judge.ID, since time.Duration, leas
 		}
 	}
 	l := c.Observed.Limits[id.Limit]
-	if share := float64(admitted) / (float64(l.Capacity) + l.Rate*(c.Now()-since).Seconds()); share < least || share > most {
+	share := float64(admitted) / (float64(l.Capacity) + l.Rate*(c.Now()-since).Seconds())
+	t.Logf("%s: admitted %.3f of the limit", id.Limit, share)
+	if share < least || share > most {
 		t.Errorf("%s: admitted %.4f of the limit, want %.2f to %.2f", id.Limit, share, least, most)
 	}
 }

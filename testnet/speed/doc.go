@@ -4,7 +4,8 @@
 //	go test ./testnet/speed -run '^$' -bench . -benchtime 1x
 //
 //	BenchmarkRefusedTakes    takes in one process, beside sethvargo/go-limiter
-//	BenchmarkHTTP            takes and checks over HTTP, beside nginx's limit_req. Needs nginx, wrk and taskset
+//	BenchmarkHTTP            checks in four deployments, beside nginx's limit_req. Needs nginx, wrk and taskset
 //	BenchmarkDuringSnapshot  latencies while a million buckets are saved, beside those of the same node when it rests
+//	BenchmarkRedisPort       takes over the Redis protocol, beside a script in Redis. Needs redis-server
 //	BenchmarkStrict          a strict limit on three nodes, beside a Redis primary with two replicas and WAIT 1. Needs redis-server
 package speed

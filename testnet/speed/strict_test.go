@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -46,13 +45,16 @@ return {0, capacity, tokens, -1, full}`
 // replicas. Both reply once a second server has the change, and both are called by the same client over the Redis protocol.
 // A ratio above 1 means that the nodes are faster.
 func BenchmarkStrict(b *testing.B) {
-	theirs, ours := replicatedRedis(b), strictCluster(b)
+	compareRates(b, strictCluster(b), replicatedRedis(b))
+}
+
+func compareRates(b *testing.B, ours, theirs *takeLoad) {
 	ours.perSecond(b) // warm up
 	theirs.perSecond(b)
 	ours.rates, theirs.rates = nil, nil
 	byTurns(b, 7, func() float64 { return ours.perSecond(b) }, func() float64 { return theirs.perSecond(b) })
-	b.ReportMetric(ours.median(), "ours/s")
-	b.ReportMetric(theirs.median(), "theirs/s")
+	b.ReportMetric(median(ours.rates), "ours/s")
+	b.ReportMetric(median(theirs.rates), "theirs/s")
 }
 
 // strictCluster starts three nodes, and waits until all of them vote.
@@ -154,5 +156,3 @@ func (l *takeLoad) send(conn net.Conn, until time.Time, allowed *atomic.Int64) e
 	}
 	return nil
 }
-
-func (l *takeLoad) median() float64 { return slices.Sorted(slices.Values(l.rates))[len(l.rates)/2] }

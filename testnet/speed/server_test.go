@@ -1,0 +1,103 @@
+package speed_test
+
+import (
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/program"
+)
+
+// server is one or more processes on the first core.
+type server struct {
+	url  string
+	pids []int
+}
+
+func (s *server) start(b *testing.B, words ...string) {
+	cmd := exec.Command("taskset", append([]string{"-c", "0"}, words...)...)
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
+	child, err := program.Run(cmd)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(child.Kill)
+	s.pids = append(s.pids, cmd.Process.Pid)
+}
+
+var answered = regexp.MustCompile(`(\d+) requests in`)
+
+// cpuPerRequest runs wrk, and returns the server's CPU time for each check, in nanoseconds. It includes half a second after the load, in
+// which a cluster finishes replicating.
+func (s *server) cpuPerRequest(b *testing.B, script, limit string) float64 {
+	before := s.cpu(b)
+	out, err := exec.Command("taskset", "-c", "1", "wrk", "-t1", "-c32", "-d3s", "-s", script, s.url+"/v1/check/"+limit).Output()
+	found := answered.FindSubmatch(out)
+	if err != nil || found == nil || strings.Contains(string(out), "Non-2xx") || strings.Contains(string(out), "Socket errors") {
+		b.Fatalf("wrk: %v\n%s", err, out)
+	}
+	time.Sleep(500 * time.Millisecond)
+	n, _ := strconv.ParseFloat(string(found[1]), 64)
+	return (s.cpu(b) - before) / n
+}
+
+// cpu returns the CPU time of all threads so far, in nanoseconds.
+func (s *server) cpu(b *testing.B) (sum float64) {
+	for _, pid := range s.pids {
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+		for _, thread := range threads {
+			text, unread := os.ReadFile(thread)
+			first, _, _ := strings.Cut(string(text), " ")
+			n, bad := strconv.ParseFloat(first, 64)
+			sum, err = sum+n, cmp.Or(err, unread, bad)
+		}
+		if err != nil || len(threads) == 0 {
+			b.Fatalf("cannot read the CPU time of process %d: %v", pid, err)
+		}
+	}
+	return sum
+}
+
+// await waits until a URL on loopback returns 200 with a body that matches a pattern.
+func await(b *testing.B, url, pattern string) {
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	nodetest.Eventually(b, url+" responds", func() bool {
+		response, err := client.Get(url)
+		if err != nil {
+			return false
+		}
+		defer response.Body.Close()
+		body, _ := io.ReadAll(response.Body)
+		return response.StatusCode == http.StatusOK && regexp.MustCompile("(?s)"+pattern).Match(body)
+	})
+}
+
+func needs(b *testing.B, programs ...string) {
+	for _, name := range programs {
+		if _, err := exec.LookPath(name); err != nil {
+			b.Skip(err)
+		}
+	}
+}
+
+func writeFile(b *testing.B, dir, name, text string) string {
+	file := filepath.Join(dir, name)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		b.Fatal(err)
+	}
+	return file
+}
+
+func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
