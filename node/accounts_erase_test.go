@@ -51,6 +51,7 @@ plans: {pro: {a-quota: 1000}}`, func(_ *memnet.Network, nodes []*operator) {
 
 // In a partition the refill clock stalls on one side, and jumps when the sides meet.
 func TestUsageAfterAnErasureSurvivesPartitions(t *testing.T) {
+	skipIfShort(t)
 	for _, policy := range []string{"quorum", "share", "open"} {
 		t.Run(policy, func(t *testing.T) {
 			story(t, 3, strings.Replace(dailyPlans, "day}", "day, on_partition: "+policy+"}", 1), func(net *memnet.Network, nodes []*operator) {

@@ -359,6 +359,7 @@ func TestEvictionDoesNotHideASurplusOfCredits(t *testing.T) {
 }
 
 func TestStaleCopyOfABucketIsNotRefilledAtANewRate(t *testing.T) {
+	skipIfShort(t)
 	story(t, 3, "limits: [{name: calls, key: org, capacity: 100, refill_rate: 1/d}]", func(_ *memnet.Network, nodes []*operator) {
 		a, c := nodes[0], nodes[2]
 		a.ok("POST /v1/take/calls/ann?cost=100")

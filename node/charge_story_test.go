@@ -90,6 +90,7 @@ func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
 
 // A key that uses five times what it reserves still gets its rate: what it owes is paid first.
 func TestSettlementsAboveTheEstimateKeepToTheRate(t *testing.T) {
+	skipIfShort(t)
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms, r, used := quotaNodes(t, net, 3, crdt.Year), rand.New(rand.NewPCG(2, 2)), int64(0)
 		const lasts = 10 * time.Minute

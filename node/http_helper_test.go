@@ -118,3 +118,11 @@ func operatorsBearer(t testing.TB, c *config.Config) string {
 	}
 	return "Bearer " + strings.TrimSpace(string(token))
 }
+
+// skipIfShort skips a test that simulates many minutes. The race detector, which gets -short, makes such a test ten times slower.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("short: it simulates many minutes")
+	}
+}

@@ -16,6 +16,7 @@ groups: {site: [login, daily]}
 `
 
 func TestLockoutHoldsOnAllNodesAndAcrossRestarts(t *testing.T) {
+	skipIfShort(t)
 	for _, limit := range []string{"login", "minutely"} {
 		story(t, 3, loginLimits, func(_ *memnet.Network, nodes []*operator) {
 			take := "POST /v1/take/" + limit + "/ann"
@@ -61,6 +62,7 @@ func TestOnlyExhaustionStartsALockout(t *testing.T) {
 }
 
 func TestResetClearsUsageAndLockoutOnce(t *testing.T) {
+	skipIfShort(t)
 	story(t, 3, loginLimits, func(_ *memnet.Network, nodes []*operator) {
 		nodes[0].ok("POST /v1/topup/daily/ann?tokens=7")
 		for range 100 { // more than a window has generations

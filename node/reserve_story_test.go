@@ -171,6 +171,7 @@ func TestAnEstimateComesBackHoweverLate(t *testing.T) {
 // A node was down for longer than a reservation is remembered, and the others went on. What its disk says of an estimate is done: another node
 // has given it back. That happens once, also if two nodes were down.
 func TestAnEstimateComesBackOnceThoughItsNodeWasAway(t *testing.T) {
+	skipIfShort(t)
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := quotaNodes(t, net, 3, crdt.Year)
 		settled := ms[0].reserve("settled", 500, time.Minute)

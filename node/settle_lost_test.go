@@ -62,6 +62,7 @@ func TestLostReservationIsRejectedWithoutAnAmount(t *testing.T) {
 }
 
 func TestSettlementOfLostReservationIsRejected(t *testing.T) {
+	skipIfShort(t)
 	for _, nodes := range []int{1, 3} {
 		withLives(t, nodes, func(*config.Config) {}, func(t *testing.T, ms []*life) {
 			id := ms[0].lostID()
@@ -76,6 +77,7 @@ func TestSettlementOfLostReservationIsRejected(t *testing.T) {
 }
 
 func TestSettlementIsAcceptedWhileReservationIsOnItsWay(t *testing.T) {
+	skipIfShort(t)
 	withLives(t, 3, func(*config.Config) {}, func(t *testing.T, ms []*life) {
 		synctest.Wait() // until this instant's round of gossip is over
 		r, err := ms[0].Reserve("hourly", "alice", 1, time.Minute)
@@ -92,6 +94,7 @@ func TestSettlementIsAcceptedWhileReservationIsOnItsWay(t *testing.T) {
 }
 
 func TestUnconfirmedSettlementIsAcceptedAndCountedWhenItExpires(t *testing.T) {
+	skipIfShort(t)
 	withLives(t, 3, func(*config.Config) {}, func(t *testing.T, ms []*life) {
 		id := ms[0].lostID()
 		part(ms[0].net, true, ms[2], ms[0], ms[1])

@@ -69,6 +69,7 @@ func TestShortWindowsWorkWithOtherSettings(t *testing.T) {
 
 // Three nodes 80 ms apart are offered three times the limit for a minute. The phases cover refill clocks that round to different steps.
 func TestShortWindowsRepayWhatTheClusterOvershoots(t *testing.T) {
+	skipIfShort(t)
 	for phase := time.Duration(0); phase < time.Second; phase += 125 * time.Millisecond {
 		bubble(t, func(t *testing.T, net *memnet.Network) {
 			time.Sleep(phase)
@@ -101,6 +102,7 @@ func TestShortWindowsRepayWhatTheClusterOvershoots(t *testing.T) {
 }
 
 func TestWindowsOfAnyLengthReset(t *testing.T) {
+	skipIfShort(t)
 	story(t, 3, "limits: [{name: a, key: org, capacity: 100, window: 15m}, {name: b, key: org, capacity: 3, window: 90s}]", func(_ *memnet.Network, nodes []*operator) {
 		for limit, length := range map[string]time.Duration{"a": 15 * time.Minute, "b": 90 * time.Second} {
 			sleepUntil(length, time.Second) // the epoch of windows is a multiple of both

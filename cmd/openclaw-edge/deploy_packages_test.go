@@ -6,8 +6,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // What deploy/release.sh makes is whole, and its deb installs and goes again.
@@ -19,8 +22,13 @@ func TestThePackages(t *testing.T) {
 		t.Skip("it needs sha256sum, and what Linux has")
 	}
 	dir := t.TempDir()
-	bash(t, dir, `bash "$OLDPWD/deploy/release.sh" v1.2.3 . && sha256sum --check --strict checksums.txt && test "$(wc -l <checksums.txt)" = 6`)
-	for arch, machine := range map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64} {
+	machines, only := map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64}, ""
+	if machine, ok := machines[runtime.GOARCH]; ok && !seeds.Long() { // cross-compiling every dependency takes minutes
+		machines, only = map[string]elf.Machine{runtime.GOARCH: machine}, runtime.GOARCH
+	}
+	bash(t, dir, `bash "$OLDPWD/deploy/release.sh" v1.2.3 . $1 && sha256sum --check --strict checksums.txt && test "$(wc -l <checksums.txt)" = $2`,
+		only, strconv.Itoa(3*len(machines)))
+	for arch, machine := range machines {
 		bash(t, dir, "tar -xf openclaw-edge_1.2.3_"+arch+".tar.gz")
 		program, err := elf.Open(filepath.Join(dir, "openclaw-edge"))
 		if err != nil {

@@ -112,6 +112,7 @@ func TestQuotasAndGroups(t *testing.T) {
 // One clock of three is 10 s ahead. Shortly before a quota ends, that node restarts, or a new one takes its place, or it is cut off. It must
 // not begin the next one for everybody: customers would have two quotas today, and none tomorrow.
 func TestOneWrongClockMovesNobodysMidnight(t *testing.T) {
+	long(t)
 	const quota = 300
 	minute := limit("quota", quota, "1")
 	minute.Rate, minute.Window = crdt.Rate{}, crdt.Minute

@@ -27,6 +27,7 @@ func memberOf(m, other *sim.Machine) (api.Member, bool) {
 
 // One of three nodes crashes every 25 s, and is replaced under a random name.
 func TestCrashesWithReplacementsNeverStopTheRefill(t *testing.T) {
+	long(t)
 	crashes := 4
 	if seeds.Long() {
 		crashes = 50

@@ -1,11 +1,14 @@
 #!/usr/bin/env bash
 # Builds a tar.gz, a deb and an rpm for amd64 and arm64, and writes their checksums to checksums.txt.
 #
-#   bash cmd/openclaw-edge/deploy/release.sh v0.1.0 DIR
+#   bash cmd/openclaw-edge/deploy/release.sh v0.1.0 DIR [ARCH…]
+#
+# With architectures after the directory, it builds only those.
 set -euo pipefail
 version=${1:?missing version; usage: release.sh v0.1.0 DIR}
 mkdir -p "${2:?missing output directory; usage: release.sh v0.1.0 DIR}"
 out=$(realpath "$2")
+architectures=${*:3}
 cd "$(dirname "$0")"
 
 work=$(mktemp -d)
@@ -13,7 +16,7 @@ trap 'rm -rf "$work"' EXIT
 GOBIN=$work go install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
 # grpcnotrace omits gRPC's unused trace pages, which would make the binary 50% larger.
-for arch in amd64 arm64; do
+for arch in ${architectures:-amd64 arm64}; do
 	files=$work/$arch
 	mkdir "$files"
 	cp openclaw-edge.service package/* "$files"

@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# Runs the linters and type checkers, and the unit tests of the JavaScript and Python clients. test.sh runs it after the Go tests have begun.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+source testnet/tools.sh
+use_release_flags
+status=0
+
+# check NAME COMMAND… runs one check, and carries on if it fails.
+check() {
+	local began=$SECONDS result=ok
+	"${@:2}" || { result=FAIL status=1; }
+	printf '%s: %s (%d s)\n' "$1" $result $((SECONDS - began))
+}
+
+# skip NAME WHY reports a check that cannot run.
+skip() {
+	echo "$1: skipped; $2"
+	[[ -z ${TESTNET_NO_SKIPS-} ]] || status=1
+}
+
+formatted() {
+	local files
+	files=$(gofmt -l .)
+	[[ -z $files ]] || { printf 'run gofmt -w on:\n%s\n' "$files"; return 1; }
+}
+
+javascript() (cd node/client/js && npm run --silent check && npm test --silent)
+
+python() (
+	cd node/client/python || exit
+	failed=0
+	if [[ -x $tool_cache/ruff/bin/ruff ]]; then
+		"$tool_cache/ruff/bin/ruff" check . || failed=1
+	else
+		/usr/bin/python3 -m flake8 --max-line-length 140 --extend-ignore E203,E402 src tests || failed=1
+	fi
+	/usr/bin/python3 -m mypy --strict || failed=1
+	/usr/bin/python3 -m pytest -q || failed=1
+	exit $failed
+)
+
+check gofmt formatted
+check vet go vet ./...
+check 'vet of the chart tests' go -C testnet/chart vet ./...
+check staticcheck go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
+if has_history; then
+	check golangci-lint go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 run --new-from-rev="$first_release"
+else
+	echo "golangci-lint: skipped; it checks what has changed since commit $first_release, which this clone lacks"
+fi
+if [[ -d node/client/js/node_modules/oxlint ]]; then check javascript javascript; else skip javascript 'its npm packages are not installed'; fi
+if has_python_tools; then check python python; else skip python 'its tools are not installed'; fi
+exit $status

@@ -1,0 +1,75 @@
+# Sourced by test.sh and lint.sh: the build flags, and the tools besides Go. A tool that cannot be installed is reported, and its tests are skipped.
+PATH=$PATH:/usr/sbin:/sbin
+tool_cache=${XDG_CACHE_HOME:-$HOME/.cache}/openclaw-edge
+PATH+=:$tool_cache/traefik/bin
+
+# A shallow clone lacks the released commits, with which the present state is compared. A clone that has the oldest one has them all.
+first_release=667cf90
+has_history() { git cat-file -e "$first_release^{commit}" 2>/dev/null; }
+
+# use_release_flags makes every go command build as deploy/release.sh and the Containerfile do, so that each dependency is compiled once.
+# With -trimpath, clones and the checkouts of old releases share the build cache too.
+use_release_flags() { export CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) -trimpath -buildvcs=false -tags=grpcnotrace"; }
+
+export GOGC=300 # for the compiler, the linker and the linters; tests get the default
+
+install_tools() {
+	install_debian
+	command -v traefik >/dev/null || install_conda traefik traefik || echo 'not installed: traefik; its tests will be skipped' >&2
+	[[ -x $tool_cache/ruff/bin/ruff ]] || install_conda ruff ruff=0.16 || true # flake8 lints instead
+	(install_npm cmd/openclaw-edge/deploy/worker) || echo 'not installed: workerd; its tests will be skipped' >&2
+	(install_npm cmd/openclaw-edge/testdata/redis) || echo 'not installed: ioredis; its test will be skipped' >&2
+	(install_npm node/client/js) || echo 'not installed: the tools of the npm package; its checks will be skipped' >&2
+}
+
+# install_debian installs ip and nft for the namespaces, Prometheus and Alertmanager for
+# the alerts, Redis, a browser for the page, the proxies that are shipped with a configuration, openssl
+# for the certificate that the README makes, npm for Cloudflare's runtime, buildah and podman for the image,
+# and the clients of Redis that the manual has examples for.
+install_debian() {
+	local packages=()
+	command -v ip >/dev/null || packages+=(iproute2)
+	command -v nft >/dev/null || packages+=(nftables)
+	command -v promtool >/dev/null || packages+=(prometheus)
+	command -v curl >/dev/null || packages+=(curl)
+	command -v redis-server >/dev/null || packages+=(redis-server)
+	command -v redis-sentinel >/dev/null || packages+=(redis-sentinel)
+	command -v amtool >/dev/null || packages+=(prometheus-alertmanager)
+	command -v chromium >/dev/null || packages+=(chromium fonts-dejavu-core)
+	command -v nginx >/dev/null || packages+=(nginx-light)
+	command -v haproxy >/dev/null || packages+=(haproxy)
+	command -v caddy >/dev/null || packages+=(caddy)
+	command -v openssl >/dev/null || packages+=(openssl)
+	command -v systemd-analyze >/dev/null || packages+=(systemd)
+	command -v npm >/dev/null || packages+=(nodejs npm)
+	command -v buildah >/dev/null || packages+=(buildah)
+	command -v podman >/dev/null || packages+=(podman)
+	command -v runc >/dev/null || packages+=(runc)
+	/usr/bin/python3 -c 'import redis' 2>/dev/null || packages+=(python3-redis)
+	php -r 'new Redis;' &>/dev/null || packages+=(php-cli php-redis)
+	ruby -rredis -e 0 2>/dev/null || packages+=(ruby ruby-redis)
+	has_python_tools || packages+=(python3-{aiohttp,django,fastapi,httpx,pip,pytest,setuptools,uvicorn,wheel} flake8 gunicorn mypy)
+	((${#packages[@]})) || return 0
+	if [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null && apt-get update -q >/dev/null &&
+		DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends "${packages[@]}" >/dev/null; then
+		return 0
+	fi
+	echo "not installed: ${packages[*]}; the tests that need them will be skipped" >&2
+}
+
+# has_python_tools: whether Debian's Python has what the Python client's checks need.
+has_python_tools() {
+	/usr/bin/python3 -c 'import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))' \
+		aiohttp django fastapi flake8 gunicorn httpx mypy pip pytest setuptools uvicorn wheel 2>/dev/null
+}
+
+# install_conda NAME SPEC installs a program that Debian lacks from conda-forge.
+install_conda() {
+	command -v micromamba >/dev/null && micromamba create -qy -p "$tool_cache/$1" -c conda-forge "$2" >/dev/null
+}
+
+# install_npm DIRECTORY installs the packages that the directory locks.
+install_npm() {
+	cd "$1" || return
+	[[ node_modules/.package-lock.json -nt package-lock.json ]] || npm ci --ignore-scripts --no-audit --no-fund >/dev/null
+}
