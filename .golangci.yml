@@ -1,4 +1,4 @@
-# testnet/test.sh runs it on what has changed since the release.
+# testnet/lint.sh runs it on what has changed since the release.
 version: "2"
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused

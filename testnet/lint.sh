@@ -21,7 +21,7 @@ skip() {
 
 formatted() {
 	local files
-	files=$(gofmt -l .)
+	files=$(gofmt -l .) || return
 	[[ -z $files ]] || { printf 'run gofmt -w on:\n%s\n' "$files"; return 1; }
 }
 

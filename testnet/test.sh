@@ -7,7 +7,8 @@ source testnet/tools.sh
 use_release_flags
 
 log=$(mktemp -d)
-trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$log"' EXIT
+background=
+trap '[[ -z $background ]] || kill -- -$background 2>/dev/null || true; wait; rm -rf "$log"' EXIT # wait: do not interrupt a package manager
 status=0
 
 step() { printf '== %s (%d s)\n' "$1" $SECONDS; }
@@ -35,28 +36,33 @@ wait
 has_history || echo "commit $first_release is missing, so the tests that build a release are skipped; fetch it with git fetch --unshallow" >&2
 
 step tests # the slowest packages start first
-run packages -p 4 ./node ./cmd/openclaw-edge $(go list ./... | grep -Ev '/testnet/(process|release)$') || status=1
+packages=$(go list ./... | grep -Ev '/testnet/(process|release)$')
+run packages -p 4 ./node ./cmd/openclaw-edge $packages || status=1
 
-# These tests count tokens in real time, and mostly wait. Only work at the lowest priority, which has no timeouts, runs beside them.
+# These tests count tokens in real time, and mostly wait. The chart tests and the linters run beside them, at the lowest priority.
 step 'tests with real processes'
+set -m # the job gets a process group, so that renice and kill reach its children
 {
-	renice -n 19 -p $BASHPID >/dev/null
 	failed=0
 	(cd testnet/chart && run chart ./...) || failed=1 # a module of its own
 	bash testnet/lint.sh || failed=1
 	exit $failed
-} &>"$log/background" &
+} </dev/null &>"$log/background" &
 background=$!
+set +m
+renice -n 19 -g $background >/dev/null || true
 run processes -p 2 ./testnet/release ./testnet/process || status=1
 
 step 'Helm chart and linters'
 wait $background || status=1
+background=
 cat "$log/background"
 
 # One processor for each package: Go's race detector crashes when two processors set timers of one bubble
 # of testing/synctest (golang.org/issue/78156).
 step 'race detector'
-CGO_ENABLED=1 run race -race -short -cpu 1 -p 3 ./node ./testnet/sim $(concurrent_packages) || status=1
+packages=$(concurrent_packages)
+CGO_ENABLED=1 run race -race -short -cpu 1 -p 3 ./node ./testnet/sim $packages || status=1
 
 step 'slowest tests'
 cat "$log"/{packages,processes,chart}.json >"$log/whole" # the race detector repeats some of these

@@ -111,7 +111,7 @@ func (l *Listener) serve(c net.Conn) {
 		s := newSession(l, c)
 		next := s.serve()
 		if next == nil {
-			s.stream.Close()
+			s.close()
 		}
 		l.mu.Lock()
 		delete(l.open, c)

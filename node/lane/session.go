@@ -61,6 +61,13 @@ func (s *session) serve() (next net.Conn) {
 	return &begun{s.stream, io.MultiReader(bytes.NewReader(s.rest), s.stream)}
 }
 
+// close ends the connection. TLS would wait 5 s to send its closing alert to a client that does not read, and hold up a shutdown.
+func (s *session) close() {
+	late := time.AfterFunc(time.Second, func() { s.conn.Close() })
+	defer late.Stop()
+	s.stream.Close()
+}
+
 // runPlain reads as any program does; socket_linux.go has a cheaper way.
 func (s *session) runPlain() {
 	for s.take(s.stream.Read(s.in.room())) {
@@ -149,6 +156,14 @@ type begun struct {
 }
 
 func (b *begun) Read(p []byte) (int, error) { return b.all.Read(p) }
+
+// CloseWrite lets net/http end TLS cleanly after it has rejected a request that it has not read to the end.
+func (b *begun) CloseWrite() error {
+	if c, ok := b.Conn.(*tls.Conn); ok {
+		return c.CloseWrite()
+	}
+	return nil
+}
 
 // NetConn is what a connection state is about.
 func (b *begun) NetConn() net.Conn { return b.Conn }

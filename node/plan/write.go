@@ -39,7 +39,7 @@ func CheckName(key, value string) error {
 }
 
 // Write applies updates in order, and calls written with the registers that each has set. If the table has no room for all of them, it applies
-// none. The names must have passed CheckName.
+// none. The names must have passed CheckName. written must not keep its argument.
 func (c *Customers) Write(updates []ledger.Update, written func(*ledger.Account)) error {
 	if err := c.checkRoom(updates); err != nil {
 		return err
