@@ -85,8 +85,28 @@ func TestTakingBackADoubleRefund(t *testing.T) {
 		if discard && (!a.Discard() || a.Discard()) {
 			t.Error("the surplus was not discarded once")
 		}
-		if a.TakeBack(d, 0, 60*Token, SlotID{1, 1}); a.Used() != 10*Token {
+		if a.TakeBack(d, 0, 60*Token, SlotID{1, 1}, Discards{}); a.Used() != 10*Token {
 			t.Errorf("discarded %v: %d used", discard, a.Used())
 		}
+	}
+}
+
+func TestAnEarlierSurplusDoesNotPayForADoubleRefund(t *testing.T) {
+	d := &Definition{Capacity: 100 * Token, Window: Lifetime}
+	creditTwice := func(a *Bucket, n Milli, other Writer) {
+		b := a.Clone()
+		a.Credit(d, 0, n, SlotID{1, 1})
+		b.Credit(d, 0, n, SlotID{other, 1})
+		a.Join(&b)
+		a.Discard()
+	}
+	a := NewBucket(0)
+	a.Charge(d, 0, 5*Token, SlotID{1, 1})
+	creditTwice(&a, 5*Token, 2)
+	a.Charge(d, 0, 70*Token, SlotID{1, 1})
+	before := a.Discards()
+	creditTwice(&a, 20*Token, 3)
+	if a.TakeBack(d, 0, 20*Token, SlotID{1, 1}, before); a.Used() != 50*Token {
+		t.Errorf("%d used, want 50 tokens", a.Used()/Token)
 	}
 }

@@ -106,9 +106,12 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), excess)
 		return
 	}
+	if more < 0 && !rec.refunded {
+		rec.refunded, rec.discards = true, r.Takes.Discards(l, l.Stored(rec.Key))
+	}
 	twice := refundedTwice(rec, more)
 	if twice > 0 {
-		r.Takes.TakeBack(rec.Limit, l.Stored(rec.Key), twice)
+		r.Takes.TakeBack(rec.Limit, l.Stored(rec.Key), twice, rec.discards)
 	}
 	r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), more-twice)
 }
