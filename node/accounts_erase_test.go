@@ -126,3 +126,39 @@ func TestNodeThatMissedAnErasureBringsNoUsageBack(t *testing.T) {
 		}
 	})
 }
+
+func TestErasedUsageStaysGoneWhileItsLimitIsRemoved(t *testing.T) {
+	const other = "{name: other, key: global, capacity: 5, refill_rate: 1}]"
+	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: month}, " + other, "limits: [" + other
+	story(t, 3, with, func(_ *memnet.Network, nodes []*operator) {
+		version := 1
+		reload := func(yaml string) {
+			version++
+			for _, o := range nodes {
+				o.reload(version, yaml)
+			}
+		}
+		restartWithoutQuota := func(after time.Duration) {
+			reload(without)
+			time.Sleep(after)
+			for _, o := range nodes {
+				o.stop()
+			}
+			time.Sleep(time.Minute)
+			startAll(nodes[0].life, nodes[1].life, nodes[2].life)
+			time.Sleep(10 * time.Second)
+			reload(with)
+			time.Sleep(time.Second)
+		}
+		nodes[2].ok("POST /v1/take/quota/ann?cost=300")
+		time.Sleep(time.Second)
+		restartWithoutQuota(8 * time.Second)
+		nodes[2].ok("POST /-/erase/org=ann")
+		nodes[0].ok("POST /v1/charge/quota/ann?cost=1")
+		time.Sleep(100 * time.Millisecond)
+		restartWithoutQuota(200 * time.Millisecond)
+		for _, o := range nodes {
+			o.wantUsage("org=ann", 1, 0)
+		}
+	})
+}

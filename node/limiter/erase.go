@@ -19,7 +19,7 @@ func (n *Limiter) noteErasure(e *entry) {
 	if e.customer.Flags&plan.WasErased == 0 {
 		return
 	}
-	if l := limitOf(n.force.Load(), e); l != nil {
+	if l := knownLimitOf(n.force.Load(), e); l != nil {
 		e.NoteErasure(l.ErasedBefore(l.Erasure(e.key)))
 	}
 }

@@ -61,13 +61,19 @@ func (n *Limiter) removedLimit(in *crdt.Entry, i int) (l *Limit) {
 }
 
 // keepRemoved adds a bucket to a limit that is not in force. Unless it is the last chance, it returns false if the key has a bucket of another
-// window there.
+// window there. Like keep, it never merges a copy from before an erasure with a later one.
 func (n *Limiter) keepRemoved(l *Limit, key string, b *crdt.Bucket, last bool) bool {
 	at := n.table.find(l, key)
 	defer at.unlock()
+	if at.entry != nil && at.Touched < b.ErasedBefore() {
+		n.erase(at, l)
+		at.entry = nil
+	}
 	switch {
 	case at.entry == nil:
 		at.shard.insert(n.table.hash(key), l, key, *b)
+	case b.Touched < at.ErasedBefore():
+		n.changed.note(at.segmentBit()) // a store has the erased copy: replace it
 	case last || at.Gen/crdt.Generations == b.Gen/crdt.Generations:
 		at.Join(b)
 	default:
