@@ -69,6 +69,7 @@ func writeInPartition(w *world, g *generator) {
 	sides := []int{w.at, (w.at + 1) % len(w.cluster.members)}
 	w.logf("lose the connection to all other nodes")
 	w.cluster.isolate(w.node())
+	detected := time.Now().Add(w.cluster.config.Lease * 3 / 2)
 	w.model.Disturb()
 	w.topUpOnBothSides(g, sides)
 	for range 3 {
@@ -77,6 +78,7 @@ func writeInPartition(w *world, g *generator) {
 	}
 	w.logf("heal the partition")
 	w.check(w.cluster.heal())
+	w.model.RefillOnOtherSides(time.Since(detected))
 	w.sleep(w.cluster.config.Lease)
 }
 

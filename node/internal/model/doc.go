@@ -17,6 +17,7 @@
 //
 //   - The refill clock advances in ticks, so a partly refilled bucket is known only to within Tolerance.
 //   - A window that is shorter than a minute may end once too few or too many times around a restart or a partition.
+//   - With on_partition: open, the other sides of a long partition may have refilled a bucket, too.
 //   - The end of a lockout is known only to within about a second.
 //   - Some buckets are Unknown, such as those that may have been evicted at max_buckets.
 //

@@ -178,3 +178,13 @@ func (m *Model) Crash() {
 		b.Unknown = b.Unknown || b.credited && m.Config.Limit(b.Limit).MaxBuckets > 0
 	}
 }
+
+// RefillOnOtherSides records that the sides of a partition have counted each other as stopped for a while. With on_partition: open, each of
+// the two other nodes may then have refilled for that long, too.
+func (m *Model) RefillOnOtherSides(d time.Duration) {
+	for _, b := range m.buckets {
+		if d > 0 && b.Used+b.Margin > 0 && m.Config.Limit(b.Limit).OnPartition == "open" {
+			b.Margin += m.SizeOf(b).Rate.Over(2 * d)
+		}
+	}
+}
