@@ -18,6 +18,10 @@ func TestSimulation(t *testing.T) {
 		t.Parallel()
 		weather(t, 1_000_001, 30)
 	})
+	t.Run("a member is cut off while it gets its vote", func(t *testing.T) {
+		t.Parallel()
+		weather(t, 236, 3)
+	})
 	seeds.Run(t, 40, func(t *testing.T, seed uint64) { weather(t, seed, 3+int(seed%4)) })
 }
 
