@@ -213,6 +213,9 @@ func (h *history) majorities() map[int]string {
 }
 
 func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
+	if testing.Short() {
+		t.Skip("short: it takes a minute with the race detector, and has only one goroutine")
+	}
 	histories, changes := uint64(4), uint64(0)
 	if os.Getenv("OPENCLAW_LONG") != "" {
 		histories = 200
