@@ -162,3 +162,45 @@ func TestErasedUsageStaysGoneWhileItsLimitIsRemoved(t *testing.T) {
 		}
 	})
 }
+
+// The limit is the only one with the key org, so while it is missing, the node cannot tell which buckets an erasure covers.
+func TestErasedUsageStaysGoneWhenItsLimitReturns(t *testing.T) {
+	const other = "{name: other, key: global, capacity: 5, refill_rate: 1}]"
+	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: day}, " + other, "limits: [" + other
+	returns := func(o *operator) {
+		o.reload(3, with)
+		o.ok("POST /v1/take/quota/ann?cost=1")
+		time.Sleep(20 * time.Second)
+		o.wantUsage("org=ann", 1, 0)
+	}
+	t.Run("from a backup", func(t *testing.T) {
+		story(t, 1, with, func(_ *memnet.Network, nodes []*operator) {
+			a := nodes[0]
+			a.ok("POST /v1/take/quota/ann?cost=300")
+			backup := operatorAPIOf(a.life).do("GET /-/backup", "")
+			time.Sleep(time.Second)
+			a.ok("POST /-/erase/org=ann")
+			time.Sleep(20 * time.Second)
+			a.reload(2, without)
+			operatorAPIOf(a.life).do("POST /-/restore", backup)
+			returns(a)
+		})
+	})
+	t.Run("on a node that missed the erasure", func(t *testing.T) {
+		story(t, 3, with, func(_ *memnet.Network, nodes []*operator) {
+			a, b, away := nodes[0], nodes[1], nodes[2]
+			away.ok("POST /v1/take/quota/ann?cost=300")
+			time.Sleep(time.Second)
+			away.stop()
+			a.ok("POST /-/erase/org=ann")
+			time.Sleep(20 * time.Second)
+			a.reload(2, without)
+			b.reload(2, without)
+			away.life.cfg = withFile(t, away.life.cfg, accountsFile(2, without))
+			away.start()
+			time.Sleep(20 * time.Second)
+			returns(away)
+			a.wantUsage("org=ann", 1, 0)
+		})
+	})
+}

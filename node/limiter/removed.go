@@ -61,7 +61,7 @@ func (n *Limiter) removedLimit(in *crdt.Entry, i int) (l *Limit) {
 }
 
 // keepRemoved adds a bucket to a limit that is not in force. Unless it is the last chance, it returns false if the key has a bucket of another
-// window there. Like keep, it never merges a copy from before an erasure with a later one.
+// window there. It never merges a copy from before an erasure with one that records the erasure. adoptReturned removes other erased copies.
 func (n *Limiter) keepRemoved(l *Limit, key string, b *crdt.Bucket, last bool) bool {
 	at := n.table.find(l, key)
 	defer at.unlock()
@@ -112,6 +112,8 @@ func (n *Limiter) adoptReturned(returned map[int]*Limit, next *limit.InForce) {
 			}
 			switch to := returned[from.Index].Holding(b.Gen); {
 			case to == nil:
+			case n.isErased(to.Erasure(b.key), to, &b.Bucket): // without the limit, the names of the key's parts were not known
+				n.erase(b, from)
 			case to.ID == b.limit:
 				if to.Sized() {
 					to.For(b.key) // adds the caller's rate to Rates, by which a reset finds the bucket
@@ -126,9 +128,13 @@ func (n *Limiter) adoptReturned(returned map[int]*Limit, next *limit.InForce) {
 		for _, m := range all {
 			hash := n.table.hash(m.key)
 			b := s.find(hash, m.to.ID, m.key)
+			if b.entry != nil && b.Touched < m.bucket.ErasedBefore() {
+				n.erase(b, m.to)
+				b.entry = nil
+			}
 			if b.entry == nil {
 				b = s.insert(hash, m.to, m.key, m.bucket)
-			} else {
+			} else if m.bucket.Touched >= b.ErasedBefore() {
 				b.Join(&m.bucket)
 			}
 			if b.entry != nil {

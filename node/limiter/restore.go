@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -12,19 +13,22 @@ import (
 // run on since. That clock is not imported: a jump would refill every bucket here.
 func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) error {
 	ours := b.n.refill.Readings()
+	// An erasure may be older than this cluster's clock, and then load cannot tell what preceded it.
+	erasedSince := func(e ledger.Erasure) bool { return e.At > 0 && !made.After(e.At.Time()) }
 	return b.eachSaved(batch, func(in *crdt.Entry) {
 		then, now := theirs[in.Policy], ours[in.Policy]
 		if l := b.n.force.Load().Of(in.Limit, in.Policy); l != nil {
 			if l.Steps() {
 				return // the backup does not say which step its clock showed, and the window has usually ended
 			}
-			// The erasure may be older than this cluster's clock, and then load cannot tell what preceded it.
-			if e := l.Erasure(string(in.Key)); e.At > 0 && !made.After(e.At.Time()) {
+			if erasedSince(l.Erasure(string(in.Key))) {
 				return
 			}
 			if now = ours[l.Policy]; !catchUp(l, in, then) {
 				return
 			}
+		} else if erasedSince(b.n.Erasure(in.Limit, string(in.Key))) {
+			return
 		}
 		in.Bucket.Mark, in.Bucket.Touched = in.Bucket.Mark.Rebase(then, now), in.Bucket.Touched.Rebase(then, now)
 		in.Bucket.ForgetErasure()
