@@ -93,20 +93,36 @@ func TestTakingBackADoubleRefund(t *testing.T) {
 
 func TestAnEarlierSurplusDoesNotPayForADoubleRefund(t *testing.T) {
 	d := &Definition{Capacity: 100 * Token, Window: Lifetime}
-	creditTwice := func(a *Bucket, n Milli, other Writer) {
-		b := a.Clone()
-		a.Credit(d, 0, n, SlotID{1, 1})
-		b.Credit(d, 0, n, SlotID{other, 1})
-		a.Join(&b)
-		a.Discard()
-	}
 	a := NewBucket(0)
 	a.Charge(d, 0, 5*Token, SlotID{1, 1})
-	creditTwice(&a, 5*Token, 2)
+	creditTwice(d, &a, 5*Token, 2)
 	a.Charge(d, 0, 70*Token, SlotID{1, 1})
 	before := a.Discards()
-	creditTwice(&a, 20*Token, 3)
+	creditTwice(d, &a, 20*Token, 3)
 	if a.TakeBack(d, 0, 20*Token, SlotID{1, 1}, before); a.Used() != 50*Token {
 		t.Errorf("%d used, want 50 tokens", a.Used()/Token)
 	}
+}
+
+func TestAnEarlierSurplusDoesNotPayForASecondDoubleRefund(t *testing.T) {
+	d := &Definition{Capacity: 100 * Token, Window: Lifetime}
+	a := NewBucket(0)
+	a.Charge(d, 0, 100*Token, SlotID{1, 1})
+	creditTwice(d, &a, 100*Token, 2)
+	a.Charge(d, 0, 60*Token, SlotID{1, 1}) // 20 used, and two reservations of 20
+	before := a.Discards()
+	creditTwice(d, &a, 40*Token, 3)
+	a.TakeBack(d, 0, 20*Token, SlotID{1, 1}, before)
+	if a.TakeBack(d, 0, 20*Token, SlotID{1, 1}, before); a.Used() != 20*Token {
+		t.Errorf("%d used, want 20 tokens", a.Used()/Token)
+	}
+}
+
+// creditTwice credits n on two nodes at once, merges their copies, and discards the surplus.
+func creditTwice(d *Definition, a *Bucket, n Milli, other Writer) {
+	b := a.Clone()
+	a.Credit(d, 0, n, SlotID{1, 1})
+	b.Credit(d, 0, n, SlotID{other, 1})
+	a.Join(&b)
+	a.Discard()
 }

@@ -98,31 +98,6 @@ func (n *Limiter) Adjust(name, key string, more int64) {
 	}
 }
 
-// Discards returns how much surplus a key's bucket has discarded so far, for a later TakeBack.
-func (n *Limiter) Discards(l *Limit, key string) (so crdt.Discards) {
-	b := n.table.find(l, key)
-	defer b.unlock()
-	if b.entry != nil {
-		so = b.Discards()
-	}
-	return so
-}
-
-// TakeBack charges tokens that two nodes have refunded for one reservation. See crdt.Bucket.TakeBack.
-func (n *Limiter) TakeBack(name, key string, tokens int64, before crdt.Discards) {
-	l := n.Find(name)
-	if l == nil {
-		return
-	}
-	b := n.table.find(l, key)
-	defer b.unlock()
-	if b.entry != nil { // otherwise the refunds went with the bucket
-		l = b.own(l)
-		b.TakeBack(&l.Definition, l.Reading(), crdt.Milli(min(tokens, crdt.MaxUsed))*crdt.Token, n.table.slot(), before)
-		b.touch(dirtyBucket)
-	}
-}
-
 // AdjustPrevious is Adjust in the previous window of a quota, if it keeps that and the window contains the given time.
 func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 	l := n.Find(name)

@@ -22,6 +22,9 @@ import (
 //
 // Not covered: a settlement that stays behind a partition until its reservation is forgotten. The other side has given the estimate
 // back, and the use is not counted.
+//
+// The correction of a double refund uses what the owner saw in its own copy of the bucket (limiter.Refunds), which is neither stored nor
+// replicated. After a restart of the owner, or if the other side discarded an unrelated surplus, it can be wrong by up to one refund.
 
 // reviewMost is how many reservations one tick of the refill daemon may look at: some 100 µs.
 const reviewMost = 256
@@ -106,12 +109,13 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), excess)
 		return
 	}
-	if more < 0 && !rec.refunded {
-		rec.refunded, rec.discards = true, r.Takes.Discards(l, l.Stored(rec.Key))
+	if more < 0 {
+		r.Takes.Refund(l, l.Stored(rec.Key), -more, &rec.refunds)
+		return
 	}
 	twice := refundedTwice(rec, more)
 	if twice > 0 {
-		r.Takes.TakeBack(rec.Limit, l.Stored(rec.Key), twice, rec.discards)
+		r.Takes.TakeBack(l, l.Stored(rec.Key), twice, rec.refunds)
 	}
 	r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), more-twice)
 }

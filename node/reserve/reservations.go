@@ -91,18 +91,17 @@ const (
 // reservation is one item of gossip.
 type reservation struct {
 	reservations.Reservation
-	share    *keyShare // that it is counted in; nil while the key is not known
-	open     hold      // that it has there
-	place    uint32    // 0: gone
-	state    reservationState
-	dirty    bool
-	charged  bool // of what is dirty, the bucket bears more
-	queued   bool
-	linked   bool // into its family
-	fresh    bool // this node learned of it when it was made, so limit is the one that it was made on
-	refunded bool // this process has credited the bucket
+	share   *keyShare // that it is counted in; nil while the key is not known
+	open    hold      // that it has there
+	place   uint32    // 0: gone
+	state   reservationState
+	dirty   bool
+	charged bool // of what is dirty, the bucket bears more
+	queued  bool
+	linked  bool // into its family
+	fresh   bool // this node learned of it when it was made, so limit is the one that it was made on
 
-	discards crdt.Discards // of the bucket, before that credit
+	refunds limiter.Refunds
 
 	sibling *reservation   // the next one of its family
 	limit   *limiter.Limit // as it was when this node learned of the reservation; nil: it was not in force

@@ -1,0 +1,41 @@
+package limiter
+
+import "github.com/openclaw/edge/crdt"
+
+// Refunds records what this process has refunded for one reservation, in case a node on the other side of a partition refunds it too.
+type Refunds struct {
+	before          crdt.Discards // of the bucket, before the first refund
+	asked, credited crdt.Milli    // a bucket that has refilled or was reset is credited less than the refund
+}
+
+// Refund credits a key's bucket with up to so many tokens of a reservation, and adds that to the record.
+func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
+	l = l.For(key)
+	r, amount := l.Reading(), crdt.Milli(min(tokens, crdt.MaxUsed))*crdt.Token
+	b := n.table.find(l, key)
+	defer b.unlock()
+	if b.entry != nil {
+		if record.asked == 0 {
+			record.before = b.Discards()
+		}
+		record.credited += b.Credit(&l.Definition, r, amount, n.table.slot())
+		b.touch(dirtyBucket)
+	}
+	record.asked += amount
+}
+
+// TakeBack charges tokens that other nodes have refunded for the same reservation. How much of that their buckets were credited is not
+// replicated, so it assumes the same fraction as here. See crdt.Bucket.TakeBack.
+func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
+	amount := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token
+	if record.credited < record.asked {
+		amount = crdt.Milli(float64(amount) / float64(record.asked) * float64(record.credited))
+	}
+	b := n.table.find(l, key)
+	defer b.unlock()
+	if b.entry != nil && amount > 0 { // without a bucket, the refunds went with it
+		l = b.own(l)
+		b.TakeBack(&l.Definition, l.Reading(), amount, n.table.slot(), record.before)
+		b.touch(dirtyBucket)
+	}
+}

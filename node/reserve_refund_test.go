@@ -1,0 +1,46 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+// Both sides of a partition refund the reservations that expire during it. Afterwards each refund must count once.
+func TestDoubleRefundsAreCorrectedDespiteAnOlderSurplus(t *testing.T) {
+	story(t, 3, dailyPlans, func(net *memnet.Network, nodes []*operator) {
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		a.ok("POST /v1/take/quota/ann?cost=100")
+		time.Sleep(2 * time.Second)
+		a.ok("POST /v1/credit/quota/ann?tokens=100")
+		b.ok("POST /v1/credit/quota/ann?tokens=100") // the older surplus
+		time.Sleep(2 * time.Second)
+		a.ok("POST /v1/take/quota/ann?cost=20", "POST /v1/reserve/quota/ann?cost=20&ttl=20s", "POST /v1/reserve/quota/ann?cost=20&ttl=20s")
+		time.Sleep(2 * time.Second)
+		part(net, true, a.life, b.life, c.life)
+		time.Sleep(time.Minute)
+		a.wantUsage("org=ann", 20, 0)
+		b.wantUsage("org=ann", 20, 0)
+		part(net, false, a.life, b.life, c.life)
+		time.Sleep(20 * time.Second)
+		for _, o := range nodes {
+			o.wantUsage("org=ann", 20, 0)
+		}
+	})
+}
+
+func TestADoubleRefundThatCreditedNothingCostsNothing(t *testing.T) {
+	story(t, 3, "limits: [{name: calls, key: org, capacity: 100, refill_rate: 1}]", func(net *memnet.Network, nodes []*operator) {
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		a.ok("POST /v1/reserve/calls/ann?cost=60&ttl=80s")
+		time.Sleep(65 * time.Second) // the bucket is full again
+		part(net, true, a.life, b.life, c.life)
+		time.Sleep(30 * time.Second)
+		part(net, false, a.life, b.life, c.life)
+		time.Sleep(20 * time.Second)
+		for _, o := range nodes {
+			o.wantUsage("org=ann", 0, 0)
+		}
+	})
+}
