@@ -617,5 +617,5 @@ limiter = Limiter(
     limit="chat",
     keys={"org": ["org_id", "team_id", "api_key"], "user": ["user_id", "api_key"], "model": ["model"]},
     on_failure="open",
-    token=os.environ.get("OPENCLAW_API_TOKEN"),
+    token=os.environ.get("OPENCLAW_API_TOKEN", "").split(",")[0].strip(),  # the first, during a rotation
 )
