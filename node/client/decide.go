@@ -85,7 +85,7 @@ func (c *Client) decisionFor(r Request, err error) (*Decision, error) {
 }
 
 // Wait repeats Decide until the request is allowed, to pace outbound calls. It returns the denial at once if waiting cannot help, or if the
-// wait would pass the deadline of ctx. If ctx is canceled, the error wraps that of ctx.
+// wait would exceed 24 days or pass the deadline of ctx. If ctx is canceled, the error wraps that of ctx.
 //
 // Waiting callers are not served in order. Jitter spreads their retries.
 func (c *Client) Wait(ctx context.Context, r Request) (*Decision, error) {

@@ -116,7 +116,7 @@ func TestAFloodOfEmptiedKeysSharesTheOverflowBuckets(t *testing.T) {
 		}
 	}
 	grown := heap() - before
-	t.Logf("%d strangers admitted, %d MB", admitted, grown>>20)
+	t.Logf("%d strangers admitted, %d MiB", admitted, grown>>20)
 	if grown > most*220 {
 		t.Errorf("memory grew by %d bytes", grown)
 	}
