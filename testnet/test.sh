@@ -18,6 +18,10 @@ run() {
 	"$log/tools/gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$log/$1.json" -- -count=1 -timeout 14m -vet=off -exec 'env -u GOGC' "${@:2}"
 }
 
+# race NAME PACKAGES… runs the short tests with the race detector. Each package gets one processor, because the detector crashes when two
+# processors set timers of one testing/synctest bubble (golang.org/issue/78156).
+race() { CGO_ENABLED=1 run "$1" -race -short -cpu 1 -p 3 "${@:2}"; }
+
 # concurrent_packages lists the packages whose own code or tests have goroutines, servers or locks. Each of the others would take seconds to
 # link and to run with the race detector, which could find nothing there.
 concurrent_packages() {
@@ -36,16 +40,22 @@ wait
 has_history || echo "commit $first_release is missing, so the tests that build a release are skipped; fetch it with git fetch --unshallow" >&2
 
 step tests # the slowest packages start first
-packages=$(go list ./... | grep -Ev '/testnet/(process|release)$')
+packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
 run packages -p 4 ./node ./cmd/openclaw-edge $packages || status=1
 
-# These tests count tokens in real time, and mostly wait. The chart tests and the linters run beside them, at the lowest priority.
+# These tests count tokens in real time, and mostly wait. The simulator, the chart tests and the linters run beside them, at the lowest priority.
 step 'tests with real processes'
 set -m # the job gets a process group, so that renice and kill reach its children
 {
 	failed=0
+	{
+		run sim ./testnet/sim || failed=1
+		race sim-race ./testnet/sim || failed=1
+		exit $failed
+	} &>"$log/simulator" &
 	(cd testnet/chart && run chart ./...) || failed=1 # a module of its own
 	bash testnet/lint.sh || failed=1
+	wait $! || failed=1
 	exit $failed
 } </dev/null &>"$log/background" &
 background=$!
@@ -53,19 +63,17 @@ set +m
 renice -n 19 -g $background >/dev/null || true
 run processes -p 2 ./testnet/release ./testnet/process || status=1
 
-step 'Helm chart and linters'
+step 'simulator, Helm chart and linters'
 wait $background || status=1
 background=
-cat "$log/background"
+cat "$log/simulator" "$log/background"
 
-# One processor for each package: Go's race detector crashes when two processors set timers of one bubble
-# of testing/synctest (golang.org/issue/78156).
 step 'race detector'
-packages=$(concurrent_packages)
-CGO_ENABLED=1 run race -race -short -cpu 1 -p 3 ./node ./testnet/sim $packages || status=1
+packages=$(concurrent_packages | grep -v /testnet/sim$)
+race race ./node $packages || status=1
 
 step 'slowest tests'
-cat "$log"/{packages,processes,chart}.json >"$log/whole" # the race detector repeats some of these
+cat "$log"/{packages,processes,sim,chart}.json >"$log/whole" # the race detector repeats some of these
 "$log/tools/gotestsum" tool slowest --threshold 1s <"$log/whole" | awk "NR <= 10" # head would end it early, and with it this script
 
 # count ACTION: how many tests ended so.

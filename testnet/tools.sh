@@ -8,8 +8,9 @@ first_release=667cf90
 has_history() { git cat-file -e "$first_release^{commit}" 2>/dev/null; }
 
 # use_release_flags makes every go command build as deploy/release.sh and the Containerfile do, so that each dependency is compiled once.
-# With -trimpath, clones and the checkouts of old releases share the build cache too.
-use_release_flags() { export CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) -trimpath -buildvcs=false -tags=grpcnotrace"; }
+# With -trimpath, clones and the checkouts of old releases share the build cache too. Tests and releases are linked without
+# debug information, so the compiler need not generate it.
+use_release_flags() { export CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) -trimpath -buildvcs=false -tags=grpcnotrace -gcflags=all=-dwarf=false -ldflags=-w"; }
 
 export GOGC=300 # for the compiler, the linker and the linters; tests get the default
 
