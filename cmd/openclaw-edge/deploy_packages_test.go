@@ -95,3 +95,22 @@ func bash(t *testing.T, dir, script string, args ...string) string {
 	}
 	return strings.TrimSpace(string(out))
 }
+
+// With different flags, the tests of the packages and of the image would compile every dependency again, which takes minutes.
+func TestReleasesAreCompiledWithTheFlagsOfTheTests(t *testing.T) {
+	flags := bash(t, "../..", `source testnet/tools.sh; go() { :; }; use_release_flags; echo "$GOFLAGS"`)
+	if !strings.Contains(flags, "-trimpath") {
+		t.Fatalf("the tests have the flags %q", flags)
+	}
+	for _, file := range []string{"deploy/release.sh", "deploy/Containerfile"} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for flag := range strings.FieldsSeq(flags) {
+			if !strings.HasPrefix(flag, "-ldflags") && !strings.Contains(string(text), flag) {
+				t.Errorf("%s lacks %s", file, flag)
+			}
+		}
+	}
+}
