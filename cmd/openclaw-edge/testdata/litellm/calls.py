@@ -393,6 +393,10 @@ class Calls(unittest.IsolatedAsyncioTestCase):
             with self.assertRaises(HTTPException):
                 await Proxy("mistaken", on_failure="open", **settings).begin()
 
+    def test_only_the_first_token_is_sent_during_a_rotation(self) -> None:
+        with mock.patch.dict(os.environ, OPENCLAW_API_TOKEN="old, new"):
+            self.assertEqual(load().limiter.token, "old")
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)
