@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -17,6 +18,7 @@ func TestANodeServesFromMemoryWhenItsDiskCannotBeWritten(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it mounts small disks, as root")
 	}
+	var cases sync.WaitGroup // not t.Parallel, because they mostly wait
 	for _, c := range []struct {
 		name   string
 		before bool // the node ran when the disk was well
@@ -27,37 +29,40 @@ func TestANodeServesFromMemoryWhenItsDiskCannotBeWritten(t *testing.T) {
 		{"read-only", false, readOnly},
 		{"read-only, after an earlier run", true, readOnly},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			disk := t.TempDir()
-			if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=1m"); err != nil {
-				t.Skipf("no small file system can be mounted here: %v", err)
-			}
-			t.Cleanup(func() { syscall.Unmount(disk, syscall.MNT_DETACH) })
-			config := testConfig(t)
-			config.DataDir = filepath.Join(disk, "data")
-			if c.before {
-				t.Run("before", func(t *testing.T) { startNode(t, config) })
-			}
-			c.spoil(t, disk)
-			for range 2 { // what the first start leaves does not disturb the second
-				var log program.Output
-				config.Logger = slog.New(slog.NewTextHandler(&log, nil))
-				n, _, stop, err := nodetest.Run(config, New)
-				if err != nil {
-					t.Fatal(err)
-				}
-				eventually(t, "the node is ready", func() bool { ok, _ := n.Ready(); return ok })
-				if d, err := n.Take("per-user", "alice", 1); err != nil || !d.Allowed {
-					t.Errorf("%+v %v", d, err)
-				}
-				if err := stop(); n.keeper.Load() != nil && (err == nil || !strings.Contains(err.Error(), incomplete)) {
-					t.Errorf("the stop says %v", err)
-				}
-				if said := log.String(); !strings.Contains(said, "ERROR") || strings.Contains(said, "damaged") {
-					t.Errorf("it says %s", said)
-				}
-			}
-		})
+		cases.Go(func() { t.Run(c.name, func(t *testing.T) { serveWithSpoiledDisk(t, c.before, c.spoil) }) })
+	}
+	cases.Wait()
+}
+
+func serveWithSpoiledDisk(t *testing.T, ranBefore bool, spoil func(t *testing.T, disk string)) {
+	disk := t.TempDir()
+	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=1m"); err != nil {
+		t.Skipf("no small file system can be mounted here: %v", err)
+	}
+	t.Cleanup(func() { syscall.Unmount(disk, syscall.MNT_DETACH) })
+	config := testConfig(t)
+	config.DataDir = filepath.Join(disk, "data")
+	if ranBefore {
+		t.Run("before", func(t *testing.T) { startNode(t, config) })
+	}
+	spoil(t, disk)
+	for range 2 { // what the first start leaves does not disturb the second
+		var log program.Output
+		config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		n, _, stop, err := nodetest.Run(config, New)
+		if err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the node is ready", func() bool { ok, _ := n.Ready(); return ok })
+		if d, err := n.Take("per-user", "alice", 1); err != nil || !d.Allowed {
+			t.Errorf("%+v %v", d, err)
+		}
+		if err := stop(); n.keeper.Load() != nil && (err == nil || !strings.Contains(err.Error(), incomplete)) {
+			t.Errorf("the stop says %v", err)
+		}
+		if said := log.String(); !strings.Contains(said, "ERROR") || strings.Contains(said, "damaged") {
+			t.Errorf("it says %s", said)
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 // Both sides of a partition refund the reservations that expire during it. Afterwards each refund must count once.
 func TestDoubleRefundsAreCorrectedDespiteAnOlderSurplus(t *testing.T) {
+	skipIfShort(t)
 	story(t, 3, dailyPlans, func(net *memnet.Network, nodes []*operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		a.ok("POST /v1/take/quota/ann?cost=100")
@@ -31,6 +32,7 @@ func TestDoubleRefundsAreCorrectedDespiteAnOlderSurplus(t *testing.T) {
 }
 
 func TestADoubleRefundThatCreditedNothingCostsNothing(t *testing.T) {
+	skipIfShort(t)
 	story(t, 3, "limits: [{name: calls, key: org, capacity: 100, refill_rate: 1}]", func(net *memnet.Network, nodes []*operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		a.ok("POST /v1/reserve/calls/ann?cost=60&ttl=80s")
