@@ -7,8 +7,8 @@ source testnet/tools.sh
 use_release_flags
 
 log=$(mktemp -d)
-background=
-trap '[[ -z $background ]] || kill -- -$background 2>/dev/null || true; wait; rm -rf "$log"' EXIT # wait: do not interrupt a package manager
+# Only the jobs of in_background have a process group to kill. The installation of tools is awaited, so that no package manager is interrupted.
+trap 'for job in $(jobs -p); do kill -- -$job 2>/dev/null || true; done; wait; rm -rf "$log"' EXIT
 status=0
 
 step() { printf '== %s (%d s)\n' "$1" $SECONDS; }
@@ -30,6 +30,35 @@ concurrent_packages() {
 	done
 }
 
+# in_background FUNCTION starts a job at the lowest priority. It gets a process group, so that renice and kill reach its children.
+in_background() {
+	set -m
+	"$1" </dev/null &>"$log/$1" &
+	set +m
+	renice -n 19 -g $! >/dev/null || true
+}
+
+# await FUNCTION waits for the job whose process ID is in the variable of that name, and prints its output.
+await() {
+	wait "${!1}" || status=1
+	cat "$log/$1"
+}
+
+# simulator runs in virtual time, so it does not matter how long it waits for the CPU.
+simulator() {
+	local failed=0
+	run sim -timeout 1h ./testnet/sim || failed=1
+	race sim-race -timeout 1h ./testnet/sim || failed=1
+	return $failed
+}
+
+chart_and_linters() {
+	local failed=0
+	(cd testnet/chart && run chart ./...) || failed=1 # a module of its own
+	bash testnet/lint.sh || failed=1
+	return $failed
+}
+
 step 'build, and install tools'
 install_tools &
 export TESTNET_BINARIES=$log/bin # see testnet/process
@@ -43,34 +72,23 @@ step tests # the slowest packages start first
 packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
 run packages -p 4 ./node ./cmd/openclaw-edge $packages || status=1
 
-# These tests count tokens in real time, and mostly wait. The simulator, the chart tests and the linters run beside them, at the lowest priority.
+# These tests count tokens in real time, and mostly wait. The background jobs use the rest of the CPU time.
 step 'tests with real processes'
-set -m # the job gets a process group, so that renice and kill reach its children
-{
-	failed=0
-	{
-		run sim ./testnet/sim || failed=1
-		race sim-race ./testnet/sim || failed=1
-		exit $failed
-	} &>"$log/simulator" &
-	(cd testnet/chart && run chart ./...) || failed=1 # a module of its own
-	bash testnet/lint.sh || failed=1
-	wait $! || failed=1
-	exit $failed
-} </dev/null &>"$log/background" &
-background=$!
-set +m
-renice -n 19 -g $background >/dev/null || true
+in_background simulator
+simulator=$!
+in_background chart_and_linters
+chart_and_linters=$!
 run processes -p 2 ./testnet/release ./testnet/process || status=1
 
-step 'simulator, Helm chart and linters'
-wait $background || status=1
-background=
-cat "$log/simulator" "$log/background"
+step 'Helm chart and linters' # some of these have timeouts, so they must end before the CPU is busy again
+await chart_and_linters
 
 step 'race detector'
 packages=$(concurrent_packages | grep -v /testnet/sim$)
 race race ./node $packages || status=1
+
+step simulator
+await simulator
 
 step 'slowest tests'
 cat "$log"/{packages,processes,sim,chart}.json >"$log/whole" # the race detector repeats some of these
@@ -80,7 +98,7 @@ cat "$log"/{packages,processes,sim,chart}.json >"$log/whole" # the race detector
 count() { grep '"Test":' "$log/whole" | grep -c "\"Action\":\"$1\"" || true; }
 skipped=$(count skip)
 if ((skipped)); then
-	grep '"Test":' "$log/whole" | grep -A 1 '"Action":"output".*SKIP'
+	"$log/tools/gotestsum" --format none --hide-summary failed,errors --raw-command -- cat "$log/whole" | grep -v '^DONE' || true
 	optional=0 # tests that may be skipped even with TESTNET_NO_SKIPS
 	has_history || ((optional += 4))
 	command -v traefik >/dev/null || ((optional += 3))
