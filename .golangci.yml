@@ -1,4 +1,4 @@
-# testnet/lint.sh runs it on what has changed since the release.
+# testnet/lint.sh runs govet, staticcheck and unused on all code, and the other linters on what has changed since the first release.
 version: "2"
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused
@@ -18,7 +18,7 @@ linters:
         - (net/http.ResponseWriter).Write
         - github.com/coreos/go-systemd/v22/daemon.SdNotify
     staticcheck:
-      checks: [all, -ST*, -QF*] # faults, not style
+      checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023] # staticcheck's own default
   exclusions:
     presets: [std-error-handling] # of Close, Flush, Print and os.Remove
     rules:

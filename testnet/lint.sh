@@ -25,6 +25,9 @@ formatted() {
 	[[ -z $files ]] || { printf 'run gofmt -w on:\n%s\n' "$files"; return 1; }
 }
 
+# golangci-lint includes vet and staticcheck. Its runs share their analysis of the dependencies, which separate programs would repeat.
+golangci() { go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 run "$@"; }
+
 javascript() (cd node/client/js && npm run --silent check && npm test --silent)
 
 python() (
@@ -41,11 +44,10 @@ python() (
 )
 
 check gofmt formatted
-check vet go vet ./...
 check 'vet of the chart tests' go -C testnet/chart vet ./...
-check staticcheck go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
+check 'vet and staticcheck' golangci --enable-only govet,staticcheck,unused # of all code
 if has_history; then
-	check golangci-lint go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 run --new-from-rev="$first_release"
+	check golangci-lint golangci --new-from-rev="$first_release"
 else
 	echo "golangci-lint: skipped; it checks what has changed since commit $first_release, which this clone lacks"
 fi
