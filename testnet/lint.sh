@@ -26,7 +26,14 @@ formatted() {
 }
 
 # golangci-lint includes vet and staticcheck. Its runs share their analysis of the dependencies, which separate programs would repeat.
-golangci() { go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 run "$@"; }
+# Compiling it takes a minute, so a prebuilt program is preferred. That one cannot load code for a later Go release than it was built with.
+golangci() {
+	if [[ $("$golangci_program" version 2>/dev/null) == *"built with $(go env GOVERSION | cut -d. -f1,2)."* ]]; then
+		"$golangci_program" run "$@"
+	else
+		go run "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$golangci_version" run "$@"
+	fi
+}
 
 javascript() (cd node/client/js && npm run --silent check && npm test --silent)
 

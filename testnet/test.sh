@@ -44,10 +44,11 @@ await() {
 	cat "$log/$1"
 }
 
-# simulator runs in virtual time, so it does not matter how long it waits for the CPU.
+# simulator runs in virtual time, so it does not matter how long it waits for the CPU. On a second processor it would use a fifth
+# more CPU time, mostly to wake threads.
 simulator() {
 	local failed=0
-	run sim -timeout 1h ./testnet/sim || failed=1
+	run sim -cpu 1 -timeout 1h ./testnet/sim || failed=1
 	race sim-race -timeout 1h ./testnet/sim || failed=1
 	return $failed
 }

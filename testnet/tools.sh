@@ -12,12 +12,16 @@ has_history() { git cat-file -e "$first_release^{commit}" 2>/dev/null; }
 # debug information, so the compiler need not generate it.
 use_release_flags() { export CGO_ENABLED=0 GOFLAGS="$(go env GOFLAGS) -trimpath -buildvcs=false -tags=grpcnotrace -gcflags=all=-dwarf=false -ldflags=-w"; }
 
+golangci_version=2.12.2
+golangci_program=$tool_cache/golangci-lint-$golangci_version/bin/golangci-lint
+
 export GOGC=300 # for the compiler, the linker and the linters; tests get the default
 
 install_tools() {
 	install_debian
 	command -v traefik >/dev/null || install_conda traefik traefik || echo 'not installed: traefik; its tests will be skipped' >&2
 	[[ -x $tool_cache/ruff/bin/ruff ]] || install_conda ruff ruff=0.16 || true # flake8 lints instead
+	[[ -x $golangci_program ]] || install_conda golangci-lint-$golangci_version golangci-lint=$golangci_version || true # lint.sh compiles it instead
 	(install_npm cmd/openclaw-edge/deploy/worker) || echo 'not installed: workerd; its tests will be skipped' >&2
 	(install_npm cmd/openclaw-edge/testdata/redis) || echo 'not installed: ioredis; its test will be skipped' >&2
 	(install_npm node/client/js) || echo 'not installed: the tools of the npm package; its checks will be skipped' >&2
