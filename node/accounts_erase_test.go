@@ -204,3 +204,31 @@ func TestErasedUsageStaysGoneWhenItsLimitReturns(t *testing.T) {
 		})
 	})
 }
+
+// The erasure precedes the second cluster's refill clock, so only the time of the backup shows that its bucket is erased.
+func TestAnOldBackupRestoresNoErasedUsageOfARemovedLimit(t *testing.T) {
+	const other = "{name: other, key: org, capacity: 5, refill_rate: 1}]"
+	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: day}, " + other, "limits: [" + other
+	bubble(t, func(t *testing.T, net *memnet.Network) {
+		nodes, _ := operators(t, net, 1, with)
+		source := nodes[0]
+		time.Sleep(5 * time.Second)
+		source.ok("POST /v1/take/quota/ann?cost=300", "POST /v1/take/quota/bob?cost=200")
+		old := operatorAPIOf(source.life).do("GET /-/backup", "")
+		time.Sleep(time.Second)
+		source.ok("POST /-/erase/org=ann")
+		time.Sleep(time.Minute)
+		recent := operatorAPIOf(source.life).do("GET /-/backup", "")
+		source.stop()
+
+		nodes, _ = operators(t, net, 1, without)
+		target := nodes[0]
+		defer target.stop()
+		time.Sleep(5 * time.Second)
+		operatorAPIOf(target.life).do("POST /-/restore", recent)
+		operatorAPIOf(target.life).do("POST /-/restore", old)
+		target.reload(2, with)
+		target.want("GET /v1/usage?org=ann", `"limit":"quota","key":"ann","used":0,`)
+		target.want("GET /v1/usage?org=bob", `"limit":"quota","key":"bob","used":200,`)
+	})
+}

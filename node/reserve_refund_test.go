@@ -46,3 +46,26 @@ func TestADoubleRefundThatCreditedNothingCostsNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestADoubleRefundIsCorrectedInEachLimitOfAGroupWithAPlan(t *testing.T) {
+	skipIfShort(t)
+	story(t, 3, `limits:
+  - {name: tokens, key: org, capacity: 100, window: day, counts: tokens}
+  - {name: money, key: org, capacity: 100, refill_rate: 1/d, counts: usd}
+groups: {chat: [tokens, money]}
+plans: {pro: {tokens: 5000, money: {capacity: 5000, refill_rate: 1/d}}}`, func(net *memnet.Network, nodes []*operator) {
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		a.ok("PUT /-/plans/org=ann?plan=pro", "POST /v1/take/chat/ann?tokens=300&usd=700", "POST /v1/reserve/chat/ann?tokens=2000&usd=500&ttl=20s")
+		time.Sleep(2 * time.Second)
+		part(net, true, a.life, b.life, c.life)
+		time.Sleep(time.Minute)
+		const refundedOnce = `"limit":"money".*"used":(700|699\.9\d*),"reserved":0,.*"limit":"tokens".*"used":300,"reserved":0,`
+		a.want("GET /v1/usage?org=ann", refundedOnce)
+		b.want("GET /v1/usage?org=ann", refundedOnce)
+		part(net, false, a.life, b.life, c.life)
+		time.Sleep(20 * time.Second)
+		for _, o := range nodes {
+			o.want("GET /v1/usage?org=ann", refundedOnce)
+		}
+	})
+}

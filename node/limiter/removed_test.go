@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -67,6 +68,38 @@ func TestBucketsOfRemovedLimitsGoInTheEnd(t *testing.T) {
 		sweepAll(n)
 		if got := held.Load(); got != c.held {
 			t.Errorf("%d buckets are held after %v", got, c.at)
+		}
+	}
+}
+
+// While a quota is removed, a key's erased bucket and its later one can be held under different window IDs. They meet when the quota returns.
+func TestAReturningQuotaDoesNotMergeAnErasedBucket(t *testing.T) {
+	configure := func(q *quotas) {
+		if err := q.Force([]crdt.Definition{{Name: "quota", Capacity: 100 * crdt.Token, Window: crdt.Day, MaxBuckets: 1000}}, 3); err != nil {
+			t.Fatal(err)
+		}
+		q.Tick(true)
+	}
+	bucket := func(cost int64, at time.Duration) crdt.Bucket {
+		q := newQuotas(t, crdt.Quorum)
+		q.refill.Shown[crdt.Quorum].Store(int64(at))
+		configure(q)
+		q.Take("quota", "alice", cost)
+		b := q.table.find(q.Find("quota"), "alice")
+		defer b.unlock()
+		return b.Clone()
+	}
+	for first := range 2 { // the bucket under the second ID has to move
+		q := newQuotas(t, crdt.Quorum)
+		q.refill.Shown[crdt.Quorum].Store(int64(time.Hour))
+		erased, later := bucket(30, time.Minute), bucket(1, 3*time.Minute)
+		later.NoteErasure(crdt.Instant(2 * time.Minute))
+		for i, b := range []crdt.Bucket{erased, later} {
+			q.keepRemoved(q.removedLimit(&crdt.Entry{Limit: "quota", Bucket: b}, i^first), "alice", &b, true)
+		}
+		configure(q)
+		if b, err := q.Look("quota", "alice"); err != nil || b.Level != 99*crdt.Token {
+			t.Errorf("erased bucket under ID %d: %d millitokens are left, want 99 tokens (%v)", first, b.Level, err)
 		}
 	}
 }
