@@ -155,11 +155,16 @@ func (r *Store) scan(ctx context.Context, prefix string) ([]string, error) {
 			}
 		}
 	}
-	err := notSent(ctx)
-	if c, ok := r.client.(*goredis.ClusterClient); err == nil && ok {
+	to, err := r.route(ctx, nil)
+	if c, ok := to.client.(*goredis.ClusterClient); err == nil && ok {
+		// This reloads the slot map first.
 		err = c.ForEachMaster(ctx, func(ctx context.Context, node *goredis.Client) error { return walk(ctx, node) })
 	} else if err == nil {
-		err = walk(ctx, r.client)
+		if err = walk(ctx, to.client); suggestsFailover(err) {
+			if to, changed := r.reroute(ctx, nil, to); changed {
+				err = walk(ctx, to.client)
+			}
+		}
 	}
 	return slices.Sorted(maps.Keys(found)), err
 }
@@ -190,17 +195,15 @@ func (r *Store) each(ctx context.Context, op string, keys []persist.Entry, faile
 	})
 }
 
-func (r *Store) pipeline(ctx context.Context, keys []persist.Entry, command func(persist.Entry) []any) ([]goredis.Cmder, error) {
-	if err := notSent(ctx); err != nil {
-		return nil, err
-	}
+// send makes one attempt at a pipeline.
+func (r *Store) send(ctx context.Context, client goredis.Cmdable, keys []persist.Entry, command func(persist.Entry) []any) ([]goredis.Cmder, error) {
 	size := 0
 	for _, e := range keys {
 		size += e.Size
 	}
 	ctx, cancel := r.withTimeout(ctx, size)
 	defer cancel()
-	return r.client.Pipelined(ctx, func(p goredis.Pipeliner) error {
+	return client.Pipelined(ctx, func(p goredis.Pipeliner) error {
 		for _, e := range keys {
 			p.Do(ctx, command(e)...)
 		}

@@ -65,13 +65,18 @@ const rights = "grant the user these ACL rules: ~rating_* +EVAL +HGET +HSET +HMG
 // classify returns the kind of an error, and what to do.
 func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 	var dial *net.OpError
-	switch text := err.Error(); {
+	switch {
 	case errors.Is(err, errNotSent):
 		return persist.Failed, "nothing was sent"
 	case isTLS(err):
 		return persist.Misconfigured, tlsAdvice(err)
 	case o.MasterName != "" && errors.Is(err, goredis.Nil):
 		return persist.Misconfigured, "Sentinel does not know this master; correct master_name in the Redis URL"
+	case o.MasterName != "" && (goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") || goredis.HasErrorPrefix(err, "invalid password")):
+		return persist.Denied, "check the user and password in the Redis URL: redis://[USER]:PASSWORD@host applies to the sentinels and the master; " +
+			"if they differ, put the sentinels' before the @, and append the master's as &username=USER&password=PASSWORD"
+	case errors.Is(err, errNoMaster) && goredis.HasErrorPrefix(err, "NOPERM"):
+		return persist.Denied, "grant the sentinels' user these ACL rules: +SENTINEL|GET-MASTER-ADDR-BY-NAME +SENTINEL|SENTINELS"
 	case isReply(err):
 		for _, r := range replies {
 			if goredis.HasErrorPrefix(err, r.prefix) || goredis.HasErrorPrefix(err, strings.TrimPrefix(r.prefix, "ERR ")) {
@@ -79,7 +84,7 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 			}
 		}
 		return persist.Failed, "see the server's log"
-	case o.MasterName != "" && strings.Contains(text, "sentinels specified in configuration are unreachable"):
+	case errors.Is(err, errNoMaster):
 		return persist.Failed, "no sentinel is reachable; check that they are running and that their addresses are correct"
 	case errors.As(err, &dial) && dial.Op == "dial", errors.Is(err, syscall.ECONNREFUSED):
 		return persist.Failed, "cannot connect; check that Redis is running, that the address in the Redis URL is correct, and that no firewall blocks it"

@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,7 +26,7 @@ type Config struct {
 	//	redis://[[user]:password@]host[:6379][/db]      rediss://… with TLS
 	//	unix://[[user]:password@]/path/to/socket[?db=1]
 	//	redis://[[user]:password@]sentinel[:port][/db]?master_name=NAME[&addr=sentinel2:port…]
-	//	    [&username=…&password=…]                    before the @ the sentinels', here the master's
+	//	    [&username=…&password=…]                    the master's, if they differ from those before the @
 	//	redis://[[user]:password@]node[:port][?addr=node2:port…]    with Cluster
 	//
 	// Other parameters are skip_verify=true (TLS without checking the certificate, not for clusters), dial_timeout (default 500ms, with
@@ -36,10 +37,11 @@ type Config struct {
 
 // Store is a database. If its server does not answer, each call takes until its timeout: the caller decides when to try again.
 type Store struct {
-	client  goredis.UniversalClient
-	opts    *goredis.UniversalOptions
-	address string
-	timeout time.Duration
+	client    goredis.UniversalClient // nil with Sentinel
+	sentinels *sentinels              // nil without
+	opts      *goredis.UniversalOptions
+	address   string
+	timeout   time.Duration
 }
 
 const (
@@ -58,7 +60,14 @@ func New(cfg Config) (*Store, error) {
 	// Each call has a context with a deadline. The client's own timeout has to be longer than any of these.
 	opts.ReadTimeout += (persist.MaxValue>>20 + 1) * time.Second
 	opts.WriteTimeout = opts.ReadTimeout
+	if opts.MasterName != "" {
+		r.sentinels = &sentinels{opts: opts, timeout: r.timeout, addrs: slices.Clone(opts.Addrs)}
+		return r, nil
+	}
 	r.client = goredis.NewUniversalClient(opts)
+	if cluster, ok := r.client.(*goredis.ClusterClient); ok {
+		cluster.OnNewNode(func(server *goredis.Client) { server.AddHook(commandTimeout(r.timeout)) })
+	}
 	return r, nil
 }
 
@@ -90,7 +99,13 @@ func addressOf(o *goredis.UniversalOptions) string {
 
 // Close closes the connections. Calls that are under way fail.
 func (r *Store) Close() error {
-	if err := r.client.Close(); err != nil && !errors.Is(err, goredis.ErrClosed) {
+	var err error
+	if r.sentinels != nil {
+		err = r.sentinels.close()
+	} else {
+		err = r.client.Close()
+	}
+	if err != nil && !errors.Is(err, goredis.ErrClosed) {
 		return r.fail("close", err)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -95,6 +96,9 @@ func sentinelOptions(text string) (*goredis.UniversalOptions, error) {
 	}
 	if p.TLSConfig != nil {
 		p.TLSConfig.ServerName = "" // it is the first sentinel's; each address has its own
+	}
+	if p.Password == "" { // go-redis keeps the credentials before the @ for the sentinels
+		p.Username, p.Password = cmp.Or(p.Username, p.SentinelUsername), p.SentinelPassword
 	}
 	return &goredis.UniversalOptions{
 		Addrs: p.SentinelAddrs, MasterName: p.MasterName, DB: p.DB,
