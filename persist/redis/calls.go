@@ -37,11 +37,6 @@ return 1`
 local held = redis.call('HGET', KEYS[1], 'v')
 if held and (ARGV[1] == '' or held == ARGV[1]) then return redis.call('DEL', KEYS[1]) end
 return 0`
-
-	// Returns version and size, or an empty version if the key is not ours.
-	lookScript = `
-if redis.call('TYPE', KEYS[1]).ok ~= 'hash' then return {'', 0} end
-return {redis.call('HGET', KEYS[1], 'v') or '', redis.call('HSTRLEN', KEYS[1], 'd')}`
 )
 
 func formatVersion(v uint64) string { return fmt.Sprintf("%020d", v) }
@@ -108,23 +103,6 @@ func (r *Store) List(ctx context.Context, prefix string) ([]persist.Entry, error
 	if scanErr != nil {
 		return found, r.fail("list", scanErr)
 	}
-	return found, err
-}
-
-// Look is List for keys that are known. It transfers some bytes for each.
-func (r *Store) Look(ctx context.Context, keys []string) ([]persist.Entry, error) {
-	found, entries := make([]persist.Entry, 0, len(keys)), make([]persist.Entry, len(keys))
-	for i, key := range keys {
-		entries[i].Key = key
-	}
-	err := r.each(ctx, "list", entries, nil, func(e persist.Entry) []any { return []any{"EVAL", lookScript, 1, e.Key} }, func(key string, reply any) error {
-		fields := reply.([]any)
-		if version, ok := parseVersion(fmt.Sprint(fields[0])); ok {
-			size, _ := fields[1].(int64)
-			found = append(found, persist.Entry{Key: key, Version: version, Size: int(size)})
-		}
-		return nil
-	})
 	return found, err
 }
 

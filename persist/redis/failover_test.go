@@ -5,6 +5,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -73,13 +74,19 @@ func connectCallers(t *testing.T, url string, cluster bool) (call func()) {
 	return func() {
 		t.Helper()
 		values, _ := segments(2)
+		var reads sync.WaitGroup
+		defer reads.Wait()
+		reads.Go(func() {
+			if found, err := looker.Look(t.Context(), keys); err != nil || len(found) != len(keys) {
+				t.Errorf("Look found %d keys: %v", len(found), err)
+			}
+		})
+		reads.Go(func() {
+			if found, err := lister.List(t.Context(), "rating_"); err != nil || len(found) != len(keys) {
+				t.Errorf("List found %d keys: %v", len(found), err)
+			}
+		})
 		stores.Put(t, writer, values...)
-		if found, err := looker.Look(t.Context(), keys); err != nil || len(found) != len(keys) {
-			t.Errorf("Look found %d keys: %v", len(found), err)
-		}
-		if found, err := lister.List(t.Context(), "rating_"); err != nil || len(found) != len(keys) {
-			t.Errorf("List found %d keys: %v", len(found), err)
-		}
 	}
 }
 

@@ -1,9 +1,9 @@
 // Package redis stores values in Redis: one server, the master of a Sentinel group, or a Redis Cluster.
 //
 // A key holds a hash of two fields: v, the version in 20 decimal digits, and d, the data. (Lua has no 64-bit integers, but it compares
-// strings.) Writes go through scripts that compare versions. So it does no harm if a write is repeated, or done late. Each script is about
-// one key, so that a cluster can place keys as it likes. It is sent as text each time: in a pipeline, a digest alone fails on a server that
-// has not seen the script.
+// strings.) Writes go through scripts that compare versions. So it does no harm if a write is repeated, or done late. Each write is about
+// one key, so that a cluster can place keys as it likes. Scripts are sent as text each time: in a pipeline, a digest alone fails on a server
+// that has not seen the script.
 package redis
 
 import (
