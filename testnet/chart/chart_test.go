@@ -47,6 +47,19 @@ func read(t *testing.T, text string) chartutil.Values {
 	return v
 }
 
+// check runs `openclaw-edge check` on the rendered config.
+func check(t *testing.T, o objects) (string, error) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "edge.yaml")
+	if err := os.WriteFile(file, []byte(o.config().Data["edge.yaml"]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), binary, "check", file)
+	cmd.Env = []string{"GOSSIP_KEY=" + strings.Repeat("k", 43) + "=", "OPENCLAW_API_TOKEN=" + strings.Repeat("t", 32)}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
 // Kubernetes knows every field, and a node accepts the config.
 func TestTheChartIsValid(t *testing.T) {
 	all := map[string]string{
@@ -75,19 +88,47 @@ config: {trusted_proxies: [10.0.0.0/8], limits: [{name: org-month, key: global, 
 	for name, text := range all {
 		t.Run(name, func(t *testing.T) {
 			o := install(t, read(t, text), nil)
-			file := filepath.Join(t.TempDir(), "edge.yaml")
-			if err := os.WriteFile(file, []byte(o.config().Data["edge.yaml"]), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			check := exec.CommandContext(t.Context(), binary, "check", file)
-			check.Env = []string{"GOSSIP_KEY=" + strings.Repeat("k", 43) + "=", "OPENCLAW_API_TOKEN=" + strings.Repeat("t", 32)}
-			if out, err := check.CombinedOutput(); err != nil || strings.Count(string(out), "\n") != 1 { // more are warnings
+			if out, err := check(t, o); err != nil || strings.Count(out, "\n") != 1 { // more are warnings
 				t.Errorf("%v\n%s%s", err, out, o.config().Data["edge.yaml"])
 			}
 			if name == "all on" && (len(o) != 12 || o["Secret/openclaw-edge"] != nil) {
 				t.Errorf("%d objects: %v", len(o), o)
 			}
 		})
+	}
+}
+
+// Helm reads numbers as floats, and writes some with an exponent, which a node does not accept in a rate.
+func TestNumbersReachTheNodeUnchanged(t *testing.T) {
+	for given, want := range map[string]string{
+		"0.00001": "0.00001", "1e-5": "0.00001", `"1e-05"`: "0.00001", "0.000011574": "0.000011574", "0.00000025": "0.00000025",
+		"0.0001": "0.0001", "0.5": "0.5", "999999.5": "999999.5", "1000000": "1000000", "1e6": "1000000", `"1e6"`: "1000000", "1/d": "1/d",
+	} {
+		o := install(t, read(t, strings.ReplaceAll(`
+config:
+  version: 281474976710655
+  keys: {org: {header: X-Org}}
+  limits:
+    - {name: rate, key: org, capacity: 2, refill_rate: RATE, backup: {capacity: 1, refill_rate: RATE}}
+    - {name: quota, key: org, capacity: 1000000000000, window: year, max_buckets: 16000000, warn_at: [0.01, 0.99]}
+  plans: {pro: {rate: {refill_rate: RATE}, quota: 999999999999}}`, "RATE", given)), nil)
+		text := o.config().Data["edge.yaml"] + "\n"
+		if out, err := check(t, o); err != nil || strings.Count(text, "refill_rate: "+want+"\n") != 3 {
+			t.Errorf("%s: %v\n%s%s", given, err, out, text)
+		}
+		for _, number := range []string{"281474976710655", "1000000000000", "16000000", "999999999999"} {
+			if !strings.Contains(text, ": "+number+"\n") {
+				t.Fatalf("no %s in\n%s", number, text)
+			}
+		}
+	}
+}
+
+func TestNamesThatLookLikeNumbersStayStrings(t *testing.T) {
+	o := install(t, read(t, `{secret: "1e5", files: "007", prometheus: {monitor: true}, config: {tls: {cert: "1", key: "2"}}}`), nil)
+	pod := o.set().Spec.Template.Spec
+	if secret, files := pod.Containers[0].EnvFrom[0].SecretRef.Name, pod.Volumes[0].Projected.Sources[1].Secret.Name; secret != "1e5" || files != "007" {
+		t.Errorf("Secrets %q and %q", secret, files)
 	}
 }
 

@@ -1,7 +1,9 @@
 package chart
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"regexp"
 	"strings"
 	"testing"
@@ -48,7 +50,11 @@ func values(c *chart.Chart, v chartutil.Values) (chartutil.Values, error) {
 // install renders the chart for a release named openclaw. before is what an earlier revision has left; nil: there was none.
 func install(t *testing.T, v chartutil.Values, before objects) objects {
 	t.Helper()
-	c := load(t)
+	return render(t, load(t), v, before)
+}
+
+func render(t *testing.T, c *chart.Chart, v chartutil.Values, before objects) objects {
+	t.Helper()
 	all, err := values(c, v)
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +99,14 @@ func (o objects) add(t *testing.T, file, text string) {
 	if object == nil {
 		return
 	}
-	if err := yaml.UnmarshalStrict([]byte(text), object); err != nil {
+	// Unlike UnmarshalStrict, Kubernetes does not turn a number or a boolean into a string where a field needs one.
+	data, err := yaml.YAMLToJSONStrict([]byte(text))
+	if err == nil {
+		decoder := json.NewDecoder(bytes.NewReader(data))
+		decoder.DisallowUnknownFields()
+		err = decoder.Decode(object)
+	}
+	if err != nil {
 		t.Fatalf("%s: %v\n%s", file, err, text)
 	}
 	o[is.Kind+"/"+object.GetName()] = object

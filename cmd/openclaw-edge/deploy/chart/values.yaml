@@ -1,5 +1,6 @@
 image: "" # required, for example registry.example/openclaw-edge:v0.1.0
 replicas: 3
+fullnameOverride: "" # base name of all objects; default: RELEASE-edge. Changing it creates new pods with empty volumes
 
 # The nodes' config file: see cmd/openclaw-edge/docs/reference/configuration.md. The chart adds its own pods to gossip.join.
 config:

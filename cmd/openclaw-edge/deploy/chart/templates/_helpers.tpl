@@ -1,38 +1,57 @@
-{{- /* name is the base name of all objects. It is unique per release within a namespace. */}}
-{{- define "name" -}}
-{{ .Release.Name }}-edge
+{{- /*
+Named templates are global in Helm, and a parent chart's replace ours. The chart's name alone is not enough as a prefix: a chart that
+wraps this one often has the same name, and `helm create` gives it openclaw-edge.name and openclaw-edge.labels.
+*/}}
+
+{{- /* name is the base name of all objects. It is unique per release within a namespace, and does not depend on an alias. */}}
+{{- define "openclaw-edge.internal.name" -}}
+{{ .Values.fullnameOverride | default (printf "%s-edge" .Release.Name) }}
 {{- end }}
 
-{{- define "labels" -}}
-app.kubernetes.io/name: {{ .Chart.Name }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+{{- define "openclaw-edge.internal.labels" -}}
+app.kubernetes.io/name: {{ .Chart.Name | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{- /* cluster is the default cluster name, shortened to at most 64 characters. */}}
-{{- define "cluster" -}}
+{{- define "openclaw-edge.internal.cluster" -}}
 {{- $name := printf "%s.%s" .Release.Namespace .Release.Name -}}
 {{- if le (len $name) 64 }}{{ $name }}{{ else }}{{ trunc 55 $name }}-{{ $name | sha256sum | trunc 8 }}{{ end -}}
 {{- end }}
 
 {{- /* node is a pod's node name. It includes the region, because pod names repeat across regions. */}}
-{{- define "node" -}}
+{{- define "openclaw-edge.internal.node" -}}
 {{- $region := .Values.config.region | default "default" -}}
-{{- if gt (len (printf "%s-99.%s" (include "name" .) $region)) 64 }}
-{{- fail (printf "node names such as %s-0.%s could exceed 64 characters. Choose a shorter name for the release or for config.region" (include "name" .) $region) }}
+{{- if gt (len (printf "%s-99.%s" (include "openclaw-edge.internal.name" .) $region)) 64 }}
+{{- fail (printf "node names such as %s-0.%s could exceed 64 characters. Choose a shorter name for the release or for config.region" (include "openclaw-edge.internal.name" .) $region) }}
 {{- end -}}
 $(POD_NAME).{{ $region }}
 {{- end }}
 
 {{- /* config is the nodes' config file: .Values.config plus the cluster name and the pods' join address. */}}
-{{- define "config" -}}
+{{- define "openclaw-edge.internal.config" -}}
 {{- $config := deepCopy .Values.config -}}
 {{- $gossip := $config.gossip | default dict -}}
-{{- $join := prepend ($gossip.join | default list) (printf "%s-pods:7946" (include "name" .)) -}}
+{{- $join := prepend ($gossip.join | default list) (printf "%s-pods:7946" (include "openclaw-edge.internal.name" .)) -}}
 {{- $_ := set $config "gossip" (set $gossip "join" $join) -}}
-{{- toYaml (merge $config (dict "cluster" (include "cluster" .))) -}}
+{{- include "openclaw-edge.internal.decimalRates" (toYaml (merge $config (dict "cluster" (include "openclaw-edge.internal.cluster" .)))) -}}
+{{- end }}
+
+{{- /* decimalRates rewrites the rates in a config file that have an exponent. toYaml writes 0.00001 as 1e-05, which a node rejects. */}}
+{{- define "openclaw-edge.internal.decimalRates" -}}
+{{- $pattern := `^([ -]*refill_rate: )"?(\d+(?:\.(\d+))?[eE]([-+]?\d{1,2}))"?$` -}}
+{{- range $i, $line := splitList "\n" . -}}
+{{- if and (contains "refill_rate" $line) (regexMatch $pattern $line) -}}
+{{- $number := regexReplaceAll $pattern $line "${2}" | float64 -}}
+{{- $fraction := regexReplaceAll $pattern $line "${3}" -}}
+{{- $exponent := regexReplaceAll $pattern $line "${4}" | float64 -}}
+{{- $line = printf "%s%.*f" (regexReplaceAll $pattern $line "${1}") (sub (len $fraction) $exponent | max 0) $number -}}
+{{- end -}}
+{{- if $i }}{{ "\n" }}{{ end }}{{ $line -}}
+{{- end -}}
 {{- end }}
 
 {{- /* redisPort is the port for Redis clients, or empty. `helm upgrade --reuse-values` from an older chart has no value redis. */}}
-{{- define "redisPort" -}}
+{{- define "openclaw-edge.internal.redisPort" -}}
 {{- with .Values.redis }}{{ if .enabled }}{{ .port | default 6379 | int }}{{ end }}{{ end -}}
 {{- end }}

@@ -1,22 +1,22 @@
 {{- /* Settings that a node reloads at runtime are left out of the checksum, so changing them restarts no pod. */}}
-{{- $lasting := omit (include "config" . | fromYaml) "version" "limits" "keys" "groups" "plans" "envoy" }}
+{{- $lasting := omit (include "openclaw-edge.internal.config" . | fromYaml) "version" "limits" "keys" "groups" "plans" "envoy" }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ include "name" . }}
-  labels: {{- include "labels" . | nindent 4 }}
+  name: {{ include "openclaw-edge.internal.name" . }}
+  labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.replicas }}
-  serviceName: {{ include "name" . }}-pods
+  replicas: {{ toJson .Values.replicas }}
+  serviceName: {{ include "openclaw-edge.internal.name" . }}-pods
   podManagementPolicy: Parallel # a first pod that started alone would form a separate cluster
   selector:
-    matchLabels: {{- include "labels" . | nindent 6 }}
+    matchLabels: {{- include "openclaw-edge.internal.labels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "labels" . | nindent 8 }}
+      labels: {{- include "openclaw-edge.internal.labels" . | nindent 8 }}
       annotations:
         checksum/config: {{ toYaml $lasting | sha256sum }}
-    {{- $pod := include "pod" . | fromYaml }}
+    {{- $pod := include "openclaw-edge.internal.pod" . | fromYaml }}
     {{- range $name, $value := .Values.pod }}
     {{- $ours := get $pod $name }}
     {{- if has $name (list "containers" "volumes") }}
@@ -37,21 +37,21 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "name" . }}
-  labels: {{- include "labels" . | nindent 4 }}
+  name: {{ include "openclaw-edge.internal.name" . }}
+  labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow # a pod that fails to start must not block a drain
   selector:
-    matchLabels: {{- include "labels" . | nindent 6 }}
+    matchLabels: {{- include "openclaw-edge.internal.labels" . | nindent 6 }}
 {{- /* pod is the pod spec before .Values.pod is applied. */}}
-{{- define "pod" -}}
+{{- define "openclaw-edge.internal.pod" -}}
 topologySpreadConstraints: # losing one machine should not lose the majority
   - maxSkew: 1
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
-      matchLabels: {{- include "labels" . | nindent 8 }}
+      matchLabels: {{- include "openclaw-edge.internal.labels" . | nindent 8 }}
 terminationGracePeriodSeconds: 300 # time to save the final snapshot, which usually takes a second
 automountServiceAccountToken: false
 enableServiceLinks: false # a Service named openclaw-http would set OPENCLAW_HTTP_PORT and the like
@@ -70,14 +70,14 @@ containers:
       - name: POD_IP
         valueFrom: {fieldRef: {fieldPath: status.podIP}}
       - name: OPENCLAW_NODE
-        value: {{ include "node" . }}
+        value: {{ include "openclaw-edge.internal.node" . }}
       - name: OPENCLAW_GOSSIP
         value: "[$(POD_IP)]:7946"
       - name: OPENCLAW_CONFIG
         value: /etc/openclaw-edge/edge.yaml
       - name: OPENCLAW_DATA_DIR
         value: /var/lib/openclaw-edge
-      {{- with include "redisPort" . }}
+      {{- with include "openclaw-edge.internal.redisPort" . }}
       - name: OPENCLAW_REDIS
         value: ":{{ . }}"
       {{- end }}
@@ -92,12 +92,12 @@ containers:
         value: /etc/openclaw-edge/{{ .key }}
       {{- end }}
     envFrom:
-      - secretRef: {name: {{ .Values.secret | default (include "name" .) }}}
+      - secretRef: {name: {{ .Values.secret | default (include "openclaw-edge.internal.name" .) | quote }}}
     ports:
       - {name: http, containerPort: 8080}
       - {name: grpc, containerPort: 8081}
       - {name: metrics, containerPort: 9100}
-      {{- with include "redisPort" . }}
+      {{- with include "openclaw-edge.internal.redisPort" . }}
       - {name: redis, containerPort: {{ . }}}
       {{- end }}
     livenessProbe:
@@ -122,9 +122,9 @@ volumes:
     projected:
       defaultMode: 0440
       sources:
-        - configMap: {name: {{ include "name" . }}}
+        - configMap: {name: {{ include "openclaw-edge.internal.name" . }}}
         {{- with .Values.files }}
-        - secret: {name: {{ . }}}
+        - secret: {name: {{ quote . }}}
         {{- end }}
   {{- if not .Values.volumeClaim }}
   - {name: data, emptyDir: {}}

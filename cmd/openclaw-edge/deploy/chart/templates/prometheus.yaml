@@ -3,12 +3,12 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "name" $ }}
-  labels: {{- include "labels" $ | nindent 4 }}
+  name: {{ include "openclaw-edge.internal.name" $ }}
+  labels: {{- include "openclaw-edge.internal.labels" $ | nindent 4 }}
     {{- with .labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   selector:
-    matchLabels: {{- include "labels" $ | nindent 6 }}
+    matchLabels: {{- include "openclaw-edge.internal.labels" $ | nindent 6 }}
   endpoints:
     - port: metrics
       interval: 15s
@@ -16,8 +16,8 @@ spec:
       scheme: https
       tlsConfig:
         insecureSkipVerify: true # pods are scraped by IP address, which the certificate does not include
-        cert: {secret: {name: {{ $.Values.files }}, key: {{ .cert }}}}
-        keySecret: {name: {{ $.Values.files }}, key: {{ .key }}}
+        cert: {secret: {name: {{ quote $.Values.files }}, key: {{ quote .cert }}}}
+        keySecret: {name: {{ quote $.Values.files }}, key: {{ quote .key }}}
       {{- end }}
 {{- end }}
 {{- if .rules }}
@@ -26,8 +26,8 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ include "name" $ }}-{{ base $path | trimSuffix ".yml" }}
-  labels: {{- include "labels" $ | nindent 4 }}
+  name: {{ include "openclaw-edge.internal.name" $ }}-{{ base $path | trimSuffix ".yml" }}
+  labels: {{- include "openclaw-edge.internal.labels" $ | nindent 4 }}
     {{- with $.Values.prometheus.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   {{- toString $rules | nindent 2 }}

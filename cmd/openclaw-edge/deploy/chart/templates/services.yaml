@@ -2,16 +2,16 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "name" . }}
-  labels: {{- include "labels" . | nindent 4 }}
+  name: {{ include "openclaw-edge.internal.name" . }}
+  labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
 spec:
-  selector: {{- include "labels" . | nindent 4 }}
+  selector: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
   publishNotReadyAddresses: {{ .Values.publishNotReadyAddresses }}
   ports:
     - {name: http, port: 8080}
     - {name: grpc, port: 8081}
     - {name: metrics, port: 9100}
-    {{- with include "redisPort" . }}
+    {{- with include "openclaw-edge.internal.redisPort" . }}
     - {name: redis, port: {{ . }}}
     {{- end }}
 ---
@@ -19,10 +19,10 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "name" . }}-pods
-  labels: {{- include "labels" . | nindent 4 }}
+  name: {{ include "openclaw-edge.internal.name" . }}-pods
+  labels: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
 spec:
-  selector: {{- include "labels" . | nindent 4 }}
+  selector: {{- include "openclaw-edge.internal.labels" . | nindent 4 }}
   clusterIP: None
   publishNotReadyAddresses: true
   ports:
