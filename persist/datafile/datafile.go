@@ -6,6 +6,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"runtime"
+	"syscall"
 )
 
 // Unfinished ends the name of a file that is being written. A process that is killed meanwhile leaves it behind.
@@ -14,27 +17,68 @@ const Unfinished = ".new"
 // Write replaces a file by one with this content. A reader finds all of the old content, or all of the new one. If Write fails, the old file
 // stays.
 func Write(path string, content []byte, mode fs.FileMode) error {
-	return replace(path, content, mode, func(*os.File) error { return nil })
+	return replace(path, content, mode, nil)
 }
 
-// WriteSynced is Write for a file that has to be whole after a power cut, too.
+// WriteSynced is Write for a file that has to survive a power cut: it syncs the file and its directory. If only the latter fails, readers find
+// the new content, but a power cut may undo it.
 func WriteSynced(path string, content []byte, mode fs.FileMode) error {
 	return replace(path, content, mode, (*os.File).Sync)
 }
 
+// replace syncs nothing if sync is nil.
 func replace(path string, content []byte, mode fs.FileMode, sync func(*os.File) error) error {
 	f, err := os.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, mode)
 	if err != nil {
 		return err
 	}
 	_, err = f.Write(content)
-	if err = errors.Join(err, sync(f), f.Close()); err == nil {
+	if err == nil && sync != nil {
+		err = sync(f)
+	}
+	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
 		os.Remove(f.Name()) // a full disk needs the room
 	}
+	if err != nil || sync == nil {
+		return err
+	}
+	return syncDir(filepath.Dir(path), sync)
+}
+
+// SyncDir makes the names in a directory survive a power cut, where the file system supports that.
+func SyncDir(dir string) error { return syncDir(dir, (*os.File).Sync) }
+
+func syncDir(dir string, sync func(*os.File) error) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err = sync(f); errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
 	return err
+}
+
+// MakeDir creates a private directory in the data directory if it is missing, and syncs its name. It also recreates a deleted data directory.
+func MakeDir(dir string) error {
+	if _, err := os.Stat(dir); err == nil {
+		return nil
+	}
+	parent := filepath.Dir(dir)
+	if err := os.MkdirAll(parent, 0o755); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	return SyncDir(parent)
 }
 
 // Read returns the content of a file. Of one that is larger than limit, it returns limit+1 bytes.

@@ -55,3 +55,17 @@ func TestReadStopsBeyondTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestTheDirectoryIsSyncedAfterTheRename(t *testing.T) {
+	dir := t.TempDir()
+	path, broken := filepath.Join(dir, "votes"), errors.New("input/output error")
+	err := replace(path, []byte("new"), 0o600, func(f *os.File) error {
+		if held, _ := os.ReadFile(path); f.Name() == dir && string(held) == "new" {
+			return broken
+		}
+		return nil
+	})
+	if !errors.Is(err, broken) {
+		t.Errorf("got %v, want the error of the directory", err)
+	}
+}

@@ -38,7 +38,7 @@ const (
 // Open opens a directory, or makes it. The name is that of the store.
 func Open(name, dir string) (*Store, error) {
 	d := &Store{name: name, dir: dir}
-	if err := d.makeDir(); err != nil {
+	if err := datafile.MakeDir(dir); err != nil {
 		return nil, d.fail("open", err)
 	}
 	files, err := os.ReadDir(dir)
@@ -73,7 +73,7 @@ func (d *Store) Put(ctx context.Context, values []persist.Value) error {
 	}
 	d.writing.Lock()
 	defer d.writing.Unlock()
-	err := d.makeDir() // in case somebody has deleted it
+	err := datafile.MakeDir(d.dir) // in case somebody has deleted it
 	if err != nil {
 		return d.fail("put", err)
 	}
@@ -87,38 +87,10 @@ func (d *Store) Put(ctx context.Context, values []persist.Value) error {
 			return writeFile(d.path(v.Key), v)
 		})
 	}
-	err = files.Wait()
-	if err == nil && len(values) > 0 {
-		err = syncDir(d.dir)
-	}
-	if err != nil {
+	if err := files.Wait(); err != nil {
 		return d.fail("put", err)
 	}
 	return nil
-}
-
-// makeDir makes the directory if there is none.
-func (d *Store) makeDir() error {
-	if _, err := os.Stat(d.dir); err == nil {
-		return nil
-	}
-	parent := filepath.Dir(d.dir)
-	if err := os.MkdirAll(parent, 0o755); err != nil {
-		return err
-	}
-	if err := os.Mkdir(d.dir, 0o700); err != nil {
-		return err
-	}
-	return syncDir(parent)
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return f.Sync()
 }
 
 // Get returns the whole file as the value if the file is damaged, or of an unknown format: the caller has a checksum of its own. If a file

@@ -23,7 +23,7 @@ const (
 	maxFile  = persist.MaxValue + headSize + sumSize // only the beginning of a larger file is read
 )
 
-// writeFile writes a value, and syncs it. The file is sure to have its name only when the directory is synced, too.
+// writeFile writes a value, and syncs it with its directory.
 func writeFile(path string, v persist.Value) error {
 	b := make([]byte, 0, headSize+len(v.Data)+sumSize)
 	b = binary.BigEndian.AppendUint64(b, v.Version)
