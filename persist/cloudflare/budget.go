@@ -22,6 +22,7 @@ const (
 	freshPerSecond = 1
 	freshFor       = 30 * time.Second
 	membersEvery   = 100 * time.Millisecond // how often a call that waits asks for the number of members
+	saveWait       = 250 * time.Millisecond // how long a call waits for the disk
 )
 
 // budget is one node's share of the calls.
@@ -30,9 +31,9 @@ const (
 // It makes no call before it knows how many nodes share the account. So a node that starts over and over has waited for each of its
 // calls. (A few calls for each start would be too many: 20 every two seconds are three times the budget.)
 type budget struct {
-	members func() int // 0: not known yet
-	file    string     // see saved; "": none
-	writing sync.Mutex // guards the file: the newest write stays
+	members func() int    // 0: not known yet
+	file    string        // see saved; "": none
+	writing chan struct{} // holds a value during a write of the file, so that the newest write stays
 
 	fresh time.Time // until then the budget rises by freshPerSecond at most
 	left  float64   // by an earlier process
@@ -59,7 +60,7 @@ func newBudget(members func() int, file string) *budget {
 		members = func() int { return 1 }
 	}
 	now := time.Now()
-	b := &budget{members: members, file: file, since: now, fresh: now.Add(freshFor)}
+	b := &budget{members: members, file: file, writing: make(chan struct{}, 1), since: now, fresh: now.Add(freshFor)}
 	if file == "" {
 		return b
 	}
@@ -75,7 +76,8 @@ func newBudget(members func() int, file string) *budget {
 	return b
 }
 
-// save writes the file. Where that fails, the snapshots beside it cannot be written either, which is logged.
+// save writes the file. Where that fails, the snapshots beside it cannot be written either, which is logged. A disk that hangs must not stop
+// the snapshots to KV as well, so save gives up after saveWait.
 func (b *budget) save(stopped bool) {
 	b.mu.Lock()
 	limiter := b.limiter
@@ -83,12 +85,23 @@ func (b *budget) save(stopped bool) {
 	if b.file == "" || limiter == nil {
 		return
 	}
-	b.writing.Lock()
-	defer b.writing.Unlock()
-	now := time.Now()
-	raw, err := json.Marshal(saved{max(0, limiter.TokensAt(now)), now.UnixMilli(), stopped})
-	if err == nil {
-		_ = datafile.Write(b.file, raw, 0o600)
+	late, done := time.After(saveWait), make(chan struct{})
+	select {
+	case b.writing <- struct{}{}:
+	case <-late:
+		return
+	}
+	go func() {
+		defer close(done)
+		now := time.Now()
+		if raw, err := json.Marshal(saved{max(0, limiter.TokensAt(now)), now.UnixMilli(), stopped}); err == nil {
+			_ = datafile.Write(b.file, raw, 0o600)
+		}
+		<-b.writing
+	}()
+	select {
+	case <-done:
+	case <-late:
 	}
 }
 
