@@ -101,7 +101,18 @@ func (vs *versions) save(file string, roster []Member) error {
 	if err != nil || file == "" {
 		return err
 	}
-	return datafile.WriteSynced(file, append(b, '\n'), 0o600)
+	if err = datafile.WriteSynced(file, append(b, '\n'), 0o600); err != nil {
+		vs.mu.Lock()
+		vs.unsaved = true
+		vs.mu.Unlock()
+	}
+	return err
+}
+
+func (vs *versions) isUnsaved() bool {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	return vs.unsaved
 }
 
 // announced is the version that this very run of a node has announced; 0 if that is not known.
@@ -137,7 +148,7 @@ func (r *runner) lastVersion(m Member) int {
 	return a.Version
 }
 
-// keepVersions saves the versions, and asks peers for those of members that this node has not met, until ctx ends.
+// keepVersions has new versions saved, and asks peers for those of members that this node has not met, until ctx ends.
 func (r *runner) keepVersions(ctx context.Context) {
 	cfg := &r.g.cfg
 	tick := time.NewTicker(cfg.RoundWAN)
@@ -147,8 +158,8 @@ func (r *runner) keepVersions(ctx context.Context) {
 		case <-tick.C:
 		case <-ctx.Done():
 		}
-		if err := r.versions.save(cfg.versionsFile(), r.g.View().Known); err != nil {
-			cfg.Logger.Error("cannot save the member versions", "err", err)
+		if r.versions.isUnsaved() {
+			r.wakeSaver()
 		}
 		if ctx.Err() == nil && !time.Now().Before(nextAsk) && r.askVersions(ctx) {
 			nextAsk = time.Now().Add(cfg.Lease)

@@ -1,0 +1,76 @@
+package gossip
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/gossip/protocol"
+)
+
+const (
+	saveRetry    = time.Second     // after a write that failed
+	lastSaveWait = 5 * time.Second // for the disk, when the node stops
+)
+
+// startSaver starts the only goroutine that writes the roster and the versions. stop has it write once more, and waits for that unless the disk hangs.
+func (r *runner) startSaver() (stop func()) {
+	stopping, done := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(done)
+		r.keepFiles(stopping)
+	}()
+	return func() {
+		close(stopping)
+		select {
+		case <-done:
+		case <-time.After(lastSaveWait):
+			r.g.cfg.Logger.Error("stopping without saving the member list: the disk does not respond")
+		}
+	}
+}
+
+// keepFiles writes the files when they have changed, and repeats writes that fail.
+func (r *runner) keepFiles(stopping <-chan struct{}) {
+	cfg := &r.g.cfg
+	var retry <-chan time.Time // nil: the last writes succeeded
+	var roster []protocol.Entry
+	for last := false; !last; {
+		changed := r.changed
+		if retry != nil {
+			changed = nil
+		}
+		select {
+		case <-changed:
+		case <-retry:
+		case <-stopping:
+			last = true
+		}
+		r.mu.Lock()
+		if r.unsaved != nil {
+			roster, r.unsaved = r.unsaved, nil
+		}
+		r.mu.Unlock()
+		var err error
+		if roster != nil {
+			err = saveRoster(cfg.RosterFile, cfg.Cluster, roster)
+		}
+		if err == nil {
+			roster, err = nil, r.versions.save(cfg.versionsFile(), r.g.View().Known)
+		}
+		if err == nil {
+			retry = nil
+			continue
+		}
+		if retry == nil {
+			cfg.Logger.Error("cannot save the member list; retrying every second", "err", err)
+		}
+		retry = time.After(saveRetry)
+	}
+}
+
+// wakeSaver does not block.
+func (r *runner) wakeSaver() {
+	select {
+	case r.changed <- struct{}{}:
+	default:
+	}
+}
