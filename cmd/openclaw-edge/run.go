@@ -112,13 +112,21 @@ func (f *flags) config() (config.Config, []string, error) {
 	return c, warnings, c.Check()
 }
 
-func (f *flags) logger() (log *slog.Logger, closeLog func() error, err error) {
-	if f.LogFile == "" {
-		return cli.Logger(os.Stderr, f.LogLevel, f.LogFormat), func() error { return nil }, nil
+func (f *flags) logger() (log *slog.Logger, closeLog func(), err error) {
+	out := os.Stderr
+	if f.LogFile != "" { // it stays open until the process exits: closing it could wait for the disk
+		if out, err = os.OpenFile(f.LogFile, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644); err != nil {
+			return nil, nil, fmt.Errorf("--log-file: %w", err)
+		}
 	}
-	out, err := os.OpenFile(f.LogFile, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
-	if err != nil {
-		return nil, nil, fmt.Errorf("--log-file: %w", err)
-	}
-	return cli.Logger(out, f.LogLevel, f.LogFormat), out.Close, nil
+	log, closeLog = f.logTo(out)
+	return log, closeLog, nil
+}
+
+// logTo returns a logger that does not block when out does.
+func (f *flags) logTo(out io.Writer) (log *slog.Logger, flush func()) {
+	w := &logWriter{out: out}
+	log = cli.Logger(w, f.LogLevel, f.LogFormat)
+	w.dropped = func(lines int) { log.Error("dropped log lines while the log could not be written", "lines", lines) }
+	return log, func() { w.flush(logLastWait) }
 }
