@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/persist/datafile"
 )
 
 // What a node saves is dated by the time that its quotas go by: the next start counts from there.
@@ -15,7 +16,7 @@ func TestTheClockOnDiskIsDatedByTheNodesTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.writeClock()
+	n.writeClock(datafile.Write)
 	k, ok := n.readClock()
 	if ahead := time.Until(time.UnixMilli(k.SavedMS)); !ok || ahead < 59*time.Minute || ahead > 61*time.Minute {
 		t.Errorf("dated %v ahead of the machine's clock, want an hour", ahead)

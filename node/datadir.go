@@ -32,6 +32,7 @@ func lockDataDir(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("data directory: %w; choose another with --data-dir", err)
 	}
+	_ = datafile.SyncDir(filepath.Dir(filepath.Clean(dir))) // dir may be new; its parent need not be readable
 	lock := flock.New(filepath.Join(dir, "lock"))
 	locked, err := lock.TryLock()
 	switch {
@@ -57,7 +58,7 @@ func writeAddresses(dir string, a config.Addresses) (forget func(), err error) {
 	if err := datafile.Write(path, append(b, '\n'), 0o644); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	return func() { os.Remove(path) }, nil
+	return func() { awaitDisk(inBackground(func() { os.Remove(path) })) }, nil
 }
 
 // DATA_DIR/aside keeps what was found in a store and could not be used, for a person to look

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/persist/datafile"
 	"github.com/openclaw/edge/testnet/program"
 )
 
@@ -68,19 +70,38 @@ func TestADiskThatFailsIsToldOnce(t *testing.T) {
 	}
 	inTheWay()
 	for range 3 {
-		if n.writeClock(); strings.Count(log.String(), "cannot save the refill clock") != 1 {
+		if n.writeClock(datafile.Write); strings.Count(log.String(), "cannot save the refill clock") != 1 {
 			t.Errorf("told %s", log.String())
 		}
 	}
 	if err := os.Remove(c.DataDir); err != nil {
 		t.Fatal(err)
 	}
-	n.writeClock()
+	n.writeClock(datafile.Write)
 	if err := os.RemoveAll(c.DataDir); err != nil {
 		t.Fatal(err)
 	}
 	inTheWay()
-	if n.writeClock(); strings.Count(log.String(), "cannot save the refill clock") != 2 {
+	if n.writeClock(datafile.Write); strings.Count(log.String(), "cannot save the refill clock") != 2 {
 		t.Errorf("a second time: %s", log.String())
+	}
+}
+
+func TestAVoteCountsOnlyOnceItIsSaved(t *testing.T) {
+	n, err := New(testConfig(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.refill.MarkSaved(refill.Saved{Progress: refill.Progress{Epoch: 1}}) // differs from what the node knows
+	obstacle := n.cfg.DataFile(votesFile + datafile.Unfinished)
+	if err := os.MkdirAll(filepath.Join(obstacle, "in the way"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if n.saveFiles(datafile.Write) || !n.refill.Unsaved() || n.disk.since.Load() == nil {
+		t.Error("a failed write counts")
+	}
+	os.RemoveAll(obstacle)
+	if !n.saveFiles(datafile.Write) || n.refill.Unsaved() || n.disk.since.Load() != nil {
+		t.Error("the write was not repeated")
 	}
 }

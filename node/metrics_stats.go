@@ -31,6 +31,8 @@ var (
 	descEntries      = desc("customer_entries", "Number of entries in each table of customer data.", "table")
 	descEntriesLimit = desc("customer_entries_limit", "Maximum number of entries in each table of customer data.", "table")
 
+	descDisk = desc("disk_stalled_seconds", "How long writes to the data directory have been hanging or failing, or 0 if they succeed. The node writes every 2 s.")
+
 	descMembers  = desc("cluster_members", "Number of cluster members, including this node, by whether this node can reach them.", "state")
 	descExpected = desc("cluster_expected_members", "Number of members that have joined the cluster and have not left or been removed.")
 	descSpeed    = desc("cluster_refill_speed", "Refill speed on this node for each on_partition policy, from 0 (stopped) to 1 (the configured rate).", "policy")
@@ -102,6 +104,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(descSkew, p.Skew.Seconds(), p.Peer)
 	}
 	counter(descRepaired, float64(s.Repairs))
+	gauge(descDisk, c.node.disk.stalled().Seconds())
 	s.Store.collect(gauge, counter)
 	c.node.Ratings.Collect(gauge, counter)
 	c.node.Reservations.Collect(gauge, counter)

@@ -38,7 +38,7 @@ func decode(raw []byte) (*crdt.Set, []retired, error) {
 	return set, f.Retired, nil
 }
 
-// Open reads the history of the previous run from path, and stores later changes there. It must be called before Begin. An empty path keeps the
+// Open reads the history of the previous run from path, where Save stores later changes. It must be called before Begin. An empty path keeps the
 // history in memory. A damaged file is logged and replaced.
 func (h *History) Open(path string) {
 	if path == "" {
@@ -56,4 +56,32 @@ func (h *History) Open(path string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.path, h.recorded, h.retired = path, set, list
+}
+
+// Unsaved reports whether Save has something to write.
+func (h *History) Unsaved() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.unsaved != nil
+}
+
+// Save writes the last change, unless it is stored already. It logs the first of a series of failures. Only one goroutine may call it.
+func (h *History) Save() error {
+	h.mu.Lock()
+	path, content := h.path, h.unsaved
+	h.mu.Unlock()
+	if content == nil {
+		return nil
+	}
+	err := content.write(path)
+	if err != nil && !h.failing {
+		h.log.Error("cannot save the active limits; the next start cannot check for config changes that affect customer data", "file", path, "err", err)
+	}
+	h.failing = err != nil
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err == nil && h.unsaved == content {
+		h.unsaved = nil
+	}
+	return err
 }

@@ -23,7 +23,7 @@ type History struct {
 	log *slog.Logger
 	now func() time.Time
 
-	saving sync.Mutex // orders the writes of the file; taken before mu
+	failing bool // the last write failed; Save owns it
 
 	mu       sync.Mutex // guards what follows
 	path     string     // "": nothing is stored
@@ -32,6 +32,7 @@ type History struct {
 	recorded *crdt.Set // current, or before Begin the set of the previous run; nil: none
 	retired  []retired // oldest first
 	warnings []string  // of the last change, until TakeWarnings
+	unsaved  *file     // what Save has to write; nil: nothing
 }
 
 // retired is what a limit counted before a change.
@@ -52,10 +53,9 @@ func (h *History) Applied(set *crdt.Set) { h.update(func() { h.current = set }) 
 // caught up: until then it may apply an outdated file that the cluster's limits are about to replace.
 func (h *History) Begin() { h.update(func() { h.begun = true }) }
 
-// update calls change under the lock. If another set is in force then, it logs the warnings and stores the set.
+// update calls change under the lock. If another set is in force then, it logs the warnings and leaves the set to Save.
+// It runs on the goroutines of gossip and refill, so it must not touch the disk.
 func (h *History) update(change func()) {
-	h.saving.Lock()
-	defer h.saving.Unlock()
 	h.mu.Lock()
 	change()
 	before, after := h.recorded, h.current
@@ -71,17 +71,14 @@ func (h *History) update(change func()) {
 		h.warnings = config.DataWarnings(before.Limits, after.Limits)
 	}
 	h.recorded = after
-	path, warnings, content := h.path, h.warnings, file{Set: after.Bytes(), Retired: slices.Clone(h.retired)}
+	if h.path != "" {
+		h.unsaved = &file{Set: after.Bytes(), Retired: slices.Clone(h.retired)}
+	}
+	warnings := h.warnings
 	h.mu.Unlock()
 
 	for _, warning := range warnings {
 		h.log.Warn("config: "+warning, "version", after.Edition.Version(), "previous", before.Edition.Version())
-	}
-	if path == "" {
-		return
-	}
-	if err := content.write(path); err != nil {
-		h.log.Error("cannot save the active limits; the next start cannot check for config changes that affect customer data", "file", path, "err", err)
 	}
 }
 

@@ -26,15 +26,20 @@ type machine struct {
 	path   string
 	second int64
 	log    bytes.Buffer
+	last   *History
 }
 
 func newMachine(t *testing.T) *machine { return &machine{path: filepath.Join(t.TempDir(), "limits")} }
 
 func (m *machine) start(file *crdt.Set) *History {
+	if m.last != nil {
+		m.last.Save()
+	}
 	m.log.Reset()
 	h := New(slog.New(slog.NewTextHandler(&m.log, nil)), func() time.Time { return time.Unix(m.second, 0) })
 	h.Applied(file)
 	h.Open(m.path)
+	m.last = h
 	return h
 }
 
@@ -96,6 +101,7 @@ func TestFileFormat(t *testing.T) {
 	}
 	m.second = 10
 	h.Applied(counting(t, "cents"))
+	h.Save()
 	if raw, err := os.ReadFile(m.path); string(raw) != golden {
 		t.Errorf("%s, %v", raw, err)
 	}

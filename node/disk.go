@@ -1,0 +1,121 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/persist/datafile"
+)
+
+const (
+	// syncEvery is how often the clock file is synced. Nothing relies on that, but the page cache would hide a device that hangs.
+	syncEvery = 30 * time.Second
+	// diskPatience is how long a write may take before the log mentions it, and how long a stopping node waits for one.
+	diskPatience = 5 * time.Second
+)
+
+// diskWriter is the state of the goroutine that writes the clock, the votes and the limits. Nothing waits for it while the node runs.
+type diskWriter struct {
+	wake chan struct{}
+	// since is the start of the oldest write that has not succeeded yet; nil: there is none.
+	since atomic.Pointer[time.Time]
+}
+
+// stall notes the start of a write, unless an earlier one has failed.
+func (d *diskWriter) stall() {
+	now := time.Now()
+	d.since.CompareAndSwap(nil, &now)
+}
+
+// stalled is how long writes have been hanging or failing. It is 0 for less than a second.
+func (d *diskWriter) stalled() time.Duration {
+	if since := d.since.Load(); since != nil {
+		return time.Since(*since).Truncate(time.Second)
+	}
+	return 0
+}
+
+// saveSoon wakes the writer if a vote or a change of the limits waits for it.
+func (n *Node) saveSoon() {
+	if n.refill.Unsaved() || n.history.Unsaved() {
+		select {
+		case n.disk.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// keepFiles is the part "disk" of Run. Its goroutine outlives it if the disk hangs: nothing ends such a write.
+func (n *Node) keepFiles(ctx context.Context) {
+	done := inBackground(func() { n.writeFiles(ctx) })
+	<-ctx.Done()
+	if !awaitDisk(done) {
+		n.log.Error("stopping without saving the refill clock: the disk does not respond")
+	}
+}
+
+// writeFiles writes every clockEvery, when it is woken, and when ctx ends.
+func (n *Node) writeFiles(ctx context.Context) {
+	tick := time.NewTicker(clockEvery)
+	defer tick.Stop()
+	wake, synced := n.disk.wake, time.Now()
+	for last := false; !last; {
+		select {
+		case <-wake:
+		case <-tick.C:
+		case <-ctx.Done():
+			last = true
+		}
+		if errors.Is(context.Cause(ctx), gossip.ErrForgotten) { // the files are about to be moved aside
+			return
+		}
+		write := datafile.Write
+		if wake == nil || time.Since(synced) >= syncEvery {
+			write, synced = datafile.WriteSynced, time.Now()
+		}
+		if wake = n.disk.wake; !n.saveFiles(write) {
+			wake = nil // the next tick tries again
+		}
+	}
+}
+
+// saveFiles reports whether all files were written.
+func (n *Node) saveFiles(write func(string, []byte, fs.FileMode) error) bool {
+	if n.cfg.DataDir == "" {
+		return n.writeVotes() == nil // a vote counts from memory
+	}
+	n.disk.stall()
+	slow := time.AfterFunc(diskPatience, func() {
+		n.log.Error("the disk does not respond; requests are still served, but recent changes may not survive a restart", "dir", n.cfg.DataDir)
+	})
+	defer slow.Stop()
+	if err := errors.Join(n.writeClock(write), n.history.Save()); err != nil {
+		return false
+	}
+	n.disk.since.Store(nil)
+	return true
+}
+
+// inBackground runs f on a goroutine, and closes done when it has returned.
+func inBackground(f func()) (done chan struct{}) {
+	done = make(chan struct{})
+	go func() {
+		defer close(done)
+		f()
+	}()
+	return done
+}
+
+// awaitDisk reports whether done is closed within diskPatience.
+func awaitDisk(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	case <-time.After(diskPatience):
+		return false
+	}
+}
