@@ -148,6 +148,36 @@ func TestAMinorityDeniesStrictRequests(t *testing.T) {
 	})
 }
 
+func TestEnvoyReportsACreditThatWasNotConfirmed(t *testing.T) {
+	const (
+		rules  = "envoy: {domains: {edge: [{match: [{key: login}], limit: login}, {match: [{key: tokens}], limit: tokens, charge: true}]}}"
+		credit = `{"entries":[{"key":"login","value":"ann"}],"is_negative_hits":true}`
+		take   = `{"entries":[{"key":"login","value":"bob"}]}`
+		charge = `{"entries":[{"key":"tokens","value":"ann"}],"hits_addend":7}`
+	)
+	story(t, 3, strictLimits+rules, func(net *memnet.Network, nodes []*operator) {
+		a := nodes[0]
+		a.ok("GET /healthz") // makes its server
+		a.server.envoy.Replace(a.life.cfg.Envoy)
+		post := func(descriptors ...string) string {
+			return `POST /json {"domain":"edge","descriptors":[` + strings.Join(descriptors, ",") + "]}"
+		}
+		part(net, true, a.life, nodes[1].life, nodes[2].life)
+		time.Sleep(5 * time.Second)
+		a.want(post(credit), "^503 .*may or may not")
+		// An error would admit the take where Envoy fails open.
+		if got := a.want(post(credit, take, charge), "^429 .*undecided"); strings.Contains(got, "rate_limited") {
+			t.Errorf("wrong reason: %s", got)
+		}
+		if b, err := a.Look("tokens", "ann"); err != nil || b.Used.Whole() != 7 {
+			t.Errorf("the charge was lost: %+v, %v", b, err)
+		}
+		if want := `openclaw_envoy_descriptors_total{bucket="login",result="credited"} 0`; !strings.Contains(a.server.page(), want) {
+			t.Errorf("no %s", want)
+		}
+	})
+}
+
 func TestOneBrokenLinkCausesNoTakeover(t *testing.T) {
 	strictStory(t, 3, func(net *memnet.Network, nodes []*operator) {
 		coordinator, others := byRole(t, nodes)

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -12,7 +13,7 @@ import (
 )
 
 // DecideJSON is ShouldRateLimit in protobuf JSON, with the status codes of POST /json in envoyproxy/ratelimit: 200, 429, or an
-// *api.Refusal with 400. The error of authorize is returned unchanged.
+// *api.Refusal with 400 or 503. The error of authorize is returned unchanged.
 func (e *Service) DecideJSON(body []byte, authorize func(access.Who) error) (code int, response []byte, err error) {
 	var q ratelimitv3.RateLimitRequest
 	if err := protojson.Unmarshal(body, &q); err != nil {
@@ -21,7 +22,9 @@ func (e *Service) DecideJSON(body []byte, authorize func(access.Who) error) (cod
 	// A charge needs the API token, as it does everywhere on the HTTP port. Operators protect charges by restricting the gRPC port alone.
 	a, err := e.decide(&q, access.Authorized, authorize)
 	if err != nil {
-		if s, ok := status.FromError(err); ok {
+		if s, ok := status.FromError(err); ok && s.Code() == codes.Unavailable {
+			err = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: s.Message()}
+		} else if ok {
 			err = api.Refuse("%s", s.Message())
 		}
 		return 0, nil, err

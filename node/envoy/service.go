@@ -91,7 +91,7 @@ func (e *Service) Replace(domains map[string][]config.EnvoyRule) {
 }
 
 // ShouldRateLimit is envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit. It returns an
-// error only for what Envoy would not send: where Envoy fails open, an error admits.
+// error only for what Envoy would not send, and for an unconfirmed credit in a request that no limit denies: where Envoy fails open, an error admits.
 func (e *Service) ShouldRateLimit(ctx context.Context, q *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
 	return e.decide(q, access.Open, func(who access.Who) error { return e.refusal(ctx, who) })
 }
@@ -131,9 +131,10 @@ func (e *Service) decide(q *ratelimitv3.RateLimitRequest, charges access.Who, au
 			}
 		}
 	}
-	e.execute(parts, decision.Credit)
+	unconfirmed := e.credit(parts)
 	all := e.decisions.TakeAll(takes)
-	if e.execute(parts, decision.Charge) || slices.ContainsFunc(parts, func(p part) bool { return p.is(decision.Credit) }) {
+	denied := !all.Allowed
+	if e.charge(parts) || slices.ContainsFunc(parts, func(p part) bool { return p.is(decision.Credit) }) {
 		for i := range parts {
 			if parts[i].rule != nil {
 				takes[i] = *parts[i].result
@@ -143,6 +144,9 @@ func (e *Service) decide(q *ratelimitv3.RateLimitRequest, charges access.Who, au
 	}
 	for i := range parts {
 		parts[i].count()
+	}
+	if unconfirmed != nil && !denied {
+		return nil, statusOf(unconfirmed)
 	}
 	return e.answer(parts, &all), nil
 }
@@ -198,14 +202,31 @@ func (e *Service) prepare(p *part, hits int64) error {
 	return e.decisions.Prepare(&req, p.result)
 }
 
-// execute carries out the credits or the charges of a request, and tells whether it has any.
-func (e *Service) execute(parts []part, op decision.Op) (found bool) {
+// credit carries out the credits of a request. If the coordinator of strict limits does not confirm one, it returns that error, and marks
+// this credit and the remaining ones as undecided: each could wait as long again.
+func (e *Service) credit(parts []part) (err error) {
 	for i := range parts {
-		if p := &parts[i]; p.is(op) {
-			_ = e.decisions.Execute(&p.extra.req, &p.extra.res) // neither can fail once it is prepared
-			if found = true; op == decision.Charge {
-				e.decisions.Refresh(p.result)
-			}
+		p := &parts[i]
+		if !p.is(decision.Credit) {
+			continue
+		}
+		if err == nil {
+			err = e.decisions.Execute(&p.extra.req, p.result)
+		}
+		if err != nil {
+			e.decisions.Undecide(p.result)
+		}
+	}
+	return err
+}
+
+// charge carries out the charges of a request, and tells whether it has any.
+func (e *Service) charge(parts []part) (found bool) {
+	for i := range parts {
+		if p := &parts[i]; p.is(decision.Charge) {
+			_ = e.decisions.Execute(&p.extra.req, &p.extra.res) // a prepared charge cannot fail: it applies on this node first
+			e.decisions.Refresh(p.result)
+			found = true
 		}
 	}
 	return found
@@ -268,7 +289,7 @@ func (p *part) over() bool {
 
 func (p *part) count() {
 	switch {
-	case p.rule == nil:
+	case p.rule == nil, p.is(decision.Credit) && !p.result.Allowed:
 	case p.is(decision.Credit):
 		p.rule.credited.Inc()
 	case p.is(decision.Charge):

@@ -208,6 +208,17 @@ func (s *Service) TakeAll(parts []Result) Result {
 	return all
 }
 
+// Undecide turns a prepared result into a denial with the reason undecided, for a front end that has to report it beside other results.
+func (s *Service) Undecide(res *Result) {
+	asks := res.Asks()
+	for i := range asks {
+		a := &asks[i]
+		a.Allowed, a.Blocked, a.Undecided = false, false, true
+		s.Limiter.Waits(&a.Decision)
+	}
+	res.conclude(false)
+}
+
 // Refresh reads the buckets of a result, and updates what is left and how long to wait.
 func (s *Service) Refresh(res *Result) {
 	asks := res.Asks()
