@@ -48,8 +48,8 @@ type calls struct {
 // callID is the other node's writer, and the caller's number for the call.
 type callID struct{ writer, id uint64 }
 
-// Call sends a request to another member, and waits for its response until ctx ends. Lost packets are sent again. A member that has not announced
-// CallsSince gets nothing, and the call fails at once.
+// Call sends a request to another member, and waits for its response until ctx ends. Lost packets are sent again. A member that has announced less than
+// CallsSince gets nothing, and the call fails at once. If its version is not known yet, the call waits up to two seconds for that.
 func (g *Gossip) Call(ctx context.Context, to Member, method Method, request []byte) ([]byte, error) {
 	r := g.runner.Load()
 	switch {
@@ -57,7 +57,7 @@ func (g *Gossip) Call(ctx context.Context, to Member, method Method, request []b
 		return nil, errNotRunning
 	case len(request) > MaxCall:
 		return nil, fmt.Errorf("gossip: a request of %d bytes exceeds the limit of %d", len(request), MaxCall)
-	case r.announced(protocol.Entry{Node: to.Node, Writer: to.Writer}) < CallsSince:
+	case r.awaitVersion(ctx, to) < CallsSince:
 		return nil, fmt.Errorf("gossip: %s has not announced a version that supports remote calls", to.Node)
 	}
 	id, response := r.calls.begin(to.Writer)

@@ -71,3 +71,14 @@ func TestOlderNodesGetNoCalls(t *testing.T) {
 		}
 	}, answering(&requests))
 }
+
+func TestCallWaitsForAnUnknownVersion(t *testing.T) {
+	var requests atomic.Int32
+	story(t, 1, 3, func(t *testing.T, _ *cluster, ns []*node) {
+		time.Sleep(time.Second)
+		ns[0].Unlearn(ns[0].member("b"))
+		if _, err := ns[0].call("b", echo, nil); err != nil {
+			t.Error(err)
+		}
+	}, answering(&requests))
+}

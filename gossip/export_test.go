@@ -3,6 +3,8 @@ package gossip
 import (
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
@@ -24,4 +26,13 @@ func (g *Gossip) Announce(m Member, version int) {
 	defer r.versions.mu.Unlock()
 	r.versions.byNode[m.Node] = announcement{m.Writer, version}
 	r.versions.unsaved = true
+}
+
+// Unlearn makes g forget what a member has announced, as if only the roster had told of it.
+func (g *Gossip) Unlearn(m Member) {
+	r := g.runner.Load()
+	r.NotifyLeave(&memberlist.Node{Name: memberName(m.Node, m.Writer)})
+	r.versions.mu.Lock()
+	defer r.versions.mu.Unlock()
+	delete(r.versions.byNode, m.Node)
 }

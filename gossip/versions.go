@@ -117,11 +117,45 @@ func (vs *versions) isUnsaved() bool {
 
 // announced is the version that this very run of a node has announced; 0 if that is not known.
 func (r *runner) announced(e protocol.Entry) int {
-	if a, _ := r.versions.get(e.Node); a.Writer == e.Writer {
-		return a.Version
+	version, _ := r.versionOf(e.Node, e.Writer)
+	return version
+}
+
+func (r *runner) versionOf(node string, writer uint64) (version int, known bool) {
+	if a, ok := r.versions.get(node); ok && a.Writer == writer {
+		return a.Version, true
 	}
-	n, _ := r.liveNode(e.Node, e.Writer)
-	return n.version
+	n, known := r.liveNode(node, writer)
+	return n.version, known
+}
+
+// VersionKnown reports whether m.Version is what the present run of a member has announced. Otherwise it is 0 or that of an earlier run, and
+// does not show that the member is older: the roster often tells of a node before its announcement arrives.
+func (g *Gossip) VersionKnown(m Member) bool {
+	r := g.runner.Load()
+	if r == nil {
+		return false
+	}
+	version, known := r.versionOf(m.Node, m.Writer)
+	return known && version == m.Version
+}
+
+// awaitVersion returns the version of a member, for which it waits briefly; 0 if it is still not known.
+func (r *runner) awaitVersion(ctx context.Context, m Member) int {
+	const step, most = 20 * time.Millisecond, 2 * time.Second
+	for waited := time.Duration(0); ; waited += step {
+		version, known := r.versionOf(m.Node, m.Writer)
+		if known || waited >= most || !slices.ContainsFunc(r.g.View().Members, func(o Member) bool { return o.Writer == m.Writer }) {
+			return version
+		}
+		select {
+		case <-time.After(step):
+		case <-r.calls.stopped:
+			return 0
+		case <-ctx.Done():
+			return 0
+		}
+	}
 }
 
 // publish makes the protocol's view the current one. A member whose present run has not announced a version shows that of its last run.
@@ -153,6 +187,7 @@ func (r *runner) keepVersions(ctx context.Context) {
 	cfg := &r.g.cfg
 	tick := time.NewTicker(cfg.RoundWAN)
 	defer tick.Stop()
+	var pause time.Duration // grows while no peer knows: a new member is soon known, a dead one perhaps never
 	for nextAsk := time.Now(); ctx.Err() == nil; {
 		select {
 		case <-tick.C:
@@ -161,8 +196,12 @@ func (r *runner) keepVersions(ctx context.Context) {
 		if r.versions.isUnsaved() {
 			r.wakeSaver()
 		}
-		if ctx.Err() == nil && !time.Now().Before(nextAsk) && r.askVersions(ctx) {
-			nextAsk = time.Now().Add(cfg.Lease)
+		switch {
+		case ctx.Err() != nil || time.Now().Before(nextAsk):
+		case r.askVersions(ctx):
+			nextAsk, pause = time.Now().Add(pause), min(2*pause+cfg.RoundWAN, cfg.Lease)
+		default:
+			pause = 0
 		}
 	}
 }

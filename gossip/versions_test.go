@@ -45,3 +45,20 @@ func TestRolledBackMemberShowsItsLowerVersion(t *testing.T) {
 		c.until(time.Minute, "b shows the version of its new run", func() bool { return a.member("b").Version == gossip.Version })
 	})
 }
+
+func TestAVersionIsKnownOnlyOnceTheViewShowsIt(t *testing.T) {
+	story(t, 1, 3, func(t *testing.T, c *cluster, ns []*node) {
+		a := ns[0]
+		time.Sleep(time.Second)
+		a.Unlearn(a.member("b"))
+		early := a.member("b")
+		early.Version = 0
+		if a.VersionKnown(early) {
+			t.Error("an unknown version counts as that of the first release")
+		}
+		c.until(time.Minute, "a knows the version of b", func() bool { return a.VersionKnown(a.member("b")) })
+		if a.VersionKnown(early) {
+			t.Error("the 0 in an earlier view counts as known")
+		}
+	})
+}

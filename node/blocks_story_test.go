@@ -208,10 +208,34 @@ func TestNewKindsOfBlocksWaitForOlderNodes(t *testing.T) {
 	story(t, 1, blockLimits, func(_ *memnet.Network, nodes []*operator) {
 		a := nodes[0]
 		a.accounts.Members = func() []gossip.Member { return []gossip.Member{{Node: "old", Version: 2}} }
+		a.accounts.VersionKnown = func(gossip.Member) bool { return true }
 		for _, request := range []string{"org=a?blocked=x&blocked_for=1h", "ip=10.0.0.0%2F8?blocked=x", "ip=2001:db8::%2F48?blocked=x", `org=a {"overrides":{"daily":0}}`, `org=a {"overrides":{"daily":"unlimited"}}`} {
 			a.want("PUT /-/plans/"+request, "^409 .*these nodes: old")
 		}
 		a.ok("PUT /-/plans/ip=2001:db8::%2F64?blocked=x", "PUT /-/plans/ip=10.0.0.0%2F8?blocked=")
+	})
+}
+
+func TestAnUnknownVersionIsNotAnOldVersion(t *testing.T) {
+	story(t, 1, blockLimits, func(_ *memnet.Network, nodes []*operator) {
+		a, announces := nodes[0], time.Now().Add(time.Hour)
+		a.accounts.Members = func() []gossip.Member {
+			if time.Now().Before(announces) {
+				return []gossip.Member{{Node: "new"}}
+			}
+			return []gossip.Member{{Node: "new", Version: gossip.Version}}
+		}
+		requests := []string{"POST /v1/topup/daily/acme?tokens=5", "PUT /-/plans/org=a?blocked=x&blocked_for=1h", "PUT /-/plans/ip=10.0.0.0%2F8?blocked=x",
+			`PUT /-/plans/org=a {"overrides":{"daily":0}}`, "POST /-/erase/org=b"}
+		for _, request := range requests {
+			a.want(request, "^503 .*not known yet: new", "invoice")
+		}
+		a.ok("PUT /-/plans/org=a?blocked=x") // every release understands this
+		for _, request := range requests {
+			announces = time.Now().Add(time.Second)
+			a.want(request, "^200 ", "invoice")
+		}
+		a.want(requests[0], `"topped_up":5,.*"again":true`, "invoice")
 	})
 }
 

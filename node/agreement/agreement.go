@@ -20,6 +20,8 @@ type Config struct {
 	InForce func() *crdt.Set
 	View    func() *gossip.View
 	Log     *slog.Logger
+
+	VersionKnown func(gossip.Member) bool // see gossip.Gossip.VersionKnown; nil: all are
 }
 
 // Agreement is what a node knows of its own limits and of those of the cluster.
@@ -48,6 +50,7 @@ func New(cfg Config, file *crdt.Set) *Agreement {
 //
 // A node that knows no other member takes any version: nobody but its file told it what to apply. (One that is cut off does know some.)
 func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool) error {
+	a.awaitVersions(limits)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	current := a.InForce()

@@ -3,6 +3,7 @@ package agreement
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -44,11 +45,11 @@ func (a *Agreement) ForPeer(version int) *crdt.Set {
 }
 
 // unfit returns the members that cannot read the tagged format, and those whose version is unknown.
-func unfit(v *gossip.View) (older, silent []string) {
+func (a *Agreement) unfit(v *gossip.View) (older, silent []string) {
 	for _, m := range v.Members {
 		switch {
 		case m.Version >= crdt.TaggedSince || m.Node == v.Self:
-		case m.Version == 0 && m.HeardAt.IsZero():
+		case m.Version == 0 && m.HeardAt.IsZero() || a.isUnknown(m):
 			silent = append(silent, m.Node)
 		default:
 			older = append(older, m.Node)
@@ -57,12 +58,33 @@ func unfit(v *gossip.View) (older, silent []string) {
 	return older, silent
 }
 
+// isUnknown tells whether a member may read the tagged format, although its Version does not say so.
+func (a *Agreement) isUnknown(m gossip.Member) bool {
+	return m.Version < crdt.TaggedSince && a.VersionKnown != nil && !a.VersionKnown(m)
+}
+
+// awaitVersions waits briefly for unknown versions if limits would introduce the tagged format. Nothing repeats a reload that was rejected because
+// a node was just joining.
+func (a *Agreement) awaitVersions(limits []crdt.Definition) {
+	const step, most = 20 * time.Millisecond, 2 * time.Second
+	unknown := func() bool { return a.VersionKnown != nil && slices.ContainsFunc(a.View().Members, a.isUnknown) }
+	if !unknown() || a.InForce().Tagged() && !a.upgrade.withheld.Load() {
+		return
+	}
+	if file, err := crdt.NewSet(0, 0, limits); err != nil || !file.Tagged() {
+		return
+	}
+	for waited := time.Duration(0); waited < most && unknown(); waited += step {
+		time.Sleep(step)
+	}
+}
+
 // checkMembers rejects a file that would introduce the tagged format too early. Caller holds mu.
 func (a *Agreement) checkMembers(file *crdt.Set) error {
 	if !file.Tagged() || a.InForce().Tagged() && !a.upgrade.withheld.Load() {
 		return nil
 	}
-	older, silent := unfit(a.View())
+	older, silent := a.unfit(a.View())
 	var todo []string
 	if len(older) > 0 {
 		todo = append(todo, "upgrade "+strings.Join(older, ", "))
@@ -102,7 +124,7 @@ func (a *Agreement) reviewMembers() {
 		}
 		a.decideOnFile()
 	case a.InForce().Tagged():
-		older, _ := unfit(a.View())
+		older, _ := a.unfit(a.View())
 		a.report(older, "older nodes cannot read the cluster's limits, so they enforce their own and do not share usage; upgrade them")
 	}
 }
@@ -110,7 +132,7 @@ func (a *Agreement) reviewMembers() {
 // decideOnFile publishes the withheld file, gives way to the cluster's limits, or waits. Caller holds mu.
 func (a *Agreement) decideOnFile() {
 	u, v := &a.upgrade, a.View()
-	switch older, silent := unfit(v); {
+	switch older, silent := a.unfit(v); {
 	case len(older) > 0:
 		a.report(older, "older nodes cannot read the limits in this node's config file; using the cluster's limits until those nodes are upgraded")
 		if u.cluster != nil && a.InForce().Tagged() {

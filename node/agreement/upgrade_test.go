@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -109,4 +110,28 @@ func TestAnOlderMemberDoesNotRevertATaggedCluster(t *testing.T) {
 	if m.inForce.Edition != file.Edition || m.ForPeer(crdt.TaggedSince) == nil {
 		t.Errorf("version %d is in force, or it is withheld", m.inForce.Edition.Version())
 	}
+}
+
+func TestAMemberOfUnknownVersionIsNotOlder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		announces := time.Now().Add(time.Second)
+		joining := func(file *crdt.Set) *member {
+			m := start(file, firstPeer)
+			m.VersionKnown = func(gossip.Member) bool { return false }
+			m.View = func() *gossip.View {
+				if time.Now().After(announces) {
+					m.view.Members[0] = newPeer
+				}
+				return &m.view
+			}
+			return m
+		}
+		m := joining(setWith(t, 2, 10))
+		if m.Follow(setWith(t, 1, 1)); !m.inForce.Tagged() {
+			t.Error("a starting node gave up its file")
+		}
+		if err := joining(setWith(t, 1, 1)).Replace(setWith(t, 2, 10).Limits, 2, false); err != nil {
+			t.Errorf("a reload did not wait: %v", err)
+		}
+	})
 }

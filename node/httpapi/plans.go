@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/ledger"
-	"github.com/openclaw/edge/node/plan"
 )
 
 // plans is what the plans in force say.
@@ -148,7 +147,7 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	log.Info("operator: customer updated", "customer", body.Customer, "plan", body.Plan, "blocked", body.Blocked, "overrides", body.Overrides, "peer", r.RemoteAddr)
 	body.Nodes = receipt.Nodes
 	for _, m := range s.Cluster().Members {
-		if m.Version < plan.Since && m.State == "alive" {
+		if m.State == "alive" && s.accounts.IgnoresPlans(m.Node) {
 			body.IgnoredBy = append(body.IgnoredBy, m.Node)
 		}
 	}

@@ -40,11 +40,12 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 }
 
 // othersLack reports whether all other members confirm that they lack a reservation. It does not wait for members that are known to be silent.
+// Confirm fails at once for an older member, and waits for a version that is not known yet.
 func (r *Reservations) othersLack(id string) bool {
 	v := r.View()
 	others := slices.DeleteFunc(slices.Clone(r.Refill.State.Load().Expected(v)), func(m gossip.Member) bool { return m.Node == v.Self })
 	if slices.ContainsFunc(others, func(m gossip.Member) bool {
-		return r.Confirm == nil || m.Version < gossip.CallsSince || v.At.Sub(m.HeardAt) >= r.Refill.Lease
+		return r.Confirm == nil || v.At.Sub(m.HeardAt) >= r.Refill.Lease
 	}) {
 		return false
 	}

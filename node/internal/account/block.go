@@ -21,7 +21,7 @@ type Expiry struct {
 const maxBlockYears = 100
 
 // setBlock validates the block of a change, and adds it to an update.
-func (s *Service) setBlock(u *ledger.Update, c *Change, upgraded bool) error {
+func (s *Service) setBlock(u *ledger.Update, c *Change, v versions) error {
 	var note string
 	if c.Blocked != nil {
 		note = strings.TrimSpace(*c.Blocked)
@@ -37,8 +37,8 @@ func (s *Service) setBlock(u *ledger.Update, c *Change, upgraded bool) error {
 		return api.Refuse("blocked_for and blocked_until need a reason in blocked; to change an expiry, send the whole block again")
 	}
 	end, err := c.Expiry.end(s.Limiter.Now())
-	if err == nil && !upgraded {
-		err = s.needUpgraded("blocks with an expiry")
+	if err == nil {
+		err = v.require("blocks with an expiry")
 	}
 	u.Terms.Until = crdt.StampAt(end)
 	return err

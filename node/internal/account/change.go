@@ -63,20 +63,23 @@ func (s *Service) Apply(ctx context.Context, changes []Change) (durable.Receipt,
 	if err := s.awaitStart(ctx); err != nil {
 		return durable.Receipt{}, err
 	}
-	w, err := s.apply(changes)
+	var w *write
+	err := s.withVersions(ctx, func(v versions) (err error) {
+		w, err = s.apply(changes, v)
+		return err
+	})
 	if err != nil {
 		return durable.Receipt{}, err
 	}
 	return s.commit(ctx, w)
 }
 
-func (s *Service) apply(changes []Change) (*write, error) {
+func (s *Service) apply(changes []Change, v versions) (*write, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	updates, replanned := make([]ledger.Update, 0, len(changes)), make([]limiter.Customer, 0, len(changes))
-	upgraded := s.needUpgraded("overrides") == nil
 	for i := range changes {
-		these, err := s.updatesOf(&changes[i], upgraded)
+		these, err := s.updatesOf(&changes[i], v)
 		if err != nil {
 			return nil, &ChangeError{i, err}
 		}
@@ -115,8 +118,8 @@ func (s *Service) Values(key, value string) (values []string, orphaned bool, err
 	return nil, false, err
 }
 
-// updatesOf validates a change. upgraded tells whether all members are; it is asked once for a whole import.
-func (s *Service) updatesOf(c *Change, upgraded bool) ([]ledger.Update, error) {
+// updatesOf validates a change.
+func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 	values, orphaned, err := s.Values(c.Key, c.Value)
 	if err != nil {
 		return nil, err
@@ -132,7 +135,7 @@ func (s *Service) updatesOf(c *Change, upgraded bool) ([]ledger.Update, error) {
 			return nil, err
 		}
 	}
-	if err := s.setBlock(&u, c, upgraded); err != nil {
+	if err := s.setBlock(&u, c, v); err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Overrides)) {
@@ -140,8 +143,8 @@ func (s *Service) updatesOf(c *Change, upgraded bool) ([]ledger.Update, error) {
 		if err == nil && o.IsSet() {
 			err = network.checkOverride(name)
 		}
-		if err == nil && o.IsSet() && !upgraded {
-			err = s.needUpgraded("overrides")
+		if err == nil && o.IsSet() {
+			err = v.require("overrides")
 		}
 		if err != nil {
 			return nil, err
@@ -164,6 +167,7 @@ func (s *Service) updatesOf(c *Change, upgraded bool) ([]ledger.Update, error) {
 	case orphaned && sets.IsSet():
 		return nil, api.Refuse("no limit is keyed by %.64s any longer, so this customer's entry can only be removed", c.Key)
 	}
+	upgraded, unknown := v.upgraded()
 	updates := make([]ledger.Update, len(values))
 	for i, value := range values {
 		if err := plan.CheckName(c.Key, value); err != nil {
@@ -173,8 +177,8 @@ func (s *Service) updatesOf(c *Change, upgraded bool) ([]ledger.Update, error) {
 		updates[i] = u
 		updates[i].Terms.Network = upgraded && network.isWide() && value == network.String()
 	}
-	if u.Block != nil && *u.Block != "" && !upgraded && network.isWide() && !network.counted {
-		if err := s.needUpgraded("blocks of networks"); err != nil {
+	if u.Block != nil && *u.Block != "" && network.isWide() && (!network.counted || unknown != nil) {
+		if err := v.require("blocks of networks"); err != nil {
 			return nil, err
 		}
 	}

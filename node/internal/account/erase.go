@@ -27,7 +27,7 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	}
 	values, _, err := s.Values(key, value)
 	if err == nil {
-		err = s.needUpgraded("erasures")
+		err = s.withVersions(ctx, func(v versions) error { return v.require("erasures") })
 	}
 	if err != nil {
 		return out, err

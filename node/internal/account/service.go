@@ -2,6 +2,7 @@
 // applies it in memory, and returns once it is durable.
 //
 //	service.go  what all writes share
+//	versions.go what the members understand
 //	change.go   plans, blocks and overrides
 //	block.go    the note and the expiry of a block
 //	network.go  customers that are networks
@@ -11,9 +12,7 @@ package account
 
 import (
 	"context"
-	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,9 +40,10 @@ type Service struct {
 	Reservations *reserve.Reservations
 
 	// The rest is nil outside a node. Writes then stay in memory, and only those that older nodes understand are accepted.
-	Commit   durable.Commit
-	Members  func() []gossip.Member
-	Starting func() bool // the node runs, and has not caught up
+	Commit       durable.Commit
+	Members      func() []gossip.Member
+	VersionKnown func(gossip.Member) bool
+	Starting     func() bool // the node runs, and has not caught up
 
 	mu sync.Mutex // serializes writes in memory, which check what is there first. It is not held during Commit
 
@@ -94,30 +94,21 @@ func sleep(ctx context.Context, d time.Duration) bool {
 // awaitStart waits briefly for a starting node. Until it has caught up it lacks the buckets that a downgrade changes, the grants that a retry
 // repeats, and the time.
 func (s *Service) awaitStart(ctx context.Context) error {
-	const step, most = 20 * time.Millisecond, 2 * time.Second
-	for waited := time.Duration(0); s.Starting != nil && s.Starting(); waited += step {
-		if waited >= most || !sleep(ctx, step) {
-			return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is still starting; nothing was changed; retry when /readyz returns 200, or on another node"}
-		}
+	if s.Starting != nil && !waitUntil(ctx, func() bool { return !s.Starting() }) {
+		return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is still starting; nothing was changed; retry when /readyz returns 200, or on another node"}
 	}
 	return nil
 }
 
-// needUpgraded rejects a feature while there are members that would ignore it.
-func (s *Service) needUpgraded(feature string) error {
-	if s.Members == nil {
-		return &api.Refusal{Status: http.StatusNotImplemented, Detail: feature + " are available only on a full node"}
-	}
-	var older []string
-	for _, m := range s.Members() {
-		if m.Version < plan.RecordsSince {
-			older = append(older, m.Node)
+// waitUntil reports whether done returns true within two seconds.
+func waitUntil(ctx context.Context, done func() bool) bool {
+	const step, most = 20 * time.Millisecond, 2 * time.Second
+	for waited := time.Duration(0); !done(); waited += step {
+		if waited >= most || !sleep(ctx, step) {
+			return false
 		}
 	}
-	if older == nil {
-		return nil
-	}
-	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("%s require all nodes to be upgraded; nothing was changed; upgrade or forget these nodes: %s", feature, strings.Join(older, ", "))}
+	return true
 }
 
 // write collects the batches of one write.

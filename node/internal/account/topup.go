@@ -50,14 +50,18 @@ func (s *Service) Revoke(ctx context.Context, t TopUp) (Granted, error) {
 	return s.writeGrant(ctx, t, s.revoke)
 }
 
-func (s *Service) writeGrant(ctx context.Context, t TopUp, apply func(TopUp, *write) (Granted, error)) (Granted, error) {
+func (s *Service) writeGrant(ctx context.Context, t TopUp, apply func(TopUp, versions, *write) (Granted, error)) (Granted, error) {
 	if err := s.awaitStart(ctx); err != nil {
 		return Granted{}, err
 	}
 	var w write
-	s.mu.Lock()
-	out, err := apply(t, &w)
-	s.mu.Unlock()
+	var out Granted
+	err := s.withVersions(ctx, func(v versions) (err error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		out, err = apply(t, v, &w)
+		return err
+	})
 	if err != nil {
 		return out, err
 	}
@@ -72,7 +76,7 @@ func (s *Service) writeGrant(ctx context.Context, t TopUp, apply func(TopUp, *wr
 	return out, err
 }
 
-func (s *Service) grant(t TopUp, w *write) (Granted, error) {
+func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 	name := ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: cmp.Or(t.ID, rand.Text())}
 	if g, known := s.Customers.Grant(name); known {
 		if g.Amount.Whole() != t.Tokens {
@@ -85,7 +89,11 @@ func (s *Service) grant(t TopUp, w *write) (Granted, error) {
 	if l == nil {
 		return Granted{}, fmt.Errorf("%w %.64q", limiter.ErrUnknownLimit, t.Limit)
 	}
-	if s.needUpgraded("grants") != nil {
+	upgraded, err := v.upgraded()
+	if err != nil {
+		return Granted{}, err
+	}
+	if !upgraded {
 		err := s.Limiter.TopUp(l, t.Key, t.Tokens)
 		s.addBuckets(w, s.Limiter.Batch(l, t.Key), map[string]bool{t.Key: true})
 		return Granted{Tokens: t.Tokens}, err
@@ -99,12 +107,12 @@ func (s *Service) grant(t TopUp, w *write) (Granted, error) {
 	}
 	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(t.Tokens) * crdt.Token, Window: l.First, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
 	g.Owners = plan.Owners(l.Keys, t.Key)
-	err := s.Customers.WriteGrant(&g)
+	err = s.Customers.WriteGrant(&g)
 	w.add(&g)
 	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != ""}, err
 }
 
-func (s *Service) revoke(t TopUp, w *write) (Granted, error) {
+func (s *Service) revoke(t TopUp, _ versions, w *write) (Granted, error) {
 	g, known := s.Customers.Grant(ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: t.ID})
 	if !known {
 		return Granted{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("top-up %.64q was not found on this node for this limit and key; use the id from the top-up response", t.ID)}

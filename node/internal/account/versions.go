@@ -1,0 +1,86 @@
+package account
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/plan"
+)
+
+// errVersionUnknown ends the first try of a write whose format depends on a version that is not known yet. Nothing has been changed.
+var errVersionUnknown = errors.New("account: the version of a member is not known")
+
+// versions tells which members may lack plan.Records, at one moment.
+type versions struct {
+	noNode  bool     // the service runs outside a node
+	older   []string // members that lack it
+	unknown []string // members that may have it
+}
+
+func (s *Service) versions() (v versions) {
+	if s.Members == nil {
+		return versions{noNode: true}
+	}
+	for _, m := range s.Members() {
+		switch {
+		case m.Version >= plan.RecordsSince:
+		case s.VersionKnown(m):
+			v.older = append(v.older, m.Node)
+		default:
+			v.unknown = append(v.unknown, m.Node)
+		}
+	}
+	return v
+}
+
+// upgraded tells whether a write can use plan.Records, or has to use the format of older nodes. It returns errVersionUnknown if it cannot tell.
+func (v versions) upgraded() (bool, error) {
+	switch {
+	case v.noNode || v.older != nil:
+		return false, nil
+	case v.unknown != nil:
+		return false, errVersionUnknown
+	}
+	return true, nil
+}
+
+// require rejects a feature while there are members that would ignore it.
+func (v versions) require(feature string) error {
+	switch upgraded, err := v.upgraded(); {
+	case upgraded || err != nil:
+		return err
+	case v.noNode:
+		return &api.Refusal{Status: http.StatusNotImplemented, Detail: feature + " are available only on a full node"}
+	}
+	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("%s require all nodes to be upgraded; nothing was changed; upgrade or forget these nodes: %s", feature, strings.Join(v.older, ", "))}
+}
+
+// withVersions calls try. If that returns errVersionUnknown, it waits briefly for the versions, and calls it again or returns 503.
+func (s *Service) withVersions(ctx context.Context, try func(versions) error) error {
+	v := s.versions()
+	if err := try(v); !errors.Is(err, errVersionUnknown) {
+		return err
+	}
+	if waitUntil(ctx, func() bool { v = s.versions(); _, err := v.upgraded(); return err == nil }) {
+		return try(v)
+	}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: fmt.Sprintf(
+		"the version of these members is not known yet: %s; nothing was changed; retry, and if they are down, start or forget them", strings.Join(v.unknown, ", "))}
+}
+
+// IgnoresPlans tells whether a member is known to run a release without plans and blocks.
+func (s *Service) IgnoresPlans(node string) bool {
+	if s.Members == nil {
+		return false
+	}
+	for _, m := range s.Members() {
+		if m.Node == node {
+			return m.Version < plan.Since && s.VersionKnown(m)
+		}
+	}
+	return false
+}
