@@ -28,10 +28,14 @@ var (
 	descEvicted    = desc("token_bucket_evicted_total", "Buckets evicted from memory, by limit and reason.", "bucket", "reason")
 	descDrift      = desc("config_drift", "1 if the limit in this node's config file differs from the one that is active in the cluster.", "bucket")
 
+	descMaxBuckets = desc("strict_max_buckets", "The max_buckets of a strict limit. With so many buckets in use, it denies new keys. Not exported in shadow mode or for concurrency limits.", "bucket")
+	descNoRoom     = desc("strict_no_room_total", "Requests that this node denied as the coordinator because a strict limit had reached max_buckets.", "bucket")
+
 	descEntries      = desc("customer_entries", "Number of entries in each table of customer data.", "table")
 	descEntriesLimit = desc("customer_entries_limit", "Maximum number of entries in each table of customer data.", "table")
 
-	descDisk = desc("disk_stalled_seconds", "How long writes to the data directory have been hanging or failing, or 0 if they succeed. The node writes every 2 s.")
+	descReady = desc("ready", "1 if this node is ready for traffic, 0 if /readyz returns 503.")
+	descDisk  = desc("disk_stalled_seconds", "How long writes to the data directory have been hanging or failing, or 0 if they succeed. The node writes every 2 s.")
 
 	descMembers  = desc("cluster_members", "Number of cluster members, including this node, by whether this node can reach them.", "state")
 	descExpected = desc("cluster_expected_members", "Number of members that have joined the cluster and have not left or been removed.")
@@ -79,6 +83,10 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		counter(descEvicted, float64(l.EvictedFull), l.Name, "full")
 		counter(descEvicted, float64(l.EvictedMemory), l.Name, "memory")
 		gauge(descDrift, truthValue(l.Drift), l.Name)
+		if d := c.node.Find(l.Name); d != nil && d.Strict && !d.Shadow && !d.InFlight && !d.Unlimited {
+			gauge(descMaxBuckets, float64(d.MaxBuckets), l.Name)
+			counter(descNoRoom, float64(l.NoRoom), l.Name)
+		}
 	}
 	entries := c.node.customers.Len()
 	for table, n := range map[string][2]int{"customers": {entries.Customers, plan.Most}, "grants": {entries.Grants, plan.MostGrants}, "tombstones": {entries.Tombstones, plan.MostTombstones}} {
@@ -104,6 +112,8 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(descSkew, p.Skew.Seconds(), p.Peer)
 	}
 	counter(descRepaired, float64(s.Repairs))
+	ready, _ := c.node.Ready()
+	gauge(descReady, truthValue(ready))
 	gauge(descDisk, c.node.disk.stalled().Seconds())
 	s.Store.collect(gauge, counter)
 	c.node.Ratings.Collect(gauge, counter)

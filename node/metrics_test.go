@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/openclaw/edge/testnet/memnet"
 )
 
 func TestMetricNamesPassTheLinter(t *testing.T) {
@@ -90,4 +92,17 @@ func TestRequestsAreCountedByBoundedLabels(t *testing.T) {
 	if strings.Contains(page, "/where") || strings.Contains(page, "BREW") {
 		t.Error("a client's invention is a label")
 	}
+}
+
+// Quotas have no refill rate that would show it.
+func TestALostMajorityShowsInTheReadyMetric(t *testing.T) {
+	story(t, 3, "limits: [{name: quota, key: org, capacity: 1000, window: month}]", func(net *memnet.Network, nodes []*operator) {
+		part(net, true, nodes[0].life, nodes[1].life, nodes[2].life)
+		time.Sleep(10 * time.Second)
+		for i, want := range []string{"\nopenclaw_ready 0\n", "\nopenclaw_ready 1\n"} {
+			if nodes[i].ok("GET /healthz"); !strings.Contains(nodes[i].server.page(), want) {
+				t.Errorf("node %d lacks %q", i, want)
+			}
+		}
+	})
 }

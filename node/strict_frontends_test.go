@@ -1,6 +1,7 @@
 package node
 
 import (
+	"regexp"
 	"testing"
 
 	"github.com/openclaw/edge/crdt"
@@ -39,6 +40,11 @@ envoy: {domains: {edge: [{match: [{key: twice}], limit: twice}, {match: [{key: f
 		if got := send(sameTake{limit: "full", key: name}); got != want {
 			t.Errorf("%s, without room: %q, want %q", name, got, want)
 		}
+	}
+	page := f.scrape(t, `strict_max_buckets{bucket="full"} 1`, `token_bucket_live_keys{bucket="full"} 1`, `strict_no_room_total{bucket="twice"} 0`,
+		`envoy_requests_total{result="ok"} 2`, `envoy_requests_total{result="over_limit"} 2`)
+	if !regexp.MustCompile(`\nopenclaw_strict_no_room_total{bucket="full"} [1-9]`).MatchString(page) {
+		t.Error("denials at max_buckets are not counted")
 	}
 }
 

@@ -64,18 +64,19 @@ var panels = []panel{
 	{kind: "timeseries", title: "Decisions: $bucket", unit: "reqps", width: 12, height: 8, from0: true,
 		says:    "Rate limit decisions per second on the selected nodes, by result.",
 		queries: []query{{expr: `sum by (result) (` + onNode(`rate(openclaw_token_bucket_takes_total{job="$job",bucket="$bucket"}[$__rate_interval])`) + `)`, legend: "{{result}}"}}},
-	{kind: "timeseries", title: "Denied HTTP requests", unit: "percentunit", width: 12, height: 8, from0: true,
-		says: "Percentage of HTTP take and check requests that each node denied with 429. The dashed line is the alert threshold.",
+	{kind: "timeseries", title: "Denied requests", unit: "percentunit", width: 12, height: 8, from0: true,
+		says: "Percentage of takes, checks and reservations that each node denied, through HTTP, Envoy and Redis. The dashed line is the alert threshold.",
 		queries: []query{
-			{expr: onNode(`sum by (job, instance) (rate(openclaw_http_requests_total{job="$job",status="429",route=~"/v1/(take|check).*"}[$__rate_interval])) / sum by (job, instance) (rate(openclaw_http_requests_total{job="$job",route=~"/v1/(take|check).*"}[$__rate_interval]))`), legend: "{{node}}"},
+			{expr: onNode(`(openclaw:node:denial_rate{job="$job"} / openclaw:node:request_rate{job="$job"})`), legend: "{{node}}"},
 			{expr: `vector(0.05)`, legend: "alert threshold", wanted: true},
 		}},
 
 	{kind: "timeseries", title: "Buckets: $bucket", unit: "short", width: 8, height: 8, from0: true,
-		says: "Buckets in use (not full) and empty buckets (less than one token) on each node.",
+		says: "Buckets in use (not full) and empty buckets (less than one token) on each node. A strict limit denies new keys at the dashed line.",
 		queries: []query{
 			{expr: onNode(`openclaw_token_bucket_live_keys{job="$job",bucket="$bucket"}`), legend: "{{node}} in use"},
 			{expr: onNode(`openclaw_token_bucket_dry_keys{job="$job",bucket="$bucket"}`), legend: "{{node}} empty"},
+			{expr: `max(openclaw_strict_max_buckets{job="$job",bucket="$bucket"})`, legend: "max_buckets", wanted: true},
 		}},
 	{kind: "timeseries", title: "Tokens left: $bucket", unit: "short", width: 8, height: 8, from0: true,
 		says:    "Sum of the whole tokens left in all buckets that are not full. Equals the capacity if every bucket is full.",
@@ -119,6 +120,13 @@ var panels = []panel{
 	{kind: "timeseries", title: "Store errors", unit: "short", width: 12, height: 8, from0: true,
 		says:    "Failed store operations per second, by store and result.",
 		queries: []query{{expr: `sum by (store, result) (` + onNode(`rate(openclaw_store_operations_total{job="$job",result!="ok"}[$__rate_interval])`) + `) > 0`, legend: "{{store}} {{result}}"}}},
+
+	{kind: "timeseries", title: "Readiness", unit: "short", width: 12, height: 7, from0: true,
+		says:    "1 while a node is ready for traffic, 0 while /readyz returns 503.",
+		queries: []query{{expr: onNode(`openclaw_ready{job="$job"}`), legend: "{{node}}"}}},
+	{kind: "timeseries", title: "Disk stalls", unit: "s", width: 12, height: 7, from0: true,
+		says:    "How long writes to each node's data directory have been hanging or failing.",
+		queries: []query{{expr: onNode(`openclaw_disk_stalled_seconds{job="$job"}`), legend: "{{node}}"}}},
 
 	{kind: "timeseries", title: "CPU", unit: "short", width: 12, height: 7, from0: true,
 		says:    "CPU cores used by each node.",

@@ -23,33 +23,34 @@ groups:
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrefilllow
 
       # Evaluated per instance, because a cluster-wide ratio would hide one failing node behind busy ones.
-      # Health checks are excluded. The floor of 0.1 per second ignores a few denials during low traffic.
+      # The floor of 0.1 per second ignores a few denials during low traffic.
       - alert: OpenClawTokenBucketRejectionSpike
         expr: |
           (
-            sum by (job, instance) (rate(openclaw_http_requests_total{status="429",route=~"/v1/(take|check).*"}[3m]))
-              / sum by (job, instance) (rate(openclaw_http_requests_total{route=~"/v1/(take|check).*"}[3m]))
-              > 0.05
-            and
-            sum by (job, instance) (rate(openclaw_http_requests_total{status="429",route=~"/v1/(take|check).*"}[3m])) > 0.1
+            openclaw:node:denial_rate / openclaw:node:request_rate > 0.05
+              and
+            openclaw:node:denial_rate > 0.1
           ) * on (job, instance) group_left (node, region) openclaw:node:info
         for: 2m
         labels:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests are denied on {{ $labels.node }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is denying {{ $value | humanizePercentage }} of its requests with 429. Limit with the most denials: {{ with printf \"topk(1, sum by (bucket) (rate(openclaw_token_bucket_takes_total{job='%s',instance='%s',result='rejected'}[3m])))\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ else }}unknown{{ end }}."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is denying {{ $value | humanizePercentage }} of its requests. Limit with the most denials: {{ with printf \"topk(1, sum by (bucket) (rate(openclaw_token_bucket_takes_total{job='%s',instance='%s',result='rejected'}[3m])))\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ else }}unknown{{ end }}."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrejectionspike
 
       # A sum below one token means that every bucket in use is empty. The second condition ignores limits
-      # without traffic. With a scrape interval above 30s the window can be empty, so the last sample is the fallback.
+      # without traffic, and the third rules that deny by design.
+      # With a scrape interval above 30s the window can be empty, so the last sample is the fallback.
       - alert: OpenClawTokenBucketEmpty
         expr: |
           (
             (max_over_time(openclaw_token_bucket_current_tokens[30s]) or openclaw_token_bucket_current_tokens) < 1
             and
             sum without (result) (rate(openclaw_token_bucket_takes_total{result=~"rejected|backup"}[2m])) > 0
+            unless
+            last_over_time(openclaw_token_bucket_capacity_tokens[2m]) == 0
           ) * on (job, instance) group_left (node, region) openclaw:node:info
         for: 0s
         labels:

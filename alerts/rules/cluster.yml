@@ -20,6 +20,20 @@ groups:
           promised: 1m30s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawnodedown
 
+      # Covers a lost majority where no limit refills, as with quotas, and a start that does not finish.
+      - alert: OpenClawNotReady
+        expr: |
+          (max_over_time(openclaw_ready[1m]) == 0)
+            * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.node }} is running but not ready"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) returns 503 from /readyz, so load balancers send it no traffic. It has lost its majority, cannot finish starting, or cannot apply the limits of its cluster."
+          promised: 2m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawnotready
+
       # Fires if no node is scraped at all, or none of a job that had nodes in the last 24 hours.
       - alert: OpenClawAbsent
         expr: |

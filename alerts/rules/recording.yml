@@ -49,3 +49,22 @@ groups:
         expr: |
           last_over_time(openclaw_token_bucket_capacity_tokens[1m])
             * on (job, instance) group_left (node, region, cluster) openclaw:node:info
+
+      # Takes, checks and reservations per second on each node, through HTTP, Envoy and Redis, over three minutes.
+      # An embedded node has no front ends, so its decisions are counted instead.
+      - record: openclaw:node:request_rate
+        expr: |
+          sum by (job, instance) (
+            rate(openclaw_http_requests_total{route=~"/v1/(take|check|reserve).*"}[3m])
+              or rate(openclaw_envoy_requests_total[3m])
+              or rate(openclaw_redis_requests_total{command=~"take|cl.throttle|decide|reserve"}[3m])
+          ) or sum by (job, instance) (rate(openclaw_token_bucket_takes_total[3m]))
+
+      # The part of `openclaw:node:request_rate` that was denied.
+      - record: openclaw:node:denial_rate
+        expr: |
+          sum by (job, instance) (
+            rate(openclaw_http_requests_total{status="429",route=~"/v1/(take|check|reserve).*"}[3m])
+              or rate(openclaw_envoy_requests_total{result="over_limit"}[3m])
+              or rate(openclaw_redis_requests_total{result="denied"}[3m])
+          ) or sum by (job, instance) (rate(openclaw_token_bucket_takes_total{result="rejected"}[3m]))

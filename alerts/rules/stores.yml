@@ -53,3 +53,31 @@ groups:
           description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not reconciled its stores for {{ humanizeDuration $value }}, more than four reconciliation intervals. Obsolete keys and fallback copies in Redis are accumulating."
           promised: 25m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawreconcilestale
+
+      # Only a warning, because requests are still served. The journal and the snapshots have critical alerts.
+      - alert: OpenClawDiskStalled
+        expr: |
+          (min_over_time(openclaw_disk_stalled_seconds[1m]) > 0)
+            * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.node }} hangs or fails"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) cannot write to its data directory. It still serves requests from memory."
+          promised: 2m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawdiskstalled
+
+      # The metric exists only on nodes that have a journal.
+      - alert: OpenClawJournalFailing
+        expr: |
+          (max_over_time(openclaw_journal_healthy[1m]) == 0)
+            * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.node }} cannot write its journal"
+          description: "Writes to the journal of node {{ $labels.node }} ({{ $labels.instance }}) fail or hang. Administrative writes and strict limits now depend on other nodes."
+          promised: 2m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawjournalfailing

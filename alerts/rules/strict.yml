@@ -3,10 +3,10 @@ groups:
   - name: openclaw-strict
     interval: 15s
     rules:
-      # A takeover lasts a second or two, so a single sample of 0 is normal.
+      # A takeover lasts a second or two, so a single sample of 0 is normal. A node that waits for data has its own alert.
       - alert: OpenClawStrictUnavailable
         expr: |
-          (max_over_time(openclaw_strict_available[1m]) == 0)
+          (max_over_time(openclaw_strict_available[1m]) == 0 unless min_over_time(openclaw_strict_waiting_for_data[1m]) == 1)
             * on (job, instance) group_left (node, region) openclaw:node:info
         for: 1m
         labels:
@@ -16,6 +16,38 @@ groups:
           description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not reached a coordinator for a minute. It denies every request to a strict limit with the reason undecided."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictunavailable
+
+      # Every start may wait for a few seconds.
+      - alert: OpenClawStrictWaitingForData
+        expr: |
+          (min_over_time(openclaw_strict_waiting_for_data[1m]) == 1)
+            * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.node }} denies strict limits because it may have missed their data"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) denies every request to a strict limit with the reason undecided. Its join list has not answered, it has not read a store, or two clusters have met. The body of /readyz gives the reason."
+          promised: 2m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictwaitingfordata
+
+      # The first condition needs no traffic. The second catches denials while a few buckets could still be evicted.
+      # "for" is longer than the window, so a single denial does not fire the alert.
+      - alert: OpenClawStrictLimitFull
+        expr: |
+          (
+            last_over_time(openclaw_token_bucket_live_keys[3m]) >= last_over_time(openclaw_strict_max_buckets[3m])
+              or
+            rate(openclaw_strict_no_room_total[3m]) > 0
+          ) * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 4m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Strict limit {{ $labels.bucket }} denies new keys on {{ $labels.node }}"
+          description: "Strict limit {{ $labels.bucket }} has reached max_buckets on node {{ $labels.node }} ({{ $labels.instance }}). Requests for new keys are denied with the reason undecided."
+          promised: 4m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictlimitfull
 
       # Takeovers are too short for the rule above. A rolling restart makes a node the coordinator once or twice.
       - alert: OpenClawStrictCoordinatorUnstable

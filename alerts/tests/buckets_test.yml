@@ -92,9 +92,38 @@ tests:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
               summary: "5.5% of requests are denied on edge-1"
-              description: "Node edge-1 (n1) is denying 5.5% of its requests with 429. Limit with the most denials: per-user."
+              description: "Node edge-1 (n1) is denying 5.5% of its requests. Limit with the most denials: per-user."
               promised: 5m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrejectionspike
+
+  - name: every front end counts toward the denials
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 denies 10 of 100 requests in each front end; other routes and commands do not count. n2 is embedded.
+      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/reserve/{limit}/{key}",status="200"}', values: '0+135x120'}
+      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/reserve/{limit}/{key}",status="429"}', values: '0+15x120'}
+      - {series: 'openclaw_http_requests_total{job="edge",instance="n1",route="/v1/cluster",status="429"}', values: '0+900x120'}
+      - {series: 'openclaw_envoy_requests_total{job="edge",instance="n1",result="ok"}', values: '0+135x120'}
+      - {series: 'openclaw_envoy_requests_total{job="edge",instance="n1",result="over_limit"}', values: '0+15x120'}
+      - {series: 'openclaw_redis_requests_total{job="edge",instance="n1",command="decide",result="ok"}', values: '0+135x120'}
+      - {series: 'openclaw_redis_requests_total{job="edge",instance="n1",command="cl.throttle",result="denied"}', values: '0+15x120'}
+      - {series: 'openclaw_redis_requests_total{job="edge",instance="n1",command="ping",result="ok"}', values: '0+900x120'}
+      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="b",result="rejected"}', values: '0+900x120'}
+      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n2",bucket="b",result="allowed"}', values: '0+135x120'}
+      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n2",bucket="b",result="rejected"}', values: '0+15x120'}
+    promql_expr_test:
+      - expr: round(openclaw:node:request_rate)
+        eval_time: 10m
+        exp_samples: [{labels: '{job="edge",instance="n1"}', value: 30}, {labels: '{job="edge",instance="n2"}', value: 10}]
+      - expr: round(openclaw:node:denial_rate)
+        eval_time: 10m
+        exp_samples: [{labels: '{job="edge",instance="n1"}', value: 3}, {labels: '{job="edge",instance="n2"}', value: 1}]
+      - expr: *spike
+        eval_time: 10m
+        exp_samples: [*spike1, {labels: '{job="edge",instance="n2",node="edge-2",region="us",severity="warning"}', value: 1}]
 
   - name: a bucket is empty
     interval: 15s
@@ -113,6 +142,11 @@ tests:
       - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="idle"}', values: '50x19 0x100'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="idle",result="rejected"}', values: '80x120'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="idle",result="allowed"}', values: '0+30x120'}
+      # probes has capacity 0, and denies by design.
+      - {series: 'openclaw_token_bucket_capacity_tokens{job="edge",instance="n1",bucket="dry"}', values: '50x120'}
+      - {series: 'openclaw_token_bucket_capacity_tokens{job="edge",instance="n1",bucket="probes"}', values: '0x22 stale 0x96'}
+      - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n1",bucket="probes"}', values: '0x22 stale 0x96'}
+      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="probes",result="rejected"}', values: '0+1x120'}
       # n2: dips between scrapes. n3: dry, its backup serves, and a scrape fails. n4: dry, scraped once a minute.
       - {series: 'openclaw_token_bucket_current_tokens{job="edge",instance="n2",bucket="dry"}', values: '50x19 0 50 0 50 0 50 0 50 0 50 0 50 0 50x80'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n2",bucket="dry",result="rejected"}', values: '0+30x120'}

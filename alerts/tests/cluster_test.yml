@@ -400,3 +400,18 @@ tests:
           - {labels: '{job="edge",instance="n4",node="edge-4",region="ap",severity="warning"}', value: 1}
           - {labels: '{job="edge",instance="n5",node="edge-5",region="ap",severity="warning"}', value: 1}
       - {expr: *skew, eval_time: 20m, exp_samples: *skews}
+
+  - name: a running node is not ready
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 fails a scrape at 8m and recovers at 10m. n2 is affected for a single scrape.
+      - {series: 'openclaw_ready{job="edge",instance="n1"}', values: '1x19 0x11 stale 0x6 1x80'}
+      - {series: 'openclaw_ready{job="edge",instance="n2"}', values: '1x19 0 1x99'}
+    promql_expr_test:
+      - {expr: &notready 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawNotReady",alertstate="firing"})', eval_time: 6m35s}
+      - {expr: *notready, eval_time: 7m5s, exp_samples: &notready1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
+      - {expr: *notready, eval_time: 8m5s, exp_samples: *notready1}
+      - {expr: *notready, eval_time: 10m20s}

@@ -73,3 +73,33 @@ tests:
       - {expr: *old, eval_time: 30m20s, exp_samples: [*s1, *s2, &r1 {labels: '{alertname="OpenClawReconcileStale",node="edge-1",region="eu"}', value: 1}]}
       - {expr: *old, eval_time: 34m35s, exp_samples: [*s1, *s2, *r1]}
       - {expr: *old, eval_time: 35m20s, exp_samples: [*s1, *s2, *r1, {labels: '{alertname="OpenClawReconcileStale",node="edge-2",region="us"}', value: 1}]}
+
+  - name: a disk hangs
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 fails a scrape at 8m and recovers at 10m. n2 is affected for a single scrape.
+      - {series: 'openclaw_disk_stalled_seconds{job="edge",instance="n1"}', values: '0x19 1x11 stale 1x6 0x80'}
+      - {series: 'openclaw_disk_stalled_seconds{job="edge",instance="n2"}', values: '0x19 1 0x99'}
+    promql_expr_test:
+      - {expr: &disk 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawDiskStalled",alertstate="firing"})', eval_time: 6m35s}
+      - {expr: *disk, eval_time: 7m5s, exp_samples: &disk1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}]}
+      - {expr: *disk, eval_time: 8m5s, exp_samples: *disk1}
+      - {expr: *disk, eval_time: 10m20s}
+
+  - name: the journal fails
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 fails a scrape at 8m and recovers at 10m. n2 is affected for a single scrape.
+      - {series: 'openclaw_journal_healthy{job="edge",instance="n1"}', values: '1x19 0x11 stale 0x6 1x80'}
+      - {series: 'openclaw_journal_healthy{job="edge",instance="n2"}', values: '1x19 0 1x99'}
+    promql_expr_test:
+      - {expr: &journal 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawJournalFailing",alertstate="firing"})', eval_time: 6m35s}
+      - {expr: *journal, eval_time: 7m5s, exp_samples: &journal1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
+      - {expr: *journal, eval_time: 8m5s, exp_samples: *journal1}
+      - {expr: *journal, eval_time: 10m20s}

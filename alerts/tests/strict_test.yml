@@ -59,3 +59,44 @@ tests:
               description: "Node edge-1 (n1) has taken over as coordinator at least four times in ten minutes. Each takeover delays requests to strict limits, and may deny some."
               promised: 10m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictcoordinatorunstable
+
+  - name: a node waits for data, and pages once
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 fails a scrape at 8m and recovers at 10m. n2 is affected for a single scrape.
+      - {series: 'openclaw_strict_waiting_for_data{job="edge",instance="n1"}', values: '0x19 1x11 stale 1x6 0x80'}
+      - {series: 'openclaw_strict_waiting_for_data{job="edge",instance="n2"}', values: '0x19 1 0x99'}
+      # n2 has no coordinator from 5m on, for another reason.
+      - {series: 'openclaw_strict_available{job="edge",instance="n1"}', values: '1x19 0x11 stale 0x6 1x80'}
+      - {series: 'openclaw_strict_available{job="edge",instance="n2"}', values: '1x19 0x100'}
+    promql_expr_test:
+      - {expr: &waiting 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictWaitingForData",alertstate="firing"})', eval_time: 6m35s}
+      - {expr: *waiting, eval_time: 7m5s, exp_samples: &waiting1 [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="critical"}', value: 1}]}
+      - {expr: *waiting, eval_time: 8m5s, exp_samples: *waiting1}
+      - {expr: *waiting, eval_time: 10m20s}
+      - {expr: *unavailable, eval_time: 8m5s, exp_samples: [{labels: '{job="edge",instance="n2",node="edge-2",region="us",severity="critical"}', value: 1}]}
+
+  - name: a strict limit is full
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # offer is full from 5m to 15m, without traffic. login denies a new key every two minutes, and once denies a single one.
+      - {series: 'openclaw_token_bucket_live_keys{job="edge",instance="n1",bucket="offer"}', values: '49x19 50x11 stale 50x26 49x60'}
+      - {series: 'openclaw_strict_max_buckets{job="edge",instance="n1",bucket="offer"}', values: '50x31 stale 50x87'}
+      - {series: 'openclaw_token_bucket_live_keys{job="edge",instance="n1",bucket="ordinary"}', values: '50x120'}
+      - {series: 'openclaw_strict_no_room_total{job="edge",instance="n2",bucket="login"}', values: '0x19 1x7 2x7 3x7 4x7 5x7 6x7 7x52'}
+      - {series: 'openclaw_strict_no_room_total{job="edge",instance="n2",bucket="once"}', values: '0x19 1x100'}
+    promql_expr_test:
+      - {expr: &full 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawStrictLimitFull",alertstate="firing"})', eval_time: 8m35s}
+      - expr: *full
+        eval_time: 9m20s
+        exp_samples:
+          - {labels: '{job="edge",instance="n1",node="edge-1",region="eu",bucket="offer",severity="critical"}', value: 1}
+          - &login {labels: '{job="edge",instance="n2",node="edge-2",region="us",bucket="login",severity="critical"}', value: 1}
+      - {expr: *full, eval_time: 15m20s, exp_samples: [*login]}
+      - {expr: *full, eval_time: 20m20s}

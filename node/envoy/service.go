@@ -47,6 +47,8 @@ type Service struct {
 	results    *prometheus.CounterVec
 	unmatched  map[string]prometheus.Counter // by what is missing
 	overridden prometheus.Counter
+	allowed    prometheus.Counter // requests
+	denied     prometheus.Counter
 	limits     *limit.Derived[*ratelimitv3.RateLimitResponse_RateLimit]
 }
 
@@ -81,7 +83,12 @@ func New(cfg Config, registry prometheus.Registerer) *Service {
 	for _, what := range []string{"domain", "descriptor", "limit"} {
 		e.unmatched[what] = missing.WithLabelValues(what)
 	}
-	registry.MustRegister(e.results, missing, e.overridden)
+	requests := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "openclaw_envoy_requests_total",
+		Help: "Envoy requests, by result. Requests that only charge or credit are not counted.",
+	}, []string{"result"})
+	e.allowed, e.denied = requests.WithLabelValues("ok"), requests.WithLabelValues("over_limit")
+	registry.MustRegister(e.results, requests, missing, e.overridden)
 	return e
 }
 
@@ -145,10 +152,22 @@ func (e *Service) decide(q *ratelimitv3.RateLimitRequest, charges access.Who, au
 	for i := range parts {
 		parts[i].count()
 	}
+	e.countRequest(parts, denied)
 	if unconfirmed != nil && !denied {
 		return nil, statusOf(unconfirmed)
 	}
 	return e.answer(parts, &all), nil
+}
+
+// countRequest leaves out a request that only reports usage: Envoy ignores that response.
+func (e *Service) countRequest(parts []part, denied bool) {
+	switch {
+	case !slices.ContainsFunc(parts, func(p part) bool { return p.extra == nil }):
+	case denied:
+		e.denied.Inc()
+	default:
+		e.allowed.Inc()
+	}
 }
 
 // match returns a part for each descriptor. Those that are unmatched, exempt, unlimited or replaced have no rule.

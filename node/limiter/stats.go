@@ -11,6 +11,7 @@ import (
 type tally struct {
 	allowed, rejected, backup, overflow uint64
 	shadow                              uint64 // refused in shadow mode, and so allowed
+	noRoom                              uint64 // of the rejected: by a strict limit at max_buckets
 	evictedFull, evictedMemory          uint64
 	hand                                uint32 // place where the search for a bucket that may go goes on
 }
@@ -59,6 +60,7 @@ type LimitStats struct {
 	Live, Dry      int        // buckets not full; of those, without a whole token
 
 	Allowed, Rejected, Backup, Overflow, Shadow uint64 // takes by result
+	NoRoom                                      uint64 // of Rejected: by a strict limit at max_buckets
 	EvictedFull, EvictedMemory                  uint64
 	Quota                                       bool // it has no refill
 	Drift                                       bool // this node's file disagrees with the definition in force
@@ -122,6 +124,7 @@ func (s *shard) addTo(of []LimitStats) {
 		st.Backup += t.backup
 		st.Overflow += t.overflow
 		st.Shadow += t.shadow
+		st.NoRoom += t.noRoom
 		st.EvictedFull += t.evictedFull
 		st.EvictedMemory += t.evictedMemory
 	}

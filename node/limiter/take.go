@@ -149,5 +149,8 @@ func (n *Limiter) note(d *Decision, b row, what dirty) {
 		d.Allowed, d.Untaken = true, true
 	default:
 		s.counting(i).rejected++
+		if d.Undecided {
+			s.tallyOf(i).noRoom++
+		}
 	}
 }
