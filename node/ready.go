@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/refill"
@@ -33,10 +32,13 @@ func (n *Node) State() (api.State, string) {
 		return api.OtherLimits, n.CannotObey().Error()
 	case !n.CaughtUp():
 		return api.Syncing, "syncing: waiting for the refill clock"
-	case n.strict.Starting():
-		return api.Syncing, "syncing: copying the state of strict limits"
-	case n.refill.RefillStopped(crdt.Quorum) && n.Uses(crdt.Quorum):
+	case n.lacksMajority() && (n.voteWait.over.Load() || n.voteWait.blocked.Load()):
 		return api.NoMajority, noMajority(n.refill.State.Load(), n.gossip.OtherKey())
+	case n.voteWait.over.Load():
+	case n.HasStrict() && n.refill.State.Load().HasVote(n.cfg.Node):
+		return api.Syncing, "syncing: copying the state of strict limits"
+	default:
+		return api.Joining, fmt.Sprintf("joining: waiting for a vote; taking over the vote of an unreachable member takes about %v", 3*n.cfg.Lease)
 	}
 	return api.Ready, ""
 }

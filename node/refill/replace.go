@@ -179,6 +179,9 @@ func (a *Authority) canReplace() bool {
 	return a.Members <= maxReplacing
 }
 
+// CanGrantVotes reports whether a member without a vote can expect one. Among older releases it cannot, though it gets one if nobody is missing.
+func (a *Authority) CanGrantVotes() bool { return a.Majority && a.canReplace() }
+
 // rank is the number of reachable voters before this node. They get the first chance to propose.
 func (a *Authority) rank() (n int) {
 	for i := range a.index(a.view.Self) {

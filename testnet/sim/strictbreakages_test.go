@@ -25,7 +25,11 @@ var strictBreakages = []breakage{
 	{name: "a restart forgets the term", law: "exceeded: ", story: "TestARestartedNodeRemembersTheStrictTerm",
 		file: "node/internal/strict/service.go", from: "s.Writer, s.saved)", to: "s.Writer, election.Saved{})"},
 	{name: "a node is ready before its copy", law: "denies the unused offer", story: "TestAReadyNodeCountsTowardAStrictMajority",
-		file: "node/ready.go", from: "case n.strict.Starting():", to: "case false:"},
+		file: "node/internal/strict/ready.go", from: "own.Informed() && ", to: ""},
+	{name: "a node is ready before it is a strict voter", law: "stuck: ", story: "TestAReadyNodeIsAStrictVoter",
+		file: "node/internal/strict/ready.go", from: "own.Informed() && ", to: "own.Informed() || "},
+	{name: "a node is ready before it has a vote", law: "stuck: ", story: "TestARolloutByReadinessKeepsTheMajority/surge",
+		file: "node/votewait.go", from: "case votes && (!n.HasStrict() || n.strict.Counts()):", to: "case !n.HasStrict() || !votes || n.strict.Counts():"},
 }
 
 // Without OPENCLAW_LONG, this only checks that the breakages still match the source.

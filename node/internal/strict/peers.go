@@ -42,7 +42,6 @@ func (s *Service) Run(ctx context.Context) {
 			sent = time.Time{}
 		case <-timer.C:
 		}
-		s.checkStartup()
 		s.logOutage(time.Now())
 		if !s.Limiter.HasStrict() {
 			timer.Reset(idleEvery)

@@ -1,28 +1,16 @@
 package strict
 
-import (
-	"time"
+import "slices"
 
-	"github.com/openclaw/edge/node/internal/strict/election"
-)
+// Counts tells whether this node counts toward a majority: it is one of the coordinator's voters, and has copied its state since it started.
+// If a node were ready before that, a rollout could stop the next one and leave no majority.
+func (s *Service) Counts() bool {
+	own := s.status()
+	return own.Informed() && slices.Contains(own.Voters, s.self.ID)
+}
 
-// A node that has started counts toward no majority until it has copied the coordinator's state. If it were ready before that, a rolling
-// restart could stop the next node and leave no majority. Readiness also affects ordinary limits, so the wait is bounded, and happens only once.
-
-// maxStartup is how long a node waits for its first copy while it reaches a coordinator.
-const maxStartup = 30 * time.Second
-
-// Starting tells whether this node has yet to copy the state of strict limits before it reports that it is ready.
-func (s *Service) Starting() bool { return !s.started.Load() && s.Limiter.HasStrict() }
-
-// checkStartup ends the wait if this node has the state, or has nobody to get it from. Only Run calls it.
-func (s *Service) checkStartup() {
-	if s.started.Load() || !s.Limiter.CaughtUp() {
-		return
-	}
-	if s.caughtUpAt.IsZero() {
-		s.caughtUpAt = time.Now()
-	}
-	own, waited := s.status(), time.Since(s.caughtUpAt)
-	s.started.Store(!s.Limiter.HasStrict() || own.Informed() || waited > maxStartup || waited > election.Silence && !s.Available())
+// CanGetVote tells whether this node is a working coordinator or reaches one directly, which it needs to count.
+func (s *Service) CanGetVote() bool {
+	own := s.status()
+	return own.Working || own.Relays
 }

@@ -6,7 +6,7 @@
 //	service.go     the service, its state and its shutdown
 //	peers.go       exchanging statuses, and copying state
 //	outage.go      the log of outages
-//	ready.go       the wait for the first copy, before the node is ready
+//	ready.go       whether this node counts toward a majority, which readiness waits for
 //	submit.go      a request on the node that received it: batches, retries and the deadline
 //	denials.go     denials that this node may repeat
 //	coordinate.go  a batch on the coordinator: deciding it once, and confirming it
@@ -22,7 +22,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -69,9 +68,6 @@ type Service struct {
 	outage  outage
 	wake    chan struct{} // makes Run look at the election at once
 	tasks   sync.WaitGroup
-
-	started    atomic.Bool // see Starting
-	caughtUpAt time.Time   // only Run uses it
 
 	mu       sync.Mutex // guards what follows
 	running  bool       // tasks may be started

@@ -1,0 +1,55 @@
+package node
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// voteWait keeps a starting node from being ready until it counts for the majorities of the refill clock and of strict limits. An orchestrator
+// stops an old node as soon as a new one is ready, so the new one must have taken its place by then. A node waits only once.
+type voteWait struct {
+	over    atomic.Bool
+	blocked atomic.Bool // there is no majority, so the node is not ready anyway; the wait continues when there is one
+
+	// Only tick uses these.
+	began      time.Time // zero: not yet, or again after blocked
+	possibleAt time.Time // when a vote could last be granted
+}
+
+// followVoteWait ends the wait once this node has its votes, or cannot get them.
+func (n *Node) followVoteWait(now time.Time) {
+	w, a := &n.voteWait, n.refill.State.Load()
+	if w.over.Load() || !n.CaughtUp() {
+		return
+	}
+	if w.blocked.Load() && n.lacksMajority() {
+		return
+	}
+	if w.blocked.Swap(false) || w.began.IsZero() {
+		w.began, w.possibleAt = now, now
+	}
+	votes := a.Majority && a.HasVote(n.cfg.Node)
+	if votes && n.strict.CanGetVote() || !votes && a.CanGrantVotes() {
+		w.possibleAt = now
+	}
+	grace := max(2*time.Second, 10*n.cfg.RoundWAN) // to hear of the voters and their versions, or to elect a coordinator
+	most := 30*time.Second + 10*n.cfg.Lease        // to copy the strict state, and to replace several dead voters
+	switch {
+	case votes && (!n.HasStrict() || n.strict.Counts()):
+		w.over.Store(true)
+	case now.Sub(w.possibleAt) > grace && n.lacksMajority():
+		w.blocked.Store(true)
+	case now.Sub(w.possibleAt) > grace:
+		w.over.Store(true)
+	case now.Sub(w.began) > most:
+		n.log.Warn("reporting ready without a vote; check the disks of the voters and the links to them before you stop another node", "waited", most)
+		w.over.Store(true)
+	}
+}
+
+// lacksMajority tells whether limits of this node have stopped refilling because it has no majority.
+func (n *Node) lacksMajority() bool {
+	return n.refill.RefillStopped(crdt.Quorum) && n.Uses(crdt.Quorum)
+}
