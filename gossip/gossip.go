@@ -131,8 +131,8 @@ func (g *Gossip) Addr() string {
 // View is the newest view: never nil, never changed, and at most one round old during Run.
 func (g *Gossip) View() *View { return g.view.Load() }
 
-// Forget removes another node from the cluster for good, even if it is alive: its caller has to know that this is wise. It fails for
-// unknown nodes (ErrUnknown), and if Run does not run.
+// Forget removes another node from the cluster for good, even if it is alive: its caller has to know that this is wise. Only a non-voter
+// joins again by itself. Forget fails for unknown nodes (ErrUnknown), and if Run does not run.
 func (g *Gossip) Forget(node string) error {
 	err := errNotRunning
 	if r := g.runner.Load(); r != nil {

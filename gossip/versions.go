@@ -168,6 +168,9 @@ func (r *runner) publish(n *protocol.Node) {
 			}
 		}
 	}
+	if why := r.notJoining.Load(); why != nil {
+		v.PhaseNote = *why
+	}
 	r.g.view.Store(v)
 }
 

@@ -108,7 +108,7 @@ func Version() string {
 type Stats struct {
 	Limits []limiter.LimitStats
 
-	AliveMembers, UnreachableMembers, ExpectedMembers int
+	AliveMembers, UnreachableMembers, ExpectedMembers int                    // without those that have gossip.vote: false
 	Speed                                             [crdt.Policies]float64 // of each refill clock, 0 to 1
 
 	FramesReceived           map[string]uint64 // by peer: bounded by the roster

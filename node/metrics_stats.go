@@ -37,8 +37,9 @@ var (
 	descReady = desc("ready", "1 if this node is ready for traffic, 0 if /readyz returns 503.")
 	descDisk  = desc("disk_stalled_seconds", "How long writes to the data directory have been hanging or failing, or 0 if they succeed. The node writes every 2 s.")
 
-	descMembers  = desc("cluster_members", "Number of cluster members, including this node, by whether this node can reach them.", "state")
-	descExpected = desc("cluster_expected_members", "Number of members that have joined the cluster and have not left or been removed.")
+	descMembers  = desc("cluster_members", "Number of cluster members, including this node, by whether this node can reach them. Non-voting members are not counted.", "state")
+	descExpected = desc("cluster_expected_members", "Number of members that have joined the cluster and have not left or been removed. Non-voting members are not counted.")
+	descNonVoter = desc("cluster_non_voter", "1 if this node is a non-voting member (gossip.vote: false), otherwise 0.")
 	descSpeed    = desc("cluster_refill_speed", "Refill speed on this node for each on_partition policy, from 0 (stopped) to 1 (the configured rate).", "policy")
 
 	descFrames   = desc("gossip_frames_received_total", "Gossip frames received, by peer.", "peer")
@@ -96,6 +97,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descMembers, float64(s.AliveMembers), "alive")
 	gauge(descMembers, float64(s.UnreachableMembers), "unreachable")
 	gauge(descExpected, float64(s.ExpectedMembers))
+	gauge(descNonVoter, truthValue(c.node.cfg.NoVote))
 	for p, speed := range s.Speed {
 		gauge(descSpeed, speed, crdt.Policy(p).String())
 	}

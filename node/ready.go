@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/gossip"
@@ -33,10 +34,12 @@ func (n *Node) State() (api.State, string) {
 	case !n.CaughtUp():
 		return api.Syncing, "syncing: waiting for the refill clock"
 	case n.lacksMajority() && (n.voteWait.over.Load() || n.voteWait.blocked.Load()):
-		return api.NoMajority, noMajority(n.refill.State.Load(), n.gossip.OtherKey())
+		return api.NoMajority, noMajority(v, n.refill.State.Load(), n.gossip.OtherKey())
 	case n.voteWait.over.Load():
 	case n.HasStrict() && n.refill.State.Load().HasVote(n.cfg.Node):
 		return api.Syncing, "syncing: copying the state of strict limits"
+	case n.cfg.NoVote:
+		return api.Joining, "joining: looking for the members that vote"
 	default:
 		return api.Joining, fmt.Sprintf("joining: waiting for a vote; taking over the vote of an unreachable member takes about %v", 3*n.cfg.Lease)
 	}
@@ -47,7 +50,10 @@ func (n *Node) State() (api.State, string) {
 func (n *Node) starting() bool { return n.gossip.Addr() != "" && !n.CaughtUp() }
 
 // noMajority says which members are missing, and what to do. otherKey has the nodes that send with another gossip key.
-func noMajority(a *refill.Authority, otherKey []string) string {
+func noMajority(v *gossip.View, a *refill.Authority, otherKey []string) string {
+	if !slices.ContainsFunc(v.Members, func(m gossip.Member) bool { return !m.NonVoter }) {
+		return "no majority: all members have gossip.vote: false, so quorum limits do not refill; start a node that votes, or check that --join and the gossip key match those of the other nodes"
+	}
 	votes, names := a.Votes()
 	if len(names) == 0 {
 		return "no majority: this node has not reached any other node yet; if this lasts more than a few seconds, check that its --join and gossip key match those of the other nodes"

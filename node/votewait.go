@@ -37,6 +37,8 @@ func (n *Node) followVoteWait(now time.Time) {
 	grace := max(2*time.Second, 10*n.cfg.RoundWAN) // to hear of the voters and their versions, or to elect a coordinator
 	most := 30*time.Second + 10*n.cfg.Lease        // to copy the strict state, and to replace several dead voters
 	switch {
+	case n.cfg.NoVote && a.Majority:
+		w.over.Store(true)
 	case votes && (!n.HasStrict() || n.strict.Counts()):
 		w.over.Store(true)
 	case now.Sub(w.possibleAt) > grace && n.lacksMajority():

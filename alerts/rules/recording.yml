@@ -20,17 +20,23 @@ groups:
             topk by (job, instance) (1, last_over_time(openclaw:node:seen_seconds[1d]))
           )
 
-      # Number of nodes per cluster that were scraped in the last minute. A node that restarts with a new
+      # Always 1. Present for each target that had gossip.vote: false when it was last scraped. Its loss needs no action.
+      - record: openclaw:node:non_voter
+        expr: max by (job, instance) (last_over_time(openclaw_cluster_non_voter[1d])) == 1
+
+      # Number of voting nodes per cluster that were scraped in the last minute. A node that restarts with a new
       # version counts once.
       - record: openclaw:job:nodes_up
-        expr: count by (job, cluster) (group by (job, instance, cluster) (last_over_time(openclaw_build_info[1m])))
+        expr: count by (job, cluster) (group by (job, instance, cluster) (last_over_time(openclaw_build_info[1m])) unless on (job, instance) openclaw:node:non_voter)
 
       # Present for each target whose scrapes have failed for a minute, with the node's name if it is known.
       - record: openclaw:node:down
         expr: |
-          (1 - max_over_time(up[1m]) > 0) * on (job, instance) group_left (node, region) openclaw:node:info
-            or on (job, instance)
-          (1 - max_over_time(up[1m]) > 0) and on (job) openclaw:node:info
+          (
+            (1 - max_over_time(up[1m]) > 0) * on (job, instance) group_left (node, region) openclaw:node:info
+              or on (job, instance)
+            (1 - max_over_time(up[1m]) > 0) and on (job) openclaw:node:info
+          ) unless on (job, instance) openclaw:node:non_voter
 
       # Effective refill rate divided by the configured rate, per node and limit.
       - record: openclaw:bucket:refill_ratio

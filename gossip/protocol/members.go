@@ -34,6 +34,10 @@ func (n *Node) merge(es []Entry) {
 		n.err = ErrForgotten
 		return
 	}
+	if n.removesUs(me) {
+		n.rejoin()
+		return
+	}
 	n.out.Roster, n.out.Rival = n.entries, me.Writer != n.cfg.Writer
 }
 
@@ -99,17 +103,20 @@ func (n *Node) Join(now time.Time) {
 	n.merge([]Entry{{Node: n.cfg.Node, Region: n.cfg.Region, Addr: n.cfg.Addr, Writer: n.cfg.Writer, Counter: n.roster.next(), State: Joined}})
 }
 
-// Forget removes another node from the cluster.
+// Forget removes another node from the cluster. A non-voter may return.
 func (n *Node) Forget(now time.Time, node string) error {
 	n.now = now
 	e, known := n.roster[node]
 	switch {
 	case node == n.cfg.Node:
 		return errors.New("gossip: a node cannot remove itself; stop it, and it leaves the cluster")
-	case !known || e.State == Forgotten:
+	case !known || e.State == Forgotten || e.State == Left && isNonVoter(e.Node, e.Writer):
 		return fmt.Errorf("%w: %q", ErrUnknown, node)
 	}
 	e.State, e.Counter = Forgotten, n.roster.next()
+	if isNonVoter(e.Node, e.Writer) {
+		e.State = Left
+	}
 	n.merge([]Entry{e})
 	return nil
 }
@@ -132,7 +139,7 @@ func (n *Node) MergeRoster(now time.Time, b []byte) {
 				es[i].State, es[i].Counter = Joined, e.Counter+1 // an earlier run of this node has left: its entry becomes a rival, and Join takes the name back
 			}
 		}
-		es = slices.DeleteFunc(es, func(e Entry) bool { return e.State != Joined })
+		es = slices.DeleteFunc(es, func(e Entry) bool { return e.State != Joined && !n.removesUs(e) })
 	}
 	n.merge(es)
 }

@@ -68,6 +68,8 @@ func (n *Node) newPeer(e Entry) *peer {
 // commonVersion is what both this node and p understand.
 func (p *peer) commonVersion() int { return min(p.version, Version) }
 
+func (p *peer) mayVote() bool { return !isNonVoter(p.Node, p.Writer) }
+
 // queueAll queues all items for p.
 func (p *peer) queueAll(now time.Time) {
 	if since := p.waitingSince(); !since.IsZero() {

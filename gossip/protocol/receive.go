@@ -66,6 +66,7 @@ func (n *Node) sender(f *frame) *peer {
 	case f.writer != e.Writer:
 		n.drop(DropStale)
 	case p == nil || f.to != n.cfg.Writer: // it has our name, or the frame is for an earlier run of this node
+	case n.Ignores(p.version):
 	case f.acks.newest > p.seq:
 		n.drop(DropReceipt)
 	default:

@@ -21,6 +21,7 @@ const (
 type syncState struct {
 	started  time.Time
 	needed   bool
+	rejoined bool      // this non-voter was removed, and other non-voters may have missed the same changes
 	peer     *peer     // that is asked; nil: none yet
 	itemsAt  time.Time // when it last sent items
 	founders founders  // the clusters whose state this node has; 0: only its own changes so far
@@ -57,6 +58,8 @@ func (n *Node) tickSync() {
 		switch {
 		case age > syncTimeout:
 			n.phase, n.phaseNote = Synced, "initial sync timed out; continuing in the background"
+		case age > syncPreferred && s.peer == nil && n.bestSyncPeer(true) == nil && !slices.ContainsFunc(n.peers, (*peer).mayVote):
+			n.phase, n.phaseNote = Synced, "only non-voting members are listed, and none is reachable"
 		case age > syncAlone && s.peer == nil && n.bestSyncPeer(true) == nil:
 			n.phase, n.phaseNote = Synced, "no member is reachable; the initial sync starts when one is"
 		}
@@ -98,7 +101,7 @@ func (n *Node) bestSyncPeer(any bool) (best *peer) {
 		return p.Region == n.cfg.Region && q.Region != n.cfg.Region
 	}
 	for _, p := range n.peers {
-		if !n.silent(p) && (any || n.hasMore(p)) && (best == nil || better(p, best)) {
+		if !n.silent(p) && (!n.sync.rejoined || p.mayVote()) && (any || n.hasMore(p)) && (best == nil || better(p, best)) {
 			best = p
 		}
 	}
@@ -126,7 +129,7 @@ func (n *Node) syncDone(p *peer, id uint64) {
 		return
 	}
 	s := &n.sync
-	p.syncRequest, s.needed, s.peer, s.founders = 0, false, nil, s.founders|s.offered
+	p.syncRequest, s.needed, s.rejoined, s.peer, s.founders = 0, false, false, nil, s.founders|s.offered
 	if n.phase == Syncing {
 		n.phaseNote = "initial sync completed from " + p.Node
 	} else {

@@ -38,6 +38,7 @@ type Member struct {
 	RTT                time.Duration // smoothed; 0: unknown
 	Skew               time.Duration // its wall clock minus that of this node, corrected by half the RTT
 	Version            int           // that it announces; 0 also if it was never seen. Package gossip remembers it while the member is down
+	NonVoter           bool          // this run of it never votes
 }
 
 // View returns what this node knows as of its last call.
@@ -45,7 +46,7 @@ func (n *Node) View() *View {
 	v := &View{At: n.now, Self: n.cfg.Node, Roster: n.memberHash, Phase: n.phase, Founded: n.founded, Contacted: n.contacted, PhaseNote: n.phaseNote,
 		Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
 	for _, e := range n.entries {
-		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State}
+		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State, NonVoter: isNonVoter(e.Node, e.Writer)}
 		if p := n.byName[e.Node]; p != nil {
 			m.ProvenAt, m.HeardAt, m.RTT, m.Skew, m.Version = p.provenAt, p.heardAt, p.rtt, p.skew-n.cfg.WallAhead, p.version
 			if since := p.waitingSince(); !since.IsZero() {

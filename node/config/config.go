@@ -55,6 +55,7 @@ type Config struct {
 	MaxExtrapolation time.Duration     // gossip.max_extrapolation: how long a peer may be silent before the refill slows down; more: smoother, but more granted in a partition
 	Lease            time.Duration     // unheard for so long, a peer is unreachable; less: partitions show sooner, and slow links look like one
 	ForgetAfter      time.Duration     // a majority forgets a node that has been silent for so long; 0: only people do
+	NoVote           bool              // gossip.vote: false. The node counts for no majority, and is removed soon after it dies; it refills only with the voters
 	RoundRegion      time.Duration     // between frames to a peer in this region; less: fresher counts, more packets
 	RoundWAN         time.Duration     // the same, to other regions
 
@@ -109,6 +110,7 @@ func Default() Config {
 // these are set afterwards:
 //
 //	Gossip     HOST:PORT for other nodes, with Join and a Node that no other one has; "": it is alone
+//	NoVote     for a short-lived process in a cluster of permanent nodes
 //	DataDir    for counts that survive a restart; other nodes remember them, too
 //	Logger     nil: slog.Default()
 //
@@ -167,6 +169,9 @@ func (c *Config) Check() error {
 	}
 	if c.Gossip == "" && c.Transport == nil && len(c.Join) > 0 {
 		return fmt.Errorf("cannot join other nodes without a gossip address: set Gossip to HOST:PORT")
+	}
+	if c.Gossip == "" && c.Transport == nil && c.NoVote {
+		return fmt.Errorf("a node with gossip.vote: false needs other nodes to refill its limits: set Gossip to HOST:PORT and Join to their addresses, or let it vote")
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
 		return fmt.Errorf("--metrics-port %d: use a port from 1 to 65535, or 0 for any free port", c.MetricsPort)

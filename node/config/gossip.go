@@ -30,6 +30,7 @@ func (r *reader) gossip(f *fileSchema, c *Config) {
 	c.MaxExtrapolation = g.MaxExtrapolation.or(c.MaxExtrapolation)
 	c.Lease = g.Lease.or(c.Lease)
 	c.ForgetAfter = g.ForgetAfter.or(c.ForgetAfter)
+	c.NoVote = !g.Vote.or(true)
 	c.RoundRegion = g.Round.Region.or(c.RoundRegion)
 	c.RoundWAN = g.Round.WAN.or(c.RoundWAN)
 	for _, d := range []at[time.Duration]{g.Lease, g.MaxExtrapolation, g.Round.WAN, g.Round.Region} {

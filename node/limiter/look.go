@@ -71,7 +71,7 @@ func slotInfo(v *gossip.View, slots []crdt.Slot) []SlotInfo {
 			info.Node = v.Self
 		}
 		for i := range v.Known {
-			if crdt.NodeTag(v.Known[i].Node) == s.Writer.Tag() {
+			if crdt.NodeTag(v.Known[i].Node) == s.Writer.Tag() || crdt.Writer(v.Known[i].Writer).Tag() == s.Writer.Tag() {
 				info.Node = v.Known[i].Node
 			}
 		}

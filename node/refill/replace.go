@@ -142,16 +142,17 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if !a.canReplace() {
 		return Change{}
 	}
-	var voter, nonVoter, candidate, added string
+	var voter, newcomer, candidate, added string
 	for i := range a.Members {
 		node := a.view.Members[i].Node
 		p := r.peers[node]
 		dead := !a.Linked.Has(i) && !p.replaced && now.Sub(p.seenAt) >= stableLeases*r.Lease
 		switch {
+		case a.nonVoters.Has(i):
 		case dead && p.vote:
 			voter = cmp.Or(voter, node)
 		case dead:
-			nonVoter = cmp.Or(nonVoter, node)
+			newcomer = cmp.Or(newcomer, node)
 		case !p.vote && a.recent.Has(i) && r.isStable(now, p):
 			candidate = cmp.Or(candidate, node)
 			if p.replaced || a.votes == a.votes.and(&a.Linked) { // a broken link can keep members from endorsing a new one
@@ -162,7 +163,7 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if voter != "" && candidate != "" {
 		return Change{Out: voter, In: candidate}
 	}
-	return Change{Out: nonVoter, In: added}
+	return Change{Out: newcomer, In: added}
 }
 
 func (r *Clock) isStable(now time.Time, p *peer) bool {
@@ -172,7 +173,7 @@ func (r *Clock) isStable(now time.Time, p *peer) bool {
 // canReplace reports whether all members that count take part in the agreement.
 func (a *Authority) canReplace() bool {
 	for i := range a.Members {
-		if a.view.Members[i].Version < replacesSince && !a.replaced.Has(i) {
+		if a.view.Members[i].Version < replacesSince && !a.replaced.Has(i) && !a.nonVoters.Has(i) {
 			return false
 		}
 	}
@@ -212,7 +213,7 @@ func (a *Authority) IsReplaced(node string) bool {
 	return i >= 0 && a.replaced.Has(i)
 }
 
-// Absent is the number of members that are replaced and unreachable. Nothing waits for them.
+// Absent is the number of unreachable members that are replaced or non-voters. Nothing waits for them.
 func (a *Authority) Absent() int { return a.absent.len() }
 
 // Expected returns the members of v without the absent ones. The caller must not change the result.
@@ -238,14 +239,15 @@ func (a *Authority) ReachesAll(v *gossip.View) bool {
 	return a.Reachable+a.Absent() >= len(v.Members) && !a.returning
 }
 
-// Surplus returns the absent member that started first if too many are listed, or else "".
+// Surplus returns the replaced, absent member that started first if too many are listed, or else "".
 func (a *Authority) Surplus() string {
-	if !a.Majority || a.Absent() <= max(minKept, a.votes.len()) {
+	replaced := a.absent.without(&a.nonVoters)
+	if !a.Majority || replaced.len() <= max(minKept, a.votes.len()) {
 		return ""
 	}
 	var absent []gossip.Member
 	for i, m := range a.view.Members {
-		if a.absent.Has(i) {
+		if replaced.Has(i) {
 			absent = append(absent, m)
 		}
 	}

@@ -66,17 +66,27 @@ func (c *Clock) Tick() (now time.Time, corrections int) {
 }
 
 // middle is how far the middle clock is ahead of ours. Of an even number it is the earlier one, for everybody. A node that knows less than
-// half of the clocks cannot tell: a node that is cut off goes on by what it knew before.
+// half of the clocks cannot tell: a node that is cut off goes on by what it knew before. The clocks of non-voters do not count.
 func (c *Clock) middle() (_ time.Duration, known bool) {
 	v, a := c.View(), c.Refill.State.Load()
-	ahead := []time.Duration{0}
+	ahead, counted, ownCounts := []time.Duration{0}, a.Members-a.Absent(), true
+	for _, m := range a.Expected(v) {
+		if m.NonVoter {
+			counted--
+			ownCounts = ownCounts && m.Node != v.Self
+		}
+	}
 	for i := range v.Members {
-		if m := &v.Members[i]; m.Node != v.Self && i < refill.MaxMembers && a.Reach.Has(i) && m.RTT > 0 {
+		if m := &v.Members[i]; m.Node != v.Self && !m.NonVoter && i < refill.MaxMembers && a.Reach.Has(i) && m.RTT > 0 {
 			ahead = append(ahead, m.Skew)
 		}
 	}
-	known = a.Members > 0 && 2*len(ahead) > a.Members-a.Absent()
-	if !c.met && len(ahead) > 1 {
+	clocks := len(ahead)
+	if !ownCounts {
+		clocks--
+	}
+	known = a.Members > 0 && 2*clocks > counted
+	if (!c.met || !ownCounts) && len(ahead) > 1 {
 		ahead = ahead[1:] // the first of the others knows better than a node that has just come
 	}
 	slices.Sort(ahead)

@@ -30,6 +30,8 @@ var strictBreakages = []breakage{
 		file: "node/internal/strict/ready.go", from: "own.Informed() && ", to: "own.Informed() || "},
 	{name: "a node is ready before it has a vote", law: "stuck: ", story: "TestARolloutByReadinessKeepsTheMajority/surge",
 		file: "node/votewait.go", from: "case votes && (!n.HasStrict() || n.strict.Counts()):", to: "case !n.HasStrict() || !votes || n.strict.Counts():"},
+	{name: "a non-voter gets a vote", law: "and the voters [app03", story: "TestNonVotersMakeNoMajority",
+		file: "node/refill/authority.go", from: "	both.union(&a.nonVoters)\n", to: ""},
 }
 
 // Without OPENCLAW_LONG, this only checks that the breakages still match the source.

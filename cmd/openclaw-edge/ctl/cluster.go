@@ -147,7 +147,9 @@ func (*membersCmd) Run(s *session) error {
 		if m.Node == c.Node {
 			row = []string{name(m.Node), name(m.Region), m.State, "-", "-", "-"} // that we asked
 		}
-		if !m.Voter && slices.ContainsFunc(c.Members, func(o api.Member) bool { return o.Voter }) { // older nodes report no voters
+		if m.NeverVotes {
+			row[2] += " (never votes)"
+		} else if !m.Voter && slices.ContainsFunc(c.Members, func(o api.Member) bool { return o.Voter }) { // older nodes report no voters
 			row[2] += " (no vote)"
 		}
 		rows = append(rows, row)

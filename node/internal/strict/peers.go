@@ -75,6 +75,7 @@ func (s *Service) cluster() election.Cluster {
 	for i := range v.Members {
 		m := &v.Members[i]
 		c.Members = append(c.Members, election.Member{ID: idOf(m.Node), Writer: m.Writer, Votes: a.HasVote(m.Node)})
+		c.NonVoter = c.NonVoter || m.NonVoter && m.Node == v.Self
 	}
 	return c
 }

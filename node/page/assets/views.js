@@ -29,15 +29,17 @@ export function members(root, all, forget) {
 function member({ node }, forget) {
   const sign = h("span", { class: "sign", "aria-hidden": "true" }), word = h("span", { class: "word" }), hears = h("small");
   const role = h("span", { class: "policy", title: "Makes the decisions of strict limits" }, "coordinator");
+  const vote = h("span", { class: "policy", title: "Has gossip.vote: false, and is removed automatically when it is unreachable" }, "never votes");
   const button = h("button", { type: "button", "aria-label": "Forget " + node, click: () => forget(node) }, "Forget");
-  const root = h("div", { "data-node": node }, sign, h("span", {}, h("b", {}, node), " ", role, " ", word, " ", hears), button);
+  const root = h("div", { "data-node": node }, sign, h("span", {}, h("b", {}, node), " ", role, vote, " ", word, " ", hears), button);
   return { root, show(m) {
     const alive = m.state === "alive";
-    attribute(root, "class", "member " + (!alive ? "bad" : m.misses?.length ? "note" : "good"));
+    attribute(root, "class", "member " + (!alive ? (m.never_votes ? "note" : "bad") : m.misses?.length ? "note" : "good"));
     text(sign, !alive ? "✕" : m.misses?.length ? "◐" : "●");
     text(word, m.self ? "this node" : alive ? `${number(m.rtt_ms)} ms round trip` : m.heard ? "receives nothing from this node" : m.lost_ms ? `unreachable for ${ago(m.lost_ms)}` : "unreachable");
     text(hears, !m.misses ? "" : m.misses.length ? "cannot reach " + names(m.misses) : "reaches all members");
     role.hidden = !m.coordinates;
+    vote.hidden = !m.never_votes;
     button.hidden = alive || Boolean(m.witness);
   } };
 }

@@ -75,7 +75,7 @@ function strict(s, say) {
 }
 
 function members(s, say) {
-  const gone = s.members.filter((m) => m.state !== "alive"), cut = gone.filter((m) => m.witness), silent = gone.filter((m) => !m.witness).map((m) => m.node);
+  const gone = s.members.filter((m) => m.state !== "alive" && !m.never_votes), cut = gone.filter((m) => m.witness), silent = gone.filter((m) => !m.witness).map((m) => m.node);
   if (cut.length > 0)
     say("link", "note", `This node cannot reach ${names(cut.map((m) => m.node))}, but ${cut[0].witness} can. A network link has failed, not a node.`,
       "No data is lost, because other nodes relay the updates. Check that the gossip port is open between these nodes for UDP and TCP, in both directions.", "OpenClawLinkFailing", { lost: longest(s), after: 6000 }); // what others say is a little older
@@ -102,7 +102,7 @@ function refill(s, say) {
   if (s.cluster.refill_paused)
     return say("paused", "bad", "Refill is paused on this node. Once its buckets are empty, it denies requests.", "Click “Resume refill” below.", "OpenClawTokenBucketRefillLow");
   const low = slow(s);
-  const missing = s.members.some((m) => m.state !== "alive");
+  const missing = s.members.some((m) => m.state !== "alive" && !m.never_votes);
   if (low.length > 0 && s.ready) // else that is why
     say("refill", missing ? "" : "note", `Refill is slow: ${names(low.map((l) => `${l.name} ${number((100 * l.refill) / l.refill_rate)} %`), 4)}.`,
       missing ? "The share of the unreachable members is missing. The rate recovers when they return." : "This node is short of CPU, or another node has just rejoined.",

@@ -79,6 +79,7 @@ type Cluster struct {
 	Members  []Member // sorted by name, with this node
 	CaughtUp bool     // this node has loaded its data, and knows the time
 	Majority bool     // it reaches a majority of the members that vote
+	NonVoter bool     // it never coordinates, though the voters may still list it from its previous run
 }
 
 // Node is one run of a member. It is not safe for concurrent use.

@@ -37,7 +37,7 @@ func (n *Node) Copies() (all []Copy) {
 			if _, done := n.takeover.copied[m.ID]; !done && n.isVoter(m) {
 				all = append(all, Copy{From: m, term: s.Term, informed: s.Informed()})
 			}
-		case s.Serving && s.Epoch.compare(n.status.Synced) > 0 && (!n.status.Leaving || slices.Contains(s.Voters, n.self.ID)):
+		case s.Serving && s.Epoch.compare(n.status.Synced) > 0 && (!n.status.Leaving && !n.cluster.NonVoter || slices.Contains(s.Voters, n.self.ID)):
 			all = append(all, Copy{From: m, epoch: s.Epoch})
 		}
 	}
@@ -59,7 +59,7 @@ func (n *Node) isVoter(m Member) bool { return m.Votes || slices.Contains(n.stat
 
 // isFit tells whether this node reaches enough others to finish a takeover.
 func (n *Node) isFit() bool {
-	if !n.cluster.CaughtUp || n.status.Leaving || n.now.Before(n.unfitTill) {
+	if !n.cluster.CaughtUp || n.cluster.NonVoter || n.status.Leaving || n.now.Before(n.unfitTill) {
 		return false
 	}
 	return n.hasInformedMajority(func(id ID) bool { s := n.statusOf(id); return s != nil && s.Informed() }) || n.hasEveryVoter(n.reaches)

@@ -1,0 +1,41 @@
+package protocol
+
+import "log/slog"
+
+// A non-voter is a member that counts for no majority, so removing it is always safe, and so is its return. It is removed as if it had left.
+// If it is still running, it joins again when it learns of that.
+//
+// The writer says whether a run of a node votes: for a non-voter, its upper half is the complement of the hash of the name. A field beside it
+// would be lost in older nodes, which pass on rosters, and a separate message could arrive late or never. Either would make a dead non-voter
+// count as a missing member.
+
+// nonVotersSince is the Version from which on nodes know non-voters.
+const nonVotersSince = 4
+
+// NonVoterWriter returns the Config.Writer of a run that never votes.
+func NonVoterWriter(node string, random uint32) uint64 {
+	return uint64(^hashName(node))<<32 | uint64(random)
+}
+
+func isNonVoter(node string, writer uint64) bool {
+	return writer == NonVoterWriter(node, uint32(writer))
+}
+
+// Ignores reports whether this node drops the frames of peers of a version. A non-voter ignores older nodes, which would give it a vote if
+// they could reach it. Other members relay their changes.
+func (n *Node) Ignores(version int) bool {
+	return version < nonVotersSince && isNonVoter(n.cfg.Node, n.cfg.Writer)
+}
+
+// removesUs reports whether e says that others have removed this non-voter while it was running.
+func (n *Node) removesUs(e Entry) bool {
+	return e.State == Left && e.Writer == n.cfg.Writer && isNonVoter(e.Node, e.Writer) && n.leaveAt.IsZero()
+}
+
+// rejoin makes a removed non-voter a member again. Its peers have dropped what they had queued for it, so it asks for everything.
+func (n *Node) rejoin() {
+	n.log(slog.LevelInfo, "joining again: the cluster removed this non-voting member while it was unreachable")
+	n.sync.needed, n.sync.rejoined = true, true
+	n.sync.itemsAt = n.now.Add(-syncPeerTimeout) // a sync that is under way starts again
+	n.Join(n.now)
+}
