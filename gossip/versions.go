@@ -164,7 +164,9 @@ func (r *runner) publish(n *protocol.Node) {
 	for _, members := range [][]Member{v.Members, v.Known} {
 		for i := range members {
 			if m := &members[i]; m.Node != v.Self {
-				m.Version = r.lastVersion(*m)
+				if last := r.lastVersion(*m); !m.NonVoter || last > m.Version { // a non-voter is never old, even before it announces a version
+					m.Version = last
+				}
 			}
 		}
 	}

@@ -55,6 +55,9 @@ func (n *Node) View() *View {
 		} else if e.Node == n.cfg.Node {
 			m.ProvenAt, m.HeardAt, m.Version = n.now, n.now, Version
 		}
+		if m.NonVoter {
+			m.Version = max(m.Version, nonVotersSince)
+		}
 		v.Known = append(v.Known, m)
 		if m.State == Joined {
 			v.Members = append(v.Members, m)

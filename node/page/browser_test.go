@@ -24,7 +24,12 @@ const token = "a-token-of-the-operator"
 func testnet(t *testing.T, c local.Config) *local.Testnet {
 	t.Helper()
 	t.Setenv("OPENCLAW_PAGE_TOKEN", token)
-	c.Endless, c.Tune = true, func(c *config.Config) { c.AdminTokenEnv = "OPENCLAW_PAGE_TOKEN" }
+	tune := c.Tune
+	c.Endless, c.Tune = true, func(c *config.Config) {
+		if c.AdminTokenEnv = "OPENCLAW_PAGE_TOKEN"; tune != nil {
+			tune(c)
+		}
+	}
 	w, err := local.New(c)
 	if err != nil {
 		t.Fatal(err)

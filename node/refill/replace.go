@@ -173,7 +173,7 @@ func (r *Clock) isStable(now time.Time, p *peer) bool {
 // canReplace reports whether all members that count take part in the agreement.
 func (a *Authority) canReplace() bool {
 	for i := range a.Members {
-		if a.view.Members[i].Version < replacesSince && !a.replaced.Has(i) && !a.nonVoters.Has(i) {
+		if a.view.Members[i].Version < replacesSince && !a.replaced.Has(i) {
 			return false
 		}
 	}

@@ -76,6 +76,9 @@ func TestReplacementsWaitForOlderNodesAndForDisks(t *testing.T) {
 		w.join()
 		w.pass(time.Minute)
 		w.wantVoters(what, w.nodes[0], "n0", "n1", "n2")
+		if got := w.nodes[3].State.Load().CanGrantVotes(); got != (what == "full disk") { // nobody can tell that a disk stays full
+			t.Errorf("%s: the new member expects a vote: %v", what, got)
+		}
 		hinder(w.nodes[1], false)
 		w.pass(15 * time.Second)
 		w.wantVoters(what+" fixed", w.nodes[0], "n0", "n1", "n3")

@@ -2,11 +2,15 @@ package sim_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -196,6 +200,30 @@ func TestANodeThatStartsWithoutAMajorityStillWaitsForItsVote(t *testing.T) {
 		c.awaitReady(added)
 		if !slices.Contains(votersOf(added), added.Name) {
 			c.t.Error("the new node is ready without a vote")
+		}
+	})
+}
+
+// A voter cannot save its part in a replacement, so the vote that seems possible never comes.
+func TestTheWaitForAVoteIsBounded(t *testing.T) {
+	var dirs []string
+	tune := func(c *config.Config) error {
+		c.Tick, dirs = 50*time.Millisecond, append(dirs, c.DataDir)
+		return nil
+	}
+	play(t, sim.Config{Limits: []crdt.Definition{limit("api", 100, "10")}, Tune: tune}, func(t *testing.T, c *sim.Cluster) {
+		whole(t, c, "a", "b", "c")
+		must(t, os.MkdirAll(filepath.Join(dirs[0], "votes", "in-the-way"), 0o700))
+		must(t, c.Crash(c.Machines[2]))
+		added := c.Add("c")
+		must(t, c.Start(added))
+		time.Sleep(30 * time.Second)
+		if state, why := added.Node.State(); state != api.Joining {
+			t.Errorf("%s: %s", state, why)
+		}
+		time.Sleep(40 * time.Second)
+		if !isReady(added) || slices.Contains(votersOf(added), added.Name) {
+			t.Error(standing(c), votersOf(added))
 		}
 	})
 }
