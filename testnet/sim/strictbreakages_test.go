@@ -30,7 +30,7 @@ var strictBreakages = []breakage{
 		file: "node/internal/strict/ready.go", from: "own.Informed() && ", to: "own.Informed() || "},
 	{name: "a node is ready before it has a vote", law: "stuck: ", story: "TestARolloutByReadinessKeepsTheMajority/surge",
 		file: "node/votewait.go", from: "case votes && (!n.HasStrict() || n.strict.Counts()):", to: "case !n.HasStrict() || !votes || n.strict.Counts():"},
-	{name: "a non-voter gets a vote", law: "and the voters [app03", story: "TestNonVotersMakeNoMajority",
+	{name: "non-voters count for the majority", law: "is no_majority with 7 members", story: "TestNonVotersMakeNoMajority",
 		file: "node/refill/authority.go", from: "	both.union(&a.nonVoters)\n", to: ""},
 }
 
