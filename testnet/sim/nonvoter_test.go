@@ -173,7 +173,7 @@ func TestNonVotersMakeNoMajority(t *testing.T) {
 		f.awaitReady(apps...)
 		f.sleep(2 * time.Second)
 		for _, m := range f.Machines {
-			if off := m.Node.Now().Sub(time.Now()); off.Abs() > time.Second {
+			if off := time.Until(m.Node.Now()); off.Abs() > time.Second {
 				f.t.Errorf("the time of %s is off by %v", m.Name, off)
 			}
 		}
