@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
 )
 
 // voteWait keeps a starting node from being ready until it counts for the majorities of the refill clock and of strict limits. An orchestrator
@@ -31,10 +32,12 @@ func (n *Node) followVoteWait(now time.Time) {
 		w.began, w.possibleAt = now, now
 	}
 	votes := a.Majority && a.HasVote(n.cfg.Node)
-	if votes && n.strict.CanGetVote() || !votes && a.CanGrantVotes() {
+	// Only peers can tell the version of a dead member. If none does, its vote cannot be taken over.
+	versionKnown := func(m gossip.Member) bool { return now.Sub(w.began) > 3*n.cfg.Lease || n.gossip.VersionKnown(m) }
+	if votes && n.strict.CanGetVote() || !votes && a.CanGrantVotes(versionKnown) {
 		w.possibleAt = now
 	}
-	grace := max(2*time.Second, 10*n.cfg.RoundWAN) // to hear of the voters and their versions, or to elect a coordinator
+	grace := max(2*time.Second, 10*n.cfg.RoundWAN) // to hear of the voters, or to elect a coordinator
 	most := 30*time.Second + 10*n.cfg.Lease        // to copy the strict state, and to replace several dead voters
 	switch {
 	case n.cfg.NoVote && a.Majority:

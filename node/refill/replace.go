@@ -181,7 +181,15 @@ func (a *Authority) canReplace() bool {
 }
 
 // CanGrantVotes reports whether a member without a vote can expect one. Among older releases it cannot, though it gets one if nobody is missing.
-func (a *Authority) CanGrantVotes() bool { return a.Majority && a.canReplace() }
+// A member counts as older only if its version is known.
+func (a *Authority) CanGrantVotes(versionKnown func(gossip.Member) bool) bool {
+	for i := range a.Members {
+		if m := a.view.Members[i]; m.Version < replacesSince && !a.replaced.Has(i) && versionKnown(m) {
+			return false
+		}
+	}
+	return a.Majority && a.Members <= maxReplacing
+}
 
 // rank is the number of reachable voters before this node. They get the first chance to propose.
 func (a *Authority) rank() (n int) {

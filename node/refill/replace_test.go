@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
 )
 
 // replacingWorld has nodes that replace dead members.
@@ -76,8 +77,11 @@ func TestReplacementsWaitForOlderNodesAndForDisks(t *testing.T) {
 		w.join()
 		w.pass(time.Minute)
 		w.wantVoters(what, w.nodes[0], "n0", "n1", "n2")
-		if got := w.nodes[3].State.Load().CanGrantVotes(); got != (what == "full disk") { // nobody can tell that a disk stays full
-			t.Errorf("%s: the new member expects a vote: %v", what, got)
+		for _, known := range []bool{false, true} {
+			got := w.nodes[3].State.Load().CanGrantVotes(func(gossip.Member) bool { return known })
+			if got != (!known || what == "full disk") { // nobody can tell that a disk stays full
+				t.Errorf("%s, versions known: %v: the new member expects a vote: %v", what, known, got)
+			}
 		}
 		hinder(w.nodes[1], false)
 		w.pass(15 * time.Second)
