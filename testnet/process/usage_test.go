@@ -18,11 +18,19 @@ type gateway struct {
 	*testing.T
 	nodes []*process.Node
 
-	mu        sync.Mutex
-	used      int64 // in all calls
-	uncertain int64 // of these, in calls that a node had answered just before it was killed
-	killed    *process.Node
-	killedAt  time.Time
+	mu    sync.Mutex
+	calls []modelCall // that have been settled
+}
+
+type modelCall struct {
+	used              int64
+	reserved, settled answer
+}
+
+// answer says which node answered a request, and when.
+type answer struct {
+	by *process.Node
+	at time.Time
 }
 
 const (
@@ -32,39 +40,47 @@ const (
 )
 
 // ask posts until a node answers with one of the statuses, and tells which one did, and when.
-func (g *gateway) ask(first int, path string, statuses ...int) (by *process.Node, at time.Time, body []byte) {
+func (g *gateway) ask(first int, path string, statuses ...int) (_ answer, body []byte) {
 	for try, end := first, time.Now().Add(soon); time.Now().Before(end); try++ {
 		n := g.nodes[try%len(g.nodes)]
 		status, body, err := n.Do("POST", path, "")
 		for _, want := range statuses {
 			if err == nil && status == want {
-				return n, time.Now(), body
+				return answer{n, time.Now()}, body
 			}
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
 	g.Errorf("nobody answered %s", path)
-	return nil, time.Time{}, nil
+	return answer{}, nil
 }
 
 // call uses up to 25 times its estimate.
 func (g *gateway) call(first int) {
-	reservedBy, reservedAt, body := g.ask(first, fmt.Sprintf("/v1/reserve/llm/acme?cost=%d&ttl=30s", estimate), 200)
-	var reserved struct{ ID string }
-	if err := json.Unmarshal(body, &reserved); err != nil {
+	reserved, body := g.ask(first, fmt.Sprintf("/v1/reserve/llm/acme?cost=%d&ttl=30s", estimate), 200)
+	var reservation struct{ ID string }
+	if err := json.Unmarshal(body, &reservation); err != nil {
 		g.Error(err)
 		return
 	}
 	time.Sleep(rand.N(2 * time.Second))
 	used := rand.Int64N(25*estimate + 1)
-	settledBy, settledAt, _ := g.ask(first, fmt.Sprintf("/v1/settle/%s?used=%d", reserved.ID, used), 200, 202)
+	settled, _ := g.ask(first, fmt.Sprintf("/v1/settle/%s?used=%d", reservation.ID, used), 200, 202)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.used += used
-	lost := func(by *process.Node, at time.Time) bool { return by == g.killed && g.killedAt.Sub(at) < lastExchange }
-	if g.killed != nil && (lost(reservedBy, reservedAt) || lost(settledBy, settledAt)) {
-		g.uncertain += used
+	g.calls = append(g.calls, modelCall{used, reserved, settled})
+}
+
+// usage returns the tokens of all calls, and of those that a node had answered just before it was killed. It is for the end of the test: a call
+// that is settled before the kill cannot know yet that it is in doubt.
+func (g *gateway) usage(killed *process.Node, at time.Time) (used, uncertain int64) {
+	unsent := func(a answer) bool { return a.by == killed && at.Sub(a.at) < lastExchange }
+	for _, c := range g.calls {
+		if used += c.used; unsent(c.reserved) || unsent(c.settled) {
+			uncertain += c.used
+		}
 	}
+	return used, uncertain
 }
 
 // Two gateways share a quota of three nodes. One link of a node is cut for a while, and another node is killed. In the end all nodes
@@ -97,15 +113,14 @@ gossip: {lease: 1s, keys: [`+process.GossipKey+`]}
 	at(3)
 	network.Heal()
 	at(5)
-	g.mu.Lock()
-	g.killed, g.killedAt = nodes[2], time.Now()
+	killedAt := time.Now()
 	nodes[2].Kill()
-	g.mu.Unlock()
 	clients.Wait()
+	used, uncertain := g.usage(nodes[2], killedAt)
 
 	var shown [2]int64
 	t.Cleanup(func() {
-		t.Logf("%d tokens were used, %d of them in doubt, and counted are %v", g.used, g.uncertain, shown)
+		t.Logf("%d tokens were used, %d of them in doubt, and counted are %v", used, uncertain, shown)
 	})
 	alive := nodes[:2]
 	alive[0].Eventually(soon, "counts what was used", func() bool {
@@ -115,6 +130,6 @@ gossip: {lease: 1s, keys: [`+process.GossipKey+`]}
 			shown[i] = int64(b.Used - b.Reserved)
 		}
 		// The others may have heard of a bucket, and not of the reservation that its last tokens were for.
-		return shown[0] == shown[1] && g.used-g.uncertain <= shown[0] && shown[0] <= g.used+callers*estimate
+		return shown[0] == shown[1] && used-uncertain <= shown[0] && shown[0] <= used+callers*estimate
 	})
 }
