@@ -29,11 +29,12 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 	guard := &middleware.Guard{Config: cfg, EmptyKeys: true}
 	take := func(r *http.Request, answer http.Header, key string, keys map[string]string) (string, error) {
 		req := decision.Request{Name: cfg.Limit, Key: key, Cost: cfg.Cost, HasCost: true, Missing: decision.MissingIsZero}
-		ownKeys := cfg.Key == nil && cfg.Keys == nil && inbound.OwnKeys(n.decisions.Limiter.Named(cfg.Limit))
+		params := cfg.Params(r) // before the limits are looked up, as the callbacks may read the body
+		ownKeys := cfg.Key == nil && cfg.Keys == nil && inbound.OwnKeys(n.decisions.Limits(&req))
 		source := sources.Get().(*inbound.Source)
 		defer sources.Put(source)
 		source.Bind(&req, caller.Direct(r), n.cfg.TrustedProxies, ownKeys)
-		if params := cfg.Params(r); params != nil || keys != nil {
+		if params != nil || keys != nil {
 			args, err := decision.ArgsOf(keys, params)
 			if err = cmp.Or(err, n.decisions.Parse(&req, args)); err != nil {
 				return "", err

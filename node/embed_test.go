@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -254,4 +255,26 @@ func TestTimesThatAreNotSetAreTheUsualOnes(t *testing.T) {
 		}
 		stopAll(ms...)
 	})
+}
+
+// A callback may take long, as when it reads the body. The keys and the limits must still come from one config.
+func TestMiddlewareReadsTheLimitsAfterItsCallbacks(t *testing.T) {
+	n, err := New(testConfig(t))
+	file, _, parseErr := config.Parse("", []byte(gatewayLimits))
+	if err := cmp.Or(err, parseErr); err != nil {
+		t.Fatal(err)
+	}
+	reload := func(*http.Request) map[string]int64 {
+		if err := n.Replace(file.Limits, 1); err != nil {
+			t.Error(err)
+		}
+		return nil
+	}
+	r, w := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
+	r.Header.Set("X-Org", "acme")
+	r.Header.Set("X-User-ID", "ann")
+	n.Middleware(middleware.Config{Limit: "requests", Amounts: reload, OnFailure: middleware.FailClosed})(http.NotFoundHandler()).ServeHTTP(w, r)
+	if b, err := n.Look("requests", "acme|ann"); err != nil || b.Used.Whole() != 1 {
+		t.Errorf("%d %s; the key of the new limit has used %v tokens, want 1 (%v)", w.Code, w.Body, b.Used.Tokens(), err)
+	}
 }

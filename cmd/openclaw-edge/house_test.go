@@ -43,7 +43,7 @@ var layers = map[string][]string{
 	"node/refusal":   {"crdt", "node/limit"},
 	"node/limiter":   {"crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
 	"node/reserve":   {"crdt/...", "gossip", "node/api", "node/internal/dropped", "node/limiter", "node/refill"},
-	"node/rating":    {"crdt/...", "node/api", "node/internal/dropped", "node/items", "node/limiter", "node/refill"},
+	"node/rating":    {"crdt/...", "node/api", "node/internal/decision", "node/internal/dropped", "node/items", "node/limiter", "node/refill"},
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
 	"node/page":      {},
 	"node/caller":    {"crdt", "node/api", "node/config", "node/limit", "node/internal/match"},

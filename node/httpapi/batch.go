@@ -35,7 +35,9 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 		return 0, err
 	}
 	reqs, results, limits := make([]decision.Request, len(in.Takes)), make([]decision.Result, len(in.Takes)), 0
+	set := s.Limiter.InForce()
 	for i, t := range in.Takes {
+		reqs[i].Set = set
 		if err = s.parseInBatch(&reqs[i], t); err == nil {
 			err = s.decisions.Prepare(&reqs[i], &results[i])
 		}

@@ -121,3 +121,19 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	}
 	return body, unreadable(err, "incomplete request body: %v")
 }
+
+// received is a request's body, or why it could not be read.
+type received struct {
+	contentType string
+	data        []byte
+	err         error
+}
+
+// receive reads the body, if there is one. Handlers call it before they look up limits: a reload may come while they wait for the client.
+func receive(w http.ResponseWriter, r *http.Request) (body received) {
+	if r.ContentLength != 0 {
+		body.contentType = r.Header.Get("Content-Type")
+		body.data, body.err = readBody(w, r)
+	}
+	return body
+}

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/inbound"
 )
@@ -34,50 +36,64 @@ func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 		c := calls.Get().(*call)
 		defer calls.Put(c)
-		c.req, c.request = decision.Request{Op: op, Example: pathExample}, r
-		var err error
-		if c.req.Name, c.req.Key, err = bucketPath(r, rest); err != nil {
-			return 0, err
-		}
-		if op == decision.Take && r.Header[requestHeader] != nil {
-			if err := s.describe(w, r, c); err != nil {
-				return 0, err
-			}
-		}
-		if r.URL.RawQuery != "" || r.ContentLength != 0 {
-			if err := s.parse(w, r, &c.req); err != nil {
-				return 0, err
-			}
-		}
-		if op == decision.Take && slices.Contains(r.Header[amountsHeader], "optional") {
-			c.req.Missing = decision.MissingIsZero
-		}
-		if err = s.decisions.Do(&c.req, &c.res); err == nil {
-			err = c.res.Err() // 403 for a block, 400 for a cost above the capacity
-		} else if c.req.Attributes != nil {
-			err = inbound.ForMiddleware(err)
-		}
+		name, key, err := bucketPath(r, rest)
 		if err != nil {
 			return 0, err
 		}
-		return encode(w, c)
+		body := receive(w, r)
+		for {
+			c.req, c.request = decision.Request{Op: op, Name: name, Key: key, Example: pathExample}, r
+			if err := s.decideCall(w, c, body); err != nil {
+				return 0, err
+			}
+			if status, err := encode(w, c); !errors.Is(err, account.ErrReloaded) { // only a top-up returns that
+				return status, err
+			}
+		}
 	}
+}
+
+// decideCall completes a request that has its name and its key, and has it decided.
+func (s *API) decideCall(w http.ResponseWriter, c *call, body received) error {
+	r, takes := c.request, c.req.Op == decision.Take
+	if takes && r.Header[requestHeader] != nil {
+		if err := s.describe(w, r, c); err != nil {
+			return err
+		}
+	}
+	if r.URL.RawQuery != "" || r.ContentLength != 0 {
+		if err := s.parse(w, c, body); err != nil {
+			return err
+		}
+	}
+	if takes && slices.Contains(r.Header[amountsHeader], "optional") {
+		c.req.Missing = decision.MissingIsZero
+	}
+	err := s.decisions.Do(&c.req, &c.res)
+	if err == nil {
+		return c.res.Err() // 403 for a block, 400 for a cost above the capacity
+	}
+	if c.req.Attributes != nil {
+		return inbound.ForMiddleware(err)
+	}
+	return err
 }
 
 var amountsHeader = http.CanonicalHeaderKey(api.HeaderAmounts)
 
 // parse completes a request from the query and the body.
-func (s *API) parse(w http.ResponseWriter, r *http.Request, req *decision.Request) error {
+func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
+	r, req := c.request, &c.req
 	args, err := readQueryArgs(r)
 	switch {
 	case req.Op == decision.Read && req.Key != "": // what a read does not need may be wrong
-		args, _ = readParams(w, r)
+		args, _ = paramsOf(r, body, "")
 		args, _ = splitKnown(args, s.decisions.ArgNames(req))
 	case err != nil:
 		return err
 	case r.ContentLength == 0:
 	case req.Op == decision.Take || req.Op == decision.Reserve || req.Op == decision.Credit:
-		args, err = s.addBody(w, r, args, bodyRules{
+		args, err = s.addBody(w, body, args, bodyRules{
 			route: req.Op.String(), known: s.decisions.ArgNames(req), amounts: s.amountArgs(req),
 			check: func(args decision.Args) error {
 				trial := *req
@@ -86,7 +102,7 @@ func (s *API) parse(w http.ResponseWriter, r *http.Request, req *decision.Reques
 		})
 		return cmp.Or(err, s.decisions.Parse(req, args))
 	default:
-		if args, err = readParams(w, r); err != nil {
+		if args, err = paramsOf(r, body, ""); err != nil {
 			return err
 		}
 	}
@@ -95,8 +111,8 @@ func (s *API) parse(w http.ResponseWriter, r *http.Request, req *decision.Reques
 
 // amountArgs returns bodyRules.amounts for a request.
 func (s *API) amountArgs(req *decision.Request) (all [][]string) {
-	amounts := s.decisions.AmountNames(req.Name)
-	if len(amounts) == 0 || len(s.Limiter.Named(req.Name)) == 1 {
+	amounts := s.decisions.AmountNames(req)
+	if len(amounts) == 0 || len(s.decisions.Limits(req)) == 1 {
 		return [][]string{append(amounts, req.Op.CostName())}
 	}
 	for _, name := range amounts {

@@ -50,7 +50,7 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 
 // parseCheck reads the cost, the amounts and the size from the query. Other parameters may be the client's own.
 func (s *API) parseCheck(r *http.Request, req *decision.Request) (err error) {
-	if l := s.Limiter.Find(req.Name); l == nil || l.Amount != "" || l.Sized() {
+	if l := s.decisions.Limit(req); l == nil || l.Amount != "" || l.Sized() {
 		var args decision.Args
 		known := s.decisions.ArgNames(req)
 		err := eachFormField(r.URL.RawQuery, func(f field) error {

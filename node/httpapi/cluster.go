@@ -56,9 +56,9 @@ func (s *API) page(w http.ResponseWriter, _ *http.Request, file string) (int, er
 }
 
 func (s *API) limits(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {
-	limits, version := s.Limiter.Limits()
-	all := api.Limits{Version: version, Limits: make([]api.Limit, len(limits)), Groups: map[string][]string{}, Plans: s.plans()}
-	for i, l := range limits {
+	set := s.Limiter.InForce()
+	all := api.Limits{Version: set.Set.Edition.Version(), Limits: make([]api.Limit, len(set.All)), Groups: map[string][]string{}, Plans: plansOf(set)}
+	for i, l := range set.All {
 		all.Limits[i] = api.Limit{
 			Name: l.Name, Capacity: l.Capacity.Tokens(), RefillRate: l.MostRate().PerSecond(), Rate: l.MostRate().String(), SizedBy: l.SizedBy(),
 			OnPartition: l.Policy.String(), Key: l.Key, Shadow: l.Shadow, Strict: l.Strict, WarnAt: float64(l.WarnAt) / 100, TimeZone: l.Zone, Quota: quotaOf(l), MaxBuckets: l.MaxBuckets,

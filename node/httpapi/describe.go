@@ -22,7 +22,7 @@ func (s *API) describe(w http.ResponseWriter, r *http.Request, c *call) error {
 	if err != nil {
 		return err
 	}
-	limits := s.Limiter.Named(c.req.Name)
+	limits := s.decisions.Limits(&c.req)
 	ownKeys := described.AutoKeys() && (c.req.Key == "" || inbound.OwnKeys(limits))
 	if needs := inbound.Needs(&described, limits, ownKeys); needs != nil {
 		w.Header()[api.HeaderNeeds] = []string{strings.Join(needs, ", ")}

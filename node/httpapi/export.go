@@ -58,11 +58,12 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 
 // exportedLimit returns a limit, and the limit that holds its buckets of a window.
 func (s *API) exportedLimit(name, window string) (l, listed *limiter.Limit, err error) {
-	switch l = s.Limiter.Find(name); {
+	set := s.Limiter.InForce()
+	switch l = set.Find(name); {
 	case name == "":
 		return nil, nil, api.Refuse("the limit parameter is required, as in /-/usage?limit=monthly")
-	case l == nil && s.Limiter.Named(name) != nil:
-		return nil, nil, api.Refuse("%q is a group; specify one of its limits, such as %q", name, s.Limiter.Named(name)[0].Name)
+	case l == nil && set.Named(name) != nil:
+		return nil, nil, api.Refuse("%q is a group; specify one of its limits, such as %q", name, set.Named(name)[0].Name)
 	case l == nil:
 		return nil, nil, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("unknown limit %.64q", name)}
 	case window == "" || window == "current":

@@ -37,15 +37,14 @@ func (names *ignoredNames) add(name string) {
 
 // addBody returns the query's parameters with the known fields of the body. The query wins where both have a name. A malformed body or an
 // invalid known field is an error unless the query gives the amount, because the request could be undercounted.
-func (s *API) addBody(w http.ResponseWriter, r *http.Request, query decision.Args, rules bodyRules) (decision.Args, error) {
-	body, err := readBody(w, r)
-	if err != nil {
-		return nil, err
+func (s *API) addBody(w http.ResponseWriter, body received, query decision.Args, rules bodyRules) (decision.Args, error) {
+	if body.err != nil {
+		return nil, body.err
 	}
 	args, ignored := slices.Clone(query), rules.ignored
 	ignore := ignored.add
 	var invalid error
-	malformed := eachBodyField(r.Header.Get("Content-Type"), body, func(f field) error {
+	malformed := eachBodyField(body.contentType, body.data, func(f field) error {
 		_, inQuery := query.Get(f.name)
 		switch known := decision.HasName(rules.known, f.name); {
 		case !known && f.bare:

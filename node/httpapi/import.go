@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
@@ -20,11 +21,13 @@ func (s *API) importPlans(t *transfer) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	schema := plancsv.Schema{Keys: s.Limiter.KeyNames(), Plans: s.Limiter.Plans()}
-	limits, _ := s.Limiter.Limits()
-	for _, l := range limits {
-		schema.Limits = append(schema.Limits, l.Name)
+	set := s.Limiter.InForce()
+	schema := plancsv.Schema{Plans: set.Plans}
+	for _, l := range set.All {
+		schema.Limits, schema.Keys = append(schema.Limits, l.Name), append(schema.Keys, l.Keys...)
 	}
+	slices.Sort(schema.Keys)
+	schema.Keys = slices.Compact(schema.Keys)
 	file, err := plancsv.Read(body, schema)
 	if err != nil {
 		return 0, rejectImport(err)

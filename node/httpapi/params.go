@@ -36,15 +36,19 @@ func readParams(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
 
 // readParamsWith is readParams for a call that has one parameter whose value is JSON text.
 func readParamsWith(w http.ResponseWriter, r *http.Request, nested string) (decision.Args, error) {
+	return paramsOf(r, receive(w, r), nested)
+}
+
+// paramsOf is readParamsWith for a body that has been received.
+func paramsOf(r *http.Request, body received, nested string) (decision.Args, error) {
 	args, err := readQueryArgs(r)
 	if err != nil || r.ContentLength == 0 {
 		return args, err
 	}
-	body, err := readBody(w, r)
-	if err != nil {
-		return nil, err
+	if body.err != nil {
+		return nil, body.err
 	}
-	err = eachBodyField(r.Header.Get("Content-Type"), body, func(f field) error {
+	err = eachBodyField(body.contentType, body.data, func(f field) error {
 		if f.raw != nil && nested != "" && strings.EqualFold(f.name, nested) {
 			return args.Add(f.name, string(f.raw))
 		}

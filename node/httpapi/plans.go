@@ -9,14 +9,14 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/limit"
 )
 
-// plans is what the plans in force say.
-func (s *API) plans() (all []api.Plan) {
-	for _, name := range s.Limiter.Plans() {
+// plansOf returns the plans of a set of limits.
+func plansOf(set *limit.InForce) (all []api.Plan) {
+	for _, name := range set.Plans {
 		p := api.Plan{Name: name}
-		limits, _ := s.Limiter.Limits()
-		for _, l := range limits {
+		for _, l := range set.All {
 			if n := l.InPlan(name); n != l {
 				p.Limits = append(p.Limits, api.PlanNumber{Limit: l.Name, Capacity: n.Capacity.Tokens(), RefillRate: n.RefillRate().PerSecond(), Unlimited: n.Unlimited})
 			}
@@ -43,7 +43,7 @@ func (s *API) customer(w http.ResponseWriter, r *http.Request, rest string) (int
 	if err != nil {
 		return 0, err
 	}
-	body, err := s.accountOf(key, value)
+	body, err := account.InOneSet(s.Limiter, func() (api.Customer, error) { return s.accountOf(key, value) })
 	if err != nil {
 		return 0, err
 	}
@@ -136,7 +136,7 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	body, err := s.accountOf(c.Key, c.Value)
+	body, err := account.InOneSet(s.Limiter, func() (api.Customer, error) { return s.accountOf(c.Key, c.Value) })
 	if err != nil {
 		return 0, err
 	}
@@ -235,10 +235,15 @@ func (s *API) customers(w http.ResponseWriter, r *http.Request, _ string) (int, 
 			return 0, err
 		}
 	}
-	page, next := s.Customers.Select(uint32(from), maxCustomers, func(a *ledger.Account) bool { return !orphaned || s.accounts.IsOrphaned(a) })
+	body, _ := account.InOneSet(s.Limiter, func() (api.Customers, error) { return s.customersFrom(uint32(from), orphaned), nil })
+	return reply(w, body)
+}
+
+func (s *API) customersFrom(from uint32, orphaned bool) api.Customers {
+	page, next := s.Customers.Select(from, maxCustomers, func(a *ledger.Account) bool { return !orphaned || s.accounts.IsOrphaned(a) })
 	body := api.Customers{Customers: make([]api.Customer, len(page)), Next: next}
 	for i := range page {
 		body.Customers[i] = s.customerBody(&page[i])
 	}
-	return reply(w, body)
+	return body
 }

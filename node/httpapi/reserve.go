@@ -41,11 +41,11 @@ func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, 
 			Known bool   `json:"known"`
 		}{id, parts[i].Used, false}), nil
 	}
-	all := api.SettledGroup{ID: id, Applied: true, Again: true}
+	set, all := s.Limiter.InForce(), api.SettledGroup{ID: id, Applied: true, Again: true}
 	for _, p := range parts {
 		one := api.Settled{ID: id, Limit: p.Estimate.Limit, Key: p.Estimate.Key, Reserved: p.Estimate.Cost,
 			Used: p.Used, Applied: p.Applied, Again: p.Again}
-		if l := s.Limiter.Find(one.Limit); l != nil {
+		if l := set.Find(one.Limit); l != nil {
 			one.Key = l.Shown(one.Key)
 		}
 		if id == p.ID {
@@ -76,6 +76,7 @@ func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route stri
 	if id, err = pathText(r, rest); err != nil {
 		return "", nil, err
 	}
+	body := receive(w, r)
 	rules := bodyRules{route: route, amounts: s.decisions.UsageNames(id)}
 	if rules.known = slices.Concat(rules.amounts...); route == "renew" {
 		rules.known = append(rules.known, "ttl")
@@ -98,6 +99,6 @@ func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route stri
 		}
 		return err
 	}
-	args, err = s.addBody(w, r, args, rules)
+	args, err = s.addBody(w, body, args, rules)
 	return id, args, err
 }

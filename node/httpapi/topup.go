@@ -17,7 +17,7 @@ func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
 	}
 	a := c.res.Tightest()
 	id := strings.Trim(c.request.Header.Get("Idempotency-Key"), `"`) // the draft has it in quotes
-	out, err := s.accounts.TopUp(c.request.Context(), account.TopUp{Limit: a.Limit.Name, Key: a.Key, ID: id, Tokens: a.Cost})
+	out, err := s.accounts.TopUp(c.request.Context(), account.TopUp{Limit: a.Limit.Name, Key: a.Key, ID: id, Tokens: a.Cost, Set: c.req.Set})
 	if err != nil {
 		return 0, err
 	}
@@ -63,7 +63,7 @@ func (s *API) resolveShown(req *decision.Request, res *decision.Result) error {
 	if req.Key != "" || len(req.Keys) == 0 {
 		return nil
 	}
-	key, err := s.usageKey(s.Limiter.Find(res.Tightest().Limit.Name), req.Keys, false)
+	key, err := s.usageKey(s.decisions.Limit(req), req.Keys, false)
 	if err != nil || key == res.Tightest().Key {
 		return err
 	}

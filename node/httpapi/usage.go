@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -57,21 +58,29 @@ func (s *API) usage(w http.ResponseWriter, r *http.Request, _ string) (int, erro
 	if err != nil {
 		return 0, err
 	}
+	body, err := account.InOneSet(s.Limiter, func() (api.Usage, error) { return s.usageOf(p) })
+	if err != nil {
+		return 0, err
+	}
+	return reply(w, body)
+}
+
+func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 	previous := false
 	if window, given := p.Get("window"); given && !decision.HasName(s.Limiter.KeyNames(), "window") {
 		if previous = window == "previous"; !previous && window != "current" {
-			return 0, api.Refuse("window must be current or previous")
+			return body, api.Refuse("window must be current or previous")
 		}
-		p = slices.DeleteFunc(p, func(a decision.Arg) bool { return strings.EqualFold(a.Name, "window") })
+		p = slices.DeleteFunc(slices.Clone(p), func(a decision.Arg) bool { return strings.EqualFold(a.Name, "window") })
 	}
 	if len(p) == 0 {
-		return 0, api.Refuse("the customer is missing; specify a key, as in /v1/usage?org=acme")
+		return body, api.Refuse("the customer is missing; specify a key, as in /v1/usage?org=acme")
 	}
-	body := api.Usage{Customers: []api.Customer{}, Limits: []api.Used{}}
+	body = api.Usage{Customers: []api.Customer{}, Limits: []api.Used{}}
 	for _, customer := range p {
 		c, err := s.customerOf(customer.Name, customer.Value)
 		if err != nil {
-			return 0, err
+			return body, err
 		}
 		body.Customers = append(body.Customers, c)
 	}
@@ -84,11 +93,11 @@ func (s *API) usage(w http.ResponseWriter, r *http.Request, _ string) (int, erro
 		}
 		key, err := s.usageKey(l, p, previous)
 		if err != nil {
-			return 0, err
+			return body, err
 		}
 		body.Limits = append(body.Limits, s.usedOf(l, key, previous))
 	}
-	return reply(w, body)
+	return body, nil
 }
 
 // usageKey returns the key of the bucket that /v1/usage shows. A value may be given as a request has it, or as responses show it, such as the hash

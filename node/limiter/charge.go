@@ -17,11 +17,13 @@ import (
 func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	a, err := n.askOne(limit, key, cost)
 	if err == nil {
-		err = n.ChargeTogether([]Ask{a})
+		err = n.MayCharge(a.Limit)
 	}
 	if err != nil {
 		return Bucket{}, err
 	}
+	n.AdjustAt(a.Limit, a.Key, a.Cost)
+	n.Share([]Ask{a}, nil)
 	return n.LookAt(a.Limit, a.Key), nil
 }
 
@@ -33,16 +35,18 @@ func (n *Limiter) MayCharge(l *Limit) error {
 	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node has not learned the cluster time yet, so it cannot determine the current window of " + l.Name + "; nothing was counted; retry in a second or on another node"}
 }
 
-// ChargeTogether charges all that asks names, or on an error nothing.
+// ChargeTogether charges all that asks names, or on an error nothing. The asks may be as old as the work that is charged, so it charges the limits
+// that have their names now.
 func (n *Limiter) ChargeTogether(asks []Ask) error {
 	for i := range asks {
 		if err := n.MayCharge(asks[i].Limit); err != nil {
 			return err
 		}
 	}
+	set := n.InForce()
 	for i := range asks {
 		a := &asks[i]
-		n.Adjust(a.Limit.Name, a.Key, a.Cost)
+		n.AdjustAt(set.Find(a.Limit.Name), a.Key, a.Cost)
 	}
 	n.Share(asks, nil)
 	return nil
@@ -85,15 +89,17 @@ func (n *Limiter) creditHere(d *Decision, key string) {
 
 // Adjust counts so many tokens more as used, whatever is left, or below 0 gives them back: no more than was used. A limit that was
 // removed has no bucket.
-func (n *Limiter) Adjust(name, key string, more int64) {
-	l := n.Find(name)
+func (n *Limiter) Adjust(name, key string, more int64) { n.AdjustAt(n.Find(name), key, more) }
+
+// AdjustAt is Adjust for a limit that the caller has just looked up. It does nothing if l is nil.
+func (n *Limiter) AdjustAt(l *Limit, key string, more int64) {
 	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
 		return
 	}
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))
 	if !n.adjust(l, key, more, l.MostUsed()) && more > 0 { // no memory: it uses up what is left in the bucket that the key shares
-		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", name)
+		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", l.Name)
 		n.adjust(l.Default(), limit.OverflowKey(key), more, l.Default().Capacity-l.Default().Withheld)
 	}
 }

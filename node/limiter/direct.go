@@ -16,7 +16,7 @@ import (
 // bucket is a Decision that is not Allowed. The error is ErrUnknownLimit or an *api.Refusal, whose Reason is set for a blocked customer and for a
 // cost above the capacity: these are denials, and a caller must not fail open on them.
 func (n *Limiter) Take(name, key string, cost int64) (d Decision, err error) {
-	d.Limit, d.Cost = n.Find(name), cost
+	d.Limit, d.Cost = n.InForce().Find(name), cost
 	if d.Limit == nil || !d.Limit.IsNormal(key) || !n.TryTake(&d, key) {
 		if n.cfg.Decide != nil {
 			return n.cfg.Decide(name, key, cost)
@@ -83,9 +83,10 @@ func (n *Limiter) AskOne(limit, key string, cost int64) (Ask, error) {
 
 // askOne is a question of one limit, by the key that a path names.
 func (n *Limiter) askOne(name, key string, cost int64) (Ask, error) {
-	l := n.Find(name)
+	set := n.InForce()
+	l := set.Find(name)
 	if l == nil {
-		return Ask{}, n.notOne(name)
+		return Ask{}, notOne(name, set.Named(name))
 	}
 	if key != "" {
 		key = l.InPath(key)
@@ -108,9 +109,9 @@ func (n *Limiter) askOne(name, key string, cost int64) (Ask, error) {
 	return Ask{Key: key, Decision: Decision{Limit: l, Cost: cost}}, nil
 }
 
-// notOne is the refusal of a name that is no limit's.
-func (n *Limiter) notOne(name string) error {
-	if group := n.Named(name); group != nil {
+// notOne returns the error for the name of a group, or for an unknown name if group is nil.
+func notOne(name string, group []*Limit) error {
+	if group != nil {
 		names := make([]string, len(group))
 		for i, l := range group {
 			names[i] = l.Name

@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -62,10 +63,11 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 		r.counts.full.Add(1)
 		return Rated{}, err
 	}
-	if l := r.Takes.Find(r.Limit); l != nil && len(l.Keys) > 1 && api.Values(b.Payer, len(l.Keys)) == nil {
-		b.Payer = string(api.AppendKey(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
+	takes, req := decision.Service{Limiter: r.Takes}, decision.Request{Name: r.Limit, Key: b.Payer, Cost: 1, HasCost: true}
+	if l := takes.Limit(&req); l != nil && len(l.Keys) > 1 && api.Values(b.Payer, len(l.Keys)) == nil {
+		req.Key = string(api.AppendKey(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
 	}
-	d, err := r.Takes.Take(r.Limit, b.Payer, 1)
+	d, err := takes.DoOne(&req)
 	if errors.Is(err, limiter.ErrUnknownLimit) {
 		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits and restart the node", r.Limit)}
 	}
@@ -78,7 +80,8 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 		return out, nil
 	}
 	if out.Rating, out.Changed, err = r.record(&b, rater); err != nil { // another request took the last room
-		r.Takes.Credit(r.Limit, b.Payer, 1)
+		req.Op = decision.Credit
+		_ = takes.Do(&req, new(decision.Result)) // if it fails, the payer loses one token
 		r.counts.full.Add(1)
 		return Rated{}, err
 	}

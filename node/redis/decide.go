@@ -186,7 +186,8 @@ func (t *session) throttle(words [][]byte) {
 			return
 		}
 	}
-	if l := t.Limiter.Find(throttled); l == nil || !l.Sized() {
+	set := t.Limiter.InForce()
+	if l := set.Find(throttled); l == nil || !l.Sized() {
 		t.fail("CL.THROTTLE requires a limit named throttle; add this to limits in the node's config: {name: throttle, capacity: 100000, refill_rate: 10000, sized_by: caller}")
 		return
 	}
@@ -195,7 +196,7 @@ func (t *session) throttle(words [][]byte) {
 		t.fail(err.Error())
 		return
 	}
-	t.req = decision.Request{Name: throttled, Key: view(words[0]), Cost: n[3], HasCost: true, Example: example,
+	t.req = decision.Request{Name: throttled, Set: set, Key: view(words[0]), Cost: n[3], HasCost: true, Example: example,
 		Size: limit.Size{Capacity: crdt.Milli(n[0]+1) * crdt.Token, Rate: rate}, HasSize: true}
 	switch key := t.req.Key; {
 	case key == "":

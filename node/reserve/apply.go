@@ -43,7 +43,7 @@ func (r *Reservations) Tick() {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.noteLimits()
+	r.noteLimits(r.Takes.Edition())
 	r.age(now, reviewMost)
 	if s := r.ownership(); s != r.seen {
 		r.seen = s
@@ -106,7 +106,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 	if rec.made() < l.Start().Unix() {
 		excess := beyond(rec, net) - beyond(rec, net-more)
 		r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
-		r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), excess)
+		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)
 		return
 	}
 	if more < 0 {
@@ -117,7 +117,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 	if twice > 0 {
 		r.Takes.TakeBack(l, l.Stored(rec.Key), twice, rec.refunds)
 	}
-	r.Takes.Adjust(rec.Limit, l.Stored(rec.Key), more-twice)
+	r.Takes.AdjustAt(l, l.Stored(rec.Key), more-twice)
 }
 
 // refundedTwice returns how much of a charge only takes back what several nodes have refunded, on the sides of a partition.

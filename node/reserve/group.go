@@ -131,6 +131,7 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 		if a := &asks[i]; hasPart(group, a.Limit) {
 			rec := r.begin(r.partID(base, group, a.Limit.Name), now.Unix(), r.bounds, crdt.Estimate{Limit: a.Limit.Name, Key: strings.Clone(a.Key), Node: r.Node,
 				Cost: a.Cost, Apart: a.Limit.InFlight || a.Backup || a.Shared || a.Untaken || a.Exempt})
+			rec.limit = a.Limit // another may be in force by now
 			if r.Takes.HasStrict() {
 				parts = append(parts, rec.ID)
 			}

@@ -180,12 +180,13 @@ func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter
 // A member of the group may have no part here because the part is still on its way from another node, or because the member was added later.
 // The second is assumed if other parts are here, and the limits have changed since the reservation was made.
 func (r *Reservations) groupParts(base reservations.ID, group string) (parts []part) {
-	r.noteLimits()
+	set := r.Takes.InForce()
+	r.noteLimits(set.Set.Edition)
 	for rec := r.families[family(base[:len(family{})])]; rec != nil; rec = rec.sibling {
 		parts = append(parts, r.partAt(rec.ID, rec.Limit, nil))
 	}
 	if len(parts) == 0 || parts[0].rec.made() > r.limitsChanged {
-		for _, l := range r.Takes.Named(group) {
+		for _, l := range set.Named(group) {
 			if hasPart(group, l) && !slices.ContainsFunc(parts, func(p part) bool { return p.limit == l.Name }) {
 				parts = append(parts, r.partAt(r.partID(base, group, l.Name), l.Name, l))
 			}
@@ -196,8 +197,8 @@ func (r *Reservations) groupParts(base reservations.ID, group string) (parts []p
 }
 
 // noteLimits records when other limits came into force. The start of the node counts as such a change. Caller holds mu.
-func (r *Reservations) noteLimits() {
-	if edition := r.Takes.Edition(); edition != r.limits {
+func (r *Reservations) noteLimits(edition crdt.Edition) {
+	if edition != r.limits {
 		r.limits, r.limitsChanged = edition, r.Wall().Unix()+1 // another node may have applied them a moment later
 	}
 }

@@ -77,19 +77,17 @@ func (s *Service) Apply(ctx context.Context, changes []Change) (durable.Receipt,
 func (s *Service) apply(changes []Change, v versions) (*write, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	updates, replanned := make([]ledger.Update, 0, len(changes)), make([]limiter.Customer, 0, len(changes))
-	for i := range changes {
-		these, err := s.updatesOf(&changes[i], v)
-		if err != nil {
-			return nil, &ChangeError{i, err}
-		}
-		for _, u := range these {
-			if updates = append(updates, u); u.Plan != nil || u.Overrides != nil {
-				_, value, _ := strings.Cut(s.Customers.Account(u.Key, u.Value).Name, "=") // the caller may have its hash
-				replanned = append(replanned, limiter.Customer{Key: u.Key, Value: u.Value})
-				if value != u.Value {
-					replanned = append(replanned, limiter.Customer{Key: u.Key, Value: value})
-				}
+	updates, err := InOneSet(s.Limiter, func() ([]ledger.Update, error) { return s.validate(changes, v) })
+	if err != nil {
+		return nil, err
+	}
+	replanned := make([]limiter.Customer, 0, len(updates))
+	for _, u := range updates {
+		if u.Plan != nil || u.Overrides != nil {
+			_, value, _ := strings.Cut(s.Customers.Account(u.Key, u.Value).Name, "=") // the caller may have its hash
+			replanned = append(replanned, limiter.Customer{Key: u.Key, Value: u.Value})
+			if value != u.Value {
+				replanned = append(replanned, limiter.Customer{Key: u.Key, Value: value})
 			}
 		}
 	}
@@ -101,6 +99,19 @@ func (s *Service) apply(changes []Change, v versions) (*write, error) {
 	s.addBuckets(&w, buckets, keys) // first, so that a peer refills its copies at the old rate, too
 	w.batches = append(w.batches, records.batches...)
 	return &w, err
+}
+
+// validate returns the updates for all changes, or a *ChangeError.
+func (s *Service) validate(changes []Change, v versions) ([]ledger.Update, error) {
+	updates := make([]ledger.Update, 0, len(changes))
+	for i := range changes {
+		these, err := s.updatesOf(&changes[i], v)
+		if err != nil {
+			return nil, &ChangeError{i, err}
+		}
+		updates = append(updates, these...)
+	}
+	return updates, nil
 }
 
 // Values returns what limits count a customer's value as; they may differ in that. For a key that no limit has any more, it returns the value

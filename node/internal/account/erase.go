@@ -25,7 +25,10 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	if err := s.awaitStart(ctx); err != nil {
 		return out, err
 	}
-	values, _, err := s.Values(key, value)
+	values, err := InOneSet(s.Limiter, func() ([]string, error) {
+		values, _, err := s.Values(key, value)
+		return values, err
+	})
 	if err == nil {
 		err = s.withVersions(ctx, func(v versions) error { return v.require("erasures") })
 	}

@@ -50,6 +50,17 @@ type Service struct {
 	finished atomic.Uint64 // see FinishErasures
 }
 
+// InOneSet calls read again if a reload came while it ran, so that all its lookups have seen the same limits. read must change nothing.
+// Reloads are rare, and this spares each helper for customers a parameter. Decisions change buckets, so they use decision.Request.Set.
+func InOneSet[T any](l *limiter.Limiter, read func() (T, error)) (T, error) {
+	for {
+		before := l.InForce().Set
+		if out, err := read(); l.InForce().Set == before {
+			return out, err
+		}
+	}
+}
+
 // expireEvery is how often tombstones and grants are looked through.
 const expireEvery = 10 * time.Minute
 

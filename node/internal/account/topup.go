@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 )
@@ -25,7 +26,12 @@ type TopUp struct {
 	Limit, Key string // of the bucket
 	ID         string // the caller's idempotency key; "": every request counts
 	Tokens     int64
+	Set        *limit.InForce // by which Key and Tokens were read from the request; nil: they hold for any
 }
+
+// ErrReloaded means that TopUp.Set is no longer in force. Nothing was granted, and the request has to be read again. A top-up may wait for a
+// start and for other writes, and must not go to a key or a window that has ceased to count meanwhile.
+var ErrReloaded = errors.New("the limits have changed")
 
 // Granted is the outcome of a top-up or a revocation.
 type Granted struct {
@@ -85,7 +91,11 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 		w.add(&g)
 		return Granted{ID: g.ID, Tokens: t.Tokens, Again: true, Idempotent: true, Revoked: g.Revoked}, nil
 	}
-	l := s.Limiter.Find(t.Limit)
+	set := s.Limiter.InForce()
+	if t.Set != nil && t.Set != set {
+		return Granted{}, ErrReloaded
+	}
+	l := set.Find(t.Limit)
 	if l == nil {
 		return Granted{}, fmt.Errorf("%w %.64q", limiter.ErrUnknownLimit, t.Limit)
 	}

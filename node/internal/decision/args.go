@@ -124,14 +124,14 @@ func (op Op) CostName() string {
 	return "cost"
 }
 
-// AmountNames returns the names of the amounts that a limit or group counts.
-func (s *Service) AmountNames(name string) []string {
-	return appendAmountNames(nil, s.Limiter.Named(name))
+// AmountNames returns the names of the amounts that the limits of a request count.
+func (s *Service) AmountNames(req *Request) []string {
+	return appendAmountNames(nil, s.Limits(req))
 }
 
 // ArgNames returns the arguments that Parse accepts for a request.
 func (s *Service) ArgNames(req *Request) []string {
-	limits, names := s.Limiter.Named(req.Name), make([]string, 0, 8)
+	limits, names := s.Limits(req), make([]string, 0, 8)
 	if req.Key == "" && req.Source == nil {
 		names = appendKeyNames(names, limits)
 	}
@@ -155,7 +155,7 @@ func (s *Service) ArgNames(req *Request) []string {
 // Parse completes a request that has its Op, its Name and perhaps its Key. It rejects unknown arguments: a cost that does not arrive is a
 // limit that does not hold.
 func (s *Service) Parse(req *Request, args Args) (err error) {
-	limits := s.Limiter.Named(req.Name)
+	limits := s.Limits(req)
 	if len(args) == 0 || limits == nil { // Do reports an unknown name, which matters more
 		return nil
 	}
@@ -202,8 +202,8 @@ func (op Op) leastCost() int64 {
 // ParseWords is Parse for the words of a command, such as org=acme tokens=900. A word is NAME=VALUE only if the name is known. Otherwise it is
 // the key.
 func (s *Service) ParseWords(req *Request, words []string) error {
-	if s.Limiter.Named(req.Name) == nil {
-		return s.notALimit(req.Name)
+	if s.Limits(req) == nil {
+		return s.notALimit(req)
 	}
 	var args Args
 	names := s.ArgNames(req)

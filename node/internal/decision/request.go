@@ -32,6 +32,10 @@ type Request struct {
 	Op   Op
 	Name string // of the limit or group
 
+	// Set is where Name is looked up. The first lookup sets it if it is nil, so all steps of a request see the same limits, even across a reload. A front
+	// end that combines requests gives them all one set. Nothing may wait for the client afterwards, or the set could be long out of date.
+	Set *limit.InForce
+
 	// The customer, in one of three ways.
 	Key    string    // one key for all limits, with its parts joined by |
 	Keys   Args      // the parts, by the names that the config gives them

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
 )
@@ -42,8 +43,9 @@ func (s *Service) Renew(id string, used Args) (reserve.Reserved, error) {
 
 // UsageNames returns, for each limit of a reservation that needs to know what was used, the arguments that can say so.
 func (s *Service) UsageNames(id string) (all [][]string) {
+	set := s.Limiter.InForce()
 	for _, l := range s.Reservations.ReservedOn(id) {
-		if names := s.usageNames(id, l); names != nil {
+		if names := usageNames(set, id, l); names != nil {
 			all = append(all, names)
 		}
 	}
@@ -51,22 +53,23 @@ func (s *Service) UsageNames(id string) (all [][]string) {
 }
 
 // usageNames is UsageNames for one limit, as it was reserved. The limit is nil if this node has not heard of the reservation.
-func (s *Service) usageNames(id string, l *limiter.Limit) (names []string) {
+func usageNames(set *limit.InForce, id string, l *limiter.Limit) (names []string) {
 	if !strings.Contains(id, ".") { // not a group's
 		names = append(names, "used")
 	}
 	switch {
 	case l == nil:
-		return append(names, s.Limiter.Amounts()...)
+		return appendAmountNames(names, set.All)
 	case l.InFlight:
 		return nil
 	}
-	return appendAmountNames(names, []*limiter.Limit{l, cmp.Or(s.Limiter.Find(l.Name), l)}) // the amount may have a new name
+	return appendAmountNames(names, []*limiter.Limit{l, cmp.Or(set.Find(l.Name), l)}) // the amount may have a new name
 }
 
 func (s *Service) usedBy(id string, used Args) func(l *limiter.Limit) (int64, error) {
+	set := s.Limiter.InForce()
 	return func(l *limiter.Limit) (int64, error) {
-		names := s.usageNames(id, l)
+		names := usageNames(set, id, l)
 		for _, name := range names {
 			if text, given := used.Get(name); given {
 				return ParseTokens(name, text, 0)

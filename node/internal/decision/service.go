@@ -1,7 +1,7 @@
 // Package decision is the one path from a request to a rate limit decision. Every front end parses its protocol into a Request, calls the
 // Service, and encodes the Result. None of them applies a rule.
 //
-//	resolve     the name to a limit, or to the limits of a group
+//	resolve     the name to a limit, or to the limits of a group        Request.Set
 //	select      the limits whose conditions match                       conditions.go
 //	normalize   the key, as each limit counts it                        key.go
 //	block       a blocked customer is denied, whatever follows
@@ -25,6 +25,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
 )
@@ -35,9 +36,23 @@ type Service struct {
 	Reservations *reserve.Reservations // may be nil for a front end that only takes, charges and credits
 }
 
+// set returns the set of limits that a request is decided by.
+func (s *Service) set(req *Request) *limit.InForce {
+	if req.Set == nil {
+		req.Set = s.Limiter.InForce()
+	}
+	return req.Set
+}
+
+// Limits returns the limits that a request names: one, or those of a group. It returns nil for an unknown name.
+func (s *Service) Limits(req *Request) []*limiter.Limit { return s.set(req).Named(req.Name) }
+
+// Limit returns the limit that a request names, or nil for a group or an unknown name.
+func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(req.Name) }
+
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
-	if l := s.Limiter.Find(req.Name); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) && !req.hasConditions(l) {
+	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) && !req.hasConditions(l) {
 		key, _, err := req.keyFor(l, nil)
 		if err != nil {
 			return err
@@ -60,16 +75,21 @@ func (s *Service) Do(req *Request, res *Result) error {
 
 // TakeOne is Do for one limit and one key, with the errors of Result.Err. It is limiter.Config.Decide.
 func (s *Service) TakeOne(name, key string, cost int64) (limiter.Decision, error) {
-	switch {
-	case s.Limiter.Find(name) == nil:
-		return limiter.Decision{}, s.notALimit(name)
+	return s.DoOne(&Request{Name: name, Key: key, Cost: cost, HasCost: true})
+}
+
+// DoOne is TakeOne for a request with a Name, a Key and a Cost.
+func (s *Service) DoOne(req *Request) (limiter.Decision, error) {
+	switch name, key, cost := req.Name, req.Key, req.Cost; {
+	case s.Limit(req) == nil:
+		return limiter.Decision{}, s.notALimit(req)
 	case key == "":
 		return limiter.Decision{}, api.Refuse("the key is empty; specify one, as in /v1/take/%s/alice", name)
 	case cost < 1 || cost > crdt.MaxUsed:
 		return limiter.Decision{}, api.Refuse("the amount must be an integer from 1 to %d, not %d", crdt.MaxUsed, cost)
 	}
 	var res Result
-	if err := s.Do(&Request{Name: name, Key: key, Cost: cost, HasCost: true}, &res); err != nil {
+	if err := s.Do(req, &res); err != nil {
 		return limiter.Decision{}, err
 	}
 	return res.Tightest().Decision, res.Err()
@@ -115,13 +135,13 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 
 // resolve returns the limits that a request is about.
 func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
-	limits := s.Limiter.Named(req.Name)
+	limits := s.Limits(req)
 	if limits == nil {
-		return nil, s.notALimit(req.Name)
+		return nil, s.notALimit(req)
 	}
 	settles := func(l *limiter.Limit) bool { return l.Amount != "" || l.InFlight }
 	if isGroup(req, limits) && (req.Op == TopUp || req.Op == Reserve && !slices.ContainsFunc(limits, settles)) {
-		return nil, s.notALimit(req.Name)
+		return nil, s.notALimit(req)
 	}
 	for _, l := range limits {
 		if err := l.Unsupported(); err != nil {
@@ -150,15 +170,15 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 func isGroup(req *Request, limits []*limiter.Limit) bool { return limits[0].Name != req.Name }
 
 // notALimit returns the error for the name of a group where one limit is needed, or for an unknown name.
-func (s *Service) notALimit(name string) error {
+func (s *Service) notALimit(req *Request) error {
 	var members []string
-	for _, l := range s.Limiter.Named(name) {
+	for _, l := range s.Limits(req) {
 		members = append(members, l.Name)
 	}
 	if members == nil {
-		return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", limiter.ErrUnknownLimit, name)
+		return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", limiter.ErrUnknownLimit, req.Name)
 	}
-	return api.Refuse("%q is a group, but this operation requires a single limit; use one of: %s", name, strings.Join(members, ", "))
+	return api.Refuse("%q is a group, but this operation requires a single limit; use one of: %s", req.Name, strings.Join(members, ", "))
 }
 
 // Execute carries out a request that Prepare has accepted.
@@ -178,7 +198,7 @@ func (s *Service) Execute(req *Request, res *Result) error {
 	case Charge:
 		for i := range asks {
 			if a := &asks[i]; !a.Exempt {
-				s.Limiter.Adjust(a.Limit.Name, a.Key, a.Cost)
+				s.Limiter.AdjustAt(req.Set.Find(a.Limit.Name), a.Key, a.Cost)
 			}
 		}
 		s.Limiter.Share(asks, nil)
