@@ -305,13 +305,16 @@ func TestConnectionsArePooled(t *testing.T) {
 	}
 	pooled.Start()
 	defer pooled.Close()
-	ask, served := guard(t, client.Config{Addr: pooled.URL + "/", Key: userOf, OnFailure: client.FailClosed, Timeout: 5 * time.Second})
-	for range 200 {
-		ask(user("alice"))
-	}
-	if n := opened.Load(); n != 1 || *served != 200 {
-		t.Errorf("%d connections, %d served", n, *served)
-	}
+	// net/http drops a connection if its writing goroutine is not scheduled within 50 ms of the response. In a bubble, no time passes meanwhile.
+	synctest.Test(t, func(t *testing.T) {
+		ask, served := guard(t, client.Config{Addr: pooled.URL + "/", Key: userOf, OnFailure: client.FailClosed})
+		for range 200 {
+			ask(user("alice"))
+		}
+		if n := opened.Load(); n != 1 || *served != 200 {
+			t.Errorf("%d connections, %d served", n, *served)
+		}
+	})
 }
 
 // A node with a client_ca decides for clients with a certificate of it, over connections that are kept;
