@@ -270,6 +270,7 @@ func (d *drill) backup(node string) bool {
 func (d *drill) metricsExist() {
 	d.t.Helper()
 	exported := map[string]bool{"up": true,
+		"openclaw_redis_requests_total":       true,                                                            // only with --redis
 		"openclaw_tls_last_reload_successful": true, "openclaw_tls_certificate_expiry_timestamp_seconds": true} // only with TLS
 	for name := range declaredFamilies(d.t) {
 		if strings.HasPrefix(name, "openclaw_strict_") { // only with a strict limit

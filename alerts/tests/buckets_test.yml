@@ -112,12 +112,15 @@ tests:
       - {series: 'openclaw_redis_requests_total{job="edge",instance="n1",command="cl.throttle",result="denied"}', values: '0+15x120'}
       - {series: 'openclaw_redis_requests_total{job="edge",instance="n1",command="ping",result="ok"}', values: '0+900x120'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n1",bucket="b",result="rejected"}', values: '0+900x120'}
-      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n2",bucket="b",result="allowed"}', values: '0+135x120'}
+      - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n2",bucket="b",result="allowed"}', values: '0+135x40 5400x79'}
       - {series: 'openclaw_token_bucket_takes_total{job="edge",instance="n2",bucket="b",result="rejected"}', values: '0+15x120'}
     promql_expr_test:
       - expr: round(openclaw:node:request_rate)
         eval_time: 10m
         exp_samples: [{labels: '{job="edge",instance="n1"}', value: 30}, {labels: '{job="edge",instance="n2"}', value: 10}]
+      - expr: round(openclaw:node:request_rate{instance="n2"}) # it has allowed nothing since 10m
+        eval_time: 11m
+        exp_samples: [{labels: '{job="edge",instance="n2"}', value: 7}]
       - expr: round(openclaw:node:denial_rate)
         eval_time: 10m
         exp_samples: [{labels: '{job="edge",instance="n1"}', value: 3}, {labels: '{job="edge",instance="n2"}', value: 1}]
