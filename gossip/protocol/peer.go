@@ -27,6 +27,7 @@ type peer struct {
 	hears        map[*peer]bool // the peers whose frames it receives; nil: not known yet
 	syncing      bool           // it asks us for everything
 	syncID       uint64         // of its newest sync request; 0: it never made one
+	syncSince    time.Time      // when it made that request
 	refusedItems bool           // since our last audit it sent items that we could not take yet
 
 	provenAt time.Time // send time of our newest frame that it received

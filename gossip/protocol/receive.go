@@ -91,7 +91,7 @@ func (n *Node) sendRemoval(e Entry) {
 func (n *Node) updatePeer(p *peer, f *frame) {
 	p.rosterHash, p.founders, p.syncing = f.rosterHash, f.founders, f.syncRequest != 0
 	if p.syncing && f.syncRequest != p.syncID {
-		p.syncID = f.syncRequest
+		p.syncID, p.syncSince = f.syncRequest, n.now
 		p.queueAll(n.now)
 	}
 	if p.rosterHash == n.rosterHash { // otherwise its indices mean other members

@@ -57,6 +57,21 @@ func TestFirstSyncWaitsForEveryChunk(t *testing.T) {
 	})
 }
 
+// A peer of an unknown version does not get the newer kinds of items. One that never announces a version runs the first release.
+func TestFirstSyncWaitsBrieflyForTheVersion(t *testing.T) {
+	for _, version := range []int{Version, 0} {
+		c, announced := newCluster(t, 1), 0
+		c.setup = func(cfg *Config) { cfg.Announced = func(Entry) int { return announced } }
+		c.grow(1)
+		late := c.start("b")
+		if c.run(versionPatience / 2); late.View().Phase == Synced {
+			t.Error("synced before its version is known")
+		}
+		announced = version
+		c.until(versionPatience, "it is synced", func() bool { return late.View().Phase == Synced })
+	}
+}
+
 func TestFirstSyncEndsWhileTheNewNodeSendsMuch(t *testing.T) {
 	withCluster(t, 2, 1, func(_ *testing.T, c *cluster, _ []*testNode) {
 		late, value := c.start("b"), uint64(0)

@@ -66,7 +66,7 @@ func (n *Node) sendRound(p *peer) {
 	d := n.newFrame(p, 0, maxPacket)
 	n.addRoster(p, d)
 	d.addSyncRequest(p)
-	if p.syncServed() {
+	if p.syncServed() && !n.awaitsVersion(p) {
 		d.section(kindSyncDone, binary.BigEndian.AppendUint64(nil, p.syncID))
 	}
 	for left := packetsPerTick; ; left-- {
@@ -213,6 +213,11 @@ func (n *Node) pack(p *peer, ids []uint32, room int) (items []byte, count int) {
 		n.itemSize = min(1024, max(n.itemSize, 4))
 	}
 	return n.packed, count
+}
+
+// awaitsVersion reports whether a sync leaves out items only because p's announcement may still be on its way. The first release makes none.
+func (n *Node) awaitsVersion(p *peer) bool {
+	return p.version == 0 && n.now.Sub(p.syncSince) < versionPatience && n.cfg.State.Beyond(0)
 }
 
 // updateVersion follows the version that p announces. Items that it did not get before, as it seemed not to know their kind, are sent now.

@@ -14,6 +14,7 @@ const (
 	syncPeerTimeout = 5 * time.Second  // without items, after which another peer is asked
 	syncTimeout     = 15 * time.Second // after which the node goes on without the first sync
 	syncAlone       = 10 * time.Second // the same, if no peer is heard
+	versionPatience = 2 * time.Second  // during which a peer that has not announced a version is not told that its sync is done
 	syncPreferred   = 3 * time.Second  // during which only a peer is asked that has the cluster's state
 )
 
