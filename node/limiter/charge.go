@@ -28,11 +28,12 @@ func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 }
 
 // MayCharge refuses a charge of a quota while this node does not know the time: it would begin a window that a take would not begin.
+// A strict limit needs the time too, to count for how long the node was stopped.
 func (n *Limiter) MayCharge(l *Limit) error {
-	if l == nil || l.Window == crdt.NoWindow || n.KnowsTime() {
+	if l == nil || l.Window == crdt.NoWindow && !l.Strict || n.KnowsTime() {
 		return nil
 	}
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node has not learned the cluster time yet, so it cannot determine the current window of " + l.Name + "; nothing was counted; retry in a second or on another node"}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node has not learned the cluster time yet, so it cannot determine the current window or refill of " + l.Name + "; nothing was counted; retry in a second or on another node"}
 }
 
 // ChargeTogether charges all that asks names, or on an error nothing. The asks may be as old as the work that is charged, so it charges the limits
@@ -95,6 +96,9 @@ func (n *Limiter) Adjust(name, key string, more int64) { n.AdjustAt(n.Find(name)
 func (n *Limiter) AdjustAt(l *Limit, key string, more int64) {
 	if l == nil || more == 0 || more > 0 && l.Exempts(key) {
 		return
+	}
+	if l.Strict && !n.CaughtUp() && n.KnowsTime() { // or the time for which this node was stopped would repay the charge
+		n.refill.StartSteady(n.Now())
 	}
 	l = l.For(key)
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))

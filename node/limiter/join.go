@@ -157,6 +157,7 @@ func supersedes(b, old *crdt.Bucket, before crdt.Instant) bool {
 // keep joins a bucket. One that came from a store is to be told to peers.
 func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt bool) {
 	theirs, key := &in.Bucket, keyOf(in)
+	n.followMark(l, theirs.Mark)
 	at := l.MergeAt(theirs.Mark, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
@@ -181,7 +182,7 @@ func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	if recent := at - crdt.Instant(n.cfg.MaxExtrapolation); unsure || supersedes(mine, theirs, recent) || supersedes(theirs, mine, recent) {
 		replace, learnt, lacks = mergeWithoutRefill(l, key, mine, theirs)
 	} else {
-		replace, learnt, lacks = l.Merge(mine, theirs, at)
+		replace, learnt, lacks = l.Merge(mine, theirs, refillTo(l, mine, theirs.Mark, at))
 	}
 	if replace && mine == nil {
 		switch {
@@ -221,6 +222,7 @@ func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 // started, or others have begun a new generation.
 func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id uint32, learnt bool, err error) {
 	n, key := b.n, keyOf(in)
+	n.followMark(l, in.Taken.Touched)
 	at := l.MergeAt(in.Taken.Touched, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
@@ -237,7 +239,7 @@ func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id 
 	}
 	known := false
 	if here.entry != nil {
-		here.Advance(&l.Definition, at)
+		here.Advance(&l.Definition, refillTo(l, &here.Bucket, in.Taken.Touched, at))
 		if !in.Taken.WithinBounds(l.Window != crdt.NoWindow, horizon, &here.Bucket) {
 			n.dropInvalid(l)
 			return 0, false, nil

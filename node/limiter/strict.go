@@ -209,6 +209,29 @@ func (n *Limiter) PackStrict(part, parts int, cursor uint32, size int) (batch []
 	return packer.Take(nil), next
 }
 
+// followMark moves the clock of strict limits up to the mark of a bucket that this node receives, which would not refill before that.
+func (n *Limiter) followMark(l *Limit, mark crdt.Instant) {
+	if !l.Strict || l.Window != crdt.NoWindow {
+		return
+	}
+	if l.Steps() { // its marks are rounded up
+		mark -= 2 * crdt.Instant(l.Quota().Length())
+	}
+	n.refill.SetSteady(mark)
+}
+
+// refillTo returns the reading at which to merge a copy with this mark into mine, which may be nil. That is at, except for a strict limit: a node
+// that only stores its buckets must not refill them, as its clock may be ahead of the coordinator's, by a whole step for a short window.
+func refillTo(l *Limit, mine *crdt.Bucket, mark, at crdt.Instant) crdt.Instant {
+	switch {
+	case !l.Strict || l.Window != crdt.NoWindow:
+		return at
+	case mine == nil:
+		return mark
+	}
+	return max(mine.Mark, mark)
+}
+
 var errNotKept = errors.New("limiter: a bucket of a strict limit was not kept")
 
 // StoreStrict merges a batch. Unlike a merge from gossip, it returns an error if it drops a bucket that a strict limit needs.

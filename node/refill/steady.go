@@ -6,8 +6,12 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-// Strict limits refill on a clock of their own, Steady. It runs at real time, so it never has to catch up: a jump would refill a bucket twice in
-// a moment. The coordinator starts it, and the other nodes follow the coordinator. Until then it stands at 0, and refills nothing.
+// Strict limits refill on a clock of their own, Steady. It runs at real time from the start of the node, also without a majority, so it never
+// has to catch up: a jump would refill a bucket twice in a moment. It never runs backward. It only moves forward to a reading that proves it to be
+// behind: that of a peer, a store, a bucket, or the time that the quorum clock will catch up with.
+
+// maxSteady leaves room to count on from any reading that is accepted.
+const maxSteady = maxReading / 2
 
 // steady is the reading of that clock at a time. The zero value does not run.
 type steady struct {
@@ -19,39 +23,51 @@ type steady struct {
 func (r *Clock) SteadyNow() crdt.Instant {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.showSteady()
+	return r.raiseSteady(0)
 }
 
-// showSteady is SteadyNow. Caller holds mu.
-func (r *Clock) showSteady() crdt.Instant {
+// raiseSteady brings Steady up to this moment and to at least a reading, and returns it. Caller holds mu.
+func (r *Clock) raiseSteady(least crdt.Instant) crdt.Instant {
+	now := time.Now()
+	reading := r.steady.reading + crdt.Instant(now.Sub(r.steady.at))
 	if r.steady.at.IsZero() {
-		return 0
+		reading, r.steady.at = 0, now
 	}
-	now := r.steady.reading + crdt.Instant(time.Since(r.steady.at))
+	if least > reading && least <= maxSteady {
+		reading, r.steady = least, steady{least, now}
+	}
 	if !r.Paused.Load() {
-		r.Steady.Store(int64(now))
+		r.Steady.Store(int64(reading))
 	}
-	return now
+	return reading
 }
 
-// SetSteady makes Steady continue from a peer's reading, which may be behind this node's.
+// SetSteady makes Steady continue from a reading, unless it is beyond that already.
 func (r *Clock) SetSteady(reading crdt.Instant) {
+	if int64(reading) <= r.Steady.Load() {
+		return
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.steady = steady{reading, time.Now()}
-	r.showSteady()
+	r.raiseSteady(reading)
 }
 
-// StartSteady starts Steady if no peer has done so, at the time that the cluster has run or been stopped for. now is the time of day.
+// stopMargin is how much of a stop does not count. It is a little less than for the other clocks, so that they do not move this one when they resume.
+const stopMargin = clocksDiffer * 4 / 5
+
+// StartSteady makes Steady count the time for which this node was stopped. now is the time of day on which the nodes agree.
+//
+// The stop is measured by this machine's clock, so that all nodes of a cluster that was stopped arrive at the same reading. Otherwise
+// each later one could make the coordinator's clock jump. The agreed time only guards against a clock that was set meanwhile.
 func (r *Clock) StartSteady(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.steady.at.IsZero() {
-		return
+	if was := r.stopped; !was.at.IsZero() {
+		away := min(time.Since(was.at), now.Sub(r.stoppedAt)+clocksDiffer/10, maxAway)
+		r.raiseSteady(was.reading + crdt.Instant(away-stopMargin))
+		r.stopped = steady{}
 	}
-	r.steady = steady{r.target[crdt.Quorum], time.Now()}
 	if !r.saved.at.IsZero() {
-		r.steady.reading = max(r.steady.reading, r.saved.reading[crdt.Quorum]+r.away(now))
+		r.raiseSteady(r.saved.reading[crdt.Quorum] + r.away(now))
 	}
-	r.showSteady()
 }
