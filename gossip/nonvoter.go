@@ -10,6 +10,9 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
+// NonVoterWriter is described in package protocol.
+func NonVoterWriter(node string, random uint32) uint64 { return protocol.NonVoterWriter(node, random) }
+
 // tooOld returns the names of the running nodes that this one ignores, as a list for people. Only a non-voter ignores any.
 func (r *runner) tooOld() string {
 	r.liveMu.Lock()
