@@ -116,6 +116,7 @@ type Stats struct {
 	SetAside       map[string]uint64 // by reason: damaged, newer, cluster, key, refused
 	Restored       Restored          // grows until the stores have shown their newest
 	Finishing      Finishing         // of a clean stop
+	Unread         []string          // names of the stores that were never read completely
 }
 
 // StoreStats is what a store acknowledged.

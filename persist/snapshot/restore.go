@@ -54,23 +54,29 @@ func (m *Manager) Restore(ctx context.Context) (persist.Restored, error) {
 
 // reread reads the stores again that may not have shown everything yet.
 func (m *Manager) reread(ctx context.Context) {
-	left := false
+	next := time.Now().Add(never)
 	for r := range roles {
 		t := m.targets[r]
 		if t == nil || t.readFully {
 			continue
 		}
-		_ = m.readStore(ctx, r, func() { m.makeWay(ctx, r) }) // a failure shows in readFully
-		left = left || !t.readFully
+		if !time.Now().Before(t.nextRead) {
+			_ = m.readStore(ctx, r, func() { m.makeWay(ctx, r) }) // a failure shows in readFully
+			t.nextRead = time.Now().Add(m.rereadAfter(t))
+		}
+		if !t.readFully && t.nextRead.Before(next) {
+			next = t.nextRead
+		}
 	}
-	switch now := time.Now(); {
-	case !left:
-		m.nextReread = now.Add(never)
-	case now.Sub(m.started) < rereadFor+rereadMargin:
-		m.nextReread = now.Add(rereadEvery)
-	default:
-		m.nextReread = now.Add(about(rereadLater))
+	m.nextReread = next
+}
+
+// rereadAfter returns the pause before a store is read again. Strict limits may be waiting for one that was never read, but calls of KV are rationed.
+func (m *Manager) rereadAfter(t *target) time.Duration {
+	if time.Since(m.started) < rereadFor+rereadMargin || !t.wasRead && t.store.Lag() == 0 {
+		return rereadEvery
 	}
+	return about(rereadLater)
 }
 
 // makeWay lets a waiting Snapshot run, and then the next round if it is due, while a store is being read. With KV's budget of calls that may take
@@ -104,6 +110,9 @@ func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 		between()
 		err = m.fetch(ctx, r, keys, between)
+	}
+	if err == nil {
+		m.updateStats(func(*persist.Stats) { t.wasRead = true })
 	}
 	lag := t.store.Lag()
 	if err == nil && (lag == 0 || begin.Sub(m.started) >= max(rereadFor, lag+rereadMargin)) {

@@ -153,8 +153,12 @@ func (m *Manager) Stats() persist.Stats {
 	s.Reconciles = maps.Clone(s.Reconciles)
 	s.SetAside = maps.Clone(s.SetAside)
 	for _, t := range m.targets {
-		if t != nil {
-			s.Stores = append(s.Stores, t.stats)
+		if t == nil {
+			continue
+		}
+		s.Stores = append(s.Stores, t.stats)
+		if !t.wasRead {
+			s.Unread = append(s.Unread, t.stats.Name)
 		}
 	}
 	return s

@@ -35,6 +35,8 @@ type target struct {
 	store     persist.Store
 	stats     persist.StoreStats     // guarded by Manager.statsMu
 	foreign   map[string]*foreignKey // keys of other writers; guarded by Manager.stateMu
+	wasRead   bool                   // completely, at least once; written under Manager.statsMu
+	nextRead  time.Time              // until readFully
 	readFully bool                   // it has shown everything that was there at the start
 
 	lastErr     error     // of the newest Put; nil: it succeeded
