@@ -66,6 +66,17 @@ func newCounts(n *Node) *prometheus.Registry {
 	n.reloaded.Set(1)
 	counts := prometheus.NewRegistry()
 	counts.MustRegister(n.reloaded, n.dropped, build, n.stores.operations, n.stores.took, statsCollector{n}, n.strict)
+	if n.journal != nil {
+		counts.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "openclaw_journal_healthy",
+			Help: "1 if this node can write its journal and its term, 0 if the disk is full, failing or hung. Absent without a journal.",
+		}, func() float64 {
+			if n.journal.Err() != nil || n.strict.DiskFailure() != nil {
+				return 0
+			}
+			return 1
+		}))
+	}
 	return counts
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -210,6 +211,19 @@ func (n *Node) restoredAll() bool {
 
 // hasRestored tells whether the stores have been read, or their time is up.
 func (k *keeper) hasRestored() bool { return k == nil || k.restored.Load() }
+
+// unreadStores returns the names of the stores that have never been read completely. With local, only that in the data directory counts.
+func (n *Node) unreadStores(local bool) []string {
+	k := n.keeper.Load()
+	if k == nil {
+		return nil
+	}
+	own := k.stores.Primary
+	if k.stores.Shared {
+		own = k.stores.Disk
+	}
+	return slices.DeleteFunc(k.snapshots.Stats().Unread, func(name string) bool { return local && (own == nil || name != own.Name()) })
+}
 
 // progress is the reason for not being ready.
 func (k *keeper) progress() string {

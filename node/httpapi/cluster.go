@@ -98,5 +98,11 @@ func (s *API) readyz(w http.ResponseWriter, _ *http.Request, _ string) (int, err
 		api.Problem{Status: http.StatusServiceUnavailable, Detail: why, State: state}.Write(w)
 		return http.StatusServiceUnavailable, nil
 	}
-	return reply(w, map[string]string{"status": "ready"})
+	body := map[string]string{"status": "ready"}
+	if s.Cluster != nil {
+		if why := s.Cluster().StrictWaiting; why != "" {
+			body["strict_waiting"] = why
+		}
+	}
+	return reply(w, body)
 }

@@ -367,6 +367,7 @@ components:
           additionalProperties: {type: object, properties: {speed: *number, clock_ms: *number, own_ms: *number}}
         refill_paused: *boolean
         coordinator: {type: string, description: "The node that decides strict limits, if there are any and this node reaches it."}
+        strict_waiting: &strictWaiting {type: string, description: "Why this node denies all requests to strict limits: it may have missed their data."}
         ready: *boolean
         state: {$ref: "#/components/schemas/State"}
         store: {$ref: "#/components/schemas/Store"}
@@ -845,7 +846,9 @@ paths:
       description: Otherwise returns 503 with the node's state.
       tags: [operations]
       security: []
-      responses: *status
+      responses:
+        "200": {description: OK., content: {application/json: {schema: {type: object, required: [status], properties: {status: *string, strict_waiting: *strictWaiting}}}}}
+        default: *error
   /healthcheck:
     get:
       operationId: envoyReadiness

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/testhook"
 )
 
 // Disk is a directory for the data of simulated nodes, which write in seconds what others write in hours. It is in
@@ -35,6 +36,11 @@ func Local(c config.Config, dir string) config.Config {
 type Node interface {
 	Run(context.Context) error
 	Ready() (bool, string)
+}
+
+// TopUp is POST /v1/topup with an Idempotency-Key, for a node that has no listeners. copies is the number of nodes that have confirmed it.
+func TopUp(n Node, limit, key, id string, tokens int64) (copies int, err error) {
+	return testhook.TopUp(n, limit, key, id, tokens)
 }
 
 // Run starts the node that create makes, and returns when it listens. stop returns what the node's Run did.

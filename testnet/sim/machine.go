@@ -154,7 +154,12 @@ func copyFiles(to, from string) error {
 	if err := os.MkdirAll(to, 0o755); err != nil {
 		return err
 	}
-	for _, e := range entries {
+	for _, e := range entries { // by name, so the journal comes before the snapshots that replace it
+		if e.IsDir() {
+			if err := copyFiles(filepath.Join(to, e.Name()), filepath.Join(from, e.Name())); err != nil {
+				return err
+			}
+		}
 		if e.IsDir() || e.Name() == "lock" {
 			continue
 		}

@@ -87,6 +87,9 @@ func (c *strictCluster) partitions() {
 
 func (c *strictCluster) kill(m *sim.Machine) {
 	c.note("crash %s", m.Name)
+	c.mu.Lock()
+	c.killed = append(c.killed, m.Node)
+	c.mu.Unlock()
 	must(c.t, c.Crash(m))
 }
 

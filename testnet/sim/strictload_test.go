@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/persist/disk"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -38,10 +39,15 @@ type strictCluster struct {
 	clients sync.WaitGroup
 	log     []string
 
+	joins   map[string][]string // the join lists of machines that do not list all others, by name
+	store   *sharedStore        // nil: nodes have only their disks
+	outside []*sim.Machine      // that the load balancer does not know yet
+
 	mu      sync.Mutex   // guards what follows
 	nodes   []*node.Node // that a load balancer would use
 	grants  map[strictBucket][]*grant
 	slowest time.Duration
+	killed  []*node.Node // a real process would not have responded any more
 }
 
 type strictBucket struct{ limit, key string }
@@ -57,11 +63,17 @@ type grant struct {
 // playStrict starts so many nodes, runs a story, and checks everything that was allowed.
 func playStrict(t *testing.T, seed uint64, nodes int, yaml string, story func(c *strictCluster)) {
 	t.Helper()
+	playStrictWith(t, &strictCluster{}, seed, nodes, yaml, story)
+}
+
+// playStrictWith is playStrict on a cluster of which some fields are set.
+func playStrictWith(t *testing.T, c *strictCluster, seed uint64, nodes int, yaml string, story func(c *strictCluster)) {
+	t.Helper()
 	file, _, err := config.Parse("", []byte(yaml))
 	must(t, err)
-	coarse := func(c *config.Config) error { c.Tick = 50 * time.Millisecond; return nil }
-	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: coarse}, func(t *testing.T, cluster *sim.Cluster) {
-		c := &strictCluster{Cluster: cluster, t: t, random: rand.New(rand.NewPCG(seed, 0x57c1)), grants: map[strictBucket][]*grant{}}
+	c.joins, c.grants = map[string][]string{}, map[strictBucket][]*grant{}
+	play(t, sim.Config{Seed: seed, Limits: file.Limits, Tune: c.tune}, func(t *testing.T, cluster *sim.Cluster) {
+		c.Cluster, c.t, c.random = cluster, t, rand.New(rand.NewPCG(seed, 0x57c1))
 		defer c.clients.Wait()
 		for range nodes {
 			c.Add("r")
@@ -74,6 +86,19 @@ func playStrict(t *testing.T, seed uint64, nodes int, yaml string, story func(c 
 	})
 }
 
+func (c *strictCluster) tune(cfg *config.Config) error {
+	cfg.Tick = 50 * time.Millisecond
+	if join, own := c.joins[cfg.Node]; own {
+		cfg.Join = join
+	}
+	if c.store == nil {
+		return nil
+	}
+	own, err := disk.Open("disk", cfg.DataFile("snapshots"))
+	cfg.Stores = &config.Stores{Primary: c.store, Shared: true, Disk: own}
+	return err
+}
+
 func (c *strictCluster) note(format string, args ...any) {
 	c.log = append(c.log, fmt.Sprintf("%8.3f ", c.Now().Seconds())+fmt.Sprintf(format, args...))
 }
@@ -83,17 +108,25 @@ func (c *strictCluster) sleep(d time.Duration) {
 	for end := c.Now() + d; c.Now() < end; time.Sleep(min(20*time.Millisecond, end-c.Now())) {
 		var nodes []*node.Node
 		for _, m := range c.Up() {
-			nodes = append(nodes, m.Node)
+			if !slices.Contains(c.outside, m) {
+				nodes = append(nodes, m.Node)
+			}
+		}
+		if len(nodes) == 0 {
+			continue
 		}
 		c.mu.Lock()
 		c.nodes = nodes
 		c.mu.Unlock()
-		if c.loaded && len(nodes) > 0 {
-			random := rand.New(rand.NewPCG(c.random.Uint64(), 0))
+		if c.loaded {
+			random := c.fork()
 			c.clients.Go(func() { c.request(random) })
 		}
 	}
 }
+
+// fork returns random numbers for another goroutine.
+func (c *strictCluster) fork() *rand.Rand { return rand.New(rand.NewPCG(c.random.Uint64(), 0)) }
 
 // request plays one client. The keys of quotas change with time, so that every fault meets some that are about to run out.
 func (c *strictCluster) request(random *rand.Rand) {
@@ -136,13 +169,19 @@ func (c *strictCluster) record(b strictBucket, g *grant) {
 	c.grants[b] = append(c.grants[b], g)
 }
 
+func (c *strictCluster) isKilled(n *node.Node) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Contains(c.killed, n)
+}
+
 func (c *strictCluster) take(n *node.Node, limit, key string, cost int64) (d limiter.Decision) {
 	var err error
 	start, end := c.timed(func() { d, err = n.Take(limit, key, cost) })
 	if err != nil {
 		c.t.Error(err)
 	}
-	if d.Allowed {
+	if d.Allowed && !c.isKilled(n) {
 		c.record(strictBucket{limit, key}, &grant{start: start, end: end, tokens: cost})
 	}
 	return d
@@ -155,7 +194,8 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 	accept := func(newID string, at time.Time) { id, expires = newID, c.Now()+time.Until(at) }
 	work := func() { time.Sleep(time.Duration(random.IntN(900)) * time.Millisecond) }
 	start, end := c.timed(func() {
-		if r, err := c.anyNode(random).Reserve(b.limit, b.key, tokens, time.Duration(1+random.IntN(3))*time.Second); err == nil {
+		n := c.anyNode(random)
+		if r, err := n.Reserve(b.limit, b.key, tokens, time.Duration(1+random.IntN(3))*time.Second); err == nil && !c.isKilled(n) {
 			accept(r.ID, r.Expires)
 		}
 	})
@@ -169,8 +209,9 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 		renewed := false
 		expires = min(expires, c.Now()+ttl) // a renewal that is not confirmed may still take effect, and shorten the reservation
 		c.timed(func() {
-			r, err := c.anyNode(random).Renew(id, ttl, func(*limiter.Limit) (int64, error) { return 0, nil })
-			if renewed = err == nil && c.Now() < expires; renewed { // a client stops when its reservation expires
+			n := c.anyNode(random)
+			r, err := n.Renew(id, ttl, func(*limiter.Limit) (int64, error) { return 0, nil })
+			if renewed = err == nil && !c.isKilled(n) && c.Now() < expires; renewed { // a client stops when its reservation expires
 				accept(r.ID, r.Expires)
 			}
 		})
@@ -184,7 +225,8 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 	g.heldUntil = min(expires, c.Now())
 	used := random.Int64N(tokens)
 	c.timed(func() {
-		if s, err := c.anyNode(random).Settle(id, used); err == nil && s.Applied && c.Now() < expires {
+		n := c.anyNode(random)
+		if s, err := n.Settle(id, used); err == nil && s.Applied && !c.isKilled(n) && c.Now() < expires {
 			g.kept = used // otherwise the estimate may have been given back first, and the usage becomes debt
 		}
 	})

@@ -158,6 +158,9 @@ func (*membersCmd) Run(s *session) error {
 	if c.Coordinator != "" {
 		s.say("coordinator of strict limits: %s", name(c.Coordinator))
 	}
+	if c.StrictWaiting != "" {
+		s.say("%s", c.StrictWaiting)
+	}
 	fit := "ready"
 	if !c.Ready {
 		fit = "not ready"

@@ -34,6 +34,7 @@ type Config struct {
 // Committer journals writes and sends them to peers. It is safe for concurrent use.
 type Committer struct {
 	cfg     Config
+	opened  atomic.Bool
 	loading sync.Mutex // guards cfg.Kinds
 }
 
@@ -55,6 +56,7 @@ func (c *Committer) Open() {
 		}
 		count++
 	})
+	c.opened.Store(true)
 	if count > 0 {
 		c.cfg.Logger.Info("journal replayed", "entries", count)
 	}
@@ -72,7 +74,7 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	var confirmed atomic.Int32
 	v := c.cfg.View()
 	for _, m := range v.Members {
-		if m.Node != v.Self && m.Version >= gossip.CallsSince && v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease {
+		if m.Node != v.Self && v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease { // a call to an older node fails at once
 			sending.Go(func() {
 				if c.send(ctx, m, entries) {
 					confirmed.Add(1)
@@ -92,6 +94,23 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 			"the write is in effect on this node, but a crash would lose it: no peer confirmed it, and it could not be saved in the data directory (%v); repeat the request", err)}
 	}
 	return receipt, nil
+}
+
+// Record starts to journal batches that have been applied in memory, without waiting for a sync and without sending them to peers. On a node
+// that runs without a journal, it does nothing.
+func (c *Committer) Record(batches []Batch) *Pending {
+	if !c.opened.Load() || len(batches) == 0 {
+		return nil
+	}
+	return c.cfg.Journal.startWrite(entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()...)
+}
+
+// Err returns why the journal is failing. It is nil on a node that runs without one.
+func (c *Committer) Err() error {
+	if !c.opened.Load() {
+		return nil
+	}
+	return c.cfg.Journal.Err()
 }
 
 // send reports whether a peer has confirmed all entries.

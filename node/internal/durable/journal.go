@@ -12,16 +12,21 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
+
+	"github.com/openclaw/edge/persist/datafile"
 )
 
 const (
 	largeJournal = 64 << 20  // bytes from which on a snapshot is requested
+	probeSize    = 1 << 20   // bytes that must fit before a journal that has failed is used again
 	maxJournal   = 512 << 20 // bytes from which on appends fail: snapshots have been failing for long
 )
 
 var (
 	errClosed = errors.New("the journal is not open")
 	errFull   = errors.New("the journal is full, because no snapshot could be saved in the data directory")
+	errHung   = errors.New("the disk does not respond")
 )
 
 // Journal keeps entries in numbered files of a directory, until a snapshot contains them. It is safe for concurrent use.
@@ -32,33 +37,28 @@ type Journal struct {
 	log   *slog.Logger
 	large chan struct{}
 
-	mu   sync.Mutex // guards next
-	next *group
+	mu      sync.Mutex // guards the next group; never held during I/O
+	closed  error      // why nothing can be appended; nil: the journal is open
+	writes  stage
+	syncs   stage
+	syncDue *time.Timer // nil: all that was written is synced, or about to be
+	probed  time.Time
 
-	// A goroutine that has sent on turn may use the files, and owns the rest.
-	turn    chan struct{}
-	closed  error            // why nothing can be appended; nil: the journal is open
-	current uint64           // number of the file to append to
-	sizes   map[uint64]int64 // of the files that a snapshot can make obsolete
-	limit   int64            // maxJournal, except in tests
-	failing bool
-}
-
-// group is the records that share one sync.
-type group struct {
-	records []byte
-	done    chan struct{}
-	err     error // valid once done is closed
+	files    sync.Mutex       // held while files are written or deleted, and guards the rest
+	current  uint64           // number of the file to append to
+	file     *os.File         // that file; nil: it is not open
+	info     fs.FileInfo      // identifies it
+	unsynced []string         // paths of files, and of the directory
+	sizes    map[uint64]int64 // of the files that a snapshot can make obsolete
+	limit    int64            // maxJournal, except in tests
 }
 
 // NewJournal returns a journal in a directory. Appends fail until it is opened.
 func NewJournal(dir string, log *slog.Logger) *Journal {
-	return &Journal{dir: dir, log: log, large: make(chan struct{}, 1), next: &group{done: make(chan struct{})},
-		turn: make(chan struct{}, 1), closed: errClosed, sizes: map[uint64]int64{}, limit: maxJournal}
+	j := &Journal{dir: dir, log: log, large: make(chan struct{}, 1), closed: errClosed, sizes: map[uint64]int64{}, limit: maxJournal}
+	j.writes, j.syncs = stage{do: j.flush, hungAfter: writeHungAfter}, stage{do: j.syncFiles, hungAfter: syncHungAfter}
+	return j
 }
-
-func (j *Journal) acquire() { j.turn <- struct{}{} }
-func (j *Journal) release() { <-j.turn }
 
 func (j *Journal) path(number uint64) string {
 	return filepath.Join(j.dir, fmt.Sprintf("%08d", number))
@@ -66,13 +66,13 @@ func (j *Journal) path(number uint64) string {
 
 // open calls each with the entries that earlier runs have left, and then allows appends. A file that cannot be read is logged and left alone.
 func (j *Journal) open(each func(entry []byte)) {
-	j.acquire()
-	defer j.release()
-	j.closed = nil
+	j.files.Lock()
+	defer j.files.Unlock()
+	var closed error
 	files, err := os.ReadDir(j.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		j.closed = err
-		j.log.Error("the journal cannot be read, so recent administrative writes may be missing; repair the data directory, then restart", "err", err)
+		closed = err
+		j.log.Error("the journal cannot be read, so recent administrative writes and strict decisions may be missing; repair the data directory, then restart", "err", err)
 	}
 	for _, f := range files {
 		number, err := strconv.ParseUint(f.Name(), 10, 63)
@@ -81,9 +81,12 @@ func (j *Journal) open(each func(entry []byte)) {
 		}
 		j.current = max(j.current, number+1)
 		if err := j.replay(number, each); err != nil {
-			j.log.Error("a journal file cannot be read, so recent administrative writes may be missing; it is kept for the next start", "file", j.path(number), "err", err)
+			j.log.Error("a journal file cannot be read, so recent administrative writes and strict decisions may be missing; it is kept for the next start", "file", j.path(number), "err", err)
 		}
 	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.closed = closed
 }
 
 func (j *Journal) replay(number uint64, each func(entry []byte)) error {
@@ -107,52 +110,16 @@ func (j *Journal) replay(number uint64, each func(entry []byte)) error {
 	return nil
 }
 
-// Close makes later appends fail.
-func (j *Journal) Close() {
-	j.acquire()
-	defer j.release()
-	j.closed = errClosed
-}
-
-// append returns once the entries are on the disk. Callers that arrive during a sync share the next one.
-func (j *Journal) append(entries ...[]byte) error {
-	size := 0
-	for _, entry := range entries {
-		size += recordHeader + len(entry)
-	}
-	j.mu.Lock()
-	g := j.next
-	g.records = slices.Grow(g.records, size)
-	for _, entry := range entries {
-		g.records = appendRecord(g.records, entry)
-	}
-	j.mu.Unlock()
-	select {
-	case <-g.done:
-		return g.err
-	case j.turn <- struct{}{}:
-		defer j.release()
-	}
-	select {
-	case <-g.done:
-		return g.err
-	default:
-	}
-	j.mu.Lock()
-	j.next = &group{done: make(chan struct{})}
-	j.mu.Unlock()
-	g.err = j.flush(g.records)
-	close(g.done)
-	return g.err
-}
-
+// flush appends records to the current file. Without records, it finds out whether that would work.
 func (j *Journal) flush(records []byte) error {
-	if j.closed != nil {
-		return j.closed
-	}
+	j.files.Lock()
+	defer j.files.Unlock()
 	size := int64(len(records))
 	for _, n := range j.sizes {
 		size += n
+	}
+	if len(records) == 0 {
+		size += probeSize
 	}
 	if size >= min(largeJournal, j.limit) {
 		select {
@@ -160,76 +127,112 @@ func (j *Journal) flush(records []byte) error {
 		default:
 		}
 	}
-	err := errFull
-	if size <= j.limit {
-		err = j.write(records)
+	if size > j.limit {
+		return errFull
 	}
-	switch {
-	case err != nil && !j.failing:
-		j.log.Error("the journal cannot be written: administrative writes fail unless a peer stores them", "dir", j.dir, "err", err)
-	case err == nil && j.failing:
-		j.log.Info("the journal can be written again")
+	if err := j.openFile(); err != nil {
+		return err
 	}
-	j.failing = err != nil
-	return err
+	if len(records) == 0 {
+		return j.writeProbe()
+	}
+	return j.write(records)
 }
 
-// write opens the file each time. One that was kept open would take writes even after somebody has deleted it.
+// openFile opens the current file, again if somebody has deleted it: it would still take writes.
+func (j *Journal) openFile() error {
+	path := j.path(j.current)
+	if j.file != nil {
+		if info, err := os.Stat(path); err == nil && os.SameFile(info, j.info) && info.Size() == j.sizes[j.current] {
+			return nil
+		}
+		j.closeFile()
+	}
+	if err := datafile.MakeDir(j.dir); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	if j.info, err = f.Stat(); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	j.file, j.sizes[j.current] = f, j.info.Size()
+	j.markUnsynced(j.dir)
+	return nil
+}
+
+func (j *Journal) closeFile() {
+	if j.file != nil {
+		_ = j.file.Close() // a sync reports what can fail
+		j.file = nil
+	}
+}
+
+func (j *Journal) markUnsynced(path string) {
+	if !slices.Contains(j.unsynced, path) {
+		j.unsynced = append(j.unsynced, path)
+	}
+}
+
 func (j *Journal) write(records []byte) error {
-	if err := j.makeDir(); err != nil {
-		return err
-	}
-	f, err := os.OpenFile(j.path(j.current), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
-	}
-	defer f.Close() // Sync has reported what can fail
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	size := info.Size()
-	j.sizes[j.current] = size
+	size := j.sizes[j.current]
 	if size == 0 {
 		records = append([]byte(fileMagic), records...)
 	}
-	if _, err = f.Write(records); err == nil {
-		err = f.Sync()
-	}
-	if err == nil && size == 0 {
-		err = syncDir(j.dir)
-	}
-	if err != nil && f.Truncate(size) == nil {
+	j.markUnsynced(j.file.Name())
+	_, err := j.file.Write(records)
+	if err != nil && j.file.Truncate(size) == nil {
 		return err
 	}
 	j.sizes[j.current] += int64(len(records))
 	if err != nil {
-		j.current++ // nothing may follow a partial record
+		j.nextFile() // nothing may follow a partial record
 	}
 	return err
 }
 
-func (j *Journal) makeDir() error {
-	if _, err := os.Stat(j.dir); err == nil {
-		return nil
-	}
-	parent := filepath.Dir(j.dir)
-	if err := os.MkdirAll(parent, 0o755); err != nil {
-		return err
-	}
-	if err := os.Mkdir(j.dir, 0o700); err != nil {
-		return err
-	}
-	return syncDir(parent)
+func (j *Journal) nextFile() {
+	j.closeFile()
+	j.current++
 }
 
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
+// writeProbe writes a file that is no part of the journal, and deletes it.
+func (j *Journal) writeProbe() error {
+	path := filepath.Join(j.dir, "probe")
+	j.markUnsynced(j.dir)
+	return errors.Join(os.WriteFile(path, make([]byte, probeSize), 0o600), os.Remove(path))
+}
+
+// syncFiles syncs what has been written. Writes continue meanwhile.
+func (j *Journal) syncFiles([]byte) (err error) {
+	j.files.Lock()
+	paths := j.unsynced
+	j.unsynced = nil
+	j.files.Unlock()
+	for _, path := range paths {
+		if failed := j.sync(path); !errors.Is(failed, fs.ErrNotExist) { // a snapshot has replaced it
+			err = errors.Join(err, failed)
+		}
+	}
+	if err != nil {
+		j.files.Lock()
+		defer j.files.Unlock()
+		j.nextFile() // this one may have a hole now
+	}
+	return err
+}
+
+func (j *Journal) sync(path string) error {
+	if path == j.dir {
+		return datafile.SyncDir(path)
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	return f.Sync()
+	return errors.Join(f.Sync(), f.Close())
 }
 
 // Large receives a value when the journal has grown so much that a snapshot should not wait for its turn.
@@ -237,15 +240,15 @@ func (j *Journal) Large() <-chan struct{} { return j.large }
 
 // Checkpoint is called before a snapshot reads the state, which has all that was appended so far. Call truncate once that snapshot is safe.
 func (j *Journal) Checkpoint() (truncate func()) {
-	j.acquire()
-	defer j.release()
+	j.files.Lock()
+	defer j.files.Unlock()
 	if j.sizes[j.current] > 0 {
-		j.current++
+		j.nextFile()
 	}
 	end := j.current
 	return func() {
-		j.acquire()
-		defer j.release()
+		j.files.Lock()
+		defer j.files.Unlock()
 		for _, number := range slices.Sorted(maps.Keys(j.sizes)) {
 			if number >= end {
 				break

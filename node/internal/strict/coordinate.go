@@ -137,12 +137,14 @@ func (s *Service) decide(ctx context.Context, b *batch) verdict {
 	}
 	s.confirmRefunds(ctx, d.term, d.changes.reservations)
 	v := verdict{outcome: outcomeUnconfirmed, term: d.term, results: d.results, changed: s.pack(d.changes)}
-	switch {
-	case v.changed.isEmpty():
+	if v.changed.isEmpty() || d.confirmed.Load() {
 		v.outcome = outcomeConfirmed
-	case b.canStore && s.confirms(d.term, []election.ID{b.origin.ID}):
+		return v
+	}
+	switch journaled := s.journal(v.changed); {
+	case b.canStore && s.confirms(d.term, []election.ID{s.self.ID, b.origin.ID}) && briefly(ctx, journaled) == nil:
 		v.outcome = outcomeStoreToConfirm
-	case d.confirmed.Load() || s.replicate(ctx, d.term, v.changed):
+	case s.replicate(ctx, d.term, v.changed, journaled):
 		d.confirmed.Store(true)
 		v.outcome = outcomeConfirmed
 	}
@@ -162,8 +164,12 @@ func (s *Service) admit(b *batch) *decided {
 	if d := o.batches[b.id]; d != nil && d.term == b.term {
 		return d
 	}
-	if !s.election.Decides() || s.draining || b.term != s.election.Status().Term || b.id < o.floor {
+	if !s.election.Decides() || s.draining || s.election.HandsOver() || b.term != s.election.Status().Term || b.id < o.floor {
 		return nil
+	}
+	if !s.election.Status().Used {
+		s.election.Use()
+		s.term.set(s.election.Status().Saved)
 	}
 	d := &decided{term: b.term}
 	o.batches[b.id] = d
@@ -185,20 +191,26 @@ func (s *Service) confirms(term election.Term, stored []election.ID) bool {
 	return s.election.Confirms(term, stored)
 }
 
-// replicate sends changed state to the voters, and tells whether a majority has stored it before ctx ends.
-func (s *Service) replicate(ctx context.Context, term election.Term, changed state) bool {
-	if s.confirms(term, nil) {
-		return true
+// replicate sends changed state to the voters, and tells whether a majority has stored it before ctx ends. journaled waits for this node's copy.
+func (s *Service) replicate(ctx context.Context, term election.Term, changed state, journaled func(context.Context) error) bool {
+	if s.confirms(term, []election.ID{s.self.ID}) {
+		return journaled(ctx) == nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	request := encodeStore(term, changed)
 	s.mu.Lock()
-	replicas := s.election.Replicas()
+	replicas := append(s.election.Replicas(), s.self)
 	acks, pending := make(chan *election.Member, len(replicas)), 0
 	for _, m := range replicas {
 		if s.spawn(func() {
-			if _, err := s.call(ctx, m, methodStore, request); err != nil {
+			var err error
+			if m == s.self {
+				err = journaled(ctx)
+			} else {
+				_, err = s.call(ctx, m, methodStore, request)
+			}
+			if err != nil {
 				acks <- nil
 			} else {
 				acks <- &m
@@ -229,12 +241,14 @@ func (s *Service) answerStore(request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.storeInTerm(term, changed)
+	ctx, cancel := context.WithTimeout(context.Background(), Deadline)
+	defer cancel()
+	return nil, s.storeInTerm(ctx, term, changed)
 }
 
-// storeInTerm merges changed state, and returns nil if that confirms it. The term is checked afterwards: if this node has not accepted a higher
+// storeInTerm merges and journals changed state, and returns nil if that confirms it. The term is checked afterwards: if this node has not accepted a higher
 // one by then, the next coordinator will copy the state.
-func (s *Service) storeInTerm(term election.Term, changed state) error {
+func (s *Service) storeInTerm(ctx context.Context, term election.Term, changed state) error {
 	if err := s.store(changed); err != nil {
 		return err
 	}
@@ -249,6 +263,5 @@ func (s *Service) storeInTerm(term election.Term, changed state) error {
 	case !own.Informed():
 		return errUninformed
 	}
-	s.save() // another goroutine may have accepted the term, and not written it yet
-	return nil
+	return s.journal(changed)(ctx)
 }

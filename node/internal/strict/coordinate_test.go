@@ -14,6 +14,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/strict/election"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
@@ -37,7 +38,7 @@ func newScripted(t *testing.T) *scripted {
 		s.members = append(s.members, election.Member{ID: idOf(name), Writer: writer, Votes: true})
 		view.Members = append(view.Members, gossip.Member{Node: name, Writer: writer})
 	}
-	s.Service = New(Config{Node: "a", Writer: s.members[0].Writer, Round: time.Millisecond, Log: slog.New(slog.DiscardHandler),
+	s.Service = New(Config{Node: "a", Writer: s.members[0].Writer, Round: time.Millisecond, Journal: durable.New(durable.Config{}), Log: slog.New(slog.DiscardHandler),
 		Refill: refill.New(refill.Config{Lease: time.Second, MaxExtrapolation: time.Second}), View: func() *gossip.View { return view },
 		Call: func(context.Context, gossip.Member, gossip.Method, []byte) ([]byte, error) {
 			if !s.stores.Load() {
@@ -55,7 +56,7 @@ func newScripted(t *testing.T) *scripted {
 	}
 	s.Reservations = reserve.New(reserve.Config{Cluster: "test", Node: "a", Writer: crdt.Writer(s.Writer), Takes: s.Limiter, Refill: s.Refill, View: s.View,
 		Settled: func() bool { return true }, Wall: time.Now})
-	s.Open(filepath.Join(t.TempDir(), "term"))
+	s.Open(filepath.Join(t.TempDir(), "term"), true)
 	t.Cleanup(s.stop)
 	s.takeOver()
 	return s
@@ -142,7 +143,7 @@ func TestTheFenceRejectsLowerTerms(t *testing.T) {
 	s := newScripted(t)
 	old := s.status().Term
 	s.depose()
-	if err := s.storeInTerm(old, state{}); !errors.Is(err, errFenced) {
+	if err := s.storeInTerm(t.Context(), old, state{}); !errors.Is(err, errFenced) {
 		t.Errorf("storing for a lower term: %v", err)
 	}
 }
@@ -150,11 +151,10 @@ func TestTheFenceRejectsLowerTerms(t *testing.T) {
 func TestATermIsSavedBeforeItIsConfirmed(t *testing.T) {
 	s := newScripted(t)
 	next := s.nextTerm()
-	s.election.Accept(time.Now(), next) // as by a goroutine that has not reached save yet
-	if err := s.storeInTerm(next, state{}); err != nil {
+	if err := s.storeInTerm(t.Context(), next, state{}); err != nil {
 		t.Fatal(err)
 	}
-	text, _ := os.ReadFile(s.file)
+	text, _ := os.ReadFile(s.term.path)
 	if saved, err := decodeSaved(text); err != nil || saved.Term != next {
 		t.Errorf("the file has term %+v, want %+v (%v)", saved.Term, next, err)
 	}
@@ -232,7 +232,7 @@ func TestADroppedBucketIsNotConfirmed(t *testing.T) {
 		bucket := crdt.NewBucket(l.Reading())
 		bucket.Take(&d, l.Reading(), crdt.Token, crdt.SlotID{Writer: crdt.Writer(s.members[1].Writer)})
 		packer.Add(&d, key, &bucket, l.Reading(), 1000)
-		return s.storeInTerm(s.status().Term, state{buckets: packer.Take(nil)})
+		return s.storeInTerm(t.Context(), s.status().Term, state{buckets: packer.Take(nil)})
 	}
 	unknown, later := l.Definition, s.Limiter.Edition()
 	unknown.Name = "new"

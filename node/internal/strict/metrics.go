@@ -37,6 +37,7 @@ func (m *metrics) count(result string, began time.Time) {
 var (
 	availableDesc   = prometheus.NewDesc("openclaw_strict_available", "1 if this node reaches a coordinator, 0 if it denies all requests to strict limits.", nil, nil)
 	coordinatorDesc = prometheus.NewDesc("openclaw_strict_coordinator", "1 if this node is the coordinator of strict limits.", nil, nil)
+	waitingDesc     = prometheus.NewDesc("openclaw_strict_waiting_for_data", "1 if this node denies all requests to strict limits because it may have missed their data.", nil, nil)
 	termDesc        = prometheus.NewDesc("openclaw_strict_term", "The highest election term that this node knows. It increases with every takeover.", nil, nil)
 	votersDesc      = prometheus.NewDesc("openclaw_strict_voters", "Nodes of which a majority must store each decision on a strict limit.", nil, nil)
 )
@@ -45,7 +46,7 @@ var (
 func (s *Service) Describe(ch chan<- *prometheus.Desc) {
 	s.metrics.took.Describe(ch)
 	s.metrics.takeovers.Describe(ch)
-	for _, d := range []*prometheus.Desc{availableDesc, coordinatorDesc, termDesc, votersDesc} {
+	for _, d := range []*prometheus.Desc{availableDesc, coordinatorDesc, waitingDesc, termDesc, votersDesc} {
 		ch <- d
 	}
 }
@@ -60,6 +61,7 @@ func (s *Service) Collect(ch chan<- prometheus.Metric) {
 	bit, own := map[bool]float64{true: 1}, s.status()
 	for d, value := range map[*prometheus.Desc]float64{
 		availableDesc: bit[s.Available()], coordinatorDesc: bit[s.Coordinates()], termDesc: float64(own.Term.Number), votersDesc: float64(len(own.Voters)),
+		waitingDesc: bit[s.Waiting() != ""],
 	} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value)
 	}

@@ -1,6 +1,7 @@
 package strict
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -42,8 +43,11 @@ func (s *Service) Run(ctx context.Context) {
 			sent = time.Time{}
 		case <-timer.C:
 		}
-		s.logOutage(time.Now())
+		s.noteOutage(time.Now(), cmp.Or(s.establish(ctx), s.awaitedVoters()))
 		if !s.Limiter.HasStrict() {
+			if s.Limiter.CaughtUp() {
+				s.update((*election.Node).Idle)
+			}
 			timer.Reset(idleEvery)
 			continue
 		}
@@ -67,25 +71,42 @@ func (s *Service) stop() {
 	s.launch()
 	s.mu.Unlock()
 	s.tasks.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), saveHungAfter)
+	defer cancel()
+	_ = s.term.wait(ctx) // a failure is logged
 }
 
 func (s *Service) cluster() election.Cluster {
 	v, a := s.View(), s.Refill.State.Load()
-	c := election.Cluster{CaughtUp: s.Limiter.CaughtUp() && s.Limiter.KnowsTime(), Majority: a.Majority}
-	for i := range v.Members {
-		m := &v.Members[i]
-		c.Members = append(c.Members, election.Member{ID: idOf(m.Node), Writer: m.Writer, Votes: a.HasVote(m.Node)})
-		c.NonVoter = c.NonVoter || m.NonVoter && m.Node == v.Self
+	c := election.Cluster{CaughtUp: s.establishment.checked && s.Limiter.KnowsTime(), Majority: a.Majority, Failing: s.DiskFailure() != nil, Blocked: s.isBlocked(), NonVoter: s.NonVoter}
+	s.mu.Lock()
+	own := s.election.Status()
+	c.Busy = !s.allDelivered() || len(s.refunds) > 0
+	s.mu.Unlock()
+	c.Unloaded = !own.Informed() && len(s.Unread(true)) > 0
+	for i := range v.Known {
+		switch m := &v.Known[i]; m.State {
+		case gossip.Joined:
+			c.Members = append(c.Members, election.Member{ID: idOf(m.Node), Writer: m.Writer, Votes: a.HasVote(m.Node), Replaced: a.IsReplaced(m.Node)})
+		case gossip.Left:
+			c.Left = append(c.Left, idOf(m.Node))
+		}
 	}
 	return c
 }
 
-// ownStatus returns the message that this node sends, and responds with. Its term is on the disk.
+// ownStatus returns the message that this node sends, and responds with. Its term is on the disk: while a change is being saved, it repeats the
+// previous status, without the roles that have ended.
 func (s *Service) ownStatus() []byte {
 	s.mu.Lock()
-	m := statusMessage{from: s.self, Status: s.election.Send(), floor: s.queue.floor()}
+	now, sent := s.election.Send(), &s.announced
+	if s.term.holds(&now.Saved) {
+		*sent = now
+	}
+	sent.Serial, sent.Leaving, sent.Failing = now.Serial, now.Leaving, now.Failing
+	sent.Serving, sent.Working, sent.Relays, sent.Fit = sent.Serving && now.Serving, sent.Working && now.Working, sent.Relays && now.Relays, sent.Fit && now.Fit
+	m := statusMessage{from: s.self, Status: *sent, floor: s.queue.floor()}
 	s.mu.Unlock()
-	s.save()
 	m.clock = s.Refill.SteadyNow()
 	return m.encode()
 }
@@ -123,15 +144,8 @@ func (s *Service) hear(message []byte, responded bool) error {
 	if err != nil {
 		return err
 	}
+	s.Refill.SetSteady(m.clock)
 	s.update(func(e *election.Node) {
-		// A node follows the clock of the coordinator, also backwards, so that it never refills a bucket ahead of it. In a takeover, the
-		// most advanced clock continues.
-		switch own := e.Status(); {
-		case m.Serving && m.Term.Compare(own.Term) >= 0:
-			s.Refill.SetSteady(m.clock)
-		case !own.Serving && own.Term.Writer == s.Writer && m.clock > s.Refill.SteadyNow():
-			s.Refill.SetSteady(m.clock)
-		}
 		e.Hear(time.Now(), m.from, m.Status, responded)
 		if o := s.origins[m.from.Writer]; o != nil {
 			o.raiseFloor(m.floor)
@@ -144,36 +158,44 @@ func (s *Service) startCopies(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.election.Copies() {
-		if s.copying[c.From] {
-			continue
+		if !s.copying[c.From] {
+			s.startCopy(ctx, c.From, func(e *election.Node) { e.Copied(time.Now(), c) })
 		}
-		s.copying[c.From] = s.spawn(func() {
-			err := s.copyFrom(ctx, c.From)
-			if err != nil {
-				s.Log.Debug("cannot copy the state of strict limits", "err", err)
-			}
-			s.update(func(e *election.Node) {
-				if delete(s.copying, c.From); err == nil {
-					e.Copied(time.Now(), c)
-				}
-			})
-		})
 	}
 }
 
+// startCopy copies from a peer, and calls done if that succeeds. Caller holds mu.
+func (s *Service) startCopy(ctx context.Context, from election.Member, done func(*election.Node)) {
+	s.copying[from] = s.spawn(func() {
+		err := s.copyFrom(ctx, from)
+		if err != nil {
+			s.Log.Debug("cannot copy the state of strict limits", "err", err)
+		}
+		s.update(func(e *election.Node) {
+			if delete(s.copying, from); err == nil {
+				done(e)
+			}
+		})
+	})
+}
+
 // copyFrom merges all strict buckets of a peer, and then its reservations: one that records a refund must not be missing if the refund is here.
+// It journals them, as the voters that have them on their disks may be replaced by this node.
 func (s *Service) copyFrom(ctx context.Context, from election.Member) error {
 	fetch := func(ctx context.Context, part uint64) error {
 		for page := (copyPage{part: part}); ; {
 			ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 			response, err := s.call(ctx, from, methodCopy, page.encode())
-			cancel()
 			if err == nil {
 				page, err = decodeCopyPage(response)
 			}
-			if err == nil {
+			if err == nil && from != s.self {
 				err = s.store(page.state)
 			}
+			if err == nil {
+				err = s.journal(page.state)(ctx)
+			}
+			cancel()
 			if page.state = (state{}); err != nil || page.cursor == 0 {
 				return err
 			}
@@ -190,6 +212,9 @@ func (s *Service) copyFrom(ctx context.Context, from election.Member) error {
 }
 
 func (s *Service) answerCopy(request []byte) ([]byte, error) {
+	if !s.Limiter.CaughtUp() {
+		return nil, errStarting
+	}
 	page, err := decodeCopyPage(request)
 	if err != nil {
 		return nil, err
@@ -208,6 +233,6 @@ func (s *Service) answerCopy(request []byte) ([]byte, error) {
 type statusMessage struct {
 	election.Status
 	from  election.Member
-	clock crdt.Instant // the refill clock of strict limits; 0: the sender has none yet
+	clock crdt.Instant // the refill clock of strict limits
 	floor uint64       // see batch
 }

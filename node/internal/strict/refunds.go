@@ -48,7 +48,10 @@ func (s *Service) confirmRefunds(ctx context.Context, term election.Term, parts 
 		}
 	}
 	s.mu.Unlock()
-	if len(due) == 0 || !s.replicate(ctx, term, s.pack(c)) {
+	if len(due) == 0 {
+		return
+	}
+	if changed := s.pack(c); !s.replicate(ctx, term, changed, s.journal(changed)) {
 		return
 	}
 	for _, r := range due {

@@ -5,33 +5,36 @@
 //	election/      who coordinates and who votes, without I/O
 //	service.go     the service, its state and its shutdown
 //	peers.go       exchanging statuses, and copying state
-//	outage.go      the log of outages
+//	establish.go   making sure that a new node has not missed the data
+//	outage.go      why there is no coordinator, and the log of that
 //	ready.go       whether this node counts toward a majority, which readiness waits for
 //	submit.go      a request on the node that received it: batches, retries and the deadline
 //	denials.go     denials that this node may repeat
 //	coordinate.go  a batch on the coordinator: deciding it once, and confirming it
 //	execute.go     the operations, and the state that they change
 //	refunds.go     refunds, which wait until a majority has stored their reservation
-//	wire.go        messages, and the file with the term
+//	journal.go     writing decisions to the disk
+//	termfile.go    the file with the term
+//	wire.go        the formats of messages and of that file
 package strict
 
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/strict/election"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/reserve"
-	"github.com/openclaw/edge/persist/datafile"
 )
 
 // Deadline is how long a request waits for a decision before it is denied.
@@ -44,54 +47,62 @@ const (
 	methodDecide
 	methodRelay
 	methodStore
+	methodEstablished
 )
 
 // Config is what the service needs of the node.
 type Config struct {
 	Node         string
 	Writer       uint64
+	NonVoter     bool
 	Limiter      *limiter.Limiter
 	Reservations *reserve.Reservations
 	Refill       *refill.Clock
+	Journal      *durable.Committer
+	Searching    func() string             // see gossip.Gossip.Searching
+	Unread       func(local bool) []string // the stores that have never been read; local: only those in the data directory
+	VersionKnown func(gossip.Member) bool
 	View         func() *gossip.View
 	Call         func(context.Context, gossip.Member, gossip.Method, []byte) ([]byte, error)
 	Round        time.Duration // for how long a denial may be repeated
 	Log          *slog.Logger
 }
 
-// Service is this node's part in strict limits. It does nothing while the cluster has none. It is safe for concurrent use.
+// Service is this node's part in strict limits. It elects nobody while the cluster has none. It is safe for concurrent use.
 type Service struct {
 	Config
 	self    election.Member
 	metrics metrics
 	denials denials
 	outage  outage
+	waiting atomic.Pointer[string] // see Waiting
+	term    termFile
 	wake    chan struct{} // makes Run look at the election at once
 	tasks   sync.WaitGroup
 
-	mu       sync.Mutex // guards what follows
-	running  bool       // tasks may be started
-	draining bool       // this node is about to hand over, and decides nothing new
-	election *election.Node
-	route    election.Route
-	routeCtx context.Context // ends when the route changes
-	endRoute context.CancelFunc
-	copying  map[election.Member]bool
-	queue    queue
-	origins  map[uint64]*origin // by writer
+	mu        sync.Mutex // guards what follows
+	running   bool       // tasks may be started
+	draining  bool       // this node is about to hand over, and decides nothing new
+	election  *election.Node
+	announced election.Status // the newest status whose term was on the disk
+	route     election.Route
+	routeCtx  context.Context // ends when the route changes
+	endRoute  context.CancelFunc
+	copying   map[election.Member]bool
+	queue     queue
+	origins   map[uint64]*origin // by writer
 
 	refunds   map[reserve.Part]*refund // of this term, not credited yet
 	refunding bool                     // confirmPendingRefunds is under way
 
-	saveMu sync.Mutex // held while the file is written, and guards what follows
-	file   string     // "": there is no data directory
-	saved  election.Saved
+	establishment establishment
 }
 
 // New returns a service that denies all strict requests until it runs.
 func New(cfg Config) *Service {
 	s := &Service{Config: cfg, self: election.Member{ID: idOf(cfg.Node), Writer: cfg.Writer}, metrics: newMetrics(), wake: make(chan struct{}, 1),
 		copying: map[election.Member]bool{}, origins: map[uint64]*origin{}, refunds: map[reserve.Part]*refund{}}
+	s.term.log, s.term.onSaved = cfg.Log, s.poke
 	s.election = election.New(s.self.ID, cfg.Writer, election.Saved{})
 	s.routeCtx, s.endRoute = context.WithCancel(context.Background())
 	return s
@@ -103,27 +114,22 @@ func idOf(node string) election.ID { return election.ID(xxhash.Sum64String(node)
 func (s *Service) Handlers() map[gossip.Method]gossip.Handler {
 	return map[gossip.Method]gossip.Handler{
 		methodStatus: s.answerStatus, methodCopy: s.answerCopy, methodDecide: s.answerDecide, methodRelay: s.answerRelay, methodStore: s.answerStore,
+		methodEstablished: s.answerEstablished,
 	}
 }
 
-// Open reads the term that the previous run saved, and accepts requests from now on. Call it once, before Run.
-func (s *Service) Open(file string) {
-	s.file = file
-	if file != "" {
-		text, err := datafile.Read(file, gossip.MaxCall)
-		if err == nil {
-			s.saved, err = decodeSaved(text)
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			s.Log.Warn("cannot read the saved term of strict limits; continuing as a node without a disk", "file", file, "err", err)
-		}
-	}
+// Open reads the term that the previous run saved, and accepts requests from now on. ranBefore says that the data directory has a member list.
+// Call it once, before Run and before gossip starts.
+func (s *Service) Open(file string, ranBefore bool) {
+	s.term.path = file
+	saved := s.term.open(ranBefore)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.running, s.election = true, election.New(s.self.ID, s.Writer, s.saved)
+	s.running, s.election = true, election.New(s.self.ID, s.Writer, saved)
+	s.announced = s.election.Status()
 }
 
-// update changes the election under the lock, and returns once the result is on the disk.
+// update changes the election under the lock, and starts to save the result.
 func (s *Service) update(change func(e *election.Node)) {
 	s.mu.Lock()
 	before := s.election.Status()
@@ -138,12 +144,14 @@ func (s *Service) update(change func(e *election.Node)) {
 		clear(s.refunds)
 	}
 	if after.Serving && !before.Serving {
-		s.Refill.StartSteady(s.Limiter.Now())
 		s.metrics.takeovers.Inc()
 		s.Log.Info("this node is now the coordinator of strict limits", "term", after.Term.Number, "voters", len(after.Voters))
 	}
+	if after.Failing && before.Serving && !after.Serving {
+		s.Log.Warn("this node stops coordinating strict limits, because it cannot write to its disk")
+	}
+	s.term.set(after.Saved)
 	s.mu.Unlock()
-	s.save()
 	if differs(&before, &after) {
 		s.poke()
 	}
@@ -152,30 +160,13 @@ func (s *Service) update(change func(e *election.Node)) {
 // differs tells whether peers should hear of a change at once.
 func differs(a, b *election.Status) bool {
 	return a.Term != b.Term || a.Epoch != b.Epoch || a.Synced != b.Synced ||
-		a.Serving != b.Serving || a.Working != b.Working || a.Relays != b.Relays || a.Fit != b.Fit || a.Leaving != b.Leaving
+		a.Serving != b.Serving || a.Working != b.Working || a.Relays != b.Relays || a.Fit != b.Fit || a.Leaving != b.Leaving || a.Failing != b.Failing
 }
 
 func (s *Service) poke() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
-	}
-}
-
-// save writes the term and the voters if they have changed.
-func (s *Service) save() {
-	if s.file == "" {
-		return
-	}
-	s.saveMu.Lock()
-	defer s.saveMu.Unlock()
-	now := s.status().Saved
-	if now.Term == s.saved.Term && now.Epoch == s.saved.Epoch {
-		return
-	}
-	s.saved = now
-	if err := datafile.WriteSynced(s.file, encodeSaved(&now), 0o600); err != nil {
-		s.Log.Error("cannot save the term of strict limits; a restart of this node during a partition could let them be exceeded", "err", err)
 	}
 }
 
@@ -228,6 +219,9 @@ func (s *Service) member(who election.Member) (gossip.Member, bool) {
 var errNoMember = errors.New("strict: the node is not a member any more")
 
 func (s *Service) call(ctx context.Context, to election.Member, method gossip.Method, request []byte) ([]byte, error) {
+	if to == s.self && method == methodCopy {
+		return s.answerCopy(request)
+	}
 	m, ok := s.member(to)
 	if !ok {
 		return nil, errNoMember

@@ -203,7 +203,7 @@ func (s *Service) attempt(ctx context.Context, route election.Route, b *batch) (
 		return v.confirmedResults(), v.outcome == outcomeRefused
 	}
 	own, method := s.status(), methodDecide
-	if b.canStore = own.Informed() && !b.storeFailed; route.Way == election.Relayed {
+	if b.canStore = own.Informed() && !own.Failing && !b.storeFailed; route.Way == election.Relayed {
 		method = methodRelay
 	}
 	response, err := s.call(ctx, route.To, method, b.encode())
@@ -213,10 +213,13 @@ func (s *Service) attempt(ctx context.Context, route election.Route, b *batch) (
 	if err != nil {
 		return nil, false
 	}
-	stored := s.storeInTerm(v.term, v.changed) == nil
-	if v.outcome == outcomeStoreToConfirm && stored {
-		v.outcome = outcomeConfirmed
+	if v.outcome != outcomeStoreToConfirm {
+		_ = s.store(v.changed) // so that reads on this node show it; gossip delivers it too
+		return v.confirmedResults(), v.outcome == outcomeRefused
 	}
-	b.storeFailed = b.storeFailed || v.outcome == outcomeStoreToConfirm
-	return v.confirmedResults(), v.outcome == outcomeRefused
+	if briefly(ctx, func(ctx context.Context) error { return s.storeInTerm(ctx, v.term, v.changed) }) != nil {
+		b.storeFailed = true
+		return nil, false
+	}
+	return v.results, false
 }

@@ -15,13 +15,16 @@ import (
 //
 //	term       number, writer, node                  epoch  term, changes
 //	saved      term, epoch, [voter…]                 state  buckets, reservations
-//	file       format 1, saved
-//	status     member, saved, serial, synced, flags, clock, floor
+//	more       flags, id, [origin…], [unmerged…]     unmerged  epoch, [voter…], [origin…]
+//	file       format 1, saved, more
+//	status     member, saved, serial, synced, flags, clock, floor, more
 //	copy       part, cursor, state                   store  term, state
 //	batch      origin, id, floor, coordinator, term, edition, flags, [operation…]
 //	verdict    outcome, term, [result…], state
 //	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], state
 //	result     flags, id, expires, [flags, cost, level, retry, reset, locked …]
+//
+// Nodes before version 4 neither write nor read more.
 const savedFormat = 1
 
 func (w writer) term(t election.Term) writer { return w.uint(t.Number, t.Writer, uint64(t.Node)) }
@@ -44,44 +47,92 @@ func (w writer) state(st state) writer { return w.bytes(st.buckets).bytes(st.res
 
 func (r *reader) state() state { return state{r.bytes(), r.bytes()} }
 
-func (w writer) saved(s *election.Saved) writer {
-	w = w.term(s.Term).epoch(s.Epoch).uint(uint64(len(s.Voters)))
-	for _, id := range s.Voters {
+func (w writer) voters(ids []election.ID) writer {
+	w = w.uint(uint64(len(ids)))
+	for _, id := range ids {
 		w = w.uint(uint64(id))
 	}
 	return w
 }
 
-func (r *reader) saved() election.Saved {
-	s := election.Saved{Term: r.term(), Epoch: r.epoch()}
+func (r *reader) voters() (ids []election.ID) {
 	for range r.count() {
 		id := election.ID(r.uint())
-		if n := len(s.Voters); n > 0 && s.Voters[n-1] >= id {
+		if n := len(ids); n > 0 && ids[n-1] >= id {
 			r.fail()
 			break
 		}
-		s.Voters = append(s.Voters, id)
+		ids = append(ids, id)
 	}
-	return s
+	return ids
 }
 
-func encodeSaved(s *election.Saved) []byte { return writer{savedFormat}.saved(s) }
+func (w writer) origins(h *election.History) writer {
+	return w.uint(uint64(len(h.Origins))).uint(h.Origins...)
+}
+
+func (r *reader) origins(h *election.History) {
+	for range r.upTo(election.MaxOrigins) {
+		h.Origins = append(h.Origins, r.uint())
+	}
+	if (len(h.Origins) == 0) != (h.Epoch == election.Epoch{}) {
+		r.fail()
+	}
+}
+
+func (w writer) saved(s *election.Saved) writer {
+	return w.term(s.Term).epoch(s.Epoch).voters(s.Voters)
+}
+
+func (r *reader) saved() election.Saved {
+	return election.Saved{Term: r.term(), History: election.History{Epoch: r.epoch(), Voters: r.voters()}}
+}
+
+func (w writer) more(s *election.Saved) writer {
+	w = w.flags(&s.Used, &s.Established, &s.Enrolled).uint(uint64(s.StoppedAs)).origins(&s.History).uint(uint64(len(s.Unmerged)))
+	for _, h := range s.Unmerged {
+		w = w.epoch(h.Epoch).voters(h.Voters).origins(&h)
+	}
+	return w
+}
+
+func (r *reader) more(s *election.Saved) {
+	if len(r.b) == 0 { // from an older node
+		s.Established, s.Enrolled = true, true
+		if s.Epoch != (election.Epoch{}) {
+			s.Origins, s.Used = []uint64{election.Unnamed}, true
+		}
+		return
+	}
+	r.flags(&s.Used, &s.Established, &s.Enrolled)
+	s.StoppedAs = election.ID(r.uint())
+	r.origins(&s.History)
+	for n := r.count(); n > 0 && r.err == nil; n-- {
+		h := election.History{Epoch: r.epoch(), Voters: r.voters(), Used: true}
+		if r.origins(&h); len(h.Origins) == 0 {
+			r.fail()
+		}
+		s.Unmerged = append(s.Unmerged, h)
+	}
+}
+
+func encodeSaved(s *election.Saved) []byte { return writer{savedFormat}.saved(s).more(s) }
 
 func decodeSaved(b []byte) (election.Saved, error) {
 	r := reader{b: b}
 	format, s := r.uint(), r.saved()
-	if format != savedFormat || r.err != nil {
+	if r.more(&s); format != savedFormat || r.err != nil {
 		return election.Saved{}, errMalformed
 	}
 	return s, nil
 }
 
 func (m *statusMessage) flags() []*bool {
-	return []*bool{&m.Serving, &m.Working, &m.Relays, &m.Fit, &m.Leaving}
+	return []*bool{&m.Serving, &m.Working, &m.Relays, &m.Fit, &m.Leaving, &m.Failing}
 }
 
 func (m *statusMessage) encode() []byte {
-	return writer{}.member(m.from).saved(&m.Saved).uint(m.Serial).epoch(m.Synced).flags(m.flags()...).uint(uint64(m.clock), m.floor)
+	return writer{}.member(m.from).saved(&m.Saved).uint(m.Serial).epoch(m.Synced).flags(m.flags()...).uint(uint64(m.clock), m.floor).more(&m.Saved)
 }
 
 func decodeStatus(b []byte) (m statusMessage, err error) {
@@ -89,6 +140,7 @@ func decodeStatus(b []byte) (m statusMessage, err error) {
 	m.from, m.Saved, m.Serial, m.Synced = r.member(), r.saved(), r.uint(), r.epoch()
 	r.flags(m.flags()...)
 	m.clock, m.floor = crdt.Instant(r.upTo(1<<61)), r.uint()
+	r.more(&m.Saved)
 	return m, r.err
 }
 

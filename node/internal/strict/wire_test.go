@@ -15,7 +15,8 @@ import (
 var (
 	aTerm   = election.Term{Number: 7, Writer: 300, Node: 2}
 	anEpoch = election.Epoch{Term: election.Term{Number: 6, Writer: 301, Node: 3}, Changes: 1}
-	aSaved  = election.Saved{Term: aTerm, Epoch: anEpoch, Voters: []election.ID{2, 3, 200}}
+	aSaved  = election.Saved{Term: aTerm, History: election.History{Origins: []uint64{5, 9}, Epoch: anEpoch, Voters: []election.ID{2, 3, 200}, Used: true},
+		Unmerged: []election.History{{Origins: []uint64{8}, Epoch: election.Epoch{Term: aTerm}, Voters: []election.ID{4}, Used: true}}, Enrolled: true, StoppedAs: 3}
 	aMember = election.Member{ID: 3, Writer: 301}
 	aState  = state{[]byte("b"), []byte("rs")}
 	aLimit  = &limiter.Limit{Definition: crdt.Definition{Name: "l"}}
@@ -38,10 +39,30 @@ type storeMessage struct {
 	state state
 }
 
+// The formats of gossip version 3, and what version 4 appends to both.
+const (
+	releasedFile   = "0107ac020206ad020301030203c801"
+	releasedStatus = "03ad0207ac020206ad020301030203c8010906ad02030115e80704"
+	more           = "05030205090107ac02020001040108"
+)
+
+func TestAnOlderNodeIsEstablishedAndHasDecided(t *testing.T) {
+	want := election.Saved{Term: aTerm, Established: true, Enrolled: true,
+		History: election.History{Origins: []uint64{election.Unnamed}, Epoch: anEpoch, Voters: aSaved.Voters, Used: true}}
+	file, _ := hex.DecodeString(releasedFile)
+	if got, err := decodeSaved(file); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("file: %+v, %v", got, err)
+	}
+	status, _ := hex.DecodeString(releasedStatus)
+	if got, err := decodeStatus(status); err != nil || !reflect.DeepEqual(got.Saved, want) {
+		t.Errorf("status: %+v, %v", got, err)
+	}
+}
+
 // messages must keep their bytes: nodes of different versions exchange them.
 var messages = []message{
-	format("file", "0107ac020206ad020301030203c801", aSaved, encodeSaved, decodeSaved),
-	format("status", "03ad0207ac020206ad020301030203c8010906ad02030115e80704",
+	format("file", releasedFile+more, aSaved, encodeSaved, decodeSaved),
+	format("status", releasedStatus+more,
 		statusMessage{election.Status{Saved: aSaved, Serial: 9, Synced: anEpoch, Serving: true, Relays: true, Leaving: true}, aMember, 1000, 4},
 		(*statusMessage).encode, decodeStatus),
 	format("copy", "03f4030162027273", copyPage{3, 500, aState}, (*copyPage).encode, decodeCopyPage),
@@ -85,7 +106,7 @@ func TestMessagesKeepTheirBytes(t *testing.T) {
 			}
 		}
 		for size := range encoded {
-			if _, err := m.decode(encoded[:size]); err == nil {
+			if _, err := m.decode(encoded[:size]); err == nil && m.golden[2*size:] != more {
 				t.Errorf("%s: accepted when truncated to %d bytes", m.name, size)
 			}
 		}

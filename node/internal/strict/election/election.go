@@ -5,6 +5,7 @@
 // coordinator first makes a majority accept its term, and then copies their state, so it knows all of them. Timeouts affect only availability.
 //
 //	election.go  terms, and what a node knows of its peers
+//	history.go   telling the decisions of separate clusters apart
 //	takeover.go  replacing the coordinator
 //	voters.go    changing the voters
 //	route.go     where a request goes, and when a decision is confirmed
@@ -27,6 +28,8 @@ type Member struct {
 	ID     ID
 	Writer uint64 // identifies one run of it
 	Votes  bool   // it counts for the cluster's majority
+
+	Replaced bool // the voters have agreed that it is dead
 }
 
 // Term is the period of one coordinator. The highest term wins.
@@ -53,9 +56,19 @@ func (e Epoch) compare(o Epoch) int {
 
 // Saved is what a node must write to its disk before it acts on it, or tells anybody.
 type Saved struct {
-	Term   Term
-	Epoch  Epoch
-	Voters []ID // sorted, and never changed in place
+	Term Term
+	History
+	Unmerged []History // of other clusters that this one has met; never changed in place
+
+	Established bool // it has the data of a cluster, or has made sure that there is none
+	Enrolled    bool // it has copied from a coordinator since it got its disk, so it has forgotten no term that it accepted as a voter
+	StoppedAs   ID   // its own, if it has stopped cleanly and has not copied from a coordinator since; otherwise 0
+}
+
+// Equal tells whether two values are the same.
+func (s *Saved) Equal(o *Saved) bool {
+	return s.Term == o.Term && s.equal(&o.History) && slices.EqualFunc(s.Unmerged, o.Unmerged, func(a, b History) bool { return a.equal(&b) }) &&
+		s.Established == o.Established && s.Enrolled == o.Enrolled && s.StoppedAs == o.StoppedAs
 }
 
 // Status is what nodes tell each other.
@@ -69,6 +82,7 @@ type Status struct {
 	Relays  bool // it reaches a working coordinator
 	Fit     bool // it could take over
 	Leaving bool
+	Failing bool // its disk is full or hung, so it confirms nothing
 }
 
 // Informed tells whether a node counts toward a majority. One that has restarted may have forgotten what it confirmed.
@@ -80,6 +94,12 @@ type Cluster struct {
 	CaughtUp bool     // this node has loaded its data, and knows the time
 	Majority bool     // it reaches a majority of the members that vote
 	NonVoter bool     // it never coordinates, though the voters may still list it from its previous run
+	Left     []ID     // former members that stopped cleanly
+
+	Unloaded bool // this node could not read its own disk
+	Failing  bool // see Status
+	Busy     bool // results of this node are still on their way
+	Blocked  bool // it has been waiting for data for so long that requests should not wait too
 }
 
 // Node is one run of a member. It is not safe for concurrent use.
@@ -94,6 +114,8 @@ type Node struct {
 	workedAt  time.Time // when the coordinator of this term last worked, or the term began
 	takeover  *takeover // nil: this node is not taking over
 	unfitTill time.Time // after a takeover that did not finish
+	yieldedAt time.Time // when this coordinator began to hand over; zero: it does not
+	mergedAt  Epoch     // copies of earlier epochs lack the decisions of another cluster
 }
 
 type peer struct {
@@ -132,8 +154,8 @@ func (n *Node) Hear(now time.Time, from Member, s Status, responded bool) {
 	if s.Serial > p.Serial {
 		p.Status = s
 	}
-	if s.Epoch.compare(n.status.Epoch) > 0 {
-		n.status.Epoch, n.status.Voters = s.Epoch, s.Voters
+	for _, h := range s.histories() {
+		n.learn(now, h)
 	}
 	n.Accept(now, s.Term)
 	n.Tick(now, n.cluster)
@@ -151,7 +173,21 @@ func (n *Node) Accept(now time.Time, t Term) bool {
 
 // Leave makes this node give up its role and its vote.
 func (n *Node) Leave() {
-	n.status.Leaving, n.status.Serving, n.takeover = true, false, nil
+	n.status.Leaving, n.status.StoppedAs, n.status.Serving, n.takeover = true, n.self.ID, false, nil
+}
+
+// SetEstablished records whether this node may coordinate without having copied from a coordinator.
+func (n *Node) SetEstablished(established bool) { n.status.Established = established }
+
+// Idle records that the cluster has no strict limits, so that voters leave without giving up their votes.
+func (n *Node) Idle() { n.status.StoppedAs = 0 }
+
+// sync records that this node has all the state of a coordinator.
+func (n *Node) sync(e Epoch) {
+	s := &n.status
+	if s.Synced, s.Established, s.Enrolled = e, true, true; !s.Leaving {
+		s.StoppedAs = 0
+	}
 }
 
 // Tick lets time pass.
@@ -165,7 +201,9 @@ func (n *Node) Tick(now time.Time, c Cluster) {
 			delete(n.peers, id)
 		}
 	}
+	n.status.Failing = c.Failing
 	n.status.Fit = n.isFit()
+	n.handOver()
 	n.updateRole()
 	if n.shouldTakeOver() {
 		n.startTakeover()
@@ -182,12 +220,26 @@ func (n *Node) Tick(now time.Time, c Cluster) {
 // updateRole sets what this node says about the coordinator.
 func (n *Node) updateRole() {
 	s := &n.status
-	s.Working = s.Serving && isMajority(s.Voters, n.follows) || n.takeover != nil && s.Fit
+	s.Working = s.Serving && n.isBacked() || n.takeover != nil && s.Fit
 	c := n.reachable(s.Term.Node)
-	s.Relays = c != nil && c.Term == s.Term && c.Working
+	s.Relays = c != nil && c.Term == s.Term && c.Working && n.agrees(c)
 	if _, relayed := n.relay(); s.Working || s.Relays || relayed {
 		n.workedAt = n.now
 	}
+}
+
+// isBacked tells whether enough voters follow this coordinator to confirm its decisions. A voter with a new disk may have helped to replace
+// it, and forgotten that. So it counts only if no voter is missing.
+func (n *Node) isBacked() bool {
+	confirms := func(id ID) bool { return n.follows(id) && n.stores(id) }
+	return isMajority(n.status.Voters, func(id ID) bool { return confirms(id) && n.statusOf(id).Enrolled }) ||
+		isMajority(n.status.Voters, confirms) && n.hasEveryVoter(func(id ID) bool { return n.follows(id) || n.reaches(id) && !n.stores(id) })
+}
+
+// stores tells whether a node is reachable and can write to its disk.
+func (n *Node) stores(id ID) bool {
+	s := n.statusOf(id)
+	return s != nil && !s.Failing
 }
 
 func (n *Node) member(id ID) (Member, bool) {

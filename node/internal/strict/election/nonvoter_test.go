@@ -8,7 +8,7 @@ import (
 // The coordinator has restarted as a non-voter, so the voters still list it. Its name sorts first, and it reaches an informed majority.
 func TestANonVoterNeverTakesOver(t *testing.T) {
 	term, now := Term{Number: 1, Writer: 9, Node: 1}, time.Unix(1000, 0)
-	saved := Saved{Term: term, Epoch: Epoch{Term: term}, Voters: []ID{1, 2, 3}}
+	saved := Saved{Term: term, History: History{Origins: []uint64{9}, Epoch: Epoch{Term: term}, Voters: []ID{1, 2, 3}}, Established: true}
 	for _, nonVoter := range []bool{false, true} {
 		members := []Member{{ID: 1, Writer: 10, Votes: !nonVoter}, {ID: 2, Writer: 20, Votes: true}, {ID: 3, Writer: 30, Votes: true}}
 		n := New(1, 10, saved)

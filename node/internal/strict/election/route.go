@@ -35,7 +35,7 @@ func (n *Node) Route() Route {
 	case s.Relays || s.Working:
 	case relayed:
 		route.Way, route.To = Relayed, via
-	case n.now.Sub(n.startedAt) >= Silence && !isMajority(s.Voters, n.reaches) && !isMajority(n.clusterVoters(), n.reaches):
+	case n.cluster.Blocked, n.now.Sub(n.startedAt) >= Silence && !isMajority(s.Voters, n.stores) && !isMajority(n.clusterVoters(), n.stores):
 		route.Way = Fail
 	}
 	return route
@@ -47,7 +47,7 @@ func (n *Node) relay() (Member, bool) {
 		return Member{}, false
 	}
 	for _, m := range n.cluster.Members {
-		if s := n.reachable(m.ID); s != nil && s.Term == n.status.Term && s.Relays {
+		if s := n.reachable(m.ID); s != nil && s.Term == n.status.Term && s.Relays && n.agrees(s) {
 			return m, true
 		}
 	}
@@ -57,10 +57,10 @@ func (n *Node) relay() (Member, bool) {
 // Decides tells whether this node may make decisions.
 func (n *Node) Decides() bool { return n.status.Serving && n.status.Working }
 
-// Confirms tells whether a decision of a term is confirmed, given the informed peers that have stored it in that term. The coordinator is
+// Confirms tells whether a decision of a term is confirmed, given the informed nodes that have stored it in that term. The coordinator is
 // one of its holders only while it has accepted no higher term.
 func (n *Node) Confirms(t Term, stored []ID) bool {
-	return t == n.status.Term && isMajority(n.status.Voters, func(id ID) bool { return id == n.self.ID || slices.Contains(stored, id) })
+	return t == n.status.Term && isMajority(n.status.Voters, func(id ID) bool { return slices.Contains(stored, id) })
 }
 
 // Replicas returns the peers that should store a decision.

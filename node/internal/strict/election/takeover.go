@@ -8,37 +8,46 @@ import (
 const (
 	// patience is how long a takeover waits for reachable voters beyond those that it needs.
 	patience = time.Second
+	// settleTime is how old Cluster.Busy can be.
+	settleTime = 100 * time.Millisecond
 	// giveUpAfter is how long a node tries to take over before it lets another one try.
 	giveUpAfter = 10 * time.Second
 )
 
 // takeover is the progress of a node that has started a term, and does not serve yet.
 type takeover struct {
-	began  time.Time
-	copied map[ID]bool // whose state this node has, and whether they were informed
+	began     time.Time
+	copied    map[ID]*Status // whose state this node has, and their status when the copy began
+	journaled bool           // see losesVoters
 }
 
 // Copy is a request to merge all strict state of a peer into this node's.
 type Copy struct {
 	From Member
 
-	term     Term  // of the takeover, if it is for one
-	informed bool  // the peer was, after it had accepted that term
-	epoch    Epoch // of the serving coordinator, otherwise
+	term   Term   // of the takeover, if it is for one
+	status Status // of the peer
 }
 
 // Copies returns the copies that this node needs now. Report each that has succeeded to Copied.
 func (n *Node) Copies() (all []Copy) {
+	own := &n.status
+	if !n.cluster.CaughtUp || own.Failing {
+		return nil
+	}
+	if n.takeover != nil && !n.takeover.journaled && n.losesVoters() {
+		all = append(all, Copy{From: n.self, term: own.Term})
+	}
 	for _, m := range n.cluster.Members {
-		s := n.reachable(m.ID)
-		switch {
-		case s == nil || s.Term != n.status.Term || !n.cluster.CaughtUp:
+		switch s := n.reachable(m.ID); {
+		case s == nil:
 		case n.takeover != nil:
-			if _, done := n.takeover.copied[m.ID]; !done && n.isVoter(m) {
-				all = append(all, Copy{From: m, term: s.Term, informed: s.Informed()})
+			if n.takeover.copied[m.ID] == nil && n.isVoter(m) && (s.Term == own.Term || s.Failing) { // a failing disk cannot accept a term
+				all = append(all, Copy{From: m, term: own.Term, status: *s})
 			}
-		case s.Serving && s.Epoch.compare(n.status.Synced) > 0 && (!n.status.Leaving && !n.cluster.NonVoter || slices.Contains(s.Voters, n.self.ID)):
-			all = append(all, Copy{From: m, epoch: s.Epoch})
+		case s.Term != own.Term || !s.Serving || !n.agrees(s) || s.Epoch.compare(own.Synced) <= 0:
+		case slices.Contains(s.Voters, n.self.ID) && (own.Enrolled || s.Working), !slices.Contains(s.Voters, n.self.ID) && !own.Leaving && !n.cluster.NonVoter:
+			all = append(all, Copy{From: m, status: *s})
 		}
 	}
 	return all
@@ -46,36 +55,84 @@ func (n *Node) Copies() (all []Copy) {
 
 // Copied records that a copy is complete.
 func (n *Node) Copied(now time.Time, c Copy) {
-	if n.takeover != nil && c.term == n.status.Term {
-		n.takeover.copied[c.From.ID] = c.informed
-	}
-	if c.epoch.compare(n.status.Synced) > 0 {
-		n.status.Synced = c.epoch
+	own := &n.status
+	switch {
+	case c.term == own.Term && n.takeover != nil && c.From == n.self:
+		n.takeover.journaled = true
+	case c.term == own.Term && n.takeover != nil:
+		n.takeover.copied[c.From.ID] = &c.status
+	case c.term == Term{} && c.status.Epoch.compare(own.Synced) > 0 && c.status.Epoch.compare(n.mergedAt) >= 0 && n.agrees(&c.status):
+		n.sync(c.status.Epoch)
 	}
 	n.Tick(now, n.cluster)
 }
 
-func (n *Node) isVoter(m Member) bool { return m.Votes || slices.Contains(n.status.Voters, m.ID) }
+func (n *Node) isVoter(m Member) bool {
+	return m.Votes || slices.ContainsFunc(n.status.histories(), func(h History) bool { return slices.Contains(h.Voters, m.ID) })
+}
 
-// isFit tells whether this node reaches enough others to finish a takeover.
+// isFit tells whether this node has the data, and reaches enough others to finish a takeover.
 func (n *Node) isFit() bool {
-	if !n.cluster.CaughtUp || n.cluster.NonVoter || n.status.Leaving || n.now.Before(n.unfitTill) {
+	s := &n.status
+	hasData := s.Informed() || s.Established && !n.cluster.Unloaded
+	if !hasData || !n.cluster.CaughtUp || n.cluster.NonVoter || s.Leaving || s.Failing || n.now.Before(n.unfitTill) {
 		return false
 	}
-	return n.hasInformedMajority(func(id ID) bool { s := n.statusOf(id); return s != nil && s.Informed() }) || n.hasEveryVoter(n.reaches)
+	return n.hasInformedMajority(n.statusOf, n.stores) || n.hasAllState(n.statusOf, n.stores)
 }
 
-// hasInformedMajority is the ordinary condition for a takeover.
-func (n *Node) hasInformedMajority(informed func(ID) bool) bool {
-	return slices.Contains(n.status.Voters, n.self.ID) && isMajority(n.status.Voters, informed)
+// hasInformedMajority is the ordinary condition for a takeover. copied returns the status of a node whose state counts, and fenced tells
+// whether it has accepted the term.
+func (n *Node) hasInformedMajority(copied func(ID) *Status, fenced func(ID) bool) bool {
+	informedOf := func(h *History) func(ID) bool {
+		return func(id ID) bool { s := copied(id); return fenced(id) && s.Informed() && s.isSame(h) }
+	}
+	own := &n.status
+	return slices.Contains(own.Voters, n.self.ID) && isMajority(own.Voters, informedOf(&own.History)) &&
+		!slices.ContainsFunc(own.Unmerged, func(h History) bool { return !n.hasRemainingMajority(&h, informedOf(&h)) })
 }
 
-// hasEveryVoter is the condition when too few nodes are informed, as in a cold start. It goes by the cluster's members, so that it also holds
-// after an operator has removed voters that are gone for good.
+// hasAllState is the condition when too few nodes are informed, as in a cold start. Half of a list is enough to fence its coordinator, so one
+// failing disk of two does not keep a third node from joining them.
+func (n *Node) hasAllState(copied func(ID) *Status, fenced func(ID) bool) bool {
+	has := func(id ID) bool { return copied(id) != nil }
+	return n.hasEveryVoter(has) && isMajority(n.clusterVoters(), fenced) && !slices.ContainsFunc(n.status.histories(), func(h History) bool {
+		return !n.hasRemainingMajority(&h, has) || isMajority(n.remaining(&h), func(id ID) bool { return !fenced(id) })
+	})
+}
+
+// losesVoters tells whether a takeover has to do without voters that are no members any more. What they have decided may have reached this node
+// only by gossip, so it copies from itself, which journals that.
+func (n *Node) losesVoters() bool {
+	return slices.ContainsFunc(n.status.histories(), func(h History) bool {
+		return slices.ContainsFunc(h.Voters, func(id ID) bool { _, ok := n.member(id); return !ok })
+	})
+}
+
+// hasEveryVoter goes by the cluster's members, so that it also holds after an operator has removed voters that are gone for good.
 func (n *Node) hasEveryVoter(has func(ID) bool) bool {
 	self, _ := n.member(n.self.ID)
 	return n.cluster.Majority && self.Votes && !slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return m.Votes && !has(m.ID) })
 }
+
+// handOver makes a node with a failing disk give way to one that is fit. A result that is still on its way would be rejected under the next
+// term, and its request would consume tokens twice, so that is waited for.
+func (n *Node) handOver() {
+	s := &n.status
+	if !s.Failing || !slices.ContainsFunc(n.cluster.Members, func(m Member) bool { p := n.reachable(m.ID); return p != nil && p.Fit }) {
+		n.yieldedAt = time.Time{}
+		return
+	}
+	n.takeover = nil
+	if n.yieldedAt.IsZero() {
+		n.yieldedAt = n.now
+	} else if waited := n.now.Sub(n.yieldedAt); waited > settleTime && !n.cluster.Busy || waited > Silence {
+		s.Serving = false
+	}
+}
+
+// HandsOver tells whether this node should decide nothing new, as it is about to give way.
+func (n *Node) HandsOver() bool { return !n.yieldedAt.IsZero() }
 
 // shouldTakeOver tells whether the coordinator is lost, and this node is the first that can replace it. A coordinator that any reachable peer
 // can use is not lost, so one broken link changes nothing.
@@ -84,7 +141,7 @@ func (n *Node) shouldTakeOver() bool {
 		return false
 	}
 	for _, m := range n.cluster.Members {
-		if s := n.statusOf(m.ID); s != nil && s.Fit {
+		if s := n.statusOf(m.ID); s != nil && s.Fit && (len(s.Unmerged) > 0 || len(n.status.Unmerged) == 0) {
 			return m.ID == n.self.ID
 		}
 	}
@@ -99,40 +156,49 @@ func (n *Node) grace() time.Duration {
 	return Silence
 }
 
-// coordinatorHasEnded tells whether it is certain that the coordinator will not decide again: there is none, or it has restarted or is leaving.
+// coordinatorHasEnded tells whether it is certain that the coordinator will not decide again: there is none, or it has restarted or handed over.
 func (n *Node) coordinatorHasEnded() bool {
 	t := n.status.Term
 	if t.Node == n.self.ID {
 		return t.Writer != n.self.Writer
 	}
 	p := n.peers[t.Node]
-	return t == Term{} || p != nil && p.Term == t && (p.writer != t.Writer || p.Leaving)
+	return t == Term{} || p != nil && p.Term == t && (p.writer != t.Writer || p.Leaving || p.Failing && !p.Serving)
 }
 
 func (n *Node) startTakeover() {
 	n.Accept(n.now, Term{n.status.Term.Number + 1, n.self.Writer, n.self.ID})
-	n.takeover = &takeover{began: n.now, copied: map[ID]bool{n.self.ID: n.status.Informed()}}
+	n.takeover = &takeover{began: n.now, copied: map[ID]*Status{n.self.ID: &n.status}}
 }
 
 // continueTakeover starts to serve once this node has copied enough.
 func (n *Node) continueTakeover() {
 	t, s := n.takeover, &n.status
-	copied := func(id ID) bool { _, done := t.copied[id]; return done }
-	waiting := slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return n.isVoter(m) && n.reaches(m.ID) && !copied(m.ID) })
+	copied := func(id ID) *Status { return t.copied[id] }
+	fenced := func(id ID) bool { return copied(id) != nil && copied(id).Term == s.Term }
+	waiting := slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return n.isVoter(m) && n.reaches(m.ID) && copied(m.ID) == nil })
 	switch elapsed := n.now.Sub(t.began); {
 	case elapsed > giveUpAfter:
 		n.takeover, n.unfitTill, s.Fit = nil, n.now.Add(2*Silence), false
 		return
-	case waiting && elapsed < patience:
+	case waiting && elapsed < patience, n.now.Before(n.unfitTill), !t.journaled && n.losesVoters():
 		return
-	case n.hasInformedMajority(func(id ID) bool { return t.copied[id] }):
-	case n.hasEveryVoter(copied):
+	case n.hasInformedMajority(copied, fenced):
+	case n.hasAllState(copied, fenced):
 		s.Voters = n.clusterVoters()
 	default:
 		return
 	}
+	if !s.exists() {
+		s.Origins = []uint64{n.self.Writer}
+	}
 	s.Epoch = Epoch{Term: s.Term}
-	n.takeover, s.Serving, s.Synced = nil, true, s.Epoch
+	for _, h := range s.Unmerged {
+		s.Origins = s.Origins[:min(len(s.Origins), MaxOrigins-1)]
+		s.History = s.join(h)
+	}
+	n.takeover, s.Serving, s.Unmerged = nil, true, nil
+	n.sync(s.Epoch)
 }
 
 // clusterVoters returns the members that have a vote, sorted.

@@ -37,9 +37,9 @@ func (n *Node) isLeaving(id ID) bool {
 	return s != nil && s.Leaving
 }
 
-// canSpare tells whether the other voters have a reachable majority without this one. If not, it keeps its vote for when it returns.
+// canSpare tells whether the other voters have a reachable majority with working disks without this one. If not, it keeps its vote for when it returns.
 func (n *Node) canSpare(id ID) bool {
-	return isMajority(without(n.status.Voters, id), func(id ID) bool { return n.reaches(id) && !n.isLeaving(id) })
+	return isMajority(without(n.status.Voters, id), func(id ID) bool { return n.stores(id) && !n.isLeaving(id) })
 }
 
 func without(ids []ID, id ID) []ID {

@@ -1,0 +1,162 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"time"
+)
+
+// An entry is first written, which survives a crash of the process, and then synced, which survives a power failure. Each stage has a goroutine
+// while it has work, so that no caller waits for a hung disk without a limit, and no write waits for a sync.
+
+const (
+	syncAfter      = 200 * time.Millisecond // a write for whose sync nobody waits
+	writeHungAfter = time.Second
+	syncHungAfter  = 10 * time.Second
+	probeEvery     = time.Second // while the journal is failing
+)
+
+// stage is the queue of writes, or that of syncs. Journal.mu guards it.
+type stage struct {
+	do        func(records []byte) error
+	hungAfter time.Duration
+
+	next  *Pending  // nil: nothing is waiting
+	last  *Pending  // the newest
+	began time.Time // of the call of do that is under way; zero: there is no goroutine
+	err   error     // of the last call
+}
+
+// Pending is the requests that share one write, or one sync. A nil Pending has succeeded.
+type Pending struct {
+	records []byte
+	done    chan struct{}
+	err     error // valid once done is closed
+}
+
+func failedWith(err error) *Pending {
+	p := &Pending{done: make(chan struct{}), err: err}
+	close(p.done)
+	return p
+}
+
+// Wait returns the result, or an error if ctx ends first.
+func (p *Pending) Wait(ctx context.Context) error {
+	if p == nil {
+		return nil
+	}
+	select {
+	case <-p.done:
+		return p.err
+	case <-ctx.Done():
+		return errHung
+	}
+}
+
+func (s *stage) isHung() bool { return !s.began.IsZero() && time.Since(s.began) > s.hungAfter }
+
+// enqueue adds entries to the next call of a stage. Caller holds mu.
+func (j *Journal) enqueue(s *stage, entries [][]byte) *Pending {
+	if s.isHung() { // which also bounds the queue
+		return failedWith(errHung)
+	}
+	if s.next == nil {
+		s.next = &Pending{done: make(chan struct{})}
+		s.last = s.next
+	}
+	for _, entry := range entries {
+		s.next.records = appendRecord(s.next.records, entry)
+	}
+	if s.began.IsZero() {
+		s.began = time.Now()
+		go j.work(s)
+	}
+	return s.next
+}
+
+// work empties the queue of a stage.
+func (j *Journal) work(s *stage) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for s.next != nil {
+		p, failed := s.next, s.err != nil
+		s.next, s.began = nil, time.Now()
+		j.mu.Unlock()
+		switch p.err = s.do(p.records); {
+		case p.err != nil && !failed:
+			j.log.Error("the journal cannot be written: administrative writes and strict decisions fail unless peers store them", "dir", j.dir, "err", p.err)
+		case p.err == nil && failed:
+			j.log.Info("the journal can be written again")
+		}
+		j.mu.Lock()
+		if s.err = p.err; s == &j.writes && p.err == nil && j.syncDue == nil && j.closed == nil {
+			j.syncDue = time.AfterFunc(syncAfter, func() { j.startSync() })
+		}
+		p.records = nil
+		close(p.done)
+	}
+	s.began = time.Time{}
+}
+
+// startWrite queues entries. They are synced soon after they are written.
+func (j *Journal) startWrite(entries ...[]byte) *Pending {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.closed != nil {
+		return failedWith(j.closed)
+	}
+	return j.enqueue(&j.writes, entries)
+}
+
+// startSync queues a sync of all that has been written.
+func (j *Journal) startSync() *Pending {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.syncDue != nil {
+		j.syncDue.Stop()
+		j.syncDue = nil
+	}
+	return j.enqueue(&j.syncs, nil)
+}
+
+// append returns once the entries are synced, or the disk counts as hung. Callers that arrive during a sync share the next one.
+func (j *Journal) append(entries ...[]byte) error {
+	ctx, cancel := context.WithTimeout(context.Background(), syncHungAfter)
+	defer cancel()
+	if err := j.startWrite(entries...).Wait(ctx); err != nil {
+		return err
+	}
+	return j.startSync().Wait(ctx)
+}
+
+// Err returns why the journal is failing, or nil. It does not wait for the disk. While there is an error, calls of Err make the journal try
+// again, as nothing else may write to it.
+func (j *Journal) Err() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.writes.isHung() || j.syncs.isHung() {
+		return errHung
+	}
+	err := cmp.Or(j.closed, j.writes.err, j.syncs.err)
+	if err != nil && j.closed == nil && time.Since(j.probed) >= probeEvery {
+		j.probed = time.Now()
+		j.enqueue(&j.writes, nil)
+	}
+	return err
+}
+
+// Close syncs what was appended, and makes later appends fail. Only a goroutine that waits for a hung disk outlives it.
+func (j *Journal) Close() {
+	j.mu.Lock()
+	j.closed = errClosed
+	last := j.writes.last
+	j.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), writeHungAfter)
+	defer cancel()
+	_ = last.Wait(ctx) // work logs a failure
+	_ = j.startSync().Wait(ctx)
+	if j.files.TryLock() {
+		defer j.files.Unlock()
+		j.closeFile()
+	}
+}

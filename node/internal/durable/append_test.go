@@ -1,0 +1,46 @@
+//go:build unix
+
+package durable
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/openclaw/edge/node/nodetest"
+)
+
+func TestAWrittenEntrySurvivesWithoutASync(t *testing.T) {
+	dir := t.TempDir()
+	j, _ := reopen(dir)
+	defer j.Close()
+	must(t, j.startWrite([]byte("written")).Wait(t.Context()))
+	if _, entries := reopen(dir); !slices.Equal(entries, []string{"written"}) {
+		t.Errorf("entries %q", entries)
+	}
+}
+
+// Opening a FIFO blocks until it has a reader, like a file on a disk that hangs.
+func TestAHungDiskFailsWritesAtOnceUntilItResponds(t *testing.T) {
+	j, _ := reopen(t.TempDir())
+	defer j.Close()
+	path := j.path(0)
+	must(t, syscall.Mkfifo(path, 0o600))
+	j.startWrite([]byte("stuck"))
+	nodetest.Eventually(t, "the journal reports the disk", func() bool { return errors.Is(j.Err(), errHung) })
+	if err := j.startWrite([]byte("rejected")).Wait(context.Background()); !errors.Is(err, errHung) {
+		t.Errorf("a write to a hung disk: %v", err)
+	}
+
+	reader, err := os.Open(path)
+	must(t, err)
+	defer reader.Close()
+	_, err = io.ReadFull(reader, make([]byte, len(fileMagic)))
+	must(t, errors.Join(err, os.Remove(path)))
+	nodetest.Eventually(t, "the journal works again", func() bool { return j.Err() == nil })
+	must(t, j.append([]byte("kept")))
+}

@@ -1,0 +1,80 @@
+package strict
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/durable"
+)
+
+// diskPatience is how long a request waits for one disk before it turns to the other voters.
+const diskPatience = 250 * time.Millisecond
+
+// journal starts to write state that this node has in memory. The result returns nil once a crash would lose neither that nor the term.
+func (s *Service) journal(st state) (wait func(context.Context) error) {
+	if err := s.DiskFailure(); err != nil {
+		return func(context.Context) error { return err }
+	}
+	var batches []durable.Batch
+	for _, b := range split(st.buckets, splitBuckets) {
+		batches = append(batches, durable.Batch{Kind: account.BucketsKind, Data: b})
+	}
+	for _, b := range split(st.reservations, splitReservations) {
+		batches = append(batches, durable.Batch{Kind: account.ReservationsKind, Data: b})
+	}
+	written := s.Journal.Record(batches)
+	return func(ctx context.Context) error {
+		if err := written.Wait(ctx); err != nil {
+			return err
+		}
+		return s.term.wait(ctx)
+	}
+}
+
+// DiskFailure returns why this node cannot write its journal or its term, or nil.
+func (s *Service) DiskFailure() error { return cmp.Or(s.Journal.Err(), s.term.failure()) }
+
+// briefly waits for the disk for at most diskPatience.
+func briefly(ctx context.Context, wait func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, diskPatience)
+	defer cancel()
+	return wait(ctx)
+}
+
+// split returns a valid batch in parts that fit into the journal.
+func split(batch []byte, repack func([]byte) [][]byte) [][]byte {
+	switch {
+	case len(batch) == 0:
+		return nil
+	case len(batch) <= durable.MaxBatch:
+		return [][]byte{batch}
+	}
+	return repack(batch)
+}
+
+func splitBuckets(batch []byte) (parts [][]byte) {
+	var from crdt.Unpacker
+	var to crdt.Packer
+	_ = from.Open(batch) // it has been merged, so it is valid
+	to.Reset(from.Edition)
+	for e, _ := from.Next(); e != nil; e, _ = from.Next() {
+		for !to.Add(&crdt.Definition{Name: e.Limit, Policy: e.Policy}, string(e.Key), &e.Bucket, e.Bucket.Mark, durable.MaxBatch) {
+			parts = append(parts, to.Take(nil))
+		}
+	}
+	return append(parts, to.Take(nil))
+}
+
+func splitReservations(batch []byte) (parts [][]byte) {
+	var to reservations.Packer
+	_ = reservations.Each(batch, func(r *reservations.Reservation) { // it has been merged, so it is valid
+		for !to.Add(r, durable.MaxBatch) {
+			parts = append(parts, to.Take(nil))
+		}
+	})
+	return append(parts, to.Take(nil))
+}
