@@ -180,7 +180,6 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 		}
 		return nil
 	})
-	g.Go(func() error { return watchdog(ctx, func() { s.node.Ready() }) })
 	s.log.Log(ctx, s.startLevel(), "listening", "http", bound.HTTP, "grpc", bound.GRPC, "metrics", bound.Metrics, "gossip", bound.Gossip, "redis", bound.Redis)
 	s.logAccess(grpc != nil)
 	if grpc != nil {
@@ -190,6 +189,7 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 		cfg.Started(bound)
 	}
 	notifyReady()
+	g.Go(func() error { return watchdog(ctx, func() { s.node.Ready() }) })
 	return nil
 }
 
