@@ -98,7 +98,7 @@ groups: {api: [daily, each]}
 	keys := func(r *http.Request) map[string]string {
 		return map[string]string{"org": r.Header.Get("X-Org"), "user": r.Header.Get("X-User-ID")}
 	}
-	times := regexp.MustCompile(`t=\d+|in \d+ s|Retry-After: \d+`)
+	times := regexp.MustCompile(`w=\d+;r=|t=\d+|in \d+ s|Retry-After: \d+`) // what counts down; the w of a policy is compared
 	for name, it := range map[string]struct {
 		middleware.Config
 		user     string
