@@ -220,6 +220,19 @@ func TestNewLimitsRestartNoPod(t *testing.T) {
 }
 
 // A node's name and its cluster's have at most 64 letters. Long ones of a namespace are cut, and differ all the same.
+// The Service of the pods does not list those that are down.
+func TestPodsJoinEachOtherByNameAndScalingRestartsNone(t *testing.T) {
+	three, five := install(t, nil, nil), install(t, map[string]any{"replicas": 5}, nil)
+	for pod, want := range map[int]bool{0: true, 2: true, 3: false} {
+		if name := fmt.Sprintf("edge-%d.%s:7946", pod, three.set().Spec.ServiceName); strings.Contains(fmt.Sprint(three), name) != want {
+			t.Errorf("%s is in the join list: %v", name, !want)
+		}
+	}
+	if a, b := three.set().Spec.Template.Annotations, five.set().Spec.Template.Annotations; fmt.Sprint(a) != fmt.Sprint(b) {
+		t.Errorf("the pods' annotations change from %v to %v", a, b)
+	}
+}
+
 func TestLongNamesAreCutOrRefused(t *testing.T) {
 	render := func(release, region string) (string, error) {
 		c := load(t)

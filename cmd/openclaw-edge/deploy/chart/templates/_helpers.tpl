@@ -28,12 +28,15 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 $(POD_NAME).{{ $region }}
 {{- end }}
 
-{{- /* config is the nodes' config file: .Values.config plus the cluster name and the pods' join address. */}}
+{{- /* config is the nodes' config file: .Values.config plus the cluster name and the pods' join addresses. The Service lists only pods that
+have an IP address. Without their names, one that starts first with a new volume would take itself for the whole cluster. */}}
 {{- define "openclaw-edge.internal.config" -}}
 {{- $config := deepCopy .Values.config -}}
 {{- $gossip := $config.gossip | default dict -}}
-{{- $join := prepend ($gossip.join | default list) (printf "%s-pods:7946" (include "openclaw-edge.internal.name" .)) -}}
-{{- $_ := set $config "gossip" (set $gossip "join" $join) -}}
+{{- $name := include "openclaw-edge.internal.name" . -}}
+{{- $join := list (printf "%s-pods:7946" $name) -}}
+{{- range until (min 7 .Values.replicas | int) }}{{ $join = append $join (printf "%s-%d.%s-pods:7946" $name . $name) }}{{ end -}}
+{{- $_ := set $config "gossip" (set $gossip "join" (concat $join ($gossip.join | default list))) -}}
 {{- include "openclaw-edge.internal.decimalRates" (toYaml (merge $config (dict "cluster" (include "openclaw-edge.internal.cluster" .)))) -}}
 {{- end }}
 
