@@ -52,9 +52,6 @@ func (r *Clock) SetSteady(reading crdt.Instant) {
 	r.raiseSteady(reading)
 }
 
-// stopMargin is how much of a stop does not count. It is a little less than for the other clocks, so that they do not move this one when they resume.
-const stopMargin = clocksDiffer * 4 / 5
-
 // StartSteady makes Steady count the time for which this node was stopped. now is the time of day on which the nodes agree.
 //
 // The stop is measured by this machine's clock, so that all nodes of a cluster that was stopped arrive at the same reading. Otherwise
@@ -63,11 +60,19 @@ func (r *Clock) StartSteady(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if was := r.stopped; !was.at.IsZero() {
-		away := min(time.Since(was.at), now.Sub(r.stoppedAt)+clocksDiffer/10, maxAway)
-		r.raiseSteady(was.reading + crdt.Instant(away-stopMargin))
+		away := min(time.Since(was.at), now.Sub(r.stoppedAt)+clocksDiffer, maxAway)
+		r.raiseSteady(was.reading + crdt.Instant(away))
 		r.stopped = steady{}
 	}
 	if !r.saved.at.IsZero() {
 		r.raiseSteady(r.saved.reading[crdt.Quorum] + r.away(now))
 	}
+}
+
+// FollowSteady makes the quorum clock catch up with Steady, once all members are present. An erasure has only a reading of the quorum clock,
+// so it would miss the strict buckets that were used last if that fell behind for good, as it does a little with every restart.
+func (r *Clock) FollowSteady() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.target[crdt.Quorum] = max(r.target[crdt.Quorum], r.steady.reading+crdt.Instant(r.ticked.Sub(r.steady.at)))
 }

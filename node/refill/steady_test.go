@@ -31,7 +31,7 @@ func TestTheStrictClockCountsAStopButNoCorrectionOfTheMachinesClock(t *testing.T
 			after := refill.New(refill.Config{})
 			after.Restore(saved)
 			after.StartSteady(time.Now())
-			if stop := time.Duration(after.SteadyNow()) - 24*time.Hour; stop < time.Minute-time.Second || stop > time.Minute {
+			if stop := time.Duration(after.SteadyNow()) - 24*time.Hour; stop < time.Minute || stop > time.Minute+time.Second {
 				t.Errorf("with a clock that was %v behind, a stop of a minute counts as %v", behind, stop)
 			}
 		})
