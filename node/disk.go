@@ -90,7 +90,7 @@ func (n *Node) saveFiles(write func(string, []byte, fs.FileMode) error) bool {
 	}
 	n.disk.stall()
 	slow := time.AfterFunc(diskPatience, func() {
-		n.log.Error("the disk does not respond; requests are still served, but recent changes may not survive a restart", "dir", n.cfg.DataDir)
+		n.log.Error("the disk does not respond; ordinary limits are still served, but recent changes may not survive a restart", "dir", n.cfg.DataDir)
 	})
 	defer slow.Stop()
 	if err := errors.Join(n.writeClock(write), n.history.Save()); err != nil {

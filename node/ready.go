@@ -55,7 +55,16 @@ func noMajority(v *gossip.View, a *refill.Authority, otherKey []string) string {
 		return "no majority: all members have gossip.vote: false, so quorum limits do not refill; start a node that votes, or check that --join and the gossip key match those of the other nodes"
 	}
 	votes, names := a.Votes()
-	if len(names) == 0 {
+	if len(names) == 0 { // after a clean stop, it does not know who votes
+		for _, m := range v.Members {
+			if !m.NonVoter && !a.HasLinkTo(m.Node) {
+				names = append(names, m.Node)
+			}
+		}
+		if len(names) > 0 && len(otherKey) == 0 {
+			return fmt.Sprintf("no majority: this node has not reached %s since it started; start them, or check that --join and the gossip key match; "+
+				"only if they are permanently gone, run: openclaw-edge forget %s --force", strings.Join(names, ", "), strings.Join(names, " "))
+		}
 		return "no majority: this node has not reached any other node yet; if this lasts more than a few seconds, check that its --join and gossip key match those of the other nodes"
 	}
 	const most = 20

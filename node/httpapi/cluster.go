@@ -100,8 +100,8 @@ func (s *API) readyz(w http.ResponseWriter, _ *http.Request, _ string) (int, err
 	}
 	body := map[string]string{"status": "ready"}
 	if s.Cluster != nil {
-		if why := s.Cluster().StrictWaiting; why != "" {
-			body["strict_waiting"] = why
+		if why := s.Cluster().StrictUnavailable; why != "" {
+			body["strict_unavailable"] = why
 		}
 	}
 	return reply(w, body)

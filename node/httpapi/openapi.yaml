@@ -367,7 +367,7 @@ components:
           additionalProperties: {type: object, properties: {speed: *number, clock_ms: *number, own_ms: *number}}
         refill_paused: *boolean
         coordinator: {type: string, description: "The node that decides strict limits, if there are any and this node reaches it."}
-        strict_waiting: &strictWaiting {type: string, description: "Why this node denies all requests to strict limits: it may have missed their data."}
+        strict_unavailable: &strictUnavailable {type: string, description: "Why this node denies all requests to strict limits, and what to do about it."}
         ready: *boolean
         state: {$ref: "#/components/schemas/State"}
         store: {$ref: "#/components/schemas/Store"}
@@ -847,7 +847,7 @@ paths:
       tags: [operations]
       security: []
       responses:
-        "200": {description: OK., content: {application/json: {schema: {type: object, required: [status], properties: {status: *string, strict_waiting: *strictWaiting}}}}}
+        "200": {description: OK., content: {application/json: {schema: {type: object, required: [status], properties: {status: *string, strict_unavailable: *strictUnavailable}}}}}
         default: *error
   /healthcheck:
     get:

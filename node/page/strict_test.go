@@ -22,4 +22,5 @@ func TestThePageShowsTheCoordinatorWhileThereIsOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Until("it reports the outage", chromium.Says("#wrong", "denies all requests to per-user")+" && "+coordinators+" === 0")
+	b.Until("it gives the node's reason", chromium.Says("#wrong", "The reason is that they have no coordinator"))
 }

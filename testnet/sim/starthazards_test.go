@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -19,8 +20,8 @@ func (c *strictCluster) wantWaiting(m *sim.Machine, why string) {
 	if d := c.take(m.Node, "offer", "unused", 1); !d.Undecided || c.Now() > began {
 		c.t.Errorf("%s: undecided: %v, after %v", m.Name, d.Undecided, c.Now()-began)
 	}
-	if got := m.Node.Cluster(); !got.Ready || !strings.Contains(got.StrictWaiting, why) {
-		c.t.Errorf("%s is %s, and says %q; want %q", m.Name, got.State, got.StrictWaiting, why)
+	if got := m.Node.Cluster(); !got.Ready || !strings.Contains(got.StrictUnavailable, why) {
+		c.t.Errorf("%s is %s, and says %q; want %q", m.Name, got.State, got.StrictUnavailable, why)
 	}
 }
 
@@ -145,7 +146,7 @@ func TestNodesThatStoppedTogetherDoNotEachStartAsTheCluster(t *testing.T) {
 		for _, m := range all {
 			c.take(m.Node, "offer", "ann", 1)
 		}
-		c.wantWaiting(all[0], "it stopped together with")
+		c.wantWaiting(all[0], "several voters stopped together")
 		for _, m := range all[1:] {
 			c.stop(m)
 			must(t, all[0].Node.Forget(m.Name, true))
@@ -154,17 +155,32 @@ func TestNodesThatStoppedTogetherDoNotEachStartAsTheCluster(t *testing.T) {
 	})
 }
 
+func TestNodesNameTheLastOneToStopWhileItIsMissing(t *testing.T) {
+	playStrict(t, 1, 3, startsYAML, func(c *strictCluster) {
+		for _, m := range c.Machines {
+			c.stop(m)
+		}
+		c.start(c.Machines[0])
+		c.start(c.Machines[1])
+		c.sleep(20 * time.Second)
+		if _, why := c.Machines[0].Node.Ready(); !strings.Contains(why, "forget "+c.Machines[2].Name+" --force") {
+			t.Errorf("it says %q", why)
+		}
+	})
+}
+
 func TestATermOfAnotherClusterConfersNothing(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
 		stray := c.foundAnother(1, 3)[0]
 		c.mustRedeem(stray, "bob")
+		c.stop(stray)
+		c.startWith(stray, third)
+		c.awaitDecision(stray)
 		c.isolate(third)
 		c.mustRedeem(coordinator, "ann")
 		c.connect(third, stray)
-		c.stop(stray)
-		c.startWith(stray, third)
 		c.keepTrying(third, "ann", 15*time.Second)
-		if why := stray.Node.Cluster().StrictWaiting; !strings.Contains(why, "two clusters have met") || !strings.Contains(why, successor.Name) {
+		if why := stray.Node.Cluster().StrictUnavailable; !strings.Contains(why, "two clusters have met") || !strings.Contains(why, successor.Name) {
 			t.Errorf("the stray node says %q", why)
 		}
 		c.recover()
@@ -239,6 +255,22 @@ func TestAStopDoesNotRepayAStrictChargeThatFollowsIt(t *testing.T) {
 	})
 }
 
+// Erasures are compared with the marks of strict buckets, but have readings of the quorum clock.
+func TestRestartsDoNotSeparateTheStrictClockFromTheQuorumClock(t *testing.T) {
+	playStrict(t, 1, 1, strictYAML, func(c *strictCluster) {
+		m := c.Machines[0]
+		for range 3 {
+			c.stop(m)
+			c.sleep(5 * time.Second)
+			c.start(m)
+			c.recover()
+		}
+		if gap := time.Duration(m.Node.Find("rate").Reading() - m.Node.Readings()[crdt.Quorum]); gap.Abs() > 100*time.Millisecond {
+			t.Errorf("the strict clock is %v ahead", gap)
+		}
+	})
+}
+
 func TestStrictTakesSurviveACrashOfAllNodes(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		playStrict(t, 1, nodes, strictYAML, func(c *strictCluster) {
@@ -307,19 +339,13 @@ func TestOneFailingDiskOfThreeDeniesNothing(t *testing.T) {
 }
 
 func TestARestartBesideAFailingDiskKeepsStrictLimits(t *testing.T) {
-	for _, failsFirst := range []bool{true, false} {
+	for _, noticed := range []bool{true, false} {
 		threeRoles(t, func(c *strictCluster, _, restarted, failing *sim.Machine) {
-			fail := func() {
-				c.breakDisk(failing)
+			if c.breakDisk(failing); noticed { // otherwise it becomes one of only two voters
 				c.take(failing.Node, "offer", "reveals the failure", 1)
 				c.sleep(time.Second)
 			}
-			if failsFirst {
-				fail()
-			}
-			if c.stop(restarted); !failsFirst {
-				fail()
-			}
+			c.stop(restarted)
 			c.start(restarted)
 			c.recover()
 		})
@@ -341,7 +367,10 @@ func TestAFailingDiskDoesNotVouchForADeadCoordinator(t *testing.T) {
 
 func TestTheSurvivorOfAScaleDownJournalsWhatItHeard(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
+		c.Links([]*sim.Machine{third}, c.Machines, delay(400*time.Millisecond)) // so that the others are gone before it can copy from them
+		c.sleep(2 * time.Second)
 		c.mustRedeem(successor, "ann") // the third node gets it by gossip
+		c.sleep(500 * time.Millisecond)
 		c.Stop(coordinator)
 		c.Stop(successor)
 		c.stop(coordinator)
@@ -362,6 +391,9 @@ func TestASingleNodeConsumesNothingWhileItsDiskFails(t *testing.T) {
 			if !c.take(m.Node, "offer", key, 1).Undecided {
 				t.Errorf("%s was decided without a journal", key)
 			}
+		}
+		if c.sleep(5 * time.Second); !strings.Contains(m.Node.Cluster().StrictUnavailable, "repair the disk") {
+			t.Errorf("it says %q", m.Node.Cluster().StrictUnavailable)
 		}
 		repair()
 		c.sleep(2 * time.Second)

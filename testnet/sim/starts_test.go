@@ -24,7 +24,7 @@ func TestStrictLimitsHoldWhenNodesStart(t *testing.T) {
 		count = 100
 	}
 	seeds.Run(t, count, func(t *testing.T, seed uint64) {
-		c := &strictCluster{}
+		c := &strictCluster{snapshots: true}
 		events := []func(){c.wipeWithList, c.wipeWithoutList, c.meetAnotherCluster, c.rolloutAfterCrash, c.restartAll, c.startWithoutStore}
 		first := int(seed) % len(events)
 		if first == len(events)-1 || seed%5 == 0 {
@@ -228,14 +228,15 @@ func (c *strictCluster) meetAnotherCluster() {
 	elsewhere := fmt.Sprint("elsewhere-", len(c.Machines))
 	c.mustRedeem(others[0], elsewhere)
 	link := oneOf(c, old...)
+	c.stop(others[0])
+	c.startWith(others[0], append(slices.Clone(others), link)...)
+	c.awaitDecision(others[0])
 	if oneOf(c, true, false) { // the first to meet them has missed decisions
 		c.note("cut off %s", link.Name)
 		c.Cut([]*sim.Machine{link}, old)
 		c.pause(3 * time.Second)
 	}
 	c.Heal([]*sim.Machine{link}, others)
-	c.stop(others[0])
-	c.startWith(others[0], append(slices.Clone(others), link)...)
 	c.pause(4 * time.Second)
 	c.HealAll()
 	for deadline := c.Now() + 30*time.Second; slices.ContainsFunc(c.roles(), func(m *sim.Machine) bool { return m.Node.Cluster().ReachableMembers < len(c.roles()) }); {

@@ -3,6 +3,8 @@ package sim_test
 import (
 	"fmt"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -25,6 +27,12 @@ func threeRoles(t *testing.T, story func(c *strictCluster, coordinator, successo
 func (c *strictCluster) isolate(m *sim.Machine) { c.Cut([]*sim.Machine{m}, c.Machines) }
 
 func (c *strictCluster) connect(a, b *sim.Machine) { c.Heal([]*sim.Machine{a}, []*sim.Machine{b}) }
+
+// cutPower is a crash that also loses the journal, as if none of it had been synced yet.
+func (c *strictCluster) cutPower(m *sim.Machine) {
+	c.kill(m)
+	must(c.t, os.RemoveAll(filepath.Join(m.Dir(), "journal")))
+}
 
 func (c *strictCluster) mustRedeem(m *sim.Machine, key string) {
 	c.t.Helper()
@@ -64,7 +72,7 @@ func TestARestartedNodeMakesNoStrictMajority(t *testing.T) {
 		c.isolate(successor)
 		c.mustRedeem(third, "ann")
 		c.isolate(coordinator)
-		c.kill(third)
+		c.cutPower(third)
 		c.connect(successor, third)
 		c.start(third)
 		c.keepTrying(successor, "ann", 15*time.Second)
@@ -78,7 +86,7 @@ func TestARestartedNodeRemembersTheStrictTerm(t *testing.T) {
 		c.sleep(2 * time.Second)
 		c.mustRedeem(third, "ann")
 		c.isolate(successor)
-		c.kill(third)
+		c.cutPower(third)
 		c.connect(coordinator, third)
 		c.start(third)
 		c.keepTrying(coordinator, "ann", 15*time.Second)

@@ -39,9 +39,10 @@ type strictCluster struct {
 	clients sync.WaitGroup
 	log     []string
 
-	joins   map[string][]string // the join lists of machines that do not list all others, by name
-	store   *sharedStore        // nil: nodes have only their disks
-	outside []*sim.Machine      // that the load balancer does not know yet
+	joins     map[string][]string // the join lists of machines that do not list all others, by name
+	store     *sharedStore        // nil: nodes have only their disks
+	snapshots bool                // are taken while nodes run; at their random times, they would hide a missing journal from a story
+	outside   []*sim.Machine      // that the load balancer does not know yet
 
 	mu      sync.Mutex   // guards what follows
 	nodes   []*node.Node // that a load balancer would use
@@ -88,6 +89,9 @@ func playStrictWith(t *testing.T, c *strictCluster, seed uint64, nodes int, yaml
 
 func (c *strictCluster) tune(cfg *config.Config) error {
 	cfg.Tick = 50 * time.Millisecond
+	if !c.snapshots {
+		cfg.Persist.SnapshotEvery = time.Hour
+	}
 	if join, own := c.joins[cfg.Node]; own {
 		cfg.Join = join
 	}

@@ -158,8 +158,8 @@ func (*membersCmd) Run(s *session) error {
 	if c.Coordinator != "" {
 		s.say("coordinator of strict limits: %s", name(c.Coordinator))
 	}
-	if c.StrictWaiting != "" {
-		s.say("%s", c.StrictWaiting)
+	if c.StrictUnavailable != "" {
+		s.say("%s", c.StrictUnavailable)
 	}
 	fit := "ready"
 	if !c.Ready {

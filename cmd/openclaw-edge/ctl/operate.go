@@ -129,8 +129,8 @@ type forgetCmd struct {
 }
 
 func (*forgetCmd) Help() string {
-	return `A lost node counts as a member until it is removed, which can reduce the refill rate. If a removed node returns, it joins as a new member
-without its old state.
+	return `A lost node counts as a member until it is removed, which can reduce the refill rate. If a removed node returns, it sets its old state aside
+and exits. At its next start, it joins as a new member.
 
 Requires the operator token.`
 }

@@ -80,7 +80,7 @@ func (s *Service) establish(ctx context.Context) (why string) {
 	return ""
 }
 
-const startOrForget = "start the missing nodes, or remove those that are permanently gone with openclaw-edge forget"
+const startOrForget = "start the missing nodes, or remove those that are permanently gone with openclaw-edge forget (add --force if there is no majority without them)"
 
 func names(all []string) string {
 	const most = 10
@@ -167,7 +167,7 @@ func (s *Service) awaitedVoters() string {
 	case met:
 		return "two clusters have met, and their usage is being merged; if this lasts, " + startOrForget
 	case len(missing) > 0:
-		return fmt.Sprintf("it stopped together with %s, which may have continued without it; %s", names(missing), startOrForget)
+		return fmt.Sprintf("several voters stopped together, and %s may have continued apart; %s", names(missing), startOrForget)
 	}
 	return ""
 }

@@ -61,7 +61,7 @@ func (s *Service) Collect(ch chan<- prometheus.Metric) {
 	bit, own := map[bool]float64{true: 1}, s.status()
 	for d, value := range map[*prometheus.Desc]float64{
 		availableDesc: bit[s.Available()], coordinatorDesc: bit[s.Coordinates()], termDesc: float64(own.Term.Number), votersDesc: float64(len(own.Voters)),
-		waitingDesc: bit[s.Waiting() != ""],
+		waitingDesc: bit[s.waitsForData()],
 	} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value)
 	}

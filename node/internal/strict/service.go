@@ -75,7 +75,7 @@ type Service struct {
 	metrics metrics
 	denials denials
 	outage  outage
-	waiting atomic.Pointer[string] // see Waiting
+	why     atomic.Pointer[reason] // see Unavailable
 	term    termFile
 	wake    chan struct{} // makes Run look at the election at once
 	tasks   sync.WaitGroup

@@ -69,12 +69,10 @@ function where(s, gone) {
 
 function strict(s, say) {
   const denying = s.limits.filter((l) => l.strict && !l.shadow).map((l) => l.name);
-  if (denying.length > 0 && s.cluster.strict_waiting)
-    say("strict", "bad", `This node may have missed the usage of ${names(denying)}.`,
-      s.cluster.strict_waiting.replace(/^./, (first) => first.toUpperCase()) + ".", "OpenClawStrictWaitingForData", { after: 3000 }); // a first start is shorter
-  else if (denying.length > 0 && !s.cluster.coordinator)
+  if (denying.length > 0 && !s.cluster.coordinator)
     say("strict", "bad", `This node reaches no coordinator of strict limits, so it denies all requests to ${names(denying)}.`,
-      "Start the missing members or repair the network. Do not restart the nodes that are running.", "OpenClawStrictUnavailable", { after: 3000 }); // a takeover is shorter
+      s.cluster.strict_unavailable?.replace(/^.*?, because (.*)/, "The reason is that $1.") ?? "Start the missing members or repair the network.",
+      "OpenClawStrictUnavailable", { after: 3000 }); // a takeover is shorter
 }
 
 function members(s, say) {
