@@ -122,14 +122,15 @@ func (e *Service) decide(q *ratelimitv3.RateLimitRequest, charges access.Who, au
 			return nil, err
 		}
 	}
-	parts, takes := e.match(q), make([]decision.Result, len(q.Descriptors))
+	set := e.Limiter.InForce()
+	parts, takes := e.match(set, q), make([]decision.Result, len(q.Descriptors))
 	for i := range parts {
 		p := &parts[i]
 		if p.rule == nil {
 			continue
 		}
 		p.result = &takes[i]
-		if err := e.prepare(p, hits(p.descriptor, q.HitsAddend)); err != nil {
+		if err := e.prepare(set, p, hits(p.descriptor, q.HitsAddend)); err != nil {
 			return nil, statusOf(err)
 		}
 		if p.is(decision.Charge) && charges > who {
@@ -171,12 +172,12 @@ func (e *Service) countRequest(parts []part, denied bool) {
 }
 
 // match returns a part for each descriptor. Those that are unmatched, exempt, unlimited or replaced have no rule.
-func (e *Service) match(q *ratelimitv3.RateLimitRequest) []part {
+func (e *Service) match(set *limit.InForce, q *ratelimitv3.RateLimitRequest) []part {
 	rules, parts := e.rules.Load(), make([]part, len(q.Descriptors))
 	var room [8]*rule
 	replacing := room[:0] // a rule that is itself replaced still replaces others
 	for i, d := range q.Descriptors {
-		rule, missing := rules.find(e.Limiter.Named, q.Domain, d)
+		rule, missing := rules.find(set.Named, q.Domain, d)
 		if rule == nil {
 			e.unmatched[missing].Inc()
 			continue
@@ -197,12 +198,12 @@ func (e *Service) match(q *ratelimitv3.RateLimitRequest) []part {
 }
 
 // prepare translates a descriptor. Its take is left empty for a credit, and for a charge it only asks whether anything was left.
-func (e *Service) prepare(p *part, hits int64) error {
+func (e *Service) prepare(set *limit.InForce, p *part, hits int64) error {
 	d := p.descriptor
-	req := decision.Request{Name: p.rule.Limit, Source: p, Attributes: p, Cost: hits, HasCost: true, Missing: decision.MissingIsCost, Clamp: true}
+	req := decision.Request{Set: set, Name: p.rule.Limit, Source: p, Attributes: p, Cost: hits, HasCost: true, Missing: decision.MissingIsCost, Clamp: true}
 	if d.GetLimit() != nil {
 		req.Size, req.HasSize = sizeOf(d.GetLimit())
-		if !req.HasSize || slices.ContainsFunc(e.Limiter.Named(req.Name), func(l *limiter.Limit) bool { return !l.Sized() }) {
+		if !req.HasSize || slices.ContainsFunc(set.Named(req.Name), func(l *limiter.Limit) bool { return !l.Sized() }) {
 			e.noteOverride(p.rule)
 		}
 	}

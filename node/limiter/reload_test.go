@@ -22,6 +22,7 @@ import (
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
@@ -96,6 +97,14 @@ func TestRequestSeesOneSetOfLimits(t *testing.T) {
 	}
 	for _, command := range []string{"TAKE a org=acme", "TAKE a acme words=2", "CHARGE a org=acme cost=2", "CL.THROTTLE acme 9 1 1"} {
 		requests[command] = func(s *server) string { return s.redis(command) }
+	}
+
+	requests["Envoy"] = func(s *server) string {
+		e := envoy.New(envoy.Config{Limiter: s.Limiter, Gate: &access.Gate{Free: access.Operator}, Logger: slog.New(slog.DiscardHandler)}, noMetrics{})
+		e.Replace(map[string][]config.EnvoyRule{"edge": {{Match: []config.EnvoyEntry{{Key: "org"}}, Limit: "a"}}})
+		const descriptor = `{"entries":[{"key":"org","value":"acme"}]}`
+		code, body, err := e.DecideJSON([]byte(`{"domain":"edge","descriptors":[`+descriptor+","+descriptor+"]}"), func(access.Who) error { return nil })
+		return fmt.Sprint(code, string(body), err)
 	}
 
 	usual := limitsOf(t, usualConfig)

@@ -36,12 +36,12 @@ func (s *Service) pack(c changes) state {
 
 // execute carries out the operations of a batch on this node's limiter. The results are nil if it cannot do that yet.
 func (s *Service) execute(b *batch) (results [][]byte, c changes) {
-	operations := make([]*operation, len(b.operations))
+	operations, set := make([]*operation, len(b.operations)), s.Limiter.InForce()
 	for i, encoded := range b.operations {
 		op, err := decodeOperation(encoded)
-		if err == nil && s.resolve(op) {
+		if err == nil && resolve(set, op) {
 			operations[i] = op
-		} else if err == nil && b.edition > s.Limiter.Edition().Number {
+		} else if err == nil && b.edition > set.Set.Edition.Number {
 			return nil, c // the origin's limits are on their way
 		}
 	}
@@ -56,9 +56,9 @@ func (s *Service) execute(b *batch) (results [][]byte, c changes) {
 }
 
 // resolve finds the limits of an operation, with the plans and blocks that this node knows. It returns false if one is not in force.
-func (s *Service) resolve(op *operation) bool {
+func resolve(set *limit.InForce, op *operation) bool {
 	for i, name := range op.names {
-		a, l := &op.Asks[i], s.Limiter.Find(name.limit)
+		a, l := &op.Asks[i], set.Find(name.limit)
 		if l == nil {
 			return false
 		}
