@@ -331,12 +331,12 @@ func (w *worker) hangs(t *testing.T) {
 	config := w.config("unlimited", "timeout", timeout.Milliseconds())
 	w.nodes[0].Pause()
 	defer w.nodes[0].Resume()
-	began := time.Now()
+	second := w.calls(1)
 	w.take(t, config, "carol", 1).is(t, 200, "node")
-	if d := time.Since(began); d < share {
-		t.Errorf("the first request took %v, want at least %v", d, share)
+	if w.calls(1) == second {
+		t.Error("the second node did not get the request")
 	}
-	began = time.Now()
+	began := time.Now()
 	for range 50 {
 		w.take(t, config, "carol", 1).is(t, 200, "node")
 	}

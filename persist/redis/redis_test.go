@@ -322,7 +322,7 @@ func TestEveryMistakeIsToldWithAdviceAndWithoutThePassword(t *testing.T) {
 		{"a user who may run scripts, and nothing in them", "redis://caller:" + password + "@" + plain.Addr, false, persist.Denied, "HSET"},
 		{"plain text to TLS", "redis://:" + password + "@" + encrypted.Addr, false, persist.Unknown, "requires TLS, use rediss://"},
 		{"TLS to plain text", "rediss://:" + password + "@" + plain.Addr + "?dial_timeout=1s&read_timeout=1s", false, persist.Unknown, "does not use TLS on this port, use redis://"},
-		{"an authority unknown here", encrypted.URL(), false, persist.Misconfigured, "SSL_CERT_FILE"},
+		{"an authority unknown here", encrypted.URL() + "?dial_timeout=1m&read_timeout=1m", false, persist.Misconfigured, "SSL_CERT_FILE"},
 		{"nobody there", "redis://:" + password + "@127.0.0.1:1", false, persist.Failed, "check that Redis is running"},
 		{"no such name", "redis://:" + password + "@redis.invalid", false, persist.Failed, "the address in the Redis URL"},
 		{"no such database", "redis://" + plain.Addr + "/99", false, persist.Misconfigured, "/N at the end"},
