@@ -18,8 +18,11 @@ func hang(t *testing.T, path string) (release func()) {
 	pipe := path + datafile.Unfinished
 	eventually(t, "no write is in progress", func() bool { return syscall.Mkfifo(pipe, 0o600) == nil })
 	release = func() {
-		if f, err := os.OpenFile(pipe, os.O_RDONLY|syscall.O_NONBLOCK, 0); err == nil {
-			os.Remove(pipe)
+		moved := path + ".released" // first, or the write could finish and put the pipe in the place of the file
+		if os.Rename(pipe, moved) != nil {
+			return
+		}
+		if f, err := os.OpenFile(moved, os.O_RDONLY|syscall.O_NONBLOCK, 0); err == nil {
 			io.Copy(io.Discard, f)
 			f.Close()
 		}
