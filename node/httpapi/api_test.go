@@ -60,6 +60,16 @@ func TestReadyzSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
+func TestReadyzSaysWhyStrictLimitsAreDenied(t *testing.T) {
+	s, w := &API{Config: Config{
+		State:   func() (api.State, string) { return api.Ready, "" },
+		Cluster: func() api.Cluster { return api.Cluster{StrictUnavailable: "why"} },
+	}}, httptest.NewRecorder()
+	if _, err := s.readyz(w, nil, ""); err != nil || w.Code != 200 || w.Body.String() != `{"status":"ready","strict_unavailable":"why"}`+"\n" {
+		t.Error(w.Code, w.Body, err)
+	}
+}
+
 func TestATooLargeBatchIsRefusedBeforeItIsDecoded(t *testing.T) {
 	read := func(body string) (int, error) {
 		all, err := readBatch(httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/take", strings.NewReader(body)))

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -23,6 +25,19 @@ func (c *strictCluster) wantWaiting(m *sim.Machine, why string) {
 	if got := m.Node.Cluster(); !got.Ready || !strings.Contains(got.StrictUnavailable, why) {
 		c.t.Errorf("%s is %s, and says %q; want %q", m.Name, got.State, got.StrictUnavailable, why)
 	}
+	c.wantGauge(m, "openclaw_strict_waiting_for_data", 1)
+}
+
+func (c *strictCluster) wantGauge(m *sim.Machine, name string, want float64) {
+	c.t.Helper()
+	families, err := m.Node.Metrics().(prometheus.Gatherer).Gather()
+	must(c.t, err)
+	for _, f := range families {
+		if f.GetName() == name && f.GetMetric()[0].GetGauge().GetValue() == want {
+			return
+		}
+	}
+	c.t.Errorf("%s of %s is not %v", name, m.Name, want)
 }
 
 func TestANewNodeInAPartitionWaitsForItsJoinList(t *testing.T) {
@@ -395,8 +410,11 @@ func TestASingleNodeConsumesNothingWhileItsDiskFails(t *testing.T) {
 		if c.sleep(5 * time.Second); !strings.Contains(m.Node.Cluster().StrictUnavailable, "repair the disk") {
 			t.Errorf("it says %q", m.Node.Cluster().StrictUnavailable)
 		}
+		c.wantGauge(m, "openclaw_journal_healthy", 0)
+		c.wantGauge(m, "openclaw_strict_waiting_for_data", 0)
 		repair()
 		c.sleep(2 * time.Second)
+		c.wantGauge(m, "openclaw_journal_healthy", 1)
 		c.mustRedeem(m, "ann")
 	})
 }
