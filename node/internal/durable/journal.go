@@ -130,6 +130,9 @@ func (j *Journal) flush(records []byte) error {
 	if size > j.limit {
 		return errFull
 	}
+	if len(records) > 0 && j.file != nil && slices.Contains(j.unsynced, j.file.Name()) { // it has been opened or checked since the last sync
+		return j.write(records)
+	}
 	if err := j.openFile(); err != nil {
 		return err
 	}
