@@ -159,7 +159,7 @@ func checkValues(values []string, check func(string) error) error {
 	return nil
 }
 
-// encodeConditions returns the value of tagWhen or tagUnless, in msgpack:
+// encodeConditions returns the value of the setting When or Unless, in msgpack, or nil if there are no conditions:
 //
 //	conditions: [condition…]
 //	condition:  [[method…], [host…], [path…], [header…]]

@@ -53,7 +53,7 @@ type Backup struct {
 	Rate     Rate
 }
 
-// Definition is a limit as somebody has written it.
+// Definition is a limit as the config defines it. A new setting is a field here, and a row of the table in settags.go.
 type Definition struct {
 	Name       string
 	Capacity   Milli // may be 0 or Unlimited
@@ -154,12 +154,14 @@ func EmptyPlan(name string) Definition {
 	return Definition{Capacity: Token, MaxBuckets: 1}.ForPlan(name)
 }
 
-// ForPlan returns the definition as a plan's entry for the limit. Its name is LIMIT@PLAN, and only its capacity and its rate count.
+// ForPlan returns the definition as a plan's entry for the limit. Its name is LIMIT@PLAN, and only its capacity and its rate count. The other
+// fields that it copies are those that releases copy, so that a set keeps its hash.
 func (d Definition) ForPlan(plan string) Definition {
-	d.Name, d.Groups, d.WarnMore, d.Lockout = d.Name+"@"+plan, nil, nil, 0
-	d.When, d.Unless = nil, nil
-	d.Strict = false
-	d.Settings, d.Later, d.normalized = Settings{PlanEntry: true}, "", ""
+	d = Definition{
+		Name: d.Name + "@" + plan, Capacity: d.Capacity, Rate: d.Rate, Settings: Settings{PlanEntry: true},
+		Window: d.Window, customLength: d.customLength, Zone: d.Zone, Policy: d.Policy, TTL: d.TTL, MaxBuckets: d.MaxBuckets, Backup: d.Backup,
+		Key: d.Key, Shadow: d.Shadow, WarnAt: d.WarnAt, Present: d.Present,
+	}
 	d.Normalize()
 	return d
 }

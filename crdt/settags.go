@@ -13,76 +13,125 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// In the tagged format, a definition ends with an array of fields. They are sorted by tag, and absent if the setting has its zero value:
+// setting says how one field of a Definition is replicated, and what it means for a take.
+//
+// A new setting needs only a field, an unused tag, encode and decode. The defaults are the safe ones: a limit that uses the setting is sent only
+// to nodes that read tags, never takes the fast path, and does not pass the setting on to its plan entries.
+type setting struct {
+	field string // its name in Definition
+
+	tag    uint64                        // 0: it has a fixed position in both formats, see Definition.encode
+	encode func(*Definition) []byte      // returns nil if the setting is not used
+	decode func(d *Definition, v []byte) // may ignore a malformed value: DecodeSet then rejects the set, because it encodes to other bytes
+
+	inText   bool                   // the frozen text format has a word for it, see settext.go
+	tooNew   func(*Definition) bool // reports a value that nodes which read only the text format would reject or misread; may be nil
+	fastPath bool                   // a take from one bucket can ignore it, see NeedsFullDecision
+}
+
+// settings has a row for every replicated field of Definition. Tags are a stored format, and are never reused.
+var settings = []setting{
+	{field: "Name"},
+	{field: "Capacity", tooNew: func(d *Definition) bool { return d.Capacity == 0 || d.Capacity == Unlimited }},
+	{field: "Rate", tooNew: func(d *Definition) bool { return !d.Rate.isDecimal() }},
+	{field: "Window", tooNew: func(d *Definition) bool { return d.Window == Custom }}, // also tags 6 and 7
+	{field: "Zone"},
+	{field: "Policy"},
+	{field: "TTL"},
+	{field: "MaxBuckets"},
+	{field: "Backup", tooNew: func(d *Definition) bool { return d.Backup != nil && !d.Backup.Rate.isDecimal() }},
+	{field: "Key", tooNew: (*Definition).HasExtendedKey},
+	{field: "Groups"},
+	{field: "Shadow"},
+	{field: "WarnAt"},
+
+	{field: "Amount", tag: 1, inText: true,
+		encode: func(d *Definition) []byte { return valueIf(d.Amount != "", d.Amount) },
+		decode: func(d *Definition, v []byte) { d.Amount = string(v) }},
+	{field: "InFlight", tag: 2, inText: true,
+		encode: func(d *Definition) []byte { return valueIf(d.InFlight, "") },
+		decode: func(d *Definition, _ []byte) { d.InFlight = true }},
+	{field: "MaxRate", tag: 3, inText: true, tooNew: func(d *Definition) bool { return !d.MaxRate.isDecimal() },
+		encode: func(d *Definition) []byte { return encodeMaxRate(d.MaxRate) },
+		decode: func(d *Definition, v []byte) { d.MaxRate = decodeMaxRate(v) }},
+	{field: "Exempt", tag: 4, inText: true,
+		encode: func(d *Definition) []byte { return encodeNetworks(d.Exempt) },
+		decode: func(d *Definition, v []byte) { d.Exempt = decodeNetworks(v) }},
+	{field: "PlanEntry", tag: 5, inText: true, fastPath: true,
+		encode: func(d *Definition) []byte { return valueIf(d.PlanEntry, "") },
+		decode: func(d *Definition, _ []byte) { d.PlanEntry = true }},
+	{field: "Window", tag: 6, inText: true, fastPath: true, // its length, as in a config file: 5h, 14d
+		encode: func(d *Definition) []byte { return valueIf(d.Interval().Length() > 0, d.Interval().String()) },
+		decode: func(d *Definition, v []byte) { d.SetInterval(parseLength(string(v))) }},
+	{field: "Window", tag: 7, inText: true, fastPath: true, // the day on which a month starts, in decimal digits
+		encode: func(d *Definition) []byte { return valueIf(d.Window.Starts() > 0, strconv.Itoa(d.Window.Starts())) },
+		decode: func(d *Definition, v []byte) { d.Window = parseStarts(string(v)) }},
+	{field: "WarnMore", tag: 8, inText: true, fastPath: true, // 1 byte for each percentage
+		encode: func(d *Definition) []byte { return valueIf(len(d.WarnMore) > 0, string(d.WarnMore)) },
+		decode: func(d *Definition, v []byte) { d.WarnMore = slices.Clip(v) }},
+	{field: "UnknownWords", tag: 9, inText: true,
+		encode: func(d *Definition) []byte { return valueIf(d.UnknownWords != "", d.UnknownWords) },
+		decode: func(d *Definition, v []byte) { d.UnknownWords = string(v) }},
+	{field: "Lockout", tag: 10, // milliseconds, in decimal digits
+		encode: func(d *Definition) []byte {
+			return valueIf(d.Lockout > 0, strconv.FormatInt(d.Lockout.Milliseconds(), 10))
+		},
+		decode: func(d *Definition, v []byte) {
+			ms, _ := strconv.ParseUint(string(v), 10, 40)
+			d.Lockout = time.Duration(ms) * time.Millisecond
+		}},
+	{field: "When", tag: 11, fastPath: true, // conditions are evaluated before a take
+		encode: func(d *Definition) []byte { return encodeConditions(d.When) },
+		decode: func(d *Definition, v []byte) { d.When = decodeConditions(v) }},
+	{field: "Unless", tag: 12, fastPath: true,
+		encode: func(d *Definition) []byte { return encodeConditions(d.Unless) },
+		decode: func(d *Definition, v []byte) { d.Unless = decodeConditions(v) }},
+	{field: "Strict", tag: 20,
+		encode: func(d *Definition) []byte { return valueIf(d.Strict, "") },
+		decode: func(d *Definition, _ []byte) { d.Strict = true }},
+}
+
+// uses reports whether a definition has a tagged setting.
+func (d *Definition) uses(s *setting) bool { return s.tag != 0 && s.encode(d) != nil }
+
+// needsTags reports whether nodes that read only the text format would reject or misread a definition, even if its words fit.
+func (d *Definition) needsTags() bool {
+	return len(d.unknownFields) > 0 ||
+		slices.ContainsFunc(settings, func(s setting) bool { return !s.inText && d.uses(&s) || s.tooNew != nil && s.tooNew(d) })
+}
+
+// NeedsFullDecision reports whether a take depends on more than its bucket and the customer's account, so that it cannot use the fast path.
+func (d *Definition) NeedsFullDecision() bool {
+	return len(d.unknownFields) > 0 || slices.ContainsFunc(settings, func(s setting) bool { return !s.fastPath && d.uses(&s) })
+}
+
+// In the tagged format, a definition ends with an array of fields. They are sorted by tag, and absent if the setting is not used:
 //
 //	field: [tag, value: bin]
 //
 // A later version adds a setting, or a value that a known tag cannot hold, under a new tag. This version passes such a field on, and does not
 // enforce the limit: see Settings.Unknown.
-const (
-	tagAmount       = 1  // the name
-	tagInFlight     = 2  // empty
-	tagMaxRate      = 3  // numerator and denominator, 8 bytes each, big-endian
-	tagExempt       = 4  // for each network: 1 byte with the length of the address (4 or 16), the address, 1 byte with the prefix length
-	tagPlanEntry    = 5  // empty
-	tagWindowLength = 6  // as in a config file: 5h, 14d
-	tagMonthStarts  = 7  // the day, in decimal digits
-	tagWarnMore     = 8  // 1 byte for each percentage
-	tagUnknownWords = 9  // the text
-	tagLockout      = 10 // milliseconds, in decimal digits
-	tagWhen         = 11 // see encodeConditions
-	tagUnless       = 12 // the same
-	tagStrict       = 20 // empty
-
-	maxTag    = 1<<16 - 1
-	maxFields = 256
-)
-
 type field struct {
 	tag   uint64
 	value []byte
 }
 
-// fields returns the settings that have no fixed position in a definition.
-func (d *Definition) fields() (all []field) {
-	add := func(tag uint64, present bool, value []byte) {
-		if present {
-			all = append(all, field{tag, value})
-		}
-	}
-	var exempt []byte
-	for _, net := range d.Exempt {
-		addr := net.Addr().AsSlice()
-		exempt = append(append(append(exempt, byte(len(addr))), addr...), byte(net.Bits()))
-	}
-	add(tagAmount, d.Amount != "", []byte(d.Amount))
-	add(tagInFlight, d.InFlight, []byte{})
-	add(tagMaxRate, d.MaxRate != Rate{}, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, d.MaxRate.num), d.MaxRate.den))
-	add(tagExempt, len(exempt) > 0, exempt)
-	add(tagPlanEntry, d.PlanEntry, []byte{})
-	if d.Window.Own() {
-		add(tagWindowLength, d.Interval().Length() > 0, []byte(d.Interval().String()))
-		add(tagMonthStarts, d.Window.Starts() > 0, []byte(strconv.Itoa(d.Window.Starts())))
-	}
-	add(tagWarnMore, len(d.WarnMore) > 0, d.WarnMore)
-	add(tagUnknownWords, d.UnknownWords != "", []byte(d.UnknownWords))
-	add(tagLockout, d.Lockout > 0, []byte(strconv.FormatInt(d.Lockout.Milliseconds(), 10)))
-	add(tagWhen, len(d.When) > 0, encodeConditions(d.When))
-	add(tagUnless, len(d.Unless) > 0, encodeConditions(d.Unless))
-	add(tagStrict, d.Strict, []byte{})
-	all = append(all, d.unknownFields...)
-	slices.SortFunc(all, func(a, b field) int { return cmp.Compare(a.tag, b.tag) })
-	return all
-}
-
-// needsTags tells whether released nodes would reject or misread a definition, even if its words fit the text format.
-func (d *Definition) needsTags() bool {
-	return len(d.unknownFields) > 0 || d.Capacity == 0 || d.Capacity == Unlimited || d.Window == Custom || d.Lockout > 0 || d.Strict ||
-		d.Conditional() || d.HasExtendedKey() || !d.Rate.isDecimal() || !d.MaxRate.isDecimal() || d.Backup != nil && !d.Backup.Rate.isDecimal()
-}
+const (
+	maxTag    = 1<<16 - 1
+	maxFields = 256
+)
 
 func (d *Definition) encodeFields(e *msgpack.Encoder) {
-	fields := d.fields()
+	fields := slices.Clone(d.unknownFields)
+	for _, s := range settings {
+		if s.tag == 0 {
+			continue
+		}
+		if value := s.encode(d); value != nil {
+			fields = append(fields, field{s.tag, value})
+		}
+	}
+	slices.SortFunc(fields, func(a, b field) int { return cmp.Compare(a.tag, b.tag) })
 	e.EncodeArrayLen(len(fields))
 	for _, f := range fields {
 		e.EncodeArrayLen(2)
@@ -98,49 +147,54 @@ func (d *Definition) readFields(r *wire.Reader) {
 		f := field{r.Uint(maxTag), append([]byte{}, r.Bytes(maxSetBytes)...)}
 		if f.tag <= last {
 			r.Fail("tags are not in ascending order")
+			return
 		}
 		last = f.tag
-		d.setField(f)
+		if i := slices.IndexFunc(settings, func(s setting) bool { return s.tag == f.tag }); i >= 0 {
+			settings[i].decode(d, f.value)
+		} else {
+			d.unknownFields = append(d.unknownFields, f)
+		}
 	}
 }
 
-// setField ignores a malformed value. DecodeSet then rejects the set, because it encodes to other bytes.
-func (d *Definition) setField(f field) {
-	switch v := f.value; f.tag {
-	case tagAmount:
-		d.Amount = string(v)
-	case tagInFlight:
-		d.InFlight = true
-	case tagMaxRate:
-		if len(v) == 16 {
-			d.MaxRate, _ = makeRate(binary.BigEndian.Uint64(v), binary.BigEndian.Uint64(v[8:]))
-		}
-	case tagExempt:
-		for len(v) > 0 && len(v) >= int(v[0])+2 {
-			end := 1 + int(v[0])
-			addr, _ := netip.AddrFromSlice(v[1:end])
-			d.Exempt, v = append(d.Exempt, netip.PrefixFrom(addr, int(v[end]))), v[end+1:]
-		}
-	case tagPlanEntry:
-		d.PlanEntry = true
-	case tagWindowLength:
-		d.SetInterval(parseLength(string(v)))
-	case tagMonthStarts:
-		d.Window = parseStarts(string(v))
-	case tagWarnMore:
-		d.WarnMore = slices.Clip(v)
-	case tagUnknownWords:
-		d.UnknownWords = string(v)
-	case tagLockout:
-		ms, _ := strconv.ParseUint(string(v), 10, 40)
-		d.Lockout = time.Duration(ms) * time.Millisecond
-	case tagWhen:
-		d.When = decodeConditions(v)
-	case tagUnless:
-		d.Unless = decodeConditions(v)
-	case tagStrict:
-		d.Strict = true
-	default:
-		d.unknownFields = append(d.unknownFields, f)
+// valueIf returns text as the value of a field if the setting is used, and otherwise nil.
+func valueIf(used bool, text string) []byte {
+	if !used {
+		return nil
 	}
+	return append([]byte{}, text...)
+}
+
+// encodeMaxRate returns the numerator and the denominator, 8 bytes each, big-endian.
+func encodeMaxRate(r Rate) []byte {
+	if r == (Rate{}) {
+		return nil
+	}
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.num), r.den)
+}
+
+func decodeMaxRate(v []byte) (r Rate) {
+	if len(v) == 16 {
+		r, _ = makeRate(binary.BigEndian.Uint64(v), binary.BigEndian.Uint64(v[8:]))
+	}
+	return r
+}
+
+// encodeNetworks returns, for each network, 1 byte with the length of the address (4 or 16), the address, and 1 byte with the prefix length.
+func encodeNetworks(nets []netip.Prefix) (v []byte) {
+	for _, net := range nets {
+		addr := net.Addr().AsSlice()
+		v = append(append(append(v, byte(len(addr))), addr...), byte(net.Bits()))
+	}
+	return v
+}
+
+func decodeNetworks(v []byte) (nets []netip.Prefix) {
+	for len(v) > 0 && len(v) >= int(v[0])+2 {
+		end := 1 + int(v[0])
+		addr, _ := netip.AddrFromSlice(v[1:end])
+		nets, v = append(nets, netip.PrefixFrom(addr, int(v[end]))), v[end+1:]
+	}
+	return nets
 }

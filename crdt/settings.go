@@ -11,7 +11,8 @@ import (
 // MaxExempt is the maximum number of exempt networks of one limit.
 const MaxExempt = 4000
 
-// Settings say what a limit counts and for whom. The zero value counts the requests of all callers.
+// Settings say what a limit counts and for whom. The zero value counts the requests of all callers. They are those that Definition.Later
+// mirrors, so new settings belong in Definition.
 type Settings struct {
 	Amount    string         // counts: the name of an amount that each call supplies; "": requests
 	InFlight  bool           // in_flight: a concurrency limit, which counts open reservations and has no buckets

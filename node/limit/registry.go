@@ -140,7 +140,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	if d.MaxRate != (crdt.Rate{}) {
 		l.sizes = newSizes(Size{d.Capacity, d.MaxRate}, was)
 	}
-	if l.Amount == "" && !l.InFlight && l.sizes == nil && len(l.Exempt) == 0 && l.Lockout == 0 && !l.Strict && l.Unknown() == "" {
+	if !l.NeedsFullDecision() {
 		l.plainUpTo = l.Capacity.Whole()
 	}
 	l.AsGiven = len(l.Places) > 0 && api.AsGiven(l.Places)

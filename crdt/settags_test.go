@@ -1,0 +1,111 @@
+package crdt
+
+import (
+	"bytes"
+	"net/netip"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/openclaw/edge/crdt/wire"
+)
+
+// notSettings are the fields of a Definition that need no row, with the reason.
+var notSettings = map[string]string{
+	"Present":       "never sent",
+	"Settings":      "its fields are checked",
+	"Later":         "mirrors Settings",
+	"normalized":    "mirrors Later",
+	"customLength":  "part of Window",
+	"exempt":        "an index of Exempt",
+	"unknownFields": "the settings of later versions",
+}
+
+func settingFields() (all []reflect.StructField) {
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[Definition]()) {
+		if top := reflect.TypeFor[Definition]().Field(f.Index[0]); notSettings[f.Name] == "" && top.Name != "Present" {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+func TestEveryFieldOfADefinitionIsInTheSettingsTable(t *testing.T) {
+	var names []string
+	for _, f := range settingFields() {
+		names = append(names, f.Name)
+		if !slices.ContainsFunc(settings, func(s setting) bool { return s.field == f.Name }) {
+			t.Errorf("Definition.%s has no row in settings (settags.go), so peers would never receive it", f.Name)
+		}
+	}
+	tags := map[uint64]bool{}
+	for _, s := range settings {
+		if !slices.Contains(names, s.field) {
+			t.Errorf("the row %s names no field of Definition", s.field)
+		}
+		if s.tag != 0 && tags[s.tag] {
+			t.Errorf("tag %d is used twice", s.tag)
+		}
+		tags[s.tag] = true
+	}
+}
+
+// sample returns a definition in which only one field is set.
+func sample(t *testing.T, f reflect.StructField) (d Definition) {
+	rate, _ := ParseRate("10")
+	v := reflect.ValueOf(&d).Elem().FieldByIndex(f.Index)
+	for _, value := range []any{true, "x", rate, 2 * time.Second, &Backup{Token, rate}, []string{"x"}, []uint8{90},
+		[]netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, []Condition{{Methods: []string{"GET"}}}} {
+		if reflect.TypeOf(value) == f.Type {
+			v.Set(reflect.ValueOf(value))
+			return d
+		}
+	}
+	if !v.CanInt() && !v.CanUint() {
+		t.Fatalf("add a sample of type %v for Definition.%s", f.Type, f.Name)
+	}
+	v.Set(reflect.ValueOf(1).Convert(f.Type))
+	return d
+}
+
+// A row that lacks its tag, encodes another field, or wrongly claims a word in the text format would lose the setting on the way to a peer.
+func TestEverySettingReachesAPeer(t *testing.T) {
+	for _, f := range settingFields() {
+		d := sample(t, f)
+		d.Name += "a"
+		d.Capacity += Token
+		d.Normalize()
+		for _, tagged := range []bool{true, d.needsTags()} {
+			var buf bytes.Buffer
+			d.encode(msgpack.NewEncoder(&buf), tagged)
+			r := wire.NewReader(buf.Bytes())
+			read := readDefinition(&r, tagged)
+			read.Normalize()
+			got, want := reflect.ValueOf(read).FieldByIndex(f.Index).Interface(), reflect.ValueOf(d).FieldByIndex(f.Index).Interface()
+			if f.Name == "WarnMore" && !tagged {
+				continue // its word is read only together with WarnAt
+			}
+			if r.Err() != nil || !reflect.DeepEqual(got, want) {
+				t.Errorf("%s, tagged %v: a peer reads %v instead of %v (error: %v)", f.Name, tagged, got, want, r.Err())
+			}
+		}
+	}
+}
+
+// Settings that are not named here, such as a new one, must get the full decision and stay out of plan entries.
+func TestSettingsDefaultToTheSafeSide(t *testing.T) {
+	copied := []string{"Name", "Capacity", "Rate", "Window", "Zone", "Policy", "TTL", "MaxBuckets", "Backup", "Key", "Shadow", "WarnAt", "PlanEntry"}
+	fast := append([]string{"Groups", "WarnMore", "When", "Unless"}, copied...)
+	for _, f := range settingFields() {
+		d := sample(t, f)
+		if got := !d.NeedsFullDecision(); got != slices.Contains(fast, f.Name) {
+			t.Errorf("%s: fast path is %v", f.Name, got)
+		}
+		if got := !reflect.ValueOf(d.ForPlan("pro")).FieldByIndex(f.Index).IsZero(); got != slices.Contains(copied, f.Name) {
+			t.Errorf("%s: copied to a plan entry is %v", f.Name, got)
+		}
+	}
+}
