@@ -15,7 +15,7 @@ import (
 // Request is a take from a limit, or from all limits of a group. Its fields are the parameters of POST /v1/take.
 type Request struct {
 	Limit   string            // or a group
-	Key     string            // who is limited
+	Key     string            // who is limited; the parts of a composite key are joined as for Take
 	Keys    map[string]string // instead of Key, by the names in the config, such as org and user
 	Cost    int64             // requests; 0: 1. For a single limit that counts an amount, it may stand for the amount
 	Amounts map[string]int64  // one for each amount that the limits count, such as tokens
@@ -51,7 +51,7 @@ type Warning struct {
 // Decide takes from all limits of a request, or from none. Every denial is a Result, also that of a blocked customer. An error means that
 // the request is invalid: it is limiter.ErrUnknownLimit or an *api.Refusal, and nothing was taken.
 func (n *Node) Decide(r Request) (Result, error) {
-	req := decision.Request{Name: r.Limit, Key: r.Key, Cost: r.Cost, HasCost: r.Cost != 0}
+	req := decision.Request{Name: r.Limit, Key: r.Key, AnyParts: true, Cost: r.Cost, HasCost: r.Cost != 0}
 	if r.Cost < 0 || r.Cost > crdt.MaxUsed {
 		return Result{}, api.Refuse("Cost must be from 0 to %d, not %d", crdt.MaxUsed, r.Cost)
 	}
@@ -94,7 +94,7 @@ func (n *Node) Decide(r Request) (Result, error) {
 
 // Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay. The errors are those of Decide.
 func (n *Node) Reset(limit, key string) error {
-	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Key: key}, new(decision.Result))
+	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Key: key, AnyParts: true}, new(decision.Result))
 }
 
 // ResetNamed is Reset with named keys.

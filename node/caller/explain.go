@@ -56,16 +56,15 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 }
 
 func (e *Explanation) setKey(d *crdt.Definition, r *Request, trusted Proxies) error {
-	l, spec := limit.Limit{Definition: *d}, ParseSpec(d.Key)
-	l.Keys, l.Places = d.KeyNames()
+	spec := ParseSpec(d.Key)
+	l := limit.Limit{Definition: *d, KeySpec: *spec.spec}
 	if err := l.Unsupported(); err != nil {
 		return err
 	}
-	key, err := spec.AppendOf(nil, r, trusted)
+	k, err := spec.keyOf(r, trusted, nil, nil)
 	if err != nil {
 		return err
 	}
-	parts, err := spec.PartsOf(r, trusted)
-	e.Key, e.Exempt, e.Shadow = string(key), l.ExemptsCustomer(parts), d.Shadow
-	return err
+	e.Key, e.Exempt, e.Shadow = k.Bucket, l.ExemptsCustomer(k.Parts), d.Shadow
+	return nil
 }

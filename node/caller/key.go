@@ -3,112 +3,43 @@ package caller
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
-	"net/textproto"
-	"strconv"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/key"
 )
 
-// Spec is where /v1/check finds in a request what a limit limits. Its text is that of
-// crdt.Definition.Key, parts joined by '+', each with the name before it that the config gives it, as in org:header=X-Org:
-//
-//	header=X-User-ID          the header's value, alice
-//	header=Authorization,hash SHA-256 of it, the first 128 bits in hex; of the credentials alone,
-//	                          as "Bearer" may be written in any case
-//	query=api_key             a query parameter, decoded; may have ,hash
-//	cookie=session            a cookie, decoded; may have ,hash
-//	header=X-User-ID,lower    in lower case; any source may have ,lower, which stands before ,hash
-//	ip                        203.0.113.7; 2001:db8:1:2::/64
-//	ip=48                     203.0.113.7; 2001:db8:1::/48
-//	path=2                    the first two segments of the path, cleaned: /v1/users
-//	method                    GET
-//	global                    the word: all requests share one bucket
-//
-// What is found becomes a key by api.AppendKey, as for everybody who asks.
+// Spec is a limit's key setting: where a request carries each part of the key.
 type Spec struct {
-	parts   []keyPart
-	needs   []string // see Needs
-	unknown bool     // a newer version's
+	spec  *key.Spec // nil: there is no key setting
+	needs []string  // see Needs
 }
 
-type keyPart struct {
-	kind     keyKind
-	name     string // of the header (canonical), query parameter or cookie
-	hash     bool
-	lower    bool
-	segments int
-	prefix   int // of an IPv6 address, in bits
-}
-
-type keyKind uint8
-
-const (
-	keyHeader keyKind = iota
-	keyIP
-	keyPath
-	keyMethod
-	keyGlobal
-	keyQuery
-	keyCookie
-)
-
-// ParseSpec reads the text of a limit's key.
-func ParseSpec(text string) (k Spec) {
-	if text == "" {
-		return k
-	}
-	for part := range strings.SplitSeq(text, "+") {
-		if _, where, named := strings.Cut(part, ":"); named {
-			part = where
+// ParseSpec reads crdt.Definition.Key, such as org:header=X-Org+ip.
+func ParseSpec(text string) Spec {
+	_, places := (&crdt.Definition{Key: text}).KeyNames()
+	k := Spec{spec: new(key.Parse(places))}
+	for _, p := range key.Parts(*k.spec) {
+		if p.Unsupported {
+			return Spec{spec: k.spec}
 		}
-		var p keyPart
-		part, p.hash = strings.CutSuffix(part, ",hash")
-		part, p.lower = strings.CutSuffix(part, ",lower")
-		name, value, _ := strings.Cut(part, "=")
-		if strings.Contains(part, ",") || p.hash && name != "header" && name != "query" && name != "cookie" {
-			return Spec{unknown: true}
-		}
-		switch name {
-		case "header":
-			p.kind, p.name = keyHeader, textproto.CanonicalMIMEHeaderKey(value)
-			k.needs = append(k.needs, api.AttrHeader+strings.ToLower(value))
-		case "query":
-			p.kind, p.name = keyQuery, value
-			k.needs = append(k.needs, api.AttrQuery+value)
-		case "cookie":
-			p.kind, p.name = keyCookie, value
-			k.needs = append(k.needs, api.AttrCookie+value)
-		case "ip":
-			p.kind, p.prefix = keyIP, api.Subscriber
+		switch p.Source {
+		case key.Header:
+			k.needs = append(k.needs, api.AttrHeader+strings.ToLower(p.Field))
+		case key.Query:
+			k.needs = append(k.needs, api.AttrQuery+p.Field)
+		case key.Cookie:
+			k.needs = append(k.needs, api.AttrCookie+p.Field)
+		case key.IP:
 			k.needs = append(k.needs, api.AttrPeer, api.AttrHeader+"x-forwarded-for")
-			if value != "" {
-				n, err := strconv.ParseUint(value, 10, 8)
-				if err != nil || n < config.MinPrefix || n > 128 {
-					return Spec{unknown: true}
-				}
-				p.prefix = int(n)
-			}
-		case "path":
-			n, err := strconv.ParseUint(value, 10, 8)
-			if err != nil || n < 1 || n > api.MaxSegments {
-				return Spec{unknown: true}
-			}
-			p.kind, p.segments = keyPath, int(n)
+		case key.Path:
 			k.needs = append(k.needs, api.AttrPath)
-		case "method":
-			p.kind = keyMethod
+		case key.Method:
 			k.needs = append(k.needs, api.AttrMethod)
-		case "global":
-			p.kind = keyGlobal
-		default:
-			return Spec{unknown: true}
 		}
-		k.parts = append(k.parts, p)
 	}
 	return k
 }
@@ -124,26 +55,10 @@ func (k *Spec) Append(b []byte, r *http.Request, trusted Proxies) ([]byte, error
 
 // AppendOf appends r's key to b. The error says what the request or the limit lacks; it never repeats a value from the request.
 func (k *Spec) AppendOf(b []byte, r *Request, trusted Proxies) ([]byte, error) {
-	switch {
-	case k.unknown:
-		return b, &api.Refusal{Status: http.StatusNotImplemented, Detail: "this limit uses a key source that this node's version does not support; upgrade the node"}
-	case len(k.parts) == 0:
-		return b, api.Refuse("this limit has no key source; set key: {header: X-User-ID} or key: {ip: true} in its config, or pass the key in POST /v1/take/LIMIT/KEY")
-	}
-	var room [2 * crdt.MaxKey]byte
-	var ends [config.MaxKeyParts]int
-	raw, err := room[:0], error(nil)
-	for i := range k.parts {
-		if raw, err = k.parts[i].append(raw, r, trusted); err != nil {
-			return b, err
-		}
-		ends[i] = len(raw)
-	}
-	var values [config.MaxKeyParts][]byte
-	for i, start := 0, 0; i < len(k.parts); i++ {
-		values[i], start = raw[start:ends[i]], ends[i]
-	}
-	return api.AppendKey(b, values[:len(k.parts)]...), nil
+	var room [key.MaxParts]string
+	scratch := key.Buffer(b[len(b):])
+	found, err := k.keyOf(r, trusted, room[:0], &scratch)
+	return append(b, found.Bucket...), err
 }
 
 // Parts is PartsOf for the request that a proxy asks about in the check r.
@@ -152,76 +67,95 @@ func (k *Spec) Parts(r *http.Request, trusted Proxies) ([]string, error) {
 	return k.PartsOf(&request, trusted)
 }
 
-// PartsOf returns the values that AppendOf joins, before anything is escaped or hashed for its length. The spec must be one that AppendOf accepts.
+// PartsOf returns the values that AppendOf joins, before anything is escaped or hashed for its length.
 func (k *Spec) PartsOf(r *Request, trusted Proxies) ([]string, error) {
-	parts := make([]string, len(k.parts))
-	for i := range k.parts {
-		var room [crdt.MaxKey]byte
-		value, err := k.parts[i].append(room[:0], r, trusted)
+	found, err := k.keyOf(r, trusted, nil, nil)
+	if err == nil && found.Parts == nil {
+		return []string{found.Bucket}, nil
+	}
+	return found.Parts, err
+}
+
+var noSetting = ParseSpec("").spec
+
+// keyOf returns r's key, which may be empty.
+func (k *Spec) keyOf(r *Request, trusted Proxies, room []string, buf *key.Buffer) (key.Key, error) {
+	spec := *cmp.Or(k.spec, noSetting)
+	values, err := Extract(spec, r, trusted, room, buf)
+	if err != nil {
+		return key.Key{}, err
+	}
+	found, err := key.FromValues(spec, values, buf)
+	if errors.Is(err, key.ErrEmpty) {
+		return key.Key{}, nil
+	}
+	return found, err
+}
+
+// Extract appends r's value for each part of a key to room, as the request has it. It is for use within this module; other programs use Spec.
+func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key.Buffer) ([]string, error) {
+	parts := key.Parts(spec)
+	for i := range parts {
+		if parts[i].Unsupported {
+			return nil, &api.Refusal{Status: http.StatusNotImplemented, Detail: "this limit uses a key source that this node's version does not support; upgrade the node"}
+		}
+	}
+	for i := range parts {
+		value, err := r.value(&parts[i], trusted, buf)
 		if err != nil {
 			return nil, err
 		}
-		parts[i] = string(value)
+		room = append(room, value)
 	}
-	return parts, nil
+	return room, nil
 }
 
-func (p *keyPart) append(b []byte, r *Request, trusted Proxies) (_ []byte, err error) {
-	var value string
-	switch p.kind {
-	case keyIP:
+// value returns the request's value for one part of a key.
+func (r *Request) value(p *key.Part, trusted Proxies, buf *key.Buffer) (string, error) {
+	switch p.Source {
+	case key.None:
+		return "", api.Refuse("this limit has no key source; set key: {header: X-User-ID} or key: {ip: true} in its config, or pass the key in POST /v1/take/LIMIT/KEY")
+	case key.IP:
 		peer, ok := r.peer()
 		if !ok {
-			return b, api.Refuse("this limit is keyed by IP address, but the connection has none; connect over TCP")
+			return "", api.Refuse("this limit is keyed by IP address, but the connection has none; connect over TCP")
 		}
+		var room [maxHop]byte
 		hops, _ := r.Header("X-Forwarded-For")
-		return api.AppendNet(b, Address(peer, hops, trusted), p.prefix), nil
-	case keyGlobal:
-		return append(b, limit.GlobalKey...), nil
-	case keyPath:
-		if value, err = r.required(r.Target(), originalURI, forwardedURI); !p.lower {
-			return api.AppendPath(b, value, p.segments), err
-		}
-		value = string(api.AppendPath(nil, value, p.segments))
-	case keyMethod:
-		value, err = r.required(r.Method(), originalMethod, forwardedMethod)
-		value = Method(value)
-	default:
-		value, err = p.named(r)
+		return buf.Keep(Address(peer, hops, trusted).AppendTo(room[:0])), nil
+	case key.Global:
+		return key.Everyone, nil
+	case key.Path:
+		return r.required(r.Target(), originalURI, forwardedURI)
+	case key.Method:
+		method, err := r.required(r.Method(), originalMethod, forwardedMethod)
+		return Method(method), err
 	}
-	if p.lower {
-		value = strings.ToLower(value)
-	}
-	if p.hash {
-		return api.AppendHash(b, value), err
-	}
-	return append(b, value...), err
+	return r.named(p)
 }
 
 // named returns the only value of a header, a query parameter or a cookie. See Single for why a second one is an error.
-func (p *keyPart) named(r *Request) (_ string, err error) {
+func (r *Request) named(p *key.Part) (_ string, err error) {
 	var room [2]string
 	var values []string
 	var what string
-	switch p.kind {
-	case keyQuery:
+	switch p.Source {
+	case key.Query:
 		what = "query parameter"
-		values, err = r.query(room[:0], p.name)
-	case keyCookie:
-		what, values = "cookie", r.cookie(room[:0], p.name)
+		values, err = r.query(room[:0], p.Field)
+	case key.Cookie:
+		what, values = "cookie", r.cookie(room[:0], p.Field)
 	default:
 		what = "header"
-		values, _ = r.Header(p.name)
+		values, _ = r.Header(p.Field)
 	}
 	switch {
 	case err != nil:
 		return "", err
 	case len(values) > 1:
-		return "", api.Refuse("the %s %s appears %d times; send it once", what, p.name, len(values))
+		return "", api.Refuse("the %s %s appears %d times; send it once", what, p.Field, len(values))
 	case len(values) == 0 || values[0] == "":
-		return "", api.Refuse("the %s %s is missing, and the limit is keyed by it; make sure that the client sends it and the proxy forwards it", what, p.name)
-	case p.kind == keyHeader:
-		return api.Credentials(p.name, values[0]), nil
+		return "", api.Refuse("the %s %s is missing, and the limit is keyed by it; make sure that the client sends it and the proxy forwards it", what, p.Field)
 	}
 	return values[0], nil
 }

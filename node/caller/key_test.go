@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/nodetest"
 )
 
@@ -49,13 +50,17 @@ limits: [{name: a, capacity: 1, refill_rate: 1, key: `+written+`}]`))
 		if got := fmt.Sprint(c.TrustedProxies); got != "[10.0.0.0/8 192.0.2.1/32 198.51.100.0/24 2001:db8::1/128]" {
 			t.Error(got)
 		}
-		if k := ParseSpec(c.Limits[0].Key); c.Limits[0].Key != want || k.unknown || len(k.parts) != 1+strings.Count(want, "+") {
+		if k := ParseSpec(c.Limits[0].Key); c.Limits[0].Key != want || !isUsable(k) || max(1, len(key.Parts(*k.spec))) != 1+strings.Count(want, "+") {
 			t.Errorf("%s is %s, %+v", written, c.Limits[0].Key, k)
 		}
 	}
 	for _, later := range []string{"moon", "path=0", "path=17", "path", "+", "ip+"} {
-		if !ParseSpec(later).unknown {
+		if isUsable(ParseSpec(later)) {
 			t.Errorf("%q is taken for a key", later)
 		}
 	}
+}
+
+func isUsable(k Spec) bool {
+	return !slices.ContainsFunc(key.Parts(*k.spec), func(p key.Part) bool { return p.Unsupported })
 }

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 )
 
 // What a file says of /v1/check: where limits find their keys, and which proxies to believe.
@@ -18,8 +19,8 @@ import (
 const maxProxies = 512
 
 const (
-	MaxKeyParts = 3
-	MinPrefix   = 16 // bits of an IPv6 address: what a registry gives to a provider has more
+	MaxKeyParts = key.MaxParts
+	MinPrefix   = key.MinPrefix // bits of an IPv6 address: what a registry gives to a provider has more
 )
 
 var headerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)

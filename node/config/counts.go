@@ -12,7 +12,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 )
 
 // What a limit counts, in whose numbers, whom it lets pass, and when it warns.
@@ -110,12 +110,9 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 		return
 	}
 	bits := 0 // of an IPv6 address that count
-	_, places := d.KeyNames()
-	for _, place := range places {
-		if place == "ip" {
-			bits = api.Subscriber
-		} else if width, ok := strings.CutPrefix(place, "ip="); ok {
-			bits, _ = strconv.Atoi(width)
+	for _, part := range keyParts(d) {
+		if part.Source == key.IP {
+			bits = part.Width
 		}
 	}
 	if len(l.Key) > 0 && d.Key == "" { // it could not be read, which is told already

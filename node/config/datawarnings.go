@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/key"
 )
 
 const listOrphans = "List them with `openclaw-edge plan list --orphaned`, and remove them with `openclaw-edge plan remove`"
@@ -91,11 +92,13 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 
 // sameKeyValues reports whether both limits derive the same bucket keys from a request, whatever the parts are called.
 func sameKeyValues(old, next *crdt.Definition) bool {
-	_, oldPlaces := old.KeyNames()
-	_, places := next.KeyNames()
-	return slices.EqualFunc(oldPlaces, places, func(a, b string) bool {
-		return a == b || strings.HasPrefix(a, "header=") && strings.EqualFold(a, b) // the names of query parameters and cookies are case-sensitive
-	})
+	return slices.Equal(keyParts(old), keyParts(next))
+}
+
+// keyParts parses a limit's key setting.
+func keyParts(d *crdt.Definition) []key.Part {
+	_, places := d.KeyNames()
+	return key.Parts(key.Parse(places))
 }
 
 func keyOf(d *crdt.Definition) string { return cmp.Or(d.Key, "none") }

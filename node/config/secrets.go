@@ -6,7 +6,10 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/openclaw/edge/node/internal/key"
 )
 
 // Secret is a text that does not appear in logs and errors.
@@ -99,7 +102,7 @@ func (r *reader) api(f *fileSchema, c *Config) {
 		r.fail(a.RequireToken.pos, "api.require_token: requires an API token; add `token_env: OPENCLAW_API_TOKEN` under api, and set that environment variable")
 	}
 	for i := range c.Limits {
-		if strings.Contains(strings.ToLower(c.Limits[i].Key), "header=authorization") {
+		if slices.ContainsFunc(keyParts(&c.Limits[i]), func(p key.Part) bool { return p.Source == key.Header && p.Field == "Authorization" }) {
 			r.warn(a.RequireToken.pos, "api.require_token: proxy checks carry the API token in the Authorization header, so all clients would share one bucket of limit %s; key that limit by another header", c.Limits[i].Name)
 		}
 	}

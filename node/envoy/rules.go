@@ -1,7 +1,6 @@
 package envoy
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -13,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -116,13 +115,8 @@ func overrideKey(domain string, entries []*commonv3.RateLimitDescriptor_Entry) s
 	for _, e := range entries {
 		values = append(values, e.GetKey(), e.GetValue())
 	}
-	var key [api.MaxKey + 1]byte
-	return string(api.AppendKey(key[:0], values...))
-}
-
-// hides tells whether a part of the limit's key is a secret.
-func (r *rule) hides(l *limiter.Limit) bool {
-	return slices.ContainsFunc(l.Places, func(place string) bool { return strings.HasSuffix(place, ",hash") })
+	var text [key.MaxBytes + 1]byte
+	return string(key.Append(text[:0], values...))
 }
 
 // shape is the rule's match for people.
@@ -134,15 +128,12 @@ func (r *rule) shape() string {
 	return strings.Join(entries, " ")
 }
 
-// key is the key of the bucket at a limit. Where the entries have all its names, it is made of these, whatever their order: so
-// a group gives each limit the part that it counts by. Otherwise it is made of the entries for which the rule has no value, or
-// of all if it has one for each. So {user: alice} is the bucket of /v1/take/per-user/alice.
+// key returns the key for a limit, and may store its parts in room. If the entries have all of the limit's key names, it is made of these, in
+// any order, so a group gives each limit the parts that it needs. Otherwise it is made of the entries for which the rule has no value, or of
+// all if it has one for each. So {user: alice} is the bucket of /v1/take/per-user/alice.
 //
-// What Envoy sends may be a header that a stranger wrote, so no value is refused: an error would
-// let its request through where Envoy fails open. An empty one has a key that no other value has.
-// Where the key has several parts, it returns these too.
-func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry) (_ string, parts []string) {
-	var room [config.MaxEnvoyEntries]string
+// No value is rejected. It may come from a header that a client chose, and an error would let the request pass where Envoy fails open.
+func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry, room []string) key.Key {
 	values := room[:0]
 	for _, name := range l.Keys {
 		for i, e := range entries {
@@ -162,48 +153,29 @@ func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Ent
 	}
 	switch {
 	case len(values) == 0:
-		return limit.GlobalKey, nil
+		return keyOf(l, key.Everyone, room)
 	case len(values) == 1 && values[0] == "":
-		return api.NoValue, nil
+		return keyOf(l, key.NoValue, room)
+	case len(values) == len(l.Keys):
+		k, _ := key.FromValues(l.KeySpec, values, nil)
+		return k
 	}
-	var key [api.MaxKey + 1]byte
-	if len(values) != len(l.Places) { // the limit does not say what they are
-		return api.Stored(l.Places, string(api.AppendKey(key[:0], values...))), r.namedParts(l, entries)
-	}
-	for i, value := range values {
-		values[i] = r.counted(l, i, value)
-	}
-	if len(values) > 1 {
-		parts = slices.Clone(values)
-	}
-	return cmp.Or(string(api.AppendKey(key[:0], values...)), api.NoValue), parts
-}
-
-// counted normalizes a value for the i-th part of a limit's key.
-func (r *rule) counted(l *limiter.Limit, i int, value string) string {
-	counted, err := api.Counted(l.Places[i], value)
-	switch {
-	case err == nil:
-		return counted
-	case r.hides(l): // it is in another one's place, and may be a secret
-		return string(api.AppendHash(nil, value))
-	}
-	return value
-}
-
-// namedParts returns those parts of a key with several that the entries have by name, so that a customer is recognized in a descriptor that
-// lacks the others.
-func (r *rule) namedParts(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry) []string {
+	bucket := key.FromStored(l.KeySpec, string(key.Append(nil, values...))) // it is unknown which value is which part
 	if len(l.Keys) < 2 {
-		return nil
+		return keyOf(l, bucket, room)
 	}
-	parts := make([]string, len(l.Keys))
+	parts := make([]string, len(l.Keys)) // those that the entries name, so that a customer is recognized without the others
 	for at, e := range entries {
 		if i := slices.IndexFunc(l.Keys, func(name string) bool { return strings.EqualFold(e.GetKey(), name) }); i >= 0 {
-			parts[i] = r.counted(l, i, r.value(at, e))
+			parts[i], _ = key.Value(l.KeySpec, i, r.value(at, e), nil)
 		}
 	}
-	return parts
+	return key.Key{Bucket: bucket, Parts: parts, Lossy: true}
+}
+
+// keyOf returns the key of a bucket that is not made of one value for each part.
+func keyOf(l *limiter.Limit, bucket string, room []string) key.Key {
+	return key.Key{Bucket: bucket, Parts: key.Split(len(l.Keys), bucket, room[:0])}
 }
 
 var units = map[typev3.RateLimitUnit]time.Duration{

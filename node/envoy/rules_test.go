@@ -7,6 +7,7 @@ import (
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/nodetest"
 )
@@ -24,8 +25,8 @@ func TestADescriptorHasTheKeyThatAllHave(t *testing.T) {
 			rule.Match = append(rule.Match, config.EnvoyEntry{Key: name})
 			entries = append(entries, &commonv3.RateLimitDescriptor_Entry{Key: name, Value: v})
 		}
-		if key, _ := rule.key(&limiter.Limit{Keys: []string{"key"}}, entries); key != e.Key {
-			t.Errorf("%.40q: %s, want %s", e.Values, key, e.Key)
+		if k := rule.key(&limiter.Limit{Keys: []string{"key"}, KeySpec: key.Parse([]string{""})}, entries, nil); k.Bucket != e.Key {
+			t.Errorf("%.40q: %s, want %s", e.Values, k.Bucket, e.Key)
 		}
 	}
 }

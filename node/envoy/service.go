@@ -24,6 +24,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -274,8 +275,9 @@ type part struct {
 	unlimited  bool  // it matched a rule with unlimited
 	domain     string
 	descriptor *commonv3.RateLimitDescriptor
-	result     *decision.Result // that its status shows
-	extra      *operation       // a credit or a charge; nil for most
+	result     *decision.Result     // that its status shows
+	extra      *operation           // a credit or a charge; nil for most
+	room       [key.MaxParts]string // for the parts of a key
 }
 
 type operation struct {
@@ -284,12 +286,11 @@ type operation struct {
 }
 
 // Key implements decision.KeySource.
-func (p *part) Key(l *limiter.Limit) (key string, parts []string, err error) {
+func (p *part) Key(l *limiter.Limit) (key.Key, error) {
 	if p.rule.Override {
-		return overrideKey(p.domain, p.descriptor.GetEntries()), nil, nil
+		return keyOf(l, overrideKey(p.domain, p.descriptor.GetEntries()), p.room[:0]), nil
 	}
-	key, parts = p.rule.key(l, p.descriptor.GetEntries())
-	return key, parts, nil
+	return p.rule.key(l, p.descriptor.GetEntries(), p.room[:0]), nil
 }
 
 func (p *part) is(op decision.Op) bool { return p.extra != nil && p.extra.req.Op == op }

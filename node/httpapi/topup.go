@@ -63,9 +63,9 @@ func (s *API) resolveShown(req *decision.Request, res *decision.Result) error {
 	if req.Key != "" || len(req.Keys) == 0 {
 		return nil
 	}
-	key, err := s.usageKey(s.decisions.Limit(req), req.Keys, false)
-	if err != nil || key == res.Tightest().Key {
-		return err
+	key := s.usageKey(s.decisions.Limit(req), req.Keys, false)
+	if key == res.Tightest().Key {
+		return nil
 	}
 	req.Key, req.Keys = key, nil
 	return s.decisions.Do(req, res)

@@ -11,17 +11,17 @@
 //	lockout.go   where locked keys are kept
 //	inforce.go   the limits that hold now
 //	registry.go  how they are made
+//	deprecated.go  key functions that the node no longer uses
 package limit
 
 import (
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/match"
 )
 
@@ -46,6 +46,7 @@ type Limit struct {
 	crdt.Definition
 	hash    uint64   // of the name: for segments
 	Keys    []string // what callers call the parts of its key
+	KeySpec key.Spec // the parsed Key, for use within this module
 	Places  []string // where requests carry each: header=X-Org
 	AsGiven bool     // keys in paths count as they are
 	span             // of its window, if it has one
@@ -124,75 +125,35 @@ func (l *Limit) Segment(key string) int {
 }
 
 // GlobalKey is the key of the bucket that all requests share, where a limit says so.
-const GlobalKey = "global"
+const GlobalKey = key.Everyone
 
-// KeyBy is the key of a limit's bucket, by the values that its parts have.
-func (l *Limit) KeyBy(value func(name string) string) (string, error) {
-	if len(l.Keys) == 0 {
-		return GlobalKey, nil
+// Stored returns the key that a stored bucket or reservation belongs to.
+func (l *Limit) Stored(bucket string) string {
+	if len(l.Keys) == 0 || l.AsGiven || IsOverflow(bucket) {
+		return bucket
 	}
-	values := make([]string, len(l.Keys))
-	for i, name := range l.Keys {
-		given := value(name)
-		if given == "" {
-			return "", api.Refuse("%s requires the key %s", l.Name, name)
-		}
-		var err error
-		if values[i], err = api.Counted(l.Places[i], given); err != nil {
-			return "", err
-		}
-	}
-	return string(api.AppendKey(nil, values...)), nil
-}
-
-// IsNormal tells whether a caller's key is valid, and is the key of its bucket as it stands.
-func (l *Limit) IsNormal(key string) bool {
-	return l.AsGiven && uint(len(key)-1) < crdt.MaxKey && key[0] != overflowMark && (len(l.Keys) == 1 || strings.Count(key, "|") == len(l.Keys)-1)
-}
-
-// InPath is the key of the bucket that a path names, or a program that calls this node directly.
-func (l *Limit) InPath(key string) string {
-	switch {
-	case len(l.Keys) == 0:
-		return GlobalKey
-	case l.AsGiven:
-		return key
-	}
-	return api.InPath(l.Places, key)
-}
-
-// Stored is the key that a stored bucket or reservation belongs to.
-func (l *Limit) Stored(key string) string {
-	if len(l.Keys) == 0 || l.AsGiven || IsOverflow(key) {
-		return key
-	}
-	shown := l.Shown(key)
-	return api.Stored(l.Places, shown) + key[len(shown):]
+	shown := l.Shown(bucket)
+	return key.FromStored(l.KeySpec, shown) + bucket[len(shown):]
 }
 
 // OverflowBuckets is how many buckets of a limit serve the keys that it has no memory for: beyond
 // max_buckets, and gone when they are full again.
 const OverflowBuckets = 4096
 
-const (
-	overflowMark    = 0xff
-	overflowKeySize = 3
-)
-
 var overflowKeys = func() string { // one string, so that a take allocates none
 	var b []byte
 	for i := range OverflowBuckets {
-		b = append(b, overflowMark, byte(i>>8), byte(i))
+		b = append(b, key.OverflowMark, byte(i>>8), byte(i))
 	}
 	return string(b)
 }()
 
 // OverflowKey is the key of the overflow bucket that serves a key, the same on every node. It is no
 // UTF-8, as every key of a request is.
-func OverflowKey(key string) string {
-	i := xxhash.Sum64String(key) % OverflowBuckets * overflowKeySize
-	return overflowKeys[i : i+overflowKeySize]
+func OverflowKey(bucket string) string {
+	i := xxhash.Sum64String(bucket) % OverflowBuckets * key.OverflowBytes
+	return overflowKeys[i : i+key.OverflowBytes]
 }
 
 // IsOverflow tells whether a key is that of an overflow bucket.
-func IsOverflow(key string) bool { return len(key) == overflowKeySize && key[0] == overflowMark }
+func IsOverflow(bucket string) bool { return key.IsOverflow(bucket) }

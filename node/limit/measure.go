@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 )
 
 // MustGiveBack is the refusal of a take from a limit of calls in flight: nobody would say when the call ends.
@@ -25,16 +25,9 @@ func (l *Limit) Unsupported() error {
 }
 
 // Exempts is ExemptsCustomer for a bucket's key.
-func (l *Limit) Exempts(key string) bool {
-	if len(l.Exempt) == 0 {
-		return false
-	}
-	var room [4]string // api.Values would allocate, and an address needs no unescaping
-	parts := room[:0]
-	for part := range strings.SplitSeq(l.Shown(key), "|") {
-		parts = append(parts, part)
-	}
-	return len(parts) == len(l.Keys) && l.ExemptsCustomer(parts)
+func (l *Limit) Exempts(bucket string) bool {
+	var room [key.MaxParts]string
+	return len(l.Exempt) > 0 && l.ExemptsCustomer(l.appendParts(room[:0], bucket))
 }
 
 // ExemptsCustomer tells whether the limit exempts the address among the parts of a normalized key.
@@ -42,7 +35,7 @@ func (l *Limit) ExemptsCustomer(parts []string) bool {
 	if len(l.Exempt) == 0 {
 		return false
 	}
-	at := slices.IndexFunc(l.Places, isAddress)
+	at := key.AddressIndex(l.KeySpec)
 	if at < 0 || at >= len(parts) {
 		return false
 	}
@@ -55,7 +48,5 @@ func (l *Limit) ExemptsCustomer(parts []string) bool {
 	return l.ExemptsNetwork(net)
 }
 
-func isAddress(place string) bool { return strings.HasPrefix(place, "ip") }
-
 // ByAddress tells whether a limit counts by the client's address, alone or with more.
-func (l *Limit) ByAddress() bool { return slices.ContainsFunc(l.Places, isAddress) }
+func (l *Limit) ByAddress() bool { return key.AddressIndex(l.KeySpec) >= 0 }

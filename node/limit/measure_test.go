@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/key"
 )
 
 func TestTheExemptCheckDoesNotAllocate(t *testing.T) {
@@ -19,6 +20,7 @@ func TestTheExemptCheckDoesNotAllocate(t *testing.T) {
 	}
 	l := &Limit{Definition: set.Limits[0]}
 	l.Keys, l.Places = l.KeyNames()
+	l.KeySpec = key.Parse(l.Places)
 	for key, want := range map[string]bool{"GET|10.3.231.9": true, "GET|10.3.232.9": false, "GET|2001:db8:0:1::/64": true, "GET|2001:db9::/64": false, "10.0.0.1": false} {
 		var got bool
 		if allocs := testing.AllocsPerRun(10, func() { got = l.Exempts(key) }); got != want || allocs > 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 )
 
 // ParseNetwork reads a network in CIDR notation, and masks its host bits. IPv4 addresses that are embedded in IPv6 become IPv4, as limits count them.
@@ -29,15 +30,24 @@ func ParseNetwork(text string) (network netip.Prefix, ok bool) {
 // ClientBits returns the length of the prefix that counts as one client in a part of the limit's key, for addresses of the same family as a.
 // ok is false if that part is not the client's address.
 func (l *Limit) ClientBits(part int, a netip.Addr) (bits int, ok bool) {
-	if !isAddress(l.Places[part]) {
+	switch {
+	case !l.isAddress(part):
 		return 0, false
-	}
-	if a.Is4() {
+	case a.Is4():
 		return a.BitLen(), true
 	}
-	counted, _ := api.Counted(l.Places[part], "2001:db8::") // any address shows the length
-	client, _ := netip.ParsePrefix(counted)
-	return client.Bits(), true
+	return key.Parts(l.KeySpec)[part].Width, true
+}
+
+func (l *Limit) isAddress(part int) bool { return key.Parts(l.KeySpec)[part].Source == key.IP }
+
+// normalize returns what a value counts as in a part of the limit's key.
+func (l *Limit) normalize(part int, value string) (string, error) {
+	value, err := key.Value(l.KeySpec, part, value, nil)
+	if err != nil {
+		return "", api.Refuse("%v", err)
+	}
+	return value, nil
 }
 
 // countedNetwork returns what a part of the limit's key, which must be the address, counts a network as: the client that contains it, or the network
@@ -49,13 +59,13 @@ func (l *Limit) countedNetwork(part int, network netip.Prefix) (string, error) {
 	case network.Bits() < bits:
 		return network.String(), nil
 	}
-	return api.Counted(l.Places[part], network.Addr().String())
+	return l.normalize(part, network.Addr().String())
 }
 
 // CountedValue returns what a part of the limit's key counts a customer's value as. For the address, the value may be a network.
 func (l *Limit) CountedValue(part int, value string) (string, error) {
-	if !isAddress(l.Places[part]) || !strings.Contains(value, "/") {
-		return api.Counted(l.Places[part], value)
+	if !l.isAddress(part) || !strings.Contains(value, "/") {
+		return l.normalize(part, value)
 	}
 	network, ok := ParseNetwork(value)
 	if !ok {
@@ -70,24 +80,9 @@ func (l *Limit) networkBlock(parts []string) (c crdt.Customer) {
 		return c
 	}
 	for i, value := range parts {
-		if c.Blocked == "" && isAddress(l.Places[i]) {
+		if c.Blocked == "" && l.isAddress(i) {
 			c = l.plans.customers.NetworkBlock(l.Keys[i], value)
 		}
 	}
 	return c
-}
-
-// HidesAddress tells whether blocked networks need the parts that a bucket's key was made of: in a composite key that is too long, every part is
-// replaced by its hash.
-func (l *Limit) HidesAddress(key string) bool {
-	return len(l.Keys) > 1 && l.plans != nil && l.plans.customers.HasBlockedNetworks() && !strings.ContainsAny(key, ".:") && l.ByAddress()
-}
-
-// PartsInPath returns the normalized parts of a composite key that a path names, before they are hashed for their length.
-func (l *Limit) PartsInPath(key string) []string {
-	parts := api.Values(key, len(l.Keys))
-	for i, value := range parts {
-		parts[i] = api.InPath(l.Places[i:i+1], value)
-	}
-	return parts
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/plan"
 )
@@ -74,7 +75,7 @@ func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked b
 	case c.Flags&isCustom == 0 && slots == 0:
 		return l.plans.at(c.Plan), c.Blocked
 	}
-	var room [1]string
+	var room [maxParts]string
 	return l.custom(c.Standing, key, l.appendParts(room[:0], key), slots), c.Blocked
 }
 
@@ -103,7 +104,7 @@ func (l *Limit) For(key string) *Limit {
 	if l.sizes != nil {
 		return l.sizedBy(key)
 	}
-	var room [1]string
+	var room [maxParts]string
 	l, _ = l.ForCustomer(key, l.appendParts(room[:0], key))
 	return l
 }
@@ -150,15 +151,14 @@ func (l *Limit) Default() *Limit {
 	return l.plans.at(0)
 }
 
-// partsOf returns the parts of a bucket's key.
-func (l *Limit) partsOf(key string) []string { return api.Values(l.Shown(key), len(l.Keys)) }
+const maxParts = key.MaxParts
 
-// appendParts is partsOf without an allocation for a key of one part.
-func (l *Limit) appendParts(room []string, key string) []string {
-	if len(l.Keys) == 1 {
-		return append(room, l.Shown(key))
-	}
-	return l.partsOf(key)
+// partsOf returns the parts of a bucket's key.
+func (l *Limit) partsOf(bucket string) []string { return l.appendParts(nil, bucket) }
+
+// appendParts appends the parts of a bucket's key to room.
+func (l *Limit) appendParts(room []string, bucket string) []string {
+	return key.Split(len(l.Keys), l.Shown(bucket), room)
 }
 
 // standing is standingOf for a bucket's key.
@@ -166,7 +166,7 @@ func (l *Limit) standing(key string) (all plan.Standing) {
 	if l.PlanChanges() == 0 || IsOverflow(key) {
 		return all
 	}
-	var room [1]string
+	var room [maxParts]string
 	return l.standingOf(key, l.appendParts(room[:0], key))
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/match"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
@@ -136,6 +136,8 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	}
 	l.setCapacity(d.Capacity)
 	l.Keys, l.Places = d.KeyNames()
+	l.KeySpec = key.Parse(l.Places)
+	l.AsGiven = key.IsVerbatim(l.KeySpec)
 	l.Rule = match.Compile(&d)
 	if d.MaxRate != (crdt.Rate{}) {
 		l.sizes = newSizes(Size{d.Capacity, d.MaxRate}, was)
@@ -143,7 +145,6 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 	if !l.NeedsFullDecision() {
 		l.plainUpTo = l.Capacity.Whole()
 	}
-	l.AsGiven = len(l.Places) > 0 && api.AsGiven(l.Places)
 	l.Since, l.derived = l.Reading(), new(derivedValues)
 	now := g.Time.Now()
 	if was != nil && was.Zone == l.Zone {

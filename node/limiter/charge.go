@@ -15,14 +15,16 @@ import (
 // Charge counts tokens that have been used already, whatever is left. The error is ErrUnknownLimit or an *api.Refusal, and then nothing
 // was counted.
 func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
-	a, err := n.askOne(limit, key, cost)
+	a, err := n.askBucket(limit, key, cost)
 	if err == nil {
 		err = n.MayCharge(a.Limit)
 	}
 	if err != nil {
 		return Bucket{}, err
 	}
-	n.AdjustAt(a.Limit, a.Key, a.Cost)
+	if !a.Exempt {
+		n.AdjustAt(a.Limit, a.Key, a.Cost)
+	}
 	n.Share([]Ask{a}, nil)
 	return n.LookAt(a.Limit, a.Key), nil
 }
@@ -55,7 +57,7 @@ func (n *Limiter) ChargeTogether(asks []Ask) error {
 
 // Credit gives up to tokens back to the bucket, and no more than was used. The answer's Cost is what it gave.
 func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
-	a, err := n.askOne(limit, key, tokens)
+	a, err := n.askBucket(limit, key, tokens)
 	asks := []Ask{a}
 	if err == nil {
 		err = n.GiveBack(OpCredit, asks)

@@ -6,107 +6,125 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 )
 
-// This file has the calls for Go programs. Take is also node.Node.Take. The node's other front ends go through node/internal/decision, which
-// calls TryTake and Draw.
+// This file has the calls for Go programs, which node.Node promotes. They name one limit and one key. Like node/internal/decision, which serves
+// the other front ends, they validate the key with package key and screen the customer with Ask.Prepare.
 
 // Take takes cost whole tokens from the key's bucket, or tells how long to wait. It does no I/O, and on a known key allocates nothing. An empty
 // bucket is a Decision that is not Allowed. The error is ErrUnknownLimit or an *api.Refusal, whose Reason is set for a blocked customer and for a
 // cost above the capacity: these are denials, and a caller must not fail open on them.
-func (n *Limiter) Take(name, key string, cost int64) (d Decision, err error) {
-	d.Limit, d.Cost = n.InForce().Find(name), cost
-	if d.Limit == nil || !d.Limit.IsNormal(key) || !n.TryTake(&d, key) {
-		if n.cfg.Decide != nil {
-			return n.cfg.Decide(name, key, cost)
-		}
-		ask, err := n.AskOne(name, key, cost)
-		if err != nil {
-			return Decision{}, err
-		}
-		d, key = ask.Decision, ask.Key
-		n.TakeFrom(&d, key)
+//
+// The parts of a composite key are joined by |, as api.AppendKey does. A key with another number of parts counts as its first part.
+func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
+	set := n.InForce()
+	d.Limit, d.Cost = set.Find(name), cost
+	if d.Limit == nil || !key.IsBucket(&d.Limit.KeySpec, text) || !n.TryTake(&d, text) {
+		return n.takeSlowly(set, name, text, cost)
 	}
 	if d.Blocked {
-		return d, d.Limit.Blocked(key)
+		return d, d.Limit.Blocked(text)
 	}
 	return d, nil
 }
 
-// TakeFrom answers d, which names a limit and a cost, as Take does. A cost that the limit never has is refused.
-func (n *Limiter) TakeFrom(d *Decision, key string) {
-	if !n.TryTake(d, key) {
-		asks := [1]Ask{{Key: key, Decision: *d}}
-		n.TakeTogether(asks[:])
-		*d = asks[0].Decision
+// takeSlowly is Take for a key that needs normalization, or a limit without a fast path.
+func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) (Decision, error) {
+	if n.cfg.Decide != nil {
+		return n.cfg.Decide(name, text, cost)
 	}
-}
-
-// TakeTogether is Draw, after Screen for each ask.
-func (n *Limiter) TakeTogether(asks []Ask) (ok bool) {
-	for i := range asks {
-		asks[i].Screen()
+	var room [key.MaxParts]string
+	a, k, err := newAsk(set, name, text, cost, room[:0])
+	if err != nil {
+		return Decision{}, err
 	}
-	return n.Draw(asks)
+	if k.Lossy || !n.TryTake(&a.Decision, a.Key) {
+		if a.Prepare(n, k); a.Limit.InFlight && !a.Blocked {
+			return Decision{}, errNeedsReserve(name)
+		}
+		asks := [1]Ask{a}
+		n.Draw(asks[:])
+		a = asks[0]
+	}
+	return a.Decision, a.refusal(k)
 }
 
-// Screen sets Blocked and Exempt, going by the bucket's key.
-func (a *Ask) Screen() {
-	a.Blocked = a.Limit.Blocked(a.Key) != nil
-	a.Exempt = !a.Blocked && a.Limit.Exempts(a.Key)
-}
-
-// Resize makes a question one about a limit in the caller's size. Without a word, it is the largest.
-func (a *Ask) Resize(size limit.Size) error {
-	l, err := a.Limit.In(size)
-	if err == nil {
-		a.Limit, a.Key = l, l.SizedKey(l.Shown(a.Key))
+// Check returns the error that Take would return, and takes nothing.
+func (n *Limiter) Check(name, text string, cost int64) error {
+	a, err := n.AskOne(name, text, cost)
+	if err == nil && a.Limit.InFlight {
+		return errNeedsReserve(name)
 	}
 	return err
 }
 
-// Check refuses what could never succeed, as Take does.
-func (n *Limiter) Check(limit, key string, cost int64) error {
-	_, err := n.AskOne(limit, key, cost)
-	return err
-}
-
-// AskOne is a question that could succeed, of one limit, for Reserve.
-func (n *Limiter) AskOne(limit, key string, cost int64) (Ask, error) {
-	a, err := n.askOne(limit, key, cost)
-	if err == nil {
-		err = a.impossible()
-	}
-	return a, err
-}
-
-// askOne is a question of one limit, by the key that a path names.
-func (n *Limiter) askOne(name, key string, cost int64) (Ask, error) {
-	set := n.InForce()
-	l := set.Find(name)
-	if l == nil {
-		return Ask{}, notOne(name, set.Named(name))
-	}
-	if key != "" {
-		key = l.InPath(key)
-	}
-	err := checkKey(name, key)
-	if err == nil {
-		err = l.Unsupported()
-	}
-	switch {
-	case err != nil:
-	case l.InFlight:
-		err = l.MustGiveBack()
-	case cost <= 0 || cost > crdt.MaxUsed:
-		err = api.Refuse("the amount must be an integer from 1 to %d, not %d", crdt.MaxUsed, cost)
-	}
+// AskOne returns a prepared Ask for one limit, which may be a concurrency limit. Its errors are those of Take.
+func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
+	var room [key.MaxParts]string
+	a, k, err := newAsk(n.InForce(), name, text, cost, room[:0])
 	if err != nil {
 		return Ask{}, err
 	}
-	l, key = l.Asked(key)
-	return Ask{Key: key, Decision: Decision{Limit: l, Cost: cost}}, nil
+	a.Prepare(n, k)
+	return a, a.refusal(k)
+}
+
+// askBucket is AskOne for the calls that need a bucket, and that neither a block nor the capacity stops.
+func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
+	var room [key.MaxParts]string
+	a, k, err := newAsk(n.InForce(), name, text, cost, room[:0])
+	switch {
+	case err != nil:
+		return Ask{}, err
+	case a.Limit.InFlight:
+		return Ask{}, errNeedsReserve(name)
+	}
+	a.Prepare(n, k)
+	a.Blocked, a.TooLarge = false, false
+	return a, nil
+}
+
+// newAsk validates the arguments of a Go call. It may store the key's parts in room.
+func newAsk(set *limit.InForce, name, text string, cost int64, room []string) (a Ask, k key.Key, err error) {
+	l := set.Find(name)
+	switch {
+	case l == nil:
+		return a, k, notOne(name, set.Named(name))
+	case cost < 1 || cost > crdt.MaxUsed:
+		return a, k, api.Refuse("the amount must be an integer from 1 to %d, not %d", crdt.MaxUsed, cost)
+	}
+	if err := l.Unsupported(); err != nil {
+		return a, k, err
+	}
+	if k, err = key.FromPath(l.KeySpec, text, room); err != nil {
+		return a, k, api.Refuse("%v", err)
+	}
+	a.Limit, a.Key, a.Cost = l, k.Bucket, cost
+	switch {
+	case l.Sized():
+		a.Limit, a.Key = l.Asked(k.Bucket)
+	case l.InFlight:
+		a.Cost = 1 // one call
+	}
+	return a, k, nil
+}
+
+// refusal returns the denials that Go calls report as errors: a blocked customer, and a cost above the capacity.
+func (a *Ask) refusal(k key.Key) error {
+	switch {
+	case a.Blocked:
+		c := a.Limit.CustomerOf(k.Parts)
+		return api.Blocked(c.Name, c.Blocked)
+	case a.TooLarge && !a.Limit.Shadow:
+		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Effective().Whole())
+	}
+	return nil
+}
+
+func errNeedsReserve(name string) error {
+	return api.Refuse("%s is a concurrency limit; acquire it with Reserve and release it with Settle", name)
 }
 
 // notOne returns the error for the name of a group, or for an unknown name if group is nil.
@@ -123,61 +141,4 @@ func notOne(name string, group []*Limit) error {
 
 func unknown(name string) error {
 	return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", ErrUnknownLimit, name)
-}
-
-func checkKey(limit, key string) error {
-	switch {
-	case key == "":
-		return api.Refuse("the key is empty; specify one, as in /v1/take/%s/alice", limit)
-	case len(key) > crdt.MaxKey:
-		return api.Refuse("the key is too long (%d bytes, maximum %d); hash longer keys", len(key), crdt.MaxKey)
-	}
-	return nil
-}
-
-// Ask is what a request asks of the limits that a name stands for: a group's, or one. Those that count an amount, or calls at once, need
-// another cost, or no take at all. keyOf finds the key of its bucket at each. The error is ErrUnknownLimit, an *api.Refusal or keyOf's.
-func (n *Limiter) Ask(name string, cost int64, keyOf func(l *Limit) (string, error)) ([]Ask, error) {
-	limits := n.Named(name)
-	if limits == nil {
-		return nil, unknown(name)
-	}
-	for _, l := range limits {
-		if err := l.Unsupported(); err != nil {
-			return nil, err
-		}
-	}
-	asks := make([]Ask, len(limits))
-	for i, l := range limits {
-		key, err := keyOf(l)
-		if err == nil {
-			err = checkKey(name, key)
-		}
-		if err != nil {
-			return nil, err
-		}
-		l, key = l.Asked(key)
-		asks[i] = Ask{Key: key, Decision: Decision{Limit: l, Cost: cost}}
-	}
-	return asks, nil
-}
-
-// Impossible refuses what one of the limits could never allow, and a blocked customer.
-func Impossible(asks []Ask) error {
-	for i := range asks {
-		if err := asks[i].impossible(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (a *Ask) impossible() error {
-	if err := a.Limit.Blocked(a.Key); err != nil {
-		return err
-	}
-	if a.Never() && !a.Limit.Shadow {
-		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Effective().Whole())
-	}
-	return nil
 }

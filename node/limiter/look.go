@@ -26,7 +26,7 @@ type Bucket struct {
 
 // Look reads a bucket without taking. A key that was never met has a full bucket.
 func (n *Limiter) Look(limit, key string) (Bucket, error) {
-	a, err := n.askOne(limit, key, 1)
+	a, err := n.askBucket(limit, key, 1)
 	if err != nil {
 		return Bucket{}, err
 	}

@@ -24,7 +24,6 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
 	"github.com/openclaw/edge/node/httpapi"
-	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/rating"
@@ -193,13 +192,11 @@ func newServer(t *testing.T, limits []crdt.Definition) *server {
 	alone := &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-1"}}}
 	view := func() *gossip.View { return alone }
 	clock.Tick(now(), alone)
-	customers, decisions := plan.New(plan.Config{Now: now, Local: clock.Local.Load, Logger: log}), new(decision.Service)
-	l, err := limiter.New(limiter.Config{Node: "edge-1", Writer: writer, Limits: limits, Refill: clock, Wall: now, View: view, Customers: customers, Logger: log,
-		Decide: decisions.TakeOne})
+	customers := plan.New(plan.Config{Now: now, Local: clock.Local.Load, Logger: log})
+	l, err := limiter.New(limiter.Config{Node: "edge-1", Writer: writer, Limits: limits, Refill: clock, Wall: now, View: view, Customers: customers, Logger: log})
 	if err != nil {
 		t.Fatal(err)
 	}
-	decisions.Limiter = l
 	l.Tick(true)
 	l.Begin()
 	return &server{l, t, httpapi.New(httpapi.Config{

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -12,6 +13,22 @@ type Ask struct {
 	Key string
 	Decision
 	at spot // while it is answered
+}
+
+// Prepare applies what is known about the customer k to an ask that has its Key, Limit and Cost. It gives Limit the customer's numbers, and
+// sets Blocked, Exempt and TooLarge. Every front end and every Go call comes through here, except for the fast path. It is for use within
+// this module.
+func (a *Ask) Prepare(n *Limiter, k key.Key) {
+	a.Limit, a.Blocked = a.Limit.ForCustomer(k.Bucket, k.Parts)
+	a.Exempt = !a.Blocked && a.Limit.ExemptsCustomer(k.Parts)
+	cost := max(1, a.Cost)
+	if a.Blocked || a.Exempt || a.Limit.InFlight || cost <= a.Limit.Capacity.Whole() {
+		return
+	}
+	b := n.LookAt(a.Limit, a.Key) // the bucket may hold top-ups
+	a.Limit, a.Level = b.Limit, b.Level
+	prepaid := b.Limit.Base() == 0 && !b.Limit.Sized() // a low balance is not the caller's mistake
+	a.TooLarge = cost > b.Limit.Effective().Whole() && !prepaid
 }
 
 // Draw takes from all limits or from none, atomically, and counts the result. If ok is false, those asks are not Allowed whose limit denies.

@@ -1,9 +1,9 @@
 package rating
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/crdt/ratings"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -64,16 +65,18 @@ func (r *Ratings) Rate(b Ballot) (Rated, error) {
 		return Rated{}, err
 	}
 	takes, req := decision.Service{Limiter: r.Takes}, decision.Request{Name: r.Limit, Key: b.Payer, Cost: 1, HasCost: true}
-	if l := takes.Limit(&req); l != nil && len(l.Keys) > 1 && api.Values(b.Payer, len(l.Keys)) == nil {
-		req.Key = string(api.AppendKey(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
-	}
-	d, err := takes.DoOne(&req)
-	if errors.Is(err, limiter.ErrUnknownLimit) {
+	switch l := takes.Limit(&req); {
+	case l == nil:
 		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits and restart the node", r.Limit)}
+	case !key.Fits(l.KeySpec, b.Payer):
+		req.Key = string(key.Append(nil, slices.Repeat([]string{b.Payer}, len(l.Keys))...)) // a vote names one payer, who stands for every part
 	}
-	if err != nil {
+	var res decision.Result
+	err = takes.Do(&req, &res)
+	if err = cmp.Or(err, res.Err()); err != nil {
 		return Rated{}, err
 	}
+	d := res.Tightest().Decision
 	out := Rated{Take: d}
 	if !d.Allowed {
 		r.counts.limited.Add(1)

@@ -77,7 +77,7 @@ func (r *Reservations) unlink(rec *reservation) {
 // answers are in asks.
 func (r *Reservations) ReserveTogether(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, err error) {
 	for i := range asks {
-		asks[i].Screen()
+		asks[i].Screen() //nolint:staticcheck // the asks come from Go programs, and have only the keys of their buckets
 	}
 	return r.ReserveScreened(group, asks, ttl)
 }

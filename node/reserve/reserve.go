@@ -35,25 +35,33 @@ type Settled struct {
 	Again    bool // the same had been recorded before
 }
 
-// Reserve takes an estimate of cost whole tokens from the bucket of limit and key, and keeps it
-// for ttl, rounded up to the second in which it ends: within that time, and some minutes beyond,
-// Settle replaces it by what was used, on any node, however often it is sent; if nobody does, it
-// is given back. The error is ErrUnknownLimit or an *api.Refusal, and then nothing was taken.
+// Reserve takes an estimate of cost whole tokens from the bucket of limit and key, which it reads as limiter.Limiter.Take does. For a
+// concurrency limit it acquires one slot, whatever the cost is. The error is one of Take's or another *api.Refusal, and then nothing was taken.
 //
-// What the backup bucket or the overflow bucket served stays as it is: a node's own allowance and a
-// bucket shared by strangers are nothing that another node could give back to. Nor is what a limit in shadow mode let pass.
+// The reservation lasts for ttl, rounded up to a whole second. Until some minutes after that, Settle replaces the estimate by what was used, on
+// any node and however often it is called. Without a settlement, the estimate is refunded.
+//
+// Nothing is refunded of what a backup bucket, an overflow bucket or a limit in shadow mode allowed, as other nodes cannot credit those.
 func (r *Reservations) Reserve(limit, key string, cost int64, ttl time.Duration) (Reserved, error) {
 	ask, err := r.Takes.AskOne(limit, key, cost)
 	if err != nil {
 		return Reserved{}, err
 	}
-	return r.ReserveFor(&ask, ttl)
+	return r.reserveOne(ask, ttl)
 }
 
-// ReserveFor is Reserve, of a question that could succeed.
+// ReserveFor is Reserve for the bucket of an ask.
+//
+// Deprecated: Use Reserve.
 func (r *Reservations) ReserveFor(ask *limiter.Ask, ttl time.Duration) (Reserved, error) {
-	asks := []limiter.Ask{*ask}
-	out, err := r.ReserveTogether("", asks, ttl)
+	screened := *ask
+	screened.Screen() //nolint:staticcheck // as released
+	return r.reserveOne(screened, ttl)
+}
+
+func (r *Reservations) reserveOne(ask limiter.Ask, ttl time.Duration) (Reserved, error) {
+	asks := []limiter.Ask{ask}
+	out, err := r.ReserveScreened("", asks, ttl)
 	out.Take = asks[0].Decision
 	return out, err
 }

@@ -11,24 +11,15 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// price applies the caller's size to one limit, sets its cost, and compares the two.
+// price applies the caller's size to one limit, and sets its cost.
 func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
 	if a.Limit.Sized() {
 		if err := s.size(req, res, a); err != nil {
 			return err
 		}
 	}
-	if a.Cost, err = req.costOf(a.Limit, res); err != nil {
-		return err
-	}
-	if req.Op.takes() && !a.Blocked && !a.Exempt && max(1, a.Cost) > a.Limit.Capacity.Whole() {
-		b := s.Bucket(a.Limit, a.Key)
-		a.Limit, a.Level, a.TooLarge = b.Limit, b.Level, max(1, a.Cost) > b.Limit.Effective().Whole()
-		if b.Limit.Base() == 0 && !b.Limit.Sized() { // the balance is too low, which is not the caller's mistake
-			a.TooLarge = false
-		}
-	}
-	return nil
+	a.Cost, err = req.costOf(a.Limit, res)
+	return err
 }
 
 // size gives a limit the caller's capacity and rate, and replaces the customer's key by that of the bucket for this rate.

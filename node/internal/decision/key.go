@@ -4,82 +4,45 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// maxKeyParts is how many parts the config allows a key to have.
-const maxKeyParts = 3
-
-// keyFor returns the customer's normalized key for a limit. Unless room is nil, it also returns the key's parts, which it may store in room.
-// Blocks, plans and exemptions look at these parts. The bucket's key can differ: it has the caller's rate, or is that of an overflow bucket.
-func (req *Request) keyFor(l *limiter.Limit, room []string) (key string, parts []string, err error) {
+// keyFor returns the customer's key for a limit. It may store the key's parts in room.
+func (req *Request) keyFor(l *limiter.Limit, room []string) (k key.Key, err error) {
 	switch {
 	case req.Source != nil:
-		key, parts, err = req.Source.Key(l)
-		err = req.keyError(err)
-	case req.Key != "":
-		key, err = req.singleKey(l)
-	default:
-		key, parts, err = req.namedKey(l, room)
-		return key, parts, req.keyError(err)
+		k, err = req.Source.Key(l)
+		return k, req.keyError(err)
+	case req.Key == "":
+		k, err = req.namedKey(l, room)
+		return k, req.keyError(err)
+	case !req.AnyParts && !key.Fits(l.KeySpec, req.Key):
+		return k, req.needs(l.Keys)
 	}
-	switch {
-	case err != nil || room == nil || parts != nil:
-		return key, parts, err
-	case len(l.Keys) == 1:
-		return key, append(room, key), nil
-	case req.Source == nil && l.HidesAddress(key):
-		return key, l.PartsInPath(req.Key), nil
-	}
-	return key, api.Values(key, len(l.Keys)), nil
+	k, err = key.FromPath(l.KeySpec, req.Key, room)
+	return k, invalid(err)
 }
 
-func (req *Request) singleKey(l *limiter.Limit) (string, error) {
-	if l.IsNormal(req.Key) {
-		return req.Key, nil
-	}
-	if len(l.Keys) > 1 && strings.Count(req.Key, "|") != len(l.Keys)-1 {
-		return "", req.needs(l.Keys)
-	}
-	switch key := l.InPath(req.Key); {
-	case key == "":
-		return "", api.Refuse("the key is empty; specify one, as in /v1/take/%s/alice", req.Name)
-	case len(key) > crdt.MaxKey:
-		return "", api.Refuse("the key is too long (%d bytes, maximum %d); hash longer keys", len(key), crdt.MaxKey)
-	case limit.IsOverflow(key): // it would drain a bucket that other customers share
-		return string(api.AppendHash(nil, key)), nil
-	default:
-		return key, nil
-	}
-}
-
-func (req *Request) namedKey(l *limiter.Limit, parts []string) (string, []string, error) {
-	if len(l.Keys) == 0 {
-		return limit.GlobalKey, nil, nil
-	}
-	for i, name := range l.Keys {
+func (req *Request) namedKey(l *limiter.Limit, values []string) (key.Key, error) {
+	for _, name := range l.Keys {
 		value := req.Keys.Value(name)
 		if value == "" {
-			return "", nil, req.lacks(name, l.Keys)
+			return key.Key{}, req.lacks(name, l.Keys)
 		}
-		value, err := api.Counted(l.Places[i], value)
-		if err != nil {
-			return "", nil, err
-		}
-		parts = append(parts, value)
+		values = append(values, value)
 	}
-	var room [crdt.MaxKey + 1]byte
-	key := api.AppendKey(room[:0], parts...)
-	switch {
-	case string(key) == parts[0]:
-		return parts[0], parts, nil
-	case len(key) == 0:
-		return "", nil, req.lacks(l.Keys[0], l.Keys)
+	k, err := key.FromValues(l.KeySpec, values, nil)
+	return k, invalid(err)
+}
+
+// invalid turns an error of package key into a bad request.
+func invalid(err error) error {
+	if err != nil {
+		return api.Refuse("%v", err)
 	}
-	return string(key), parts, nil
+	return nil
 }
 
 // checkNames rejects keys and amounts that none of the limits has, and a single key where the limits need different ones.

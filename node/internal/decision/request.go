@@ -3,6 +3,7 @@ package decision
 import (
 	"time"
 
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -41,6 +42,8 @@ type Request struct {
 	Keys   Args      // the parts, by the names that the config gives them
 	Source KeySource // where a proxy's request has them
 
+	AnyParts bool // Key may have another number of parts than a limit, as in all Go calls: see key.FromPath
+
 	// Attributes describes the HTTP request that is being limited. Limits whose conditions do not select it are skipped. nil: all limits apply.
 	Attributes Attributes
 
@@ -77,9 +80,8 @@ const (
 
 // KeySource finds a limit's key in a request that a proxy describes.
 type KeySource interface {
-	// Key returns the normalized key, and its parts if they cannot be recovered by splitting it. The key has to stay valid while the Result
-	// is in use; nothing keeps it longer.
-	Key(l *limiter.Limit) (key string, parts []string, err error)
+	// Key returns the key for a limit. Its Parts must stay valid until the next call, and its Bucket while the Result is in use.
+	Key(l *limiter.Limit) (key.Key, error)
 }
 
 func (req *Request) cost() int64 {

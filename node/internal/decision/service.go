@@ -3,11 +3,11 @@
 //
 //	resolve     the name to a limit, or to the limits of a group        Request.Set
 //	select      the limits whose conditions match                       conditions.go
-//	normalize   the key, as each limit counts it                        key.go
-//	block       a blocked customer is denied, whatever follows
-//	exempt      an exempt address is allowed, and nothing is taken
-//	capacity    that of the customer's plan, or the caller's size
-//	cost        requests or an amount; above the capacity it is denied  cost.go
+//	normalize   the key, as each limit counts it                        key.go, and package key
+//	price       the caller's size, and requests or an amount            cost.go
+//	block       a blocked customer is denied, whatever follows          limiter.Ask.Prepare
+//	exempt      an exempt address is allowed, and nothing is taken      the same
+//	capacity    a cost above the customer's capacity is denied          the same
 //	take        from all limits or from none                            limiter.Limiter.Draw
 //	count       the result, for each limit                              the same
 //
@@ -18,6 +18,7 @@
 package decision
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -25,6 +26,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -53,15 +55,16 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
 	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) && !req.hasConditions(l) {
-		key, _, err := req.keyFor(l, nil)
+		var room [key.MaxParts]string
+		k, err := req.keyFor(l, room[:0])
 		if err != nil {
 			return err
 		}
 		res.reset(1)
 		a := &res.one[0]
-		if a.Limit, a.Cost, a.Key = l, req.cost(), key; !l.HidesAddress(key) && s.Limiter.TryTake(&a.Decision, key) { // the fast path
+		if a.Limit, a.Cost, a.Key = l, req.cost(), k.Bucket; !k.Lossy && s.Limiter.TryTake(&a.Decision, a.Key) { // the fast path
 			if a.Blocked {
-				res.noteBlock(a.Limit.Customer(key))
+				res.noteBlock(a.Limit.CustomerOf(k.Parts))
 			}
 			res.conclude(a.Allowed)
 			return nil
@@ -71,28 +74,6 @@ func (s *Service) Do(req *Request, res *Result) error {
 		return err
 	}
 	return s.Execute(req, res)
-}
-
-// TakeOne is Do for one limit and one key, with the errors of Result.Err. It is limiter.Config.Decide.
-func (s *Service) TakeOne(name, key string, cost int64) (limiter.Decision, error) {
-	return s.DoOne(&Request{Name: name, Key: key, Cost: cost, HasCost: true})
-}
-
-// DoOne is TakeOne for a request with a Name, a Key and a Cost.
-func (s *Service) DoOne(req *Request) (limiter.Decision, error) {
-	switch name, key, cost := req.Name, req.Key, req.Cost; {
-	case s.Limit(req) == nil:
-		return limiter.Decision{}, s.notALimit(req)
-	case key == "":
-		return limiter.Decision{}, api.Refuse("the key is empty; specify one, as in /v1/take/%s/alice", name)
-	case cost < 1 || cost > crdt.MaxUsed:
-		return limiter.Decision{}, api.Refuse("the amount must be an integer from 1 to %d, not %d", crdt.MaxUsed, cost)
-	}
-	var res Result
-	if err := s.Do(req, &res); err != nil {
-		return limiter.Decision{}, err
-	}
-	return res.Tightest().Decision, res.Err()
 }
 
 // Prepare applies all steps before the take, and overwrites res. It changes nothing else, so a front end can validate several requests before
@@ -109,28 +90,30 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	res.skipped = named - len(limits)
 	asks := res.Asks()
 	for i, l := range limits {
-		var room [maxKeyParts]string
-		key, parts, err := req.keyFor(l, room[:0])
+		asks[i].Limit = l
+	}
+	var unpriced error
+	for i, l := range limits {
+		var room [key.MaxParts]string
+		k, err := req.keyFor(l, room[:0])
 		if err != nil {
 			return err
 		}
 		a := &asks[i]
-		a.Key = key
-		if a.Limit, a.Blocked = l.ForCustomer(key, parts); a.Blocked {
-			res.noteBlock(a.Limit.CustomerOf(parts))
+		a.Key = k.Bucket
+		err = s.price(req, res, a)
+		if a.Prepare(s.Limiter, k); a.Blocked {
+			res.noteBlock(a.Limit.CustomerOf(k.Parts))
 		}
-		a.Exempt = !a.Blocked && l.ExemptsCustomer(parts)
-	}
-	for i := range asks {
-		a := &asks[i]
-		if err := s.price(req, res, a); err != nil {
-			if res.Customer == "" || !req.Op.takes() {
-				return err
-			}
-			a.Exempt = !a.Blocked // skip this limit: an error would let a blocked customer pass where the caller fails open
+		a.TooLarge = a.TooLarge && err == nil && req.Op.takes()
+		if err != nil {
+			unpriced, a.Exempt = cmp.Or(unpriced, err), !a.Blocked
 		}
 	}
-	return nil
+	if res.Customer != "" && req.Op.takes() {
+		return nil // such limits are skipped: an error would let a blocked customer pass where the caller fails open
+	}
+	return unpriced
 }
 
 // resolve returns the limits that a request is about.

@@ -9,11 +9,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"unsafe"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -21,9 +21,10 @@ import (
 type Source struct {
 	request    caller.Request
 	trusted    caller.Proxies
-	name       string // the limit or group
-	defaultKey string // for limits without a key setting
-	keys       []byte // all keys of this request, which are not copied
+	name       string               // the limit or group
+	defaultKey string               // for limits without a key setting
+	keys       key.Buffer           // all keys of this request
+	parts      [key.MaxParts]string // of the latest one
 }
 
 // Bind makes req evaluate conditions on r. With ownKeys, req also finds its keys there, and its Key remains only for limits without a key
@@ -38,26 +39,25 @@ func (s *Source) Bind(req *decision.Request, r caller.Request, trusted caller.Pr
 var specs = limit.NewDerived(func(l *limit.Limit) caller.Spec { return caller.ParseSpec(l.Key) })
 
 // Key implements decision.KeySource.
-func (s *Source) Key(l *limit.Limit) (key string, parts []string, err error) {
-	spec, start := specs.Of(l), len(s.keys)
+func (s *Source) Key(l *limit.Limit) (key.Key, error) {
+	var values []string
+	var err error
 	if l.Key == "" && s.defaultKey != "" {
-		s.keys = api.AppendKey(s.keys, s.defaultKey)
+		values = append(s.parts[:0], s.defaultKey)
 	} else {
-		s.keys, err = spec.AppendOf(s.keys, &s.request, s.trusted)
-	}
-	key = unsafe.String(unsafe.SliceData(s.keys[start:]), len(s.keys)-start)
-	if err == nil && len(l.Keys) > 1 && (l.Exempt != nil || l.HidesAddress(key)) { // the address is hashed if another part is long
-		parts, err = spec.PartsOf(&s.request, s.trusted)
+		values, err = caller.Extract(l.KeySpec, &s.request, s.trusted, s.parts[:0], &s.keys)
 	}
 	switch {
 	case err != nil && l.Name != s.name:
-		return "", nil, fmt.Errorf("%s: %w", l.Name, err)
+		return key.Key{}, fmt.Errorf("%s: %w", l.Name, err)
 	case err != nil:
-		return "", nil, err
-	case key == "":
-		return "", nil, api.Refuse("the key for %s is empty", l.Name)
+		return key.Key{}, err
 	}
-	return key, parts, nil
+	k, err := key.FromValues(l.KeySpec, values, &s.keys)
+	if err != nil { // the address is valid, so only this can happen
+		return key.Key{}, api.Refuse("the key for %s is empty", l.Name)
+	}
+	return k, nil
 }
 
 // OwnKeys reports whether a middleware without a key function takes the keys of these limits from the request. Otherwise it keys them all

@@ -1,0 +1,135 @@
+package key
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"net/netip"
+	"net/url"
+	"strings"
+	"unicode/utf8"
+)
+
+// Append appends the key of the bucket for normalized values. api.AppendKey documents the format.
+func Append[T string | []byte](b []byte, values ...T) []byte {
+	b, _ = appendParts(b, values)
+	return b
+}
+
+// appendParts is Append, and reports whether the values had to be hashed.
+func appendParts[T string | []byte](b []byte, values []T) (_ []byte, hashed bool) {
+	start := len(b)
+	for i, v := range values {
+		if i > 0 {
+			b = append(b, '|')
+		}
+		at := len(b)
+		if b = append(b, v...); len(values) > 1 && bytes.ContainsAny(b[at:], "%|") {
+			b = append(b[:at], escape.Replace(string(b[at:]))...)
+		}
+	}
+	if key := b[start:]; len(key) <= MaxBytes && utf8.Valid(key) && string(key) != "." && string(key) != ".." {
+		return b, false
+	}
+	b = b[:start]
+	for i, v := range values {
+		if i > 0 {
+			b = append(b, '|')
+		}
+		b = AppendHash(b, v)
+	}
+	if len(b)-start > MaxBytes { // more than seven values
+		b = AppendHash(b[:start], b[start:])
+	}
+	return b, true
+}
+
+var (
+	escape   = strings.NewReplacer("|", "%7C", "%", "%25")
+	unescape = strings.NewReplacer("%7C", "|", "%25", "%")
+)
+
+const hashDigits = 32
+
+// AppendHash appends the first 128 bits of the value's SHA-256 hash, in hex.
+func AppendHash[T string | []byte](b []byte, value T) []byte {
+	var room [MaxBytes + 1]byte
+	sum := sha256.Sum256(append(room[:0], value...))
+	return hex.AppendEncode(b, sum[:hashDigits/2])
+}
+
+func hash(value string, buf *Buffer) string {
+	var room [hashDigits]byte
+	return buf.Keep(AppendHash(room[:0], value))
+}
+
+func isHash(text string) bool {
+	return len(text) == hashDigits && strings.Trim(text, "0123456789abcdef") == ""
+}
+
+// nat64 contains the IPv4 addresses as an IPv6-only host sees them.
+var nat64 = netip.MustParsePrefix("64:ff9b::/96")
+
+// AppendNet appends an IPv4 address, or the prefix of an IPv6 address with the given length.
+func AppendNet(b []byte, a netip.Addr, bits int) []byte {
+	if nat64.Contains(a) {
+		whole := a.As16()
+		a = netip.AddrFrom4([4]byte(whole[12:]))
+	}
+	if a.Is4() {
+		return a.AppendTo(b)
+	}
+	return netip.PrefixFrom(a, bits).Masked().AppendTo(b)
+}
+
+// ParseAddr reads an IP address, with or without brackets and a port. It unmaps an IPv4-mapped address and drops the zone.
+func ParseAddr(text string) (netip.Addr, bool) {
+	a, err := netip.ParseAddr(text)
+	if err != nil {
+		if bare, ok := strings.CutSuffix(text, "]"); ok && strings.HasPrefix(bare, "[") {
+			a, err = netip.ParseAddr(bare[1:])
+			return a.WithZone("").Unmap(), err == nil && a.Is6()
+		}
+		var with netip.AddrPort
+		with, err = netip.ParseAddrPort(text)
+		a = with.Addr()
+	}
+	return a.Unmap().WithZone(""), err == nil
+}
+
+// AppendPath appends the first n segments of a request's target, so that all spellings of a resource have one key. The path is decoded, and
+// has no query, empty segments, "." or "..".
+func AppendPath(b []byte, uri string, n int) []byte {
+	if i := strings.IndexAny(uri, "?#"); i >= 0 {
+		uri = uri[:i]
+	}
+	if _, rest, absolute := strings.Cut(uri, "://"); absolute && uri[0] != '/' {
+		_, uri, _ = strings.Cut(rest, "/")
+	}
+	if decoded, err := url.PathUnescape(uri); err == nil {
+		uri = decoded
+	}
+	var begins [MaxSegments]int // in b, of the first n segments
+	empty, depth := len(b), 0
+	for segment := range strings.SplitSeq(uri, "/") {
+		switch segment {
+		case "", ".":
+		case "..":
+			if depth--; depth < 0 {
+				depth = 0
+			} else if depth < n {
+				b = b[:begins[depth]]
+			}
+		default:
+			if depth < n {
+				begins[depth] = len(b)
+				b = append(append(b, '/'), segment...)
+			}
+			depth++
+		}
+	}
+	if len(b) == empty {
+		b = append(b, '/')
+	}
+	return b
+}

@@ -1,0 +1,213 @@
+// Package key turns what a request says about a customer into the key of a bucket. A limit's key setting is parsed once, into a [Spec], and
+// there are three ways from there to a key:
+//
+//	FromValues  one value for each part, as a request has it: named keys, proxy checks and Envoy
+//	FromPath    one text, as a request has it or as responses show it: a URL path, Redis and Go calls
+//	FromStored  the key of a stored bucket, which older versions kept as a caller wrote it
+//
+// Bucket keys are a stored format. If one byte of a key changes, its customer's usage is reset.
+//
+// The package imports only the standard library, because the clients use it through package api.
+package key
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"unsafe"
+)
+
+const (
+	// MaxBytes is the maximum length of a bucket's key.
+	MaxBytes = 255
+
+	// Everyone is the key of the only bucket of a limit without parts.
+	Everyone = "global"
+
+	// NoValue stands for an empty key where a request cannot be rejected. No header can contain it.
+	NoValue = "\x00"
+)
+
+// ErrEmpty is returned for a key that is empty, or becomes empty when it is normalized.
+var ErrEmpty = errors.New("the key is empty; specify one, such as alice")
+
+// Key identifies a customer's bucket of one limit.
+type Key struct {
+	Bucket string
+
+	// Parts are the normalized values, in the order of the Spec. Blocks, plans and exemptions apply to them. There may be fewer than the
+	// Spec has: see FromPath.
+	Parts []string
+
+	// Lossy means that Split cannot recover Parts from Bucket, so what a bucket has cached about its customer is not enough for a decision.
+	Lossy bool
+}
+
+// Buffer stores the text of keys, so that building them does not allocate. They are valid until it is truncated. With a nil *Buffer, keys
+// are ordinary strings.
+type Buffer []byte
+
+// Keep returns a copy of text.
+func (b *Buffer) Keep(text []byte) string {
+	if b == nil {
+		return string(text)
+	}
+	start := len(*b)
+	*b = append(*b, text...)
+	return unsafe.String(unsafe.SliceData((*b)[start:]), len(text))
+}
+
+// keepUnless is Keep, but returns same if it has that text.
+func (b *Buffer) keepUnless(same string, text []byte) string {
+	if string(text) == same {
+		return same
+	}
+	return b.Keep(text)
+}
+
+// FromValues returns the key for one value of each part. It normalizes values in place, and they become the key's Parts.
+//
+// With an error, it also returns a key, for callers that must not reject a request: see Value and NoValue.
+func FromValues(s Spec, values []string, buf *Buffer) (k Key, err error) {
+	if len(s.parts) == 0 {
+		return Key{Bucket: Everyone}, nil
+	}
+	for i := range values {
+		var invalid error
+		if values[i], invalid = Value(s, i, values[i], buf); err == nil {
+			err = invalid
+		}
+	}
+	if len(values) == 1 && values[0] == "" {
+		values[0], err = NoValue, ErrEmpty
+	}
+	return join(values, buf), err
+}
+
+// join returns the key for normalized parts.
+func join(parts []string, buf *Buffer) Key {
+	var room [MaxBytes + 1]byte
+	text, hashed := appendParts(room[:0], parts)
+	return Key{Bucket: buf.keepUnless(parts[0], text), Parts: parts, Lossy: hashed && len(parts) > 1}
+}
+
+// Value normalizes a value for the i-th part of a key. If the part is an address and the value is not, it returns an error together with the
+// value itself. If the key has a secret part, that value is hashed, as it may be the secret in the wrong position.
+func Value(s Spec, i int, value string, buf *Buffer) (string, error) {
+	normal, err := s.parts[i].Normalize(value, buf)
+	switch {
+	case err == nil:
+		return normal, nil
+	case secretIndex(s) >= 0:
+		return hash(value, buf), err
+	}
+	return value, err
+}
+
+// FromPath returns the key for a text that has the parts joined by |. It appends the key's Parts to room.
+//
+// A text with another number of parts than the Spec is accepted, as a key whose first part is the whole text. Go programs have always been
+// able to join the parts in their own way. Other front ends reject such a text first: see Fits.
+func FromPath(s Spec, text string, room []string) (Key, error) {
+	switch {
+	case text == "":
+		return Key{}, ErrEmpty
+	case len(s.parts) == 0:
+		return Key{Bucket: Everyone}, nil
+	}
+	k := fromText(s, text, room, (*Part).fromPath)
+	if err := Validate(k.Bucket); err != nil {
+		return Key{}, err
+	}
+	if IsOverflow(k.Bucket) { // it would drain a bucket that other customers share
+		k.Bucket, k.Lossy = hash(k.Bucket, nil), len(s.parts) > 1
+	}
+	return k, nil
+}
+
+// Validate returns an error if a bucket cannot have this key.
+func Validate(bucket string) error {
+	switch {
+	case bucket == "":
+		return ErrEmpty
+	case len(bucket) > MaxBytes:
+		return fmt.Errorf("the key is too long (%d bytes, maximum %d); hash longer keys", len(bucket), MaxBytes)
+	}
+	return nil
+}
+
+// Rewrite is the normalization of FromPath, without its validation.
+func Rewrite(s Spec, text string) string {
+	if len(s.parts) == 0 {
+		return Everyone
+	}
+	return fromText(s, text, nil, (*Part).fromPath).Bucket
+}
+
+// FromStored returns the key that a stored bucket or reservation belongs to. A key that is already normalized stays as it is.
+func FromStored(s Spec, text string) string {
+	var room [MaxParts]string
+	return fromText(s, text, room[:0], (*Part).fromStored).Bucket
+}
+
+// fromText normalizes each part of a text.
+func fromText(s Spec, text string, room []string, normalize func(*Part, string) string) Key {
+	parts := Split(len(s.parts), text, room)
+	k, changed := Key{Bucket: text, Parts: parts}, false
+	if s.verbatim || len(s.parts) == 0 {
+		return k
+	}
+	for i, part := range parts {
+		parts[i] = normalize(&s.parts[i], part)
+		changed = changed || parts[i] != part
+	}
+	switch secret := secretIndex(s); {
+	case len(s.parts) == 1:
+		k.Bucket = parts[0]
+	case len(parts) < len(s.parts):
+		if secret >= 0 { // it may be anywhere in the text
+			k.Bucket = normalize(&s.parts[secret], text)
+		}
+		k.Lossy = k.Bucket != parts[0]
+	case changed:
+		return join(parts, nil)
+	}
+	return k
+}
+
+// Fits reports whether a text has as many parts as a Spec.
+func Fits(s Spec, text string) bool {
+	return len(s.parts) < 2 || strings.Count(text, "|") == len(s.parts)-1
+}
+
+// IsBucket reports whether FromPath would return text as it is. It may return false for such a text, but is cheap enough for every take.
+func IsBucket(s *Spec, text string) bool {
+	return s.verbatim && uint(len(text)-1) < MaxBytes && text[0] != OverflowMark
+}
+
+// Split appends the n parts of a bucket's key to room. Parts that were hashed stay so. If the key has another number of parts, the whole key
+// is the first part and the only one.
+func Split(n int, bucket string, room []string) []string {
+	switch {
+	case n == 0:
+		return room
+	case n == 1 || strings.Count(bucket, "|") != n-1:
+		return append(room, bucket)
+	}
+	for part := range strings.SplitSeq(bucket, "|") {
+		if strings.Contains(part, "%") {
+			part = unescape.Replace(part)
+		}
+		room = append(room, part)
+	}
+	return room
+}
+
+// The key of an overflow bucket has OverflowBytes bytes, and starts with OverflowMark, which does not occur in UTF-8.
+const (
+	OverflowMark  = 0xff
+	OverflowBytes = 3
+)
+
+// IsOverflow reports whether a key is that of an overflow bucket.
+func IsOverflow(bucket string) bool { return len(bucket) == OverflowBytes && bucket[0] == OverflowMark }

@@ -1,0 +1,90 @@
+package key
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Normalize returns what a value from a request counts as, such as the hash of an API key or the network of an address.
+func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
+	var room [MaxBytes + 1]byte
+	switch {
+	case p.Source == IP:
+		a, ok := ParseAddr(value)
+		if !ok {
+			return "", fmt.Errorf("invalid IP address %.64q; expected an address such as 203.0.113.7 or 2001:db8::1", value)
+		}
+		return buf.keepUnless(value, AppendNet(room[:0], a, p.Width)), nil
+	case p.Source == Path && p.Width > 0:
+		value = buf.keepUnless(value, AppendPath(room[:0], value, p.Width))
+	case p.credentials:
+		value = withoutScheme(value)
+	}
+	if p.Lower {
+		value = strings.ToLower(value)
+	}
+	if p.Hash {
+		return hash(value, buf), nil
+	}
+	return value, nil
+}
+
+// fromPath is fromStored for a value that may be a request's target, whose query does not count.
+func (p *Part) fromPath(value string) string {
+	if p.Source == Path {
+		value, _, _ = strings.Cut(value, "?")
+	}
+	return p.fromStored(value)
+}
+
+// fromStored is Normalize for a value that may be normalized already: 32 lower-case hex digits are a hash, and 2001:db8::/64 is a network.
+// It rejects nothing.
+func (p *Part) fromStored(value string) string {
+	switch {
+	case isHash(value) || value == NoValue:
+	case p.Hash, p.Source == Path && !isCleanPath(value, p.Width):
+		value, _ = p.Normalize(value, nil)
+	case p.credentials:
+		if words := strings.Fields(value); len(words) == 2 { // a scheme and the credentials
+			value = words[1]
+		}
+	case p.Source == IP && strings.Contains(value, ":"): // an IPv4 address is normal
+		if net, err := netip.ParsePrefix(value); err == nil && net.Bits() >= p.Width {
+			value = string(AppendNet(nil, net.Addr(), p.Width))
+		} else if a, ok := ParseAddr(value); ok {
+			value = string(AppendNet(nil, a, p.Width))
+		}
+	}
+	if p.Lower {
+		return strings.ToLower(value)
+	}
+	return value
+}
+
+// isCleanPath reports whether AppendPath can return text for this number of segments.
+func isCleanPath(text string, segments int) bool {
+	rest, ok := strings.CutPrefix(text, "/")
+	parts := strings.Split(rest, "/")
+	return ok && (rest == "" || len(parts) <= segments && !slices.ContainsFunc(parts, func(p string) bool { return p == "" || p == "." || p == ".." }))
+}
+
+// Credentials returns a header's value. Of Authorization and Proxy-Authorization it drops the scheme, which clients may write in any case.
+func Credentials(header, value string) string {
+	if hasScheme(header) {
+		return withoutScheme(value)
+	}
+	return value
+}
+
+func hasScheme(header string) bool {
+	return strings.EqualFold(header, "Authorization") || strings.EqualFold(header, "Proxy-Authorization")
+}
+
+func withoutScheme(value string) string {
+	if i := strings.IndexAny(value, " \t"); i > 0 {
+		return strings.TrimLeft(value[i:], " \t")
+	}
+	return value
+}

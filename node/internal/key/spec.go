@@ -1,0 +1,122 @@
+package key
+
+import (
+	"net/textproto"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Bounds of a key setting.
+const (
+	MaxParts    = 3
+	MaxSegments = 16 // of a path
+	MinPrefix   = 16 // bits of an IPv6 address
+
+	// DefaultPrefix is the shortest IPv6 prefix that never spans two subscribers.
+	DefaultPrefix = 64
+)
+
+// Source is where a request carries a part of a key.
+type Source uint8
+
+// The zero Source is that of a limit without a key setting, whose callers always pass the key.
+const (
+	None Source = iota
+	Header
+	Query
+	Cookie
+	IP
+	Path
+	Method
+	Global
+	Unknown // a later version's
+)
+
+var sources = map[string]Source{"": None, "header": Header, "query": Query, "cookie": Cookie, "ip": IP, "path": Path, "method": Method, "global": Global}
+
+// Part is one part of a key setting. Its text is a source, then optionally ",lower" and ",hash":
+//
+//	header=X-User-ID           alice
+//	header=Authorization,hash  the hash of the credentials, without the scheme
+//	query=user,lower           a query parameter, in lower case
+//	cookie=session             a cookie
+//	ip, or ip=48               203.0.113.7; of an IPv6 address, the first 64 or 48 bits
+//	path=2                     the first two segments of the path: /v1/users
+//	method                     GET
+type Part struct {
+	Source Source
+	Field  string // the name of the query parameter or cookie, or the canonical name of the header
+	Width  int    // segments of a path, or bits of an IPv6 address
+	Lower  bool
+	Hash   bool
+
+	// Unsupported means that this version cannot extract the part from a request. A caller can still pass its value.
+	Unsupported bool
+
+	credentials bool // the header's value may start with a scheme
+}
+
+// ParsePart reads the text of a part. It accepts any text, because a limit may come from a node of a later version.
+func ParsePart(text string) (p Part) {
+	text, p.Hash = strings.CutSuffix(text, ",hash")
+	text, p.Lower = strings.CutSuffix(text, ",lower")
+	name, argument, _ := strings.Cut(text, "=")
+	source, known := sources[name]
+	if p.Source = source; !known {
+		p.Source = Unknown
+	}
+	width, err := strconv.Atoi(argument)
+	switch p.Source {
+	case Header:
+		p.Field, p.credentials = textproto.CanonicalMIMEHeaderKey(argument), hasScheme(argument)
+	case Query, Cookie:
+		p.Field = argument
+	case IP:
+		if p.Width = width; err != nil {
+			p.Width = DefaultPrefix
+		}
+		p.Unsupported = argument != "" && (err != nil || width < MinPrefix || width > 128)
+	case Path:
+		if p.Unsupported = width < 1 || width > MaxSegments; !p.Unsupported {
+			p.Width = width
+		}
+	}
+	isNamed := p.Source == Header || p.Source == Query || p.Source == Cookie
+	p.Unsupported = p.Unsupported || !known || strings.Contains(text, ",") || p.Hash && !isNamed
+	return p
+}
+
+// Spec is a limit's parsed key setting. The zero value has no parts: all requests share one bucket.
+//
+// It has no exported members, as limit.Limit has a Spec and they would become public API.
+type Spec struct {
+	parts    []Part
+	verbatim bool
+}
+
+// Parse reads the texts of a key's parts, as crdt.Definition.KeyNames returns them.
+func Parse(texts []string) (s Spec) {
+	s.verbatim = len(texts) > 0
+	for _, text := range texts {
+		p := ParsePart(text)
+		p.Unsupported = p.Unsupported || p.Source == None && len(texts) > 1
+		s.parts = append(s.parts, p)
+		s.verbatim = s.verbatim && p.Source != IP && p.Source != Path && !p.Hash && !p.Lower && !p.credentials
+	}
+	return s
+}
+
+// Parts returns the parts of a spec, which must not be changed.
+func Parts(s Spec) []Part { return s.parts }
+
+// IsVerbatim reports whether a spec has parts, and none of them rewrites its value.
+func IsVerbatim(s Spec) bool { return s.verbatim }
+
+// AddressIndex returns which part is the client's address, or -1.
+func AddressIndex(s Spec) int {
+	return slices.IndexFunc(s.parts, func(p Part) bool { return p.Source == IP })
+}
+
+// secretIndex returns the first part that is hashed, or -1.
+func secretIndex(s Spec) int { return slices.IndexFunc(s.parts, func(p Part) bool { return p.Hash }) }

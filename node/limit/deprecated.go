@@ -1,0 +1,64 @@
+package limit
+
+import (
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
+)
+
+// KeyBy returns the key of a bucket, given the value of each part.
+//
+// Deprecated: Pass named keys to node.Node.Decide.
+func (l *Limit) KeyBy(value func(name string) string) (string, error) {
+	if len(l.Keys) == 0 {
+		return GlobalKey, nil
+	}
+	values := make([]string, len(l.Keys))
+	for i, name := range l.Keys {
+		given := value(name)
+		if given == "" {
+			return "", api.Refuse("%s requires the key %s", l.Name, name)
+		}
+		var err error
+		if values[i], err = api.Counted(l.Places[i], given); err != nil {
+			return "", err
+		}
+	}
+	return string(api.AppendKey(nil, values...)), nil
+}
+
+// IsNormal reports whether a caller's key is valid, has all parts, and needs no normalization.
+//
+// Deprecated: The calls of node.Node validate and normalize their keys.
+func (l *Limit) IsNormal(text string) bool {
+	return key.IsBucket(&l.KeySpec, text) && key.Fits(l.KeySpec, text)
+}
+
+// InPath returns the key of the bucket that a URL path names.
+//
+// Deprecated: The calls of node.Node normalize their keys.
+func (l *Limit) InPath(text string) string {
+	if len(l.Keys) == 0 {
+		return GlobalKey
+	}
+	return api.InPath(l.Places, text)
+}
+
+// HidesAddress reports whether a blocked network could be missed, because the parts of a long composite key were replaced by their hashes.
+//
+// Deprecated: The calls of node.Node check blocks before they hash a key.
+func (l *Limit) HidesAddress(bucket string) bool {
+	return len(l.Keys) > 1 && l.plans != nil && l.plans.customers.HasBlockedNetworks() && !strings.ContainsAny(bucket, ".:") && l.ByAddress()
+}
+
+// PartsInPath returns the normalized parts of a composite key that a URL path names, before they are hashed for their length.
+//
+// Deprecated: The calls of node.Node check blocks before they hash a key.
+func (l *Limit) PartsInPath(text string) []string {
+	parts := api.Values(text, len(l.Keys))
+	for i, value := range parts {
+		parts[i] = api.InPath(l.Places[i:i+1], value)
+	}
+	return parts
+}

@@ -1,0 +1,94 @@
+package limiter
+
+import (
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// These released calls work on the keys of buckets, which they do not normalize. No front end uses them.
+
+// Ask returns one Ask for each limit of a group, or for a single limit. keyOf returns the key of its bucket. The error is ErrUnknownLimit, an
+// *api.Refusal or that of keyOf.
+//
+// Deprecated: Use node.Node.Decide.
+func (n *Limiter) Ask(name string, cost int64, keyOf func(l *Limit) (string, error)) ([]Ask, error) {
+	limits := n.Named(name)
+	if limits == nil {
+		return nil, unknown(name)
+	}
+	for _, l := range limits {
+		if err := l.Unsupported(); err != nil {
+			return nil, err
+		}
+	}
+	asks := make([]Ask, len(limits))
+	for i, l := range limits {
+		bucket, err := keyOf(l)
+		if err != nil {
+			return nil, err
+		}
+		if err := key.Validate(bucket); err != nil {
+			return nil, api.Refuse("%v", err)
+		}
+		l, bucket = l.Asked(bucket)
+		asks[i] = Ask{Key: bucket, Decision: Decision{Limit: l, Cost: cost}}
+	}
+	return asks, nil
+}
+
+// TakeFrom takes from a bucket. d has the limit and the cost, and receives the decision.
+//
+// Deprecated: Use Take.
+func (n *Limiter) TakeFrom(d *Decision, bucket string) {
+	if !n.TryTake(d, bucket) {
+		asks := [1]Ask{{Key: bucket, Decision: *d}}
+		n.TakeTogether(asks[:])
+		*d = asks[0].Decision
+	}
+}
+
+// TakeTogether is Draw, after Screen for each ask.
+//
+// Deprecated: Use node.Node.Decide.
+func (n *Limiter) TakeTogether(asks []Ask) (ok bool) {
+	for i := range asks {
+		asks[i].Screen()
+	}
+	return n.Draw(asks)
+}
+
+// Screen sets Blocked and Exempt from the bucket's key. It misses an address that was hashed because the key was long.
+//
+// Deprecated: Use node.Node.Decide, or AskOne, whose result is screened.
+func (a *Ask) Screen() {
+	a.Blocked = a.Limit.Blocked(a.Key) != nil
+	a.Exempt = !a.Blocked && a.Limit.Exempts(a.Key)
+}
+
+// Resize gives an ask for a caller-sized limit its capacity and rate.
+//
+// Deprecated: Set Capacity and RefillRate in the request to node.Node.Decide.
+func (a *Ask) Resize(size limit.Size) error {
+	l, err := a.Limit.In(size)
+	if err == nil {
+		a.Limit, a.Key, a.TooLarge = l, l.SizedKey(l.Shown(a.Key)), false
+	}
+	return err
+}
+
+// Impossible returns an error for a blocked customer, or for a cost that one of the limits could never allow.
+//
+// Deprecated: Use node.Node.Decide, whose result has the reason for a denial.
+func Impossible(asks []Ask) error {
+	for i := range asks {
+		a := &asks[i]
+		if err := a.Limit.Blocked(a.Key); err != nil {
+			return err
+		}
+		if a.Never() && !a.Limit.Shadow {
+			return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Effective().Whole())
+		}
+	}
+	return nil
+}
