@@ -18,9 +18,10 @@ import (
 const (
 	firstRelease  = "667cf90"
 	secondRelease = "c8671d2"
+	thirdRelease  = "4ab249f"
 )
 
-var releases = []string{firstRelease, secondRelease}
+var releases = []string{firstRelease, secondRelease, thirdRelease} // oldest first
 
 const patience = time.Minute // for what takes seconds on a quiet machine
 

@@ -79,6 +79,10 @@ func files(t *testing.T, nodes ...*process.Node) []section {
 	var names []string
 	look := func(dir string) {
 		err := fs.WalkDir(os.DirFS(dir), ".", func(path string, file fs.DirEntry, err error) error {
+			if err == nil && path == "journal" { // its files come and go with the snapshots
+				names = append(names, "journal/")
+				return fs.SkipDir
+			}
 			if err == nil && !file.IsDir() && path != "config.yaml" { // that is package process's
 				names = append(names, segment.ReplaceAllString(path, "%3A${1}N%3ANODE%3AWRITER"))
 			}
