@@ -1,5 +1,5 @@
-// Package release checks compatibility with the released commits, 667cf90 and c8671d2. Programs written against either keep working, and
-// data stored by either opens completely.
+// Package release checks compatibility with the released commits, 667cf90, c8671d2 and 4ab249f. Programs written against any of them keep
+// working, and the data that they stored opens completely.
 //
 //	what must keep working              test                                       what was released
 //	disks, Redis and Cloudflare KV      TestWhatWasStoredOpensWhole                testdata/stored/COMMIT
@@ -7,11 +7,12 @@
 //	file names, exit codes
 //	commands and flags                  TestCommandsKeepTheirFlags                 testdata/surface/COMMIT/commands.txt
 //	every importable Go package         TestGoProgramsStillCompile                 testdata/surface/COMMIT/go.txt
+//	the npm and Python packages         TestClientPackagesKeepTheirNames           testdata/surface/COMMIT/npm.txt, python.txt
 //	configs                             TestConfigsAreAccepted                     testdata/configs.txtar
 //	clusters during an upgrade          TestRollingUpgrade                         the commit itself, built from the git history
 //	                                    TestRollingUpgradeKeepsAccounts
 //	                                    TestUncheckedSettingsWorkInAMixedCluster
 //
-// Additions are fine: the tests only look for what was there. The golden files of crdt, gossip and persist hold the bytes of frames and
-// of stored segments.
+// These tests only look for what was released. TestAdditionsAreListed also requires that additions.txt lists each new name in the Go, npm
+// and Python packages. The golden files of crdt, gossip and persist hold the bytes of frames and of stored segments.
 package release
