@@ -1,20 +1,43 @@
-// Package node is one node of OpenClaw Edge. It puts the packages below it together: starts and stops them, binds the
-// listeners, reads the config again when it changes, and says whether the node is ready.
+// Package node runs one node of OpenClaw Edge, either as a standalone server or embedded in a Go program.
 //
-//	httpapi, envoy                       peers                 stores
-//	  │ Take, Credit, Look                 ▲ frames              ▲ segments
-//	  ▼                                    ▼                     ▼
-//	limiter, rating, reserve ◀──────▶ replica ◀──▶ gossip, persist
+// # Embedding a node
+//
+// Read a config with [config.Read] or [config.Parse], and pass the result of [config.Config.Embedded] to [New]. Then use these calls:
+//
+//   - [Node.Run] runs the node until its context is canceled. New starts nothing, and buckets refill only while Run is running.
+//   - [Node.Ready] reports whether the node has caught up with its cluster and is ready for traffic.
+//   - [Node.Middleware] limits the requests to an HTTP handler.
+//   - [Node.Decide] takes tokens from a limit or a group, with named keys and amounts.
+//   - Take ([limiter.Limiter.Take]) takes tokens from a single limit, and is slightly faster than Decide.
+//   - Reserve ([reserve.Reservations.Reserve]) holds an estimated cost, Renew ([reserve.Reservations.Renew]) extends the reservation,
+//     and Settle ([reserve.Reservations.Settle]) replaces the estimate with the actual usage.
+//   - Charge ([limiter.Limiter.Charge]) records past usage, even beyond the capacity. Credit ([limiter.Limiter.Credit]) returns tokens.
+//   - Look ([limiter.Limiter.Look]) reads a bucket without consuming tokens.
+//   - [Node.Reset] and [Node.ResetNamed] clear a key's usage. They fail until Run has loaded the node's data.
+//   - [Node.Metrics] returns a collector for the program's Prometheus registry.
+//   - [Node.Cluster] lists the members of the cluster, and [Node.Forget] removes an unreachable one.
+//
+// Call them all on the Node, as in n.Take("uploads", "alice", 1). Those with a name in parentheses are promoted from an embedded field,
+// and are documented there. All but Run are safe for concurrent use.
+//
+// The other promoted methods, and the embedded fields Limiter, Reservations and Ratings, are kept for compatibility. They expose the
+// node's internals, and are not meant for new programs.
+//
+// # Implementation
+//
+// This package assembles the packages below it. It starts and stops them, binds the listeners and reloads the config.
+//
+//	httpapi, envoy, redis, Go calls      peers      stores
+//	  │ requests                           ▲ frames   ▲ segments
+//	  ▼                                    ▼          ▼
+//	limiter, rating, reserve ◀──▶ replica ◀──▶ gossip, persist
 //	  ▲
-//	  └── R ── refill: the clock that buckets are refilled by
+//	  └── refill: the clock that refills buckets
 //
-// Who owns what. A bucket belongs to its shard's lock, which is never held across I/O or a
-// channel. So does a rating, in a table of its own. Reservations have one lock, taken before a
-// shard's, as bucket and account change together. The limits in force are one immutable value,
-// swapped as one. A take sees of the refill clock one atomic integer, and no system clock.
-// Run starts everything, and its comment lists the parts. New starts nothing.
+// Each bucket is guarded by the lock of its shard, which is never held across I/O or a channel operation. Ratings are guarded in the same
+// way, in a separate table. Reservations share one lock, which is acquired before a shard's lock, so that a reservation and its bucket
+// change together. The active limits are one immutable value that is replaced atomically. A take reads the refill clock as one atomic
+// integer, and does not read the system clock.
 //
-// A server may run a node in its own process: see [Node.Middleware] and its example.
-//
-// DESIGN.md beside this file follows a request through the code, and gives the reason for each replication rule.
+// DESIGN.md in this directory follows a request through the code, and gives the reason for each replication rule.
 package node
