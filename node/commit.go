@@ -27,17 +27,12 @@ func (n *Node) newCommitter() *durable.Committer {
 	}
 	return durable.New(durable.Config{
 		Journal: n.journal, Kinds: n.replicated().Kinds, Refill: n.refill, Wall: n.wallNow, Logger: log,
-		View: func() *gossip.View { return n.gossip.View() },
+		View: n.gossip.View,
 		Send: func(ctx context.Context, to gossip.Member, entry []byte) error {
 			_, err := n.gossip.Call(ctx, to, methodCommit, entry)
 			return err
 		},
 	})
-}
-
-// commit is the node's durable.Commit.
-func (n *Node) commit(ctx context.Context, batches []durable.Batch) (durable.Receipt, error) {
-	return n.committer.Commit(ctx, batches)
 }
 
 // boundJournal takes a snapshot whenever the journal is large, until ctx ends.

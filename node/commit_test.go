@@ -48,7 +48,7 @@ func (m *life) takeAndPack() (batches []durable.Batch) {
 
 func (m *life) wantCommit(batches []durable.Batch, want durable.Receipt) {
 	m.t.Helper()
-	if got, err := m.commit(m.t.Context(), batches); err != nil || got != want {
+	if got, err := m.committer.Commit(m.t.Context(), batches); err != nil || got != want {
 		m.t.Fatalf("commit = %+v, %v; want %+v", got, err, want)
 	}
 }
@@ -120,7 +120,7 @@ func TestCommitFailsOnlyIfNeitherDiskNorPeerTakesIt(t *testing.T) {
 		m.wantCommit(batches, durable.Receipt{Nodes: 2})
 		part(m.net, true, m, ms[1])
 		var refusal *api.Refusal
-		if _, err := m.commit(t.Context(), batches); !errors.As(err, &refusal) || refusal.Status != http.StatusServiceUnavailable {
+		if _, err := m.committer.Commit(t.Context(), batches); !errors.As(err, &refusal) || refusal.Status != http.StatusServiceUnavailable {
 			t.Errorf("got %v, want 503", err)
 		}
 	})

@@ -49,7 +49,7 @@ var strictBreakages = []breakage{
 	{name: "a stop repays a later charge", law: "repaid: ", story: "TestAStopDoesNotRepayAStrictCharge",
 		file: "node/limiter/charge.go", from: "if l.Strict && !n.CaughtUp() &&", to: "if false &&"},
 	{name: "the quorum clock stays behind", law: "s ahead", story: "TestRestartsDoNotSeparateTheStrictClock",
-		file: "node/node.go", from: "n.refill.FollowSteady()", to: ""},
+		file: "node/tick.go", from: "n.refill.FollowSteady()", to: ""},
 	{name: "no journal", law: "exceeded: ", story: "TestStrictTakesSurviveACrashOfAllNodes",
 		file: "node/internal/strict/journal.go", from: "s.Journal.Record(batches)", to: "s.Journal.Record(batches[:0])"},
 	{name: "copies are not journaled", law: "exceeded: ", story: "TestACopySurvivesACrash",

@@ -30,6 +30,21 @@ type scripted struct {
 	stores  atomic.Bool // the peers confirm what they are sent
 }
 
+type scriptedPeers struct {
+	Peers  // the tests need no other methods
+	view   *gossip.View
+	stores *atomic.Bool
+}
+
+func (p scriptedPeers) View() *gossip.View { return p.view }
+
+func (p scriptedPeers) Call(context.Context, gossip.Member, gossip.Method, []byte) ([]byte, error) {
+	if !p.stores.Load() {
+		return nil, errors.New("lost")
+	}
+	return nil, nil
+}
+
 // newScripted returns the coordinator of a limit "ten", which has 10 tokens and does not refill within a test.
 func newScripted(t *testing.T) *scripted {
 	s, view := &scripted{t: t}, &gossip.View{Self: "a"}
@@ -38,23 +53,18 @@ func newScripted(t *testing.T) *scripted {
 		s.members = append(s.members, election.Member{ID: idOf(name), Writer: writer, Votes: true})
 		view.Members = append(view.Members, gossip.Member{Node: name, Writer: writer})
 	}
-	s.Service = New(Config{Node: "a", Writer: s.members[0].Writer, Round: time.Millisecond, Journal: durable.New(durable.Config{}), Log: slog.New(slog.DiscardHandler),
-		Refill: refill.New(refill.Config{Lease: time.Second, MaxExtrapolation: time.Second}), View: func() *gossip.View { return view },
-		Call: func(context.Context, gossip.Member, gossip.Method, []byte) ([]byte, error) {
-			if !s.stores.Load() {
-				return nil, errors.New("lost")
-			}
-			return nil, nil
-		}})
+	s.Service = New(Config{Node: "a", Writer: s.members[0].Writer, Round: time.Millisecond, Log: slog.New(slog.DiscardHandler),
+		Refill: refill.New(refill.Config{Lease: time.Second, MaxExtrapolation: time.Second}), Peers: scriptedPeers{view: view, stores: &s.stores}})
+	s.Journal = durable.New(durable.Config{})
 	rate, err := crdt.ParseRate("1/d")
 	if err == nil {
-		s.Limiter, err = limiter.New(limiter.Config{Node: "a", Writer: crdt.Writer(s.Writer), Refill: s.Refill, View: s.View, Logger: s.Log, Coordinator: s.Service,
+		s.Limiter, err = limiter.New(limiter.Config{Node: "a", Writer: crdt.Writer(s.Writer), Refill: s.Refill, View: s.Peers.View, Logger: s.Log, Coordinator: s.Service,
 			Limits: []crdt.Definition{{Name: "ten", Capacity: 10 * crdt.Token, Rate: rate, MaxBuckets: 100, Strict: true}}})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Reservations = reserve.New(reserve.Config{Cluster: "test", Node: "a", Writer: crdt.Writer(s.Writer), Takes: s.Limiter, Refill: s.Refill, View: s.View,
+	s.Reservations = reserve.New(reserve.Config{Cluster: "test", Node: "a", Writer: crdt.Writer(s.Writer), Takes: s.Limiter, Refill: s.Refill, View: s.Peers.View,
 		Settled: func() bool { return true }, Wall: time.Now})
 	s.Open(filepath.Join(t.TempDir(), "term"), true)
 	t.Cleanup(s.stop)

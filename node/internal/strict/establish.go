@@ -49,7 +49,7 @@ func (s *Service) establish(ctx context.Context) (why string) {
 	own := s.status()
 	if !s.establishment.checked {
 		s.update(func(e *election.Node) {
-			e.SetEstablished(own.Informed() || own.Established && !s.View().Founded)
+			e.SetEstablished(own.Informed() || own.Established && !s.Peers.View().Founded)
 			s.establishment = establishment{checked: true, isNew: map[uint64]bool{}, asking: map[uint64]bool{}}
 		})
 		own = s.status()
@@ -63,7 +63,9 @@ func (s *Service) establish(ctx context.Context) (why string) {
 		}
 		return ""
 	}
-	why = s.Searching() // before the view is read, which then has all nodes that were found
+	if !s.Isolated {
+		why = s.Peers.Searching() // before the view is read, which then has all nodes that were found
+	}
 	unanswered, source := s.askMembers(ctx)
 	switch unread := s.Unread(false); {
 	case source != nil:
@@ -92,7 +94,7 @@ func names(all []string) string {
 
 // askMembers asks the members whether they are established. It returns those that have not answered as new, and a reachable one that is established.
 func (s *Service) askMembers(ctx context.Context) (unanswered []string, source *gossip.Member) {
-	v, a := s.View(), s.Refill.State.Load()
+	v, a := s.Peers.View(), s.Refill.State.Load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := &s.establishment
@@ -112,7 +114,7 @@ func (s *Service) askMembers(ctx context.Context) (unanswered []string, source *
 		if v.At.Sub(m.ProvenAt) > election.Silence {
 			continue
 		}
-		if answered && !isNew || m.Version < establishedSince && s.VersionKnown(m) {
+		if answered && !isNew || m.Version < establishedSince && s.Peers.VersionKnown(m) {
 			source = &m
 		} else if due && !e.asking[m.Writer] {
 			e.asking[m.Writer] = s.spawn(func() { s.ask(ctx, m) })
@@ -124,7 +126,7 @@ func (s *Service) askMembers(ctx context.Context) (unanswered []string, source *
 func (s *Service) ask(ctx context.Context, m gossip.Member) {
 	ctx, cancel := context.WithTimeout(ctx, max(election.Silence, 3*m.RTT))
 	defer cancel()
-	response, err := s.Call(ctx, m, methodEstablished, nil)
+	response, err := s.Peers.Call(ctx, m, methodEstablished, nil)
 	r, established := reader{b: response}, false
 	r.flags(&established)
 	s.mu.Lock()
@@ -156,7 +158,7 @@ func (s *Service) awaitedVoters() string {
 	ids, met := s.election.Awaited(), len(s.election.Status().Unmerged) > 0
 	s.mu.Unlock()
 	var missing []string
-	for _, m := range s.View().Known {
+	for _, m := range s.Peers.View().Known {
 		if slices.Contains(ids, idOf(m.Node)) {
 			missing = append(missing, m.Node)
 		}

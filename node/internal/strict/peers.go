@@ -77,7 +77,7 @@ func (s *Service) stop() {
 }
 
 func (s *Service) cluster() election.Cluster {
-	v, a := s.View(), s.Refill.State.Load()
+	v, a := s.Peers.View(), s.Refill.State.Load()
 	c := election.Cluster{CaughtUp: s.establishment.checked && s.Limiter.KnowsTime(), Majority: a.Majority, Failing: s.DiskFailure() != nil, Blocked: s.isBlocked(), NonVoter: s.NonVoter}
 	s.mu.Lock()
 	own := s.election.Status()
@@ -112,7 +112,7 @@ func (s *Service) ownStatus() []byte {
 }
 
 func (s *Service) sendStatuses(ctx context.Context) {
-	status, v := s.ownStatus(), s.View()
+	status, v := s.ownStatus(), s.Peers.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range v.Members {
@@ -122,7 +122,7 @@ func (s *Service) sendStatuses(ctx context.Context) {
 		s.spawn(func() {
 			ctx, cancel := context.WithTimeout(ctx, max(election.Silence/2, 3*m.RTT))
 			defer cancel()
-			if response, err := s.Call(ctx, m, methodStatus, status); err == nil {
+			if response, err := s.Peers.Call(ctx, m, methodStatus, status); err == nil {
 				_ = s.hear(response, true) // a malformed status counts as silence
 			}
 		})

@@ -52,25 +52,36 @@ const (
 
 // Config is what the service needs of the node.
 type Config struct {
-	Node         string
-	Writer       uint64
-	NonVoter     bool
+	Node     string
+	Writer   uint64
+	NonVoter bool
+	Isolated bool // no other node can reach this one, so there is no cluster to search for
+	Peers    Peers
+	Refill   *refill.Clock
+	Unread   func(local bool) []string // the stores that have never been read; local: only those in the data directory
+	Round    time.Duration             // for how long a denial may be repeated
+	Log      *slog.Logger
+}
+
+// Peers is what the service needs of a *gossip.Gossip.
+type Peers interface {
+	View() *gossip.View
+	Call(ctx context.Context, to gossip.Member, method gossip.Method, request []byte) ([]byte, error)
+	Searching() string
+	VersionKnown(gossip.Member) bool
+}
+
+// Data is what the service decides with, and copies.
+type Data struct {
 	Limiter      *limiter.Limiter
 	Reservations *reserve.Reservations
-	Refill       *refill.Clock
 	Journal      *durable.Committer
-	Searching    func() string             // see gossip.Gossip.Searching
-	Unread       func(local bool) []string // the stores that have never been read; local: only those in the data directory
-	VersionKnown func(gossip.Member) bool
-	View         func() *gossip.View
-	Call         func(context.Context, gossip.Member, gossip.Method, []byte) ([]byte, error)
-	Round        time.Duration // for how long a denial may be repeated
-	Log          *slog.Logger
 }
 
 // Service is this node's part in strict limits. It elects nobody while the cluster has none. It is safe for concurrent use.
 type Service struct {
 	Config
+	Data
 	self    election.Member
 	metrics metrics
 	denials denials
@@ -107,6 +118,9 @@ func New(cfg Config) *Service {
 	s.routeCtx, s.endRoute = context.WithCancel(context.Background())
 	return s
 }
+
+// Attach gives the service its data. Call it once, before the first request. It is not part of New, because the limiter needs its coordinator first.
+func (s *Service) Attach(d Data) { s.Data = d }
 
 func idOf(node string) election.ID { return election.ID(xxhash.Sum64String(node)) }
 
@@ -208,7 +222,7 @@ func (s *Service) Coordinator() string {
 
 // member returns what gossip knows of a member.
 func (s *Service) member(who election.Member) (gossip.Member, bool) {
-	members := s.View().Members
+	members := s.Peers.View().Members
 	i := slices.IndexFunc(members, func(m gossip.Member) bool { return m.Writer == who.Writer })
 	if i < 0 {
 		return gossip.Member{}, false
@@ -226,7 +240,7 @@ func (s *Service) call(ctx context.Context, to election.Member, method gossip.Me
 	if !ok {
 		return nil, errNoMember
 	}
-	return s.Call(ctx, m, method, request)
+	return s.Peers.Call(ctx, m, method, request)
 }
 
 // Leave lets waiting requests finish, hands over if this node is the coordinator, and gives up its vote. Gossip must still be running.

@@ -1,0 +1,220 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"fmt"
+	"log/slog"
+	"maps"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/history"
+	"github.com/openclaw/edge/node/internal/strict"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/rating"
+	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/replica"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// The calls between members. Their numbers are part of the wire format. Package strict has those from 8 to 15.
+const (
+	methodCommit      gossip.Method = 1
+	methodConfirmLack gossip.Method = 2
+)
+
+// New returns a node for a configuration. It opens and starts nothing.
+//
+// Each part is built from those before it:
+//
+//	gossip          members, and calls to them
+//	customers       plans, blocks and top-ups
+//	limiter         limits and buckets
+//	ratings         votes, which take from a limit
+//	reservations    estimates, which take from limits
+//	committer       the journal for all of the above
+//	services        decisions and accounts, which the front ends call
+//
+// Two parts must exist before the data that they work on, and get it in the last step: gossip, and the coordinator of strict limits.
+func New(cfg config.Config) (*Node, error) {
+	if err := cfg.Check(); err != nil {
+		return nil, fmt.Errorf("node: %w", err)
+	}
+	n := newNode(withDefaults(cfg))
+	state, handlers := new(replica.Replica), map[gossip.Method]gossip.Handler{}
+	if err := n.newGossip(state, handlers); err != nil {
+		return nil, fmt.Errorf("node: %w", err)
+	}
+	n.strict = strict.New(strict.Config{
+		Node: cfg.Node, Writer: uint64(n.writer), NonVoter: cfg.NoVote, Isolated: n.isolated(), Peers: n.gossip, Refill: n.refill,
+		Round: n.cfg.RoundRegion, Log: n.log, Unread: n.unreadStores,
+	})
+	if err := n.newCollections(); err != nil {
+		return nil, fmt.Errorf("node: %w", err)
+	}
+	n.committer = n.newCommitter()
+	n.decisions = decision.Service{Limiter: n.Limiter, Reservations: n.Reservations}
+	n.accounts = &account.Service{
+		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit, Starting: n.starting,
+		Members: n.members, VersionKnown: n.gossip.VersionKnown,
+	}
+
+	n.strict.Attach(strict.Data{Limiter: n.Limiter, Reservations: n.Reservations, Journal: n.committer})
+	*state = *replica.New(n.replicated())
+	maps.Copy(handlers, n.handlers())
+
+	n.counts = newCounts(n)
+	n.warnOfOpenGossip()
+	return n, nil
+}
+
+// withDefaults fills in what a Go program may leave unset.
+func withDefaults(cfg config.Config) config.Config {
+	defaults := config.Default()
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
+	cfg.RoundRegion = cmp.Or(cfg.RoundRegion, defaults.RoundRegion)
+	cfg.RoundWAN = cmp.Or(cfg.RoundWAN, defaults.RoundWAN)
+	cfg.Lease = cmp.Or(cfg.Lease, defaults.Lease)
+	cfg.Persist.SnapshotEvery = cmp.Or(cfg.Persist.SnapshotEvery, defaults.Persist.SnapshotEvery)
+	cfg.Persist.ReconcileEvery = cmp.Or(cfg.Persist.ReconcileEvery, defaults.Persist.ReconcileEvery)
+	return cfg
+}
+
+// newNode returns a node with the parts that depend only on the configuration.
+func newNode(cfg config.Config) *Node {
+	n := &Node{cfg: cfg, log: cfg.Logger.With("node", cfg.Node), writer: newWriter(&cfg), stores: newStoreMetrics()}
+	threeRounds := 3 * max(cfg.RoundRegion, cfg.RoundWAN)
+	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
+	n.dropped = dropped.New(n.log)
+	n.disk.wake = make(chan struct{}, 1)
+	return n
+}
+
+// newWriter returns the identity of this run of the node.
+func newWriter(cfg *config.Config) crdt.Writer {
+	var random [4]byte
+	rand.Read(random[:]) // never fails
+	w := crdt.NewWriter(cfg.Node, binary.BigEndian.Uint32(random[:]))
+	if cfg.NoVote {
+		return crdt.Writer(gossip.NonVoterWriter(cfg.Node, uint32(w)))
+	}
+	return w
+}
+
+// isolated reports whether the node has no gossip port, so that no other node can find it.
+func (n *Node) isolated() bool { return n.cfg.Gossip == "" && n.cfg.Transport == nil }
+
+// newGossip creates the gossip layer, which reads state and handlers only once it runs.
+func (n *Node) newGossip(state *replica.Replica, handlers map[gossip.Method]gossip.Handler) (err error) {
+	cfg := &n.cfg
+	transport := cfg.Transport
+	if n.isolated() {
+		transport = new(memberlist.MockNetwork).NewTransport(cfg.Node)
+	}
+	n.gossip, err = gossip.New(gossip.Config{
+		Protocol: gossip.Protocol{
+			Cluster: cfg.Cluster, Node: cfg.Node, Region: cfg.Region, Writer: uint64(n.writer),
+			RoundRegion: cfg.RoundRegion, RoundWAN: cfg.RoundWAN, Lease: cfg.Lease, WallAhead: cfg.WallAhead, State: state,
+		},
+		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
+		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers,
+	})
+	return err
+}
+
+// newCollections creates the replicated data.
+//
+// Three functions refer to a part that is created later. Released APIs fix that: the limiter owns the time of day, which customers need,
+// and its Config asks for what only the reservations know.
+func (n *Node) newCollections() (err error) {
+	now := func() time.Time { return n.Limiter.Now() }
+	freedBy := func(l *limiter.Limit, key string, tokens int64) (time.Time, bool) {
+		return n.Reservations.FreedBy(l, key, tokens)
+	}
+	eachRunning := func(visit func(string, int64)) { n.Reservations.EachRunning(visit) }
+
+	cfg := &n.cfg
+	quiet := 10*cfg.RoundWAN + cfg.MaxExtrapolation // after this time, every node has a change
+	n.customers = plan.New(plan.Config{Now: now, Local: n.refill.Local.Load, Quiet: quiet, Logger: n.log, Dropped: n.dropped})
+	n.history = history.New(n.log, now)
+	n.Limiter, err = limiter.New(limiter.Config{
+		Node: cfg.Node, Writer: n.writer, Limits: cfg.Limits, Version: cfg.LimitsVersion, Customers: n.customers, Coordinator: n.strict,
+		Refill: n.refill, Wall: n.wallNow, View: n.gossip.View, VersionKnown: n.gossip.VersionKnown,
+		Lease: cfg.Lease, MaxExtrapolation: cfg.MaxExtrapolation, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
+		Applied: n.limitsApplied, FreedBy: freedBy, EachRunning: eachRunning,
+	})
+	if err != nil {
+		return err
+	}
+	n.Ratings = rating.New(rating.Config{
+		Limit: cfg.RatingsLimit, Takes: n.Limiter, Refill: n.refill, Writer: n.writer, Wall: n.wallNow, Quiet: quiet, Dropped: n.dropped,
+	})
+	n.Reservations = reserve.New(reserve.Config{
+		Cluster: cfg.Cluster, Node: cfg.Node, Writer: n.writer, Takes: n.Limiter, Refill: n.refill, Quiet: quiet, Wall: n.Limiter.Now,
+		Settled: n.restoredAll, View: n.gossip.View, Confirm: n.confirmLack, CountedAt: n.history.CountedAt, Dropped: n.dropped,
+	})
+	return nil
+}
+
+// limitsApplied is called with each set of limits that the limiter applies.
+func (n *Node) limitsApplied(set *crdt.Set) {
+	n.history.Applied(set)
+	n.strict.Wake()
+}
+
+func (n *Node) members() []gossip.Member { return n.gossip.View().Members }
+
+// confirmLack returns nil if a member confirms that it does not have a reservation.
+func (n *Node) confirmLack(ctx context.Context, member gossip.Member, id string) error {
+	_, err := n.gossip.Call(ctx, member, methodConfirmLack, []byte(id))
+	return err
+}
+
+// handlers returns the calls that this node answers for other members.
+func (n *Node) handlers() map[gossip.Method]gossip.Handler {
+	all := n.strict.Handlers()
+	all[methodCommit] = n.committer.Receive
+	all[methodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
+	return all
+}
+
+func (n *Node) warnOfOpenGossip() {
+	switch e := n.cfg.GossipEncryption; {
+	case n.cfg.OpenGossip():
+		n.log.Warn("--insecure: anyone who can reach the gossip port can join the cluster and change any limit", "gossip", n.cfg.Gossip)
+	case e == gossip.Accept:
+		n.log.Warn("outgoing gossip is not encrypted yet; once all nodes run this config, set gossip.encryption: send")
+	case e == gossip.Send:
+		n.log.Warn("unencrypted gossip is still accepted from any sender; once all nodes run this config, remove gossip.encryption")
+	}
+}
+
+// replicated is all that gossip and the stores are to know, in the order of rounds and snapshots.
+//
+// A new kind needs a prefix that no release lists, such as "rating_accounts". Under a prefix that they do list, older nodes read every segment with
+// an unknown name, log and count it as unusable, and keep a copy in their data directory, which no erasure would reach.
+func (n *Node) replicated() replica.Config {
+	return replica.Config{
+		Kinds: []replica.Kind{
+			// Accounts come first, so that a peer knows a customer's plan or erasure before it gets the buckets.
+			{ID: account.RecordsKind, Bits: plan.ItemBits, Collection: n.customers.Records(), Segments: plan.Segments, Names: "a%02d", Prefix: "rating_accounts", Since: plan.RecordsSince},
+			{ID: 3, Bits: 26, Collection: n.customers.Values(), Segments: plan.Segments, Names: "c%02d", Prefix: "rating_plans", Since: plan.Since, Until: plan.RecordsSince},
+			// A prefix of their own would cost every node one more call of KV at each start and each reading.
+			{ID: account.ReservationsKind, Collection: n.Reservations.Items(), Segments: reserve.Segments, Names: "r%d", Prefix: "rating_bucket"},
+			{ID: account.BucketsKind, Collection: n.Limiter.Buckets(), Segments: limiter.Segments, Names: "%02d", Prefix: "rating_bucket"},
+			{ID: 2, Collection: n.Ratings.Pages(), Segments: rating.Segments, Names: "v%02d", Prefix: "rating_votes"},
+		},
+		Together: n.Reservations, Refill: n.refill, View: n.gossip.View,
+	}
+}
