@@ -2,6 +2,7 @@ package node
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/inbound"
+	"github.com/openclaw/edge/node/limiter"
 )
 
 // Request is a take from a limit, or from all limits of a group. Its fields are the parameters of POST /v1/take.
@@ -37,6 +39,7 @@ type Result struct {
 	Limit      string
 	Capacity   int64 // with top-ups
 	Remaining  int64
+	Backup     bool          // a limit was served by its backup bucket
 	Locked     bool          // the key is locked out
 	RetryAfter time.Duration // 0 if allowed; api.Never if waiting does not help
 	Warnings   []Warning
@@ -85,7 +88,7 @@ func (n *Node) Decide(r Request) (Result, error) {
 	}
 	t := res.Tightest()
 	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: t.Limit.Effective().Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter,
-		Locked: t.LockedFor > 0}
+		Locked: t.LockedFor > 0, Backup: slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup })}
 	for _, w := range res.Warnings() {
 		out.Warnings = append(out.Warnings, Warning(w))
 	}

@@ -10,7 +10,8 @@
 //   - [Node.Decide] takes tokens from a limit or a group, with named keys and amounts.
 //   - Take ([limiter.Limiter.Take]) takes tokens from a single limit, and is slightly faster than Decide.
 //   - Reserve ([reserve.Reservations.Reserve]) holds an estimated cost, Renew ([reserve.Reservations.Renew]) extends the reservation,
-//     and Settle ([reserve.Reservations.Settle]) replaces the estimate with the actual usage.
+//     and Settle ([reserve.Reservations.Settle]) replaces the estimate with the actual usage. They also acquire and release
+//     a slot of a concurrency limit.
 //   - Charge ([limiter.Limiter.Charge]) records past usage, even beyond the capacity. Credit ([limiter.Limiter.Credit]) returns tokens.
 //   - Look ([limiter.Limiter.Look]) reads a bucket without consuming tokens.
 //   - [Node.Reset] and [Node.ResetNamed] clear a key's usage. They fail until Run has loaded the node's data.
@@ -19,6 +20,9 @@
 //
 // Call them all on the Node, as in n.Take("uploads", "alice", 1). Those with a name in parentheses are promoted from an embedded field,
 // and are documented there. All but Run are safe for concurrent use.
+//
+// All calls accept the same keys. For a limit with a composite key, join the values with [api.AppendKey], or name them in [Request.Keys].
+// A key that has another number of parts, such as "acme:ann" for key: [org, user], counts as the first part.
 //
 // The other promoted methods, and the embedded fields Limiter, Reservations and Ratings, are kept for compatibility. They expose the
 // node's internals, and are not meant for new programs.

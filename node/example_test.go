@@ -200,3 +200,30 @@ func Example_reservation() {
 	// reserved: true 200
 	// left: 700 <nil>
 }
+
+// A concurrency limit counts open reservations, so Reserve acquires a slot and Settle releases it.
+func Example_concurrency() {
+	cfg, _, err := config.Parse("", []byte(`limits: [{name: exports, capacity: 1, in_flight: true}]`))
+	if err != nil {
+		log.Panic(err)
+	}
+	n, err := node.New(cfg.Embedded()) // also call Run, as in its example
+	if err != nil {
+		log.Panic(err)
+	}
+
+	first, err := n.Reserve("exports", "alice", 1, time.Minute)
+	fmt.Println("first:", first.Take.Allowed, err)
+	second, err := n.Reserve("exports", "alice", 1, time.Minute)
+	fmt.Println("second:", second.Take.Allowed, err)
+
+	if _, err := n.Settle(first.ID, 0); err != nil {
+		log.Panic(err)
+	}
+	third, err := n.Reserve("exports", "alice", 1, time.Minute)
+	fmt.Println("after the first has ended:", third.Take.Allowed, err)
+	// Output:
+	// first: true <nil>
+	// second: false <nil>
+	// after the first has ended: true <nil>
+}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
 )
@@ -46,9 +46,9 @@ func TestQuotasAndGroups(t *testing.T) {
 			load := func(until time.Duration) {
 				for ; time.Since(began) < until; c.Run(25*time.Millisecond, nil) {
 					n := c.Machines[r.IntN(3)].Node
-					asks, err := n.Ask("api", 1, func(*limiter.Limit) (string, error) { return "k", nil })
+					d, err := n.Decide(node.Request{Limit: "api", Key: "k"})
 					must(t, err)
-					if n.TakeTogether(asks) {
+					if d.Allowed {
 						total++
 						byMinute[time.Now().Truncate(time.Minute)]++
 					}
