@@ -59,7 +59,6 @@ func TestForgedReservationsAreRefused(t *testing.T) {
 		"an entry of five, apart": whole([]int{5}, id, 0, 0, 1, "k", 7, 1),
 		"an entry of nine, apart": whole([]int{9}, id, 0, 0, 1, "k", 7, 1),
 		"no cost":                 whole([]int{10}, id, 0, 0, 1, "k", 0, 0, 0, 0, 7),
-		"no key":                  whole([]int{10}, id, 0, 0, 1, "", 7, 0, 0, 0, 7),
 		"apart, and borne":        whole([]int{10}, id, 0, 0, 1, "k", 7, 1, 0, 0, 7),
 		"apart of 2":              whole([]int{10}, id, 0, 0, 1, "k", 7, 2, 0, 0, 7),
 		"borne by nobody":         values.Message(5, []int{2}, "l", "n", []int{0}, []int{7}, id, 0, 0, 1, "k", 7, 0),

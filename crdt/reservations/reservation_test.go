@@ -308,3 +308,16 @@ func TestAnIDSaysWhenItWasMade(t *testing.T) {
 		t.Error("an id of an older node says when it was made")
 	}
 }
+
+// A named key of "Bearer " normalizes to nothing. If its reservation could not be read, the others in its batch would be lost with it.
+func TestAReservationWithAnEmptyKeyIsReadBack(t *testing.T) {
+	in := []*Reservation{reservation(1, 800, 7), reservation(2, 800, 7)}
+	in[0].Key = ""
+	var p Packer
+	for _, r := range in {
+		p.Add(r, 1<<20)
+	}
+	if out, err := unpack(p.Take(nil)); err != nil || !slices.EqualFunc(in, out, same) {
+		t.Errorf("got %+v, %v", out, err)
+	}
+}

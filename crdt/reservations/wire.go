@@ -117,7 +117,7 @@ func (r *reader) reservation() *Reservation {
 		r.Fail("wrong entry length")
 	}
 	out.Limit, out.Node = r.Name(), r.Name()
-	out.Key = string(r.String(1, crdt.MaxKey))
+	out.Key = string(r.String(0, crdt.MaxKey)) // empty for an Authorization value without credentials
 	out.Cost = int64(r.Uint(uint64(crdt.MaxUsed)))
 	out.Apart = r.Uint(1) == 1
 	if out.Cost == 0 || out.Apart == (slots > 0) {

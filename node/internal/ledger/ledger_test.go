@@ -195,3 +195,12 @@ func FuzzAcceptedRecordsSurviveARoundTrip(f *testing.F) {
 		}
 	})
 }
+
+// A named key of "Bearer " normalizes to nothing. If its grant could not be read, the others in its batch would be lost with it.
+func TestAGrantWithAnEmptyKeyIsReadBack(t *testing.T) {
+	records := examples()
+	records[1].(*Grant).Key = ""
+	if got, err := unpack(pack(records)); err != nil || !reflect.DeepEqual(got, records) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}

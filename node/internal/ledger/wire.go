@@ -271,7 +271,7 @@ func readGrant(b []byte) (*Grant, error) {
 		}
 		return valid(nil, ok, "grant")
 	})
-	named := hasLength(g.Limit, crdt.MaxName) && hasLength(g.Key, crdt.MaxKey) && hasLength(g.ID, MaxGrantID)
+	named := hasLength(g.Limit, crdt.MaxName) && len(g.Key) <= crdt.MaxKey && hasLength(g.ID, MaxGrantID)
 	return g, valid(err, named && g.Amount > 0 && isStamp(g.At), "grant")
 }
 

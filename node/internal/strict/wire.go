@@ -221,7 +221,7 @@ func decodeOperation(b []byte) (*operation, error) {
 	for n := r.count(); n > 0 && r.err == nil; n-- {
 		name, a := askName{limit: string(r.bytes())}, limiter.Ask{Key: string(r.bytes())}
 		a.Cost, name.capacity = int64(r.upTo(uint64(crdt.MaxUsed)+1)), crdt.Milli(r.upTo(uint64(crdt.MaxCapacity)))
-		if r.flags(&a.Exempt, &a.TooLarge); a.Key == "" || len(a.Key) > crdt.MaxKey {
+		if r.flags(&a.Exempt, &a.TooLarge); len(a.Key) > crdt.MaxKey {
 			r.fail()
 		}
 		op.names, op.Asks = append(op.names, name), append(op.Asks, a)

@@ -148,3 +148,11 @@ func FuzzOperations(f *testing.F) {
 		}
 	})
 }
+
+// A named key of "Bearer " normalizes to nothing, and must not make the coordinator reject a batch.
+func TestAnOperationMayHaveAnEmptyKey(t *testing.T) {
+	sent := &limiter.Operation{Kind: limiter.OpTake, Asks: []limiter.Ask{{Decision: limiter.Decision{Limit: aLimit, Cost: 1}}}}
+	if op, err := decodeOperation(new(Service).encodeOperation(sent)); err != nil || len(op.Asks) != 1 {
+		t.Errorf("got %+v, %v", op, err)
+	}
+}
