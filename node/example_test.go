@@ -207,9 +207,17 @@ func Example_concurrency() {
 	if err != nil {
 		log.Panic(err)
 	}
-	n, err := node.New(cfg.Embedded()) // also call Run, as in its example
+	n, err := node.New(cfg.Embedded())
 	if err != nil {
 		log.Panic(err)
+	}
+
+	ctx, stop := context.WithCancel(context.Background())
+	stopped := make(chan error, 1)
+	go func() { stopped <- n.Run(ctx) }()
+	defer func() { stop(); <-stopped }()
+	for ready, _ := n.Ready(); !ready; ready, _ = n.Ready() { // there are no slots until the node knows its cluster
+		time.Sleep(10 * time.Millisecond)
 	}
 
 	first, err := n.Reserve("exports", "alice", 1, time.Minute)
