@@ -61,10 +61,10 @@ func (e *Explanation) setKey(d *crdt.Definition, r *Request, trusted Proxies) er
 	if err := l.Unsupported(); err != nil {
 		return err
 	}
-	k, err := spec.keyOf(r, trusted, nil, nil)
+	k, err := spec.keyOf(r, trusted, nil)
 	if err != nil {
 		return err
 	}
-	e.Key, e.Exempt, e.Shadow = k.Bucket, l.ExemptsCustomer(k.Parts), d.Shadow
+	e.Key, e.Exempt, e.Shadow = k.Bucket, l.ExemptsCustomer(k.Parts()), d.Shadow
 	return nil
 }

@@ -3,8 +3,8 @@ package caller
 
 import (
 	"cmp"
-	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
@@ -55,9 +55,8 @@ func (k *Spec) Append(b []byte, r *http.Request, trusted Proxies) ([]byte, error
 
 // AppendOf appends r's key to b. The error says what the request or the limit lacks; it never repeats a value from the request.
 func (k *Spec) AppendOf(b []byte, r *Request, trusted Proxies) ([]byte, error) {
-	var room [key.MaxParts]string
 	scratch := key.Buffer(b[len(b):])
-	found, err := k.keyOf(r, trusted, room[:0], &scratch)
+	found, err := k.keyOf(r, trusted, &scratch)
 	return append(b, found.Bucket...), err
 }
 
@@ -67,29 +66,31 @@ func (k *Spec) Parts(r *http.Request, trusted Proxies) ([]string, error) {
 	return k.PartsOf(&request, trusted)
 }
 
-// PartsOf returns the values that AppendOf joins, before anything is escaped or hashed for its length.
+// PartsOf returns the values that AppendOf joins, before anything is escaped or hashed for its length. There are none if the spec is one that
+// AppendOf rejects.
 func (k *Spec) PartsOf(r *Request, trusted Proxies) ([]string, error) {
-	found, err := k.keyOf(r, trusted, nil, nil)
-	if err == nil && found.Parts == nil {
+	if parts := key.Parts(k.parsed()); slices.ContainsFunc(parts, func(p key.Part) bool { return p.Source == key.None || p.Unsupported }) {
+		return []string{}, nil
+	}
+	found, err := k.keyOf(r, trusted, nil)
+	if err == nil && len(found.Parts()) == 0 {
 		return []string{found.Bucket}, nil
 	}
-	return found.Parts, err
+	return found.Parts(), err
 }
 
 var noSetting = ParseSpec("").spec
 
+func (k *Spec) parsed() key.Spec { return *cmp.Or(k.spec, noSetting) }
+
 // keyOf returns r's key, which may be empty.
-func (k *Spec) keyOf(r *Request, trusted Proxies, room []string, buf *key.Buffer) (key.Key, error) {
-	spec := *cmp.Or(k.spec, noSetting)
-	values, err := Extract(spec, r, trusted, room, buf)
+func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, error) {
+	spec := k.parsed()
+	values, err := Extract(spec, r, trusted, make([]string, 0, key.MaxParts), buf)
 	if err != nil {
 		return key.Key{}, err
 	}
-	found, err := key.FromValues(spec, values, buf)
-	if errors.Is(err, key.ErrEmpty) {
-		return key.Key{}, nil
-	}
-	return found, err
+	return key.FromValues(spec, values, buf)
 }
 
 // Extract appends r's value for each part of a key to room, as the request has it. It is for use within this module; other programs use Spec.

@@ -128,12 +128,13 @@ func (r *rule) shape() string {
 	return strings.Join(entries, " ")
 }
 
-// key returns the key for a limit, and may store its parts in room. If the entries have all of the limit's key names, it is made of these, in
+// key returns the key for a limit. If the entries have all of the limit's key names, it is made of these, in
 // any order, so a group gives each limit the parts that it needs. Otherwise it is made of the entries for which the rule has no value, or of
 // all if it has one for each. So {user: alice} is the bucket of /v1/take/per-user/alice.
 //
 // No value is rejected. It may come from a header that a client chose, and an error would let the request pass where Envoy fails open.
-func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry, room []string) key.Key {
+func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry) key.Key {
+	var room [config.MaxEnvoyEntries]string
 	values := room[:0]
 	for _, name := range l.Keys {
 		for i, e := range entries {
@@ -153,16 +154,18 @@ func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Ent
 	}
 	switch {
 	case len(values) == 0:
-		return keyOf(l, key.Everyone, room)
+		return key.OfBucket(l.KeySpec, key.Everyone)
 	case len(values) == 1 && values[0] == "":
-		return keyOf(l, key.NoValue, room)
+		return key.OfBucket(l.KeySpec, key.NoValue)
 	case len(values) == len(l.Keys):
-		k, _ := key.FromValues(l.KeySpec, values, nil)
-		return k
+		if k, _ := key.FromValues(l.KeySpec, values, nil); k.Bucket != "" {
+			return k
+		}
+		return key.OfBucket(l.KeySpec, key.NoValue)
 	}
 	bucket := key.FromStored(l.KeySpec, string(key.Append(nil, values...))) // it is unknown which value is which part
 	if len(l.Keys) < 2 {
-		return keyOf(l, bucket, room)
+		return key.OfBucket(l.KeySpec, bucket)
 	}
 	parts := make([]string, len(l.Keys)) // those that the entries name, so that a customer is recognized without the others
 	for at, e := range entries {
@@ -170,12 +173,7 @@ func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Ent
 			parts[i], _ = key.Value(l.KeySpec, i, r.value(at, e), nil)
 		}
 	}
-	return key.Key{Bucket: bucket, Parts: parts, Lossy: true}
-}
-
-// keyOf returns the key of a bucket that is not made of one value for each part.
-func keyOf(l *limiter.Limit, bucket string, room []string) key.Key {
-	return key.Key{Bucket: bucket, Parts: key.Split(len(l.Keys), bucket, room[:0])}
+	return key.New(bucket, parts, true)
 }
 
 var units = map[typev3.RateLimitUnit]time.Duration{

@@ -275,9 +275,8 @@ type part struct {
 	unlimited  bool  // it matched a rule with unlimited
 	domain     string
 	descriptor *commonv3.RateLimitDescriptor
-	result     *decision.Result     // that its status shows
-	extra      *operation           // a credit or a charge; nil for most
-	room       [key.MaxParts]string // for the parts of a key
+	result     *decision.Result // that its status shows
+	extra      *operation       // a credit or a charge; nil for most
 }
 
 type operation struct {
@@ -288,9 +287,9 @@ type operation struct {
 // Key implements decision.KeySource.
 func (p *part) Key(l *limiter.Limit) (key.Key, error) {
 	if p.rule.Override {
-		return keyOf(l, overrideKey(p.domain, p.descriptor.GetEntries()), p.room[:0]), nil
+		return key.OfBucket(l.KeySpec, overrideKey(p.domain, p.descriptor.GetEntries())), nil
 	}
-	return p.rule.key(l, p.descriptor.GetEntries(), p.room[:0]), nil
+	return p.rule.key(l, p.descriptor.GetEntries()), nil
 }
 
 func (p *part) is(op decision.Op) bool { return p.extra != nil && p.extra.req.Op == op }

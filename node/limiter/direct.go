@@ -35,20 +35,19 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 	if n.cfg.Decide != nil {
 		return n.cfg.Decide(name, text, cost)
 	}
-	var room [key.MaxParts]string
-	a, k, err := newAsk(set, name, text, cost, room[:0])
+	a, k, err := newAsk(set, name, text, cost)
 	if err != nil {
 		return Decision{}, err
 	}
 	if k.Lossy || !n.TryTake(&a.Decision, a.Key) {
-		if a.Prepare(n, k); a.Limit.InFlight && !a.Blocked {
+		if a.Prepare(n, &k); a.Limit.InFlight && !a.Blocked {
 			return Decision{}, errNeedsReserve(name)
 		}
 		asks := [1]Ask{a}
 		n.Draw(asks[:])
 		a = asks[0]
 	}
-	return a.Decision, a.refusal(k)
+	return a.Decision, a.refusal(&k)
 }
 
 // Check returns the error that Take would return, and takes nothing.
@@ -62,32 +61,30 @@ func (n *Limiter) Check(name, text string, cost int64) error {
 
 // AskOne returns a prepared Ask for one limit, which may be a concurrency limit. Its errors are those of Take.
 func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
-	var room [key.MaxParts]string
-	a, k, err := newAsk(n.InForce(), name, text, cost, room[:0])
+	a, k, err := newAsk(n.InForce(), name, text, cost)
 	if err != nil {
 		return Ask{}, err
 	}
-	a.Prepare(n, k)
-	return a, a.refusal(k)
+	a.Prepare(n, &k)
+	return a, a.refusal(&k)
 }
 
 // askBucket is AskOne for the calls that need a bucket, and that neither a block nor the capacity stops.
 func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
-	var room [key.MaxParts]string
-	a, k, err := newAsk(n.InForce(), name, text, cost, room[:0])
+	a, k, err := newAsk(n.InForce(), name, text, cost)
 	switch {
 	case err != nil:
 		return Ask{}, err
 	case a.Limit.InFlight:
 		return Ask{}, errNeedsReserve(name)
 	}
-	a.Prepare(n, k)
+	a.Prepare(n, &k)
 	a.Blocked, a.TooLarge = false, false
 	return a, nil
 }
 
-// newAsk validates the arguments of a Go call. It may store the key's parts in room.
-func newAsk(set *limit.InForce, name, text string, cost int64, room []string) (a Ask, k key.Key, err error) {
+// newAsk validates the arguments of a Go call.
+func newAsk(set *limit.InForce, name, text string, cost int64) (a Ask, k key.Key, err error) {
 	l := set.Find(name)
 	switch {
 	case l == nil:
@@ -98,7 +95,7 @@ func newAsk(set *limit.InForce, name, text string, cost int64, room []string) (a
 	if err := l.Unsupported(); err != nil {
 		return a, k, err
 	}
-	if k, err = key.FromPath(l.KeySpec, text, room); err != nil {
+	if k, err = key.FromPath(l.KeySpec, text); err != nil {
 		return a, k, api.Refuse("%v", err)
 	}
 	a.Limit, a.Key, a.Cost = l, k.Bucket, cost
@@ -112,10 +109,10 @@ func newAsk(set *limit.InForce, name, text string, cost int64, room []string) (a
 }
 
 // refusal returns the denials that Go calls report as errors: a blocked customer, and a cost above the capacity.
-func (a *Ask) refusal(k key.Key) error {
+func (a *Ask) refusal(k *key.Key) error {
 	switch {
 	case a.Blocked:
-		c := a.Limit.CustomerOf(k.Parts)
+		c := a.Limit.CustomerOf(k.Parts())
 		return api.Blocked(c.Name, c.Blocked)
 	case a.TooLarge && !a.Limit.Shadow:
 		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Effective().Whole())

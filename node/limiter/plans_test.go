@@ -48,6 +48,15 @@ func wantTake(t testing.TB, n *quotas, limit, key string, cost, capacity, left i
 	}
 }
 
+func TestAKeyWithoutSeparatorsHasThePlanOfItsFirstPart(t *testing.T) {
+	n := withPlans(t)
+	wantTake(t, n, "requests", "acme", 50, 60, 10)
+	n.give(t, "user", "acme", "vip", "")
+	wantTake(t, n, "requests", "acme", 1, 60, 9)
+	n.give(t, "org", "acme", "scale", "")
+	wantTake(t, n, "requests", "acme", 100, 600, 449)
+}
+
 // Another plan holds from the next take on, and what was used stays used. Of [org, user], the user's plan comes first, if it says
 // something of this limit.
 func TestAPlanHoldsFromTheNextTakeOn(t *testing.T) {
@@ -228,6 +237,16 @@ func TestACustomerWithAPlanKeepsItsBucketInACrowdedRequest(t *testing.T) {
 		}
 		if n.Draw(asks); asks[0].Shared || !asks[0].Allowed {
 			t.Fatalf("%s: %+v", org, asks[0].Decision)
+		}
+	}
+}
+
+func TestTakesWithCompositeKeysDoNotAllocate(t *testing.T) {
+	n := withPlans(t)
+	n.give(t, "org", "acme", "scale", "")
+	for _, key := range []string{"acme|ann", "acme:ann"} {
+		if allocations := testing.AllocsPerRun(50, func() { n.Take("requests", key, 1) }); allocations > 0 {
+			t.Errorf("%s: %v allocations", key, allocations)
 		}
 	}
 }

@@ -18,9 +18,9 @@ type Ask struct {
 // Prepare applies what is known about the customer k to an ask that has its Key, Limit and Cost. It gives Limit the customer's numbers, and
 // sets Blocked, Exempt and TooLarge. Every front end and every Go call comes through here, except for the fast path. It is for use within
 // this module.
-func (a *Ask) Prepare(n *Limiter, k key.Key) {
-	a.Limit, a.Blocked = a.Limit.ForCustomer(k.Bucket, k.Parts)
-	a.Exempt = !a.Blocked && a.Limit.ExemptsCustomer(k.Parts)
+func (a *Ask) Prepare(n *Limiter, k *key.Key) {
+	a.Limit, a.Blocked = a.Limit.ForCustomer(k.Bucket, k.Parts())
+	a.Exempt = !a.Blocked && a.Limit.ExemptsCustomer(k.Parts())
 	cost := max(1, a.Cost)
 	if a.Blocked || a.Exempt || a.Limit.InFlight || cost <= a.Limit.Capacity.Whole() {
 		return

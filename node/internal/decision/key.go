@@ -9,23 +9,24 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// keyFor returns the customer's key for a limit. It may store the key's parts in room.
-func (req *Request) keyFor(l *limiter.Limit, room []string) (k key.Key, err error) {
+// keyFor returns the customer's key for a limit.
+func (req *Request) keyFor(l *limiter.Limit) (k key.Key, err error) {
 	switch {
 	case req.Source != nil:
 		k, err = req.Source.Key(l)
 		return k, req.keyError(err)
 	case req.Key == "":
-		k, err = req.namedKey(l, room)
+		k, err = req.namedKey(l)
 		return k, req.keyError(err)
 	case !req.AnyParts && !key.Fits(l.KeySpec, req.Key):
 		return k, req.needs(l.Keys)
 	}
-	k, err = key.FromPath(l.KeySpec, req.Key, room)
+	k, err = key.FromPath(l.KeySpec, req.Key)
 	return k, invalid(err)
 }
 
-func (req *Request) namedKey(l *limiter.Limit, values []string) (key.Key, error) {
+func (req *Request) namedKey(l *limiter.Limit) (key.Key, error) {
+	values := make([]string, 0, key.MaxParts)
 	for _, name := range l.Keys {
 		value := req.Keys.Value(name)
 		if value == "" {

@@ -80,7 +80,7 @@ const (
 
 // KeySource finds a limit's key in a request that a proxy describes.
 type KeySource interface {
-	// Key returns the key for a limit. Its Parts must stay valid until the next call, and its Bucket while the Result is in use.
+	// Key returns the key for a limit. Its text must stay valid while the Result is in use; nothing keeps it longer.
 	Key(l *limiter.Limit) (key.Key, error)
 }
 

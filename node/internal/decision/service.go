@@ -26,7 +26,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -55,8 +54,7 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
 	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) && !req.hasConditions(l) {
-		var room [key.MaxParts]string
-		k, err := req.keyFor(l, room[:0])
+		k, err := req.keyFor(l)
 		if err != nil {
 			return err
 		}
@@ -64,7 +62,7 @@ func (s *Service) Do(req *Request, res *Result) error {
 		a := &res.one[0]
 		if a.Limit, a.Cost, a.Key = l, req.cost(), k.Bucket; !k.Lossy && s.Limiter.TryTake(&a.Decision, a.Key) { // the fast path
 			if a.Blocked {
-				res.noteBlock(a.Limit.CustomerOf(k.Parts))
+				res.noteBlock(a.Limit.CustomerOf(k.Parts()))
 			}
 			res.conclude(a.Allowed)
 			return nil
@@ -94,16 +92,15 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	}
 	var unpriced error
 	for i, l := range limits {
-		var room [key.MaxParts]string
-		k, err := req.keyFor(l, room[:0])
+		k, err := req.keyFor(l)
 		if err != nil {
 			return err
 		}
 		a := &asks[i]
 		a.Key = k.Bucket
 		err = s.price(req, res, a)
-		if a.Prepare(s.Limiter, k); a.Blocked {
-			res.noteBlock(a.Limit.CustomerOf(k.Parts))
+		if a.Prepare(s.Limiter, &k); a.Blocked {
+			res.noteBlock(a.Limit.CustomerOf(k.Parts()))
 		}
 		a.TooLarge = a.TooLarge && err == nil && req.Op.takes()
 		if err != nil {

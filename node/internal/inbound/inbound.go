@@ -21,10 +21,9 @@ import (
 type Source struct {
 	request    caller.Request
 	trusted    caller.Proxies
-	name       string               // the limit or group
-	defaultKey string               // for limits without a key setting
-	keys       key.Buffer           // all keys of this request
-	parts      [key.MaxParts]string // of the latest one
+	name       string     // the limit or group
+	defaultKey string     // for limits without a key setting
+	keys       key.Buffer // all keys of this request
 }
 
 // Bind makes req evaluate conditions on r. With ownKeys, req also finds its keys there, and its Key remains only for limits without a key
@@ -40,12 +39,12 @@ var specs = limit.NewDerived(func(l *limit.Limit) caller.Spec { return caller.Pa
 
 // Key implements decision.KeySource.
 func (s *Source) Key(l *limit.Limit) (key.Key, error) {
-	var values []string
+	values := make([]string, 0, key.MaxParts)
 	var err error
 	if l.Key == "" && s.defaultKey != "" {
-		values = append(s.parts[:0], s.defaultKey)
+		values = append(values, s.defaultKey)
 	} else {
-		values, err = caller.Extract(l.KeySpec, &s.request, s.trusted, s.parts[:0], &s.keys)
+		values, err = caller.Extract(l.KeySpec, &s.request, s.trusted, values, &s.keys)
 	}
 	switch {
 	case err != nil && l.Name != s.name:
@@ -54,10 +53,10 @@ func (s *Source) Key(l *limit.Limit) (key.Key, error) {
 		return key.Key{}, err
 	}
 	k, err := key.FromValues(l.KeySpec, values, &s.keys)
-	if err != nil { // the address is valid, so only this can happen
+	if err == nil && k.Bucket == "" {
 		return key.Key{}, api.Refuse("the key for %s is empty", l.Name)
 	}
-	return k, nil
+	return k, err
 }
 
 // OwnKeys reports whether a middleware without a key function takes the keys of these limits from the request. Otherwise it keys them all

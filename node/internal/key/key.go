@@ -28,19 +28,43 @@ const (
 	NoValue = "\x00"
 )
 
-// ErrEmpty is returned for a key that is empty, or becomes empty when it is normalized.
-var ErrEmpty = errors.New("the key is empty; specify one, such as alice")
+var errEmpty = errors.New("the key is empty; specify one, such as alice")
 
 // Key identifies a customer's bucket of one limit.
 type Key struct {
 	Bucket string
 
-	// Parts are the normalized values, in the order of the Spec. Blocks, plans and exemptions apply to them. There may be fewer than the
-	// Spec has: see FromPath.
-	Parts []string
-
-	// Lossy means that Split cannot recover Parts from Bucket, so what a bucket has cached about its customer is not enough for a decision.
+	// Lossy means that Bucket does not show which customers the key is made of, so what a bucket has cached about them is not enough for a decision.
 	Lossy bool
+
+	n    int
+	few  [MaxParts]string // an array, so that a Key can stay on the stack
+	many []string         // instead, for a limit that a Go program has given more parts than a config file allows
+}
+
+// New returns the key of a bucket with its normalized parts, which it copies.
+func New(bucket string, parts []string, lossy bool) Key {
+	k := Key{Bucket: bucket, Lossy: lossy}
+	if k.n = copy(k.few[:], parts); k.n < len(parts) {
+		k.many = append(k.many, parts...)
+	}
+	return k
+}
+
+// OfBucket returns a key with the parts that Split finds in it.
+func OfBucket(s Spec, bucket string) Key {
+	var room [MaxParts]string
+	parts := Split(len(s.parts), bucket, room[:0])
+	return New(bucket, parts, len(parts) < len(s.parts))
+}
+
+// Parts returns the normalized values, in the order of the Spec. Blocks, plans and exemptions apply to them. There may be fewer than the Spec
+// has: see FromPath.
+func (k *Key) Parts() []string {
+	if k.many != nil {
+		return k.many
+	}
+	return k.few[:k.n]
 }
 
 // Buffer stores the text of keys, so that building them does not allocate. They are valid until it is truncated. With a nil *Buffer, keys
@@ -65,9 +89,10 @@ func (b *Buffer) keepUnless(same string, text []byte) string {
 	return b.Keep(text)
 }
 
-// FromValues returns the key for one value of each part. It normalizes values in place, and they become the key's Parts.
+// FromValues returns the key for one value of each part. It overwrites values.
 //
-// With an error, it also returns a key, for callers that must not reject a request: see Value and NoValue.
+// The key is empty if its only value normalizes to nothing, as "Bearer " does. With an error, FromValues also returns a key, for callers that
+// must not reject a request: see Value.
 func FromValues(s Spec, values []string, buf *Buffer) (k Key, err error) {
 	if len(s.parts) == 0 {
 		return Key{Bucket: Everyone}, nil
@@ -78,9 +103,6 @@ func FromValues(s Spec, values []string, buf *Buffer) (k Key, err error) {
 			err = invalid
 		}
 	}
-	if len(values) == 1 && values[0] == "" {
-		values[0], err = NoValue, ErrEmpty
-	}
 	return join(values, buf), err
 }
 
@@ -88,7 +110,7 @@ func FromValues(s Spec, values []string, buf *Buffer) (k Key, err error) {
 func join(parts []string, buf *Buffer) Key {
 	var room [MaxBytes + 1]byte
 	text, hashed := appendParts(room[:0], parts)
-	return Key{Bucket: buf.keepUnless(parts[0], text), Parts: parts, Lossy: hashed && len(parts) > 1}
+	return New(buf.keepUnless(parts[0], text), parts, hashed && len(parts) > 1)
 }
 
 // Value normalizes a value for the i-th part of a key. If the part is an address and the value is not, it returns an error together with the
@@ -104,18 +126,18 @@ func Value(s Spec, i int, value string, buf *Buffer) (string, error) {
 	return value, err
 }
 
-// FromPath returns the key for a text that has the parts joined by |. It appends the key's Parts to room.
+// FromPath returns the key for a text that has the parts joined by |.
 //
 // A text with another number of parts than the Spec is accepted, as a key whose first part is the whole text. Go programs have always been
 // able to join the parts in their own way. Other front ends reject such a text first: see Fits.
-func FromPath(s Spec, text string, room []string) (Key, error) {
+func FromPath(s Spec, text string) (Key, error) {
 	switch {
 	case text == "":
-		return Key{}, ErrEmpty
+		return Key{}, errEmpty
 	case len(s.parts) == 0:
 		return Key{Bucket: Everyone}, nil
 	}
-	k := fromText(s, text, room, (*Part).fromPath)
+	k := fromText(s, text, (*Part).fromPath)
 	if err := Validate(k.Bucket); err != nil {
 		return Key{}, err
 	}
@@ -129,7 +151,7 @@ func FromPath(s Spec, text string, room []string) (Key, error) {
 func Validate(bucket string) error {
 	switch {
 	case bucket == "":
-		return ErrEmpty
+		return errEmpty
 	case len(bucket) > MaxBytes:
 		return fmt.Errorf("the key is too long (%d bytes, maximum %d); hash longer keys", len(bucket), MaxBytes)
 	}
@@ -141,22 +163,19 @@ func Rewrite(s Spec, text string) string {
 	if len(s.parts) == 0 {
 		return Everyone
 	}
-	return fromText(s, text, nil, (*Part).fromPath).Bucket
+	return fromText(s, text, (*Part).fromPath).Bucket
 }
 
 // FromStored returns the key that a stored bucket or reservation belongs to. A key that is already normalized stays as it is.
-func FromStored(s Spec, text string) string {
-	var room [MaxParts]string
-	return fromText(s, text, room[:0], (*Part).fromStored).Bucket
-}
+func FromStored(s Spec, text string) string { return fromText(s, text, (*Part).fromStored).Bucket }
 
 // fromText normalizes each part of a text.
-func fromText(s Spec, text string, room []string, normalize func(*Part, string) string) Key {
-	parts := Split(len(s.parts), text, room)
-	k, changed := Key{Bucket: text, Parts: parts}, false
+func fromText(s Spec, text string, normalize func(*Part, string) string) Key {
+	k := OfBucket(s, text)
 	if s.verbatim || len(s.parts) == 0 {
 		return k
 	}
+	parts, changed := k.Parts(), false
 	for i, part := range parts {
 		parts[i] = normalize(&s.parts[i], part)
 		changed = changed || parts[i] != part
@@ -168,7 +187,6 @@ func fromText(s Spec, text string, room []string, normalize func(*Part, string) 
 		if secret >= 0 { // it may be anywhere in the text
 			k.Bucket = normalize(&s.parts[secret], text)
 		}
-		k.Lossy = k.Bucket != parts[0]
 	case changed:
 		return join(parts, nil)
 	}
@@ -180,9 +198,10 @@ func Fits(s Spec, text string) bool {
 	return len(s.parts) < 2 || strings.Count(text, "|") == len(s.parts)-1
 }
 
-// IsBucket reports whether FromPath would return text as it is. It may return false for such a text, but is cheap enough for every take.
+// IsBucket reports whether FromPath would return text as it is, with all parts. It may return false for such a text, but is cheap enough for
+// every take.
 func IsBucket(s *Spec, text string) bool {
-	return s.verbatim && uint(len(text)-1) < MaxBytes && text[0] != OverflowMark
+	return s.verbatim && uint(len(text)-1) < MaxBytes && text[0] != OverflowMark && (len(s.parts) == 1 || strings.Count(text, "|") == len(s.parts)-1)
 }
 
 // Split appends the n parts of a bucket's key to room. Parts that were hashed stay so. If the key has another number of parts, the whole key

@@ -4,7 +4,9 @@
 // testdata/keys.golden is that release's output, and must not be recorded from later code. So this package uses only the release's public API.
 // After adding a case, copy this directory into a checkout of the release, run this there, and copy the file back:
 //
-//	OPENCLAW_UPDATE=1 go test ./node/internal/tests/keys
+//	OPENCLAW_UPDATE=1 go test ./node/internal/tests/keys -run TestKeysAreThoseOfTheRelease
+//
+// testdata/corrected.golden replaces the lines on which the release missed a block or an exemption. No key differs there.
 package keys
 
 import (
@@ -21,7 +23,10 @@ import (
 	"github.com/openclaw/edge/node/caller"
 )
 
-const golden = "testdata/keys.golden"
+const (
+	golden    = "testdata/keys.golden"
+	corrected = "testdata/corrected.golden"
+)
 
 const legend = `# The bucket keys of release 4ab249f. keys_test.go says how to record this file.
 #
@@ -60,12 +65,24 @@ func TestKeysAreThoseOfTheRelease(t *testing.T) {
 		if err := os.WriteFile(golden, []byte(got), 0o644); err != nil {
 			t.Fatal(err)
 		}
+		return
 	}
-	want, err := os.ReadFile(golden)
+	want := readLines(t, golden)
+	for _, line := range readLines(t, corrected) {
+		number, text, _ := strings.Cut(line, ": ")
+		if n, err := strconv.Atoi(number); err == nil {
+			want[n-1] = text
+		}
+	}
+	compare(t, strings.Split(got, "\n"), want)
+}
+
+func readLines(t *testing.T, file string) []string {
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	compare(t, strings.Split(got, "\n"), strings.Split(strings.ReplaceAll(string(want), "\r\n", "\n"), "\n"))
+	return strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n")
 }
 
 func compare(t *testing.T, got, want []string) {

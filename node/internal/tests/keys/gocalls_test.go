@@ -1,0 +1,66 @@
+package keys
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/api"
+)
+
+// goCalls returns the calls of an embedding program. The first four can be denied.
+func goCalls(n *node.Node, key string) []func() error {
+	return []func() error{
+		func() error { _, err := n.Take(name, key, 1); return err },
+		func() error { _, err := n.Reserve(name, key, 10, time.Minute); return err },
+		func() error { return n.Check(name, key, 1) },
+		func() error {
+			r, err := n.Decide(node.Request{Limit: name, Key: key, Cost: 100})
+			if r.Reason == api.ReasonBlocked {
+				return api.Blocked("", "")
+			}
+			return err
+		},
+		func() error { _, err := n.Charge(name, key, 1000); return err },
+		func() error { _, err := n.Credit(name, key, 500); return err },
+		func() error { _, err := n.Look(name, key); return err },
+	}
+}
+
+func TestGoCallsAcceptTheSameKeys(t *testing.T) {
+	f := start(t, limitCase{key: "[org, user]", blocks: []string{"org=bad"}})
+	defer f.stop()
+	const accepts, rejects, blocks = "200 200 200 200 200 200 200", "400 400 400 400 400 400 400", "403 403 403 403 200 200 200"
+	for key, want := range map[string]string{
+		"acme|ann": accepts, "acme:ann": accepts, "acme|ann|more": accepts, "\xff\x00\x01": accepts, "acme|bad": accepts,
+		"bad|ann": blocks, "bad": blocks, long(256): rejects,
+	} {
+		var got []string
+		for _, call := range goCalls(f.node, key) {
+			refusal := &api.Refusal{Status: http.StatusOK}
+			if err := call(); err != nil && !errors.As(err, &refusal) {
+				t.Fatal(err)
+			}
+			got = append(got, fmt.Sprint(refusal.Status))
+		}
+		if got := strings.Join(got, " "); got != want {
+			t.Errorf("%.20q: %s, want %s", key, got, want)
+		}
+		if want != accepts {
+			continue
+		}
+		if b, err := f.node.Look(name, key); err != nil || b.Used.Whole() != 611 {
+			t.Errorf("%q: the calls did not all use one bucket: %d used, %v", key, b.Used.Whole(), err)
+		}
+		if err := f.node.Reset(name, key); err != nil {
+			t.Errorf("%q: %v", key, err)
+		}
+		if b, _ := f.node.Look(name, key); b.Used != 0 {
+			t.Errorf("%q: %d used after a reset", key, b.Used.Whole())
+		}
+	}
+}
