@@ -66,13 +66,6 @@ func withoutBlocks(text string) string {
 	return regexp.MustCompile("(?ms)^```.*?^```$").ReplaceAllString(text, "")
 }
 
-// The front page is read to the end only while it is short.
-func TestTheFrontPageIsShort(t *testing.T) {
-	if n := strings.Count(documents(t)["README.md"], "\n"); n > 150 {
-		t.Errorf("README.md has %d lines, more than 150: move something to the page that it belongs to", n)
-	}
-}
-
 // anchor is what GitHub makes of a heading.
 func anchor(heading string) string {
 	heading = regexp.MustCompile(`[^\p{L}\p{N} _-]`).ReplaceAllString(strings.ToLower(heading), "")

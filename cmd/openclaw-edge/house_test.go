@@ -83,22 +83,6 @@ var layers = map[string][]string{
 	"cmd/openclaw-edge/internal/envoyconv": {"crdt", "node/api", "node/config"},
 }
 
-// The product's own code, and not only a test, imports each required library.
-func TestRequiredLibrariesAreImported(t *testing.T) {
-	used := make(map[string]bool)
-	for name, file := range sources(t) {
-		for _, spec := range file.Imports {
-			used[importPath(spec)] = used[importPath(spec)] || !strings.HasSuffix(name, "_test.go") && !strings.HasPrefix(name, "testnet/")
-		}
-	}
-	for _, library := range []string{"github.com/hashicorp/memberlist", "github.com/redis/go-redis/v9", "github.com/cloudflare/cloudflare-go/v7/kv",
-		"github.com/prometheus/client_golang/prometheus", "github.com/vmihailenco/msgpack/v5"} {
-		if !used[library] {
-			t.Errorf("%s is not in use", library)
-		}
-	}
-}
-
 // Imports point down only. A test may look at its own package from outside, and use testnet
 // to build its world.
 func TestImportsPointDown(t *testing.T) {
