@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -10,49 +11,59 @@ import (
 	"testing"
 )
 
-// The command lines of testdata/released.txt keep their meaning: the request that they send, and their exit status. The file also
-// records their messages. After a change of wording, record it again from a directory with the new programs, and review the diff:
-//
-//	RELEASED=DIR go test -run TestReleasedCommandLines ./cmd/openclaw-edge
+// The command lines of testdata/released.txt keep their meaning: the requests that they send, their JSON output and their exit status.
+// Help and error messages may be reworded, as long as they name the same flags and values.
 func TestReleasedCommandLines(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it starts the program again and again")
 	}
-	const file = "testdata/released.txt"
-	recorded, err := os.ReadFile(file)
+	recorded, err := os.ReadFile("testdata/released.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// This node answers with what it was asked.
+	requests := make(chan string, 100)
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		request := r.Method + " " + r.RequestURI
+		requests <- request
 		w.WriteHeader(http.StatusInternalServerError)
-		json.NewEncoder(w).Encode(map[string]string{"detail": r.Method + " " + r.RequestURI})
+		json.NewEncoder(w).Encode(map[string]string{"detail": request})
 	}))
 	defer node.Close()
 	t.Setenv("OPENCLAW_ADDR", node.URL)
 	t.Setenv("COLUMNS", "80")
-	released := os.Getenv("RELEASED")
-	t.Setenv("PATH", released+":"+os.Getenv("PATH"))
 
-	head, cases, _ := strings.Cut(string(recorded), "\n$ ")
-	answers := head + "\n"
-	for c := range strings.SplitSeq(cases, "\n$ ") {
-		line, want, _ := strings.Cut(c, "\n")
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", line+"\nstatus=$?; [ $status = 0 ] || echo exit $status")
-		cmd.Dir = t.TempDir()
-		out, err := cmd.CombinedOutput()
-		if err != nil {
+	for _, c := range strings.Split(string(recorded), "\n$ ")[1:] {
+		line, expected, _ := strings.Cut(c, "\n")
+		var stdout, stderr strings.Builder
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
+		cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &stdout, &stderr
+		if err := cmd.Run(); cmd.ProcessState == nil {
 			t.Fatal(err)
 		}
-		got := strings.ReplaceAll(string(out), node.URL, "http://NODE")
-		answers += "$ " + line + "\n" + got
-		if want = strings.TrimSuffix(want, "\n") + "\n"; got != want && released == "" {
-			t.Errorf("%s\n%s\nwant:\n%s", line, got, want)
+		output := stdout.String() + stderr.String()
+
+		var got, want strings.Builder
+		for len(requests) > 0 {
+			fmt.Fprintln(&got, "request", <-requests)
 		}
-	}
-	if released != "" {
-		if err := os.WriteFile(file, []byte(answers), 0o644); err != nil {
-			t.Fatal(err)
+		for l := range strings.Lines(stdout.String()) {
+			if strings.HasPrefix(l, "{") {
+				got.WriteString(l)
+			}
+		}
+		if status := cmd.ProcessState.ExitCode(); status != 0 {
+			fmt.Fprintln(&got, "exit", status)
+		}
+		for l := range strings.Lines(expected) {
+			l = strings.TrimSuffix(l, "\n")
+			if text, ok := strings.CutPrefix(l, "mentions "); !ok {
+				fmt.Fprintln(&want, l)
+			} else if !strings.Contains(output, text) {
+				t.Errorf("%s\ndoes not mention %s:\n%s", line, text, output)
+			}
+		}
+		if got.String() != want.String() {
+			t.Errorf("%s\n%swant:\n%soutput:\n%s", line, &got, &want, output)
 		}
 	}
 }
