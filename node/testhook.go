@@ -2,14 +2,56 @@ package node
 
 import (
 	"context"
+	"net"
+	"net/http"
 
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/httpapi"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/testhook"
+	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/replica"
 )
 
 func init() {
-	testhook.TopUp = func(n any, limit, key, id string, tokens int64) (int, error) {
-		granted, err := n.(*Node).accounts.TopUp(context.Background(), account.TopUp{Limit: limit, Key: key, ID: id, Tokens: tokens})
-		return granted.Nodes, err
+	testhook.Parts = func(n any) any { return testParts{n.(*Node)} }
+}
+
+// testParts is the result of testhook.Parts. The interface harness.Parts documents its methods.
+type testParts struct{ n *Node }
+
+func (p testParts) Accounts() *account.Service       { return p.n.accounts }
+func (p testParts) Customers() *plan.Customers       { return p.n.customers }
+func (p testParts) Decisions() *decision.Service     { return &p.n.decisions }
+func (p testParts) Dropped() *dropped.Recorder       { return p.n.dropped }
+func (p testParts) Gossip() *gossip.Gossip           { return p.n.gossip }
+func (p testParts) Refill() *refill.Clock            { return p.n.refill }
+func (p testParts) Replicated() replica.Config       { return p.n.replicated() }
+func (p testParts) Strict() *strict.Service          { return p.n.strict }
+func (p testParts) Writer() crdt.Writer              { return p.n.writer }
+func (p testParts) RestoredAll() bool                { return p.n.restoredAll() }
+func (p testParts) Hears(node string, w uint64) bool { return p.n.hears(node, w) }
+
+func (p testParts) Commit(ctx context.Context, batches []durable.Batch) (durable.Receipt, error) {
+	return p.n.committer.Commit(ctx, batches)
+}
+
+func (p testParts) TopUp(limit, key, id string, tokens int64) (copies int, err error) {
+	granted, err := p.n.accounts.TopUp(context.Background(), account.TopUp{Limit: limit, Key: key, ID: id, Tokens: tokens})
+	return granted.Nodes, err
+}
+
+func (p testParts) FrontEnds() (api *httpapi.API, rls *envoy.Service, metrics http.Handler, redis func(context.Context, net.Listener) error, err error) {
+	s, err := newServer(p.n)
+	if err != nil {
+		return nil, nil, nil, nil, err
 	}
+	return s.API, s.envoy, s.metrics.handler(), s.serveRedis, nil
 }

@@ -75,6 +75,7 @@ var layers = map[string][]string{
 	"node/internal/match":           {"crdt", "node/api"},
 	"node/internal/inbound":         {"node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/model":           {},
+	"node/internal/tests":           {"crdt/...", "gossip", "persist/...", "node/...", "testnet/..."},
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
 	"alerts":  {"node/..."},

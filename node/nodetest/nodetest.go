@@ -40,7 +40,10 @@ type Node interface {
 
 // TopUp is POST /v1/topup with an Idempotency-Key, for a node that has no listeners. copies is the number of nodes that have confirmed it.
 func TopUp(n Node, limit, key, id string, tokens int64) (copies int, err error) {
-	return testhook.TopUp(n, limit, key, id, tokens)
+	type granter interface {
+		TopUp(limit, key, id string, tokens int64) (int, error)
+	}
+	return testhook.Parts(n).(granter).TopUp(limit, key, id, tokens)
 }
 
 // Run starts the node that create makes, and returns when it listens. stop returns what the node's Run did.

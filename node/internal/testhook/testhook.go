@@ -1,5 +1,8 @@
-// Package testhook lets package nodetest reach parts of a node that only its listeners expose.
+// Package testhook gives test harnesses access to the unexported parts of a node.
 package testhook
 
-// TopUp grants a top-up on a *node.Node, and returns the number of nodes that have confirmed it. Package node sets it.
-var TopUp func(node any, limit, key, id string, tokens int64) (copies int, err error)
+// Parts returns the parts of a *node.Node. Package node sets it, and defines the methods of the result in testhook.go.
+//
+// Callers assert the result to an interface with the methods that they need. A typed result would make nodetest import the packages of those
+// parts, whose own tests import nodetest.
+var Parts func(node any) any

@@ -1,4 +1,4 @@
-package node_test
+package model_test
 
 import (
 	"encoding/json"
@@ -26,7 +26,7 @@ func newRequest(method, path, body string) *http.Request {
 
 func (w *world) serve(r *http.Request) *httptest.ResponseRecorder {
 	rec := httptest.NewRecorder()
-	w.node().fronts.HTTP.ServeHTTP(rec, r)
+	w.node().fronts.ServeHTTP(rec, r)
 	return rec
 }
 

@@ -1,4 +1,4 @@
-package node_test
+package model_test
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -34,7 +35,7 @@ type member struct {
 	name, addr, dir string
 
 	*node.Node
-	fronts    node.FrontEnds
+	fronts    *harness.Server
 	redis     *redisConn
 	token     string // the operator's
 	transport memberlist.NodeAwareTransport
@@ -60,7 +61,8 @@ func (c *cluster) configure(yaml string) (err error) {
 	}
 	for _, m := range c.members {
 		if m.Node != nil {
-			err = errors.Join(err, m.fronts.Reload(c.config))
+			m.fronts.Envoy.Replace(c.config.Envoy) // without a file, because a file watcher would stop virtual time
+			err = errors.Join(err, m.Replace(c.config.Limits, c.config.LimitsVersion))
 		}
 	}
 	return err
@@ -150,7 +152,7 @@ func (c *cluster) launch(m *member, join []string) (err error) {
 	m.Node, m.cancel, m.ended = n, cancel, ended
 	c.running.Go(func() { ended <- n.Run(ctx) })
 	synctest.Wait()
-	fronts, err := node.NewFrontEnds(n)
+	fronts, err := harness.NewServer(n)
 	if err != nil {
 		return err
 	}

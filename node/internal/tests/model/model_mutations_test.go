@@ -1,4 +1,4 @@
-package node_test
+package model_test
 
 import (
 	"encoding/json"
@@ -13,6 +13,9 @@ import (
 
 // mutation removes one step of the decision order or one rule about accounts, by replacing text in a source file.
 type mutation struct{ step, file, from, to string }
+
+// nodeDir is the directory that the files of the mutations are relative to.
+const nodeDir = "../../.."
 
 const (
 	serviceFile = "internal/decision/service.go"
@@ -108,7 +111,7 @@ func (m mutation) writeOverlay(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	path, err := filepath.Abs(m.file)
+	path, err := filepath.Abs(filepath.Join(nodeDir, m.file))
 	must(err)
 	source, err := os.ReadFile(path)
 	must(err)

@@ -1,4 +1,4 @@
-package node_test
+package model_test
 
 // The model test plays random histories against real nodes and against node/internal/model, and compares the two.
 //
