@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"os"
@@ -7,29 +7,31 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
 func TestAnErasedCustomerIsGoneEverywhere(t *testing.T) {
-	story(t, 3, `limits:
+	harness.Story(t, 3, `limits:
   - {name: a-quota, key: org, capacity: 100, window: day}
   - {name: pairs, key: [org, user], capacity: 100, refill_rate: 1/d}
-plans: {pro: {a-quota: 1000}}`, func(_ *memnet.Network, nodes []*operator) {
+plans: {pro: {a-quota: 1000}}`, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, b, away := nodes[0], nodes[1], nodes[2]
 		for _, org := range []string{"zebra", "stays"} {
-			a.ok("POST /v1/take/pairs/"+org+"|ann?cost=5", "POST /v1/reserve/a-quota/"+org+"?cost=5&ttl=1h", "POST /v1/topup/a-quota/"+org+"?tokens=5")
-			a.ok("PUT /-/plans/org=" + org + "?plan=pro&blocked=unpaid")
+			a.OK("POST /v1/take/pairs/"+org+"|ann?cost=5", "POST /v1/reserve/a-quota/"+org+"?cost=5&ttl=1h", "POST /v1/topup/a-quota/"+org+"?tokens=5")
+			a.OK("PUT /-/plans/org=" + org + "?plan=pro&blocked=unpaid")
 		}
 		time.Sleep(15 * time.Second)
-		away.stop()
-		b.want("POST /-/erase/org=zebra", `{"customer":"org=zebra","unblocked":true,"nodes":2}`)
-		away.start()
+		away.Stop()
+		b.Want("POST /-/erase/org=zebra", `{"customer":"org=zebra","unblocked":true,"nodes":2}`)
+		away.Start()
 		time.Sleep(30 * time.Second)
 		for _, o := range nodes {
-			o.want("GET /v1/usage?org=zebra&user=ann", `"plan":""}.*"used":0,"reserved":0,"remaining":100,"capacity":100,"refill_rate".*"used":0,`)
-			o.wantUsage("org=stays", 5, 5)
+			o.Want("GET /v1/usage?org=zebra&user=ann", `"plan":""}.*"used":0,"reserved":0,"remaining":100,"capacity":100,"refill_rate".*"used":0,`)
+			o.WantUsage("org=stays", 5, 5)
 			found := map[string]bool{}
-			filepath.WalkDir(o.life.cfg.DataDir, func(name string, _ os.DirEntry, _ error) error {
+			filepath.WalkDir(o.Machine.Config.DataDir, func(name string, _ os.DirEntry, _ error) error {
 				text, _ := os.ReadFile(name)
 				for _, org := range []string{"zebra", "stays"} {
 					found[org] = found[org] || strings.Contains(string(text), org)
@@ -37,36 +39,36 @@ plans: {pro: {a-quota: 1000}}`, func(_ *memnet.Network, nodes []*operator) {
 				return nil
 			})
 			if found["zebra"] || !found["stays"] {
-				t.Errorf("%s stores %v", o.life.cfg.Node, found)
+				t.Errorf("%s stores %v", o.Machine.Config.Node, found)
 			}
 		}
-		b.ok("POST /-/erase/org=zebra", "POST /v1/take/a-quota/zebra?cost=2", "POST /v1/reserve/a-quota/zebra?cost=1&ttl=1h", "POST /v1/topup/a-quota/zebra?tokens=9")
+		b.OK("POST /-/erase/org=zebra", "POST /v1/take/a-quota/zebra?cost=2", "POST /v1/reserve/a-quota/zebra?cost=1&ttl=1h", "POST /v1/topup/a-quota/zebra?tokens=9")
 		time.Sleep(30 * time.Second)
-		a.restart()
+		a.Restart()
 		for _, o := range nodes {
-			o.want("GET /v1/usage?org=zebra", `"used":3,"reserved":1,.*"topped_up":9,`)
+			o.Want("GET /v1/usage?org=zebra", `"used":3,"reserved":1,.*"topped_up":9,`)
 		}
 	})
 }
 
 // In a partition the refill clock stalls on one side, and jumps when the sides meet.
 func TestUsageAfterAnErasureSurvivesPartitions(t *testing.T) {
-	skipIfShort(t)
+	fixture.SkipIfShort(t)
 	for _, policy := range []string{"quorum", "share", "open"} {
 		t.Run(policy, func(t *testing.T) {
-			story(t, 3, strings.Replace(dailyPlans, "day}", "day, on_partition: "+policy+"}", 1), func(net *memnet.Network, nodes []*operator) {
+			harness.Story(t, 3, strings.Replace(fixture.DailyPlans, "day}", "day, on_partition: "+policy+"}", 1), func(net *memnet.Network, nodes []*harness.Operator) {
 				a, b, c := nodes[0], nodes[1], nodes[2]
-				a.ok("POST /v1/take/quota/before?cost=7", "POST /v1/take/quota/during?cost=7", "POST /-/erase/org=before", "POST /v1/take/quota/before?cost=300")
+				a.OK("POST /v1/take/quota/before?cost=7", "POST /v1/take/quota/during?cost=7", "POST /-/erase/org=before", "POST /v1/take/quota/before?cost=300")
 				time.Sleep(5 * time.Second)
-				part(net, true, c.life, a.life, b.life)
+				harness.Partition(net, true, c.Machine, a.Machine, b.Machine)
 				time.Sleep(30 * time.Second)
-				c.ok("POST /-/erase/org=during", "POST /v1/take/quota/during?cost=200")
+				c.OK("POST /-/erase/org=during", "POST /v1/take/quota/during?cost=200")
 				time.Sleep(30 * time.Second)
-				part(net, false, c.life, a.life, b.life)
+				harness.Partition(net, false, c.Machine, a.Machine, b.Machine)
 				time.Sleep(40 * time.Second)
 				for _, o := range nodes {
-					o.wantUsage("org=before", 300, 0)
-					o.wantUsage("org=during", 200, 0)
+					o.WantUsage("org=before", 300, 0)
+					o.WantUsage("org=during", 200, 0)
 				}
 			})
 		})
@@ -74,55 +76,55 @@ func TestUsageAfterAnErasureSurvivesPartitions(t *testing.T) {
 }
 
 func TestErasureAfterAConfigChange(t *testing.T) {
-	story(t, 3, strings.Replace(dailyPlans, "day}", "day, on_partition: open}", 1), func(net *memnet.Network, nodes []*operator) {
+	harness.Story(t, 3, strings.Replace(fixture.DailyPlans, "day}", "day, on_partition: open}", 1), func(net *memnet.Network, nodes []*harness.Operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
-		part(net, true, c.life, a.life, b.life)
+		harness.Partition(net, true, c.Machine, a.Machine, b.Machine)
 		time.Sleep(time.Minute) // the clock of open runs ahead
-		part(net, false, c.life, a.life, b.life)
+		harness.Partition(net, false, c.Machine, a.Machine, b.Machine)
 		time.Sleep(20 * time.Second)
-		a.ok("POST /v1/topup/quota/ann?tokens=500", "POST /v1/take/quota/ann?cost=300")
-		a.reload(2, strings.Replace(dailyPlans, "key: org", "key: user", 1))
+		a.OK("POST /v1/topup/quota/ann?tokens=500", "POST /v1/take/quota/ann?cost=300")
+		a.Reload(2, strings.Replace(fixture.DailyPlans, "key: org", "key: user", 1))
 		time.Sleep(5 * time.Second)
-		a.want("POST /-/erase/user=ann?dry_run=true", "^400.*dry_run")
-		a.want("DELETE /-/plans/user=ann?overrides=quota", "^400")
-		a.wantUsage("user=ann", 300, 500)
-		a.ok("POST /-/erase/user=ann")
+		a.Want("POST /-/erase/user=ann?dry_run=true", "^400.*dry_run")
+		a.Want("DELETE /-/plans/user=ann?overrides=quota", "^400")
+		a.WantUsage("user=ann", 300, 500)
+		a.OK("POST /-/erase/user=ann")
 		time.Sleep(20 * time.Second)
 		for _, o := range nodes {
-			o.wantUsage("user=ann", 0, 0)
+			o.WantUsage("user=ann", 0, 0)
 		}
 	})
 }
 
 func TestErasureSurvivesACrash(t *testing.T) {
-	story(t, 1, dailyPlans, func(_ *memnet.Network, nodes []*operator) {
+	harness.Story(t, 1, fixture.DailyPlans, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
-		a.ok("POST /v1/take/quota/ann?cost=500", "POST /-/snapshot", "POST /-/erase/org=ann")
-		kill(a.life)
+		a.OK("POST /v1/take/quota/ann?cost=500", "POST /-/snapshot", "POST /-/erase/org=ann")
+		harness.Kill(a.Machine)
 		time.Sleep(time.Hour)
-		a.start()
+		a.Start()
 		time.Sleep(20 * time.Second)
-		a.wantUsage("org=ann", 0, 0)
+		a.WantUsage("org=ann", 0, 0)
 	})
 }
 
 func TestNodeThatMissedAnErasureBringsNoUsageBack(t *testing.T) {
-	story(t, 3, dailyPlans, func(_ *memnet.Network, nodes []*operator) {
+	harness.Story(t, 3, fixture.DailyPlans, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, c := nodes[0], nodes[2]
-		a.ok("POST /v1/take/quota/ann?cost=100")
+		a.OK("POST /v1/take/quota/ann?cost=100")
 		time.Sleep(time.Second)
-		c.stop()
-		a.ok("POST /-/erase/org=ann", "POST /v1/take/quota/ann?cost=1")
+		c.Stop()
+		a.OK("POST /-/erase/org=ann", "POST /v1/take/quota/ann?cost=1")
 		time.Sleep(time.Second)
-		c.start()
+		c.Start()
 		time.Sleep(3 * time.Second)
-		c.ok("POST /v1/take/quota/ann?cost=1")
+		c.OK("POST /v1/take/quota/ann?cost=1")
 		time.Sleep(time.Second)
-		kill(c.life)
-		c.start()
+		harness.Kill(c.Machine)
+		c.Start()
 		time.Sleep(10 * time.Second)
 		for _, o := range nodes {
-			o.wantUsage("org=ann", 2, 0)
+			o.WantUsage("org=ann", 2, 0)
 		}
 	})
 }
@@ -130,35 +132,35 @@ func TestNodeThatMissedAnErasureBringsNoUsageBack(t *testing.T) {
 func TestErasedUsageStaysGoneWhileItsLimitIsRemoved(t *testing.T) {
 	const other = "{name: other, key: global, capacity: 5, refill_rate: 1}]"
 	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: month}, " + other, "limits: [" + other
-	story(t, 3, with, func(_ *memnet.Network, nodes []*operator) {
+	harness.Story(t, 3, with, func(_ *memnet.Network, nodes []*harness.Operator) {
 		version := 1
 		reload := func(yaml string) {
 			version++
 			for _, o := range nodes {
-				o.reload(version, yaml)
+				o.Reload(version, yaml)
 			}
 		}
 		restartWithoutQuota := func(after time.Duration) {
 			reload(without)
 			time.Sleep(after)
 			for _, o := range nodes {
-				o.stop()
+				o.Stop()
 			}
 			time.Sleep(time.Minute)
-			startAll(nodes[0].life, nodes[1].life, nodes[2].life)
+			harness.StartAll(nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
 			time.Sleep(10 * time.Second)
 			reload(with)
 			time.Sleep(time.Second)
 		}
-		nodes[2].ok("POST /v1/take/quota/ann?cost=300")
+		nodes[2].OK("POST /v1/take/quota/ann?cost=300")
 		time.Sleep(time.Second)
 		restartWithoutQuota(8 * time.Second)
-		nodes[2].ok("POST /-/erase/org=ann")
-		nodes[0].ok("POST /v1/charge/quota/ann?cost=1")
+		nodes[2].OK("POST /-/erase/org=ann")
+		nodes[0].OK("POST /v1/charge/quota/ann?cost=1")
 		time.Sleep(100 * time.Millisecond)
 		restartWithoutQuota(200 * time.Millisecond)
 		for _, o := range nodes {
-			o.wantUsage("org=ann", 1, 0)
+			o.WantUsage("org=ann", 1, 0)
 		}
 	})
 }
@@ -167,40 +169,40 @@ func TestErasedUsageStaysGoneWhileItsLimitIsRemoved(t *testing.T) {
 func TestErasedUsageStaysGoneWhenItsLimitReturns(t *testing.T) {
 	const other = "{name: other, key: global, capacity: 5, refill_rate: 1}]"
 	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: day}, " + other, "limits: [" + other
-	returns := func(o *operator) {
-		o.reload(3, with)
-		o.ok("POST /v1/take/quota/ann?cost=1")
+	returns := func(o *harness.Operator) {
+		o.Reload(3, with)
+		o.OK("POST /v1/take/quota/ann?cost=1")
 		time.Sleep(20 * time.Second)
-		o.wantUsage("org=ann", 1, 0)
+		o.WantUsage("org=ann", 1, 0)
 	}
 	t.Run("from a backup", func(t *testing.T) {
-		story(t, 1, with, func(_ *memnet.Network, nodes []*operator) {
+		harness.Story(t, 1, with, func(_ *memnet.Network, nodes []*harness.Operator) {
 			a := nodes[0]
-			a.ok("POST /v1/take/quota/ann?cost=300")
-			backup := operatorAPIOf(a.life).do("GET /-/backup", "")
+			a.OK("POST /v1/take/quota/ann?cost=300")
+			backup := harness.NewOperator(a.Machine).Do("GET /-/backup", "")
 			time.Sleep(time.Second)
-			a.ok("POST /-/erase/org=ann")
+			a.OK("POST /-/erase/org=ann")
 			time.Sleep(20 * time.Second)
-			a.reload(2, without)
-			operatorAPIOf(a.life).do("POST /-/restore", backup)
+			a.Reload(2, without)
+			harness.NewOperator(a.Machine).Do("POST /-/restore", backup)
 			returns(a)
 		})
 	})
 	t.Run("on a node that missed the erasure", func(t *testing.T) {
-		story(t, 3, with, func(_ *memnet.Network, nodes []*operator) {
+		harness.Story(t, 3, with, func(_ *memnet.Network, nodes []*harness.Operator) {
 			a, b, away := nodes[0], nodes[1], nodes[2]
-			away.ok("POST /v1/take/quota/ann?cost=300")
+			away.OK("POST /v1/take/quota/ann?cost=300")
 			time.Sleep(time.Second)
-			away.stop()
-			a.ok("POST /-/erase/org=ann")
+			away.Stop()
+			a.OK("POST /-/erase/org=ann")
 			time.Sleep(20 * time.Second)
-			a.reload(2, without)
-			b.reload(2, without)
-			away.life.cfg = withFile(t, away.life.cfg, accountsFile(2, without))
-			away.start()
+			a.Reload(2, without)
+			b.Reload(2, without)
+			away.Machine.Config = fixture.WithFile(t, away.Machine.Config, harness.AccountsFile(2, without))
+			away.Start()
 			time.Sleep(20 * time.Second)
 			returns(away)
-			a.wantUsage("org=ann", 1, 0)
+			a.WantUsage("org=ann", 1, 0)
 		})
 	})
 }
@@ -209,26 +211,26 @@ func TestErasedUsageStaysGoneWhenItsLimitReturns(t *testing.T) {
 func TestAnOldBackupRestoresNoErasedUsageOfARemovedLimit(t *testing.T) {
 	const other = "{name: other, key: org, capacity: 5, refill_rate: 1}]"
 	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: day}, " + other, "limits: [" + other
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		nodes, _ := operators(t, net, 1, with)
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		nodes, _ := harness.Operators(t, net, 1, with)
 		source := nodes[0]
 		time.Sleep(5 * time.Second)
-		source.ok("POST /v1/take/quota/ann?cost=300", "POST /v1/take/quota/bob?cost=200")
-		old := operatorAPIOf(source.life).do("GET /-/backup", "")
+		source.OK("POST /v1/take/quota/ann?cost=300", "POST /v1/take/quota/bob?cost=200")
+		old := harness.NewOperator(source.Machine).Do("GET /-/backup", "")
 		time.Sleep(time.Second)
-		source.ok("POST /-/erase/org=ann")
+		source.OK("POST /-/erase/org=ann")
 		time.Sleep(time.Minute)
-		recent := operatorAPIOf(source.life).do("GET /-/backup", "")
-		source.stop()
+		recent := harness.NewOperator(source.Machine).Do("GET /-/backup", "")
+		source.Stop()
 
-		nodes, _ = operators(t, net, 1, without)
+		nodes, _ = harness.Operators(t, net, 1, without)
 		target := nodes[0]
-		defer target.stop()
+		defer target.Stop()
 		time.Sleep(5 * time.Second)
-		operatorAPIOf(target.life).do("POST /-/restore", recent)
-		operatorAPIOf(target.life).do("POST /-/restore", old)
-		target.reload(2, with)
-		target.want("GET /v1/usage?org=ann", `"limit":"quota","key":"ann","used":0,`)
-		target.want("GET /v1/usage?org=bob", `"limit":"quota","key":"bob","used":200,`)
+		harness.NewOperator(target.Machine).Do("POST /-/restore", recent)
+		harness.NewOperator(target.Machine).Do("POST /-/restore", old)
+		target.Reload(2, with)
+		target.Want("GET /v1/usage?org=ann", `"limit":"quota","key":"ann","used":0,`)
+		target.Want("GET /v1/usage?org=bob", `"limit":"quota","key":"bob","used":200,`)
 	})
 }

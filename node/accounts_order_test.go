@@ -1,8 +1,9 @@
-package node
+package node_test
 
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -11,8 +12,11 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
@@ -41,7 +45,7 @@ type piece struct {
 func TestStateDoesNotDependOnTheOrderOfArrival(t *testing.T) {
 	seeds.Run(t, 10, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		story(t, 2, orderFiles[0], func(net *memnet.Network, nodes []*operator) {
+		harness.Story(t, 2, orderFiles[0], func(net *memnet.Network, nodes []*harness.Operator) {
 			pieces := recordPieces(t, r, net, nodes)
 			var want string
 			for round := range 8 {
@@ -58,11 +62,11 @@ func TestStateDoesNotDependOnTheOrderOfArrival(t *testing.T) {
 }
 
 // recordPieces plays random operations on two nodes, which are cut off from each other in the end, and saves their states now and then.
-func recordPieces(t *testing.T, r *rand.Rand, net *memnet.Network, nodes []*operator) (pieces []piece) {
+func recordPieces(t *testing.T, r *rand.Rand, net *memnet.Network, nodes []*harness.Operator) (pieces []piece) {
 	for step := range 120 {
 		o, org, n := nodes[r.IntN(2)], fmt.Sprint("o", r.IntN(4)), 1+r.IntN([]int{20, 80_000_000}[r.IntN(2)])
 		limit := []string{"calls", "quota", "added"}[r.IntN(3)]
-		o.send([]string{
+		o.Send([]string{
 			fmt.Sprintf("POST /v1/take/%s/%s?cost=%d", limit, org, n),
 			fmt.Sprintf("POST /v1/charge/%s/%s?cost=%d", limit, org, n),
 			fmt.Sprintf("POST /v1/charge/%s/%s?cost=%d", limit, org, n),
@@ -74,20 +78,20 @@ func recordPieces(t *testing.T, r *rand.Rand, net *memnet.Network, nodes []*oper
 		time.Sleep(time.Duration(r.IntN(300)) * time.Millisecond)
 		switch step {
 		case 20:
-			o.reload(2, orderFiles[1])
+			o.Reload(2, orderFiles[1])
 		case 90:
-			part(net, true, nodes[0].life, nodes[1].life)
+			harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine)
 		}
 		if step > 25 && step%10 >= 8 {
 			pieces = append(pieces, piecesOf(t, nodes[step%2].Node)...)
 		}
 	}
-	part(net, false, nodes[0].life, nodes[1].life)
+	harness.Partition(net, false, nodes[0].Machine, nodes[1].Machine)
 	return pieces
 }
 
-func piecesOf(t *testing.T, n *Node) (pieces []piece) {
-	for _, kind := range n.replicated().Kinds {
+func piecesOf(t *testing.T, n *node.Node) (pieces []piece) {
+	for _, kind := range harness.PartsOf(n).Replicated().Kinds {
 		segments := make([]int, kind.Segments)
 		for i := range segments {
 			segments[i] = i
@@ -105,19 +109,19 @@ func piecesOf(t *testing.T, n *Node) (pieces []piece) {
 }
 
 // stateAfter delivers the pieces to a new node, each from a peer or from a store, and describes all its customers.
-func stateAfter(t *testing.T, r *rand.Rand, source *Node, pieces []piece) string {
+func stateAfter(t *testing.T, r *rand.Rand, source *node.Node, pieces []piece) string {
 	file := r.IntN(2)
-	c := withFile(t, config.Default().Embedded(), accountsFile(1+file, orderFiles[file]))
-	c.Logger = source.log
-	n, err := New(c)
+	c := fixture.WithFile(t, config.Default().Embedded(), harness.AccountsFile(1+file, orderFiles[file]))
+	c.Logger = slog.New(slog.DiscardHandler)
+	n, err := node.New(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	readings := source.refill.Readings()
+	readings := harness.PartsOf(source).Refill().Readings()
 	for p := range crdt.Policies {
-		n.refill.Shown[p].Store(int64(readings[p]))
+		harness.PartsOf(n).Refill().Shown[p].Store(int64(readings[p]))
 	}
-	kinds := n.replicated().Kinds
+	kinds := harness.PartsOf(n).Replicated().Kinds
 	for queue := slices.Clone(pieces); len(queue) > 0; queue = queue[1:] {
 		p := queue[0]
 		kind := kinds[slices.IndexFunc(kinds, func(k replica.Kind) bool { return k.ID == p.kind })]
@@ -140,7 +144,7 @@ func stateAfter(t *testing.T, r *rand.Rand, source *Node, pieces []piece) string
 	var state strings.Builder
 	for i := range 4 {
 		org := fmt.Sprint("o", i)
-		fmt.Fprintln(&state, n.customers.Account("org", org))
+		fmt.Fprintln(&state, harness.PartsOf(n).Customers().Account("org", org))
 		for _, name := range []string{"calls", "quota", "added"} {
 			b := n.LookAt(n.Find(name), org)
 			fmt.Fprintln(&state, "   ", name, "used", b.Used, "of", b.Limit.Base(), "and", b.ToppedUp)

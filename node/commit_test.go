@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"errors"
@@ -6,92 +6,80 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/disk"
-	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// withLives runs f on a cluster in virtual time that takes snapshots only on request.
-func withLives(t *testing.T, count int, set func(*config.Config), f func(t *testing.T, ms []*life)) {
-	synctest.Test(t, func(t *testing.T) {
-		ms := newLives(t, memnet.New(1), count, func(c *config.Config) {
-			c.Persist.SnapshotEvery = 10000 * time.Hour
-			set(c)
-		})
-		defer time.Sleep(5 * time.Minute) // for memberlist's timers
-		defer func() { stopAll(ms...) }()
-		time.Sleep(5 * time.Second)
-		f(t, ms)
-	})
-}
+const journalDir = "journal" // under the data directory
 
 // takeAndPack takes half of alice's hourly tokens, and returns the buckets as a write.
-func (m *life) takeAndPack() (batches []durable.Batch) {
+func takeAndPack(m *harness.Machine) (batches []durable.Batch) {
 	m.Take("hourly", "alice", 500)
 	segment := []int{m.Find("hourly").Segment("alice")}
-	err := m.Buckets().Save(m.t.Context(), segment, durable.MaxBatch, func(_ int, b []byte) error {
+	err := m.Buckets().Save(m.T.Context(), segment, durable.MaxBatch, func(_ int, b []byte) error {
 		batches = append(batches, durable.Batch{Kind: 1, Data: append([]byte(nil), b...)})
 		return nil
 	})
 	if err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
 	return batches
 }
 
-func (m *life) wantCommit(batches []durable.Batch, want durable.Receipt) {
-	m.t.Helper()
-	if got, err := m.committer.Commit(m.t.Context(), batches); err != nil || got != want {
-		m.t.Fatalf("commit = %+v, %v; want %+v", got, err, want)
+func wantCommit(m *harness.Machine, batches []durable.Batch, want durable.Receipt) {
+	m.T.Helper()
+	if got, err := harness.PartsOf(m.Node).Commit(m.T.Context(), batches); err != nil || got != want {
+		m.T.Fatalf("commit = %+v, %v; want %+v", got, err, want)
 	}
 }
 
-func (m *life) wantHalfTaken() {
-	m.t.Helper()
+func wantHalfTaken(m *harness.Machine) {
+	m.T.Helper()
 	if d, err := m.Take("hourly", "alice", 600); err != nil || d.Allowed {
-		m.t.Errorf("%s has lost the write: %+v, %v", m.cfg.Node, d, err)
+		m.T.Errorf("%s has lost the write: %+v, %v", m.Config.Node, d, err)
 	}
 }
 
-func (m *life) journalFiles() []string {
-	files, _ := filepath.Glob(filepath.Join(m.cfg.DataDir, journalDir, "*"))
+func journalFiles(m *harness.Machine) []string {
+	files, _ := filepath.Glob(filepath.Join(m.Config.DataDir, journalDir, "*"))
 	return files
 }
 
 func TestCommittedWriteSurvivesCrash(t *testing.T) {
-	withLives(t, 1, func(*config.Config) {}, func(_ *testing.T, ms []*life) {
+	harness.WithoutSnapshots(t, 1, func(*config.Config) {}, func(_ *testing.T, ms []*harness.Machine) {
 		m := ms[0]
-		m.wantCommit(m.takeAndPack(), durable.Receipt{Nodes: 1, Synced: true})
+		wantCommit(m, takeAndPack(m), durable.Receipt{Nodes: 1, Synced: true})
 		for range 2 { // a replay does not consume the journal
-			kill(m)
-			m.start()
-			m.wantHalfTaken()
+			harness.Kill(m)
+			m.Start()
+			wantHalfTaken(m)
 		}
 	})
 }
 
 func TestPeersJournalCommittedWrite(t *testing.T) {
-	withLives(t, 3, func(*config.Config) {}, func(t *testing.T, ms []*life) {
-		part(ms[0].net, true, ms[2], ms[0], ms[1])
-		ms[0].wantCommit(ms[0].takeAndPack(), durable.Receipt{Nodes: 2, Synced: true})
-		kill(ms...)
-		if err := os.RemoveAll(filepath.Join(ms[0].cfg.DataDir, journalDir)); err != nil {
+	harness.WithoutSnapshots(t, 3, func(*config.Config) {}, func(t *testing.T, ms []*harness.Machine) {
+		harness.Partition(ms[0].Net, true, ms[2], ms[0], ms[1])
+		wantCommit(ms[0], takeAndPack(ms[0]), durable.Receipt{Nodes: 2, Synced: true})
+		harness.Kill(ms...)
+		if err := os.RemoveAll(filepath.Join(ms[0].Config.DataDir, journalDir)); err != nil {
 			t.Fatal(err)
 		}
-		startAll(ms...)
-		ms[0].wantHalfTaken()
+		harness.StartAll(ms...)
+		wantHalfTaken(ms[0])
 	})
 }
 
 func TestLargeWriteReachesPeers(t *testing.T) {
-	withLives(t, 2, func(*config.Config) {}, func(t *testing.T, ms []*life) {
+	harness.WithoutSnapshots(t, 2, func(*config.Config) {}, func(t *testing.T, ms []*harness.Machine) {
 		for i := range 20_000 {
 			ms[0].Take("hourly", time.Duration(i).String(), 1)
 		}
@@ -106,21 +94,21 @@ func TestLargeWriteReachesPeers(t *testing.T) {
 				return nil
 			})
 		}
-		ms[0].wantCommit(batches, durable.Receipt{Nodes: 2, Synced: true})
+		wantCommit(ms[0], batches, durable.Receipt{Nodes: 2, Synced: true})
 	})
 }
 
 func TestCommitFailsOnlyIfNeitherDiskNorPeerTakesIt(t *testing.T) {
-	withLives(t, 2, func(*config.Config) {}, func(t *testing.T, ms []*life) {
+	harness.WithoutSnapshots(t, 2, func(*config.Config) {}, func(t *testing.T, ms []*harness.Machine) {
 		m := ms[0]
-		if err := os.WriteFile(filepath.Join(m.cfg.DataDir, journalDir), nil, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(m.Config.DataDir, journalDir), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		batches := m.takeAndPack()
-		m.wantCommit(batches, durable.Receipt{Nodes: 2})
-		part(m.net, true, m, ms[1])
+		batches := takeAndPack(m)
+		wantCommit(m, batches, durable.Receipt{Nodes: 2})
+		harness.Partition(m.Net, true, m, ms[1])
 		var refusal *api.Refusal
-		if _, err := m.committer.Commit(t.Context(), batches); !errors.As(err, &refusal) || refusal.Status != http.StatusServiceUnavailable {
+		if _, err := harness.PartsOf(m.Node).Commit(t.Context(), batches); !errors.As(err, &refusal) || refusal.Status != http.StatusServiceUnavailable {
 			t.Errorf("got %v, want 503", err)
 		}
 	})
@@ -132,7 +120,9 @@ func TestNodeWithoutSnapshotsHasNoJournal(t *testing.T) {
 		"no data directory": func(c *config.Config) { c.DataDir = "" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withLives(t, 1, set, func(_ *testing.T, ms []*life) { ms[0].wantCommit(ms[0].takeAndPack(), durable.Receipt{Nodes: 1}) })
+			harness.WithoutSnapshots(t, 1, set, func(_ *testing.T, ms []*harness.Machine) {
+				wantCommit(ms[0], takeAndPack(ms[0]), durable.Receipt{Nodes: 1})
+			})
 		})
 	}
 }
@@ -148,27 +138,27 @@ func TestJournalIsTruncatedOnceTheNodesOwnStoreHasTheWrite(t *testing.T) {
 		{name: "shared store fails", shared: true, fails: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			primary := newSharedStore(t)
+			primary := fixture.NewSharedStore(t)
 			stores := &config.Stores{Primary: primary, Shared: c.shared}
 			if c.shared {
 				stores.Disk, _ = disk.Open("disk", t.TempDir())
 			}
-			withLives(t, 1, func(cfg *config.Config) { cfg.Stores = stores }, func(t *testing.T, ms []*life) {
+			harness.WithoutSnapshots(t, 1, func(cfg *config.Config) { cfg.Stores = stores }, func(t *testing.T, ms []*harness.Machine) {
 				m := ms[0]
 				if c.fails {
-					primary.err.Store(down)
+					primary.Err.Store(down)
 				}
-				m.wantCommit(m.takeAndPack(), durable.Receipt{Nodes: 1, Synced: true})
+				wantCommit(m, takeAndPack(m), durable.Receipt{Nodes: 1, Synced: true})
 				_ = m.Snapshot(t.Context())
-				if files := m.journalFiles(); len(files) > 0 != c.remains {
+				if files := journalFiles(m); len(files) > 0 != c.remains {
 					t.Errorf("journal files: %q", files)
 				}
-				primary.err.Store(nil)
-				m.stop()
-				if files := m.journalFiles(); len(files) > 0 {
+				primary.Err.Store(nil)
+				m.Stop()
+				if files := journalFiles(m); len(files) > 0 {
 					t.Errorf("after a clean stop: %q", files)
 				}
-				m.start()
+				m.Start()
 			})
 		})
 	}

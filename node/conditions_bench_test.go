@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -11,10 +11,12 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 // startRoutes starts a node with two groups. "all" has 64 limits with conditions of all kinds, and "two" has the two that match routeHeaders.
-func startRoutes(t testing.TB) running {
+func startRoutes(t testing.TB) harness.Running {
 	conditions := []string{
 		"{method: [GET, POST], path: /api/v1/resource%d/**}",
 		"{method: POST, path: /api/v1/flats/*/action%d}",
@@ -32,16 +34,16 @@ func startRoutes(t testing.TB) running {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := testConfig(t)
+	cfg := fixture.Config(t)
 	cfg.Limits = file.Limits
-	return startNode(t, cfg)
+	return harness.StartNode(t, cfg)
 }
 
 const routeHeaders = "X-Forwarded-For: 203.0.113.7\r\nX-Forwarded-Host: www.example.com\r\nX-Forwarded-Method: POST\r\n" +
 	"X-Forwarded-Uri: /api/v1/flats/7/lock?a=1\r\nX-User-ID: ann\r\nX-Tier: tier00\r\n"
 
 func TestSkippedLimitsAllocateNothing(t *testing.T) {
-	s, err := newServer(startRoutes(t).Node)
+	s, err := harness.NewServer(startRoutes(t).Node)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,10 +72,10 @@ func TestSkippedLimitsAllocateNothing(t *testing.T) {
 // of those two. Both go through the node's listener in alternating turns. The client runs in the same process, and its share of the time is
 // removed: it is estimated as half of what a round trip to a trivial server takes, as both ends then make the same system calls.
 //
-//	go test -run - -bench CheckWithSkipped -benchtime 5s -cpu 1 ./node
+//	go test -run - -bench CheckWithSkipped -benchtime 5s -cpu 1 ./node/httpapi
 func BenchmarkCheckWithSkippedLimits(b *testing.B) {
 	const rounds = 10
-	address := startRoutes(b).http
+	address := startRoutes(b).HTTPAddr
 	turns := []struct {
 		address, group string
 	}{{address, "two"}, {address, "all"}, {trivialServer(b), "two"}}

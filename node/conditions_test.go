@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"cmp"
@@ -14,8 +14,10 @@ import (
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	edgeclient "github.com/openclaw/edge/node/client"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -34,24 +36,10 @@ groups:
   site: [anonymous, members, login, api, cart]
 `
 
-// siteRequest parses "METHOD HOST TARGET", followed by headers that are separated by |.
-func siteRequest(text string) *http.Request {
-	lines := strings.Split(text, "|")
-	words := strings.Fields(lines[0])
-	r := httptest.NewRequest(words[0], words[2], nil)
-	r.Host, r.RemoteAddr = words[1], "127.0.0.1:1234"
-	r.Header.Set("X-Forwarded-For", "203.0.113.7")
-	for _, line := range lines[1:] {
-		name, value, _ := strings.Cut(line, ": ")
-		r.Header.Add(name, value)
-	}
-	return r
-}
-
 // middlewares returns the embedded and the remote middleware for a config, as functions that serve a request.
 func (f *frontEnds) middlewares(cfg middleware.Config, transport http.RoundTripper) map[string]func(*http.Request) int {
 	cfg.OnFailure, cfg.Logger = middleware.FailOpen, slog.New(slog.DiscardHandler)
-	c, err := edgeclient.New(edgeclient.Config{Addr: "http://" + f.http, OnFailure: edgeclient.FailOpen, Timeout: callTimeout, Logger: cfg.Logger,
+	c, err := edgeclient.New(edgeclient.Config{Addr: "http://" + f.HTTPAddr, OnFailure: edgeclient.FailOpen, Timeout: fixture.CallTimeout, Logger: cfg.Logger,
 		Limit: cfg.Limit, Cost: cfg.Cost, Key: cfg.Key, Keys: cfg.Keys, Transport: transport})
 	if err != nil {
 		f.t.Fatal(err)
@@ -91,7 +79,7 @@ func TestConditionsSelectTheSameLimitsOnEveryFrontEnd(t *testing.T) {
 	f := startFrontEnds(t, siteLimits)
 	ways := f.middlewares(middleware.Config{Limit: "site"}, nil)
 	ways["check"] = func(r *http.Request) int {
-		in, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+f.http+"/v1/check/site", nil)
+		in, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+f.HTTPAddr+"/v1/check/site", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -99,7 +87,7 @@ func TestConditionsSelectTheSameLimitsOnEveryFrontEnd(t *testing.T) {
 		in.Header.Set("X-Forwarded-Method", r.Method)
 		in.Header.Set("X-Forwarded-Host", r.Host)
 		in.Header.Set("X-Forwarded-Uri", r.RequestURI)
-		resp, err := client.Do(in)
+		resp, err := fixture.Client.Do(in)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +95,7 @@ func TestConditionsSelectTheSameLimitsOnEveryFrontEnd(t *testing.T) {
 		return resp.StatusCode
 	}
 	ways["Node.Decide"] = func(r *http.Request) int {
-		res, err := f.Decide(Request{Limit: "site", HTTP: r})
+		res, err := f.Decide(node.Request{Limit: "site", HTTP: r})
 		if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) {
 			return refusal.Status
 		}
@@ -138,7 +126,7 @@ func TestConditionsSelectTheSameLimitsOnEveryFrontEnd(t *testing.T) {
 	} {
 		for way, send := range ways {
 			status := 0
-			if got := f.counted(func() { status = send(siteRequest(c.request)) }); got != c.limits || status != cmp.Or(c.status, 200) {
+			if got := f.counted(func() { status = send(fixture.SiteRequest(c.request)) }); got != c.limits || status != cmp.Or(c.status, 200) {
 				t.Errorf("%s, %s: status %d with the limits %q, want %d with %q", c.request, way, status, got, cmp.Or(c.status, 200), c.limits)
 			}
 		}
@@ -157,7 +145,7 @@ func TestLimitsApplyIfTheCallerSuppliesNoAttributes(t *testing.T) {
 	for way, send := range map[string]func(){
 		"take":        func() { f.mustCall("POST", "/v1/take/site?ip=10.0.0.1&user=ann&api_key=k&session=s") },
 		"Redis":       func() { f.redis.Do(t.Context(), "TAKE", "site", "ip=10.0.0.1", "user=ann", "api_key=k", "session=s") },
-		"Node.Decide": func() { f.Decide(Request{Limit: "site", Keys: keys}) },
+		"Node.Decide": func() { f.Decide(node.Request{Limit: "site", Keys: keys}) },
 	} {
 		if got := f.counted(send); got != all {
 			t.Errorf("%s: %q", way, got)
@@ -167,12 +155,12 @@ func TestLimitsApplyIfTheCallerSuppliesNoAttributes(t *testing.T) {
 		"login": {"X-Original-Method", "POST", "X-Original-URI", "/", "X-Forwarded-Uri", "/other"},
 		"":      {"X-Original-Method", "POST", "X-Original-URI", "/", "X-Forwarded-Uri", "/"},
 	} {
-		var a answer
-		if got := f.counted(func() { a = f.call(t, "GET", "/v1/check/login", "", headers...) }); got != want || a.StatusCode != 200 || (a.Header.Get(api.HeaderPolicy) == "") != (want == "") {
+		var a fixture.Answer
+		if got := f.counted(func() { a = f.Call(t, "GET", "/v1/check/login", "", headers...) }); got != want || a.StatusCode != 200 || (a.Header.Get(api.HeaderPolicy) == "") != (want == "") {
 			t.Errorf("%q: %d %v with the limits %q", headers, a.StatusCode, a.Header, got)
 		}
 	}
-	if got := f.counted(func() { f.call(t, "GET", "/v1/check/login", "") }); got != "login" {
+	if got := f.counted(func() { f.Call(t, "GET", "/v1/check/login", "") }); got != "login" {
 		t.Errorf("a check without attributes: %q", got)
 	}
 }
@@ -190,7 +178,7 @@ func TestMiddlewareNeedsOnlyTheKeysOfLimitsThatApply(t *testing.T) {
 			"GET a.api.example /?api_key=k":              "400 ", // the function does not return this key
 		} {
 			status := 0
-			if got := f.counted(func() { status = send(siteRequest(request)) }); fmt.Sprint(status, " ", got) != want {
+			if got := f.counted(func() { status = send(fixture.SiteRequest(request)) }); fmt.Sprint(status, " ", got) != want {
 				t.Errorf("%s, %s: %d %s, want %s", request, way, status, got, want)
 			}
 		}
@@ -211,7 +199,7 @@ groups: {both: [user, address, keyless]}
 `)
 	for _, limit := range []string{"user", "address", "lower", "both"} {
 		for _, send := range f.middlewares(middleware.Config{Limit: limit}, nil) {
-			send(siteRequest("GET a.example /limited|X-User-ID: Ann"))
+			send(fixture.SiteRequest("GET a.example /limited|X-User-ID: Ann"))
 		}
 	}
 	for _, bucket := range []string{"user/127.0.0.1", "address/127.0.0.1", "lower/ann", "user/Ann", "address/203.0.113.7", "keyless/127.0.0.1"} {
@@ -229,7 +217,7 @@ limits:
 groups: {both: [posts, budget]}
 `)
 	for _, send := range f.middlewares(middleware.Config{Limit: "both", Cost: 3}, nil) {
-		send(siteRequest("GET a.example /limited"))
+		send(fixture.SiteRequest("GET a.example /limited"))
 	}
 	if used := f.used("budget/203.0.113.7"); used != 0 {
 		t.Errorf("the budget has used %v", used)
@@ -241,7 +229,7 @@ type descriptionLog []string
 
 func (l *descriptionLog) RoundTrip(r *http.Request) (*http.Response, error) {
 	*l = append(*l, r.Header.Get(api.HeaderRequest))
-	return client.Transport.RoundTrip(r)
+	return fixture.Client.Transport.RoundTrip(r)
 }
 
 func TestClientDescribesOnlyWhatTheLimitsNeed(t *testing.T) {
@@ -249,14 +237,14 @@ func TestClientDescribesOnlyWhatTheLimitsNeed(t *testing.T) {
 	var sent descriptionLog
 	send := f.middlewares(middleware.Config{Limit: "site"}, &sent)["client"]
 	const request = "GET a.example /limited?password=secret|Authorization: secret|Cookie: other=secret; sid=1"
-	if got := f.counted(func() { send(siteRequest(request)); send(siteRequest(request)) }); got != "anonymous" || f.used("anonymous/203.0.113.7") != 2 {
+	if got := f.counted(func() { send(fixture.SiteRequest(request)); send(fixture.SiteRequest(request)) }); got != "anonymous" || f.used("anonymous/203.0.113.7") != 2 {
 		t.Errorf("two requests counted for %q", got)
 	}
 	const full = "cookie.sid=1&header.x-forwarded-for=203.0.113.7&header.x-tier=&header.x-user-id=&host=a.example&keys=auto&method=GET&path=%2Flimited&peer=127.0.0.1&query.api_key="
 	if want := []string{"keys=auto&peer=127.0.0.1", full, full}; !slices.Equal(sent, want) {
 		t.Errorf("sent %q\nwant %q", sent, want)
 	}
-	if status := send(siteRequest("GET a.example /|X-Tier: " + strings.Repeat("x", api.MaxDescription))); status != 431 {
+	if status := send(fixture.SiteRequest("GET a.example /|X-Tier: " + strings.Repeat("x", api.MaxDescription))); status != 431 {
 		t.Errorf("an oversized request gets %d", status)
 	}
 }
@@ -278,9 +266,9 @@ func TestTakeWithADescription(t *testing.T) {
 		{"members/ann", "path=" + url.QueryEscape(strings.Repeat("/", api.MaxDescription/3)), 431, ""},
 		{"nothing/ann", "keys=auto", 404, ""},
 	} {
-		a := f.call(t, "POST", "/v1/take/"+c.target, "", api.HeaderRequest, c.description)
+		a := f.Call(t, "POST", "/v1/take/"+c.target, "", api.HeaderRequest, c.description)
 		if a.StatusCode != c.status || a.Header.Get(api.HeaderNeeds) != c.needs || c.status == 204 && a.Header.Get("Content-Length") != "" {
-			t.Errorf("%s with %.80s: %d %v %s", c.target, c.description, a.StatusCode, a.Header, a.body)
+			t.Errorf("%s with %.80s: %d %v %s", c.target, c.description, a.StatusCode, a.Header, a.Text)
 		}
 	}
 	if used := f.used("login/10.0.0.1"); used != 2 {
@@ -307,7 +295,7 @@ envoy:
 		"ip 10.0.0.1 method GET path /login x-tier pro":     "",
 	} {
 		got := f.counted(func() {
-			r, err := f.envoy.try(&ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*descriptorPB{descriptor(strings.Fields(entries)...)}})
+			r, err := f.envoy.Try(&ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*fixture.DescriptorPB{fixture.Descriptor(strings.Fields(entries)...)}})
 			if err != nil || r.OverallCode != ratelimitv3.RateLimitResponse_OK || (r.Statuses[0].CurrentLimit == nil) != (want == "") {
 				t.Errorf("%s: %v, %v", entries, r, err)
 			}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/program"
 )
@@ -40,7 +41,7 @@ func serveWithSpoiledDisk(t *testing.T, ranBefore bool, spoil func(t *testing.T,
 		t.Skipf("no small file system can be mounted here: %v", err)
 	}
 	t.Cleanup(func() { syscall.Unmount(disk, syscall.MNT_DETACH) })
-	config := testConfig(t)
+	config := fixture.Config(t)
 	config.DataDir = filepath.Join(disk, "data")
 	if ranBefore {
 		t.Run("before", func(t *testing.T) { startNode(t, config) })
@@ -53,7 +54,7 @@ func serveWithSpoiledDisk(t *testing.T, ranBefore bool, spoil func(t *testing.T,
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the node is ready", func() bool { ok, _ := n.Ready(); return ok })
+		nodetest.Eventually(t, "the node is ready", func() bool { ok, _ := n.Ready(); return ok })
 		if d, err := n.Take("per-user", "alice", 1); err != nil || !d.Allowed {
 			t.Errorf("%+v %v", d, err)
 		}

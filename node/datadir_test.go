@@ -2,6 +2,8 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -9,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/persist/datafile"
 	"github.com/openclaw/edge/testnet/program"
@@ -36,7 +39,7 @@ func TestADataDirectoryHasOneOwner(t *testing.T) {
 }
 
 func TestAddressesAreThoseReallyBound(t *testing.T) {
-	c := testConfig(t)
+	c := fixture.Config(t)
 	path := filepath.Join(c.DataDir, "addresses.json")
 	t.Run("while it runs", func(t *testing.T) {
 		n := startNode(t, c)
@@ -45,7 +48,7 @@ func TestAddressesAreThoseReallyBound(t *testing.T) {
 			t.Fatal(err)
 		}
 		var a config.Addresses
-		if err := json.Unmarshal(b, &a); err != nil || a.HTTP != n.http || a.Metrics != n.metrics || strings.HasSuffix(a.HTTP, ":0") {
+		if err := json.Unmarshal(b, &a); err != nil || a.HTTP != n.HTTPAddr || a.Metrics != n.MetricsAddr || strings.HasSuffix(a.HTTP, ":0") {
 			t.Errorf("%s, %v", b, err)
 		}
 	})
@@ -56,7 +59,7 @@ func TestAddressesAreThoseReallyBound(t *testing.T) {
 
 func TestADiskThatFailsIsToldOnce(t *testing.T) {
 	var log program.Output
-	c := testConfig(t)
+	c := fixture.Config(t)
 	c.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	c.DataDir = filepath.Join(c.DataDir, "later")
 	n, err := New(c)
@@ -88,7 +91,7 @@ func TestADiskThatFailsIsToldOnce(t *testing.T) {
 }
 
 func TestAVoteCountsOnlyOnceItIsSaved(t *testing.T) {
-	n, err := New(testConfig(t))
+	n, err := New(fixture.Config(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,5 +106,56 @@ func TestAVoteCountsOnlyOnceItIsSaved(t *testing.T) {
 	os.RemoveAll(obstacle)
 	if !n.saveFiles(datafile.Write) || n.refill.Unsaved() || n.disk.since.Load() != nil {
 		t.Error("the write was not repeated")
+	}
+}
+
+// What cannot be used is kept once, under a name that leads nowhere else, and not without end.
+func TestWhatIsSetAsideIsKeptOnceAndBounded(t *testing.T) {
+	c := fixture.Config(t)
+	n, err := New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join(c.DataDir, asideDir)
+	files := func() []string {
+		all, _ := filepath.Glob(filepath.Join(dir, "*"))
+		return all
+	}
+	why := errors.New("damaged")
+	for range 3 {
+		n.keepAside("rating_bucket:07:edge-1:00ff", []byte("garbage"), why)
+	}
+	n.keepAside("../../../etc/passwd", []byte("garbage"), why)
+	if all := files(); len(all) != 2 || !strings.Contains(strings.Join(all, " "), "rating_bucket_07_edge-1_00ff-") {
+		t.Errorf("%v", all)
+	}
+	for i := range 100 {
+		n.keepAside("key", fmt.Append(nil, i), why)
+	}
+	if all := files(); len(all) != maxAside {
+		t.Errorf("%d files are kept", len(all))
+	}
+	os.RemoveAll(dir)
+	for i := range 10 {
+		n.keepAside("key", append(make([]byte, 10<<20), byte(i)), why)
+	}
+	if all := files(); len(all) != 6 {
+		t.Errorf("%d files of 10 MiB are kept", len(all))
+	}
+}
+
+// A data directory that cannot be written to ends the start with what to do about it.
+func TestAnUnwritableDataDirectoryEndsTheStart(t *testing.T) {
+	c := fixture.Config(t)
+	path := filepath.Join(c.DataDir, snapshotDir)
+	if err := os.WriteFile(path, nil, 0o600); err != nil { // in a file nobody can make files, not even root
+		t.Fatal(err)
+	}
+	n, err := New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "--data-dir") {
+		t.Errorf("%v", err)
 	}
 }

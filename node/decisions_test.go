@@ -1,9 +1,7 @@
-package node
+package node_test
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,19 +10,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
-	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/nodetest"
-	"github.com/openclaw/edge/testnet/program"
 )
 
 // Combinations of settings that TestEveryFrontEndDecidesAlike cannot express.
@@ -41,7 +37,7 @@ func (f *frontEnds) expect(text, pattern string) {
 
 // commands returns the replies of the Redis port in one line.
 func (f *frontEnds) commands(lines ...string) string {
-	return said(f.t, f.address, strings.Join(lines, "\r\n")+"\r\nQUIT\r\n")
+	return fixture.RedisReplies(f.t, f.address, strings.Join(lines, "\r\n")+"\r\nQUIT\r\n")
 }
 
 func TestADenialInABatchAffectsOnlyItsTake(t *testing.T) {
@@ -49,9 +45,9 @@ func TestADenialInABatchAffectsOnlyItsTake(t *testing.T) {
 	f.mustCall("PUT", "/-/plans/org=bad?blocked=unpaid")
 	f.mustCall("PUT", "/-/plans/org=small?plan=small")
 	const takes = `"takes":[{"limit":"quota","key":"ann"},{"limit":"quota","key":"small","cost":3},{"limit":"quota","key":"bad"}`
-	f.expect(f.call(t, "POST", "/v1/take", `{"atomic":true,`+takes+`]}`).body, `"status":403,"detail":"takes\[2\]: org=bad is blocked: unpaid","reason":"blocked"`)
-	f.expect(f.call(t, "POST", "/v1/take", `{`+takes+`,{"limit":"quota","key":"ann","cost":11}]}`).body, `"status":400,"detail":"takes\[3\]: 11 tokens`)
-	f.expect(f.call(t, "POST", "/v1/take", `{`+takes+`]}`).body, `"allowed":true,.*"reason":"exceeds_capacity".*"reason":"blocked"`)
+	f.expect(f.Call(t, "POST", "/v1/take", `{"atomic":true,`+takes+`]}`).Text, `"status":403,"detail":"takes\[2\]: org=bad is blocked: unpaid","reason":"blocked"`)
+	f.expect(f.Call(t, "POST", "/v1/take", `{`+takes+`,{"limit":"quota","key":"ann","cost":11}]}`).Text, `"status":400,"detail":"takes\[3\]: 11 tokens`)
+	f.expect(f.Call(t, "POST", "/v1/take", `{`+takes+`]}`).Text, `"allowed":true,.*"reason":"exceeds_capacity".*"reason":"blocked"`)
 	if used := f.used("quota/ann"); used != 1 {
 		t.Errorf("the other customer has used %v, want 1", used)
 	}
@@ -67,9 +63,9 @@ envoy: {domains: {edge: [{match: [{key: ip}, {key: page}], limit: pages}, {match
 	path := "/" + strings.Repeat("a", 300)
 	for ip, want := range map[string]string{"10.0.0.1": "200 200 OK OK", "10.0.0.2": "403 429 OVER_LIMIT OVER_LIMIT"} {
 		for range 2 {
-			got := fmt.Sprint(f.call(t, "POST", "/v1/take/pages?ip="+ip+"&page="+path, "").StatusCode,
-				f.call(t, "GET", "/v1/check/pages", "", "X-Forwarded-For", ip, "X-Original-Uri", path).StatusCode,
-				f.envoy.ask("edge", descriptor("ip", ip, "page", path)).OverallCode, f.envoy.ask("edge", descriptor("ip", ip)).OverallCode)
+			got := fmt.Sprint(f.Call(t, "POST", "/v1/take/pages?ip="+ip+"&page="+path, "").StatusCode,
+				f.Call(t, "GET", "/v1/check/pages", "", "X-Forwarded-For", ip, "X-Original-Uri", path).StatusCode,
+				f.envoy.Ask("edge", fixture.Descriptor("ip", ip, "page", path)).OverallCode, f.envoy.Ask("edge", fixture.Descriptor("ip", ip)).OverallCode)
 			if got != want {
 				t.Errorf("%s: %s, want %s", ip, got, want)
 			}
@@ -83,21 +79,21 @@ func TestThrottleKeepsOnlyTheHashOfASecretKey(t *testing.T) {
 	f := startFrontEnds(t, hashedThrottle)
 	f.expect(f.commands("CL.THROTTLE sk-secret 9 1 3600 4", "TAKE throttle sk-secret capacity=10 refill_rate=1/h"), `^\*5 :0 :10 :6 .*\*5 :0 :10 :5 `)
 	f.mustCall("POST", "/-/snapshot")
-	wantNoSecret(t, f.cfg.DataDir)
+	wantNoSecret(t, f.Config.DataDir)
 }
 
 // The previous release stored such keys as they came.
 func TestAStoredSecretKeyOfASizedLimitIsHashed(t *testing.T) {
-	c := withFile(t, testConfig(t), hashedThrottle)
-	n, _, stop := nodetest.Start(t, c, New)
-	l, err := n.Find("throttle").In(limit.Size{Capacity: 10 * crdt.Token, Rate: mustRate(t, "1/h")})
+	c := fixture.WithFile(t, fixture.Config(t), hashedThrottle)
+	n, _, stop := nodetest.Start(t, c, node.New)
+	l, err := n.Find("throttle").In(limit.Size{Capacity: 10 * crdt.Token, Rate: fixture.MustRate(t, "1/h")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.TakeFrom(&limiter.Decision{Limit: l, Cost: 4}, l.SizedKey("sk-secret"))
 	stop()
-	n, _, stop = nodetest.Start(t, c, New)
-	if res, err := n.Decide(Request{Limit: "throttle", Key: "sk-secret", Capacity: 10, RefillRate: "1/h"}); err != nil || res.Remaining != 5 {
+	n, _, stop = nodetest.Start(t, c, node.New)
+	if res, err := n.Decide(node.Request{Limit: "throttle", Key: "sk-secret", Capacity: 10, RefillRate: "1/h"}); err != nil || res.Remaining != 5 {
 		t.Errorf("%+v, %v; want 5 remaining", res, err)
 	}
 	stop()
@@ -133,11 +129,11 @@ func TestThrottleWithAQuantityOfZeroOnlyReads(t *testing.T) {
 // Without a burst, the bucket refills several times within one tick of the refill clock.
 func TestACallerBelowItsRateIsAllowedBetweenTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _, stop := nodetest.Start(t, withFile(t, testConfig(t).Embedded(), throttleLimit), New)
+		n, _, stop := nodetest.Start(t, fixture.WithFile(t, fixture.Config(t).Embedded(), throttleLimit), node.New)
 		for pause, want := range map[time.Duration]int{12 * time.Millisecond: 200, 5 * time.Millisecond: 100} {
 			allowed := 0
 			for range 200 {
-				if res, _ := n.Decide(Request{Limit: "throttle", Key: pause.String(), Capacity: 1, RefillRate: "100"}); res.Allowed {
+				if res, _ := n.Decide(node.Request{Limit: "throttle", Key: pause.String(), Capacity: 1, RefillRate: "100"}); res.Allowed {
 					allowed++
 				}
 				time.Sleep(pause)
@@ -155,10 +151,10 @@ func TestReadingASizedBucketNeedsItsRate(t *testing.T) {
 	f := startFrontEnds(t, throttleLimit)
 	f.commands("CL.THROTTLE ida 4 5 900 5")
 	for version := range uint64(2) {
-		f.expect(f.call(t, "GET", "/v1/buckets/throttle/ida", "").body, `"status":400,.*refill_rate=20/h`)
+		f.expect(f.Call(t, "GET", "/v1/buckets/throttle/ida", "").Text, `"status":400,.*refill_rate=20/h`)
 		f.expect(f.mustCall("GET", "/v1/buckets/throttle/ida?capacity=5&refill_rate=20/h"), `"tokens":0,`)
 		f.expect(f.mustCall("GET", "/v1/buckets/throttle/bob"), `"tokens":100000,`)
-		if err := f.Replace(f.cfg.Limits, version+1); err != nil {
+		if err := f.Replace(f.Config.Limits, version+1); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -166,52 +162,34 @@ func TestReadingASizedBucketNeedsItsRate(t *testing.T) {
 
 func TestASizedLimitReportsItsRefill(t *testing.T) {
 	f := startFrontEnds(t, throttleLimit)
-	f.expect(f.call(t, "GET", "/v1/stats", "", "Authorization", operatorsBearer(t, &f.cfg)).body, `"refill":10000,`)
-	f.scrape(t, `token_bucket_refill_rate{bucket="throttle"} 10000`, `token_bucket_config_refill_rate{bucket="throttle"} 10000`)
+	f.expect(f.Call(t, "GET", "/v1/stats", "", "Authorization", fixture.OperatorBearer(t, &f.Config)).Text, `"refill":10000,`)
+	f.Scrape(t, `token_bucket_refill_rate{bucket="throttle"} 10000`, `token_bucket_config_refill_rate{bucket="throttle"} 10000`)
 }
 
 func TestEnvoyOverridesAreClamped(t *testing.T) {
 	f := startFrontEnds(t, throttleLimit+"envoy: {domains: {edge: [{match: [{key: tenant}], limit: throttle}]}}")
 	for i, c := range []struct {
-		override *overridePB
+		override *fixture.OverridePB
 		want     string
 	}{
-		{&overridePB{RequestsPerUnit: 2, Unit: typev3.RateLimitUnit_SECOND, UnitMultiplier: wrapperspb.UInt32(30)}, `^OK .*q=2;w=30"`},
-		{&overridePB{Unit: typev3.RateLimitUnit_MINUTE}, `^OVER_LIMIT .*exceeds_capacity`},
-		{&overridePB{RequestsPerUnit: 200_000, Unit: typev3.RateLimitUnit_MONTH}, `^OK .*q=100000;w=1296000"`},
-		{&overridePB{RequestsPerUnit: 4_000_000, Unit: typev3.RateLimitUnit_SECOND}, `^OK .*q=100000;w=10"`},
+		{&fixture.OverridePB{RequestsPerUnit: 2, Unit: typev3.RateLimitUnit_SECOND, UnitMultiplier: wrapperspb.UInt32(30)}, `^OK .*q=2;w=30"`},
+		{&fixture.OverridePB{Unit: typev3.RateLimitUnit_MINUTE}, `^OVER_LIMIT .*exceeds_capacity`},
+		{&fixture.OverridePB{RequestsPerUnit: 200_000, Unit: typev3.RateLimitUnit_MONTH}, `^OK .*q=100000;w=1296000"`},
+		{&fixture.OverridePB{RequestsPerUnit: 4_000_000, Unit: typev3.RateLimitUnit_SECOND}, `^OK .*q=100000;w=10"`},
 	} {
-		d := descriptor("tenant", fmt.Sprint(i))
+		d := fixture.Descriptor("tenant", fmt.Sprint(i))
 		d.Limit = c.override
-		r := f.envoy.ask("edge", d)
+		r := f.envoy.Ask("edge", d)
 		f.expect(fmt.Sprint(r.OverallCode, r.ResponseHeadersToAdd), c.want)
-	}
-}
-
-// Envoy copies header bytes into descriptors, and lets the request pass if the service fails.
-func TestEnvoyDescriptorsNeedNotBeUTF8(t *testing.T) {
-	sent := &ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*descriptorPB{hits(3, descriptor("user", "Ren?"))}}
-	wire, err := proto.Marshal(sent)
-	if err != nil {
-		t.Fatal(err)
-	}
-	wire = []byte(strings.Replace(string(wire), "?", "\xe9", 1))
-	var got ratelimitv3.RateLimitRequest
-	if err := envoy.Codec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(wire[:9]), mem.SliceBuffer(wire[9:])}, &got); err != nil {
-		t.Fatal(err)
-	}
-	r, err := newTestServer(t, envoyConfig(t)).envoy.ShouldRateLimit(t.Context(), &got)
-	if err != nil || got.Descriptors[0].Entries[0].Value != "Ren\xe9" || r.Statuses[0].LimitRemaining != 97 {
-		t.Errorf("%v, %v", r, err)
 	}
 }
 
 func TestAFullPoolIsCountedAndHasAUnit(t *testing.T) {
 	f := startFrontEnds(t, orgKey+"limits: [{name: gpu, key: org, capacity: 4, in_flight: true}]")
 	for range 9 {
-		f.expect(f.call(t, "POST", "/v1/reserve/gpu/ann", "").Header.Get(api.HeaderPolicy), `^"gpu";q=4;qu="concurrent-requests"$`)
+		f.expect(f.Call(t, "POST", "/v1/reserve/gpu/ann", "").Header.Get(api.HeaderPolicy), `^"gpu";q=4;qu="concurrent-requests"$`)
 	}
-	f.scrape(t, `token_bucket_takes_total{bucket="gpu",result="allowed"} 4`, `token_bucket_takes_total{bucket="gpu",result="rejected"} 5`,
+	f.Scrape(t, `token_bucket_takes_total{bucket="gpu",result="allowed"} 4`, `token_bucket_takes_total{bucket="gpu",result="rejected"} 5`,
 		`token_bucket_current_tokens{bucket="gpu"} 0`, `token_bucket_dry_keys{bucket="gpu"} 1`)
 }
 
@@ -238,9 +216,9 @@ limits:
   - {name: calls, key: org, capacity: 10, refill_rate: 1/h, max_buckets: 200}
   - {name: sized, key: org, capacity: 1000, refill_rate: 1000, max_buckets: 200, sized_by: caller}
 plans: {pro: {calls: {capacity: 1000, refill_rate: 1000}}}`)
-	slow := func(i int) [2]Request {
+	slow := func(i int) [2]node.Request {
 		key := fmt.Sprint("free", i)
-		return [2]Request{{Limit: "calls", Key: key, Cost: 10}, {Limit: "sized", Key: key, Cost: 10, Capacity: 10, RefillRate: "1/h"}}
+		return [2]node.Request{{Limit: "calls", Key: key, Cost: 10}, {Limit: "sized", Key: key, Cost: 10, Capacity: 10, RefillRate: "1/h"}}
 	}
 	for i := range 50 {
 		f.mustCall("PUT", fmt.Sprintf("/-/plans/org=pro%d?plan=pro", i))
@@ -250,8 +228,10 @@ plans: {pro: {calls: {capacity: 1000, refill_rate: 1000}}}`)
 			f.Decide(r)
 		}
 	}
-	since := f.refill.Reading(crdt.Quorum)
-	eventually(t, "the fast rate would have refilled them", func() bool { return f.refill.Reading(crdt.Quorum)-since > crdt.Instant(20*time.Millisecond) })
+	since := harness.PartsOf(f.Node).Refill().Reading(crdt.Quorum)
+	nodetest.Eventually(t, "the fast rate would have refilled them", func() bool {
+		return harness.PartsOf(f.Node).Refill().Reading(crdt.Quorum)-since > crdt.Instant(20*time.Millisecond)
+	})
 	for i := range 50 {
 		f.Take("calls", fmt.Sprint("pro", i), 10)
 		f.Take("sized", fmt.Sprint("pro", i), 10)
@@ -266,7 +246,7 @@ plans: {pro: {calls: {capacity: 1000, refill_rate: 1000}}}`)
 }
 
 func TestASingleTakeAllocatesNothing(t *testing.T) {
-	n, err := New(withFile(t, testConfig(t), orgKey+`
+	n, err := node.New(fixture.WithFile(t, fixture.Config(t), orgKey+`
 limits:
   - {name: plain, key: org, capacity: 1000000, refill_rate: 1}
   - {name: address, key: ip, capacity: 1000000, refill_rate: 1, exempt: [10.0.0.0/8]}
@@ -275,54 +255,19 @@ plans: {pro: {plain: 2000000}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.customers.Set("org", "192.0.2.1", func(string, string) (string, string) { return "pro", "" }); err != nil {
+	if _, err := harness.PartsOf(n).Customers().Set("org", "192.0.2.1", func(string, string) (string, string) { return "pro", "" }); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"plain", "address", "tokens"} {
 		got := testing.AllocsPerRun(100, func() {
 			d, err := n.Take(name, "192.0.2.1", 1)
-			res, err2 := n.Decide(Request{Limit: name, Key: "192.0.2.1", Cost: 1})
+			res, err2 := n.Decide(node.Request{Limit: name, Key: "192.0.2.1", Cost: 1})
 			if !d.Allowed || !res.Allowed {
 				t.Fatal(err, err2)
 			}
 		})
 		if got > 0 {
 			t.Errorf("%s: %v allocations", name, got)
-		}
-	}
-}
-
-func TestAPanicOfAHandlerIsLoggedCountedAndAnswered(t *testing.T) {
-	c, log := testConfig(t), new(program.Output)
-	c.Logger = textLogger(log)
-	s := newTestServer(t, c)
-	s.State = func() (api.State, string) { panic("a bug") }
-	w := httptest.NewRecorder()
-	s.ServeHTTP(w, httptest.NewRequest("GET", "/readyz", nil))
-	if w.Code != http.StatusInternalServerError || strings.Contains(w.Body.String(), "a bug") || !regexp.MustCompile(`level=ERROR.*a bug.*decisions_test.go`).MatchString(log.String()) {
-		t.Errorf("%d %s\nlog: %s", w.Code, w.Body, log)
-	}
-	for _, series := range []string{`openclaw_handler_panics_total{front_end="http"} 1`, `route="/readyz",status="500"} 1`} {
-		if !strings.Contains(s.page(), series) {
-			t.Errorf("no %s", series)
-		}
-	}
-}
-
-func TestAChargeRuleWithoutATokenIsWarnedOf(t *testing.T) {
-	for _, c := range []struct {
-		grpc                   string
-		charge, require, warns bool
-	}{{"0.0.0.0:8081", true, false, true}, {"0.0.0.0:8081", false, false, false}, {"0.0.0.0:8081", true, true, false}, {"127.0.0.1:8081", true, false, false}} {
-		cfg, log := envoyConfig(t), new(program.Output)
-		cfg.GRPC, cfg.APIRequireToken, cfg.Envoy["edge"][2].Charge, cfg.Logger = c.grpc, c.require, c.charge, textLogger(log)
-		n, err := New(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		(&reloader{node: n}).warnOfOpenCharges(cfg.Envoy)
-		if strings.Contains(log.String(), "api.require_token") != c.warns {
-			t.Errorf("%+v: %s", c, log)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -15,15 +17,15 @@ import (
 // A file that is too old is refused aloud, with the version to write, whichever node reads it. There is a way back from a
 // version that nobody can exceed, and after it versions count as before.
 func TestAnOldFileIsRefused(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		a, b := newLife(t, net, 0, nodetest.Disk(t)), newLife(t, net, 1, nodetest.Disk(t))
-		a.start()
-		b.cfg.Join = []string{a.addr}
-		b.start()
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		a, b := harness.NewMachine(t, net, 0, nodetest.Disk(t)), harness.NewMachine(t, net, 1, nodetest.Disk(t))
+		a.Start()
+		b.Config.Join = []string{a.Addr}
+		b.Start()
 		held, capacity := uint64(1), int64(100)
 		for _, c := range []struct {
 			what     string
-			on       *life
+			on       *harness.Machine
 			version  uint64
 			capacity int64
 			force    bool
@@ -44,7 +46,7 @@ func TestAnOldFileIsRefused(t *testing.T) {
 			if c.force {
 				replace = c.on.Force
 			}
-			err := replace([]crdt.Definition{definition(t, "slow", c.capacity, "60/m")}, c.version)
+			err := replace([]crdt.Definition{fixture.Definition(t, "slow", c.capacity, "60/m")}, c.version)
 			var refusal *api.Refusal
 			if errors.As(err, &refusal) != (c.refused != "") || refusal != nil && (refusal.Status != 409 || !strings.Contains(refusal.Detail, c.refused)) {
 				t.Errorf("%s: %v", c.what, err)
@@ -53,13 +55,13 @@ func TestAnOldFileIsRefused(t *testing.T) {
 				held, capacity = c.version, c.capacity
 			}
 			time.Sleep(time.Second)
-			for _, n := range []*life{a, b} {
+			for _, n := range []*harness.Machine{a, b} {
 				if ls, v := n.Limits(); v != held || n.Find("slow").Capacity != crdt.Milli(capacity)*crdt.Token {
-					t.Errorf("%s: %s obeys version %d, %+v; want %d of %d", c.what, n.cfg.Node, v, ls[0].Definition, held, capacity)
+					t.Errorf("%s: %s obeys version %d, %+v; want %d of %d", c.what, n.Config.Node, v, ls[0].Definition, held, capacity)
 				}
 			}
 		}
-		b.stop()
-		a.stop()
+		b.Stop()
+		a.Stop()
 	})
 }

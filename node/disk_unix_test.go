@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/persist/datafile"
 )
 
@@ -16,7 +18,7 @@ import (
 func hang(t *testing.T, path string) (release func()) {
 	t.Helper()
 	pipe := path + datafile.Unfinished
-	eventually(t, "no write is in progress", func() bool { return syscall.Mkfifo(pipe, 0o600) == nil })
+	nodetest.Eventually(t, "no write is in progress", func() bool { return syscall.Mkfifo(pipe, 0o600) == nil })
 	release = func() {
 		moved := path + ".released" // first, or the write could finish and put the pipe in the place of the file
 		if os.Rename(pipe, moved) != nil {
@@ -33,21 +35,21 @@ func hang(t *testing.T, path string) (release func()) {
 
 func TestAHungDiskStopsNeitherRefillNorReloads(t *testing.T) {
 	const limits = "limits: [{name: burst, key: ip, capacity: 1, refill_rate: 50}]"
-	n := startNode(t, withFile(t, testConfig(t), limits))
-	stalled := func() bool { return !strings.Contains(n.scrape(t), "\nopenclaw_disk_stalled_seconds 0\n") }
-	eventually(t, "the limits are saved", func() bool { _, err := os.Stat(n.cfg.DataFile("limits")); return err == nil })
+	n := startNode(t, fixture.WithFile(t, fixture.Config(t), limits))
+	stalled := func() bool { return !strings.Contains(n.Scrape(t), "\nopenclaw_disk_stalled_seconds 0\n") }
+	nodetest.Eventually(t, "the limits are saved", func() bool { _, err := os.Stat(n.cfg.DataFile("limits")); return err == nil })
 	releaseClock, releaseLimits := hang(t, n.cfg.DataFile("clock")), hang(t, n.cfg.DataFile("limits"))
 
 	reloaded := make(chan error, 1)
-	next := withFile(t, n.cfg, strings.Replace(limits, "50", "60", 1)).Limits
+	next := fixture.WithFile(t, n.cfg, strings.Replace(limits, "50", "60", 1)).Limits
 	go func() { reloaded <- n.Replace(next, 2) }()
-	eventually(t, "the reload returns", func() bool { return len(reloaded) == 1 })
-	eventually(t, "the metric shows the disk", stalled)
+	nodetest.Eventually(t, "the reload returns", func() bool { return len(reloaded) == 1 })
+	nodetest.Eventually(t, "the metric shows the disk", stalled)
 	for range 5 {
-		eventually(t, "the bucket refills", func() bool { return n.call(t, "POST", "/v1/take/burst/192.0.2.1", "").StatusCode == 200 })
+		nodetest.Eventually(t, "the bucket refills", func() bool { return n.Call(t, "POST", "/v1/take/burst/192.0.2.1", "").StatusCode == 200 })
 	}
 	for _, path := range []string{"/readyz", "/v1/cluster", "/"} {
-		if got := n.call(t, "GET", path, ""); got.StatusCode != 200 {
+		if got := n.Call(t, "GET", path, ""); got.StatusCode != 200 {
 			t.Errorf("%s: %d", path, got.StatusCode)
 		}
 	}
@@ -55,7 +57,7 @@ func TestAHungDiskStopsNeitherRefillNorReloads(t *testing.T) {
 	before, _ := os.ReadFile(n.cfg.DataFile("limits"))
 	releaseClock()
 	releaseLimits()
-	eventually(t, "the new limits are saved", func() bool {
+	nodetest.Eventually(t, "the new limits are saved", func() bool {
 		after, _ := os.ReadFile(n.cfg.DataFile("limits"))
 		return string(after) != string(before) && !stalled()
 	})

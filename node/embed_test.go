@@ -21,10 +21,10 @@ import (
 
 	remote "github.com/openclaw/edge/node/client"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/leak"
-	"github.com/openclaw/edge/testnet/memnet"
 )
 
 // embedded reads settings as a server does that runs a node itself.
@@ -57,12 +57,12 @@ func TestServersWithNodesOfTheirOwnHoldOneLimit(t *testing.T) {
 		nodes, join = append(nodes, n), []string{at.Gossip}
 	}
 	for _, n := range nodes {
-		eventually(t, "both are members", func() bool { return n.Stats().AliveMembers == 2 })
+		nodetest.Eventually(t, "both are members", func() bool { return n.Stats().AliveMembers == 2 })
 	}
 	if d, err := nodes[0].Take("uploads", "alice", 2); err != nil || !d.Allowed {
 		t.Fatal(d, err)
 	}
-	eventually(t, "the other server refuses alice", func() bool {
+	nodetest.Eventually(t, "the other server refuses alice", func() bool {
 		b, _ := nodes[1].Look("uploads", "alice")
 		return b.Level.Whole() == 0
 	})
@@ -72,14 +72,14 @@ func TestServersWithNodesOfTheirOwnHoldOneLimit(t *testing.T) {
 	if err := os.WriteFile(file, []byte(strings.NewReplacer("version: 1", "version: 2", "capacity: 2", "capacity: 3").Replace(twoUploads)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the new limit holds on both", func() bool {
+	nodetest.Eventually(t, "the new limit holds on both", func() bool {
 		return nodes[0].Find("uploads").Capacity.Whole() == 3 && nodes[1].Find("uploads").Capacity.Whole() == 3
 	})
 }
 
 // Whether a server asks a node or runs one, its clients see no difference.
 func TestTheMiddlewareAnswersAsTheClients(t *testing.T) {
-	c := testConfig(t)
+	c := fixture.Config(t)
 	file, _, err := config.Parse("", []byte(`
 keys: {org: {header: X-Org}, user: {header: X-User-ID}}
 limits:
@@ -121,7 +121,7 @@ groups: {api: [daily, each]}
 				it.OnFailure = middleware.FailClosed
 			}
 			it.Logger = slog.New(slog.DiscardHandler)
-			far, err := remote.New(remote.Config{Addr: "http://" + n.http, Limit: it.Limit, Key: it.Key, Keys: it.Keys, Cost: it.Cost,
+			far, err := remote.New(remote.Config{Addr: "http://" + n.HTTPAddr, Limit: it.Limit, Key: it.Key, Keys: it.Keys, Cost: it.Cost,
 				OnFailure: remote.Fallback(it.OnFailure), Logger: it.Logger, Timeout: 10 * time.Second})
 			if err != nil {
 				t.Fatal(err)
@@ -132,7 +132,7 @@ groups: {api: [daily, each]}
 			for i, h := range []http.Handler{far.Middleware(stored), n.Middleware(it.Config)(stored)} {
 				org := strings.ReplaceAll(name, " ", "-") + []string{"-far", "-near"}[i] // buckets of its own
 				if it.user == "blocked" {
-					n.call(t, "PUT", "/-/plans/org="+org, "blocked=card declined")
+					n.Call(t, "PUT", "/-/plans/org="+org, "blocked=card declined")
 				}
 				var statuses []string
 				for range 3 {
@@ -244,23 +244,10 @@ func BenchmarkInTheSameProcess(b *testing.B) {
 	})
 }
 
-// A program that fills in a config.Config by hand gets the usual times.
-func TestTimesThatAreNotSetAreTheUsualOnes(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		ms := newLives(t, net, 2, func(c *config.Config) {
-			c.RoundRegion, c.RoundWAN, c.Lease, c.Persist.SnapshotEvery, c.Persist.ReconcileEvery = 0, 0, 0, 0, 0
-		})
-		if got := ms[0].Cluster().ReachableMembers; got != 2 {
-			t.Errorf("reaches %d of 2 nodes", got)
-		}
-		stopAll(ms...)
-	})
-}
-
 // A callback may take long, as when it reads the body. The keys and the limits must still come from one config.
 func TestMiddlewareReadsTheLimitsAfterItsCallbacks(t *testing.T) {
-	n, err := New(testConfig(t))
-	file, _, parseErr := config.Parse("", []byte(gatewayLimits))
+	n, err := New(fixture.Config(t))
+	file, _, parseErr := config.Parse("", []byte(fixture.GatewayLimits))
 	if err := cmp.Or(err, parseErr); err != nil {
 		t.Fatal(err)
 	}
@@ -277,4 +264,13 @@ func TestMiddlewareReadsTheLimitsAfterItsCallbacks(t *testing.T) {
 	if b, err := n.Look("requests", "acme|ann"); err != nil || b.Used.Whole() != 1 {
 		t.Errorf("%d %s; the key of the new limit has used %v tokens, want 1 (%v)", w.Code, w.Body, b.Used.Tokens(), err)
 	}
+}
+
+// What serve starts, it ends: a test process that holds many nodes would drown otherwise.
+func TestServingLeavesNothingBehind(t *testing.T) {
+	defer leak.None(t, goleak.IgnoreCurrent())
+	t.Run("a life", func(t *testing.T) {
+		n := startNode(t, fixture.FileConfig(t, fixture.GoodFile))
+		n.Call(t, "POST", "/v1/take/per-user/alice", "")
+	})
 }

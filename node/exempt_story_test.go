@@ -1,15 +1,17 @@
-package node
+package node_test
 
 import (
 	"regexp"
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 // An exempt address passes, whichever program asks for it and in whatever way, and nothing is counted. Others are limited as always.
 func TestAnExemptAddressTakesNothing(t *testing.T) {
-	c := fileConfig(t, `
+	c := fixture.FileConfig(t, `
 version: 1
 keys: {user: {header: X-User-ID}}
 limits:
@@ -19,7 +21,7 @@ limits:
 groups: {both: [per-ip, per-user]}
 `)
 	c.Envoy = map[string][]config.EnvoyRule{"edge": {{Match: []config.EnvoyEntry{{Key: "remote_address"}}, Limit: "per-ip"}}}
-	n := startNode(t, c)
+	n := harness.StartNode(t, c)
 	for i, c := range []struct {
 		method, path string
 		status       int
@@ -42,13 +44,13 @@ groups: {both: [per-ip, per-user]}
 		{"POST", "/v1/take/pages?path=/a/b&ip=11.1.2.3", 200, `"remaining":0,`},
 		{"POST", "/v1/take/pages?path=/a/b&ip=11.1.2.3", 429, ``},
 	} {
-		if a := n.call(t, c.method, c.path, ""); a.StatusCode != c.status || !regexp.MustCompile(c.says).MatchString(a.body) {
-			t.Errorf("%d: %s: %d %s\nwant %d %s", i, c.path, a.StatusCode, a.body, c.status, c.says)
+		if a := n.Call(t, c.method, c.path, ""); a.StatusCode != c.status || !regexp.MustCompile(c.says).MatchString(a.Text) {
+			t.Errorf("%d: %s: %d %s\nwant %d %s", i, c.path, a.StatusCode, a.Text, c.status, c.says)
 		}
 	}
-	a := newAsker(t, n)
+	a := fixture.NewEnvoyClient(t, n.GRPCAddr)
 	for range 3 {
-		a.expect("OK: OK 1/1", a.ask("edge", descriptor("remote_address", "10.1.2.3")))
+		a.Expect("OK: OK 1/1", a.Ask("edge", fixture.Descriptor("remote_address", "10.1.2.3")))
 	}
-	a.expect("OVER_LIMIT: OVER_LIMIT 0/1", a.ask("edge", descriptor("remote_address", "11.1.2.3")))
+	a.Expect("OVER_LIMIT: OVER_LIMIT 0/1", a.Ask("edge", fixture.Descriptor("remote_address", "11.1.2.3")))
 }

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"encoding/json"
@@ -17,44 +17,33 @@ import (
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	edgeclient "github.com/openclaw/edge/node/client"
-	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/middleware"
-	"github.com/openclaw/edge/node/nodetest"
 )
 
 // frontEnds sends the same take to one node in every way. Each method checks the encoding that http-api.md documents for its front end, and decodes
 // the outcome.
 type frontEnds struct {
-	running
+	harness.Running
 	t       *testing.T
 	address string // of the Redis port
 	redis   *redis.Client
-	envoy   asker
+	envoy   fixture.EnvoyClient
 }
 
 func startFrontEnds(t *testing.T, yaml string) *frontEnds {
 	t.Helper()
-	c := withFile(t, testConfig(t), yaml)
+	c := fixture.WithFile(t, fixture.Config(t), yaml)
 	c.Redis = "127.0.0.1:0"
-	t.Cleanup(client.CloseIdleConnections)
-	n, at, _ := nodetest.Start(t, c, New)
-	f := &frontEnds{running: running{n, at.HTTP, at.Metrics, at.GRPC}, t: t, address: at.Redis, redis: redis.NewClient(&redis.Options{Addr: at.Redis})}
+	n := harness.StartNode(t, c)
+	f := &frontEnds{Running: n, t: t, address: n.RedisAddr, redis: redis.NewClient(&redis.Options{Addr: n.RedisAddr})}
 	t.Cleanup(func() { f.redis.Close() })
-	f.envoy = newAsker(t, f.running)
+	f.envoy = fixture.NewEnvoyClient(t, f.Running.GRPCAddr)
 	return f
-}
-
-// withFile returns c with the limits and the Envoy rules of a config file.
-func withFile(t *testing.T, c config.Config, yaml string) config.Config {
-	t.Helper()
-	file, _, err := config.Parse("", []byte(yaml))
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.Limits, c.LimitsVersion, c.Envoy = file.Limits, file.LimitsVersion, file.Envoy
-	return c
 }
 
 // sameTake is a take in terms that every front end can express.
@@ -126,16 +115,16 @@ func (f *frontEnds) decode(status int, h http.Header, special statuses) outcome 
 }
 
 func (f *frontEnds) post(op string, k sameTake) outcome {
-	a := f.call(f.t, "POST", "/v1/"+op+"/"+k.limit+"/"+url.PathEscape(k.key)+"?"+k.params().Encode(), "")
+	a := f.Call(f.t, "POST", "/v1/"+op+"/"+k.limit+"/"+url.PathEscape(k.key)+"?"+k.params().Encode(), "")
 	var body struct{ Reason string }
-	if err := json.Unmarshal([]byte(a.body), &body); err != nil || body.Reason != a.Header.Get(api.HeaderReason) {
-		f.t.Errorf("the body %s beside the header %q: %v", a.body, a.Header.Get(api.HeaderReason), err)
+	if err := json.Unmarshal([]byte(a.Text), &body); err != nil || body.Reason != a.Header.Get(api.HeaderReason) {
+		f.t.Errorf("the body %s beside the header %q: %v", a.Text, a.Header.Get(api.HeaderReason), err)
 	}
 	return f.decode(a.StatusCode, a.Header, asErrors)
 }
 
 func (f *frontEnds) check(k sameTake) outcome {
-	a := f.call(f.t, "GET", "/v1/check/"+k.limit+"?"+k.params().Encode(), "", "X-Org", k.key, "X-Forwarded-For", k.key)
+	a := f.Call(f.t, "GET", "/v1/check/"+k.limit+"?"+k.params().Encode(), "", "X-Org", k.key, "X-Forwarded-For", k.key)
 	f.wantBlockNote(a.Header)
 	return f.decode(a.StatusCode, a.Header, nil)
 }
@@ -152,13 +141,13 @@ func (f *frontEnds) batch(k sameTake, atomic bool) outcome {
 		take[name] = values[0]
 	}
 	body, _ := json.Marshal(map[string]any{"atomic": atomic, "takes": []any{take}})
-	a := f.call(f.t, "POST", "/v1/take", string(body))
+	a := f.Call(f.t, "POST", "/v1/take", string(body))
 	if atomic || a.StatusCode == 400 {
 		return f.decode(a.StatusCode, a.Header, asErrors)
 	}
 	var out struct{ Takes []api.Take }
-	if err := json.Unmarshal([]byte(a.body), &out); err != nil || len(out.Takes) != 1 || string(out.Takes[0].Reason) != a.Header.Get(api.HeaderReason) {
-		f.t.Errorf("a batch gets %s: %v", a.body, err)
+	if err := json.Unmarshal([]byte(a.Text), &out); err != nil || len(out.Takes) != 1 || string(out.Takes[0].Reason) != a.Header.Get(api.HeaderReason) {
+		f.t.Errorf("a batch gets %s: %v", a.Text, err)
 	}
 	return f.decode(a.StatusCode, a.Header, nil)
 }
@@ -195,11 +184,11 @@ func (f *frontEnds) redisDecide(k sameTake) outcome {
 }
 
 func (f *frontEnds) askEnvoy(k sameTake) outcome {
-	d := hits(uint64(max(1, k.cost, k.tokens)), descriptor(k.limit, k.key))
+	d := fixture.Hits(uint64(max(1, k.cost, k.tokens)), fixture.Descriptor(k.limit, k.key))
 	if k.capacity > 0 {
-		d.Limit = &overridePB{RequestsPerUnit: uint32(k.capacity), Unit: typev3.RateLimitUnit_HOUR}
+		d.Limit = &fixture.OverridePB{RequestsPerUnit: uint32(k.capacity), Unit: typev3.RateLimitUnit_HOUR}
 	}
-	r, err := f.envoy.try(&ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*descriptorPB{d}})
+	r, err := f.envoy.Try(&ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*fixture.DescriptorPB{d}})
 	if err != nil {
 		return "error"
 	}
@@ -231,7 +220,7 @@ func (f *frontEnds) nodeTake(k sameTake) outcome {
 }
 
 func (f *frontEnds) nodeDecide(k sameTake) outcome {
-	req := Request{Limit: k.limit, Key: k.key, Cost: k.cost, Amounts: k.amounts()}
+	req := node.Request{Limit: k.limit, Key: k.key, Cost: k.cost, Amounts: k.amounts()}
 	req.Capacity, req.RefillRate = k.size()
 	res, err := f.Decide(req)
 	if err != nil {
@@ -253,7 +242,7 @@ func (f *frontEnds) middleware(k sameTake, embedded bool) outcome {
 	}
 	wrap := f.Middleware(cfg)
 	if !embedded {
-		c, err := edgeclient.New(edgeclient.Config{Addr: "http://" + f.http, OnFailure: edgeclient.FailClosed, Timeout: callTimeout, Logger: cfg.Logger,
+		c, err := edgeclient.New(edgeclient.Config{Addr: "http://" + f.HTTPAddr, OnFailure: edgeclient.FailClosed, Timeout: fixture.CallTimeout, Logger: cfg.Logger,
 			Limit: cfg.Limit, Cost: cfg.Cost, Key: cfg.Key, Amounts: cfg.Amounts, Size: cfg.Size})
 		if err != nil {
 			f.t.Fatal(err)
@@ -276,11 +265,11 @@ func (f *frontEnds) middleware(k sameTake, embedded bool) outcome {
 // mustCall returns the body of a call that has to succeed.
 func (f *frontEnds) mustCall(method, path string) string {
 	f.t.Helper()
-	a := f.call(f.t, method, path, "")
+	a := f.Call(f.t, method, path, "")
 	if a.StatusCode != 200 {
-		f.t.Fatalf("%s %s: %s %s", method, path, a.Status, a.body)
+		f.t.Fatalf("%s %s: %s %s", method, path, a.Status, a.Text)
 	}
-	return a.body
+	return a.Text
 }
 
 // used reads a bucket, given as LIMIT/KEY.

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -6,6 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
 const matrixLimits = `
@@ -138,6 +142,40 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 			size := url.Values{"capacity": k.params()["capacity"], "refill_rate": k.params()["refill_rate"]}
 			if used := f.used(limit + "/" + k.key + "?" + size.Encode()); used > c.used || used < c.used-0.5 {
 				t.Errorf("%s, %s: %v used, want %v", c.name, way.name, used, c.used)
+			}
+		}
+	}
+}
+
+func TestABlockedNetworkBeatsExemptionsOnEveryFrontEnd(t *testing.T) {
+	f := startFrontEnds(t, `
+keys: {org: {header: X-Org}}
+limits:
+  - {name: plain, key: ip, capacity: 100, refill_rate: 1}
+  - {name: exempts, key: ip, capacity: 100, refill_rate: 1, exempt: [10.0.0.0/8, "2001:db8::/32"]}
+  - {name: pair, key: [org, ip], capacity: 100, refill_rate: 1}
+envoy:
+  domains:
+    edge: [{match: [{key: plain}], limit: plain}, {match: [{key: exempts}], limit: exempts}, {match: [{key: org}, {key: ip}], limit: pair}]
+`)
+	for _, network := range []string{"10.1.0.0/16", "2001:db8:1::/48"} {
+		f.mustCall("PUT", "/-/plans/ip="+url.PathEscape(network)+"?blocked=unpaid&blocked_for=1h")
+	}
+	for address, want := range map[string]outcome{"10.1.2.3": "blocked", "10.2.0.1": "allowed", "2001:db8:1::1": "blocked", "2001:db8:2::1": "allowed"} {
+		for _, limit := range []string{"plain", "exempts"} {
+			k := sameTake{limit: limit, key: address}
+			for i, got := range []outcome{f.post("take", k), f.post("reserve", k), f.check(k), f.batch(k, false), f.batch(k, true), f.redisDecide(k),
+				strings.Replace(f.redisTake(k), "never", "blocked", 1), f.askEnvoy(k), f.nodeTake(k), f.nodeDecide(k), f.middleware(k, true), f.middleware(k, false)} {
+				if got != want {
+					t.Errorf("%s/%s, front end %d: %q, want %q", limit, address, i, got, want)
+				}
+			}
+		}
+		for _, org := range []string{"acme", strings.Repeat("x", 300)} { // the long one hashes the address in the bucket's key
+			a := f.Call(t, "GET", "/v1/check/pair", "", "X-Org", org, "X-Forwarded-For", address)
+			r, err := f.envoy.Try(&ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*fixture.DescriptorPB{fixture.Descriptor("org", org, "ip", address)}})
+			if got := f.decode(a.StatusCode, a.Header, nil); got != want || err != nil || (r.OverallCode == ratelimitv3.RateLimitResponse_OK) != (want == "allowed") {
+				t.Errorf("%s with an org of %d bytes: %q, want %q; Envoy gets %v, %v", address, len(org), got, want, r, err)
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"errors"
@@ -9,14 +9,15 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // gatewayNodes have a group that counts tokens, money and calls at once.
-func gatewayNodes(t *testing.T, net *memnet.Network, count int, inFlight int64) []*life {
-	ms := newLives(t, net, count, func(c *config.Config) {
+func gatewayNodes(t *testing.T, net *memnet.Network, count int, inFlight int64) []*harness.Machine {
+	ms := harness.StartCluster(t, net, count, func(c *config.Config) {
 		chat := []string{"chat"}
 		c.Limits = []crdt.Definition{
 			{Name: "gpu", Capacity: crdt.Milli(inFlight) * crdt.Token, MaxBuckets: 1000, Settings: crdt.Settings{InFlight: true}, Groups: chat},
@@ -28,16 +29,16 @@ func gatewayNodes(t *testing.T, net *memnet.Network, count int, inFlight int64) 
 	return ms
 }
 
-// begin reserves for a call; "": a limit refuses.
-func (m *life) begin(tokens int64, ttl time.Duration) string {
-	m.t.Helper()
+// beginCall reserves for a call; "": a limit refuses.
+func beginCall(m *harness.Machine, tokens int64, ttl time.Duration) string {
+	m.T.Helper()
 	asks, err := m.Ask("chat", tokens, func(*limiter.Limit) (string, error) { return "acme", nil })
 	if err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
 	out, err := m.ReserveTogether("chat", asks, ttl)
 	if err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
 	return out.ID
 }
@@ -69,7 +70,7 @@ type stream struct {
 // end all nodes count what was reported, to the token, and no call counts as running.
 func TestNoAmountIsLostAndNoCallLeaks(t *testing.T) {
 	seeds.Run(t, 7, func(t *testing.T, seed uint64) {
-		bubble(t, func(t *testing.T, net *memnet.Network) { streamStory(t, net, rand.New(rand.NewPCG(seed, 7))) })
+		harness.Bubble(t, func(t *testing.T, net *memnet.Network) { streamStory(t, net, rand.New(rand.NewPCG(seed, 7))) })
 	})
 }
 
@@ -79,7 +80,7 @@ func streamStory(t *testing.T, net *memnet.Network, rng *rand.Rand) {
 	total := int64(0)
 	var calls []*stream
 	// say tells a node what a call has used, and whether its gateway heard the answer.
-	say := func(c *stream, do func(m *life) error) (answered bool) {
+	say := func(c *stream, do func(m *harness.Machine) error) (answered bool) {
 		err := do(ms[rng.IntN(len(ms))])
 		var refusal *api.Refusal
 		if errors.As(err, &refusal) && refusal.Status == 503 {
@@ -94,12 +95,12 @@ func streamStory(t *testing.T, net *memnet.Network, rng *rand.Rand) {
 	for range 400 {
 		switch what := rng.IntN(100); {
 		case what < 3:
-			net.Cut(ms[rng.IntN(3)].addr, ms[rng.IntN(3)].addr)
+			net.Cut(ms[rng.IntN(3)].Addr, ms[rng.IntN(3)].Addr)
 		case what < 8:
 			net.HealAll()
 		case what < 30:
 			m := ms[rng.IntN(3)]
-			if id := m.begin(1+rng.Int64N(500), ttl); id != "" {
+			if id := beginCall(m, 1+rng.Int64N(500), ttl); id != "" {
 				calls = append(calls, &stream{id: id, renewAt: time.Now().Add(ttl / 2), endsAt: time.Now().Add(time.Duration(rng.IntN(40)) * time.Second)})
 			}
 		}
@@ -113,10 +114,10 @@ func streamStory(t *testing.T, net *memnet.Network, rng *rand.Rand) {
 			case rng.IntN(300) == 0: // its gateway dies
 				ended = true
 			case now.After(c.endsAt) && !c.renews:
-				ended = say(c, func(m *life) error { _, err := m.SettleTogether(c.id, of(c.used)); return err })
+				ended = say(c, func(m *harness.Machine) error { _, err := m.SettleTogether(c.id, of(c.used)); return err })
 			case now.After(c.renewAt) || c.renews:
 				next := ""
-				if c.renews = !say(c, func(m *life) error {
+				if c.renews = !say(c, func(m *harness.Machine) error {
 					out, err := m.Renew(c.id, ttl, of(c.used))
 					next = out.ID
 					return err
@@ -140,15 +141,15 @@ func streamStory(t *testing.T, net *memnet.Network, rng *rand.Rand) {
 	}
 	time.Sleep(time.Minute) // longer than any ttl
 	for _, m := range ms {
-		if got := m.used("tokens"); got != float64(total) {
-			t.Errorf("%s counts %v tokens, and %d were reported", m.cfg.Node, got, total)
+		if got := usedTokens(m, "tokens"); got != float64(total) {
+			t.Errorf("%s counts %v tokens, and %d were reported", m.Config.Node, got, total)
 		}
-		if got := m.used("money"); got != float64(2*total) {
-			t.Errorf("%s counts %v of money, and %d were reported", m.cfg.Node, got, 2*total)
+		if got := usedTokens(m, "money"); got != float64(2*total) {
+			t.Errorf("%s counts %v of money, and %d were reported", m.Config.Node, got, 2*total)
 		}
 		if running := m.Reserved(m.Find("gpu"), "acme"); running != 0 {
-			t.Errorf("%s: %d calls count as running, and none is", m.cfg.Node, running)
+			t.Errorf("%s: %d calls count as running, and none is", m.Config.Node, running)
 		}
 	}
-	stopAll(ms...)
+	harness.StopAll(ms...)
 }

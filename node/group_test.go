@@ -1,15 +1,15 @@
-package node
+package node_test
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 // groups is what a chat service may have. Hardly anything refills.
@@ -41,14 +41,14 @@ envoy:
       - {match: [{key: gpu}], limit: gpus}
 `
 
-func groupNode(t *testing.T) running {
-	c := testConfig(t)
+func groupNode(t *testing.T) harness.Running {
+	c := fixture.Config(t)
 	file, _, err := config.Parse("", []byte(groups))
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Limits, c.Envoy = file.Limits, file.Envoy
-	return startNode(t, c)
+	return harness.StartNode(t, c)
 }
 
 // A group is asked by HTTP as a limit is. Each call is followed by what all buckets together have lost.
@@ -98,10 +98,10 @@ func TestAGroupIsAskedAsALimitIs(t *testing.T) {
 		{"POST", "/v1/reserve/api/ann", nil, 400, `is a group, but this operation requires a single limit; use one of: all, daily`, "1 1 0"},
 		{"POST", "/v1/take/nope/ann", nil, 404, `unknown limit`, "1 1 0"},
 	} {
-		a := n.call(t, c.method, c.path, "", c.headers...)
+		a := n.Call(t, c.method, c.path, "", c.headers...)
 		var wire strings.Builder
 		a.Header.Write(&wire)
-		if text := wire.String() + a.body; a.StatusCode != c.status || !regexp.MustCompile("(?s)"+c.says).MatchString(text) {
+		if text := wire.String() + a.Text; a.StatusCode != c.status || !regexp.MustCompile("(?s)"+c.says).MatchString(text) {
 			t.Errorf("%s %s: %s\n%s", c.method, c.path, a.Status, text)
 		}
 		var used []string
@@ -121,10 +121,10 @@ func TestAGroupIsAskedAsALimitIs(t *testing.T) {
 // Envoy's entries are keys by name, whatever their order.
 func TestEnvoyAsksAGroup(t *testing.T) {
 	n := groupNode(t)
-	a := newAsker(t, n)
-	a.expect("OK: OK 2/3", a.ask("edge", descriptor("user", "ann", "org", "acme")))
-	a.expect("OK: OK 1/3 OK 99/100", a.ask("edge", descriptor("user", "ann", "org", "acme"), descriptor("remote_address", "::1")))
-	a.expect("OVER_LIMIT: OVER_LIMIT 1/3 OK 99/100", a.ask("edge", hits(2, descriptor("user", "ann", "org", "acme")), descriptor("remote_address", "::1")))
+	a := fixture.NewEnvoyClient(t, n.GRPCAddr)
+	a.Expect("OK: OK 2/3", a.Ask("edge", fixture.Descriptor("user", "ann", "org", "acme")))
+	a.Expect("OK: OK 1/3 OK 99/100", a.Ask("edge", fixture.Descriptor("user", "ann", "org", "acme"), fixture.Descriptor("remote_address", "::1")))
+	a.Expect("OVER_LIMIT: OVER_LIMIT 1/3 OK 99/100", a.Ask("edge", fixture.Hits(2, fixture.Descriptor("user", "ann", "org", "acme")), fixture.Descriptor("remote_address", "::1")))
 	if b, err := n.Look("burst", "acme|ann"); err != nil || b.Level.Whole() != 1 {
 		t.Errorf("%+v, %v", b, err)
 	}
@@ -133,13 +133,13 @@ func TestEnvoyAsksAGroup(t *testing.T) {
 // A reservation that a limit in shadow mode would refuse has taken nothing, and so gives nothing back.
 func TestAReservationInShadowMode(t *testing.T) {
 	n := groupNode(t)
-	n.call(t, "POST", "/v1/take/trial/ann", "")
-	r := n.call(t, "POST", "/v1/reserve/trial/ann", "")
-	id := regexp.MustCompile(`"id":"([^"]+)"`).FindStringSubmatch(r.body)
+	n.Call(t, "POST", "/v1/take/trial/ann", "")
+	r := n.Call(t, "POST", "/v1/reserve/trial/ann", "")
+	id := regexp.MustCompile(`"id":"([^"]+)"`).FindStringSubmatch(r.Text)
 	if id == nil {
-		t.Fatal(r.body)
+		t.Fatal(r.Text)
 	}
-	n.call(t, "POST", "/v1/settle/"+id[1]+"?used=0", "")
+	n.Call(t, "POST", "/v1/settle/"+id[1]+"?used=0", "")
 	if b, err := n.Look("trial", "ann"); err != nil || b.Level.Whole() != 0 {
 		t.Errorf("%d left, %v; want 0", b.Level, err)
 	}
@@ -155,8 +155,8 @@ func TestABatchNamesKeys(t *testing.T) {
 		`{"limit":"daily","key":"ann","keys":{"user":"ann"}}`:                                    `mutually exclusive`,
 		`{"limit":"daily"}`: `the key is missing`,
 	} {
-		if a := n.call(t, "POST", "/v1/take", `{"atomic":true,"takes":[`+batch+`]}`); !strings.Contains(a.body, says) {
-			t.Errorf("%s\n%s\nwant %s", batch, a.body, says)
+		if a := n.Call(t, "POST", "/v1/take", `{"atomic":true,"takes":[`+batch+`]}`); !strings.Contains(a.Text, says) {
+			t.Errorf("%s\n%s\nwant %s", batch, a.Text, says)
 		}
 	}
 }
@@ -167,32 +167,10 @@ func TestABatchOfGroupsIsBounded(t *testing.T) {
 	for _, atomic := range []bool{false, true} {
 		for takes, status := range map[int]int{300: 429, 400: 400} { // of three limits each
 			list := strings.Repeat(`,{"limit":"api","key":"ann"}`, takes)
-			a := n.call(t, "POST", "/v1/take", fmt.Sprintf(`{"atomic":%v,"takes":[%s]}`, atomic, list[1:]))
+			a := n.Call(t, "POST", "/v1/take", fmt.Sprintf(`{"atomic":%v,"takes":[%s]}`, atomic, list[1:]))
 			if a.StatusCode != status {
 				t.Errorf("%d takes, atomic %v: %s, want %d", takes, atomic, a.Status, status)
 			}
 		}
 	}
-}
-
-// A client that does not read a long answer must not make the node hold all of it.
-func TestABatchIsAnsweredInPieces(t *testing.T) {
-	s := checkServer(t)
-	one := fmt.Sprintf(`,{"limit":"user","key":%q}`, strings.Repeat("<", 255))
-	w := &pieces{ResponseRecorder: httptest.NewRecorder()}
-	s.ServeHTTP(w, httptest.NewRequest("POST", "/v1/take", strings.NewReader(`{"takes":[`+strings.Repeat(one, 1000)[1:]+`]}`)))
-	if !json.Valid(w.Body.Bytes()) || strings.Count(w.Body.String(), `"limit":"user"`) != 1000 || w.largest > 2000 {
-		t.Errorf("%d bytes, at most %d at once: %.100s", w.Body.Len(), w.largest, w.Body)
-	}
-}
-
-// pieces notes the largest piece of an answer.
-type pieces struct {
-	*httptest.ResponseRecorder
-	largest int
-}
-
-func (w *pieces) Write(b []byte) (int, error) {
-	w.largest = max(w.largest, len(b))
-	return w.ResponseRecorder.Write(b)
 }

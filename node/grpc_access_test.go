@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"context"
@@ -8,6 +8,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 // Negative hits empty no bucket but fill it, which strangers may not. Where gRPC listens counts,
@@ -23,23 +26,23 @@ func TestNegativeHitsNeedTheTokenOfACredit(t *testing.T) {
 		{listens: "10.0.0.1:8081", credit: codes.PermissionDenied},
 		{listens: "127.0.0.1:8081", tokens: true, credit: codes.Unauthenticated},
 		{listens: "10.0.0.1:8081", tokens: true, authorization: "Bearer guess", credit: codes.Unauthenticated},
-		{listens: "10.0.0.1:8081", tokens: true, authorization: "Bearer " + clientsToken},
+		{listens: "10.0.0.1:8081", tokens: true, authorization: "Bearer " + fixture.ClientsToken},
 		{listens: "10.0.0.1:8081", tokens: true, require: true, take: codes.Unauthenticated, credit: codes.Unauthenticated},
-		{listens: "10.0.0.1:8081", tokens: true, require: true, authorization: "Bearer " + clientsToken},
+		{listens: "10.0.0.1:8081", tokens: true, require: true, authorization: "Bearer " + fixture.ClientsToken},
 	} {
-		config := envoyConfig(t)
+		config := fixture.EnvoyConfig(t)
 		if c.tokens {
-			config = withTokens(t)
-			config.Envoy = envoyConfig(t).Envoy
+			config = fixture.WithTokens(t)
+			config.Envoy = fixture.EnvoyConfig(t).Envoy
 		}
 		config.GRPC, config.APIRequireToken = c.listens, c.require
-		s := newTestServer(t, config)
+		s := harness.IdleServer(t, config)
 		ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("authorization", c.authorization))
 		for _, ask := range []struct {
-			d    *descriptorPB
+			d    *fixture.DescriptorPB
 			want codes.Code
-		}{{descriptor("user", "alice"), c.take}, {givenBack(1, descriptor("user", "alice")), c.credit}} {
-			_, err := s.envoy.ShouldRateLimit(ctx, &ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*descriptorPB{descriptor("user", "bob"), ask.d}})
+		}{{fixture.Descriptor("user", "alice"), c.take}, {fixture.GivenBack(1, fixture.Descriptor("user", "alice")), c.credit}} {
+			_, err := s.Envoy.ShouldRateLimit(ctx, &ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*fixture.DescriptorPB{fixture.Descriptor("user", "bob"), ask.d}})
 			if status.Code(err) != ask.want {
 				t.Errorf("%+v: %v, want %v", c, err, ask.want)
 			}

@@ -1,64 +1,49 @@
-package node
+package node_test
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
-	"github.com/prometheus/client_golang/prometheus/testutil"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
-// tell writes an answer in few words: "OK: OK 99/100", a status for each descriptor.
-func tell(r *ratelimitv3.RateLimitResponse) string {
-	text := r.OverallCode.String() + ":"
-	for _, s := range r.Statuses {
-		text += " " + s.Code.String()
-		if s.CurrentLimit != nil {
-			text += fmt.Sprintf(" %d/%d", s.LimitRemaining, s.CurrentLimit.RequestsPerUnit)
-		}
-	}
-	return text
-}
-
-func (a asker) expect(want string, r *ratelimitv3.RateLimitResponse) {
-	a.t.Helper()
-	if got := tell(r); got != want {
-		a.t.Errorf("got  %s\nwant %s", got, want)
-	}
-}
+const maxMessage = 1 << 20 // the largest gRPC message that a node accepts
 
 func TestADescriptorTakesFromTheBucketOfItsValue(t *testing.T) {
 	n := envoyNode(t)
-	a := newAsker(t, n)
-	a.expect("OK: OK 99/100", a.ask("edge", descriptor("user", "alice")))
-	a.expect("OK: OK 99/100", a.ask("edge", descriptor("user", "bob")))
-	if b := n.call(t, "GET", "/v1/buckets/per-user/alice", ""); !strings.Contains(b.body, `"tokens":99,`) {
-		t.Errorf("HTTP sees another bucket: %s", b.body)
+	a := fixture.NewEnvoyClient(t, n.GRPCAddr)
+	a.Expect("OK: OK 99/100", a.Ask("edge", fixture.Descriptor("user", "alice")))
+	a.Expect("OK: OK 99/100", a.Ask("edge", fixture.Descriptor("user", "bob")))
+	if b := n.Call(t, "GET", "/v1/buckets/per-user/alice", ""); !strings.Contains(b.Text, `"tokens":99,`) {
+		t.Errorf("HTTP sees another bucket: %s", b.Text)
 	}
-	a.expect("OK: OK 2/3", a.ask("edge", descriptor("route", "/login", "user", "alice")))
-	a.expect("OK: OK 2/3", a.ask("edge", descriptor("user", "robot")))
-	a.expect("OK: OK", a.ask("edge", descriptor("route", "/logout", "user", "alice")))
-	a.expect("OK: OK", a.ask("edge", descriptor("user", "alice", "route", "/login")))
+	a.Expect("OK: OK 2/3", a.Ask("edge", fixture.Descriptor("route", "/login", "user", "alice")))
+	a.Expect("OK: OK 2/3", a.Ask("edge", fixture.Descriptor("user", "robot")))
+	a.Expect("OK: OK", a.Ask("edge", fixture.Descriptor("route", "/logout", "user", "alice")))
+	a.Expect("OK: OK", a.Ask("edge", fixture.Descriptor("user", "alice", "route", "/login")))
 }
 
 // Statuses stand in the order of the descriptors. If one is over its limit, none takes anything.
 func TestAllDescriptorsAreOneDecision(t *testing.T) {
-	a := newAsker(t, envoyNode(t))
-	login := descriptor("route", "/login", "user", "alice")
+	a := fixture.NewEnvoyClient(t, envoyNode(t).GRPCAddr)
+	login := fixture.Descriptor("route", "/login", "user", "alice")
 	for left := 2; left >= 0; left-- {
-		a.expect(fmt.Sprintf("OK: OK %d/3", left), a.ask("edge", login))
+		a.Expect(fmt.Sprintf("OK: OK %d/3", left), a.Ask("edge", login))
 	}
-	r := a.ask("edge", descriptor("user", "alice"), login, descriptor("none", "x"), descriptor("user", "bob"))
-	a.expect("OVER_LIMIT: OK 100/100 OVER_LIMIT 0/3 OK OK 100/100", r)
-	a.expect("OK: OK 99/100", a.ask("edge", descriptor("user", "alice")))
+	r := a.Ask("edge", fixture.Descriptor("user", "alice"), login, fixture.Descriptor("none", "x"), fixture.Descriptor("user", "bob"))
+	a.Expect("OVER_LIMIT: OK 100/100 OVER_LIMIT 0/3 OK OK 100/100", r)
+	a.Expect("OK: OK 99/100", a.Ask("edge", fixture.Descriptor("user", "alice")))
 
 	over := r.Statuses[1]
 	if s := over.DurationUntilReset.AsDuration().Seconds(); s < 1100 || s > 1200 {
@@ -88,46 +73,46 @@ func TestAllDescriptorsAreOneDecision(t *testing.T) {
 }
 
 func TestHitsAreAddedPerRequestAndPerDescriptor(t *testing.T) {
-	a := newAsker(t, envoyNode(t))
-	alice, bob := descriptor("user", "alice"), descriptor("user", "bob")
-	five := &ratelimitv3.RateLimitRequest{Domain: "edge", HitsAddend: 5, Descriptors: append([]*descriptorPB{alice}, hits(7, bob))}
-	a.expect("OK: OK 95/100 OK 93/100", a.request(five))
+	a := fixture.NewEnvoyClient(t, envoyNode(t).GRPCAddr)
+	alice, bob := fixture.Descriptor("user", "alice"), fixture.Descriptor("user", "bob")
+	five := &ratelimitv3.RateLimitRequest{Domain: "edge", HitsAddend: 5, Descriptors: append([]*fixture.DescriptorPB{alice}, fixture.Hits(7, bob))}
+	a.Expect("OK: OK 95/100 OK 93/100", a.Request(five))
 
 	// An explicit 0 only looks: at least one token has to be left.
-	login := descriptor("route", "/login", "user", "alice")
-	a.expect("OK: OK 3/3", a.ask("edge", hits(0, descriptor("route", "/login", "user", "alice"))))
-	a.expect("OK: OK 0/3", a.ask("edge", hits(3, login)))
+	login := fixture.Descriptor("route", "/login", "user", "alice")
+	a.Expect("OK: OK 3/3", a.Ask("edge", fixture.Hits(0, fixture.Descriptor("route", "/login", "user", "alice"))))
+	a.Expect("OK: OK 0/3", a.Ask("edge", fixture.Hits(3, login)))
 	for range 2 {
-		a.expect("OVER_LIMIT: OVER_LIMIT 0/3", a.ask("edge", hits(0, login)))
+		a.Expect("OVER_LIMIT: OVER_LIMIT 0/3", a.Ask("edge", fixture.Hits(0, login)))
 	}
 
 	// What does not fit takes nothing, nor does what could never fit.
-	a.expect("OVER_LIMIT: OVER_LIMIT 95/100", a.ask("edge", hits(96, alice)))
-	a.expect("OVER_LIMIT: OVER_LIMIT 95/100", a.ask("edge", hits(101, alice)))
-	a.expect("OVER_LIMIT: OVER_LIMIT 95/100", a.ask("edge", hits(1<<63, alice)))
-	a.expect("OK: OK 0/100", a.ask("edge", hits(95, alice)))
+	a.Expect("OVER_LIMIT: OVER_LIMIT 95/100", a.Ask("edge", fixture.Hits(96, alice)))
+	a.Expect("OVER_LIMIT: OVER_LIMIT 95/100", a.Ask("edge", fixture.Hits(101, alice)))
+	a.Expect("OVER_LIMIT: OVER_LIMIT 95/100", a.Ask("edge", fixture.Hits(1<<63, alice)))
+	a.Expect("OK: OK 0/100", a.Ask("edge", fixture.Hits(95, alice)))
 
 	// Negative hits give back, never more than there is room for, and are never over the limit.
-	a.expect("OK: OK 40/100", a.ask("edge", givenBack(40, alice)))
-	a.expect("OK: OK 100/100", a.ask("edge", givenBack(1<<63, alice)))
-	a.expect("OK: OK 100/100", a.ask("edge", givenBack(0, alice)))
-	negative := descriptor("route", "/login", "user", "alice")
+	a.Expect("OK: OK 40/100", a.Ask("edge", fixture.GivenBack(40, alice)))
+	a.Expect("OK: OK 100/100", a.Ask("edge", fixture.GivenBack(1<<63, alice)))
+	a.Expect("OK: OK 100/100", a.Ask("edge", fixture.GivenBack(0, alice)))
+	negative := fixture.Descriptor("route", "/login", "user", "alice")
 	negative.IsNegativeHits = true
-	a.expect("OK: OK 1/3", a.ask("edge", negative)) // one, as nothing else is said
+	a.Expect("OK: OK 1/3", a.Ask("edge", negative)) // one, as nothing else is said
 }
 
 func TestShadowModeCountsAndSaysOK(t *testing.T) {
 	n := envoyNode(t)
-	a := newAsker(t, n)
-	a.expect("OK: OK", a.ask("edge", hits(2, descriptor("trial", "alice"))))
-	r := a.ask("edge", descriptor("trial", "alice"))
-	a.expect("OK: OK", r)
+	a := fixture.NewEnvoyClient(t, n.GRPCAddr)
+	a.Expect("OK: OK", a.Ask("edge", fixture.Hits(2, fixture.Descriptor("trial", "alice"))))
+	r := a.Ask("edge", fixture.Descriptor("trial", "alice"))
+	a.Expect("OK: OK", r)
 	if len(r.ResponseHeadersToAdd) > 0 || r.DynamicMetadata != nil {
 		t.Errorf("a client is told of a limit in shadow mode: %v", r)
 	}
-	a.ask("elsewhere", descriptor("user", "alice"))
-	a.ask("edge", descriptor("user", "alice"), descriptor("unknown", "x"), givenBack(1, descriptor("user", "alice")))
-	body := call(t, "GET", "http://"+n.metrics+"/metrics", "").body
+	a.Ask("elsewhere", fixture.Descriptor("user", "alice"))
+	a.Ask("edge", fixture.Descriptor("user", "alice"), fixture.Descriptor("unknown", "x"), fixture.GivenBack(1, fixture.Descriptor("user", "alice")))
+	body := fixture.Call(t, "GET", "http://"+n.MetricsAddr+"/metrics", "").Text
 	for _, want := range []string{
 		`openclaw_envoy_descriptors_total{bucket="trial",result="ok"} 2`,
 		`openclaw_envoy_descriptors_total{bucket="trial",result="over_limit"} 0`,
@@ -145,47 +130,51 @@ func TestShadowModeCountsAndSaysOK(t *testing.T) {
 
 // What Envoy would not send is refused; what a stranger can make it send is not.
 func TestOnlyWhatEnvoyWouldNotSendIsAnError(t *testing.T) {
-	a := newAsker(t, envoyNode(t))
+	a := fixture.NewEnvoyClient(t, envoyNode(t).GRPCAddr)
 	many := &ratelimitv3.RateLimitRequest{Domain: "edge"}
 	for range 100 + 1 {
-		many.Descriptors = append(many.Descriptors, descriptor("user", "alice"))
+		many.Descriptors = append(many.Descriptors, fixture.Descriptor("user", "alice"))
 	}
 	for name, q := range map[string]*ratelimitv3.RateLimitRequest{
 		"no domain":      {Descriptors: many.Descriptors[:1]},
 		"no descriptors": {Domain: "edge"},
 		"too many":       many,
 	} {
-		if _, err := a.try(q); status.Code(err) != codes.InvalidArgument {
+		if _, err := a.Try(q); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := a.try(&ratelimitv3.RateLimitRequest{Domain: strings.Repeat("x", maxMessage)}); status.Code(err) != codes.ResourceExhausted {
+	if _, err := a.Try(&ratelimitv3.RateLimitRequest{Domain: strings.Repeat("x", maxMessage)}); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("a message over the bound: %v", err)
 	}
 	many.Descriptors = many.Descriptors[1:]
-	if r := a.request(many); len(r.Statuses) != 100 || r.Statuses[100-1].LimitRemaining != 0 || len(r.ResponseHeadersToAdd) != 2 {
-		t.Errorf("%s %v", tell(r), r.ResponseHeadersToAdd)
+	if r := a.Request(many); len(r.Statuses) != 100 || r.Statuses[100-1].LimitRemaining != 0 || len(r.ResponseHeadersToAdd) != 2 {
+		t.Errorf("%s %v", fixture.Summarize(r), r.ResponseHeadersToAdd)
 	}
 	long := strings.Repeat("x", 60<<10)
-	a.expect("OK: OK 98/100", a.request(&ratelimitv3.RateLimitRequest{Domain: "edge", HitsAddend: 2, Descriptors: []*descriptorPB{descriptor("user", long)}}))
-	a.expect("OK: OK 97/100", a.ask("edge", descriptor("user", long)))
-	a.expect("OK: OK 99/100", a.ask("edge", descriptor("user", long+"y")))
-	a.expect("OK: OK 99/100", a.ask("edge", descriptor("user", "")))
-	a.expect("OK: OK", a.ask("edge", &descriptorPB{}))
+	a.Expect("OK: OK 98/100", a.Request(&ratelimitv3.RateLimitRequest{Domain: "edge", HitsAddend: 2, Descriptors: []*fixture.DescriptorPB{fixture.Descriptor("user", long)}}))
+	a.Expect("OK: OK 97/100", a.Ask("edge", fixture.Descriptor("user", long)))
+	a.Expect("OK: OK 99/100", a.Ask("edge", fixture.Descriptor("user", long+"y")))
+	a.Expect("OK: OK 99/100", a.Ask("edge", fixture.Descriptor("user", "")))
+	a.Expect("OK: OK", a.Ask("edge", &fixture.DescriptorPB{}))
 }
 
-func TestAFaultInACallIsAnAnswer(t *testing.T) {
-	m := newMetrics(quietNode(t))
-	took, panics := m.grpc, m.panics.WithLabelValues("grpc")
-	call := unary(took, panics, slog.New(slog.DiscardHandler))
-	_, err := call(t.Context(), nil, &grpc.UnaryServerInfo{FullMethod: "/service/Method"}, func(context.Context, any) (any, error) { panic("a fault") })
-	if status.Code(err) != codes.Internal {
-		t.Errorf("%v", err)
+// Envoy copies header bytes into descriptors, and lets the request pass if the service fails.
+func TestEnvoyDescriptorsNeedNotBeUTF8(t *testing.T) {
+	sent := &ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*fixture.DescriptorPB{fixture.Hits(3, fixture.Descriptor("user", "Ren?"))}}
+	wire, err := proto.Marshal(sent)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if n := testutil.CollectAndCount(took); n != 1 {
-		t.Errorf("%d series of a failed call", n)
+	wire = []byte(strings.Replace(string(wire), "?", "\xe9", 1))
+	var got ratelimitv3.RateLimitRequest
+	if err := envoy.Codec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(wire[:9]), mem.SliceBuffer(wire[9:])}, &got); err != nil {
+		t.Fatal(err)
 	}
-	if n := testutil.ToFloat64(panics); n != 1 {
-		t.Errorf("%v panics were counted", n)
+	r, err := harness.IdleServer(t, fixture.EnvoyConfig(t)).Envoy.ShouldRateLimit(t.Context(), &got)
+	if err != nil || got.Descriptors[0].Entries[0].Value != "Ren\xe9" || r.Statuses[0].LimitRemaining != 97 {
+		t.Errorf("%v, %v", r, err)
 	}
 }
+
+func envoyNode(t testing.TB) harness.Running { return harness.StartNode(t, fixture.EnvoyConfig(t)) }

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"net/http/httptest"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 // withRules returns c with the limits and Envoy rules of a config file.
@@ -53,78 +55,80 @@ envoy:
 `
 
 func TestPatternsCountEachValueUnlessShared(t *testing.T) {
-	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
-	a.expect("OK: OK 1/2", a.ask("edge", descriptor("path", "/api/a/b/items")))
-	a.expect("OK: OK 0/2", a.ask("edge", descriptor("path", "/api/a/b/items")))
-	a.expect("OK: OK 1/2", a.ask("edge", descriptor("path", "/api//items/7")))
-	a.expect("OK: OK", a.ask("edge", descriptor("path", "/api/items")))
+	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), treeRules)).GRPCAddr)
+	a.Expect("OK: OK 1/2", a.Ask("edge", fixture.Descriptor("path", "/api/a/b/items")))
+	a.Expect("OK: OK 0/2", a.Ask("edge", fixture.Descriptor("path", "/api/a/b/items")))
+	a.Expect("OK: OK 1/2", a.Ask("edge", fixture.Descriptor("path", "/api//items/7")))
+	a.Expect("OK: OK", a.Ask("edge", fixture.Descriptor("path", "/api/items")))
 
-	a.expect("OK: OK 4/5", a.ask("edge", descriptor("path", "/files/a")))
-	a.expect("OK: OK 3/5", a.ask("edge", descriptor("path", "/files/b")))
-	a.expect("OK: OK 1/2", a.ask("edge", descriptor("path", "/files/a", "user", "alice")))
-	a.expect("OK: OK 0/2", a.ask("edge", descriptor("path", "/files/b", "user", "alice")))
-	a.expect("OK: OK 1/2", a.ask("edge", descriptor("path", "/files/b", "user", "bob")))
+	a.Expect("OK: OK 4/5", a.Ask("edge", fixture.Descriptor("path", "/files/a")))
+	a.Expect("OK: OK 3/5", a.Ask("edge", fixture.Descriptor("path", "/files/b")))
+	a.Expect("OK: OK 1/2", a.Ask("edge", fixture.Descriptor("path", "/files/a", "user", "alice")))
+	a.Expect("OK: OK 0/2", a.Ask("edge", fixture.Descriptor("path", "/files/b", "user", "alice")))
+	a.Expect("OK: OK 1/2", a.Ask("edge", fixture.Descriptor("path", "/files/b", "user", "bob")))
 
-	a.expect("OK: OK", a.ask("edge", descriptor("path", "/star/a")))
-	a.expect("OK: OK 8/9", a.ask("edge", descriptor("path", "/star/*")))
+	a.Expect("OK: OK", a.Ask("edge", fixture.Descriptor("path", "/star/a")))
+	a.Expect("OK: OK 8/9", a.Ask("edge", fixture.Descriptor("path", "/star/*")))
 }
 
 func TestExemptAndUnlimitedRulesCountNothing(t *testing.T) {
-	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
-	a.expect("OK: OK OK OK 4/5", a.ask("edge", hits(99, descriptor("user", "admin")), descriptor("user", "admin", "path", "/"), descriptor("user", "bob", "path", "/")))
-	r := a.ask("edge", hits(99, descriptor("user", "robot")))
-	if a.expect("OK: OK", r); r.Statuses[0].LimitRemaining != 1<<32-1 || len(r.ResponseHeadersToAdd) > 0 {
+	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), treeRules)).GRPCAddr)
+	a.Expect("OK: OK OK OK 4/5", a.Ask("edge", fixture.Hits(99, fixture.Descriptor("user", "admin")), fixture.Descriptor("user", "admin", "path", "/"), fixture.Descriptor("user", "bob", "path", "/")))
+	r := a.Ask("edge", fixture.Hits(99, fixture.Descriptor("user", "robot")))
+	if a.Expect("OK: OK", r); r.Statuses[0].LimitRemaining != 1<<32-1 || len(r.ResponseHeadersToAdd) > 0 {
 		t.Errorf("unlimited: %v", r)
 	}
 }
 
 func TestZeroAndUnlimitedCapacitiesInAStatus(t *testing.T) {
-	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
-	a.expect("OVER_LIMIT: OVER_LIMIT 0/0", a.ask("edge", descriptor("closed", "x")))
-	r := a.ask("edge", descriptor("counted", "x"))
-	if a.expect("OK: OK", r); r.Statuses[0].LimitRemaining != 1<<32-1 {
+	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), treeRules)).GRPCAddr)
+	a.Expect("OVER_LIMIT: OVER_LIMIT 0/0", a.Ask("edge", fixture.Descriptor("closed", "x")))
+	r := a.Ask("edge", fixture.Descriptor("counted", "x"))
+	if a.Expect("OK: OK", r); r.Statuses[0].LimitRemaining != 1<<32-1 {
 		t.Errorf("unlimited: %v", r)
 	}
 }
 
 func TestSkippedLimitsAllowEveryKindOfHit(t *testing.T) {
-	a := newAsker(t, startNode(t, withRules(t, testConfig(t), `
+	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), `
 limits: [{name: posts, capacity: 2, window: lifetime, when: {method: POST}}]
-envoy: {domains: {edge: [{match: [{key: user}], prefix: true, limit: posts, charge: true, report_shadow: true}]}}`)))
-	call := func(method string) *descriptorPB { return descriptor("user", "alice", "method", method) }
-	a.expect("OK: OK OK OK", a.ask("edge", call("GET"), hits(5, call("GET")), givenBack(1, call("GET"))))
-	a.expect("OK: OK OK 1/2", a.ask("edge", hits(5, call("GET")), call("POST")))
+envoy: {domains: {edge: [{match: [{key: user}], prefix: true, limit: posts, charge: true, report_shadow: true}]}}`)).GRPCAddr)
+	call := func(method string) *fixture.DescriptorPB {
+		return fixture.Descriptor("user", "alice", "method", method)
+	}
+	a.Expect("OK: OK OK OK", a.Ask("edge", call("GET"), fixture.Hits(5, call("GET")), fixture.GivenBack(1, call("GET"))))
+	a.Expect("OK: OK OK 1/2", a.Ask("edge", fixture.Hits(5, call("GET")), call("POST")))
 }
 
 func TestReplacedLimitsAreSkipped(t *testing.T) {
-	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
-	items, alice, plan := descriptor("path", "/api/1/items"), descriptor("user", "alice"), descriptor("plan", "pro")
-	a.expect("OK: OK OK 4/5", a.ask("edge", items, alice))
-	a.expect("OK: OK 3/5 OK", a.ask("edge", alice, items))
-	a.expect("OK: OK OK OK 8/9", a.ask("edge", items, alice, plan)) // alice's rule is replaced, and still replaces
-	a.expect("OK: OK OK", a.ask("edge", plan, descriptor("user", "robot")))
-	a.expect("OK: OK 1/2", a.ask("edge", items))
+	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), treeRules)).GRPCAddr)
+	items, alice, plan := fixture.Descriptor("path", "/api/1/items"), fixture.Descriptor("user", "alice"), fixture.Descriptor("plan", "pro")
+	a.Expect("OK: OK OK 4/5", a.Ask("edge", items, alice))
+	a.Expect("OK: OK 3/5 OK", a.Ask("edge", alice, items))
+	a.Expect("OK: OK OK OK 8/9", a.Ask("edge", items, alice, plan)) // alice's rule is replaced, and still replaces
+	a.Expect("OK: OK OK", a.Ask("edge", plan, fixture.Descriptor("user", "robot")))
+	a.Expect("OK: OK 1/2", a.Ask("edge", items))
 }
 
 func TestReportShadowShowsTheLimit(t *testing.T) {
-	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
+	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), treeRules)).GRPCAddr)
 	for range 2 {
-		a.expect("OK: OK 0/1", a.ask("edge", descriptor("trial", "x")))
+		a.Expect("OK: OK 0/1", a.Ask("edge", fixture.Descriptor("trial", "x")))
 	}
 }
 
 func TestOverridesSkipTheRulesOfAKnownDomain(t *testing.T) {
-	a := newAsker(t, startNode(t, withRules(t, testConfig(t), treeRules)))
-	daily := func(entries ...string) *descriptorPB {
-		d := descriptor(entries...)
-		d.Limit = &overridePB{RequestsPerUnit: 1, Unit: typev3.RateLimitUnit_DAY}
+	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), treeRules)).GRPCAddr)
+	daily := func(entries ...string) *fixture.DescriptorPB {
+		d := fixture.Descriptor(entries...)
+		d.Limit = &fixture.OverridePB{RequestsPerUnit: 1, Unit: typev3.RateLimitUnit_DAY}
 		return d
 	}
-	a.expect("OK: OK 0/1", a.ask("edge", daily("user", "admin")))
-	a.expect("OVER_LIMIT: OVER_LIMIT 0/1", a.ask("edge", daily("user", "admin")))
-	a.expect("OK: OK 0/1", a.ask("edge", daily("other", "admin")))
-	a.expect("OK: OK 0/1", a.ask("empty", daily("user", "admin")))
-	a.expect("OK: OK", a.ask("unknown", daily("user", "admin")))
+	a.Expect("OK: OK 0/1", a.Ask("edge", daily("user", "admin")))
+	a.Expect("OVER_LIMIT: OVER_LIMIT 0/1", a.Ask("edge", daily("user", "admin")))
+	a.Expect("OK: OK 0/1", a.Ask("edge", daily("other", "admin")))
+	a.Expect("OK: OK 0/1", a.Ask("empty", daily("user", "admin")))
+	a.Expect("OK: OK", a.Ask("unknown", daily("user", "admin")))
 }
 
 func jsonCall(key, more string) string {
@@ -132,7 +136,7 @@ func jsonCall(key, more string) string {
 }
 
 func TestJSONAndHealthEndpointsOfEnvoysService(t *testing.T) {
-	n := startNode(t, withRules(t, testConfig(t), treeRules))
+	n := harness.StartNode(t, withRules(t, fixture.Config(t), treeRules))
 	for _, c := range []struct {
 		body   string
 		status int
@@ -145,14 +149,14 @@ func TestJSONAndHealthEndpointsOfEnvoysService(t *testing.T) {
 		{"", 400, "invalidJSON"},
 		{`{"domain":"edge"}`, 400, "nodescriptors"},
 	} {
-		if r := n.call(t, "POST", "/json", c.body); r.StatusCode != c.status || !strings.Contains(strings.ReplaceAll(r.body, " ", ""), c.want) {
-			t.Errorf("%s: %d %s", c.body, r.StatusCode, r.body)
+		if r := n.Call(t, "POST", "/json", c.body); r.StatusCode != c.status || !strings.Contains(strings.ReplaceAll(r.Text, " ", ""), c.want) {
+			t.Errorf("%s: %d %s", c.body, r.StatusCode, r.Text)
 		}
 	}
-	if r := n.call(t, "GET", "/healthcheck", ""); r.StatusCode != 200 || r.body != "OK" {
-		t.Errorf("/healthcheck: %d %q", r.StatusCode, r.body)
+	if r := n.Call(t, "GET", "/healthcheck", ""); r.StatusCode != 200 || r.Text != "OK" {
+		t.Errorf("/healthcheck: %d %q", r.StatusCode, r.Text)
 	}
-	watch, err := grpc_health_v1.NewHealthClient(dialGRPC(t, n.grpc)).Watch(t.Context(), &grpc_health_v1.HealthCheckRequest{Service: "ratelimit"})
+	watch, err := grpc_health_v1.NewHealthClient(fixture.DialGRPC(t, n.GRPCAddr)).Watch(t.Context(), &grpc_health_v1.HealthCheckRequest{Service: "ratelimit"})
 	for r := (*grpc_health_v1.HealthCheckResponse)(nil); r.GetStatus() != grpc_health_v1.HealthCheckResponse_SERVING; r, err = watch.Recv() {
 		if err != nil {
 			t.Fatal(err)
@@ -161,7 +165,7 @@ func TestJSONAndHealthEndpointsOfEnvoysService(t *testing.T) {
 }
 
 func TestHealthcheckFailsUntilTheNodeIsReady(t *testing.T) {
-	s := newTestServer(t, testConfig(t))
+	s := harness.IdleServer(t, fixture.Config(t))
 	s.State = func() (api.State, string) { return "starting", "not yet" }
 	w := httptest.NewRecorder()
 	if s.ServeHTTP(w, httptest.NewRequest("GET", "/healthcheck", nil)); w.Code != 500 {
@@ -171,13 +175,13 @@ func TestHealthcheckFailsUntilTheNodeIsReady(t *testing.T) {
 
 func TestJSONNeedsTheTokenForCreditsAndCharges(t *testing.T) {
 	for _, require := range []bool{false, true} {
-		c := withRules(t, withTokens(t), treeRules)
+		c := withRules(t, fixture.WithTokens(t), treeRules)
 		c.APIRequireToken = require
-		s := newTestServer(t, c)
+		s := harness.IdleServer(t, c)
 		for body, open := range map[string]bool{
 			jsonCall("user", ""): !require, jsonCall("user", `,"isNegativeHits":true`): false, jsonCall("usage", `,"hitsAddend":1`): false,
 		} {
-			for _, token := range []string{"", clientsToken} {
+			for _, token := range []string{"", fixture.ClientsToken} {
 				r, w, want := httptest.NewRequest("POST", "/json", strings.NewReader(body)), httptest.NewRecorder(), 401
 				if r.Header.Set("Authorization", "Bearer "+token); open || token != "" {
 					want = 200

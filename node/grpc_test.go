@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -20,11 +22,14 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/program"
 )
 
 // There is nothing to be had but rate limits and health, and that goes with readiness.
 func TestHealthGoesWithReadiness(t *testing.T) {
-	d, err := newTestServer(t, envoyConfig(t)).listenGRPC()
+	d, err := newTestServer(t, fixture.EnvoyConfig(t)).listenGRPC()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +48,7 @@ func TestHealthGoesWithReadiness(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	health := grpc_health_v1.NewHealthClient(dialGRPC(t, d.listener.Addr().String()))
+	health := grpc_health_v1.NewHealthClient(fixture.DialGRPC(t, d.listener.Addr().String()))
 	is := func(service string, want grpc_health_v1.HealthCheckResponse_ServingStatus) func() bool {
 		return func() bool {
 			a, err := health.Check(ctx, &grpc_health_v1.HealthCheckRequest{Service: service})
@@ -57,7 +62,7 @@ func TestHealthGoesWithReadiness(t *testing.T) {
 			want = grpc_health_v1.HealthCheckResponse_SERVING
 		}
 		for _, service := range []string{"", "envoy.service.ratelimit.v3.RateLimitService"} {
-			eventually(t, want.String(), is(service, want))
+			nodetest.Eventually(t, want.String(), is(service, want))
 		}
 	}
 	if _, err := health.Check(ctx, &grpc_health_v1.HealthCheckRequest{Service: "another"}); status.Code(err) != codes.NotFound {
@@ -67,7 +72,7 @@ func TestHealthGoesWithReadiness(t *testing.T) {
 
 // What a connection may have open, the server says in its first frame.
 func TestAGRPCConnectionHasAHundredStreams(t *testing.T) {
-	c, err := net.Dial("tcp", envoyNode(t).grpc)
+	c, err := net.Dial("tcp", envoyNode(t).GRPCAddr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +102,7 @@ func TestACallThatIsNeverWholeEnds(t *testing.T) {
 	call := &grpc.StreamDesc{StreamName: "ShouldRateLimit", ClientStreams: true}
 	ctx, giveUp := context.WithCancel(t.Context())
 	defer time.AfterFunc(4*callTimeout, giveUp).Stop()
-	stream, err := dialGRPC(t, envoyNode(t).grpc).NewStream(ctx, call, ratelimitv3.RateLimitService_ShouldRateLimit_FullMethodName)
+	stream, err := fixture.DialGRPC(t, envoyNode(t).GRPCAddr).NewStream(ctx, call, ratelimitv3.RateLimitService_ShouldRateLimit_FullMethodName)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +112,7 @@ func TestACallThatIsNeverWholeEnds(t *testing.T) {
 }
 
 func TestAnOpenStreamDoesNotKeepANodeFromStopping(t *testing.T) {
-	stream, err := grpc_health_v1.NewHealthClient(dialGRPC(t, envoyNode(t).grpc)).Watch(t.Context(), &grpc_health_v1.HealthCheckRequest{})
+	stream, err := grpc_health_v1.NewHealthClient(fixture.DialGRPC(t, envoyNode(t).GRPCAddr)).Watch(t.Context(), &grpc_health_v1.HealthCheckRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,25 +128,25 @@ limits: [{name: old, capacity: 5, refill_rate: 1/h}]
 envoy: {domains: {edge: [{match: [{key: user}], limit: old}]}}
 `
 	path := filepath.Join(t.TempDir(), "edge.yaml")
-	write(t, path, file)
+	fixture.WriteFile(t, path, file)
 	c, _, err := config.Read(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := testConfig(t)
+	d := fixture.Config(t)
 	d.File, d.Limits, d.LimitsVersion, d.Envoy = c.File, c.Limits, c.LimitsVersion, c.Envoy
 	d.MaxExtrapolation = 300 * time.Millisecond
 	n := startNode(t, d)
-	a := newAsker(t, n)
-	a.expect("OK: OK 4/5", a.ask("edge", descriptor("user", "alice")))
+	a := fixture.NewEnvoyClient(t, n.GRPCAddr)
+	a.Expect("OK: OK 4/5", a.Ask("edge", fixture.Descriptor("user", "alice")))
 
 	// The new rules hold at once, their limits after the doubt: no request meets a gap.
-	write(t, path, strings.NewReplacer("version: 7", "version: 8", "old", "new").Replace(file))
-	if r := n.call(t, "POST", "/-/reload", ""); r.StatusCode != 200 {
-		t.Fatal(r.body)
+	fixture.WriteFile(t, path, strings.NewReplacer("version: 7", "version: 8", "old", "new").Replace(file))
+	if r := n.Call(t, "POST", "/-/reload", ""); r.StatusCode != 200 {
+		t.Fatal(r.Text)
 	}
-	eventually(t, "the new limit", func() bool {
-		r := a.ask("edge", hits(0, descriptor("user", "alice")))
+	nodetest.Eventually(t, "the new limit", func() bool {
+		r := a.Ask("edge", fixture.Hits(0, fixture.Descriptor("user", "alice")))
 		if r.Statuses[0].CurrentLimit == nil {
 			t.Fatal("a descriptor without a limit")
 		}
@@ -166,7 +171,7 @@ func TestAnAddressInUseSaysWhichFlagToChange(t *testing.T) {
 		{"grpc", "--grpc", func(c *config.Config) { c.GRPC = address }},
 		{"metrics", "--metrics-port", func(c *config.Config) { c.MetricsPort = taken.Addr().(*net.TCPAddr).Port }},
 	} {
-		cfg := testConfig(t)
+		cfg := fixture.Config(t)
 		c.set(&cfg)
 		n, err := New(cfg)
 		if err != nil {
@@ -180,8 +185,42 @@ func TestAnAddressInUseSaysWhichFlagToChange(t *testing.T) {
 	// A node without a section envoy does without gRPC, if its default address is taken.
 	_, inUse := net.Listen("tcp", address)
 	standard, needed, other := config.Default(), config.Default(), config.Default()
-	needed.Envoy, other.GRPC = envoyConfig(t).Envoy, address
+	needed.Envoy, other.GRPC = fixture.EnvoyConfig(t).Envoy, address
 	if !grpcDispensable(&standard, inUse) || grpcDispensable(&needed, inUse) || grpcDispensable(&other, inUse) || grpcDispensable(&standard, &net.AddrError{}) {
 		t.Error("the wrong ones do without gRPC")
+	}
+}
+
+func TestAChargeRuleWithoutATokenIsWarnedOf(t *testing.T) {
+	for _, c := range []struct {
+		grpc                   string
+		charge, require, warns bool
+	}{{"0.0.0.0:8081", true, false, true}, {"0.0.0.0:8081", false, false, false}, {"0.0.0.0:8081", true, true, false}, {"127.0.0.1:8081", true, false, false}} {
+		cfg, log := fixture.EnvoyConfig(t), new(program.Output)
+		cfg.GRPC, cfg.APIRequireToken, cfg.Envoy["edge"][2].Charge, cfg.Logger = c.grpc, c.require, c.charge, fixture.TextLogger(log)
+		n, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		(&reloader{node: n}).warnOfOpenCharges(cfg.Envoy)
+		if strings.Contains(log.String(), "api.require_token") != c.warns {
+			t.Errorf("%+v: %s", c, log)
+		}
+	}
+}
+
+func TestAFaultInACallIsAnAnswer(t *testing.T) {
+	m := newMetrics(quietNode(t))
+	took, panics := m.grpc, m.panics.WithLabelValues("grpc")
+	call := unary(took, panics, slog.New(slog.DiscardHandler))
+	_, err := call(t.Context(), nil, &grpc.UnaryServerInfo{FullMethod: "/service/Method"}, func(context.Context, any) (any, error) { panic("a fault") })
+	if status.Code(err) != codes.Internal {
+		t.Errorf("%v", err)
+	}
+	if n := testutil.CollectAndCount(took); n != 1 {
+		t.Errorf("%d series of a failed call", n)
+	}
+	if n := testutil.ToFloat64(panics); n != 1 {
+		t.Errorf("%v panics were counted", n)
 	}
 }

@@ -1,25 +1,14 @@
-package node
+package node_test
 
 import (
-	"net/http/httptest"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-)
 
-// asked makes a call without a listener: host is its Host, headers are pairs.
-func asked(s *server, call, host string, headers ...string) *httptest.ResponseRecorder {
-	method, path, _ := strings.Cut(call, " ")
-	r := httptest.NewRequest(method, path, nil)
-	r.Host, r.RemoteAddr = host, "127.0.0.1:5000"
-	for i := 0; i < len(headers); i += 2 {
-		r.Header.Set(headers[i], headers[i+1])
-	}
-	w := httptest.NewRecorder()
-	s.ServeHTTP(w, r)
-	return w
-}
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+)
 
 func refused(status int) bool { return status == 401 || status == 403 }
 
@@ -33,15 +22,15 @@ func TestStrangersTakeAndCheckOnly(t *testing.T) {
 		{"another machine, that says it is this one", "0.0.0.0:8080", "127.0.0.1:8080"},
 		{"a name that leads to loopback", "127.0.0.1:8080", "evil.example:8080"},
 	} {
-		config := testConfig(t)
+		config := fixture.Config(t)
 		config.HTTP = c.listens
-		s := newTestServer(t, config)
+		s := harness.IdleServer(t, config)
 		calls := everyCall(s)
 		if len(calls) < 30 {
 			t.Fatalf("only %d calls", len(calls))
 		}
 		for _, call := range calls {
-			if w := asked(s, call, c.host); refused(w.Code) == slices.Contains(free, call) {
+			if w := fixture.Serve(s, call, c.host); refused(w.Code) == slices.Contains(free, call) {
 				t.Errorf("%s: %s: %d %s", c.name, call, w.Code, w.Body)
 			}
 		}
@@ -49,9 +38,9 @@ func TestStrangersTakeAndCheckOnly(t *testing.T) {
 }
 
 // everyCall is each method of each route: all have a counter from the start.
-func everyCall(s *server) (calls []string) {
+func everyCall(s *harness.Server) (calls []string) {
 	counter := regexp.MustCompile(`_http_requests_total{method="(\w+)",route="([^"]+)",status="200"}`)
-	for _, m := range counter.FindAllStringSubmatch(s.page(), -1) {
+	for _, m := range counter.FindAllStringSubmatch(s.Page(), -1) {
 		calls = append(calls, m[1]+" "+m[2])
 	}
 	return calls
@@ -59,9 +48,9 @@ func everyCall(s *server) (calls []string) {
 
 // A proxy on this machine may pass on anybody's request as its own.
 func TestThisMachineAloneIsNoOperator(t *testing.T) {
-	s := newTestServer(t, testConfig(t))
+	s := harness.IdleServer(t, fixture.Config(t))
 	for _, call := range []string{"POST /-/refill?paused=false", "POST /-/reload", "GET /v1/top"} {
-		if w := asked(s, call, "127.0.0.1:8080"); w.Code != 401 || w.Header().Get("WWW-Authenticate") != "Bearer" || !strings.Contains(w.Body.String(), "operator.token") {
+		if w := fixture.Serve(s, call, "127.0.0.1:8080"); w.Code != 401 || w.Header().Get("WWW-Authenticate") != "Bearer" || !strings.Contains(w.Body.String(), "operator.token") {
 			t.Errorf("%s: %d %s", call, w.Code, w.Body)
 		}
 	}
@@ -70,13 +59,13 @@ func TestThisMachineAloneIsNoOperator(t *testing.T) {
 // The first minute needs no setting. A page of another origin, which the browser may let send, but
 // not read, is no part of it.
 func TestOnLoopbackTheAPINeedsNoToken(t *testing.T) {
-	s := newTestServer(t, testConfig(t))
+	s := harness.IdleServer(t, fixture.Config(t))
 	for _, host := range []string{"127.0.0.1:8080", "[::1]:8080", "localhost", "LocalHost:8080", "[::ffff:127.0.0.1]:8080"} {
-		if w := asked(s, "POST /v1/credit/per-user/alice", host); w.Code != 200 {
+		if w := fixture.Serve(s, "POST /v1/credit/per-user/alice", host); w.Code != 200 {
 			t.Errorf("%s: %d %s", host, w.Code, w.Body)
 		}
 	}
-	if w := asked(s, "POST /v1/credit/per-user/alice", "127.0.0.1:8080", "Sec-Fetch-Site", "cross-site"); w.Code != 403 {
+	if w := fixture.Serve(s, "POST /v1/credit/per-user/alice", "127.0.0.1:8080", "Sec-Fetch-Site", "cross-site"); w.Code != 403 {
 		t.Errorf("a web page: %d", w.Code)
 	}
 }

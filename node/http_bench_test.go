@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"bufio"
@@ -14,13 +14,15 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 // BenchmarkHTTPTakeShareOfBare is how many takes a second there are, in hundredths of what a bare net/http handler
 // answers with a body of the same size, over loopback. Clients cost next to nothing themselves. They ask in short turns,
 // so that other work on the machine slows all alike. %noise is the bare one against itself.
 //
-//	go test -run - -bench HTTPTakeShare -benchtime 5s -count 6 ./node
+//	go test -run - -bench HTTPTakeShare -benchtime 5s -count 6 ./node/httpapi
 func BenchmarkHTTPTakeShareOfBare(b *testing.B) {
 	servers := [][]net.Conn{dial(b, takeServer(b)), dial(b, bareServer(b)), dial(b, bareServer(b))}
 	shares := make([][]float64, 2)
@@ -44,9 +46,9 @@ func BenchmarkHTTPTakeShareOfBare(b *testing.B) {
 }
 
 func takeServer(b *testing.B) string {
-	cfg := testConfig(b)
+	cfg := fixture.Config(b)
 	cfg.Limits[0].Capacity = crdt.MaxCapacity
-	return startNode(b, cfg).http
+	return harness.StartNode(b, cfg).HTTPAddr
 }
 
 func bareServer(b *testing.B) string {

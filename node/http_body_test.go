@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -9,20 +9,22 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 // slow is a node whose buckets hardly refill.
 func slow(t *testing.T) config.Config {
-	c := testConfig(t)
+	c := fixture.Config(t)
 	for i := range c.Limits {
-		c.Limits[i].Rate = mustRate(t, "1/d")
+		c.Limits[i].Rate = fixture.MustRate(t, "1/d")
 	}
 	return c
 }
 
 // A body says the same as a query. What a call knows is read or refused, and never dropped.
 func TestABodyCountsAsTheQueryDoes(t *testing.T) {
-	n := startNode(t, slow(t))
+	n := harness.StartNode(t, slow(t))
 	for i, c := range []struct{ call, body, want string }{
 		{"take/per-user/ann", `{"cost":50}`, `"key":"ann","cost":50,"remaining":50,`},
 		{"take/per-user/bob", `cost=50`, `"key":"bob","cost":50,`},
@@ -49,42 +51,42 @@ func TestABodyCountsAsTheQueryDoes(t *testing.T) {
 		{"charge/per-user/ann", `five`, `five: unknown parameter (accepted: cost)`},
 		{"take/per-user?X-User-ID=ann&tokens=5", ``, `tokens: unknown parameter (accepted: X-User-ID, cost)`},
 	} {
-		if a := n.call(t, "POST", "/v1/"+c.call, c.body); !strings.Contains(a.body, c.want) {
-			t.Errorf("%d: %s %q: %s\nwant %s", i, c.call, c.body, a.body, c.want)
+		if a := n.Call(t, "POST", "/v1/"+c.call, c.body); !strings.Contains(a.Text, c.want) {
+			t.Errorf("%d: %s %q: %s\nwant %s", i, c.call, c.body, a.Text, c.want)
 		}
 	}
-	id := strings.Split(n.call(t, "POST", "/v1/reserve/per-user/joe?cost=10", "").body, `"`)[3]
-	if a := n.call(t, "POST", "/v1/settle/"+id, `{"used":7}`); !strings.Contains(a.body, `"used":7,`) {
-		t.Error(a.body)
+	id := strings.Split(n.Call(t, "POST", "/v1/reserve/per-user/joe?cost=10", "").Text, `"`)[3]
+	if a := n.Call(t, "POST", "/v1/settle/"+id, `{"used":7}`); !strings.Contains(a.Text, `"used":7,`) {
+		t.Error(a.Text)
 	}
 }
 
 // The body of a check belongs to the proxy's client.
 func TestTheBodyOfACheckIsNotLookedAt(t *testing.T) {
-	n := startNode(t, slow(t))
-	if a := n.call(t, "POST", "/v1/check/per-user", `{"cost":50}`, "X-User-ID", "ann"); a.Header.Get("RateLimit") != `"per-user";a=99;w=0;r=99;t=0` {
+	n := harness.StartNode(t, slow(t))
+	if a := n.Call(t, "POST", "/v1/check/per-user", `{"cost":50}`, "X-User-ID", "ann"); a.Header.Get("RateLimit") != `"per-user";a=99;w=0;r=99;t=0` {
 		t.Errorf("%v", a.Header)
 	}
 }
 
 // Estimates do not look like spending.
 func TestABucketShowsWhatIsReserved(t *testing.T) {
-	n := startNode(t, slow(t))
-	n.call(t, "POST", "/v1/take/per-user/ann?cost=10", "")
-	id := strings.Split(n.call(t, "POST", "/v1/reserve/per-user/ann?cost=80", "").body, `"`)[3]
-	if a := n.call(t, "GET", "/v1/buckets/per-user/ann", ""); !strings.Contains(a.body, `"reserved":80,`) {
-		t.Error(a.body)
+	n := harness.StartNode(t, slow(t))
+	n.Call(t, "POST", "/v1/take/per-user/ann?cost=10", "")
+	id := strings.Split(n.Call(t, "POST", "/v1/reserve/per-user/ann?cost=80", "").Text, `"`)[3]
+	if a := n.Call(t, "GET", "/v1/buckets/per-user/ann", ""); !strings.Contains(a.Text, `"reserved":80,`) {
+		t.Error(a.Text)
 	}
-	n.call(t, "POST", "/v1/settle/"+id+"?used=30", "")
-	if a := n.call(t, "GET", "/v1/buckets/per-user/ann", ""); !strings.Contains(a.body, `"reserved":0,`) {
-		t.Error(a.body)
+	n.Call(t, "POST", "/v1/settle/"+id+"?used=30", "")
+	if a := n.Call(t, "GET", "/v1/buckets/per-user/ann", ""); !strings.Contains(a.Text, `"reserved":0,`) {
+		t.Error(a.Text)
 	}
 }
 
 // One API key has one bucket, by path, by name, in a batch and in a check, and no answer shows it.
 func TestAnAPIKeyHasOneBucket(t *testing.T) {
 	conf := slow(t)
-	n := startNode(t, conf)
+	n := harness.StartNode(t, conf)
 	const key = "0f2c10bf3d128c719c6bfa4ecbae94b7" // of sk-1
 	for _, c := range []struct{ call, body string }{
 		{"POST /v1/take/per-api-key/sk-1", ""},
@@ -98,11 +100,11 @@ func TestAnAPIKeyHasOneBucket(t *testing.T) {
 		{"GET /v1/buckets/per-api-key/sk-1", ""},
 	} {
 		method, path, _ := strings.Cut(c.call, " ")
-		if a := n.call(t, method, path, c.body); !strings.Contains(a.body, `"key":"`+key+`"`) || strings.Contains(a.body, "sk-1") {
-			t.Errorf("%s %s: %s", c.call, c.body, a.body)
+		if a := n.Call(t, method, path, c.body); !strings.Contains(a.Text, `"key":"`+key+`"`) || strings.Contains(a.Text, "sk-1") {
+			t.Errorf("%s %s: %s", c.call, c.body, a.Text)
 		}
 	}
-	n.call(t, "GET", "/v1/check/per-api-key", "", "Authorization", "Bearer sk-1")
+	n.Call(t, "GET", "/v1/check/per-api-key", "", "Authorization", "Bearer sk-1")
 	if b, err := n.Look("per-api-key", "sk-1"); err != nil || b.Used <= 8900 || b.Used > 9000 {
 		t.Errorf("nine calls took %v, %v", b.Used.Tokens(), err)
 	}
@@ -110,16 +112,16 @@ func TestAnAPIKeyHasOneBucket(t *testing.T) {
 
 // PHP sends an array so, and browsers a FormData.
 func TestAMultipartFormIsRead(t *testing.T) {
-	n := startNode(t, slow(t))
+	n := harness.StartNode(t, slow(t))
 	const form = "--x\r\nContent-Disposition: form-data; name=\"cost\"\r\n\r\n50\r\n--x--\r\n"
-	if a := n.call(t, "POST", "/v1/take/per-user/ann", form, "Content-Type", "multipart/form-data; boundary=x"); !strings.Contains(a.body, `"cost":50,`) {
-		t.Error(a.body)
+	if a := n.Call(t, "POST", "/v1/take/per-user/ann", form, "Content-Type", "multipart/form-data; boundary=x"); !strings.Contains(a.Text, `"cost":50,`) {
+		t.Error(a.Text)
 	}
 }
 
 // The first release ignored the body of these calls, and unknown parameters of a settlement.
 func TestUnknownContentIsIgnoredAndReported(t *testing.T) {
-	n := startNode(t, slow(t))
+	n := harness.StartNode(t, slow(t))
 	large := strings.Repeat("x", 70_000)
 	cases := []struct{ query, body, amount, ignored string }{ // N is the name of the amount
 		{"N=5", `{"request_id":"x"}`, "5", "request_id"},
@@ -148,13 +150,13 @@ func TestUnknownContentIsIgnoredAndReported(t *testing.T) {
 			bucket, named := fmt.Sprint("per-user/", op, i), strings.NewReplacer("N", amount).Replace
 			target := bucket
 			if op == "credit" || op == "settle" {
-				if id := idOf(n.call(t, "POST", "/v1/reserve/"+bucket+"?cost=50", "").body); op == "settle" {
+				if id := fixture.IDOf(n.Call(t, "POST", "/v1/reserve/"+bucket+"?cost=50", "").Text); op == "settle" {
 					target = id
 				}
 			}
-			a := n.call(t, "POST", "/v1/"+op+"/"+target+"?"+named(c.query), named(c.body))
+			a := n.Call(t, "POST", "/v1/"+op+"/"+target+"?"+named(c.query), named(c.body))
 			got := strconv.Itoa(a.StatusCode)
-			if m := regexp.MustCompile(`"` + amount + `":(\d+)`).FindStringSubmatch(a.body); m != nil && a.StatusCode == 200 {
+			if m := regexp.MustCompile(`"` + amount + `":(\d+)`).FindStringSubmatch(a.Text); m != nil && a.StatusCode == 200 {
 				got = m[1]
 			}
 			if ignored := a.Header.Get(api.HeaderIgnored); got != c.amount || ignored != named(c.ignored) {
@@ -164,10 +166,10 @@ func TestUnknownContentIsIgnoredAndReported(t *testing.T) {
 				reported++
 			}
 		}
-		n.scrape(t, fmt.Sprintf(`http_ignored_parameters_total{operation=%q} %d`, op, reported))
+		n.Scrape(t, fmt.Sprintf(`http_ignored_parameters_total{operation=%q} %d`, op, reported))
 	}
-	id := idOf(n.call(t, "POST", "/v1/reserve/per-user/joe?cost=10", "").body)
-	if a := n.call(t, "POST", "/v1/settle/"+id+"?used=7&trace=1&trace=2&x=%zz", ""); a.StatusCode != 200 || a.Header.Get(api.HeaderIgnored) != "trace, x" {
-		t.Errorf("%s, ignored %q", a.body, a.Header.Get(api.HeaderIgnored))
+	id := fixture.IDOf(n.Call(t, "POST", "/v1/reserve/per-user/joe?cost=10", "").Text)
+	if a := n.Call(t, "POST", "/v1/settle/"+id+"?used=7&trace=1&trace=2&x=%zz", ""); a.StatusCode != 200 || a.Header.Get(api.HeaderIgnored) != "trace, x" {
+		t.Errorf("%s, ignored %q", a.Text, a.Header.Get(api.HeaderIgnored))
 	}
 }

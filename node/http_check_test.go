@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"bytes"
@@ -14,28 +14,30 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 // checkServer has a limit for every kind of key, on a node that does not run: time stands still.
-func checkServer(t testing.TB, adjust ...func(*config.Config)) *server {
+func checkServer(t testing.TB, adjust ...func(*config.Config)) *harness.Server {
 	t.Helper()
-	c := testConfig(t)
+	c := fixture.Config(t)
 	c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
 	c.Limits = nil
 	for name, key := range map[string]string{
 		"user": "header=X-User-ID", "api": "header=Authorization,hash", "token": "header=X-Token,hash", "ip": "ip", "net": "ip=48",
 		"path": "path=2", "all": "global", "route": "header=X-User-ID+method+path=1", "keyless": "", "newer": "ip+moon=full",
 	} {
-		c.Limits = append(c.Limits, crdt.Definition{Name: name, Capacity: 10 * crdt.Token, Rate: mustRate(t, "1"), MaxBuckets: 1000, Key: key})
+		c.Limits = append(c.Limits, crdt.Definition{Name: name, Capacity: 10 * crdt.Token, Rate: fixture.MustRate(t, "1"), MaxBuckets: 1000, Key: key})
 	}
 	for _, f := range adjust {
 		f(&c)
 	}
-	return newTestServer(t, c)
+	return harness.IdleServer(t, c)
 }
 
-// ask sends a check from a proxy at 10.0.0.1; headers are name, value, name, value.
-func (s *server) ask(path string, headers ...string) *httptest.ResponseRecorder {
+// askCheck sends a check from a proxy at 10.0.0.1; headers are name, value, name, value.
+func askCheck(s *harness.Server, path string, headers ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest("GET", path, nil)
 	r.RemoteAddr = "10.0.0.1:1234"
 	for i := 0; i < len(headers); i += 2 {
@@ -46,10 +48,10 @@ func (s *server) ask(path string, headers ...string) *httptest.ResponseRecorder 
 	return w
 }
 
-// taken is what Look finds taken from a key, in tokens.
-func (s *server) taken(t testing.TB, limit, key string) (sum int) {
+// takenFrom is what Look finds taken from a key, in tokens.
+func takenFrom(t testing.TB, s *harness.Server, limit, key string) (sum int) {
 	t.Helper()
-	b, err := s.node.Look(limit, key)
+	b, err := s.Node.Look(limit, key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,11 +91,11 @@ func TestACheckTakesFromTheKeyThatTheLimitSays(t *testing.T) {
 		{"route", "alice|POST|/v1", []string{"X-User-ID", "alice", "X-Forwarded-Method", "POST", "X-Forwarded-Uri", "/v1/x"}},
 		{"route", "alice|POST|/v1", []string{"X-User-ID", "alice", "X-Original-Method", "POST", "X-Original-URI", "/v1/y"}},
 	} {
-		before := s.taken(t, c.limit, c.key)
-		if w := s.ask("/v1/check/"+c.limit, c.headers...); w.Code != 200 || w.Body.Len() > 0 {
+		before := takenFrom(t, s, c.limit, c.key)
+		if w := askCheck(s, "/v1/check/"+c.limit, c.headers...); w.Code != 200 || w.Body.Len() > 0 {
 			t.Errorf("%s %q: %d %s", c.limit, c.headers, w.Code, w.Body)
 		}
-		if after := s.taken(t, c.limit, c.key); after != before+1 {
+		if after := takenFrom(t, s, c.limit, c.key); after != before+1 {
 			t.Errorf("%s %q: %d taken from %q, want %d", c.limit, c.headers, after, c.key, before+1)
 		}
 	}
@@ -103,21 +105,21 @@ func TestACheckTakesFromTheKeyThatTheLimitSays(t *testing.T) {
 func TestACheckAnswersAsATakeWithoutItsBody(t *testing.T) {
 	n := take100(t)
 	for _, method := range []string{"GET", "POST"} {
-		a := n.call(t, method, "/v1/check/per-user", "", "X-User-ID", "alice")
-		if a.StatusCode != 200 || a.body != "" || a.ContentLength != 0 || a.Header.Get("Cache-Control") != "no-store" {
-			t.Errorf("%s: %v %q", method, a.Response, a.body)
+		a := n.Call(t, method, "/v1/check/per-user", "", "X-User-ID", "alice")
+		if a.StatusCode != 200 || a.Text != "" || a.ContentLength != 0 || a.Header.Get("Cache-Control") != "no-store" {
+			t.Errorf("%s: %v %q", method, a.Response, a.Text)
 		}
 	}
-	if take := n.call(t, "POST", "/v1/take/per-user/alice?cost=98", ""); !strings.Contains(take.body, `"remaining":0`) {
-		t.Errorf("a take of what the checks left: %s", take.body)
+	if take := n.Call(t, "POST", "/v1/take/per-user/alice?cost=98", ""); !strings.Contains(take.Text, `"remaining":0`) {
+		t.Errorf("a take of what the checks left: %s", take.Text)
 	}
-	a := n.call(t, "GET", "/v1/check/per-user", "", "X-User-ID", "alice")
-	if a.StatusCode != 429 || a.body != "" || a.ContentLength != 0 || a.Header.Get("Retry-After") == "" ||
+	a := n.Call(t, "GET", "/v1/check/per-user", "", "X-User-ID", "alice")
+	if a.StatusCode != 429 || a.Text != "" || a.ContentLength != 0 || a.Header.Get("Retry-After") == "" ||
 		!strings.HasPrefix(a.Header.Get("RateLimit"), `"per-user";a=0;w=3`) || a.Header.Get("RateLimit-Policy") != `"per-user";q=100;w=3600` {
-		t.Errorf("%v %q", a.Response, a.body)
+		t.Errorf("%v %q", a.Response, a.Text)
 	}
-	n.refuses(t, refusal{"DELETE /v1/check/per-user", "", 405, "supports GET, POST"})
-	n.scrape(t, `http_requests_total{method="GET",route="/v1/check/{limit}",status="429"} 1`,
+	refuses(t, n, refusal{"DELETE /v1/check/per-user", "", 405, "supports GET, POST"})
+	n.Scrape(t, `http_requests_total{method="GET",route="/v1/check/{limit}",status="429"} 1`,
 		`http_requests_total{method="POST",route="/v1/check/{limit}",status="200"} 1`)
 }
 
@@ -149,9 +151,9 @@ func TestARefusedCheckSaysWhatToDoAndTakesNothing(t *testing.T) {
 		{"/v1/check/user?cost_header=X-Cost", append(alice, "X-Cost", "-1"), 400, "X-Cost must be an integer"},
 		{"/v1/check/user?cost_header=X-Cost", append(alice, "X-Cost", "1", "X-Cost", "1"), 400, "send it once"},
 	} {
-		w := s.ask(c.path, c.headers...)
-		checkProblem(t, c.path, answer{w.Result(), w.Body.String()}, c.status, c.says)
-		if n := s.taken(t, "user", "alice"); n != 0 {
+		w := askCheck(s, c.path, c.headers...)
+		fixture.CheckProblem(t, c.path, fixture.Answer{Response: w.Result(), Text: w.Body.String()}, c.status, c.says)
+		if n := takenFrom(t, s, "user", "alice"); n != 0 {
 			t.Fatalf("%s %q took %d", c.path, c.headers, n)
 		}
 	}
@@ -169,9 +171,9 @@ func TestTheCostOfACheckIsThatOfWhoConfiguredTheProxy(t *testing.T) {
 		if c.header != "" {
 			headers = append(headers, "X-Cost", c.header)
 		}
-		s.ask("/v1/check/user"+c.query, headers...)
-		if taken += c.cost; s.taken(t, "user", "alice") != taken {
-			t.Errorf("%s with X-Cost %s took %d, want %d", c.query, c.header, s.taken(t, "user", "alice")-taken+c.cost, c.cost)
+		askCheck(s, "/v1/check/user"+c.query, headers...)
+		if taken += c.cost; takenFrom(t, s, "user", "alice") != taken {
+			t.Errorf("%s with X-Cost %s took %d, want %d", c.query, c.header, takenFrom(t, s, "user", "alice")-taken+c.cost, c.cost)
 		}
 	}
 }
@@ -186,29 +188,29 @@ func TestAnAPIKeyIsHashedBeforeItGoesAnywhere(t *testing.T) {
 	const secret = "sk-live-51HxyzSECRET"
 	var said strings.Builder
 	for range 11 { // the last one is refused
-		w := s.ask("/v1/check/api", "Authorization", "Bearer "+secret)
+		w := askCheck(s, "/v1/check/api", "Authorization", "Bearer "+secret)
 		w.Result().Write(&said)
 	}
 	for _, headers := range [][]string{{"Authorization", secret, "Authorization", secret}, {"X-Token", secret, "X-Token", secret + "2"}} {
-		s.ask("/v1/check/api", headers...).Result().Write(&said)
-		s.ask("/v1/check/token", headers...).Result().Write(&said)
+		askCheck(s, "/v1/check/api", headers...).Result().Write(&said)
+		askCheck(s, "/v1/check/token", headers...).Result().Write(&said)
 	}
 	if all := log.String() + said.String(); strings.Contains(all, secret) {
 		t.Errorf("the secret is in %s", all)
 	}
 	live := 0
-	for _, l := range s.node.Stats().Limits {
+	for _, l := range s.Node.Stats().Limits {
 		live += l.Live
 	}
-	if live != 1 || s.taken(t, "api", hashed(secret)) != 10 || !strings.Contains(said.String(), "429") {
-		t.Errorf("%d buckets, %d taken of the hash's, answers %s", live, s.taken(t, "api", hashed(secret)), said.String())
+	if live != 1 || takenFrom(t, s, "api", hashed(secret)) != 10 || !strings.Contains(said.String(), "429") {
+		t.Errorf("%d buckets, %d taken of the hash's, answers %s", live, takenFrom(t, s, "api", hashed(secret)), said.String())
 	}
 }
 
 func TestLegacyHeadersAreThereWhenAskedFor(t *testing.T) {
 	for _, on := range []bool{false, true} {
 		s := checkServer(t, func(c *config.Config) { c.LegacyHeaders = on })
-		h := s.ask("/v1/check/user?cost=4", "X-User-ID", "alice").Header()
+		h := askCheck(s, "/v1/check/user?cost=4", "X-User-ID", "alice").Header()
 		var wire strings.Builder // the names are not spelt as Go would, so Get does not find them
 		h.Write(&wire)
 		want := "Cache-Control: no-store\r\nRateLimit: \"user\";a=6;w=0;r=6;t=0\r\nRateLimit-Policy: \"user\";q=10;w=10\r\n"
@@ -261,3 +263,24 @@ type discard struct{ h http.Header }
 func (d *discard) Header() http.Header         { return d.h }
 func (d *discard) WriteHeader(int)             {}
 func (d *discard) Write(b []byte) (int, error) { return len(b), nil }
+
+// If clients are refused because their proxy is not trusted, the log says so.
+func TestAnUntrustedProxyIsNamed(t *testing.T) {
+	c, log := fixture.FileConfig(t, "version: 1\nlimits:\n  - {name: per-ip, key: ip, capacity: 1, refill_rate: 1/h}\n"), new(bytes.Buffer)
+	c.Logger = fixture.TextLogger(log)
+	s := harness.IdleServer(t, c)
+	for i := range 5 {
+		r := httptest.NewRequest("GET", "/v1/check/per-ip", nil)
+		r.Header.Set("X-Forwarded-For", "203.0.113.1")
+		w := httptest.NewRecorder()
+		if s.ServeHTTP(w, r); (w.Code == 200) != (i == 0) {
+			t.Errorf("%d: %d", i, w.Code)
+		}
+	}
+	if n := strings.Count(log.String(), "not in trusted_proxies"); n != 1 {
+		t.Errorf("%d lines:\n%s", n, log)
+	}
+	if !strings.Contains(s.Page(), "\nopenclaw_untrusted_proxy_refusals_total 4\n") {
+		t.Error("the four refusals are not counted")
+	}
+}

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"encoding/json"
@@ -10,17 +10,19 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
 // export returns what each key has used, and the last cursor.
-func (o operatorAPI) export(query string) (used map[string]float64, cursor string) {
-	o.t.Helper()
+func export(o *harness.Operator, query string) (used map[string]float64, cursor string) {
+	o.T.Helper()
 	used = map[string]float64{}
 	for {
 		var page api.UsagePage
-		if err := json.Unmarshal([]byte(o.do("GET /-/usage?"+query+"&from="+cursor, "")), &page); err != nil {
-			o.t.Fatal(err)
+		if err := json.Unmarshal([]byte(o.Do("GET /-/usage?"+query+"&from="+cursor, "")), &page); err != nil {
+			o.T.Fatal(err)
 		}
 		for _, u := range page.Usage {
 			used[u.Key] += u.Used
@@ -33,21 +35,21 @@ func (o operatorAPI) export(query string) (used map[string]float64, cursor strin
 }
 
 func TestUsageExportListsEachKeyOnce(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		const customers = 10_500 // more than a page
-		m := newLives(t, net, 1, func(c *config.Config) {
-			withBillingLimits(t, c)
+		m := harness.StartCluster(t, net, 1, func(c *config.Config) {
+			fixture.WithBillingLimits(t, c)
 			c.Limits[0].MaxBuckets, c.WallAhead = customers, 24*time.Hour-time.Minute
 		})[0]
-		o := operatorAPIOf(m)
+		o := harness.NewOperator(m)
 		for i := range customers {
-			m.take("daily", fmt.Sprint("org-", i), int64(2+i%7))
+			m.MustTake("daily", fmt.Sprint("org-", i), int64(2+i%7))
 		}
-		m.take("daily", "in an overflow bucket", 5)
-		m.take("hourly", "of another limit", 5)
+		m.MustTake("daily", "in an overflow bucket", 5)
+		m.MustTake("hourly", "of another limit", 5)
 		check := func(query string) (cursor string) {
 			t.Helper()
-			used, cursor := o.export(query)
+			used, cursor := export(o, query)
 			for i := range customers {
 				if got := used[fmt.Sprint("org-", i)]; got != float64(2+i%7) || len(used) != customers {
 					t.Fatalf("%s: org-%d has used %v, in a list of %d", query, i, got, len(used))
@@ -57,21 +59,21 @@ func TestUsageExportListsEachKeyOnce(t *testing.T) {
 		}
 		cursor := check("limit=daily")
 		time.Sleep(61 * time.Second) // midnight
-		if status, body := o.try("GET /-/usage?limit=daily&from="+cursor, ""); status != 409 {
+		if status, body := o.Try("GET /-/usage?limit=daily&from="+cursor, ""); status != 409 {
 			t.Errorf("a cursor of yesterday: %d %.200s", status, body)
 		}
 		check("limit=daily&window=previous")
-		if used, _ := o.export("limit=daily"); len(used) != 0 {
+		if used, _ := export(o, "limit=daily"); len(used) != 0 {
 			t.Errorf("%d keys in the new window", len(used))
 		}
-		m.stop()
+		m.Stop()
 	})
 }
 
 func TestBulkRoutesRejectBadRequests(t *testing.T) {
-	c := testConfig(t)
-	withBillingLimits(t, &c)
-	n := startNode(t, c)
+	c := fixture.Config(t)
+	fixture.WithBillingLimits(t, &c)
+	n := harness.StartNode(t, c)
 	for _, c := range []struct {
 		call, body string
 		status     int
@@ -91,50 +93,50 @@ func TestBulkRoutesRejectBadRequests(t *testing.T) {
 		{"GET /-/plans", "", 200, `"customers":[]`},
 	} {
 		method, path, _ := strings.Cut(c.call, " ")
-		if a := n.call(t, method, path, c.body); a.StatusCode != c.status || !strings.Contains(a.body, c.says) {
-			t.Errorf("%s: %d %s\nwant %d %s", c.call, a.StatusCode, a.body, c.status, c.says)
+		if a := n.Call(t, method, path, c.body); a.StatusCode != c.status || !strings.Contains(a.Text, c.says) {
+			t.Errorf("%s: %d %s\nwant %d %s", c.call, a.StatusCode, a.Text, c.status, c.says)
 		}
 	}
 }
 
 func TestUploadsHaveBounds(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		m := newLives(t, net, 1, func(*config.Config) {})[0]
-		o := operatorAPIOf(m)
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		m := harness.StartCluster(t, net, 1, func(*config.Config) {})[0]
+		s := harness.NewOperator(m).Server()
 		for path, bound := range map[string]int64{"/-/plans": 256 << 20, "/-/restore": 4 << 30} {
 			r, w := httptest.NewRequest("POST", path, nil), httptest.NewRecorder()
 			r.ContentLength = bound + 1
-			r.Header.Set("Authorization", operatorsBearer(t, &m.cfg))
-			if o.server.ServeHTTP(w, r); w.Code != 413 || !strings.Contains(w.Body.String(), fmt.Sprint(bound>>20, " MiB")) {
+			r.Header.Set("Authorization", fixture.OperatorBearer(t, &m.Config))
+			if s.ServeHTTP(w, r); w.Code != 413 || !strings.Contains(w.Body.String(), fmt.Sprint(bound>>20, " MiB")) {
 				t.Errorf("%s: %d %s", path, w.Code, w.Body)
 			}
 		}
-		m.stop()
+		m.Stop()
 	})
 }
 
 // A node that has not loaded its stores would export or back up a part of the data.
 func TestBulkRoutesWaitForTheNodeToCatchUp(t *testing.T) {
-	c := testConfig(t)
-	s := newTestServer(t, c)
+	c := fixture.Config(t)
+	s := harness.IdleServer(t, c)
 	for _, call := range []string{"GET /-/backup", "GET /-/usage?limit=per-user", "POST /-/restore", "POST /-/plans"} {
-		if w := asked(s, call, "localhost", "Authorization", operatorsBearer(t, &c)); w.Code != 503 {
+		if w := fixture.Serve(s, call, "localhost", "Authorization", fixture.OperatorBearer(t, &c)); w.Code != 503 {
 			t.Errorf("%s: %d %s", call, w.Code, w.Body)
 		}
 	}
 }
 
 func TestUsageExportListsUnusedTopUps(t *testing.T) {
-	story(t, 1, dailyPlans, func(_ *memnet.Network, nodes []*operator) {
+	harness.Story(t, 1, fixture.DailyPlans, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
-		a.ok("POST /v1/take/quota/busy?cost=5", "POST /v1/topup/quota/busy?tokens=7", "POST /v1/topup/quota/idle?tokens=4", "POST /v1/topup/quota/idle?tokens=5")
+		a.OK("POST /v1/take/quota/busy?cost=5", "POST /v1/topup/quota/busy?tokens=7", "POST /v1/topup/quota/idle?tokens=4", "POST /v1/topup/quota/idle?tokens=5")
 		const rows = `"usage":\[{[^}]*"busy"[^}]*"used":5,[^}]*"topped_up":7,[^}]*},{[^}]*"idle"[^}]*"used":0,[^}]*"topped_up":9,[^}]*}\]`
-		a.want("GET /-/usage?limit=quota", rows)
-		a.stop()
+		a.Want("GET /-/usage?limit=quota", rows)
+		a.Stop()
 		time.Sleep(24 * time.Hour)
-		a.start()
+		a.Start()
 		time.Sleep(5 * time.Second)
-		a.want("GET /-/usage?limit=quota&window=previous", rows)
-		a.want("GET /-/usage?limit=quota", `"usage":\[\]`)
+		a.Want("GET /-/usage?limit=quota&window=previous", rows)
+		a.Want("GET /-/usage?limit=quota", `"usage":\[\]`)
 	})
 }

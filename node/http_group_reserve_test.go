@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"regexp"
@@ -6,34 +6,21 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
-
-const gatewayLimits = `
-keys:
-  org:   {header: X-Org}
-  user:  {header: X-User-ID}
-  model: {header: X-Model}
-limits:
-  - {name: requests, key: [org, user], capacity: 60, refill_rate: 1/d}
-  - {name: tokens, key: org, capacity: 1000000, window: year, counts: tokens}
-  - {name: money, key: org, capacity: 5000000, window: year, counts: usd_micros}
-  - {name: gpu, key: model, capacity: 4, in_flight: true}
-groups:
-  chat: [requests, tokens, money, gpu]
-  paid: [requests, money]
-`
 
 // One call before and one after hold all limits of a language model's call. What stands for the id is the one of the first reservation.
 func TestAGroupIsReservedAndSettled(t *testing.T) {
-	c := testConfig(t)
-	file, _, err := config.Parse("", []byte(gatewayLimits))
+	c := fixture.Config(t)
+	file, _, err := config.Parse("", []byte(fixture.GatewayLimits))
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Limits = file.Limits
-	n := startNode(t, c)
+	n := harness.StartNode(t, c)
 	const reserve = "/v1/reserve/chat?org=acme&user=ann&model=m1&tokens=4000&usd_micros=9000"
-	id := strings.Split(n.call(t, "POST", reserve, "").body, `"`)[3]
+	id := strings.Split(n.Call(t, "POST", reserve, "").Text, `"`)[3]
 	alone := strings.TrimSuffix(id, ".chat")
 	for i, c := range []struct {
 		path   string
@@ -65,11 +52,11 @@ func TestAGroupIsReservedAndSettled(t *testing.T) {
 		{"/v1/credit/tokens/acme?cots=1", 400, `cots: unknown parameter \(accepted: tokens\); remove it`},
 		{"/v1/take/chat?org=acme&user=ann&model=m1&tokens=1&usd_micros=1", 400, `gpu is a concurrency limit; acquire it with /v1/reserve`},
 	} {
-		if a := n.call(t, "POST", c.path, ""); a.StatusCode != c.status || !regexp.MustCompile(c.says).MatchString(a.body) {
-			t.Errorf("%d: %s: %d %s\nwant %d %s", i, c.path, a.StatusCode, a.body, c.status, c.says)
+		if a := n.Call(t, "POST", c.path, ""); a.StatusCode != c.status || !regexp.MustCompile(c.says).MatchString(a.Text) {
+			t.Errorf("%d: %s: %d %s\nwant %d %s", i, c.path, a.StatusCode, a.Text, c.status, c.says)
 		}
 	}
-	if a := n.call(t, "GET", "/v1/buckets/money/acme", ""); !strings.Contains(a.body, `"used":37730,"reserved":36000,`) {
-		t.Error(a.body)
+	if a := n.Call(t, "GET", "/v1/buckets/money/acme", ""); !strings.Contains(a.Text, `"used":37730,"reserved":36000,`) {
+		t.Error(a.Text)
 	}
 }

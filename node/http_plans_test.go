@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"regexp"
@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 // Support and billing give a customer a plan, look what he has used, sell him more, and block him.
 func TestPlansOverHTTP(t *testing.T) {
-	c := testConfig(t)
-	file, _, err := config.Parse("", []byte(gatewayLimits+`
+	c := fixture.Config(t)
+	file, _, err := config.Parse("", []byte(fixture.GatewayLimits+`
 plans:
   free: {}
   scale: {requests: {capacity: 600, refill_rate: 10/d}, tokens: 50000000, gpu: 5}
@@ -20,7 +22,7 @@ plans:
 		t.Fatal(err)
 	}
 	c.Limits = file.Limits
-	n := startNode(t, c)
+	n := harness.StartNode(t, c)
 	for i, c := range []struct {
 		call, body string
 		status     int
@@ -52,27 +54,27 @@ plans:
 		{"POST /v1/take/tokens?org=acme&tokens=5", ``, 200, `"remaining":995990,"capacity":1000000`},
 	} {
 		method, path, _ := strings.Cut(c.call, " ")
-		if a := n.call(t, method, path, c.body); a.StatusCode != c.status || !regexp.MustCompile(c.says).MatchString(a.body) {
-			t.Errorf("%d: %s: %d %s\nwant %d %s", i, c.call, a.StatusCode, a.body, c.status, c.says)
+		if a := n.Call(t, method, path, c.body); a.StatusCode != c.status || !regexp.MustCompile(c.says).MatchString(a.Text) {
+			t.Errorf("%d: %s: %d %s\nwant %d %s", i, c.call, a.StatusCode, a.Text, c.status, c.says)
 		}
 	}
-	n.call(t, "PUT", "/-/plans/org=acme", "blocked=unpaid")
-	if a := n.call(t, "GET", "/v1/check/money", "", "X-Org", "acme"); a.StatusCode != 429 || a.Header.Get("Retry-After") != "" || a.Header.Get("X-RateLimit-Blocked") != "unpaid" {
+	n.Call(t, "PUT", "/-/plans/org=acme", "blocked=unpaid")
+	if a := n.Call(t, "GET", "/v1/check/money", "", "X-Org", "acme"); a.StatusCode != 429 || a.Header.Get("Retry-After") != "" || a.Header.Get("X-RateLimit-Blocked") != "unpaid" {
 		t.Errorf("a proxy that asks for a blocked customer gets %d, Retry-After %q", a.StatusCode, a.Header.Get("Retry-After"))
 	}
 }
 
 // The token for reading opens what can be looked at, and changes nothing.
 func TestATokenForReading(t *testing.T) {
-	c := withTokens(t)
+	c := fixture.WithTokens(t)
 	t.Setenv("TEST_READ_TOKEN", "readers-0123456789")
 	c.APIReadTokenEnv, c.APIRequireToken = "TEST_READ_TOKEN", true
-	s := newTestServer(t, c)
+	s := harness.IdleServer(t, c)
 	for call, want := range map[string]int{
 		"GET /v1/limits": 200, "GET /v1/buckets/per-user/alice": 200, "GET /v1/usage?ip=203.0.113.7": 200, "GET /v1/cluster": 200, "GET /v1/ratings": 200,
 		"GET /v1/top": 401, "GET /-/plans": 401, "POST /v1/take/per-user/alice": 401, "POST /v1/credit/per-user/alice": 401, "POST /v1/topup/per-user/alice": 401,
 	} {
-		if w := asked(s, call, "edge.example", "Authorization", "Bearer readers-0123456789"); w.Code != want {
+		if w := fixture.Serve(s, call, "edge.example", "Authorization", "Bearer readers-0123456789"); w.Code != want {
 			t.Errorf("%s: %d %s, want %d", call, w.Code, w.Body, want)
 		}
 	}

@@ -1,9 +1,12 @@
-package node
+package node_test
 
 import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 func TestRatingsAnswerAsDocumented(t *testing.T) {
@@ -11,7 +14,7 @@ func TestRatingsAnswerAsDocumented(t *testing.T) {
 	const up = `{"subject":"coffee/latte","up":1,"down":0,"votes":1,"score":1,"wilson_lower_bound":0.206549314`
 	const down = `{"subject":"coffee/mocha","up":0,"down":1,"votes":1,"score":-1,"wilson_lower_bound":0`
 	const none = `{"subject":"coffee/latte","up":0,"down":0,"votes":0,"score":0,"wilson_lower_bound":0`
-	n := startNode(t, testConfig(t))
+	n := harness.StartNode(t, fixture.Config(t))
 	for _, c := range []struct{ call, body, want string }{
 		{"GET /v1/ratings/coffee%2Flatte", "", none + `}`},
 		{"GET /v1/ratings", "", `{"ratings":[]}`},
@@ -23,17 +26,17 @@ func TestRatingsAnswerAsDocumented(t *testing.T) {
 		{latte, `{"vote":0,"rater":"alice"}`, none + `,"vote":0,"changed":true}`},
 	} {
 		method, path, _ := strings.Cut(c.call, " ")
-		if a := n.call(t, method, path, c.body); a.StatusCode != 200 || a.body != c.want+"\n" {
-			t.Errorf("%s %s: %s\n got %s\nwant %s", c.call, c.body, a.Status, a.body, c.want)
+		if a := n.Call(t, method, path, c.body); a.StatusCode != 200 || a.Text != c.want+"\n" {
+			t.Errorf("%s %s: %s\n got %s\nwant %s", c.call, c.body, a.Status, a.Text, c.want)
 		}
 	}
 	for range 2 { // a retry with its key counts once
-		n.call(t, "POST", "/v1/ratings/tea", `{"vote":1}`, "Idempotency-Key", `"7f3a"`)
+		n.Call(t, "POST", "/v1/ratings/tea", `{"vote":1}`, "Idempotency-Key", `"7f3a"`)
 	}
-	if a := n.call(t, "GET", "/v1/ratings/tea", ""); !strings.Contains(a.body, `"up":1,`) {
-		t.Error(a.body)
+	if a := n.Call(t, "GET", "/v1/ratings/tea", ""); !strings.Contains(a.Text, `"up":1,`) {
+		t.Error(a.Text)
 	}
-	n.scrape(t, `ratings_subjects 3`, `ratings_votes 2`,
+	n.Scrape(t, `ratings_subjects 3`, `ratings_votes 2`,
 		`ratings_requests_total{result="counted"} 4`, `ratings_requests_total{result="unchanged"} 2`,
 		`ratings_requests_total{result="limited"} 0`, `ratings_refused_votes_total{reason="clock"} 0`)
 }
@@ -42,29 +45,29 @@ func TestRatingsAnswerAsDocumented(t *testing.T) {
 // whose bucket is dry gets the answer of a take, and nothing is recorded.
 func TestAVoteTakesAToken(t *testing.T) {
 	n := take100(t)
-	n.call(t, "POST", "/v1/take/per-user/alice?cost=98", "")
+	n.Call(t, "POST", "/v1/take/per-user/alice?cost=98", "")
 	for i, want := range []int{200, 200, 429} {
-		a := n.call(t, "POST", "/v1/ratings/latte", fmt.Sprintf(`{"vote":%d,"rater":"alice"}`, 1-i))
+		a := n.Call(t, "POST", "/v1/ratings/latte", fmt.Sprintf(`{"vote":%d,"rater":"alice"}`, 1-i))
 		if left := fmt.Sprintf(`"per-user";a=%d;w=`, max(0, 1-i)); a.StatusCode != want || !strings.HasPrefix(a.Header.Get("RateLimit"), left) {
-			t.Errorf("vote %d: %s %v %s", i, a.Status, a.Header, a.body)
+			t.Errorf("vote %d: %s %v %s", i, a.Status, a.Header, a.Text)
 		}
-		if want == 429 && (a.Header.Get("Retry-After") == "" || !strings.HasPrefix(a.body, `{"allowed":false,"limit":"per-user","key":"alice",`)) {
-			t.Errorf("%v %s", a.Header, a.body)
+		if want == 429 && (a.Header.Get("Retry-After") == "" || !strings.HasPrefix(a.Text, `{"allowed":false,"limit":"per-user","key":"alice",`)) {
+			t.Errorf("%v %s", a.Header, a.Text)
 		}
 	}
-	if a := n.call(t, "GET", "/v1/ratings/latte", ""); !strings.Contains(a.body, `"up":0,"down":0,`) {
-		t.Errorf("after a refused vote: %s", a.body)
+	if a := n.Call(t, "GET", "/v1/ratings/latte", ""); !strings.Contains(a.Text, `"up":0,"down":0,`) {
+		t.Errorf("after a refused vote: %s", a.Text)
 	}
-	n.call(t, "POST", "/v1/ratings/latte", `{"vote":1}`)
-	if a := n.call(t, "GET", "/v1/buckets/per-user/127.0.0.1", ""); !strings.Contains(a.body, `"tokens":99,`) {
-		t.Errorf("the bucket of the address: %s", a.body)
+	n.Call(t, "POST", "/v1/ratings/latte", `{"vote":1}`)
+	if a := n.Call(t, "GET", "/v1/buckets/per-user/127.0.0.1", ""); !strings.Contains(a.Text, `"tokens":99,`) {
+		t.Errorf("the bucket of the address: %s", a.Text)
 	}
 }
 
 func TestRefusedRatingsSayWhatToDo(t *testing.T) {
 	n, long := take100(t), strings.Repeat("x", 256)
 	const post = "POST /v1/ratings/latte"
-	n.refuses(t,
+	refuses(t, n,
 		refusal{post, `{"vote":2,"rater":"a"}`, 400, "expected 1, -1, or 0 to withdraw a vote"},
 		refusal{post, `{"vote":1.5}`, 400, "invalid JSON"},
 		refusal{post, `{"rater":"a"}`, 400, "the vote is missing"},
@@ -85,10 +88,10 @@ func TestRefusedRatingsSayWhatToDo(t *testing.T) {
 		refusal{"PUT /v1/ratings/latte", "", 405, "supports DELETE, GET, HEAD, POST"},
 		refusal{"POST /v1/ratings", "", 405, "supports DELETE, GET, HEAD"},
 	)
-	if a := n.call(t, "GET", "/v1/ratings", ""); a.body != "{\"ratings\":[]}\n" {
-		t.Error(a.body)
+	if a := n.Call(t, "GET", "/v1/ratings", ""); a.Text != "{\"ratings\":[]}\n" {
+		t.Error(a.Text)
 	}
-	c := testConfig(t)
+	c := fixture.Config(t)
 	c.RatingsLimit = "raters"
-	startNode(t, c).refuses(t, refusal{post, `{"vote":1,"rater":"alice"}`, 404, "set ratings.limit in the config"})
+	refuses(t, harness.StartNode(t, c), refusal{post, `{"vote":1,"rater":"alice"}`, 404, "set ratings.limit in the config"})
 }

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"regexp"
@@ -6,22 +6,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 )
 
 func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 	n := take100(t)
-	a := n.call(t, "POST", "/v1/reserve/per-user/alice%2F1?cost=80&ttl=90s", "")
+	a := n.Call(t, "POST", "/v1/reserve/per-user/alice%2F1?cost=80&ttl=90s", "")
 	shape := regexp.MustCompile(`^{"id":"([\w-]{32})","expires_at":"([\dT:-]+Z)","allowed":true,"limit":"per-user","key":"alice/1","cost":80,"remaining":20,"capacity":100,"refill_rate":[0-9.]+,"retry_after_ms":0,"backup":false}` + "\n$")
-	found := shape.FindStringSubmatch(a.body)
+	found := shape.FindStringSubmatch(a.Text)
 	if a.StatusCode != 200 || found == nil || !strings.HasPrefix(a.Header.Get("RateLimit"), `"per-user";a=20;w=`) || a.Header.Get("Content-Type") != "application/json" {
-		t.Fatalf("%s %v %s", a.Status, a.Header, a.body)
+		t.Fatalf("%s %v %s", a.Status, a.Header, a.Text)
 	}
 	if at, err := time.Parse(time.RFC3339, found[2]); err != nil || time.Until(at) < 60*time.Second || time.Until(at) > 91*time.Second {
 		t.Errorf("expires at %s", found[2])
 	}
-	unknown, ended := idOfAnother(t, n.cfg, 0), idOfAnother(t, n.cfg, -10*time.Minute)
-	waiting := idOfAnother(t, n.cfg, 0)
+	unknown, ended := idOfAnother(t, n.Config, 0), idOfAnother(t, n.Config, -10*time.Minute)
+	waiting := idOfAnother(t, n.Config, 0)
 	if _, err := n.Settle(waiting, 0); err != nil { // leaves a placeholder, as a silent member would
 		t.Fatal(err)
 	}
@@ -36,14 +37,14 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 		{settle + "?used=12", 200, settled + "true}\n"},
 		{"/v1/settle/" + waiting + "?used=0", 202, `{"id":"` + waiting + `","used":0,"known":false}`},
 	} {
-		if a := n.call(t, "POST", c.path, ""); a.StatusCode != c.status || !strings.HasPrefix(a.body, c.want) {
-			t.Errorf("%s: %s %s", c.path, a.Status, a.body)
+		if a := n.Call(t, "POST", c.path, ""); a.StatusCode != c.status || !strings.HasPrefix(a.Text, c.want) {
+			t.Errorf("%s: %s %s", c.path, a.Status, a.Text)
 		}
 	}
-	if a := n.call(t, "GET", "/v1/buckets/per-user/alice%2F1", ""); !strings.Contains(a.body, `"tokens":88,`) {
-		t.Error(a.body)
+	if a := n.Call(t, "GET", "/v1/buckets/per-user/alice%2F1", ""); !strings.Contains(a.Text, `"tokens":88,`) {
+		t.Error(a.Text)
 	}
-	n.refuses(t,
+	refuses(t, n,
 		refusal{"POST " + settle + "?used=13", "", 409, "already settled with 12 tokens"},
 		refusal{"POST /v1/settle/" + ended + "?used=13", "", 410, "if it was not already settled, record the usage with POST /v1/charge"},
 		refusal{"POST /v1/settle/" + unknown + "?used=13", "", 410, "no node has a record of this reservation"},
@@ -64,7 +65,7 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 		refusal{"GET " + settle, "", 405, "supports POST"},
 		refusal{"GET /v1/reserve/per-user/alice", "", 405, "supports POST"},
 	)
-	n.scrape(t,
+	n.Scrape(t,
 		`reservations_held{state="open"} 0`, `reservations_held{state="settled"} 1`,
 		`reservations_held{state="freed"} 0`, `reservations_held{state="waiting"} 1`,
 		`reservations_total{result="reserved"} 1`, `reservations_total{result="refused"} 1`, `reservations_total{result="settled"} 2`,
@@ -78,7 +79,7 @@ func TestReserveAndSettleAnswerAsDocumented(t *testing.T) {
 func idOfAnother(t testing.TB, c config.Config, ahead time.Duration) string {
 	t.Helper()
 	c.WallAhead = ahead
-	other, err := New(c)
+	other, err := node.New(c)
 	if err != nil {
 		t.Fatal(err)
 	}

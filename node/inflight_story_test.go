@@ -1,21 +1,22 @@
-package node
+package node_test
 
 import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
 // Many calls at once on a pool of eight. One node starts eight. Two that do not know of each other's start twice as many at most, and then none
 // until fewer than eight run. What a dead gateway or a dead node has begun ends with its ttl.
 func TestCallsAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		const ttl = 20 * time.Second
 		ms := gatewayNodes(t, net, 3, 8)
-		begin := func(n int, at ...*life) (ids []string) {
+		begin := func(n int, at ...*harness.Machine) (ids []string) {
 			for i := range n {
-				if id := at[i%len(at)].begin(1, ttl); id != "" {
+				if id := beginCall(at[i%len(at)], 1, ttl); id != "" {
 					ids = append(ids, id)
 				}
 			}
@@ -50,11 +51,11 @@ func TestCallsAtOnce(t *testing.T) {
 			t.Errorf("%d calls started where there was room for one", len(more))
 		}
 
-		kill(ms[0]) // and nobody settles what is open
+		harness.Kill(ms[0]) // and nobody settles what is open
 		time.Sleep(ttl + 5*time.Second)
 		if ids = begin(64, ms[1]); len(ids) != 8 {
 			t.Errorf("%d calls started after the ttl of all others, want 8", len(ids))
 		}
-		stopAll(ms[1:]...)
+		harness.StopAll(ms[1:]...)
 	})
 }

@@ -3,21 +3,18 @@ package node
 import (
 	"bytes"
 	"log/slog"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
 // logged is a server that does not listen, and its log.
 func logged(t *testing.T, text string) (*server, *bytes.Buffer) {
-	n, err := New(fileConfig(t, text))
+	n, err := New(fixture.FileConfig(t, text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +29,7 @@ func logged(t *testing.T, text string) (*server, *bytes.Buffer) {
 
 // The log may stand beside the config, and each of its lines wakes the watch.
 func TestAMissingConfigIsLoggedOnce(t *testing.T) {
-	s, log := logged(t, goodFile)
+	s, log := logged(t, fixture.GoodFile)
 	r, err := newReloader(s.node)
 	if err != nil {
 		t.Fatal(err)
@@ -48,27 +45,6 @@ func TestAMissingConfigIsLoggedOnce(t *testing.T) {
 	}
 }
 
-// If clients are refused because their proxy is not trusted, the log says so.
-func TestAnUntrustedProxyIsNamed(t *testing.T) {
-	s, log := logged(t, "version: 1\nlimits:\n  - {name: per-ip, key: ip, capacity: 1, refill_rate: 1/h}\n")
-	for i := range 5 {
-		r := httptest.NewRequest("GET", "/v1/check/per-ip", nil)
-		r.Header.Set("X-Forwarded-For", "203.0.113.1")
-		w := httptest.NewRecorder()
-		if s.ServeHTTP(w, r); (w.Code == 200) != (i == 0) {
-			t.Errorf("%d: %d", i, w.Code)
-		}
-	}
-	if n := strings.Count(log.String(), "not in trusted_proxies"); n != 1 {
-		t.Errorf("%d lines:\n%s", n, log)
-	}
-	w := httptest.NewRecorder()
-	s.metrics.handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
-	if !strings.Contains(w.Body.String(), "\nopenclaw_untrusted_proxy_refusals_total 4\n") {
-		t.Error("the four refusals are not counted")
-	}
-}
-
 // Where a setting wants the name of a file or of a variable, people write the secret itself. It does not get into the log.
 func TestASecretInTheWrongSettingIsNotRepeated(t *testing.T) {
 	const secret = "0123456789abcdef0123456789abcdef"
@@ -77,10 +53,10 @@ func TestASecretInTheWrongSettingIsNotRepeated(t *testing.T) {
 		"admin: {token_env: " + secret + "}", "api: {token_env: " + secret + "}",
 	} {
 		path := filepath.Join(t.TempDir(), "edge.yaml")
-		write(t, path, "version: 1\nlimits: [{name: a, capacity: 1, refill_rate: 1}]\n"+setting+"\n")
+		fixture.WriteFile(t, path, "version: 1\nlimits: [{name: a, capacity: 1, refill_rate: 1}]\n"+setting+"\n")
 		c, warnings, err := config.Read(path)
 		if err == nil {
-			d := testConfig(t)
+			d := fixture.Config(t)
 			d.APITokenEnv, d.AdminTokenEnv = c.APITokenEnv, c.AdminTokenEnv
 			n, bad := New(d)
 			if bad != nil {
@@ -94,34 +70,29 @@ func TestASecretInTheWrongSettingIsNotRepeated(t *testing.T) {
 	}
 }
 
-// Nodes that come and go are everyday life. The log has a line when one is missing, and when it is back.
-func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
-	for _, count := range []int{2, 3} {
-		synctest.Test(t, func(t *testing.T) {
-			net := memnet.New(1)
-			ms := newLives(t, net, count, func(*config.Config) {})
-			first, last := ms[0], ms[count-1]
-			time.Sleep(10 * time.Second)
-			if log := first.log.String(); strings.Contains(log, "missing") || strings.Contains(log, "msg=refill") {
-				t.Errorf("%d nodes have started:\n%s", count, log)
-			}
-			part(net, true, last, ms[:count-1]...)
-			time.Sleep(10 * time.Second)
-			if log := first.log.String(); !strings.Contains(log, "members are unreachable") || !strings.Contains(log, "refill.missing="+last.cfg.Node) {
-				t.Errorf("one of %d is cut off:\n%s", count, log)
-			}
-			part(net, false, last, ms[:count-1]...)
-			time.Sleep(10 * time.Second)
-			before := first.log.String()
-			if strings.Count(before, "all members are reachable again") != 1 {
-				t.Errorf("all %d are back:\n%s", count, before)
-			}
-			stopAll(ms[1:]...)
-			time.Sleep(10 * time.Second)
-			if after := strings.TrimPrefix(first.log.String(), before); strings.Contains(after, "missing") {
-				t.Errorf("the others of %d have left:\n%s", count, after)
-			}
-			first.stop()
-		})
+// A client that guesses tokens is seen in the log, and cannot fill it.
+func TestRefusalsAreLoggedOnceAMinute(t *testing.T) {
+	var log bytes.Buffer
+	c := fixture.WithTokens(t)
+	c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	s := newTestServer(t, c)
+	for range 100 {
+		fixture.Serve(s, "GET /v1/limits", "localhost", "Authorization", "Bearer guess")
+	}
+	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "127.0.0.1:5000") || strings.Contains(text, "guess") {
+		t.Errorf("%s", text)
+	}
+	if !strings.Contains(s.page(), `{method="GET",route="/v1/limits",status="401"} 100`) {
+		t.Error("not all were counted")
+	}
+	log.Reset()
+	s.logAccess(false)
+	if strings.Contains(log.String(), "grpc") {
+		t.Errorf("gRPC is off, and it says %s", log.String())
+	}
+	for _, want := range []string{`takes_and_checks="no authentication"`, `other_api_calls="the token in TEST_API_TOKEN"`, `operator.token or in the node's environment variable TEST_ADMIN_TOKEN"`} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("no %s in %s", want, log.String())
+		}
 	}
 }

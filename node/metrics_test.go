@@ -2,17 +2,16 @@ package node
 
 import (
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
 func TestMetricNamesPassTheLinter(t *testing.T) {
-	s := newTestServer(t, testConfig(t))
+	s := newTestServer(t, fixture.Config(t))
 	problems, err := testutil.GatherAndLint(s.metrics.registry)
 	if err != nil {
 		t.Fatal(err)
@@ -24,10 +23,10 @@ func TestMetricNamesPassTheLinter(t *testing.T) {
 
 // The first rejection would be invisible to rate() if its series began with it.
 func TestSeriesStartAtZero(t *testing.T) {
-	c := testConfig(t)
+	c := fixture.Config(t)
 	c.Persist.SnapshotEvery, c.Persist.ReconcileEvery = time.Hour, 2*time.Hour
 	c.Persist.RedisURL = "redis://127.0.0.1:1"
-	page := startNode(t, c).scrape(t,
+	page := startNode(t, c).Scrape(t,
 		`http_requests_total{method="POST",route="/v1/take/{limit}/{key}",status="200"} 0`,
 		`http_requests_total{method="POST",route="/v1/take/{limit}/{key}",status="429"} 0`,
 		`http_requests_total{method="POST",route="/v1/settle/{id}",status="200"} 0`,
@@ -66,43 +65,4 @@ func TestSeriesStartAtZero(t *testing.T) {
 	if !regexp.MustCompile(`\nopenclaw_build_info{cluster="openclaw",node="edge-1",region="default",version="[^"]+"} 1\n`).MatchString(page) {
 		t.Error("no openclaw_build_info")
 	}
-}
-
-func TestRequestsAreCountedByBoundedLabels(t *testing.T) {
-	n := take100(t)
-	for _, call := range []string{
-		"POST /v1/take/per-user/alice?cost=100", "POST /v1/take/per-user/alice", "POST /v1/take/per-user/bob",
-		"POST /v1/take/nope/bob", "POST /v1/take/per-user/bob?cost=0", "GET /v1/take/per-user/bob", "GET /some/where", "BREW /else/where",
-	} {
-		method, path, _ := strings.Cut(call, " ")
-		n.call(t, method, path, "")
-	}
-	page := n.scrape(t,
-		`http_requests_total{method="POST",route="/v1/take/{limit}/{key}",status="200"} 2`,
-		`http_requests_total{method="POST",route="/v1/take/{limit}/{key}",status="429"} 1`,
-		`http_requests_total{method="POST",route="/v1/take/{limit}/{key}",status="404"} 1`,
-		`http_requests_total{method="POST",route="/v1/take/{limit}/{key}",status="400"} 1`,
-		`http_requests_total{method="GET",route="/v1/take/{limit}/{key}",status="405"} 1`,
-		`http_requests_total{method="GET",route="other",status="404"} 1`,
-		`http_requests_total{method="other",route="other",status="404"} 1`,
-		`http_request_duration_seconds_count{route="/v1/take/{limit}/{key}",status="2xx"} 2`,
-		`http_request_duration_seconds_count{route="/v1/take/{limit}/{key}",status="4xx"} 4`,
-		`http_request_duration_seconds_bucket{route="/v1/take/{limit}/{key}",status="2xx",le="1e-05"} `,
-	)
-	if strings.Contains(page, "/where") || strings.Contains(page, "BREW") {
-		t.Error("a client's invention is a label")
-	}
-}
-
-// Quotas have no refill rate that would show it.
-func TestALostMajorityShowsInTheReadyMetric(t *testing.T) {
-	story(t, 3, "limits: [{name: quota, key: org, capacity: 1000, window: month}]", func(net *memnet.Network, nodes []*operator) {
-		part(net, true, nodes[0].life, nodes[1].life, nodes[2].life)
-		time.Sleep(10 * time.Second)
-		for i, want := range []string{"\nopenclaw_ready 0\n", "\nopenclaw_ready 1\n"} {
-			if nodes[i].ok("GET /healthz"); !strings.Contains(nodes[i].server.page(), want) {
-				t.Errorf("node %d lacks %q", i, want)
-			}
-		}
-	})
 }

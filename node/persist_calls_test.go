@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
@@ -19,16 +21,16 @@ func callers(t *testing.T, net *memnet.Network, count int) (ms []*lagging, serve
 	server = kv.New(kv.Config{Quota: kvAllows})
 	for i := range count {
 		m := newLagging(t, net, i, server)
-		m.cfg.Persist.SnapshotEvery, m.cfg.Persist.ReconcileEvery = time.Second, 20*time.Second
-		m.cfg.RoundRegion, m.cfg.RoundWAN, m.cfg.Tick = 500*time.Millisecond, 500*time.Millisecond, 100*time.Millisecond
+		m.Config.Persist.SnapshotEvery, m.Config.Persist.ReconcileEvery = time.Second, 20*time.Second
+		m.Config.RoundRegion, m.Config.RoundWAN, m.Config.Tick = 500*time.Millisecond, 500*time.Millisecond, 100*time.Millisecond
 		if i > 0 {
-			m.cfg.Join = []string{ms[0].addr}
+			m.Config.Join = []string{ms[0].Addr}
 		}
 		m.begin()
 		ms = append(ms, m)
 	}
 	for _, m := range ms {
-		m.ready()
+		m.AwaitReady()
 	}
 	return ms, server
 }
@@ -36,7 +38,7 @@ func callers(t *testing.T, net *memnet.Network, count int) (ms []*lagging, serve
 // Four nodes want more of KV than they may, and restart in every way, with their disks or
 // without: no five minutes see more calls than Cloudflare allows.
 func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
-	long(t)
+	fixture.SkipIfShort(t)
 	for _, story := range []struct {
 		name  string
 		every time.Duration
@@ -52,7 +54,7 @@ func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s, wiped=%v", story.name, wiped), func(t *testing.T) {
-				bubble(t, func(t *testing.T, net *memnet.Network) {
+				harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 					ms, server := callers(t, net, 4)
 					time.Sleep(2 * time.Minute) // to have a burst each
 					began, restarts := time.Now(), 0
@@ -84,7 +86,7 @@ func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 						t.Errorf("%d calls in five minutes: the test tests nothing", fullest)
 					}
 					for _, m := range ms {
-						m.stop()
+						m.Stop()
 					}
 				})
 			})
@@ -95,8 +97,8 @@ func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
 // Many nodes lose their disks and start again at once. Each has its part of the budget, of thirty
 // three calls until its restore is over; together they read all, and tell each other.
 func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
-	long(t)
-	bubble(t, func(t *testing.T, net *memnet.Network) {
+	fixture.SkipIfShort(t)
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		const keys = 300
 		count := 15
 		if seeds.Long() {
@@ -104,7 +106,7 @@ func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 		}
 		ms, server := callers(t, net, count)
 		for k := range keys {
-			ms[k%len(ms)].take("hourly", fmt.Sprint("key-", k), 40)
+			ms[k%len(ms)].MustTake("hourly", fmt.Sprint("key-", k), 40)
 		}
 		time.Sleep(10 * time.Second)
 		for _, m := range ms {
@@ -120,7 +122,7 @@ func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 			m.begin()
 		}
 		for _, m := range ms {
-			m.ready()
+			m.AwaitReady()
 		}
 		t.Logf("%d values in KV; all ready after %v and %d calls", held, time.Since(began), server.Stats().Total()-before)
 		if took := time.Since(began); took > restoreLimit+5*time.Second {
@@ -142,59 +144,59 @@ func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
 			t.Errorf("%d calls in five minutes", most)
 		}
 		for _, m := range ms {
-			m.stop()
+			m.Stop()
 		}
 	})
 }
 
 // A node hears the newest run of a member that it reaches, and no other writer.
 func TestWhoIsHeard(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		ms := newLives(t, net, 2, func(*config.Config) {})
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		ms := harness.StartCluster(t, net, 2, func(*config.Config) {})
 		a, b := ms[0], ms[1]
 		time.Sleep(time.Second)
-		old := uint64(b.writer)
-		if !a.hears("edge-1", old) || a.hears("edge-1", old+1) || a.hears("edge-0", uint64(a.writer)) || a.hears("edge-2", old) {
+		old := uint64(harness.PartsOf(b.Node).Writer())
+		if !harness.PartsOf(a.Node).Hears("edge-1", old) || harness.PartsOf(a.Node).Hears("edge-1", old+1) || harness.PartsOf(a.Node).Hears("edge-0", uint64(harness.PartsOf(a.Node).Writer())) || harness.PartsOf(a.Node).Hears("edge-2", old) {
 			t.Error("while all is well")
 		}
-		net.Cut(a.addr, b.addr)
-		time.Sleep(a.cfg.Lease + time.Second)
-		if !a.hears("edge-1", old) {
+		net.Cut(a.Addr, b.Addr)
+		time.Sleep(a.Config.Lease + time.Second)
+		if !harness.PartsOf(a.Node).Hears("edge-1", old) {
 			t.Error("a lease after the cut: what it stores is for after the heal")
 		}
-		net.Heal(a.addr, b.addr)
-		kill(b)
-		b.start()
+		net.Heal(a.Addr, b.Addr)
+		harness.Kill(b)
+		b.Start()
 		time.Sleep(time.Second)
-		if a.hears("edge-1", old) || !a.hears("edge-1", uint64(b.writer)) {
+		if harness.PartsOf(a.Node).Hears("edge-1", old) || !harness.PartsOf(a.Node).Hears("edge-1", uint64(harness.PartsOf(b.Node).Writer())) {
 			t.Error("after its restart")
 		}
-		stopAll(ms...)
+		harness.StopAll(ms...)
 	})
 }
 
 // A side that is cut off goes on reading the store for two minutes after its start, in which the
 // other side keeps what it has spent: none of that time is spent again.
 func TestACutOffSideSpendsNoTimeOfTheStore(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms, _ := callers(t, net, 3)
 		lone := ms[0]
-		net.Cut(lone.addr, ms[1].addr)
-		net.Cut(lone.addr, ms[2].addr)
-		time.Sleep(2 * lone.cfg.Lease)
-		began, before := time.Now(), lone.refill.Reading(crdt.Share)
+		net.Cut(lone.Addr, ms[1].Addr)
+		net.Cut(lone.Addr, ms[2].Addr)
+		time.Sleep(2 * lone.Config.Lease)
+		began, before := time.Now(), harness.PartsOf(lone.Node).Refill().Reading(crdt.Share)
 		for range 600 {
 			for i, m := range ms {
 				m.Take("hourly", fmt.Sprint("key-", i), 1)
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		grown, share := time.Duration(lone.refill.Reading(crdt.Share)-before), time.Since(began)/3
+		grown, share := time.Duration(harness.PartsOf(lone.Node).Refill().Reading(crdt.Share)-before), time.Since(began)/3
 		if grown < share*98/100 || grown > share*102/100 {
 			t.Errorf("its share clock grew by %v in a minute, a third is %v", grown, share)
 		}
 		for _, m := range ms {
-			m.stop()
+			m.Stop()
 		}
 	})
 }

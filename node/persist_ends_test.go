@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -21,54 +22,54 @@ const lifetimeKeys = 200
 // a node that has read them stores them for good.
 func TestALifetimeQuotaCountsAfterAYearWithoutNodes(t *testing.T) {
 	t.Run("on the disk", func(t *testing.T) {
-		bubble(t, func(t *testing.T, net *memnet.Network) {
-			m := newLife(t, net, 0, nodetest.Disk(t))
+		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+			m := harness.NewMachine(t, net, 0, nodetest.Disk(t))
 			useLifetime(m)
 			time.Sleep(366 * 24 * time.Hour)
 			countLifetime(m)
 		})
 	})
 	t.Run("in KV, by the first release", func(t *testing.T) {
-		bubble(t, func(t *testing.T, net *memnet.Network) {
+		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 			server := kv.New(kv.Config{Lag: kvShows})
 			m := newLagging(t, net, 0, server)
-			inKV(&m.cfg, server.RoundTripper())
-			useLifetime(m.life)
+			inKV(&m.Config, server.RoundTripper())
+			useLifetime(m.Machine)
 			endLater(t, server)
-			m.cfg.DataDir = nodetest.Disk(t)
-			m.start() // upgraded
+			m.Config.DataDir = nodetest.Disk(t)
+			m.Start() // upgraded
 			time.Sleep(10 * time.Minute)
-			m.stop()
+			m.Stop()
 			time.Sleep(366 * 24 * time.Hour)
-			m.cfg.DataDir = nodetest.Disk(t)
-			countLifetime(m.life)
+			m.Config.DataDir = nodetest.Disk(t)
+			countLifetime(m.Machine)
 		})
 	})
 }
 
-func useLifetime(m *life) {
-	m.cfg.Limits = append(m.cfg.Limits, crdt.Definition{Name: "trial", Capacity: 10 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000})
-	m.cfg.Persist.SnapshotEvery = config.Default().Persist.SnapshotEvery
-	m.start()
+func useLifetime(m *harness.Machine) {
+	m.Config.Limits = append(m.Config.Limits, crdt.Definition{Name: "trial", Capacity: 10 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000})
+	m.Config.Persist.SnapshotEvery = config.Default().Persist.SnapshotEvery
+	m.Start()
 	for i := range lifetimeKeys {
-		m.take("trial", fmt.Sprint("key-", i), 7)
+		m.MustTake("trial", fmt.Sprint("key-", i), 7)
 	}
-	m.stop()
+	m.Stop()
 }
 
-func countLifetime(m *life) {
-	m.t.Helper()
-	m.start()
+func countLifetime(m *harness.Machine) {
+	m.T.Helper()
+	m.Start()
 	counted := 0
 	for i := range lifetimeKeys {
-		if m.level("trial", fmt.Sprint("key-", i)) == 3 {
+		if m.Level("trial", fmt.Sprint("key-", i)) == 3 {
 			counted++
 		}
 	}
 	if counted != lifetimeKeys {
-		m.t.Errorf("%d of %d are counted", counted, lifetimeKeys)
+		m.T.Errorf("%d of %d are counted", counted, lifetimeKeys)
 	}
-	m.stop()
+	m.Stop()
 }
 
 // endLater gives all that is stored an end in 30 days.

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"errors"
@@ -12,6 +12,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -24,9 +26,9 @@ const (
 	reads = kvShows + 15*time.Second + 10*time.Second
 )
 
-// lagging is a life whose snapshots go to a KV that lags, and to a disk if it has one.
+// lagging is a machine whose snapshots go to a KV that lags, and to a disk if it has one.
 type lagging struct {
-	*life
+	*harness.Machine
 	kv   *kv.Server
 	link *link
 	up   bool
@@ -48,45 +50,45 @@ func (l *link) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func newLagging(t *testing.T, net *memnet.Network, i int, server *kv.Server) *lagging {
-	m := &lagging{life: newLife(t, net, i, nodetest.Disk(t)), kv: server}
-	m.cfg.Persist.Backend = config.BackendCloudflare
+	m := &lagging{Machine: harness.NewMachine(t, net, i, nodetest.Disk(t)), kv: server}
+	m.Config.Persist.Backend = config.BackendCloudflare
 	return m
 }
 
 // begin starts the node; it need not be ready yet.
 func (m *lagging) begin() {
-	m.t.Helper()
+	m.T.Helper()
 	m.link = &link{to: m.kv.RoundTripper()}
-	inKV(&m.cfg, m.link)
+	inKV(&m.Config, m.link)
 	m.up = true
-	m.run()
+	m.Launch()
 }
 
 // crash ends the node without a last word, and maybe its disk with it.
 func (m *lagging) crash(wiped bool) {
-	m.t.Helper()
+	m.T.Helper()
 	m.link.cut.Store(true)
-	left := nodetest.Disk(m.t)
+	left := nodetest.Disk(m.T)
 	for try := 0; !wiped; try++ {
-		err := os.CopyFS(left, os.DirFS(m.cfg.DataDir))
+		err := os.CopyFS(left, os.DirFS(m.Config.DataDir))
 		if err == nil {
 			break
 		}
 		if try == 9 { // a file was just being replaced
-			m.t.Fatal(err)
+			m.T.Fatal(err)
 		}
-		left = nodetest.Disk(m.t)
+		left = nodetest.Disk(m.T)
 	}
-	m.stop()
-	m.cfg.DataDir, m.up = left, false
+	m.Stop()
+	m.Config.DataDir, m.up = left, false
 }
 
 // taken is what a key's slots say.
 func (m *lagging) taken(key string) (sum int64) {
-	m.t.Helper()
+	m.T.Helper()
 	b, err := m.Look("hourly", key)
 	if err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
 	for _, s := range b.Slots {
 		sum += int64((s.Taken - s.Credited) / crdt.Token)
@@ -98,19 +100,19 @@ func (m *lagging) taken(key string) (sum int64) {
 // before, and nothing at first. With its disk it knows everything when it is ready; without, as
 // soon as KV shows it. What is taken meanwhile counts as well.
 func TestARestartWithinTheLagOfKV(t *testing.T) {
-	long(t)
+	fixture.SkipIfShort(t)
 	for _, wiped := range []bool{false, true} {
 		for _, lives := range []int{1, 3} {
 			t.Run(fmt.Sprintf("wiped=%v, restarts=%d", wiped, lives), func(t *testing.T) {
-				bubble(t, func(t *testing.T, net *memnet.Network) {
+				harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 					server := kv.New(kv.Config{Lag: kvShows})
 					m := newLagging(t, net, 0, server)
 					m.begin()
-					m.ready()
+					m.AwaitReady()
 					total := int64(0)
 					for range lives {
 						for range 3 {
-							m.take("hourly", "alice", 40)
+							m.MustTake("hourly", "alice", 40)
 							total += 40
 							if err := m.Snapshot(t.Context()); err != nil {
 								t.Fatal(err)
@@ -119,7 +121,7 @@ func TestARestartWithinTheLagOfKV(t *testing.T) {
 						}
 						m.crash(wiped)
 						m.begin()
-						m.ready()
+						m.AwaitReady()
 						if got := m.taken("alice"); !wiped && got != total {
 							t.Errorf("ready with %d taken, %d were stored on the disk", got, total)
 						}
@@ -131,14 +133,14 @@ func TestARestartWithinTheLagOfKV(t *testing.T) {
 					time.Sleep(20 * time.Minute) // reconciles delete what the dead have left
 					m.crash(true)
 					m.begin()
-					m.ready()
+					m.AwaitReady()
 					if got := m.taken("alice"); got != total {
 						t.Errorf("%d taken after the reconciles, %d were stored", got, total)
 					}
 					if keys := len(server.Dump()); keys > 2*3 { // limits and a segment, of this run and the one before
 						t.Errorf("%d keys in KV", keys)
 					}
-					m.stop()
+					m.Stop()
 				})
 			})
 		}
@@ -150,7 +152,7 @@ func TestARestartWithinTheLagOfKV(t *testing.T) {
 // soon as KV has had the time to show it.
 func TestWhatALaggingKVHoldsIsNeverLost(t *testing.T) {
 	seeds.Run(t, 4, func(t *testing.T, seed uint64) {
-		bubble(t, func(t *testing.T, net *memnet.Network) { lagStory(t, net, seed) })
+		harness.Bubble(t, func(t *testing.T, net *memnet.Network) { lagStory(t, net, seed) })
 	})
 }
 
@@ -161,7 +163,7 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 	for i := range 1 + rng.IntN(3) {
 		m := newLagging(t, net, i, server)
 		if i > 0 {
-			m.cfg.Join = []string{ms[0].addr}
+			m.Config.Join = []string{ms[0].Addr}
 		}
 		m.begin()
 		ms = append(ms, m)
@@ -177,13 +179,13 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 			}
 		}
 		for _, m := range ms {
-			m.ready()
+			m.AwaitReady()
 		}
 		time.Sleep(reads)
 		for _, m := range ms {
 			for _, key := range keys {
 				if got := m.taken(key); got < floor[key] || got > given[key] {
-					t.Errorf("%s: %s of %d: %d taken of %s, stored were %d, given %d", what, m.cfg.Node, len(ms), got, key, floor[key], given[key])
+					t.Errorf("%s: %s of %d: %d taken of %s, stored were %d, given %d", what, m.Config.Node, len(ms), got, key, floor[key], given[key])
 				}
 			}
 		}
@@ -198,7 +200,7 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 			}
 			if ready, _ := m.Ready(); ready {
 				key, cost := keys[rng.IntN(len(keys))], int64(1+rng.IntN(5))
-				m.take("hourly", key, cost)
+				m.MustTake("hourly", key, cost)
 				given[key] += cost
 			}
 		case do < 7:
@@ -230,7 +232,7 @@ func lagStory(t *testing.T, net *memnet.Network, seed uint64) {
 		t.Errorf("%d calls of KV", n)
 	}
 	for _, m := range ms {
-		m.stop()
+		m.Stop()
 	}
 }
 
@@ -243,7 +245,7 @@ func storeAll(ms []*lagging, keys []string, floor map[string]int64) {
 		if !m.up {
 			continue
 		}
-		if ok, _ := m.Ready(); !ok || m.Snapshot(m.t.Context()) != nil {
+		if ok, _ := m.Ready(); !ok || m.Snapshot(m.T.Context()) != nil {
 			return
 		}
 		up = append(up, m)

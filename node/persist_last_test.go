@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"context"
@@ -10,10 +10,14 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/testnet/memnet"
 )
+
+const lastIdle = 2 * time.Minute // how long a stopping node waits for a snapshot that makes no progress
 
 // heavyStore takes its time for each Put, whatever the caller's context says, as a disk does.
 type heavyStore struct {
@@ -28,7 +32,7 @@ func (s *heavyStore) Put(_ context.Context, values []persist.Value) error {
 
 // It tells systemd, too, which else kills it after TimeoutStopSec.
 func TestASlowStopStoresEverythingAndSaysHowFarItIs(t *testing.T) {
-	socket, extended := notifySocket(t), make(chan int)
+	socket, extended := fixture.NotifySocket(t), make(chan int)
 	go func() {
 		times := 0
 		for b := make([]byte, 1024); ; {
@@ -42,23 +46,23 @@ func TestASlowStopStoresEverythingAndSaysHowFarItIs(t *testing.T) {
 			}
 		}
 	}()
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		m := newLife(t, net, 0, nodetest.Disk(t))
-		m.cfg.Persist.SnapshotEvery = time.Hour
-		m.cfg.Stores = &config.Stores{Primary: &heavyStore{newSharedStore(t), 50 * time.Second}}
-		m.start()
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		m := harness.NewMachine(t, net, 0, nodetest.Disk(t))
+		m.Config.Persist.SnapshotEvery = time.Hour
+		m.Config.Stores = &config.Stores{Primary: &heavyStore{fixture.NewSharedStore(t), 50 * time.Second}}
+		m.Start()
 		for i := range 200 {
-			m.take("hourly", fmt.Sprint("key-", i), 500)
+			m.MustTake("hourly", fmt.Sprint("key-", i), 500)
 		}
-		m.stop()
-		if !strings.Contains(m.log.String(), "writing the final snapshot: 0 of 60 segments are on disk") {
-			t.Errorf("the log:\n%s", m.log)
+		m.Stop()
+		if !strings.Contains(m.Log.String(), "writing the final snapshot: 0 of 60 segments are on disk") {
+			t.Errorf("the log:\n%s", m.Log)
 		}
-		m.start()
+		m.Start()
 		for i := range 200 {
-			m.expect("after the stop", "hourly", fmt.Sprint("key-", i), 503, 3)
+			m.ExpectLevel("after the stop", "hourly", fmt.Sprint("key-", i), 503, 3)
 		}
-		m.stop()
+		m.Stop()
 	})
 	daemon.SdNotify(false, "END=1")
 	if times := <-extended; times < 10 { // every three seconds of the 50
@@ -68,14 +72,14 @@ func TestASlowStopStoresEverythingAndSaysHowFarItIs(t *testing.T) {
 
 func TestADiskThatHangsDoesNotHoldUpAStopForEver(t *testing.T) {
 	for _, before := range []time.Duration{0, 20 * time.Second} { // a round hangs already
-		bubble(t, func(t *testing.T, net *memnet.Network) {
-			m := newLife(t, net, 0, nodetest.Disk(t))
-			m.cfg.Stores = &config.Stores{Primary: &heavyStore{newSharedStore(t), 5 * time.Minute}}
-			m.start()
-			m.take("hourly", "alice", 500)
+		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+			m := harness.NewMachine(t, net, 0, nodetest.Disk(t))
+			m.Config.Stores = &config.Stores{Primary: &heavyStore{fixture.NewSharedStore(t), 5 * time.Minute}}
+			m.Start()
+			m.MustTake("hourly", "alice", 500)
 			time.Sleep(before)
 			began := time.Now()
-			err := m.end()
+			err := m.End()
 			if err == nil || !strings.Contains(err.Error(), "no progress for 2m0s") {
 				t.Errorf("Run returned %v", err)
 			}

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/persist/segment"
@@ -18,7 +20,7 @@ import (
 // A full round of many buckets, a round of some segments, and the restore, by file and by KV. It is a million with
 // OPENCLAW_LONG=1, and -v tells what that takes.
 func TestAMillionBuckets(t *testing.T) {
-	long(t)
+	fixture.SkipIfShort(t)
 	for _, backend := range []string{config.BackendLocal, config.BackendCloudflare} {
 		t.Run(backend, func(t *testing.T) {
 			keys := make([]string, 50_000)
@@ -27,11 +29,11 @@ func TestAMillionBuckets(t *testing.T) {
 			}
 			server := kv.New(kv.Config{})
 			defer server.Close()
-			c := testConfig(t)
-			c.Limits = []crdt.Definition{definition(t, "hourly", 1000, "100/h")}
+			c := fixture.Config(t)
+			c.Limits = []crdt.Definition{fixture.Definition(t, "hourly", 1000, "100/h")}
 			c.Persist = config.Persist{SnapshotEvery: time.Hour, ReconcileEvery: 24 * time.Hour, Backend: backend} // rounds are asked for
 			inKV(&c, server.RoundTripper())
-			n, _, stop := nodetest.Start(t, c, New)
+			n, _, stop := nodetest.Start(t, c, node.New)
 			for i := range keys {
 				keys[i] = fmt.Sprintf("key-%012d", i)
 				if d, err := n.Take("hourly", keys[i], int64(1+i%700)); err != nil || !d.Allowed {
@@ -40,20 +42,21 @@ func TestAMillionBuckets(t *testing.T) {
 			}
 			round := func(what string) (values uint64, calls int) {
 				t.Helper()
-				before, called, began := n.storeStats().Stores[0], server.Stats().Total(), time.Now()
+				before, called, began := n.Stats().Store.Stores[0], server.Stats().Total(), time.Now()
 				if err := n.Snapshot(t.Context()); err != nil {
 					t.Fatalf("%s: %v", what, err)
 				}
-				after := n.storeStats().Stores[0]
+				took := time.Since(began)
+				after := n.Stats().Store.Stores[0]
 				values, calls = after.Written-before.Written, server.Stats().Total()-called
 				megabytes := float64(after.WrittenBytes-before.WrittenBytes) / 1e6
-				t.Logf("%s: %v, %d values, %.1f MB, %d calls of KV", what, time.Since(began).Round(time.Millisecond), values, megabytes, calls)
+				t.Logf("%s: %v, %d values, %.1f MB, %d calls of KV", what, took.Round(time.Millisecond), values, megabytes, calls)
 				return values, calls
 			}
 			if values, calls := round("full round"); values < limiter.Segments || calls > 20 {
 				t.Errorf("%d values in %d calls, for %d segments", values, calls, limiter.Segments)
 			}
-			eventually(t, "nothing has changed", func() bool { // a change that gossip has not sent yet counts again when it is
+			nodetest.Eventually(t, "nothing has changed", func() bool { // a change that gossip has not sent yet counts again when it is
 				values, calls := round("nothing changed")
 				return values == 0 && calls == 0
 			})
@@ -79,7 +82,7 @@ func TestAMillionBuckets(t *testing.T) {
 				c.DataDir = nodetest.Disk(t) // nothing on the disk
 			}
 			began := time.Now()
-			n, _, _ = nodetest.Start(t, c, New)
+			n, _, _ = nodetest.Start(t, c, node.New)
 			t.Logf("restored and ready after %v", time.Since(began).Round(time.Millisecond))
 			for i, key := range keys {
 				b, _ := n.Look("hourly", key)
@@ -94,16 +97,16 @@ func TestAMillionBuckets(t *testing.T) {
 // A node that holds many buckets is stopped before its first snapshot, and started: all of them are there. There are 100,000, or five million with
 // OPENCLAW_LONG=1, which takes 2 GB of memory, and -v tells how long it takes.
 func TestAStopKeepsAllBuckets(t *testing.T) {
-	long(t)
+	fixture.SkipIfShort(t)
 	count := 100_000
 	if seeds.Long() {
 		count = 5_000_000
 	}
 	key := func(i int) string { return fmt.Sprintf("key-%012d", i) }
-	c := testConfig(t)
+	c := fixture.Config(t)
 	c.Limits = []crdt.Definition{{Name: "trial", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: uint32(2 * count)}}
 	c.Persist.SnapshotEvery = time.Hour
-	n, _, stop := nodetest.Start(t, c, New)
+	n, _, stop := nodetest.Start(t, c, node.New)
 	for i := range count {
 		if d, err := n.Take("trial", key(i), int64(1+i%90)); err != nil || !d.Allowed {
 			t.Fatalf("%s: %+v, %v", key(i), d, err)
@@ -113,7 +116,7 @@ func TestAStopKeepsAllBuckets(t *testing.T) {
 	stop()
 	t.Logf("stopped after %v", time.Since(began).Round(time.Millisecond))
 	began = time.Now()
-	n, _, _ = nodetest.Start(t, c, New)
+	n, _, _ = nodetest.Start(t, c, node.New)
 	t.Logf("ready after %v", time.Since(began).Round(time.Millisecond))
 	missing := 0
 	for i := range count {

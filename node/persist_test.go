@@ -1,11 +1,10 @@
-package node
+package node_test
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/segment"
@@ -21,29 +22,31 @@ import (
 	"github.com/openclaw/edge/testnet/program"
 )
 
+const asideDir = "aside" // under the data directory
+
 // An operator's snapshot stores what was taken before it was asked for, or says why not.
 func TestASnapshotOnRequest(t *testing.T) {
-	c := testConfig(t)
+	c := fixture.Config(t)
 	c.Persist.SnapshotEvery = time.Hour
-	store := newSharedStore(t)
+	store := fixture.NewSharedStore(t)
 	c.Stores = &config.Stores{Primary: store, Shared: true}
-	n := startNode(t, c)
-	eventually(t, "rounds", func() bool { return n.keeper.Load().rounds.Load() })
-	n.call(t, "POST", "/v1/take/per-user/alice?cost=60", "")
-	if a := n.call(t, "POST", "/-/snapshot", ""); a.StatusCode != 200 || !strings.Contains(a.body, `"stored":true`) {
-		t.Fatalf("%s %s", a.Status, a.body)
+	n := harness.StartNode(t, c)
+	nodetest.Eventually(t, "rounds", harness.PartsOf(n.Node).RestoredAll)
+	n.Call(t, "POST", "/v1/take/per-user/alice?cost=60", "")
+	if a := n.Call(t, "POST", "/-/snapshot", ""); a.StatusCode != 200 || !strings.Contains(a.Text, `"stored":true`) {
+		t.Fatalf("%s %s", a.Status, a.Text)
 	}
 	var body api.Cluster
-	if err := json.Unmarshal([]byte(n.call(t, "GET", "/v1/cluster", "").body), &body); err != nil || body.Store.LastSnapshot == nil || time.Since(*body.Store.LastSnapshot) > time.Minute {
+	if err := json.Unmarshal([]byte(n.Call(t, "GET", "/v1/cluster", "").Text), &body); err != nil || body.Store.LastSnapshot == nil || time.Since(*body.Store.LastSnapshot) > time.Minute {
 		t.Errorf("%+v, %v", body.Store, err)
 	}
 	if held, err := store.List(t.Context(), ""); len(held) == 0 || err != nil {
 		t.Error("nothing is stored: ", err)
 	}
-	store.err.Store(&persist.Error{Store: "kv", Op: "put", Kind: persist.Unknown, Err: errors.New("the disk is full")})
-	n.call(t, "POST", "/v1/take/per-user/alice?cost=1", "")
-	checkProblem(t, "a store that fails", n.call(t, "POST", "/-/snapshot", ""), 503, "the disk is full")
-	store.err.Store(nil)
+	store.Err.Store(&persist.Error{Store: "kv", Op: "put", Kind: persist.Unknown, Err: errors.New("the disk is full")})
+	n.Call(t, "POST", "/v1/take/per-user/alice?cost=1", "")
+	fixture.CheckProblem(t, "a store that fails", n.Call(t, "POST", "/-/snapshot", ""), 503, "the disk is full")
+	store.Err.Store(nil)
 }
 
 // Nothing that a user sees holds a secret: not the log of a node whose stores refuse it, not
@@ -53,24 +56,24 @@ func TestSecretsStayInside(t *testing.T) {
 	t.Setenv("TEST_KV_TOKEN", token)
 	server := httptest.NewServer(kv.New(kv.Config{Account: "account", Namespace: "namespace", Token: "another"}))
 	defer server.Close()
-	c := testConfig(t)
+	c := fixture.Config(t)
 	log := &program.Output{}
-	c.Logger = textLogger(log)
+	c.Logger = fixture.TextLogger(log)
 	c.Persist.Backend, c.Persist.AccountID, c.Persist.NamespaceID, c.Persist.TokenEnv = config.BackendCloudflare, "account", "namespace", "TEST_KV_TOKEN"
 	c.Persist.BaseURL = server.URL + kv.BasePath
 	c.Persist.RedisURL = config.Secret("redis://:" + password + "@127.0.0.1:1")
 	c.Persist.SnapshotEvery = time.Hour
 	var seen []string
 	t.Run("a node's life", func(t *testing.T) {
-		n := startNode(t, c)
-		eventually(t, "rounds", func() bool { return n.keeper.Load().rounds.Load() })
-		n.call(t, "POST", "/v1/take/per-user/alice", "")
-		a := n.call(t, "POST", "/-/snapshot", "")
+		n := harness.StartNode(t, c)
+		nodetest.Eventually(t, "rounds", harness.PartsOf(n.Node).RestoredAll)
+		n.Call(t, "POST", "/v1/take/per-user/alice", "")
+		a := n.Call(t, "POST", "/-/snapshot", "")
 		if a.StatusCode != 503 {
-			t.Errorf("a wrong token: %s %s", a.Status, a.body)
+			t.Errorf("a wrong token: %s %s", a.Status, a.Text)
 		}
-		seen = append(seen, a.body, n.call(t, "GET", "/v1/cluster", "").body, n.call(t, "GET", "/readyz", "").body,
-			call(t, "GET", "http://"+n.metrics+"/metrics", "").body)
+		seen = append(seen, a.Text, n.Call(t, "GET", "/v1/cluster", "").Text, n.Call(t, "GET", "/readyz", "").Text,
+			fixture.Call(t, "GET", "http://"+n.MetricsAddr+"/metrics", "").Text)
 	})
 	seen = append(seen, log.String(), fmt.Sprintf("%v %+v %#v %s", c.Persist, c.Persist, c.Persist, c.Persist.RedisURL))
 	if !strings.Contains(log.String(), "token_env") {
@@ -85,53 +88,18 @@ func TestSecretsStayInside(t *testing.T) {
 	}
 }
 
-// What cannot be used is kept once, under a name that leads nowhere else, and not without end.
-func TestWhatIsSetAsideIsKeptOnceAndBounded(t *testing.T) {
-	c := testConfig(t)
-	n, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := filepath.Join(c.DataDir, asideDir)
-	files := func() []string {
-		all, _ := filepath.Glob(filepath.Join(dir, "*"))
-		return all
-	}
-	why := errors.New("damaged")
-	for range 3 {
-		n.keepAside("rating_bucket:07:edge-1:00ff", []byte("garbage"), why)
-	}
-	n.keepAside("../../../etc/passwd", []byte("garbage"), why)
-	if all := files(); len(all) != 2 || !strings.Contains(strings.Join(all, " "), "rating_bucket_07_edge-1_00ff-") {
-		t.Errorf("%v", all)
-	}
-	for i := range 100 {
-		n.keepAside("key", fmt.Append(nil, i), why)
-	}
-	if all := files(); len(all) != maxAside {
-		t.Errorf("%d files are kept", len(all))
-	}
-	os.RemoveAll(dir)
-	for i := range 10 {
-		n.keepAside("key", append(make([]byte, 10<<20), byte(i)), why)
-	}
-	if all := files(); len(all) != 6 {
-		t.Errorf("%d files of 10 MiB are kept", len(all))
-	}
-}
-
 // A damaged segment, one of a newer format and one of another cluster: kept, counted, named
 // in the log; all else is restored.
 func TestASegmentOfNoUseDoesNotStopTheStart(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		store := newSharedStore(t)
-		m := newLife(t, net, 0, nodetest.Disk(t))
-		m.cfg.Stores = &config.Stores{Primary: store, Shared: true}
-		m.start()
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		store := fixture.NewSharedStore(t)
+		m := harness.NewMachine(t, net, 0, nodetest.Disk(t))
+		m.Config.Stores = &config.Stores{Primary: store, Shared: true}
+		m.Start()
 		for i := range 200 {
-			m.take("hourly", fmt.Sprint("key-", i), 500)
+			m.MustTake("hourly", fmt.Sprint("key-", i), 500)
 		}
-		m.stop()
+		m.Stop()
 		var spoilt []persist.Value
 		all, _ := store.List(t.Context(), "")
 		store.Get(t.Context(), all, func(v persist.Value) error {
@@ -156,9 +124,9 @@ func TestASegmentOfNoUseDoesNotStopTheStart(t *testing.T) {
 		if err := store.Put(t.Context(), spoilt); err != nil {
 			t.Fatal(err)
 		}
-		m.cfg.DataDir = nodetest.Disk(t)
-		m.start()
-		aside, _ := filepath.Glob(filepath.Join(m.cfg.DataDir, asideDir, "*"))
+		m.Config.DataDir = nodetest.Disk(t)
+		m.Start()
+		aside, _ := filepath.Glob(filepath.Join(m.Config.DataDir, asideDir, "*"))
 		if len(aside) != 3 || len(spoilt) != 3 {
 			t.Errorf("%d spoilt, kept %v", len(spoilt), aside)
 		}
@@ -167,7 +135,7 @@ func TestASegmentOfNoUseDoesNotStopTheStart(t *testing.T) {
 		}
 		full := 0
 		for i := range 200 {
-			if m.level("hourly", fmt.Sprint("key-", i)) == 1000 {
+			if m.Level("hourly", fmt.Sprint("key-", i)) == 1000 {
 				full++
 			}
 		}
@@ -175,48 +143,32 @@ func TestASegmentOfNoUseDoesNotStopTheStart(t *testing.T) {
 			t.Errorf("%d of 200 buckets were not restored", full)
 		}
 		for _, name := range []string{":07:", ":08:", ":09:"} {
-			if !strings.Contains(m.log.String(), name) {
+			if !strings.Contains(m.Log.String(), name) {
 				t.Errorf("%s is not in the log", name)
 			}
 		}
-		m.stop()
+		m.Stop()
 	})
-}
-
-// A data directory that cannot be written to ends the start with what to do about it.
-func TestAnUnwritableDataDirectoryEndsTheStart(t *testing.T) {
-	c := testConfig(t)
-	path := filepath.Join(c.DataDir, snapshotDir)
-	if err := os.WriteFile(path, nil, 0o600); err != nil { // in a file nobody can make files, not even root
-		t.Fatal(err)
-	}
-	n, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "--data-dir") {
-		t.Errorf("%v", err)
-	}
 }
 
 // Without a data directory and without stores a node runs as it did, and says so once.
 func TestANodeWithoutStoresKeepsNothing(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		m := newLife(t, net, 0, "")
-		m.start()
-		m.take("hourly", "alice", 600)
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		m := harness.NewMachine(t, net, 0, "")
+		m.Start()
+		m.MustTake("hourly", "alice", 600)
 		if err := m.Snapshot(t.Context()); err == nil || !strings.Contains(err.Error(), "--data-dir") {
 			t.Errorf("a snapshot to nowhere: %v", err)
 		}
 		if s := m.Cluster().Store; s != (api.StoreState{}) {
 			t.Errorf("%+v", s)
 		}
-		m.stop()
-		if strings.Count(m.log.String(), "persistence is disabled") != 1 {
-			t.Errorf("the log:\n%s", m.log)
+		m.Stop()
+		if strings.Count(m.Log.String(), "persistence is disabled") != 1 {
+			t.Errorf("the log:\n%s", m.Log)
 		}
-		m.start()
-		m.expect("nothing is known", "hourly", "alice", 1000, 0)
-		m.stop()
+		m.Start()
+		m.ExpectLevel("nothing is known", "hourly", "alice", 1000, 0)
+		m.Stop()
 	})
 }

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"context"
@@ -13,8 +13,11 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -23,8 +26,8 @@ import (
 // that change, remove and bring back limits, and a fourth node that is asked while it starts. The race detector is one
 // judge. The other is that all hold the same once it is quiet.
 func TestEverythingAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		ms := newLives(t, net, 3, func(c *config.Config) { c.Limits = someLimits(t, nil) })
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		ms := harness.StartCluster(t, net, 3, func(c *config.Config) { c.Limits = someLimits(t, nil) })
 		ctx, rest := context.WithTimeout(t.Context(), 4*time.Second)
 		defer rest()
 		var g sync.WaitGroup
@@ -50,17 +53,17 @@ func TestEverythingAtOnce(t *testing.T) {
 				}
 			})
 		}
-		fourth := newLife(t, net, 3, t.TempDir()) // the second time it finds a past on its disk
-		fourth.cfg.Join, fourth.cfg.Limits = []string{ms[0].addr}, someLimits(t, nil)
+		fourth := harness.NewMachine(t, net, 3, t.TempDir()) // the second time it finds a past on its disk
+		fourth.Config.Join, fourth.Config.Limits = []string{ms[0].Addr}, someLimits(t, nil)
 		busy(0, func(r *rand.Rand) {
-			fourth.run()
+			fourth.Launch()
 			for range 300 {
 				fourth.Stats()
 				fourth.Cluster()
 				spend(t, fourth.Node, r)
 				time.Sleep(time.Millisecond)
 			}
-			fourth.stop()
+			fourth.Stop()
 		})
 		g.Wait()
 		for _, m := range ms {
@@ -73,7 +76,7 @@ func TestEverythingAtOnce(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		for i := range 30 {
 			for _, m := range ms { // the node that takes last tells what it has
-				m.take("hot", fmt.Sprint("key-", i), 1)
+				m.MustTake("hot", fmt.Sprint("key-", i), 1)
 			}
 		}
 		time.Sleep(10 * time.Second)
@@ -81,18 +84,18 @@ func TestEverythingAtOnce(t *testing.T) {
 			first := slotsOf(ms[0], fmt.Sprint("key-", i))
 			for _, m := range ms[1:] {
 				if other := slotsOf(m, fmt.Sprint("key-", i)); !slices.Equal(first, other) {
-					t.Errorf("key-%d is %+v at edge-0, and %+v at %s", i, first, other, m.cfg.Node)
+					t.Errorf("key-%d is %+v at edge-0, and %+v at %s", i, first, other, m.Config.Node)
 				}
 			}
 		}
-		stopAll(ms...)
+		harness.StopAll(ms...)
 	})
 }
 
-func slotsOf(m *life, key string) []limiter.SlotInfo {
+func slotsOf(m *harness.Machine, key string) []limiter.SlotInfo {
 	b, err := m.Look("hot", key)
 	if err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
 	slices.SortFunc(b.Slots, func(a, b limiter.SlotInfo) int { return strings.Compare(a.Writer, b.Writer) })
 	return b.Slots
@@ -100,12 +103,12 @@ func slotsOf(m *life, key string) []limiter.SlotInfo {
 
 // someLimits is one of many files; without r, the one that all begin and end with.
 func someLimits(t *testing.T, r *rand.Rand) []crdt.Definition {
-	hot, cold := definition(t, "hot", 500, "100"), definition(t, "cold", 50, "1000")
+	hot, cold := fixture.Definition(t, "hot", 500, "100"), fixture.Definition(t, "cold", 50, "1000")
 	cold.MaxBuckets, cold.Policy = 300, crdt.Share
-	cold.Backup = &crdt.Backup{Capacity: 10 * crdt.Token, Rate: mustRate(t, "1")}
+	cold.Backup = &crdt.Backup{Capacity: 10 * crdt.Token, Rate: fixture.MustRate(t, "1")}
 	if r != nil {
 		hot.Capacity = crdt.Milli(100+r.IntN(900)) * crdt.Token
-		hot.Rate = mustRate(t, fmt.Sprint(1+r.IntN(500)))
+		hot.Rate = fixture.MustRate(t, fmt.Sprint(1+r.IntN(500)))
 		hot.Policy = crdt.Policy(r.IntN(crdt.Policies))
 		cold.MaxBuckets = uint32(1 + r.IntN(500))
 		if r.IntN(3) == 0 {
@@ -116,7 +119,7 @@ func someLimits(t *testing.T, r *rand.Rand) []crdt.Definition {
 }
 
 // spend is one request of any kind.
-func spend(t *testing.T, n *Node, r *rand.Rand) {
+func spend(t *testing.T, n *node.Node, r *rand.Rand) {
 	limit, key := "hot", fmt.Sprint("key-", r.IntN(30))
 	if r.IntN(2) == 0 {
 		limit, key = "cold", fmt.Sprint("stranger-", r.IntN(5000))

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"errors"
@@ -9,6 +9,8 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/node/rating"
 	"github.com/openclaw/edge/testnet/memnet"
@@ -18,13 +20,13 @@ import (
 // a vote changed or withdrawn on the other side included. What an operator removes meanwhile stays removed. Then
 // all start again from what they stored, one of them without its disk.
 func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
-	bubble(t, func(t *testing.T, net *memnet.Network) {
-		kv := newSharedStore(t)
-		ms := newLives(t, net, 3, func(c *config.Config) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		kv := fixture.NewSharedStore(t)
+		ms := harness.StartCluster(t, net, 3, func(c *config.Config) {
 			c.RatingsLimit, c.Limits[0].Capacity = "slow", 1e9
 			c.Stores = &config.Stores{Primary: kv, Shared: true}
 		})
-		rate := func(to *life, b rating.Ballot) {
+		rate := func(to *harness.Machine, b rating.Ballot) {
 			t.Helper()
 			b.Payer = "payer"
 			if out, err := to.Rate(b); err != nil || !out.Take.Allowed {
@@ -32,7 +34,7 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 			}
 		}
 		// vote is that of 120 raters, and of 120 who have a key only, or of one of three thirds of them. That is several pages.
-		vote := func(subject string, value, third int, to ...*life) {
+		vote := func(subject string, value, third int, to ...*harness.Machine) {
 			t.Helper()
 			for i := range 120 {
 				for try := range 2 {
@@ -47,7 +49,7 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 			vote(subject, 1, -1, ms...)
 		}
 		time.Sleep(2 * time.Second)
-		part(net, true, ms[2], ms[:2]...)
+		harness.Partition(net, true, ms[2], ms[:2]...)
 		time.Sleep(5 * time.Second)
 		vote("latte", -1, 0, ms[:2]...)
 		vote("latte", 0, 1, ms[2])
@@ -59,7 +61,7 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 		if removed, err := ms[0].RemoveRatings("spam-", true); removed != 2 || err != nil {
 			t.Errorf("%d removed, %v", removed, err)
 		}
-		part(net, false, ms[2], ms[:2]...)
+		harness.Partition(net, false, ms[2], ms[:2]...)
 
 		check := func(when string) {
 			t.Helper()
@@ -67,28 +69,28 @@ func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
 			for _, m := range ms {
 				for subject, want := range map[string][2]int64{"latte": {80 + 30, 80}, "tea": {240, 0}, "spam-1": {}, "spam-2": {}} {
 					if r := m.LookRating(subject); r.Up != want[0] || r.Down != want[1] {
-						t.Errorf("%s: %s has %+v, want %v", when, m.cfg.Node, r, want)
+						t.Errorf("%s: %s has %+v, want %v", when, m.Config.Node, r, want)
 					}
 				}
 				var no *api.Refusal
 				late := rating.Ballot{Subject: "spam-1", Vote: 1, Rater: "late", Payer: "late"}
 				if _, err := m.Rate(late); !errors.As(err, &no) || no.Status != http.StatusGone {
-					t.Errorf("%s: %s takes a vote on what was removed: %v", when, m.cfg.Node, err)
+					t.Errorf("%s: %s takes a vote on what was removed: %v", when, m.Config.Node, err)
 				}
 				if top := m.TopRatings(10, ""); len(top) != 2 {
-					t.Errorf("%s: %s ranks %v", when, m.cfg.Node, top)
+					t.Errorf("%s: %s ranks %v", when, m.Config.Node, top)
 				}
 				if repairs := m.Stats().Repairs; repairs > 0 {
-					t.Errorf("%s: %s needed %d repairs", when, m.cfg.Node, repairs)
+					t.Errorf("%s: %s needed %d repairs", when, m.Config.Node, repairs)
 				}
 			}
 		}
 		check("after the partition")
-		stopAll(ms...)
-		ms[1].cfg.DataDir = nodetest.Disk(t)
-		startAll(ms...)
+		harness.StopAll(ms...)
+		ms[1].Config.DataDir = nodetest.Disk(t)
+		harness.StartAll(ms...)
 		vote("tea", 1, -1, ms...) // again
 		check("after a restart of all")
-		stopAll(ms...)
+		harness.StopAll(ms...)
 	})
 }

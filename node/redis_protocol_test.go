@@ -1,10 +1,12 @@
-package node
+package node_test
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
 // go-redis reads the replies to its typed commands, and its transactions run completely or take nothing.
@@ -38,7 +40,7 @@ func TestGoRedisTransactionsAndHandshake(t *testing.T) {
 		if got, err := c.InfoMap(ctx).Result(); err != nil || got["Server"]["redis_mode"] != "standalone" {
 			t.Errorf("RESP%d: INFO: %v, %v", protocol, got, err)
 		}
-		if first, second := said(t, address, "CLIENT ID\r\nQUIT\r\n"), said(t, address, "CLIENT ID\r\nQUIT\r\n"); first == second {
+		if first, second := fixture.RedisReplies(t, address, "CLIENT ID\r\nQUIT\r\n"), fixture.RedisReplies(t, address, "CLIENT ID\r\nQUIT\r\n"); first == second {
 			t.Errorf("two connections have the id %s", first)
 		}
 	}
@@ -47,7 +49,7 @@ func TestGoRedisTransactionsAndHandshake(t *testing.T) {
 func TestRedisRequestMetrics(t *testing.T) {
 	n, address := redisNode(t, nil)
 	const reserve = "RESERVE chat org=acme user=ann model=m1 tokens=1 usd_micros=3000000"
-	said(t, address, strings.Join([]string{
+	fixture.RedisReplies(t, address, strings.Join([]string{
 		"CL.THROTTLE u 1 1 3600", "cl.throttle u 1 1 3600", "CL.THROTTLE u 1 1 3600",
 		reserve, reserve,
 		"TAKE misspelt ann", "AUTH wrong", "INVENTED1", "INVENTED2",
@@ -55,7 +57,7 @@ func TestRedisRequestMetrics(t *testing.T) {
 		"MULTI", "TAKE per-user ann", "DISCARD",
 		"EXEC", "PING", "QUIT\r\n",
 	}, "\r\n"))
-	page := n.scrape(t,
+	page := n.Scrape(t,
 		`redis_requests_total{command="cl.throttle",result="ok"} 2`,
 		`redis_requests_total{command="cl.throttle",result="denied"} 1`,
 		`redis_requests_total{command="reserve",result="ok"} 1`,

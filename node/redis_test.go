@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"bufio"
@@ -7,23 +7,25 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 )
 
-const redisLimits = gatewayLimits + `
+const redisLimits = fixture.GatewayLimits + `
   burst: [requests, tokens]
 plans: {pro: {tokens: 5000000}}
 `
 
 // redisNode is a node with a port for clients of Redis, and what stops it.
-func redisNode(t testing.TB, change func(c *config.Config)) (running, string) {
+func redisNode(t testing.TB, change func(c *config.Config)) (harness.Running, string) {
 	t.Helper()
-	c := testConfig(t)
+	c := fixture.Config(t)
 	file, _, err := config.Parse("", []byte(strings.Replace(redisLimits, "limits:", "limits:\n  - {name: throttle, capacity: 100000, refill_rate: 10000, sized_by: caller}\n  - {name: per-user, capacity: 100, refill_rate: 10}", 1)))
 	if err != nil {
 		t.Fatal(err)
@@ -32,26 +34,8 @@ func redisNode(t testing.TB, change func(c *config.Config)) (running, string) {
 	if change != nil {
 		change(&c)
 	}
-	t.Cleanup(client.CloseIdleConnections)
-	n, at, _ := nodetest.Start(t, c, New)
-	return running{n, at.HTTP, at.Metrics, at.GRPC}, at.Redis
-}
-
-// said is what a client that types lines reads until the connection is closed.
-func said(t *testing.T, address, lines string) string {
-	t.Helper()
-	c, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	c.SetDeadline(time.Now().Add(20 * time.Second))
-	fmt.Fprint(c, lines)
-	answer, err := io.ReadAll(c)
-	if err != nil {
-		t.Fatalf("%v, after %q", err, answer)
-	}
-	return strings.ReplaceAll(string(answer), "\r\n", " ")
+	n := harness.StartNode(t, c)
+	return n, n.RedisAddr
 }
 
 // The commands of the protocol, in the words of HTTP. CL.THROTTLE answers as the module redis-cell does.
@@ -77,11 +61,11 @@ func TestCommandsOfTheRedisPort(t *testing.T) {
 		{"PING\r\nPING hi\r\nCLIENT ID", "+PONG $2 hi :"},
 		{"SET a b", "-ERR unknown command 'SET'; the rate limiting commands are TAKE, CL.THROTTLE, DECIDE, RESERVE, SETTLE, RENEW, CHARGE and RESET "},
 	} {
-		if got := said(t, address, c[0]+"\r\nQUIT\r\n"); !strings.HasPrefix(got, c[1]) || !strings.HasSuffix(got, "+OK ") {
+		if got := fixture.RedisReplies(t, address, c[0]+"\r\nQUIT\r\n"); !strings.HasPrefix(got, c[1]) || !strings.HasSuffix(got, "+OK ") {
 			t.Errorf("%s: %s\nwant %s", c[0], got, c[1])
 		}
 	}
-	if got := said(t, address, "POST / HTTP/1.1\r\nHost: x\r\n\r\nTAKE per-user alice\r\n"); got != "-ERR this port serves the Redis protocol, not HTTP " {
+	if got := fixture.RedisReplies(t, address, "POST / HTTP/1.1\r\nHost: x\r\n\r\nTAKE per-user alice\r\n"); got != "-ERR this port serves the Redis protocol, not HTTP " {
 		t.Errorf("a web page gets %q", got)
 	}
 }
@@ -104,8 +88,8 @@ func TestAClientOfRedis(t *testing.T) {
 		if err := c.Do(ctx, "SETTLE", id, "tokens=1052", "usd_micros=1630").Err(); err != nil {
 			t.Error(err)
 		}
-		if a := n.call(t, "GET", "/v1/buckets/tokens/acme", ""); !strings.Contains(a.body, `"used":1152,`) {
-			t.Error(a.body)
+		if a := n.Call(t, "GET", "/v1/buckets/tokens/acme", ""); !strings.Contains(a.Text, `"used":1152,`) {
+			t.Error(a.Text)
 		}
 		answers, err := c.Pipelined(ctx, func(p redis.Pipeliner) error {
 			for range 150 {
@@ -127,17 +111,17 @@ func TestAClientOfRedis(t *testing.T) {
 
 // Takes are open, and the rest needs the API's token.
 func TestTheRedisPortAsksForTheToken(t *testing.T) {
-	t.Setenv("TEST_API_TOKEN", clientsToken)
+	t.Setenv("TEST_API_TOKEN", fixture.ClientsToken)
 	for require, take := range map[bool]string{false: "*5 ", true: "-NOAUTH authentication required: send AUTH TOKEN"} {
 		_, address := redisNode(t, func(c *config.Config) { c.APITokenEnv, c.APIRequireToken = "TEST_API_TOKEN", require })
 		for _, c := range [][2]string{
 			{"TAKE per-user alice", take},
 			{"CHARGE per-user alice", "-NOAUTH authentication required: send AUTH TOKEN"},
 			{"AUTH wrong", "-WRONGPASS"},
-			{"AUTH " + clientsToken + "\r\nCHARGE per-user alice", "+OK *5 "},
-			{"HELLO 3 AUTH default " + clientsToken + "\r\nTAKE per-user alice", "%7 "},
+			{"AUTH " + fixture.ClientsToken + "\r\nCHARGE per-user alice", "+OK *5 "},
+			{"HELLO 3 AUTH default " + fixture.ClientsToken + "\r\nTAKE per-user alice", "%7 "},
 		} {
-			if got := said(t, address, c[0]+"\r\nQUIT\r\n"); !strings.HasPrefix(got, c[1]) {
+			if got := fixture.RedisReplies(t, address, c[0]+"\r\nQUIT\r\n"); !strings.HasPrefix(got, c[1]) {
 				t.Errorf("require_token %v, %s: %s\nwant %s", require, c[0], got, c[1])
 			}
 		}
@@ -155,7 +139,7 @@ func TestHalfACommandIsCutOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	if got := said(t, address, "*2\r\n$4\r\nTAKE"); got != "" {
+	if got := fixture.RedisReplies(t, address, "*2\r\n$4\r\nTAKE"); got != "" {
 		t.Errorf("%q", got)
 	}
 	fmt.Fprint(silent, "PING\r\n")
@@ -166,9 +150,9 @@ func TestHalfACommandIsCutOff(t *testing.T) {
 
 // A node that stops answers what has come, and then its clients go on elsewhere.
 func TestAStopAnswersWhatHasCome(t *testing.T) {
-	c := testConfig(t)
+	c := fixture.Config(t)
 	c.Redis = "127.0.0.1:0"
-	_, at, stop := nodetest.Start(t, c, New)
+	_, at, stop := nodetest.Start(t, c, node.New)
 	conn, err := net.Dial("tcp", at.Redis)
 	if err != nil {
 		t.Fatal(err)

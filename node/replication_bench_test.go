@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -7,30 +7,33 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest"
 )
 
 // BenchmarkReplication offers 20,000 takes a second to three nodes on loopback, each on another key than the 99,999 before
 // it. An operation is a second of that. lag-ms is the age of the oldest change that a peer lacks, in the median, and
 // B/change what one change costs to one peer, everything included.
 //
-//	go test -run - -bench Replication -benchtime 15x ./node
+//	go test -run - -bench Replication -benchtime 15x ./node/internal/tests/cluster
 func BenchmarkReplication(b *testing.B) {
-	var nodes []running
+	var nodes []harness.Running
 	for i := range 3 {
-		c := testConfig(b)
+		c := fixture.Config(b)
 		c.Node = fmt.Sprintf("edge-%d", i+1)
-		c.Limits = []crdt.Definition{definition(b, "per-user", 1_000_000, "10")}
+		c.Limits = []crdt.Definition{fixture.Definition(b, "per-user", 1_000_000, "10")}
 		if i > 0 {
-			c.Join = []string{nodes[0].gossipAddr()}
+			c.Join = []string{nodes[0].GossipAddr}
 		}
-		nodes = append(nodes, startNode(b, c))
+		nodes = append(nodes, harness.StartNode(b, c))
 	}
-	eventually(b, "all members", func() bool {
-		return !slices.ContainsFunc(nodes, func(n running) bool { return n.Stats().AliveMembers < len(nodes) })
+	nodetest.Eventually(b, "all members", func() bool {
+		return !slices.ContainsFunc(nodes, func(n harness.Running) bool { return n.Stats().AliveMembers < len(nodes) })
 	})
 	lag := func() (worst time.Duration) {
 		for _, n := range nodes {
-			for _, m := range n.gossip.View().Members {
+			for _, m := range harness.PartsOf(n.Node).Gossip().View().Members {
 				worst = max(worst, m.Lag)
 			}
 		}
@@ -38,7 +41,7 @@ func BenchmarkReplication(b *testing.B) {
 	}
 	sent := func() (sum uint64) {
 		for _, n := range nodes {
-			sum += n.gossip.Stats().BytesOut
+			sum += harness.PartsOf(n.Node).Gossip().Stats().BytesOut
 		}
 		return sum
 	}
@@ -52,7 +55,7 @@ func BenchmarkReplication(b *testing.B) {
 			lags = append(lags, lag())
 		}
 	}
-	eventually(b, "all replicated", func() bool { return lag() == 0 })
+	nodetest.Eventually(b, "all replicated", func() bool { return lag() == 0 })
 	slices.Sort(lags)
 	b.ReportMetric(lags[len(lags)/2].Seconds()*1e3, "lag-ms")
 	b.ReportMetric(lags[len(lags)-1].Seconds()*1e3, "worst-lag-ms")

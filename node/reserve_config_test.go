@@ -1,9 +1,12 @@
-package node
+package node_test
 
 import (
 	"strings"
 	"testing"
 
+	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 )
 
@@ -17,8 +20,6 @@ limits:
   - {name: trial, key: org, capacity: 100, window: lifetime, shadow: true}
 `
 
-func idOf(body string) string { return strings.Split(body, `"`)[3] }
-
 func TestRunningCallsSurviveAChangeOfTheirGroup(t *testing.T) {
 	const before = reservedLimits + "groups: {chat: [requests, tokens, money]}"
 	for name, after := range map[string]string{
@@ -30,19 +31,19 @@ func TestRunningCallsSurviveAChangeOfTheirGroup(t *testing.T) {
 		"counts removed": strings.Replace(before, ", counts: usd", "", 1),
 	} {
 		for _, restart := range []bool{false, true} {
-			c := withFile(t, testConfig(t), "version: 1\n"+before)
-			n, at, stop := nodetest.Start(t, c, New)
-			f := &frontEnds{running: running{Node: n, http: at.HTTP}, t: t}
-			ann := idOf(f.mustCall("POST", "/v1/reserve/chat/ann?tokens=100&usd=200"))
-			bob := idOf(f.mustCall("POST", "/v1/reserve/chat/bob?tokens=100&usd=200"))
-			if c = withFile(t, c, "version: 2\n"+after); restart {
+			c := fixture.WithFile(t, fixture.Config(t), "version: 1\n"+before)
+			n, at, stop := nodetest.Start(t, c, node.New)
+			f := &frontEnds{Running: harness.Running{Node: n, Endpoint: fixture.Endpoint{HTTPAddr: at.HTTP}}, t: t}
+			ann := fixture.IDOf(f.mustCall("POST", "/v1/reserve/chat/ann?tokens=100&usd=200"))
+			bob := fixture.IDOf(f.mustCall("POST", "/v1/reserve/chat/bob?tokens=100&usd=200"))
+			if c = fixture.WithFile(t, c, "version: 2\n"+after); restart {
 				stop()
-				f.Node, at, stop = nodetest.Start(t, c, New)
-				f.http = at.HTTP
+				f.Node, at, stop = nodetest.Start(t, c, node.New)
+				f.HTTPAddr = at.HTTP
 			} else if err := n.Replace(c.Limits, 2); err != nil {
 				t.Fatal(err)
 			}
-			ann = idOf(f.mustCall("POST", "/v1/renew/"+ann+"?tokens=4&usd=8&ttl=60s"))
+			ann = fixture.IDOf(f.mustCall("POST", "/v1/renew/"+ann+"?tokens=4&usd=8&ttl=60s"))
 			f.mustCall("POST", "/v1/settle/"+ann+"?tokens=6&usd=12")
 			f.mustCall("POST", "/v1/settle/"+bob+"?tokens=10&usd=20")
 			for _, key := range []string{"ann", "bob"} {
@@ -50,7 +51,7 @@ func TestRunningCallsSurviveAChangeOfTheirGroup(t *testing.T) {
 					t.Errorf("%s, restart %v: %s has used %v, want 10 20 0 0", name, restart, key, got)
 				}
 			}
-			client.CloseIdleConnections()
+			fixture.Client.CloseIdleConnections()
 			stop()
 		}
 	}
@@ -60,7 +61,7 @@ func TestAnEmptyReservationRefundsNothing(t *testing.T) {
 	f := startFrontEnds(t, reservedLimits)
 	f.mustCall("POST", "/v1/take/tokens/ann?tokens=100")
 	for _, used := range []string{"0", "0", "7"} {
-		f.mustCall("POST", "/v1/settle/"+idOf(f.mustCall("POST", "/v1/reserve/tokens/ann?tokens=0"))+"?tokens="+used)
+		f.mustCall("POST", "/v1/settle/"+fixture.IDOf(f.mustCall("POST", "/v1/reserve/tokens/ann?tokens=0"))+"?tokens="+used)
 	}
 	if used := f.used("tokens/ann"); used != 107 {
 		t.Errorf("%v used, want 107", used)

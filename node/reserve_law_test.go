@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )
@@ -18,7 +19,7 @@ import (
 // the estimates of those that are still open.
 func TestWhatIsBorneIsWhatWasUsed(t *testing.T) {
 	seeds.Run(t, 4, func(t *testing.T, seed uint64) {
-		bubble(t, func(t *testing.T, net *memnet.Network) { reserveStory(t, net, seed) })
+		harness.Bubble(t, func(t *testing.T, net *memnet.Network) { reserveStory(t, net, seed) })
 	})
 }
 
@@ -34,7 +35,7 @@ type ledger struct {
 	t        *testing.T
 	rng      *rand.Rand
 	net      *memnet.Network
-	ms       []*life
+	ms       []*harness.Machine
 	up       []bool
 	promises []*promise
 }
@@ -47,7 +48,7 @@ const (
 func reserveStory(t *testing.T, net *memnet.Network, seed uint64) {
 	l := &ledger{t: t, rng: rand.New(rand.NewPCG(seed, 6)), net: net, ms: reservers(t, net, 4), up: []bool{true, true, true, true}}
 	for k := range ledgerKeys {
-		l.ms[0].take("llm", fmt.Sprint("key-", k), ledgerBase)
+		l.ms[0].MustTake("llm", fmt.Sprint("key-", k), ledgerBase)
 	}
 	time.Sleep(2 * time.Second)
 	for range 150 {
@@ -57,13 +58,13 @@ func reserveStory(t *testing.T, net *memnet.Network, seed uint64) {
 	l.net.HealAll()
 	for i, m := range l.ms {
 		if !l.up[i] {
-			m.run()
+			m.Launch()
 		}
-		m.ready()
+		m.AwaitReady()
 	}
 	time.Sleep(40 * time.Second) // longer than any short ttl
 	l.check()
-	stopAll(l.ms...)
+	harness.StopAll(l.ms...)
 }
 
 func (l *ledger) step() {
@@ -73,23 +74,23 @@ func (l *ledger) step() {
 	case what < 12:
 		l.restart(i)
 	case what < 20:
-		l.net.Cut(m.addr, l.ms[l.rng.IntN(len(l.ms))].addr)
+		l.net.Cut(m.Addr, l.ms[l.rng.IntN(len(l.ms))].Addr)
 	case what < 24:
 		for _, o := range l.ms { // from everybody
 			if o != m {
-				l.net.Cut(m.addr, o.addr)
+				l.net.Cut(m.Addr, o.Addr)
 			}
 		}
 	case what < 29:
 		l.net.HealAll()
-	case !l.up[i] || !m.restoredAll(): // a node that has not finished its start gets no traffic
+	case !l.up[i] || !harness.PartsOf(m.Node).RestoredAll(): // a node that has not finished its start gets no traffic
 	case what < 58 || len(l.promises) == 0:
 		p := &promise{key: fmt.Sprint("key-", l.rng.IntN(ledgerKeys)), cost: 1 + l.rng.Int64N(1000), used: -1}
 		ttl := time.Hour
 		if l.rng.IntN(2) == 0 {
 			ttl = time.Duration(1+l.rng.IntN(20)) * time.Second
 		}
-		out := m.reserve(p.key, p.cost, ttl)
+		out := mustReserve(m, p.key, p.cost, ttl)
 		p.id, p.until = out.ID, out.Expires
 		l.promises = append(l.promises, p)
 	default:
@@ -97,7 +98,7 @@ func (l *ledger) step() {
 	}
 }
 
-func (l *ledger) settle(m *life, p *promise) {
+func (l *ledger) settle(m *harness.Machine, p *promise) {
 	used := l.rng.Int64N(2000)
 	if l.rng.IntN(2) == 0 && p.used >= 0 {
 		used = p.used
@@ -116,7 +117,7 @@ func (l *ledger) settle(m *life, p *promise) {
 // restart stops a node or starts it again; most of them are up.
 func (l *ledger) restart(i int) {
 	if !l.up[i] {
-		l.ms[i].run()
+		l.ms[i].Launch()
 		l.up[i] = true
 		return
 	}
@@ -126,7 +127,7 @@ func (l *ledger) restart(i int) {
 		}
 	}
 	time.Sleep(time.Duration(l.rng.IntN(2000)) * time.Millisecond)
-	l.ms[i].stop()
+	l.ms[i].Stop()
 	l.up[i] = false
 }
 
@@ -152,7 +153,7 @@ func (l *ledger) check() {
 				sum += s.Taken - s.Credited
 			}
 			if got := int64(sum/crdt.Token) - ledgerBase; got != want[key] || sum%crdt.Token != 0 {
-				l.t.Errorf("%s: %s bears %d, want %d", m.cfg.Node, key, got, want[key])
+				l.t.Errorf("%s: %s bears %d, want %d", m.Config.Node, key, got, want[key])
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/replica"
@@ -18,8 +19,8 @@ func newSegments(n *Node) *replica.Segments { return replica.NewSegments(n.repli
 
 // quietNode is a node that is not run: its clock stands still.
 func quietNode(t testing.TB) *Node {
-	c := testConfig(t)
-	c.Limits = []crdt.Definition{definition(t, "bench", 100, "10")}
+	c := fixture.Config(t)
+	c.Limits = []crdt.Definition{fixture.Definition(t, "bench", 100, "10")}
 	n, err := New(c)
 	if err != nil {
 		t.Fatal(err)

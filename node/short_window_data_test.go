@@ -1,9 +1,10 @@
-package node
+package node_test
 
 import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -16,28 +17,28 @@ func sleepIntoWindow(offset time.Duration) {
 }
 
 func TestShortWindowCountsUsageAfterErasure(t *testing.T) {
-	story(t, 3, shortWindowFile, func(_ *memnet.Network, nodes []*operator) {
+	harness.Story(t, 3, shortWindowFile, func(_ *memnet.Network, nodes []*harness.Operator) {
 		for _, offset := range []time.Duration{time.Second, 15 * time.Second, 25 * time.Second} {
 			sleepIntoWindow(offset)
-			nodes[0].ok("POST /v1/take/a/acme?cost=3", "POST /-/erase/org=acme")
+			nodes[0].OK("POST /v1/take/a/acme?cost=3", "POST /-/erase/org=acme")
 			time.Sleep(time.Second)
-			nodes[0].ok("POST /v1/take/a/acme?cost=5")
+			nodes[0].OK("POST /v1/take/a/acme?cost=5")
 			time.Sleep(15 * time.Second)
 			for _, n := range nodes {
-				n.wantUsage("org=acme", 5, 0)
+				n.WantUsage("org=acme", 5, 0)
 			}
 		}
 	})
 }
 
 func TestRestoreLeavesShortWindowsAlone(t *testing.T) {
-	story(t, 1, shortWindowFile, func(_ *memnet.Network, nodes []*operator) {
-		api := operatorAPIOf(nodes[0].life)
+	harness.Story(t, 1, shortWindowFile, func(_ *memnet.Network, nodes []*harness.Operator) {
+		api := harness.NewOperator(nodes[0].Machine)
 		for _, offset := range []time.Duration{time.Second, 20 * time.Second, 40 * time.Second} {
 			sleepIntoWindow(offset)
-			nodes[0].ok("POST /v1/take/a/acme?cost=20")
-			api.do("POST /-/restore", api.do("GET /-/backup", ""))
-			nodes[0].wantUsage("org=acme", 20, 0)
+			nodes[0].OK("POST /v1/take/a/acme?cost=20")
+			api.Do("POST /-/restore", api.Do("GET /-/backup", ""))
+			nodes[0].WantUsage("org=acme", 20, 0)
 		}
 	})
 }

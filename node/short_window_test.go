@@ -1,10 +1,12 @@
-package node
+package node_test
 
 import (
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -14,7 +16,7 @@ func sleepUntil(length, offset time.Duration) {
 }
 
 // drain takes single tokens until one is denied.
-func (o *operator) drain(limit, key string) (allowed int) {
+func drain(o *harness.Operator, limit, key string) (allowed int) {
 	for ; allowed < 1000; allowed++ {
 		if d, err := o.Take(limit, key, 1); err != nil || !d.Allowed {
 			break
@@ -26,14 +28,14 @@ func (o *operator) drain(limit, key string) (allowed int) {
 func TestShortWindowsAreExactOnOneNode(t *testing.T) {
 	for _, length := range []time.Duration{time.Second, 10 * time.Second} {
 		for phase := time.Duration(0); phase < length; phase += length * 3 / 13 { // of the refill clock, which starts with the node
-			bubble(t, func(t *testing.T, net *memnet.Network) {
+			harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 				time.Sleep(phase)
-				nodes, lives := operators(t, net, 1, fmt.Sprintf("limits: [{name: a, key: org, capacity: 20, window: %v}]", length))
-				defer stopAll(lives...)
+				nodes, lives := harness.Operators(t, net, 1, fmt.Sprintf("limits: [{name: a, key: org, capacity: 20, window: %v}]", length))
+				defer harness.StopAll(lives...)
 				for i := range 5 {
-					first := nodes[0].drain("a", "acme")
+					first := drain(nodes[0], "a", "acme")
 					time.Sleep(time.Until(time.Now().Truncate(length).Add(length - time.Millisecond)))
-					if late := nodes[0].drain("a", "acme"); first != 20 || late != 0 {
+					if late := drain(nodes[0], "a", "acme"); first != 20 || late != 0 {
 						t.Errorf("%v, phase %v, window %d: %d allowed at its start and %d at its end", length, phase, i, first, late)
 					}
 					time.Sleep(2 * time.Millisecond)
@@ -44,24 +46,24 @@ func TestShortWindowsAreExactOnOneNode(t *testing.T) {
 }
 
 func TestShortWindowsWorkWithOtherSettings(t *testing.T) {
-	story(t, 1, "limits: [{name: a, key: org, capacity: 20, window: second}]\nplans: {pro: {a: 50}, all: {a: unlimited}}", func(_ *memnet.Network, nodes []*operator) {
+	harness.Story(t, 1, "limits: [{name: a, key: org, capacity: 20, window: second}]\nplans: {pro: {a: 50}, all: {a: unlimited}}", func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
-		a.ok("PUT /-/plans/org=pro?plan=pro", "PUT /-/plans/org=all?plan=all", `PUT /-/plans/org=own {"overrides":{"a":70}}`)
+		a.OK("PUT /-/plans/org=pro?plan=pro", "PUT /-/plans/org=all?plan=all", `PUT /-/plans/org=own {"overrides":{"a":70}}`)
 		for range 2 {
 			sleepUntil(time.Second, 100*time.Millisecond)
 			for key, want := range map[string]int{"free": 20, "pro": 50, "own": 70, "all": 1000} {
-				if got := a.drain("a", key); got != want {
+				if got := drain(a, "a", key); got != want {
 					t.Errorf("%s: %d allowed, want %d", key, got, want)
 				}
 			}
 		}
 		end := time.Now().Truncate(time.Second).Add(time.Second).UTC().Format(time.RFC3339)
-		a.want("POST /v1/take/a/free", `^429 "a";q=20;w=1 .*"refill_rate":0,"window":"second","resets_at":"`+end+`","retry_after_ms":9\d\d,`)
-		a.want("POST /v1/topup/a/free?tokens=5", "^400 .*shorter than a minute")
-		a.ok("POST /v1/charge/a/debtor?cost=45")
-		a.want("POST /v1/take/a/debtor", `"retry_after_ms":19\d\d,`)
+		a.Want("POST /v1/take/a/free", `^429 "a";q=20;w=1 .*"refill_rate":0,"window":"second","resets_at":"`+end+`","retry_after_ms":9\d\d,`)
+		a.Want("POST /v1/topup/a/free?tokens=5", "^400 .*shorter than a minute")
+		a.OK("POST /v1/charge/a/debtor?cost=45")
+		a.Want("POST /v1/take/a/debtor", `"retry_after_ms":19\d\d,`)
 		time.Sleep(2 * time.Second)
-		if got := a.drain("a", "debtor"); got != 15 {
+		if got := drain(a, "a", "debtor"); got != 15 {
 			t.Errorf("%d allowed two windows after a charge of 45, want 15", got)
 		}
 	})
@@ -69,13 +71,13 @@ func TestShortWindowsWorkWithOtherSettings(t *testing.T) {
 
 // Three nodes 80 ms apart are offered three times the limit for a minute. The phases cover refill clocks that round to different steps.
 func TestShortWindowsRepayWhatTheClusterOvershoots(t *testing.T) {
-	skipIfShort(t)
+	fixture.SkipIfShort(t)
 	for phase := time.Duration(0); phase < time.Second; phase += 125 * time.Millisecond {
-		bubble(t, func(t *testing.T, net *memnet.Network) {
+		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 			time.Sleep(phase)
 			net.Default(memnet.Link{Delay: 80 * time.Millisecond})
-			nodes, lives := operators(t, net, 3, "limits: [{name: a, key: org, capacity: 20, window: second}]")
-			defer stopAll(lives...)
+			nodes, lives := harness.Operators(t, net, 3, "limits: [{name: a, key: org, capacity: 20, window: second}]")
+			defer harness.StopAll(lives...)
 			sleepUntil(10*time.Second, 0)
 			allowed := 0
 			for i := range 3600 {
@@ -91,9 +93,9 @@ func TestShortWindowsRepayWhatTheClusterOvershoots(t *testing.T) {
 			for i, from := range nodes { // every node counts what another has taken in this window
 				sleepUntil(time.Second, 50*time.Millisecond)
 				key := fmt.Sprint("idle", i)
-				from.drain("a", key)
+				drain(from, "a", key)
 				time.Sleep(600 * time.Millisecond)
-				if more := nodes[(i+1)%3].drain("a", key) + nodes[(i+2)%3].drain("a", key); more > 0 {
+				if more := drain(nodes[(i+1)%3], "a", key) + drain(nodes[(i+2)%3], "a", key); more > 0 {
 					t.Errorf("phase %v: %d more were allowed after node %d had used the window up", phase, more, i)
 				}
 			}
@@ -102,16 +104,16 @@ func TestShortWindowsRepayWhatTheClusterOvershoots(t *testing.T) {
 }
 
 func TestWindowsOfAnyLengthReset(t *testing.T) {
-	skipIfShort(t)
-	story(t, 3, "limits: [{name: a, key: org, capacity: 100, window: 15m}, {name: b, key: org, capacity: 3, window: 90s}]", func(_ *memnet.Network, nodes []*operator) {
+	fixture.SkipIfShort(t)
+	harness.Story(t, 3, "limits: [{name: a, key: org, capacity: 100, window: 15m}, {name: b, key: org, capacity: 3, window: 90s}]", func(_ *memnet.Network, nodes []*harness.Operator) {
 		for limit, length := range map[string]time.Duration{"a": 15 * time.Minute, "b": 90 * time.Second} {
 			sleepUntil(length, time.Second) // the epoch of windows is a multiple of both
-			used := nodes[0].drain(limit, "acme")
-			nodes[1].restart()
+			used := drain(nodes[0], limit, "acme")
+			nodes[1].Restart()
 			sleepUntil(length, -time.Second)
-			before := nodes[1].drain(limit, "acme")
+			before := drain(nodes[1], limit, "acme")
 			time.Sleep(2 * time.Second)
-			if after := nodes[2].drain(limit, "acme"); before != 0 || after != used || used == 0 {
+			if after := drain(nodes[2], limit, "acme"); before != 0 || after != used || used == 0 {
 				t.Errorf("%s: %d allowed, then %d before the window ended and %d after", limit, used, before, after)
 			}
 		}

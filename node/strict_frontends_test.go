@@ -1,10 +1,11 @@
-package node
+package node_test
 
 import (
 	"regexp"
 	"testing"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 )
 
 // A limit without room for a bucket gives the same denial as one without a coordinator, and needs no second node.
@@ -41,7 +42,7 @@ envoy: {domains: {edge: [{match: [{key: twice}], limit: twice}, {match: [{key: f
 			t.Errorf("%s, without room: %q, want %q", name, got, want)
 		}
 	}
-	page := f.scrape(t, `strict_max_buckets{bucket="full"} 1`, `token_bucket_live_keys{bucket="full"} 1`, `strict_no_room_total{bucket="twice"} 0`,
+	page := f.Scrape(t, `strict_max_buckets{bucket="full"} 1`, `token_bucket_live_keys{bucket="full"} 1`, `strict_no_room_total{bucket="twice"} 0`,
 		`envoy_requests_total{result="ok"} 2`, `envoy_requests_total{result="over_limit"} 2`)
 	if !regexp.MustCompile(`\nopenclaw_strict_no_room_total{bucket="full"} [1-9]`).MatchString(page) {
 		t.Error("denials at max_buckets are not counted")
@@ -50,7 +51,7 @@ envoy: {domains: {edge: [{match: [{key: twice}], limit: twice}, {match: [{key: f
 
 // Package agreement rejects a tagged set until all members support it.
 func TestAStrictLimitNeedsUpgradedMembers(t *testing.T) {
-	limits := withFile(t, testConfig(t), "limits: [{name: once, key: ip, capacity: 1, window: day, strict: true}]").Limits
+	limits := fixture.WithFile(t, fixture.Config(t), "limits: [{name: once, key: ip, capacity: 1, window: day, strict: true}]").Limits
 	if set, err := crdt.NewSet(0, 1, limits); err != nil || !set.Tagged() {
 		t.Errorf("older nodes would accept the limit (%v)", err)
 	}

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"net/http"
@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
 func TestEmbeddedMiddlewareDeniesAnUndecidedRequest(t *testing.T) {
-	strictStory(t, 3, func(net *memnet.Network, nodes []*operator) {
-		part(net, true, nodes[0].life, nodes[1].life, nodes[2].life)
+	strictStory(t, 3, func(net *memnet.Network, nodes []*harness.Operator) {
+		harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
 		guard := nodes[0].Middleware(middleware.Config{Limit: "login", OnFailure: middleware.FailOpen, Key: func(*http.Request) string { return "ann" }})
 		w := httptest.NewRecorder()
 		guard(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -26,24 +27,24 @@ plans: {pro: {login: 8}}
 `
 
 // strictStory runs nodes that are 80 ms apart.
-func strictStory(t *testing.T, count int, play func(net *memnet.Network, nodes []*operator)) {
-	story(t, count, strictLimits, func(net *memnet.Network, nodes []*operator) {
+func strictStory(t *testing.T, count int, play func(net *memnet.Network, nodes []*harness.Operator)) {
+	harness.Story(t, count, strictLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 		net.Default(memnet.Link{Delay: 40 * time.Millisecond})
 		time.Sleep(3 * time.Second)
 		for _, o := range nodes {
-			o.ok("GET /healthz") // makes its server
+			o.OK("GET /healthz") // makes its server
 		}
 		play(net, nodes)
 	})
 }
 
 // burst sends the same request 60 times at once, spread over the nodes, and returns how many were allowed.
-func burst(nodes []*operator, request string) int {
+func burst(nodes []*harness.Operator, request string) int {
 	var allowed atomic.Int64
 	var all sync.WaitGroup
 	for i := range 60 {
 		all.Go(func() {
-			if strings.HasPrefix(nodes[i%len(nodes)].send(request), "200") {
+			if strings.HasPrefix(nodes[i%len(nodes)].Send(request), "200") {
 				allowed.Add(1)
 			}
 		})
@@ -53,9 +54,9 @@ func burst(nodes []*operator, request string) int {
 }
 
 // byRole returns the coordinator and the other nodes.
-func byRole(t *testing.T, nodes []*operator) (coordinator *operator, others []*operator) {
+func byRole(t *testing.T, nodes []*harness.Operator) (coordinator *harness.Operator, others []*harness.Operator) {
 	t.Helper()
-	i := slices.IndexFunc(nodes, func(o *operator) bool { return o.strict.Coordinates() })
+	i := slices.IndexFunc(nodes, func(o *harness.Operator) bool { return harness.PartsOf(o.Node).Strict().Coordinates() })
 	if i < 0 {
 		t.Fatal("there is no coordinator")
 	}
@@ -64,8 +65,8 @@ func byRole(t *testing.T, nodes []*operator) (coordinator *operator, others []*o
 
 func TestABurstDoesNotExceedAStrictLimit(t *testing.T) {
 	for _, count := range []int{1, 2, 3, 5} {
-		strictStory(t, count, func(_ *memnet.Network, nodes []*operator) {
-			nodes[0].ok("PUT /-/plans/user=pro?plan=pro")
+		strictStory(t, count, func(_ *memnet.Network, nodes []*harness.Operator) {
+			nodes[0].OK("PUT /-/plans/user=pro?plan=pro")
 			for request, want := range map[string]int{"take/login/a": 5, "take/offer/a": 1, "reserve/pool/a": 4, "take/both/b": 5, "take/login/pro": 8,
 				"reserve/llm/c?tokens=300": 3} {
 				if got := burst(nodes, "POST /v1/"+request); got != want {
@@ -73,78 +74,78 @@ func TestABurstDoesNotExceedAStrictLimit(t *testing.T) {
 				}
 			}
 			time.Sleep(time.Second)
-			nodes[count-1].want("GET /v1/buckets/plain/b", `"used":5,`)
+			nodes[count-1].Want("GET /v1/buckets/plain/b", `"used":5,`)
 		})
 	}
 }
 
 func TestStrictLimitsBehaveAsOnOneNode(t *testing.T) {
-	strictStory(t, 3, func(_ *memnet.Network, nodes []*operator) {
+	strictStory(t, 3, func(_ *memnet.Network, nodes []*harness.Operator) {
 		_, others := byRole(t, nodes)
 		a, b := others[0], others[1]
 		began := time.Now()
-		a.want("POST /v1/take/login/ann?cost=5", `^200 .*"remaining":0,`)
+		a.Want("POST /v1/take/login/ann?cost=5", `^200 .*"remaining":0,`)
 		if took := time.Since(began); took > 96*time.Millisecond { // in virtual time
 			t.Errorf("a take took %v, with a round trip of 80 ms", took)
 		}
-		b.want("POST /v1/credit/login/ann?tokens=2", `^200 .*"tokens":2,"remaining":2,`)
-		a.ok("POST /v1/take/login/ann?cost=2")
-		b.want("POST /v1/take/login/ann", `^429 .*"reason":"rate_limited"`)
-		b.ok("POST /v1/reset/login/ann", "POST /v1/take/login/ann?cost=3", "POST /v1/charge/login/ann?cost=2")
-		a.want("POST /v1/take/login/ann", "^429 ")
+		b.Want("POST /v1/credit/login/ann?tokens=2", `^200 .*"tokens":2,"remaining":2,`)
+		a.OK("POST /v1/take/login/ann?cost=2")
+		b.Want("POST /v1/take/login/ann", `^429 .*"reason":"rate_limited"`)
+		b.OK("POST /v1/reset/login/ann", "POST /v1/take/login/ann?cost=3", "POST /v1/charge/login/ann?cost=2")
+		a.Want("POST /v1/take/login/ann", "^429 ")
 
 		id := regexp.MustCompile(`"id":"([^"]+)"`)
 		for range 6 { // more than the pool has
-			reserved := id.FindStringSubmatch(a.want("POST /v1/reserve/llm/bob?tokens=900", "^200 "))[1]
-			renewed := id.FindStringSubmatch(a.want("POST /v1/renew/"+reserved+"?tokens=4&ttl=1m", "^200 "))[1]
-			b.want("POST /v1/settle/"+renewed+"?tokens=6", `^200 .*"applied":true`)
+			reserved := id.FindStringSubmatch(a.Want("POST /v1/reserve/llm/bob?tokens=900", "^200 "))[1]
+			renewed := id.FindStringSubmatch(a.Want("POST /v1/renew/"+reserved+"?tokens=4&ttl=1m", "^200 "))[1]
+			b.Want("POST /v1/settle/"+renewed+"?tokens=6", `^200 .*"applied":true`)
 		}
-		b.want("POST /v1/take/tokens/bob?tokens=1", `"remaining":939,`)
+		b.Want("POST /v1/take/tokens/bob?tokens=1", `"remaining":939,`)
 
-		a.ok("POST /v1/take/locked/eve")
-		b.want("POST /v1/take/locked/eve", `"locked":true`)
+		a.OK("POST /v1/take/locked/eve")
+		b.Want("POST /v1/take/locked/eve", `"locked":true`)
 		time.Sleep(time.Minute)
-		a.want("POST /v1/take/locked/eve", `"locked":true`)
-		a.ok("PUT /-/plans/user=eve?blocked=fraud")
-		b.want("POST /v1/take/login/eve", "^403 ")
+		a.Want("POST /v1/take/locked/eve", `"locked":true`)
+		a.OK("PUT /-/plans/user=eve?blocked=fraud")
+		b.Want("POST /v1/take/login/eve", "^403 ")
 	})
 }
 
 func TestStrictLimitsSurviveTheCrashOfTheCoordinator(t *testing.T) {
-	strictStory(t, 3, func(_ *memnet.Network, nodes []*operator) {
+	strictStory(t, 3, func(_ *memnet.Network, nodes []*harness.Operator) {
 		for i := range 4 {
 			coordinator, others := byRole(t, nodes)
 			offer := fmt.Sprint("POST /v1/take/offer/", i)
-			nodes[i%3].ok(offer)
-			kill(coordinator.life)
+			nodes[i%3].OK(offer)
+			harness.Kill(coordinator.Machine)
 			for _, o := range others {
-				o.want(offer, `^429 .*"reason":"rate_limited"`)
+				o.Want(offer, `^429 .*"reason":"rate_limited"`)
 			}
-			others[1].ok(offer + "-next")
-			coordinator.start()
+			others[1].OK(offer + "-next")
+			coordinator.Start()
 			time.Sleep(2 * time.Second)
-			coordinator.want(offer+"-next", `^429 .*"reason":"rate_limited"`)
+			coordinator.Want(offer+"-next", `^429 .*"reason":"rate_limited"`)
 		}
 	})
 }
 
 func TestAMinorityDeniesStrictRequests(t *testing.T) {
-	strictStory(t, 3, func(net *memnet.Network, nodes []*operator) {
+	strictStory(t, 3, func(net *memnet.Network, nodes []*harness.Operator) {
 		coordinator, others := byRole(t, nodes)
-		part(net, true, coordinator.life, others[0].life, others[1].life)
-		coordinator.want("POST /v1/take/offer/ann", `^429 .*"retry_after_ms":1000,.*"reason":"undecided"`)
-		others[0].ok("POST /v1/take/offer/ann")
+		harness.Partition(net, true, coordinator.Machine, others[0].Machine, others[1].Machine)
+		coordinator.Want("POST /v1/take/offer/ann", `^429 .*"retry_after_ms":1000,.*"reason":"undecided"`)
+		others[0].OK("POST /v1/take/offer/ann")
 		began := time.Now()
-		coordinator.want("POST /v1/reserve/pool/bob", `^429 .*"reason":"undecided"`)
-		coordinator.want("POST /v1/credit/offer/ann", "^503 ")
-		coordinator.ok("POST /v1/charge/tokens/ann?tokens=1000")
+		coordinator.Want("POST /v1/reserve/pool/bob", `^429 .*"reason":"undecided"`)
+		coordinator.Want("POST /v1/credit/offer/ann", "^503 ")
+		coordinator.OK("POST /v1/charge/tokens/ann?tokens=1000")
 		if took := time.Since(began); took > 0 {
 			t.Errorf("a node without a majority waited for %v", took)
 		}
 		net.HealAll()
 		time.Sleep(5 * time.Second)
-		others[1].want("POST /v1/take/tokens/ann?tokens=1", `^429 .*"reason":"rate_limited"`)
-		coordinator.ok("POST /v1/take/offer/bob")
+		others[1].Want("POST /v1/take/tokens/ann?tokens=1", `^429 .*"reason":"rate_limited"`)
+		coordinator.OK("POST /v1/take/offer/bob")
 	})
 }
 
@@ -155,36 +156,36 @@ func TestEnvoyReportsACreditThatWasNotConfirmed(t *testing.T) {
 		take   = `{"entries":[{"key":"login","value":"bob"}]}`
 		charge = `{"entries":[{"key":"tokens","value":"ann"}],"hits_addend":7}`
 	)
-	story(t, 3, strictLimits+rules, func(net *memnet.Network, nodes []*operator) {
+	harness.Story(t, 3, strictLimits+rules, func(net *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
-		a.ok("GET /healthz") // makes its server
-		a.server.envoy.Replace(a.life.cfg.Envoy)
+		a.OK("GET /healthz") // makes its server
+		a.Server().Envoy.Replace(a.Machine.Config.Envoy)
 		post := func(descriptors ...string) string {
 			return `POST /json {"domain":"edge","descriptors":[` + strings.Join(descriptors, ",") + "]}"
 		}
-		part(net, true, a.life, nodes[1].life, nodes[2].life)
+		harness.Partition(net, true, a.Machine, nodes[1].Machine, nodes[2].Machine)
 		time.Sleep(5 * time.Second)
-		a.want(post(credit), "^503 .*may or may not")
+		a.Want(post(credit), "^503 .*may or may not")
 		// An error would admit the take where Envoy fails open.
-		if got := a.want(post(credit, take, charge), "^429 .*undecided"); strings.Contains(got, "rate_limited") {
+		if got := a.Want(post(credit, take, charge), "^429 .*undecided"); strings.Contains(got, "rate_limited") {
 			t.Errorf("wrong reason: %s", got)
 		}
 		if b, err := a.Look("tokens", "ann"); err != nil || b.Used.Whole() != 7 {
 			t.Errorf("the charge was lost: %+v, %v", b, err)
 		}
-		if want := `openclaw_envoy_descriptors_total{bucket="login",result="credited"} 0`; !strings.Contains(a.server.page(), want) {
+		if want := `openclaw_envoy_descriptors_total{bucket="login",result="credited"} 0`; !strings.Contains(a.Server().Page(), want) {
 			t.Errorf("no %s", want)
 		}
 	})
 }
 
 func TestOneBrokenLinkCausesNoTakeover(t *testing.T) {
-	strictStory(t, 3, func(net *memnet.Network, nodes []*operator) {
+	strictStory(t, 3, func(net *memnet.Network, nodes []*harness.Operator) {
 		coordinator, others := byRole(t, nodes)
 		for i, o := range others {
-			net.Cut(coordinator.addr, o.addr)
+			net.Cut(coordinator.Addr, o.Addr)
 			for j := range 30 {
-				o.ok(fmt.Sprintf("POST /v1/take/offer/%d-%d", i, j))
+				o.OK(fmt.Sprintf("POST /v1/take/offer/%d-%d", i, j))
 				time.Sleep(time.Second)
 			}
 			net.HealAll()
@@ -198,7 +199,7 @@ func TestOneBrokenLinkCausesNoTakeover(t *testing.T) {
 
 func TestARollingRestartDeniesNoStrictRequest(t *testing.T) {
 	for _, count := range []int{2, 3} {
-		strictStory(t, count, func(_ *memnet.Network, nodes []*operator) {
+		strictStory(t, count, func(_ *memnet.Network, nodes []*harness.Operator) {
 			for i := range 2 * count {
 				var restarted atomic.Bool
 				var clients sync.WaitGroup
@@ -215,7 +216,7 @@ func TestARollingRestartDeniesNoStrictRequest(t *testing.T) {
 					})
 				}
 				time.Sleep(100 * time.Millisecond)
-				nodes[i%count].restart()
+				nodes[i%count].Restart()
 				restarted.Store(true)
 				clients.Wait()
 			}
@@ -224,14 +225,14 @@ func TestARollingRestartDeniesNoStrictRequest(t *testing.T) {
 }
 
 func TestAClusterWithoutStrictLimitsElectsNobody(t *testing.T) {
-	story(t, 3, "limits: [{name: offer, key: user, capacity: 1, window: lifetime}]", func(_ *memnet.Network, nodes []*operator) {
-		if c := nodes[0].Cluster().Coordinator; c != "" || nodes[0].strict.Available() {
+	harness.Story(t, 3, "limits: [{name: offer, key: user, capacity: 1, window: lifetime}]", func(_ *memnet.Network, nodes []*harness.Operator) {
+		if c := nodes[0].Cluster().Coordinator; c != "" || harness.PartsOf(nodes[0].Node).Strict().Available() {
 			t.Errorf("%q coordinates", c)
 		}
-		nodes[1].ok("POST /v1/take/offer/ann")
-		nodes[1].reload(2, strictLimits)
-		nodes[1].ok("POST /v1/take/offer/bob")
-		nodes[2].want("POST /v1/take/offer/ann", `"reason":"rate_limited"`)
+		nodes[1].OK("POST /v1/take/offer/ann")
+		nodes[1].Reload(2, strictLimits)
+		nodes[1].OK("POST /v1/take/offer/bob")
+		nodes[2].Want("POST /v1/take/offer/ann", `"reason":"rate_limited"`)
 		if nodes[0].Cluster().Coordinator == "" {
 			t.Error("no coordinator is shown")
 		}

@@ -1,31 +1,18 @@
 package node
 
 import (
-	"net"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
-)
 
-// notifySocket is systemd's end.
-func notifySocket(t *testing.T) *net.UnixConn {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "notify")
-	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { socket.Close() })
-	t.Setenv("NOTIFY_SOCKET", path)
-	return socket
-}
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+)
 
 // A node tells systemd that it serves, that it lives, and that it stops, in this order.
 func TestSystemdHearsOfReadyWatchdogAndStop(t *testing.T) {
-	socket := notifySocket(t)
+	socket := fixture.NotifySocket(t)
 	t.Setenv("WATCHDOG_USEC", "40000")
 	t.Setenv("WATCHDOG_PID", strconv.Itoa(os.Getpid()))
 	hear := func() string {
@@ -39,7 +26,7 @@ func TestSystemdHearsOfReadyWatchdogAndStop(t *testing.T) {
 		return strings.TrimSpace(string(b[:n]))
 	}
 	t.Run("a life", func(t *testing.T) {
-		startNode(t, testConfig(t))
+		startNode(t, fixture.Config(t))
 		if got := hear(); got != "READY=1" {
 			t.Errorf("first %q", got)
 		}

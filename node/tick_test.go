@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"testing"
@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -14,7 +17,7 @@ import (
 // node more often.
 func TestTheDaemonTicksAsOftenAsTheLimitsNeed(t *testing.T) {
 	quick := func(d crdt.Definition) crdt.Definition {
-		d.Backup = &crdt.Backup{Capacity: crdt.Token, Rate: mustRate(t, "20")}
+		d.Backup = &crdt.Backup{Capacity: crdt.Token, Rate: fixture.MustRate(t, "20")}
 		return d
 	}
 	cases := []struct {
@@ -22,17 +25,17 @@ func TestTheDaemonTicksAsOftenAsTheLimitsNeed(t *testing.T) {
 		limits []crdt.Definition
 		tick   time.Duration
 	}{
-		{"slow", []crdt.Definition{definition(t, "a", 1, "1/h")}, 20 * time.Millisecond},
-		{"a quick one among slow ones", []crdt.Definition{definition(t, "a", 100, "1"), definition(t, "b", 10, "100")}, 12500 * time.Microsecond},
-		{"a quicker one", []crdt.Definition{definition(t, "b", 10, "100"), definition(t, "c", 1, "100")}, 5 * time.Millisecond},
-		{"the slow one again", []crdt.Definition{definition(t, "a", 100, "1")}, 20 * time.Millisecond},
-		{"a quick backup", []crdt.Definition{quick(definition(t, "a", 100, "1"))}, 6250 * time.Microsecond},
+		{"slow", []crdt.Definition{fixture.Definition(t, "a", 1, "1/h")}, 20 * time.Millisecond},
+		{"a quick one among slow ones", []crdt.Definition{fixture.Definition(t, "a", 100, "1"), fixture.Definition(t, "b", 10, "100")}, 12500 * time.Microsecond},
+		{"a quicker one", []crdt.Definition{fixture.Definition(t, "b", 10, "100"), fixture.Definition(t, "c", 1, "100")}, 5 * time.Millisecond},
+		{"the slow one again", []crdt.Definition{fixture.Definition(t, "a", 100, "1")}, 20 * time.Millisecond},
+		{"a quick backup", []crdt.Definition{quick(fixture.Definition(t, "a", 100, "1"))}, 6250 * time.Microsecond},
 	}
 	synctest.Test(t, func(t *testing.T) {
-		m := newLife(t, memnet.New(1), 1, nodetest.Disk(t))
-		m.cfg.Tick = 0
-		m.run()
-		defer m.stop()
+		m := harness.NewMachine(t, memnet.New(1), 1, nodetest.Disk(t))
+		m.Config.Tick = 0
+		m.Launch()
+		defer m.Stop()
 		for i, c := range cases {
 			if err := m.Replace(c.limits, uint64(i+2)); err != nil {
 				t.Fatalf("%s: %v", c.what, err)
@@ -46,11 +49,11 @@ func TestTheDaemonTicksAsOftenAsTheLimitsNeed(t *testing.T) {
 }
 
 // tickSeen is how often R moves, in a second of looking.
-func tickSeen(n *Node) time.Duration {
-	moves, last := 0, n.refill.Reading(crdt.Quorum)
+func tickSeen(n *node.Node) time.Duration {
+	moves, last := 0, harness.PartsOf(n).Refill().Reading(crdt.Quorum)
 	for range 10_000 {
 		time.Sleep(100 * time.Microsecond)
-		if now := n.refill.Reading(crdt.Quorum); now != last {
+		if now := harness.PartsOf(n).Refill().Reading(crdt.Quorum); now != last {
 			moves, last = moves+1, now
 		}
 	}

@@ -15,28 +15,31 @@ import (
 	"testing"
 	"time"
 
+	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/lane"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/certs"
 )
 
 // tlsNode serves with certificates of ca's in dir, and takes clients of clients'.
 func tlsNode(t *testing.T, ca, clients *certs.Authority) (n running, dir string) {
-	c := envoyConfig(t)
+	c := fixture.EnvoyConfig(t)
 	dir = t.TempDir()
 	c.TLS = config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), ClientCA: filepath.Join(dir, "clients.pem")}
 	renew(t, dir, ca, 1)
-	write(t, c.TLS.ClientCA, clients.PEM)
+	fixture.WriteFile(t, c.TLS.ClientCA, clients.PEM)
 	return startNode(t, c), dir
 }
 
 // renew writes the two files one after the other: in between they do not fit.
 func renew(t *testing.T, dir string, ca *certs.Authority, serial int64) {
 	cert, key := ca.Issue(serial, time.Hour)
-	write(t, filepath.Join(dir, "cert.pem"), cert)
-	write(t, filepath.Join(dir, "key.pem"), key)
+	fixture.WriteFile(t, filepath.Join(dir, "cert.pem"), cert)
+	fixture.WriteFile(t, filepath.Join(dir, "key.pem"), key)
 }
 
 // get returns the serial of the server's certificate and the body; each call is a connection.
@@ -71,16 +74,16 @@ func TestOnlyClientsOfTheAuthorityAreServed(t *testing.T) {
 		"who does not trust us":    {other.Client(ca), false},
 		"ours, two protocols late": {&tls.Config{RootCAs: ca.Client(ca).RootCAs, Certificates: ca.Client(ca).Certificates, MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}, false},
 	} {
-		for _, url := range []string{"https://" + n.http + "/healthz", "https://" + n.metrics + "/metrics"} {
+		for _, url := range []string{"https://" + n.HTTPAddr + "/healthz", "https://" + n.MetricsAddr + "/metrics"} {
 			if _, _, err := get(c.tls, "GET", url); (err == nil) != c.good {
 				t.Errorf("%s, %s: %v", name, url, err)
 			}
 		}
-		if _, err := newAsker(t, n, credentials.NewTLS(c.tls)).try(userAlice()); (err == nil) != c.good {
+		if _, err := fixture.NewEnvoyClient(t, n.GRPCAddr, credentials.NewTLS(c.tls)).Try(userAlice()); (err == nil) != c.good {
 			t.Errorf("%s, gRPC: %v", name, err)
 		}
 	}
-	for _, addr := range []string{n.http, n.metrics} {
+	for _, addr := range []string{n.HTTPAddr, n.MetricsAddr} {
 		if a, err := http.Get("http://" + addr + "/healthz"); err == nil {
 			a.Body.Close()
 			if a.StatusCode != 400 { // net/http's way to say that it speaks TLS
@@ -88,7 +91,7 @@ func TestOnlyClientsOfTheAuthorityAreServed(t *testing.T) {
 			}
 		}
 	}
-	if _, err := newAsker(t, n).try(userAlice()); err == nil {
+	if _, err := fixture.NewEnvoyClient(t, n.GRPCAddr).Try(userAlice()); err == nil {
 		t.Error("plain gRPC was answered")
 	}
 }
@@ -101,14 +104,14 @@ func TestCertificatesAreRotatedUnderLoadWithoutAFailedRequest(t *testing.T) {
 	var g sync.WaitGroup
 	kept := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{TLSClientConfig: mine.Clone(), ForceAttemptHTTP2: true}}
 	defer kept.CloseIdleConnections()
-	envoy := newAsker(t, n, credentials.NewTLS(mine))
+	envoy := fixture.NewEnvoyClient(t, n.GRPCAddr, credentials.NewTLS(mine))
 	for _, call := range []func() error{
 		func() error { // a handshake each
-			_, _, err := get(mine, "POST", "https://"+n.http+"/v1/credit/per-user/alice")
+			_, _, err := get(mine, "POST", "https://"+n.HTTPAddr+"/v1/credit/per-user/alice")
 			return err
 		},
 		func() error { // one connection, of HTTP/2
-			a, err := kept.Get("https://" + n.http + "/healthz")
+			a, err := kept.Get("https://" + n.HTTPAddr + "/healthz")
 			if err == nil {
 				_, err = io.Copy(io.Discard, a.Body)
 				a.Body.Close()
@@ -118,7 +121,7 @@ func TestCertificatesAreRotatedUnderLoadWithoutAFailedRequest(t *testing.T) {
 			}
 			return err
 		},
-		func() error { _, err := envoy.try(userAlice()); return err },
+		func() error { _, err := envoy.Try(userAlice()); return err },
 	} {
 		g.Go(func() {
 			for ctx.Err() == nil {
@@ -131,8 +134,8 @@ func TestCertificatesAreRotatedUnderLoadWithoutAFailedRequest(t *testing.T) {
 	}
 	for serial := int64(2); serial < 5; serial++ {
 		renew(t, dir, ca, serial)
-		eventually(t, "the new certificate", func() bool {
-			now, _, err := get(mine, "GET", "https://"+n.http+"/healthz")
+		nodetest.Eventually(t, "the new certificate", func() bool {
+			now, _, err := get(mine, "GET", "https://"+n.HTTPAddr+"/healthz")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -149,7 +152,7 @@ func TestABadCertificateLeavesTheOldOneInForce(t *testing.T) {
 	mine := ca.Client(ca)
 	see := func(metric string) func() bool {
 		return func() bool {
-			serial, body, err := get(mine, "GET", "https://"+n.metrics+"/metrics")
+			serial, body, err := get(mine, "GET", "https://"+n.MetricsAddr+"/metrics")
 			return err == nil && serial == 1 && strings.Contains(body, "\nopenclaw_tls_last_reload_successful "+metric+"\n")
 		}
 	}
@@ -158,10 +161,13 @@ func TestABadCertificateLeavesTheOldOneInForce(t *testing.T) {
 	}
 	cert, key := ca.Issue(2, -time.Minute)
 	for what, spoil := range map[string]func(){
-		"no PEM":       func() { write(t, filepath.Join(dir, "cert.pem"), "hello") },
+		"no PEM":       func() { fixture.WriteFile(t, filepath.Join(dir, "cert.pem"), "hello") },
 		"gone":         func() { os.Remove(filepath.Join(dir, "key.pem")) },
-		"no authority": func() { write(t, filepath.Join(dir, "clients.pem"), "hello") },
-		"run out":      func() { write(t, filepath.Join(dir, "cert.pem"), cert); write(t, filepath.Join(dir, "key.pem"), key) },
+		"no authority": func() { fixture.WriteFile(t, filepath.Join(dir, "clients.pem"), "hello") },
+		"run out": func() {
+			fixture.WriteFile(t, filepath.Join(dir, "cert.pem"), cert)
+			fixture.WriteFile(t, filepath.Join(dir, "key.pem"), key)
+		},
 	} {
 		good := map[string]string{}
 		for _, name := range []string{"cert.pem", "key.pem", "clients.pem"} {
@@ -172,16 +178,16 @@ func TestABadCertificateLeavesTheOldOneInForce(t *testing.T) {
 			good[name] = string(b)
 		}
 		spoil()
-		eventually(t, what+": the metric falls", see("0"))
+		nodetest.Eventually(t, what+": the metric falls", see("0"))
 		for name, text := range good {
-			write(t, filepath.Join(dir, name), text)
+			fixture.WriteFile(t, filepath.Join(dir, name), text)
 		}
-		eventually(t, what+": mended", see("1"))
+		nodetest.Eventually(t, what+": mended", see("1"))
 	}
 }
 
 func TestHangupReadsTheCertificates(t *testing.T) {
-	ca, dir, cfg := certs.New(t, "ours"), t.TempDir(), testConfig(t)
+	ca, dir, cfg := certs.New(t, "ours"), t.TempDir(), fixture.Config(t)
 	renew(t, dir, ca, 1)
 	cfg.TLS = config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
 	s := newTestServer(t, cfg)
@@ -192,34 +198,9 @@ func TestHangupReadsTheCertificates(t *testing.T) {
 	go s.reload.watch(t.Context(), hangup, nil, nil) // no events of files
 	renew(t, dir, ca, 2)
 	hangup <- syscall.SIGHUP
-	eventually(t, "the signal is heard", func() bool {
+	nodetest.Eventually(t, "the signal is heard", func() bool {
 		return s.certs.config.Load().Certificates[0].Leaf.SerialNumber.Int64() == 2
 	})
-}
-
-func TestTheFilesOfTLSAreCheckedWithLineAndColumn(t *testing.T) {
-	dir, ca := t.TempDir(), certs.New(t, "ours")
-	path := func(name string) string { return filepath.Join(dir, name) }
-	cert, key := ca.Issue(1, time.Hour)
-	_, otherKey := ca.Issue(2, time.Hour)
-	late, lateKey := ca.Issue(3, -time.Minute)
-	for name, text := range map[string]string{"cert": cert, "key": key, "other": otherKey, "late": late, "lateKey": lateKey, "ca": ca.PEM, "empty": ""} {
-		write(t, path(name), text)
-	}
-	for files, want := range map[string]string{
-		"cert: cert, key: key, client_ca: ca":             "",
-		"cert: " + path("cert") + ", key: " + path("key"): "",
-		"cert: cert, key: other":                          ":3:13: tls.cert: cannot load the certificate with the private key in " + path("other"),
-		"cert: late, key: lateKey":                        ":3:13: tls.cert: " + path("late") + " expired on ",
-		"cert: cert, key: key, client_ca: empty":          "tls.client_ca: " + path("empty") + " is empty; copy the file again",
-		"cert: cert, key: none":                           "tls.key: no such file",
-	} {
-		write(t, path("edge.yaml"), "\nlimits: [{name: a, capacity: 1, refill_rate: 1}]\ntls: {"+files+"}\n")
-		_, _, err := config.Read(path("edge.yaml"))
-		if (err == nil) != (want == "") || err != nil && (!strings.HasPrefix(err.Error(), path("edge.yaml")+":3:") || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%s: %v", files, err)
-		}
-	}
 }
 
 func TestBothHTTPVersionsWorkWithAndWithoutTheFastPath(t *testing.T) {
@@ -229,13 +210,13 @@ func TestBothHTTPVersionsWorkWithAndWithoutTheFastPath(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, dir := envoyConfig(t), t.TempDir()
+		c, dir := fixture.EnvoyConfig(t), t.TempDir()
 		c.NoFastPath, c.TLS = parsed.NoFastPath, config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
 		renew(t, dir, ca, 1)
 		n := startNode(t, c)
 		for _, major := range []int{1, 2} {
 			client := http.Client{Transport: &http.Transport{TLSClientConfig: ca.Client(nil), ForceAttemptHTTP2: major == 2}}
-			response, err := client.Post(fmt.Sprintf("https://%s/v1/take/per-user/http%d", n.http, major), "", nil)
+			response, err := client.Post(fmt.Sprintf("https://%s/v1/take/per-user/http%d", n.HTTPAddr, major), "", nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -256,4 +237,8 @@ func TestBothHTTPVersionsWorkWithAndWithoutTheFastPath(t *testing.T) {
 			t.Errorf("%q: the listener is a %T", setting, l)
 		}
 	}
+}
+
+func userAlice() *ratelimitv3.RateLimitRequest {
+	return &ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*fixture.DescriptorPB{fixture.Descriptor("user", "alice")}}
 }

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"encoding/json"
@@ -9,16 +9,18 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/limiter"
 )
 
 // All who ask within a second share one measurement, and each sees as many keys as they asked for.
 func TestTopIsMeasuredOnceASecond(t *testing.T) {
-	c := testConfig(t)
-	s, authorization := newTestServer(t, c), operatorsBearer(t, &c)
+	c := fixture.Config(t)
+	s, authorization := harness.IdleServer(t, c), fixture.OperatorBearer(t, &c)
 	synctest.Test(t, func(t *testing.T) {
 		for i := range 30 {
-			s.node.Take("per-user", fmt.Sprint("user-", i), 100)
+			s.Node.Take("per-user", fmt.Sprint("user-", i), 100)
 		}
 		began := time.Now()
 		var all sync.WaitGroup
@@ -29,7 +31,7 @@ func TestTopIsMeasuredOnceASecond(t *testing.T) {
 					query, want = "?n=5", 5
 				}
 				time.Sleep(time.Duration(i) * 90 * time.Millisecond)
-				w := asked(s, "GET /v1/top"+query, "localhost", "Authorization", authorization)
+				w := fixture.Serve(s, "GET /v1/top"+query, "localhost", "Authorization", authorization)
 				var top api.Top
 				if err := json.Unmarshal(w.Body.Bytes(), &top); err != nil || top.WindowMS != 1000 || top.Live != 30 || top.Dry != 30 || len(top.DryKeys) != want {
 					t.Errorf("%d %v %s", w.Code, err, w.Body)
@@ -42,7 +44,7 @@ func TestTopIsMeasuredOnceASecond(t *testing.T) {
 		}
 	})
 	for _, bad := range []string{"?n=0", "?n=101", "?n=x", "?n=", "?n=%zz"} {
-		if w := asked(s, "GET /v1/top"+bad, "localhost", "Authorization", authorization); w.Code != 400 {
+		if w := fixture.Serve(s, "GET /v1/top"+bad, "localhost", "Authorization", authorization); w.Code != 400 {
 			t.Errorf("%s: %d", bad, w.Code)
 		}
 	}

@@ -14,122 +14,98 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/program"
 )
 
-const goodFile = `
-version: 7
-limits:
-  - {name: per-user, capacity: 5, refill_rate: 1/h}
-`
-
-func fileConfig(t *testing.T, text string) config.Config {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "edge.yaml")
-	write(t, path, text)
-	c, _, err := config.Read(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := testConfig(t)
-	d.File, d.Limits, d.LimitsVersion = c.File, c.Limits, c.LimitsVersion
-	return d
-}
-
-func write(t *testing.T, path, text string) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func versionOf(n *Node) uint64 { _, v := n.Limits(); return v }
 
 func TestABadFileLeavesTheLimitsInForce(t *testing.T) {
-	c := fileConfig(t, goodFile)
+	c := fixture.FileConfig(t, fixture.GoodFile)
 	n := startNode(t, c)
-	gauge := func() string { return call(t, "GET", "http://"+n.metrics+"/metrics", "").body }
+	gauge := func() string { return fixture.Call(t, "GET", "http://"+n.MetricsAddr+"/metrics", "").Text }
 
-	write(t, c.File, strings.Replace(goodFile, "capacity: 5", "capacity: lots", 1))
-	a := n.call(t, "POST", "/-/reload", "")
-	checkProblem(t, "reload of a bad file", a, 422, c.File+":4:32: limits[0].capacity")
+	fixture.WriteFile(t, c.File, strings.Replace(fixture.GoodFile, "capacity: 5", "capacity: lots", 1))
+	a := n.Call(t, "POST", "/-/reload", "")
+	fixture.CheckProblem(t, "reload of a bad file", a, 422, c.File+":4:32: limits[0].capacity")
 	if !strings.Contains(gauge(), "\nopenclaw_config_last_reload_successful 0\n") {
 		t.Error("the metric does not show it")
 	}
-	if a := n.call(t, "GET", "/v1/stats", "", "Authorization", operatorsBearer(t, &n.cfg)); !strings.Contains(a.body, `"file_error":"`+c.File+`:4:32: limits[0].capacity`) {
-		t.Errorf("the page does not show it: %s", a.body)
+	if a := n.Call(t, "GET", "/v1/stats", "", "Authorization", fixture.OperatorBearer(t, &n.cfg)); !strings.Contains(a.Text, `"file_error":"`+c.File+`:4:32: limits[0].capacity`) {
+		t.Errorf("the page does not show it: %s", a.Text)
 	}
-	if a := n.call(t, "GET", "/v1/limits", ""); !strings.Contains(a.body, `"version":7,`) || !strings.Contains(a.body, `"capacity":5,`) {
-		t.Errorf("%s", a.body)
+	if a := n.Call(t, "GET", "/v1/limits", ""); !strings.Contains(a.Text, `"version":7,`) || !strings.Contains(a.Text, `"capacity":5,`) {
+		t.Errorf("%s", a.Text)
 	}
 
-	write(t, c.File, strings.NewReplacer("7", "8", "capacity: 5", "capacity: 6").Replace(goodFile))
-	if a := n.call(t, "POST", "/-/reload", ""); a.StatusCode != 200 || a.body != `{"reloaded":true,"version":8}`+"\n" {
-		t.Errorf("%s %s", a.Status, a.body)
+	fixture.WriteFile(t, c.File, strings.NewReplacer("7", "8", "capacity: 5", "capacity: 6").Replace(fixture.GoodFile))
+	if a := n.Call(t, "POST", "/-/reload", ""); a.StatusCode != 200 || a.Text != `{"reloaded":true,"version":8}`+"\n" {
+		t.Errorf("%s %s", a.Status, a.Text)
 	}
 	if !strings.Contains(gauge(), "\nopenclaw_config_last_reload_successful 1\n") {
 		t.Error("the metric does not show the good file")
 	}
-	write(t, c.File, strings.Replace(goodFile, "7", "8", 1)+"region: mars\n")
+	fixture.WriteFile(t, c.File, strings.Replace(fixture.GoodFile, "7", "8", 1)+"region: mars\n")
 	for range 2 { // a caller that asks again hears of it again
-		if a := n.call(t, "POST", "/-/reload?force=true", ""); a.body != `{"reloaded":true,"version":8,"restart":true}`+"\n" {
-			t.Errorf("%s %s", a.Status, a.body)
+		if a := n.Call(t, "POST", "/-/reload?force=true", ""); a.Text != `{"reloaded":true,"version":8,"restart":true}`+"\n" {
+			t.Errorf("%s %s", a.Status, a.Text)
 		}
 	}
-	eventually(t, "version 8 in force", func() bool { return versionOf(n.Node) == 8 })
+	nodetest.Eventually(t, "version 8 in force", func() bool { return versionOf(n.Node) == 8 })
 
 	os.Remove(c.File)
-	checkProblem(t, "reload of no file", n.call(t, "POST", "/-/reload", ""), 422, "no such file")
+	fixture.CheckProblem(t, "reload of no file", n.Call(t, "POST", "/-/reload", ""), 422, "no such file")
 }
 
 func TestAChangedFileIsReloadedHoweverItChanged(t *testing.T) {
-	c := fileConfig(t, goodFile)
+	c := fixture.FileConfig(t, fixture.GoodFile)
 	n := startNode(t, c)
 
-	write(t, c.File, strings.Replace(goodFile, "7", "8", 1))
-	eventually(t, "written in place", func() bool { return versionOf(n.Node) == 8 })
+	fixture.WriteFile(t, c.File, strings.Replace(fixture.GoodFile, "7", "8", 1))
+	nodetest.Eventually(t, "written in place", func() bool { return versionOf(n.Node) == 8 })
 
-	write(t, c.File+".new", strings.Replace(goodFile, "7", "9", 1))
+	fixture.WriteFile(t, c.File+".new", strings.Replace(fixture.GoodFile, "7", "9", 1))
 	if err := os.Rename(c.File+".new", c.File); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "renamed over", func() bool { return versionOf(n.Node) == 9 })
+	nodetest.Eventually(t, "renamed over", func() bool { return versionOf(n.Node) == 9 })
 
-	write(t, c.File, strings.Replace(goodFile, "7", "10", 1))
-	eventually(t, "written in place after the rename", func() bool { return versionOf(n.Node) == 10 })
+	fixture.WriteFile(t, c.File, strings.Replace(fixture.GoodFile, "7", "10", 1))
+	nodetest.Eventually(t, "written in place after the rename", func() bool { return versionOf(n.Node) == 10 })
 }
 
 func TestABusyDirectoryDoesNotPostponeAReload(t *testing.T) {
-	c := fileConfig(t, goodFile)
+	c := fixture.FileConfig(t, fixture.GoodFile)
 	n := startNode(t, c)
-	noise := func() { write(t, c.File+".log", time.Now().String()) }
+	noise := func() { fixture.WriteFile(t, c.File+".log", time.Now().String()) }
 	for _, version := range []string{"8", "9"} { // the first may be found by the look at the start
 		noise()
-		write(t, c.File, strings.Replace(goodFile, "7", version, 1))
-		eventually(t, "reloaded", func() bool { noise(); return fmt.Sprint(versionOf(n.Node)) == version })
+		fixture.WriteFile(t, c.File, strings.Replace(fixture.GoodFile, "7", version, 1))
+		nodetest.Eventually(t, "reloaded", func() bool { noise(); return fmt.Sprint(versionOf(n.Node)) == version })
 	}
 }
 
 func TestHangupReloads(t *testing.T) {
-	c := fileConfig(t, goodFile)
+	c := fixture.FileConfig(t, fixture.GoodFile)
 	log := new(program.Output)
-	c.Logger = textLogger(log)
+	c.Logger = fixture.TextLogger(log)
 	startNode(t, c)
 	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil { // the same content: no reload of itself
 		t.Fatal(err)
 	}
-	eventually(t, "reloaded", func() bool { return strings.Contains(log.String(), "cause=SIGHUP") })
+	nodetest.Eventually(t, "reloaded", func() bool { return strings.Contains(log.String(), "cause=SIGHUP") })
 }
 
 func TestOnlyAChangeOfContentReloads(t *testing.T) {
-	s := newTestServer(t, fileConfig(t, goodFile))
+	s := newTestServer(t, fixture.FileConfig(t, fixture.GoodFile))
 	s.node.reloaded.Set(-1) // any reload would set it
 	s.reload.changed()
 	if got := testutil.ToFloat64(s.node.reloaded); got != -1 {
 		t.Error("reloaded for nothing")
 	}
-	write(t, s.node.cfg.File, strings.Replace(goodFile, "7", "8", 1))
+	fixture.WriteFile(t, s.node.cfg.File, strings.Replace(fixture.GoodFile, "7", "8", 1))
 	s.reload.changed()
 	if got := testutil.ToFloat64(s.node.reloaded); got != 1 {
 		t.Errorf("not reloaded: %v", got)
@@ -138,13 +114,13 @@ func TestOnlyAChangeOfContentReloads(t *testing.T) {
 
 // A second node on a machine does without gRPC, and says nothing, until its file has rules for Envoy.
 func TestRulesForEnvoyNeedARestartWhereGRPCIsOff(t *testing.T) {
-	s := newTestServer(t, fileConfig(t, goodFile))
+	s := newTestServer(t, fixture.FileConfig(t, fixture.GoodFile))
 	s.reload.withoutGRPC()
-	write(t, s.node.cfg.File, strings.Replace(goodFile, "7", "8", 1))
+	fixture.WriteFile(t, s.node.cfg.File, strings.Replace(fixture.GoodFile, "7", "8", 1))
 	if done, err := s.reload.now("test", false); err != nil || done.Restart {
 		t.Errorf("without rules: %+v %v", done, err)
 	}
-	write(t, s.node.cfg.File, strings.Replace(goodFile, "7", "9", 1)+"\nenvoy: {domains: {edge: []}}\n")
+	fixture.WriteFile(t, s.node.cfg.File, strings.Replace(fixture.GoodFile, "7", "9", 1)+"\nenvoy: {domains: {edge: []}}\n")
 	if done, err := s.reload.now("test", false); err != nil || !done.Restart {
 		t.Errorf("with rules: %+v %v", done, err)
 	}
@@ -175,7 +151,7 @@ func TestTheWatcherLogsEachFaultOnce(t *testing.T) {
 				for range 2 { // a fault that returns is logged again
 					edit := func() {
 						if name == "gossip.keys" { // it is read only with the config file
-							write(t, s.node.cfg.File, fmt.Sprintln(watchedFile, "#", len(log.String())))
+							fixture.WriteFile(t, s.node.cfg.File, fmt.Sprintln(watchedFile, "#", len(log.String())))
 						}
 					}
 					if err := spoil(path); err != nil {
@@ -191,7 +167,7 @@ func TestTheWatcherLogsEachFaultOnce(t *testing.T) {
 						t.Error("SIGHUP did not log the fault")
 					}
 					os.Remove(path)
-					write(t, path, string(good))
+					fixture.WriteFile(t, path, string(good))
 					edit()
 					if first, second := wake(), wake(); !strings.Contains(first, ": reloaded") || second != "" {
 						t.Fatalf("after the repair, the first wake-up logged %q, and the second %q", first, second)
@@ -202,19 +178,19 @@ func TestTheWatcherLogsEachFaultOnce(t *testing.T) {
 	}
 }
 
-const watchedFile = goodFile + `gossip: {keys_file: gossip.keys}
+const watchedFile = fixture.GoodFile + `gossip: {keys_file: gossip.keys}
 tls: {cert: cert.pem, key: key.pem, client_ca: clients.pem}
 `
 
 // serverWithWatchedFiles returns a server that is configured by watchedFile, and its log.
 func serverWithWatchedFiles(t *testing.T) (*server, *program.Output) {
-	c, ca, log := fileConfig(t, goodFile), certs.New(t, "ours"), new(program.Output)
+	c, ca, log := fixture.FileConfig(t, fixture.GoodFile), certs.New(t, "ours"), new(program.Output)
 	dir := filepath.Dir(c.File)
 	c.TLS = config.TLS{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), ClientCA: filepath.Join(dir, "clients.pem")}
-	c.Logger = textLogger(log)
+	c.Logger = fixture.TextLogger(log)
 	renew(t, dir, ca, 1)
-	write(t, c.TLS.ClientCA, ca.PEM)
-	write(t, filepath.Join(dir, "gossip.keys"), base64.StdEncoding.EncodeToString(make([]byte, 32)))
-	write(t, c.File, watchedFile)
+	fixture.WriteFile(t, c.TLS.ClientCA, ca.PEM)
+	fixture.WriteFile(t, filepath.Join(dir, "gossip.keys"), base64.StdEncoding.EncodeToString(make([]byte, 32)))
+	fixture.WriteFile(t, c.File, watchedFile)
 	return newTestServer(t, c), log
 }
