@@ -26,7 +26,7 @@ race() { CGO_ENABLED=1 run "$1" -race -short -cpu 1 -p 3 "${@:2}"; }
 # link and to run with the race detector, which could find nothing there.
 concurrent_packages() {
 	go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | while read -r dir; do
-		! grep -qE '^\s*go |\.Go\(|"sync(/atomic)?"|"testing/synctest"|httptest\.New.*Server|/nodetest"' "$dir"/*.go || echo "$dir"
+		! grep -qE '^\s*go |\.Go\(|"sync(/atomic)?"|"testing/synctest"|httptest\.New.*Server|/(nodetest|tests/harness)"' "$dir"/*.go || echo "$dir"
 	done
 }
 
@@ -71,7 +71,7 @@ has_history || echo "commit $first_release is missing, so the tests that build a
 
 step tests # the slowest packages start first
 packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
-run packages -p 4 ./node ./cmd/openclaw-edge $packages || status=1
+run packages -p 4 ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge ./node/internal/tests/... ./node $packages || status=1
 
 # These tests count tokens in real time, and mostly wait. The background jobs use the rest of the CPU time.
 step 'tests with real processes'
@@ -86,7 +86,7 @@ await chart_and_linters
 
 step 'race detector'
 packages=$(concurrent_packages | grep -v /testnet/sim$)
-race race ./node $packages || status=1
+race race ./node/internal/tests/... $packages || status=1
 
 step simulator
 await simulator

@@ -15,7 +15,7 @@ import (
 )
 
 // What callers and operators see of a running node is still there. Each byte of a take's answer is held by
-// node/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than 1 by the scripts of cmd/openclaw-edge/ctl.
+// node/httpapi/http_test.go:TestATakeAnswersExactlyAsTheContractSays, and exit statuses other than 1 by the scripts of cmd/openclaw-edge/ctl.
 func TestARunningNodeKeepsItsSurface(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r surface) {
 		if testing.Short() {

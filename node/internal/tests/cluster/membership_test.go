@@ -1,0 +1,70 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+// A program that fills in a config.Config by hand gets the usual times.
+func TestTimesThatAreNotSetAreTheUsualOnes(t *testing.T) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		ms := harness.StartCluster(t, net, 2, func(c *config.Config) {
+			c.RoundRegion, c.RoundWAN, c.Lease, c.Persist.SnapshotEvery, c.Persist.ReconcileEvery = 0, 0, 0, 0, 0
+		})
+		if got := ms[0].Cluster().ReachableMembers; got != 2 {
+			t.Errorf("reaches %d of 2 nodes", got)
+		}
+		harness.StopAll(ms...)
+	})
+}
+
+// Nodes that come and go are everyday life. The log has a line when one is missing, and when it is back.
+func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
+	for _, count := range []int{2, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			net := memnet.New(1)
+			ms := harness.StartCluster(t, net, count, func(*config.Config) {})
+			first, last := ms[0], ms[count-1]
+			time.Sleep(10 * time.Second)
+			if log := first.Log.String(); strings.Contains(log, "missing") || strings.Contains(log, "msg=refill") {
+				t.Errorf("%d nodes have started:\n%s", count, log)
+			}
+			harness.Partition(net, true, last, ms[:count-1]...)
+			time.Sleep(10 * time.Second)
+			if log := first.Log.String(); !strings.Contains(log, "members are unreachable") || !strings.Contains(log, "refill.missing="+last.Config.Node) {
+				t.Errorf("one of %d is cut off:\n%s", count, log)
+			}
+			harness.Partition(net, false, last, ms[:count-1]...)
+			time.Sleep(10 * time.Second)
+			before := first.Log.String()
+			if strings.Count(before, "all members are reachable again") != 1 {
+				t.Errorf("all %d are back:\n%s", count, before)
+			}
+			harness.StopAll(ms[1:]...)
+			time.Sleep(10 * time.Second)
+			if after := strings.TrimPrefix(first.Log.String(), before); strings.Contains(after, "missing") {
+				t.Errorf("the others of %d have left:\n%s", count, after)
+			}
+			first.Stop()
+		})
+	}
+}
+
+// Quotas have no refill rate that would show it.
+func TestALostMajorityShowsInTheReadyMetric(t *testing.T) {
+	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 1000, window: month}]", func(net *memnet.Network, nodes []*harness.Operator) {
+		harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+		time.Sleep(10 * time.Second)
+		for i, want := range []string{"\nopenclaw_ready 0\n", "\nopenclaw_ready 1\n"} {
+			if nodes[i].OK("GET /healthz"); !strings.Contains(nodes[i].Server().Page(), want) {
+				t.Errorf("node %d lacks %q", i, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,202 @@
+package persistence
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/kv"
+	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+const kvAllows = 1200 // calls in five minutes
+
+// callers are nodes that take all the time, snapshot more often than they can pay, and share a KV.
+func callers(t *testing.T, net *memnet.Network, count int) (ms []*lagging, server *kv.Server) {
+	server = kv.New(kv.Config{Quota: kvAllows})
+	for i := range count {
+		m := newLagging(t, net, i, server)
+		m.Config.Persist.SnapshotEvery, m.Config.Persist.ReconcileEvery = time.Second, 20*time.Second
+		m.Config.RoundRegion, m.Config.RoundWAN, m.Config.Tick = 500*time.Millisecond, 500*time.Millisecond, 100*time.Millisecond
+		if i > 0 {
+			m.Config.Join = []string{ms[0].Addr}
+		}
+		m.begin()
+		ms = append(ms, m)
+	}
+	for _, m := range ms {
+		m.AwaitReady()
+	}
+	return ms, server
+}
+
+// Four nodes want more of KV than they may, and restart in every way, with their disks or
+// without: no five minutes see more calls than Cloudflare allows.
+func TestRestartsKeepToTheBudgetOfKV(t *testing.T) {
+	fixture.SkipIfShort(t)
+	for _, story := range []struct {
+		name  string
+		every time.Duration
+		which func(n int) []int // restart at the n-th time
+	}{
+		{"one in a crash loop", 3 * time.Second, func(int) []int { return []int{2} }},
+		{"one after the other", 9 * time.Second, func(n int) []int { return []int{n % 4} }},
+		{"all at once", 40 * time.Second, func(int) []int { return []int{0, 1, 2, 3} }},
+	} {
+		for _, wiped := range []bool{false, true} {
+			hardest := story.name == "one after the other"
+			if wiped == hardest && !seeds.Long() {
+				continue
+			}
+			t.Run(fmt.Sprintf("%s, wiped=%v", story.name, wiped), func(t *testing.T) {
+				harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+					ms, server := callers(t, net, 4)
+					time.Sleep(2 * time.Minute) // to have a burst each
+					began, restarts := time.Now(), 0
+					next := began
+					for n := 0; time.Since(began) < 6*time.Minute; time.Sleep(500 * time.Millisecond) {
+						for i, m := range ms {
+							m.Take("hourly", fmt.Sprint("key-", i, n), 1)
+						}
+						if time.Now().Before(next) {
+							continue
+						}
+						next = time.Now().Add(story.every)
+						for _, i := range story.which(n) {
+							ms[i].crash(wiped)
+						}
+						for _, i := range story.which(n) {
+							ms[i].begin()
+							restarts++
+						}
+						n++
+					}
+					stats := server.Stats()
+					fullest := stats.Fullest(5 * time.Minute)
+					t.Logf("%d restarts: %v, %d calls in the fullest five minutes", restarts, stats.Calls, fullest)
+					if fullest > kvAllows {
+						t.Errorf("%d calls in five minutes", fullest)
+					}
+					if fullest < 300 {
+						t.Errorf("%d calls in five minutes: the test tests nothing", fullest)
+					}
+					for _, m := range ms {
+						m.Stop()
+					}
+				})
+			})
+		}
+	}
+}
+
+// Many nodes lose their disks and start again at once. Each has its part of the budget, of thirty
+// three calls until its restore is over; together they read all, and tell each other.
+func TestManyNodesRestoreWithTheirShareOfCalls(t *testing.T) {
+	fixture.SkipIfShort(t)
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		const keys = 300
+		count := 15
+		if seeds.Long() {
+			count = 30
+		}
+		ms, server := callers(t, net, count)
+		for k := range keys {
+			ms[k%len(ms)].MustTake("hourly", fmt.Sprint("key-", k), 40)
+		}
+		time.Sleep(10 * time.Second)
+		for _, m := range ms {
+			if err := m.Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, m := range ms {
+			m.crash(true)
+		}
+		held, before, began := len(server.Dump()), server.Stats().Total(), time.Now()
+		for _, m := range ms {
+			m.begin()
+		}
+		for _, m := range ms {
+			m.AwaitReady()
+		}
+		t.Logf("%d values in KV; all ready after %v and %d calls", held, time.Since(began), server.Stats().Total()-before)
+		if took := time.Since(began); took > restoreLimit+5*time.Second {
+			t.Errorf("ready after %v", took)
+		}
+		time.Sleep(5 * time.Second) // gossip
+		lost := 0
+		for _, m := range ms {
+			for k := range keys {
+				if got := m.taken(fmt.Sprint("key-", k)); got != 40 {
+					lost++
+				}
+			}
+		}
+		if lost > 0 {
+			t.Errorf("%d of %d buckets are not restored", lost, keys*len(ms))
+		}
+		if most := server.Stats().Fullest(5 * time.Minute); most > kvAllows {
+			t.Errorf("%d calls in five minutes", most)
+		}
+		for _, m := range ms {
+			m.Stop()
+		}
+	})
+}
+
+// A node hears the newest run of a member that it reaches, and no other writer.
+func TestWhoIsHeard(t *testing.T) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		ms := harness.StartCluster(t, net, 2, func(*config.Config) {})
+		a, b := ms[0], ms[1]
+		time.Sleep(time.Second)
+		old := uint64(harness.PartsOf(b.Node).Writer())
+		if !harness.PartsOf(a.Node).Hears("edge-1", old) || harness.PartsOf(a.Node).Hears("edge-1", old+1) || harness.PartsOf(a.Node).Hears("edge-0", uint64(harness.PartsOf(a.Node).Writer())) || harness.PartsOf(a.Node).Hears("edge-2", old) {
+			t.Error("while all is well")
+		}
+		net.Cut(a.Addr, b.Addr)
+		time.Sleep(a.Config.Lease + time.Second)
+		if !harness.PartsOf(a.Node).Hears("edge-1", old) {
+			t.Error("a lease after the cut: what it stores is for after the heal")
+		}
+		net.Heal(a.Addr, b.Addr)
+		harness.Kill(b)
+		b.Start()
+		time.Sleep(time.Second)
+		if harness.PartsOf(a.Node).Hears("edge-1", old) || !harness.PartsOf(a.Node).Hears("edge-1", uint64(harness.PartsOf(b.Node).Writer())) {
+			t.Error("after its restart")
+		}
+		harness.StopAll(ms...)
+	})
+}
+
+// A side that is cut off goes on reading the store for two minutes after its start, in which the
+// other side keeps what it has spent: none of that time is spent again.
+func TestACutOffSideSpendsNoTimeOfTheStore(t *testing.T) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		ms, _ := callers(t, net, 3)
+		lone := ms[0]
+		net.Cut(lone.Addr, ms[1].Addr)
+		net.Cut(lone.Addr, ms[2].Addr)
+		time.Sleep(2 * lone.Config.Lease)
+		began, before := time.Now(), harness.PartsOf(lone.Node).Refill().Reading(crdt.Share)
+		for range 600 {
+			for i, m := range ms {
+				m.Take("hourly", fmt.Sprint("key-", i), 1)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		grown, share := time.Duration(harness.PartsOf(lone.Node).Refill().Reading(crdt.Share)-before), time.Since(began)/3
+		if grown < share*98/100 || grown > share*102/100 {
+			t.Errorf("its share clock grew by %v in a minute, a third is %v", grown, share)
+		}
+		for _, m := range ms {
+			m.Stop()
+		}
+	})
+}

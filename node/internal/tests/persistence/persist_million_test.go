@@ -1,0 +1,137 @@
+package persistence
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/persist/segment"
+	"github.com/openclaw/edge/testnet/kv"
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+// A full round of many buckets, a round of some segments, and the restore, by file and by KV. It is a million with
+// OPENCLAW_LONG=1, and -v tells what that takes.
+func TestAMillionBuckets(t *testing.T) {
+	fixture.SkipIfShort(t)
+	for _, backend := range []string{config.BackendLocal, config.BackendCloudflare} {
+		t.Run(backend, func(t *testing.T) {
+			keys := make([]string, 50_000)
+			if seeds.Long() {
+				keys = make([]string, 1_000_000)
+			}
+			server := kv.New(kv.Config{})
+			defer server.Close()
+			c := fixture.Config(t)
+			c.Limits = []crdt.Definition{fixture.Definition(t, "hourly", 1000, "100/h")}
+			c.Persist = config.Persist{SnapshotEvery: time.Hour, ReconcileEvery: 24 * time.Hour, Backend: backend} // rounds are asked for
+			inKV(&c, server.RoundTripper())
+			n, _, stop := nodetest.Start(t, c, node.New)
+			for i := range keys {
+				keys[i] = fmt.Sprintf("key-%012d", i)
+				if d, err := n.Take("hourly", keys[i], int64(1+i%700)); err != nil || !d.Allowed {
+					t.Fatalf("%s: %+v, %v", keys[i], d, err)
+				}
+			}
+			round := func(what string) (values uint64, calls int) {
+				t.Helper()
+				before, called, began := n.Stats().Store.Stores[0], server.Stats().Total(), time.Now()
+				if err := n.Snapshot(t.Context()); err != nil {
+					t.Fatalf("%s: %v", what, err)
+				}
+				took := time.Since(began)
+				after := n.Stats().Store.Stores[0]
+				values, calls = after.Written-before.Written, server.Stats().Total()-called
+				megabytes := float64(after.WrittenBytes-before.WrittenBytes) / 1e6
+				t.Logf("%s: %v, %d values, %.1f MB, %d calls of KV", what, took.Round(time.Millisecond), values, megabytes, calls)
+				return values, calls
+			}
+			if values, calls := round("full round"); values < limiter.Segments || calls > 20 {
+				t.Errorf("%d values in %d calls, for %d segments", values, calls, limiter.Segments)
+			}
+			nodetest.Eventually(t, "nothing has changed", func() bool { // a change that gossip has not sent yet counts again when it is
+				values, calls := round("nothing changed")
+				return values == 0 && calls == 0
+			})
+			touched := 0
+			for _, key := range keys {
+				if n.Find("hourly").Segment(key) < 10 && touched < 1000 {
+					n.Take("hourly", key, 1)
+					touched++
+				}
+			}
+			each := uint64(1 + len(keys)*60/limiter.Segments/segment.MaxPayload) // values of a segment
+			if values, _ := round("ten segments changed"); values < 10 || values > 10*each {
+				t.Errorf("%d values were written for ten segments", values)
+			}
+			levels := make([]crdt.Milli, len(keys))
+			for i, key := range keys {
+				b, _ := n.Look("hourly", key)
+				levels[i] = b.Level
+			}
+			stop()
+
+			if backend == config.BackendCloudflare {
+				c.DataDir = nodetest.Disk(t) // nothing on the disk
+			}
+			began := time.Now()
+			n, _, _ = nodetest.Start(t, c, node.New)
+			t.Logf("restored and ready after %v", time.Since(began).Round(time.Millisecond))
+			for i, key := range keys {
+				b, _ := n.Look("hourly", key)
+				if d := b.Level - levels[i]; len(b.Slots) == 0 || d < 0 || d > 10*crdt.Token { // a token in 36 s
+					t.Fatalf("%s restored at %v, was at %v", key, b.Level, levels[i])
+				}
+			}
+		})
+	}
+}
+
+// A node that holds many buckets is stopped before its first snapshot, and started: all of them are there. There are 100,000, or five million with
+// OPENCLAW_LONG=1, which takes 2 GB of memory, and -v tells how long it takes.
+func TestAStopKeepsAllBuckets(t *testing.T) {
+	fixture.SkipIfShort(t)
+	count := 100_000
+	if seeds.Long() {
+		count = 5_000_000
+	}
+	key := func(i int) string { return fmt.Sprintf("key-%012d", i) }
+	c := fixture.Config(t)
+	c.Limits = []crdt.Definition{{Name: "trial", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: uint32(2 * count)}}
+	c.Persist.SnapshotEvery = time.Hour
+	n, _, stop := nodetest.Start(t, c, node.New)
+	for i := range count {
+		if d, err := n.Take("trial", key(i), int64(1+i%90)); err != nil || !d.Allowed {
+			t.Fatalf("%s: %+v, %v", key(i), d, err)
+		}
+	}
+	began := time.Now()
+	stop()
+	t.Logf("stopped after %v", time.Since(began).Round(time.Millisecond))
+	began = time.Now()
+	n, _, _ = nodetest.Start(t, c, node.New)
+	t.Logf("ready after %v", time.Since(began).Round(time.Millisecond))
+	missing := 0
+	for i := range count {
+		if b, _ := n.Look("trial", key(i)); b.Level != crdt.Milli(99-i%90)*crdt.Token {
+			missing++
+		}
+	}
+	if missing > 0 {
+		t.Errorf("%d of %d buckets are not as they were", missing, count)
+	}
+}
+
+// inKV has a node store its snapshots in a stand-in for Cloudflare's KV, if it stores them there.
+func inKV(c *config.Config, way http.RoundTripper) {
+	p := &c.Persist
+	p.AccountID, p.NamespaceID, p.Token, p.BaseURL = "account", "namespace", "token", "http://kv"+kv.BasePath
+	c.KVClient = &http.Client{Transport: way}
+}
