@@ -24,5 +24,5 @@
 // A verdict that depends on any of these is Unsure, and the model follows the product. Blocks, exemptions and costs above
 // the capacity are never unsure.
 //
-// The tests that compare it with real nodes are node/model_*_test.go.
+// The tests that compare it with real nodes are in node/internal/tests/model.
 package model

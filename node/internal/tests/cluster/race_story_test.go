@@ -137,7 +137,7 @@ func spend(t *testing.T, n *node.Node, r *rand.Rand) {
 				asks = append(asks, limiter.Ask{Key: key, Decision: limiter.Decision{Limit: l, Cost: 2}})
 			}
 		}
-		n.TakeTogether(asks)
+		n.Draw(asks)
 	default:
 		_, err = n.Take(limit, key, 1)
 	}

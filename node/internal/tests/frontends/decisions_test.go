@@ -90,7 +90,7 @@ func TestAStoredSecretKeyOfASizedLimitIsHashed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.TakeFrom(&limiter.Decision{Limit: l, Cost: 4}, l.SizedKey("sk-secret"))
+	n.TakeFrom(&limiter.Decision{Limit: l, Cost: 4}, l.SizedKey("sk-secret")) //nolint:staticcheck // only this call still skips normalization
 	stop()
 	n, _, stop = nodetest.Start(t, c, node.New)
 	if res, err := n.Decide(node.Request{Limit: "throttle", Key: "sk-secret", Capacity: 10, RefillRate: "1/h"}); err != nil || res.Remaining != 5 {

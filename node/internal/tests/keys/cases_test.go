@@ -190,7 +190,7 @@ func (f *fixture) omitted(call, key string) bool {
 	if !slices.Contains([]string{"Take", "Check", "Decide", "Reset", "Reserve", "Charge", "Credit", "Look"}, call) {
 		return false
 	}
-	normal := f.limit.InPath(key)
+	normal := f.limit.InPath(key) //nolint:staticcheck // released programs call it
 	wrongParts := len(f.names) > 1 && strings.Count(key, "|") != len(f.names)-1
 	switch {
 	case key == "" || len(normal) > 255:

@@ -19,7 +19,7 @@ const nodeDir = "../../.."
 
 const (
 	serviceFile = "internal/decision/service.go"
-	keyFile     = "internal/decision/key.go"
+	keyFile     = "internal/key/key.go"
 	costFile    = "internal/decision/cost.go"
 	drawFile    = "limiter/together.go"
 	takeFile    = "limiter/take.go"
@@ -27,20 +27,20 @@ const (
 	stepFile    = "limit/step.go"
 	lockoutFile = "limiter/lockout.go"
 	matchFile   = "internal/match/match.go"
-	forCustomer = "if a.Limit, a.Blocked = l.ForCustomer(key, parts); a.Blocked {"
+	forCustomer = "a.Limit, a.Blocked = a.Limit.ForCustomer("
 )
 
 var mutations = []mutation{
 	{"resolve group members", serviceFile, "\treturn limits, nil\n", "\treturn limits[:1], nil\n"},
-	{"normalize a single key", keyFile, "key := l.InPath(req.Key)", "key := req.Key"},
-	{"normalize named keys", keyFile, "api.Counted(l.Places[i], value)", "l.Places[i][:0]+value, error(nil)"},
-	{"block", serviceFile, forCustomer, "if a.Limit, _ = l.ForCustomer(key, parts); a.Blocked {"},
+	{"normalize a single key", keyFile, "k := fromText(s, text, (*Part).fromPath)", "k := OfBucket(s, text)"},
+	{"normalize named keys", keyFile, "Value(s, i, values[i], buf)", "values[i], nil"},
+	{"block", drawFile, forCustomer, "a.Limit, _ = a.Limit.ForCustomer("},
 	{"block on the fast path", takeFile, "d.Limit, d.Blocked = own, blocked", "d.Limit = own"},
-	{"exempt", serviceFile, "l.ExemptsCustomer(parts)", "false"},
-	{"capacity of the plan", serviceFile, forCustomer, "a.Limit = l\nif _, a.Blocked = l.ForCustomer(key, parts); a.Blocked {"},
+	{"exempt", drawFile, "a.Limit.ExemptsCustomer(k.Parts())", "false"},
+	{"capacity of the plan", drawFile, forCustomer, "_, a.Blocked = a.Limit.ForCustomer("},
 	{"capacity of the caller", costFile, "case req.HasSize:", "case false:"},
 	{"cost of amounts", costFile, "return req.Amounts[at].Value, nil", "return req.cost(), nil"},
-	{"cost above the capacity", costFile, "if req.Op.takes() && !a.Blocked", "if false && !a.Blocked"},
+	{"cost above the capacity", drawFile, "a.TooLarge = cost >", "a.TooLarge = false && cost >"},
 	{"take", takeFile, "b.Take(&l.Definition, r, want, n.table.slot())", "b.LevelAt(&l.Definition, r)-want, b.LevelAt(&l.Definition, r) >= want"},
 	{"take all or nothing", drawFile, "a.at.Undo(a.want(), a.at.touched)", ""},
 	{"count allowed", takeFile, "s.counting(i).allowed++", ""},
@@ -60,7 +60,7 @@ var mutations = []mutation{
 	{"count after an erasure in a short window", stepFile, " - crdt.Instant(l.step.window.Length())", ""},
 	{"restore no short window", "limiter/restore.go", "if l.Steps() {", "if false {"},
 	{"period of a rate", "../crdt/rate.go", "per = ratePeriod(part[3])", "per = min(ratePeriod(part[3]), 5*time.Minute)"},
-	{"capacity of 0", costFile, "if b.Limit.Base() == 0 &&", "if false &&"},
+	{"capacity of 0", drawFile, "prepaid := b.Limit.Base() == 0 &&", "prepaid := false &&"},
 	{"unlimited", "limit/limit.go", "capacity == crdt.Unlimited\n", "false\n"},
 	{"override of 0", "limit/custom.go", "o.Special == ledger.Zero || ", ""},
 	{"unlimited override", "limit/custom.go", "n.Capacity = crdt.Unlimited", ""},
@@ -70,8 +70,8 @@ var mutations = []mutation{
 	{"unless in doubt", matchFile, "anyReaches(r.unless, req, yes)", "anyReaches(r.unless, req, uncertain)"},
 	{"decode paths", "internal/match/readings.go", "{api.Unescape, decodeSegments},", ""},
 	{"attributes from Envoy", "envoy/attributes.go", `p.single("path")`, `""`},
-	{"lower-case a forwarded key", "caller/key.go", "value = strings.ToLower(value)", ""},
-	{"lower-case a named key", "api/counted.go", "if lower {\n\t\tvalue", "if lower && false {\n\t\tvalue"},
+	{"lower-case a value", "internal/key/normalize.go", "value = strings.ToLower(value)", ""},
+	{"lower-case a single key", "internal/key/normalize.go", "return strings.ToLower(value)", "return value"},
 	{"reject a repeated key", "caller/key.go", "case len(values) > 1:", "case false:"},
 	{"block a network", "limit/network.go", "if !l.plans.customers.HasBlockedNetworks() {", "if true {"},
 	{"end a block", "plan/temporary.go", "c.endBlocks(now)", ""},

@@ -24,7 +24,7 @@ var operations = []struct {
 	{9, takeThrough((*world).httpCheck, forProxy)},
 	{5, takeThrough((*world).redisTake, nil)},
 	{4, takeThrough((*world).redisDecide, nil)},
-	{4, takeThrough((*world).nodeDecide, nil)},
+	{4, takeThrough((*world).nodeDecide, forGo)},
 	{4, takeThrough((*world).embeddedMiddleware, forMiddleware)},
 	{4, takeThrough((*world).clientMiddleware, forMiddleware)},
 	{4, takeEmbedded},
@@ -86,9 +86,20 @@ func forMiddleware(g *generator, c *call) {
 	}
 }
 
+// forGo restores a part of the key that a mistake has removed. Go calls accept such a key, but no other front end can read its bucket.
+func forGo(g *generator, c *call) {
+	for _, name := range keyNames(c.limits) {
+		if c.Keys[name] == "" {
+			c.Keys[name] = g.caller()[name]
+			c.makePositional()
+		}
+	}
+}
+
 func takeEmbedded(w *world, g *generator) {
 	if c, ok := w.callFor(g, takableLimit); ok {
 		g.addMistake(&c)
+		forGo(g, &c)
 		c.onlyCost()
 		w.decide(w.nodeTake(c), c.Request)
 	}

@@ -32,7 +32,7 @@ func gatewayNodes(t *testing.T, net *memnet.Network, count int, inFlight int64) 
 // beginCall reserves for a call; "": a limit refuses.
 func beginCall(m *harness.Machine, tokens int64, ttl time.Duration) string {
 	m.T.Helper()
-	asks, err := m.Ask("chat", tokens, func(*limiter.Limit) (string, error) { return "acme", nil })
+	asks, err := m.Ask("chat", tokens, func(*limiter.Limit) (string, error) { return "acme", nil }) //nolint:staticcheck // as released programs reserve a group
 	if err != nil {
 		m.T.Fatal(err)
 	}
