@@ -26,7 +26,7 @@ type setting struct {
 
 	inText   bool                   // the frozen text format has a word for it, see settext.go
 	tooNew   func(*Definition) bool // reports a value that nodes which read only the text format would reject or misread; may be nil
-	fastPath bool                   // a take from one bucket can ignore it, see NeedsFullDecision
+	fastPath bool                   // a take from one bucket can ignore it, see NeedsFullDecision; implied without a tag
 }
 
 // settings has a row for every replicated field of Definition. Tags are a stored format, and are never reused.

@@ -54,7 +54,7 @@ type Config struct {
 
 	FoundAfter time.Duration // how long a node without a roster tries its seeds before it founds a cluster; default 10s
 
-	Handlers map[Method]Handler // answer the calls of other members; see Gossip.Call
+	Handlers map[Method]Handler // answer the calls of other members, see Gossip.Call; more may be added until Run
 
 	Transport memberlist.NodeAwareTransport // nil: sockets
 	Logger    *slog.Logger

@@ -39,14 +39,16 @@ const (
 // Each part is built from those before it:
 //
 //	gossip          members, and calls to them
+//	strict          the coordinator of strict limits
 //	customers       plans, blocks and top-ups
+//	history         earlier sets of limits
 //	limiter         limits and buckets
 //	ratings         votes, which take from a limit
 //	reservations    estimates, which take from limits
 //	committer       the journal for all of the above
 //	services        decisions and accounts, which the front ends call
 //
-// Two parts must exist before the data that they work on, and get it in the last step: gossip, and the coordinator of strict limits.
+// The first two must exist before the data that they work on, and get it in the last step.
 func New(cfg config.Config) (*Node, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)

@@ -5,7 +5,7 @@
 // Read a config with [config.Read] or [config.Parse], and pass the result of [config.Config.Embedded] to [New]. Then use these calls:
 //
 //   - [Node.Run] runs the node until its context is canceled. New starts nothing, and buckets refill only while Run is running.
-//     Quotas, concurrency limits and strict limits deny everything before that.
+//     Quotas, concurrency limits and strict limits are unavailable before that.
 //   - [Node.Ready] reports whether the node has caught up with its cluster and is ready for traffic.
 //   - [Node.Middleware] limits the requests to an HTTP handler.
 //   - [Node.Decide] takes tokens from a limit or a group, with named keys and amounts.
@@ -22,8 +22,10 @@
 // Call them all on the Node, as in n.Take("uploads", "alice", 1). Those with a name in parentheses are promoted from an embedded field,
 // and are documented there. All but Run are safe for concurrent use.
 //
-// All calls accept the same keys. For a limit with a composite key, join the values with [api.AppendKey], or name them in [Request.Keys].
-// A key that has another number of parts, such as "acme:ann" for key: [org, user], counts as the first part.
+// All calls accept the same keys. For a limit with a composite key, name the values in [Request.Keys], or join them with |, after writing
+// % as %25 and | as %7C.
+// A key that has another number of parts, such as "acme:ann" for key: [org, user], counts as the first part for blocks
+// and exemptions. No plan or erasure applies to it.
 //
 // The other promoted methods, and the embedded fields Limiter, Reservations and Ratings, are kept for compatibility. They expose the
 // node's internals, and are not meant for new programs.

@@ -28,7 +28,7 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 	cfg.Cost, cfg.Logger = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Logger, n.log)
 	guard := &middleware.Guard{Config: cfg, EmptyKeys: true}
 	take := func(r *http.Request, answer http.Header, key string, keys map[string]string) (string, error) {
-		req := decision.Request{Name: cfg.Limit, Key: key, Cost: cfg.Cost, HasCost: true, Missing: decision.MissingIsZero}
+		req := decision.Request{Name: cfg.Limit, Key: key, AnyParts: true, Cost: cfg.Cost, HasCost: true, Missing: decision.MissingIsZero}
 		params := cfg.Params(r) // before the limits are looked up, as the callbacks may read the body
 		ownKeys := cfg.Key == nil && cfg.Keys == nil && inbound.OwnKeys(n.decisions.Limits(&req))
 		source := sources.Get().(*inbound.Source)

@@ -12,7 +12,7 @@ import (
 const MaxKey = key.MaxBytes
 
 // AppendKey appends the key of the bucket for what a limit counts by: one value, or several such as
-// address and path. All callers come to the same bucket only through this function.
+// address and path. The values must be normalized already: see Counted.
 //
 //	alice            one value stands as it is: /v1/take/per-user/alice names the same bucket
 //	10.0.0.7|/v1/a   several are joined by |. Within them, | is %7C and % is %25

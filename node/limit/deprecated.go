@@ -32,7 +32,7 @@ func (l *Limit) KeyBy(value func(name string) string) (string, error) {
 //
 // Deprecated: The calls of node.Node validate and normalize their keys.
 func (l *Limit) IsNormal(text string) bool {
-	return key.IsBucket(&l.KeySpec, text)
+	return key.IsBucket(new(l.spec()), text)
 }
 
 // InPath returns the key of the bucket that a URL path names.

@@ -127,13 +127,21 @@ func (l *Limit) Segment(key string) int {
 // GlobalKey is the key of the bucket that all requests share, where a limit says so.
 const GlobalKey = key.Everyone
 
+// spec returns KeySpec, which a Limit lacks if a program has built it from the released fields.
+func (l *Limit) spec() key.Spec {
+	if len(key.Parts(l.KeySpec)) < len(l.Places) {
+		return key.Parse(l.Places)
+	}
+	return l.KeySpec
+}
+
 // Stored returns the key that a stored bucket or reservation belongs to.
 func (l *Limit) Stored(bucket string) string {
 	if len(l.Keys) == 0 || l.AsGiven || IsOverflow(bucket) {
 		return bucket
 	}
 	shown := l.Shown(bucket)
-	return key.FromStored(l.KeySpec, shown) + bucket[len(shown):]
+	return key.FromStored(l.spec(), shown) + bucket[len(shown):]
 }
 
 // OverflowBuckets is how many buckets of a limit serve the keys that it has no memory for: beyond

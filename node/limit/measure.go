@@ -35,7 +35,7 @@ func (l *Limit) ExemptsCustomer(parts []string) bool {
 	if len(l.Exempt) == 0 {
 		return false
 	}
-	at := key.AddressIndex(l.KeySpec)
+	at := key.AddressIndex(l.spec())
 	if at < 0 || at >= len(parts) {
 		return false
 	}
@@ -49,4 +49,4 @@ func (l *Limit) ExemptsCustomer(parts []string) bool {
 }
 
 // ByAddress tells whether a limit counts by the client's address, alone or with more.
-func (l *Limit) ByAddress() bool { return key.AddressIndex(l.KeySpec) >= 0 }
+func (l *Limit) ByAddress() bool { return key.AddressIndex(l.spec()) >= 0 }

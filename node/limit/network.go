@@ -36,14 +36,14 @@ func (l *Limit) ClientBits(part int, a netip.Addr) (bits int, ok bool) {
 	case a.Is4():
 		return a.BitLen(), true
 	}
-	return key.Parts(l.KeySpec)[part].Width, true
+	return key.Parts(l.spec())[part].Width, true
 }
 
-func (l *Limit) isAddress(part int) bool { return key.Parts(l.KeySpec)[part].Source == key.IP }
+func (l *Limit) isAddress(part int) bool { return key.Parts(l.spec())[part].Source == key.IP }
 
 // normalize returns what a value counts as in a part of the limit's key.
 func (l *Limit) normalize(part int, value string) (string, error) {
-	value, err := key.Value(l.KeySpec, part, value, nil)
+	value, err := key.Value(l.spec(), part, value, nil)
 	if err != nil {
 		return "", api.Refuse("%v", err)
 	}

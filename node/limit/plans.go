@@ -167,12 +167,7 @@ func (l *Limit) standing(key string) (all plan.Standing) {
 		return all
 	}
 	var room [maxParts]string
-	parts := l.appendParts(room[:0], key)
-	all = l.standingOf(key, parts)
-	if len(parts) < len(l.Keys) { // it may be another part, from an Envoy descriptor that lacks the first; each request knows
-		all.Blocked = false
-	}
-	return all
+	return l.standingOf(key, l.appendParts(room[:0], key))
 }
 
 // standingOf finds the plan that holds for a key: of several parts the last one whose plan has numbers for this limit. A block of any part holds.

@@ -58,7 +58,8 @@ func (n *Limiter) TakeTogether(asks []Ask) (ok bool) {
 	return n.Draw(asks)
 }
 
-// Screen sets Blocked and Exempt from the bucket's key. It misses an address that was hashed because the key was long.
+// Screen sets Blocked and Exempt from the bucket's key. It misses an address that was hashed because the key was long, and the customer of
+// a key with too few parts.
 //
 // Deprecated: Use node.Node.Decide, or AskOne, whose result is screened.
 func (a *Ask) Screen() {

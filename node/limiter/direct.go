@@ -17,7 +17,7 @@ import (
 // bucket is a Decision that is not Allowed. The error is ErrUnknownLimit or an *api.Refusal, whose Reason is set for a blocked customer and for a
 // cost above the capacity: these are denials, and a caller must not fail open on them.
 //
-// The parts of a composite key are joined by |, as api.AppendKey does. A key with another number of parts counts as its first part.
+// The parts of a composite key are joined by |. A key with another number of parts is blocked and exempted as its first part.
 func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
 	set := n.InForce()
 	d.Limit, d.Cost = set.Find(name), cost
@@ -59,7 +59,7 @@ func (n *Limiter) Check(name, text string, cost int64) error {
 	return err
 }
 
-// AskOne returns a prepared Ask for one limit, which may be a concurrency limit. Its errors are those of Take.
+// AskOne returns a prepared Ask for one limit, which may be a concurrency limit. Its errors are those of Take. With a denial, it also returns the Ask.
 func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
 	a, k, err := newAsk(n.InForce(), name, text, cost)
 	if err != nil {

@@ -4,14 +4,17 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/refill"
 )
 
 // withPlans is a node with a limit for each user of an organisation, a quota for the organisation, and two plans.
@@ -48,13 +51,38 @@ func wantTake(t testing.TB, n *quotas, limit, key string, cost, capacity, left i
 	}
 }
 
-func TestAKeyWithoutSeparatorsHasThePlanOfItsFirstPart(t *testing.T) {
+// The bucket may be that of a user with the organization's ID, from an Envoy descriptor. So it has no plan, and only the request is blocked.
+func TestAKeyWithoutSeparatorsIsBlockedAsItsFirstPart(t *testing.T) {
 	n := withPlans(t)
-	wantTake(t, n, "requests", "acme", 50, 60, 10)
-	n.give(t, "user", "acme", "vip", "")
-	wantTake(t, n, "requests", "acme", 1, 60, 9)
-	n.give(t, "org", "acme", "scale", "")
-	wantTake(t, n, "requests", "acme", 100, 600, 449)
+	n.give(t, "org", "42", "scale", "")
+	n.give(t, "user", "42", "", "abuse")
+	wantTake(t, n, "requests", "42", 50, 60, 10)
+	n.give(t, "org", "42", "scale", "abuse")
+	if d, err := n.Take("requests", "42", 1); !d.Blocked || err == nil {
+		t.Errorf("got %+v, %v", d, err)
+	}
+	if err := n.Find("requests").Blocked("42"); err != nil {
+		t.Errorf("the bucket is blocked: %v", err)
+	}
+}
+
+// An empty prepaid balance is an ordinary denial, and an exempt address has no capacity to exceed.
+func TestCheckAgreesWithTake(t *testing.T) {
+	prepaid := crdt.Definition{Name: "prepaid", Window: crdt.Lifetime, MaxBuckets: 100}
+	office := crdt.Definition{Name: "office", Key: "ip", Capacity: crdt.Token, Window: crdt.Day, MaxBuckets: 100}
+	office.Exempt = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
+	n, err := New(Config{Limits: []crdt.Definition{prepaid, office}, Refill: refill.New(refill.Config{}), Logger: slog.New(slog.DiscardHandler),
+		View: func() *gossip.View { return new(gossip.View) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for call, want := range map[[2]string]string{{"prepaid", "ann"}: "false false", {"office", "10.0.0.1"}: "true false", {"office", "192.0.2.1"}: "false true"} {
+		checked := n.Check(call[0], call[1], 5)
+		d, err := n.Take(call[0], call[1], 5)
+		if got := fmt.Sprint(d.Allowed, err != nil); got != want || fmt.Sprint(checked) != fmt.Sprint(err) {
+			t.Errorf("%v: allowed and failed are %s, want %s; Take says %v, and Check %v", call, got, want, err, checked)
+		}
+	}
 }
 
 // Another plan holds from the next take on, and what was used stays used. Of [org, user], the user's plan comes first, if it says

@@ -18,7 +18,7 @@ const (
 	DefaultTTL = time.Minute
 )
 
-// Reserved is the answer to a reservation. Without Take.Allowed there is none.
+// Reserved is the result of Reserve or Renew. If Reserve was denied, Take is not Allowed and ID is empty. Renew does not set Take.
 type Reserved struct {
 	Take    limiter.Decision
 	ID      string
@@ -36,7 +36,7 @@ type Settled struct {
 }
 
 // Reserve takes an estimate of cost whole tokens from the bucket of limit and key, which it reads as limiter.Limiter.Take does. For a
-// concurrency limit it acquires one slot, whatever the cost is. The error is one of Take's or another *api.Refusal, and then nothing was taken.
+// concurrency limit it acquires one slot, for a cost of 1 or more. The error is one of Take's or another *api.Refusal, and then nothing was taken.
 //
 // The reservation lasts for ttl, rounded up to a whole second. Until some minutes after that, Settle replaces the estimate by what was used, on
 // any node and however often it is called. Without a settlement, the estimate is refunded.
@@ -44,10 +44,13 @@ type Settled struct {
 // Nothing is refunded of what a backup bucket, an overflow bucket or a limit in shadow mode allowed, as other nodes cannot credit those.
 func (r *Reservations) Reserve(limit, key string, cost int64, ttl time.Duration) (Reserved, error) {
 	ask, err := r.Takes.AskOne(limit, key, cost)
-	if err != nil {
-		return Reserved{}, err
+	switch {
+	case err == nil:
+		return r.reserveOne(ask, ttl)
+	case ask.Blocked || ask.TooLarge:
+		_, _ = r.reserveOne(ask, ttl) // counts the denial
 	}
-	return r.reserveOne(ask, ttl)
+	return Reserved{}, err
 }
 
 // ReserveFor is Reserve for the bucket of an ask.

@@ -22,7 +22,7 @@ func (req *Request) keyFor(l *limiter.Limit) (k key.Key, err error) {
 		return k, req.needs(l.Keys)
 	}
 	k, err = key.FromPath(l.KeySpec, req.Key)
-	return k, invalid(err)
+	return k, req.keyError(invalid(err))
 }
 
 func (req *Request) namedKey(l *limiter.Limit) (key.Key, error) {

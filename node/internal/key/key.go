@@ -34,7 +34,7 @@ var errEmpty = errors.New("the key is empty; specify one, such as alice")
 type Key struct {
 	Bucket string
 
-	// Lossy means that Bucket does not show which customers the key is made of, so what a bucket has cached about them is not enough for a decision.
+	// Lossy means that Split cannot recover the parts from Bucket. The block that a bucket has cached is then not enough for a decision.
 	Lossy bool
 
 	n    int
@@ -54,8 +54,7 @@ func New(bucket string, parts []string, lossy bool) Key {
 // OfBucket returns a key with the parts that Split finds in it.
 func OfBucket(s Spec, bucket string) Key {
 	var room [MaxParts]string
-	parts := Split(len(s.parts), bucket, room[:0])
-	return New(bucket, parts, len(parts) < len(s.parts))
+	return New(bucket, Split(len(s.parts), bucket, room[:0]), false)
 }
 
 // Parts returns the normalized values, in the order of the Spec. Blocks, plans and exemptions apply to them. There may be fewer than the Spec
@@ -172,6 +171,9 @@ func FromStored(s Spec, text string) string { return fromText(s, text, (*Part).f
 // fromText normalizes each part of a text.
 func fromText(s Spec, text string, normalize func(*Part, string) string) Key {
 	k := OfBucket(s, text)
+	if !Fits(s, text) {
+		k = New(text, []string{text}, true)
+	}
 	if s.verbatim || len(s.parts) == 0 {
 		return k
 	}
@@ -204,14 +206,14 @@ func IsBucket(s *Spec, text string) bool {
 	return s.verbatim && uint(len(text)-1) < MaxBytes && text[0] != OverflowMark && (len(s.parts) == 1 || strings.Count(text, "|") == len(s.parts)-1)
 }
 
-// Split appends the n parts of a bucket's key to room. Parts that were hashed stay so. If the key has another number of parts, the whole key
-// is the first part and the only one.
+// Split appends the n parts of a bucket's key to room. Parts that were hashed stay so. If the key has another number of parts, it appends
+// none: the key may be the first part, from a Go call, or any other, from an Envoy descriptor. So no plan or erasure applies to such a bucket.
 func Split(n int, bucket string, room []string) []string {
 	switch {
-	case n == 0:
-		return room
-	case n == 1 || strings.Count(bucket, "|") != n-1:
+	case n == 1:
 		return append(room, bucket)
+	case strings.Count(bucket, "|") != n-1:
+		return room
 	}
 	for part := range strings.SplitSeq(bucket, "|") {
 		if strings.Contains(part, "%") {

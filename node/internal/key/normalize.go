@@ -16,6 +16,9 @@ func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 		if !ok {
 			return "", fmt.Errorf("invalid IP address %.64q; expected an address such as 203.0.113.7 or 2001:db8::1", value)
 		}
+		if !strings.Contains(value, ":") { // IPv4 has one spelling
+			return value, nil
+		}
 		return buf.keepUnless(value, AppendNet(room[:0], a, p.Width)), nil
 	case p.Source == Path && p.Width > 0:
 		value = buf.keepUnless(value, AppendPath(room[:0], value, p.Width))

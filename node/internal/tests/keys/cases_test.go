@@ -3,6 +3,8 @@ package keys
 import (
 	"slices"
 	"strings"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 // limitCase is one limit, and what is blocked while it is tested.
@@ -185,8 +187,15 @@ func source(place string) (kind, name string) {
 //   - The key of an overflow bucket. Take, Decide and Reset hash it, and the others use it as it is. All are to hash it, so only Take is
 //     recorded. If the number of parts is wrong too, none is.
 //
-// Neither applies to a key that is empty or too long, which all of them reject for a composite limit.
+// The release's middleware treats the wrong number of parts, and a key that normalization makes too long, as a failure of the node. It is to
+// accept the one and to return 400 for the other, so neither is recorded.
+//
+// Neither rule of the list applies to a key that is empty or too long, which all of them reject for a composite limit.
 func (f *fixture) omitted(call, key string) bool {
+	if call == "Middleware" { // it hashes a long key first
+		key = string(api.AppendKey(nil, key))
+		return key != "" && (len(f.limit.InPath(key)) > 255 || len(f.names) > 1 && strings.Count(key, "|") != len(f.names)-1) //nolint:staticcheck // released programs call it
+	}
 	if !slices.Contains([]string{"Take", "Check", "Decide", "Reset", "Reserve", "Charge", "Credit", "Look"}, call) {
 		return false
 	}

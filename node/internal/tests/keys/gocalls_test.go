@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/middleware"
 )
 
 // goCalls returns the calls of an embedding program. The first four can be denied.
@@ -62,5 +64,41 @@ func TestGoCallsAcceptTheSameKeys(t *testing.T) {
 		if b, _ := f.node.Look(name, key); b.Used != 0 {
 			t.Errorf("%q: %d used after a reset", key, b.Used.Whole())
 		}
+	}
+}
+
+// With FailOpen, a key that is taken for a failure of the node would let its request pass uncounted.
+func TestTheMiddlewareFailsOpenForNoKey(t *testing.T) {
+	f := start(t, limitCase{key: "[org, email]", blocks: []string{"org=bad"}})
+	defer f.stop()
+	for key, want := range map[string]int{"acme:ann": 200, "acme|ann|more": 200, "bad": 403} {
+		limited := f.node.Middleware(middleware.Config{Limit: name, OnFailure: middleware.FailOpen, Key: func(*http.Request) string { return key }})
+		w := httptest.NewRecorder()
+		limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+		if b, _ := f.node.Look(name, key); w.Code != want || (b.Used > 0) != (want == 200) {
+			t.Errorf("%s: status %d and %v used, want status %d", key, w.Code, b.Used.Tokens(), want)
+		}
+	}
+
+	lower := start(t, limitCase{key: "email"})
+	defer lower.stop()
+	grows := strings.Repeat("\u023a", 100) // 200 bytes, and 300 in lower case
+	limited := lower.node.Middleware(middleware.Config{Limit: name, OnFailure: middleware.FailOpen, Key: func(*http.Request) string { return grows }})
+	w := httptest.NewRecorder()
+	if limited(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest("GET", "/", nil)); w.Code != 400 {
+		t.Errorf("a key that is too long: status %d", w.Code)
+	}
+}
+
+func TestADeniedReservationIsCounted(t *testing.T) {
+	f := start(t, limitCase{key: "org", blocks: []string{"org=bad"}})
+	defer f.stop()
+	for key, cost := range map[string]int64{"bad": 1, "acme": capacity + 1} {
+		if r, err := f.node.Reserve(name, key, cost, time.Minute); err == nil || r.ID != "" {
+			t.Errorf("%s: %+v, %v", key, r, err)
+		}
+	}
+	if got := f.node.Stats().Limits[0].Rejected; got != 2 {
+		t.Errorf("%d takes count as rejected, want 2", got)
 	}
 }
