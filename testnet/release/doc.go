@@ -2,7 +2,7 @@
 // working, and the data that they stored opens completely.
 //
 //	what must keep working              test                                       what was released
-//	disks, Redis and Cloudflare KV      TestWhatWasStoredOpensWhole                testdata/stored/COMMIT
+//	disks, Redis, KV and backups        TestWhatWasStoredOpensWhole                testdata/stored/COMMIT
 //	routes, Redis commands, metrics,    TestARunningNodeKeepsItsSurface            testdata/surface/COMMIT
 //	file names, exit codes
 //	commands and flags                  TestCommandsKeepTheirFlags                 testdata/surface/COMMIT/commands.txt

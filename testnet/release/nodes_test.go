@@ -87,12 +87,18 @@ var client = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 
 // ask makes a request as the node's operator: "METHOD PATH", or "METHOD PATH BODY".
 func ask(n *process.Node, request string) (answer *http.Response, body []byte, err error) {
+	return askWith(n, request, http.Header{})
+}
+
+// askWith is like ask, and also sends these headers.
+func askWith(n *process.Node, request string, header http.Header) (answer *http.Response, body []byte, err error) {
 	method, rest, _ := strings.Cut(request, " ")
 	path, sent, _ := strings.Cut(rest, " ")
 	r, err := http.NewRequest(method, "http://"+n.HTTP+path, strings.NewReader(sent))
 	if err != nil {
 		return nil, nil, err
 	}
+	r.Header = header.Clone()
 	r.Header.Set("Authorization", "Bearer "+n.Token())
 	if answer, err = client.Do(r); err != nil {
 		return nil, nil, err

@@ -59,11 +59,16 @@ func (b storedBucket) near(o storedBucket) bool {
 
 type storedCustomer struct{ Plan, Blocked string }
 
-// storedBudgets is what the nodes of the second release answered before they stopped.
+// storedBudgets is what the nodes of a release answered before they stopped. Its fixtures have plans, blocks, top-ups, debts, reservations
+// of groups, and every kind of limit.
 type storedBudgets struct {
 	Fixtures map[string]struct {
 		Made          time.Time
 		Open, Renewed string // IDs of unsettled reservations of the group chat
+
+		// From the third release on:
+		LongWindow  string `json:"long_window"`  // replaces LONG_WINDOW in the config
+		OlderBackup []byte `json:"older_backup"` // taken before the customer org=erased was erased
 	}
 	Buckets   map[string]storedBucket // by path below /v1/buckets/
 	Used      map[string]float64      // likewise
@@ -71,15 +76,25 @@ type storedBudgets struct {
 	Votes     map[string][2]int // up and down, by subject
 }
 
-// checkSecondRelease opens a fixture with the clock set to age after it was stored, so the result does not depend on today's date. It has
-// plans, blocks, top-ups, debts, reservations of groups, and every kind of limit.
-func checkSecondRelease(t *testing.T, store string, age time.Duration) {
-	f := fixture{release: secondRelease}
-	var want storedBudgets
-	f.readJSON(t, "answers.json", &want)
+// readBudgets returns a fixture and its answers. The clock is set to age after it was stored, so results do not depend on today's date.
+func readBudgets(t *testing.T, release, store string, age time.Duration) (fixture, *storedBudgets) {
+	f, want := fixture{release: release}, &storedBudgets{}
+	f.readJSON(t, "answers.json", want)
 	stored := want.Fixtures[store]
-	f.limits, f.clock = readFile(t, f.path("config.yaml")), stored.Made.Add(age)
-	expired := age > time.Hour
+	f.limits = strings.ReplaceAll(readFile(t, f.path("config.yaml")), "LONG_WINDOW", stored.LongWindow)
+	f.clock = stored.Made.Add(age)
+	return f, want
+}
+
+func checkSecondRelease(t *testing.T, store string, age time.Duration) {
+	f, want := readBudgets(t, secondRelease, store, age)
+	want.check(t, f, store)
+}
+
+// check opens a store, compares each node's answers and settles the open reservations. It returns the running nodes.
+func (want *storedBudgets) check(t *testing.T, f fixture, store string) []*process.Node {
+	stored := want.Fixtures[store]
+	expired := f.clock.Sub(stored.Made) > time.Hour
 	if expired { // only lifetime quotas without reservations are unchanged
 		maps.DeleteFunc(want.Buckets, func(_ string, b storedBucket) bool { return b.ResetsAt.Before(f.clock) || b.Reserved > 0 })
 		maps.DeleteFunc(want.Used, func(path string, _ float64) bool { return !strings.HasPrefix(path, "life/user-") })
@@ -89,7 +104,7 @@ func checkSecondRelease(t *testing.T, store string, age time.Duration) {
 		want.compare(t, n)
 	}
 	if expired {
-		return
+		return nodes
 	}
 	n := nodes[0]
 	for org, r := range map[string]struct {
@@ -101,6 +116,7 @@ func checkSecondRelease(t *testing.T, store string, age time.Duration) {
 			return n.Tokens("tokens", org) == 100000-r.used && n.Tokens("gpu", org) == 4
 		})
 	}
+	return nodes
 }
 
 func (want *storedBudgets) compare(t *testing.T, n *process.Node) {

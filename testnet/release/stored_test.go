@@ -39,6 +39,7 @@ type fixture struct {
 	release string
 	limits  string    // the config, without the section persist
 	clock   time.Time // at which the nodes start; zero: now
+	lost    string    // a file that is deleted from each data directory before the start; "": none
 }
 
 // stores has a function for each kind of fixture, which starts nodes on a copy of it.
@@ -48,6 +49,7 @@ var stores = map[string]func(fixture, *testing.T) []*process.Node{
 	"cluster": func(f fixture, t *testing.T) []*process.Node { return f.startOnDisks(t, "cluster") },
 	"redis":   fixture.startOnRedis,
 	"kv":      fixture.startOnKV,
+	"backup":  fixture.startFromBackup,
 }
 
 // Nodes of each release took, credited, reserved, settled, voted and removed. What they stored of it opens whole, wherever it was. The
@@ -58,6 +60,13 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	}
 	first := fixture{release: firstRelease, limits: storedLimits}
 	for store := range stores {
+		t.Run(thirdRelease+"/"+store, func(t *testing.T) {
+			t.Parallel()
+			checkThirdRelease(t, store, time.Minute)
+		})
+		if store == "backup" { // earlier releases have none
+			continue
+		}
 		t.Run(firstRelease+"/"+store, func(t *testing.T) {
 			t.Parallel()
 			nodes := first.open(t, store)
@@ -73,6 +82,18 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	t.Run(secondRelease+"/a year later", func(t *testing.T) {
 		t.Parallel()
 		checkSecondRelease(t, "stopped", 366*24*time.Hour)
+	})
+	t.Run(thirdRelease+"/a year later", func(t *testing.T) {
+		t.Parallel()
+		checkThirdRelease(t, "killed", 366*24*time.Hour)
+	})
+	t.Run(thirdRelease+"/votes file", func(t *testing.T) {
+		t.Parallel()
+		checkVotesFile(t)
+	})
+	t.Run(thirdRelease+"/limits file", func(t *testing.T) {
+		t.Parallel()
+		checkLimitsFile(t)
 	})
 }
 
@@ -109,6 +130,9 @@ func (f fixture) startOnDisks(t *testing.T, archive string) (nodes []*process.No
 	homes, _ := filepath.Glob(dir + "/*")
 	for i, home := range homes {
 		replaceRosterAddresses(t, filepath.Join(home, "roster"))
+		if f.lost != "" {
+			run(t, home, "rm", f.lost)
+		}
 		o := process.Options{Node: filepath.Base(home), Region: regions[i], Dir: home}
 		if i > 0 {
 			o.Join = []string{nodes[0].Gossip} // the addresses that they remember are gone
@@ -167,6 +191,21 @@ func (f fixture) startOnKV(t *testing.T) []*process.Node {
 		t.Fatal(err)
 	}
 	return []*process.Node{start(process.Options{Env: []string{"KV_TOKEN=token"}, Dir: dir})}
+}
+
+// startFromBackup restores a backup file into an empty node.
+func (f fixture) startFromBackup(t *testing.T) []*process.Node {
+	n := f.starter(t, "kv: {backend: local}")(process.Options{})
+	n.Ready(patience)
+	restore(t, n, readFile(t, f.path("edge.backup")))
+	return []*process.Node{n}
+}
+
+func restore(t *testing.T, n *process.Node, backup string) {
+	t.Helper()
+	if answer, text, err := ask(n, "POST /-/restore "+backup); err != nil || answer.StatusCode != http.StatusOK {
+		t.Fatalf("%s does not restore the backup: %v %s", n.Node, err, text)
+	}
 }
 
 type rating struct {
