@@ -101,7 +101,7 @@ skipped=$(count skip)
 if ((skipped)); then
 	"$log/tools/gotestsum" --format none --hide-summary failed,errors --raw-command -- cat "$log/whole" | grep -v '^DONE' || true
 	optional=0 # tests that may be skipped even with TESTNET_NO_SKIPS
-	has_history || ((optional += 4))
+	has_history || optional=$(grep -c 'a clone with its whole history' "$log/whole" || true) # see releasedSource in testnet/release
 	command -v traefik >/dev/null || ((optional += 3))
 	javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 2))
 	[[ -z ${TESTNET_NO_SKIPS-} ]] || ((skipped <= optional)) || status=1

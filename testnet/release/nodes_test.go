@@ -52,6 +52,7 @@ func TestMain(m *testing.M) {
 func releasedSource(t *testing.T, release string) string {
 	t.Helper()
 	if exec.Command("git", "cat-file", "-e", release+"^{commit}").Run() != nil {
+		// testnet/test.sh counts these skips by the end of the message.
 		t.Skipf("no commit %s here: this needs git, and a clone with its whole history", release)
 	}
 	source := filepath.Join(buildDir, release)
