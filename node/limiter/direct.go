@@ -19,7 +19,7 @@ import (
 //
 // The parts of a composite key are joined by |. A key with another number of parts is blocked and exempted as its first part.
 func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
-	set := n.InForce()
+	set := n.force.Load() // InForce is not inlined
 	d.Limit, d.Cost = set.Find(name), cost
 	if d.Limit == nil || !key.IsBucket(&d.Limit.KeySpec, text) || !n.TryTake(&d, text) {
 		return n.takeSlowly(set, name, text, cost)

@@ -54,15 +54,15 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
 	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) && !req.hasConditions(l) {
-		k, err := req.keyFor(l)
+		bucket, lossy, err := req.bucketFor(l)
 		if err != nil {
 			return err
 		}
 		res.reset(1)
 		a := &res.one[0]
-		if a.Limit, a.Cost, a.Key = l, req.cost(), k.Bucket; !k.Lossy && s.Limiter.TryTake(&a.Decision, a.Key) { // the fast path
+		if a.Limit, a.Cost, a.Key = l, req.cost(), bucket; !lossy && s.Limiter.TryTake(&a.Decision, bucket) { // the fast path
 			if a.Blocked {
-				res.noteBlock(a.Limit.CustomerOf(k.Parts()))
+				res.noteBlock(a.Limit.Customer(bucket))
 			}
 			res.conclude(a.Allowed)
 			return nil
