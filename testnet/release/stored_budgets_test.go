@@ -81,7 +81,7 @@ func readBudgets(t *testing.T, release, store string, age time.Duration) (fixtur
 	f, want := fixture{release: release}, &storedBudgets{}
 	f.readJSON(t, "answers.json", want)
 	stored := want.Fixtures[store]
-	f.limits = strings.ReplaceAll(readFile(t, f.path("config.yaml")), "LONG_WINDOW", stored.LongWindow)
+	f.limits = strings.ReplaceAll(readFile(t, f.path("config.template")), "LONG_WINDOW", stored.LongWindow)
 	f.clock = stored.Made.Add(age)
 	return f, want
 }

@@ -98,7 +98,7 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 			except: map[string]outcome{"check": "rate_limited", "embedded": "rate_limited", "client": "rate_limited", "envoy": "rate_limited"}},
 		{name: "warning", take: sameTake{limit: "warns", cost: 6}, want: "allowed warns=50%", used: 6, counted: "allowed"},
 		{name: "one key for two parts", take: sameTake{limit: "pair"}, want: "error", // for Envoy, the config warns
-			except: map[string]outcome{"envoy": "allowed", "Node.Take": "allowed", "Node.Decide": "allowed"}},
+			except: map[string]outcome{"envoy": "allowed", "Node.Take": "allowed", "Node.Decide": "allowed", "embedded": "allowed"}},
 	} {
 		for column, way := range ways {
 			if slices.Contains(strings.Fields(c.skip), way.name) {

@@ -25,7 +25,7 @@ var operations = []struct {
 	{5, takeThrough((*world).redisTake, nil)},
 	{4, takeThrough((*world).redisDecide, nil)},
 	{4, takeThrough((*world).nodeDecide, forGo)},
-	{4, takeThrough((*world).embeddedMiddleware, forMiddleware)},
+	{4, takeThrough((*world).embeddedMiddleware, func(g *generator, c *call) { forGo(g, c); forMiddleware(g, c) })},
 	{4, takeThrough((*world).clientMiddleware, forMiddleware)},
 	{4, takeEmbedded},
 	{6, takeBatch},
