@@ -44,14 +44,10 @@ await() {
 	cat "$log/$1"
 }
 
-# simulator runs in virtual time, so it does not matter how long it waits for the CPU. On a second processor it would use a fifth
-# more CPU time, mostly to wake threads.
-simulator() {
-	local failed=0
-	run sim -cpu 1 -timeout 1h ./testnet/sim || failed=1
-	race sim-race -timeout 1h ./testnet/sim || failed=1
-	return $failed
-}
+# The simulator runs in virtual time, so it does not matter how long it waits for the CPU. On a second processor it would use a fifth
+# more CPU time, mostly to wake threads. Its two runs are separate jobs, so that the last one does not leave a processor idle.
+simulator() { run sim -cpu 1 -timeout 1h ./testnet/sim; }
+simulator_race() { race sim-race -timeout 1h ./testnet/sim; }
 
 chart_and_linters() {
 	local failed=0
@@ -77,6 +73,8 @@ run packages -p 4 ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge 
 step 'tests with real processes'
 in_background simulator
 simulator=$!
+in_background simulator_race
+simulator_race=$!
 in_background chart_and_linters
 chart_and_linters=$!
 run processes -p 2 ./testnet/release ./testnet/process || status=1
@@ -90,6 +88,7 @@ race race ./node/internal/tests/... $packages || status=1
 
 step simulator
 await simulator
+await simulator_race
 
 step 'slowest tests'
 cat "$log"/{packages,processes,sim,chart}.json >"$log/whole" # the race detector repeats some of these
