@@ -58,6 +58,10 @@ func Generation(start time.Time) uint32 {
 	return uint32(min(max(1, minutes), maxGen/Generations) * Generations)
 }
 
+// IsQuota reports whether a bucket's generation is that of a window. A lifetime has the generations from 64 to 127, which token buckets skip, and
+// all other windows have higher ones than a token bucket reaches in centuries.
+func (b *Bucket) IsQuota() bool { return b.Gen/Generations == 1 || b.Gen >= 1<<20 }
+
 // Around returns the start of the window that contains a time, and the start of the next one. A day begins at the first instant of its date in
 // the zone, which is not always midnight.
 func (w Window) Around(at time.Time, zone *time.Location) (start, end time.Time) {

@@ -150,11 +150,12 @@ func (n *Node) newCollections() (err error) {
 	quiet := 10*cfg.RoundWAN + cfg.MaxExtrapolation // after this time, every node has a change
 	n.customers = plan.New(plan.Config{Now: now, Local: n.refill.Local.Load, Quiet: quiet, Logger: n.log, Dropped: n.dropped})
 	n.history = history.New(n.log, now)
+	n.history.Grantees = n.customers.GrantedKeys
 	n.Limiter, err = limiter.New(limiter.Config{
 		Node: cfg.Node, Writer: n.writer, Limits: cfg.Limits, Version: cfg.LimitsVersion, Customers: n.customers, Coordinator: n.strict,
 		Refill: n.refill, Wall: n.wallNow, View: n.gossip.View, VersionKnown: n.gossip.VersionKnown,
 		Lease: cfg.Lease, MaxExtrapolation: cfg.MaxExtrapolation, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
-		Applied: n.limitsApplied, FreedBy: freedBy, EachRunning: eachRunning,
+		Applied: n.limitsApplied, Previous: n.history.Previous, FreedBy: freedBy, EachRunning: eachRunning,
 	})
 	if err != nil {
 		return err

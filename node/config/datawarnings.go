@@ -19,7 +19,7 @@ func DataWarnings(before, after []crdt.Definition) (warnings []string) {
 	for _, old := range was.limits {
 		i, kept := slices.BinarySearchFunc(now.limits, old, byName)
 		if !kept {
-			warnings = append(warnings, fmt.Sprintf("limit %s is removed or renamed: its usage, top-ups and overrides stop applying, and a limit with another name starts unused", old.Name))
+			warnings = append(warnings, fmt.Sprintf("limit %s is removed or renamed: its usage, top-ups and overrides stop applying, and a limit with another name starts unused; a revert within 30 days brings them back", old.Name))
 			continue
 		}
 		for _, change := range changesOf(old, now.limits[i]) {
@@ -79,10 +79,10 @@ func changesOf(old, next *crdt.Definition) (changes []string) {
 	}
 	switch {
 	case kindOf(old) != kindOf(next):
-		compare("type", kindOf, "usage and top-ups do not carry over")
+		compare("type", kindOf, "usage and top-ups do not carry over; a revert within 30 days brings them back")
 		return changes
 	case old.Window != crdt.NoWindow && !old.Interval().Short():
-		compare("window", windowOf, "usage and top-ups are reset, unless both windows began at the same moment")
+		compare("window", windowOf, "usage and top-ups are reset, unless both windows began at the same moment; a revert within 30 days brings them back")
 	case !old.InFlight:
 		compare("on_partition", func(d *crdt.Definition) string { return d.Policy.String() }, "usage is reset")
 	}

@@ -105,16 +105,6 @@ func (f *InForce) Names() int { return len(f.counts) / idsPerName }
 // CountsOf returns the counts of all IDs that a limit's name has.
 func (f *InForce) CountsOf(l *Limit) []*Counts { return f.counts[l.Index*idsPerName:][:idsPerName] }
 
-// HeldOfRemoved counts the buckets of limits that are not in force.
-func (f *InForce) HeldOfRemoved() (n int64) {
-	for _, l := range f.byID {
-		if l != nil && l.Removed {
-			n += l.Held.Load()
-		}
-	}
-	return n
-}
-
 // The refill clock ticks no more often than some limit needs: it is what wakes an idle node.
 const (
 	finestTick   = 5 * time.Millisecond

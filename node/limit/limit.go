@@ -11,7 +11,7 @@
 //	lockout.go   where locked keys are kept
 //	inforce.go   the limits that hold now
 //	registry.go  how they are made
-//	deprecated.go  key functions that the node no longer uses
+//	deprecated.go  released functions that the node no longer uses
 package limit
 
 import (

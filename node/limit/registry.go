@@ -175,38 +175,3 @@ func (g *Registry) authority() *refill.Authority {
 	}
 	return g.Refill.State.Load()
 }
-
-// AddRemoved adds a limit that is not in force, by what a store says of its buckets. It returns f if there is one, and no limit after too many
-// names.
-func (g *Registry) AddRemoved(f *InForce, d crdt.Definition) (*InForce, *Limit) {
-	return g.addRemoved(f, d, int(d.Policy))
-}
-
-// AddRemovedWindow is AddRemoved for buckets of a quota. There is one limit for each i from 0 on, so that several windows of a key can be kept.
-// It returns no limit if i is too large.
-func (g *Registry) AddRemovedWindow(f *InForce, d crdt.Definition, i int) (*InForce, *Limit) {
-	if i >= windowIDs {
-		return f, nil
-	}
-	return g.addRemoved(f, d, crdt.Policies+i)
-}
-
-func (g *Registry) addRemoved(f *InForce, d crdt.Definition, i int) (*InForce, *Limit) {
-	index, err := g.indexOf(d.Name)
-	if err != nil {
-		return f, nil
-	}
-	if l := f.At(identity(index, i)); l != nil {
-		return f, l
-	}
-	l, err := g.newLimit(d, nil, f.Tick)
-	if err != nil {
-		return f, nil
-	}
-	l.ID, l.Present, l.Removed = identity(index, i), d.Present, true
-	l.Counts = g.counts[l.ID]
-	next := *f
-	next.counts, next.byID = g.counts, append(slices.Clone(f.byID), make([]*Limit, len(g.counts)-len(f.byID))...)
-	next.byID[l.ID] = l
-	return &next, l
-}

@@ -89,6 +89,7 @@ func (l *Limit) IsPresent() bool { return !l.beside }
 func (l *Limit) Holding(gen uint32) *Limit {
 	b := &crdt.Bucket{Gen: gen}
 	switch base := l.Default(); {
+	case l.Window == crdt.NoWindow && b.IsQuota():
 	case !l.Stale(b):
 		return l
 	case base.previous != nil && !base.previous.Stale(b):
@@ -97,6 +98,26 @@ func (l *Limit) Holding(gen uint32) *Limit {
 		return base.next
 	}
 	return nil
+}
+
+// HeldAt reports whether a quota kept the buckets of a generation around a time. If Holding finds no limit for them now, their window has ended.
+func (l *Limit) HeldAt(gen uint32, at time.Time) bool {
+	if l.Window == crdt.NoWindow {
+		return false
+	}
+	start, _ := l.Interval().Around(at.Add(-time.Minute), l.zone)
+	if l.keepsPrevious() {
+		start, _ = l.Interval().Around(start.Add(-time.Second), l.zone)
+	}
+	for last := at.Add(2 * time.Minute); !start.After(last); _, start = l.Interval().Around(start, l.zone) {
+		if crdt.Generation(start)/crdt.Generations == gen/crdt.Generations {
+			return true
+		}
+		if l.Window == crdt.Lifetime {
+			break
+		}
+	}
+	return false
 }
 
 // setWindow brings a limit up to a time. Within a window, the part of the quota that this side may spend never shrinks.

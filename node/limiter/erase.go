@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -35,23 +36,39 @@ func (n *Limiter) erase(b row, l *Limit) {
 
 // PurgeErased removes the buckets that erased customers have not used since their erasure, in all windows and of removed limits too.
 func (n *Limiter) PurgeErased() {
-	customers, force, keyNames := n.registry.Customers, n.force.Load(), n.KeyNames()
+	customers := n.registry.Customers
 	if customers == nil || !customers.HasErased() {
 		return
 	}
+	n.mu.Lock() // no bucket moves between the table and the shelf
+	defer n.mu.Unlock()
+	force := n.force.Load()
 	n.table.walk(false, func(b row) {
-		l := knownLimitOf(force, b.entry)
-		if l == nil {
-			return
-		}
-		all := l.Erasure(b.key)
-		if l.Removed && l.Key == "" { // only a store has told of it, so its parts may have any name
-			all = n.erasureUnderAnyName(b.key, keyNames)
-		}
-		if n.isErased(all, l, &b.Bucket) {
+		if l := knownLimitOf(force, b.entry); l != nil && n.isErased(l.Erasure(b.key), l, &b.Bucket) {
 			n.erase(b, l)
 		}
 	})
+	for a := range n.aside.all {
+		if n.isAsideErased(force, a) {
+			n.aside.remove(a)
+			n.changed.note(1 << a.segment())
+		}
+	}
+}
+
+// isAsideErased is isErased for a bucket that is set aside.
+func (n *Limiter) isAsideErased(force *limit.InForce, a *asideBucket) bool {
+	if customers := n.registry.Customers; customers == nil || !customers.HasErased() {
+		return false
+	}
+	clock := &Limit{Definition: crdt.Definition{Policy: a.policy}}
+	switch named := force.Find(a.limit); {
+	case a.was != nil:
+		return n.isErased(a.was.Erasure(a.key), a.was, &a.Bucket)
+	case named != nil:
+		return n.isErased(named.Erasure(a.key), clock, &a.Bucket)
+	}
+	return n.isErased(n.erasureUnderAnyName(a.key, keyNamesOf(force)), clock, &a.Bucket)
 }
 
 // Erasure returns the latest erasure of a key's customers. The limit need not be in force.

@@ -92,7 +92,7 @@ func (b *Buckets) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bool,
 		return b.joinTaken(l, in, horizon)
 	}
 	if !in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon) {
-		n.dropInvalid(l)
+		n.dropInvalid(l.Name)
 		return 0, false, nil
 	}
 	id, learnt = n.keep(l, in, false)
@@ -112,9 +112,9 @@ func horizonOf(l *Limit, of func(crdt.Policy) crdt.Instant) crdt.Instant {
 	return max(of(crdt.Quorum), of(crdt.Share), of(crdt.Open))
 }
 
-func (n *Limiter) dropInvalid(l *Limit) {
+func (n *Limiter) dropInvalid(limit string) {
 	n.impossible.Add(1)
-	n.cfg.Dropped.Record(dropped.BucketInvalid, "limit", l.Name)
+	n.cfg.Dropped.Record(dropped.BucketInvalid, "limit", limit)
 }
 
 func (n *Limiter) dropForMemory(limit string) {
@@ -241,7 +241,7 @@ func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id 
 	if here.entry != nil {
 		here.Advance(&l.Definition, refillTo(l, &here.Bucket, in.Taken.Touched, at))
 		if !in.Taken.WithinBounds(l.Window != crdt.NoWindow, horizon, &here.Bucket) {
-			n.dropInvalid(l)
+			n.dropInvalid(l.Name)
 			return 0, false, nil
 		}
 		learnt, known = here.JoinTaken(in.Taken)

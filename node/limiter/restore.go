@@ -32,7 +32,7 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 		}
 		in.Bucket.Mark, in.Bucket.Touched = in.Bucket.Mark.Rebase(then, now), in.Bucket.Touched.Rebase(then, now)
 		in.Bucket.ForgetErasure()
-		b.load(in, ours)
+		b.load(in, made, ours)
 	})
 }
 

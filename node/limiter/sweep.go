@@ -7,7 +7,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
-	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/refill"
 )
@@ -20,7 +19,7 @@ const maxDeadSlots = 32
 // discard the takes of its successor.
 const maxStrictSlots = 1024
 
-// sweep goes over one shard. It evicts expired buckets, and those of removed limits after a month. It reduces debts that are too large, and starts new
+// sweep goes over one shard. It evicts expired buckets, also of one segment of those that are set aside. It reduces debts that are too large, and starts new
 // generations of buckets with too many dead slots. While a member is not reachable, no bucket expires: that member may have taken from it.
 func (n *Limiter) sweep(i int) {
 	if !n.caughtUp.Load() {
@@ -30,19 +29,14 @@ func (n *Limiter) sweep(i int) {
 	all := n.refill.State.Load().ReachesAll(v)
 	coordinates, _ := n.Coordinates()
 	s := &n.table.shards[i]
-	crowded := n.force.Load().HeldOfRemoved() > maxRemoved
+	n.sweepAside(i)
 	visit := func(b row) {
 		force := n.force.Load()
 		l := limitOf(force, b.entry)
-		if l == nil {
-			if removed := knownLimitOf(force, b.entry); crowded || mayForgetRemoved(removed, &b.Bucket) {
-				if !b.Full(&removed.Definition, removed.Reading()) {
-					n.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", removed.Name)
-				}
-				n.table.retireSlot(b.entry, 0)
-				s.remove(b.place)
-				removed.Held.Add(-1)
-			}
+		if l == nil { // a take was under way when its limit was removed
+			removed := knownLimitOf(force, b.entry)
+			n.setAside(b, removed, nil)
+			n.erase(b, removed)
 			return
 		}
 		r := l.Reading()

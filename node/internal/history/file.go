@@ -55,7 +55,7 @@ func (h *History) Open(path string) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.path, h.recorded, h.retired = path, set, list
+	h.path, h.recorded, h.previous, h.retired = path, set, set, list
 }
 
 // Unsaved reports whether Save has something to write.

@@ -2,6 +2,7 @@
 // knows what a limit counted when a running call was reserved.
 //
 //	history.go  changes of the limits
+//	topups.go   which top-ups a change sets aside
 //	file.go     what is kept in the data directory
 package history
 
@@ -23,6 +24,9 @@ type History struct {
 	log *slog.Logger
 	now func() time.Time
 
+	// Grantees returns the keys that have a top-up in a window of a limit. It may be nil, and must be set before Begin.
+	Grantees func(limit string, window uint32) []string
+
 	failing bool // the last write failed; Save owns it
 
 	mu       sync.Mutex // guards what follows
@@ -30,6 +34,7 @@ type History struct {
 	begun    bool
 	current  *crdt.Set // in force
 	recorded *crdt.Set // current, or before Begin the set of the previous run; nil: none
+	previous *crdt.Set // of the previous run
 	retired  []retired // oldest first
 	warnings []string  // of the last change, until TakeWarnings
 	unsaved  *file     // what Save has to write; nil: nothing
@@ -45,6 +50,13 @@ type retired struct {
 
 // New returns an empty History. now must be the clock by which reservations are made.
 func New(log *slog.Logger, now func() time.Time) *History { return &History{log: log, now: now} }
+
+// Previous returns the limits of the previous run, or nil if they are unknown.
+func (h *History) Previous() *crdt.Set {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.previous
+}
 
 // Applied notes that a set has come into force.
 func (h *History) Applied(set *crdt.Set) { h.update(func() { h.current = set }) }
@@ -68,7 +80,7 @@ func (h *History) update(change func()) {
 			h.retired = h.appendRetired(h.retired, &before.Limits[i])
 		}
 		h.retired = slices.Delete(h.retired, 0, max(0, len(h.retired)-maxRetired))
-		h.warnings = config.DataWarnings(before.Limits, after.Limits)
+		h.warnings = append(config.DataWarnings(before.Limits, after.Limits), h.topUpWarnings(before, after)...)
 	}
 	h.recorded = after
 	if h.path != "" {

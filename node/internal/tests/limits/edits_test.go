@@ -1,0 +1,262 @@
+package limits
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+const day = 24 * time.Hour
+
+// editor is a cluster with the limit a, whose edits are delivered in one way. Stories begin on Saturday, 1 January 2000.
+type editor struct {
+	*harness.Operator // the last node, which learns of edits from the first
+	nodes             []*harness.Operator
+	how               string
+	version           int
+}
+
+func limitA(settings string) string {
+	if settings == "removed" {
+		return "limits: [{name: b, key: org, capacity: 1, window: day}]"
+	}
+	settings, plans, _ := strings.Cut(settings, ";")
+	if !strings.Contains(settings, "key:") {
+		settings += ", key: org"
+	}
+	return "limits: [{name: a, " + settings + "}]\n" + plans
+}
+
+// withEdits plays a story for each way to deliver an edit. All must give the same answers.
+func withEdits(t *testing.T, settings string, story func(e *editor)) {
+	for _, how := range []string{"reload", "reload, then restart", "restart", "reload in a cluster", "restart of a cluster"} {
+		t.Run(how, func(t *testing.T) {
+			count := 1
+			if strings.HasSuffix(how, "cluster") {
+				count = 3
+			}
+			harness.Story(t, count, limitA(settings), func(_ *memnet.Network, nodes []*harness.Operator) {
+				story(&editor{Operator: nodes[count-1], nodes: nodes, how: how, version: 1})
+			})
+		})
+	}
+}
+
+func (e *editor) edit(settings string) {
+	time.Sleep(time.Second)
+	e.version++
+	if strings.HasPrefix(e.how, "reload") {
+		e.nodes[0].Reload(e.version, limitA(settings))
+		time.Sleep(time.Second)
+	}
+	for _, n := range e.nodes {
+		n.Config = fixture.WithFile(e.T, n.Config, harness.AccountsFile(e.version, limitA(settings)))
+	}
+	if strings.Contains(e.how, "restart") {
+		e.idle(0)
+	}
+}
+
+// idle stops all nodes for a time, and lets them sweep afterwards.
+func (e *editor) idle(d time.Duration) {
+	var machines []*harness.Machine
+	for _, n := range e.nodes {
+		machines = append(machines, n.Machine)
+	}
+	harness.RestartAfter(d, machines...)
+	time.Sleep(15 * time.Second)
+}
+
+func (e *editor) wantLeft(key string, tokens float64) {
+	e.T.Helper()
+	time.Sleep(time.Second)
+	for _, n := range e.nodes {
+		n.ExpectLevel(fmt.Sprint("version ", e.version), "a", key, tokens, 0.5)
+	}
+}
+
+func (e *editor) dropped() uint64 { return harness.PartsOf(e.Node).Dropped().Total() }
+
+func TestARevertBringsBackUsageAndTopUpsTogether(t *testing.T) {
+	for _, mistake := range []string{"removed", "capacity: 0, window: month", "capacity: 5, window: minute", "capacity: 5, refill_rate: 1/d", "capacity: 5, in_flight: true"} {
+		t.Run(mistake, func(t *testing.T) {
+			withEdits(t, "capacity: 0", func(e *editor) {
+				e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=900")
+				e.idle(31 * day)
+				e.edit(mistake)
+				e.Send("POST /v1/charge/a/ann?cost=3")
+				e.idle(40 * day) // usage stays for as long as its top-up
+				e.edit("capacity: 0")
+				e.wantLeft("ann", 100)
+			})
+		})
+	}
+}
+
+func TestARevertSetsTheInterimAsideAndWarnsOfItsTopUps(t *testing.T) {
+	withEdits(t, "capacity: 100, window: lifetime", func(e *editor) {
+		e.OK("POST /v1/take/a/ann?cost=90")
+		e.edit("capacity: 100, window: month")
+		e.wantLeft("ann", 100)
+		e.OK("POST /v1/topup/a/ann?tokens=50", "POST /v1/take/a/ann?cost=120")
+		e.edit("capacity: 100, window: lifetime")
+		e.wantLeft("ann", 10)
+		if log := e.Log.String(); strings.Count(log, "top-ups are set aside with the usage (keys with top-ups: 1)") != 1 {
+			e.T.Errorf("the log does not warn once:\n%s", log)
+		}
+		e.edit("capacity: 100, window: month")
+		e.wantLeft("ann", 30)
+	})
+}
+
+func TestUsageIsSetAsideFor30DaysFromTheEdit(t *testing.T) {
+	withEdits(t, "capacity: 100, window: lifetime", func(e *editor) {
+		e.OK("POST /v1/take/a/ann?cost=90")
+		e.idle(40 * day)
+		e.edit("removed")
+		e.idle(29 * day)
+		e.edit("capacity: 100, window: lifetime")
+		e.wantLeft("ann", 10)
+
+		e.edit("capacity: 100, window: hour")
+		e.idle(20 * day)
+		e.idle(11 * day)
+		if got := e.dropped(); got != 1 {
+			e.T.Errorf("%d buckets count as dropped, want 1", got)
+		}
+		e.edit("capacity: 100, window: lifetime")
+		e.wantLeft("ann", 100)
+	})
+}
+
+func TestEndedWindowsAreNotSetAside(t *testing.T) {
+	withEdits(t, "capacity: 100, window: hour", func(e *editor) {
+		e.idle(3 * time.Hour)
+		e.OK("POST /v1/take/a/ann?cost=90")
+		e.idle(2 * time.Hour)
+		e.OK("POST /v1/take/a/bob?cost=90")
+		e.edit("removed")
+		if e.idle(31 * day); e.dropped() != 0 {
+			e.T.Errorf("%d buckets count as dropped", e.dropped())
+		}
+	})
+}
+
+func TestAShorterWindowWithTheSameStartKeepsTheUsageForARevert(t *testing.T) {
+	withEdits(t, "capacity: 100, window: month", func(e *editor) {
+		e.OK("POST /v1/take/a/ann?cost=60")
+		e.edit("capacity: 100, window: day")
+		e.wantLeft("ann", 40)
+		e.idle(3 * day)
+		e.wantLeft("ann", 100)
+		e.edit("capacity: 100, window: month")
+		e.wantLeft("ann", 40)
+	})
+}
+
+func TestARevertBringsBackThePreviousWindow(t *testing.T) {
+	withEdits(t, "capacity: 100, window: month", func(e *editor) {
+		e.OK("POST /v1/take/a/ann?cost=60")
+		e.idle(35 * day)
+		e.OK("POST /v1/take/a/ann?cost=7")
+		e.edit("capacity: 100, window: hour")
+		e.OK("POST /v1/take/a/ann?cost=1")
+		e.edit("capacity: 100, window: month")
+		e.WantUsage("org=ann&window=previous", 60, 0)
+		e.wantLeft("ann", 93)
+	})
+}
+
+func TestNoEditPutsATokenBucketInDebt(t *testing.T) {
+	const small = "capacity: 100, refill_rate: 1/d"
+	for name, c := range map[string]struct {
+		before, between, after string
+		left                   float64
+	}{
+		"lifted and put back": {small, "capacity: unlimited", small, 70},
+		"smaller":             {"capacity: 60000, refill_rate: 10/d", "", small, 0},
+		"smaller on return":   {"capacity: 60000, refill_rate: 10/d", "removed", small, 0},
+		"end of a trial":      {small + "; plans: {trial: {a: unlimited}}", "", small + "; plans: {trial: {a: 200}}", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEdits(t, strings.Replace(c.before, "; ", ";", 1), func(e *editor) {
+				e.Send(`PUT /-/plans/org=ann {"plan":"trial"}`)
+				e.OK("POST /v1/take/a/ann?cost=30")
+				e.Send("POST /v1/take/a/ann?cost=50000")
+				if c.between != "" {
+					e.edit(c.between)
+					e.Send("POST /v1/take/a/ann?cost=50000")
+				}
+				e.edit(strings.Replace(c.after, "; ", ";", 1))
+				e.wantLeft("ann", c.left)
+				e.idle(0)
+				e.wantLeft("ann", c.left)
+			})
+		})
+	}
+}
+
+func TestADebtOutlivesTheRemovalOfItsLimit(t *testing.T) {
+	const settings = "capacity: 100, refill_rate: 1/d"
+	withEdits(t, settings, func(e *editor) {
+		e.OK("POST /v1/charge/a/ann?cost=150")
+		e.edit("removed")
+		e.idle(2 * day)
+		e.edit(settings)
+		e.wantLeft("ann", -48)
+	})
+}
+
+func TestALockoutFollowsTheUsage(t *testing.T) {
+	const settings = "capacity: 1, lockout: 5h, window: "
+	withEdits(t, settings+"lifetime", func(e *editor) {
+		wantLocked := func(want bool) {
+			t.Helper()
+			time.Sleep(time.Second)
+			if b, err := e.Look("a", "ann"); err != nil || (b.LockedFor > 4*time.Hour) != want || b.LockedFor > 5*time.Hour {
+				e.T.Errorf("version %d: locked for %v, want %v (%v)", e.version, b.LockedFor, want, err)
+			}
+		}
+		e.OK("POST /v1/take/a/ann")
+		e.Want("POST /v1/take/a/ann", "^429")
+		e.edit(settings + "month")
+		wantLocked(false)
+		e.edit(settings + "lifetime")
+		wantLocked(true)
+		e.edit(settings + "lifetime, on_partition: open")
+		wantLocked(true)
+		e.OK("POST /v1/reset/a/ann")
+		e.edit(settings + "lifetime")
+		wantLocked(false)
+	})
+}
+
+func TestAnErasureReachesUsageThatIsSetAside(t *testing.T) {
+	withEdits(t, "capacity: 100, window: lifetime", func(e *editor) {
+		e.OK("POST /v1/take/a/ann?cost=90", "POST /v1/take/a/bob?cost=90")
+		e.edit("capacity: 100, window: month")
+		e.OK("POST /-/erase/org=ann")
+		e.idle(time.Hour)
+		e.edit("capacity: 100, window: lifetime")
+		e.wantLeft("ann", 100)
+		e.wantLeft("bob", 10)
+	})
+}
+
+func TestAKeyEditKeepsUsageWithItsTopUps(t *testing.T) {
+	const settings, lower = "capacity: 0", "capacity: 0, key: {header: X-Org, lowercase: true}"
+	withEdits(t, settings, func(e *editor) {
+		e.OK("POST /v1/topup/a/Ann?tokens=1000", "POST /v1/take/a/Ann?cost=900", "POST /v1/topup/a/bob?tokens=10", "POST /v1/take/a/bob?cost=3")
+		e.edit(lower)
+		e.wantLeft("ann", 0)
+		e.wantLeft("bob", 7)
+		e.edit(settings)
+		e.wantLeft("Ann", 100)
+		e.wantLeft("ann", 0)
+	})
+}

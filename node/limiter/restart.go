@@ -1,0 +1,114 @@
+package limiter
+
+import (
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// A restart with an edited file must give the same result as a reload followed by a restart. So a starting node compares the limits of its previous
+// run with the active ones, and puts on the shelf what a reload would have set aside or adapted. Begin, which knows the customers' plans, does
+// the rest.
+
+// previousRun returns the edit since the previous run, or nil if that is unknown or the node has caught up.
+func (n *Limiter) previousRun(force *limit.InForce) *edit {
+	if n.caughtUp.Load() || n.cfg.Previous == nil {
+		return nil
+	}
+	known := n.sinceLastRun.Load()
+	if known != nil && known.next == force {
+		return known
+	}
+	set := n.cfg.Previous()
+	if set == nil {
+		return nil
+	}
+	scratch := limit.Registry{Refill: n.refill, Time: &n.clock, Customers: n.cfg.Customers, NewSlots: func() {}}
+	old, err := scratch.Apply(set, new(limit.InForce))
+	if err != nil {
+		return nil
+	}
+	known = newEdit(old, force)
+	n.sinceLastRun.Store(known)
+	return known
+}
+
+// sortStored decides where a stored bucket goes. It shelves the bucket if that is needed, and returns the limit that holds it, or nil. made and of
+// are the time and the edition of its batch.
+func (n *Limiter) sortStored(in *crdt.Entry, made time.Time, of crdt.Edition) *Limit {
+	force := n.force.Load()
+	if slices.ContainsFunc(in.Bucket.Slots(), isNote) {
+		return n.sortNoted(force, readAside(in))
+	}
+	to := holder(force, in.Limit, in.Policy, in.Bucket.Gen)
+	var was *Limit
+	keepCopy, e := false, n.previousRun(force)
+	if e != nil && (of != force.Set.Edition || to == nil) {
+		was = holder(e.old, in.Limit, in.Policy, in.Bucket.Gen)
+	}
+	if was != nil && !isOutdated(was, in.Key) { // otherwise it is from the first release, and recount moves it
+		to, keepCopy = e.destination(was, string(in.Key), in.Bucket.Gen)
+		keepCopy = keepCopy || to != nil && !limit.IsLocksName(in.Limit) && to.Differs(was) && in.Bucket.Used() > 0 // Begin forgives what the edit makes a debt
+	}
+	hasEnded := func(f *limit.InForce) bool {
+		l := f.Find(in.Limit)
+		return l != nil && l.HeldAt(in.Bucket.Gen, made)
+	}
+	if keepCopy || to == nil && (was != nil || !hasEnded(force) && (e == nil || !hasEnded(e.old))) {
+		a := readAside(in)
+		if n.caughtUp.Load() {
+			n.writeNote(a, nil, nil)
+		}
+		n.shelve(a)
+	}
+	return to
+}
+
+// sortNoted is sortStored for a bucket that was set aside before.
+func (n *Limiter) sortNoted(force *limit.InForce, a *asideBucket) *Limit {
+	to := holderOf(force, a)
+	switch {
+	case n.hasLapsed(a):
+		if n.noteLapse(a); to == nil || a.window == 0 && a.meaning != 0 {
+			return nil
+		}
+	case a.window != 0 && to != nil && a.until <= keptUntil(to):
+		n.changed.note(1 << a.segment()) // to be stored without the note
+	case a.window != 0:
+		n.aside.add(a, true)
+	case n.caughtUp.Load() && n.bringBack(force, lockOwners(force)[a.limit], a):
+		return nil
+	default:
+		n.aside.add(a, false)
+		return nil
+	}
+	return to
+}
+
+// finishEditsOfRestart writes the notes of the buckets that were shelved during the start, and brings back those that have a holder.
+func (n *Limiter) finishEditsOfRestart(e *edit) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	force := n.force.Load()
+	for a := range n.aside.all {
+		if n.isAsideErased(force, a) {
+			n.aside.remove(a)
+			n.changed.note(1 << a.segment())
+			continue
+		}
+		if a.since != 0 {
+			continue
+		}
+		n.aside.remove(a)
+		noted := *a
+		if e == nil {
+			n.writeNote(&noted, nil, nil)
+		} else {
+			n.writeNote(&noted, holder(e.old, a.limit, a.policy, a.Gen), e.oldOwners[a.limit])
+		}
+		n.shelve(&noted)
+	}
+	n.bringBackOthers(force)
+}
