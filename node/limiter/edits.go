@@ -84,7 +84,7 @@ func newEdit(old, next *limit.InForce) *edit {
 // destination returns the limit that holds a bucket of was after the edit, or nil. keepCopy says that the bucket has to be set aside all the same,
 // because that limit would forget it sooner.
 func (e *edit) destination(was *Limit, key string, gen uint32) (to *Limit, keepCopy bool) {
-	if owner := e.oldOwners[was.Name]; owner != nil && !continues(owner, e.nextOwners[was.Name]) {
+	if owner := e.oldOwners[was.Name]; limit.IsLocksName(was.Name) && (owner == nil || !continues(owner, e.nextOwners[was.Name])) {
 		return nil, false
 	}
 	to = holderOf(e.next, &asideBucket{asideID: asideID{limit: was.Name, key: key, policy: was.Policy}, Bucket: crdt.Bucket{Gen: gen}})
@@ -127,11 +127,10 @@ func (n *Limiter) putEditInForce(old, next *limit.InForce) {
 		n.moveBuckets(e, changed)
 		n.bringBackOthers(next)
 	}
-	if removed { // no take reaches these buckets, so nobody has to wait
+	if removed { // the buckets stay until the next sweep, for the requests that are under way
 		n.table.walk(false, func(b row) {
-			if was := next.At(b.limit); was.Removed {
+			if was := old.At(b.limit); was != nil && !was.Removed && next.At(b.limit).Removed {
 				n.setAside(b, was, e.oldOwners[was.Name])
-				n.erase(b, was)
 			}
 		})
 	}
@@ -181,9 +180,15 @@ func (n *Limiter) moveBuckets(e *edit, changed map[string]bool) {
 	}
 	for _, a := range returning {
 		to := holderOf(e.next, a)
-		if n.insertLocked(to, a); a.until <= keptUntil(to) {
-			n.aside.remove(a)
-		}
+		n.insertLocked(to, a)
+		n.leaveShelf(a, to)
+	}
+}
+
+// leaveShelf removes a quota's bucket that has come back, unless its new holder forgets it sooner than its former one would.
+func (n *Limiter) leaveShelf(a *asideBucket, to *Limit) {
+	if a.until <= keptUntil(to) {
+		n.aside.remove(a)
 	}
 }
 
@@ -210,14 +215,12 @@ func (n *Limiter) insertLocked(to *Limit, a *asideBucket) {
 	}
 }
 
-// bringBackOthers returns token buckets and lockouts to the table. They need their customers' plans, so a starting node waits with them.
+// bringBackOthers returns token buckets and lockouts to the table. A starting node keeps them on the shelf as well, as it does not know yet which
+// debts to forgive.
 func (n *Limiter) bringBackOthers(f *limit.InForce) {
-	if !n.caughtUp.Load() {
-		return
-	}
 	owners := lockOwners(f)
 	for a := range n.aside.all {
-		if a.window == 0 && !n.hasLapsed(a) && n.bringBack(f, owners[a.limit], a) {
+		if a.window == 0 && a.since != 0 && !n.hasLapsed(a) && n.bringBack(f, owners[a.limit], a) && n.caughtUp.Load() {
 			n.aside.remove(a)
 			n.changed.note(1 << a.segment())
 		}
@@ -239,7 +242,7 @@ func (n *Limiter) bringBack(f *limit.InForce, owner *Limit, a *asideBucket) bool
 		in.Bucket.Lock(&to.Definition, to.Reading(), time.UnixMilli(a.until).Sub(n.Now()))
 	case to == nil:
 		return false
-	case owner == nil:
+	case owner == nil && n.caughtUp.Load():
 		to = to.For(a.key)
 		debt := crdt.Milli(0)
 		if a.capacity > 0 {
@@ -253,7 +256,7 @@ func (n *Limiter) bringBack(f *limit.InForce, owner *Limit, a *asideBucket) bool
 
 // setAside copies a bucket of was to the shelf, unless nothing of it could count again. owner is the limit whose lockout it is, or nil.
 func (n *Limiter) setAside(b row, was, owner *Limit) {
-	if was.Stale(&b.Bucket) {
+	if was.Stale(&b.Bucket) || owner == nil && limit.IsLocksName(was.Name) { // the edit that removed its owner has set it aside
 		return
 	}
 	n.noteErasure(b.entry)
@@ -297,10 +300,14 @@ func (n *Limiter) hasGrant(a *asideBucket) bool {
 // isOver reports whether the limit that held a bucket would have forgotten it by now.
 func (n *Limiter) isOver(a *asideBucket) bool { return a.until != 0 && n.Now().UnixMilli() >= a.until }
 
+func (n *Limiter) isOld(a *asideBucket) bool {
+	return a.since != 0 && n.Now().UnixMilli()-a.since > asideFor.Milliseconds()
+}
+
 // hasLapsed reports whether a bucket has been set aside for too long to come back. Usage stays for as long as its top-up, which would otherwise
 // be spent twice.
 func (n *Limiter) hasLapsed(a *asideBucket) bool {
-	return n.isOver(a) || a.since != 0 && n.Now().UnixMilli()-a.since > asideFor.Milliseconds() && n.caughtUp.Load() && !n.hasGrant(a)
+	return n.isOver(a) || n.isOld(a) && n.caughtUp.Load() && !n.hasGrant(a)
 }
 
 // sweepAside drops the buckets of one segment that have lapsed.

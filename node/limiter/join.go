@@ -3,6 +3,7 @@ package limiter
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
@@ -94,6 +95,9 @@ func (b *Buckets) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bool,
 	if !in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon) {
 		n.dropInvalid(l.Name)
 		return 0, false, nil
+	}
+	if slices.ContainsFunc(in.Bucket.Slots(), isNote) { // a node that was rolled back has loaded it from the shelf
+		readAside(in)
 	}
 	id, learnt = n.keep(l, in, false)
 	return id, learnt, nil

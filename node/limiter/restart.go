@@ -71,20 +71,30 @@ func (n *Limiter) sortNoted(force *limit.InForce, a *asideBucket) *Limit {
 	to := holderOf(force, a)
 	switch {
 	case n.hasLapsed(a):
-		if n.noteLapse(a); to == nil || a.window == 0 && a.meaning != 0 {
-			return nil
-		}
+		n.noteLapse(a)
+		return nil
+	case a.window != 0 && n.isOld(a) && !n.caughtUp.Load(): // only a top-up keeps it, and those may be yet to come
+		n.aside.add(a, true)
+		return nil
 	case a.window != 0 && to != nil && a.until <= keptUntil(to):
 		n.changed.note(1 << a.segment()) // to be stored without the note
 	case a.window != 0:
 		n.aside.add(a, true)
-	case n.caughtUp.Load() && n.bringBack(force, lockOwners(force)[a.limit], a):
+	case n.bringBack(force, lockOwnerOf(force, a.limit), a) && n.caughtUp.Load():
 		return nil
 	default:
 		n.aside.add(a, false)
 		return nil
 	}
 	return to
+}
+
+// lockOwnerOf is one entry of lockOwners.
+func lockOwnerOf(f *limit.InForce, name string) *Limit {
+	if !limit.IsLocksName(name) {
+		return nil
+	}
+	return lockOwners(f)[name]
 }
 
 // finishEditsOfRestart writes the notes of the buckets that were shelved during the start, and brings back those that have a holder.
@@ -99,6 +109,10 @@ func (n *Limiter) finishEditsOfRestart(e *edit) {
 			continue
 		}
 		if a.since != 0 {
+			if to := holderOf(force, a); to != nil && a.window != 0 && n.isOld(a) && !n.hasLapsed(a) {
+				n.keep(to.For(a.key), &crdt.Entry{Limit: a.limit, Key: []byte(a.key), Bucket: a.Clone()}, true)
+				n.leaveShelf(a, to)
+			}
 			continue
 		}
 		n.aside.remove(a)

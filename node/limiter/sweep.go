@@ -33,7 +33,7 @@ func (n *Limiter) sweep(i int) {
 	visit := func(b row) {
 		force := n.force.Load()
 		l := limitOf(force, b.entry)
-		if l == nil { // a take was under way when its limit was removed
+		if l == nil { // its limit was removed, and a request that was under way may have changed it since
 			removed := knownLimitOf(force, b.entry)
 			n.setAside(b, removed, nil)
 			n.erase(b, removed)

@@ -139,6 +139,7 @@ func TestEndedWindowsAreNotSetAside(t *testing.T) {
 		e.idle(3 * time.Hour)
 		e.OK("POST /v1/take/a/ann?cost=90")
 		e.idle(2 * time.Hour)
+		time.Sleep(20 * time.Minute) // until the earlier run's snapshots are deleted
 		e.OK("POST /v1/take/a/bob?cost=90")
 		e.edit("removed")
 		if e.idle(31 * day); e.dropped() != 0 {
