@@ -35,6 +35,9 @@ func limitA(settings string) string {
 // withEdits plays a story for each way to deliver an edit. All must give the same answers.
 func withEdits(t *testing.T, settings string, story func(e *editor)) {
 	for _, how := range []string{"reload", "reload, then restart", "restart", "reload in a cluster", "restart of a cluster"} {
+		if testing.Short() && how != "reload, then restart" {
+			continue
+		}
 		t.Run(how, func(t *testing.T) {
 			count := 1
 			if strings.HasSuffix(how, "cluster") {
@@ -135,17 +138,16 @@ func TestUsageIsSetAsideFor30DaysFromTheEdit(t *testing.T) {
 }
 
 func TestEndedWindowsAreNotSetAside(t *testing.T) {
-	withEdits(t, "capacity: 100, window: hour", func(e *editor) {
-		e.idle(3 * time.Hour)
-		e.OK("POST /v1/take/a/ann?cost=90")
-		e.idle(2 * time.Hour)
-		time.Sleep(20 * time.Minute) // until the earlier run's snapshots are deleted
-		e.OK("POST /v1/take/a/bob?cost=90")
-		e.edit("removed")
-		if e.idle(31 * day); e.dropped() != 0 {
-			e.T.Errorf("%d buckets count as dropped", e.dropped())
-		}
-	})
+	for _, next := range []string{"capacity: 200, window: hour", "removed"} {
+		withEdits(t, "capacity: 100, window: hour", func(e *editor) {
+			e.OK("POST /v1/take/a/ann?cost=90")
+			e.edit(next)
+			e.idle(2 * time.Hour)
+			if e.idle(31 * day); e.dropped() != 0 {
+				e.T.Errorf("%d buckets count as dropped", e.dropped())
+			}
+		})
+	}
 }
 
 func TestAShorterWindowWithTheSameStartKeepsTheUsageForARevert(t *testing.T) {
