@@ -1,0 +1,85 @@
+package release_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/openclaw/edge/testnet/process"
+)
+
+const prepaidConfig = `version: %d
+keys: {org: {header: X-Org}}
+limits:
+  - {name: credits, key: org, capacity: 0}
+  - {name: exact, key: org, capacity: 0, strict: true}
+  - {name: %s, key: org, capacity: 0}
+persist: {snapshot_every: 3s}
+`
+
+// Customers buy and spend after each step of an upgrade in which one node is rolled back. A limit is misspelled while that node runs today's
+// version, and corrected after its rollback, so the older version has to read what the newer one has set aside.
+func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	before, today := releasedBinary(t, thirdRelease), process.Binary(t)
+	version, third := 1, "spare"
+	config := func() string { return fmt.Sprintf(prepaidConfig, version, third) }
+	var nodes []*process.Node
+	for i, region := range regions {
+		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region, Binary: before, Config: config()}
+		if i > 0 {
+			o.Join = []string{nodes[0].Gossip}
+		}
+		nodes = append(nodes, process.Start(t, o))
+	}
+	whole(nodes, version)
+
+	balances := map[string]float64{}
+	trade := func(n *process.Node, limits ...string) {
+		for _, limit := range limits {
+			for _, request := range []string{"POST /v1/topup/%s/ann?tokens=1000", "POST /v1/charge/%s/ann?cost=900"} {
+				if response, body, err := ask(n, fmt.Sprintf(request, limit)); err != nil || response.StatusCode != http.StatusOK {
+					t.Fatalf("%s: %s %v", request, body, err)
+				}
+			}
+			balances[limit] += 100
+		}
+		for limit, want := range balances {
+			for _, n := range nodes {
+				if limit != "spare" || third == "spare" {
+					n.Eventually(patience, fmt.Sprint("shows ", want, " of ", limit), func() bool { return n.Tokens(limit, "ann") == want })
+				}
+			}
+		}
+	}
+	replace := func(n *process.Node, binary string) {
+		n.Stop()
+		n.Binary, n.Config = binary, config()
+		n.Restart()
+		whole(nodes, version)
+		trade(n, "credits", "exact")
+	}
+	rename := func(n *process.Node, name string) {
+		version, third = version+1, name
+		if status, body := reloadWith(t, n, config()); status != http.StatusOK {
+			t.Fatal(status, body)
+		}
+		whole(nodes, version)
+		trade(n)
+	}
+
+	trade(nodes[0], "credits", "exact", "spare")
+	replace(nodes[0], today)
+	replace(nodes[1], today)
+	rename(nodes[0], "spar")
+	replace(nodes[0], before)
+	rename(nodes[0], "spare")
+	replace(nodes[0], today)
+	replace(nodes[2], today)
+	trade(nodes[2], "spare")
+	for _, n := range nodes {
+		understood(t, n)
+	}
+}
