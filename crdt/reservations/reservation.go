@@ -107,7 +107,13 @@ func (r *Reservation) Net() int64 { return -r.account.Value() }
 
 // Apply records that a writer has taken so many more tokens from the bucket, or given them back if more is negative. It returns false if the
 // account has no room for the writer: then no tokens must be moved.
+//
+// The node that makes a reservation applies its estimate, even if that is 0.
 func (r *Reservation) Apply(w crdt.Writer, more int64) bool {
+	if more == 0 {
+		r.markZero()
+		return true
+	}
 	if !r.AppliedBy(w) && len(r.Account()) >= maxWriters {
 		return false
 	}
@@ -135,11 +141,12 @@ func (r *Reservation) Join(o *Reservation) (learnt bool) {
 		r.Estimate, learnt = o.Estimate, true
 	}
 	grown, _ := r.account.Join(&o.account, maxWriters)
+	r.readZero()
 	return learnt || grown
 }
 
 // compare orders estimates. All copies have the same one, unless somebody has forged an ID: then the largest counts on all nodes.
 func compare(e, o *crdt.Estimate) int {
 	return cmp.Or(strings.Compare(e.Limit, o.Limit), strings.Compare(e.Key, o.Key), strings.Compare(e.Node, o.Node),
-		cmp.Compare(e.Cost, o.Cost), cmp.Compare(wire.Bit(e.Apart), wire.Bit(o.Apart)))
+		cmp.Compare(wireCost(e), wireCost(o)), cmp.Compare(wire.Bit(e.Apart), wire.Bit(o.Apart)))
 }

@@ -17,6 +17,8 @@ import (
 //	│        │           │           │  apart: 0 or 1   … slots …                 │
 //	└────────┴───────────┴───────────┴────────────────────────────────────────────┘
 //	slot: writer#  P  N, in tokens
+//
+// An estimate of 0 is written as described in zero.go.
 const (
 	format   = 5
 	headSize = 1 + 5 + 5 // without names and writers, at most
@@ -58,7 +60,7 @@ func (p *Packer) encode(e *msgpack.Encoder, r *Reservation) {
 		}
 	}
 	e.EncodeString(r.Key)
-	e.EncodeUint(uint64(r.Cost))
+	e.EncodeUint(uint64(wireCost(&r.Estimate)))
 	e.EncodeUint(wire.Bit(r.Apart))
 	for _, s := range r.Account() {
 		e.EncodeUint(p.batch.Writers.Number(s.Writer))
@@ -131,5 +133,6 @@ func (r *reader) reservation() *Reservation {
 		}
 		out.account.Raise(crdt.SlotID{Writer: w}, p, n)
 	}
+	out.readZero()
 	return out
 }

@@ -90,8 +90,8 @@ func CheckTTL(ttl time.Duration) error {
 	return nil
 }
 
-// ReserveScreened is ReserveTogether for asks that the caller has screened, as for limiter.Limiter.Draw. An estimate of 0 holds one token, because
-// the format has no empty reservation.
+// ReserveScreened is ReserveTogether for asks that the caller has screened, as for limiter.Limiter.Draw. An estimate of 0 needs a token to be
+// left, and holds none.
 func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, err error) {
 	if err := CheckTTL(ttl); err != nil {
 		return out, err
@@ -116,11 +116,8 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	}
 	for i := range asks {
 		a := &asks[i]
-		if hasPart(group, a.Limit) {
-			a.Cost = max(1, a.Cost)
-		}
 		if a.Limit.InFlight && !a.Blocked {
-			a.Level = crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key)) * crdt.Token
+			a.Cost, a.Level = max(1, a.Cost), crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key))*crdt.Token
 		}
 	}
 	if !r.Takes.DrawHere(asks) {
@@ -163,7 +160,9 @@ func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 // begin makes a reservation whose estimate has been taken.
 func (r *Reservations) begin(id reservations.ID, now int64, most bounds, e crdt.Estimate) *reservation {
 	rec := r.getOrCreate(id, now, true, most)
-	if rec.Estimate = e; !e.Apart {
+	if rec.Estimate = e; e.Apart {
+		rec.Cost = max(1, e.Cost) // a running call keeps its slot, and the format has no 0 without an account
+	} else {
 		rec.Apply(r.Writer, e.Cost)
 	}
 	r.restate(rec, now)

@@ -61,7 +61,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 		p := &parts[i]
 		if to := r.partID(next, group, p.limit); r.byID[to] == nil || !r.byID[to].Known() {
 			e := p.rec.Estimate
-			e.Node, e.Cost = r.Node, max(1, e.Cost-p.used)
+			e.Node, e.Cost = r.Node, max(0, e.Cost-p.used)
 			rec := r.begin(to, now, most, e)
 			rec.limit, rec.fresh, rec.charged = p.reservedOn, true, !e.Apart
 			if !e.Apart {

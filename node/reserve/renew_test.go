@@ -46,3 +46,31 @@ func TestARenewalKeepsTheRestOfTheEstimate(t *testing.T) {
 		wantRefusal(t, err, 400, "(1s to 30m0s)")
 	})
 }
+
+func TestAnEstimateOfZeroNeedsATokenAndHoldsNone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := reserver(t)
+		n.Take("bench", "alice", 989)
+		renewed, err := n.Renew(mustReserve(t, n, "alice", 10, time.Minute).ID, time.Minute, used(10))
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantLevel(t, n, "alice", 1)
+		unused, busy := mustReserve(t, n, "alice", 0, time.Minute), mustReserve(t, n, "alice", 0, time.Minute)
+		mustReserve(t, n, "alice", 0, time.Second) // it expires
+		if held := n.Reserved(n.Find("bench"), "alice"); held != 0 {
+			t.Errorf("%d tokens are reserved", held)
+		}
+		mustSettle(t, n, renewed.ID, 0)
+		mustSettle(t, n, unused.ID, 0)
+		time.Sleep(3 * time.Second)
+		n.Reservations.Tick()
+		wantLevel(t, n, "alice", 1)
+		if out := mustSettle(t, n, busy.ID, 1); out.Estimate.Cost != 0 || !out.Applied {
+			t.Errorf("%+v", out)
+		}
+		if out, err := n.Reserve("bench", "alice", 0, time.Minute); err != nil || out.Take.Allowed {
+			t.Errorf("with nothing left: %+v, %v", out, err)
+		}
+	})
+}

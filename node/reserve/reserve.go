@@ -1,6 +1,7 @@
 package reserve
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -35,15 +36,17 @@ type Settled struct {
 	Again    bool // the same had been recorded before
 }
 
-// Reserve takes an estimate of cost whole tokens from the bucket of limit and key, which it reads as limiter.Limiter.Take does. For a
-// concurrency limit it acquires one slot, for a cost of 1 or more. The error is one of Take's or another *api.Refusal, and then nothing was taken.
+// Reserve takes an estimate of cost whole tokens from the bucket of limit and key, which it reads as limiter.Limiter.Take does. An estimate
+// of 0 needs a token to be left, and holds none. For a concurrency limit it acquires one slot, whatever the cost.
+// The error is one of Take's or another *api.Refusal, and then nothing was taken.
 //
 // The reservation lasts for ttl, rounded up to a whole second. Until some minutes after that, Settle replaces the estimate by what was used, on
 // any node and however often it is called. Without a settlement, the estimate is refunded.
 //
 // Nothing is refunded of what a backup bucket, an overflow bucket or a limit in shadow mode allowed, as other nodes cannot credit those.
 func (r *Reservations) Reserve(limit, key string, cost int64, ttl time.Duration) (Reserved, error) {
-	ask, err := r.Takes.AskOne(limit, key, cost)
+	ask, err := r.Takes.AskOne(limit, key, cmp.Or(cost, 1))
+	ask.Cost = min(ask.Cost, cost)
 	switch {
 	case err == nil:
 		return r.reserveOne(ask, ttl)

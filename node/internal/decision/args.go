@@ -174,7 +174,7 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 			n, err = ParseTokens(name, a.Value, 0)
 			req.Amounts = append(req.Amounts, Amount{name, n})
 		case name == req.Op.CostName() && req.Op != Read:
-			req.Cost, err = ParseTokens(name, a.Value, req.Op.leastCost())
+			req.Cost, err = ParseTokens(name, a.Value, req.leastCost(limits))
 			req.HasCost = true
 		case name == "ttl" && req.Op == Reserve:
 			if req.TTL, err = args.TTL(); err == nil {
@@ -191,9 +191,9 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 	return nil
 }
 
-// leastCost is 0 for a charge, whose request may have been counted already.
-func (op Op) leastCost() int64 {
-	if op == Charge {
+// leastCost is 0 for a charge, whose request may have been counted already, and for an estimate. In a group, the cost is no estimate.
+func (req *Request) leastCost(limits []*limiter.Limit) int64 {
+	if req.Op == Charge || req.Op == Reserve && !isGroup(req, limits) {
 		return 0
 	}
 	return 1

@@ -18,7 +18,7 @@ type Request struct {
 	Attributes *Attributes // nil: the front end has none, so all limits apply
 	Repeated   string      // a key that the request has twice
 
-	Reserve      bool // concurrency limits are allowed, and an estimate of 0 holds one token
+	Reserve      bool // concurrency limits are allowed
 	ProbeMissing bool // an amount that is not given costs 0, instead of being invalid
 	ClampSize    bool // a size above the maximum, or a rate of 0, becomes the maximum instead of being invalid
 }
@@ -64,7 +64,10 @@ func (v Verdict) Denies() bool {
 func (v Verdict) Effective() int64 { return v.Capacity + v.ToppedUp }
 
 // takes reports whether the cost is taken if the request is allowed.
-func (v Verdict) takes() bool { return v.Outcome == Allowed && !v.Exempt && v.Cost > 0 }
+func (v Verdict) takes() bool { return v.counts() && v.Cost > 0 }
+
+// counts reports whether the usage of an allowed request goes to its bucket.
+func (v Verdict) counts() bool { return v.Outcome == Allowed && !v.Exempt }
 
 // Decision is the result of requests that pass or fail together.
 type Decision struct {
@@ -171,9 +174,6 @@ func (m *Model) costOf(r Request, l Limit) (tokens int64, ok bool) {
 		tokens = cost
 	case !r.ProbeMissing:
 		return 0, false
-	}
-	if r.Reserve {
-		tokens = max(1, tokens)
 	}
 	return tokens, true
 }

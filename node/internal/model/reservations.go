@@ -40,7 +40,7 @@ func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	res := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl), ExpiredBy: m.Now.Add(ttl + expiryDelay)}
 	for _, v := range d.Verdicts {
 		if l := v.Limit; l.Name == r.Target || l.InFlight || l.Counts != "" {
-			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.takes() && !l.InFlight})
+			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.counts() && !l.InFlight})
 		}
 	}
 	m.Reservations = append(m.Reservations, res)
@@ -67,13 +67,13 @@ func (m *Model) Settle(i int, used map[string]int64) {
 	}
 }
 
-// Renew reserves the rest of each estimate, at least one token, under a new id, and settles the i-th reservation.
+// Renew reserves the rest of each estimate under a new id, and settles the i-th reservation.
 // It is never denied. The new reservation lasts between one and two ttl.
 func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration) {
 	next := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl - time.Second), ExpiredBy: m.Now.Add(2*ttl + expiryDelay)}
 	for _, p := range m.Reservations[i].Parts {
 		if !p.Limit.InFlight {
-			p.Estimate = max(1, p.Estimate-used[p.Limit.Counts])
+			p.Estimate = max(0, p.Estimate-used[p.Limit.Counts])
 		}
 		p.Made = m.Now
 		m.adjustPart(p, p.Estimate)

@@ -1,0 +1,26 @@
+package reservations
+
+import "github.com/openclaw/edge/crdt"
+
+// Older nodes reject a whole batch if one reservation has a cost of 0, or no slot. So an estimate of 0 is written as a cost of 1, with a slot of
+// zeroMark that has taken one token and given it back. Older nodes keep and forward that slot. If one of them owns the reservation, it holds a
+// token until the settlement and records that in the account, so the final usage is the same.
+
+// zeroMark is "estimat0" in ASCII. A node has this writer ID with a probability of 2^-64.
+const zeroMark crdt.Writer = 0x657374696d617430
+
+func wireCost(e *crdt.Estimate) int64 { return max(1, e.Cost) }
+
+// markZero adds the mark to a new reservation whose estimate is 0.
+func (r *Reservation) markZero() {
+	if r.Cost == 0 && len(r.Account()) == 0 {
+		r.account.Raise(crdt.SlotID{Writer: zeroMark}, 1, 1)
+	}
+}
+
+// readZero undoes wireCost.
+func (r *Reservation) readZero() {
+	if r.Cost == 1 && r.AppliedBy(zeroMark) {
+		r.Cost = 0
+	}
+}
