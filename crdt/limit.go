@@ -126,7 +126,7 @@ func (d *Definition) KeyNames() (names, places []string) {
 
 // MostUsed returns the most that may be used of a bucket: the capacity and the largest debt. The debt of a quota has a bound of MaxCapacity.
 // Otherwise it is a day's refill, or the capacity if that is more, so that one mistaken charge does not block a key for years. In shadow mode
-// there is no debt: keys would have to wait when that mode ends.
+// a bucket that refills has no debt: keys would have to wait when that mode ends.
 func (d *Definition) MostUsed() Milli {
 	switch {
 	case d.Window != NoWindow:

@@ -14,7 +14,7 @@ type Decision struct {
 	Allowed    bool
 	Backup     bool   // served by the backup bucket
 	Shared     bool   // served by an overflow bucket
-	Untaken    bool   // refused by a limit in shadow mode, and so allowed
+	Untaken    bool   // refused by a limit in shadow mode, and so allowed; a quota counts the cost nevertheless
 	Blocked    bool   // refused because its customer is blocked, whatever is left
 	Exempt     bool   // allowed without taking, as the limit exempts the address
 	TooLarge   bool   // the cost exceeds the capacity
@@ -95,6 +95,9 @@ func (n *Limiter) TryTake(d *Decision, key string) bool {
 		s.refused.Remember(&s.mu, l, hash, r, b.customer.Asked, d.Level)
 	}
 	b.unlock()
+	if d.Untaken {
+		n.countExcess(d, key)
+	}
 	if d.mayWait() {
 		n.waitFor(d, key)
 	}

@@ -95,6 +95,9 @@ func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
 	n.table.unlock(shards)
 	for i := range asks {
 		a := &asks[i]
+		if ok && a.Untaken {
+			n.countExcess(&a.Decision, a.Key)
+		}
 		if a.TooLarge || a.mayWait() {
 			n.waitFor(&a.Decision, a.Key)
 		}

@@ -127,7 +127,7 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	for i := range asks {
 		if a := &asks[i]; hasPart(group, a.Limit) {
 			rec := r.begin(r.partID(base, group, a.Limit.Name), now.Unix(), r.bounds, crdt.Estimate{Limit: a.Limit.Name, Key: strings.Clone(a.Key), Node: r.Node,
-				Cost: a.Cost, Apart: a.Limit.InFlight || a.Backup || a.Shared || a.Untaken || a.Exempt})
+				Cost: a.Cost, Apart: r.isApart(a)})
 			rec.limit = a.Limit // another may be in force by now
 			if r.Takes.HasStrict() {
 				parts = append(parts, rec.ID)
@@ -137,6 +137,12 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	r.counts.reserved.Add(1)
 	out.ID, out.Expires = r.clientID(base, group), time.Unix(base.Deadline(), 0).UTC()
 	return out, parts, nil
+}
+
+// isApart tells whether an allowed ask has left its key's own bucket alone.
+func (r *Reservations) isApart(a *limiter.Ask) bool {
+	charged := a.Limit.Window != crdt.NoWindow && r.Takes.KnowsTime() // a quota in shadow mode counts what it would have denied
+	return a.Limit.InFlight || a.Backup || a.Shared || a.Exempt || a.Untaken && !charged
 }
 
 // isDenied tells whether screening has denied an ask. It needs no memory then, and an error in place of the denial would look like an outage.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/limiter"
@@ -65,7 +66,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 			rec := r.begin(to, now, most, e)
 			rec.limit, rec.fresh, rec.charged = p.reservedOn, true, !e.Apart
 			if !e.Apart {
-				r.Takes.Adjust(e.Limit, e.Key, e.Cost)
+				r.Takes.Adjust(e.Limit, e.Key, e.Cost-r.carryOver(p, e.Cost))
 			}
 		}
 		r.end(p.rec, p.used, now)
@@ -74,6 +75,19 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	r.counts.renewed.Add(1)
 	out.ID, out.Expires = r.clientID(next, group), time.Unix(next.Deadline(), 0).UTC()
 	return out, nil
+}
+
+// carryOver releases up to so many tokens from a part that is being renewed, without crediting its bucket, and returns how many. It does that only
+// for a token bucket in shadow mode. Such a bucket has no debt, so it would drop a part of the new charge, and still get the whole refund.
+func (r *Reservations) carryOver(p *part, tokens int64) int64 {
+	l := r.Takes.Find(p.rec.Limit)
+	if l == nil || !l.Shadow || l.Window != crdt.NoWindow || p.rec.made() < l.Start().Unix() {
+		return 0
+	}
+	if tokens = min(tokens, p.rec.Net()-p.used); tokens <= 0 || !p.rec.Apply(r.Writer, -tokens) {
+		return 0
+	}
+	return tokens
 }
 
 // renewable refuses a renewal if this node has not heard of the reservation, or of what became of it. It cannot tell a call that has ended from

@@ -64,10 +64,12 @@ func (v Verdict) Denies() bool {
 func (v Verdict) Effective() int64 { return v.Capacity + v.ToppedUp }
 
 // takes reports whether the cost is taken if the request is allowed.
-func (v Verdict) takes() bool { return v.counts() && v.Cost > 0 }
+func (v Verdict) takes() bool { return v.Outcome == Allowed && !v.Exempt && v.Cost > 0 }
 
-// counts reports whether the usage of an allowed request goes to its bucket.
-func (v Verdict) counts() bool { return v.Outcome == Allowed && !v.Exempt }
+// counts reports whether the usage of an allowed request goes to its bucket. A shadow quota also counts what it would have denied.
+func (v Verdict) counts() bool {
+	return !v.Exempt && !v.Limit.InFlight && (v.Outcome == Allowed || !v.Limit.UsesRefillClock())
+}
 
 // Decision is the result of requests that pass or fail together.
 type Decision struct {
@@ -233,9 +235,9 @@ func (m *Model) Apply(node int, d Decision) {
 	for _, v := range d.Verdicts {
 		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
 		taken := d.Outcome == Allowed && v.takes()
-		if taken && !v.Limit.InFlight {
+		if d.Outcome == Allowed && v.counts() && v.Cost > 0 {
 			b.Used, b.written = b.Used+v.Cost*Token, true
-			b.Unknown = b.Unknown || v.Unsure && v.Limit.Shadow // the response does not tell whether it was taken
+			b.Unknown = b.Unknown || v.Unsure && v.Limit.Shadow && v.Limit.UsesRefillClock() // the response does not tell whether it was taken
 		}
 		if lock := m.LockAfter(d, v); lock != v.Lock {
 			lock.AtLeast = latest(lock.AtLeast, m.LockOf(b).AtLeast) // a decision may have several verdicts on one key

@@ -32,7 +32,7 @@ type Part struct {
 	Estimate int64
 	Made     time.Time
 	Erased   bool // with its customer: a settlement does not count it
-	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what shadow mode let pass
+	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what an empty token bucket in shadow mode let pass
 }
 
 // Reserve records the reservation of an allowed decision. In a group, limits that count requests have no part: they stay taken.
@@ -40,7 +40,7 @@ func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	res := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl), ExpiredBy: m.Now.Add(ttl + expiryDelay)}
 	for _, v := range d.Verdicts {
 		if l := v.Limit; l.Name == r.Target || l.InFlight || l.Counts != "" {
-			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.counts() && !l.InFlight})
+			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.counts()})
 		}
 	}
 	m.Reservations = append(m.Reservations, res)
@@ -71,12 +71,18 @@ func (m *Model) Settle(i int, used map[string]int64) {
 // It is never denied. The new reservation lasts between one and two ttl.
 func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration) {
 	next := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl - time.Second), ExpiredBy: m.Now.Add(2*ttl + expiryDelay)}
-	for _, p := range m.Reservations[i].Parts {
+	old := &m.Reservations[i]
+	old.Parts = slices.Clone(old.Parts)
+	for j, p := range old.Parts {
 		if !p.Limit.InFlight {
 			p.Estimate = max(0, p.Estimate-used[p.Limit.Counts])
 		}
+		if l := m.Config.Limit(p.Limit.Name); l.Shadow && l.UsesRefillClock() && !old.Expired && !m.WindowEnded(p) {
+			old.Parts[j].Estimate -= p.Estimate // the rest stays in the bucket, which has no room for it twice
+		} else {
+			m.adjustPart(p, p.Estimate)
+		}
 		p.Made = m.Now
-		m.adjustPart(p, p.Estimate)
 		next.Parts = append(next.Parts, p)
 	}
 	m.Settle(i, used)
