@@ -43,7 +43,9 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 		rule := match.Compile(d)
 		e := Explanation{Limit: d.Name, Applies: rule.Applies(&subject), Reasons: rule.Explain(&subject)}
 		if e.Applies {
-			if err := e.setKey(d, r, cfg.TrustedProxies); err != nil {
+			if err := e.setKey(d, r, cfg.TrustedProxies); err != nil && d.Shadow {
+				e.Applies, e.Reasons = false, append(e.Reasons, "the limit is in shadow mode, and "+err.Error())
+			} else if err != nil {
 				e.Error = err.Error()
 			}
 		}

@@ -23,7 +23,7 @@ import (
 // above the capacity get 429 as well, without Retry-After: proxies turn every other refusal into a fault of theirs.)
 //
 // A request without such a key is refused with 400, as a take without one is: one bucket for
-// all that send none would let them throttle each other, and no bucket would be a way around.
+// all that send none would let them throttle each other, and no bucket would be a way around. A limit in shadow mode is skipped instead.
 // The request's body is not read: a proxy need not send it.
 func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 	limit, err := pathText(r, rest)

@@ -48,6 +48,9 @@ func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, 
 		if l := set.Find(one.Limit); l != nil {
 			one.Key = l.Shown(one.Key)
 		}
+		if p.Estimate.Apart && p.Estimate.Key == api.NoValue { // a limit in shadow mode, whose key was missing
+			one.Key, one.Reserved = "", 0
+		}
 		if id == p.ID {
 			return reply(w, one)
 		}

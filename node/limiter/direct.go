@@ -36,12 +36,18 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 		return n.cfg.Decide(name, text, cost)
 	}
 	a, k, err := newAsk(set, name, text, cost)
-	if err != nil {
+	if skipsShadow(&a, err) {
+		a.pass()
+		return a.Decision, nil
+	} else if err != nil {
 		return Decision{}, err
 	}
 	if k.Lossy || !n.TryTake(&a.Decision, a.Key) {
 		if a.Prepare(n, &k); a.Limit.InFlight && !a.Blocked {
-			return Decision{}, errNeedsReserve(name)
+			if !a.Limit.Shadow {
+				return Decision{}, errNeedsReserve(name)
+			}
+			a.Exempt = true
 		}
 		asks := [1]Ask{a}
 		n.Draw(asks[:])
@@ -53,7 +59,7 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 // Check returns the error that Take would return, and takes nothing.
 func (n *Limiter) Check(name, text string, cost int64) error {
 	a, err := n.AskOne(name, text, cost)
-	if err == nil && a.Limit.InFlight {
+	if err == nil && a.Limit.InFlight && !a.Limit.Shadow {
 		return errNeedsReserve(name)
 	}
 	return err
@@ -62,7 +68,9 @@ func (n *Limiter) Check(name, text string, cost int64) error {
 // AskOne returns a prepared Ask for one limit, which may be a concurrency limit. Its errors are those of Take. With a denial, it also returns the Ask.
 func (n *Limiter) AskOne(name, text string, cost int64) (Ask, error) {
 	a, k, err := newAsk(n.InForce(), name, text, cost)
-	if err != nil {
+	if skipsShadow(&a, err) {
+		return a, nil
+	} else if err != nil {
 		return Ask{}, err
 	}
 	a.Prepare(n, &k)
@@ -83,7 +91,7 @@ func (n *Limiter) askBucket(name, text string, cost int64) (Ask, error) {
 	return a, nil
 }
 
-// newAsk validates the arguments of a Go call.
+// newAsk validates the arguments of a Go call. If the name and the cost are valid, the Ask has its Limit even with an error.
 func newAsk(set *limit.InForce, name, text string, cost int64) (a Ask, k key.Key, err error) {
 	l := set.Find(name)
 	switch {
@@ -92,13 +100,14 @@ func newAsk(set *limit.InForce, name, text string, cost int64) (a Ask, k key.Key
 	case cost < 1 || cost > crdt.MaxUsed:
 		return a, k, api.Refuse("the amount must be an integer from 1 to %d, not %d", crdt.MaxUsed, cost)
 	}
+	a.Limit = l
 	if err := l.Unsupported(); err != nil {
 		return a, k, err
 	}
 	if k, err = key.FromPath(l.KeySpec, text); err != nil {
 		return a, k, api.Refuse("%v", err)
 	}
-	a.Limit, a.Key, a.Cost = l, k.Bucket, cost
+	a.Key, a.Cost = k.Bucket, cost
 	switch {
 	case l.Sized():
 		a.Limit, a.Key = l.Asked(k.Bucket)

@@ -10,3 +10,9 @@ func (n *Limiter) countExcess(d *Decision, key string) {
 		d.Level -= crdt.Milli(d.Cost) * crdt.Token
 	}
 }
+
+// skipsShadow makes an ask exempt if err, from newAsk, says that a limit in shadow mode cannot judge it.
+func skipsShadow(a *Ask, err error) bool {
+	a.Exempt = err != nil && a.Limit != nil && a.Limit.Shadow
+	return a.Exempt
+}

@@ -126,7 +126,7 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	}
 	for i := range asks {
 		if a := &asks[i]; hasPart(group, a.Limit) {
-			rec := r.begin(r.partID(base, group, a.Limit.Name), now.Unix(), r.bounds, crdt.Estimate{Limit: a.Limit.Name, Key: strings.Clone(a.Key), Node: r.Node,
+			rec := r.begin(r.partID(base, group, a.Limit.Name), now.Unix(), r.bounds, crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node,
 				Cost: a.Cost, Apart: r.isApart(a)})
 			rec.limit = a.Limit // another may be in force by now
 			if r.Takes.HasStrict() {
@@ -139,6 +139,24 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	return out, parts, nil
 }
 
+// partKey returns the key of an ask's part. A limit in shadow mode that was skipped for want of a key has a part too, under api.NoValue.
+// Without one, other nodes would wait for it.
+func partKey(a *limiter.Ask) string {
+	if a.Exempt && a.Key == "" {
+		return api.NoValue
+	}
+	return strings.Clone(a.Key)
+}
+
+// isSkipped tells whether a part stands for a limit that was skipped. It holds nothing, not even a slot of a concurrency limit.
+func (r *Reservations) isSkipped(rec *reservation) bool {
+	if !rec.Apart || rec.Key != api.NoValue {
+		return false
+	}
+	l := r.Takes.Find(rec.Limit)
+	return l != nil && l.Shadow
+}
+
 // isApart tells whether an allowed ask has left its key's own bucket alone.
 func (r *Reservations) isApart(a *limiter.Ask) bool {
 	charged := a.Limit.Window != crdt.NoWindow && r.Takes.KnowsTime() // a quota in shadow mode counts what it would have denied
@@ -148,14 +166,18 @@ func (r *Reservations) isApart(a *limiter.Ask) bool {
 // isDenied tells whether screening has denied an ask. It needs no memory then, and an error in place of the denial would look like an outage.
 func isDenied(a limiter.Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.Shadow }
 
-// hasRoom refuses what there is no memory for.
+// hasRoom refuses what there is no memory for. The key of a limit in shadow mode is no reason, if the request has an enforced one.
 func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 	if len(r.byID)+len(asks) > most.all {
 		r.counts.full.Add(1)
 		return errFull
 	}
+	enforced := limiter.Tightest(asks) != nil
 	for i := range asks {
-		if held := r.shares.held(asks[i].Limit.Name, asks[i].Key); held >= most.share {
+		if asks[i].Limit.Shadow && enforced {
+			continue
+		}
+		if held := r.shares.held(asks[i].Limit.Name, partKey(&asks[i])); held >= most.share {
 			r.counts.full.Add(1)
 			return errKeyFull(held)
 		}

@@ -297,7 +297,7 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 		state = reservationFreed
 	}
 	if rec.Known() {
-		r.shares.count(rec, state == reservationOpen && rec.Cost > 0)
+		r.shares.count(rec, state == reservationOpen && rec.Cost > 0 && !r.isSkipped(rec))
 	}
 	if rec.Known() && !rec.linked {
 		r.link(rec, now)

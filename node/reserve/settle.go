@@ -41,8 +41,14 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range parts {
-		if before, again := p.usedBefore(); again && before != p.used {
+	for i := range parts {
+		p := &parts[i]
+		switch before, again := p.usedBefore(); {
+		case p.unreported && again:
+			p.used = before
+		case p.unreported && p.rec != nil:
+			p.used = p.rec.Cost // the estimate stands
+		case again && before != p.used:
 			r.counts.contradicted.Add(1)
 			return nil, r.settledBefore(p.rec, before, p.used)
 		}
@@ -101,6 +107,8 @@ type part struct {
 	rec   *reservation // nil: this node has not heard of it
 	used  int64
 
+	unreported bool // its limit is in shadow mode, and the caller has no amount for it
+
 	reservedOn *limiter.Limit // see reservation.limit
 }
 
@@ -127,13 +135,22 @@ func (r *Reservations) parts(id string, now int64, used func(l *limiter.Limit) (
 	for i := range parts {
 		p := &parts[i]
 		if err := p.readUsed(r.candidates(p, group), used); err != nil {
-			return nil, err
+			if group == "" || !r.isShadow(p) {
+				return nil, err
+			}
+			p.unreported = true
 		}
 		if p.used < 0 || p.used > crdt.MaxUsed {
 			return nil, api.Refuse("invalid usage of %d tokens; expected an integer from 0 to %d", p.used, crdt.MaxUsed)
 		}
 	}
 	return parts, nil
+}
+
+// isShadow tells whether a part of a group's reservation is for a limit that is in shadow mode, or was when the call began.
+func (r *Reservations) isShadow(p *part) bool {
+	l := r.Takes.Find(p.limit)
+	return l != nil && l.Shadow || p.reservedOn != nil && p.reservedOn.Shadow
 }
 
 // candidates returns the versions of its limit on which a part may have been reserved, the most likely first. A stored reservation has only

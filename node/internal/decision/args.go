@@ -173,6 +173,9 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 			var n int64
 			n, err = ParseTokens(name, a.Value, 0)
 			req.Amounts = append(req.Amounts, Amount{name, n})
+			if err != nil && req.onlySkipped(limits, func(l *limiter.Limit) bool { return strings.EqualFold(l.Amount, name) }) {
+				err = nil // the amount is 0, as if it were missing
+			}
 		case name == req.Op.CostName() && req.Op != Read:
 			req.Cost, err = ParseTokens(name, a.Value, req.leastCost(limits))
 			req.HasCost = true
@@ -183,6 +186,9 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 		case (name == "capacity" || name == "refill_rate") && slices.ContainsFunc(limits, (*limiter.Limit).Sized):
 			req.Size, err = ParseSize(req.Name, args.Value("capacity"), args.Value("refill_rate"))
 			req.HasSize = true
+			if err != nil && req.onlySkipped(limits, (*limiter.Limit).Sized) {
+				req.badSize, err = err, nil
+			}
 		}
 		if err != nil {
 			return err

@@ -13,6 +13,11 @@ import (
 
 // price applies the caller's size to one limit, and sets its cost.
 func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
+	if a.Limit.Shadow { // resolve has checked the others
+		if err := a.Limit.Unsupported(); err != nil {
+			return err
+		}
+	}
 	if a.Limit.Sized() {
 		if err := s.size(req, res, a); err != nil {
 			return err
@@ -26,6 +31,8 @@ func (s *Service) price(req *Request, res *Result, a *limiter.Ask) (err error) {
 func (s *Service) size(req *Request, res *Result, a *limiter.Ask) error {
 	customer, l := a.Key, a.Limit.Clamped(limit.Size{Capacity: crdt.MaxCapacity})
 	switch {
+	case req.badSize != nil:
+		return req.badSize
 	case req.HasSize && req.Clamp:
 		l = l.Clamped(req.Size)
 	case req.HasSize:
@@ -83,8 +90,10 @@ func (req *Request) costOf(l *limiter.Limit, res *Result) (int64, error) {
 		return req.Amounts[at].Value, nil
 	case req.HasCost && len(all)+res.skipped == 1:
 		return req.Cost, nil
-	case req.Missing == MissingIsZero || req.Op == Credit || req.Op == Read:
+	case req.Missing == MissingIsZero || req.Op == Credit || req.Op == Read || req.maySkip(l):
 		return 0, nil
+	case req.HasCost && len(enforced(req.Set.Named(req.Name), nil)) == 1: // as before the others joined its group
+		return req.Cost, nil
 	}
 	return 0, missingAmount(l.Amount)
 }

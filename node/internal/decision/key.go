@@ -18,6 +18,8 @@ func (req *Request) keyFor(l *limiter.Limit) (k key.Key, err error) {
 	case req.Key == "":
 		k, err = req.namedKey(l)
 		return k, req.keyError(err)
+	case l.Shadow && !req.keyIsFor(l):
+		return k, req.needs(appendKeyNames(nil, req.Set.Named(req.Name)))
 	case !req.AnyParts && !key.Fits(l.KeySpec, req.Key):
 		return k, req.needs(l.Keys)
 	}
@@ -55,7 +57,7 @@ func invalid(err error) error {
 	return nil
 }
 
-// checkNames rejects keys and amounts that none of the limits has, and a single key where the limits need different ones.
+// checkNames rejects keys and amounts that none of the limits has, and a single key where the enforced limits need different ones.
 func (req *Request) checkNames(limits []*limiter.Limit) error {
 	for _, a := range req.Amounts {
 		if !slices.ContainsFunc(limits, func(l *limiter.Limit) bool { return strings.EqualFold(l.Amount, a.Name) }) || a.Name == "" {
@@ -69,11 +71,17 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 		return nil
 	}
 	var room [8]string
-	names := appendKeyNames(room[:0], limits)
+	var limitRoom [8]*limiter.Limit
+	names, needy := appendKeyNames(room[:0], limits), enforced(limits, limitRoom[:0])
+	needed := names
+	if len(needy) < len(limits) {
+		var room [8]string
+		needed = appendKeyNames(room[:0], needy)
+	}
 	switch {
 	case req.Key != "" && req.Keys != nil:
 		return api.Refuse("key and keys are mutually exclusive; send only one of them")
-	case req.Key != "" && len(names) > 1:
+	case req.Key != "" && len(needed) > 1 && len(needy) > 1:
 		return req.needs(names)
 	case req.Key != "":
 		return nil
@@ -84,7 +92,7 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 	if slices.ContainsFunc(limits, req.hasConditions) { // namedKey reports what the limits that apply lack
 		return nil
 	}
-	for _, name := range names {
+	for _, name := range needed {
 		if req.Keys.Value(name) == "" {
 			return req.lacks(name, names)
 		}

@@ -55,6 +55,7 @@ type Request struct {
 	Size    limit.Size // for limits that the caller sizes
 	HasSize bool       // otherwise they have their configured maximum
 	Clamp   bool       // a size above that maximum is reduced to it, instead of being an error
+	badSize error      // from Parse, if it concerns only limits in shadow mode
 
 	TTL time.Duration // of a reservation; 0: reserve.DefaultTTL
 

@@ -14,7 +14,8 @@
 // A denial is a Result with a reason. An error means that the request was invalid, or that this node cannot serve it now; nothing was taken
 // or counted then.
 //
-// args.go parses the named arguments that HTTP and Redis share, and reservation.go settles and renews.
+// args.go parses the named arguments that HTTP and Redis share, and reservation.go settles and renews. shadow.go has the exceptions for limits in
+// shadow mode.
 package decision
 
 import (
@@ -55,12 +56,12 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 func (s *Service) Do(req *Request, res *Result) error {
 	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) && !req.hasConditions(l) {
 		bucket, lossy, err := req.bucketFor(l)
-		if err != nil {
+		if err != nil && !l.Shadow {
 			return err
 		}
 		res.reset(1)
 		a := &res.one[0]
-		if a.Limit, a.Cost, a.Key = l, req.cost(), bucket; !lossy && s.Limiter.TryTake(&a.Decision, bucket) { // the fast path
+		if a.Limit, a.Cost, a.Key = l, req.cost(), bucket; err == nil && !lossy && s.Limiter.TryTake(&a.Decision, bucket) { // the fast path
 			if a.Blocked {
 				res.noteBlock(a.Limit.Customer(bucket))
 			}
@@ -92,11 +93,14 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	}
 	var unpriced error
 	for i, l := range limits {
+		a := &asks[i]
 		k, err := req.keyFor(l)
-		if err != nil {
+		if err != nil && l.Shadow && req.Op.takes() {
+			a.Exempt = true
+			continue
+		} else if err != nil {
 			return err
 		}
-		a := &asks[i]
 		a.Key = k.Bucket
 		err = s.price(req, res, a)
 		if a.Prepare(s.Limiter, &k); a.Blocked {
@@ -104,7 +108,10 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		}
 		a.TooLarge = a.TooLarge && err == nil && req.Op.takes()
 		if err != nil {
-			unpriced, a.Exempt = cmp.Or(unpriced, err), !a.Blocked
+			a.Exempt = !a.Blocked || !req.Op.takes()
+		}
+		if !req.maySkip(l) {
+			unpriced = cmp.Or(unpriced, err)
 		}
 	}
 	if res.Customer != "" && req.Op.takes() {
@@ -124,7 +131,7 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 		return nil, s.notALimit(req)
 	}
 	for _, l := range limits {
-		if err := l.Unsupported(); err != nil {
+		if err := l.Unsupported(); err != nil && !req.maySkip(l) {
 			return nil, err
 		}
 		if req.Op == Charge || req.Op == Reset {
@@ -138,6 +145,9 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 	}
 	if err := req.checkNames(limits); err != nil {
 		return nil, err
+	}
+	if !req.Op.takes() {
+		limits = req.withoutKeyless(limits)
 	}
 	if inFlight := func(l *limiter.Limit) bool { return l.InFlight }; req.Op == Charge || req.Op == Credit || req.Op == Reset {
 		if others := slices.DeleteFunc(slices.Clone(limits), inFlight); len(others) > 0 { // the call has ended, and holds no slot
@@ -233,7 +243,7 @@ func (s *Service) Refresh(res *Result) {
 
 // Bucket reads one bucket. A concurrency limit has none, so its running calls are shown as used tokens.
 func (s *Service) Bucket(l *limiter.Limit, key string) limiter.Bucket {
-	if !l.InFlight {
+	if !l.InFlight || s.Reservations == nil {
 		return s.Limiter.LookAt(l, key)
 	}
 	running := crdt.Milli(s.Reservations.Reserved(l, key)) * crdt.Token

@@ -88,6 +88,9 @@ func (m *Model) Judge(requests ...Request) (d Decision) {
 			if !l.AppliesTo(r.Attributes) {
 				continue
 			}
+			if l.Shadow && r.lacksKey(l) {
+				continue
+			}
 			v := m.judge(r, l, d.Verdicts)
 			if d.Verdicts = append(d.Verdicts, v); v.Denies() {
 				d.Outcome = max(d.Outcome, v.Outcome)
@@ -100,13 +103,16 @@ func (m *Model) Judge(requests ...Request) (d Decision) {
 func (m *Model) wellFormed(r Request, limits []Limit) bool {
 	settles := m.Config.Limit(r.Target) != nil // a group needs a limit whose usage is known only afterwards
 	for _, l := range limits {
-		badKey := !l.hasKeys(r.Keys) || slices.Contains(l.Key, r.Repeated)
-		if badKey && l.AppliesTo(r.Attributes) || l.InFlight && !r.Reserve {
+		if !l.Shadow && (r.lacksKey(l) && l.AppliesTo(r.Attributes) || l.InFlight && !r.Reserve) {
 			return false
 		}
 		settles = settles || l.InFlight || l.Counts != ""
 	}
 	return len(limits) > 0 && (settles || !r.Reserve)
+}
+
+func (r Request) lacksKey(l Limit) bool {
+	return !l.hasKeys(r.Keys) || slices.Contains(l.Key, r.Repeated)
 }
 
 // judge applies the decision order to one limit. earlier holds the verdicts so far, which may be about the same bucket.
@@ -130,9 +136,9 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	switch {
 	case m.isBlocked(b):
 		v.Outcome = Blocked
-	case !sizeOK || !costOK:
+	case !l.Shadow && (!sizeOK || !costOK):
 		v.Outcome = Invalid
-	case l.exempts(r.Keys):
+	case l.exempts(r.Keys), !sizeOK, l.InFlight && !r.Reserve: // a shadow limit is skipped where it cannot judge
 		v.Exempt, v.Level, v.Bucket = true, v.Effective()*Token, Bucket{BucketID: b.BucketID, Keys: b.Keys}
 	case v.Capacity == Unlimited:
 	case need > v.Effective() && (v.Capacity > 0 || l.Sized):
@@ -174,7 +180,10 @@ func (m *Model) costOf(r Request, l Limit) (tokens int64, ok bool) {
 		tokens = amount
 	case l.Counts == "", hasCost && len(m.Config.Resolve(r.Target)) == 1:
 		tokens = cost
-	case !r.ProbeMissing:
+	case r.ProbeMissing, l.Shadow:
+	case hasCost && len(slices.DeleteFunc(slices.Clone(m.Config.Resolve(r.Target)), func(l Limit) bool { return l.Shadow })) == 1:
+		tokens = cost
+	default:
 		return 0, false
 	}
 	return tokens, true

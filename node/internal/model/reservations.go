@@ -38,6 +38,11 @@ type Part struct {
 // Reserve records the reservation of an allowed decision. In a group, limits that count requests have no part: they stay taken.
 func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	res := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl), ExpiredBy: m.Now.Add(ttl + expiryDelay)}
+	for _, l := range m.Config.Resolve(r.Target) {
+		if r.lacksKey(l) && (l.Name == r.Target || l.InFlight || l.Counts != "") {
+			res.Parts = append(res.Parts, Part{Limit: l, Made: m.Now}) // a shadow limit that was skipped has no bucket
+		}
+	}
 	for _, v := range d.Verdicts {
 		if l := v.Limit; l.Name == r.Target || l.InFlight || l.Counts != "" {
 			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.counts()})

@@ -63,7 +63,7 @@ func (w *world) callFor(g *generator, accept func(target string, limits []model.
 func anyTarget(string, []model.Limit) bool { return true }
 
 func takable(_ string, limits []model.Limit) bool {
-	return !slices.ContainsFunc(limits, func(l model.Limit) bool { return l.InFlight })
+	return !slices.ContainsFunc(limits, func(l model.Limit) bool { return l.InFlight && !l.Shadow })
 }
 
 func takableLimit(target string, limits []model.Limit) bool {
@@ -121,9 +121,22 @@ func (g *generator) addMistake(c *call) {
 		delete(c.Amounts, pick(g, amountNames...))
 	case n < 17 && c.Size != nil:
 		c.Size = pick(g, &model.Size{Capacity: 1000, Rate: c.Size.Rate}, &model.Size{Capacity: c.Size.Capacity, Rate: perMinute(600)})
+	case n < 40 && c.key == "":
+		c.dropShadowKey()
 	case n >= 97 && len(c.limits) == 1 && len(c.Keys) == 2:
 		delete(c.Keys, c.limits[0].Key[1])
 		c.makePositional()
+	}
+}
+
+// dropShadowKey removes a key that only limits in shadow mode count by, unless it is the last one.
+func (c *call) dropShadowKey() {
+	needed := keyNames(slices.DeleteFunc(slices.Clone(c.limits), func(l model.Limit) bool { return l.Shadow }))
+	for _, name := range keyNames(c.limits) {
+		if len(needed) > 0 && !slices.Contains(needed, name) && name != model.AddressKey { // a proxy always has an address
+			delete(c.Keys, name)
+			return
+		}
 	}
 }
 

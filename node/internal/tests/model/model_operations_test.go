@@ -89,7 +89,7 @@ func forMiddleware(g *generator, c *call) {
 // forGo restores a part of the key that a mistake has removed. Go calls accept such a key, but no other front end can read its bucket.
 func forGo(g *generator, c *call) {
 	for _, name := range keyNames(c.limits) {
-		if c.Keys[name] == "" {
+		if c.Keys[name] == "" && len(c.limits) == 1 {
 			c.Keys[name] = g.caller()[name]
 			c.makePositional()
 		}

@@ -153,10 +153,10 @@ func (w *world) throttle(c call, size model.Size, quantity int64) {
 	}
 	want := w.model.Judge(c.Request)
 	switch l := w.model.Config.Limit("throttle"); {
+	case size.Capacity > l.Capacity || size.Rate > l.Rate:
+		want.Outcome = model.Invalid // only in a take does a block or shadow mode precede the validation
 	case want.Outcome == model.RateLimited:
 		want.Outcome = model.Allowed
-	case want.Outcome == model.Blocked && (size.Capacity > l.Capacity || size.Rate > l.Rate):
-		want.Outcome = model.Invalid // only in a take does a block precede the validation
 	}
 	w.compare(got, &want)
 }
