@@ -6,10 +6,14 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
+// erasureAhead is by how many seconds the time of an erasure may lie in the future.
+const erasureAhead = 2
+
 // PurgeErased forgets the reservations that erased customers made before their erasure.
 func (r *Reservations) PurgeErased() {
 	for from, more := 1, true; more; from += lookedAtOnce {
 		r.mu.Lock()
+		r.erased = r.Wall().Unix() + erasureAhead
 		for place := from; place < min(from+lookedAtOnce, len(r.places)); place++ {
 			if rec := r.places[place]; rec != nil && r.isErased(&rec.Reservation) {
 				r.remove(rec)
@@ -30,4 +34,10 @@ func (r *Reservations) isErased(rec *reservations.Reservation) bool {
 	}
 	r.changed.Or(1 << segmentOf(rec.ID))
 	return true
+}
+
+// mayHaveLostParts tells whether an erasure explains that parts of a reservation are missing, given one that is here. A renewal in a new window
+// counts as made after the erasure. Then it takes a moment until a part can no longer be on its way. Caller holds mu.
+func (r *Reservations) mayHaveLostParts(rec *reservation) bool {
+	return r.erased > 0 && (rec.made() <= r.erased || rec.AppliedBy(r.Writer) || r.local()-rec.linkedAt >= int64(r.Quiet))
 }

@@ -53,7 +53,7 @@ func (rec *reservation) family() family {
 // link adds a reservation to its family once its limit is known. Caller holds mu.
 func (r *Reservations) link(rec *reservation, now int64) {
 	f := rec.family()
-	rec.linked, rec.limit = true, r.Takes.Find(rec.Limit)
+	rec.linked, rec.linkedAt, rec.limit = true, r.local(), r.Takes.Find(rec.Limit)
 	rec.fresh = rec.made() >= now-1 && r.Takes.CaughtUp()
 	rec.sibling, r.families[f] = r.families[f], rec
 }

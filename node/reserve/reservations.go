@@ -51,6 +51,7 @@ type Reservations struct {
 
 	limits        crdt.Edition // in force, see noteLimits
 	limitsChanged int64        // when, in Unix seconds
+	erased        int64        // the latest erasure covers nothing that was made after this Unix second; 0: there was none
 
 	changed atomic.Uint64 // segments, as a set
 	counts  counters
@@ -108,6 +109,7 @@ type reservation struct {
 
 	keptUntil int64 // though its end has come, in Unix seconds; see lateFor
 	changed   int64 // Refill.Local at the last change
+	linkedAt  int64 // Refill.Local when this node learned of its limit
 }
 
 // ownership is what decides which reservations of others this node owns.

@@ -194,15 +194,15 @@ func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter
 
 // groupParts returns the parts of a group's reservation, sorted by limit: those that were reserved, whatever the group contains now.
 //
-// A member of the group may have no part here because the part is still on its way from another node, or because the member was added later.
-// The second is assumed if other parts are here, and the limits have changed since the reservation was made.
+// A member of the group may have no part here because the part is still on its way from another node, because the member was added later, or
+// because the part's customer was erased. If other parts are here, and there was an edit or an erasure since, no more parts are expected.
 func (r *Reservations) groupParts(base reservations.ID, group string) (parts []part) {
 	set := r.Takes.InForce()
 	r.noteLimits(set.Set.Edition)
 	for rec := r.families[family(base[:len(family{})])]; rec != nil; rec = rec.sibling {
 		parts = append(parts, r.partAt(rec.ID, rec.Limit, nil))
 	}
-	if len(parts) == 0 || parts[0].rec.made() > r.limitsChanged {
+	if len(parts) == 0 || parts[0].rec.made() > r.limitsChanged && !r.mayHaveLostParts(parts[0].rec) {
 		for _, l := range set.Named(group) {
 			if hasPart(group, l) && !slices.ContainsFunc(parts, func(p part) bool { return p.limit == l.Name }) {
 				parts = append(parts, r.partAt(r.partID(base, group, l.Name), l.Name, l))

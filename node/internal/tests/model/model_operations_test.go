@@ -197,11 +197,7 @@ func settle(w *world, g *generator) {
 	}
 	for range pick(g, 1, 1, 1, 2) { // a repeated settlement counts once
 		if g.percent(50) {
-			got := w.send("POST", "/v1/settle/"+id+query(params), "")
-			// A node cannot tell an erased part from one that is still on its way.
-			if got.Code != http.StatusAccepted || !slices.ContainsFunc(w.model.Reservations[i].Parts, func(p model.Part) bool { return p.Erased }) {
-				w.decodeOK(got, new(any))
-			}
+			w.decodeOK(w.send("POST", "/v1/settle/"+id+query(params), ""), new(any))
 		} else if reply := w.redis("SETTLE", append([]string{id}, params...)...); reply != "OK" {
 			w.failf("the reply is %v", reply)
 		}
@@ -226,7 +222,7 @@ func renew(w *world, g *generator) {
 	i, used, params := w.pickReservation(g)
 	old, ttl := w.model.Reservations[i], g.ttl()
 	params = append(params, "ttl="+ttl.String())
-	if slices.ContainsFunc(old.Parts, func(p model.Part) bool { return p.Erased }) {
+	if old.Lost() {
 		return // not specified
 	}
 	var renewed api.Renewed

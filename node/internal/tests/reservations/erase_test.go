@@ -1,0 +1,33 @@
+package reservations
+
+import (
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+func TestErasingAUserKeepsTheReservationOfTheOrganization(t *testing.T) {
+	harness.Story(t, 3, `limits:
+  - {name: per-org, key: org, capacity: 1000, window: month, counts: tokens}
+  - {name: per-minute, key: org, capacity: 1000, window: minute, counts: tokens}
+  - {name: per-user, key: user, capacity: 1000, window: month, counts: tokens}
+  - {name: calls, key: user, capacity: 1, in_flight: true}
+groups: {chat: [per-org, per-minute, per-user, calls]}`, func(_ *memnet.Network, nodes []*harness.Operator) {
+		time.Sleep(5 * time.Second) // a reservation from the start of a node expects no further parts anyway
+		id := fixture.IDOf(nodes[0].Do("POST /v1/reserve/chat?org=acme&user=ann&tokens=100&ttl=5m", ""))
+		nodes[1].OK("POST /-/erase/user=ann")
+		for _, o := range nodes { // the last renewal follows one in a later window
+			id = fixture.IDOf(o.Do("POST /v1/renew/"+id+"?tokens=10&ttl=5m", ""))
+			time.Sleep(time.Minute)
+		}
+		nodes[0].Want("POST /v1/settle/"+id+"?tokens=5", `"limit":"per-org"`)
+		wantUsed(nodes, "per-org/acme", 35)
+		nodes[2].Want("GET /v1/buckets/per-user/ann", `"used":0,`)
+		if time.Sleep(20 * time.Minute); unmatched(nodes[0].Machine) != 0 {
+			t.Error("the settlement of the erased part is reported as dropped")
+		}
+	})
+}
