@@ -631,7 +631,7 @@ paths:
               required: [vote]
               properties:
                 vote: {type: integer, enum: [1, -1, 0], description: 0 withdraws the rater's vote.}
-                rater: {type: string, description: Each rater has one vote per subject.}
+                rater: {type: string, description: Each rater has one vote per subject. Spellings that the voting limit counts as one key are one rater.}
       responses:
         "200": {description: The vote is counted., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Voted"}}}}
         "429": *denied

@@ -52,20 +52,23 @@ const maxRater = crdt.MaxKey
 // once, whatever nodes its tries reach, also on both sides of a cut and after a restart. (Why
 // not a memory of recent keys beside a counter: it would be one node's, and a retry goes to
 // another when it matters.) One with neither is counted each time that it comes.
+//
+// Spellings that the voting limit counts as one key are one rater.
 func (r *Ratings) Rate(b Ballot) (Rated, error) {
 	if err := b.Check(); err != nil {
 		return Rated{}, err
 	}
-	rater := b.register()
+	takes, req := decision.Service{Limiter: r.Takes}, decision.Request{Name: r.Limit, Key: b.Payer, Cost: 1, HasCost: true}
+	l := takes.Limit(&req)
+	rater := b.registers(l)
 	r.pages.RLock()
-	err := r.admit(&b, rater)
+	_, err := r.place(&b, rater)
 	r.pages.RUnlock()
 	if err != nil {
 		r.counts.full.Add(1)
 		return Rated{}, err
 	}
-	takes, req := decision.Service{Limiter: r.Takes}, decision.Request{Name: r.Limit, Key: b.Payer, Cost: 1, HasCost: true}
-	switch l := takes.Limit(&req); {
+	switch {
 	case l == nil:
 		return Rated{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("votes are rate limited by %q, but no such limit exists; set ratings.limit in the config to a name from GET /v1/limits and restart the node", r.Limit)}
 	case !key.Fits(l.KeySpec, b.Payer):
@@ -129,6 +132,27 @@ func (b *Ballot) register() uint64 {
 	return min(max(1, binary.BigEndian.Uint64(sum[:])), remover-1)
 }
 
+// registers are where a rater's vote may be. They differ if the voting limit normalizes the rater: older nodes store a vote under the spelling
+// that it came with. Only hashes are stored, so such a vote can be found by that spelling alone.
+type registers struct{ normal, spelled uint64 }
+
+// registers applies the key rules of the voting limit, which may be nil.
+func (b *Ballot) registers(l *limiter.Limit) registers {
+	normal := *b
+	if l != nil && b.Rater != "" {
+		normal.Rater = cmp.Or(key.Identity(l.KeySpec, b.Rater), b.Rater)
+	}
+	return registers{normal.register(), b.register()}
+}
+
+// place returns the register for a ballot. Without room for the normal one, a stored vote is changed where it is. Caller holds the lock.
+func (r *Ratings) place(b *Ballot, rater registers) (uint64, error) {
+	if r.admit(b, rater.normal) == nil {
+		return rater.normal, nil
+	}
+	return rater.spelled, r.admit(b, rater.spelled)
+}
+
 // admit refuses what there is no room for. Caller holds the lock.
 func (r *Ratings) admit(b *Ballot, rater uint64) error {
 	sub := r.subjects[b.Subject]
@@ -151,14 +175,20 @@ func errFull(b *Ballot) error {
 }
 
 // record records a vote, if there is still room for it.
-func (r *Ratings) record(b *Ballot, rater uint64) (out Rating, changed bool, err error) {
+func (r *Ratings) record(b *Ballot, at registers) (out Rating, changed bool, err error) {
 	stamp := crdt.StampAt(r.Wall())
 	r.pages.Lock()
 	defer r.pages.Unlock()
-	if err := r.admit(b, rater); err != nil {
+	rater, err := r.place(b, at)
+	if err != nil {
 		return out, false, err
 	}
 	sub := r.getOrCreate(b.Subject, r.bounds.subjects)
+	before, old := sub.rating(), sub.page(at.spelled)
+	moved := rater != at.spelled && old.Has(at.spelled) && r.change(old, func() bool { return old.Vote(at.spelled, 0, stamp) })
+	if moved {
+		r.touch(old)
+	}
 	p := sub.page(rater) // 0 is on the first
 	if rater != 0 {
 		changed = r.change(p, func() bool { return p.Vote(rater, b.Vote, stamp) })
@@ -172,7 +202,10 @@ func (r *Ratings) record(b *Ballot, rater uint64) (out Rating, changed bool, err
 		r.touch(p)
 		r.split(sub)
 	}
-	return sub.rating(), changed, nil
+	if out = sub.rating(); moved {
+		changed = out.Up != before.Up || out.Down != before.Down
+	}
+	return out, changed, nil
 }
 
 func (sub *subject) rating() Rating {
