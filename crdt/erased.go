@@ -23,7 +23,8 @@ func (b *Bucket) NoteErasure(r Instant) {
 	}
 }
 
-// ForgetErasure removes that record from a bucket that moves to another refill clock. The bucket must have no slot of this node's own.
+// ForgetErasure removes that record, and that of NoteRetry, from a bucket that moves to another refill clock.
+// The bucket must have no slot of this node's own.
 func (b *Bucket) ForgetErasure() {
-	b.slots = slices.DeleteFunc(b.slots, func(s Slot) bool { return s.SlotID == Erased && s.P == s.N })
+	b.slots = slices.DeleteFunc(b.slots, func(s Slot) bool { return (s.SlotID == Erased || s.SlotID == retrySlot) && s.P == s.N })
 }

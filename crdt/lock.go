@@ -29,6 +29,34 @@ func (b *Bucket) LockedFor(d *Definition, r Instant) time.Duration {
 	return time.Duration(max(0, -b.filledAt(d, r)-Milli(b.sum))) * time.Millisecond
 }
 
+// retrySlot records the latest time at which a denied client was told to retry, in milliseconds of the refill clock. P and N are both twice that
+// time, plus 1 until a request is allowed. Each change raises them, so the slot merges by its maximum, and it does not affect the lockout.
+var retrySlot = SlotID{Serial: 9}
+
+// Retry returns the reading that NoteRetry has recorded, or 0. waiting is false if EndWait has been called since.
+func (b *Bucket) Retry() (at Instant, waiting bool) {
+	s, _ := b.Slot(retrySlot)
+	return Instant(s.P/2) * Instant(time.Millisecond), s.P%2 == 1
+}
+
+// NoteRetry records in the bucket of a lockout that a client was told at reading r to retry after a wait. The bucket does not expire before then.
+func (b *Bucket) NoteRetry(d *Definition, r Instant, wait time.Duration) {
+	b.Advance(d, r)
+	s, _ := b.Slot(retrySlot)
+	more := (max(s.P, 2*(time.Duration(r)+wait).Milliseconds()) | 1) - s.P
+	b.Raise(retrySlot, more, more)
+	b.Touched = b.Mark
+}
+
+// EndWait records that the key was served or reset, and tells whether a client was waiting.
+func (b *Bucket) EndWait() bool {
+	_, waiting := b.Retry()
+	if waiting {
+		b.Raise(retrySlot, 1, 1)
+	}
+	return waiting
+}
+
 // Reset forgives all usage that this node knows of, or ends a lockout, and tells whether there was any. It raises Filled, which merges by its
 // maximum, so simultaneous resets count once. Top-ups stay.
 func (b *Bucket) Reset(d *Definition, r Instant) bool {

@@ -6,7 +6,11 @@ func (d *Definition) Expired(b *Bucket, r Instant) bool {
 	if d.Window != NoWindow {
 		return d.Stale(b)
 	}
-	return d.Idle > 0 && r-b.Touched >= d.Idle && b.Full(d, r)
+	if d.Idle == 0 || r-b.Touched < d.Idle || !b.Full(d, r) {
+		return false
+	}
+	retry, _ := b.Retry()
+	return r >= retry
 }
 
 // MergeAt is the reading at which a node whose clock shows r merges what another node marked: the later of both, but no more

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 
@@ -65,6 +66,22 @@ func TestUsageCountsBesideARefusal(t *testing.T) {
 	a.Expect("OK: OK 0/1000", a.Ask("ai", fixture.Hits(5000, fixture.Descriptor("user", "bob"))))
 	a.Expect("OVER_LIMIT: OVER_LIMIT 0/1000", a.Ask("ai", fixture.Hits(5, fixture.Descriptor("user", "bob"))))
 	a.Expect("OK: OK 4/1000", a.Ask("ai", fixture.GivenBack(4310, fixture.Descriptor("user", "bob"))))
+}
+
+func TestUsageReportStartsNoLockout(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		c := fixture.Config(t)
+		c.Limits = []crdt.Definition{{Name: "tokens", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000, Lockout: time.Hour, Strict: strict}}
+		c.Envoy = map[string][]config.EnvoyRule{"ai": {{Match: []config.EnvoyEntry{{Key: "user"}}, Limit: "tokens", Charge: true}}}
+		n := harness.StartNode(t, c)
+		a := fixture.NewEnvoyClient(t, n.GRPCAddr)
+		for i, hits := range []uint64{100, 10, 0} {
+			a.Ask("ai", fixture.Hits(hits, fixture.Descriptor("user", "ann")))
+			if b, _ := n.Look("tokens", "ann"); b.LockedFor > 0 != (hits == 0) {
+				t.Errorf("strict: %v, request %d: locked for %v", strict, i, b.LockedFor)
+			}
+		}
+	}
 }
 
 // All addresses of one network share a bucket, and an API key is hashed, as for all who ask.

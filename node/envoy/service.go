@@ -215,7 +215,7 @@ func (e *Service) prepare(set *limit.InForce, p *part, hits int64) error {
 		return e.decisions.Prepare(&p.extra.req, p.result)
 	case hits > 0 && p.rule.Charge && d.HitsAddend != nil:
 		p.extra = &operation{req: req}
-		p.extra.req.Op, req.Cost = decision.Charge, 0
+		p.extra.req.Op, req.Cost, req.Report = decision.Charge, 0, true
 		if err := e.decisions.Prepare(&p.extra.req, &p.extra.res); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -25,70 +26,117 @@ func (n *Limiter) lockedFor(l *Limit, key string) (left time.Duration) {
 	return left
 }
 
-// startsLockout tells whether an ask was denied because its own bucket is exhausted. In a partition, the rest of a quota may only be withheld.
-func (a *Ask) startsLockout() bool {
+// A lockout must not deny a client that returns when Retry-After says. So the bucket of a lockout also records the latest such time, and until then,
+// denials start no lockout unless a request has been allowed in between. Locking until the tokens are there was rejected: one request that is too
+// large for the rest of a monthly quota would lock out all smaller ones for the month.
+
+// retrySlack covers the rounding of Retry-After to whole seconds.
+const retrySlack = time.Second
+
+// locks tells whether the outcome of an ask can start a lockout.
+func (a *Ask) locks() bool {
 	l := a.Limit
-	return l.Locks != nil && !a.Allowed && !a.Blocked && !a.Shared && a.at.entry != nil && a.want() > a.Level+l.Withheld
+	return l.Locks != nil && !l.Shadow && !l.Unlimited && !a.Report && a.usesBucket() && !a.Shared && a.at.entry != nil
 }
 
-// applyLockout starts a lockout if there is none, and makes the ask wait for its end.
-func (n *Limiter) applyLockout(a *Ask) {
-	l := a.Limit
-	if a.LockedFor == 0 {
-		r := l.Locks.Reading()
-		b := n.table.getOrCreate(l.Locks, r, l.Shown(a.Key))
-		defer b.unlock()
-		if b.entry == nil {
-			n.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)
-			return
-		}
-		if b.LockedFor(&l.Locks.Definition, r) <= limit.TwoTicks { // otherwise a concurrent request has started it
-			b.Lock(&l.Locks.Definition, r, l.Lockout)
-			b.touch(dirtyBucket)
-		}
-		a.LockedFor = l.Lockout
-	}
+// isExhausted tells whether an ask was denied for lack of tokens. In a partition, the rest of a quota may only be withheld.
+func (a *Ask) isExhausted() bool { return !a.Allowed && a.want() > a.Level+a.Limit.Withheld }
+
+// waitForLockout makes an ask wait for the end of its lockout.
+func (a *Ask) waitForLockout() {
 	if a.Level >= a.want() {
 		a.RetryAfter, a.ResetAfter = 0, 0
 	}
 	a.Level, a.RetryAfter, a.ResetAfter = 0, max(a.RetryAfter, a.LockedFor), max(a.ResetAfter, a.LockedFor)
 }
 
-// ResetKey clears a key's usage of a limit, and its lockout. Top-ups stay. Of a limit that callers size, it clears the buckets of all rates.
-func (n *Limiter) ResetKey(l *Limit, key string) {
-	n.reset(l, key)
-	if l.Sized() {
-		for _, rate := range n.ratesOf(l, key) {
-			other := l.Clamped(limit.Size{Capacity: l.Capacity, Rate: rate})
-			n.reset(other, other.SizedKey(l.Shown(key)))
+// updateLockouts records the final outcome of a request in the lockouts of its limits. Only a denial as rate_limited starts one.
+func (n *Limiter) updateLockouts(asks []Ask, allowed bool) {
+	if allowed {
+		for i := range asks {
+			if a := &asks[i]; a.locks() {
+				n.endWait(a.Limit, a.Key)
+			}
+		}
+		return
+	}
+	if t := Tightest(asks); t == nil || t.Blocked || t.TooLarge || t.Undecided {
+		return
+	}
+	wait := longestWait(asks)
+	for i := range asks {
+		if a := &asks[i]; a.locks() && a.LockedFor == 0 && a.isExhausted() {
+			n.startLockout(a, wait)
 		}
 	}
-	if l.Locks != nil {
-		n.reset(l.Locks, l.Shown(key))
+	if wait = longestWait(asks); wait == api.Never {
+		return
+	}
+	for i := range asks { // also where another limit has denied, unless the bucket is full: that cannot be exhausted before a request is allowed
+		if a := &asks[i]; a.locks() && (!a.Allowed || a.Level+a.Limit.Withheld < a.Limit.Effective()) {
+			n.noteRetry(a, wait)
+		}
 	}
 }
 
-// ratesOf returns the rates at which a key may have buckets of a limit that callers size. If they use very many sizes, that takes a walk.
-func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
-	if l.KnowsAllRates() {
-		return l.Rates()
-	}
-	n.table.walk(false, func(b row) {
-		if b.limit == l.ID && l.Shown(b.key) == l.Shown(key) {
-			rates = append(rates, l.For(b.key).Rate)
+// longestWait returns the Retry-After of a denied request, without its random part.
+func longestWait(asks []Ask) (wait time.Duration) {
+	for i := range asks {
+		if a := &asks[i]; !a.Allowed {
+			wait = max(wait, a.ResetAfter)
 		}
-	})
-	return rates
+	}
+	return wait
 }
 
-func (n *Limiter) reset(l *Limit, key string) {
-	b := n.table.find(l, key)
+// startLockout locks the key of an ask, unless a client is waiting for it. wait is how long the request would have to wait without a lockout.
+func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
+	l := a.Limit
+	r := l.Locks.Reading()
+	b := n.table.getOrCreate(l.Locks, r, l.Shown(a.Key))
+	defer b.unlock()
+	if b.entry == nil {
+		n.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)
+		return
+	}
+	retry, waiting := b.Retry()
+	switch left, promised := b.LockedFor(&l.Locks.Definition, r), time.Duration(retry-r); {
+	case left > limit.TwoTicks: // a concurrent request has started it
+		a.LockedFor = left
+	case waiting && promised > -retrySlack:
+		return
+	default:
+		a.LockedFor = l.Lockout
+		// A quota can allow small requests while a large one waits for the next window. Their lockout must not outlast that wait.
+		if l.Quota().Window != crdt.NoWindow && l.Lockout < l.Period() && promised > limit.TwoTicks && wait < promised+retrySlack && promised < wait+retrySlack {
+			a.LockedFor = min(l.Lockout, wait)
+		}
+		b.Lock(&l.Locks.Definition, r, a.LockedFor)
+		b.touch(dirtyBucket)
+	}
+	a.waitForLockout()
+}
+
+// noteRetry records that a client waits for the key of an ask. Repeated denials differ by a tick or two, which is not worth sending to peers.
+func (n *Limiter) noteRetry(a *Ask, wait time.Duration) {
+	locks := a.Limit.Locks
+	r := locks.Reading()
+	b := n.table.getOrCreate(locks, r, a.Limit.Shown(a.Key))
 	defer b.unlock()
 	if b.entry == nil {
 		return
 	}
-	delete(b.shard.backup, b.place)
-	if l, _ = b.of(l); b.Reset(&l.Definition, l.Reading()) {
+	if retry, waiting := b.Retry(); !waiting || wait > time.Duration(retry-r)+limit.TwoTicks {
+		b.NoteRetry(&locks.Definition, r, wait)
+		b.touch(dirtyBucket)
+	}
+}
+
+// endWait lets the next denial of a key start a lockout.
+func (n *Limiter) endWait(l *Limit, key string) {
+	b := n.table.find(l.Locks, l.Shown(key))
+	defer b.unlock()
+	if b.entry != nil && b.EndWait() {
 		b.touch(dirtyBucket)
 	}
 }

@@ -10,7 +10,8 @@ import (
 
 // Ask is a take from one of the limits that a request has to pass together.
 type Ask struct {
-	Key string
+	Key    string
+	Report bool // it accompanies a report of usage, and starts no lockout
 	Decision
 	at spot // while it is answered
 }
@@ -93,6 +94,7 @@ func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
 		}
 	}
 	n.table.unlock(shards)
+	locks := false
 	for i := range asks {
 		a := &asks[i]
 		if ok && a.Untaken {
@@ -101,9 +103,13 @@ func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
 		if a.TooLarge || a.mayWait() {
 			n.waitFor(&a.Decision, a.Key)
 		}
-		if a.LockedFor > 0 || a.startsLockout() {
-			n.applyLockout(a)
+		if a.LockedFor > 0 {
+			a.waitForLockout()
 		}
+		locks = locks || a.Limit.Locks != nil
+	}
+	if locks {
+		n.updateLockouts(asks, ok)
 	}
 	return ok
 }

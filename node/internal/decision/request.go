@@ -51,6 +51,7 @@ type Request struct {
 	HasCost bool  // otherwise the cost is 1
 	Amounts []Amount
 	Missing Missing
+	Report  bool // the take only asks whether anything was left before a charge, so it starts no lockout
 
 	Size    limit.Size // for limits that the caller sizes
 	HasSize bool       // otherwise they have their configured maximum

@@ -89,7 +89,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	res.skipped = named - len(limits)
 	asks := res.Asks()
 	for i, l := range limits {
-		asks[i].Limit = l
+		asks[i].Limit, asks[i].Report = l, req.Report
 	}
 	var unpriced error
 	for i, l := range limits {

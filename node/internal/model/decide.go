@@ -21,6 +21,7 @@ type Request struct {
 	Reserve      bool // concurrency limits are allowed
 	ProbeMissing bool // an amount that is not given costs 0, instead of being invalid
 	ClampSize    bool // a size above the maximum, or a rate of 0, becomes the maximum instead of being invalid
+	Report       bool // it accompanies a report of usage, and has no effect on lockouts
 }
 
 // Outcome is the result of a request. When its limits disagree, the highest one applies.
@@ -47,6 +48,7 @@ type Verdict struct {
 	Lock     Lock   // before the request
 	Outcome  Outcome
 	Exempt   bool
+	Report   bool  // see Request
 	Locked   bool  // by an earlier denial
 	Unsure   bool  // the product may answer either Allowed or RateLimited
 	Cost     int64 // tokens
@@ -120,7 +122,7 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	size, sizeOK := callerSize(r, l)
 	cost, costOK := m.costOf(r, l)
 	b := m.getOrCreate(l, r.Keys, size)
-	v := Verdict{Limit: l, Bucket: *b, Lock: m.LockOf(b), Cost: cost, Capacity: m.SizeOf(b).Capacity, ToppedUp: m.ToppedUp(b)}
+	v := Verdict{Limit: l, Report: r.Report, Bucket: *b, Lock: m.LockOf(b), Cost: cost, Capacity: m.SizeOf(b).Capacity, ToppedUp: m.ToppedUp(b)}
 	if size != nil {
 		v.Capacity = size.Capacity
 	}
@@ -241,6 +243,8 @@ func (m *Model) Apply(node int, d Decision) {
 	if d.Outcome == Invalid {
 		return
 	}
+	least, most := m.RetryAfter(d)
+	defer m.noteRetry(d, least, most)
 	for _, v := range d.Verdicts {
 		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
 		taken := d.Outcome == Allowed && v.takes()

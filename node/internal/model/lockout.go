@@ -5,8 +5,17 @@ import "time"
 // lockTolerance is how far the end of a lock or a block may differ, as it is stored in whole seconds and read from a ticking clock.
 const lockTolerance = 1300 * time.Millisecond
 
+// unbounded is the longest wait for a quota or a concurrency limit.
+const unbounded = 1<<63 - 1
+
 // Lock is the lockout of a key. It certainly lasts until AtLeast, and has certainly ended at AtMost.
-type Lock struct{ AtLeast, AtMost time.Time }
+type Lock struct {
+	AtLeast, AtMost time.Time
+
+	// The latest time at which a client was told to retry is between these two. No lockout starts before it while Waiting.
+	RetryFrom, RetryBy time.Time
+	Waiting            bool // no request has been allowed since the last denial
+}
 
 // Reset clears a key's usage and lockout, for all rates that callers have used. Grants and running calls stay.
 func (m *Model) Reset(r Request) {
@@ -15,7 +24,7 @@ func (m *Model) Reset(r Request) {
 			continue
 		}
 		id := m.Lookup(l, r.Keys).anyRate()
-		delete(m.locks, id)
+		m.locks[id] = Lock{RetryBy: m.locks[id].RetryBy}
 		for _, b := range m.buckets {
 			if b.anyRate() == id {
 				b.Used, b.Margin, b.credited = 0, 0, true
@@ -31,14 +40,20 @@ func (id BucketID) anyRate() BucketID { return BucketID{Limit: id.Limit, Key: id
 func (m *Model) LockOf(b *Bucket) Lock { return m.locks[b.anyRate()] }
 
 // MayLoseLock records that the lock of a bucket's key may have ended early.
-func (m *Model) MayLoseLock(b *Bucket) { m.locks[b.anyRate()] = Lock{AtMost: m.LockOf(b).AtMost} }
+func (m *Model) MayLoseLock(b *Bucket) {
+	lock := m.LockOf(b)
+	lock.AtLeast, lock.RetryFrom = time.Time{}, time.Time{}
+	m.locks[b.anyRate()] = lock
+}
 
 // PauseClock records that the refill clock may have stood still for up to d. Lockouts then last that much longer.
 func (m *Model) PauseClock(d time.Duration) {
 	for id, lock := range m.locks {
 		if m.Now.Before(lock.AtMost) {
-			m.locks[id] = Lock{lock.AtLeast, lock.AtMost.Add(d)}
+			lock.AtMost = lock.AtMost.Add(d)
 		}
+		lock.RetryFrom, lock.RetryBy = time.Time{}, lock.RetryBy.Add(d) // a restore does not keep the time to retry
+		m.locks[id] = lock
 	}
 }
 
@@ -47,23 +62,40 @@ func (v Verdict) locks() bool {
 	return v.Limit.Lockout > 0 && !v.Limit.Shadow && !v.Exempt && v.Capacity != Unlimited && v.Effective() > 0
 }
 
-// LockAfter returns the lock of a verdict's bucket after the decision. A limit locks the key even if another limit has a more serious objection.
+// LockAfter returns the lock of a verdict's bucket after the decision. Only a request that is denied as rate_limited starts one.
 func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 	lock := v.Lock
 	switch {
-	case !v.locks() || v.Locked:
+	case !v.locks() || v.Locked || v.Report:
 		return lock // later denials do not extend it
 	case d.Outcome == Allowed:
-		return Lock{}
-	case v.Outcome != RateLimited && !v.Unsure:
+		return Lock{RetryBy: lock.RetryBy}
+	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure, m.Now.Before(lock.RetryFrom) && !m.Crowded(v.Limit):
 		return lock
 	}
-	end := m.Now.Add(v.Limit.Lockout)
-	if d.deniedBy(v) && !v.Bucket.Unknown && !m.Crowded(v.Limit) && m.Now.After(lock.AtMost) { // max_buckets also bounds the locks
+	end, retries := m.Now.Add(v.Limit.Lockout), m.Now.Before(lock.RetryBy)
+	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))                              // or it may end with the window
+	if d.deniedBy(v) && !v.Bucket.Unknown && !m.Crowded(v.Limit) && m.Now.After(lock.AtMost) && !mayBeSpared { // max_buckets also bounds the locks
 		lock.AtLeast = end.Add(-lockTolerance)
 	}
 	lock.AtMost = latest(lock.AtMost, end.Add(lockTolerance))
 	return lock
+}
+
+// noteRetry records the bounds on the wait that a rate_limited denial has announced.
+func (m *Model) noteRetry(d Decision, least, most time.Duration) {
+	for _, v := range d.Verdicts {
+		if d.Outcome != RateLimited || !v.locks() || v.Report {
+			continue
+		}
+		id := v.Bucket.anyRate()
+		lock := m.locks[id]
+		lock.Waiting, lock.RetryBy = true, latest(lock.RetryBy, m.Now.Add(most).Add(2*lockTolerance))
+		if v.Outcome == RateLimited && !v.Unsure && !v.Bucket.Unknown && most != unbounded {
+			lock.RetryFrom = latest(lock.RetryFrom, m.Now.Add(least))
+		}
+		m.locks[id] = lock
+	}
 }
 
 // deniedBy reports whether a denial is certainly due to a verdict: it is sure, or nothing else explains the denial.
@@ -82,7 +114,6 @@ func (v Verdict) mayDeny() bool { return v.Denies() || v.Unsure && !v.Limit.Shad
 // RetryAfter returns bounds on the wait that a rate_limited denial announces: the longest lock, or the longest time until a bucket
 // has refilled. The wait for a quota or a concurrency limit has no upper bound here.
 func (m *Model) RetryAfter(d Decision) (least, most time.Duration) {
-	const unbounded = 1<<63 - 1
 	for _, v := range d.Verdicts {
 		if !v.mayDeny() {
 			continue

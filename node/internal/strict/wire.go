@@ -24,7 +24,7 @@ import (
 //	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], state
 //	result     flags, id, expires, [flags, cost, level, retry, reset, locked …]
 //
-// Nodes before version 4 neither write nor read more.
+// Nodes before version 4 neither write nor read more, and ignore the flag of a usage report in an operation.
 const savedFormat = 1
 
 func (w writer) term(t election.Term) writer { return w.uint(t.Number, t.Writer, uint64(t.Node)) }
@@ -207,7 +207,7 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 		if a.Limit.Sized() {
 			capacity = uint64(a.Limit.Capacity)
 		}
-		w = w.string(a.Limit.Name).string(a.Key).uint(uint64(a.Cost), capacity).flags(&a.Exempt, &a.TooLarge)
+		w = w.string(a.Limit.Name).string(a.Key).uint(uint64(a.Cost), capacity).flags(&a.Exempt, &a.TooLarge, &a.Report)
 	}
 	if op.Kind == limiter.OpShare {
 		return w.state(s.pack(changes{slices.Clone(op.Asks), op.Reservations}))
@@ -221,7 +221,7 @@ func decodeOperation(b []byte) (*operation, error) {
 	for n := r.count(); n > 0 && r.err == nil; n-- {
 		name, a := askName{limit: string(r.bytes())}, limiter.Ask{Key: string(r.bytes())}
 		a.Cost, name.capacity = int64(r.upTo(uint64(crdt.MaxUsed)+1)), crdt.Milli(r.upTo(uint64(crdt.MaxCapacity)))
-		if r.flags(&a.Exempt, &a.TooLarge); len(a.Key) > crdt.MaxKey {
+		if r.flags(&a.Exempt, &a.TooLarge, &a.Report); len(a.Key) > crdt.MaxKey {
 			r.fail()
 		}
 		op.names, op.Asks = append(op.names, name), append(op.Asks, a)

@@ -87,6 +87,7 @@ func (g *generator) newEnvoyCall(c call) envoyCall {
 	e.text += fmt.Sprint(" hits=", hits)
 	if kind == envoyCharge && hits > 0 {
 		e.take, e.charge = request(0), new(request(hits))
+		e.take.Report = true
 	}
 	return e
 }

@@ -26,6 +26,7 @@ const (
 	plansFile   = "limit/plans.go"
 	stepFile    = "limit/step.go"
 	lockoutFile = "limiter/lockout.go"
+	resetFile   = "limiter/reset.go"
 	matchFile   = "internal/match/match.go"
 	forCustomer = "a.Limit, a.Blocked = a.Limit.ForCustomer("
 )
@@ -75,11 +76,11 @@ var mutations = []mutation{
 	{"reject a repeated key", "caller/key.go", "case len(values) > 1:", "case false:"},
 	{"block a network", "limit/network.go", "if !l.plans.customers.HasBlockedNetworks() {", "if true {"},
 	{"end a block", "plan/temporary.go", "c.endBlocks(now)", ""},
-	{"reset usage", lockoutFile, "\tn.reset(l, key)\n", ""},
-	{"reset all rates", lockoutFile, "if l.Sized() {", "if false {"},
-	{"reset the lockout", lockoutFile, "n.reset(l.Locks, l.Shown(key))", ""},
-	{"lock", lockoutFile, "b.Lock(&l.Locks.Definition, r, l.Lockout)", ""},
-	{"extend no lockout", lockoutFile, "if a.LockedFor == 0 {", "if n.reset(l.Locks, l.Shown(a.Key)); true {"},
+	{"reset usage", resetFile, "\tn.reset(l, key)\n", ""},
+	{"reset all rates", resetFile, "if l.Sized() {", "if false {"},
+	{"reset the lockout", resetFile, "n.reset(l.Locks, l.Shown(key))", ""},
+	{"lock", lockoutFile, "b.Lock(&l.Locks.Definition, r, a.LockedFor)", ""},
+	{"extend no lockout", lockoutFile, "a.LockedFor == 0 && a.isExhausted() {", "a.isExhausted() {\nn.reset(a.Limit.Locks, a.Limit.Shown(a.Key))\nn.endWait(a.Limit, a.Key)"},
 	{"lock no unlimited customer", lockoutFile, " || l.Unlimited {", " {"},
 	{"read a locked key", "redis/decide.go", "t.res.Buckets[0].LockedFor > 0 {", "false {"},
 	{"Retry-After of a lockout", lockoutFile, "max(a.RetryAfter, a.LockedFor)", "a.RetryAfter"},

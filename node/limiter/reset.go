@@ -1,0 +1,46 @@
+package limiter
+
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// ResetKey clears a key's usage of a limit, and its lockout. Top-ups stay. Of a limit that callers size, it clears the buckets of all rates.
+func (n *Limiter) ResetKey(l *Limit, key string) {
+	n.reset(l, key)
+	if l.Sized() {
+		for _, rate := range n.ratesOf(l, key) {
+			other := l.Clamped(limit.Size{Capacity: l.Capacity, Rate: rate})
+			n.reset(other, other.SizedKey(l.Shown(key)))
+		}
+	}
+	if l.Locks != nil {
+		n.reset(l.Locks, l.Shown(key))
+		n.endWait(l, key)
+	}
+}
+
+// ratesOf returns the rates at which a key may have buckets of a limit that callers size. If they use very many sizes, that takes a walk.
+func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
+	if l.KnowsAllRates() {
+		return l.Rates()
+	}
+	n.table.walk(false, func(b row) {
+		if b.limit == l.ID && l.Shown(b.key) == l.Shown(key) {
+			rates = append(rates, l.For(b.key).Rate)
+		}
+	})
+	return rates
+}
+
+func (n *Limiter) reset(l *Limit, key string) {
+	b := n.table.find(l, key)
+	defer b.unlock()
+	if b.entry == nil {
+		return
+	}
+	delete(b.shard.backup, b.place)
+	if l, _ = b.of(l); b.Reset(&l.Definition, l.Reading()) {
+		b.touch(dirtyBucket)
+	}
+}
