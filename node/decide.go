@@ -95,7 +95,8 @@ func (n *Node) Decide(r Request) (Result, error) {
 	return out, nil
 }
 
-// Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay. The errors are those of Decide.
+// Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay, and so do a group's limits with a global key.
+// The errors are those of Decide.
 func (n *Node) Reset(limit, key string) error {
 	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Key: key, AnyParts: true}, new(decision.Result))
 }

@@ -500,11 +500,11 @@ paths:
     parameters: *byKey
     post:
       <<: &resetOp
-        description: Top-ups, plans and blocks stay.
+        description: Top-ups, plans and blocks stay. The reset of a group leaves its limits with a global key alone.
         tags: [decisions]
         security: *write
-        parameters: [*named]
-        responses: {"200": {description: The buckets after the reset., content: {application/json: {schema: {$ref: "#/components/schemas/Buckets"}}}}, default: *error}
+        parameters: [*named, {name: only, in: query, description: End the lockout and keep the usage., schema: {type: string, enum: [lockout]}}]
+        responses: {"200": {description: The buckets that were reset., content: {application/json: {schema: {$ref: "#/components/schemas/Buckets"}}}}, default: *error}
       operationId: reset
       summary: Clear a key's usage and lockout
   /v1/reset/{limit}:

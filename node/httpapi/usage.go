@@ -29,9 +29,9 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 	return reply(w, all)
 }
 
-// reset is POST /v1/reset/{limit}/{key}. It returns the buckets as they are afterwards.
+// reset is POST /v1/reset/{limit}/{key}. It returns the buckets that it has reset, as they are afterwards.
 func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
-	var all api.Buckets
+	all := api.Buckets{Limits: []api.Bucket{}} // clients reject null
 	for i, a := range c.res.Asks() {
 		all.Limits = append(all.Limits, s.bucketBody(a.Key, &c.res.Buckets[i]))
 	}

@@ -15,8 +15,35 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 		}
 	}
 	if l.Locks != nil {
-		n.reset(l.Locks, l.Shown(key))
+		n.endLockout(l, key)
 		n.endWait(l, key)
+	}
+}
+
+// EndLockouts ends the lockouts of asks, and keeps their usage. The error is that of GiveBack.
+//
+// For a strict limit it fetches the coordinator's buckets, and shares them again afterwards. Unlike an operation of its own, that also works with
+// a coordinator of an older release.
+func (n *Limiter) EndLockouts(asks []Ask) error {
+	if !n.Share(asks, nil) {
+		return errUndecided
+	}
+	for i := range asks {
+		if l := asks[i].Limit; l.Locks != nil {
+			n.endLockout(l, asks[i].Key)
+		}
+	}
+	if !n.Share(asks, nil) {
+		return errUndecided
+	}
+	return nil
+}
+
+func (n *Limiter) endLockout(l *Limit, key string) {
+	b := n.table.find(l.Locks, l.Shown(key))
+	defer b.unlock()
+	if b.entry != nil && b.Reset(&l.Locks.Definition, l.Locks.Reading()) {
+		b.touch(dirtyBucket)
 	}
 }
 

@@ -121,10 +121,10 @@ func (t *session) charge(words [][]byte) {
 	}
 }
 
-// resetKey is RESET login alice.
+// resetKey is RESET login alice, or RESET login alice only=lockout.
 func (t *session) resetKey(words [][]byte) {
 	if len(words) == 0 {
-		t.fail("usage: RESET LIMIT KEY, or RESET GROUP org=acme user=ann")
+		t.fail("usage: RESET LIMIT KEY, or RESET GROUP org=acme user=ann; add only=lockout to keep the usage")
 	} else if t.decideWords(decision.Reset, words) {
 		t.say("OK")
 	}

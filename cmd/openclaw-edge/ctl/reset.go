@@ -1,24 +1,45 @@
 package ctl
 
-import "github.com/openclaw/edge/node/api"
+import (
+	"errors"
+	"slices"
+	"strings"
 
-type resetCmd struct{ bucketArgs }
+	"github.com/openclaw/edge/node/api"
+)
+
+type resetCmd struct {
+	bucketArgs
+	LockoutOnly bool `help:"End the lockout and keep the usage."`
+}
 
 func (*resetCmd) Help() string {
-	return `Use it after a successful login, for example. Top-ups, plans and blocks stay. For a group, it resets every limit.`
+	return `Use it after a successful login, for example. Top-ups, plans and blocks stay. For a group, it resets every limit except those with a global key.`
 }
 
 func (*resetCmd) Examples() string {
-	return `openclaw-edge reset per-user alice`
+	return `openclaw-edge reset per-user alice
+openclaw-edge reset per-user alice --lockout-only`
 }
 
 func (c *resetCmd) Run(s *session) error {
+	var params []string
+	done := "reset"
+	if c.LockoutOnly {
+		if slices.ContainsFunc(c.Key, func(word string) bool { return strings.HasPrefix(strings.ToLower(word), "only=") }) {
+			return usageError{errors.New("--lockout-only cannot be combined with a key named only; give the key without its name")}
+		}
+		params, done = []string{"only", "lockout"}, "unlocked"
+	}
 	var got api.Buckets
-	if _, err := c.ask(s, "POST", "/v1/reset/", &got); err != nil {
+	if _, err := c.ask(s, "POST", "/v1/reset/", &got, params...); err != nil {
 		return err
 	}
 	for _, b := range got.Limits {
-		s.say("reset: %s has %d of %s tokens left", bucketName(b.Limit, b.Key), b.Tokens, number(b.Capacity+b.ToppedUp))
+		s.say("%s: %s has %d of %s tokens left", done, bucketName(b.Limit, b.Key), b.Tokens, number(b.Capacity+b.ToppedUp))
+	}
+	if len(got.Limits) == 0 {
+		s.say("nothing was %s: the limits of %s have a global key; name one of them instead", done, c.Limit)
 	}
 	return nil
 }

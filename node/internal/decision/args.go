@@ -136,7 +136,7 @@ func (s *Service) ArgNames(req *Request) []string {
 		names = appendKeyNames(names, limits)
 	}
 	if req.Op == Reset {
-		return names
+		return appendNew(names, "only")
 	}
 	names = appendNew(names, req.Op.CostName())
 	switch req.Op {
@@ -169,6 +169,10 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 			req.Keys = append(req.Keys, a)
 		}
 		switch name := strings.ToLower(a.Name); {
+		case name == "only" && req.Op == Reset:
+			if _, isKey := req.Keys.Get(name); !isKey {
+				err = req.parseOnly(a.Value)
+			}
 		case HasName(amounts, name):
 			var n int64
 			n, err = ParseTokens(name, a.Value, 0)

@@ -58,6 +58,8 @@ type Request struct {
 	Clamp   bool       // a size above that maximum is reduced to it, instead of being an error
 	badSize error      // from Parse, if it concerns only limits in shadow mode
 
+	LockoutOnly bool // a reset keeps the usage
+
 	TTL time.Duration // of a reservation; 0: reserve.DefaultTTL
 
 	// Example shows, in the syntax of the front end, how to name these keys. It is used in errors, and may be nil.

@@ -14,8 +14,8 @@
 // A denial is a Result with a reason. An error means that the request was invalid, or that this node cannot serve it now; nothing was taken
 // or counted then.
 //
-// args.go parses the named arguments that HTTP and Redis share, and reservation.go settles and renews. shadow.go has the exceptions for limits in
-// shadow mode.
+// args.go parses the named arguments that HTTP and Redis share, reservation.go settles and renews, and reset.go resets.
+// shadow.go has the exceptions for limits in shadow mode.
 package decision
 
 import (
@@ -149,7 +149,10 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 	if !req.Op.takes() {
 		limits = req.withoutKeyless(limits)
 	}
-	if inFlight := func(l *limiter.Limit) bool { return l.InFlight }; req.Op == Charge || req.Op == Credit || req.Op == Reset {
+	if req.Op == Reset && isGroup(req, limits) {
+		return resetByGroup(limits)
+	}
+	if inFlight := func(l *limiter.Limit) bool { return l.InFlight }; req.Op == Charge || req.Op == Credit {
 		if others := slices.DeleteFunc(slices.Clone(limits), inFlight); len(others) > 0 { // the call has ended, and holds no slot
 			return others, nil
 		}
@@ -180,9 +183,12 @@ func (s *Service) Execute(req *Request, res *Result) error {
 		return nil
 	case Reserve:
 		return s.reserve(req, res)
-	case Credit, Reset:
-		kind := map[Op]limiter.OpKind{Credit: limiter.OpCredit, Reset: limiter.OpReset}[req.Op]
-		if err := s.Limiter.GiveBack(kind, asks); err != nil {
+	case Credit:
+		if err := s.Limiter.GiveBack(limiter.OpCredit, asks); err != nil {
+			return err
+		}
+	case Reset:
+		if err := s.reset(req, asks); err != nil {
 			return err
 		}
 	case Charge:

@@ -1,6 +1,9 @@
 package model
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // lockTolerance is how far the end of a lock or a block may differ, as it is stored in whole seconds and read from a ticking clock.
 const lockTolerance = 1300 * time.Millisecond
@@ -19,10 +22,7 @@ type Lock struct {
 
 // Reset clears a key's usage and lockout, for all rates that callers have used. Grants and running calls stay.
 func (m *Model) Reset(r Request) {
-	for _, l := range m.Config.Resolve(r.Target) {
-		if l.InFlight {
-			continue
-		}
+	for _, l := range m.resetBy(r) {
 		id := m.Lookup(l, r.Keys).anyRate()
 		m.locks[id] = Lock{RetryBy: m.locks[id].RetryBy}
 		for _, b := range m.buckets {
@@ -31,6 +31,21 @@ func (m *Model) Reset(r Request) {
 			}
 		}
 	}
+}
+
+// EndLockout is a reset that keeps the usage.
+func (m *Model) EndLockout(r Request) {
+	for _, l := range m.resetBy(r) {
+		id := m.Lookup(l, r.Keys).anyRate()
+		lock := m.locks[id]
+		lock.AtLeast, lock.AtMost = time.Time{}, time.Time{}
+		m.locks[id] = lock
+	}
+}
+
+// resetBy returns the limits that a reset applies to. One with a global key has to be named directly.
+func (m *Model) resetBy(r Request) []Limit {
+	return slices.DeleteFunc(m.Config.Resolve(r.Target), func(l Limit) bool { return l.InFlight || len(l.Key) == 0 && l.Name != r.Target })
 }
 
 // anyRate returns what the buckets of one key have in common if callers size the limit. They share one lock.

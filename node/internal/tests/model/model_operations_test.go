@@ -37,6 +37,7 @@ var operations = []struct {
 	{4, charge},
 	{3, credit},
 	{3, reset},
+	{1, endLockout},
 	{2, exhaust},
 	{1, lockAndRead},
 	{4, topUp},

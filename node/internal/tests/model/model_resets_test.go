@@ -30,6 +30,19 @@ func reset(w *world, g *generator) {
 	}
 }
 
+func endLockout(w *world, g *generator) {
+	c, ok := w.resetCall(g)
+	if !ok {
+		return
+	}
+	if g.percent(50) {
+		w.decodeOK(w.send("POST", c.url("reset", "only=lockout"), ""), new(any))
+	} else if reply := w.redis("RESET", append(c.words(), "only=lockout")...); reply != "OK" {
+		w.failf("the reply is %v", reply)
+	}
+	w.model.EndLockout(c.Request)
+}
+
 // reset sends a reset through any front end, and does not tell the model.
 func (w *world) reset(g *generator, c call) {
 	pick(g, (*world).httpReset, (*world).redisReset, (*world).nodeReset, (*world).clientReset)(w, c)

@@ -1,0 +1,48 @@
+package limits
+
+import (
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
+)
+
+const resetLimits = `
+limits:
+  - {name: once, key: user, capacity: 1, window: lifetime, strict: %[1]v}
+  - {name: stock, key: global, capacity: 3, window: lifetime, strict: %[1]v}
+  - {name: credits, key: org, capacity: 100, window: month, lockout: 1h, strict: %[1]v}
+groups: {coupon: [once, stock], shared: [stock]}
+`
+
+func TestGroupResetLeavesGlobalLimitsAlone(t *testing.T) {
+	ordinaryAndStrict(t, resetLimits, func(_ *testing.T, nodes []*harness.Operator) {
+		a := nodes[1]
+		a.OK("POST /v1/take/coupon?user=ann", "POST /v1/take/coupon?user=bob")
+		a.Want("POST /v1/reset/coupon?user=ann", `^200  {"limits":\[{"limit":"once","key":"ann","tokens":1,[^\]]*\]}\]}`)
+		a.OK("POST /v1/reset/coupon/bob")
+		a.Want("POST /v1/reset/shared", `^200  {"limits":\[\]}`)
+		a.Want("GET /v1/buckets/stock", `"used":2,`)
+		a.Want("POST /v1/reset/stock", `^200 .*"used":0,`)
+	})
+}
+
+func TestLockoutOnlyResetKeepsTheUsage(t *testing.T) {
+	ordinaryAndStrict(t, resetLimits, func(_ *testing.T, nodes []*harness.Operator) {
+		const take = "POST /v1/take/credits/acme"
+		for i, o := range nodes {
+			nodes[0].OK(take + "?cost=20")
+			nodes[0].Want(take+"?cost=90", `"locked":true`)
+			if !o.Find("credits").Strict {
+				time.Sleep(time.Second)
+			}
+			o.Want("POST /v1/reset/credits/acme?only=usage", "^400 ")
+			o.OK("POST /v1/reset/credits?org=acme&only=lockout")
+			if !o.Find("credits").Strict {
+				time.Sleep(time.Second)
+			}
+			nodes[0].OK(take)
+			nodes[0].WantUsage("org=acme", float64(21*(i+1)), 0)
+		}
+	})
+}
