@@ -149,7 +149,7 @@ func (n *Node) newCollections() (err error) {
 	cfg := &n.cfg
 	quiet := 10*cfg.RoundWAN + cfg.MaxExtrapolation // after this time, every node has a change
 	n.customers = plan.New(plan.Config{Now: now, Local: n.refill.Local.Load, Quiet: quiet, Logger: n.log, Dropped: n.dropped})
-	n.history = history.New(n.log, now)
+	n.history = history.New(n.log, func() time.Time { return n.Limiter.ChangeTime() })
 	n.history.Grantees = n.customers.GrantedKeys
 	n.Limiter, err = limiter.New(limiter.Config{
 		Node: cfg.Node, Writer: n.writer, Limits: cfg.Limits, Version: cfg.LimitsVersion, Customers: n.customers, Coordinator: n.strict,
@@ -166,6 +166,7 @@ func (n *Node) newCollections() (err error) {
 	n.Reservations = reserve.New(reserve.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, Writer: n.writer, Takes: n.Limiter, Refill: n.refill, Quiet: quiet, Wall: n.Limiter.Now,
 		Settled: n.restoredAll, View: n.gossip.View, Confirm: n.confirmLack, CountedAt: n.history.CountedAt, Dropped: n.dropped,
+		IsSetAside: n.history.IsSetAside, EditedAt: n.history.EditedAt,
 	})
 	return nil
 }

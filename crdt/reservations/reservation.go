@@ -121,6 +121,28 @@ func (r *Reservation) Apply(w crdt.Writer, more int64) bool {
 	return true
 }
 
+// takenSlot is the slot of the account in which SetTakenAt records a time, as both P and N. No node has its writer.
+var takenSlot = crdt.SlotID{}
+
+// TakenAt returns a time in Unix milliseconds that orders the estimate among resets and config changes: those at or after it came later. It is the
+// start of the second in the ID, unless SetTakenAt has set another. An ID of the first release counts as made just now.
+func (r *Reservation) TakenAt() int64 {
+	if s, found := r.account.Slot(takenSlot); found {
+		return s.P
+	}
+	if made, known := r.ID.Made(); known {
+		return made * 1000
+	}
+	return math.MaxInt64
+}
+
+// SetTakenAt sets TakenAt of a new reservation whose estimate was taken from a bucket.
+func (r *Reservation) SetTakenAt(at int64) {
+	if at = min(at, maxMoved); at > r.TakenAt() {
+		r.account.Raise(takenSlot, at, at)
+	}
+}
+
 // AppliedBy tells whether the writer has moved tokens for the reservation.
 func (r *Reservation) AppliedBy(w crdt.Writer) bool {
 	_, found := r.account.Slot(crdt.SlotID{Writer: w})

@@ -4,6 +4,8 @@ import "github.com/openclaw/edge/crdt"
 
 // Refunds records what this process has refunded for one reservation, in case a node on the other side of a partition refunds it too.
 type Refunds struct {
+	TakenAt int64 // of the estimate, in Unix milliseconds: a bucket that was reset since gets no refund; 0: unknown
+
 	before          crdt.Discards // of the bucket, before the first refund
 	asked, credited crdt.Milli    // a bucket that has refilled or was reset is credited less than the refund
 }
@@ -14,7 +16,7 @@ func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 	r, amount := l.Reading(), crdt.Milli(min(tokens, crdt.MaxUsed))*crdt.Token
 	b := n.table.find(l, key)
 	defer b.unlock()
-	if b.entry != nil {
+	if b.entry != nil && (record.TakenAt == 0 || b.ResetAt() < record.TakenAt) {
 		if record.asked == 0 {
 			record.before = b.Discards()
 		}

@@ -1,6 +1,8 @@
 package limiter
 
 import (
+	"time"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -60,14 +62,49 @@ func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
 	return rates
 }
 
+// reset clears a bucket, and records when. It does that even if nothing is used, as an open reservation could still refund later usage.
 func (n *Limiter) reset(l *Limit, key string) {
+	now := n.ChangeTime().UnixMilli()
 	b := n.table.find(l, key)
 	defer b.unlock()
 	if b.entry == nil {
 		return
 	}
 	delete(b.shard.backup, b.place)
-	if l, _ = b.of(l); b.Reset(&l.Definition, l.Reading()) {
+	if l, _ = b.of(l); !l.Stale(&b.Bucket) {
+		b.Reset(&l.Definition, l.Reading())
+		b.NoteReset(now)
 		b.touch(dirtyBucket)
 	}
+}
+
+// EstimateTime returns a time in Unix milliseconds for an estimate that is about to be taken: at least the given one, and after the bucket's last reset.
+func (n *Limiter) EstimateTime(l *Limit, key string, least int64) int64 {
+	at, now := max(least, n.ResetAt(l, key)+1), n.Now().UnixMilli()
+	for at > now && at < now+1000 { // a later one comes from a wrong clock
+		if last := n.lastEstimate.Load(); at <= last || n.lastEstimate.CompareAndSwap(last, at) {
+			break
+		}
+	}
+	return at
+}
+
+// ChangeTime returns the time of a reset or a config change that is made now. Now only moves once per tick, so this may be a little later: it is
+// not before the EstimateTime of an earlier estimate.
+func (n *Limiter) ChangeTime() time.Time {
+	now := n.Now()
+	if last := time.UnixMilli(n.lastEstimate.Load()); last.After(now) && last.Sub(now) < time.Second {
+		return last
+	}
+	return now
+}
+
+// ResetAt returns when a bucket was last reset in the limit's window, in Unix milliseconds, or 0.
+func (n *Limiter) ResetAt(l *Limit, key string) int64 {
+	b := n.table.find(l, key)
+	defer b.unlock()
+	if b.entry == nil || l.Stale(&b.Bucket) {
+		return 0
+	}
+	return b.ResetAt()
 }

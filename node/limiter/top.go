@@ -62,5 +62,5 @@ func takenFrom(e *entry) (sum int64) {
 	for _, s := range e.Slots() {
 		sum += s.N
 	}
-	return sum
+	return sum - e.ResetAt()
 }

@@ -103,13 +103,16 @@ func (r *Reservations) review(rec *reservation, now int64) {
 
 // adjust charges the bucket with so many more tokens, which have brought the reservation's account to net. Caller holds mu.
 func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int64) {
-	if rec.made() < l.Start().Unix() {
+	if ended := rec.made() < l.Start().Unix(); ended || !r.isCounted(l, l.Stored(rec.Key), rec.TakenAt()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
-		r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
+		if ended && l.Previous() != nil && r.isCounted(l.Previous(), l.Stored(rec.Key), rec.TakenAt()) {
+			r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
+		}
 		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)
 		return
 	}
 	if more < 0 {
+		rec.refunds.TakenAt = rec.TakenAt() // a reset may come before Refund locks the bucket
 		r.Takes.Refund(l, l.Stored(rec.Key), -more, &rec.refunds)
 		return
 	}
@@ -124,12 +127,14 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 func refundedTwice(rec *reservation, charge int64) int64 {
 	var all, largest int64
 	for _, s := range rec.Account() {
-		all, largest = all+s.P, max(largest, s.P)
+		if s.Writer != 0 { // see SetTakenAt
+			all, largest = all+s.P, max(largest, s.P)
+		}
 	}
 	return max(0, min(charge, all-largest))
 }
 
-// beyond is how much of what was used counts now, if the estimate was taken from a quota that is over: what exceeds it.
+// beyond is how much of what was used counts now, if the estimate is gone or was taken from a quota that is over: what exceeds it.
 func beyond(rec *reservation, used int64) int64 { return max(0, used-rec.Cost) }
 
 // answersFor tells whether this node is the owner of a reservation. It knows all about those that it made in this run. About others it

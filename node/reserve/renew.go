@@ -63,7 +63,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 		if to := r.partID(next, group, p.limit); r.byID[to] == nil || !r.byID[to].Known() {
 			e := p.rec.Estimate
 			e.Node, e.Cost = r.Node, max(0, e.Cost-p.used)
-			rec := r.begin(to, now, most, e)
+			rec := r.begin(to, now, r.takenAt(r.Takes.Find(e.Limit), e.Key, now), most, e)
 			rec.limit, rec.fresh, rec.charged = p.reservedOn, true, !e.Apart
 			if !e.Apart {
 				r.Takes.Adjust(e.Limit, e.Key, e.Cost-r.carryOver(p, e.Cost))
@@ -81,7 +81,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 // for a token bucket in shadow mode. Such a bucket has no debt, so it would drop a part of the new charge, and still get the whole refund.
 func (r *Reservations) carryOver(p *part, tokens int64) int64 {
 	l := r.Takes.Find(p.rec.Limit)
-	if l == nil || !l.Shadow || l.Window != crdt.NoWindow || p.rec.made() < l.Start().Unix() {
+	if l == nil || !l.Shadow || l.Window != crdt.NoWindow || p.rec.made() < l.Start().Unix() || !r.isCounted(l, l.Stored(p.rec.Key), p.rec.TakenAt()) {
 		return 0
 	}
 	if tokens = min(tokens, p.rec.Net()-p.used); tokens <= 0 || !p.rec.Apply(r.Writer, -tokens) {

@@ -140,6 +140,11 @@ type Config struct {
 
 	// CountedAt returns the Amount and InFlight that a limit may have had in a Unix second, if they have changed since. It may be nil.
 	CountedAt func(limit string, second int64) []crdt.Settings
+
+	// IsSetAside tells whether a config change has set aside an estimate that was taken at a time in Unix milliseconds, for a quota in the window
+	// with this start. EditedAt returns the time of the last change that may have. Both may be nil.
+	IsSetAside func(limit string, at int64, start time.Time) bool
+	EditedAt   func() int64
 }
 
 // New makes an empty table.

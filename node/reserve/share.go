@@ -29,7 +29,8 @@ type keyShare struct {
 // hold is what open reservations take that were made in one second, and end in one. Both are Unix seconds.
 type hold struct {
 	until, made, tokens int64
-	apart               bool // from no bucket: calls at once, and what another bucket served
+	takenAt             int64 // see reservations.Reservation.TakenAt
+	apart               bool  // from no bucket: calls at once, and what another bucket served
 }
 
 func (h hold) compare(o hold) int {
@@ -40,7 +41,7 @@ func (h hold) compare(o hold) int {
 			apart = -1
 		}
 	}
-	return cmp.Or(cmp.Compare(h.until, o.until), cmp.Compare(h.made, o.made), apart)
+	return cmp.Or(cmp.Compare(h.until, o.until), cmp.Compare(h.made, o.made), cmp.Compare(h.takenAt, o.takenAt), apart)
 }
 
 // add notes tokens more or fewer.
@@ -87,7 +88,7 @@ func (s *shares) hold(rec *reservation, open bool) {
 	switch {
 	case (rec.open.tokens > 0) == open:
 	case open:
-		rec.open = hold{until: rec.ID.Deadline(), made: rec.made(), tokens: rec.Cost, apart: rec.Apart}
+		rec.open = hold{until: rec.ID.Deadline(), made: rec.made(), takenAt: rec.TakenAt(), tokens: rec.Cost, apart: rec.Apart}
 		rec.share.add(rec.open)
 		s.by[rec.share.of.limit] += rec.open.tokens
 	default:
@@ -119,7 +120,7 @@ func (s *shares) held(limit, key string) int {
 }
 
 // Reserved is how many tokens of a bucket are taken for reservations that are open, or how many calls run at once. Those of a quota that
-// is over do not count.
+// is over do not count, nor those that were reset or set aside.
 func (r *Reservations) Reserved(l *limiter.Limit, key string) (tokens int64) {
 	r.walkOpen(l, key, func(h hold) bool {
 		tokens += h.tokens
@@ -167,6 +168,10 @@ func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at t
 }
 
 func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold) (more bool)) {
+	if r.shares.held(l.Name, key) == 0 {
+		return
+	}
+	resetAt, editedAt := r.Takes.ResetAt(l, key), r.editedAt()
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
 	k, since := r.shares.of[bucketName{l.Name, key}], l.Start().Unix()
@@ -174,6 +179,9 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		return
 	}
 	for _, h := range k.open {
+		if !h.apart && (h.takenAt <= resetAt || h.takenAt <= editedAt && r.isSetAside(l, h.takenAt)) {
+			continue
+		}
 		if h.made >= since && (l.IsPresent() || h.made < l.End().Unix()) && h.apart == l.InFlight && !visit(h) {
 			return
 		}

@@ -9,13 +9,14 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// maxFile is more than the largest set and maxRetired entries need, in bytes.
+// maxFile is more than the largest set and twice maxRetired entries need, in bytes.
 const maxFile = 4 << 20
 
 // file is the stored history, as JSON. Unknown fields are ignored.
 type file struct {
 	Set     []byte    `json:"set"` // see crdt.Set.Bytes
 	Retired []retired `json:"retired,omitempty"`
+	Edits   []edit    `json:"edits,omitempty"`
 }
 
 func (f file) write(path string) error {
@@ -26,16 +27,16 @@ func (f file) write(path string) error {
 	return datafile.Write(path, raw, 0o600)
 }
 
-func decode(raw []byte) (*crdt.Set, []retired, error) {
+func decode(raw []byte) (*crdt.Set, file, error) {
 	var f file
 	if err := json.Unmarshal(raw, &f); err != nil {
-		return nil, nil, err
+		return nil, file{}, err
 	}
 	set, err := crdt.DecodeSet(f.Set)
 	if err != nil {
-		return nil, nil, err
+		return nil, file{}, err
 	}
-	return set, f.Retired, nil
+	return set, f, nil
 }
 
 // Open reads the history of the previous run from path, where Save stores later changes. It must be called before Begin. An empty path keeps the
@@ -45,17 +46,20 @@ func (h *History) Open(path string) {
 		return
 	}
 	var set *crdt.Set
-	var list []retired
+	var f file
 	raw, err := datafile.Read(path, maxFile)
 	if err == nil {
-		set, list, err = decode(raw)
+		set, f, err = decode(raw)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		h.log.Warn("cannot read the limits of the previous run; skipping the check for config changes that affect customer data", "file", path, "err", err)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.path, h.recorded, h.previous, h.retired = path, set, set, list
+	if h.edits = f.Edits; len(h.edits) > 0 {
+		h.editedAt.Store(h.edits[len(h.edits)-1].At)
+	}
+	h.path, h.recorded, h.previous, h.retired = path, set, set, f.Retired
 }
 
 // Unsaved reports whether Save has something to write.

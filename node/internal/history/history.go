@@ -4,12 +4,14 @@
 //	history.go  changes of the limits
 //	topups.go   which top-ups a change sets aside
 //	file.go     what is kept in the data directory
+//	layouts.go  which changes have set a reservation's estimate aside
 package history
 
 import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -38,6 +40,10 @@ type History struct {
 	retired  []retired // oldest first
 	warnings []string  // of the last change, until TakeWarnings
 	unsaved  *file     // what Save has to write; nil: nothing
+
+	edits    []edit       // oldest first
+	editedAt atomic.Int64 // of the last one; read without the lock
+	zones    map[string]*time.Location
 }
 
 // retired is what a limit counted before a change.
@@ -76,6 +82,7 @@ func (h *History) update(change func()) {
 		return
 	}
 	if before != nil {
+		h.noteEdits(before)
 		for i := range before.Limits {
 			h.retired = h.appendRetired(h.retired, &before.Limits[i])
 		}
@@ -84,7 +91,7 @@ func (h *History) update(change func()) {
 	}
 	h.recorded = after
 	if h.path != "" {
-		h.unsaved = &file{Set: after.Bytes(), Retired: slices.Clone(h.retired)}
+		h.unsaved = &file{Set: after.Bytes(), Retired: slices.Clone(h.retired), Edits: slices.Clone(h.edits)}
 	}
 	warnings := h.warnings
 	h.mu.Unlock()

@@ -253,7 +253,9 @@ func (m *Model) Apply(node int, d Decision) {
 			b.Unknown = b.Unknown || v.Unsure && v.Limit.Shadow && v.Limit.UsesRefillClock() // the response does not tell whether it was taken
 		}
 		if lock := m.LockAfter(d, v); lock != v.Lock {
-			lock.AtLeast = latest(lock.AtLeast, m.LockOf(b).AtLeast) // a decision may have several verdicts on one key
+			if other := m.LockOf(b); other != v.Lock { // another verdict of this decision has changed it, or another node at the same moment
+				lock.AtLeast, lock.AtMost, lock.RetryBy = latest(lock.AtLeast, other.AtLeast), latest(lock.AtMost, other.AtMost), latest(lock.RetryBy, other.RetryBy)
+			}
 			m.locks[b.anyRate()] = lock
 		}
 		switch {

@@ -20,11 +20,12 @@ type Lock struct {
 	Waiting            bool // no request has been allowed since the last denial
 }
 
-// Reset clears a key's usage and lockout, for all rates that callers have used. Grants and running calls stay.
+// Reset clears a key's usage, estimates and lockout, for all rates that callers have used. Grants and running calls stay.
 func (m *Model) Reset(r Request) {
 	for _, l := range m.resetBy(r) {
 		id := m.Lookup(l, r.Keys).anyRate()
 		m.locks[id] = Lock{RetryBy: m.locks[id].RetryBy}
+		m.clearParts(id)
 		for _, b := range m.buckets {
 			if b.anyRate() == id {
 				b.Used, b.Margin, b.credited = 0, 0, true
@@ -59,6 +60,14 @@ func (m *Model) MayLoseLock(b *Bucket) {
 	lock := m.LockOf(b)
 	lock.AtLeast, lock.RetryFrom = time.Time{}, time.Time{}
 	m.locks[b.anyRate()] = lock
+}
+
+// MayStillWait records that several nodes have decided at the same moment, so it is open whether an allowed request or a denial came last.
+func (m *Model) MayStillWait() {
+	for id, lock := range m.locks {
+		lock.Waiting, lock.RetryFrom = true, time.Time{}
+		m.locks[id] = lock
+	}
 }
 
 // PauseClock records that the refill clock may have stood still for up to d. Lockouts then last that much longer.

@@ -32,6 +32,7 @@ type Part struct {
 	Estimate int64
 	Made     time.Time
 	Erased   bool // with its customer: a settlement does not count it
+	cleared  bool // by a reset: only usage above the estimate counts
 	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what an empty token bucket in shadow mode let pass
 }
 
@@ -57,6 +58,8 @@ func (m *Model) Settle(i int, used map[string]int64) {
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
 	for _, p := range res.Parts {
 		switch n := used[p.Limit.Counts]; {
+		case !m.holds(p):
+			m.adjustPart(p, max(0, n-p.Estimate))
 		case m.WindowEnded(p): // up to the estimate it counts in its own window, and the excess in the current one
 			within := min(n, p.Estimate)
 			if !res.Expired {
@@ -82,12 +85,15 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 		if !p.Limit.InFlight {
 			p.Estimate = max(0, p.Estimate-used[p.Limit.Counts])
 		}
-		if l := m.Config.Limit(p.Limit.Name); l.Shadow && l.UsesRefillClock() && !old.Expired && !m.WindowEnded(p) {
+		if l := m.Config.Limit(p.Limit.Name); l.Shadow && l.UsesRefillClock() && !old.Expired && !m.WindowEnded(p) && m.holds(p) {
 			old.Parts[j].Estimate -= p.Estimate // the rest stays in the bucket, which has no room for it twice
 		} else {
 			m.adjustPart(p, p.Estimate)
 		}
-		p.Made = m.Now
+		if l := m.Config.Limit(p.Limit.Name); l != nil {
+			p.Limit.OnPartition = l.OnPartition
+		}
+		p.Made, p.cleared = m.Now, false
 		next.Parts = append(next.Parts, p)
 	}
 	m.Settle(i, used)
@@ -98,7 +104,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 func (m *Model) Reserved(b *Bucket) (tokens int64) {
 	for _, res := range m.Reservations {
 		for _, p := range res.Parts {
-			if p.Bucket == b.BucketID && !res.Expired && !p.Erased && !m.WindowEnded(p) && (p.taken || p.Limit.InFlight) {
+			if p.Bucket == b.BucketID && !res.Expired && !p.Erased && !m.WindowEnded(p) && m.holds(p) && (p.taken || p.Limit.InFlight) {
 				tokens += p.Estimate
 			}
 		}
@@ -108,6 +114,23 @@ func (m *Model) Reserved(b *Bucket) (tokens int64) {
 
 // WindowEnded reports whether a part was taken from an earlier window.
 func (m *Model) WindowEnded(p Part) bool { return p.Limit.windowAt(p.Made) != p.Limit.windowAt(m.Now) }
+
+// holds reports whether a part's estimate is still counted: it was not reset, and no other on_partition has replaced its token bucket.
+func (m *Model) holds(p Part) bool {
+	l := m.Config.Limit(p.Limit.Name)
+	return !p.cleared && (l == nil || !l.UsesRefillClock() || l.OnPartition == p.Limit.OnPartition)
+}
+
+// clearParts records that a reset has removed a key's estimates in the current window.
+func (m *Model) clearParts(id BucketID) {
+	for i, res := range m.Reservations {
+		parts := slices.Clone(res.Parts)
+		for j, p := range parts {
+			parts[j].cleared = p.cleared || p.Bucket.anyRate() == id && !m.WindowEnded(p)
+		}
+		m.Reservations[i].Parts = parts
+	}
+}
 
 func (m *Model) adjustPart(p Part, tokens int64) {
 	if !p.taken {
@@ -150,6 +173,9 @@ func (m *Model) expire() {
 		}
 		m.Reservations[i].Expired = true
 		for _, p := range res.Parts {
+			if !m.holds(p) {
+				continue
+			}
 			if m.WindowEnded(p) {
 				m.adjustPrevious(p, -p.Estimate)
 				if b := m.buckets[p.Bucket]; p.Limit.Carries() && p.taken && !p.Limit.ResetsBetween(p.Made, res.ExpiresFrom) {

@@ -108,6 +108,7 @@ func race(w *world, g *generator) {
 	for w.at = range w.cluster.members {
 		w.burst(before.Clone(), c, 1+g.IntN(3))
 	}
+	w.model.MayStillWait()
 }
 
 // burst repeats a call on the current node, which knows only view.

@@ -80,6 +80,7 @@ var mutations = []mutation{
 	{"reset all rates", resetFile, "if l.Sized() {", "if false {"},
 	{"reset the lockout", resetFile, "n.endLockout(l, key)", ""},
 	{"reset no global limit of a group", "internal/decision/reset.go", "return len(l.Keys) == 0", "return false"},
+	{"reset estimates", resetFile, "b.NoteReset(now)", "_ = now"},
 	{"reset only the lockout", "internal/decision/reset.go", "if req.LockoutOnly {", "if false {"},
 	{"lock", lockoutFile, "b.Lock(&l.Locks.Definition, r, a.LockedFor)", ""},
 	{"extend no lockout", lockoutFile, "a.LockedFor == 0 && a.isExhausted() {", "a.isExhausted() {\nn.reset(a.Limit.Locks, a.Limit.Shown(a.Key))\nn.endWait(a.Limit, a.Key)"},

@@ -38,6 +38,7 @@ var operations = []struct {
 	{3, credit},
 	{3, reset},
 	{1, endLockout},
+	{2, resetReserved},
 	{2, exhaust},
 	{1, lockAndRead},
 	{4, topUp},

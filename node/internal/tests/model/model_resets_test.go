@@ -30,6 +30,32 @@ func reset(w *world, g *generator) {
 	}
 }
 
+// resetReserved resets the bucket of an open reservation and charges it, so that a refund of the old estimate would show.
+func resetReserved(w *world, g *generator) {
+	if len(w.model.Reservations) == 0 {
+		reserve(w, g)
+		return
+	}
+	parts := pick(g, w.model.Reservations...).Parts
+	if len(parts) == 0 {
+		return
+	}
+	b := w.model.Bucket(pick(g, parts...).Bucket)
+	if b == nil || !hasBuckets(*w.model.Config.Limit(b.Limit)) || !w.isReachable(b) {
+		return
+	}
+	used := w.callOf(b)
+	c := used
+	if c.Size = nil; len(c.Keys) == 0 {
+		c.makePositional()
+	}
+	w.reset(g, c)
+	w.model.Reset(c.Request)
+	used.Amounts = map[string]int64{model.Cost: 1 + g.amount()}
+	w.decodeOK(w.send("POST", used.url("charge"), ""), new(any))
+	w.model.Charge(used.Request)
+}
+
 func endLockout(w *world, g *generator) {
 	c, ok := w.resetCall(g)
 	if !ok {

@@ -1,0 +1,108 @@
+package history
+
+import (
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// layout is the settings of a limit that decide which buckets it counts in.
+type layout struct {
+	InFlight bool          `json:"in_flight,omitempty"`
+	Policy   crdt.Policy   `json:"on_partition,omitempty"` // of a token bucket, which a window shorter than a minute also is
+	Window   crdt.Window   `json:"window,omitempty"`       // of a quota
+	Length   time.Duration `json:"length_ns,omitempty"`    // of a crdt.Custom window
+	Zone     string        `json:"time_zone,omitempty"`
+}
+
+func layoutOf(d *crdt.Definition) layout {
+	switch {
+	case d.InFlight:
+		return layout{InFlight: true}
+	case d.Window == crdt.NoWindow || d.Interval().Short():
+		return layout{Policy: d.Policy}
+	case d.Window == crdt.Custom:
+		return layout{Window: d.Window, Length: d.Interval().Length()}
+	}
+	return layout{Window: d.Window, Zone: d.Zone}
+}
+
+// edit is the layout that a limit had before it was changed or removed.
+type edit struct {
+	Limit string `json:"limit"`
+	layout
+	At int64 `json:"at_ms"` // Unix milliseconds; later than the edits of earlier sets
+}
+
+// noteEdits records the layouts of a former set that the current one does not have. Caller holds mu.
+func (h *History) noteEdits(before *crdt.Set) {
+	at := max(h.now().UnixMilli(), h.editedAt.Load()+1)
+	for i := range before.Limits {
+		old := &before.Limits[i]
+		if d := h.current.Find(old.Name); !old.PlanEntry && (d == nil || layoutOf(d) != layoutOf(old)) {
+			h.edits = append(h.edits, edit{old.Name, layoutOf(old), at})
+			h.editedAt.Store(at)
+		}
+	}
+	h.edits = slices.Delete(h.edits, 0, max(0, len(h.edits)-maxRetired))
+}
+
+// EditedAt returns when a limit's kind, window or refill clock last changed, in Unix milliseconds, or 0. IsSetAside is false for later times, once
+// Begin has been called.
+func (h *History) EditedAt() int64 { return h.editedAt.Load() }
+
+// IsSetAside reports whether a limit now counts in other buckets than it did at a time in Unix milliseconds. For a quota, start is that of its
+// present or previous window, whichever the caller asks about. A change in the same millisecond counts as later.
+func (h *History) IsSetAside(limit string, at int64, start time.Time) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	was, changed := h.layoutAt(limit, at)
+	if !changed {
+		return false
+	}
+	d := h.current.Find(limit)
+	if d == nil {
+		return true
+	}
+	if now := layoutOf(d); was == now || was.Window == crdt.NoWindow || now.Window == crdt.NoWindow {
+		return was != now
+	}
+	window, zone := crdt.Interval{Window: was.Window}, h.zone(was.Zone)
+	if was.Window == crdt.Custom {
+		window = crdt.IntervalOf(was.Length)
+	}
+	if zone == nil {
+		return true
+	}
+	began, _ := window.Around(time.UnixMilli(at), zone)
+	return !began.Equal(start)
+}
+
+// layoutAt returns the layout that a limit had at a time, if it may have changed since. Caller holds mu.
+func (h *History) layoutAt(limit string, at int64) (was layout, changed bool) {
+	for _, e := range h.edits {
+		if e.Limit == limit && e.At >= at {
+			return e.layout, true
+		}
+	}
+	if !h.begun && h.recorded != nil {
+		if old := h.recorded.Find(limit); old != nil {
+			return layoutOf(old), true
+		}
+	}
+	return was, false
+}
+
+// zone returns a time zone, or nil if it is unknown. It loads each one once. Caller holds mu.
+func (h *History) zone(name string) *time.Location {
+	zone, loaded := h.zones[name]
+	if !loaded {
+		zone, _ = time.LoadLocation(name)
+		if h.zones == nil {
+			h.zones = map[string]*time.Location{}
+		}
+		h.zones[name] = zone
+	}
+	return zone
+}

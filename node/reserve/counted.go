@@ -1,0 +1,33 @@
+package reserve
+
+import "github.com/openclaw/edge/node/limiter"
+
+// A reset removes the estimates in a bucket, and a config change can set them aside. Refunding one would then give back other usage. So each
+// reservation has a time (reservations.Reservation.TakenAt) to compare with the bucket's last reset and with the history of the limits.
+//
+// It is the start of the second in which the estimate was taken, or just after a reset or change in that second that this node knew of. So a
+// reset on another node at about the same moment counts as the later one: in doubt, nothing is refunded.
+
+// takenAt returns that time for an estimate that is about to be taken in a Unix second.
+func (r *Reservations) takenAt(l *limiter.Limit, key string, now int64) int64 {
+	if l == nil || l.InFlight {
+		return 0
+	}
+	return r.Takes.EstimateTime(l, key, max(now*1000, r.editedAt()+1))
+}
+
+func (r *Reservations) editedAt() int64 {
+	if r.EditedAt == nil {
+		return 0
+	}
+	return r.EditedAt()
+}
+
+// isCounted tells whether a key's bucket in the window of l still holds an estimate that was taken in that window.
+func (r *Reservations) isCounted(l *limiter.Limit, key string, takenAt int64) bool {
+	return r.Takes.ResetAt(l, key) < takenAt && !r.isSetAside(l, takenAt)
+}
+
+func (r *Reservations) isSetAside(l *limiter.Limit, takenAt int64) bool {
+	return r.IsSetAside != nil && r.IsSetAside(l.Name, takenAt, l.Start())
+}
