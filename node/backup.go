@@ -96,6 +96,9 @@ func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, er
 	if err != nil {
 		return done, api.Refuse("%v; nothing was changed", err)
 	}
+	if err := n.accounts.AwaitStart(ctx); err != nil { // what is added to a bucket depends on what it has
+		return done, err
+	}
 	before := n.dropped.Total()
 	if err := n.mergeBackup(h, batches); err != nil {
 		return done, api.Refuse("the backup was only partly restored because this node cannot read one of its batches: %v", err)

@@ -745,7 +745,7 @@ paths:
     post:
       operationId: restore
       summary: Merge a backup into the cluster
-      description: Up to 4 GiB.
+      description: Up to 4 GiB. The quota usage of another cluster is added, once.
       tags: [operations]
       security: *operator
       requestBody: {required: true, content: {application/octet-stream: {}}}

@@ -56,7 +56,7 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 func slotInfo(v *gossip.View, slots []crdt.Slot) []SlotInfo {
 	infos := make([]SlotInfo, 0, len(slots))
 	for _, s := range slots {
-		if s.SlotID == crdt.Erased || s.SlotID == crdt.LastReset {
+		if s.IsNote() {
 			continue
 		}
 		info := SlotInfo{Node: "?", Writer: fmt.Sprintf("%016x", uint64(s.Writer)), Taken: crdt.Milli(s.N), Credited: crdt.Milli(s.P)}

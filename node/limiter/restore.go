@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -17,14 +18,18 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 	erasedSince := func(e ledger.Erasure) bool { return e.At > 0 && !made.After(e.At.Time()) }
 	return b.eachSaved(batch, func(in *crdt.Entry) {
 		then, now := theirs[in.Policy], ours[in.Policy]
-		if l := b.n.force.Load().Of(in.Limit, in.Policy); l != nil {
+		l := b.n.force.Load().Of(in.Limit, in.Policy)
+		if l != nil {
 			if l.Steps() {
 				return // the backup does not say which step its clock showed, and the window has usually ended
 			}
 			if erasedSince(l.Erasure(string(in.Key))) {
 				return
 			}
-			if now = ours[l.Policy]; !catchUp(l, in, then) {
+			if now = ours[l.Policy]; l.Strict && l.Window == crdt.NoWindow { // it has a clock of its own, up to which Save has refilled it
+				then, now = in.Bucket.Mark+crdt.Instant(max(0, b.n.Now().Sub(made))), l.Reading()
+			}
+			if !catchUp(l, in, then) {
 				return
 			}
 		} else if erasedSince(b.n.Erasure(in.Limit, string(in.Key))) {
@@ -32,8 +37,75 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 		}
 		in.Bucket.Mark, in.Bucket.Touched = in.Bucket.Mark.Rebase(then, now), in.Bucket.Touched.Rebase(then, now)
 		in.Bucket.ForgetErasure()
+		if l != nil {
+			b.n.reconcile(l, in, made)
+		}
 		b.load(in, made, ours)
 	})
+}
+
+// reconcile replaces a bucket from a backup by the one that has to be merged, as the live bucket may have another history. The result only
+// adds to the live bucket, so takes that come meanwhile still count.
+func (n *Limiter) reconcile(l *Limit, in *crdt.Entry, made time.Time) {
+	backup, isLock := &in.Bucket, limit.IsLocksName(in.Limit)
+	if l = l.Holding(backup.Gen); l == nil || in.Taken != nil || isOutdated(l, in.Key) || !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading) {
+		return // load deals with these
+	}
+	l = l.For(string(in.Key))
+	live, found := n.liveCopy(l, string(in.Key))
+	switch first := backup.Gen - backup.Gen%crdt.Generations; {
+	case l.Window != crdt.NoWindow:
+		if !found || live.Gen/crdt.Generations != backup.Gen/crdt.Generations {
+			live = crdt.Bucket{Gen: first}
+		}
+		*backup = live.Restored(backup, made)
+	case !found:
+	case isLock:
+		*backup = restoredLock(l, live, backup)
+	default:
+		*backup = restoredTokens(l, live, backup)
+	}
+}
+
+// liveCopy returns a copy of a key's bucket, refilled up to now, unless it has none that counts.
+func (n *Limiter) liveCopy(l *Limit, key string) (live crdt.Bucket, found bool) {
+	b := n.table.find(l, key)
+	defer b.unlock()
+	if b.entry == nil || l.Expired(&b.Bucket, l.Reading()) || n.isErased(l.Erasure(key), l, &b.Bucket) {
+		return live, false
+	}
+	live = b.Clone()
+	live.Advance(&l.Definition, l.Reading())
+	return live, true
+}
+
+// restoredTokens is crdt.Bucket.Restored for a token bucket. If each copy has takes that the other lacks, each has refilled for its own, and a
+// join would keep only one refill. So the bucket gets what is still used of the new takes, as far as that makes no debt.
+func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
+	if backup.Gen < live.Gen {
+		return live
+	}
+	replaces := backup.Gen > live.Gen
+	backup.Gen = live.Gen // a later generation would drop the live takes
+	next := live.Clone()
+	if learnt, lacks := next.PNCounter.Join(&backup.PNCounter, math.MaxInt); !replaces && (!learnt || !lacks) {
+		next.Join(backup)
+		return next
+	}
+	added := min(backup.Used(), max(0, crdt.Milli(live.Value()-next.Value())))
+	next.Forgive(max(live.Used(), min(l.Capacity, live.Used()+added)))
+	next.Touched = max(live.Touched, backup.Touched)
+	return next
+}
+
+// restoredLock is crdt.Bucket.Restored for a lockout, whose end is a reading of the clock that it was made on. A live lockout stays as it is, and
+// so does one that was reset after the backup's had begun.
+func restoredLock(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
+	r := l.Reading()
+	if left := backup.LockedFor(&l.Definition, r); left > 0 && live.LockedFor(&l.Definition, r) == 0 && backup.Touched > live.Touched {
+		live.Lock(&l.Definition, r, left)
+	}
+	return live
 }
 
 // catchUp refills a bucket from a backup up to a reading of the backup's clock, and tells whether it is still needed. That has to precede the

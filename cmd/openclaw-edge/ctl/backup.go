@@ -119,7 +119,7 @@ type restoreCmd struct {
 }
 
 func (*restoreCmd) Help() string {
-	return `The backup may come from another cluster with the same limits. Changes that are newer than the backup are kept, and
+	return `The backup may come from another cluster with the same limits; its quota usage is then added. Changes that are newer than the backup are kept, and
 restoring the same file twice has no further effect. The node verifies the whole file first, so a damaged backup changes nothing.
 
 Requires the operator token.`

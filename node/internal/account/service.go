@@ -102,9 +102,9 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// awaitStart waits briefly for a starting node. Until it has caught up it lacks the buckets that a downgrade changes, the grants that a retry
+// AwaitStart waits briefly for a starting node. Until it has caught up it lacks the buckets that a downgrade changes, the grants that a retry
 // repeats, and the time.
-func (s *Service) awaitStart(ctx context.Context) error {
+func (s *Service) AwaitStart(ctx context.Context) error {
 	if s.Starting != nil && !waitUntil(ctx, func() bool { return !s.Starting() }) {
 		return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is still starting; nothing was changed; retry when /readyz returns 200, or on another node"}
 	}

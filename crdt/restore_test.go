@@ -1,0 +1,127 @@
+package crdt
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+// quotaCopy is a quota's bucket in one cluster.
+type quotaCopy struct {
+	Bucket
+	quota  Definition
+	writer Writer
+}
+
+func newQuotaCopy(w Writer) *quotaCopy {
+	h := &quotaCopy{quota: Definition{Capacity: 100 * Token, Window: Day}, writer: w}
+	h.quota.Present, _, _, _ = h.quota.Span(time.Date(2026, 5, 5, 12, 0, 0, 0, time.UTC), time.UTC)
+	h.Gen = h.quota.First
+	return h
+}
+
+func (h *quotaCopy) charge(n Milli) {
+	h.Discard()
+	h.Charge(&h.quota, 0, n, SlotID{h.writer, 1})
+}
+
+// change does anything that can happen to a bucket.
+func (h *quotaCopy) change(r *rand.Rand) {
+	switch n := Milli(1+r.IntN(90)) * Token; r.IntN(8) {
+	case 0:
+		h.Reset(&h.quota, 0)
+	case 1:
+		h.Credit(&h.quota, 0, n, SlotID{h.writer, 1})
+	case 2:
+		h.TopUp(&h.quota, 0, n, SlotID{h.writer, 1})
+	case 3:
+		h.Regenerate(&h.quota, 0)
+	case 4: // a restart
+		h.Bucket, h.writer = h.Clone(), h.writer+1
+	default:
+		h.charge(n)
+	}
+}
+
+func (h *quotaCopy) restore(backup Bucket, made int) {
+	backup = backup.Clone()
+	next := h.Restored(&backup, time.Unix(int64(1+made), 0))
+	h.Join(&next)
+}
+
+func (h *quotaCopy) want(t *testing.T, what string, used, toppedUp Milli) {
+	t.Helper()
+	if h.Used() != used || h.ToppedUp() != toppedUp {
+		t.Fatalf("%s: %d used and %d topped up, want %d and %d\n%+v", what, h.Used(), h.ToppedUp(), used, toppedUp, h.Bucket)
+	}
+}
+
+// A cluster restores its own backups and those of two others, in any order. Each origin counts once, as of its latest backup.
+func TestRestoresAddEachOriginOnce(t *testing.T) {
+	seeds.Run(t, 500, func(t *testing.T, seed uint64) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		clusters := []*quotaCopy{newQuotaCopy(1000), newQuotaCopy(2000), newQuotaCopy(3000)}
+		live, backups, latest := clusters[0], make([][]Bucket, 3), make([]int, 3)
+		for i, c := range clusters {
+			if backups[i] = []Bucket{{}}; i > 0 || r.IntN(2) == 0 {
+				c.charge(Token)
+			}
+		}
+		for range 60 {
+			i := r.IntN(len(clusters))
+			if clusters[i].change(r); len(clusters[i].Slots()) == 0 {
+				clusters[i].Bucket = Bucket{Gen: live.quota.First} // a key without a bucket has no generations
+				continue
+			}
+			if backups[i] = append(backups[i], clusters[i].Clone()); r.IntN(2) == 0 {
+				continue
+			}
+			j, used, toppedUp := 1+r.IntN(len(backups[i])-1), live.Used(), live.ToppedUp()
+			if now, was := &backups[i][j], &backups[i][latest[i]]; i > 0 && j > latest[i] {
+				used, toppedUp, latest[i] = max(0, used+now.Used()-was.Used()), toppedUp+now.ToppedUp()-was.ToppedUp(), j
+			}
+			peer := &quotaCopy{Bucket: live.Clone()}
+			live.restore(backups[i][j], j)
+			live.want(t, "after a restore", used, toppedUp)
+			peer.restore(backups[i][j], j)
+			live.Join(&peer.Bucket)
+			live.want(t, "after the same restore on another node", used, toppedUp)
+		}
+	})
+}
+
+func TestARestoredBucketCountsOnceWhenItsOriginReturns(t *testing.T) {
+	lost, live := newQuotaCopy(1000), newQuotaCopy(2000)
+	lost.charge(70 * Token)
+	lost.Reset(&lost.quota, 0)
+	lost.charge(30 * Token)
+	live.charge(5 * Token)
+	live.restore(lost.Bucket, 1)
+	lost.charge(2 * Token)
+	live.Join(&lost.Bucket)
+	live.want(t, "with the origin's own data", 37*Token, 0)
+	live.restore(lost.Bucket, 2)
+	live.want(t, "with a backup of that data", 37*Token, 0)
+	lost.restore(live.Bucket, 3)
+	lost.want(t, "after moving back", 37*Token, 0)
+}
+
+// Earlier releases keep no slots in a new generation.
+func TestRestoreOfGenerationsWithoutAncestors(t *testing.T) {
+	old := newQuotaCopy(1000)
+	old.charge(70 * Token)
+	first := old.Clone()
+	old.Bucket = Bucket{Gen: old.Gen + 1, Filled: -60 * Token}
+	old.restore(first, 1)
+	old.want(t, "in the same cluster", 60*Token, 0)
+
+	live := newQuotaCopy(2000)
+	live.charge(5 * Token)
+	live.restore(first, 1)
+	for range 2 {
+		live.restore(old.Bucket, 2)
+		live.want(t, "in another cluster", 65*Token, 0)
+	}
+}
