@@ -12,6 +12,7 @@
 //	adjust.go        charges, credits and the bound on debts
 //	lockout.go       lockouts, resets and Retry-After
 //	reservations.go  reserve, renew, settle and expiry
+//	restores.go      backups of another cluster
 //
 // The model is exact, except in these cases where the product promises only bounds:
 //

@@ -64,6 +64,9 @@ var operations = []struct {
 	{1, writeWhileDown},
 	{1, writeInPartition},
 	{1, restoreFreshBackup},
+	{1, restoreOwnBackup},
+	{1, restoreIntoEmptyCluster},
+	{1, restoreOtherCluster},
 }
 
 // takeThrough returns a take through one front end. adapt, if not nil, applies what is special about that front end.

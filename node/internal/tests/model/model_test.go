@@ -8,7 +8,8 @@ package model_test
 //	model_disruptions_test.go  restarts, crashes, races and absent limits
 //	model_accounts_test.go     plans, blocks, overrides and erasures
 //	model_grants_test.go       top-ups and their revocation
-//	model_writes_test.go       administrative writes during crashes, downtime and partitions; restores
+//	model_writes_test.go       administrative writes during crashes, downtime and partitions
+//	model_restores_test.go     restores into the same, an empty and another cluster
 //	model_calls_test.go        random requests
 //	model_conditions_test.go   when and unless, and the attributes of requests
 //	model_resets_test.go       resets, and takes that lead to a lockout

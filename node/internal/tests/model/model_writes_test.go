@@ -1,7 +1,6 @@
 package model_test
 
 import (
-	"net/http"
 	"slices"
 	"time"
 
@@ -113,13 +112,4 @@ func (w *world) changeInPartition(g *generator, c model.Customer) {
 		w.change(c, w.newChange(g, c))
 	}
 	w.sleep(200 * time.Millisecond) // longer than a tick of the clock, so that the next write has a later timestamp
-}
-
-// restoreFreshBackup makes a backup on the current node, and restores it on any node. That must change nothing.
-func restoreFreshBackup(w *world, g *generator) {
-	backup := w.send("GET", "/-/backup", "")
-	w.expectStatus(backup, http.StatusOK)
-	w.at = g.IntN(3) % len(w.cluster.members)
-	w.logf("POST /-/restore with that backup")
-	w.decodeOK(w.serveAsOperator(newRequest("POST", "/-/restore", backup.Body.String())), new(any))
 }

@@ -1,0 +1,29 @@
+package model
+
+// Restore adds the quotas of another cluster's backup. earlier is the latest backup of that cluster that was restored before, or an empty Model;
+// only the difference counts. Both must have been advanced to m.Now.
+func (m *Model) Restore(backup, earlier *Model) {
+	for _, theirs := range backup.Buckets() {
+		l, was := m.Config.Limit(theirs.Limit), Bucket{}
+		if b := earlier.Bucket(theirs.BucketID); b != nil {
+			was = *b
+		}
+		b := m.Lookup(*l, theirs.Keys)
+		b.Used, b.Previous = max(0, b.Used+theirs.Used-was.Used), max(0, b.Previous+theirs.Previous-was.Previous)
+		b.written = true
+		// The time of the other cluster's usage is only estimated on this one's clock, so it may seem to precede a recent erasure.
+		b.Unknown = b.Unknown || theirs.Unknown || m.WasErased(b)
+	}
+	for id, g := range backup.grants {
+		if _, known := m.grants[id]; !known {
+			m.grants[id] = g
+		}
+	}
+}
+
+// RestoreIntoEmpty records that a new cluster continues from a backup, which lacks the windows that are shorter than a minute.
+func (m *Model) RestoreIntoEmpty() {
+	for _, b := range m.buckets {
+		b.Unknown = b.Unknown || m.Config.Limit(b.Limit).Carries()
+	}
+}
