@@ -61,7 +61,7 @@ var layers = map[string][]string{
 	"node/internal/decision":        {"node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match"},
 	"node/internal/headers":         {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
 	"node/internal/ledger":          {"crdt/..."},
-	"node/internal/account":         {"crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
+	"node/internal/account":         {"node/internal/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
 	"node/internal/strict":          {"crdt/...", "gossip", "node/internal/account", "node/internal/durable", "node/internal/strict/election", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
 	"node/internal/strict/election": {},
 	"node/internal/testhook":        {},

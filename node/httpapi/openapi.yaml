@@ -23,10 +23,10 @@ components:
 
   parameters:
     limit: {name: limit, in: path, required: true, description: The name of a limit or a group., schema: {type: string}}
-    key: {name: key, in: path, required: true, description: "The bucket key, 1 to 255 bytes. Encode a slash as %2F.", schema: {type: string}}
+    key: {name: key, in: path, required: true, description: "The bucket key, 1 to 255 bytes. Encode a slash as %2F. Top-ups, resets and reads accept sha256:HASH for a hashed key.", schema: {type: string}}
     id: {name: id, in: path, required: true, description: The reservation ID., schema: {type: string}}
     subject: {name: subject, in: path, required: true, description: "What is rated, 1 to 255 bytes. Encode a slash as %2F.", schema: {type: string}}
-    customer: {name: customer, in: path, required: true, description: "A key name and its value, such as org=acme.", schema: {type: string}}
+    customer: {name: customer, in: path, required: true, description: "A key name and its value, such as org=acme. For a hashed key, the value may be sha256:HASH.", schema: {type: string}}
     cost: {name: cost, in: query, description: Tokens to consume from each limit that counts requests. The default is 1., schema: {type: integer, minimum: 0}}
     tokens: {name: tokens, in: query, description: Tokens to add., schema: {type: integer, minimum: 0}}
     used: {name: used, in: query, description: "Tokens that were used. For a group, name each amount instead.", schema: {type: integer, minimum: 0}}

@@ -12,9 +12,6 @@ import (
 
 // topUp is POST /v1/topup/{limit}/{key}?tokens=50: the key may use so much more of a quota, until its window ends.
 func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
-	if err := s.resolveShown(&c.req, &c.res); err != nil {
-		return 0, err
-	}
 	a := c.res.Tightest()
 	id := strings.Trim(c.request.Header.Get("Idempotency-Key"), `"`) // the draft has it in quotes
 	out, err := s.accounts.TopUp(c.request.Context(), account.TopUp{Limit: a.Limit.Name, Key: a.Key, ID: id, Tokens: a.Cost, Set: c.req.Set})
@@ -42,9 +39,6 @@ func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	if err = s.decisions.Parse(&req, slices.DeleteFunc(args, func(a decision.Arg) bool { return strings.EqualFold(a.Name, "id") })); err == nil {
 		err = s.decisions.Do(&req, &res)
 	}
-	if err == nil {
-		err = s.resolveShown(&req, &res)
-	}
 	if err != nil {
 		return 0, err
 	}
@@ -56,19 +50,6 @@ func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, 
 		return 0, err
 	}
 	return s.writeGranted(w, &res, &out)
-}
-
-// resolveShown directs a top-up to the bucket that /v1/usage shows for the same values. Billing systems know the hash of an API key, not the key.
-func (s *API) resolveShown(req *decision.Request, res *decision.Result) error {
-	if req.Key != "" || len(req.Keys) == 0 {
-		return nil
-	}
-	key := s.usageKey(s.decisions.Limit(req), req.Keys, false)
-	if key == res.Tightest().Key {
-		return nil
-	}
-	req.Key, req.Keys = key, nil
-	return s.decisions.Do(req, res)
 }
 
 func (s *API) writeGranted(w http.ResponseWriter, res *decision.Result, out *account.Granted) (int, error) {

@@ -9,7 +9,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -92,32 +91,13 @@ func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 		if l.Shadow || l.Sized() || len(l.Keys) == 0 || slices.ContainsFunc(l.Keys, missing) || previous && l.Previous() == nil {
 			continue
 		}
-		body.Limits = append(body.Limits, s.usedOf(l, s.usageKey(l, p, previous), previous))
+		key, err := s.decisions.UsageKey(l, p)
+		if err != nil {
+			return body, err
+		}
+		body.Limits = append(body.Limits, s.usedOf(l, key, previous))
 	}
 	return body, nil
-}
-
-// usageKey returns the key of the bucket that /v1/usage shows. A value may be given as a request has it, or as responses show it, such as the hash
-// of an API key. An API key can look like a hash too, so a value counts as shown only if the other bucket is not in use, and this one is or has an account.
-func (s *API) usageKey(l *limiter.Limit, p decision.Args, previous bool) string {
-	values := make([]string, len(l.Keys))
-	for i, name := range l.Keys {
-		values[i] = p.Value(name)
-	}
-	shown := key.Rewrite(l.KeySpec, string(key.Append(nil, values...)))
-	inUse := func(bucket string) bool {
-		used := s.usedOf(l, bucket, previous)
-		return used.Used > 0 || used.ToppedUp > 0
-	}
-	isListed := !slices.ContainsFunc(l.Keys, func(name string) bool {
-		c, _ := s.customerOf(name, p.Value(name))
-		return c.Customer != strings.ToLower(name)+"="+p.Value(name)
-	})
-	k, err := key.FromValues(l.KeySpec, values, nil)
-	if err != nil || k.Bucket != shown && !inUse(k.Bucket) && (inUse(shown) || isListed) { // what is not an address may be a network
-		return shown
-	}
-	return k.Bucket
 }
 
 // usedOf returns what a key has used of a limit in the current window, or in the previous one, which the limit must keep. Plans have no

@@ -62,3 +62,18 @@ func (n *Limiter) HasBucket(key, value string) bool {
 	}
 	return false
 }
+
+// KnowsCustomer is like HasBucket, but also true for a customer that has or had an account, or has a top-up in such a limit.
+func (n *Limiter) KnowsCustomer(key, value string) bool {
+	customers := n.registry.Customers
+	if found := n.HasBucket(key, value); found || customers == nil {
+		return found
+	}
+	if a := customers.Account(key, value); a.Changed() > 0 && strings.HasSuffix(a.Name, "="+value) { // an account is also found by the hash of its value
+		return true
+	}
+	granted := func(l *Limit) bool { return l != nil && customers.Granted(l.Name, value, l.First) > 0 }
+	return slices.ContainsFunc(n.force.Load().All, func(l *Limit) bool {
+		return len(l.Keys) == 1 && strings.EqualFold(l.Keys[0], key) && (granted(l) || granted(l.Previous()))
+	})
+}

@@ -121,9 +121,10 @@ func (s *Service) Values(key, value string) (values []string, orphaned bool, err
 		if network := s.networkOf(key, value); network.isWide() { // first, as responses show that one
 			values = slices.Insert(slices.DeleteFunc(values, func(v string) bool { return v == network.String() }), 0, network.String())
 		}
-		return values, false, nil
+		values, err = s.orHash(key, value, values)
+		return values, false, err
 	}
-	if a := s.Customers.Account(key, value); a.Changed() > 0 {
+	if value, ok := s.orphanedValue(key, value); ok {
 		return []string{value}, true, nil
 	}
 	return nil, false, err
@@ -136,10 +137,6 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		return nil, err
 	}
 	network := s.networkOf(c.Key, c.Value)
-	// An API key can look like a hash. So a value is taken for the hash that an export shows only if it has a bucket, and its own hash has none.
-	if !network.IsValid() && !slices.Contains(values, c.Value) && s.Limiter.HasBucket(c.Key, c.Value) && !s.Limiter.HasBucket(c.Key, values[0]) {
-		values = []string{c.Value}
-	}
 	u := ledger.Update{Key: c.Key, Plan: c.Plan}
 	if c.Plan != nil && *c.Plan != "" {
 		if err := cmp.Or(network.checkPlan(), s.checkPlan(*c.Plan)); err != nil {
@@ -169,7 +166,11 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 			}
 		}
 	}
-	switch sets := new(ledger.Account).Write(&u, 0); {
+	sets := new(ledger.Account).Write(&u, 0)
+	if err := s.checkUnambiguous(c, values, sets.IsSet()); err != nil {
+		return nil, err
+	}
+	switch {
 	case sets.Changed() == 0:
 		return nil, api.Refuse(`no change specified; send {"plan":"NAME"}, {"blocked":"REASON"} or {"overrides":{"LIMIT":1000}}; an empty string removes a plan or block, and null removes an override`)
 	case orphaned && sets.IsSet() && s.hasKey(c.Key): // the value is no longer valid

@@ -6,6 +6,7 @@
 //	change.go   plans, blocks and overrides
 //	block.go    the note and the expiry of a block
 //	network.go  customers that are networks
+//	hashed.go   customers that are named by a hash
 //	topup.go    grants
 //	erase.go    erasures
 package account

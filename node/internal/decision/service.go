@@ -3,7 +3,7 @@
 //
 //	resolve     the name to a limit, or to the limits of a group        Request.Set
 //	select      the limits whose conditions match                       conditions.go
-//	normalize   the key, as each limit counts it                        key.go, and package key
+//	normalize   the key, as each limit counts it                        key.go, hashed.go, and package key
 //	price       the caller's size, and requests or an amount            cost.go
 //	block       a blocked customer is denied, whatever follows          limiter.Ask.Prepare
 //	exempt      an exempt address is allowed, and nothing is taken      the same
@@ -94,7 +94,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	var unpriced error
 	for i, l := range limits {
 		a := &asks[i]
-		k, err := req.keyFor(l)
+		k, err := s.keyOf(req, l)
 		if err != nil && l.Shadow && req.Op.takes() {
 			a.Exempt = true
 			continue

@@ -63,7 +63,8 @@ func hash(value string, buf *Buffer) string {
 	return buf.Keep(AppendHash(room[:0], value))
 }
 
-func isHash(text string) bool {
+// IsHash reports whether a text has the form of a hash that responses show.
+func IsHash(text string) bool {
 	return len(text) == hashDigits && strings.Trim(text, "0123456789abcdef") == ""
 }
 

@@ -46,7 +46,7 @@ func (p *Part) fromPath(value string) string {
 // It rejects nothing.
 func (p *Part) fromStored(value string) string {
 	switch {
-	case isHash(value) || value == NoValue:
+	case IsHash(value) || value == NoValue:
 	case p.Hash, p.Source == Path && !isCleanPath(value, p.Width):
 		value, _ = p.Normalize(value, nil)
 	case p.credentials:

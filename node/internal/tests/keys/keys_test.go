@@ -6,7 +6,8 @@
 //
 //	OPENCLAW_UPDATE=1 go test ./node/internal/tests/keys -run TestKeysAreThoseOfTheRelease
 //
-// testdata/corrected.golden replaces the lines on which the release missed a block or an exemption. No key differs there.
+// testdata/corrected.golden replaces the lines on which the release missed a block or an exemption, or guessed whom a top-up was for. No key
+// differs there.
 package keys
 
 import (
