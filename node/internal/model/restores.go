@@ -22,8 +22,12 @@ func (m *Model) Restore(backup, earlier *Model) {
 }
 
 // RestoreIntoEmpty records that a new cluster continues from a backup, which lacks the windows that are shorter than a minute.
+// Buckets beyond max_buckets may be dropped.
 func (m *Model) RestoreIntoEmpty() {
 	for _, b := range m.buckets {
-		b.Unknown = b.Unknown || m.Config.Limit(b.Limit).Carries()
+		l := m.Config.Limit(b.Limit)
+		if b.Unknown = b.Unknown || l.Carries() || m.Crowded(*l); m.Crowded(*l) {
+			m.MayLoseLock(b)
+		}
 	}
 }
