@@ -96,7 +96,7 @@ func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, er
 	if err != nil {
 		return done, api.Refuse("%v; nothing was changed", err)
 	}
-	if err := n.accounts.AwaitStart(ctx); err != nil { // what is added to a bucket depends on what it has
+	if err := account.AwaitStart(ctx, n.accounts); err != nil { // what is added to a bucket depends on what it has
 		return done, err
 	}
 	before := n.dropped.Total()

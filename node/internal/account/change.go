@@ -60,7 +60,7 @@ func (e *ChangeError) Unwrap() error { return e.Err }
 
 // Apply validates all changes, applies them in order, and makes them durable. With a *ChangeError nothing was applied.
 func (s *Service) Apply(ctx context.Context, changes []Change) (durable.Receipt, error) {
-	if err := s.AwaitStart(ctx); err != nil {
+	if err := s.awaitStart(ctx); err != nil {
 		return durable.Receipt{}, err
 	}
 	var w *write

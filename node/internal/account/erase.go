@@ -22,7 +22,7 @@ type Erased struct {
 // Its tombstone has the end of a second that is yet to come, because reservations tell only the second in which they were made. Erase returns
 // after that time. So everything from before the call is discarded, and everything after it counts.
 func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err error) {
-	if err := s.AwaitStart(ctx); err != nil {
+	if err := s.awaitStart(ctx); err != nil {
 		return out, err
 	}
 	values, err := InOneSet(s.Limiter, func() ([]string, error) {

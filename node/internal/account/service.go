@@ -103,14 +103,17 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// AwaitStart waits briefly for a starting node. Until it has caught up it lacks the buckets that a downgrade changes, the grants that a retry
+// awaitStart waits briefly for a starting node. Until it has caught up it lacks the buckets that a downgrade changes, the grants that a retry
 // repeats, and the time.
-func (s *Service) AwaitStart(ctx context.Context) error {
+func (s *Service) awaitStart(ctx context.Context) error {
 	if s.Starting != nil && !waitUntil(ctx, func() bool { return !s.Starting() }) {
 		return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node is still starting; nothing was changed; retry when /readyz returns 200, or on another node"}
 	}
 	return nil
 }
+
+// AwaitStart is awaitStart for a restore. As a method, it would be part of the public API.
+func AwaitStart(ctx context.Context, s *Service) error { return s.awaitStart(ctx) }
 
 // waitUntil reports whether done returns true within two seconds.
 func waitUntil(ctx context.Context, done func() bool) bool {

@@ -57,7 +57,7 @@ func (s *Service) Revoke(ctx context.Context, t TopUp) (Granted, error) {
 }
 
 func (s *Service) writeGrant(ctx context.Context, t TopUp, apply func(TopUp, versions, *write) (Granted, error)) (Granted, error) {
-	if err := s.AwaitStart(ctx); err != nil {
+	if err := s.awaitStart(ctx); err != nil {
 		return Granted{}, err
 	}
 	var w write
