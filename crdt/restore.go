@@ -25,7 +25,7 @@ const maxAncestors = 3
 
 // IsNote reports whether a slot records something other than tokens.
 func (id SlotID) IsNote() bool {
-	return id == Erased || id.Writer != 0 && toppedUpSerial <= id.Serial && id.Serial <= ancestorSerial
+	return id == Erased || id == LastReset || id.Writer != 0 && toppedUpSerial <= id.Serial && id.Serial <= ancestorSerial
 }
 
 // Restored returns the bucket that has to be joined with b to restore a backup that was made at a time. Both are of the same window of a quota.

@@ -19,6 +19,9 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 	return b.eachSaved(batch, func(in *crdt.Entry) {
 		then, now := theirs[in.Policy], ours[in.Policy]
 		l := b.n.force.Load().Of(in.Limit, in.Policy)
+		if l != nil && l.Window == crdt.NoWindow && (l.InFlight || in.Bucket.IsQuota()) {
+			l = nil // the bucket goes on the shelf, and must not be refilled
+		}
 		if l != nil {
 			if l.Steps() {
 				return // the backup does not say which step its clock showed, and the window has usually ended

@@ -263,3 +263,21 @@ func TestAKeyEditKeepsUsageWithItsTopUps(t *testing.T) {
 		e.wantLeft("ann", 0)
 	})
 }
+
+func TestABackupHasTheUsageThatIsSetAside(t *testing.T) {
+	for _, mistake := range []string{"capacity: 5, refill_rate: 5", "capacity: 5, window: second", "capacity: 5, window: month", "removed"} {
+		var backup string
+		harness.Story(t, 1, limitA("capacity: 0"), func(_ *memnet.Network, nodes []*harness.Operator) {
+			nodes[0].OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=900")
+			nodes[0].Reload(2, limitA(mistake))
+			time.Sleep(time.Second)
+			backup = nodes[0].Do("GET /-/backup", "")
+		})
+		harness.Story(t, 1, limitA(mistake), func(_ *memnet.Network, nodes []*harness.Operator) {
+			time.Sleep(time.Minute)
+			nodes[0].Do("POST /-/restore", backup)
+			nodes[0].Reload(2, limitA("capacity: 0"))
+			nodes[0].ExpectLevel(mistake, "a", "ann", 100, 0)
+		})
+	}
+}
