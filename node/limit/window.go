@@ -90,7 +90,7 @@ func (l *Limit) Holding(gen uint32) *Limit {
 	b := &crdt.Bucket{Gen: gen}
 	switch base := l.Default(); {
 	case l.Window == crdt.NoWindow && b.IsQuota():
-	case !l.Stale(b):
+	case !l.Stale(b) && !l.isBetweenWindows(gen):
 		return l
 	case base.previous != nil && !base.previous.Stale(b):
 		return base.previous
@@ -98,6 +98,12 @@ func (l *Limit) Holding(gen uint32) *Limit {
 		return base.next
 	}
 	return nil
+}
+
+// isBetweenWindows reports whether a generation that is not stale is that of another definition's window. Near its end, a quota accepts the whole
+// range from its present window to the next one.
+func (l *Limit) isBetweenWindows(gen uint32) bool {
+	return l.Window != crdt.NoWindow && gen-l.First >= crdt.Generations && gen-l.First < l.Count-crdt.Generations
 }
 
 // HeldAt reports whether a quota kept the buckets of a generation around a time. If Holding finds no limit for them now, their window has ended.

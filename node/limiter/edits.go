@@ -166,7 +166,7 @@ func (n *Limiter) moveBuckets(e *edit, changed map[string]bool) {
 			if to == nil || keepCopy {
 				n.setAside(b, was, e.oldOwners[was.Name])
 			}
-			if to != nil && to.ID == b.limit && !was.Stale(&b.Bucket) {
+			if to != nil && to.ID == b.limit && !was.Stale(&b.Bucket) && !n.isErased(to.Erasure(b.key), to, &b.Bucket) { // its key may have other names now
 				continue
 			}
 			if to != nil && !was.Stale(&b.Bucket) { // its place there may be taken by a bucket that has yet to move
@@ -300,14 +300,15 @@ func (n *Limiter) hasGrant(a *asideBucket) bool {
 // isOver reports whether the limit that held a bucket would have forgotten it by now.
 func (n *Limiter) isOver(a *asideBucket) bool { return a.until != 0 && n.Now().UnixMilli() >= a.until }
 
+// isOld reports whether only a top-up can still keep a bucket. One of a window that is over applies again under a longer window with that start.
 func (n *Limiter) isOld(a *asideBucket) bool {
-	return a.since != 0 && n.Now().UnixMilli()-a.since > asideFor.Milliseconds()
+	return a.since != 0 && (n.isOver(a) || n.Now().UnixMilli()-a.since > asideFor.Milliseconds())
 }
 
 // hasLapsed reports whether a bucket has been set aside for too long to come back. Usage stays for as long as its top-up, which would otherwise
 // be spent twice.
 func (n *Limiter) hasLapsed(a *asideBucket) bool {
-	return n.isOver(a) || n.isOld(a) && n.caughtUp.Load() && !n.hasGrant(a)
+	return a.window == 0 && n.isOver(a) || n.isOld(a) && n.caughtUp.Load() && !n.hasGrant(a)
 }
 
 // sweepAside drops the buckets of one segment that have lapsed.

@@ -120,7 +120,12 @@ func (n *Limiter) finishEditsOfRestart(e *edit) {
 		if e == nil {
 			n.writeNote(&noted, nil, nil)
 		} else {
-			n.writeNote(&noted, holder(e.old, a.limit, a.policy, a.Gen), e.oldOwners[a.limit])
+			was := holder(e.old, a.limit, a.policy, a.Gen)
+			if was != nil && a.window == 0 { // the stored copy lacks the refill since its last change
+				noted.Bucket = a.Clone()
+				noted.Advance(&was.For(a.key).Definition, was.Reading())
+			}
+			n.writeNote(&noted, was, e.oldOwners[a.limit])
 		}
 		n.shelve(&noted)
 	}

@@ -1,0 +1,62 @@
+package limits
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// In its last minute, a window also accepts the buckets of the next one. Those of a shorter window began between the two.
+func TestARevertInTheLastMinuteOfAWindowKeepsItsUsage(t *testing.T) {
+	withEdits(t, "capacity: 100, window: 2m", func(e *editor) {
+		time.Sleep(time.Until(time.Now().Truncate(2 * time.Minute).Add(time.Minute + time.Second)))
+		e.OK("POST /v1/take/a/ann?cost=90")
+		e.edit("capacity: 100, window: minute")
+		e.OK("POST /v1/take/a/ann?cost=1")
+		e.edit("capacity: 100, window: 2m")
+		e.wantLeft("ann", 10)
+	})
+}
+
+func TestAnErasureUnderAnotherKeyHoldsAfterTheRevert(t *testing.T) {
+	withEdits(t, "capacity: 100, window: lifetime", func(e *editor) {
+		e.OK("POST /v1/take/a/ann?cost=90")
+		e.edit("capacity: 100, window: lifetime, key: [ip, org]")
+		e.OK("POST /-/erase/org=ann")
+		time.Sleep(time.Second)
+		e.edit("capacity: 100, window: lifetime")
+		e.wantLeft("ann", 100)
+	})
+}
+
+func TestAReservationKeepsItsKeyThroughAnEditOfTheKey(t *testing.T) {
+	withEdits(t, "capacity: 100, window: lifetime", func(e *editor) {
+		_, rest, _ := strings.Cut(e.Send("POST /v1/reserve/a/2001:db8::1?cost=60&ttl=10m"), `"id":"`)
+		id, _, _ := strings.Cut(rest, `"`)
+		e.edit("capacity: 100, window: lifetime, key: ip")
+		e.edit("capacity: 100, window: lifetime")
+		e.OK("POST /v1/settle/" + id + "?used=10")
+		e.wantLeft("2001:db8::1", 90)
+	})
+}
+
+func TestASlowerRateDoesNotTakeBackEarlierRefill(t *testing.T) {
+	withEdits(t, "capacity: 1000, refill_rate: 1/s", func(e *editor) {
+		e.OK("POST /v1/take/a/ann?cost=1000")
+		time.Sleep(time.Minute)
+		e.edit("capacity: 1000, refill_rate: 1/d")
+		if b, err := e.Look("a", "ann"); err != nil || b.Level.Whole() < 60 {
+			e.T.Errorf("%d tokens are left, want at least 60 (%v)", b.Level.Whole(), err)
+		}
+	})
+}
+
+func TestUsageThatIsSetAsideOutlivesItsWindowWithItsTopUp(t *testing.T) {
+	withEdits(t, "capacity: 0, window: day", func(e *editor) {
+		e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=900")
+		e.edit("removed")
+		e.idle(4 * day)
+		e.edit("capacity: 0, window: month")
+		e.wantLeft("ann", 100)
+	})
+}
