@@ -49,12 +49,14 @@ type Limit struct {
 	Key  []string // names of the parts; none: global
 	Size
 	Window     string
+	Starts     int            // day of the month; 0: the first
 	Zone       *time.Location // nil: UTC
 	InFlight   bool
 	Counts     string // name of an amount; "": requests
 	Sized      bool   // sized_by: caller
 	Exempt     []string
 	Shadow     bool
+	Strict     bool
 	WarnAt     []int64 // percent, ascending
 	MaxBuckets int     // 0: never reached
 
@@ -80,6 +82,11 @@ func (c Config) Limit(name string) *Limit {
 		}
 	}
 	return nil
+}
+
+// HasStrict reports whether any limit is strict. In shadow mode, none is.
+func (c Config) HasStrict() bool {
+	return slices.ContainsFunc(c.Limits, func(l Limit) bool { return l.Strict && !l.Shadow })
 }
 
 // Resolve returns the members of a group, the one limit with this name, or nil.

@@ -77,6 +77,7 @@ func (m *Model) Clear(c Customer) {
 func (m *Model) Erase(c Customer) {
 	m.erased = append(slices.Clip(m.erased), c)
 	delete(m.accounts, c.String())
+	m.eraseAside(c)
 	for id, b := range m.buckets {
 		if !m.belongsTo(b, c) {
 			continue
@@ -95,29 +96,6 @@ func (m *Model) WasErased(b *Bucket) bool {
 
 func (m *Model) belongsTo(b *Bucket, c Customer) bool {
 	return slices.ContainsFunc(m.customersOf(b), func(part Customer) bool { return part.String() == c.String() })
-}
-
-// Reload replaces the config. The limits must keep their names, keys and windows.
-func (m *Model) Reload(cfg Config) {
-	for _, b := range m.buckets {
-		was, l := m.Config.Limit(b.Limit), cfg.Limit(b.Limit)
-		if l.UsesRefillClock() && l.OnPartition != was.OnPartition {
-			b.startAnew(was.OnPartition, l.OnPartition)
-		}
-		if l.Lockout < was.Lockout || l.OnPartition != was.OnPartition {
-			m.MayLoseLock(b)
-		}
-	}
-	m.resize(func() { m.Config = cfg })
-}
-
-// startAnew empties a bucket that refills, because on_partition has changed. It is not specified whether usage comes back with
-// an earlier value of the setting.
-func (b *Bucket) startAnew(from, to string) {
-	if b.Used+b.Margin > 0 {
-		b.usedUnder = append(slices.Clone(b.usedUnder), from)
-	}
-	b.Used, b.Margin, b.Unknown = 0, 0, b.Unknown || slices.Contains(b.usedUnder, to)
 }
 
 // resize makes a change that may lower capacities. That creates no new debt on a limit that refills, or whose window carries
@@ -193,6 +171,9 @@ func (m *Model) hasAccount(b *Bucket) bool {
 func (m *Model) SizeOf(b *Bucket) Size {
 	l := m.Config.Limit(b.Limit)
 	size, override := Size{l.Capacity, cmp.Or(b.Rate, l.Rate)}, NoOverride
+	if l.Sized {
+		return size // overrides may be left from another kind of limit
+	}
 	for _, c := range slices.Backward(m.customersOf(b)) {
 		a := m.Account(c)
 		if own, ok := a.Overrides[l.Name]; ok && override == NoOverride {
@@ -202,6 +183,9 @@ func (m *Model) SizeOf(b *Bucket) Size {
 			size = size.with(plan)
 			break
 		}
+	}
+	if l.Rate == 0 {
+		override.Rate = 0
 	}
 	return size.with(override)
 }

@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -198,6 +199,10 @@ func (d *Decision) Follow(got Outcome) {
 	}
 }
 
+func (d *Decision) isStrict() bool {
+	return slices.ContainsFunc(d.Verdicts, func(v Verdict) bool { return v.Limit.Strict })
+}
+
 // Left returns a limit's level after the decision, in units of Token.
 func (d *Decision) Left(v Verdict) int64 {
 	if d.Outcome == Allowed && v.takes() {
@@ -233,9 +238,7 @@ func (m *Model) Counts(node int, limit string) Counts { return m.counts[counter{
 
 // ResetCounts records that a node has restarted.
 func (m *Model) ResetCounts(node int) {
-	for _, l := range m.Config.Limits {
-		delete(m.counts, counter{node, l.Name})
-	}
+	maps.DeleteFunc(m.counts, func(c counter, _ Counts) bool { return c.node == node })
 }
 
 // Apply takes the costs of an allowed decision, and counts the decision on a node.
@@ -260,6 +263,8 @@ func (m *Model) Apply(node int, d Decision) {
 		}
 		switch {
 		case v.Outcome == Invalid: // another limit found the customer blocked; this one may or may not be judged
+			c.Unsure++
+		case d.Outcome > RateLimited && (v.Outcome < d.Outcome || !v.Denies()) && d.isStrict(): // the coordinator is not asked
 			c.Unsure++
 		case v.Unsure && (v.Limit.Shadow || d.Outcome != Allowed):
 			c.Unsure++

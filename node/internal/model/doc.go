@@ -6,7 +6,8 @@
 //	conditions.go    when and unless
 //	keys.go          how keys are normalized, and which are exempt
 //	model.go         the state, and how it changes with time
-//	customers.go     plans, blocks, overrides, erasures and reloads
+//	customers.go     plans, blocks, overrides and erasures
+//	edits.go         reloads, and the data that they set aside
 //	grants.go        top-ups
 //	decide.go        the decision order, and what a decision takes and counts
 //	adjust.go        charges, credits and the bound on debts
@@ -19,6 +20,7 @@
 //   - The refill clock advances in ticks, so a partly refilled bucket is known only to within Tolerance.
 //   - A window that is shorter than a minute may end once too few or too many times around a restart or a partition.
 //   - With on_partition: open, the other sides of a long partition may have refilled a bucket, too.
+//   - A token bucket that comes back from an edit with another size or clock may have refilled by any amount.
 //   - The end of a lockout is known only to within about a second.
 //   - Some buckets are Unknown, such as those that may have been evicted at max_buckets.
 //

@@ -21,6 +21,8 @@ type Grant struct {
 	Tokens  int64
 	Made    time.Time
 	Revoked bool
+
+	limit Limit // as it was when the grant was made
 }
 
 // Grant returns the grant with this id, if there is one.
@@ -47,7 +49,7 @@ func (m *Model) Grants() []GrantID {
 func (m *Model) TopUp(id GrantID, tokens int64) {
 	g, ok := m.grants[id]
 	if !ok {
-		g.Made = m.Now
+		g.Made, g.limit = m.Now, *m.Config.Limit(id.Bucket.Limit)
 	}
 	g.Tokens = max(g.Tokens, tokens)
 	m.grants[id] = g
@@ -62,17 +64,18 @@ func (m *Model) Revoke(id GrantID) {
 
 // ToppedUp returns the sum of a bucket's grants in the current window, in tokens.
 func (m *Model) ToppedUp(b *Bucket) int64 {
-	return m.granted(b, m.Config.Limit(b.Limit).windowAt(m.Now))
+	return m.granted(b.BucketID, m.Config.Limit(b.Limit).placeAt(m.Now))
 }
 
 // ToppedUpBefore is ToppedUp for the previous window.
 func (m *Model) ToppedUpBefore(b *Bucket) int64 {
-	return m.granted(b, m.Config.Limit(b.Limit).windowBefore(m.Now))
+	l := m.Config.Limit(b.Limit)
+	return m.granted(b.BucketID, l.placeAt(l.lastOfPrevious(m.Now)))
 }
 
-func (m *Model) granted(b *Bucket, window int64) (tokens int64) {
+func (m *Model) granted(b BucketID, p place) (tokens int64) {
 	for id, g := range m.grants {
-		if id.Bucket == b.BucketID && !g.Revoked && m.Config.Limit(b.Limit).windowAt(g.Made) == window {
+		if id.Bucket == b && !g.Revoked && g.limit.placeAt(g.Made) == p {
 			tokens += g.Tokens
 		}
 	}

@@ -3,6 +3,7 @@ package model
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -75,6 +76,26 @@ func (l Limit) bucketKey(keys Keys) string {
 		parts = append(parts, normalize(name, keys[name]))
 	}
 	return strings.Join(parts, "|")
+}
+
+// isKeyOf reports whether a customer is a part of a bucket's key.
+func (l Limit) isKeyOf(key string, c Customer) bool {
+	i, parts := slices.Index(l.Key, c.Name), strings.Split(key, "|")
+	return i >= 0 && len(parts) == len(l.Key) && parts[i] == normalize(c.Name, c.Value)
+}
+
+// keysFor returns values that lead to a bucket that was counted under another key setting. known are the values that led to it then.
+func (l Limit) keysFor(key string, known Keys) (keys Keys, ok bool) {
+	keys, parts := maps.Clone(known), strings.Split(key, "|")
+	for i, name := range l.Key {
+		if len(parts) != len(l.Key) {
+			return nil, false
+		}
+		if name != AddressKey && (keys[name] == "" || normalize(name, keys[name]) != parts[i]) {
+			keys[name] = parts[i]
+		}
+	}
+	return keys, l.hasKeys(keys) && l.bucketKey(keys) == key
 }
 
 func (l Limit) exempts(keys Keys) bool {

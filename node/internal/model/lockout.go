@@ -58,7 +58,7 @@ func (m *Model) LockOf(b *Bucket) Lock { return m.locks[b.anyRate()] }
 // MayLoseLock records that the lock of a bucket's key may have ended early.
 func (m *Model) MayLoseLock(b *Bucket) {
 	lock := m.LockOf(b)
-	lock.AtLeast, lock.RetryFrom = time.Time{}, time.Time{}
+	lock.AtLeast, lock.RetryFrom, lock.Waiting = time.Time{}, time.Time{}, true
 	m.locks[b.anyRate()] = lock
 }
 
@@ -78,6 +78,10 @@ func (m *Model) PauseClock(d time.Duration) {
 		}
 		lock.RetryFrom, lock.RetryBy = time.Time{}, lock.RetryBy.Add(d) // a restore does not keep the time to retry
 		m.locks[id] = lock
+	}
+	for id, a := range m.asideLocks {
+		a.AtMost = a.AtMost.Add(d)
+		m.asideLocks[id] = a
 	}
 }
 

@@ -29,6 +29,12 @@ type Model struct {
 	locks    map[BucketID]Lock // by BucketID.anyRate
 	unsteady []window          // short windows whose reset may be skipped
 	erased   []Customer
+	behind   time.Duration   // what restarts may have withheld from the refill clock
+	crowded  map[string]bool // limits that have reached max_buckets
+
+	aside      map[asideID]aside
+	asideLocks map[asideLockID]asideLock
+	deferred   []deferred
 }
 
 // BucketID identifies a bucket.
@@ -50,23 +56,23 @@ type Bucket struct {
 	Margin   int64 // possible error of Used
 	Unknown  bool  // Used and Previous cannot be predicted any more
 
-	written   bool     // something was taken or charged
-	credited  bool     // something was given back
-	usedUnder []string // earlier values of on_partition
-	mayReturn int64    // usage that was cleared during the current short window: see Disturb
+	written   bool  // something was taken or charged
+	credited  bool  // something was given back
+	mayReturn int64 // usage that was cleared during the current short window: see Disturb
 }
 
 // New returns a cluster in which nothing has been used.
 func New(cfg Config, now time.Time) *Model {
 	return &Model{Config: cfg, Now: now, buckets: map[BucketID]*Bucket{}, accounts: map[string]Account{},
-		grants: map[GrantID]Grant{}, counts: map[counter]Counts{}, locks: map[BucketID]Lock{}}
+		grants: map[GrantID]Grant{}, counts: map[counter]Counts{}, locks: map[BucketID]Lock{}, crowded: map[string]bool{},
+		aside: map[asideID]aside{}, asideLocks: map[asideLockID]asideLock{}}
 }
 
 // Clone returns an independent copy.
 func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
-		unsteady: m.unsteady, erased: m.erased}
+		unsteady: m.unsteady, erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)
 	}
@@ -105,15 +111,24 @@ func (m *Model) Used(b *Bucket) int64 {
 	return b.Used
 }
 
-// Crowded reports whether a limit has seen more keys than max_buckets.
+// Crowded reports whether a limit has ever seen more keys than max_buckets.
 func (m *Model) Crowded(l Limit) bool {
+	if m.crowded[l.Name] || l.MaxBuckets == 0 {
+		return m.crowded[l.Name]
+	}
 	n := 0
+	for id := range m.aside {
+		if id.Limit == l.Name && l.shows(id.place, m.Now) {
+			n++
+		}
+	}
 	for id := range m.buckets {
 		if id.Limit == l.Name {
 			n++
 		}
 	}
-	return l.MaxBuckets > 0 && n > l.MaxBuckets
+	m.crowded[l.Name] = n > l.MaxBuckets
+	return m.crowded[l.Name]
 }
 
 // markEvictable applies the bound at max_buckets: a bucket with at most one token used may be evicted, and its key may then
@@ -141,11 +156,15 @@ func (m *Model) Advance(now time.Time) {
 		if l.Shadow && l.UsesRefillClock() && b.Used > m.SizeOf(b).Capacity*Token {
 			b.Unknown = true // a shadow limit has no debt, but when it is forgiven is not specified
 		}
+		if l.Strict && l.Rate > 0 && b.Used > 0 {
+			b.Margin = max(b.Margin, Tolerance) // its clock also moves between ticks
+		}
 		b.refill(m.SizeOf(b).Rate.Over(now.Sub(m.Now)))
 	}
 	m.Now = now
 	m.expire()
 	m.expireBlocks()
+	m.expireAside()
 	for _, l := range m.Config.Limits {
 		m.markEvictable(l)
 	}
@@ -164,9 +183,16 @@ func (b *Bucket) refill(amount int64) {
 // case the wall clock has changed. The clock also stands still during the last moments of a stop.
 func (m *Model) StopAll() {
 	m.PauseClock(time.Second * 5 / 4)
+	m.behind += time.Second * 5 / 4
 	for _, b := range m.buckets {
 		if perSecond := m.SizeOf(b).Rate.Over(time.Second); perSecond > 0 && b.Used+b.Margin > 0 {
 			b.Margin = max(b.Margin, Tolerance) + perSecond*5/4
+		}
+	}
+	for id, a := range m.aside {
+		if perSecond := a.size.Rate.Over(time.Second); perSecond > 0 && a.Used+a.Margin > 0 {
+			a.Margin = max(a.Margin, Tolerance) + perSecond*5/4
+			m.aside[id] = a
 		}
 	}
 }

@@ -34,6 +34,9 @@ type Part struct {
 	Erased   bool // with its customer: a settlement does not count it
 	cleared  bool // by a reset: only usage above the estimate counts
 	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what an empty token bucket in shadow mode let pass
+
+	keys    Keys
+	counted place // where the estimate was taken
 }
 
 // Reserve records the reservation of an allowed decision. In a group, limits that count requests have no part: they stay taken.
@@ -46,7 +49,8 @@ func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	}
 	for _, v := range d.Verdicts {
 		if l := v.Limit; l.Name == r.Target || l.InFlight || l.Counts != "" {
-			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.counts()})
+			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.counts(),
+				keys: v.Bucket.Keys, counted: l.placeAt(m.Now)})
 		}
 	}
 	m.Reservations = append(m.Reservations, res)
@@ -58,7 +62,7 @@ func (m *Model) Settle(i int, used map[string]int64) {
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
 	for _, p := range res.Parts {
 		switch n := used[p.Limit.Counts]; {
-		case !m.holds(p):
+		case p.cleared:
 			m.adjustPart(p, max(0, n-p.Estimate))
 		case m.WindowEnded(p): // up to the estimate it counts in its own window, and the excess in the current one
 			within := min(n, p.Estimate)
@@ -85,15 +89,13 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 		if !p.Limit.InFlight {
 			p.Estimate = max(0, p.Estimate-used[p.Limit.Counts])
 		}
-		if l := m.Config.Limit(p.Limit.Name); l.Shadow && l.UsesRefillClock() && !old.Expired && !m.WindowEnded(p) && m.holds(p) {
+		l := m.Config.Limit(p.Limit.Name)
+		if l.Shadow && l.UsesRefillClock() && !old.Expired && !p.cleared && !m.WindowEnded(p) {
 			old.Parts[j].Estimate -= p.Estimate // the rest stays in the bucket, which has no room for it twice
 		} else {
 			m.adjustPart(p, p.Estimate)
 		}
-		if l := m.Config.Limit(p.Limit.Name); l != nil {
-			p.Limit.OnPartition = l.OnPartition
-		}
-		p.Made, p.cleared = m.Now, false
+		p.Made, p.counted, p.cleared = m.Now, l.placeAt(m.Now), false
 		next.Parts = append(next.Parts, p)
 	}
 	m.Settle(i, used)
@@ -104,7 +106,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 func (m *Model) Reserved(b *Bucket) (tokens int64) {
 	for _, res := range m.Reservations {
 		for _, p := range res.Parts {
-			if p.Bucket == b.BucketID && !res.Expired && !p.Erased && !m.WindowEnded(p) && m.holds(p) && (p.taken || p.Limit.InFlight) {
+			if p.Bucket == b.BucketID && !res.Expired && !p.Erased && !m.WindowEnded(p) && !p.cleared && (p.taken || p.Limit.InFlight) {
 				tokens += p.Estimate
 			}
 		}
@@ -112,13 +114,10 @@ func (m *Model) Reserved(b *Bucket) (tokens int64) {
 	return tokens
 }
 
-// WindowEnded reports whether a part was taken from an earlier window.
-func (m *Model) WindowEnded(p Part) bool { return p.Limit.windowAt(p.Made) != p.Limit.windowAt(m.Now) }
-
-// holds reports whether a part's estimate is still counted: it was not reset, and no other on_partition has replaced its token bucket.
-func (m *Model) holds(p Part) bool {
-	l := m.Config.Limit(p.Limit.Name)
-	return !p.cleared && (l == nil || !l.UsesRefillClock() || l.OnPartition == p.Limit.OnPartition)
+// WindowEnded reports whether a part was taken from an earlier window, or from usage that an edit has set aside.
+func (m *Model) WindowEnded(p Part) bool {
+	l := m.Config.Limit(p.Bucket.Limit)
+	return l != nil && (p.counted != l.placeAt(m.Now) || l.Carries() && l.ResetsBetween(p.Made, m.Now))
 }
 
 // clearParts records that a reset has removed a key's estimates in the current window.
@@ -136,7 +135,11 @@ func (m *Model) adjustPart(p Part, tokens int64) {
 	if !p.taken {
 		return
 	}
-	b := m.buckets[p.Bucket]
+	b := m.bucketOf(p)
+	if b == nil {
+		m.adjustUnplaced(p, tokens)
+		return
+	}
 	if m.Config.Limit(b.Limit).exempts(b.Keys) {
 		b.Unknown = true // not specified: the address became exempt while its estimate was held
 	}
@@ -145,11 +148,14 @@ func (m *Model) adjustPart(p Part, tokens int64) {
 
 // adjustPrevious is adjustPart for a part of the previous window. Earlier windows are not kept.
 func (m *Model) adjustPrevious(p Part, tokens int64) {
-	if !p.taken || p.Limit.windowAt(p.Made) != p.Limit.windowBefore(m.Now) {
+	if l := m.Config.Limit(p.Bucket.Limit); !p.taken || !l.KeepsPrevious() || !l.shows(p.counted, m.Now) {
 		return
 	}
-	b := m.buckets[p.Bucket]
-	b.Previous = max(0, b.Previous+tokens*Token)
+	if b := m.bucketOf(p); b != nil {
+		b.Previous = max(0, b.Previous+tokens*Token)
+	} else {
+		m.adjustUnplaced(p, tokens)
+	}
 }
 
 // eraseParts discards a bucket's share of all reservations.
@@ -173,12 +179,12 @@ func (m *Model) expire() {
 		}
 		m.Reservations[i].Expired = true
 		for _, p := range res.Parts {
-			if !m.holds(p) {
+			if p.cleared {
 				continue
 			}
 			if m.WindowEnded(p) {
 				m.adjustPrevious(p, -p.Estimate)
-				if b := m.buckets[p.Bucket]; p.Limit.Carries() && p.taken && !p.Limit.ResetsBetween(p.Made, res.ExpiresFrom) {
+				if b := m.buckets[p.Bucket]; b != nil && p.Limit.Carries() && p.taken && !p.Limit.ResetsBetween(p.Made, res.ExpiresFrom) {
 					b.Margin += min(p.Estimate*Token, b.Used) // if it expired before the end of its window, less was carried over
 				}
 			} else {

@@ -29,8 +29,24 @@ func (l Limit) KeepsPrevious() bool {
 	return l.Length() >= 24*time.Hour || l.Window == "day" || l.Window == "week" || l.Window == "month"
 }
 
-// windowBefore is windowAt for the window before the one that contains t.
-func (l Limit) windowBefore(t time.Time) int64 { return l.windowAt(time.Unix(l.windowAt(t)-1, 0)) }
+// lastOfPrevious returns the last second of the window before the one that contains t.
+func (l Limit) lastOfPrevious(t time.Time) time.Time { return time.Unix(l.windowAt(t)-1, 0) }
+
+// windowID identifies a quota's window by the minute in which it began.
+func (l Limit) windowID(t time.Time) int64 { return l.windowAt(t) / 60 }
+
+// windowEnd returns the end of a quota's window that contains t, or the zero time for limits whose usage never ends with a window.
+func (l Limit) windowEnd(t time.Time) time.Time {
+	start := time.Unix(l.windowAt(t), 0)
+	switch {
+	case l.UsesRefillClock() || start.Unix() == 0:
+		return time.Time{}
+	case l.Length() > 0:
+		return start.Add(l.Length())
+	}
+	days := map[string]int{"day": 1, "week": 7, "month": 31}[l.Window]
+	return time.Unix(l.windowAt(start.AddDate(0, 0, days).Add(2*time.Hour)), 0)
+}
 
 // windowAt returns the start of the window that contains t, in Unix seconds. It is 0 for a limit that never resets.
 func (l Limit) windowAt(t time.Time) int64 {
@@ -47,7 +63,10 @@ func (l Limit) windowAt(t time.Time) int64 {
 	case "week":
 		day -= (int(t.Weekday()) + 6) % 7
 	case "month":
-		day = 1
+		if day < l.Starts {
+			month--
+		}
+		day = max(1, l.Starts)
 	default:
 		return 0
 	}
@@ -78,7 +97,7 @@ func (m *Model) endWindows(b *Bucket, now time.Time) {
 			b.Margin = most - b.Used
 		}
 	case l.ResetsBetween(m.Now, now):
-		if b.Previous = 0; l.windowBefore(now) == l.windowAt(m.Now) {
+		if b.Previous = 0; l.windowAt(l.lastOfPrevious(now)) == l.windowAt(m.Now) {
 			b.Previous = b.Used
 		}
 		b.Used = 0

@@ -23,7 +23,7 @@ func (w *world) pickCustomer(g *generator) (c model.Customer, ok bool) {
 		return c, false
 	}
 	name := pick(g, names...)
-	return model.Customer{Name: name, Value: g.caller()[name]}, slices.Contains(keyNames(w.limitsInForce()), name)
+	return model.Customer{Name: name, Value: g.caller()[name]}, slices.Contains(keyNames(w.model.Config.Limits), name)
 }
 
 func customerPath(route string, c model.Customer) string {
@@ -58,7 +58,7 @@ func blockNetwork(w *world, g *generator) {
 	c := model.Customer{Name: model.AddressKey, Value: pick(g, "10.0.0.0/8", "203.0.113.0/24", "203.0.0.0/16", "203.0.113.8/29", "2001:db8::/48", "2001:db8::/32")}
 	var change model.Change
 	change.Blocked, change.BlockedFor = g.block(70)
-	if slices.Contains(keyNames(w.limitsInForce()), c.Name) {
+	if slices.Contains(keyNames(w.model.Config.Limits), c.Name) {
 		got, _ := w.change(c, change)
 		w.compareAccount(got, c)
 	}
@@ -150,7 +150,7 @@ func (w *world) erase(c model.Customer) (unblocked bool) {
 }
 
 func eraseCustomer(w *world, g *generator) {
-	if c, ok := w.pickCustomer(g); ok {
+	if c, ok := w.pickCustomer(g); ok && !w.model.HasRekeyedPart(c) { // a reservation does not record the names of its keys
 		if blocked := w.model.Account(c).Blocked; w.erase(c) != blocked {
 			w.failf("unblocked is %t, want %t", !blocked, blocked)
 		}

@@ -28,6 +28,9 @@ var keyValues = map[string][]string{
 	model.AddressKey: {"10.1.2.3", "203.0.113.7", "203.0.113.7:50001", "::ffff:203.0.113.7", "2001:db8::1", "2001:db8::2", "2001:db8:1::1"},
 }
 
+// callerRates are those that callers bring for a limit that they size.
+var callerRates = []model.Rate{perMinute(2), perMinute(30), perMinute(30), fivePer15m, threePer7m}
+
 // newCallers returns the few callers of a history. With more, requests would rarely meet in one bucket.
 func (g *generator) newCallers() (callers []model.Keys) {
 	for range 4 {
@@ -49,7 +52,7 @@ func (w *world) callFor(g *generator, accept func(target string, limits []model.
 	// Choosing from the original names keeps a step's target when the config shrinks.
 	targets := slices.Concat(groupNames, groupNames)
 	for _, l := range g.config.Limits {
-		targets = append(targets, l.Name)
+		targets = append(targets, l.Name, l.Name+misspelled)
 	}
 	g.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
 	for _, target := range targets {
@@ -77,7 +80,7 @@ func (g *generator) newCall(target string, limits []model.Limit) call {
 	for _, name := range amountNames {
 		amounts[name] = g.amount()
 	}
-	size := model.Size{Capacity: g.capacity(), Rate: pick(g, perMinute(2), perMinute(30), perMinute(30), fivePer15m, threePer7m)}
+	size := model.Size{Capacity: g.capacity(), Rate: pick(g, callerRates...)}
 
 	c := call{Request: model.Request{Target: target, Keys: model.Keys{}, Amounts: map[string]int64{}}, limits: limits}
 	if hasCost {

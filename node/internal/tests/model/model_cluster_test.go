@@ -54,9 +54,15 @@ func newCluster(nodes int, dir string) *cluster {
 	return c
 }
 
-// configure sets the config for later starts, and reloads it on all running nodes.
+// parse sets the config for later starts.
+func (c *cluster) parse(yaml string) (err error) {
+	c.config, _, err = config.Parse("", []byte(yaml))
+	return err
+}
+
+// configure is parse, and reloads the config on all running nodes.
 func (c *cluster) configure(yaml string) (err error) {
-	if c.config, _, err = config.Parse("", []byte(yaml)); err != nil {
+	if err = c.parse(yaml); err != nil {
 		return err
 	}
 	for _, m := range c.members {

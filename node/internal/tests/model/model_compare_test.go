@@ -169,7 +169,7 @@ func (w *world) compareCounts() {
 			}
 		}
 	}
-	for _, l := range w.limitsInForce() {
+	for _, l := range w.model.Config.Limits {
 		count := func(result string) int64 { return counts[[2]string{l.Name, result}] }
 		got := model.Counts{Allowed: count("allowed"), Rejected: count("rejected"), Shadow: count("shadow")}
 		if w.model.Crowded(l) {

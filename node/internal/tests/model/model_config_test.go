@@ -17,6 +17,7 @@ type generator struct {
 	*rand.Rand
 	config  model.Config // the initial one
 	callers []model.Keys
+	nodes   int
 }
 
 func pick[T any](g *generator, options ...T) T { return options[g.IntN(len(options))] }
@@ -60,7 +61,6 @@ type setting struct {
 	set     func(g *generator, l *model.Limit) // chooses a value
 	clear   func(l *model.Limit)
 	yaml    func(l model.Limit) string // "": not set
-	fixed   bool                       // reloads do not change it
 }
 
 func hasBuckets(l model.Limit) bool { return !l.InFlight }
@@ -73,7 +73,7 @@ var settings = []setting{{
 	clear: func(l *model.Limit) { l.Counts = "" },
 	yaml:  func(l model.Limit) string { return l.Counts },
 }, {
-	name: "sized_by", percent: 35, fixed: true, applies: func(l model.Limit) bool { return l.Rate > 0 && !isSpecial(l.Capacity) },
+	name: "sized_by", percent: 35, applies: func(l model.Limit) bool { return l.Rate > 0 && !isSpecial(l.Capacity) },
 	set:   func(_ *generator, l *model.Limit) { l.Sized = true },
 	clear: func(l *model.Limit) { l.Sized = false },
 	yaml:  func(l model.Limit) string { return when(l.Sized, "caller") },
@@ -95,17 +95,27 @@ var settings = []setting{{
 	clear: func(l *model.Limit) { l.WarnAt = nil },
 	yaml:  func(l model.Limit) string { return yamlList("%d%%", l.WarnAt) },
 }, {
-	name: "max_buckets", percent: 20, fixed: true, applies: hasBuckets,
+	name: "max_buckets", percent: 20, applies: func(l model.Limit) bool { return !l.InFlight && !l.Strict },
 	set:   func(g *generator, l *model.Limit) { l.MaxBuckets = 1 + g.IntN(3) },
 	clear: func(l *model.Limit) { l.MaxBuckets = 0 },
 	yaml:  func(l model.Limit) string { return when(l.MaxBuckets > 0, fmt.Sprint(l.MaxBuckets)) },
 }, {
-	name: "on_partition", percent: 15,
+	name: "on_partition", percent: 15, applies: func(l model.Limit) bool { return !l.Strict },
 	set:   func(g *generator, l *model.Limit) { l.OnPartition = pick(g, "share", "open") },
 	clear: func(l *model.Limit) { l.OnPartition = "" },
 	yaml:  func(l model.Limit) string { return l.OnPartition },
 }, {
-	name: "time_zone", percent: 30, fixed: true, applies: func(l model.Limit) bool { return slices.Contains([]string{"day", "week", "month"}, l.Window) },
+	name: "strict", percent: 10, applies: func(l model.Limit) bool { return l.OnPartition == "" && l.MaxBuckets == 0 },
+	set:   func(g *generator, l *model.Limit) { l.Strict = g.nodes == 1 },
+	clear: func(l *model.Limit) { l.Strict = false },
+	yaml:  func(l model.Limit) string { return when(l.Strict, "true") },
+}, {
+	name: "starts", percent: 30, applies: func(l model.Limit) bool { return l.Window == "month" },
+	set:   func(g *generator, l *model.Limit) { l.Starts = pick(g, 2, 15, 25) },
+	clear: func(l *model.Limit) { l.Starts = 0 },
+	yaml:  func(l model.Limit) string { return when(l.Starts > 0, fmt.Sprint(l.Starts)) },
+}, {
+	name: "time_zone", percent: 30, applies: func(l model.Limit) bool { return slices.Contains([]string{"day", "week", "month"}, l.Window) },
 	set: func(g *generator, l *model.Limit) {
 		l.Zone, _ = time.LoadLocation(pick(g, "Europe/Berlin", "Asia/Tokyo"))
 	},
@@ -149,21 +159,9 @@ func (g *generator) newConfig() model.Config {
 }
 
 func (g *generator) newLimit(name string) model.Limit {
-	const ip, hashed = model.AddressKey, model.HashedKey
-	l := model.Limit{Name: name, Size: model.Size{Capacity: g.anyCapacity()},
-		Key: pick(g, [][]string{{"org"}, {"org"}, {"user"}, {hashed}, {ip}, {ip}, {"org", "user"}, {"org", hashed}, {ip, "user"},
-			{queryKey}, {cookieKey}, {"org", queryKey}, nil}...)}
-	switch n := g.IntN(100); {
-	case n < 40:
-		l.Rate = g.rate()
-	case n < 54:
-		l.Window = pick(g, "second", "3s", "10s", "45s")
-	case n < 90:
-		l.Window = pick(g, "minute", "minute", "90s", "7m", "15m", "hour", "5h", "day", "day", "week", "month", "30d", "lifetime", "lifetime")
-	default:
-		if l.InFlight = true; !isSpecial(l.Capacity) {
-			l.Capacity = 1 + g.Int64N(3)
-		}
+	l := model.Limit{Name: name, Size: model.Size{Capacity: g.anyCapacity()}, Key: g.key()}
+	if g.setKind(&l); l.InFlight && !isSpecial(l.Capacity) {
+		l.Capacity = 1 + g.Int64N(3)
 	}
 	for _, s := range settings {
 		if s.appliesTo(l) && g.percent(s.percent) {
@@ -171,6 +169,31 @@ func (g *generator) newLimit(name string) model.Limit {
 		}
 	}
 	return l
+}
+
+func (g *generator) key() []string {
+	const ip, hashed = model.AddressKey, model.HashedKey
+	return pick(g, [][]string{{"org"}, {"org"}, {"user"}, {hashed}, {ip}, {ip}, {"org", "user"}, {"org", hashed}, {ip, "user"},
+		{queryKey}, {cookieKey}, {"org", queryKey}, nil}...)
+}
+
+// setKind gives a limit a refill rate, a window or in_flight.
+func (g *generator) setKind(l *model.Limit) {
+	l.Rate, l.Window, l.InFlight = 0, "", false
+	switch n := g.IntN(100); {
+	case n < 40:
+		l.Rate = g.rate()
+	case n < 54:
+		l.Window = pick(g, "second", "3s", "10s", "45s")
+	case n < 90:
+		l.Window = g.quotaWindow()
+	default:
+		l.InFlight = true
+	}
+}
+
+func (g *generator) quotaWindow() string {
+	return pick(g, "minute", "minute", "90s", "7m", "15m", "hour", "5h", "day", "day", "week", "month", "month", "30d", "lifetime", "lifetime")
 }
 
 func (g *generator) members(c model.Config) (names []string) {
@@ -193,42 +216,6 @@ func (g *generator) plan(c model.Config) map[string]model.Size {
 		sizes[l.Name] = size
 	}
 	return sizes
-}
-
-// editConfig makes the change of one reload.
-func (g *generator) editConfig(c *model.Config) {
-	l := &c.Limits[g.IntN(len(c.Limits))]
-	switch s := pick(g, settings...); g.IntN(11) {
-	case 0, 1:
-		if l.Capacity = g.anyCapacity(); l.Sized {
-			l.Capacity = g.capacity()
-		}
-	case 2:
-		if l.Rate > 0 {
-			l.Rate = g.rate()
-		}
-	case 3, 4:
-		c.Groups[pick(g, groupNames...)] = g.members(*c)
-	case 5:
-		c.Plans[pick(g, planNames...)] = g.plan(*c)
-	case 6:
-		if g.percent(50) {
-			delete(c.Groups, pick(g, groupNames...))
-		} else {
-			delete(c.Plans, pick(g, planNames...))
-		}
-	case 7:
-		l.OnPartition = pick(g, "", "share", "open")
-	default:
-		for s.fixed || !s.appliesTo(*l) {
-			s = pick(g, settings...)
-		}
-		if s.yaml(*l) != "" && g.percent(60) {
-			s.clear(l)
-		} else {
-			s.set(g, l)
-		}
-	}
 }
 
 // simplerConfigs returns the configs that lack one element of c.

@@ -1,7 +1,6 @@
 package model_test
 
 import (
-	"slices"
 	"time"
 
 	"github.com/openclaw/edge/node/internal/model"
@@ -10,9 +9,11 @@ import (
 // restartNode stops one node cleanly and starts it. Nothing may be lost.
 func restartNode(w *world, _ *generator) {
 	w.compareCounts()
-	w.logf("restart")
-	w.check(w.node().stop())
-	w.startAgain()
+	w.expectNoChange(func() {
+		w.logf("restart")
+		w.check(w.node().stop())
+		w.startAgain()
+	})
 }
 
 // startAgain starts the current node after a stop or a crash.
@@ -29,14 +30,24 @@ func (w *world) startAgain() {
 func restartCluster(w *world, g *generator) {
 	const day = 24 * time.Hour
 	down := pick(g, time.Second, time.Minute, untilNext(time.Hour)-10*time.Second, untilNext(day)-10*time.Second, untilNext(day)+5*day)
-	down = max(time.Second, down.Round(time.Second))
-	w.logf("stop all nodes for %v", down)
+	w.expectNoChange(func() {
+		w.stopAll()
+		w.startAllAfter(max(time.Second, down.Round(time.Second)))
+	})
+}
+
+func (w *world) stopAll() {
+	w.logf("stop all nodes")
 	for i, m := range w.cluster.members {
 		w.at = i
 		w.compareCounts()
 		w.check(m.stop())
 		w.model.ResetCounts(i)
 	}
+}
+
+func (w *world) startAllAfter(down time.Duration) {
+	w.logf("start all nodes after %v", down)
 	w.model.StopAll()
 	w.model.Disturb()
 	time.Sleep(down)
@@ -55,8 +66,11 @@ func (w *world) afterRestart() {
 func (w *world) awaitSnapshot() {
 	if len(w.cluster.members) == 1 {
 		w.logf("wait for a snapshot")
-		w.sleep(w.cluster.config.Persist.SnapshotEvery + time.Second)
-		w.settleDown()
+		for again := true; again; { // a crash may lose a strict limit's refund, rather than give it twice
+			again = w.model.Config.HasStrict() && w.expiresWithin(w.cluster.config.Persist.SnapshotEvery+5*time.Second)
+			w.sleep(w.cluster.config.Persist.SnapshotEvery + time.Second)
+			w.settleDown()
+		}
 	}
 }
 
@@ -130,37 +144,4 @@ func raceCredits(w *world, g *generator) {
 	}
 	w.logf("the next credits reach all nodes at the same moment")
 	w.credit(c, g.Perm(len(w.cluster.members))...)
-}
-
-// removeLimitForAWhile reloads without one limit, lets something happen, and reloads with it again. The model is not told,
-// because nothing of the limit may be lost.
-func removeLimitForAWhile(w *world, g *generator) {
-	name, without := pick(g, g.config.Limits...).Name, w.model.Config.Clone()
-	if without.Limit(name) == nil || len(without.Limits) == 1 {
-		return
-	}
-	removeLimit(&without, name)
-	w.logf("reload all nodes without %s", name)
-	w.configure(without)
-	w.absent = name
-	for range 1 + g.IntN(2) {
-		w.settleDown()
-		pick(g, wait, wait, restartNode, restartNode, restartCluster, crossMinute, eraseCustomer)(w, g)
-	}
-	w.settleDown()
-	for _, b := range w.model.Buckets() {
-		// A node that starts without the limit does not know its window, and cannot tell whether usage preceded a recent erasure.
-		if b.Limit == name && w.model.Config.Limit(name).Carries() && b.Used+b.Margin > 0 && w.model.WasErased(b) {
-			b.Margin += b.Used
-		}
-	}
-	w.logf("reload all nodes with %s", name)
-	w.configure(w.model.Config)
-	w.absent = ""
-	w.sleep(time.Second) // reservations that have expired meanwhile are refunded
-}
-
-// limitsInForce returns the limits that the nodes have now.
-func (w *world) limitsInForce() []model.Limit {
-	return slices.DeleteFunc(slices.Clone(w.model.Config.Limits), func(l model.Limit) bool { return l.Name == w.absent })
 }

@@ -24,8 +24,10 @@ func (w *world) pickGrant(g *generator, percentKnown int) (c call, id model.Gran
 	}
 	id = model.GrantID{Bucket: w.model.Lookup(c.limits[0], c.Keys).BucketID, ID: pick(g, grantIDs...)}
 	if known := w.model.Grants(); g.percent(percentKnown) && len(known) > 0 {
-		id = pick(g, known...)
-		c = w.callOf(w.model.Bucket(id.Bucket))
+		other := pick(g, known...)
+		if b := w.model.Bucket(other.Bucket); b != nil && isQuota(b.Limit, w.model.Config.Resolve(b.Limit)) { // unless it was edited
+			c, id = w.callOf(b), other
+		}
 	}
 	c.Amounts = nil
 	return c, id, !w.model.MayBeForgotten(id)

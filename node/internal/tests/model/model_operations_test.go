@@ -49,7 +49,10 @@ var operations = []struct {
 	{1, eraseCustomer},
 	{3, readUsage},
 	{5, func(w *world, _ *generator) { w.audit() }},
-	{4, reload},
+	{4, edit},
+	{1, revert},
+	{3, editForAWhile},
+	{1, idle},
 	{5, wait},
 	{1, crossMinute},
 	{1, restartNode},
@@ -58,7 +61,6 @@ var operations = []struct {
 	{2, race},
 	{2, raceCredits},
 	{2, raceResets},
-	{1, removeLimitForAWhile},
 	{1, writeOnSeveralNodes},
 	{1, crashAfterWrite},
 	{1, writeWhileDown},
@@ -161,6 +163,10 @@ func reserve(w *world, g *generator) {
 	}
 	c.Reserve = true
 	g.addMistake(&c)
+	w.reserve(g, c)
+}
+
+func (w *world) reserve(g *generator, c call) {
 	var got response
 	ttl := g.ttl()
 	if param := "ttl=" + ttl.String(); g.percent(50) {
@@ -227,7 +233,7 @@ func renew(w *world, g *generator) {
 	i, used, params := w.pickReservation(g)
 	old, ttl := w.model.Reservations[i], g.ttl()
 	params = append(params, "ttl="+ttl.String())
-	if old.Lost() {
+	if old.Lost() || slices.ContainsFunc(old.Parts, w.model.Unplaced) {
 		return // not specified
 	}
 	var renewed api.Renewed
@@ -275,27 +281,6 @@ func (w *world) credit(c call, nodes ...int) {
 		w.decodeOK(w.send("POST", sent.url("credit"), ""), new(any))
 	}
 	w.model.Credit(c.Request, len(nodes))
-}
-
-func reload(w *world, g *generator) {
-	before, cfg := configYAML(w.model.Config), w.model.Config.Clone()
-	g.editConfig(&cfg)
-	if configYAML(cfg) == before {
-		return
-	}
-	lines := func(yaml string) []string { return strings.Split(strings.ReplaceAll(yaml, "  - ", ""), "\n") }
-	only := func(a, b string) string {
-		return strings.Join(slices.DeleteFunc(lines(a), func(line string) bool { return slices.Contains(lines(b), line) }), " ")
-	}
-	w.logf("reload all nodes with %s", cmp.Or(only(configYAML(cfg), before), "no "+only(before, configYAML(cfg))))
-	w.configure(cfg)
-	w.model.Reload(cfg)
-}
-
-// configure reloads all nodes, and does not tell the model.
-func (w *world) configure(cfg model.Config) {
-	w.version++
-	w.check(w.cluster.configure(configFile(cfg, w.version)))
 }
 
 func wait(w *world, g *generator) {

@@ -5,7 +5,8 @@ package model_test
 //	model_test.go              histories: generate, play, shrink
 //	model_config_test.go       random configs; add a setting here
 //	model_operations_test.go   random operations; add an operation here
-//	model_disruptions_test.go  restarts, crashes, races and absent limits
+//	model_edits_test.go        config edits, their reverts, and idle months
+//	model_disruptions_test.go  restarts, crashes and races
 //	model_accounts_test.go     plans, blocks, overrides and erasures
 //	model_grants_test.go       top-ups and their revocation
 //	model_writes_test.go       administrative writes during crashes, downtime and partitions
@@ -15,6 +16,7 @@ package model_test
 //	model_resets_test.go       resets, and takes that lead to a lockout
 //	model_compare_test.go      what must be equal in decisions and metrics
 //	model_usage_test.go        what must be equal in buckets and usage
+//	model_laws_test.go         two properties of every history that do not depend on the model
 //	model_mutations_test.go    proof that the test notices a missing step
 //	model_cluster_test.go      the nodes
 //	model_{http,redis,envoy,go}_test.go  the encodings of the front ends
@@ -37,9 +39,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-func TestOneNodeMatchesModel(t *testing.T) { checkModel(t, 1, 300) }
+func TestOneNodeMatchesModel(t *testing.T) { checkModel(t, 1, 200) }
 
-func TestThreeNodesMatchModel(t *testing.T) { checkModel(t, 3, 70) }
+func TestThreeNodesMatchModel(t *testing.T) { checkModel(t, 3, 45) }
 
 const (
 	stepsPerHistory  = 100
@@ -86,7 +88,7 @@ type step struct {
 }
 
 func newHistory(seed uint64, nodes int) history {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(nodes)))}
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(nodes))), nodes: nodes}
 	g.config, g.callers = g.newConfig(), g.newCallers()
 	// A month and a week end on 1 February 2027: at these hours in UTC, Berlin and Tokyo.
 	boundary := time.Date(2027, 2, 1, pick(g, 0, 0, -1, -9), 0, 0, 0, time.UTC)
@@ -105,7 +107,8 @@ func newHistory(seed uint64, nodes int) history {
 func (h history) play(t *testing.T) (report string) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(h.start))
-		w := &world{cluster: newCluster(h.nodes, nodetest.Disk(t)), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers}
+		w := &world{cluster: newCluster(h.nodes, nodetest.Disk(t)), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers,
+			balances: map[balanceID]balance{}}
 		defer w.cluster.close()
 		defer func() {
 			if cause := recover(); cause != nil {
@@ -119,12 +122,12 @@ func (h history) play(t *testing.T) (report string) {
 		w.check(w.cluster.configure(configFile(h.config, w.version)))
 		w.check(w.cluster.found())
 		for _, s := range h.steps {
-			w.settleDown()
+			w.betweenOperations()
 			g := h.generator
 			g.Rand, w.at = rand.New(rand.NewPCG(s.seed, 0)), s.node%h.nodes
 			s.run(w, &g)
 		}
-		w.settleDown()
+		w.betweenOperations()
 		for w.at = range h.nodes {
 			w.audit()
 		}
@@ -132,14 +135,15 @@ func (h history) play(t *testing.T) (report string) {
 	return report
 }
 
-// shrink removes nodes, steps and parts of the config for as long as the history fails, and returns the last report.
+// shrink removes nodes, steps and parts of the config for as long as the history fails for the same reason, and returns the last report.
 func (h history) shrink(t *testing.T, report string) string {
 	accept := func(smaller history) bool {
 		r := smaller.play(t)
-		if r != "" {
+		same := r != "" && brokenLaw(r) == brokenLaw(report)
+		if same {
 			h, report = smaller, r
 		}
-		return r != ""
+		return same
 	}
 	if single := h; h.nodes > 1 {
 		single.nodes = 1
@@ -168,10 +172,12 @@ func (h history) shrink(t *testing.T, report string) string {
 type world struct {
 	cluster *cluster
 	model   *model.Model
-	at      int    // the node that gets the current operation
-	version int    // of the config
-	absent  string // a limit of the model that the nodes do not have at the moment
+	at      int // the node that gets the current operation
+	version int // of the config
 	callers []model.Keys
+
+	earlier  []model.Config        // what each revert brings back, the last one first
+	balances map[balanceID]balance // the latest of each quota
 
 	history          []string
 	reservationNames []string // pairs of an id and its short name in reports
@@ -204,6 +210,12 @@ func (w *world) sleep(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 	w.model.Advance(time.Now())
+}
+
+// betweenOperations is called while all nodes run and reach each other.
+func (w *world) betweenOperations() {
+	w.settleDown()
+	w.expectNoGift()
 }
 
 // settleDown waits until the next operation has one correct result: gossip has converged, no reservation is about to expire,

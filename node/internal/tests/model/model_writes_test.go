@@ -105,7 +105,7 @@ func (w *world) changeInPartition(g *generator, c model.Customer) {
 		}
 	}
 	// What one side counts after the partition has begun survives an erasure on the other, and an expiry counts.
-	if g.percent(15) && !slices.ContainsFunc(w.model.Reservations, func(r model.Reservation) bool { return !r.Expired && time.Until(r.ExpiresFrom) < time.Minute }) {
+	if g.percent(15) && !w.expiresWithin(time.Minute) && !w.model.HasRekeyedPart(c) {
 		w.erase(c)
 		w.model.Disturb()
 	} else {

@@ -1,0 +1,360 @@
+package model
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// keptAsideFor is how long a later definition finds the data that an edit has left without a place.
+const keptAsideFor = 30 * 24 * time.Hour
+
+// place is what usage belongs to, besides the limit's name and the key. Definitions that have the same place share that usage.
+type place struct {
+	window      int64 // of a quota: see Limit.windowID
+	onPartition string
+	refills     bool
+	inFlight    bool
+}
+
+// placeAt returns where the limit counts at t.
+func (l Limit) placeAt(t time.Time) place {
+	switch {
+	case l.InFlight:
+		return place{inFlight: true}
+	case l.UsesRefillClock():
+		return place{refills: true, onPartition: l.OnPartition}
+	}
+	return place{window: l.windowID(t)}
+}
+
+// shows reports whether a place is the limit's present one, or the previous window that it keeps. l may be nil.
+func (l *Limit) shows(p place, now time.Time) bool {
+	return l != nil && (p == l.placeAt(now) || l.KeepsPrevious() && p == l.placeAt(l.lastOfPrevious(now)))
+}
+
+// counting has the settings that give a count its meaning.
+type counting struct {
+	window, zone string
+	starts       int
+	sized        bool
+	place        place // without a window
+}
+
+func (l Limit) counting() counting {
+	c := counting{l.Window, l.Zone.String(), l.Starts, l.Sized, l.placeAt(time.Time{})}
+	c.place.window = 0
+	return c
+}
+
+type asideID struct {
+	BucketID
+	place place
+}
+
+// aside is usage that no request can reach under the present config.
+type aside struct {
+	Bucket
+	limit   Limit // under which it was counted last
+	size    Size
+	since   time.Time
+	ends    time.Time // of the longest window that it was counted in
+	expires time.Time // zero: only the key setting has changed, so it lasts as long as its place
+}
+
+type asideLockID struct {
+	BucketID
+	counting counting
+}
+
+type asideLock struct {
+	Lock
+	limit Limit
+}
+
+// Reload replaces the config.
+func (m *Model) Reload(cfg Config) {
+	var edited []string
+	for _, was := range m.Config.Limits {
+		l := cfg.Limit(was.Name)
+		if l == nil || l.counting() != was.counting() || !slices.Equal(l.Key, was.Key) {
+			edited = append(edited, was.Name)
+			m.setAside(was, l)
+		}
+	}
+	for _, l := range cfg.Limits {
+		if m.Config.Limit(l.Name) == nil {
+			edited = append(edited, l.Name)
+		}
+	}
+	before := m.Config
+	m.resize(func() { m.Config = cfg })
+	for _, l := range cfg.Limits {
+		if slices.Contains(edited, l.Name) {
+			m.bringBack(l)
+			m.bringLocksBack(l)
+			m.applyDeferred(l)
+		}
+		if was := before.Limit(l.Name); was != nil && l.Lockout < was.Lockout {
+			m.mayLoseLocks(l)
+		}
+	}
+	if !before.HasStrict() && cfg.HasStrict() {
+		m.catchUp()
+	}
+}
+
+// MayHaveKeptRates records that a reload may have taken effect at any time up to now. before is a copy from before it.
+func (m *Model) MayHaveKeptRates(before *Model) {
+	for id, was := range before.buckets {
+		if b := m.buckets[id]; b != nil && m.Config.Limit(id.Limit).UsesRefillClock() && was.Used+was.Margin > 0 {
+			old, rate := before.SizeOf(was).Rate, m.SizeOf(b).Rate
+			b.Margin += min(was.Used+was.Margin, max(old-rate, rate-old).Over(m.Now.Sub(before.Now)))
+		}
+	}
+}
+
+// catchUp records that the refill clock follows the clock of strict limits from now on, from which restarts have withheld nothing.
+func (m *Model) catchUp() {
+	for _, b := range m.buckets {
+		if l := m.Config.Limit(b.Limit); l.UsesRefillClock() && b.Used+b.Margin > 0 {
+			b.Margin += m.SizeOf(b).Rate.Over(m.behind)
+		}
+	}
+	for id, lock := range m.locks {
+		lock.AtLeast, lock.RetryFrom = lock.AtLeast.Add(-m.behind), time.Time{}
+		m.locks[id] = lock
+	}
+	m.Disturb()
+	m.behind = 0
+}
+
+// setAside removes all buckets and locks of a limit. next is its new definition, or nil.
+func (m *Model) setAside(was Limit, next *Limit) {
+	for id, b := range m.buckets {
+		if id.Limit != was.Name {
+			continue
+		}
+		keep := func(used int64, at time.Time) {
+			a := aside{Bucket: *b, limit: was, size: m.SizeOf(b), since: m.Now, ends: was.windowEnd(at)}
+			a.Used, a.Previous = used, 0
+			if longer := m.aside[asideID{id, was.placeAt(at)}]; longer.ends.After(a.ends) {
+				a.ends, a.expires = longer.ends, longer.expires
+			}
+			m.aside[asideID{id, was.placeAt(at)}] = a
+		}
+		if keep(b.Used, m.Now); was.KeepsPrevious() {
+			keep(b.Previous, was.lastOfPrevious(m.Now))
+		}
+		delete(m.buckets, id)
+	}
+	for id, a := range m.aside {
+		if id.Limit == was.Name && was.shows(id.place, m.Now) && (!next.shows(id.place, m.Now) || next.endsBefore(id.place, a, m.Now)) {
+			a.expires = m.Now.Add(keptAsideFor)
+			m.aside[id] = a
+		}
+	}
+	if next != nil && next.placeAt(m.Now) == was.placeAt(m.Now) && next.Sized == was.Sized {
+		return // locks follow the usage
+	}
+	for id, lock := range m.locks {
+		if id.Limit == was.Name {
+			m.asideLocks[asideLockID{id, was.counting()}] = asideLock{lock, was}
+			delete(m.locks, id)
+		}
+	}
+}
+
+// endsBefore reports whether the limit continues usage in a shorter window than it was counted in.
+func (l *Limit) endsBefore(p place, a aside, now time.Time) bool {
+	if p != l.placeAt(now) {
+		now = l.lastOfPrevious(now)
+	}
+	return l.windowEnd(now).Before(a.ends)
+}
+
+// bringBack gives a limit the usage that belongs to its places. What a shorter window continues also stays aside.
+func (m *Model) bringBack(l Limit) {
+	for id, a := range m.aside {
+		if id.Limit != l.Name || !l.shows(id.place, m.Now) {
+			continue
+		}
+		if !l.endsBefore(id.place, a, m.Now) {
+			a.expires = time.Time{}
+			m.aside[id] = a
+		}
+		keys, reachable := l.keysFor(id.Key, a.Keys)
+		if !reachable || l.Sized != (id.Rate > 0) {
+			continue
+		}
+		if a.expires.IsZero() {
+			delete(m.aside, id)
+		}
+		a.Unknown = a.Unknown || m.mayHaveLapsed(id, a, l)
+		b := m.buckets[id.BucketID]
+		if b == nil {
+			b = &Bucket{BucketID: id.BucketID, Keys: keys}
+			m.buckets[id.BucketID] = b
+		}
+		b.Unknown, b.written, b.credited = b.Unknown || a.Unknown, b.written || a.written, b.credited || a.credited
+		if id.place != l.placeAt(m.Now) {
+			b.Previous = a.Used
+			continue
+		}
+		if b.Used, b.Margin, b.mayReturn = a.Used, a.Margin, a.mayReturn; l.UsesRefillClock() {
+			m.refillReturned(b, a)
+		}
+	}
+	m.markEvictable(l)
+}
+
+// mayHaveLapsed reports whether usage without a top-up may or may not return: it has waited for more than 30 days under another key setting, or
+// its own window has ended, and l has a longer one with the same start.
+func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
+	ended := !a.ends.IsZero() && !m.Now.Before(a.ends) && l.counting() != a.limit.counting()
+	return (ended || m.Now.Sub(a.since) > keptAsideFor) && m.granted(id.BucketID, id.place) == 0
+}
+
+// refillReturned refills a bucket for the time that it was aside. It has no more debt than it had. If its size or its clock has changed
+// meanwhile, it is only known not to have lost tokens.
+func (m *Model) refillReturned(b *Bucket, a aside) {
+	l, size, away := m.Config.Limit(b.Limit), m.SizeOf(b), m.Now.Sub(a.since)
+	if size.Capacity < a.size.Capacity {
+		b.Used = min(b.Used, size.Capacity*Token+max(0, b.Used-a.size.Capacity*Token), m.maxUsed(b))
+	}
+	if l.Carries() && b.written && l.Window != a.limit.Window {
+		b.Margin += a.size.Rate.Over(l.Length()) // the clock of a short window stands at its start, before the latest refill
+	}
+	switch {
+	case b.Used+b.Margin == 0:
+	case l.Carries() || a.limit.Carries():
+		if away > 0 || l.Window != a.limit.Window {
+			b.Margin += size.Rate.Over(a.limit.Length()) // the clock of a short window is ahead by up to its length
+			b.mayHaveRefilled()
+		}
+	case away > 0 && (size != a.size || a.expires.IsZero()):
+		b.mayHaveRefilled()
+	default:
+		b.refill(size.Rate.Over(away))
+	}
+}
+
+// mayHaveRefilled widens the margin to include an unused bucket.
+func (b *Bucket) mayHaveRefilled() {
+	b.Used = (b.Used + b.Margin + 1) / 2
+	b.Margin = b.Used
+}
+
+// bringLocksBack gives a limit the locks that started under its kind and window. Those of other definitions may return with their usage.
+func (m *Model) bringLocksBack(l Limit) {
+	for id, a := range m.asideLocks {
+		if id.Limit != l.Name || id.counting != l.counting() && a.limit.placeAt(m.Now) != l.placeAt(m.Now) {
+			continue
+		}
+		lock := m.locks[id.BucketID]
+		lock.AtMost, lock.RetryBy, lock.Waiting = latest(lock.AtMost, a.AtMost), latest(lock.RetryBy, a.RetryBy), lock.Waiting || a.Waiting
+		if id.counting == l.counting() {
+			if delete(m.asideLocks, id); l.Lockout >= a.limit.Lockout {
+				lock.AtLeast = latest(lock.AtLeast, a.AtLeast)
+			}
+		}
+		m.locks[id.BucketID] = lock
+	}
+}
+
+// mayLoseLocks records that a limit's locks may end early, because its lockout has become shorter.
+func (m *Model) mayLoseLocks(l Limit) {
+	for id, lock := range m.locks {
+		if id.Limit == l.Name {
+			lock.AtLeast, lock.RetryFrom = time.Time{}, time.Time{}
+			m.locks[id] = lock
+		}
+	}
+}
+
+// expireAside drops the usage that has been aside for too long, unless the key has a top-up in that window.
+func (m *Model) expireAside() {
+	maps.DeleteFunc(m.aside, func(id asideID, a aside) bool {
+		if a.expires.IsZero() {
+			return !m.Config.Limit(id.Limit).shows(id.place, m.Now)
+		}
+		return m.Now.After(a.expires) && m.granted(id.BucketID, id.place) == 0
+	})
+}
+
+// eraseAside discards what a customer has under earlier definitions.
+func (m *Model) eraseAside(c Customer) {
+	maps.DeleteFunc(m.aside, func(id asideID, a aside) bool { return a.limit.isKeyOf(id.Key, c) })
+	maps.DeleteFunc(m.asideLocks, func(id asideLockID, a asideLock) bool { return a.limit.isKeyOf(id.Key, c) })
+	maps.DeleteFunc(m.grants, func(id GrantID, g Grant) bool { return g.limit.isKeyOf(id.Bucket.Key, c) })
+	m.deferred = slices.DeleteFunc(slices.Clone(m.deferred), func(d deferred) bool { return d.Limit.isKeyOf(d.Bucket.Key, c) })
+	for _, res := range m.Reservations {
+		for _, p := range res.Parts {
+			if p.Limit.isKeyOf(p.Bucket.Key, c) {
+				m.eraseParts(p.Bucket)
+			}
+		}
+	}
+}
+
+// HasRekeyedPart reports whether a customer has a part in a reservation of a limit whose key setting has changed since.
+func (m *Model) HasRekeyedPart(c Customer) bool {
+	return slices.ContainsFunc(m.Reservations, func(res Reservation) bool {
+		return slices.ContainsFunc(res.Parts, func(p Part) bool {
+			l := m.Config.Limit(p.Bucket.Limit)
+			return l != nil && p.Limit.isKeyOf(p.Bucket.Key, c) != l.isKeyOf(p.Bucket.Key, c)
+		})
+	})
+}
+
+// deferred is a charge or a refund for a reservation whose limit is missing.
+type deferred struct {
+	Part
+	tokens int64
+}
+
+func (m *Model) applyDeferred(l Limit) {
+	all := m.deferred
+	m.deferred = nil
+	for _, d := range all {
+		switch {
+		case d.Bucket.Limit != l.Name:
+			m.deferred = append(m.deferred, d)
+		case m.WindowEnded(d.Part) && d.tokens < 0:
+			m.adjustPrevious(d.Part, d.tokens)
+		default:
+			m.adjustPart(d.Part, d.tokens)
+		}
+	}
+}
+
+// bucketOf returns the bucket that a part's settlement changes under the present definition, or nil if that has none for its key.
+func (m *Model) bucketOf(p Part) *Bucket {
+	l := m.Config.Limit(p.Bucket.Limit)
+	if l == nil || l.InFlight != p.Limit.InFlight || l.Sized != p.Limit.Sized {
+		return nil
+	}
+	if m.buckets[p.Bucket] == nil {
+		if keys, ok := l.keysFor(p.Bucket.Key, p.keys); ok {
+			m.buckets[p.Bucket] = &Bucket{BucketID: p.Bucket, Keys: keys}
+		}
+	}
+	return m.buckets[p.Bucket]
+}
+
+// Unplaced reports whether the present definition has no bucket for a part: its limit is missing, or has another kind or key.
+func (m *Model) Unplaced(p Part) bool { return m.bucketOf(p) == nil }
+
+// adjustUnplaced is adjustPart for such a part. Where a change of key or kind leaves the tokens is not specified.
+func (m *Model) adjustUnplaced(p Part, tokens int64) {
+	if m.Config.Limit(p.Bucket.Limit) == nil {
+		m.deferred = append(slices.Clip(m.deferred), deferred{p, tokens})
+		return
+	}
+	for id, a := range m.aside {
+		if id.BucketID == p.Bucket && tokens != 0 {
+			a.Unknown = true
+			m.aside[id] = a
+		}
+	}
+}
