@@ -65,8 +65,8 @@ type Counts struct {
 }
 
 // Each name has several IDs. The buckets of a limit that refills have one for each policy: another policy means another refill clock, on which
-// their marks say nothing, so they start anew. The buckets of a quota have one for each of its windows, see windowIDs.
-const idsPerName = crdt.Policies + windowIDs
+// their marks say nothing, so they start anew. The buckets of a quota have one for each of its windows, in one of two banks: see quotaID.
+const idsPerName = crdt.Policies + 2*windowIDs
 
 func identity(index, i int) uint16 { return uint16(index*idsPerName + i) }
 

@@ -29,7 +29,7 @@ type Registry struct {
 
 // maxNames bounds how many names of limits a process ever gives an index: each costs 4 kB of
 // counters.
-const maxNames = 1 << 13
+const maxNames = 1 << 16 / idsPerName
 
 // errNames refuses limits with one name too many.
 var errNames = fmt.Errorf("node: more than %d distinct limit names have been used since this node started; restart it", maxNames)

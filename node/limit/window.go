@@ -43,14 +43,19 @@ func (l *Limit) keepsPrevious() bool {
 // windowID returns the ID of the window that is so many steps after a quota's.
 func windowID(id uint16, steps int) uint16 {
 	index, i := int(id)/idsPerName, int(id)%idsPerName-crdt.Policies
-	return identity(index, crdt.Policies+(i+steps+windowIDs)%windowIDs)
+	return identity(index, crdt.Policies+i/windowIDs*windowIDs+(i+steps+windowIDs)%windowIDs)
 }
 
 // quotaID returns the ID for a quota whose window is set. was is the limit of its name before, or nil.
+//
+// An edit that starts another window moves the quota to the other bank of IDs. A request that is under way still has the old limit, and would
+// reset any bucket of the new window that it found.
 func (l *Limit) quotaID(was *Limit) uint16 {
 	switch {
 	case was == nil || was.Window == crdt.NoWindow:
 		return identity(l.Index, crdt.Policies)
+	case (l.Interval() != was.Interval() || l.Zone != was.Zone) && l.First != was.First:
+		return identity(l.Index, crdt.Policies+(int(was.ID)%idsPerName-crdt.Policies+windowIDs)%(2*windowIDs))
 	case l.keepsPrevious() && l.start.Equal(was.end):
 		return windowID(was.ID, 1)
 	case l.keepsPrevious() && l.end.Equal(was.start):

@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -16,7 +17,7 @@ import (
 
 const (
 	asideFor = 30 * 24 * time.Hour // after the edit
-	maxAside = 1 << 20             // buckets of quotas, and as many others. Keys with a top-up do not count against it
+	maxAside = 1 << 20             // buckets of quotas, and as many others. Keys with a top-up are kept beyond it
 )
 
 // asideID identifies a bucket that is set aside.
@@ -45,7 +46,8 @@ type asideBucket struct {
 	asideID
 	crdt.Bucket
 	asideNote
-	was *Limit // that held it; nil: unknown, after a restart
+	was       *Limit       // that held it; nil: unknown, after a restart
+	stoppedAt crdt.Instant // the refill clock when a starting node loaded it
 }
 
 // asideNote is what the limit that held a bucket knew about it. A field is 0 if it is unknown.
@@ -53,43 +55,60 @@ type asideNote struct {
 	since    int64 // the time of the edit, in Unix milliseconds; 0: the node is starting, and has yet to write the note
 	until    int64 // when that limit would have forgotten the bucket, in Unix milliseconds
 	capacity int64 // of a token bucket, plus 1: usage above it was a debt
+	keyNames int64 // see hashOfKeyNames
 }
 
-// In a store, the note and the meaning are slots of writer 0 whose P and N are equal. So they add nothing to the usage, and an older node that
-// is rolled back still finds the buckets of a removed limit.
-const firstNoteSerial = 3
+// In a store, the note is a set of slots of writer 0 whose P and N are equal. So it adds nothing to the usage, and an older node that is rolled
+// back still finds the buckets of a removed limit. That node keeps the slots, so the last one says how much had been taken when they were written.
+var noteSerials = []uint32{3, 4, 5, 6, 7, 10}
 
-func (a *asideBucket) noteFields(meaning *int64) [4]*int64 {
-	return [...]*int64{&a.since, &a.until, &a.capacity, meaning}
+func (a *asideBucket) noteFields(meaning, taken *int64) []*int64 {
+	return []*int64{&a.since, &a.until, &a.capacity, meaning, &a.keyNames, taken}
+}
+
+// taken returns a number above 0 that changes with each take.
+func (a *asideBucket) taken() (sum int64) {
+	for _, s := range a.Slots() {
+		if s.Writer != 0 {
+			sum = (sum + s.N) % (1 << 54)
+		}
+	}
+	return sum + 1
 }
 
 // stored returns the bucket with its note.
 func (a *asideBucket) stored() crdt.Bucket {
 	b := a.Clone()
-	for i, value := range a.noteFields(new(int64(a.meaning))) {
-		if *value > 0 {
-			b.Raise(crdt.SlotID{Serial: firstNoteSerial + uint32(i)}, *value, *value)
+	for i, value := range a.noteFields(new(int64(a.meaning)), new(a.taken())) {
+		if *value > 0 && a.since != 0 {
+			b.Raise(crdt.SlotID{Serial: noteSerials[i]}, *value, *value)
 		}
 	}
 	return b
 }
 
-// readAside removes the note from a stored bucket, and returns a copy of the bucket with that note. The note is zero if there was none.
+// readAside removes the note from a stored bucket, and returns a copy of the bucket with that note. The note is zero if there was none, or if the
+// bucket has been in use since.
 func readAside(in *crdt.Entry) *asideBucket {
-	a, meaning := &asideBucket{asideID: asideID{limit: in.Limit, key: string(in.Key), window: windowOf(&in.Bucket), policy: in.Policy}}, new(int64)
+	a := &asideBucket{asideID: asideID{limit: in.Limit, key: string(in.Key), window: windowOf(&in.Bucket), policy: in.Policy}}
 	a.Bucket = crdt.Bucket{Gen: in.Bucket.Gen, Filled: in.Bucket.Filled, Mark: in.Bucket.Mark, Touched: in.Bucket.Touched}
+	var meaning, taken int64
 	for _, s := range in.Bucket.Slots() {
 		if isNote(s) {
-			*a.noteFields(meaning)[s.Serial-firstNoteSerial] = s.P
+			*a.noteFields(&meaning, &taken)[slices.Index(noteSerials, s.Serial)] = s.P
 		} else {
 			a.Raise(s.SlotID, s.P, s.N)
 		}
 	}
-	a.meaning, in.Bucket = uint32(*meaning), a.Clone()
+	if a.meaning, in.Bucket = uint32(meaning), a.Clone(); taken != a.taken() {
+		a.meaning, a.asideNote = 0, asideNote{}
+	}
 	return a
 }
 
-func isNote(s crdt.Slot) bool { return s.Writer == 0 && s.Serial-firstNoteSerial < 4 && s.P == s.N }
+func isNote(s crdt.Slot) bool {
+	return s.Writer == 0 && s.P == s.N && slices.Contains(noteSerials, s.Serial)
+}
 
 // shelf holds the buckets that are set aside, by their segment in the stores. Its lock comes after those of the table's shards.
 type shelf struct {
@@ -98,6 +117,38 @@ type shelf struct {
 	quotas   int    // buckets of quotas
 	others   int    // token buckets and lockouts
 	arrivals uint64 // counts the calls of add
+
+	windows map[asideID]asideNote // the latest note of each quota's window, by its limit and window alone
+}
+
+func (s *shelf) len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.quotas + s.others
+}
+
+// noteOfWindow returns the latest note with which a bucket of a window was set aside.
+func (s *shelf) noteOfWindow(limit string, window uint32) (note asideNote, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	note, ok = s.windows[asideID{limit: limit, window: window}]
+	return note, ok
+}
+
+// forgetWindows removes the notes of windows that have lapsed at a time in Unix milliseconds.
+func (s *shelf) forgetWindows(now int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.windows, func(_ asideID, note asideNote) bool {
+		return now >= min(note.until, note.since+asideFor.Milliseconds())
+	})
+}
+
+// find returns a bucket, or nil.
+func (s *shelf) find(id asideID) *asideBucket {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.segments[id.segment()][id]
 }
 
 func (s *shelf) count(id *asideID) *int {
@@ -125,6 +176,12 @@ func (s *shelf) add(a *asideBucket, must bool) bool {
 	}
 	(*at)[a.asideID] = a
 	s.arrivals++
+	if id := (asideID{limit: a.limit, window: a.window}); a.window != 0 && a.until > s.windows[id].until {
+		if s.windows == nil {
+			s.windows = map[asideID]asideNote{}
+		}
+		s.windows[id] = a.asideNote
+	}
 	return true
 }
 
@@ -139,7 +196,8 @@ func mergeAside(a, b *asideBucket) *asideBucket {
 	merged := *b
 	merged.Bucket = a.Clone()
 	merged.Join(&b.Bucket)
-	merged.asideNote = asideNote{since: max(a.since, b.since), until: max(a.until, b.until), capacity: max(a.capacity, b.capacity)}
+	merged.asideNote = asideNote{since: max(a.since, b.since), until: max(a.until, b.until), capacity: max(a.capacity, b.capacity),
+		keyNames: cmp.Or(b.keyNames, a.keyNames)}
 	if a.since == 0 || b.since == 0 { // that copy was in use more recently than the other note says
 		merged.since = 0
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -84,7 +83,7 @@ func newEdit(old, next *limit.InForce) *edit {
 // destination returns the limit that holds a bucket of was after the edit, or nil. keepCopy says that the bucket has to be set aside all the same,
 // because that limit would forget it sooner.
 func (e *edit) destination(was *Limit, key string, gen uint32) (to *Limit, keepCopy bool) {
-	if owner := e.oldOwners[was.Name]; limit.IsLocksName(was.Name) && (owner == nil || !continues(owner, e.nextOwners[was.Name])) {
+	if owner := e.oldOwners[was.Name]; owner != nil && !continues(owner, e.nextOwners[was.Name]) {
 		return nil, false
 	}
 	to = holderOf(e.next, &asideBucket{asideID: asideID{limit: was.Name, key: key, policy: was.Policy}, Bucket: crdt.Bucket{Gen: gen}})
@@ -100,89 +99,94 @@ func keptUntil(l *Limit) int64 {
 	return until.UnixMilli()
 }
 
-// putEditInForce activates new limits, and moves the buckets that they hold in another way. Caller holds mu.
+// changedNames returns the names of the buckets that an edit may move.
+func (e *edit) changedNames() map[string]bool {
+	changed := map[string]bool{}
+	for _, l := range slices.Concat(e.old.All, e.next.All) {
+		if !sameHolders(e.old.Find(l.Name), e.next.Find(l.Name)) {
+			if changed[l.Name] = true; l.Locks != nil {
+				changed[l.Locks.Name] = true
+			}
+		}
+	}
+	return changed
+}
+
+// putEditInForce activates new limits, and moves the buckets that they hold in another way. Takes go on meanwhile: a new window has an ID that the
+// old limit does not use, and has all its buckets before it is activated. Caller holds mu.
 func (n *Limiter) putEditInForce(old, next *limit.InForce) {
-	changed, removed := map[string]bool{}, false // by the names of buckets
-	for _, l := range next.All {
-		was := old.Find(l.Name)
-		if sameHolders(was, l) {
-			continue
-		}
-		for _, version := range []*Limit{was, l} {
-			if version != nil {
-				changed[version.Name] = true
-			}
-			if version != nil && version.Locks != nil {
-				changed[version.Locks.Name] = true
-			}
-		}
-	}
-	for _, was := range old.All {
-		removed = removed || next.Find(was.Name) == nil
-	}
 	e := newEdit(old, next)
+	changed := e.changedNames()
 	if len(changed) == 0 || old.Set == nil {
 		n.putInForce(next)
-	} else {
-		n.moveBuckets(e, changed)
-		n.bringBackOthers(next)
+		return
 	}
-	if removed { // the buckets stay until the next sweep, for the requests that are under way
+	n.editing.Store(true)
+	defer n.editing.Store(false)
+	eachChanged := func(visit func(b row, was *Limit)) {
 		n.table.walk(false, func(b row) {
-			if was := old.At(b.limit); was != nil && !was.Removed && next.At(b.limit).Removed {
-				n.setAside(b, was, e.oldOwners[was.Name])
+			if was := old.At(b.limit); was != nil && changed[was.Name] && !was.Removed {
+				visit(b, was)
 			}
 		})
 	}
+	eachReturning := func(visit func(a *asideBucket, to *Limit)) {
+		for a := range n.aside.all {
+			if to := holderOf(next, a); to != nil && a.window != 0 && changed[a.limit] && !n.hasLapsed(a) {
+				visit(a, to)
+			}
+		}
+	}
+
+	eachChanged(func(b row, was *Limit) {
+		if to, _ := e.destination(was, b.key, b.Gen); to != nil && to.IsPresent() && to.ID != b.limit {
+			n.insert(b.shard, to, b.key, new(b.Clone()))
+		}
+	})
+	eachReturning(func(a *asideBucket, to *Limit) {
+		if to.IsPresent() {
+			n.insertFromShelf(to, a)
+		}
+	})
+	n.putInForce(next)
+
+	eachChanged(func(b row, was *Limit) { n.move(e, b, was) })
+	eachReturning(func(a *asideBucket, to *Limit) {
+		n.insertFromShelf(to, a) // again, as gossip has ignored it so far
+		n.leaveShelf(a, to)
+	})
+	n.bringBackOthers(next)
 }
 
-// moveBuckets activates new limits while all takes wait: one that found a bucket of another window would reset it, and one that found none would
-// spend a quota again.
-func (n *Limiter) moveBuckets(e *edit, changed map[string]bool) {
-	var returning, arriving []*asideBucket
-	for a := range n.aside.all {
-		if a.window != 0 && changed[a.limit] && holderOf(e.next, a) != nil && !n.hasLapsed(a) {
-			returning = append(returning, a)
-		}
+// move applies an edit that is active to one bucket of the old limits.
+func (n *Limiter) move(e *edit, b row, was *Limit) {
+	now := e.next.At(b.limit)
+	if !now.Removed && was.Stale(&b.Bucket) {
+		return // it belongs to the new limit already, or to no limit
 	}
-	const allShards = 1<<shards - 1
-	n.table.lock(allShards)
-	defer n.table.unlock(allShards)
-	n.putInForce(e.next)
-	changedIDs := make([]bool, 1<<16)
-	for id := range changedIDs {
-		was := e.old.At(uint16(id))
-		changedIDs[id] = was != nil && changed[was.Name]
+	to, keepCopy := e.destination(was, b.key, b.Gen)
+	if to == nil || keepCopy {
+		n.setAside(b, was, e.oldOwners[was.Name])
 	}
-	for i := range n.table.shards {
-		s := &n.table.shards[i]
-		for place := uint32(1); place < s.next; place++ {
-			b := s.row(place)
-			if !b.live() || !changedIDs[b.limit] {
-				continue
-			}
-			was := e.old.At(b.limit)
-			to, keepCopy := e.destination(was, b.key, b.Gen)
-			if to == nil || keepCopy {
-				n.setAside(b, was, e.oldOwners[was.Name])
-			}
-			if to != nil && to.ID == b.limit && !was.Stale(&b.Bucket) && !n.isErased(to.Erasure(b.key), to, &b.Bucket) { // its key may have other names now
-				continue
-			}
-			if to != nil && !was.Stale(&b.Bucket) { // its place there may be taken by a bucket that has yet to move
-				arriving = append(arriving, &asideBucket{asideID: asideID{limit: was.Name, key: b.key, policy: was.Policy}, Bucket: b.Clone()})
-			}
-			n.erase(b, was)
-		}
+	if to != nil && to.ID != b.limit && !was.Stale(&b.Bucket) {
+		n.insert(b.shard, to, b.key, new(b.Clone()))
 	}
-	for _, a := range arriving {
-		n.insertLocked(holderOf(e.next, a), a)
+	stays := to != nil && to.ID == b.limit && !n.isErased(to.Erasure(b.key), to, &b.Bucket) // its key may have other names now
+	if !stays && (!now.Removed || limit.IsLocksName(was.Name)) {                            // otherwise it stays until the next sweep, for the requests that are under way
+		n.erase(b, was)
 	}
-	for _, a := range returning {
-		to := holderOf(e.next, a)
-		n.insertLocked(to, a)
-		n.leaveShelf(a, to)
+}
+
+// retire removes a bucket whose ID no active limit has. A request that was under way at the edit may have changed it since.
+func (n *Limiter) retire(force *limit.InForce, b row) {
+	was := knownLimitOf(force, b.entry)
+	to := holderOf(force, &asideBucket{asideID: asideID{limit: was.Name, key: b.key, policy: was.Policy}, Bucket: crdt.Bucket{Gen: b.Gen}})
+	if to == nil || to.Window == crdt.NoWindow {
+		n.setAside(b, was, nil)
+	} else if !was.Stale(&b.Bucket) {
+		n.insert(b.shard, to, b.key, new(b.Clone()))
 	}
+	n.erase(b, was)
 }
 
 // leaveShelf removes a quota's bucket that has come back, unless its new holder forgets it sooner than its former one would.
@@ -192,23 +196,31 @@ func (n *Limiter) leaveShelf(a *asideBucket, to *Limit) {
 	}
 }
 
-// insertLocked merges a bucket into the table, and has it sent to peers: each node has set its own copy aside. Caller holds all shards' locks.
-func (n *Limiter) insertLocked(to *Limit, a *asideBucket) {
-	hash := n.table.hash(a.key)
-	s := n.table.shard(hash)
-	n.changed.note(1 << to.Segment(a.key))
-	b := s.find(hash, to.ID, a.key)
-	if b.entry != nil && b.Touched < a.ErasedBefore() {
+func (n *Limiter) insertFromShelf(to *Limit, a *asideBucket) {
+	s := n.table.shard(n.table.hash(a.key))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n.insert(s, to, a.key, &a.Bucket)
+}
+
+// insert merges a quota's bucket into the table, and has it sent to peers: each node has set its own copy aside. Caller holds the lock of s,
+// which is the key's shard.
+func (n *Limiter) insert(s *shard, to *Limit, key string, in *crdt.Bucket) {
+	hash := n.table.hash(key)
+	n.changed.note(1 << to.Segment(key))
+	b := s.find(hash, to.ID, key)
+	if b.entry != nil && (b.Touched < in.ErasedBefore() || windowOf(&b.Bucket) != windowOf(in) && to.Stale(&b.Bucket)) {
 		n.erase(b, to)
 		b.entry = nil
 	}
 	switch {
-	case n.isErased(to.Erasure(a.key), to, &a.Bucket):
+	case n.isErased(to.Erasure(key), to, in):
 		return
 	case b.entry == nil:
-		b = s.insert(hash, to, a.key, a.Clone())
-	case a.Touched >= b.ErasedBefore():
-		b.Join(&a.Bucket)
+		b = s.insert(hash, to, key, in.Clone())
+	case in.Touched >= b.ErasedBefore():
+		b.Join(in)
+		s.mu.Forget()
 	}
 	if b.entry != nil {
 		b.touch(dirtyBucket)
@@ -232,8 +244,12 @@ func (n *Limiter) bringBack(f *limit.InForce, owner *Limit, a *asideBucket) bool
 	in := crdt.Entry{Limit: a.limit, Key: []byte(a.key), Bucket: a.Clone()}
 	to := holderOf(f, a)
 	switch {
+	case owner != nil && !n.caughtUp.Load(): // a reset may be yet to come
+		return false
 	case owner != nil && (a.meaning != 0 && a.meaning != meaningOf(owner) || isOutdated(owner.Locks, in.Key)):
 		return false
+	case owner != nil && n.ResetAt(owner, a.key) > a.since: // while the limit had no lockout
+		return true
 	case owner != nil && to == nil && a.meaning != 0 && a.until != 0: // a quota with another on_partition: the rest runs on another clock
 		if n.isAsideErased(f, a) {
 			return true
@@ -252,82 +268,4 @@ func (n *Limiter) bringBack(f *limit.InForce, owner *Limit, a *asideBucket) bool
 	}
 	n.keep(to, &in, true)
 	return true
-}
-
-// setAside copies a bucket of was to the shelf, unless nothing of it could count again. owner is the limit whose lockout it is, or nil.
-func (n *Limiter) setAside(b row, was, owner *Limit) {
-	if was.Stale(&b.Bucket) || owner == nil && limit.IsLocksName(was.Name) { // the edit that removed its owner has set it aside
-		return
-	}
-	n.noteErasure(b.entry)
-	a := &asideBucket{asideID: asideID{limit: was.Name, key: b.key, window: windowOf(&b.Bucket), policy: was.Policy}, Bucket: b.Clone()}
-	if a.window == 0 {
-		a.Advance(&was.For(a.key).Definition, was.Reading())
-	}
-	if n.writeNote(a, was, owner); a.window != 0 || a.Used() > 0 {
-		n.shelve(a)
-	}
-}
-
-// writeNote records that a bucket is set aside from now on. was and owner are as for setAside, and both nil if they are unknown.
-func (n *Limiter) writeNote(a *asideBucket, was, owner *Limit) {
-	now := n.Now()
-	a.since, a.was = now.UnixMilli(), was
-	switch {
-	case was == nil:
-	case a.window != 0:
-		a.until = max(a.until, keptUntil(was))
-	case owner != nil:
-		a.meaning, a.until = meaningOf(owner), now.Add(a.LockedFor(&was.Definition, was.Reading())).UnixMilli()
-	default:
-		own := was.For(a.key)
-		a.capacity, a.until = int64(own.Capacity)+1, now.Add(min(asideFor, own.Rate.Time(a.Used()))+time.Minute).UnixMilli()
-	}
-}
-
-// shelve adds a bucket to the shelf, or counts its loss.
-func (n *Limiter) shelve(a *asideBucket) {
-	if !n.aside.add(a, n.hasGrant(a)) && a.Used() > 0 {
-		n.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", a.limit)
-	}
-	n.changed.note(1 << a.segment())
-}
-
-func (n *Limiter) hasGrant(a *asideBucket) bool {
-	return a.window != 0 && n.registry.Customers != nil && n.registry.Customers.Granted(a.limit, a.key, a.window) > 0
-}
-
-// isOver reports whether the limit that held a bucket would have forgotten it by now.
-func (n *Limiter) isOver(a *asideBucket) bool { return a.until != 0 && n.Now().UnixMilli() >= a.until }
-
-// isOld reports whether only a top-up can still keep a bucket. One of a window that is over applies again under a longer window with that start.
-func (n *Limiter) isOld(a *asideBucket) bool {
-	return a.since != 0 && (n.isOver(a) || n.Now().UnixMilli()-a.since > asideFor.Milliseconds())
-}
-
-// hasLapsed reports whether a bucket has been set aside for too long to come back. Usage stays for as long as its top-up, which would otherwise
-// be spent twice.
-func (n *Limiter) hasLapsed(a *asideBucket) bool {
-	return a.window == 0 && n.isOver(a) || n.isOld(a) && n.caughtUp.Load() && !n.hasGrant(a)
-}
-
-// sweepAside drops the buckets of one segment that have lapsed.
-func (n *Limiter) sweepAside(segment int) {
-	if !n.KnowsTime() {
-		return
-	}
-	for _, a := range n.aside.list(segment) {
-		if n.hasLapsed(a) {
-			n.aside.remove(a)
-			n.noteLapse(a)
-		}
-	}
-}
-
-// noteLapse counts the loss of a bucket that still had usage, and has its segment stored without it.
-func (n *Limiter) noteLapse(a *asideBucket) {
-	if !n.isOver(a) && a.Used()+a.ToppedUp() > 0 {
-		n.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", a.limit)
-	}
-	n.changed.note(1 << a.segment())
 }

@@ -90,13 +90,18 @@ func TestABucketKeepsItsSegmentAndItsNoteInTheStores(t *testing.T) {
 			t.Fatalf("%s: segment %d on the shelf, %d in the table", id.key, id.segment(), l.Segment(id.key))
 		}
 	}
-	a := &asideBucket{asideID: asideID{limit: "l", key: "k", meaning: 7}, asideNote: asideNote{since: 1, until: 2, capacity: 3}}
-	a.Raise(crdt.SlotID{Writer: 9, Serial: firstNoteSerial}, 0, 500)
+	a := &asideBucket{asideID: asideID{limit: "l", key: "k", meaning: 7}, asideNote: asideNote{since: 1, until: 2, capacity: 3, keyNames: 5}}
+	a.Raise(crdt.SlotID{Writer: 9, Serial: 3}, 0, 500)
 	in := &crdt.Entry{Limit: "l", Key: []byte("k"), Bucket: a.stored()}
-	if got := fmt.Sprint(in.Bucket.Slots()); got != "[{{9 3} 0 500} {{0 3} 1 1} {{0 4} 2 2} {{0 5} 3 3} {{0 6} 7 7}]" {
+	if got := fmt.Sprint(in.Bucket.Slots()); got != "[{{9 3} 0 500} {{0 3} 1 1} {{0 4} 2 2} {{0 5} 3 3} {{0 6} 7 7} {{0 7} 5 5} {{0 10} 501 501}]" {
 		t.Errorf("the stored slots are %s", got)
 	}
 	if got := readAside(in); !reflect.DeepEqual(got, a) || len(in.Bucket.Slots()) != 1 {
 		t.Errorf("got %+v, and the slots %v", got, in.Bucket.Slots())
+	}
+	in.Bucket = a.stored()
+	in.Bucket.Raise(crdt.SlotID{Writer: 8, Serial: 1}, 0, 1)
+	if got := readAside(in); got.since != 0 {
+		t.Errorf("the note still counts after an older node has taken from the bucket: %+v", got.asideNote)
 	}
 }

@@ -40,7 +40,7 @@ func (n *Limiter) PurgeErased() {
 	if customers == nil || !customers.HasErased() {
 		return
 	}
-	n.mu.Lock() // no bucket moves between the table and the shelf
+	n.mu.Lock() // no edit moves a bucket from the shelf to the table
 	defer n.mu.Unlock()
 	force := n.force.Load()
 	n.table.walk(false, func(b row) {
@@ -65,7 +65,7 @@ func (n *Limiter) isAsideErased(force *limit.InForce, a *asideBucket) bool {
 	switch named := force.Find(a.limit); {
 	case a.was != nil:
 		return n.isErased(a.was.Erasure(a.key), a.was, &a.Bucket)
-	case named != nil:
+	case named != nil && (a.keyNames == 0 || a.keyNames == hashOfKeyNames(named)):
 		return n.isErased(named.Erasure(a.key), clock, &a.Bucket)
 	}
 	return n.isErased(n.erasureUnderAnyName(a.key, keyNamesOf(force)), clock, &a.Bucket)

@@ -40,7 +40,9 @@ func (n *Limiter) previousRun(force *limit.InForce) *edit {
 func (n *Limiter) sortStored(in *crdt.Entry, made time.Time, of crdt.Edition) *Limit {
 	force := n.force.Load()
 	if slices.ContainsFunc(in.Bucket.Slots(), isNote) {
-		return n.sortNoted(force, readAside(in))
+		if a := readAside(in); a.since != 0 {
+			return n.sortNoted(force, a)
+		}
 	}
 	to := holder(force, in.Limit, in.Policy, in.Bucket.Gen)
 	var was *Limit
@@ -56,12 +58,17 @@ func (n *Limiter) sortStored(in *crdt.Entry, made time.Time, of crdt.Edition) *L
 		l := f.Find(in.Limit)
 		return l != nil && l.HeldAt(in.Bucket.Gen, made)
 	}
-	if keepCopy || to == nil && (was != nil || !hasEnded(force) && (e == nil || !hasEnded(e.old))) {
+	switch {
+	case keepCopy || to == nil && (was != nil || !hasEnded(force) && (e == nil || !hasEnded(e.old))):
 		a := readAside(in)
-		if n.caughtUp.Load() {
+		if was != nil {
+			a.stoppedAt = was.Reading()
+		} else if n.caughtUp.Load() {
 			n.writeNote(a, nil, nil)
 		}
 		n.shelve(a)
+	case to == nil:
+		n.outlast(readAside(in))
 	}
 	return to
 }
@@ -74,16 +81,16 @@ func (n *Limiter) sortNoted(force *limit.InForce, a *asideBucket) *Limit {
 		n.noteLapse(a)
 		return nil
 	case a.window != 0 && n.isOld(a) && !n.caughtUp.Load(): // only a top-up keeps it, and those may be yet to come
-		n.aside.add(a, true)
+		n.keepOnShelf(a)
 		return nil
 	case a.window != 0 && to != nil && a.until <= keptUntil(to):
 		n.changed.note(1 << a.segment()) // to be stored without the note
 	case a.window != 0:
-		n.aside.add(a, true)
+		n.keepOnShelf(a)
 	case n.bringBack(force, lockOwnerOf(force, a.limit), a) && n.caughtUp.Load():
 		return nil
 	default:
-		n.aside.add(a, false)
+		n.keepOnShelf(a)
 		return nil
 	}
 	return to
@@ -97,6 +104,9 @@ func lockOwnerOf(f *limit.InForce, name string) *Limit {
 	return lockOwners(f)[name]
 }
 
+// finishAtOnce is the largest shelf for which Begin calls finishEditsOfRestart itself, as it runs on the goroutine that refills.
+const finishAtOnce = 10_000
+
 // finishEditsOfRestart writes the notes of the buckets that were shelved during the start, and brings back those that have a holder.
 func (n *Limiter) finishEditsOfRestart(e *edit) {
 	n.mu.Lock()
@@ -106,6 +116,11 @@ func (n *Limiter) finishEditsOfRestart(e *edit) {
 		if n.isAsideErased(force, a) {
 			n.aside.remove(a)
 			n.changed.note(1 << a.segment())
+			continue
+		}
+		if a.since == afterItsWindow && holderOf(force, a) == nil {
+			n.aside.remove(a)
+			n.outlast(new(*a))
 			continue
 		}
 		if a.since != 0 {
@@ -123,7 +138,7 @@ func (n *Limiter) finishEditsOfRestart(e *edit) {
 			was := holder(e.old, a.limit, a.policy, a.Gen)
 			if was != nil && a.window == 0 { // the stored copy lacks the refill since its last change
 				noted.Bucket = a.Clone()
-				noted.Advance(&was.For(a.key).Definition, was.Reading())
+				noted.Advance(&was.For(a.key).Definition, a.stoppedAt)
 			}
 			n.writeNote(&noted, was, e.oldOwners[a.limit])
 		}

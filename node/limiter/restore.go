@@ -40,8 +40,10 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 		}
 		in.Bucket.Mark, in.Bucket.Touched = in.Bucket.Mark.Rebase(then, now), in.Bucket.Touched.Rebase(then, now)
 		in.Bucket.ForgetErasure()
-		if l != nil {
+		if l != nil && l.Holding(in.Bucket.Gen) != nil {
 			b.n.reconcile(l, in, made)
+		} else if aside := b.n.aside.find(asideID{limit: in.Limit, key: string(in.Key), window: windowOf(&in.Bucket), policy: in.Policy}); aside != nil && aside.window != 0 {
+			in.Bucket = aside.Restored(&in.Bucket, made)
 		}
 		b.load(in, made, ours)
 	})

@@ -33,10 +33,10 @@ func (n *Limiter) sweep(i int) {
 	visit := func(b row) {
 		force := n.force.Load()
 		l := limitOf(force, b.entry)
-		if l == nil { // its limit was removed, and a request that was under way may have changed it since
-			removed := knownLimitOf(force, b.entry)
-			n.setAside(b, removed, nil)
-			n.erase(b, removed)
+		if l == nil {
+			if !n.editing.Load() && limitOf(n.force.Load(), b.entry) == nil {
+				n.retire(n.force.Load(), b)
+			}
 			return
 		}
 		r := l.Reading()
@@ -44,7 +44,10 @@ func (n *Limiter) sweep(i int) {
 			n.erase(b, l)
 			return
 		}
-		if all && l.Expired(&b.Bucket, r) {
+		if all && l.Expired(&b.Bucket, r) && !n.editing.Load() {
+			if l.Window != crdt.NoWindow {
+				n.outlast(&asideBucket{asideID: asideID{limit: l.Name, key: b.key, window: windowOf(&b.Bucket), policy: l.Policy}, Bucket: b.Bucket})
+			}
 			n.table.evict(b, l)
 			s.tallyOf(l.Index).evictedFull++
 			return

@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -280,4 +281,76 @@ func TestABackupHasTheUsageThatIsSetAside(t *testing.T) {
 			nodes[0].ExpectLevel(mistake, "a", "ann", 100, 0)
 		})
 	}
+}
+
+func TestATakeThatIsUnderWayDoesNotResetWhatARevertBringsBack(t *testing.T) {
+	harness.Story(t, 1, limitA("capacity: 1000, window: lifetime"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		n.OK("POST /v1/take/a/ann?cost=900")
+		n.Reload(2, limitA("capacity: 1000, window: month"))
+		underWay := limiter.Decision{Limit: n.Find("a"), Cost: 7}
+		n.Reload(3, limitA("capacity: 1000, window: lifetime"))
+		n.TryTake(&underWay, "ann")
+		time.Sleep(15 * time.Second)
+		n.ExpectLevel("after the revert", "a", "ann", 100, 0)
+		n.Reload(4, limitA("capacity: 1000, window: month"))
+		n.ExpectLevel("in the interim", "a", "ann", 993, 0)
+	})
+}
+
+func TestSpendingInAShorterWindowWithTheSameStartOutlastsIt(t *testing.T) {
+	withEdits(t, "capacity: 100, window: month", func(e *editor) {
+		e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=60")
+		e.edit("capacity: 100, window: day")
+		e.OK("POST /v1/take/a/ann?cost=1000", "POST /v1/take/a/bob?cost=50")
+		e.idle(3 * day)
+		e.edit("capacity: 100, window: month")
+		e.wantLeft("ann", 40)
+	})
+}
+
+func TestALongerWindowBringsBackNoTopUpWithoutItsUsage(t *testing.T) {
+	withEdits(t, "capacity: 100, window: day", func(e *editor) {
+		e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=1050")
+		e.idle(4 * day)
+		e.edit("capacity: 100, window: month")
+		e.wantLeft("ann", 50)
+	})
+}
+
+func TestARateChangeRefillsThePastAtTheOldRate(t *testing.T) {
+	withEdits(t, "capacity: 100, refill_rate: 1", func(e *editor) {
+		e.OK("POST /v1/take/a/ann?cost=100")
+		time.Sleep(80 * time.Second)
+		e.edit("capacity: 100, refill_rate: 1/d")
+		e.ExpectLevel("after the edit", "a", "ann", 81, 3)
+	})
+}
+
+func TestAResetEndsALockoutThatIsSetAside(t *testing.T) {
+	const settings = "capacity: 1, window: lifetime"
+	withEdits(t, settings+", lockout: 5h", func(e *editor) {
+		e.OK("POST /v1/take/a/ann")
+		e.Want("POST /v1/take/a/ann", "^429")
+		e.edit(settings)
+		e.OK("POST /v1/reset/a/ann")
+		e.edit(settings + ", lockout: 5h")
+		e.OK("POST /v1/take/a/ann")
+	})
+}
+
+func TestARestoreAddsToUsageThatIsSetAside(t *testing.T) {
+	const settings = "capacity: 1000, window: lifetime"
+	var backup string
+	harness.Story(t, 1, limitA(settings), func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].OK("POST /v1/take/a/ann?cost=500", "POST /v1/reset/a/ann", "POST /v1/take/a/ann?cost=100")
+		backup = nodes[0].Do("GET /-/backup", "")
+	})
+	harness.Story(t, 1, limitA(settings), func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].OK("POST /v1/take/a/ann?cost=500", "POST /v1/reset/a/ann", "POST /v1/take/a/ann?cost=200")
+		nodes[0].Reload(2, limitA("removed"))
+		nodes[0].Do("POST /-/restore", backup)
+		nodes[0].Reload(3, limitA(settings))
+		nodes[0].ExpectLevel("after the revert", "a", "ann", 700, 0)
+	})
 }
