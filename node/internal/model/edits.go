@@ -106,6 +106,11 @@ func (m *Model) Reload(cfg Config) {
 
 // MayHaveKeptRates records that a reload may have taken effect at any time up to now. before is a copy from before it.
 func (m *Model) MayHaveKeptRates(before *Model) {
+	for _, d := range before.deferred { // charged before or after the refill of that time
+		if b := m.buckets[d.Bucket]; b != nil && m.Config.Limit(b.Limit).UsesRefillClock() {
+			b.Margin += max(d.tokens, -d.tokens) * Token
+		}
+	}
 	for id, was := range before.buckets {
 		if b := m.buckets[id]; b != nil && m.Config.Limit(id.Limit).UsesRefillClock() && was.Used+was.Margin > 0 {
 			old, rate := before.SizeOf(was).Rate, m.SizeOf(b).Rate
