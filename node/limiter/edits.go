@@ -74,10 +74,13 @@ func lockOwners(f *limit.InForce) map[string]*Limit {
 type edit struct {
 	old, next             *limit.InForce
 	oldOwners, nextOwners map[string]*Limit // see lockOwners
+
+	// An earlier run has applied the edit with this version, and may have crashed before its next snapshot. 0: this run applies it.
+	appliedAs uint64
 }
 
 func newEdit(old, next *limit.InForce) *edit {
-	return &edit{old, next, lockOwners(old), lockOwners(next)}
+	return &edit{old: old, next: next, oldOwners: lockOwners(old), nextOwners: lockOwners(next)}
 }
 
 // destination returns the limit that holds a bucket of was after the edit, or nil. keepCopy says that the bucket has to be set aside all the same,

@@ -72,6 +72,8 @@ func (b *Buckets) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bool,
 		return 0, false, nil // its limit was removed, or will never be known here
 	case l == nil:
 		return 0, false, gossip.ErrNotYet
+	case order < 0 && n.isFromBeforeEdit(force, in):
+		return 0, false, nil
 	case isOutdated(l, in.Key):
 		return 0, false, nil // a peer of an older version counts by it. When that one restarts, it will be loaded under its new key
 	}

@@ -120,3 +120,10 @@ func (n *Limiter) noteLapse(a *asideBucket) {
 	}
 	n.changed.note(1 << a.segment())
 }
+
+// KeepsWindow reports whether the usage of a quota's window is active or set aside. Its top-ups must not expire before that usage.
+func (n *Limiter) KeepsWindow(name string, window uint32) bool {
+	_, isAside := n.aside.noteOfWindow(name, window)
+	l := n.Find(name)
+	return isAside || l != nil && l.Holding(window) != nil
+}

@@ -12,7 +12,7 @@ import (
 // run with the active ones, and puts on the shelf what a reload would have set aside or adapted. Begin, which knows the customers' plans, does
 // the rest.
 
-// previousRun returns the edit since the previous run, or nil if that is unknown or the node has caught up.
+// previousRun returns the edit since the previous run, or else the last edit of that run. It returns nil if that is unknown or the node has caught up.
 func (n *Limiter) previousRun(force *limit.InForce) *edit {
 	if n.caughtUp.Load() || n.cfg.Previous == nil {
 		return nil
@@ -21,7 +21,11 @@ func (n *Limiter) previousRun(force *limit.InForce) *edit {
 	if known != nil && known.next == force {
 		return known
 	}
-	set := n.cfg.Previous()
+	set, before := n.cfg.Previous()
+	appliedAs := uint64(0)
+	if set != nil && before != nil && before.Edition.Number < set.Edition.Number && set.Same(force.Set) {
+		set, appliedAs = before, set.Edition.Number
+	}
 	if set == nil {
 		return nil
 	}
@@ -31,6 +35,7 @@ func (n *Limiter) previousRun(force *limit.InForce) *edit {
 		return nil
 	}
 	known = newEdit(old, force)
+	known.appliedAs = appliedAs
 	n.sinceLastRun.Store(known)
 	return known
 }
@@ -47,6 +52,9 @@ func (n *Limiter) sortStored(in *crdt.Entry, made time.Time, of crdt.Edition) *L
 	to := holder(force, in.Limit, in.Policy, in.Bucket.Gen)
 	var was *Limit
 	keepCopy, e := false, n.previousRun(force)
+	if e != nil && e.appliedAs != 0 && of.Number >= e.appliedAs {
+		e = nil // the batch was saved after the edit
+	}
 	if e != nil && (of != force.Set.Edition || to == nil) {
 		was = holder(e.old, in.Limit, in.Policy, in.Bucket.Gen)
 	}
@@ -61,7 +69,7 @@ func (n *Limiter) sortStored(in *crdt.Entry, made time.Time, of crdt.Edition) *L
 	switch {
 	case keepCopy || to == nil && (was != nil || !hasEnded(force) && (e == nil || !hasEnded(e.old))):
 		a := readAside(in)
-		if was != nil {
+		if was != nil && e.appliedAs == 0 {
 			a.stoppedAt = was.Reading()
 		} else if n.caughtUp.Load() {
 			n.writeNote(a, nil, nil)
@@ -73,8 +81,20 @@ func (n *Limiter) sortStored(in *crdt.Entry, made time.Time, of crdt.Edition) *L
 	return to
 }
 
+// isFromBeforeEdit reports whether a starting node must ignore a bucket from a peer with older limits: a lockout that its own edit sets aside.
+func (n *Limiter) isFromBeforeEdit(force *limit.InForce, in *crdt.Entry) bool {
+	if !limit.IsLocksName(in.Limit) {
+		return false
+	}
+	e := n.previousRun(force)
+	return e != nil && e.oldOwners[in.Limit] != nil && !continues(e.oldOwners[in.Limit], e.nextOwners[in.Limit])
+}
+
 // sortNoted is sortStored for a bucket that was set aside before.
 func (n *Limiter) sortNoted(force *limit.InForce, a *asideBucket) *Limit {
+	if n.caughtUp.Load() { // it may come from a backup, and then no store has it
+		defer n.changed.note(1 << a.segment())
+	}
 	to := holderOf(force, a)
 	switch {
 	case n.hasLapsed(a):

@@ -40,12 +40,21 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 		}
 		in.Bucket.Mark, in.Bucket.Touched = in.Bucket.Mark.Rebase(then, now), in.Bucket.Touched.Rebase(then, now)
 		in.Bucket.ForgetErasure()
-		if l != nil && l.Holding(in.Bucket.Gen) != nil {
+		outdated := l != nil && isOutdated(l, in.Key) // a backup is never from the first release, so the key setting was edited
+		if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
 			b.n.reconcile(l, in, made)
 		} else if aside := b.n.aside.find(asideID{limit: in.Limit, key: string(in.Key), window: windowOf(&in.Bucket), policy: in.Policy}); aside != nil && aside.window != 0 {
 			in.Bucket = aside.Restored(&in.Bucket, made)
 		}
-		b.load(in, made, ours)
+		if !outdated || in.Taken != nil {
+			b.load(in, made, ours)
+			return
+		}
+		a := readAside(in)
+		if a.since == 0 {
+			b.n.writeNote(a, nil, nil)
+		}
+		b.n.shelve(a)
 	})
 }
 
@@ -53,7 +62,7 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 // adds to the live bucket, so takes that come meanwhile still count.
 func (n *Limiter) reconcile(l *Limit, in *crdt.Entry, made time.Time) {
 	backup, isLock := &in.Bucket, limit.IsLocksName(in.Limit)
-	if l = l.Holding(backup.Gen); l == nil || in.Taken != nil || isOutdated(l, in.Key) || !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading) {
+	if l = l.Holding(backup.Gen); l == nil || in.Taken != nil || !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading) {
 		return // load deals with these
 	}
 	l = l.For(string(in.Key))

@@ -103,9 +103,9 @@ func (r *Reservations) review(rec *reservation, now int64) {
 
 // adjust charges the bucket with so many more tokens, which have brought the reservation's account to net. Caller holds mu.
 func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int64) {
-	if ended := rec.made() < l.Start().Unix(); ended || !r.isCounted(l, l.Stored(rec.Key), rec.TakenAt()) {
+	if ended := rec.made() < l.Start().Unix(); ended || !r.isCounted(l, rec.Key, rec.TakenAt()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
-		if ended && l.Previous() != nil && r.isCounted(l.Previous(), l.Stored(rec.Key), rec.TakenAt()) {
+		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.TakenAt()) {
 			r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
 		}
 		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)

@@ -25,6 +25,9 @@ func (r *Reservations) editedAt() int64 {
 
 // isCounted tells whether a key's bucket in the window of l still holds an estimate that was taken in that window.
 func (r *Reservations) isCounted(l *limiter.Limit, key string, takenAt int64) bool {
+	if l.Stored(key) != key { // the key setting was edited, and the bucket is set aside
+		return false
+	}
 	return r.Takes.ResetAt(l, key) < takenAt && !r.isSetAside(l, takenAt)
 }
 

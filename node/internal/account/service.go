@@ -79,17 +79,11 @@ func (s *Service) Run(ctx context.Context) {
 		case <-s.Customers.NewErasure():
 			s.purge()
 		case <-tick.C:
-			s.Customers.Expire(s.keepsWindow)
+			s.Customers.Expire(s.Limiter.KeepsWindow)
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-// keepsWindow tells whether a window is the present or the previous one of a quota.
-func (s *Service) keepsWindow(limit string, window uint32) bool {
-	l := s.Limiter.Find(limit)
-	return l != nil && l.Holding(window) != nil
 }
 
 func sleep(ctx context.Context, d time.Duration) bool {

@@ -9,12 +9,13 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// maxFile is more than the largest set and twice maxRetired entries need, in bytes.
-const maxFile = 4 << 20
+// maxFile is more than two of the largest sets and twice maxRetired entries need, in bytes.
+const maxFile = 8 << 20
 
 // file is the stored history, as JSON. Unknown fields are ignored.
 type file struct {
-	Set     []byte    `json:"set"` // see crdt.Set.Bytes
+	Set     []byte    `json:"set"`              // see crdt.Set.Bytes
+	Before  []byte    `json:"before,omitempty"` // the set that Set has replaced
 	Retired []retired `json:"retired,omitempty"`
 	Edits   []edit    `json:"edits,omitempty"`
 }
@@ -59,6 +60,7 @@ func (h *History) Open(path string) {
 	if h.edits = f.Edits; len(h.edits) > 0 {
 		h.editedAt.Store(h.edits[len(h.edits)-1].At)
 	}
+	h.beforePrevious, _ = crdt.DecodeSet(f.Before) // nil if there is none
 	h.path, h.recorded, h.previous, h.retired = path, set, set, f.Retired
 }
 

@@ -31,15 +31,16 @@ type History struct {
 
 	failing bool // the last write failed; Save owns it
 
-	mu       sync.Mutex // guards what follows
-	path     string     // "": nothing is stored
-	begun    bool
-	current  *crdt.Set // in force
-	recorded *crdt.Set // current, or before Begin the set of the previous run; nil: none
-	previous *crdt.Set // of the previous run
-	retired  []retired // oldest first
-	warnings []string  // of the last change, until TakeWarnings
-	unsaved  *file     // what Save has to write; nil: nothing
+	mu             sync.Mutex // guards what follows
+	path           string     // "": nothing is stored
+	begun          bool
+	current        *crdt.Set // in force
+	recorded       *crdt.Set // current, or before Begin the set of the previous run; nil: none
+	previous       *crdt.Set // of the previous run
+	beforePrevious *crdt.Set
+	retired        []retired // oldest first
+	warnings       []string  // of the last change, until TakeWarnings
+	unsaved        *file     // what Save has to write; nil: nothing
 
 	edits    []edit       // oldest first
 	editedAt atomic.Int64 // of the last one; read without the lock
@@ -57,11 +58,11 @@ type retired struct {
 // New returns an empty History. now must be the clock by which reservations are made.
 func New(log *slog.Logger, now func() time.Time) *History { return &History{log: log, now: now} }
 
-// Previous returns the limits of the previous run, or nil if they are unknown.
-func (h *History) Previous() *crdt.Set {
+// Previous returns the last limits of the previous run, and those that they replaced. Each is nil if it is unknown.
+func (h *History) Previous() (last, before *crdt.Set) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.previous
+	return h.previous, h.beforePrevious
 }
 
 // Applied notes that a set has come into force.
@@ -92,6 +93,9 @@ func (h *History) update(change func()) {
 	h.recorded = after
 	if h.path != "" {
 		h.unsaved = &file{Set: after.Bytes(), Retired: slices.Clone(h.retired), Edits: slices.Clone(h.edits)}
+		if before != nil {
+			h.unsaved.Before = before.Bytes()
+		}
 	}
 	warnings := h.warnings
 	h.mu.Unlock()

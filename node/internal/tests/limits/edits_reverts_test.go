@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
 )
 
 // In its last minute, a window also accepts the buckets of the next one. Those of a shorter window began between the two.
@@ -56,6 +59,20 @@ func TestUsageThatIsSetAsideOutlivesItsWindowWithItsTopUp(t *testing.T) {
 		e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=900")
 		e.edit("removed")
 		e.idle(4 * day)
+		e.edit("capacity: 0, window: month")
+		e.wantLeft("ann", 100)
+	})
+}
+
+// The top-up was made for one day, and lasts only because the month that continues it does.
+func TestATopUpStaysWhileItsUsageIsSetAside(t *testing.T) {
+	harness.Story(t, 1, limitA("capacity: 0, window: day"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		e := &editor{Operator: nodes[0], nodes: nodes, how: "reload", version: 1}
+		e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=900")
+		e.edit("capacity: 0, window: month")
+		e.idle(10 * day)
+		e.edit("removed")
+		time.Sleep(11 * time.Minute)
 		e.edit("capacity: 0, window: month")
 		e.wantLeft("ann", 100)
 	})

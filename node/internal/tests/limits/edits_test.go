@@ -73,7 +73,7 @@ func (e *editor) idle(d time.Duration) {
 		machines = append(machines, n.Machine)
 	}
 	harness.RestartAfter(d, machines...)
-	time.Sleep(15 * time.Second)
+	time.Sleep(min(d, 15*time.Second))
 }
 
 func (e *editor) wantLeft(key string, tokens float64) {
@@ -277,6 +277,7 @@ func TestABackupHasTheUsageThatIsSetAside(t *testing.T) {
 		harness.Story(t, 1, limitA(mistake), func(_ *memnet.Network, nodes []*harness.Operator) {
 			time.Sleep(time.Minute)
 			nodes[0].Do("POST /-/restore", backup)
+			nodes[0].Restart()
 			nodes[0].Reload(2, limitA("capacity: 0"))
 			nodes[0].ExpectLevel(mistake, "a", "ann", 100, 0)
 		})

@@ -1,0 +1,86 @@
+package limits
+
+import (
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+const (
+	prepaid   = "capacity: 0"
+	lowercase = "capacity: 0, key: {header: X-Org, lowercase: true}"
+)
+
+// withReloads plays a story on one node, in which Ann has bought 100 credits and spent 60.
+func withReloads(t *testing.T, story func(e *editor)) {
+	harness.Story(t, 1, limitA(prepaid), func(_ *memnet.Network, nodes []*harness.Operator) {
+		e := &editor{Operator: nodes[0], nodes: nodes, how: "reload", version: 1}
+		e.OK("POST /v1/topup/a/Ann?tokens=100", "POST /v1/take/a/Ann?cost=60")
+		story(e)
+	})
+}
+
+func (e *editor) idOf(request string) string {
+	return regexp.MustCompile(`"id":"([^"]*)"`).FindStringSubmatch(e.Want(request, "^200 "))[1]
+}
+
+func TestACrashBeforeTheSnapshotOfAnEditChangesNothing(t *testing.T) {
+	withReloads(t, func(e *editor) {
+		e.OK("POST /-/snapshot")
+		e.edit(lowercase)
+		harness.Kill(e.Machine)
+		e.Start()
+		e.wantLeft("ann", 0)
+		e.edit(prepaid)
+		e.wantLeft("Ann", 40)
+	})
+}
+
+func TestABackupFromBeforeAKeyEditMovesNoUsage(t *testing.T) {
+	withReloads(t, func(e *editor) {
+		backup := e.Do("GET /-/backup", "")
+		e.edit(lowercase)
+		e.Do("POST /-/restore", backup)
+		e.wantLeft("ann", 0)
+		e.edit(prepaid)
+		e.wantLeft("Ann", 40)
+	})
+}
+
+func TestARenewalWhileTheLimitIsMissingCountsOnce(t *testing.T) {
+	withReloads(t, func(e *editor) {
+		id := e.idOf("POST /v1/reserve/a/Ann?cost=30&ttl=10m")
+		e.edit("removed")
+		id = e.idOf("POST /v1/renew/" + id + "?used=2&ttl=10m")
+		e.edit(prepaid)
+		e.OK("POST /v1/settle/" + id + "?used=5")
+		e.wantLeft("Ann", 33)
+	})
+}
+
+func TestAReservationFromBeforeAKeyEditRefundsNothingToTheNewKey(t *testing.T) {
+	withReloads(t, func(e *editor) {
+		id := e.idOf("POST /v1/reserve/a/Ann?cost=30&ttl=10m")
+		e.edit(lowercase)
+		e.OK("POST /v1/topup/a/Ann?tokens=100", "POST /v1/take/a/Ann?cost=20", "POST /v1/settle/"+id+"?used=5")
+		e.wantLeft("Ann", 80)
+	})
+}
+
+func TestARollingRestartSetsALockoutAside(t *testing.T) {
+	const settings = "capacity: 1, lockout: 5h, window: "
+	harness.Story(t, 3, limitA(settings+"lifetime"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].OK("POST /v1/take/a/ann")
+		nodes[0].Want("POST /v1/take/a/ann", "^429")
+		for _, n := range nodes {
+			time.Sleep(5 * time.Second)
+			n.Config = fixture.WithFile(t, n.Config, harness.AccountsFile(2, limitA(settings+"month")))
+			n.Restart()
+		}
+		nodes[0].OK("POST /v1/take/a/ann")
+	})
+}
