@@ -1,6 +1,9 @@
 package reserve
 
-import "github.com/openclaw/edge/node/limiter"
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limiter"
+)
 
 // A reset removes the estimates in a bucket, and a config change can set them aside. Refunding one would then give back other usage. So each
 // reservation has a time (reservations.Reservation.TakenAt) to compare with the bucket's last reset and with the history of the limits.
@@ -33,4 +36,23 @@ func (r *Reservations) isCounted(l *limiter.Limit, key string, takenAt int64) bo
 
 func (r *Reservations) isSetAside(l *limiter.Limit, takenAt int64) bool {
 	return r.IsSetAside != nil && r.IsSetAside(l.Name, takenAt, l.Start())
+}
+
+// hasPartSetAside reports whether an active limit would take one of a reservation's estimates for its own, although it was taken under another
+// definition. Caller holds mu.
+func (r *Reservations) hasPartSetAside(rec *reservation) bool {
+	if !rec.linked {
+		return false
+	}
+	for part := r.families[rec.family()]; part != nil; part = part.sibling {
+		l, at := r.Takes.Find(part.Limit), part.TakenAt()
+		ended := func() bool { return l != nil && l.Window != crdt.NoWindow && at < l.Start().UnixMilli() }
+		if ended() {
+			l = l.Previous()
+		}
+		if l != nil && !ended() && r.isSetAside(l, at) {
+			return true
+		}
+	}
+	return false
 }

@@ -1,5 +1,7 @@
 package model
 
+import "slices"
+
 // Restore adds the quotas of another cluster's backup. earlier is the latest backup of that cluster that was restored before, or an empty Model;
 // only the difference counts. Both must have been advanced to m.Now.
 func (m *Model) Restore(backup, earlier *Model) {
@@ -24,10 +26,33 @@ func (m *Model) Restore(backup, earlier *Model) {
 // RestoreIntoEmpty records that a new cluster continues from a backup, which lacks the windows that are shorter than a minute.
 // Buckets beyond max_buckets may be dropped.
 func (m *Model) RestoreIntoEmpty() {
+	for i, res := range m.Reservations {
+		if slices.ContainsFunc(res.Parts, m.isSetAside) { // the backup omits it
+			m.Reservations[i].Parts = slices.Clone(res.Parts)
+			for j := range res.Parts {
+				m.Reservations[i].Parts[j].Erased, m.Reservations[i].Parts[j].taken = true, false
+			}
+		}
+	}
+	for _, d := range m.deferred { // the restore skips its reservation if that has ended long ago
+		for id, a := range m.aside {
+			a.Unknown = a.Unknown || id.BucketID == d.Bucket
+			m.aside[id] = a
+		}
+	}
 	for _, b := range m.buckets {
 		l := m.Config.Limit(b.Limit)
 		if b.Unknown = b.Unknown || l.Carries() || m.Crowded(*l); m.Crowded(*l) {
 			m.MayLoseLock(b)
 		}
 	}
+}
+
+// isSetAside reports whether the present definition shows the time at which a part was taken, but counts it in another place.
+func (m *Model) isSetAside(p Part) bool {
+	l, counted := m.Config.Limit(p.Limit.Name), p.counted
+	if p.Bucket == (BucketID{}) {
+		counted = p.Limit.placeAt(p.Made)
+	}
+	return l != nil && !p.Erased && l.shows(l.placeAt(p.Made), m.Now) && l.placeAt(p.Made) != counted
 }

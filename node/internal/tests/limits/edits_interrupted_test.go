@@ -84,3 +84,20 @@ func TestARollingRestartSetsALockoutAside(t *testing.T) {
 		nodes[0].OK("POST /v1/take/a/ann")
 	})
 }
+
+func TestARestoredReservationFromBeforeAnEditRefundsNothing(t *testing.T) {
+	const monthly = "capacity: 100, window: month"
+	var id, backup string
+	withReloads(t, func(e *editor) {
+		id = e.idOf("POST /v1/reserve/a/Ann?cost=30&ttl=10m")
+		e.edit(monthly)
+		e.OK("POST /v1/take/a/Ann?cost=50")
+		backup = e.Do("GET /-/backup", "")
+	})
+	harness.Story(t, 1, limitA(monthly), func(_ *memnet.Network, nodes []*harness.Operator) {
+		time.Sleep(time.Minute)
+		nodes[0].Do("POST /-/restore", backup)
+		nodes[0].Send("POST /v1/settle/" + id + "?used=0")
+		nodes[0].ExpectLevel("after the settlement", "a", "Ann", 50, 0)
+	})
+}
