@@ -50,7 +50,7 @@ func (r *Reservations) hasPartSetAside(rec *reservation) bool {
 		if ended() {
 			l = l.Previous()
 		}
-		if l != nil && !ended() && r.isSetAside(l, at) {
+		if l != nil && !part.Apart && !ended() && r.isSetAside(l, at) {
 			return true
 		}
 	}

@@ -98,7 +98,7 @@ func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 		return lock // later denials do not extend it
 	case d.Outcome == Allowed:
 		return Lock{RetryBy: lock.RetryBy}
-	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure, m.Now.Before(lock.RetryFrom) && !m.Crowded(v.Limit):
+	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure, m.Now.Before(lock.RetryFrom) && v.Limit.MaxBuckets == 0: // near it, an ended lock is evicted
 		return lock
 	}
 	end, retries := m.Now.Add(v.Limit.Lockout), m.Now.Before(lock.RetryBy)

@@ -126,6 +126,9 @@ func (m *Model) clearParts(id BucketID) {
 		parts := slices.Clone(res.Parts)
 		for j, p := range parts {
 			parts[j].cleared = p.cleared || p.Bucket.anyRate() == id && !m.WindowEnded(p)
+			if b := m.buckets[p.Bucket]; b != nil && parts[j].cleared && m.Config.Limit(b.Limit).MaxBuckets > 0 {
+				b.Unknown = true // near max_buckets, the emptied bucket is evicted with its record of the reset
+			}
 		}
 		m.Reservations[i].Parts = parts
 	}

@@ -50,9 +50,6 @@ func (m *Model) RestoreIntoEmpty() {
 
 // isSetAside reports whether the present definition shows the time at which a part was taken, but counts it in another place.
 func (m *Model) isSetAside(p Part) bool {
-	l, counted := m.Config.Limit(p.Limit.Name), p.counted
-	if p.Bucket == (BucketID{}) {
-		counted = p.Limit.placeAt(p.Made)
-	}
-	return l != nil && !p.Erased && l.shows(l.placeAt(p.Made), m.Now) && l.placeAt(p.Made) != counted
+	l := m.Config.Limit(p.Limit.Name)
+	return l != nil && p.taken && l.shows(l.placeAt(p.Made), m.Now) && l.placeAt(p.Made) != p.counted
 }
