@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
 )
 
 // What is missing comes back when enough estimates have ended, not when the last one has.
@@ -50,7 +51,7 @@ func TestWhatAnotherBucketServedIsNotReserved(t *testing.T) {
 	})
 }
 
-// A reservation that an older version stored under an API key as a caller wrote it is settled in the bucket that counts now.
+// A reservation with a raw API key is settled in the bucket that counts now. The first release stored such keys without an edit, so its key is hashed.
 func TestAStoredReservationCountsUnderTheNewKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		older, n := reserver(t), reserver(t)
@@ -66,9 +67,17 @@ func TestAStoredReservationCountsUnderTheNewKey(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s := mustSettle(t, n, out.ID, 80); s.Estimate.Key == "sk-123" {
-			t.Errorf("%+v", s)
-		}
+		mustSettle(t, n, out.ID, 80)
 		wantLevel(t, n, "sk-123", 950) // the estimate's 30 are in a bucket that was not loaded here
+
+		for _, rec := range older.byID {
+			first := reservations.Reservation{ID: rec.ID, Estimate: rec.Estimate}
+			first.ID[12]++ // the first release's IDs do not say when they were made
+			first.Apply(older.Writer, first.Cost)
+			n.join(&first, n.Wall().Unix(), true, func(uint32) {})
+			if got := n.byID[first.ID]; got == nil || got.Key == "sk-123" {
+				t.Errorf("of the first release: %+v", got)
+			}
+		}
 	})
 }

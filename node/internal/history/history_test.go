@@ -88,7 +88,7 @@ func TestAmountsAreKnownByTimeAcrossRestarts(t *testing.T) {
 }
 
 // golden is a set with one limit that counts cents, and counted usd until second 10.
-const golden = `{"set":"kwMBkZ6hYc0D6JIAAAOgAAABwKCQAACsY291bnRzPWNlbnRz","retired":[{"limit":"a","counts":"usd","until":10}]}`
+const golden = `{"set":"kwMBkZ6hYc0D6JIAAAOgAAABwKCQAACsY291bnRzPWNlbnRz","before":"kwMBkZ6hYc0D6JIAAAOgAAABwKCQAACqY291bnRzPXVzZA==","retired":[{"limit":"a","counts":"usd","until":10}]}`
 
 func TestFileFormat(t *testing.T) {
 	m := newMachine(t)

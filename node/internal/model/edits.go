@@ -315,7 +315,8 @@ func (m *Model) HasRekeyedPart(c Customer) bool {
 // deferred is a charge or a refund for a reservation whose limit is missing.
 type deferred struct {
 	Part
-	tokens int64
+	tokens    int64
+	mayBeLost bool // a restore skips a reservation that has ended long ago
 }
 
 func (m *Model) applyDeferred(l Limit) {
@@ -325,6 +326,8 @@ func (m *Model) applyDeferred(l Limit) {
 		switch {
 		case d.Bucket.Limit != l.Name:
 			m.deferred = append(m.deferred, d)
+		case d.mayBeLost && !m.Unplaced(d.Part):
+			m.bucketOf(d.Part).Unknown = true
 		case m.WindowEnded(d.Part) && d.tokens < 0:
 			m.adjustPrevious(d.Part, d.tokens)
 		default:
@@ -353,7 +356,7 @@ func (m *Model) Unplaced(p Part) bool { return m.bucketOf(p) == nil }
 // adjustUnplaced is adjustPart for such a part. Where a change of key or kind leaves the tokens is not specified.
 func (m *Model) adjustUnplaced(p Part, tokens int64) {
 	if m.Config.Limit(p.Bucket.Limit) == nil {
-		m.deferred = append(slices.Clip(m.deferred), deferred{p, tokens})
+		m.deferred = append(slices.Clip(m.deferred), deferred{Part: p, tokens: tokens})
 		return
 	}
 	for id, a := range m.aside {

@@ -34,11 +34,9 @@ func (m *Model) RestoreIntoEmpty() {
 			}
 		}
 	}
-	for _, d := range m.deferred { // the restore skips its reservation if that has ended long ago
-		for id, a := range m.aside {
-			a.Unknown = a.Unknown || id.BucketID == d.Bucket
-			m.aside[id] = a
-		}
+	m.deferred = slices.Clone(m.deferred)
+	for i := range m.deferred {
+		m.deferred[i].mayBeLost = true
 	}
 	for _, b := range m.buckets {
 		l := m.Config.Limit(b.Limit)

@@ -86,7 +86,7 @@ func TestAChangedFileForgetsNoTakes(t *testing.T) {
 				time.Sleep(time.Hour)
 				m.Start()
 				m.ExpectLevel("600 used, and 200 back within the hour", "hourly", "alice", 1600, 1)
-				m.ExpectLevel("90 used, some back at the old rate, and one since", "slow", "bob", 16, 6)
+				m.ExpectLevel("90 used, 12 back at the old rate until the crash, and one since", "slow", "bob", 23, 1.5)
 				m.MustTake("new", "carol", 5)
 				time.Sleep(6 * time.Minute)
 				m.ExpectLevel("six minutes later", "hourly", "alice", 1620, 1)

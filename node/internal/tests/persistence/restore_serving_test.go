@@ -102,8 +102,9 @@ func TestRestoreAddsThePreviousWindow(t *testing.T) {
 func TestARestoredReservationIsRefundedOnce(t *testing.T) {
 	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
-		old.OK("POST /v1/take/api/ann?cost=900", "POST /v1/reset/api/ann", "POST /v1/reserve/api/ann?cost=500&ttl=20s")
 		a.OK("POST /v1/take/api/ann?cost=600", "POST /v1/reset/api/ann", "POST /v1/take/api/ann?cost=70")
+		time.Sleep(2 * time.Second) // a later reset would cancel the refund
+		old.OK("POST /v1/take/api/ann?cost=900", "POST /v1/reset/api/ann", "POST /v1/reserve/api/ann?cost=500&ttl=20s")
 		restore(old.Do("GET /-/backup", ""), a)
 		a.WantUsage("org=ann", 570, 0)
 		time.Sleep(30 * time.Second)
