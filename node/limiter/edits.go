@@ -154,6 +154,12 @@ func (n *Limiter) putEditInForce(old, next *limit.InForce) {
 	n.putInForce(next)
 
 	eachChanged(func(b row, was *Limit) { n.move(e, b, was) })
+	n.table.walk(false, func(b row) { // a quick revert finds buckets that no sweep has retired, and peers may lack their last takes
+		if was, l := old.At(b.limit), next.At(b.limit); was != nil && was.Removed && !l.Removed {
+			b.touch(dirtyBucket)
+			n.changed.note(b.segmentBit())
+		}
+	})
 	eachReturning(func(a *asideBucket, to *Limit) {
 		n.insertFromShelf(to, a) // again, as gossip has ignored it so far
 		n.leaveShelf(a, to)
