@@ -28,12 +28,6 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// The calls between members. Their numbers are part of the wire format. Package strict has those from 8 to 15.
-const (
-	methodCommit      gossip.Method = 1
-	methodConfirmLack gossip.Method = 2
-)
-
 // New returns a node for a configuration. It opens and starts nothing.
 //
 // Each part is built from those before it:
@@ -201,24 +195,5 @@ func (n *Node) warnOfOpenGossip() {
 		n.log.Warn("outgoing gossip is not encrypted yet; once all nodes run this config, set gossip.encryption: send")
 	case e == gossip.Send:
 		n.log.Warn("unencrypted gossip is still accepted from any sender; once all nodes run this config, remove gossip.encryption")
-	}
-}
-
-// replicated is all that gossip and the stores are to know, in the order of rounds and snapshots.
-//
-// A new kind needs a prefix that no release lists, such as "rating_accounts". Under a prefix that they do list, older nodes read every segment with
-// an unknown name, log and count it as unusable, and keep a copy in their data directory, which no erasure would reach.
-func (n *Node) replicated() replica.Config {
-	return replica.Config{
-		Kinds: []replica.Kind{
-			// Accounts come first, so that a peer knows a customer's plan or erasure before it gets the buckets.
-			{ID: account.RecordsKind, Bits: plan.ItemBits, Collection: n.customers.Records(), Segments: plan.Segments, Names: "a%02d", Prefix: "rating_accounts", Since: plan.RecordsSince},
-			{ID: 3, Bits: 26, Collection: n.customers.Values(), Segments: plan.Segments, Names: "c%02d", Prefix: "rating_plans", Since: plan.Since, Until: plan.RecordsSince},
-			// A prefix of their own would cost every node one more call of KV at each start and each reading.
-			{ID: account.ReservationsKind, Collection: n.Reservations.Items(), Segments: reserve.Segments, Names: "r%d", Prefix: "rating_bucket"},
-			{ID: account.BucketsKind, Collection: n.Limiter.Buckets(), Segments: limiter.Segments, Names: "%02d", Prefix: "rating_bucket"},
-			{ID: 2, Collection: n.Ratings.Pages(), Segments: rating.Segments, Names: "v%02d", Prefix: "rating_votes"},
-		},
-		Together: n.Reservations, Refill: n.refill, View: n.gossip.View,
 	}
 }

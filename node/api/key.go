@@ -9,7 +9,7 @@ import (
 )
 
 // MaxKey is how many bytes the key of a bucket has at most.
-const MaxKey = key.MaxBytes
+const MaxKey = 255
 
 // AppendKey appends the key of the bucket for what a limit counts by: one value, or several such as
 // address and path. The values must be normalized already: see Counted.
