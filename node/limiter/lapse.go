@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -66,6 +67,26 @@ func (n *Limiter) outlast(a *asideBucket) {
 	}
 	a.Bucket = a.Clone()
 	n.keepOnShelf(a)
+}
+
+// outlastToppedUp calls outlast for the keys with a top-up, in each quota that is about to start a window and keeps no previous one. A sweep
+// would come too late for these: the first take in the new window overwrites the bucket.
+func (n *Limiter) outlastToppedUp(old, next *limit.InForce) {
+	if next == old || n.registry.Customers == nil {
+		return
+	}
+	for _, l := range old.All {
+		if l.Window == crdt.NoWindow || l.Previous() != nil || next.Find(l.Name).First == l.First {
+			continue
+		}
+		for _, key := range n.registry.Customers.GrantedKeys(l.Name, l.First) {
+			b := n.table.find(l, key)
+			if b.entry != nil && windowOf(&b.Bucket) == l.First {
+				n.outlast(&asideBucket{asideID: asideID{limit: l.Name, key: key, window: l.First, policy: l.Policy}, Bucket: b.Bucket})
+			}
+			b.unlock()
+		}
+	}
 }
 
 // shelve is keepOnShelf for a bucket that the stores do not have in this form.

@@ -77,3 +77,14 @@ func TestATopUpStaysWhileItsUsageIsSetAside(t *testing.T) {
 		e.wantLeft("ann", 100)
 	})
 }
+
+// A quota without a previous window reuses its bucket in the next one, before a sweep can see the old usage.
+func TestALongerWindowBringsBackTheUsageOfAnEndedTopUp(t *testing.T) {
+	withEdits(t, "capacity: 100, window: minute", func(e *editor) {
+		e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=1050")
+		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + 150*time.Millisecond)))
+		e.OK("POST /v1/take/a/ann")
+		e.edit("capacity: 100, window: day")
+		e.wantLeft("ann", 50)
+	})
+}
