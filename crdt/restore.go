@@ -62,6 +62,9 @@ func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
 		next.Join(&theirs)
 		used, toppedUp = min(used, next.taken()-b.taken()), 0
 	}
+	if at := backup.ResetAt(); len(b.slots) == 0 && at > next.ResetAt() { // the reservations that it has cleared are restored too
+		next.Raise(LastReset, at, at)
+	}
 	if toppedUp > 0 {
 		next.Raise(SlotID{origin, correctionSerial | topUps}, int64(toppedUp), 0)
 	}

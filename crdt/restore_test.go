@@ -125,3 +125,13 @@ func TestRestoreOfGenerationsWithoutAncestors(t *testing.T) {
 		live.want(t, "in another cluster", 65*Token, 0)
 	}
 }
+
+func TestARestoreIntoAnEmptyClusterKeepsTheLastReset(t *testing.T) {
+	lost, live := newQuotaCopy(1000), newQuotaCopy(2000)
+	lost.charge(70 * Token)
+	lost.NoteReset(12345)
+	lost.Regenerate(&lost.quota, 0)
+	if live.restore(lost.Bucket, 1); live.ResetAt() != 12345 {
+		t.Errorf("the last reset is at %d, want 12345", live.ResetAt())
+	}
+}

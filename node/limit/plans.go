@@ -239,7 +239,11 @@ func (l *Limit) differs(was *Limit) bool {
 // than the new capacity is empty, and owes no more than before. What was used of a quota stays used, also if a slip lowers it for a moment.
 func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 	if l.differs(was) {
-		b.Advance(&was.Definition, l.Reading())
+		r := l.Reading()
+		if was.Steps() { // its clock is ahead, and the step that it shows is owed
+			r = max(r, was.Reading())
+		}
+		b.Advance(&was.Definition, r)
 		b.Forgive(min(l.MostUsed(), l.Capacity+max(0, b.Used()-was.Capacity)))
 	}
 }

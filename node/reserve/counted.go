@@ -1,6 +1,8 @@
 package reserve
 
 import (
+	"time"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -16,8 +18,16 @@ func (r *Reservations) takenAt(l *limiter.Limit, key string, now int64) int64 {
 	if l == nil || l.InFlight {
 		return 0
 	}
-	return r.Takes.EstimateTime(l, key, max(now*1000, r.editedAt()+1))
+	least, editedAt := now*1000, r.editedAt()
+	if least-editedAt < editSpread.Milliseconds() {
+		least = max(least, editedAt+1, r.Takes.Now().UnixMilli())
+	}
+	return r.Takes.EstimateTime(l, key, least)
 }
+
+// editSpread is for how long after a config change an estimate has its exact time. Each node notes when it applied the change itself, so an
+// earlier time could precede the change on a peer.
+const editSpread = 10 * time.Second
 
 func (r *Reservations) editedAt() int64 {
 	if r.EditedAt == nil {

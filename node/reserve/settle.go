@@ -156,9 +156,9 @@ func (r *Reservations) isShadow(p *part) bool {
 // candidates returns the versions of its limit on which a part may have been reserved, the most likely first. A stored reservation has only
 // the limit's name and the second in which it was made.
 func (r *Reservations) candidates(p *part, group string) (limits []*limiter.Limit) {
-	if p.reservedOn != nil && p.rec != nil && p.rec.Known() && !p.rec.fresh && r.CountedAt != nil {
+	if p.rec != nil && p.rec.Known() && !p.rec.fresh && r.CountedAt != nil {
 		for _, s := range r.CountedAt(p.rec.Limit, p.rec.made()) {
-			former := *p.reservedOn
+			former := *cmp.Or(p.reservedOn, &limiter.Limit{Definition: crdt.Definition{Name: p.rec.Limit}}) // the limit may have been removed
 			former.Amount, former.InFlight = s.Amount, s.InFlight
 			limits = append(limits, &former)
 		}

@@ -3,6 +3,7 @@ package limits
 import (
 	"regexp"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/openclaw/edge/node/internal/tests/fixture"
@@ -99,5 +100,39 @@ func TestARestoredReservationFromBeforeAnEditRefundsNothing(t *testing.T) {
 		nodes[0].Do("POST /-/restore", backup)
 		nodes[0].Send("POST /v1/settle/" + id + "?used=0")
 		nodes[0].ExpectLevel("after the settlement", "a", "Ann", 50, 0)
+	})
+}
+
+func TestACallOfARemovedConcurrencyLimitEndsAfterARestart(t *testing.T) {
+	withEdits(t, "capacity: 3, in_flight: true", func(e *editor) {
+		id := e.idOf("POST /v1/reserve/a/ann?ttl=10m")
+		e.edit("removed")
+		e.OK("POST /v1/settle/" + id)
+	})
+}
+
+// Each node notes the time at which it has applied an edit.
+func TestPeersCountAReservationThatFollowsAnEdit(t *testing.T) {
+	harness.Story(t, 3, limitA("capacity: 5, refill_rate: 1"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+		nodes[0].Reload(2, limitA("capacity: 5, window: day"))
+		time.Sleep(600 * time.Millisecond)
+		nodes[0].OK("POST /v1/reserve/a/ann?cost=2")
+		time.Sleep(time.Second)
+		for _, n := range nodes {
+			n.Want("GET /v1/buckets/a/ann", `"reserved":2`)
+		}
+	})
+}
+
+func TestAnEditOfAShortWindowKeepsItsLastReset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(20 * time.Second) // the window's clock is ahead of the refill clock by this much
+		nodes, machines := harness.Operators(t, memnet.New(1), 1, limitA("capacity: 10, window: 30s"))
+		defer harness.StopAll(machines...)
+		nodes[0].OK("POST /v1/take/a/ann?cost=10")
+		time.Sleep(time.Until(time.Now().Truncate(30 * time.Second).Add(31 * time.Second)))
+		nodes[0].Reload(2, limitA("capacity: 10, refill_rate: 1/d"))
+		nodes[0].ExpectLevel("after the edit", "a", "ann", 10, 0.01)
 	})
 }
