@@ -42,7 +42,8 @@ func (m *Model) adjust(b *Bucket, tokens int64) {
 	if m.Config.Limit(b.Limit).UsesRefillClock() {
 		used = min(used, max(b.Used, m.maxUsed(b)))
 	}
-	b.Used, b.written, b.credited = used, true, b.credited || tokens < 0
+	b.Used, b.credited = used, b.credited || tokens < 0
+	m.noteWrite(b, tokens)
 }
 
 // maxUsed returns the bound on the usage of a bucket that refills. A shadow limit has no debt.

@@ -252,7 +252,8 @@ func (m *Model) Apply(node int, d Decision) {
 		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
 		taken := d.Outcome == Allowed && v.takes()
 		if d.Outcome == Allowed && v.counts() && v.Cost > 0 {
-			b.Used, b.written = b.Used+v.Cost*Token, true
+			b.Used += v.Cost * Token
+			m.noteWrite(b, v.Cost)
 			b.Unknown = b.Unknown || v.Unsure && v.Limit.Shadow && v.Limit.UsesRefillClock() // the response does not tell whether it was taken
 		}
 		if lock := m.LockAfter(d, v); lock != v.Lock {

@@ -330,6 +330,9 @@ func (m *Model) applyDeferred(l Limit) {
 			m.bucketOf(d.Part).Unknown = true
 		case m.WindowEnded(d.Part) && d.tokens < 0:
 			m.adjustPrevious(d.Part, d.tokens)
+		case m.WindowEnded(d.Part) && d.late:
+			m.adjustPrevious(d.Part, min(d.tokens, d.Estimate))
+			m.adjustPart(d.Part, max(0, d.tokens-d.Estimate))
 		default:
 			m.adjustPart(d.Part, d.tokens)
 		}

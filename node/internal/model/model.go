@@ -32,6 +32,8 @@ type Model struct {
 	behind   time.Duration   // what restarts may have withheld from the refill clock
 	crowded  map[string]bool // limits that have reached max_buckets
 
+	firstWrites map[steps]time.Time // since the last Rejoin; nil: there was none
+
 	aside      map[asideID]aside
 	asideLocks map[asideLockID]asideLock
 	deferred   []deferred
@@ -72,7 +74,8 @@ func New(cfg Config, now time.Time) *Model {
 func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
-		unsteady: m.unsteady, erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred}
+		unsteady: m.unsteady, erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
+		firstWrites: maps.Clone(m.firstWrites)}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)
 	}

@@ -33,6 +33,7 @@ type Part struct {
 	Made     time.Time
 	Erased   bool // with its customer: a settlement does not count it
 	cleared  bool // by a reset: only usage above the estimate counts
+	late     bool // it is settled after its estimate was refunded
 	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what an empty token bucket in shadow mode let pass
 
 	keys    Keys
@@ -72,6 +73,7 @@ func (m *Model) Settle(i int, used map[string]int64) {
 			m.adjustPrevious(p, within)
 			m.adjustPart(p, max(0, n-p.Estimate))
 		case res.Expired:
+			p.late = true
 			m.adjustPart(p, n)
 		default:
 			m.adjustPart(p, n-p.Estimate)

@@ -129,3 +129,26 @@ func (m *Model) MaySkipReset() {
 		m.unsteady = append(slices.Clip(m.unsteady), window{l.Length(), l.windowAt(m.Now)})
 	}
 }
+
+// steps identifies the short windows that end together.
+type steps struct {
+	length      time.Duration
+	onPartition string
+}
+
+// Rejoin records that a node has started in a cluster. Its peers may count its first takes of a short window in the window before.
+func (m *Model) Rejoin() { m.firstWrites = map[steps]time.Time{} }
+
+// noteWrite records that tokens were taken from a bucket, or given back if negative.
+func (m *Model) noteWrite(b *Bucket, tokens int64) {
+	b.written = true
+	l := m.Config.Limit(b.Limit)
+	if m.firstWrites == nil || !l.Carries() || tokens <= 0 {
+		return
+	}
+	id := steps{l.Length(), l.OnPartition}
+	if first, ok := m.firstWrites[id]; !ok || first.Equal(m.Now) {
+		m.firstWrites[id] = m.Now
+		b.Margin += min(tokens*Token, m.perWindow(b))
+	}
+}

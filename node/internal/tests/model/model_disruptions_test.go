@@ -37,6 +37,10 @@ func restartCluster(w *world, g *generator) {
 }
 
 func (w *world) stopAll() {
+	for len(w.cluster.members) > 1 && w.expiresWithin(3*time.Second) { // its owner may have stopped, and no other node takes over in time
+		w.sleep(time.Second)
+		w.settleDown()
+	}
 	w.logf("stop all nodes")
 	for i, m := range w.cluster.members {
 		w.at = i
@@ -59,7 +63,9 @@ func (w *world) startAllAfter(down time.Duration) {
 // afterRestart tells the model in which short windows the nodes have come back.
 func (w *world) afterRestart() {
 	w.sleep(0)
-	w.model.MaySkipReset()
+	if w.model.MaySkipReset(); len(w.cluster.members) > 1 {
+		w.model.Rejoin()
+	}
 }
 
 // awaitSnapshot waits until a crash loses nothing that has happened so far. With several nodes, the peers have it.

@@ -45,7 +45,6 @@ func TestThreeNodesMatchModel(t *testing.T) { checkModel(t, 3, 45) }
 
 const (
 	stepsPerHistory  = 100
-	maxFailures      = 3 // shrinking is slow, so the remaining seeds are skipped
 	differsFromModel = "the product differs from the model"
 )
 
@@ -57,6 +56,7 @@ func checkModel(t *testing.T, nodes, count int) {
 			t.Fatal("OPENCLAW_MODEL_SEEDS: ", err)
 		}
 	}
+	maxFailures := int32(max(3, count/100)) // shrinking is slow, so the remaining seeds are skipped
 	var failures atomic.Int32
 	seeds.Run(t, count, func(t *testing.T, seed uint64) {
 		if failures.Load() >= maxFailures {
