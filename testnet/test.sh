@@ -45,9 +45,12 @@ await() {
 }
 
 # The simulator runs in virtual time, so it does not matter how long it waits for the CPU. On a second processor it would use a fifth
-# more CPU time, mostly to wake threads. Its two runs are separate jobs, so that the last one does not leave a processor idle.
+# more CPU time, mostly to wake threads.
 simulator() { run sim -cpu 1 -timeout 1h ./testnet/sim; }
-simulator_race() { race sim-race -timeout 1h ./testnet/sim; }
+simulator_race() {
+	local sample='^Test(Simulation|StrictLimitsHoldUnderRandomFaults|StrictLimitsHoldWhenNodesStart)$/^seed=1$' # the three kinds of random history
+	race sim-race -timeout 1h -run "$sample" ./testnet/sim
+}
 
 chart_and_linters() {
 	local failed=0

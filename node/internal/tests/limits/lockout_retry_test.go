@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -58,6 +59,7 @@ func TestEarlyRetriesStartNoSecondLockout(t *testing.T) {
 }
 
 func TestTimeToRetryOutlastsIdleTimeAndRestarts(t *testing.T) {
+	fixture.SkipIfShort(t)
 	harness.Story(t, 1, fmt.Sprintf(retryLimits, false), func(_ *memnet.Network, nodes []*harness.Operator) {
 		const take = "POST /v1/take/slow/ann"
 		a, retry := nodes[0], time.Now().Add(time.Hour)

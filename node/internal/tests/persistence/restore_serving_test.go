@@ -14,6 +14,9 @@ import (
 // move runs a story on two clusters with one limit named api, once as it is and once strict. The old cluster is older than any lockout.
 func move(t *testing.T, settings string, story func(old *harness.Operator, nodes []*harness.Operator)) {
 	for _, strict := range []bool{false, true} {
+		if strict && testing.Short() {
+			continue
+		}
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			yaml := fmt.Sprintf("limits: [{name: api, key: org, strict: %t, %s}]", strict, settings)
 			harness.Story(t, 1, yaml, func(_ *memnet.Network, old []*harness.Operator) {

@@ -10,6 +10,7 @@ import (
 )
 
 func TestErasingAUserKeepsTheReservationOfTheOrganization(t *testing.T) {
+	fixture.SkipIfShort(t)
 	harness.Story(t, 3, `limits:
   - {name: per-org, key: org, capacity: 1000, window: month, counts: tokens}
   - {name: per-minute, key: org, capacity: 1000, window: minute, counts: tokens}
