@@ -239,11 +239,10 @@ func (l *Limit) differs(was *Limit) bool {
 // than the new capacity is empty, and owes no more than before. What was used of a quota stays used, also if a slip lowers it for a moment.
 func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 	if l.differs(was) {
-		r := l.Reading()
-		if was.Steps() { // its clock is ahead, and the step that it shows is owed
-			r = max(r, was.Reading())
+		b.Advance(&was.Definition, l.Reading())
+		if was.Steps() { // its clock is ahead, and the step that it shows is owed. A mark at that step would stall the bucket
+			b.Forgive(was.Capacity - b.LevelAt(&was.Definition, was.Reading()))
 		}
-		b.Advance(&was.Definition, r)
 		b.Forgive(min(l.MostUsed(), l.Capacity+max(0, b.Used()-was.Capacity)))
 	}
 }

@@ -182,6 +182,9 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		if !h.apart && (h.takenAt <= resetAt || h.takenAt <= editedAt && r.isSetAside(l, h.takenAt)) {
 			continue
 		}
+		if h.apart && h.takenAt <= editedAt-1000 && r.isSetAside(l, h.takenAt+1000) { // it has only the second in which it was made
+			continue
+		}
 		if h.made >= since && (l.IsPresent() || h.made < l.End().Unix()) && h.apart == l.InFlight && !visit(h) {
 			return
 		}

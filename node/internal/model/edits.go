@@ -202,6 +202,9 @@ func (m *Model) bringBack(l Limit) {
 			m.buckets[id.BucketID] = b
 		}
 		b.Unknown, b.written, b.credited = b.Unknown || a.Unknown, b.written || a.written, b.credited || a.credited
+		if !slices.Equal(l.Key, a.limit.Key) && m.WasErased(b) {
+			b.Unknown = true // the erasure applies under the new key name, unless the bucket was used since
+		}
 		if id.place != l.placeAt(m.Now) {
 			b.Previous = a.Used
 			continue
@@ -275,6 +278,19 @@ func (m *Model) mayLoseLocks(l Limit) {
 			m.locks[id] = lock
 		}
 	}
+}
+
+// outlast sets aside the usage of the window around a time, if that has a top-up and is no longer shown at now. A longer window with the same start
+// brings back both.
+func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
+	l := m.Config.Limit(b.Limit)
+	id := asideID{b.BucketID, l.placeAt(at)}
+	if _, known := m.aside[id]; known || l.shows(id.place, now) || m.granted(b.BucketID, id.place) == 0 {
+		return
+	}
+	a := aside{Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now, ends: l.windowEnd(at), expires: m.Now}
+	a.Used, a.Previous = used, 0
+	m.aside[id] = a
 }
 
 // expireAside drops the usage that has been aside for too long, unless the key has a top-up in that window.

@@ -97,6 +97,9 @@ func (m *Model) endWindows(b *Bucket, now time.Time) {
 			b.Margin = most - b.Used
 		}
 	case l.ResetsBetween(m.Now, now):
+		if m.outlast(b, b.Used, m.Now, now); l.KeepsPrevious() {
+			m.outlast(b, b.Previous, l.lastOfPrevious(m.Now), now)
+		}
 		if b.Previous = 0; l.windowAt(l.lastOfPrevious(now)) == l.windowAt(m.Now) {
 			b.Previous = b.Used
 		}

@@ -132,7 +132,17 @@ func TestAnEditOfAShortWindowKeepsItsLastReset(t *testing.T) {
 		defer harness.StopAll(machines...)
 		nodes[0].OK("POST /v1/take/a/ann?cost=10")
 		time.Sleep(time.Until(time.Now().Truncate(30 * time.Second).Add(31 * time.Second)))
-		nodes[0].Reload(2, limitA("capacity: 10, refill_rate: 1/d"))
-		nodes[0].ExpectLevel("after the edit", "a", "ann", 10, 0.01)
+		nodes[0].Reload(2, limitA("capacity: 10, refill_rate: 1"))
+		nodes[0].OK("POST /v1/take/a/ann?cost=10")
+		time.Sleep(5 * time.Second)
+		nodes[0].ExpectLevel("5 s after the edit", "a", "ann", 5, 0.1)
+	})
+}
+
+func TestAReservationOfATokenBucketHoldsNoSlotAfterAnEdit(t *testing.T) {
+	withEdits(t, "capacity: 2, refill_rate: 1/h, shadow: true", func(e *editor) {
+		e.OK("POST /v1/take/a/ann?cost=2", "POST /v1/reserve/a/ann?cost=2&ttl=10m") // allowed, and taken from no bucket
+		e.edit("capacity: 2, in_flight: true")
+		e.Want("GET /v1/buckets/a/ann", `"used":0,`)
 	})
 }

@@ -188,6 +188,14 @@ func (w *world) deliver(g *generator, cfg model.Config) {
 	if configYAML(cfg) == configYAML(w.model.Config) {
 		return
 	}
+	changesKind := slices.ContainsFunc(cfg.Limits, func(l model.Limit) bool {
+		was := w.model.Config.Limit(l.Name)
+		return was != nil && was.InFlight != l.InFlight
+	})
+	if changesKind { // a stored reservation has only the second in which it was made to tell its limit's kind
+		w.sleep(time.Second)
+		w.settleDown()
+	}
 	before, change := w.model.Clone(), describeEdit(w.model.Config, cfg)
 	w.version++
 	file := configFile(cfg, w.version)
@@ -206,12 +214,7 @@ func (w *world) deliver(g *generator, cfg model.Config) {
 		w.startAllAfter(pick(g, 0, 0, time.Minute, 5*24*time.Hour))
 		w.model.MayHaveKeptRates(before)
 	}
-	// The first strict limit needs an election. A stored reservation has only the second in which it was made to tell its limit's kind.
-	changesKind := func(l model.Limit) bool {
-		was := before.Config.Limit(l.Name)
-		return was != nil && was.InFlight != l.InFlight
-	}
-	if cfg.HasStrict() || slices.ContainsFunc(cfg.Limits, changesKind) {
+	if cfg.HasStrict() || changesKind { // the first strict limit needs an election
 		w.sleep(time.Second)
 	}
 	w.sleep(100 * time.Millisecond) // reservations that have ended without their limit are applied
