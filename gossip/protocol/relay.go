@@ -113,6 +113,7 @@ func (n *Node) updateHeard() bool {
 	for _, p := range n.peers {
 		if n.hearsNow(p) {
 			n.hears.set(p.index)
+			n.noteHeard(p)
 		} else if p.hears != nil {
 			p.hears, n.linkLost = nil, true // it is not known any more which members it hears
 		}

@@ -243,3 +243,17 @@ func TestAuditRepairsDifferences(t *testing.T) {
 		t.Errorf("%d repairs of 2 differences", n)
 	}
 }
+
+// A member that a new node could not reach may deliver an item to that node's sync peer, without knowing yet that the new node needs it too.
+func TestANodeThatSyncedDuringAPartitionIsAuditedSoonAfter(t *testing.T) {
+	withCluster(t, 13, 2, func(t *testing.T, c *cluster, ns []*testNode) {
+		late := c.start("c")
+		c.cut(late, ns[1])
+		c.run(10 * time.Second)
+		for _, n := range ns {
+			n.plant(5, 7)
+		}
+		c.do([]string{"heal"})
+		c.equal(15 * time.Second)
+	})
+}

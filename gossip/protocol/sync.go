@@ -9,7 +9,8 @@ import (
 // Rule 4 of the package comment: after its start a node asks one peer for everything, in every frame to it. That peer queues all its items,
 // and says when they were all acknowledged.
 //
-// If the peer fails before that, this node may be the only one left with some of the items. An early audit finds them.
+// If the peer fails before that, this node may be the only one left with some of the items. An early audit finds them. It also finds what
+// a member on the other side of a partition delivered to that peer before it knew of this node.
 const (
 	syncPeerTimeout = 5 * time.Second  // without items, after which another peer is asked
 	syncTimeout     = 15 * time.Second // after which the node goes on without the first sync
@@ -41,6 +42,14 @@ func founderOf(writer uint64) founders {
 
 // hasMore reports whether p has the state of a cluster that this node lacks.
 func (n *Node) hasMore(p *peer) bool { return p.founders&^n.sync.founders != 0 }
+
+// noteHeard brings the next audit forward if p was out of reach during this node's sync, and for longer than it takes to meet a peer.
+func (n *Node) noteHeard(p *peer) {
+	if p.missedSync && n.now.Sub(n.sync.started) > n.cfg.Lease/2 {
+		n.auditSoon()
+	}
+	p.missedSync = false
+}
 
 // startSync is called when the node joins.
 func (n *Node) startSync() {
@@ -131,6 +140,9 @@ func (n *Node) syncDone(p *peer, id uint64) {
 	}
 	s := &n.sync
 	p.syncRequest, s.needed, s.rejoined, s.peer, s.founders = 0, false, false, nil, s.founders|s.offered
+	for _, q := range n.peers {
+		q.missedSync = !n.hearsNow(q)
+	}
 	if n.phase == Syncing {
 		n.phaseNote = "initial sync completed from " + p.Node
 	} else {

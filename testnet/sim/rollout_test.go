@@ -29,6 +29,7 @@ type rollout struct {
 // rolloutAfterCrash is a random rollout, after as many crashes as the cluster survives. Afterwards, as many nodes run as before.
 func (c *strictCluster) rolloutAfterCrash() {
 	nodes := len(c.roles())
+	c.awaitVotes()
 	r := rollout{delay: oneOf[time.Duration](c, 0, 1, 4, 12) * time.Second, stableNames: c.random.IntN(3) == 0, surge: oneOf(c, 0, 1, 1, nodes)}
 	if nodes >= 3 {
 		r.crashes = 1 + c.random.IntN((nodes-1)/2)
@@ -37,6 +38,16 @@ func (c *strictCluster) rolloutAfterCrash() {
 		r.stableNames, r.surge = false, 1
 	}
 	c.rollOut(r)
+}
+
+// awaitVotes waits until every running node votes. One whose vote was taken over during a partition needs some seconds to get it back.
+func (c *strictCluster) awaitVotes() {
+	lacksVote := func(m api.Member) bool { return m.State == "alive" && !m.Voter }
+	for deadline := c.Now() + 30*time.Second; slices.ContainsFunc(c.roles()[0].Node.Cluster().Members, lacksVote); c.sleep(100 * time.Millisecond) {
+		if c.Now() > deadline {
+			c.t.Fatalf("stuck: a member gets no vote\n%q\n%q", c.log, standing(c.Cluster))
+		}
+	}
 }
 
 // rollOut stops an old node as soon as a new one is ready. It fails the test if the rollout gets stuck.

@@ -307,6 +307,9 @@ func (c *strictCluster) check(limits []crdt.Definition) {
 	}
 }
 
+// clockLead is by how much the clock of a new coordinator can be ahead of its predecessor's: one network delay, with its jitter.
+const clockLead = 45 * time.Millisecond
+
 // takenAbove describes an interval in which more than capacity + rate × length was allowed, if there is one. grants are sorted by their end.
 func takenAbove(grants []*grant, capacity int64, rate float64) string {
 	for _, first := range grants {
@@ -315,7 +318,7 @@ func takenAbove(grants []*grant, capacity int64, rate float64) string {
 			if g.start < first.start {
 				continue
 			}
-			if sum += g.tokens; float64(sum) > float64(capacity)+rate*(g.end-first.start).Seconds()+0.001 {
+			if sum += g.tokens; float64(sum) > float64(capacity)+rate*(g.end-first.start+clockLead).Seconds() {
 				return fmt.Sprintf("%d tokens from %v to %v", sum, first.start, g.end)
 			}
 		}
