@@ -30,7 +30,7 @@ var layers = map[string][]string{
 
 	"gossip/protocol": {},
 
-	"node/api":       {"node/internal/key"},
+	"node/api":       {"node/internal/key", "node/internal/forwarded"},
 	"node/config":    {"node/internal/key", "crdt/...", "gossip", "persist/...", "node/api"},
 	"node/access":    {"node/api", "node/config"},
 	"node/refill":    {"crdt/...", "gossip"},
@@ -46,17 +46,17 @@ var layers = map[string][]string{
 	"node/rating":    {"node/internal/key", "crdt/...", "node/api", "node/internal/decision", "node/internal/dropped", "node/items", "node/limiter", "node/refill"},
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
 	"node/page":      {},
-	"node/caller":    {"node/internal/key", "crdt", "node/api", "node/config", "node/limit", "node/internal/match"},
+	"node/caller":    {"node/internal/key", "crdt", "node/api", "node/config", "node/limit", "node/internal/match", "node/internal/forwarded"},
 	"node/httpapi":   {"crdt/...", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/page", "node/plan", "node/rating", "node/reserve"},
 	"node/envoy":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/config", "node/limit", "node/limiter"},
 	"node/lane":      {},
 	"node/listen":    {},
 	"node/redis":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/httpapi", "node/limit", "node/limiter", "node/reserve"},
-	"node/client":    {"node/api", "node/middleware"},
+	"node/client":    {"node/api", "node/middleware", "node/internal/forwarded"},
 	"node": {"crdt/...", "node/internal/...", "gossip", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
 		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller"},
 
-	"node/middleware": {"node/api"},
+	"node/middleware": {"node/api", "node/internal/forwarded"},
 
 	"node/internal/decision":        {"node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match"},
 	"node/internal/headers":         {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
@@ -71,6 +71,7 @@ var layers = map[string][]string{
 	"node/internal/history":         {"crdt", "node/config", "persist/datafile"},
 	"node/internal/backup":          {"crdt"},
 	"node/internal/key":             {},
+	"node/internal/forwarded":       {"node/internal/key"},
 	"node/internal/plancsv":         {"node/api"},
 	"node/internal/match":           {"crdt", "node/api"},
 	"node/internal/inbound":         {"node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},

@@ -22,6 +22,9 @@ type Take struct {
 	Reason       Reason  `json:"reason,omitempty"` // why it was not allowed
 	Locked       bool    `json:"locked,omitempty"` // the key is locked out
 
+	// UnusedKey is set for a described take that was counted by the client's address, although the config gives a limit another key. It says which.
+	UnusedKey string `json:"unused_key,omitempty"`
+
 	Quota
 	Warning  []string           `json:"warning,omitempty"`   // limits of which more is used than their warn_at
 	WarnedAt map[string]float64 `json:"warned_at,omitempty"` // by limit, the largest share in its warn_at that was passed

@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/openclaw/edge/node/internal/forwarded"
 )
 
 // A take may describe the HTTP request that it is for, so that the node can evaluate conditions and find keys. The client sends only the
@@ -25,7 +27,10 @@ const (
 
 // The attributes of a description.
 const (
-	AttrKeys   = "keys" // "auto": the application has chosen no key, and the one in the URL is only a default
+	// AttrKeys is "auto" if the application has chosen no key, and the one in the URL is only a default. A second value "config" asks for the keys
+	// that the config defines, even where the default would otherwise be used.
+	AttrKeys = "keys"
+
 	AttrPeer   = "peer" // the IP address of the client's connection
 	AttrMethod = "method"
 	AttrHost   = "host"
@@ -33,12 +38,17 @@ const (
 	AttrHeader = "header." // followed by a name in lower case
 	AttrQuery  = "query."  // followed by a name
 	AttrCookie = "cookie." // followed by a name
+
+	// The view of the application's framework. A node never asks for these.
+	AttrClient  = "client"   // the client's IP address, if the application has proxy settings of its own
+	AttrAppHost = "app_host" // the host, if it differs from AttrHost
+	AttrAppPath = "app_path" // a path that a router sees, if it differs from AttrPath; may be repeated
 )
 
 // Describe returns the value of HeaderRequest for a request, with the peer's address and the named attributes. autoKeys sets AttrKeys.
 func Describe(r *http.Request, attributes []string, autoKeys bool) string {
 	form := url.Values{AttrPeer: {""}}
-	if peer, ok := ParseAddr(r.RemoteAddr); ok {
+	if peer, ok := forwarded.Peer(r); ok {
 		form.Set(AttrPeer, peer.String())
 	}
 	if autoKeys {
@@ -50,6 +60,9 @@ func Describe(r *http.Request, attributes []string, autoKeys bool) string {
 		} else if !form.Has(name) {
 			form.Set(name, "")
 		}
+	}
+	if path := forwarded.RoutePath(r); path != "" && form.Has(AttrPath) {
+		form.Set(AttrAppPath, path)
 	}
 	return form.Encode()
 }

@@ -31,6 +31,10 @@ const (
 	// HeaderAmounts is a request header. With the value "optional", a take treats an amount that it was not given as a check does: it
 	// takes nothing, and requires that a token is left. Older nodes ignore it, whereas they would reject a new parameter.
 	HeaderAmounts = "X-RateLimit-Amounts"
+
+	// HeaderTimeout is a request header: the milliseconds for which the client waits. If the call may take longer because of a strict limit, the
+	// node does nothing, and responds with 428 and the timeout to use in the same header.
+	HeaderTimeout = "X-RateLimit-Timeout"
 )
 
 // AppendPolicy appends a limit's member of the field RateLimit-Policy.

@@ -85,7 +85,7 @@ func referenceIP(peer string, headers []string, trusted []*net.IPNet) string {
 		}
 	}
 	at := net.ParseIP(peer)
-	for n := 0; len(hops) > 0 && n < maxHops; n++ {
+	for n := 0; len(hops) > 0 && n < 32; n++ {
 		known := false
 		for _, network := range trusted {
 			known = known || network.Contains(at)

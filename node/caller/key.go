@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/key"
 )
 
@@ -117,13 +118,12 @@ func (r *Request) value(p *key.Part, trusted Proxies, buf *key.Buffer) (string, 
 	case key.None:
 		return "", api.Refuse("this limit has no key source; set key: {header: X-User-ID} or key: {ip: true} in its config, or pass the key in POST /v1/take/LIMIT/KEY")
 	case key.IP:
-		peer, ok := r.peer()
+		client, ok := r.address(trusted)
 		if !ok {
 			return "", api.Refuse("this limit is keyed by IP address, but the connection has none; connect over TCP")
 		}
-		var room [maxHop]byte
-		hops, _ := r.Header("X-Forwarded-For")
-		return buf.Keep(Address(peer, hops, trusted).AppendTo(room[:0])), nil
+		var room [forwarded.MaxHop]byte
+		return buf.Keep(client.AppendTo(room[:0])), nil
 	case key.Global:
 		return key.Everyone, nil
 	case key.Path:
@@ -174,9 +174,9 @@ func Single(r *http.Request, header string) (string, error) {
 	}
 }
 
-// forwarded is what a proxy says of the request that it asks for, in either of two headers. Some
+// fromProxy is what a proxy says of the request that it asks for, in either of two headers. Some
 // proxies write one, some the other, and pass the client's own on: so both have to agree.
-func forwarded(r *http.Request, a, b string) (string, error) {
+func fromProxy(r *http.Request, a, b string) (string, error) {
 	one, err := Single(r, a)
 	if err != nil {
 		return "", err

@@ -4,9 +4,11 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/forwarded"
 )
 
 // Request is the HTTP request that is being limited, as far as the node can see it. Keys and conditions both read it. Make it with Forwarded,
@@ -15,13 +17,19 @@ type Request struct {
 	http      *http.Request // nil if it is described
 	forwarded bool
 	form      url.Values
+	client    netip.Addr // as the application sees it; zero: it follows from the peer
 }
 
 // Forwarded returns the request that a proxy asks about in the check r. It has the headers of r, some of which give its method, host and URI.
 func Forwarded(r *http.Request) Request { return Request{http: r, forwarded: true} }
 
 // Direct returns a request that this process is serving.
-func Direct(r *http.Request) Request { return Request{http: r} }
+func Direct(r *http.Request) Request { return DirectBehind(r, nil) }
+
+// DirectBehind is Direct for an application that names its own trusted proxies. Unless they are nil, they replace those of the node.
+func DirectBehind(r *http.Request, trusted []netip.Prefix) Request {
+	return Request{http: r, client: forwarded.Client(r, trusted)}
+}
 
 // Described returns the request in a value of api.HeaderRequest. Unknown attributes are ignored.
 func Described(description string) (Request, error) {
@@ -32,7 +40,11 @@ func Described(description string) (Request, error) {
 	if err != nil {
 		return Request{}, api.Refuse("%s is not form-encoded; write it like a query, as in method=POST&path=%%2Flogin", api.HeaderRequest)
 	}
-	return Request{form: form}, nil
+	described := Request{form: form}
+	if text := form.Get(api.AttrClient); text != "" {
+		described.client, _ = api.ParseAddr(text)
+	}
+	return described, nil
 }
 
 // Has reports whether an attribute of api.Describe was supplied. Only a described request can lack one.
@@ -40,6 +52,23 @@ func (r *Request) Has(attribute string) bool { return r.http != nil || r.form.Ha
 
 // AutoKeys reports whether the description leaves the choice of keys to the node.
 func (r *Request) AutoKeys() bool { return r.form.Get(api.AttrKeys) == "auto" }
+
+// ConfiguredKeys reports whether the description asks for the keys that the config defines, whatever the limits are.
+func (r *Request) ConfiguredKeys() bool { return slices.Contains(r.form[api.AttrKeys], "config") }
+
+// AppPaths returns the other paths under which the application's routers see the request, such as without the prefix of a mounted router.
+func (r *Request) AppPaths() []string {
+	if r.http == nil || r.forwarded {
+		return r.form[api.AttrAppPath]
+	}
+	if path := forwarded.RoutePath(r.http); path != "" {
+		return []string{path}
+	}
+	return nil
+}
+
+// AppHost returns the host that the application's framework reports if it differs from Host, and otherwise "".
+func (r *Request) AppHost() string { return r.form.Get(api.AttrAppHost) }
 
 // Method returns the method, or "" if it is unknown or ambiguous.
 func (r *Request) Method() string {
@@ -108,20 +137,23 @@ func (r *Request) required(value, a, b string) (string, error) {
 	case value != "":
 		return value, nil
 	case r.forwarded:
-		return forwarded(r.http, a, b)
+		return fromProxy(r.http, a, b)
 	}
 	return "", api.Refuse("the limit is keyed by the method or URI of the request, which is missing or repeated")
 }
 
-// peer returns the address of the connection.
-func (r *Request) peer() (netip.Addr, bool) {
-	if r.http == nil {
-		return api.ParseAddr(r.form.Get(api.AttrPeer))
+// address returns the client's address. trusted are the node's proxies.
+func (r *Request) address(trusted Proxies) (peer netip.Addr, ok bool) {
+	switch {
+	case r.client.IsValid():
+		return r.client, true
+	case r.http == nil:
+		peer, ok = api.ParseAddr(r.form.Get(api.AttrPeer))
+	default:
+		peer, ok = forwarded.Peer(r.http)
 	}
-	if at, err := netip.ParseAddrPort(r.http.RemoteAddr); err == nil {
-		return at.Addr(), true
-	}
-	return api.ParseAddr(r.http.RemoteAddr) // other middleware may have removed the port
+	hops, _ := r.Header("X-Forwarded-For")
+	return Address(peer, hops, trusted), ok
 }
 
 // query appends the values of a query parameter.

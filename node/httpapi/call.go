@@ -27,12 +27,22 @@ type call struct {
 	res     decision.Result
 	source  inbound.Source
 	request *http.Request
+
+	unusedKey string // see api.Take
 }
 
 var calls = sync.Pool{New: func() any { return new(call) }}
 
 // call returns the handler of /v1/{op}/{limit}/{key}: it parses the request, has it decided, and leaves the response to encode.
 func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
+	return s.callWith(op, (*decision.Service).Do, encode)
+}
+
+// operation carries out a request.
+type operation func(*decision.Service, *decision.Request, *decision.Result) error
+
+// callWith is call with another operation on the parsed request.
+func (s *API) callWith(op decision.Op, do operation, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 		c := calls.Get().(*call)
 		defer calls.Put(c)
@@ -42,8 +52,8 @@ func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 		}
 		body := receive(w, r)
 		for {
-			c.req, c.request = decision.Request{Op: op, Name: name, Key: key, Example: pathExample}, r
-			if err := s.decideCall(w, c, body); err != nil {
+			c.req, c.request, c.unusedKey = decision.Request{Op: op, Name: name, Key: key, Example: pathExample}, r, ""
+			if err := s.decideCall(w, c, body, do); err != nil {
 				return 0, err
 			}
 			if status, err := encode(w, c); !errors.Is(err, account.ErrReloaded) { // only a top-up returns that
@@ -54,8 +64,11 @@ func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 }
 
 // decideCall completes a request that has its name and its key, and has it decided.
-func (s *API) decideCall(w http.ResponseWriter, c *call, body received) error {
+func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do operation) error {
 	r, takes := c.request, c.req.Op == decision.Take
+	if err := s.checkTimeout(w, r, &c.req); err != nil {
+		return err
+	}
 	if takes && r.Header[requestHeader] != nil {
 		if err := s.describe(w, r, c); err != nil {
 			return err
@@ -69,7 +82,7 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received) error {
 	if takes && slices.Contains(r.Header[amountsHeader], "optional") {
 		c.req.Missing = decision.MissingIsZero
 	}
-	err := s.decisions.Do(&c.req, &c.res)
+	err := do(&s.decisions, &c.req, &c.res)
 	if err == nil {
 		return c.res.Err() // 403 for a block, 400 for a cost above the capacity
 	}

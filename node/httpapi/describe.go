@@ -23,11 +23,14 @@ func (s *API) describe(w http.ResponseWriter, r *http.Request, c *call) error {
 		return err
 	}
 	limits := s.decisions.Limits(&c.req)
-	ownKeys := described.AutoKeys() && (c.req.Key == "" || inbound.OwnKeys(limits))
+	ownKeys := described.AutoKeys() && (c.req.Key == "" || described.ConfiguredKeys() || inbound.OwnKeys(limits))
 	if needs := inbound.Needs(&described, limits, ownKeys); needs != nil {
 		w.Header()[api.HeaderNeeds] = []string{strings.Join(needs, ", ")}
 		return &api.Refusal{Status: http.StatusPreconditionRequired,
 			Detail: "the limits need more attributes of the request; add those in " + api.HeaderNeeds + " to " + api.HeaderRequest + " and retry"}
+	}
+	if described.AutoKeys() && !ownKeys {
+		c.unusedKey = inbound.UnusedKey(limits)
 	}
 	c.source.Bind(&c.req, described, s.TrustedProxies, ownKeys)
 	return nil

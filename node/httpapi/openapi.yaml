@@ -22,14 +22,14 @@ components:
     operatorToken: {type: http, scheme: bearer, description: "The file operator.token in the data directory, or the token named by admin.token_env."}
 
   parameters:
-    limit: {name: limit, in: path, required: true, description: The name of a limit or a group., schema: {type: string}}
+    limit: {x-go-name: LimitName, name: limit, in: path, required: true, description: The name of a limit or a group., schema: {type: string}}
     key: {name: key, in: path, required: true, description: "The bucket key, 1 to 255 bytes. Encode a slash as %2F. Top-ups, resets and reads accept sha256:HASH for a hashed key.", schema: {type: string}}
     id: {name: id, in: path, required: true, description: The reservation ID., schema: {type: string}}
     subject: {name: subject, in: path, required: true, description: "What is rated, 1 to 255 bytes. Encode a slash as %2F.", schema: {type: string}}
-    customer: {name: customer, in: path, required: true, description: "A key name and its value, such as org=acme. For a hashed key, the value may be sha256:HASH.", schema: {type: string}}
+    customer: {x-go-name: CustomerName, name: customer, in: path, required: true, description: "A key name and its value, such as org=acme. For a hashed key, the value may be sha256:HASH.", schema: {type: string}}
     cost: {name: cost, in: query, description: Tokens to consume from each limit that counts requests. The default is 1., schema: {type: integer, minimum: 0}}
     tokens: {name: tokens, in: query, description: Tokens to add., schema: {type: integer, minimum: 0}}
-    used: {name: used, in: query, description: "Tokens that were used. For a group, name each amount instead.", schema: {type: integer, minimum: 0}}
+    used: {x-go-name: UsedTokens, name: used, in: query, description: "Tokens that were used. For a group, name each amount instead.", schema: {type: integer, minimum: 0}}
     ttl: {name: ttl, in: query, description: "How long the reservation lasts, from 1s to 1h. The default is 1m.", schema: {type: string}}
     capacity: {name: capacity, in: query, description: "The bucket's capacity, for a limit with sized_by: caller.", schema: {type: integer, minimum: 1}}
     refill_rate: {name: refill_rate, in: query, description: "The refill rate, such as 10, 600/m or 5/15m, for a limit with sized_by: caller.", schema: {type: string}}
@@ -51,8 +51,14 @@ components:
       description: >-
         A form-encoded description of the HTTP request that is being limited, of at most 8000 bytes. Limits whose conditions do not select it are
         skipped. Its fields are peer, method, host, path, header.NAME, query.NAME and cookie.NAME; send only peer and those in X-RateLimit-Needs.
-        With keys=auto, the node may read the keys from the description, and the key in the URL is only a default.
+        With keys=auto, the node may read the keys from the description, and the key in the URL is only a default. The fields client, app_host and
+        app_path give the view of the application's framework.
       schema: {type: string, maxLength: 8000}
+    timeout:
+      name: X-RateLimit-Timeout
+      in: header
+      description: The milliseconds for which the client waits. If a strict limit needs longer, the response is 428, and has that time in the same header.
+      schema: {type: integer}
 
   responses:
     Error:
@@ -103,9 +109,9 @@ components:
         <<: *quota
         limit: *string
         key: *string
-        capacity: {type: number, description: Excludes top-ups.}
-        topped_up: {type: number, description: Tokens added to the capacity in this window.}
-        refill_rate: {type: number, description: Tokens per second; 0 for a quota.}
+        capacity: {type: number, format: double, description: Excludes top-ups.}
+        topped_up: {type: number, format: double, description: Tokens added to the capacity in this window.}
+        refill_rate: {type: number, format: double, description: Tokens per second; 0 for a quota.}
     LimitResult:
       type: object
       required: [limit, key, cost, remaining, capacity, refill_rate]
@@ -124,8 +130,9 @@ components:
         locked: {type: boolean, description: The key is locked out.}
         retry_after_ms: {type: integer, maximum: 2147483647, description: The maximum also means never.}
         backup: {type: boolean, description: The backup bucket served the request.}
+        unused_key: {type: string, description: "For a described take that was counted by address: which limit has another key in the config."}
         warning: {type: array, items: *string, description: The limits that are past a warn_at threshold.}
-        warned_at: {type: object, additionalProperties: &number {type: number}, description: The highest threshold that each of them has passed.}
+        warned_at: {type: object, additionalProperties: &number {type: number, format: double}, description: The highest threshold that each of them has passed.}
         limits: {type: array, items: {$ref: "#/components/schemas/LimitResult"}, description: All limits of a group.}
     BatchRequest:
       type: object
@@ -157,7 +164,7 @@ components:
       properties: &charged
         <<: *result
         used: *number
-        debt: &debt {type: number, description: Usage above the capacity.}
+        debt: &debt {type: number, format: double, description: Usage above the capacity.}
     Charged:
       type: object
       required: [limit, key, cost, used, remaining, debt]
@@ -216,7 +223,7 @@ components:
         <<: *bucket
         tokens: {type: integer, description: Whole tokens left.}
         used: *number
-        reserved: &reserved {type: number, description: The part of used that is not settled yet.}
+        reserved: &reserved {type: number, format: double, description: The part of used that is not settled yet.}
         debt: *debt
         locked_for_ms: {type: integer, description: What is left of a lockout.}
         slots:
@@ -293,7 +300,7 @@ components:
         key: *string
         shadow: *boolean
         strict: *boolean
-        warn_at: {type: number, description: "The lowest warning threshold, as a fraction."}
+        warn_at: {type: number, format: double, description: "The lowest warning threshold, as a fraction."}
         warn_at_all: {type: array, items: *number}
         counts: *counts
         in_flight: *boolean
@@ -323,7 +330,7 @@ components:
         down: *integer
         votes: {type: integer, description: up + down}
         score: {type: integer, description: up - down}
-        wilson_lower_bound: {type: number, description: Rankings are sorted by this value.}
+        wilson_lower_bound: {type: number, format: double, description: Rankings are sorted by this value.}
     Voted:
       type: object
       required: [subject, up, down, vote, changed]
@@ -343,7 +350,7 @@ components:
       properties:
         node: *string
         region: *string
-        time_ms: {type: number, description: "The wall clock, as Unix time."}
+        time_ms: {type: number, format: double, description: "The wall clock, as Unix time."}
         members:
           type: array
           items:
@@ -377,7 +384,7 @@ components:
         <<: *bucket
         tokens: *integer
         debt: *debt
-        taken_per_second: {type: number, description: Across the cluster.}
+        taken_per_second: {type: number, format: double, description: Across the cluster.}
     Top:
       type: object
       required: [node, hot, dry, debts]
@@ -397,7 +404,7 @@ components:
       properties:
         failover: *boolean
         stores: &optionalStrings {type: [array, "null"], items: *string}
-        snapshot_every: {type: number, description: Seconds; 0 without a store.}
+        snapshot_every: {type: number, format: double, description: Seconds; 0 without a store.}
         join: *optionalStrings
         file_error: {type: string, description: Why the config file was not reloaded.}
         members:
@@ -417,13 +424,14 @@ paths:
         tags: [decisions]
         description: Needs a token only with api.require_token.
         security: &open [{}, {apiToken: []}, {operatorToken: []}]
-        parameters:
+        parameters: &takeParameters
           - &cost {$ref: "#/components/parameters/cost"}
           - &named {$ref: "#/components/parameters/named"}
           - &capacity {$ref: "#/components/parameters/capacity"}
           - &rate {$ref: "#/components/parameters/refill_rate"}
           - {$ref: "#/components/parameters/amounts"}
           - {$ref: "#/components/parameters/request"}
+          - {$ref: "#/components/parameters/timeout"}
         responses:
           "200": {$ref: "#/components/responses/Allowed"}
           "204": {description: "The described request is allowed, because no limit applies to it."}
@@ -431,8 +439,8 @@ paths:
             description: The described request lacks or repeats the key of a limit that applies. Reject it with 400, and do not fail open.
             content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
           "428":
-            description: The description lacks attributes, and nothing was consumed. Add them and retry.
-            headers: {X-RateLimit-Needs: {description: "All attributes that the limits need, separated by commas.", schema: {type: string}}}
+            description: The description lacks attributes, or the timeout is too short, and nothing was consumed. Correct that and retry.
+            headers: {X-RateLimit-Needs: {description: "All attributes that the limits need, separated by commas.", schema: {type: string}}, X-RateLimit-Timeout: {description: The timeout to use., schema: *integer}}
             content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
           "429": &denied {$ref: "#/components/responses/Denied"}
           default: &error {$ref: "#/components/responses/Error"}
@@ -496,6 +504,20 @@ paths:
   /v1/credit/{limit}:
     parameters: *byName
     post: {<<: *creditOp, operationId: creditNamed, summary: "Refund tokens, with named keys"}
+  /v1/refund/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &refundOp
+        description: Send the parameters and headers of a take that was allowed. Each call gives its tokens back again.
+        tags: [decisions]
+        security: *write
+        parameters: *takeParameters
+        responses: {"204": {description: The tokens are given back.}, default: *error}
+      operationId: refund
+      summary: Undo a take
+  /v1/refund/{limit}:
+    parameters: *byName
+    post: {<<: *refundOp, operationId: refundNamed, summary: "Undo a take, with named keys"}
   /v1/reset/{limit}/{key}:
     parameters: *byKey
     post:

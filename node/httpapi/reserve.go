@@ -79,6 +79,9 @@ func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route stri
 	if id, err = pathText(r, rest); err != nil {
 		return "", nil, err
 	}
+	if err := s.checkTimeout(w, r, nil); err != nil {
+		return "", nil, err
+	}
 	body := receive(w, r)
 	rules := bodyRules{route: route, amounts: s.decisions.UsageNames(id)}
 	if rules.known = slices.Concat(rules.amounts...); route == "renew" {

@@ -20,7 +20,17 @@ func (s *API) take(w http.ResponseWriter, c *call) (int, error) {
 		w.WriteHeader(http.StatusNoContent)
 		return http.StatusNoContent, nil
 	}
-	return s.writeTake(w, "", &c.res), nil
+	first := ""
+	if c.unusedKey != "" {
+		first = string(append(appendString([]byte(`"unused_key":`), c.unusedKey), ','))
+	}
+	return s.writeTake(w, first, &c.res), nil
+}
+
+// refund answers POST /v1/refund/{limit}/{key}, which has the URL parameters and headers of the take that it undoes.
+func (s *API) refund(w http.ResponseWriter, _ *call) (int, error) {
+	w.WriteHeader(http.StatusNoContent)
+	return http.StatusNoContent, nil
 }
 
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 512); return &b }}

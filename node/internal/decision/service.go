@@ -14,7 +14,7 @@
 // A denial is a Result with a reason. An error means that the request was invalid, or that this node cannot serve it now; nothing was taken
 // or counted then.
 //
-// args.go parses the named arguments that HTTP and Redis share, reservation.go settles and renews, and reset.go resets.
+// args.go parses the named arguments that HTTP and Redis share, reservation.go settles and renews, reset.go resets, and refund.go undoes a take.
 // shadow.go has the exceptions for limits in shadow mode.
 package decision
 

@@ -90,7 +90,7 @@ func encode(res *decision.Result, opts Options) *list {
 	l := lists.Get().(*list)
 	l.text, l.fields = l.text[:0], l.fields[:0]
 	if t := limiter.Tightest(res.Asks()); t != nil && isShown(t.Limit) {
-		l.end(api.HeaderPolicy, appendPolicies(l.text, res.Asks()))
+		l.end(api.HeaderPolicy, appendPolicies(l.text, res.Asks(), t.Limit))
 		l.end(api.HeaderRateLimit, api.AppendRateLimit(l.text, t.Limit.Name, t.Level.Whole(), t.ResetAfter))
 		if !res.Allowed && !t.Never() {
 			l.add(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter))
@@ -139,18 +139,22 @@ var policy = limit.NewDerived(func(l *limiter.Limit) string {
 	return string(b)
 })
 
-// appendPolicies appends the value of RateLimit-Policy. For a batch, it names no more limits than a group can have.
-func appendPolicies(b []byte, asks []limiter.Ask) []byte {
+// appendPolicies appends the value of RateLimit-Policy. For a batch, it names no more limits than a group can have, and each once: customers with
+// different plans have different policies, of which the tightest is shown.
+func appendPolicies(b []byte, asks []limiter.Ask, tightest *limiter.Limit) []byte {
 	seen := make([]string, 0, 8)
 	for i := range asks {
-		if l := asks[i].Limit; isShown(l) && len(seen) < crdt.MaxGroupSize {
-			if p := *policy.Of(l); !slices.Contains(seen, p) {
-				if len(seen) > 0 {
-					b = append(b, ", "...)
-				}
-				b, seen = append(b, p...), append(seen, p)
-			}
+		l := asks[i].Limit
+		if !isShown(l) || len(seen) == crdt.MaxGroupSize || slices.Contains(seen, l.Name) {
+			continue
 		}
+		if l.Name == tightest.Name {
+			l = tightest
+		}
+		if len(seen) > 0 {
+			b = append(b, ", "...)
+		}
+		b, seen = append(b, *policy.Of(l)...), append(seen, l.Name)
 	}
 	return b
 }

@@ -76,6 +76,27 @@ func OwnKeys(limits []*limit.Limit) bool {
 	return false
 }
 
+// UnusedKey describes the first limit whose config names another key than the client's address, or returns "". It is for middleware that does
+// not use OwnKeys.
+func UnusedKey(limits []*limit.Limit) string {
+	for _, l := range limits {
+		if text := *unusedKeys.Of(l); text != "" {
+			return text
+		}
+	}
+	return ""
+}
+
+var unusedKeys = limit.NewDerived(func(l *limit.Limit) string {
+	for _, p := range key.Parts(l.KeySpec) {
+		source := map[key.Source]string{key.Header: "the header " + p.Field, key.Path: "the path", key.Method: "the method"}[p.Source]
+		if source != "" {
+			return "the config keys the limit " + l.Name + " by " + source + ", but the middleware limits by the client's address"
+		}
+	}
+	return ""
+})
+
 // Needs returns all attributes that the limits read if r lacks any of them, and otherwise nil. ownKeys is as in Bind.
 func Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (all []string) {
 	each := func(f func(attributes []string)) {

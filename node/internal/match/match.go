@@ -148,9 +148,21 @@ func (c *clause) evaluate(req *Request) outcome {
 	case methodField:
 		return c.matchMethod(req.method())
 	case hostField:
-		return c.matchHost(req.host())
+		o := c.matchHost(req.host())
+		if view, ok := req.Attributes.(AppView); ok && o == no && view.AppHost() != "" {
+			return min(uncertain, c.matchHost(normalHost(view.AppHost())))
+		}
+		return o
 	case pathField:
-		return c.matchPath(req)
+		if o := c.matchPath(req); o != no {
+			return o
+		}
+		for i := range req.parseAppPaths() {
+			if c.matchPath(&req.appPaths[i]) != no {
+				return uncertain
+			}
+		}
+		return no
 	}
 	return c.matchHeader(req.header(c.header))
 }

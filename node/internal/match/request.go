@@ -13,6 +13,16 @@ type Attributes interface {
 	Header(name string) (values []string, known bool)
 }
 
+// AppView is implemented by Attributes that know how the application's framework sees the request, where that differs. Such a view can make a
+// clause uncertain, but never certain: it counts for when, and cannot exempt a request through unless.
+type AppView interface {
+	AppHost() string // "": the same as Host
+	AppPaths() []string
+}
+
+// maxAppPaths is how many other paths are matched. With more, the path is unknown.
+const maxAppPaths = 8
+
 // Request evaluates the rules of several limits on the same Attributes. It reads and parses each attribute when a rule first needs it.
 type Request struct {
 	Attributes Attributes
@@ -24,6 +34,9 @@ type Request struct {
 	depth    int
 	segments [24]string
 	readings [][]string // of any other path; none: it is unknown
+
+	hasAppPaths bool
+	appPaths    []Request // of which only the path is set
 
 	// The last header that was read. The limits of a group tend to test the same one.
 	headerName   string
@@ -78,6 +91,22 @@ func (r *Request) parsePath() {
 		r.hasPath = true
 		r.setPath(pathOf(r.Attributes.Target()))
 	}
+}
+
+// parseAppPaths returns the paths of the AppView, if there is one.
+func (r *Request) parseAppPaths() []Request {
+	if view, ok := r.Attributes.(AppView); ok && !r.hasAppPaths {
+		paths := view.AppPaths()
+		if len(paths) > maxAppPaths {
+			paths = []string{""}
+		}
+		r.hasAppPaths, r.appPaths = true, make([]Request, len(paths))
+		for i, path := range paths {
+			r.appPaths[i].hasPath = true
+			r.appPaths[i].setPath(pathOf(path))
+		}
+	}
+	return r.appPaths
 }
 
 func (r *Request) setPath(path string) {

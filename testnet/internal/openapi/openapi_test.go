@@ -63,6 +63,8 @@ var exchanges = []struct {
 	{"POST /v1/charge/burst/c?cost=8", "", 200},
 	{"POST /v1/charge/api?org=c&tokens=200", "", 200},
 	{"POST /v1/credit/burst/c?tokens=1", "", 200},
+	{"POST /v1/refund/burst/c?cost=1", "", 204},
+	{"POST /v1/refund/api?org=c&tokens=1", "", 204},
 	{"POST /v1/credit/api?org=c&tokens=1", "", 200},
 	{"POST /v1/take/login/c", "", 200},
 	{"POST /v1/take/login/c", "", 429},

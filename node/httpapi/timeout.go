@@ -1,0 +1,34 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// strictTimeout is how long a client must wait for a strict limit, in milliseconds: a second more than a node takes to give up.
+const strictTimeout = 4000
+
+var timeoutHeader = http.CanonicalHeaderKey(api.HeaderTimeout)
+
+// checkTimeout rejects a call that may wait for the coordinator of strict limits, if its client would not wait that long. See api.HeaderTimeout.
+// req is nil for a call that names a reservation.
+func (s *API) checkTimeout(w http.ResponseWriter, r *http.Request, req *decision.Request) error {
+	if !s.Limiter.HasStrict() || r.Header[timeoutHeader] == nil {
+		return nil
+	}
+	if req != nil && (req.Op == decision.Read || !slices.ContainsFunc(s.decisions.Limits(req), func(l *limiter.Limit) bool { return l.Strict })) {
+		return nil
+	}
+	if waits, err := strconv.Atoi(r.Header[timeoutHeader][0]); err != nil || waits >= strictTimeout {
+		return nil
+	}
+	needed := strconv.Itoa(strictTimeout)
+	w.Header()[api.HeaderTimeout] = []string{needed}
+	return &api.Refusal{Status: http.StatusPreconditionRequired,
+		Detail: "a strict limit can take longer than the client waits, so nothing was done; retry with a timeout of " + needed + " ms"}
+}
