@@ -26,33 +26,64 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 		panic("node: Middleware: " + err.Error())
 	}
 	cfg.Cost, cfg.Logger = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Logger, n.log)
-	guard := &middleware.Guard{Config: cfg, EmptyKeys: true}
-	take := func(r *http.Request, answer http.Header, key string, keys map[string]string) (string, error) {
-		req := decision.Request{Name: cfg.Limit, Key: key, AnyParts: true, Cost: cfg.Cost, HasCost: true, Missing: decision.MissingIsZero}
-		params := cfg.Params(r) // before the limits are looked up, as the callbacks may read the body
-		ownKeys := cfg.Key == nil && cfg.Keys == nil && inbound.OwnKeys(n.decisions.Limits(&req))
-		source := sources.Get().(*inbound.Source)
-		defer sources.Put(source)
-		source.Bind(&req, caller.Direct(r), n.cfg.TrustedProxies, ownKeys)
-		if params != nil || keys != nil {
-			args, err := decision.ArgsOf(keys, params)
-			if err = cmp.Or(err, n.decisions.Parse(&req, args)); err != nil {
-				return "", err
-			}
-		}
-		var res decision.Result
-		if err := n.decisions.Do(&req, &res); err != nil {
-			return "", inbound.ForMiddleware(err)
-		}
-		if err := res.Err(); err != nil {
-			return "", err
-		}
-		if headers.Set(answer, &res, headers.Options{Legacy: n.cfg.LegacyHeaders}); res.Allowed {
-			return "", nil
-		}
-		return res.Tightest().Limit.Name, nil
+	m := &embeddedMiddleware{node: n, Guard: middleware.Guard{Config: cfg, EmptyKeys: true}}
+	return func(next http.Handler) http.Handler { return m.RefundingHandler(next, m.take) }
+}
+
+// embeddedMiddleware takes for a Guard in this process.
+type embeddedMiddleware struct {
+	middleware.Guard
+	node *Node
+}
+
+// take implements middleware.RefundableTake.
+func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key string, keys map[string]string) (_ string, refund func() error, _ error) {
+	params := m.Params(r) // before the limits are looked up, as the callbacks may read the body
+	source := sources.Get().(*inbound.Source)
+	defer sources.Put(source)
+	req := decision.Request{Key: key}
+	if err := m.complete(&req, r, source, keys, params); err != nil {
+		return "", nil, err
 	}
-	return func(next http.Handler) http.Handler { return guard.Handler(next, take) }
+	var res decision.Result
+	if err := m.node.decisions.Do(&req, &res); err != nil {
+		return "", nil, inbound.ForMiddleware(err)
+	}
+	if err := res.Err(); err != nil {
+		return "", nil, err
+	}
+	if headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders}); !res.Allowed {
+		return res.Tightest().Limit.Name, nil, nil
+	}
+	if m.Count != nil {
+		taken := r.Clone(r.Context()) // the handler may change its headers
+		refund = func() error {
+			again := decision.Request{Key: key}
+			if err := m.complete(&again, taken, new(inbound.Source), keys, params); err != nil {
+				return err
+			}
+			return m.node.decisions.Refund(&again, new(decision.Result))
+		}
+	}
+	return "", refund, nil
+}
+
+// complete makes req, which has its Key, the take for r.
+func (m *embeddedMiddleware) complete(req *decision.Request, r *http.Request, source *inbound.Source, keys, params map[string]string) error {
+	req.Name, req.AnyParts, req.Cost, req.HasCost, req.Missing = m.Limit, true, m.Cost, true, decision.MissingIsZero
+	ownKeys := false
+	if m.Key == nil && m.Keys == nil {
+		limits := m.node.decisions.Limits(req)
+		if ownKeys = m.ConfiguredKeys || inbound.OwnKeys(limits); !ownKeys {
+			m.NoteAddressKey(r, inbound.UnusedKey(limits))
+		}
+	}
+	source.Bind(req, caller.DirectBehind(r, m.TrustedProxies), m.node.cfg.TrustedProxies, ownKeys)
+	if params == nil && keys == nil {
+		return nil
+	}
+	args, err := decision.ArgsOf(keys, params)
+	return cmp.Or(err, m.node.decisions.Parse(req, args))
 }
 
 var sources = sync.Pool{New: func() any { return new(inbound.Source) }}

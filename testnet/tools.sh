@@ -24,7 +24,7 @@ install_tools() {
 	[[ -x $golangci_program ]] || install_conda golangci-lint-$golangci_version golangci-lint=$golangci_version || true # lint.sh compiles it instead
 	(install_npm cmd/openclaw-edge/deploy/worker) || echo 'not installed: workerd; its tests will be skipped' >&2
 	(install_npm cmd/openclaw-edge/testdata/redis) || echo 'not installed: ioredis; its test will be skipped' >&2
-	(install_npm node/client/js) || echo 'not installed: the tools of the npm package; its checks will be skipped' >&2
+	(install_npm node/client/js && install_npm test/consumer) || echo 'not installed: the tools of the npm package; its checks will be skipped' >&2
 }
 
 # install_debian installs ip and nft for the namespaces, Prometheus and Alertmanager for

@@ -16,8 +16,8 @@ func TestJavaScriptPackage(t *testing.T) {
 		t.Skip("short: it starts nodes and Node.js")
 	}
 	dir := filepath.Join(root, "node/client/js")
-	if _, err := os.Stat(filepath.Join(dir, "node_modules/express")); err != nil {
-		t.Skip("no Express; run npm ci --ignore-scripts in node/client/js")
+	if _, err := os.Stat(filepath.Join(dir, "test/consumer/node_modules/jest")); err != nil {
+		t.Skip("no Jest; run npm ci --ignore-scripts in node/client/js, and in its test/consumer")
 	}
 	config, err := os.ReadFile(filepath.Join(dir, "test/cluster/config.yaml"))
 	if err != nil {
@@ -34,7 +34,8 @@ func TestJavaScriptPackage(t *testing.T) {
 	}
 	cmd := exec.CommandContext(t.Context(), "node", "--test", "test/cluster/middleware.test.js", "test/cluster/package.test.js")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), token, "OPENCLAW_TEST_NODES="+strings.Join(urls, ","))
+	cmd.Env = append(os.Environ(), token, "OPENCLAW_TEST_NODES="+strings.Join(urls, ","),
+		"OPENCLAW_TEST_DEFAULT_NODE=http://"+process.Start(t, process.Options{Binary: options.Binary}).HTTP)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -294,7 +294,8 @@ func TestMetricsInTheDocumentsExist(t *testing.T) {
 // A piece of Go is a piece of the example, which is run.
 func TestTheGoInTheDocumentsIsTheExamples(t *testing.T) {
 	var examples string
-	for _, file := range []string{"node/client/example_test.go", "node/example_test.go", "cmd/openclaw-edge/redis_examples_test.go"} {
+	for _, file := range []string{"node/client/example_test.go", "node/client/testdata/recipes/main.go", "node/client/testdata/recipes/recipes_test.go",
+		"node/example_test.go", "cmd/openclaw-edge/redis_examples_test.go"} {
 		text, err := os.ReadFile(filepath.Join(root, file))
 		if err != nil {
 			t.Fatal(err)

@@ -34,9 +34,10 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/sony/gobreaker/v2"
+
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/middleware"
-	"github.com/sony/gobreaker/v2"
 )
 
 // Fallback is what becomes of a request that no node has decided on.
@@ -64,7 +65,7 @@ type Config struct {
 
 	Token string // that the node's api.token_env asks for; "": what OPENCLAW_API_TOKEN holds, if anything
 
-	Timeout   time.Duration     // of one call; 0: 250 ms. More rides out slow moments, and costs a request as much when the node hangs. Strict limits need 4 s
+	Timeout   time.Duration     // of one call; 0: 250 ms, or what a strict limit needs. More rides out slow moments, and costs a request as much when the node hangs
 	MaxConns  int               // to the node, kept open; 0: 128. What finds none free waits, within Timeout
 	TLS       *tls.Config       // to an https node: authorities to trust, our certificate; nil: what the system trusts, and none
 	Transport http.RoundTripper // nil: a pool of MaxConns, with TLS
@@ -81,8 +82,8 @@ type Client struct {
 	nodes   []*node
 	http    *http.Client
 	breaker *gobreaker.CircuitBreaker[struct{}]
-	guard   *middleware.Guard
-	needs   atomic.Pointer[[]string] // the attributes that the node last asked Middleware for
+	guard   *guard     // of Middleware
+	slow    *slowCalls // nil if Config.Timeout is set
 }
 
 // What the breaker goes by.
@@ -107,6 +108,10 @@ func New(cfg Config) (*Client, error) {
 	case cfg.Cost < 0 || cfg.Timeout < 0 || cfg.MaxConns < 0:
 		return nil, errors.New("client: Cost, Timeout and MaxConns must be positive, or 0 for the default")
 	}
+	var slow *slowCalls
+	if cfg.Timeout == 0 {
+		slow = &slowCalls{calls: map[string]slowCall{}}
+	}
 	cfg.Cost, cfg.Timeout, cfg.MaxConns = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Timeout, defaultTimeout), cmp.Or(cfg.MaxConns, 128)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	if cfg.Token == "" { // the node's variable may hold the next one, too
@@ -124,10 +129,8 @@ func New(cfg Config) (*Client, error) {
 			MaxConnsPerHost: cfg.MaxConns, MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, TLSClientConfig: cfg.TLS,
 		}
 	}
-	c := &Client{cfg: cfg, nodes: nodes, guard: &middleware.Guard{EmptyKeys: true, Config: middleware.Config{
-		Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Amounts: cfg.Amounts, Size: cfg.Size,
-		OnFailure: middleware.Fallback(cfg.OnFailure), Logger: cfg.Logger.With("node", cmp.Or(cfg.Addr, strings.Join(cfg.Nodes, ","))),
-	}}}
+	c := &Client{cfg: cfg, nodes: nodes, slow: slow}
+	c.guard = c.newGuard(middleware.Config{Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Cost: cfg.Cost, Amounts: cfg.Amounts, Size: cfg.Size})
 	c.http = &http.Client{Transport: cfg.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	c.breaker = gobreaker.NewCircuitBreaker[struct{}](gobreaker.Settings{
 		Timeout:      openFor,
@@ -219,6 +222,10 @@ type call struct {
 
 	// failover is set by the methods that never use the breaker, even if Config.Addr is set.
 	failover bool
+
+	// Of a call by middleware: the value of api.HeaderRequest, and where to note what a node needs in it.
+	description string
+	needs       *atomic.Pointer[[]string]
 }
 
 // ask makes a call whose response is a T. valid tells whether a node can have given it.
@@ -226,17 +233,15 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 	call.failover = call.failover || c.cfg.Addr == ""
 	var out *T
 	attempt := func(within context.Context, base string) error {
-		within, cancel := context.WithTimeoutCause(within, c.cfg.Timeout, fmt.Errorf("no response within %v", c.cfg.Timeout))
-		defer cancel()
-		resp, body, err := c.send(within, base, call)
+		resp, body, err := c.sendInTime(within, base, call)
 		if err == nil {
-			c.noteNeeds(resp)
+			call.noteNeeds(resp)
 			err = refusal(resp, body)
 		}
 		if err == nil && call.failover {
 			err = gatewayRefusal(resp)
 		}
-		if err == nil && resp.StatusCode == http.StatusNoContent && ctx.Value(describing{}) != nil {
+		if err == nil && resp.StatusCode == http.StatusNoContent && call.description != "" {
 			body = []byte(`{"allowed":true}`) // no limit applies
 		}
 		if out = new(T); err == nil && (json.Unmarshal(body, out) != nil || !valid(resp, out)) {
@@ -260,7 +265,9 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 }
 
 // send makes a call to one node. The response's body is read and closed.
-func (c *Client) send(ctx context.Context, base string, call call) (*http.Response, []byte, error) {
+func (c *Client) send(ctx context.Context, base string, call call, timeout time.Duration) (*http.Response, []byte, error) {
+	ctx, cancel := withRunningTimeout(ctx, timeout)
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, cmp.Or(call.method, http.MethodPost), base+call.path, nil)
 	if err != nil {
 		return nil, nil, fmt.Errorf("client: %w", err)
@@ -271,8 +278,11 @@ func (c *Client) send(ctx context.Context, base string, call call) (*http.Respon
 	if c.cfg.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
 	}
-	if description, ok := ctx.Value(describing{}).(string); ok {
-		req.Header.Set(api.HeaderRequest, description)
+	if c.slow != nil {
+		req.Header.Set(api.HeaderTimeout, strconv.FormatInt(timeout.Milliseconds(), 10))
+	}
+	if call.description != "" {
+		req.Header.Set(api.HeaderRequest, call.description)
 		req.Header.Set(api.HeaderAmounts, "optional")
 	}
 	resp, err := c.http.Do(req)

@@ -20,6 +20,10 @@ type Request struct {
 	Keys    map[string]string // instead of Key, by name, such as org and user
 	Cost    int64             // 0: 1
 	Amounts map[string]int64  // for limits with counts, such as tokens
+
+	// For limits with sized_by: caller. Without both, they have their configured maximum.
+	Capacity   int64
+	RefillRate string // such as "10" or "600/m"
 }
 
 // path returns the URL path of an endpoint, with a query that can be extended with "&".
@@ -33,6 +37,10 @@ func (r Request) path(endpoint string) (string, error) {
 	}
 	for name, n := range r.Amounts {
 		params.Set(name, strconv.FormatInt(n, 10))
+	}
+	if r.Capacity != 0 || r.RefillRate != "" {
+		params.Set("capacity", strconv.FormatInt(r.Capacity, 10))
+		params.Set("refill_rate", r.RefillRate)
 	}
 	if r.Key == "" {
 		return withKeys(endpoint, r.Limit, r.Keys, params), nil

@@ -1,17 +1,21 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/middleware"
 )
 
 // Middleware lets a request pass to next if the node allows it. The node's RateLimit fields are
-// set on every answer that it decided, so that clients can pace themselves.
+// set on every answer that it decided, so that clients can pace themselves. [Client.MiddlewareFor] has more options.
 //
 // The node is sent the peer's address, and only those other parts of a request that the limits' conditions and keys read.
 //
@@ -21,63 +25,109 @@ func (c *Client) Middleware(next http.Handler) http.Handler {
 	if c.cfg.Limit == "" {
 		panic("client: Middleware requires Config.Limit")
 	}
-	return c.guard.Handler(next, c.takeFor)
+	return c.guard.RefundingHandler(next, c.guard.take)
 }
 
-// takeFor takes for a request.
-func (c *Client) takeFor(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, err error) {
-	path := onKey("take", c.cfg.Limit, key, c.cfg.Cost)
+// MiddlewareFor returns middleware for one limit or group. One client can serve any number of them, such as one for each route. OnFailure and
+// Logger default to the client's. It panics if cfg is invalid.
+func (c *Client) MiddlewareFor(cfg middleware.Config) func(next http.Handler) http.Handler {
+	g := c.newGuard(cfg)
+	if err := g.Check(); err != nil {
+		panic("client: MiddlewareFor: " + err.Error())
+	}
+	return func(next http.Handler) http.Handler { return g.RefundingHandler(next, g.take) }
+}
+
+// guard takes for a middleware.Guard from a node.
+type guard struct {
+	middleware.Guard
+	client *Client
+	needs  atomic.Pointer[[]string] // the attributes that a node last asked for
+}
+
+func (c *Client) newGuard(cfg middleware.Config) *guard {
+	cfg.Cost, cfg.OnFailure = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.OnFailure, middleware.Fallback(c.cfg.OnFailure))
+	cfg.Logger = cmp.Or(cfg.Logger, c.cfg.Logger).With("node", cmp.Or(c.cfg.Addr, strings.Join(c.cfg.Nodes, ",")))
+	return &guard{client: c, Guard: middleware.Guard{Config: cfg, EmptyKeys: true}}
+}
+
+// take implements middleware.RefundableTake.
+func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, refund func() error, err error) {
+	take := call{path: onKey("take", g.Limit, key, g.Cost), needs: &g.needs}
 	if key == "" {
-		path = onKeys("take", c.cfg.Limit, keys, c.cfg.Cost)
+		take.path = onKeys("take", g.Limit, keys, g.Cost)
 	}
-	for name, value := range c.guard.Params(r) {
-		path += "&" + url.QueryEscape(name) + "=" + url.QueryEscape(value)
+	for name, value := range g.Params(r) {
+		take.path += "&" + url.QueryEscape(name) + "=" + url.QueryEscape(value)
 	}
-	res, err := c.takeDescribed(r, path)
+	res, err := g.takeDescribed(r, &take)
 	for name, value := range keys {
-		if value == "" && c.needs.Load() == nil { // no node has reported conditions, so every key is required, even during an outage
-			return "", &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the key " + name + " is empty"}
+		if value == "" && g.needs.Load() == nil { // no node has reported conditions, so every key is required, even during an outage
+			return "", nil, &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the key " + name + " is empty"}
 		}
 	}
 	if no := (*CallError)(nil); errors.As(err, &no) {
-		return "", &api.Refusal{Status: no.Status, Detail: no.Detail, Reason: no.Reason}
+		return "", nil, &api.Refusal{Status: no.Status, Detail: no.Detail, Reason: no.Reason}
 	}
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
-	res.setHeader(answer)
-	if res.Allowed {
-		return "", nil
+	if g.Key == nil && g.Keys == nil && !g.ConfiguredKeys && g.needs.Load() == nil {
+		g.NoteAddressKey(r, res.UnusedKey)
 	}
-	return res.Limit, nil
+	if res.setHeader(answer); !res.Allowed {
+		return res.Limit, nil, nil
+	}
+	if g.Count != nil && res.Limit != "" {
+		refund = func() error { return g.client.refund(context.WithoutCancel(r.Context()), take) }
+	}
+	return "", refund, nil
 }
 
 // maxAttempts allows for a config that changes, or differs between nodes, while the client learns what the limits need.
 const maxAttempts = 3
 
-// takeDescribed takes with a description of r. It repeats the call if the node asks for other attributes, in which case nothing was taken.
-func (c *Client) takeDescribed(r *http.Request, path string) (*Result, error) {
+// takeDescribed adds a description of r to a take, and makes it. It repeats the call if the node asks for other attributes, in which case nothing
+// was taken.
+func (g *guard) takeDescribed(r *http.Request, take *call) (*Result, error) {
 	for attempt := 1; ; attempt++ {
-		var needs []string
-		if known := c.needs.Load(); known != nil {
-			needs = *known
-		}
-		description := api.Describe(r, needs, c.cfg.Key == nil && c.cfg.Keys == nil)
-		if len(description) > api.MaxDescription {
+		if take.description = g.describe(r); len(take.description) > api.MaxDescription {
 			return nil, &CallError{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: "the request is too large to describe"}
 		}
-		res, err := c.take(context.WithValue(r.Context(), describing{}, description), path)
+		res, err := ask(r.Context(), g.client, *take, decided)
 		if no := (*CallError)(nil); attempt == maxAttempts || !errors.As(err, &no) || no.Status != http.StatusPreconditionRequired {
 			return res, err
 		}
 	}
 }
 
-// noteNeeds remembers the attributes that a response asks for.
-func (c *Client) noteNeeds(resp *http.Response) {
-	if resp.StatusCode == http.StatusPreconditionRequired {
-		needs := strings.FieldsFunc(resp.Header.Get(api.HeaderNeeds), func(r rune) bool { return r == ',' || r == ' ' })
-		c.needs.Store(&needs)
+// describe returns the value of api.HeaderRequest.
+func (g *guard) describe(r *http.Request) string {
+	var needs []string
+	if known := g.needs.Load(); known != nil {
+		needs = *known
+	}
+	description := api.Describe(r, needs, g.Key == nil && g.Keys == nil)
+	if g.ConfiguredKeys {
+		description += "&" + api.AttrKeys + "=config"
+	}
+	if client := forwarded.Client(r, g.TrustedProxies); client.IsValid() {
+		description += "&" + api.AttrClient + "=" + client.String()
+	}
+	return description
+}
+
+// refund undoes a take that was allowed.
+func (c *Client) refund(ctx context.Context, take call) error {
+	take.path, take.once = "/v1/refund/"+strings.TrimPrefix(take.path, "/v1/take/"), true
+	_, err := ask(ctx, c, take, func(resp *http.Response, _ *struct{}) bool { return resp.StatusCode == http.StatusNoContent })
+	return err
+}
+
+// noteNeeds remembers the attributes that a response to a described call asks for.
+func (c call) noteNeeds(resp *http.Response) {
+	if list := resp.Header.Get(api.HeaderNeeds); resp.StatusCode == http.StatusPreconditionRequired && list != "" && c.needs != nil {
+		c.needs.Store(new(strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })))
 	}
 }
 
@@ -93,6 +143,3 @@ func (r *Result) setHeader(h http.Header) {
 		h[api.HeaderWarning] = []string{strings.Join(r.Warning, ", ")}
 	}
 }
-
-// describing is the context key of a middleware's call. Its value is sent as api.HeaderRequest, together with api.HeaderAmounts.
-type describing struct{}

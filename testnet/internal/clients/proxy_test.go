@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -23,6 +24,7 @@ const (
 	hang     fault = "hang"      // neither forward nor respond
 	drop     fault = "drop"      // forward, then close the connection without a response
 	late     fault = "late"      // forward, and never respond
+	slow     fault = "slow"      // forward, and delay an allowed request by 1.5 s
 	stale    fault = "stale"     // close a connection that is reused, without forwarding
 	gateway  fault = "gateway"   // forward, then respond with a load balancer's 502
 	internal fault = "internal"  // respond with a node's 500
@@ -165,6 +167,8 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request, sent string, f f
 	case f == late:
 		<-r.Context().Done()
 		return
+	case f == slow && resp.StatusCode == http.StatusOK:
+		time.Sleep(1500 * time.Millisecond)
 	case f == gateway:
 		http.Error(w, "<html>Bad Gateway</html>", http.StatusBadGateway)
 		return

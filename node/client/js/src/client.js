@@ -1,6 +1,7 @@
 import { Cluster } from "./cluster.js";
 import { RequestError, UnavailableError } from "./errors.js";
 import { Lease, Meter } from "./lease.js";
+import { clientOptions, warnOfUnknown } from "./options.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
 import { degradedResult, isDecision, resultOf } from "./result.js";
 import { abortable, sleep } from "./sleep.js";
@@ -14,7 +15,7 @@ import { abortable, sleep } from "./sleep.js";
  * @property {string[]} nodes  Node URLs, nearest first. They are tried in order.
  * @property {"open" | "closed"} onFailure  Whether to allow or deny requests when no node answers.
  * @property {string} [token]  The API token. Default: the first value of OPENCLAW_API_TOKEN
- * @property {number} [timeout]  Milliseconds for each node's attempt. Strict limits need 4000. Default: 250
+ * @property {number} [timeout]  Milliseconds for each node's attempt. Default: 250, or what a strict limit needs
  * @property {(error: Error) => void} [onError]  Receives errors that are not thrown: outages, and failed renewals and
  *   settlements. Default: console.warn, at most every 10 seconds
  *
@@ -24,8 +25,14 @@ import { abortable, sleep } from "./sleep.js";
  * @typedef {{limit: string, key: string, tokens: number, used: number, reserved: number, capacity: number, debt: number} & Record<string, any>} Bucket
  */
 
-/** The key of the method that middleware uses. It is not part of the public API. */
-export const takeDescribed = Symbol("takeDescribed");
+// These are not part of the public API. They are registered symbols, so that the ES module and the CommonJS module can work together.
+
+/** The key of the method that middleware uses to take. */
+export const takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
+/** The key of the method that middleware uses to undo a take. */
+export const refundDescribed = Symbol.for("openclaw-edge.refundDescribed");
+/** The key of the option with which a fake replaces the transport. */
+export const connectWith = Symbol.for("openclaw-edge.connectWith");
 
 /** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
 export class Client {
@@ -34,12 +41,15 @@ export class Client {
   #onError;
 
   /** @param {Config} config */
-  constructor({ nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning() }) {
+  constructor(config) {
+    const { nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning() } = config;
     if (!Array.isArray(nodes) || nodes.length === 0) throw new TypeError("openclaw-edge: nodes must be an array of at least one URL");
     if (onFailure !== "open" && onFailure !== "closed") throw new TypeError('openclaw-edge: onFailure must be "open" or "closed"');
     if (typeof timeout !== "number" || !(timeout > 0 && timeout < 2 ** 31 - 1)) throw new TypeError("openclaw-edge: timeout must be a positive number of milliseconds");
     if (/[^ -~]/.test(token)) throw new TypeError("openclaw-edge: token must be printable ASCII; remove any trailing newline");
-    this.#cluster = new Cluster(nodes.map(nodeURL), { token, timeout: Math.ceil(timeout) });
+    warnOfUnknown(config, clientOptions);
+    const options = { token, timeout: Math.ceil(timeout), adaptive: config.timeout === undefined };
+    this.#cluster = new Cluster(nodes.map(nodeURL), options, Reflect.get(config, connectWith));
     this.#open = onFailure === "open";
     this.#onError = (/** @type {unknown} */ error) => {
       try {
@@ -130,6 +140,15 @@ export class Client {
   /** @param {string} limit @param {string} path @param {string} description */
   [takeDescribed](limit, path, description) {
     return this.#decide(limit, { method: "POST", path, description }, (body, status) => status === 204 || isDecision(body, status));
+  }
+
+  /** It never throws. @param {string} path  That of the take. @param {string} description */
+  async [refundDescribed](path, description) {
+    try {
+      await this.#cluster.ask({ method: "POST", path: path.replace("/v1/take/", "/v1/refund/"), description, once: true }, (_, status) => status === 204);
+    } catch (cause) {
+      this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${/** @type {Error} */ (cause).message}`, { cause }));
+    }
   }
 
   /** @param {string} limit @param {import("./transport.js").Call} call @param {typeof isDecision} valid */

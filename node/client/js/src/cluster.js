@@ -4,16 +4,39 @@ import { denialOf, Health } from "./protocol.js";
 
 /** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
 
+const slowFor = 60_000; // ms; then the client asks again, as the limit may no longer be strict
+const maxTimeout = 60_000; // ms that a node can ask for
+
 /** Sends each call to the first node that serves it. */
 export class Cluster {
   #health = new Health();
   #nodes;
   #timeout;
+  /** @type {Map<string, {timeout: number, until: number}> | undefined} By subjectOf, the calls for which a node has asked for a longer timeout. */
+  #slow;
 
-  /** @param {URL[]} urls @param {{token?: string, timeout: number}} options */
-  constructor(urls, options) {
-    this.#nodes = urls.map((url) => ({ name: url.href, transport: connect(url, options) }));
+  /**
+   * @param {URL[]} urls
+   * @param {{token?: string, timeout: number, adaptive?: boolean}} options  With `adaptive`, nodes may ask for a longer timeout.
+   * @param {(url: URL, options: {token?: string, timeout: number}) => import("./transport.js").Transport} [connectTo]
+   */
+  constructor(urls, options, connectTo = connect) {
+    this.#nodes = urls.map((url) => ({ name: url.href, transport: connectTo(url, options) }));
     this.#timeout = options.timeout;
+    if (options.adaptive) this.#slow = new Map();
+  }
+
+  /**
+   * Sends a call with the timeout that it needs. If the node asks for a longer one, it has done nothing, and the call is repeated.
+   * @param {import("./transport.js").Transport} transport @param {import("./transport.js").Call} call
+   */
+  async #send(transport, call) {
+    const known = this.#slow?.size ? this.#slow.get(subjectOf(call)) : undefined;
+    const reply = await transport.send(known && Date.now() < known.until ? { ...call, timeout: known.timeout } : call);
+    const timeout = reply.status === 428 && Math.min(Number(reply.headers["x-ratelimit-timeout"]), maxTimeout);
+    if (!timeout || timeout < 0 || !this.#slow) return reply;
+    this.#slow.set(subjectOf(call), { timeout, until: Date.now() + slowFor });
+    return transport.send({ ...call, timeout });
   }
 
   /**
@@ -32,7 +55,7 @@ export class Cluster {
       this.#health.begin(name, this.#timeout);
       let reply;
       try {
-        reply = await transport.send(call);
+        reply = await this.#send(transport, call);
       } catch (cause) {
         const { message, unsent } = /** @type {Error & {unsent?: boolean}} */ (cause);
         this.#health.end(name, false);
@@ -59,6 +82,12 @@ export class Cluster {
   close() {
     for (const { transport } of this.#nodes) transport.close();
   }
+}
+
+/** Returns a call's limit, or "" if it names a reservation. @param {import("./transport.js").Call} call */
+function subjectOf({ path }) {
+  const [, , operation, name] = path.split(/[/?]/, 4);
+  return operation === "settle" || operation === "renew" ? "" : name;
 }
 
 /**

@@ -1,27 +1,44 @@
 // The X-RateLimit-Request header, as node/api/describe.go writes it. Attributes are strings with one character per
 // byte, as in Node.js headers, so that bytes that are not UTF-8 reach the node unchanged.
 
+import { plainAddress } from "./address.js";
+
 /** The maximum length of a description. */
 export const maxDescription = 8000;
 
 /**
  * @typedef {object} Incoming  An HTTP request, independent of the framework.
- * @property {string} peer  The address of the connection, or "".
+ * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
+ * @property {boolean} [local]  The connection has no address of its own.
+ * @property {string} [client]  The client's address, if the application has proxy settings of its own.
+ * @property {() => string | undefined} [appHost]  The host according to the framework.
+ * @property {() => string[]} [appPaths]  The paths that the framework's routers see.
  * @property {string} method
  * @property {string} target  The path and query, not decoded.
  * @property {(name: string) => string[]} header  The values of a header, by lower-case name.
  */
 
-/** @param {Incoming} request @param {string[]} needs @param {boolean} autoKeys */
-export function describe(request, needs, autoKeys) {
-  let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape(request.peer.replace(/^::ffff:(?=\d+\.)|%.*/gi, ""))}`;
+/** @param {Incoming} request @param {string[]} needs @param {string} keys  The fields that say where keys come from, each followed by &. */
+export function describe(request, needs, keys) {
+  let form = `${keys}peer=${escape(plainAddress(request.peer))}`;
+  if (request.client && needs.includes("peer")) form += `&client=${escape(plainAddress(request.client))}`;
   for (const name of needs) {
     if (name === "peer" || name === "keys") continue;
     const values = attribute(request, name);
     for (const value of values.length > 0 ? values : [""]) form += `&${escape(name)}=${escape(value)}`;
+    for (const view of appViews(request, name)) if (view && view !== values[0]) form += `&app_${name}=${escape(view)}`;
   }
   return form;
 }
+
+/** @param {Incoming} request @param {string} name @returns {Iterable<string | undefined>} */
+function appViews({ appHost, appPaths }, name) {
+  if (name === "host") return [appHost?.()];
+  return name === "path" ? new Set(appPaths?.().map((target) => cut(target, "?")[0])) : [];
+}
+
+/** Returns a path without so many segments at its start. @param {string} target @param {string} prefix  Such as /api/:tenant. */
+export const below = (target, prefix) => `/${cut(target, "?")[0].split("/").slice(prefix.split("/").filter(Boolean).length + 1).join("/")}`;
 
 /** @param {Incoming} request @param {string} name @returns {string[]} */
 function attribute({ method, target, header }, name) {
@@ -50,20 +67,6 @@ function queryValues(query, name) {
 function cookieValues(headers, name) {
   const pairs = headers.flatMap((header) => header.split(";")).map((pair) => cut(pair, "=").map(trim));
   return pairs.filter(([key]) => unescape(key) === name).map(([, value]) => unescape(value.replace(/^"(.*)"$/s, "$1")));
-}
-
-/** Returns the bucket key of an address: itself for IPv4, and its /64 for IPv6. @param {string} address */
-export function addressKey(address) {
-  if (!address.includes(":")) return address;
-  if (/^::ffff:[\d.]+$/i.test(address)) return address.slice(7);
-  const url = `http://[${cut(address, "%")[0]}]`;
-  if (!URL.canParse(url)) return address;
-  const [left, right] = cut(new URL(url).hostname.slice(1, -1), "::").map((half) => (half ? half.split(":") : []));
-  const groups = [...left, ...Array(8 - left.length - right.length).fill("0"), ...right];
-  if (["0:0:0:0:0:ffff", "64:ff9b:0:0:0:0"].includes(groups.slice(0, 6).join(":"))) { // IPv4-mapped or NAT64
-    return groups.slice(6).flatMap((group) => [parseInt(group, 16) >> 8, parseInt(group, 16) & 255]).join(".");
-  }
-  return `${new URL(`http://[${groups.slice(0, 4).join(":")}::]`).hostname.slice(1, -1)}/64`;
 }
 
 /** @param {string} text @param {string} separator */

@@ -1,23 +1,32 @@
-import { fromNode, guard } from "./guard.js";
+import { denialHeaders, guard, optionalFunction } from "./guard.js";
+import { fromNode } from "./incoming.js";
+import { mergeHeaders } from "./stack.js";
 
 /**
  * Returns Express middleware that limits requests. Later handlers find the result in `res.locals.rateLimit`.
- * @param {import("./guard.js").Options<import("express").Request>} options
+ * @param {import("./guard.js").Options<import("express").Request, import("express").Response> & {
+ *   onDenied?: (req: import("express").Request, res: import("express").Response, next: import("express").NextFunction, result: import("./result.js").Result) => unknown,
+ * }} options  `onDenied` responds to a request that is denied or blocked. The status and the rate limit headers are set.
  * @returns {import("express").RequestHandler}
  */
 export function rateLimit(options) {
-  const decide = guard(options);
+  const decide = guard(options, { trust: '"trust proxy"' });
+  const onDenied = optionalFunction("onDenied", options.onDenied);
   return (req, res, next) => {
-    decide(req, fromNode(req), req.ip)
-      .then(({ headers, result, refusal }) => {
+    const incoming = fromNode(req, req.ip, req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined);
+    incoming.appHost = () => req.hostname;
+    incoming.appPaths = () => [req.url, `${req.baseUrl ?? ""}${req.url}`];
+    decide(req, res, incoming)
+      .then((verdict) => {
+        const { result, refusal, finish } = verdict;
         if (res.headersSent || req.socket.destroyed) return; // another handler has responded, or the client has left
+        const custom = result?.reason && onDenied;
+        const headers = mergeHeaders(custom ? denialHeaders(verdict) : verdict.headers, (name) => res.getHeader(name));
         for (const name in headers) res.setHeader(name, headers[name]);
-        if (refusal) {
-          res.status(refusal.status).end(refusal.body);
-        } else {
-          res.locals.rateLimit = result;
-          next();
-        }
+        if (result) res.locals.rateLimit = result;
+        if (refusal) return custom ? custom(req, res.status(refusal.status), next, result) : void res.status(refusal.status).end(refusal.body);
+        if (finish) res.once("finish", () => finish(res.statusCode));
+        next();
       })
       .catch(next);
   };

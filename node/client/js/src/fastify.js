@@ -1,18 +1,42 @@
-import { fromNode, guard } from "./guard.js";
+import { loopback } from "./address.js";
+import { below } from "./describe.js";
+import { denialHeaders, guard, optionalFunction } from "./guard.js";
+import { fromNode, isUnix } from "./incoming.js";
+import { mergeHeaders } from "./stack.js";
 
 /**
  * Returns a Fastify hook that limits requests. Use it as `onRequest`, or as `preHandler` if the key depends on the body.
- * @param {import("./guard.js").Options<import("fastify").FastifyRequest>} options
+ * @param {import("./guard.js").Options<import("fastify").FastifyRequest, import("fastify").FastifyReply> & {
+ *   onDenied?: (request: import("fastify").FastifyRequest, reply: import("fastify").FastifyReply, result: import("./result.js").Result) => unknown,
+ * }} options  `onDenied` sends or returns the response to a request that is denied or blocked. The status and the rate limit headers are set.
  * @returns {(request: import("fastify").FastifyRequest, reply: import("fastify").FastifyReply) => Promise<unknown>}
  */
 export function rateLimit(options) {
-  const decide = guard(options);
+  const decide = guard(options, { trust: "trustProxy" });
+  const onDenied = optionalFunction("onDenied", options.onDenied);
   return async (request, reply) => {
     const { raw, method, originalUrl, headers: seen } = request;
-    const incoming = fromNode({ method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket });
-    const { headers, refusal } = await decide(request, incoming, request.ip);
+    const trustsProxies = "ips" in request;
+    const ip = trustsProxies && isUnix(raw.socket) ? ipFromLoopback(request) : request.ip;
+    const incoming = fromNode({ method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket }, ip, trustsProxies ? () => false : undefined);
+    incoming.appHost = () => request.hostname;
+    incoming.appPaths = () => [request.url, below(request.url, request.server.prefix)];
+    const verdict = await decide(request, reply, incoming);
+    const { result, refusal, finish } = verdict;
     if (raw.socket.destroyed) return void reply.hijack(); // the client has left, so skip the handler
-    reply.headers(headers);
-    if (refusal) return reply.code(refusal.status).send(Buffer.from(refusal.body)); // Fastify would add a charset to a string
+    const custom = result?.reason && onDenied;
+    reply.headers(mergeHeaders(custom ? denialHeaders(verdict) : verdict.headers, (name) => reply.getHeader(name)));
+    if (finish) reply.raw.once("finish", () => finish(reply.statusCode));
+    if (!refusal) return;
+    reply.code(refusal.status);
+    if (!custom) return reply.send(Buffer.from(refusal.body)); // Fastify would add a charset to a string
+    const body = await custom(request, reply, result);
+    return body === undefined || reply.sent ? reply : reply.send(body); // the reply resolves when it is sent, so the route does not run
   };
+}
+
+/** Returns the address that Fastify would report if a request had come from loopback. @param {import("fastify").FastifyRequest} request @returns {string} */
+function ipFromLoopback(request) {
+  const raw = Object.create(request.raw, { socket: { value: { remoteAddress: loopback } } });
+  return Object.create(request, { raw: { value: raw } }).ip;
 }

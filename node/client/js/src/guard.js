@@ -1,75 +1,121 @@
 // The part of the middleware that does not depend on the framework.
 
-import { Client, takeDescribed } from "./client.js";
-import { addressKey, describe, maxDescription } from "./describe.js";
+import { addressKey, isPrivate, withoutPort } from "./address.js";
+import { Client, refundDescribed, takeDescribed } from "./client.js";
+import { describe, maxDescription } from "./describe.js";
 import { RequestError } from "./errors.js";
+import { clientOptions, warnOfUnknown, warnOnce } from "./options.js";
 import { costParams, pathOf, prefixOf } from "./request.js";
 
 /**
  * @template Request
+ * @template [Response=void]
  * @typedef {object} Rule
  * @property {string} limit  A limit or group in the nodes' config.
- * @property {(request: Request) => Identity | Promise<Identity>} [key]  Returns the key. Default: the client's
- *   address, or what the limits' `key` settings read from the request if they have conditions
- * @property {(request: Request) => Record<string, Identity> | Promise<Record<string, Identity>>} [keys]  Returns named keys, instead of `key`.
- * @property {number | ((request: Request) => number)} [cost]  Default: 1
- * @property {(request: Request) => import("./request.js").Amounts} [amounts]  For limits with `counts`.
+ * @property {"config" | ((request: Request, response: Response) => Identity | Promise<Identity>)} [key]  Returns the key. With "config", the
+ *   keys are read from the request as the limits' `key` settings say. Default: the client's address, or "config" if the limits have conditions
+ * @property {(request: Request, response: Response) => Record<string, Identity> | Promise<Record<string, Identity>>} [keys]  Returns named keys,
+ *   instead of `key`.
+ * @property {number | ((request: Request, response: Response) => number)} [cost]  Default: 1
+ * @property {(request: Request, response: Response) => import("./request.js").Amounts} [amounts]  For limits with `counts`.
+ * @property {number | ((request: Request, response: Response) => number | Promise<number>)} [capacity]  With `refillRate`, for limits with
+ *   `sized_by: caller`.
+ * @property {Rate | ((request: Request, response: Response) => Rate | Promise<Rate>)} [refillRate]  Tokens per second, or a rate such as "600/m".
+ * @property {(request: Request, response: Response) => unknown} [skip]  If it returns or resolves to a truthy value, the request is not limited.
+ * @property {"failed" | "successful" | ((status: number, request: Request, response: Response) => boolean)} [count]  The responses that count.
+ *   The others are refunded, which needs the API token. A status of 400 or more is a failure. Default: all
  */
 
 /**
  * @template Request
- * @typedef {Rule<Request> & (import("./client.js").Config | {client: Client})} Options
+ * @template [Response=void]
+ * @typedef {Rule<Request, Response> & (import("./client.js").Config | {client: Client})} Options
  */
 
 /**
- * @typedef {unknown} Identity  A string or a number. Anything else counts as a missing key.
+ * @typedef {unknown} Identity  A string, a number or an ObjectId. Anything else counts as a missing key.
+ * @typedef {number | string} Rate
  * @typedef {import("./result.js").Result} Result
- * @typedef {{headers: Record<string, string>, result?: Result, refusal?: {status: number, body: string}}} Verdict
+ *
+ * @typedef {object} Verdict
+ * @property {Record<string, string>} headers
+ * @property {Result} [result]
+ * @property {{status: number, body: string}} [refusal]  The response to send instead of the application's.
+ * @property {(status: number) => Promise<void>} [finish]  Must be called with the status of the application's response. It never throws.
  */
 
 const maxAttempts = 3; // the config may change while the middleware learns what the limits need
+const ruleOptions = ["limit", "key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "count", "onDenied"];
+const counted = { failed: (/** @type {number} */ status) => status >= 400, successful: (/** @type {number} */ status) => status < 400 };
 
-/** @template Request @param {Options<Request>} options */
-export function guard(options) {
-  const { limit, key, keys, cost, amounts } = options;
+/**
+ * @template Request, Response
+ * @param {Options<Request, Response>} options
+ * @param {{options?: string[], trust: string}} framework  Its further options, and how to make it trust a proxy.
+ */
+export function guard(options, framework) {
+  const { limit, keys, cost, amounts, capacity, refillRate } = options;
   const prefix = prefixOf("take", limit);
+  const configured = options.key === "config";
+  const key = options.key === "config" ? undefined : options.key;
   const custom = key ?? keys;
-  if ((key && keys) || (custom !== undefined && typeof custom !== "function")) throw new TypeError("openclaw-edge: set key or keys to a function of the request, but not both");
-  const client = "client" in options ? options.client : new Client(options);
+  if ((options.key && keys) || (custom !== undefined && typeof custom !== "function")) {
+    throw new TypeError('openclaw-edge: set key or keys to a function of the request, but not both; key may also be "config"');
+  }
+  const client = "client" in options ? options.client : new Client(pick(options, clientOptions));
+  warnOfUnknown(options, [...ruleOptions, ...(framework.options ?? []), ...("client" in options ? ["client"] : clientOptions)]);
+  const skip = optionalFunction("skip", options.skip);
+  const counts = optionalFunction("count", (typeof options.count === "string" && counted[options.count]) || options.count, '"failed", "successful" or ');
+  if ((capacity === undefined) !== (refillRate === undefined)) warnOnce("capacity and refillRate are ignored unless both are set");
+  const sized = capacity !== undefined && refillRate !== undefined;
   /** @type {string[] | undefined} The attributes that the limits read, once a node has asked for any. */
   let needs;
 
   /** @param {string} path @param {import("./describe.js").Incoming} incoming */
   async function take(path, incoming) {
+    // A Unix socket does not identify a client, so the node finds the keys. For an address, it reads X-Forwarded-For as it does from loopback.
+    const keyFields = custom ? "" : configured || (incoming.local && !incoming.client) ? "keys=auto&keys=config&" : "keys=auto&";
     for (let attempt = 1; ; attempt++) {
-      const description = describe(incoming, needs ?? [], !custom);
+      const description = describe(incoming, needs ?? [], keyFields);
       if (description.length > maxDescription) throw new RequestError(431, "the request is too large to describe");
       try {
-        return await client[takeDescribed](limit, path, description);
+        return { description, result: await client[takeDescribed](limit, path, description) };
       } catch (error) {
-        if (!(error instanceof RequestError) || error.status !== 428 || attempt === maxAttempts) throw error;
+        if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts) throw error;
         needs = error.headers["x-ratelimit-needs"]?.split(/[, ]+/).filter(Boolean);
       }
     }
   }
 
-  /**
-   * @param {Request} request
-   * @param {import("./describe.js").Incoming} incoming
-   * @param {string} [address]  The client's address according to the framework.
-   * @returns {Promise<Verdict>}
-   */
-  return async function decide(request, incoming, address = incoming.peer) {
-    const who = key ? validKey(await key(request)) : keys ? validKeys(await keys(request)) : addressKey(address) || {};
+  /** Warns of signs that the client's address is not the key that the application wants. @param {import("./describe.js").Incoming} incoming @param {Result} result */
+  function checkAddressKey({ client, local, peer, header }, { body, degraded }) {
+    if (body.unused_key) warnOnce(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
+    if (!client && !local && !degraded && header("x-forwarded-for").length > 0 && isPrivate(peer)) {
+      warnOnce(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set ${framework.trust}`);
+    }
+  }
+
+  /** @param {Request} request @param {Response} response @param {import("./describe.js").Incoming} incoming @returns {Promise<Verdict>} */
+  return async function decide(request, response, incoming) {
+    /** @template T @param {T | ((request: Request, response: Response) => T)} option */
+    const read = (option) => (typeof option === "function" ? /** @type {Function} */ (option)(request, response) : option);
+    if (skip && (await read(skip))) return { headers: {} };
+    const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : defaultKey(incoming);
     if (!who) return unidentified();
     const incomplete = keys && !Object.values(who).every(Boolean);
-    const params = costParams({ cost: typeof cost === "function" ? cost(request) : cost, amounts: amounts?.(request) });
+    const size = sized && { capacity: await read(capacity), refillRate: await read(refillRate) };
+    const path = await pathOf(prefix, who, costParams({ cost: read(cost), amounts: read(amounts), ...size }));
     try {
-      const result = await take(await pathOf(prefix, who, params), incoming);
-      // Unless a node has reported conditions, every key is required, even during an outage.
-      return incomplete && !needs ? unidentified() : verdictOf(result);
+      const { result, description } = await take(path, incoming);
+      if (incomplete && !needs) return unidentified(); // unless a node has reported conditions, every key is required, even during an outage
+      if (!custom && !configured && !needs) checkAddressKey(incoming, result);
+      const verdict = verdictOf(result);
+      if (counts && result.allowed && result.body.limit) {
+        verdict.finish = async (status) => (countsSafely(() => counts(status, request, response)) ? undefined : client[refundDescribed](path, description));
+      }
+      return verdict;
     } catch (error) {
-      if (!(error instanceof RequestError)) throw error;
+      if (!isRequestError(error)) throw error;
       if (error.status === 422 || (error.status === 400 && incomplete)) return unidentified();
       if (error.status === 414 || error.status === 431) return refuse(431, "the request's URL or headers are too large");
       // Frameworks would send the status of a RequestError to the client, but a wrong token or limit is the server's fault.
@@ -78,8 +124,36 @@ export function guard(options) {
   };
 }
 
-/** Keys often come from parsed input, which a client can turn into an array or an object. @param {unknown} key */
-const validKey = (key) => (typeof key === "string" || typeof key === "number" ? `${key}` : "");
+/** The client may come from the other module format, which has its own classes. @param {unknown} error @returns {error is RequestError} */
+const isRequestError = (error) => /** @type {Error | undefined} */ (error)?.name === "RequestError";
+
+/** @param {object} options @param {string[]} names @returns {any} */
+const pick = (options, names) => Object.fromEntries(names.map((name) => [name, Reflect.get(options, name)]));
+
+/** @param {string} name @param {unknown} option @param {string} [alternatives] @returns {((...args: any[]) => any) | undefined} */
+export function optionalFunction(name, option, alternatives = "") {
+  if (typeof option === "function") return /** @type {() => any} */ (option);
+  if (option !== undefined) warnOnce(`the option ${name} is ignored; it must be ${alternatives}a function`);
+}
+
+/** The response has been sent, so an error can only be logged. The request then counts. @param {() => boolean} counts */
+function countsSafely(counts) {
+  try {
+    return counts();
+  } catch (error) {
+    console.warn("openclaw-edge: count threw", error);
+    return true;
+  }
+}
+
+/** @param {import("./describe.js").Incoming} incoming */
+const defaultKey = ({ client, peer }) => addressKey(client ? withoutPort(client) : peer) || {};
+
+/** Keys often come from parsed input, which a client can turn into an array or an object. @param {any} key @returns {string} */
+function validKey(key) {
+  if (typeof key?.toHexString === "function") return key.toHexString();
+  return typeof key === "string" || typeof key === "number" || typeof key === "bigint" ? `${key}` : "";
+}
 
 /** @param {Record<string, Identity>} keys */
 const validKeys = (keys) => Object.fromEntries(Object.entries(keys ?? {}).map(([name, key]) => [name, validKey(key)]));
@@ -114,26 +188,8 @@ function refuse(status, detail, result) {
   return { headers, result, refusal: { status, body } };
 }
 
-/**
- * Returns the values of a header as the application sees it, so that earlier middleware can set or delete it.
- * If the runtime has only joined or dropped repetitions, it returns all of them.
- * @param {string} name @param {string | string[] | null | undefined} value @param {string[]} [raw]  Alternating names and values.
- */
-export function headerValues(name, value, raw = []) {
-  if (value === undefined || value === null) return [];
-  if (Array.isArray(value)) return value.map(String);
-  const sent = raw.filter((_, i) => i % 2 === 1 && raw[i - 1].toLowerCase() === name);
-  return sent.length > 1 && (value === sent[0] || value === sent.join(", ")) ? sent : [`${value}`];
+/** Returns the headers of a denial for an application's own response. @param {Verdict} verdict */
+export function denialHeaders({ headers }) {
+  const { "content-type": _, ...rest } = headers;
+  return rest;
 }
-
-/**
- * @param {{method?: string, url?: string, originalUrl?: string, headers: Record<string, string | string[] | undefined>,
- *   rawHeaders: string[], socket: {remoteAddress?: string}}} req  A request of Node.js.
- * @returns {import("./describe.js").Incoming}
- */
-export const fromNode = (req) => ({
-  peer: req.socket.remoteAddress ?? "",
-  method: req.method ?? "",
-  target: req.originalUrl ?? req.url ?? "",
-  header: (name) => headerValues(name, Object.hasOwn(req.headers, name) ? req.headers[name] : undefined, req.rawHeaders),
-});

@@ -1,32 +1,71 @@
-import { guard, headerValues } from "./guard.js";
+import { clientBehind, loopback, networkTest } from "./address.js";
+import { below } from "./describe.js";
+import { denialHeaders, guard, optionalFunction } from "./guard.js";
+import { headerValues, isUnix } from "./incoming.js";
+import { warnOnce } from "./options.js";
+import { mergeHeaders } from "./stack.js";
 
 /** @typedef {import("hono").Context} Context */
 
 /**
  * Returns Hono middleware that limits requests. Later handlers find the result in `c.get("rateLimit")`.
- * @param {import("./guard.js").Options<Context> & {peer?: (c: Context) => string | undefined}} options
- *   `peer` returns the address of the connection. It is needed on runtimes other than Node.js and Cloudflare Workers.
+ *
+ * `peer` returns the address of the connection. It is needed on runtimes other than Node.js, Bun, Deno and Cloudflare Workers.
+ * `trustedProxies` are the addresses or networks of the proxies whose X-Forwarded-For gives the client's address.
+ * `onDenied` returns the response to a request that is denied or blocked. The status is set, and the rate limit headers are added.
+ * @param {import("./guard.js").Options<Context> & {
+ *   peer?: (c: Context) => string | undefined,
+ *   trustedProxies?: string[],
+ *   onDenied?: (c: Context, next: import("hono").Next, result: import("./result.js").Result) => Response | void | Promise<Response | void>,
+ * }} options
  * @returns {import("hono").MiddlewareHandler}
  */
 export function rateLimit(options) {
-  const decide = guard(options);
+  const decide = guard(options, { options: ["peer", "trustedProxies"], trust: "trustedProxies" });
+  const onDenied = optionalFunction("onDenied", options.onDenied);
+  const trusts = options.trustedProxies && networkTest(options.trustedProxies);
   const { peer = peerOf } = options;
+  const needsAddress = typeof (options.key ?? options.keys) !== "function";
   return async (c, next) => {
-    const incoming = c.env?.incoming; // set by @hono/node-server
-    const { headers, result, refusal } = await decide(c, {
-      peer: peer(c) ?? "",
+    const raw = c.env?.incoming; // set by @hono/node-server
+    const address = peer(c);
+    const local = !address && (!raw?.socket || isUnix(raw.socket));
+    if (local && !raw && needsAddress) warnOnce("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
+    const target = c.req.url.replace(/^\w+:\/\/[^/]*/, "");
+    /** @type {import("./describe.js").Incoming} */
+    const incoming = {
+      peer: address || (local ? loopback : ""),
+      local,
       method: c.req.method,
-      target: incoming?.url ?? c.req.url.replace(/^\w+:\/\/[^/]*/, ""),
-      header: (name) => (name.startsWith(":") ? [new URL(c.req.url).host] : headerValues(name, c.req.raw.headers.get(name), incoming?.rawHeaders)),
-    });
-    if (refusal) return c.body(refusal.body, /** @type {429} */ (refusal.status), headers);
-    if (incoming?.socket?.destroyed) return c.body(null, 400); // the client has left, so skip the handler
-    c.set("rateLimit", result);
-    await next();
-    for (const name in headers) c.header(name, headers[name]); // afterwards, as the handler may return its own Response
+      target: raw?.url ?? target,
+      header: (name) => (name.startsWith(":") ? [new URL(c.req.url).host] : headerValues(name, c.req.raw.headers.get(name), raw?.rawHeaders)),
+      appPaths: () => [target, c.req.routePath.endsWith("/*") ? below(target, c.req.routePath.slice(0, -2)) : target],
+    };
+    if (trusts) c.set("rateLimitClient", clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts));
+    incoming.client = c.get("rateLimitClient"); // later middleware needs no proxy settings of its own
+    const verdict = await decide(c, undefined, incoming);
+    const { result, refusal, finish } = verdict;
+    const status = /** @type {429} */ (refusal?.status);
+    if (refusal && !(result?.reason && onDenied)) return c.body(refusal.body, status, verdict.headers);
+    if (raw?.socket?.destroyed) return c.body(null, 400); // the client has left, so skip the handler
+    if (result) c.set("rateLimit", result);
+    if (refusal) {
+      c.status(status);
+      const response = await onDenied?.(c, next, result);
+      if (response || !c.finalized) c.res = response ?? c.body(null);
+    } else {
+      await next();
+    }
+    // The headers are set afterwards, as the handler may return its own Response.
+    const headers = mergeHeaders(refusal ? denialHeaders(verdict) : verdict.headers, (name) => c.res.headers.get(name));
+    for (const name in headers) c.header(name, headers[name]);
+    await finish?.(c.res.status); // Workers would cancel a call that outlasts the response
   };
 }
 
 /** Outside Cloudflare, any client could send CF-Connecting-IP. @param {Context} c @returns {string | undefined} */
-const peerOf = (c) =>
-  globalThis.navigator?.userAgent === "Cloudflare-Workers" ? c.req.header("cf-connecting-ip") : c.env?.incoming?.socket?.remoteAddress;
+function peerOf({ env, req }) {
+  if (globalThis.navigator?.userAgent === "Cloudflare-Workers") return req.header("cf-connecting-ip");
+  const bun = env?.server ?? env;
+  return env?.incoming?.socket?.remoteAddress ?? env?.remoteAddr?.hostname ?? bun?.requestIP?.(req.raw)?.address;
+}

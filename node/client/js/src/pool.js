@@ -12,8 +12,11 @@ const maxIdle = 64; // connections
 const idleTimeout = 30_000; // ms
 
 // A node answers pipelined takes one by one, and a strict limit may need this many milliseconds for each.
-// A client whose timeout allows for that does not pipeline.
+// A call whose timeout allows for that is not pipelined.
 const strictTimeout = 3_000;
+
+// A timeout is this many consecutive timers. A stall of the event loop uses up only one, so it does not count against a healthy node.
+const slices = 10;
 
 // A call that cannot be repeated avoids connections that have been idle for longer, as they may be stale.
 const recent = 1_000;
@@ -21,7 +24,7 @@ const recent = 1_000;
 /** @typedef {import("./transport.js").Call} Call */
 /** @typedef {{call: Call, resolve: (reply: import("./transport.js").Reply) => void, reject: (error: Error) => void}} Job */
 
-/** @param {URL} url @param {{token?: string, timeout: number}} options @returns {import("./transport.js").Transport} */
+/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options @returns {import("./transport.js").Transport} */
 export const connect = (url, options) => new Pool(url, options);
 
 class Pool {
@@ -31,10 +34,12 @@ class Pool {
   #queue = [];
   #prefix;
   #head;
+  #adaptive;
 
-  /** @param {URL} url @param {{token?: string, timeout: number}} options */
-  constructor(url, { token, timeout }) {
+  /** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options */
+  constructor(url, { token, timeout, adaptive }) {
     this.url = url;
+    this.#adaptive = adaptive;
     this.timeout = timeout;
     this.closed = false;
     this.#prefix = url.pathname.replace(/\/$/, "");
@@ -46,7 +51,7 @@ class Pool {
     return new Promise((resolve, reject) => {
       const job = { call, resolve, reject };
       // Waiting for the end of the turn also lets Node.js notice connections that the node has closed.
-      if (this.timeout >= strictTimeout || !call.path.startsWith("/v1/take/")) setImmediate(() => this.#start([job]));
+      if ((call.timeout ?? this.timeout) >= strictTimeout || !call.path.startsWith("/v1/take/")) setImmediate(() => this.#start([job]));
       else if (this.#queue.push(job) === 1) setImmediate(() => this.#flush());
       else if (this.#queue.length === maxPipeline) this.#flush();
     });
@@ -65,9 +70,9 @@ class Pool {
   }
 
   /** @param {Call} call */
-  format({ method, path, description }) {
+  format({ method, path, description, timeout = this.timeout }) {
     const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
-    return `${method} ${this.#prefix}${path}${this.#head}${described}\r\n`;
+    return `${method} ${this.#prefix}${path}${this.#head}${this.#adaptive ? `X-RateLimit-Timeout: ${timeout}\r\n` : ""}${described}\r\n`;
   }
 
   close() {
@@ -83,9 +88,11 @@ class Connection {
   #data = "";
   #connected = false;
   #used = false; // it has delivered a response
-  #progress = 0; // counts writes and responses
+  #timeout = 0; // of the jobs
+  #slicesLeft = 0; // of the oldest job's timeout
   #pool;
   #socket;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
 
   /** @param {Pool} pool */
@@ -101,14 +108,18 @@ class Connection {
     this.#socket.on("end", () => this.#read("", true));
     this.#socket.on("error", (error) => this.#fail(error, this.#used));
     this.#socket.on("timeout", () => this.#jobs.length === 0 && this.drop());
-    this.#timer = setTimeout(() => this.#expire(), pool.timeout);
   }
 
   /** @param {Job[]} jobs */
   start(jobs) {
     this.#jobs = jobs;
-    this.#progress++;
-    this.#timer.refresh().ref();
+    const timeout = jobs[0].call.timeout ?? this.#pool.timeout;
+    if (timeout !== this.#timeout) {
+      clearTimeout(this.#timer);
+      this.#timer = setTimeout(() => this.#endSlice(), Math.ceil(timeout / slices));
+    }
+    this.#timeout = timeout;
+    this.#restartTimeout();
     this.#socket.write(jobs.map((job) => this.#pool.format(job.call)).join(""), "latin1");
   }
 
@@ -131,7 +142,6 @@ class Connection {
         this.#data = this.#data.slice(reply.size);
         if (reply.status < 200) continue;
         this.#used = true;
-        this.#progress++;
         this.#jobs.shift()?.resolve(reply);
         if (reply.close) return this.#fail(new Error("the node closed the connection"), true);
       }
@@ -140,21 +150,26 @@ class Connection {
     }
     if (ended) return this.#fail(new Error("the node closed the connection"), this.#used);
     if (this.#jobs.length > 0) {
-      if (this.#jobs.length < waiting) this.#timer.refresh(); // the next take's attempt begins
+      if (this.#jobs.length < waiting) this.#restartTimeout(); // the next take's attempt begins
     } else if (this.#data !== "" || this.#pool.closed || this.#pool.idle.length >= maxIdle) {
       this.drop();
     } else {
-      this.#timer.unref();
+      this.#timer?.unref();
       this.idleSince = Date.now();
       this.#pool.idle.push(this);
     }
   }
 
-  // Timers run before I/O. If this process was busy, the response may have arrived long ago, so read it first.
-  #expire() {
-    const progress = this.#progress;
+  #restartTimeout() {
+    this.#slicesLeft = slices;
+    this.#timer?.refresh().ref();
+  }
+
+  #endSlice() {
     if (this.#jobs.length === 0) return;
-    setImmediate(() => progress === this.#progress && this.#fail(new Error(`no response within ${this.#pool.timeout} ms`), false));
+    if (--this.#slicesLeft > 0) return void this.#timer?.refresh();
+    // Timers run before I/O. If this process was busy, the response may have arrived long ago, so read it first.
+    setImmediate(() => this.#slicesLeft === 0 && this.#jobs.length > 0 && this.#fail(new Error(`no response within ${this.#timeout} ms`), false));
   }
 
   /** @param {Error} cause @param {boolean} stale  The connection worked before, so a new one may work too. */

@@ -2,12 +2,14 @@ import { RequestError } from "./errors.js";
 import { digest, encode, needsHash } from "./protocol.js";
 
 /**
- * @typedef {string | Record<string, string | null | undefined>} Key  A bucket key, or named keys such as `{org, user}`.
+ * @typedef {string | number | bigint | Record<string, string | number | bigint | null | undefined>} Key  A bucket key, or named keys such as `{org, user}`.
  * @typedef {Record<string, number>} Amounts  By name, such as `{tokens: 4000}`. Fractions are rounded up.
  *
  * @typedef {object} Cost
  * @property {number} [cost]  Tokens. Default: 1
  * @property {Amounts} [amounts]  For limits with `counts`.
+ * @property {number} [capacity]  With `refillRate`, for limits with `sized_by: caller`. Default: the configured maximum
+ * @property {number | string} [refillRate]  Tokens per second, or a rate such as "600/m".
  */
 
 const maxQuery = 16 << 10; // bytes that named keys may fill
@@ -19,9 +21,10 @@ const maxQuery = 16 << 10; // bytes that named keys may fill
  * @param {string[]} [params]  Encoded.
  */
 export async function pathOf(prefix, key, params = []) {
+  if (Number.isFinite(key) || typeof key === "bigint") key = `${key}`;
   if (typeof key === "string" && key !== "") prefix += `/${needsHash(key) ? await digest(key) : encode(key)}`;
   else if (typeof key === "object" && key !== null) params = [...namedKeys(key), ...params];
-  else throw new RequestError(400, "the key must be a non-empty string or an object of named keys");
+  else throw new RequestError(400, "the key must be a non-empty string, a number or an object of named keys");
   return params.length > 0 ? `${prefix}?${params.join("&")}` : prefix;
 }
 
@@ -31,20 +34,25 @@ export function prefixOf(operation, limit) {
   return `/v1/${operation}/${encode(limit)}`;
 }
 
-/** Shortens keys that would not fit in a URL, as the Go client does. @param {Exclude<Key, string>} keys */
+/** Shortens keys that would not fit in a URL, as the Go client does. @param {Extract<Key, object>} keys */
 function namedKeys(keys) {
   const entries = Object.entries(keys);
   if (entries.some(([name]) => name.toLowerCase() === "cost")) throw new RequestError(400, "cost is an option, not the name of a key");
-  const params = entries.map(([name, value]) => `${encode(name)}=${encode(value ?? "")}`);
+  const params = entries.map(([name, value]) => `${encode(name)}=${encode(`${value ?? ""}`)}`);
   if (params.join("&").length <= maxQuery) return params;
   return entries.map(([name, value]) => {
-    const bytes = new TextEncoder().encode(value ?? "").subarray(0, maxQuery / 3 / entries.length);
+    const bytes = new TextEncoder().encode(`${value ?? ""}`).subarray(0, maxQuery / 3 / entries.length);
     return `${encode(name)}=${Array.from(bytes, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join("")}`;
   });
 }
 
 /** @param {Cost} options */
-export const costParams = ({ cost, amounts }) => amountParams(cost === undefined ? (amounts ?? {}) : { cost, ...amounts });
+export function costParams({ cost, amounts, capacity, refillRate }) {
+  const params = amountParams(cost === undefined ? (amounts ?? {}) : { cost, ...amounts });
+  if (capacity !== undefined) params.push(`capacity=${whole("capacity", capacity)}`);
+  if (refillRate !== undefined) params.push(`refill_rate=${encode(`${refillRate}`)}`);
+  return params;
+}
 
 /** @param {Amounts} amounts */
 export const amountParams = (amounts) => Object.entries(amounts).map(([name, n]) => `${encode(name)}=${whole(name, n)}`);

@@ -8,6 +8,7 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {string} path  Encoded, with the query.
  * @property {string} [description]  The value of X-RateLimit-Request.
  * @property {boolean} [once]  The call must not be repeated if it may have counted.
+ * @property {number} [timeout]  Replaces that of the transport.
  *
  * @typedef {object} Reply
  * @property {number} status
@@ -19,12 +20,13 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {() => void} close
  */
 
-/** @param {URL} url @param {{token?: string, timeout: number}} options @returns {Transport} */
-export function connect(url, { token, timeout }) {
+/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options @returns {Transport} */
+export function connect(url, { token, timeout: usual, adaptive }) {
   const base = url.origin + url.pathname.replace(/\/$/, "");
   return {
-    async send({ method, path, description }) {
+    async send({ method, path, description, timeout = usual }) {
       const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
+      if (adaptive) headers.set("X-RateLimit-Timeout", `${timeout}`);
       if (description) {
         headers.set("X-RateLimit-Request", description);
         headers.set("X-RateLimit-Amounts", "optional");

@@ -19,7 +19,7 @@ async function read() {
 const operations = {
   new({ nodes, timeout_ms: timeout, on_failure: onFailure, token }) {
     client?.close();
-    client = new Client({ nodes, timeout, onFailure, token });
+    client = new Client({ nodes, timeout: timeout ?? undefined, onFailure, token });
   },
   take: async (call) => decision(await client.take(...target(call), cost(call))),
   charge: async (call) => void (await client.charge(...target(call), cost(call))),

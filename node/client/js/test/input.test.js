@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import { Client, RequestError } from "openclaw-edge";
-import { addressKey, describe } from "../src/describe.js";
+import { addressKey } from "../src/address.js";
+import { describe } from "../src/describe.js";
 import { fakeNode } from "./helpers.js";
 
 test("an invalid config is rejected", async (t) => {
@@ -41,7 +42,7 @@ test("a description has every spelling of a parameter or cookie", () => {
   const headers = { cookie: ['a=1; %73id = "x%41" ', "sid=%zz"], odd: ["\xff\r\n&"] };
   const request = { peer: "::ffff:203.0.113.7", method: "GET", target: "/a%2Fb?k=a+b;K=%ff#k=c&Only=1", header: (name) => headers[name] ?? [] };
   assert.equal(
-    describe(request, ["path", "peer", "query.k", "query.only", "cookie.sid", "header.odd", "header.none"], true),
+    describe(request, ["path", "peer", "query.k", "query.only", "cookie.sid", "header.odd", "header.none"], "keys=auto&"),
     "keys=auto&peer=203.0.113.7&path=%2Fa%252Fb&query.k=a%20b&query.k=%FF&query.k=c&query.only=&cookie.sid=xA&cookie.sid=%25zz&header.odd=%FF%0D%0A%26&header.none=",
   );
 });

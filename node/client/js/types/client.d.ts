@@ -15,7 +15,7 @@ export type Config = {
      */
     token?: string;
     /**
-     * Milliseconds for each node's attempt. Strict limits need 4000. Default: 250
+     * Milliseconds for each node's attempt. Default: 250, or what a strict limit needs
      */
     timeout?: number;
     /**
@@ -45,7 +45,7 @@ export type Bucket = {
  * @property {string[]} nodes  Node URLs, nearest first. They are tried in order.
  * @property {"open" | "closed"} onFailure  Whether to allow or deny requests when no node answers.
  * @property {string} [token]  The API token. Default: the first value of OPENCLAW_API_TOKEN
- * @property {number} [timeout]  Milliseconds for each node's attempt. Strict limits need 4000. Default: 250
+ * @property {number} [timeout]  Milliseconds for each node's attempt. Default: 250, or what a strict limit needs
  * @property {(error: Error) => void} [onError]  Receives errors that are not thrown: outages, and failed renewals and
  *   settlements. Default: console.warn, at most every 10 seconds
  *
@@ -54,13 +54,16 @@ export type Bucket = {
  *
  * @typedef {{limit: string, key: string, tokens: number, used: number, reserved: number, capacity: number, debt: number} & Record<string, any>} Bucket
  */
-/** The key of the method that middleware uses. It is not part of the public API. */
+/** The key of the method that middleware uses to take. */
 export declare const takeDescribed: unique symbol;
+/** The key of the method that middleware uses to undo a take. */
+export declare const refundDescribed: unique symbol;
+/** The key of the option with which a fake replaces the transport. */
+export declare const connectWith: unique symbol;
 /** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
 export declare class Client {
-    #private;
     /** @param {Config} config */
-    constructor({ nodes, onFailure, token, timeout, onError }: Config);
+    constructor(config: Config);
     /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
     take(limit: string, key: Key, options?: Cost): Promise<Result>;
     /**
@@ -95,4 +98,6 @@ export declare class Client {
     close(): void;
     /** @param {string} limit @param {string} path @param {string} description */
     [takeDescribed](limit: string, path: string, description: string): Promise<import("./result.js").Result>;
+    /** It never throws. @param {string} path  That of the take. @param {string} description */
+    [refundDescribed](path: string, description: string): Promise<void>;
 }

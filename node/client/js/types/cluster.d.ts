@@ -3,15 +3,21 @@ export type Answer = {
     headers: Record<string, string>;
     body: any;
 };
-/** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
 /** Sends each call to the first node that serves it. */
 export declare class Cluster {
-    #private;
-    /** @param {URL[]} urls @param {{token?: string, timeout: number}} options */
+    /**
+     * @param {URL[]} urls
+     * @param {{token?: string, timeout: number, adaptive?: boolean}} options  With `adaptive`, nodes may ask for a longer timeout.
+     * @param {(url: URL, options: {token?: string, timeout: number}) => import("./transport.js").Transport} [connectTo]
+     */
     constructor(urls: URL[], options: {
         token?: string;
         timeout: number;
-    });
+        adaptive?: boolean;
+    }, connectTo?: (url: URL, options: {
+        token?: string;
+        timeout: number;
+    }) => import("./transport.js").Transport);
     /**
      * Returns a success or a denial, and throws for anything else.
      * @param {import("./transport.js").Call} call

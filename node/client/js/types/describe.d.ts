@@ -2,9 +2,25 @@
 export declare const maxDescription = 8000;
 export type Incoming = {
     /**
-     * The address of the connection, or "".
+     * The address of the connection, or "". That of a Unix socket is 127.0.0.1.
      */
     peer: string;
+    /**
+     * The connection has no address of its own.
+     */
+    local?: boolean;
+    /**
+     * The client's address, if the application has proxy settings of its own.
+     */
+    client?: string;
+    /**
+     * The host according to the framework.
+     */
+    appHost?: () => string | undefined;
+    /**
+     * The paths that the framework's routers see.
+     */
+    appPaths?: () => string[];
     method: string;
     /**
      * The path and query, not decoded.
@@ -17,12 +33,16 @@ export type Incoming = {
 };
 /**
  * @typedef {object} Incoming  An HTTP request, independent of the framework.
- * @property {string} peer  The address of the connection, or "".
+ * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
+ * @property {boolean} [local]  The connection has no address of its own.
+ * @property {string} [client]  The client's address, if the application has proxy settings of its own.
+ * @property {() => string | undefined} [appHost]  The host according to the framework.
+ * @property {() => string[]} [appPaths]  The paths that the framework's routers see.
  * @property {string} method
  * @property {string} target  The path and query, not decoded.
  * @property {(name: string) => string[]} header  The values of a header, by lower-case name.
  */
-/** @param {Incoming} request @param {string[]} needs @param {boolean} autoKeys */
-export declare function describe(request: Incoming, needs: string[], autoKeys: boolean): string;
-/** Returns the bucket key of an address: itself for IPv4, and its /64 for IPv6. @param {string} address */
-export declare function addressKey(address: string): string;
+/** @param {Incoming} request @param {string[]} needs @param {string} keys  The fields that say where keys come from, each followed by &. */
+export declare function describe(request: Incoming, needs: string[], keys: string): string;
+/** Returns a path without so many segments at its start. @param {string} target @param {string} prefix  Such as /api/:tenant. */
+export declare const below: (target: string, prefix: string) => string;

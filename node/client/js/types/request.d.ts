@@ -1,4 +1,4 @@
-export type Key = string | Record<string, string | null | undefined>;
+export type Key = string | number | bigint | Record<string, string | number | bigint | null | undefined>;
 export type Amounts = Record<string, number>;
 export type Cost = {
     /**
@@ -9,6 +9,14 @@ export type Cost = {
      * For limits with `counts`.
      */
     amounts?: Amounts;
+    /**
+     * With `refillRate`, for limits with `sized_by: caller`. Default: the configured maximum
+     */
+    capacity?: number;
+    /**
+     * Tokens per second, or a rate such as "600/m".
+     */
+    refillRate?: number | string;
 };
 /**
  * Returns the path and query of a call.
@@ -20,7 +28,7 @@ export declare function pathOf(prefix: string, key: Key, params?: string[]): Pro
 /** @param {string} operation @param {string} limit */
 export declare function prefixOf(operation: string, limit: string): string;
 /** @param {Cost} options */
-export declare const costParams: ({ cost, amounts }: Cost) => string[];
+export declare function costParams({ cost, amounts, capacity, refillRate }: Cost): string[];
 /** @param {Amounts} amounts */
 export declare const amountParams: (amounts: Amounts) => string[];
 /** Validates an amount, and rounds it up. @param {string} name @param {number} n */

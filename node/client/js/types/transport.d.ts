@@ -12,6 +12,10 @@ export type Call = {
      * The call must not be repeated if it may have counted.
      */
     once?: boolean;
+    /**
+     * Replaces that of the transport.
+     */
+    timeout?: number;
 };
 export type Reply = {
     status: number;
@@ -34,6 +38,7 @@ export type Transport = {
  * @property {string} path  Encoded, with the query.
  * @property {string} [description]  The value of X-RateLimit-Request.
  * @property {boolean} [once]  The call must not be repeated if it may have counted.
+ * @property {number} [timeout]  Replaces that of the transport.
  *
  * @typedef {object} Reply
  * @property {number} status
@@ -44,8 +49,9 @@ export type Transport = {
  * @property {(call: Call) => Promise<Reply>} send  Its error has `unsent: true` if no connection was made.
  * @property {() => void} close
  */
-/** @param {URL} url @param {{token?: string, timeout: number}} options @returns {Transport} */
-export declare function connect(url: URL, { token, timeout }: {
+/** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options @returns {Transport} */
+export declare function connect(url: URL, { token, timeout: usual, adaptive }: {
     token?: string;
     timeout: number;
+    adaptive?: boolean;
 }): Transport;

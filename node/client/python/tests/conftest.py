@@ -72,13 +72,15 @@ def eventually(condition):
 
 
 @contextlib.contextmanager
-def running_node(binary, directory, join=None):
-    """Yields the process, its HTTP address and its gossip address."""
+def running_node(binary, directory, config=CONFIG):
+    """Yields the process, its HTTP address and its gossip address. Without a config, the node has its built-in limits."""
     directory.mkdir(exist_ok=True)
-    (directory / "edge.yaml").write_text(CONFIG)
     address, gossip = free_address(), free_address()
-    command = [binary, "--config=edge.yaml", f"--node={directory.name}", f"--http={address}", f"--gossip={gossip}", "--metrics-port=0"]
-    with running(command + ([f"--join={join}"] if join else []), cwd=directory, env={"OPENCLAW_API_TOKEN": TOKEN}) as process:
+    command = [binary, f"--node={directory.name}", f"--http={address}", f"--gossip={gossip}", "--metrics-port=0"]
+    if config:
+        (directory / "edge.yaml").write_text(config)
+        command.append("--config=edge.yaml")
+    with running(command, cwd=directory, env={"OPENCLAW_API_TOKEN": TOKEN}) as process:
         eventually(lambda: fetch(address, "GET", "/readyz")[0] == 200)
         yield process, address, gossip
 

@@ -1,5 +1,6 @@
 """Installs the package outside the checkout, and runs the manual's examples in real servers."""
 
+import contextlib
 import os
 import re
 import shutil
@@ -8,27 +9,48 @@ import subprocess
 import sys
 
 import pytest
-from conftest import PATIENCE, ROOT, TOKEN, eventually, fetch, running, running_node
+from conftest import PATIENCE, ROOT, fetch, running, running_node
 
 PACKAGE = "node/client/python"
 MANUAL = (ROOT / "cmd/openclaw-edge/docs/integrations/python.md").read_text()
 OFFLINE = ["--quiet", "--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir"]
 
-FASTAPI = """
-from fastapi import FastAPI
-app = FastAPI()
-app.get("/")(lambda: "hello")
+AUTHENTICATE = """
+from fastapi import Request
+def authenticate(request: Request):
+    request.state.user_id = int(request.query_params["id"])
 """
 
 DJANGO = """
+from types import SimpleNamespace
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
-from django.http import HttpResponse
 from django.urls import path
-settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"], SECRET_KEY="test")
-urlpatterns = [path("", lambda request: HttpResponse("hello"))]
+settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"], SECRET_KEY="test", MIDDLEWARE=["wsgi.authenticate"])
+def authenticate(view):
+    def middleware(request):
+        request.user = SimpleNamespace(pk=int(request.GET.get("id", 0)), is_authenticated=True, is_staff="staff" in request.GET)
+        return view(request)
+    return middleware
+def check_password(form):
+    return form.get("password") == "right"
 application = get_wsgi_application()
 """
+
+URLS = """
+urlpatterns = [path("", lambda request: HttpResponse("hello")), *(path(view.__name__, view) for view in (orders, login, search))]
+"""
+
+RECIPES = """
+limits:
+  - {name: per-ip, key: ip, capacity: 250, window: lifetime}
+  - {name: per-user, capacity: 2, window: lifetime}
+  - {name: login, key: ip, capacity: 2, window: lifetime, when: {method: POST, path: /login}}
+"""
+
+
+def examples(file):
+    return re.findall(rf"```python\n# {file}.*?\n(.*?)```", MANUAL, re.DOTALL)
 
 
 def pip(command, *arguments):
@@ -58,38 +80,60 @@ def test_installs_from_a_git_url(repository, tmp_path):
     assert (tmp_path / "openclaw_edge/py.typed").exists()
 
 
+@pytest.fixture
+def serve(binary, installed, tmp_path):
+    """Returns a function that starts a node and an application, and returns a function that sends three requests from a client."""
+    with contextlib.ExitStack() as stack:
+
+        def start(file, code, config):
+            _, node, _ = stack.enter_context(running_node(binary, tmp_path / "edge", config))
+            listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+            (tmp_path / file).write_text(code.replace("127.0.0.1:8080", node).replace("on_failure=", f"timeout={PATIENCE}, on_failure="))
+            server = "uvicorn --fd {} main:app" if file == "main.py" else "gunicorn --bind fd://{} --preload --threads 2 wsgi:application"
+            command = [sys.executable, "-m", *server.format(listener.fileno()).split()]
+            environment = {**os.environ, "PYTHONPATH": str(installed), "HOME": str(tmp_path)}
+            stack.enter_context(running(command, cwd=tmp_path, env=environment, pass_fds=[listener.fileno()]))
+
+            def send(path, client="203.0.113.1", form=None):
+                headers = {"X-Forwarded-For": client, "Content-Type": "application/x-www-form-urlencoded"}
+                return [fetch(f"127.0.0.1:{listener.getsockname()[1]}", "POST" if form else "GET", path, headers, form) for _ in range(3)]
+
+            return send
+
+        yield start
+
+
+def statuses(responses):
+    return [status for status, _, _ in responses]
+
+
 @pytest.mark.parametrize(
-    ("file", "prelude", "server"),
-    [
-        ("main.py", FASTAPI, "uvicorn --fd {} main:app"),
-        ("wsgi.py", DJANGO, "gunicorn --bind fd://{} --preload --threads 2 wsgi:application"),
-    ],
+    ("file", "code"),
+    [("main.py", examples("main.py")[0]), ("wsgi.py", DJANGO + examples("wsgi.py")[0] + "".join(examples("views.py")) + URLS)],
     ids=["fastapi", "django"],
 )
-def test_example_protects_an_application(binary, installed, tmp_path, file, prelude, server):
-    examples = re.findall(rf"```python\n# {file}.*?\n(.*?)```", MANUAL, re.DOTALL)
-    assert all(len(example.splitlines()) <= 6 for example in examples)
-    with (
-        running_node(binary, tmp_path / "edge-1") as (first, first_address, gossip),
-        running_node(binary, tmp_path / "edge-2", join=gossip) as (_, second_address, _),
-        socket.create_server(("127.0.0.1", 0)) as listener,
-    ):
-        code = "".join(examples).replace("edge-1:8080", first_address).replace("edge-2:8080", second_address)
-        (tmp_path / file).write_text(prelude + code.replace("on_failure=", f"timeout={PATIENCE}, on_failure="))
-        address = f"127.0.0.1:{listener.getsockname()[1]}"
-        environment = {**os.environ, "PYTHONPATH": str(installed), "OPENCLAW_API_TOKEN": TOKEN, "HOME": str(tmp_path)}
-        command = [sys.executable, "-m", *server.format(listener.fileno()).split()]
-        with running(command, cwd=tmp_path, env=environment, pass_fds=[listener.fileno()]):
-            if file == "main.py":
-                assert [fetch(address, "POST", "/upload", {"X-User-ID": "ann"})[0] for _ in range(2)] == [200, 429]
-            else:
-                assert [fetch(address, "GET", "/")[0] for _ in range(2)] == [200, 200]
+def test_first_example_works_against_a_default_node(serve, file, code):
+    status, headers, body = serve(file, code, None)("/")[0]
+    assert (status, body.strip(b'"'), headers["RateLimit"].split(";")[:2]) == (200, b"hello", ['"per-ip"', "a=299"])
 
-            bucket = (second_address, "GET", "/v1/buckets/site/127.0.0.1", {"Authorization": f"Bearer {TOKEN}"})
-            eventually(lambda: b'"used":2,' in fetch(*bucket)[2])
-            first.kill()
-            first.wait()
 
-            responses = [fetch(address, "GET", "/") for _ in range(3)]
-            assert [status for status, _, _ in responses] == [200, 200, 429]
-            assert [headers["RateLimit"].split(";")[1] for _, headers, _ in responses] == ["a=1", "a=0", "a=0"]
+def test_fastapi_recipes(serve):
+    send = serve("main.py", AUTHENTICATE + "".join(examples("main.py")), RECIPES)
+    assert statuses(send("/orders?id=7")) == [200, 200, 429]
+    assert statuses(send("/login", form="password=wrong")) == [404, 404, 429]
+
+
+def test_django_recipes(serve):
+    first, proxy = examples("wsgi.py")
+    send = serve("wsgi.py", DJANGO + first[: first.index("application =")] + proxy + "".join(examples("views.py")) + URLS, RECIPES)
+    assert statuses(send("/orders?id=7")) == [200, 200, 429]
+    assert statuses(send("/orders?id=7&staff")) == [200, 200, 200]
+    assert statuses(send("/login", form="password=right")) == [204, 204, 204]
+    assert statuses(send("/login", form="password=wrong")) == [401, 401, 429]
+    assert [body for _, _, body in send("/search")[1:]] == [b'{"results": []}', b'{"error": "rate_limited"}']
+    assert statuses(send("/search", "203.0.113.2")) == [200, 200, 429]
+
+
+def test_recipe_for_a_test(installed, tmp_path):
+    (tmp_path / "test_limits.py").write_text(*examples("test_limits.py"))
+    subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, env={"PYTHONPATH": str(installed)}, check=True)

@@ -3,8 +3,9 @@ api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
 keys: {user: {header: X-User-ID}, org: {header: X-Org}, session: {cookie: sid}}
 groups: {site: [login, cart]}
 limits:
-  - {name: per-ip, key: {ip: true}, capacity: 1000, refill_rate: 1/d}
+  - {name: per-ip, key: ip, capacity: 1000, refill_rate: 1/d}
   - {name: two, key: user, capacity: 2, refill_rate: 1/d}
+  - {name: attempts, key: ip, capacity: 2, refill_rate: 1/d}
   - {name: hundred, key: user, capacity: 100, refill_rate: 1/d}
   - {name: pair, key: [org, user], capacity: 2, refill_rate: 1/d}
   - {name: login, key: user, capacity: 1, refill_rate: 1/d, when: {method: POST, path: /login}}

@@ -2,7 +2,10 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
 import http from "node:http";
+import os from "node:os";
+import path from "node:path";
 import test from "node:test";
 import { getRequestListener } from "@hono/node-server";
 import express from "express";
@@ -77,7 +80,7 @@ for (const [name, server] of Object.entries(servers)) {
 
   test(`${name}: conditions, and keys from the request`, async (t) => {
     const url = await start(t, { limit: "site" });
-    const login = (id, path = "/login") => [path, id ? { "x-user-id": id } : {}, "POST"];
+    const login = (id, target = "/login") => [target, id ? { "x-user-id": id } : {}, "POST"];
     const id = randomUUID();
     assert.deepEqual(await statuses(url, [], login(id), login(id, "/LOGIN/?a"), ["/login"]), [200, 200, 429, 200]);
     assert.deepEqual(await statuses(url, login(), login(["a", "b"]), login("x".repeat(9000))), [400, 400, 431]);
@@ -117,4 +120,24 @@ test("pipelined takes get their own decisions from a node", async () => {
   assert.equal(new Set(allowed.map((result) => result.remaining)).size, allowed.length);
   for (const { headers, remaining } of allowed) assert.ok(headers.ratelimit.includes(`;a=${remaining};`));
   if (!results.some((result) => result.degraded)) assert.equal(allowed.length, 100); // a busy machine may miss the timeout
+});
+
+test("without proxy settings, a Unix socket is a trusted proxy, and TCP gets a warning", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  for (const [name, server] of Object.entries(servers)) {
+    const options = { nodes, onFailure: "closed", timeout: 60_000, limit: "attempts", cost: 2 };
+    const socketPath = path.join(os.tmpdir(), `${randomUUID()}.sock`);
+    const local = (await server(options)).listen(socketPath);
+    t.after(() => local.close());
+    const statuses = [];
+    for (const host of [1, 1, 2]) {
+      const headers = { "x-forwarded-for": `198.51.100.1, 2001:db8:${Object.keys(servers).indexOf(name)}:${host}::1` };
+      statuses.push((await once(http.get({ socketPath, headers, agent: false }), "response"))[0].resume().statusCode);
+    }
+    assert.deepEqual(statuses, [200, 429, 200], name);
+    assert.equal(warn.mock.callCount(), 0);
+    await request(await listen(t, await server({ ...options, limit: "per-ip" })), "/", { "x-forwarded-for": "203.0.113.7" });
+    assert.match(warn.mock.calls[0].arguments[0], /no proxy is trusted/);
+    warn.mock.resetCalls();
+  }
 });

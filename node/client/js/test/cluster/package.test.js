@@ -1,7 +1,7 @@
 // The packed package, installed outside the repository, with the examples of the manual.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import fs from "node:fs";
 import net from "node:net";
@@ -9,24 +9,45 @@ import os from "node:os";
 import path from "node:path";
 import test, { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fakeNode, request } from "../helpers.js";
+import { request } from "../helpers.js";
 
 const [node] = process.env.OPENCLAW_TEST_NODES.split(",");
 const source = path.join(import.meta.dirname, "../..");
 const dir = fs.mkdtempSync(path.join(os.tmpdir(), "openclaw-edge-app-"));
 after(() => fs.rmSync(dir, { recursive: true }));
-const run = (program, ...args) => execFileSync(program, args, { cwd: dir, encoding: "utf8" }).trim();
+
+function run(program, ...args) {
+  const { status, stdout, stderr } = spawnSync(program, args, { cwd: dir, encoding: "utf8" });
+  assert.equal(status, 0, `${program}: ${stdout}${stderr}`);
+  return stdout.trim();
+}
+
 const write = (name, text) => fs.writeFileSync(path.join(dir, name), text);
 
 write("package.json", "{}");
 run("npm", "install", "--offline", "--no-audit", "--no-fund", `./${run("npm", "pack", "--silent", source)}`);
-for (const name of ["express", "fastify", "hono", "@hono", "@types"]) {
-  fs.symlinkSync(path.join(source, "node_modules", name), path.join(dir, "node_modules", name));
+const tools = path.join(source, "test/consumer/node_modules");
+for (const name of ["express", "fastify", "hono", "@hono"]) fs.symlinkSync(path.join(source, "node_modules", name), path.join(dir, "node_modules", name));
+for (const name of ["supertest", "openapi-fetch"]) fs.symlinkSync(path.join(tools, name), path.join(dir, "node_modules", name));
+fs.mkdirSync(path.join(dir, "node_modules/@types"));
+for (const [from, name] of [[path.join(source, "node_modules"), "express"], [path.join(source, "node_modules"), "node"], [tools, "supertest"]]) {
+  fs.symlinkSync(path.join(from, "@types", name), path.join(dir, "node_modules/@types", name));
 }
 
 const manual = fs.readFileSync(path.join(source, "../../../cmd/openclaw-edge/docs/integrations/javascript.md"), "utf8");
 const examples = [...manual.matchAll(/```js\n(.*?)```/gs)].map((match) => match[1]);
-const example = (text) => examples.find((code) => code.includes(text));
+const unused = new Set(examples);
+
+function example(text) {
+  const found = examples.find((code) => code.includes(text));
+  unused.delete(found);
+  return found;
+}
+
+const apps = Object.fromEntries(["express", "fastify", "hono"].map((name) => [name, example(`"openclaw-edge/${name}"`)]));
+const recipes = ["trust proxy", "/orders", "/login", "/search"].map(example).join("");
+const calls = ["edge.take(", "edge.wait(", "edge.reserve("].map(example).join("");
+const testRecipe = example("FakeClient");
 
 async function freePort() {
   const server = net.createServer();
@@ -36,47 +57,93 @@ async function freePort() {
   return port;
 }
 
-/** Points an example at a failing first node and a real second one. */
-async function localize(t, code) {
-  return code
-    .replace("http://edge-1:8080", await fakeNode(t, (req) => req.socket.destroy()))
-    .replace("http://edge-2:8080", node)
-    .replace("onFailure:", "timeout: 60_000, onFailure:");
+/** Points an example at a node. The timeout is for busy machines. */
+const localize = (code, url) => code.replace("http://127.0.0.1:8080", url).replace("onFailure:", "timeout: 60_000, onFailure:");
+
+/** Runs an application until the test ends, and returns its URL and its first response. */
+async function serve(t, name, code) {
+  const port = await freePort();
+  write(name, code.replace("port: 3000", `port: ${port}, host: "127.0.0.1", hostname: "127.0.0.1"`).replace("(3000)", `(${port}, "127.0.0.1")`));
+  const app = spawn(process.execPath, [name], { cwd: dir, stdio: ["ignore", "ignore", "inherit"] });
+  t.after(() => app.kill());
+  const url = `http://127.0.0.1:${port}`;
+  let response;
+  while (!(response = await request(url).catch(() => sleep(50)))) assert.equal(app.exitCode, null);
+  return { url, response };
 }
 
-for (const framework of ["express", "fastify", "hono"]) {
-  test(`the example for ${framework} has six lines, and works`, { timeout: 120_000 }, async (t) => {
-    const code = example(`"openclaw-edge/${framework}"`);
-    assert.ok(code.split("\n").filter(Boolean).length <= 6);
-    const port = await freePort();
-    const local = code.replace("port: 3000", `port: ${port}, host: "127.0.0.1", hostname: "127.0.0.1"`).replace("(3000)", `(${port}, "127.0.0.1")`);
-    write(`${framework}.mjs`, await localize(t, local));
-    const app = spawn(process.execPath, [`${framework}.mjs`], { cwd: dir, stdio: ["ignore", "ignore", "inherit"] });
-    t.after(() => app.kill());
-    let response;
-    while (!(response = await request(`http://127.0.0.1:${port}`).catch(() => sleep(50)))) assert.equal(app.exitCode, null);
+for (const [name, code] of Object.entries(apps)) {
+  test(`the example for ${name} works against a default node`, { timeout: 120_000 }, async (t) => {
+    const { response } = await serve(t, `${name}.mjs`, localize(code, process.env.OPENCLAW_TEST_DEFAULT_NODE));
     assert.equal(response.text, "hello");
     assert.match(response.headers.ratelimit, /^"per-ip";a=\d+/);
   });
 }
 
-test("the examples for the client work, and the process exits by itself", { timeout: 120_000 }, async (t) => {
+test("the recipes work", { timeout: 120_000 }, async (t) => {
+  const stubs = `const authenticate = (req, res, next) => ((res.locals.user = { id: Number(req.query.id), isAdmin: req.query.id === "0" }), next());
+    const checkPassword = (body) => body.password === "right";\n`;
+  const code = stubs + apps.express + recipes.replace('"per-user"', '"two"').replace('limit: "login"', 'limit: "attempts"').replace("cost: 100", "cost: 400");
+  const { url } = await serve(t, "recipes.mjs", localize(code, node));
+  const send = async (from, path, password) => {
+    const headers = { "x-forwarded-for": from, "content-type": "application/json" };
+    const responses = [];
+    for (let i = 0; i < 3; i++) responses.push(await fetch(url + path, { headers, ...(password && { method: "POST", body: JSON.stringify({ password }) }) }));
+    return [responses.map(({ status }) => status).join(), await responses[2].text()];
+  };
+  assert.equal((await send("203.0.113.1", "/orders?id=7"))[0], "200,200,429");
+  assert.equal((await send("203.0.113.1", "/orders?id=0"))[0], "200,200,200");
+  assert.equal((await send("203.0.113.2", "/login", "wrong"))[0], "401,401,429");
+  assert.match((await send("203.0.113.3", "/login", "right"))[0], /^204,204,/); // the refund follows the response
+  assert.match((await send("203.0.113.4", "/search")).join(), /^200,200,429,\{"error":"rate_limited","retryAfterMs":/);
+  assert.match((await send("203.0.113.5", "/search"))[0], /^200,200,/);
+});
+
+test("the recipe for a test passes, also in Jest", () => {
+  write("app.test.mjs", testRecipe);
+  execFileSync(process.execPath, ["app.test.mjs"], { cwd: dir, env: {} });
+  write("jest.test.js", testRecipe.replace('import test from "node:test";', "").replace(/import (.*) from (".*");/g, "const $1 = require($2);"));
+  execFileSync(path.join(tools, ".bin/jest"), ["--config", JSON.stringify({ transform: {} }), "jest.test.js"], { cwd: dir, stdio: "pipe" });
+});
+
+test("the examples for the client work, and the process exits by itself", { timeout: 120_000 }, async () => {
   const stubs = "async function* generate() { yield { tokens: 7 }; }\n";
   const check = 'if ((await edge.usage("hundred", "ann"))[0].used < 7) process.exit(1);';
-  const code = [stubs, example("new Client("), example("edge.wait("), example("edge.reserve("), check].join("");
-  write("client.mjs", await localize(t, code.replace(/"(per-user|partner-api|llm-tokens)"/g, '"hundred"').replace("cost: 800", "cost: 8")));
+  write("client.mjs", localize((stubs + calls + check).replace(/"(per-user|partner-api|llm-tokens)"/g, '"hundred"').replace("cost: 800", "cost: 8"), node));
   assert.deepEqual(await once(spawn(process.execPath, ["client.mjs"], { cwd: dir, stdio: ["ignore", "ignore", "inherit"] }), "exit"), [0, null]);
 });
 
-test("CommonJS can require every entry point", () => {
-  const names = '["", "/express", "/fastify", "/hono", "/worker"].map((entry) => Object.keys(require(`openclaw-edge${entry}`))[0]).join()';
-  assert.equal(run(process.execPath, "-p", names), "Client,rateLimit,rateLimit,rateLimit,limiter");
+test("CommonJS can require every entry point, also where Node.js cannot require ES modules", () => {
+  const names = '["", "/express", "/fastify", "/hono", "/testing", "/worker"].map((entry) => Object.keys(require(`openclaw-edge${entry}`)).sort()[0]).join()';
+  for (const flags of [[], ["--no-experimental-require-module"]]) {
+    assert.equal(run(process.execPath, ...flags, "-p", names), "Client,rateLimit,rateLimit,rateLimit,FakeClient,limiter");
+  }
 });
 
-test("TypeScript finds the types", () => {
-  const wrong = '// @ts-expect-error onFailure is required\nnew Client({ nodes: [] });\n';
-  write("typed.mts", example("new Client(") + wrong + example('"openclaw-edge/express"'));
-  write("fastify.mts", example('"openclaw-edge/fastify"'));
-  write("hono.mts", example('"openclaw-edge/hono"'));
-  run(path.join(source, "node_modules/.bin/tsc"), "--noEmit", "--strict", "--module", "nodenext", "--types", "node", "typed.mts", "fastify.mts", "hono.mts");
+test("every example compiles under strict", () => {
+  assert.deepEqual([...unused], []);
+  const stubs = `declare const authenticate: import("express").RequestHandler;
+    declare function checkPassword(body: unknown): boolean;
+    declare function generate(): AsyncIterable<{ tokens: number }>;\n`;
+  const wrong = "// @ts-expect-error onFailure is required\nnew Client({ nodes: [] });\n";
+  const [imports, ...body] = calls.split("\n");
+  const sources = { ...apps, express: stubs + apps.express + recipes, test: testRecipe, calls: `${stubs}${imports}\n${wrong}async () => {${body.join("\n")}};` };
+  const files = (extension) => Object.entries(sources).map(([name, code]) => (write(`${name}.${extension}`, code), `${name}.${extension}`));
+  const common = ["--noEmit", "--strict", "--types", "node", "--esModuleInterop"];
+  const [latest, five] = [path.join(source, "node_modules/.bin/tsc"), path.join(tools, "typescript/bin/tsc")];
+  run(latest, ...common, "--module", "node16", ...files("mts"), ...files("cts"));
+  run(latest, ...common, "--module", "preserve", "--moduleResolution", "bundler", "--skipLibCheck", ...files("ts"));
+  run(five, ...common, "--module", "commonjs", "--target", "es2020", "--skipLibCheck", ...files("ts"));
+});
+
+test("openapi-typescript generates a client that works", { timeout: 120_000 }, async () => {
+  write("openapi.json", await (await fetch(`${node}/openapi.json`)).text());
+  run(path.join(tools, ".bin/openapi-typescript"), "openapi.json", "-o", "api.d.mts");
+  write("generated.mts", `import createClient from "openapi-fetch";
+    import type { paths } from "./api.mjs";
+    const api = createClient<paths>({ baseUrl: "${node}", headers: { Authorization: "Bearer ${process.env.OPENCLAW_API_TOKEN}" } });
+    const { data } = await api.POST("/v1/take/{limit}/{key}", { params: { path: { limit: "hundred", key: "generated" }, query: { cost: 3 } } });
+    console.log(data?.remaining);`);
+  run(path.join(source, "node_modules/.bin/tsc"), "--strict", "--module", "nodenext", "--types", "node", "generated.mts");
+  assert.equal(run(process.execPath, "generated.mjs"), "97");
 });

@@ -5,8 +5,8 @@ send or how long to sleep. _sync and _async run those generators, so both client
 """
 
 from ._async import AsyncClient, AsyncReservation
-from ._guard import Request
 from ._middleware import ASGIMiddleware, WSGIMiddleware
+from ._request import Request
 from ._sync import Client, Reservation
 from ._types import Error, Key, OutcomeUnknownError, RequestError, Result, UnavailableError, Usage
 

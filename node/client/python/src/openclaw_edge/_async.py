@@ -3,8 +3,8 @@
 import asyncio
 import os
 import ssl
-from collections.abc import AsyncGenerator, Sequence
-from contextlib import closing
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any, Literal, Self
@@ -16,6 +16,29 @@ from . import _calls
 from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T
 from ._ledger import BaseReservation, Ledger
 from ._types import Amounts, Key, Result, Usage
+
+TIMEOUT_SLICES = 25  # more than the turns of the event loop that a request needs, with a new TLS connection
+
+
+@asynccontextmanager
+async def _running_timeout(seconds: float) -> AsyncIterator[None]:
+    """Like asyncio.timeout, but made of consecutive timers. Blocking code uses up only one, so it does not count against a healthy node."""
+    loop = asyncio.get_running_loop()
+    timer: asyncio.TimerHandle
+
+    def wait(slices: int) -> None:
+        nonlocal timer
+        if slices:
+            timer = loop.call_later(seconds / TIMEOUT_SLICES, wait, slices - 1)
+        else:
+            scope.reschedule(loop.time())
+
+    async with asyncio.timeout(None) as scope:
+        timer = loop.call_later(seconds / TIMEOUT_SLICES, wait, TIMEOUT_SLICES - 1)
+        try:
+            yield
+        finally:
+            timer.cancel()
 
 
 @dataclass
@@ -37,7 +60,7 @@ async def _on_reuse(_session: object, context: SimpleNamespace, _params: object)
 class LoopPool:
     """The connections and reservations of one event loop."""
 
-    def __init__(self, timeout: float, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, tls: ssl.SSLContext | None) -> None:
         trace: Any = aiohttp.TraceConfig()  # the types of its signals differ between versions
         trace.on_connection_create_end.append(_on_connect)
         trace.on_connection_reuseconn.append(_on_reuse)
@@ -49,7 +72,6 @@ class LoopPool:
             connector = aiohttp.TCPConnector(limit=0, **options)
             return aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar(), trace_configs=[trace])
 
-        self._timeout = timeout
         self._pooled, self._fresh = session(keepalive_timeout=MAX_IDLE_SECONDS), session(force_close=True)
         self.settling: set[asyncio.Task[None]] = set()
         self.lifetime = self._lifetime()
@@ -68,7 +90,7 @@ class LoopPool:
         options: dict[str, Any] = {"headers": send.headers, "allow_redirects": False, "trace_request_ctx": progress}
         session, url = self._fresh if send.fresh else self._pooled, URL(send.origin + send.target, encoded=True)
         try:
-            async with asyncio.timeout(self._timeout), session.request(send.method, url, **options) as response:
+            async with _running_timeout(send.timeout), session.request(send.method, url, **options) as response:
                 content = b""
                 while len(content) < MAX_BODY and (chunk := await response.content.readany()):
                     content += chunk
@@ -89,21 +111,40 @@ class AsyncClient:
         *,
         on_failure: Literal["open", "closed"],
         token: str | None = None,
-        timeout: float = 0.25,
+        timeout: float | None = None,
         tls: ssl.SSLContext | None = None,
     ) -> None:
         self._cluster = Cluster(nodes, on_failure, token, timeout)
-        self._timeout, self._tls = timeout, tls
+        self._tls = tls
         # By process and loop. A forked child keeps its parent's pools untouched: closing them would change the parent's epoll set.
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], LoopPool] = {}
 
-    async def take(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None) -> Result:
+    async def take(
+        self,
+        limit: str,
+        key: Key,
+        *,
+        cost: int | None = None,
+        amounts: Amounts | None = None,
+        capacity: int | None = None,
+        refill_rate: float | str | None = None,
+    ) -> Result:
         """Consumes tokens of a limit or group, one by default. A denial and an outage are results; an invalid request raises."""
-        return await self._run(_calls.take(self._cluster, limit, key, cost, amounts))
+        return await self._run(_calls.take(self._cluster, limit, key, cost, _calls.sized(amounts, capacity, refill_rate)))
 
-    async def wait(self, limit: str, key: Key, *, timeout: float, cost: int | None = None, amounts: Amounts | None = None) -> Result:
+    async def wait(
+        self,
+        limit: str,
+        key: Key,
+        *,
+        timeout: float,
+        cost: int | None = None,
+        amounts: Amounts | None = None,
+        capacity: int | None = None,
+        refill_rate: float | str | None = None,
+    ) -> Result:
         """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds."""
-        return await self._run(_calls.wait(self._cluster, limit, key, cost, amounts, timeout))
+        return await self._run(_calls.wait(self._cluster, limit, key, cost, _calls.sized(amounts, capacity, refill_rate), timeout))
 
     def reserve(
         self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, ttl: float = 60
@@ -144,9 +185,12 @@ class AsyncClient:
             for pid, loop in list(self._pools):
                 if pid == os.getpid() and loop.is_closed():
                     self._pools.pop((pid, loop), None)
-            self._pools[owner] = LoopPool(self._timeout, self._tls)
+            self._pools[owner] = LoopPool(self._tls)
             await anext(self._pools[owner].lifetime)
         return self._pools[owner]
+
+    async def _send(self, send: Send) -> Response | Failure:
+        return await (await self._pool()).send(send)
 
     async def _run(self, steps: Steps[T]) -> T:
         outcome = None
@@ -158,7 +202,7 @@ class AsyncClient:
                     result: T = done.value
                     return result
                 if isinstance(step, Send):
-                    outcome = await (await self._pool()).send(step)
+                    outcome = await self._send(step)
                 else:
                     await asyncio.sleep(step)
 

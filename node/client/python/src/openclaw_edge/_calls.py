@@ -5,6 +5,7 @@ import random
 import time
 from collections.abc import Mapping
 from urllib.parse import quote, urlencode
+from uuid import UUID
 
 from ._failover import Call, Cluster, Response, Steps
 from ._types import Amounts, Key, RequestError, Result, UnavailableError, Usage
@@ -42,23 +43,34 @@ def path_key(key: str) -> str:
     return quote(raw, safe="")
 
 
+def key_text(value: object) -> str:
+    if isinstance(value, bool) or not isinstance(value, str | int | UUID):
+        raise TypeError(f"a key must be a string, an integer or a UUID, or a mapping from names to these, not {type(value).__name__}")
+    return value if isinstance(value, str) else str(value)
+
+
 def bucket_path(limit: str, key: Key, cost: int | None = None, params: Mapping[str, object] | None = None) -> str:
     path = quote(limit, safe="")
     query: list[tuple[str, object]] = []
-    if isinstance(key, str):
-        if not key:
-            raise RequestError(400, "the key is empty")
-        path += "/" + path_key(key)
-    elif isinstance(key, Mapping) and all(isinstance(value, str) for value in key.values()):
-        query += [(name, to_bytes(value)) for name, value in key.items()]
+    if isinstance(key, Mapping):
+        values = {name: to_bytes(key_text(value)) for name, value in key.items()}
+        query += values.items()
         if len(urlencode(query)) > MAX_QUERY:  # cut as in Go, so that both count the same bucket
-            query = [(name, to_bytes(value)[: MAX_QUERY // 3 // len(key)]) for name, value in key.items()]
+            query = [(name, value[: MAX_QUERY // 3 // len(key)]) for name, value in values.items()]
+    elif text := key_text(key):
+        path += "/" + path_key(text)
     else:
-        raise TypeError("the key must be a string, or a mapping from names to strings")
+        raise RequestError(400, "the key is empty")
     if cost is not None:
         query.append(("cost", cost))
     query += (params or {}).items()
     return f"{path}?{urlencode(query)}" if query else path
+
+
+def sized(amounts: Amounts | None, capacity: int | None, refill_rate: float | str | None) -> dict[str, object]:
+    """Returns amounts and a caller's size as parameters."""
+    size = {"capacity": capacity, "refill_rate": refill_rate}
+    return {**(amounts or {}), **{name: value for name, value in size.items() if value is not None}}
 
 
 def decision(limit: str, response: Response) -> Result:
@@ -105,14 +117,14 @@ def decide(cluster: Cluster, operation: str, limit: str, path: str) -> Steps[Res
         return degraded(cluster, limit, error)
 
 
-def take(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None) -> Steps[Result]:
-    return decide(cluster, "take", limit, bucket_path(limit, key, cost, amounts))
+def take(cluster: Cluster, limit: str, key: Key, cost: int | None, params: Mapping[str, object]) -> Steps[Result]:
+    return decide(cluster, "take", limit, bucket_path(limit, key, cost, params))
 
 
-def wait(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, timeout: float) -> Steps[Result]:
+def wait(cluster: Cluster, limit: str, key: Key, cost: int | None, params: Mapping[str, object], timeout: float) -> Steps[Result]:
     deadline = time.monotonic() + timeout
     while True:
-        result = yield from take(cluster, limit, key, cost, amounts)
+        result = yield from take(cluster, limit, key, cost, params)
         if result.retry_after is None:
             return result
         spare = deadline - time.monotonic() - result.retry_after

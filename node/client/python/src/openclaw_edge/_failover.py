@@ -14,6 +14,9 @@ from ._types import OutcomeUnknownError, RequestError, UnavailableError
 
 log = logging.getLogger("openclaw_edge")
 
+DEFAULT_TIMEOUT = 0.25
+MAX_TIMEOUT = 60.0  # that a node can ask for
+SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be strict
 SKIP_SECONDS = 2.0
 MAX_BODY = 1 << 20
 MAX_IDLE_SECONDS = 30.0  # of a pooled connection; less than the idle timeout of nodes and of common load balancers
@@ -28,6 +31,11 @@ class Call:
     expect: tuple[str, ...]  # a successful response has one of these fields
     headers: Mapping[str, str] = field(default_factory=dict)
 
+    @property
+    def subject(self) -> str:
+        """The call's limit, or "" if it names a reservation."""
+        return "" if self.operation in ("settle", "renew") else self.path.partition("?")[0].partition("/")[0]
+
 
 @dataclass(frozen=True)
 class Send:
@@ -37,6 +45,7 @@ class Send:
     method: str
     target: str
     headers: Mapping[str, str]
+    timeout: float
     fresh: bool  # do not use a pooled connection
 
 
@@ -124,13 +133,13 @@ class Node:
 class Cluster:
     """A client's options, and the health of its nodes. Threads may share it."""
 
-    def __init__(self, nodes: str | Sequence[str], on_failure: str, token: str | None, timeout: float) -> None:
+    def __init__(self, nodes: str | Sequence[str], on_failure: str, token: str | None, timeout: float | None) -> None:
         self.nodes = [Node(url.strip()) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
         if not self.nodes:
             raise ValueError("nodes is empty; specify the URL of at least one node")
         if on_failure not in ("open", "closed"):
             raise ValueError('on_failure must be "open" or "closed"')
-        if not 0 < timeout < math.inf:
+        if timeout is not None and not 0 < timeout < math.inf:
             raise ValueError("timeout must be a positive number of seconds")
         token = (os.environ.get("OPENCLAW_API_TOKEN", "").split(",")[0] if token is None else token).strip()
         if not (token.isascii() and token.isprintable()):
@@ -138,6 +147,8 @@ class Cluster:
         self.fail_open = on_failure == "open"
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._next_warning = 0.0
+        self._timeout = timeout
+        self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
 
     def send(self, call: Call) -> Steps[Response]:
         """Returns the first response that is not a failure of its node."""
@@ -159,12 +170,30 @@ class Cluster:
                 raise OutcomeUnknownError(f"the outcome of the {call.operation} is unknown, so it was not repeated: {causes[-1]}")
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
 
-    def _attempt(self, node: Node, call: Call) -> Steps[Response | Failure]:
+    def _exchange(self, node: Node, call: Call, timeout: float) -> Steps[Response | Failure]:
+        headers = {**self._headers, **call.headers}
+        if self._timeout is None:
+            headers["X-RateLimit-Timeout"] = str(round(timeout * 1000))
         method = "GET" if call.operation == "buckets" else "POST"
-        request = (node.origin, method, f"{node.prefix}/v1/{call.operation}/{call.path}", {**self._headers, **call.headers})
+        request = (node.origin, method, f"{node.prefix}/v1/{call.operation}/{call.path}", headers, timeout)
         outcome: Response | Failure = yield Send(*request, fresh=False)
         if isinstance(outcome, Failure) and outcome.stale and _repeatable(call):
             outcome = yield Send(*request, fresh=True)
+        return outcome
+
+    def _exchange_in_time(self, node: Node, call: Call) -> Steps[Response | Failure]:
+        """Uses the timeout that the call needs. If the node asks for a longer one, it has done nothing, and the call is repeated."""
+        known, expiry = self._slow.get(call.subject, (0.0, -math.inf))
+        outcome = yield from self._exchange(node, call, self._timeout or (known if time.monotonic() < expiry else DEFAULT_TIMEOUT))
+        needed = outcome.headers.get("x-ratelimit-timeout", "") if isinstance(outcome, Response) and outcome.status == 428 else ""
+        if self._timeout is not None or not needed.isdecimal():
+            return outcome
+        timeout = min(max(float(needed) / 1000, DEFAULT_TIMEOUT), MAX_TIMEOUT)
+        self._slow[call.subject] = (timeout, time.monotonic() + SLOW_SECONDS)
+        return (yield from self._exchange(node, call, timeout))
+
+    def _attempt(self, node: Node, call: Call) -> Steps[Response | Failure]:
+        outcome = yield from self._exchange_in_time(node, call)
         if isinstance(outcome, Failure):
             if not outcome.stale:
                 node.failed(outcome.cause)
@@ -183,11 +212,14 @@ class Cluster:
         return Failure(cause, sent=not (status == 503 and "nothing was " in outcome.detail))
 
     def warn_degraded(self, error: UnavailableError) -> None:
-        """Logs an outage, at most every ten seconds."""
+        self.complain(f"requests are {'allowed without a limit' if self.fail_open else 'rejected'}: {error}")
+
+    def complain(self, message: str) -> None:
+        """Logs an error, at most every ten seconds."""
         if (now := time.monotonic()) >= self._next_warning:
             self._next_warning = now + 10
-            log.error("requests are %s: %s", "allowed without a limit" if self.fail_open else "rejected", error)
+            log.error("%s", message)
 
 
 def _repeatable(call: Call) -> bool:
-    return call.operation not in ("charge", "reset")
+    return call.operation not in ("charge", "reset", "refund")

@@ -1,215 +1,101 @@
 """Decides an HTTP request for any middleware, by the X-RateLimit-Request protocol."""
 
-import ipaddress
-import json
-import re
-from collections.abc import Callable, Iterable, Mapping
+import inspect
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from http import HTTPStatus
-from typing import Any
-from urllib.parse import quote, unquote_to_bytes, urlencode
+from typing import Any, Literal, cast
+from urllib.parse import urlencode
+from uuid import UUID
 
-from . import _calls
-from ._failover import Call, Cluster, Steps
-from ._types import Amounts, Key, Result, UnavailableError
+from . import _address, _calls
+from ._failover import Call, Cluster, Steps, log
+from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
+from ._request import Request
+from ._types import Amounts, Error, Key, Result, UnavailableError
 
+CLIENT = "openclaw_edge.client"  # in the scope or the environ
 MAX_DESCRIPTION = 8000
 MAX_ATTEMPTS = 3  # the config may change, or differ between nodes, while the guard learns what the limits need
-NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
 
-PROBLEM_TYPES = {
-    429: "https://iana.org/assignments/http-problem-types#quota-exceeded",
-    503: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
-}
+RequestKey = str | int | UUID | Mapping[str, str | int | UUID | None] | None
+Count = Literal["failed", "successful"] | Callable[[int], bool]
 
-RequestKey = str | Mapping[str, str | None] | None
+COUNTED: dict[str, Callable[[int], bool]] = {"failed": lambda status: status >= 400, "successful": lambda status: status < 400}
 
 
 @dataclass(frozen=True)
-class Request:
-    """The request that middleware passes to its `key`, `cost` and `amounts` functions."""
+class Rule:
+    """The options that all middleware has. ASGIMiddleware describes them."""
 
-    method: str
-    path: str
-    """As in the request line: not decoded, and without the query."""
-    peer: str
-    """The client's address according to the server, or "" on a Unix socket."""
-    raw: Mapping[str, Any]
-    """The ASGI scope or the WSGI environ."""
-    _query: bytes
-    _headers: Callable[[str], list[bytes]]
-
-    def header(self, name: str) -> str | None:
-        """Returns a header, or None if it is missing or repeated: the application might read another value than the limiter."""
-        values = self._headers(name.lower())
-        return _text(values[0]) if len(values) == 1 else None
-
-    @classmethod
-    def _from_asgi(cls, scope: Mapping[str, Any]) -> "Request":
-        def headers(name: str) -> list[bytes]:
-            return [value for key, value in scope["headers"] if key.lower() == name.encode()]
-
-        path = _text(scope.get("raw_path") or b"").partition("?")[0] or quote(_calls.to_bytes(scope["path"]))
-        peer = (scope.get("client") or [""])[0] or ""
-        return cls(scope.get("method", "GET"), path, peer, scope, scope.get("query_string", b""), headers)
-
-    @classmethod
-    def _from_wsgi(cls, environ: Mapping[str, Any]) -> "Request":
-        def variable(name: str) -> bytes:
-            return str(environ.get(name, "")).encode("latin-1", "replace")
-
-        def headers(name: str) -> list[bytes]:
-            name = name.upper().replace("-", "_")
-            name = name if name in ("CONTENT_TYPE", "CONTENT_LENGTH") else "HTTP_" + name
-            return [variable(name)] if name in environ else []
-
-        path = _text(variable("RAW_URI") or variable("REQUEST_URI")).partition("?")[0]
-        path = path or quote(variable("SCRIPT_NAME") + variable("PATH_INFO")) or "/"
-        return cls(environ["REQUEST_METHOD"], path, environ.get("REMOTE_ADDR", ""), environ, variable("QUERY_STRING"), headers)
-
-    def _attribute(self, attribute: str) -> list[bytes]:
-        kind, _, name = attribute.partition(".")
-        match kind:
-            case "method" | "path":
-                return [_calls.to_bytes(getattr(self, kind))]
-            case "host":
-                return self._headers("host")
-            case "header":
-                return self._headers(name)
-            case "query":
-                return _query_values(self._query, name)
-            case "cookie":
-                return _cookie_values(self._headers("cookie"), name)
-        return []
-
-
-def _text(value: bytes) -> str:
-    return value.decode("utf-8", "surrogateescape")
-
-
-def _query_values(query: bytes, name: str) -> list[bytes]:
-    """Follows api.AppendQueryValues in Go: ; and # also end a value, and the name in another letter case is a repetition."""
-    values, exact = [], False
-    for pair in re.split(b"[&;#]", query.replace(b"+", b" ")):
-        raw_key, _, value = pair.partition(b"=")
-        key = _text(unquote_to_bytes(raw_key))
-        if key.casefold() == name.casefold():
-            values.append(unquote_to_bytes(value))
-            exact = exact or key == name
-    return values if exact else []
-
-
-def _cookie_values(headers: Iterable[bytes], name: str) -> list[bytes]:
-    """Follows api.AppendCookieValues in Go: quotes and percent-encoding are removed."""
-    values = []
-    for pair in b";".join(headers).split(b";"):
-        key, _, value = pair.partition(b"=")
-        if unquote_to_bytes(key.strip(b" \t")) == name.encode():
-            value = value.strip(b" \t")
-            quoted = len(value) >= 2 and value.startswith(b'"') and value.endswith(b'"')
-            values.append(unquote_to_bytes(value[1:-1] if quoted else value))
-    return values
-
-
-def _peer(text: str) -> tuple[str, str]:
-    """Returns a peer's IP address and its default key, which for IPv6 is the /64 network."""
-    try:
-        address = ipaddress.ip_address(text.partition("%")[0])
-    except ValueError:
-        return "", text
-    if isinstance(address, ipaddress.IPv4Address):
-        return str(address), str(address)
-    if address.ipv4_mapped:
-        return str(address.ipv4_mapped), str(address.ipv4_mapped)
-    if address in NAT64:
-        return str(address), str(ipaddress.IPv4Address(address.packed[12:]))
-    return str(address), str(ipaddress.IPv6Network((address, 64), strict=False))
+    limit: str
+    key: Callable[[Any], RequestKey] | Literal["config"] | None
+    cost: int | Callable[[Any], int] | None
+    amounts: Callable[[Any], Amounts] | None
+    capacity: int | Callable[[Any], int] | None
+    refill_rate: float | str | Callable[[Any], float | str] | None
+    skip: Callable[[Any], object] | None
+    count: Count | None
+    trusted_proxies: str | Sequence[str] | None
 
 
 @dataclass(frozen=True)
-class Problem:
-    """A response in the format of RFC 9457, which replaces the application's."""
+class Pass:
+    """A request that may go on to the application."""
 
-    status: int
-    detail: str
-    headers: Mapping[str, str]
-    extra: Mapping[str, Any]
-
-    @property
-    def title(self) -> str:
-        return HTTPStatus(self.status).phrase
-
-    def body(self) -> bytes:
-        kind = PROBLEM_TYPES.get(self.status, "about:blank")
-        return json.dumps({"type": kind, "title": self.title, "status": self.status, "detail": self.detail, **self.extra}).encode()
-
-
-def _problem(status: int, detail: str, headers: Mapping[str, str] | None = None, **extra: Any) -> Problem:
-    return Problem(status, detail, {**(headers or {}), "Content-Type": "application/problem+json", "Cache-Control": "no-store"}, extra)
-
-
-UNIDENTIFIED = _problem(400, "the request does not identify its client, which is required for rate limiting")
-TOO_LARGE = _problem(431, "the request's URL or headers are too large")
-UNAVAILABLE = _problem(503, "the rate limiter is unavailable; try again in a second", {"Retry-After": "1"})
-
-
-def _denial(result: Result) -> Problem:
-    if result.degraded:
-        return UNAVAILABLE
-    headers = {**result.headers, "X-RateLimit-Reason": str(result.reason)}
-    if result.reason == "blocked":
-        return _problem(403, "your requests are blocked", headers, reason=result.reason)  # the node's note is for operators
-    cause = {
-        "exceeds_capacity": "the request costs more than your limit allows",
-        "undecided": "the rate limit could not be checked",
-    }.get(str(result.reason), "too many requests")
-    advice = f"try again in {headers['Retry-After']} s" if "Retry-After" in headers else "retrying will not help"
-    return _problem(429, f"{cause}; {advice}", headers, reason=result.reason, **{"violated-policies": [result.limit]})
+    result: Result
+    refund: Call | None = None  # gives its tokens back, if some responses do not count
 
 
 class Guard:
     """Applies one limit or group to requests."""
 
-    def __init__(
-        self,
-        cluster: Cluster,
-        limit: str,
-        key: Callable[[Any], RequestKey] | None,
-        cost: int | Callable[[Any], int] | None,
-        amounts: Callable[[Any], Amounts] | None,
-    ) -> None:
-        if not limit:
+    def __init__(self, cluster: Cluster, rule: Rule) -> None:
+        if not rule.limit:
             raise ValueError("limit is empty; specify a limit or group")
-        self._cluster, self._limit, self._key, self._cost, self._amounts = cluster, limit, key, cost, amounts
+        if isinstance(rule.key, str) and rule.key != "config":
+            raise ValueError('key must be a function of the request, or "config"')
+        if not (rule.count is None or callable(rule.count) or rule.count in COUNTED):
+            raise ValueError('count must be "failed", "successful" or a function of the status')
+        if (rule.capacity is None) != (rule.refill_rate is None):
+            raise ValueError("set both capacity and refill_rate, or neither")
+        self._cluster, self._rule = cluster, rule
+        self._key = rule.key if callable(rule.key) else None
+        self._counts = COUNTED[rule.count] if isinstance(rule.count, str) else rule.count
+        self._trusted = None if rule.trusted_proxies is None else _address.networks(rule.trusted_proxies)
         self._needs: list[str] = []  # the attributes that a node last asked for
+        self._warned: set[str] = set()
 
-    def check(self, request: Request, argument: object) -> Steps[Result | Problem]:
-        """Returns the Result of an allowed request, or the response to send instead. `argument` goes to the application's functions."""
-        address, default_key = _peer(request.peer)
-        chosen: RequestKey = {}  # without a peer address, the node finds the keys
+    def check(self, request: Request, argument: object) -> Steps[Pass | Problem]:
+        """Returns a Pass, or the response to send instead of the application's. `argument` goes to the application's functions."""
+        rule = self._rule
+        peer = _address.parse(request.peer)  # there is none on a Unix socket, and with some test clients
+        client = self._client_of(request, peer)
+        if _read(rule.skip, argument):
+            return Pass(Result(True, limit=rule.limit))
+        chosen: RequestKey = _address.key_of(client or peer or _address.LOOPBACK)
         if self._key:
-            chosen = self._key(argument)
-        elif default_key:
-            chosen = default_key
+            chosen = _read(self._key, argument)
+        elif request.peer and not (client or peer):
+            chosen = request.peer
         if chosen is None or chosen == "":
             return UNIDENTIFIED
-        key: Key = {name: value or "" for name, value in chosen.items()} if isinstance(chosen, Mapping) else chosen
-        incomplete = isinstance(key, Mapping) and not (key and all(key.values()))
-        cost = self._cost(argument) if callable(self._cost) else self._cost
-        path = _calls.bucket_path(self._limit, key, cost, self._amounts(argument) if self._amounts else None)
+        key: Key = {name: "" if value is None else value for name, value in chosen.items()} if isinstance(chosen, Mapping) else chosen
+        incomplete = isinstance(key, Mapping) and (not key or "" in key.values())
+        params = _calls.sized(_read(rule.amounts, argument), _read(rule.capacity, argument), _read(rule.refill_rate, argument))
+        path = _calls.bucket_path(rule.limit, key, _read(rule.cost, argument), params)
 
         for _ in range(MAX_ATTEMPTS):
-            description = self._describe(request, address)
+            description = self._describe(request, peer, client)
             if len(description) > MAX_DESCRIPTION:
                 return TOO_LARGE
-            call = Call("take", path, ("allowed",), {"X-RateLimit-Request": description, "X-RateLimit-Amounts": "optional"})
+            headers = {"X-RateLimit-Request": description, "X-RateLimit-Amounts": "optional"}
             try:
-                response = yield from self._cluster.send(call)
+                response = yield from self._cluster.send(Call("take", path, ("allowed",), headers))
             except UnavailableError as error:
-                if incomplete and self._key and not self._needs:  # no node has reported conditions, so every key is required
+                if incomplete and not self._needs:  # no node has reported conditions, so every key is required
                     return UNIDENTIFIED
-                result = _calls.degraded(self._cluster, self._limit, error)
-                return result if result.allowed else _denial(result)
+                result = _calls.degraded(self._cluster, rule.limit, error)
+                return Pass(result) if result.allowed else denial(result)
             if response.status != 428:
                 break
             self._needs = response.headers.get("x-ratelimit-needs", "").replace(",", " ").split()
@@ -218,12 +104,62 @@ class Guard:
             return TOO_LARGE
         if response.status == 422 or (response.status == 400 and incomplete and "reason" not in response.body):
             return UNIDENTIFIED
-        result = _calls.decision(self._limit, response)
-        return result if result.allowed else _denial(result)
+        result = _calls.decision(rule.limit, response)
+        if rule.key is None and not self._needs:
+            self._check_address_key(request, result, None if client else peer)
+        if not result.allowed:
+            return denial(result)
+        return Pass(result, Call("refund", path, (), headers) if self._counts and response.status == 200 else None)
 
-    def _describe(self, request: Request, address: str) -> str:
-        form = {name: request._attribute(name) or [b""] for name in self._needs}
-        form["peer"] = [address.encode()]
+    def finish(self, passed: Pass, status: int) -> Steps[None]:
+        """Refunds a request unless the status of its response counts. A failure is only logged."""
+        if passed.refund is None or self._counts is None or self._counts(status):
+            return
+        try:
+            response = yield from self._cluster.send(passed.refund)
+            if response.status != 204:
+                raise response.error()
+        except Error as error:
+            self._cluster.complain(f"could not refund a request that does not count: {error}")
+
+    def _client_of(self, request: Request, peer: _address.Address | None) -> _address.Address | None:
+        """Returns the client's address if the application has proxy settings of its own, here or in earlier middleware."""
+        if request._resolved and peer:
+            return peer
+        if self._trusted is not None:
+            client = _address.client_behind(peer or _address.LOOPBACK, request._headers("x-forwarded-for"), self._trusted)
+            cast(dict[str, Any], request.raw)[CLIENT] = str(client)
+        return _address.parse(request.raw[CLIENT]) if CLIENT in request.raw else None
+
+    def _describe(self, request: Request, peer: _address.Address | None, client: _address.Address | None) -> str:
+        form: dict[str, Sequence[object]] = {}
+        for name in self._needs:
+            form[name], form["app_" + name] = request._attribute(name) or [b""], request._app_views(name)
+        form["peer"] = [peer or _address.LOOPBACK]
+        if client:
+            form["client"] = [client]
         if not self._key:
-            form["keys"] = [b"auto"]
+            # A Unix socket does not identify a client, so the node finds the keys. It reads X-Forwarded-For as it does from loopback.
+            form["keys"] = ["auto", "config"] if self._rule.key == "config" or not (request.peer or client) else ["auto"]
         return urlencode(form, doseq=True)
+
+    def _check_address_key(self, request: Request, result: Result, peer: _address.Address | None) -> None:
+        """Warns of signs that the peer's address is not the key that the application wants."""
+        if unused := result.body.get("unused_key"):
+            self._warn(f'{unused}; set key="config" to use the config\'s key, or set key to a function')
+        if peer and request._headers("x-forwarded-for") and peer.is_private:
+            self._warn("requests have X-Forwarded-For, but no proxy is trusted, so its clients share one bucket; set trusted_proxies")
+
+    def _warn(self, message: str) -> None:
+        if message not in self._warned:
+            self._warned.add(message)
+            log.warning("%s", message)
+
+
+def _read(option: Any, argument: object) -> Any:
+    """Returns an option's value for a request."""
+    value = option(argument) if callable(option) else option
+    if inspect.iscoroutine(value):  # as the result of skip, it would be true for every request
+        value.close()
+        raise TypeError("the functions that choose a request's key, cost or size, and skip, must not be async")
+    return value

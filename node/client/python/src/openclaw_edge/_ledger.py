@@ -18,7 +18,7 @@ class Ledger:
     def __init__(self, cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, ttl: float) -> None:
         self._cluster, self._limit = cluster, limit
         self._path = _calls.bucket_path(limit, key, cost, {**(amounts or {}), "ttl": f"{ttl:.3f}s"})
-        self._key: Key = key if isinstance(key, str) else dict(key)
+        self._key: Key = dict(key) if isinstance(key, Mapping) else key
         self._estimate = dict(amounts or {"used": 1 if cost is None else cost})
         self._renewal_ttl = min(ttl, MAX_RENEWAL_TTL)
         self._id = ""

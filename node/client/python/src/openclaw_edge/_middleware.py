@@ -1,26 +1,39 @@
 """ASGI and WSGI middleware."""
 
-from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping
-from typing import Any
+from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping, Sequence
+from typing import Any, Literal
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from ._async import AsyncClient
-from ._guard import Guard, Problem, Request, RequestKey
+from ._guard import Count, Guard, Pass, RequestKey, Rule
+from ._problem import Problem, merge_headers
+from ._request import Request
 from ._sync import Client
 from ._types import Amounts
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
+ASGIApplication = Callable[[Any, Any, Any], Awaitable[None]]
+
+# The messages that begin a response, and the status of those that have none.
+RESPONSE_STARTS = {"http.response.start": 200, "websocket.http.response.start": 403, "websocket.accept": 101, "websocket.close": 403}
 
 
 class ASGIMiddleware:
-    """Limits the HTTP requests and WebSocket handshakes of an ASGI application.
+    """Limits the HTTP requests and WebSocket handshakes of an ASGI application, which finds the Result in scope["state"]["rate_limit"].
 
     limit: the name of a limit or group.
-    key: returns a request's key or named keys. By default, the key is the peer's address, or what the limits read from the request.
+    key: returns a request's key or named keys. With "config", the keys are read from the request as the limits' `key` settings say.
+        The default is the client's address, or "config" if the limits have conditions.
     cost: the tokens that a request consumes, or a function that returns them. The default is 1.
     amounts: returns a request's amounts, for limits with `counts`.
+    capacity, refill_rate: the size of limits with `sized_by: caller`, or functions that return it. A rate is per second, or like "600/m".
+    skip: returns true for a request that is not limited.
+    count: the responses that count: "failed" (status 400 or more), "successful", or a function of the status. The others are refunded,
+        which needs the API token. By default, all count.
+    on_denied: an application that responds to denied and blocked requests. The rate limit headers are added to its response.
+    trusted_proxies: the addresses or networks of the proxies whose X-Forwarded-For gives the client's address. A Unix socket is 127.0.0.1.
     """
 
     def __init__(
@@ -29,34 +42,74 @@ class ASGIMiddleware:
         client: AsyncClient,
         limit: str,
         *,
-        key: Callable[[Request], RequestKey] | None = None,
+        key: Callable[[Request], RequestKey] | Literal["config"] | None = None,
         cost: int | Callable[[Request], int] | None = None,
         amounts: Callable[[Request], Amounts] | None = None,
+        capacity: int | Callable[[Request], int] | None = None,
+        refill_rate: float | str | Callable[[Request], float | str] | None = None,
+        skip: Callable[[Request], object] | None = None,
+        count: Count | None = None,
+        on_denied: ASGIApplication | None = None,
+        trusted_proxies: str | Sequence[str] | None = None,
     ) -> None:
         if not isinstance(client, AsyncClient):
             raise TypeError("ASGIMiddleware requires an AsyncClient")
-        self.app, self._client, self._guard = app, client, Guard(client._cluster, limit, key, cost, amounts)
+        self.app, self._client, self._on_denied = app, client, on_denied
+        self._guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies))
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
             await self.app(scope, receive, send)
             return
-        request = Request._from_asgi(scope)
+        request = Request._from_asgi(scope, getattr(self.app, "root_path", ""))  # FastAPI sets its own only when it is called
         verdict = await self._client._run(self._guard.check(request, request))
-        if isinstance(verdict, Problem):
+        if verdict.result is not None:
+            scope["state"] = scope.get("state") or {}
+            scope["state"]["rate_limit"] = verdict.result
+        if isinstance(verdict, Pass):
+            await self._serve(verdict, scope, receive, _adding(verdict.result.headers, send))
+        elif self._on_denied and verdict.result is not None and scope["type"] == "http":
+            await self._on_denied(scope, receive, _adding(verdict.limit_headers, send))
+        else:
             await _send_problem(scope, send, verdict)
-            return
 
-        async def send_with_headers(message: Message) -> None:
-            if message["type"] in ("http.response.start", "websocket.accept"):
-                message = {**message, "headers": [*(message.get("headers") or ()), *_encode(verdict.headers)]}
+    async def _serve(self, passed: Pass, scope: Message, receive: Receive, send: Send) -> None:
+        """Calls the application. A refund precedes the response, so that the client's next request finds it."""
+        if passed.refund is None:
+            await self.app(scope, receive, send)
+            return
+        finished = False
+
+        async def finish(status: int) -> None:
+            nonlocal finished
+            if not finished:
+                finished = True
+                await self._client._run(self._guard.finish(passed, status))
+
+        async def finish_and_send(message: Message) -> None:
+            if message["type"] in RESPONSE_STARTS:
+                await finish(message.get("status", RESPONSE_STARTS[message["type"]]))
             await send(message)
 
-        await self.app(scope, receive, send_with_headers)
+        try:
+            await self.app(scope, receive, finish_and_send)
+        except Exception:
+            await finish(500)
+            raise
 
 
-def _encode(headers: Mapping[str, str]) -> list[tuple[bytes, bytes]]:
-    return [(name.lower().encode(), value.encode()) for name, value in headers.items()]
+def _adding(headers: Mapping[str, str], send: Send) -> Send:
+    async def send_with_headers(message: Message) -> None:
+        if message["type"] in RESPONSE_STARTS and message["type"] != "websocket.close" and headers:
+            present = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in message.get("headers") or ()]
+            message = {**message, "headers": _encode(merge_headers(present, headers))}
+        await send(message)
+
+    return send_with_headers
+
+
+def _encode(headers: Iterable[tuple[str, str]]) -> list[tuple[bytes, bytes]]:
+    return [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]
 
 
 async def _send_problem(scope: Message, send: Send, problem: Problem) -> None:
@@ -65,13 +118,13 @@ async def _send_problem(scope: Message, send: Send, problem: Problem) -> None:
         await send({"type": "websocket.close"})  # the server responds with 403
         return
     body = problem.body()
-    headers = _encode({**problem.headers, "Content-Length": str(len(body))})
+    headers = _encode([*problem.headers.items(), ("Content-Length", str(len(body)))])
     await send({"type": kind + ".start", "status": problem.status, "headers": headers})
     await send({"type": kind + ".body", "body": body})
 
 
 class WSGIMiddleware:
-    """Limits the requests of a WSGI application. It has the options of ASGIMiddleware."""
+    """Limits the requests of a WSGI application, with the options of ASGIMiddleware. The Result is environ["openclaw_edge.result"]."""
 
     def __init__(
         self,
@@ -79,23 +132,59 @@ class WSGIMiddleware:
         client: Client,
         limit: str,
         *,
-        key: Callable[[Request], RequestKey] | None = None,
+        key: Callable[[Request], RequestKey] | Literal["config"] | None = None,
         cost: int | Callable[[Request], int] | None = None,
         amounts: Callable[[Request], Amounts] | None = None,
+        capacity: int | Callable[[Request], int] | None = None,
+        refill_rate: float | str | Callable[[Request], float | str] | None = None,
+        skip: Callable[[Request], object] | None = None,
+        count: Count | None = None,
+        on_denied: WSGIApplication | None = None,
+        trusted_proxies: str | Sequence[str] | None = None,
     ) -> None:
         if not isinstance(client, Client):
             raise TypeError("WSGIMiddleware requires a Client")
-        self.app, self._client, self._guard = app, client, Guard(client._cluster, limit, key, cost, amounts)
+        self.app, self._client, self._on_denied = app, client, on_denied
+        self._guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies))
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         request = Request._from_wsgi(environ)
         verdict = self._client._run(self._guard.check(request, request))
-        if isinstance(verdict, Problem):
-            body = verdict.body()
-            start_response(f"{verdict.status} {verdict.title}", [*verdict.headers.items(), ("Content-Length", str(len(body)))])
-            return [] if request.method == "HEAD" else [body]
+        if verdict.result is not None:
+            environ["openclaw_edge.result"] = verdict.result
+        if isinstance(verdict, Pass):
+            return self._serve(verdict, environ, _starting_with(verdict.result.headers, start_response))
+        if self._on_denied and verdict.result is not None:
+            return self._on_denied(environ, _starting_with(verdict.limit_headers, start_response))
+        body = verdict.body()
+        start_response(f"{verdict.status} {verdict.title}", [*verdict.headers.items(), ("Content-Length", str(len(body)))])
+        return [] if request.method == "HEAD" else [body]
 
-        def start_with_headers(status: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Callable[[bytes], object]:
-            return start_response(status, [*headers, *verdict.headers.items()], exc_info)
+    def _serve(self, passed: Pass, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+        """Calls the application. A refund precedes the response, so that the client's next request finds it."""
+        if passed.refund is None:
+            return self.app(environ, start_response)
+        finished = False
 
-        return self.app(environ, start_with_headers)
+        def finish(status: int) -> None:
+            nonlocal finished
+            if not finished:
+                finished = True
+                self._client._run(self._guard.finish(passed, status))
+
+        def finish_and_start(status: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Callable[[bytes], object]:
+            finish(int(status[:3]))
+            return start_response(status, headers, exc_info)
+
+        try:
+            return self.app(environ, finish_and_start)
+        except Exception:
+            finish(500)
+            raise
+
+
+def _starting_with(added: Mapping[str, str], start_response: StartResponse) -> StartResponse:
+    def start_with_headers(status: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Callable[[bytes], object]:
+        return start_response(status, merge_headers(headers, added), exc_info)
+
+    return start_with_headers

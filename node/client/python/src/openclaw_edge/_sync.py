@@ -27,21 +27,21 @@ _Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)  # sele
 class Pool:
     """Connections to one node. The deque's atomic operations make it safe for threads without a lock that a fork could leave held."""
 
-    def __init__(self, origin: str, timeout: float, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, origin: str, tls: ssl.SSLContext | None) -> None:
         url = urlsplit(origin)
-        self._address, self._timeout = url.netloc, timeout
+        self._address = url.netloc
         self._tls = (tls or ssl.create_default_context()) if url.scheme == "https" else None
         self._idle: deque[tuple[http.client.HTTPConnection, int, float]] = deque()  # with the process that owns it, and its expiry
 
     def send(self, send: Send) -> Response | Failure:
-        deadline = time.monotonic() + self._timeout
+        deadline = time.monotonic() + send.timeout
         pooled = None if send.fresh else self._take_idle()
-        connection = pooled or self._new_connection()
+        connection = pooled or self._new_connection(send.timeout)
         sent = keep = False
         try:
             if not pooled:
                 connection.connect()
-            connection.sock.settimeout(max(0.001, deadline - time.monotonic()))
+            connection.sock.settimeout(max(send.timeout / 2, deadline - time.monotonic()))  # other threads may have held this one up
             sent = True
             connection.request(send.method, send.target, headers=dict(send.headers))
             with connection.getresponse() as response:
@@ -59,10 +59,10 @@ class Pool:
             else:
                 connection.close()
 
-    def _new_connection(self) -> http.client.HTTPConnection:
+    def _new_connection(self, timeout: float) -> http.client.HTTPConnection:
         if self._tls:
-            return http.client.HTTPSConnection(self._address, timeout=self._timeout, context=self._tls)
-        return http.client.HTTPConnection(self._address, timeout=self._timeout)
+            return http.client.HTTPSConnection(self._address, timeout=timeout, context=self._tls)
+        return http.client.HTTPConnection(self._address, timeout=timeout)
 
     def _take_idle(self) -> http.client.HTTPConnection | None:
         while True:
@@ -88,7 +88,7 @@ class Client:
     nodes: the URLs of the nodes, nearest first, as a list or separated by commas.
     on_failure: whether requests are allowed ("open") or not ("closed") if no node decides.
     token: the API token. The default is the first value of OPENCLAW_API_TOKEN.
-    timeout: seconds to wait for each node. Strict limits need 4.
+    timeout: seconds to wait for each node. The default is 0.25, or what a strict limit needs.
     tls: the settings for https nodes. The default trusts the system's certificate authorities.
     """
 
@@ -98,17 +98,26 @@ class Client:
         *,
         on_failure: Literal["open", "closed"],
         token: str | None = None,
-        timeout: float = 0.25,
+        timeout: float | None = None,
         tls: ssl.SSLContext | None = None,
     ) -> None:
         self._cluster = Cluster(nodes, on_failure, token, timeout)
-        self._pools = {node.origin: Pool(node.origin, timeout, tls) for node in self._cluster.nodes}
+        self._pools = {node.origin: Pool(node.origin, tls) for node in self._cluster.nodes}
         for pool in self._pools.values():
             weakref.finalize(self, pool.close)
 
-    def take(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None) -> Result:
+    def take(
+        self,
+        limit: str,
+        key: Key,
+        *,
+        cost: int | None = None,
+        amounts: Amounts | None = None,
+        capacity: int | None = None,
+        refill_rate: float | str | None = None,
+    ) -> Result:
         """Consumes tokens of a limit or group, one by default. A denial and an outage are results; an invalid request raises."""
-        return self._run(_calls.take(self._cluster, limit, key, cost, amounts))
+        return self._run(_calls.take(self._cluster, limit, key, cost, _calls.sized(amounts, capacity, refill_rate)))
 
     def wait(
         self,
@@ -118,6 +127,8 @@ class Client:
         timeout: float,
         cost: int | None = None,
         amounts: Amounts | None = None,
+        capacity: int | None = None,
+        refill_rate: float | str | None = None,
         cancel: threading.Event | None = None,
     ) -> Result:
         """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds.
@@ -126,7 +137,7 @@ class Client:
         """
         if cancel and cancel.is_set():
             raise CancelledError
-        return self._run(_calls.wait(self._cluster, limit, key, cost, amounts, timeout), cancel)
+        return self._run(_calls.wait(self._cluster, limit, key, cost, _calls.sized(amounts, capacity, refill_rate), timeout), cancel)
 
     def reserve(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, ttl: float = 60) -> "Reservation":
         """Returns a context manager that reserves an estimate, renews it in the background, and settles it on exit."""
@@ -155,6 +166,9 @@ class Client:
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    def _send(self, send: Send) -> Response | Failure:
+        return self._pools[send.origin].send(send)
+
     def _run(self, steps: Steps[T], cancel: threading.Event | None = None) -> T:
         outcome = None
         with closing(steps):
@@ -165,7 +179,7 @@ class Client:
                     result: T = done.value
                     return result
                 if isinstance(step, Send):
-                    outcome = self._pools[step.origin].send(step)
+                    outcome = self._send(step)
                 elif (cancel or threading.Event()).wait(step):
                     raise CancelledError
 

@@ -3,9 +3,10 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
+from uuid import UUID
 
-Key = str | Mapping[str, str]
-"""One key, or named keys such as {"org": "acme", "user": "ann"}."""
+Key = str | int | UUID | Mapping[str, str | int | UUID]
+"""One key, or named keys such as {"org": "acme", "user": "ann"}. An integer or a UUID stands for its text."""
 
 Amounts = Mapping[str, int]
 

@@ -1,20 +1,28 @@
 """A FastAPI dependency that limits single routes or routers."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
+from copy import copy
+from dataclasses import replace
+from typing import Any, Literal
 
-from fastapi import HTTPException, Request, Response
+from fastapi import HTTPException, Request, Response, WebSocketException
+from fastapi.requests import HTTPConnection
 
-from . import _guard
+from . import _request
 from ._async import AsyncClient
+from ._guard import Guard, Pass, RequestKey, Rule
+from ._problem import LEGACY, LISTS, Problem, merge_headers
 from ._types import Amounts, Result
 
 __all__ = ["Rejected", "problem_handler", "rate_limit"]
+
+POLICY_VIOLATION = 1008
 
 
 class Rejected(HTTPException):
     """Ends a request that is not allowed. FastAPI's default handler sends the status, the headers and a body with only `detail`."""
 
-    def __init__(self, problem: _guard.Problem) -> None:
+    def __init__(self, problem: Problem) -> None:
         super().__init__(problem.status, problem.detail, dict(problem.headers))
         self._problem = problem
 
@@ -26,25 +34,67 @@ async def problem_handler(_request: Request, error: Exception) -> Response:
     return Response(error._problem.body(), error.status_code, dict(error._problem.headers))
 
 
+class _Answered(Rejected):
+    """Carries the response of on_denied, as a dependency can end a request only with an exception."""
+
+    def __init__(self, problem: Problem, response: Response, app: Any) -> None:
+        super().__init__(problem)
+        self.response = response
+        # The application is running, so the handler has to be added to the middleware that has copied its handlers.
+        layer = app.middleware_stack
+        while layer is not None and not hasattr(layer, "add_exception_handler"):
+            layer = getattr(layer, "app", None)
+        if layer is not None:
+            layer.add_exception_handler(_Answered, _Answered.handle)
+
+    @staticmethod
+    async def handle(_request: Request, error: "_Answered") -> Response:
+        return error.response
+
+
 def rate_limit(
     client: AsyncClient,
     limit: str,
     *,
-    key: Callable[[Request], _guard.RequestKey] | None = None,
+    key: Callable[[Request], RequestKey] | Literal["config"] | None = None,
     cost: int | Callable[[Request], int] | None = None,
     amounts: Callable[[Request], Amounts] | None = None,
-) -> Callable[[Request, Response], Awaitable[Result]]:
-    """Returns a dependency whose value is the Result. It has the options of ASGIMiddleware, but its functions get FastAPI's Request."""
+    capacity: int | Callable[[Request], int] | None = None,
+    refill_rate: float | str | Callable[[Request], float | str] | None = None,
+    skip: Callable[[Request], object] | None = None,
+    on_denied: Callable[[Request], Response | Awaitable[Response]] | None = None,
+    trusted_proxies: str | Sequence[str] | None = None,
+) -> Callable[[HTTPConnection, Response], Awaitable[Result]]:
+    """Returns a dependency whose value is the Result, which is also request.state.rate_limit.
+
+    It has the options of ASGIMiddleware except `count`, as a dependency does not see the response. Its functions get FastAPI's Request, or
+    the WebSocket. on_denied returns a Response.
+    """
     if not isinstance(client, AsyncClient):
         raise TypeError("rate_limit requires an AsyncClient")
-    guard = _guard.Guard(client._cluster, limit, key, cost, amounts)
+    guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies))
 
-    async def dependency(request: Request, response: Response) -> Result:
-        verdict = await client._run(guard.check(_guard.Request._from_asgi(request.scope), request))
-        if isinstance(verdict, _guard.Problem):
+    async def dependency(request: HTTPConnection, response: Response) -> Result:
+        verdict = await client._run(guard.check(_request.Request._from_asgi(request.scope), request))
+        request.state.rate_limit = verdict.result
+        if isinstance(verdict, Pass):
+            _add_headers(response, dict(verdict.result.headers))
+            return verdict.result
+        if not isinstance(request, Request):
+            raise WebSocketException(POLICY_VIOLATION, verdict.detail)  # the server responds with 403
+        earlier = [(name, value) for name, value in response.headers.items() if name in LISTS + LEGACY]  # FastAPI would drop them
+        verdict = replace(verdict, headers=dict(merge_headers(earlier, verdict.headers)))
+        if on_denied is None or verdict.result is None:
             raise Rejected(verdict)
-        for name, value in verdict.headers.items():
-            response.headers.append(name, value)
-        return verdict
+        answer = on_denied(request)
+        answer = answer if isinstance(answer, Response) else await answer
+        raise _Answered(verdict, _add_headers(copy(answer), verdict.limit_headers), request.app)
 
     return dependency
+
+
+def _add_headers(response: Response, headers: dict[str, str]) -> Response:
+    merged = merge_headers(response.headers.items(), headers)
+    response.__dict__.pop("_headers", None)  # Starlette's view of the former list
+    response.raw_headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in merged]
+    return response

@@ -1,0 +1,115 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// Fake stands in for the nodes in an application's tests. Set it as Config.Transport, and no connection is made. It counts nothing: it allows every
+// request until it is told to deny or to fail, and records the calls. The zero value is ready to use, by any number of goroutines.
+type Fake struct {
+	mu      sync.Mutex // guards the rest
+	denial  api.Reason // "": allow
+	wait    time.Duration
+	failing bool
+	calls   []FakeCall
+}
+
+// FakeCall is a call that a Fake has received.
+type FakeCall struct {
+	Operation string     // as in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets
+	Limit     string     // of a renewal or settlement, that of its reservation
+	Key       string     // "" with named keys
+	Params    url.Values // such as cost, amounts and named keys
+}
+
+// Allow makes later takes and reservations succeed.
+func (f *Fake) Allow() { f.set("", 0, false) }
+
+// Deny makes later takes and reservations be denied, as with api.ReasonRateLimited or api.ReasonBlocked.
+func (f *Fake) Deny(reason api.Reason, retryAfter time.Duration) {
+	f.set(cmp.Or(reason, api.ReasonRateLimited), retryAfter, false)
+}
+
+// Fail makes later calls end as in an outage.
+func (f *Fake) Fail() { f.set("", 0, true) }
+
+func (f *Fake) set(denial api.Reason, wait time.Duration, failing bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.denial, f.wait, f.failing = denial, wait, failing
+}
+
+// Calls returns the calls so far. One that fails is there once for each node.
+func (f *Fake) Calls() []FakeCall {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.calls)
+}
+
+// RoundTrip implements http.RoundTripper.
+func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
+	_, path, _ := strings.Cut(r.URL.EscapedPath(), "/v1/")
+	parts := append(strings.SplitN(path, "/", 3), "", "")
+	call := FakeCall{Operation: parts[0], Limit: api.Unescape(parts[1]), Key: api.Unescape(parts[2]), Params: r.URL.Query()}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.calls = append(f.calls, call)
+	w := &fakeResponse{header: http.Header{}, status: http.StatusOK}
+	f.respond(w, call)
+	resp := &http.Response{StatusCode: w.status, Status: http.StatusText(w.status), Header: http.Header{}, Body: io.NopCloser(&w.Buffer)}
+	for name, values := range w.header {
+		resp.Header[http.CanonicalHeaderKey(name)] = values
+	}
+	return resp, nil
+}
+
+// fakeResponse is an http.ResponseWriter. Package httptest would be linked into every program that uses the client.
+type fakeResponse struct {
+	bytes.Buffer
+	header http.Header
+	status int
+}
+
+func (w *fakeResponse) Header() http.Header    { return w.header }
+func (w *fakeResponse) WriteHeader(status int) { w.status = status }
+
+// respond writes what a node would. A reservation's ID is the name of its limit. Caller holds mu.
+func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
+	bucket := map[string]any{"limit": call.Limit, "key": call.Key, "remaining": 1, "tokens": 1, "capacity": 1}
+	body := map[string]any{"allowed": true, "id": call.Limit, "used": json.Number(cmp.Or(call.Params.Get("used"), "0"))}
+	maps.Copy(body, bucket)
+	switch takes := call.Operation == "take" || call.Operation == "reserve"; {
+	case f.failing:
+		api.Problem{Status: http.StatusServiceUnavailable, Detail: "the fake was told to fail, so nothing was counted"}.Write(w)
+		return
+	case call.Operation == "refund":
+		w.WriteHeader(http.StatusNoContent)
+		return
+	case call.Operation == "reset":
+		body["limits"] = []any{bucket}
+	case takes && f.denial == api.ReasonBlocked:
+		api.Problem{Status: http.StatusForbidden, Reason: f.denial, Detail: "the fake was told to block"}.Write(w)
+		return
+	case takes && f.denial == api.ReasonExceedsCapacity:
+		api.Problem{Status: http.StatusBadRequest, Reason: f.denial, Detail: "the fake was told to deny"}.Write(w)
+		return
+	case takes && f.denial != "":
+		body["allowed"], body["id"], body["remaining"], body["reason"], body["retry_after_ms"] = false, "", 0, f.denial, api.Millis(f.wait)
+		w.Header().Set(api.HeaderRetryAfter, api.RetryAfter(0, f.wait))
+		w.Header().Set(api.HeaderReason, string(f.denial))
+		w.WriteHeader(http.StatusTooManyRequests)
+	}
+	_ = json.NewEncoder(w).Encode(body) // a recorder does not fail
+}

@@ -1,0 +1,37 @@
+package client_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/client"
+)
+
+func TestTheFakeAllowsDeniesAndFailsOnRequest(t *testing.T) {
+	fake, ctx, request := new(client.Fake), t.Context(), client.Request{Limit: "api", Key: "a/b", Cost: 9}
+	c, err := client.New(client.Config{Nodes: []string{"http://fake"}, OnFailure: client.FailClosed, Transport: fake})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, reason := range []api.Reason{api.ReasonRateLimited, api.ReasonUndecided, api.ReasonBlocked, api.ReasonExceedsCapacity} {
+		fake.Deny(reason, time.Second)
+		if d, err := c.Decide(ctx, request); err != nil || d.Allowed || d.Reason != reason {
+			t.Errorf("%s: %+v, %v", reason, d, err)
+		}
+	}
+	fake.Fail()
+	if _, err := c.Charge(ctx, "api", "ann", 1); !errors.Is(err, client.ErrUnavailable) {
+		t.Errorf("a charge in an outage: %v", err)
+	}
+	fake.Allow()
+	_, usageErr := c.Usage(ctx, request)
+	_, reserveErr := c.WithReservation(ctx, request, 0, func(s *client.Scope) error { s.Report(4); return nil })
+	if err := errors.Join(usageErr, reserveErr, c.Reset(ctx, "api", "ann")); err != nil {
+		t.Fatal(err)
+	}
+	if calls := fake.Calls(); calls[0].Key != "a/b" || calls[7].Operation != "settle" || calls[7].Params.Get("used") != "4" {
+		t.Errorf("the calls are %+v", calls)
+	}
+}

@@ -1,0 +1,140 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Client = exports.connectWith = exports.refundDescribed = exports.takeDescribed = void 0;
+const cluster_js_1 = require("./cluster.js");
+const errors_js_1 = require("./errors.js");
+const lease_js_1 = require("./lease.js");
+const options_js_1 = require("./options.js");
+const request_js_1 = require("./request.js");
+const result_js_1 = require("./result.js");
+const sleep_js_1 = require("./sleep.js");
+exports.takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
+exports.refundDescribed = Symbol.for("openclaw-edge.refundDescribed");
+exports.connectWith = Symbol.for("openclaw-edge.connectWith");
+class Client {
+    #cluster;
+    #open;
+    #onError;
+    constructor(config) {
+        const { nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning() } = config;
+        if (!Array.isArray(nodes) || nodes.length === 0)
+            throw new TypeError("openclaw-edge: nodes must be an array of at least one URL");
+        if (onFailure !== "open" && onFailure !== "closed")
+            throw new TypeError('openclaw-edge: onFailure must be "open" or "closed"');
+        if (typeof timeout !== "number" || !(timeout > 0 && timeout < 2 ** 31 - 1))
+            throw new TypeError("openclaw-edge: timeout must be a positive number of milliseconds");
+        if (/[^ -~]/.test(token))
+            throw new TypeError("openclaw-edge: token must be printable ASCII; remove any trailing newline");
+        (0, options_js_1.warnOfUnknown)(config, options_js_1.clientOptions);
+        const options = { token, timeout: Math.ceil(timeout), adaptive: config.timeout === undefined };
+        this.#cluster = new cluster_js_1.Cluster(nodes.map(nodeURL), options, Reflect.get(config, exports.connectWith));
+        this.#open = onFailure === "open";
+        this.#onError = (error) => {
+            try {
+                onError((error));
+            }
+            catch (thrown) {
+                console.warn("openclaw-edge: onError threw", thrown);
+            }
+        };
+    }
+    async take(limit, key, options = {}) {
+        return this.#decide(limit, { method: "POST", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("take", limit), key, (0, request_js_1.costParams)(options)) }, result_js_1.isDecision);
+    }
+    async wait(limit, key, options) {
+        if (typeof options?.maxWait !== "number" || Number.isNaN(options.maxWait))
+            throw new TypeError("openclaw-edge: wait requires maxWait, in milliseconds");
+        const deadline = performance.now() + options.maxWait;
+        for (;;) {
+            options.signal?.throwIfAborted();
+            const result = await (0, sleep_js_1.abortable)(this.take(limit, key, options), options.signal);
+            const left = deadline - performance.now();
+            if (result.allowed || result.retryAfterMs === Infinity || result.retryAfterMs >= left)
+                return result;
+            const jitter = Math.random() * Math.min(result.retryAfterMs / 5 + 10, 1000);
+            await (0, sleep_js_1.sleep)(Math.min(result.retryAfterMs + jitter, left), options.signal);
+        }
+    }
+    async reserve(limit, key, options, work) {
+        if (typeof work !== "function")
+            throw new TypeError("openclaw-edge: the last argument of reserve must be a function");
+        const ttl = (0, request_js_1.whole)("ttl", options.ttl ?? 60_000);
+        const path = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key, [...(0, request_js_1.costParams)(options), `ttl=${ttl}ms`]);
+        const result = await this.#decide(limit, { method: "POST", path }, result_js_1.isDecision);
+        const meter = new lease_js_1.Meter(options);
+        const reservation = { ...result, report: (used) => meter.report(used) };
+        if (!result.allowed || !result.body.id)
+            return work(reservation);
+        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, meter, ttl, charge: (cost) => this.charge(limit, key, cost) });
+        const done = new AbortController();
+        const renewals = lease.keepAlive(done.signal, this.#onError);
+        try {
+            return await work(reservation);
+        }
+        finally {
+            done.abort();
+            await renewals;
+            await lease.settle().catch(this.#onError);
+        }
+    }
+    async charge(limit, key, options) {
+        const path = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("charge", limit), key, (0, request_js_1.costParams)(options));
+        return this.#fetch({ method: "POST", path, once: true });
+    }
+    async reset(limit, key) {
+        await this.#fetch({ method: "POST", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reset", limit), key), once: true });
+    }
+    async usage(limit, key) {
+        const body = await this.#fetch({ method: "GET", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("buckets", limit), key) });
+        return body.limits ?? [body];
+    }
+    close() {
+        this.#cluster.close();
+    }
+    [exports.takeDescribed](limit, path, description) {
+        return this.#decide(limit, { method: "POST", path, description }, (body, status) => status === 204 || (0, result_js_1.isDecision)(body, status));
+    }
+    async [exports.refundDescribed](path, description) {
+        try {
+            await this.#cluster.ask({ method: "POST", path: path.replace("/v1/take/", "/v1/refund/"), description, once: true }, (_, status) => status === 204);
+        }
+        catch (cause) {
+            this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${(cause).message}`, { cause }));
+        }
+    }
+    async #decide(limit, call, valid) {
+        try {
+            return (0, result_js_1.resultOf)(limit, await this.#cluster.ask(call, valid));
+        }
+        catch (error) {
+            if (!(error instanceof errors_js_1.UnavailableError))
+                throw error;
+            this.#onError(error);
+            return (0, result_js_1.degradedResult)(limit, this.#open);
+        }
+    }
+    async #fetch(call) {
+        const { status, headers, body } = await this.#cluster.ask(call, (body, status) => status === 200 && ("limit" in body || "limits" in body));
+        if (status !== 200)
+            throw new errors_js_1.RequestError(status, body.detail, headers);
+        return body;
+    }
+}
+exports.Client = Client;
+const defaultToken = () => globalThis.process?.env?.OPENCLAW_API_TOKEN?.split(",").map((token) => token.trim()).find(Boolean) ?? "";
+function nodeURL(node) {
+    const url = URL.canParse(node) ? new URL(node) : undefined;
+    if (!url || !["http:", "https:"].includes(url.protocol) || url.username || url.password || url.search) {
+        throw new TypeError("openclaw-edge: each node must be a URL such as http://10.0.0.1:8080, without credentials or a query");
+    }
+    return url;
+}
+function throttledWarning() {
+    let next = 0;
+    return (error) => {
+        if (Date.now() < next)
+            return;
+        next = Date.now() + 10_000;
+        console.warn(error.message);
+    };
+}

@@ -1,0 +1,66 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.below = exports.maxDescription = void 0;
+exports.describe = describe;
+const address_js_1 = require("./address.js");
+exports.maxDescription = 8000;
+function describe(request, needs, keys) {
+    let form = `${keys}peer=${escape((0, address_js_1.plainAddress)(request.peer))}`;
+    if (request.client && needs.includes("peer"))
+        form += `&client=${escape((0, address_js_1.plainAddress)(request.client))}`;
+    for (const name of needs) {
+        if (name === "peer" || name === "keys")
+            continue;
+        const values = attribute(request, name);
+        for (const value of values.length > 0 ? values : [""])
+            form += `&${escape(name)}=${escape(value)}`;
+        for (const view of appViews(request, name))
+            if (view && view !== values[0])
+                form += `&app_${name}=${escape(view)}`;
+    }
+    return form;
+}
+function appViews({ appHost, appPaths }, name) {
+    if (name === "host")
+        return [appHost?.()];
+    return name === "path" ? new Set(appPaths?.().map((target) => cut(target, "?")[0])) : [];
+}
+const below = (target, prefix) => `/${cut(target, "?")[0].split("/").slice(prefix.split("/").filter(Boolean).length + 1).join("/")}`;
+exports.below = below;
+function attribute({ method, target, header }, name) {
+    if (name === "method")
+        return [method];
+    if (name === "host")
+        return [...header(":authority"), ...header("host")].slice(0, 1);
+    if (name === "path")
+        return [cut(target, "?")[0]];
+    const [kind, field] = cut(name, ".");
+    if (kind === "header")
+        return header(field);
+    if (kind === "query")
+        return queryValues(cut(target, "?")[1], field);
+    if (kind === "cookie")
+        return cookieValues(header("cookie"), field);
+    return [];
+}
+function queryValues(query, name) {
+    const pairs = query.split(/[&;#]/).map((pair) => cut(pair.replaceAll("+", " "), "=").map(unescape));
+    if (!pairs.some(([key]) => key === name))
+        return [];
+    return pairs.filter(([key]) => key.toLowerCase() === name.toLowerCase()).map(([, value]) => value);
+}
+function cookieValues(headers, name) {
+    const pairs = headers.flatMap((header) => header.split(";")).map((pair) => cut(pair, "=").map(trim));
+    return pairs.filter(([key]) => unescape(key) === name).map(([, value]) => unescape(value.replace(/^"(.*)"$/s, "$1")));
+}
+function cut(text, separator) {
+    const at = text.indexOf(separator);
+    return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + separator.length)];
+}
+const trim = (text) => /[^ \t](?:.*[^ \t])?/s.exec(text)?.[0] ?? "";
+const unescape = (text) => text.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+function escape(text) {
+    if (/[\u0100-\uffff]/.test(text))
+        return encodeURIComponent(text.toWellFormed());
+    return text.replace(/[^\w.~-]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`);
+}

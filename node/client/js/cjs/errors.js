@@ -1,0 +1,25 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.OutcomeUnknownError = exports.UnavailableError = exports.RequestError = exports.EdgeError = void 0;
+class EdgeError extends Error {
+    name = "EdgeError";
+}
+exports.EdgeError = EdgeError;
+class RequestError extends EdgeError {
+    name = "RequestError";
+    constructor(status, detail, headers = {}) {
+        super(`openclaw-edge: ${status}: ${detail}`);
+        this.status = status;
+        this.detail = detail;
+        this.headers = headers;
+    }
+}
+exports.RequestError = RequestError;
+class UnavailableError extends EdgeError {
+    name = "UnavailableError";
+}
+exports.UnavailableError = UnavailableError;
+class OutcomeUnknownError extends EdgeError {
+    name = "OutcomeUnknownError";
+}
+exports.OutcomeUnknownError = OutcomeUnknownError;

@@ -1,0 +1,33 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.rateLimit = rateLimit;
+const guard_js_1 = require("./guard.js");
+const incoming_js_1 = require("./incoming.js");
+const stack_js_1 = require("./stack.js");
+function rateLimit(options) {
+    const decide = (0, guard_js_1.guard)(options, { trust: '"trust proxy"' });
+    const onDenied = (0, guard_js_1.optionalFunction)("onDenied", options.onDenied);
+    return (req, res, next) => {
+        const incoming = (0, incoming_js_1.fromNode)(req, req.ip, req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined);
+        incoming.appHost = () => req.hostname;
+        incoming.appPaths = () => [req.url, `${req.baseUrl ?? ""}${req.url}`];
+        decide(req, res, incoming)
+            .then((verdict) => {
+            const { result, refusal, finish } = verdict;
+            if (res.headersSent || req.socket.destroyed)
+                return;
+            const custom = result?.reason && onDenied;
+            const headers = (0, stack_js_1.mergeHeaders)(custom ? (0, guard_js_1.denialHeaders)(verdict) : verdict.headers, (name) => res.getHeader(name));
+            for (const name in headers)
+                res.setHeader(name, headers[name]);
+            if (result)
+                res.locals.rateLimit = result;
+            if (refusal)
+                return custom ? custom(req, res.status(refusal.status), next, result) : void res.status(refusal.status).end(refusal.body);
+            if (finish)
+                res.once("finish", () => finish(res.statusCode));
+            next();
+        })
+            .catch(next);
+    };
+}

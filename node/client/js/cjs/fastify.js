@@ -1,0 +1,39 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.rateLimit = rateLimit;
+const address_js_1 = require("./address.js");
+const describe_js_1 = require("./describe.js");
+const guard_js_1 = require("./guard.js");
+const incoming_js_1 = require("./incoming.js");
+const stack_js_1 = require("./stack.js");
+function rateLimit(options) {
+    const decide = (0, guard_js_1.guard)(options, { trust: "trustProxy" });
+    const onDenied = (0, guard_js_1.optionalFunction)("onDenied", options.onDenied);
+    return async (request, reply) => {
+        const { raw, method, originalUrl, headers: seen } = request;
+        const trustsProxies = "ips" in request;
+        const ip = trustsProxies && (0, incoming_js_1.isUnix)(raw.socket) ? ipFromLoopback(request) : request.ip;
+        const incoming = (0, incoming_js_1.fromNode)({ method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket }, ip, trustsProxies ? () => false : undefined);
+        incoming.appHost = () => request.hostname;
+        incoming.appPaths = () => [request.url, (0, describe_js_1.below)(request.url, request.server.prefix)];
+        const verdict = await decide(request, reply, incoming);
+        const { result, refusal, finish } = verdict;
+        if (raw.socket.destroyed)
+            return void reply.hijack();
+        const custom = result?.reason && onDenied;
+        reply.headers((0, stack_js_1.mergeHeaders)(custom ? (0, guard_js_1.denialHeaders)(verdict) : verdict.headers, (name) => reply.getHeader(name)));
+        if (finish)
+            reply.raw.once("finish", () => finish(reply.statusCode));
+        if (!refusal)
+            return;
+        reply.code(refusal.status);
+        if (!custom)
+            return reply.send(Buffer.from(refusal.body));
+        const body = await custom(request, reply, result);
+        return body === undefined || reply.sent ? reply : reply.send(body);
+    };
+}
+function ipFromLoopback(request) {
+    const raw = Object.create(request.raw, { socket: { value: { remoteAddress: address_js_1.loopback } } });
+    return Object.create(request, { raw: { value: raw } }).ip;
+}

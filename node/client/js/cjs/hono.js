@@ -1,0 +1,63 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.rateLimit = rateLimit;
+const address_js_1 = require("./address.js");
+const describe_js_1 = require("./describe.js");
+const guard_js_1 = require("./guard.js");
+const incoming_js_1 = require("./incoming.js");
+const options_js_1 = require("./options.js");
+const stack_js_1 = require("./stack.js");
+function rateLimit(options) {
+    const decide = (0, guard_js_1.guard)(options, { options: ["peer", "trustedProxies"], trust: "trustedProxies" });
+    const onDenied = (0, guard_js_1.optionalFunction)("onDenied", options.onDenied);
+    const trusts = options.trustedProxies && (0, address_js_1.networkTest)(options.trustedProxies);
+    const { peer = peerOf } = options;
+    const needsAddress = typeof (options.key ?? options.keys) !== "function";
+    return async (c, next) => {
+        const raw = c.env?.incoming;
+        const address = peer(c);
+        const local = !address && (!raw?.socket || (0, incoming_js_1.isUnix)(raw.socket));
+        if (local && !raw && needsAddress)
+            (0, options_js_1.warnOnce)("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
+        const target = c.req.url.replace(/^\w+:\/\/[^/]*/, "");
+        const incoming = {
+            peer: address || (local ? address_js_1.loopback : ""),
+            local,
+            method: c.req.method,
+            target: raw?.url ?? target,
+            header: (name) => (name.startsWith(":") ? [new URL(c.req.url).host] : (0, incoming_js_1.headerValues)(name, c.req.raw.headers.get(name), raw?.rawHeaders)),
+            appPaths: () => [target, c.req.routePath.endsWith("/*") ? (0, describe_js_1.below)(target, c.req.routePath.slice(0, -2)) : target],
+        };
+        if (trusts)
+            c.set("rateLimitClient", (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), trusts));
+        incoming.client = c.get("rateLimitClient");
+        const verdict = await decide(c, undefined, incoming);
+        const { result, refusal, finish } = verdict;
+        const status = (refusal?.status);
+        if (refusal && !(result?.reason && onDenied))
+            return c.body(refusal.body, status, verdict.headers);
+        if (raw?.socket?.destroyed)
+            return c.body(null, 400);
+        if (result)
+            c.set("rateLimit", result);
+        if (refusal) {
+            c.status(status);
+            const response = await onDenied?.(c, next, result);
+            if (response || !c.finalized)
+                c.res = response ?? c.body(null);
+        }
+        else {
+            await next();
+        }
+        const headers = (0, stack_js_1.mergeHeaders)(refusal ? (0, guard_js_1.denialHeaders)(verdict) : verdict.headers, (name) => c.res.headers.get(name));
+        for (const name in headers)
+            c.header(name, headers[name]);
+        await finish?.(c.res.status);
+    };
+}
+function peerOf({ env, req }) {
+    if (globalThis.navigator?.userAgent === "Cloudflare-Workers")
+        return req.header("cf-connecting-ip");
+    const bun = env?.server ?? env;
+    return env?.incoming?.socket?.remoteAddress ?? env?.remoteAddr?.hostname ?? bun?.requestIP?.(req.raw)?.address;
+}

@@ -1,0 +1,10 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.UnavailableError = exports.RequestError = exports.OutcomeUnknownError = exports.EdgeError = exports.Client = void 0;
+var client_js_1 = require("./client.js");
+Object.defineProperty(exports, "Client", { enumerable: true, get: function () { return client_js_1.Client; } });
+var errors_js_1 = require("./errors.js");
+Object.defineProperty(exports, "EdgeError", { enumerable: true, get: function () { return errors_js_1.EdgeError; } });
+Object.defineProperty(exports, "OutcomeUnknownError", { enumerable: true, get: function () { return errors_js_1.OutcomeUnknownError; } });
+Object.defineProperty(exports, "RequestError", { enumerable: true, get: function () { return errors_js_1.RequestError; } });
+Object.defineProperty(exports, "UnavailableError", { enumerable: true, get: function () { return errors_js_1.UnavailableError; } });

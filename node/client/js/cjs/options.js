@@ -1,0 +1,33 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.clientOptions = void 0;
+exports.warnOnce = warnOnce;
+exports.warnOfUnknown = warnOfUnknown;
+const hints = {
+    keyGenerator: "use key",
+    handler: "use onDenied",
+    message: "use onDenied",
+    statusCode: "use onDenied",
+    skipSuccessfulRequests: 'use count: "failed"',
+    skipFailedRequests: 'use count: "successful"',
+    requestWasSuccessful: "use count with a function",
+    max: "set it in the nodes' config, or use capacity and refillRate",
+    windowMs: "set it in the nodes' config, or use capacity and refillRate",
+    passOnStoreError: "use onFailure",
+};
+exports.clientOptions = ["nodes", "onFailure", "token", "timeout", "onError"];
+const warned = new Set();
+function warnOnce(message) {
+    if (warned.has(message))
+        return;
+    warned.add(message);
+    console.warn(`openclaw-edge: ${message}`);
+}
+function warnOfUnknown(options, known) {
+    for (const name of Object.keys(options)) {
+        if (known.includes(name))
+            continue;
+        const elsewhere = exports.clientOptions.includes(name) ? "set it on the client" : `the options are ${known.join(", ")}`;
+        warnOnce(`the option ${name} is ignored; ${Object.hasOwn(hints, name) ? hints[name] : elsewhere}`);
+    }
+}

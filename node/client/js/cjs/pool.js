@@ -1,0 +1,162 @@
+"use strict";
+var __importDefault = (this && this.__importDefault) || function (mod) {
+    return (mod && mod.__esModule) ? mod : { "default": mod };
+};
+var _a;
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.connect = void 0;
+const node_net_1 = __importDefault(require("node:net"));
+const node_tls_1 = __importDefault(require("node:tls"));
+const response_js_1 = require("./response.js");
+const maxPipeline = 32;
+const maxIdle = 64;
+const idleTimeout = 30_000;
+const strictTimeout = 3_000;
+const slices = 10;
+const recent = 1_000;
+const connect = (url, options) => new Pool(url, options);
+exports.connect = connect;
+class Pool {
+    idle = [];
+    #queue = [];
+    #prefix;
+    #head;
+    #adaptive;
+    constructor(url, { token, timeout, adaptive }) {
+        this.url = url;
+        this.#adaptive = adaptive;
+        this.timeout = timeout;
+        this.closed = false;
+        this.#prefix = url.pathname.replace(/\/$/, "");
+        this.#head = ` HTTP/1.1\r\nHost: ${url.host}\r\nContent-Length: 0\r\n${token ? `Authorization: Bearer ${token}\r\n` : ""}`;
+    }
+    send(call) {
+        return new Promise((resolve, reject) => {
+            const job = { call, resolve, reject };
+            if ((call.timeout ?? this.timeout) >= strictTimeout || !call.path.startsWith("/v1/take/"))
+                setImmediate(() => this.#start([job]));
+            else if (this.#queue.push(job) === 1)
+                setImmediate(() => this.#flush());
+            else if (this.#queue.length === maxPipeline)
+                this.#flush();
+        });
+    }
+    #flush() {
+        if (this.#queue.length > 0)
+            this.#start(this.#queue.splice(0));
+    }
+    #start(jobs) {
+        const last = this.idle.at(-1);
+        const reuse = last && !(jobs[0].call.once && Date.now() - last.idleSince > recent);
+        if (reuse)
+            this.idle.pop();
+        (reuse ? last : new Connection(this)).start(jobs);
+    }
+    format({ method, path, description, timeout = this.timeout }) {
+        const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
+        return `${method} ${this.#prefix}${path}${this.#head}${this.#adaptive ? `X-RateLimit-Timeout: ${timeout}\r\n` : ""}${described}\r\n`;
+    }
+    close() {
+        this.closed = true;
+        for (const connection of this.idle.splice(0))
+            connection.drop();
+    }
+}
+class Connection {
+    idleSince = 0;
+    #jobs = [];
+    #data = "";
+    #connected = false;
+    #used = false;
+    #timeout = 0;
+    #slicesLeft = 0;
+    #pool;
+    #socket;
+    #timer;
+    constructor(pool) {
+        const secure = pool.url.protocol === "https:";
+        const host = pool.url.hostname.replace(/^\[|\]$/g, "");
+        const port = Number(pool.url.port || (secure ? 443 : 80));
+        this.#pool = pool;
+        this.#socket = secure ? node_tls_1.default.connect({ host, port, servername: node_net_1.default.isIP(host) ? undefined : host }) : node_net_1.default.connect({ host, port });
+        this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref();
+        this.#socket.on(secure ? "secureConnect" : "connect", () => (this.#connected = true));
+        this.#socket.on("data", (chunk) => this.#read(chunk.toString("latin1"), false));
+        this.#socket.on("end", () => this.#read("", true));
+        this.#socket.on("error", (error) => this.#fail(error, this.#used));
+        this.#socket.on("timeout", () => this.#jobs.length === 0 && this.drop());
+    }
+    start(jobs) {
+        this.#jobs = jobs;
+        const timeout = jobs[0].call.timeout ?? this.#pool.timeout;
+        if (timeout !== this.#timeout) {
+            clearTimeout(this.#timer);
+            this.#timer = setTimeout(() => this.#endSlice(), Math.ceil(timeout / slices));
+        }
+        this.#timeout = timeout;
+        this.#restartTimeout();
+        this.#socket.write(jobs.map((job) => this.#pool.format(job.call)).join(""), "latin1");
+    }
+    drop() {
+        clearTimeout(this.#timer);
+        this.#socket.destroy();
+        const at = this.#pool.idle.indexOf(this);
+        if (at >= 0)
+            this.#pool.idle.splice(at, 1);
+        return this.#jobs.splice(0);
+    }
+    #read(chunk, ended) {
+        this.#data += chunk;
+        const waiting = this.#jobs.length;
+        try {
+            if (this.#data.length > response_js_1.maxResponse)
+                throw new Error("the response is too large");
+            for (let reply; this.#jobs.length > 0 && !this.#socket.destroyed && (reply = (0, response_js_1.parseResponse)(this.#data, ended));) {
+                this.#data = this.#data.slice(reply.size);
+                if (reply.status < 200)
+                    continue;
+                this.#used = true;
+                this.#jobs.shift()?.resolve(reply);
+                if (reply.close)
+                    return this.#fail(new Error("the node closed the connection"), true);
+            }
+        }
+        catch (error) {
+            return this.#fail((error), false);
+        }
+        if (ended)
+            return this.#fail(new Error("the node closed the connection"), this.#used);
+        if (this.#jobs.length > 0) {
+            if (this.#jobs.length < waiting)
+                this.#restartTimeout();
+        }
+        else if (this.#data !== "" || this.#pool.closed || this.#pool.idle.length >= maxIdle) {
+            this.drop();
+        }
+        else {
+            this.#timer?.unref();
+            this.idleSince = Date.now();
+            this.#pool.idle.push(this);
+        }
+    }
+    #restartTimeout() {
+        this.#slicesLeft = slices;
+        this.#timer?.refresh().ref();
+    }
+    #endSlice() {
+        if (this.#jobs.length === 0)
+            return;
+        if (--this.#slicesLeft > 0)
+            return void this.#timer?.refresh();
+        setImmediate(() => this.#slicesLeft === 0 && this.#jobs.length > 0 && this.#fail(new Error(`no response within ${this.#timeout} ms`), false));
+    }
+    #fail(cause, stale) {
+        for (const job of this.drop()) {
+            if (stale && !job.call.once)
+                new _a(this.#pool).start([job]);
+            else
+                job.reject(Object.assign(new Error(cause.message || String(cause), { cause }), { unsent: !this.#connected }));
+        }
+    }
+}
+_a = Connection;

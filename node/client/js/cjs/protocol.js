@@ -1,0 +1,39 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.isRateLimitHeader = exports.encode = exports.needsHash = exports.Health = exports.pause = void 0;
+exports.denialOf = denialOf;
+exports.digest = digest;
+exports.pause = 2_000;
+class Health {
+    #down = new Map();
+    available(node) {
+        return (this.#down.get(node) ?? 0) <= Date.now();
+    }
+    begin(node, timeout) {
+        if (this.#down.has(node))
+            this.#down.set(node, Date.now() + timeout + exports.pause);
+    }
+    end(node, ok) {
+        if (ok)
+            this.#down.delete(node);
+        else
+            this.#down.set(node, Date.now() + exports.pause);
+    }
+}
+exports.Health = Health;
+function denialOf({ reason, status, detail = "" }) {
+    if (reason === "blocked" || (status === 403 && detail.includes(" is blocked: ")))
+        return "blocked";
+    if (reason === "exceeds_capacity" || (status === 400 && detail.includes("more than the capacity")))
+        return "exceeds_capacity";
+}
+const needsHash = (key) => key === "." || key === ".." || (key.length > 85 && new TextEncoder().encode(key).length > 255);
+exports.needsHash = needsHash;
+async function digest(text) {
+    const sum = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text)), 0, 16);
+    return Array.from(sum, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+const encode = (text) => encodeURIComponent(`${text}`.toWellFormed());
+exports.encode = encode;
+const isRateLimitHeader = (name) => name.includes("ratelimit") || name === "retry-after";
+exports.isRateLimitHeader = isRateLimitHeader;

@@ -1,0 +1,38 @@
+// Requests of Node.js, as the guard needs them.
+
+import { clientBehind, loopback } from "./address.js";
+
+/**
+ * Returns the values of a header as the application sees it, so that earlier middleware can set or delete it.
+ * If the runtime has only joined or dropped repetitions, it returns all of them.
+ * @param {string} name @param {string | string[] | null | undefined} value @param {string[]} [raw]  Alternating names and values.
+ */
+export function headerValues(name, value, raw = []) {
+  if (value === undefined || value === null) return [];
+  if (Array.isArray(value)) return value.map(String);
+  const sent = raw.filter((_, i) => i % 2 === 1 && raw[i - 1].toLowerCase() === name);
+  return sent.length > 1 && (value === sent[0] || value === sent.join(", ")) ? sent : [`${value}`];
+}
+
+/**
+ * Reports whether a connection is over a Unix socket. A TCP connection that its client has reset has no remote address either, but keeps its port.
+ * @param {{remoteAddress?: string, localPort?: number, destroyed?: boolean}} socket
+ */
+export const isUnix = (socket) => !socket.remoteAddress && !socket.localPort && !socket.destroyed;
+
+/**
+ * @param {{method?: string, url?: string, originalUrl?: string, headers: Record<string, string | string[] | undefined>,
+ *   rawHeaders: string[], socket: {remoteAddress?: string, localPort?: number, destroyed?: boolean}}} req  A request of Node.js.
+ * @param {string | undefined} ip  The client's address according to the framework.
+ * @param {((address: string, hop: number) => boolean) | undefined} trusts  The framework's test for a proxy, if the application trusts any.
+ * @returns {import("./describe.js").Incoming}
+ */
+export function fromNode(req, ip, trusts) {
+  const local = isUnix(req.socket);
+  const peer = req.socket.remoteAddress ?? (local ? loopback : "");
+  /** @param {string} name */
+  const header = (name) => headerValues(name, Object.hasOwn(req.headers, name) ? req.headers[name] : undefined, req.rawHeaders);
+  let client = trusts || ip !== peer ? ip : undefined;
+  if (trusts && local && !ip) client = clientBehind(peer, header("x-forwarded-for"), trusts); // frameworks do not take the socket for loopback
+  return { peer, local, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
+}

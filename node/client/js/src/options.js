@@ -1,0 +1,36 @@
+// Warnings about mistakes that earlier versions accepted silently, and that therefore cannot be errors.
+
+/** What to use instead of options of express-rate-limit and other limiters. @type {Record<string, string>} */
+const hints = {
+  keyGenerator: "use key",
+  handler: "use onDenied",
+  message: "use onDenied",
+  statusCode: "use onDenied",
+  skipSuccessfulRequests: 'use count: "failed"',
+  skipFailedRequests: 'use count: "successful"',
+  requestWasSuccessful: "use count with a function",
+  max: "set it in the nodes' config, or use capacity and refillRate",
+  windowMs: "set it in the nodes' config, or use capacity and refillRate",
+  passOnStoreError: "use onFailure",
+};
+
+export const clientOptions = ["nodes", "onFailure", "token", "timeout", "onError"];
+
+/** @type {Set<string>} */
+const warned = new Set();
+
+/** Logs a message unless this process has logged it before. @param {string} message */
+export function warnOnce(message) {
+  if (warned.has(message)) return;
+  warned.add(message);
+  console.warn(`openclaw-edge: ${message}`);
+}
+
+/** @param {object} options @param {string[]} known */
+export function warnOfUnknown(options, known) {
+  for (const name of Object.keys(options)) {
+    if (known.includes(name)) continue;
+    const elsewhere = clientOptions.includes(name) ? "set it on the client" : `the options are ${known.join(", ")}`;
+    warnOnce(`the option ${name} is ignored; ${Object.hasOwn(hints, name) ? hints[name] : elsewhere}`);
+  }
+}

@@ -1,0 +1,60 @@
+import { Client, connectWith } from "./client.js";
+
+/**
+ * @typedef {object} FakeCall
+ * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets.
+ * @property {string} limit  Of a renewal or settlement, that of its reservation.
+ * @property {string} key  "" with named keys.
+ * @property {Record<string, string>} params  Such as the cost, amounts and named keys.
+ */
+
+/** A client for an application's tests. It counts nothing: it allows every request until it is told to deny or to fail, and records the calls. */
+export class FakeClient extends Client {
+  /** @type {FakeCall[]} The calls so far. */
+  calls = [];
+  /** @type {{reason: string, retryAfterMs: number} | undefined} */
+  #denial;
+  #failing = false;
+
+  /** @param {{onFailure?: "open" | "closed"}} [options]  Default: "open" */
+  constructor({ onFailure = "open" } = {}) {
+    const connect = () => ({ send: async (/** @type {{path: string}} */ { path }) => this.#respond(path), close() {} });
+    super(Object.assign({ nodes: ["http://fake.invalid"], onFailure, token: "", onError() {} }, { [connectWith]: connect }));
+  }
+
+  /** Makes later takes and reservations succeed. */
+  allow() {
+    [this.#denial, this.#failing] = [undefined, false];
+  }
+
+  /**
+   * Makes later takes and reservations be denied.
+   * @param {{reason?: "rate_limited" | "undecided" | "blocked" | "exceeds_capacity", retryAfterMs?: number}} [denial]  Default: rate_limited, for 1 s
+   */
+  deny({ reason = "rate_limited", retryAfterMs = 1000 } = {}) {
+    [this.#denial, this.#failing] = [{ reason, retryAfterMs }, false];
+  }
+
+  /** Makes later calls end as in an outage. */
+  fail() {
+    this.#failing = true;
+  }
+
+  /** Returns what a node would. A reservation's ID is the name of its limit. @param {string} target */
+  #respond(target) {
+    const [path, query] = target.split("?");
+    const [operation, limit, key = ""] = path.split("/").slice(2).map(decodeURIComponent);
+    this.calls.push({ operation, limit, key, params: Object.fromEntries(new URLSearchParams(query)) });
+    if (this.#failing) return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
+    if (operation === "refund") return reply(204, {});
+    const body = { allowed: true, id: limit, limit, key, remaining: 1, tokens: 1, used: 0, reserved: 0, capacity: 1, debt: 0 };
+    if (!this.#denial || (operation !== "take" && operation !== "reserve")) return reply(200, body);
+    const { reason, retryAfterMs } = this.#denial;
+    if (reason === "blocked" || reason === "exceeds_capacity") return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });
+    const headers = { "x-ratelimit-reason": reason, ...(retryAfterMs < Infinity && { "retry-after": `${Math.max(1, Math.ceil(retryAfterMs / 1000))}` }) };
+    return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) }, headers);
+  }
+}
+
+/** @param {number} status @param {object} body @param {Record<string, string>} [headers] */
+const reply = (status, body, headers = {}) => ({ status, headers, text: JSON.stringify(body) });

@@ -1,0 +1,70 @@
+// The applications of testnet/internal/frameworks, whose package comment describes them: node apps.mjs express|fastify|hono NODE
+
+import fs from "node:fs";
+import http from "node:http";
+import { getRequestListener } from "@hono/node-server";
+import express from "express";
+import Fastify from "fastify";
+import { Hono } from "hono";
+import { Client } from "openclaw-edge";
+import * as forExpress from "openclaw-edge/express";
+import * as forFastify from "openclaw-edge/fastify";
+import * as forHono from "openclaw-edge/hono";
+
+const [framework, node] = process.argv.slice(2);
+const routes = Object.entries(JSON.parse(fs.readFileSync(new URL("../../testdata/middleware.json", import.meta.url))).routes);
+const client = new Client({ nodes: [node], onFailure: "closed", timeout: 60_000 });
+const proxy = "127.0.0.1";
+
+function optionsOf({ limit, key, skip, on_denied, count, capacity, refill_rate }, header, onDenied) {
+  return {
+    client, limit, count, capacity,
+    refillRate: refill_rate,
+    key: key === "number" ? (request) => Number(header(request, "x-user")) : key,
+    skip: skip && (async (request) => header(request, "x-skip")),
+    onDenied: on_denied && onDenied,
+  };
+}
+
+function statusOf(text = "200") {
+  if (text === "throw") throw new Error("thrown by the test");
+  return Number(text);
+}
+
+const header = (request, name) => request.headers[name];
+
+const listeners = {
+  express() {
+    const app = express().set("trust proxy", proxy).set("env", "test");
+    const onDenied = (req, res) => res.status(418).type("text").send(res.locals.rateLimit.reason);
+    for (const [name, rules] of routes) {
+      const limits = rules.map((rule) => forExpress.rateLimit(optionsOf(rule, header, onDenied)));
+      app.use(`/${name}`, express.Router().use(limits, (req, res) => res.status(statusOf(req.query.status)).send("hello")));
+    }
+    return app;
+  },
+  async fastify() {
+    const app = Fastify({ trustProxy: proxy });
+    const onDenied = (request, reply, result) => void setImmediate(() => reply.code(418).send(result.reason));
+    for (const [name, rules] of routes) {
+      app.register(async (scope) => {
+        for (const rule of rules) scope.addHook("onRequest", forFastify.rateLimit(optionsOf(rule, header, onDenied)));
+        scope.get("/*", (request, reply) => reply.code(statusOf(request.query.status)).send("hello"));
+      }, { prefix: `/${name}` });
+    }
+    await app.ready();
+    return app.routing;
+  },
+  hono() {
+    const app = new Hono().onError((error, c) => c.text("", 500));
+    const onDenied = (c) => c.text(c.get("rateLimit").reason, 418);
+    for (const [name, rules] of routes) {
+      const limits = rules.map((rule) => forHono.rateLimit({ ...optionsOf(rule, (c, name) => c.req.header(name), onDenied), trustedProxies: [proxy] }));
+      app.route(`/${name}`, new Hono().use(...limits).get("*", (c) => new Response("hello", { status: statusOf(c.req.query("status")) })));
+    }
+    return getRequestListener(app.fetch);
+  },
+};
+
+const listener = await listeners[framework]();
+for (const fd of [3, 4]) http.createServer(listener).listen({ fd });

@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import { Worker } from "node:worker_threads";
+import { once } from "node:events";
+import test from "node:test";
+import { Hono } from "hono";
+import { Client, UnavailableError } from "openclaw-edge";
+import { rateLimit } from "openclaw-edge/hono";
+import { FakeClient } from "openclaw-edge/testing";
+import { clientBehind, networkTest } from "../src/address.js";
+
+test("an unknown option gets one warning", (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  for (let i = 0; i < 2; i++) rateLimit({ client: new FakeClient(), limit: "l", keyGenerator() {}, timeout: 5, count: "failure" });
+  assert.deepEqual(warn.mock.calls.map((call) => call.arguments[0]), [
+    "openclaw-edge: the option keyGenerator is ignored; use key",
+    "openclaw-edge: the option timeout is ignored; set it on the client",
+    'openclaw-edge: the option count is ignored; it must be "failed", "successful" or a function',
+  ]);
+});
+
+test("the client is the rightmost address that is not trusted", () => {
+  const trusts = networkTest(["10.0.0.0/8", "2001:db8::1"]);
+  for (const [peer, forwarded, want] of [
+    ["203.0.113.7", "1.1.1.1", "203.0.113.7"],
+    ["::ffff:10.0.0.1", "1.1.1.1, 2.2.2.2:80,, 10.9.9.9", "2.2.2.2"],
+    ["2001:db8::1", "1.1.1.1, [2001:db8::2]:80", "2001:db8::2"],
+    ["10.0.0.1", "1.1.1.1, unknown", "10.0.0.1"],
+  ]) assert.equal(clientBehind(peer, [forwarded], trusts), want);
+  for (const invalid of [["loopback"], ["10.0.0.0/33"], "10.0.0.1"]) assert.throws(() => networkTest(invalid), TypeError);
+});
+
+test("the fake allows, denies and fails on request", async () => {
+  const client = new FakeClient({ onFailure: "closed" });
+  const app = new Hono().use(rateLimit({ client, limit: "api", key: () => 7n, cost: 2, count: "failed" })).get("/", (c) => c.text("hello"));
+  const statuses = [];
+  for (const tell of [() => {}, () => client.deny(), () => client.deny({ reason: "blocked" }), () => client.fail(), () => client.allow()]) {
+    tell();
+    statuses.push((await app.request("/")).status);
+  }
+  assert.deepEqual(statuses, [200, 429, 403, 503, 200]);
+  assert.deepEqual(client.calls.slice(0, 2), ["take", "refund"].map((operation) => ({ operation, limit: "api", key: "7", params: { cost: "2" } })));
+  await client.reserve("llm", { org: 0 }, { cost: 9 }, (reservation) => reservation.report(4));
+  assert.deepEqual(client.calls.slice(-2).map(({ params }) => params), [{ org: "0", cost: "9", ttl: "60000ms" }, { used: "4" }]);
+  client.fail();
+  await assert.rejects(client.charge("api", "ann", { cost: 1 }), UnavailableError);
+});
+
+test("a stall of the event loop is not a failure of the node", async (t) => {
+  const node = new Worker(`const server = require("node:http").createServer((req, res) => res.writeHead(429).end('{"allowed":false}'));
+    server.listen(0, "127.0.0.1", () => require("node:worker_threads").parentPort.postMessage(server.address().port));`, { eval: true });
+  t.after(() => node.terminate());
+  const client = new Client({ nodes: [`http://127.0.0.1:${(await once(node, "message"))[0]}`], onFailure: "open", timeout: 1500, onError() {} });
+  const result = client.take("l", "ann");
+  await new Promise(setImmediate);
+  await new Promise(setImmediate); // the connection is being made
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1600);
+  assert.equal((await result).degraded, false);
+});

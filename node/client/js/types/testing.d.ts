@@ -1,0 +1,47 @@
+import { Client } from "./client.js";
+export type FakeCall = {
+    /**
+     * As in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets.
+     */
+    operation: string;
+    /**
+     * Of a renewal or settlement, that of its reservation.
+     */
+    limit: string;
+    /**
+     * "" with named keys.
+     */
+    key: string;
+    /**
+     * Such as the cost, amounts and named keys.
+     */
+    params: Record<string, string>;
+};
+/**
+ * @typedef {object} FakeCall
+ * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets.
+ * @property {string} limit  Of a renewal or settlement, that of its reservation.
+ * @property {string} key  "" with named keys.
+ * @property {Record<string, string>} params  Such as the cost, amounts and named keys.
+ */
+/** A client for an application's tests. It counts nothing: it allows every request until it is told to deny or to fail, and records the calls. */
+export declare class FakeClient extends Client {
+    /** @type {FakeCall[]} The calls so far. */
+    calls: FakeCall[];
+    /** @param {{onFailure?: "open" | "closed"}} [options]  Default: "open" */
+    constructor({ onFailure }?: {
+        onFailure?: "open" | "closed";
+    });
+    /** Makes later takes and reservations succeed. */
+    allow(): void;
+    /**
+     * Makes later takes and reservations be denied.
+     * @param {{reason?: "rate_limited" | "undecided" | "blocked" | "exceeds_capacity", retryAfterMs?: number}} [denial]  Default: rate_limited, for 1 s
+     */
+    deny({ reason, retryAfterMs }?: {
+        reason?: "rate_limited" | "undecided" | "blocked" | "exceeds_capacity";
+        retryAfterMs?: number;
+    }): void;
+    /** Makes later calls end as in an outage. */
+    fail(): void;
+}

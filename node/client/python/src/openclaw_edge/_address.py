@@ -1,0 +1,48 @@
+"""IP addresses, and the client behind trusted proxies. node/internal/forwarded explains the rule."""
+
+import ipaddress
+import re
+from collections.abc import Sequence
+
+Address = ipaddress.IPv4Address | ipaddress.IPv6Address
+Network = ipaddress.IPv4Network | ipaddress.IPv6Network
+
+LOOPBACK = ipaddress.IPv4Address("127.0.0.1")
+NAT64 = ipaddress.IPv6Network("64:ff9b::/96")
+MAX_HOPS = 32
+WITH_PORT = re.compile(r"\[(.*)\](?::\d+)?|([\d.]+):\d+")
+
+
+def parse(text: str) -> Address | None:
+    """Reads an address, with or without brackets and a port. It unmaps an IPv4-mapped address and drops the zone."""
+    if match := WITH_PORT.fullmatch(text):
+        text = match[1] or match[2] or ""
+    try:
+        address = ipaddress.ip_address(text.partition("%")[0])
+    except ValueError:
+        return None
+    return address.ipv4_mapped or address if isinstance(address, ipaddress.IPv6Address) else address
+
+
+def key_of(address: Address) -> str:
+    """Returns the default key of a client, which for IPv6 is its /64 network."""
+    if isinstance(address, ipaddress.IPv4Address):
+        return str(address)
+    if address in NAT64:
+        return str(ipaddress.IPv4Address(address.packed[12:]))
+    return str(ipaddress.IPv6Network((address, 64), strict=False))
+
+
+def networks(texts: str | Sequence[str]) -> list[Network]:
+    try:
+        return [ipaddress.ip_network(text.strip(), strict=False) for text in (texts.split(",") if isinstance(texts, str) else texts)]
+    except ValueError as error:
+        raise ValueError(f'trusted_proxies must list addresses or networks, such as ["10.0.0.0/8"]: {error}') from None
+
+
+def client_behind(peer: Address, forwarded: Sequence[bytes], trusted: Sequence[Network]) -> Address:
+    """Returns the rightmost address that is not a trusted proxy."""
+    hops = [hop.strip() for hop in b",".join(forwarded).decode("latin-1").split(",") if hop.strip()][-MAX_HOPS:]
+    while hops and any(peer in network for network in trusted) and (sender := parse(hops.pop())):
+        peer = sender
+    return peer

@@ -1,0 +1,111 @@
+"""A decorator that limits single Django views."""
+
+import asyncio
+import functools
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any, Literal, TypeVar, cast
+
+from asgiref.sync import sync_to_async
+from django.core.exceptions import BadRequest, DisallowedHost, PermissionDenied
+from django.http import Http404, HttpRequest, HttpResponse
+
+from . import _calls
+from ._guard import CLIENT, Count, Guard, Pass, RequestKey, Rule
+from ._problem import merge_headers
+from ._request import Request
+from ._sync import Client
+from ._types import Amounts
+
+__all__ = ["rate_limit"]
+
+View = TypeVar("View", bound=Callable[..., Any])
+
+STATUS_OF_ERRORS = {Http404: 404, PermissionDenied: 403, BadRequest: 400}
+
+
+def rate_limit(
+    client: Client,
+    limit: str,
+    *,
+    key: Callable[[HttpRequest], RequestKey] | Literal["config"] | None = None,
+    cost: int | Callable[[HttpRequest], int] | None = None,
+    amounts: Callable[[HttpRequest], Amounts] | None = None,
+    capacity: int | Callable[[HttpRequest], int] | None = None,
+    refill_rate: float | str | Callable[[HttpRequest], float | str] | None = None,
+    skip: Callable[[HttpRequest], object] | None = None,
+    count: Count | None = None,
+    on_denied: Callable[[HttpRequest], HttpResponse] | None = None,
+    trusted_proxies: str | Sequence[str] | None = None,
+) -> Callable[[View], View]:
+    """Returns a decorator for a view, which finds the Result in request.rate_limit.
+
+    It has the options of ASGIMiddleware, but its functions get Django's request, with `user`. on_denied is a view without further
+    arguments. For an async view, the client and these functions run in a thread, so they may use the database.
+    """
+    if not isinstance(client, Client):
+        raise TypeError("rate_limit requires a Client, also for async views")
+    guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies))
+
+    def before(request: HttpRequest) -> Pass | HttpResponse:
+        verdict = client._run(guard.check(_request_of(request), request))
+        request.rate_limit = verdict.result
+        if isinstance(verdict, Pass):
+            return verdict
+        if on_denied and verdict.result is not None:
+            return _add_headers(on_denied(request), verdict.limit_headers)
+        return HttpResponse(verdict.body(), status=verdict.status, headers=verdict.headers)
+
+    def after(passed: Pass, outcome: HttpResponse | Exception) -> HttpResponse:
+        if isinstance(outcome, Exception):
+            client._run(guard.finish(passed, next((code for kind, code in STATUS_OF_ERRORS.items() if isinstance(outcome, kind)), 500)))
+            raise outcome
+        client._run(guard.finish(passed, outcome.status_code))
+        return _add_headers(outcome, dict(passed.result.headers))
+
+    def decorate(view: View) -> View:
+        def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
+            if not isinstance(passed := before(request), Pass):
+                return passed
+            try:
+                outcome = view(request, *args, **kwargs)
+            except Exception as error:
+                outcome = error
+            return after(passed, outcome)
+
+        async def limited_async(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
+            if not isinstance(passed := await sync_to_async(before)(request), Pass):
+                return passed
+            try:
+                outcome = await view(request, *args, **kwargs)
+            except Exception as error:
+                outcome = error
+            return await sync_to_async(after)(passed, outcome)
+
+        return cast(View, functools.wraps(view)(limited_async if asyncio.iscoroutinefunction(view) else limited))
+
+    return decorate
+
+
+def _request_of(request: HttpRequest) -> Request:
+    """Reads META, which Django also fills under ASGI, and which its proxy middleware changes."""
+
+    def host() -> str:
+        try:
+            return str(request.get_host())
+        except DisallowedHost:
+            return ""
+
+    decoded = {"PATH_INFO": request.path_info}  # Django has decoded these as UTF-8, whereas WSGI has one character for each byte
+    if scope := getattr(request, "scope", None):
+        decoded |= {name: request.META.get(name, "") for name in ("SCRIPT_NAME", "QUERY_STRING")}
+        if CLIENT in scope:
+            request.META.setdefault(CLIENT, scope[CLIENT])
+    environ = request.META | {name: _calls.to_bytes(text).decode("latin-1") for name, text in decoded.items()}
+    return replace(Request._from_wsgi(environ, (_calls.to_bytes(request.path),), host), raw=request.META)
+
+
+def _add_headers(response: HttpResponse, headers: dict[str, str]) -> HttpResponse:
+    for name, value in merge_headers(response.items(), headers):
+        response[name] = value
+    return response

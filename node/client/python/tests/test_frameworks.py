@@ -1,0 +1,126 @@
+"""What is particular to ASGI, WSGI, FastAPI and Django. testnet/internal/frameworks plays the scenarios that all languages share."""
+
+import asyncio
+import time
+import uuid
+
+import pytest
+from django.conf import settings
+from django.http import Http404, HttpResponse
+from django.test import AsyncRequestFactory
+from fastapi import Depends, FastAPI, WebSocket
+from fastapi.testclient import TestClient
+from starlette.websockets import WebSocketDisconnect
+
+from openclaw_edge import ASGIMiddleware, AsyncClient, Client, UnavailableError, WSGIMiddleware, django
+from openclaw_edge.fastapi import rate_limit
+from openclaw_edge.testing import FakeAsyncClient, FakeCall, FakeClient
+
+
+def test_blocking_code_is_not_a_failure_of_the_node(node, options, key):
+    async def block():
+        time.sleep(2.1)
+
+    async def main():
+        async with AsyncClient(node, **{**options, "timeout": 2}) as client:
+            return (await asyncio.gather(client.take("uploads", key), block()))[0]
+
+    assert not asyncio.run(main()).degraded
+
+
+def wsgi_statuses(app, *environs):
+    statuses = []
+    for environ in environs:
+        app({"REQUEST_METHOD": "GET", "PATH_INFO": "/", **environ}, lambda status, *_: statuses.append(int(status[:3])))
+    return statuses
+
+
+def hello(_environ, start_response):
+    start_response("200 OK", [])
+    return []
+
+
+def test_unix_socket_is_a_trusted_proxy_and_tcp_gets_one_warning(node, options, caplog):
+    app = WSGIMiddleware(hello, Client(node, **options), "site", cost=4)
+    over_socket = [{"REMOTE_ADDR": "", "HTTP_X_FORWARDED_FOR": f"1.1.1.1, 198.51.100.{host}"} for host in (1, 1, 2)]
+    assert (wsgi_statuses(app, *over_socket), caplog.messages) == ([200, 429, 200], [])
+    app = WSGIMiddleware(hello, Client(node, **options), "site", cost=4)
+    assert wsgi_statuses(app, *({**environ, "REMOTE_ADDR": "10.1.2.3"} for environ in over_socket)) == [200, 429, 429]
+    assert ["set trusted_proxies" in message for message in caplog.messages] == [True]
+
+
+@pytest.mark.parametrize("path", ["/login", "/api/login"])
+def test_when_matches_below_the_root_path(node, options, key, path):
+    app = ASGIMiddleware(FastAPI(root_path="/api"), AsyncClient(node, **options), "routes")
+    assert [TestClient(app).post(path, headers={"X-User-ID": key}).status_code for _ in range(2)] == [404, 429]
+
+
+def test_address_from_the_server_is_the_client_also_with_conditions(node, options):
+    sent = []
+
+    async def send(message):
+        sent.append(message.get("status"))
+
+    async def main():
+        app = ASGIMiddleware(FastAPI(), AsyncClient(node, **options), "site", key="config", cost=4)
+        for forged in (b"198.51.100.8", b"198.51.100.9"):  # the node trusts loopback, but Uvicorn has decided
+            scope = {"type": "http", "method": "GET", "path": "/", "client": ("127.0.0.9", 0), "headers": [(b"x-forwarded-for", forged)]}
+            await app(scope, None, send)
+
+    asyncio.run(main())
+    assert sent[::2] == [404, 429]
+
+
+def test_dependency_limits_websockets():
+    limiter, app = FakeAsyncClient(), FastAPI()
+
+    @app.websocket("/chat")
+    async def chat(socket: WebSocket, _=Depends(rate_limit(limiter, "chat"))):  # noqa: B008
+        await socket.accept()
+
+    with TestClient(app).websocket_connect("/chat"):
+        limiter.deny()
+    with pytest.raises(WebSocketDisconnect), TestClient(app).websocket_connect("/chat"):
+        pass
+
+
+def test_decorator_limits_async_views():
+    if not settings.configured:
+        settings.configure(ALLOWED_HOSTS=["*"])
+    limiter = FakeClient()
+
+    @django.rate_limit(limiter, "api", key=lambda _: uuid.UUID(int=7), count=lambda status: status != 404)
+    async def view(_request, found):
+        if not found:
+            raise Http404
+        return HttpResponse()
+
+    assert asyncio.run(view(AsyncRequestFactory().get("/"), True)).status_code == 200
+    with pytest.raises(Http404):
+        asyncio.run(view(AsyncRequestFactory().get("/"), False))
+    limiter.deny("blocked")
+    assert asyncio.run(view(AsyncRequestFactory().get("/"), True)).status_code == 403
+    assert [(call.operation, call.key[-3:]) for call in limiter.calls] == [(name, "007") for name in ("take", "take", "refund", "take")]
+
+
+def test_async_skip_is_an_error_and_skips_nothing():
+    async def skip(_):
+        return False
+
+    with pytest.raises(TypeError, match="must not be async"):
+        wsgi_statuses(WSGIMiddleware(hello, FakeClient(), "api", skip=skip), {})
+
+
+def test_fake_fails_and_recovers_on_request():
+    limiter = FakeClient(on_failure="closed")
+    limiter.fail()
+    assert limiter.take("api", 0).degraded
+    with pytest.raises(UnavailableError):
+        limiter.charge("api", "ann")
+    limiter.allow()
+    with limiter.reserve("llm", {"org": 0}, cost=9) as reservation:
+        reservation.report(4)
+    assert limiter.calls[-2:] == [
+        FakeCall("reserve", "llm", "", {"org": "0", "cost": "9", "ttl": "60.000s"}),
+        FakeCall("settle", "llm", "", {"used": "4"}),
+    ]

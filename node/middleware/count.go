@@ -1,0 +1,58 @@
+package middleware
+
+import (
+	"bufio"
+	"cmp"
+	"net"
+	"net/http"
+)
+
+// serveAndRefund calls next, and then gives the request's tokens back unless its response counts. A panic is a response with the status 500.
+func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, refund func() error) {
+	recorder, status := &statusRecorder{ResponseWriter: w}, http.StatusInternalServerError
+	defer func() {
+		if g.Count(status) {
+			return
+		}
+		if err := refund(); err != nil && isDue(&g.saidRefund) {
+			g.log().Error("could not refund a request that does not count", "limit", g.Limit, "err", err)
+		}
+	}()
+	next.ServeHTTP(recorder, r)
+	if status = cmp.Or(recorder.status, http.StatusOK); recorder.status == 0 && r.Context().Err() != nil {
+		status = statusAbandoned
+	}
+}
+
+// statusAbandoned stands for a handler that has given up without a response, because its client has left. nginx logs the same number.
+const statusAbandoned = 499
+
+// statusRecorder notes the status of a response. It keeps streaming and WebSockets working.
+type statusRecorder struct {
+	http.ResponseWriter
+	status int // 0: none was written
+}
+
+func (w *statusRecorder) WriteHeader(status int) {
+	if w.status == 0 && (status >= http.StatusOK || status == http.StatusSwitchingProtocols) {
+		w.status = status
+	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w *statusRecorder) Write(b []byte) (int, error) {
+	w.status = cmp.Or(w.status, http.StatusOK)
+	return w.ResponseWriter.Write(b)
+}
+
+func (w *statusRecorder) Flush() {
+	w.status = cmp.Or(w.status, http.StatusOK)
+	_ = http.NewResponseController(w.ResponseWriter).Flush() // http.Flusher has no error
+}
+
+func (w *statusRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	w.status = cmp.Or(w.status, http.StatusSwitchingProtocols)
+	return http.NewResponseController(w.ResponseWriter).Hijack()
+}
+
+func (w *statusRecorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }

@@ -1,0 +1,268 @@
+package frameworks
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/testnet/process"
+)
+
+const (
+	clientDir = "../../../node/client"
+	token     = "the-api-token-of-the-tests"
+	patience  = time.Minute
+
+	limits = `
+version: 1
+legacy_headers: true
+keys: {org: {header: X-Org}}
+limits:
+  - {name: by-address, key: ip, capacity: 2, window: lifetime}
+  - {name: roomy, key: ip, capacity: 1000, window: lifetime}
+  - {name: per-org, key: org, capacity: 2, refill_rate: 1/d}
+  - {name: two, capacity: 2, window: lifetime}
+  - {name: sized, key: ip, capacity: 100, refill_rate: 100, sized_by: caller}
+  - {name: exact, key: ip, capacity: 2, window: lifetime, strict: true}
+  - {name: guesses, key: ip, capacity: 2, window: lifetime, when: {path: /failed/login}}
+  - {name: route, key: ip, capacity: 1, window: lifetime, when: [{path: [/login, /mounted/full]}, {host: admin.example.com}]}
+  - {name: private, key: ip, capacity: 3, window: lifetime, unless: {path: [/public, /mounted/exempt]}}
+groups:
+  site: [by-address, route]
+  both: [by-address, roomy]
+  routes: [route, private]
+`
+)
+
+var flavors = []string{"express", "fastify", "hono", "asgi", "fastapi", "wsgi", "django", "net/http", "embedded"}
+
+func TestMain(m *testing.M) {
+	code := m.Run()
+	process.Cleanup()
+	os.Exit(code)
+}
+
+type scenario struct {
+	Name         string
+	Only, Except []string // flavors
+	Via          string   // "": direct
+	Log          string   // the application must log this once
+	Steps        []step
+}
+
+// A step sends one request for each wanted status. In headers, $K and $N are a key and a number that no other run uses.
+type step struct {
+	Path     string
+	Headers  map[string]string
+	Want     []int
+	Parallel bool // the requests are sent at once, and the statuses sorted
+	Settle   bool // after each response, wait for its refund
+
+	// Of the last response.
+	Body    string              // a regular expression
+	Fields  map[string]string   // regular expressions for header fields
+	Members map[string][]string // the sorted names in header fields
+}
+
+func TestMiddleware(t *testing.T) {
+	if testing.Short() {
+		t.Skip("short: it starts Node.js, Python and nginx")
+	}
+	text, err := os.ReadFile(clientDir + "/testdata/middleware.json")
+	must(t, err)
+	var table struct {
+		Routes    map[string][]rule
+		Scenarios []scenario
+	}
+	in := json.NewDecoder(bytes.NewReader(text))
+	in.DisallowUnknownFields()
+	must(t, in.Decode(&table))
+	n := startNode(t)
+	for _, flavor := range flavors {
+		t.Run(flavor, func(t *testing.T) {
+			t.Parallel()
+			a := startApp(t, flavor, "http://"+n.HTTP, table.Routes)
+			for via := range a.addrs {
+				for _, path := range []string{"/plain/", "/conditional/"} {
+					t.Run("two clients get two buckets, "+via+" "+path, func(t *testing.T) { checkClients(t, a.addrs[via], path) })
+				}
+			}
+			for _, s := range table.Scenarios {
+				if !slices.Contains(s.Except, flavor) && (s.Only == nil || slices.Contains(s.Only, flavor)) {
+					t.Run(s.Name, func(t *testing.T) { play(t, a, s, flavor != "embedded", n) })
+				}
+			}
+			if log := a.log.String(); strings.Count(log, "\n") != 1 {
+				t.Errorf("want one warning in the log:\n%s", log)
+			}
+		})
+	}
+}
+
+func startNode(t *testing.T) *process.Node {
+	n := process.Start(t, process.Options{Node: "edge-1", Env: []string{"OPENCLAW_API_TOKEN=" + token},
+		Config: limits + "api: {token_env: OPENCLAW_API_TOKEN, require_token: true}\n"})
+	n.Ready(patience)
+	n.Eventually(patience, "a coordinator", func() bool { return n.Metric("openclaw_strict_available") == 1 })
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+n.HTTP+"/-/plans/org=blocked", strings.NewReader(`{"blocked":"abuse"}`))
+	must(t, err)
+	req.Header.Set("Authorization", "Bearer "+n.Token())
+	resp, err := http.DefaultClient.Do(req)
+	must(t, err)
+	must(t, resp.Body.Close())
+	return n
+}
+
+// checkClients wants each client to have a bucket of 2, whatever it claims to be.
+func checkClients(t *testing.T, addr, path string) {
+	for range 2 {
+		v, forged := newVisitor(addr), newVisitor(addr)
+		var got []int
+		for _, claim := range []string{"", "203.0.113.9", "", forged.ip.String(), "198.51.100.1, 127.0.0.1"} {
+			got = append(got, v.get(t, path, map[string]string{"X-Forwarded-For": claim}).status)
+		}
+		if want := []int{200, 200, 429, 429, 429}; !slices.Equal(got, want) {
+			t.Fatalf("%s got %v, want %v", v.ip, got, want)
+		}
+	}
+}
+
+// play plays a scenario. remote says that the application uses the node n.
+func play(t *testing.T, a *app, s scenario, remote bool, n *process.Node) {
+	v := newVisitor(a.addrs[cmp.Or(s.Via, "direct")])
+	for i, step := range s.Steps {
+		if step.Headers["X-Org"] == "blocked" && !remote {
+			continue // an embedded node has no API to block with
+		}
+		responses := make([]response, len(step.Want))
+		var wg sync.WaitGroup
+		for j := range responses {
+			if wg.Go(func() { responses[j] = v.get(t, step.Path, step.Headers) }); !step.Parallel {
+				wg.Wait()
+			}
+			if step.Settle && remote {
+				v.awaitRefund(t, n, responses[j])
+			}
+		}
+		wg.Wait()
+		if problem := step.check(responses); problem != "" {
+			t.Fatalf("step %d, %s: %s", i+1, step.Path, problem)
+		}
+	}
+	if s.Log != "" {
+		eventually(t, "a warning", func() bool { return strings.Contains(a.log.String(), s.Log) })
+	}
+}
+
+// check returns what is wrong with the responses, or "".
+func (s *step) check(responses []response) string {
+	var got []int
+	for _, r := range responses {
+		got = append(got, r.status)
+	}
+	if s.Parallel {
+		slices.Sort(got)
+	}
+	last := responses[len(responses)-1]
+	if !slices.Equal(got, s.Want) || !regexp.MustCompile(s.Body).MatchString(last.body) {
+		return fmt.Sprintf("got %v and %q, want %v and %q", got, last.body, s.Want, s.Body)
+	}
+	for name, want := range s.Fields {
+		if value := strings.Join(last.header.Values(name), ", "); !regexp.MustCompile(want).MatchString(value) {
+			return fmt.Sprintf("%s is %q, want %q", name, value, want)
+		}
+	}
+	for name, want := range s.Members {
+		if got := membersOf(last.header, name); !slices.Equal(got, want) {
+			return fmt.Sprintf("%s names %q, want %q", name, got, want)
+		}
+	}
+	return ""
+}
+
+func membersOf(h http.Header, field string) (names []string) {
+	for _, m := range regexp.MustCompile(`"([^"]*)";`).FindAllStringSubmatch(strings.Join(h.Values(field), ", "), -1) {
+		names = append(names, m[1])
+	}
+	return slices.Sorted(slices.Values(names))
+}
+
+// visitor is a client with an address of its own.
+type visitor struct {
+	ip     net.IP
+	number string
+	addr   string // that it sends to
+}
+
+var visitors atomic.Int32
+
+func newVisitor(addr string) *visitor {
+	n := visitors.Add(1)
+	return &visitor{ip: net.IPv4(127, 1, byte(n/200), byte(1+n%200)), number: fmt.Sprint(1000 + n), addr: addr}
+}
+
+type response struct {
+	status int
+	header http.Header
+	body   string
+}
+
+// get repeats a request while nginx is starting.
+func (v *visitor) get(t *testing.T, path string, headers map[string]string) (r response) {
+	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: v.ip}}
+	browser := &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}}
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+v.addr+path, nil)
+	for name, value := range headers {
+		if value != "" {
+			req.Header.Set(name, strings.NewReplacer("$K", "key"+v.number, "$N", v.number).Replace(value))
+		}
+	}
+	resp, err := browser.Do(req)
+	for began := time.Now(); err != nil && time.Since(began) < patience; time.Sleep(20 * time.Millisecond) {
+		resp, err = browser.Do(req)
+	}
+	if err != nil {
+		t.Error(err)
+		return r
+	}
+	defer func() { _ = resp.Body.Close() }()
+	body, _ := io.ReadAll(resp.Body)
+	return response{resp.StatusCode, resp.Header, string(body)}
+}
+
+// awaitRefund waits until the visitor has used nothing. Some frameworks send the refund after the response.
+func (v *visitor) awaitRefund(t *testing.T, n *process.Node, after response) {
+	eventually(t, fmt.Sprint("a refund after status ", after.status), func() bool {
+		var usage api.Usage
+		return n.Get("/v1/usage?ip="+v.ip.String(), &usage) && !slices.ContainsFunc(usage.Limits, func(l api.Used) bool { return l.Used > 0 })
+	})
+}
+
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for began := time.Now(); !ok(); time.Sleep(5 * time.Millisecond) {
+		if time.Since(began) > patience/4 {
+			t.Fatal("waited in vain for ", what)
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
