@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -13,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/internal/inbound"
+	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/middleware"
 )
 
@@ -55,7 +57,7 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	if headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders}); !res.Allowed {
 		return res.Tightest().Limit.Name, nil, nil
 	}
-	if m.Count != nil {
+	if m.Count != nil && !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }) {
 		taken := r.Clone(r.Context()) // the handler may change its headers
 		refund = func() error {
 			again := decision.Request{Key: key}

@@ -27,10 +27,7 @@ const (
 
 // The attributes of a description.
 const (
-	// AttrKeys is "auto" if the application has chosen no key, and the one in the URL is only a default. A second value "config" asks for the keys
-	// that the config defines, even where the default would otherwise be used.
-	AttrKeys = "keys"
-
+	AttrKeys   = "keys" // "auto": the application has chosen no key, and the one in the URL, if any, is only a default
 	AttrPeer   = "peer" // the IP address of the client's connection
 	AttrMethod = "method"
 	AttrHost   = "host"

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
@@ -52,9 +51,6 @@ func (r *Request) Has(attribute string) bool { return r.http != nil || r.form.Ha
 
 // AutoKeys reports whether the description leaves the choice of keys to the node.
 func (r *Request) AutoKeys() bool { return r.form.Get(api.AttrKeys) == "auto" }
-
-// ConfiguredKeys reports whether the description asks for the keys that the config defines, whatever the limits are.
-func (r *Request) ConfiguredKeys() bool { return slices.Contains(r.form[api.AttrKeys], "config") }
 
 // AppPaths returns the other paths under which the application's routers see the request, such as without the prefix of a mounted router.
 func (r *Request) AppPaths() []string {

@@ -104,7 +104,7 @@ func TestPeersAreLimitedByTheirNetwork(t *testing.T) {
 	})})
 	for from, want := range map[string]string{
 		"10.0.0.7:5000": "10.0.0.7", "[::ffff:10.0.0.7]:5000": "10.0.0.7",
-		"[2001:db8:1:2:3::4]:5000": "2001:db8:1:2::/64", "[2001:db8:1:2:aaaa::]:1": "2001:db8:1:2::/64", "@": "@",
+		"[2001:db8:1:2:3::4]:5000": "2001:db8:1:2::/64", "[2001:db8:1:2:aaaa::]:1": "2001:db8:1:2::/64", "@": "127.0.0.1",
 	} {
 		if ask(func(r *http.Request) { r.RemoteAddr = from }); key != want {
 			t.Errorf("%s: %s, want %s", from, key, want)

@@ -54,7 +54,7 @@ func (c *Client) newGuard(cfg middleware.Config) *guard {
 // take implements middleware.RefundableTake.
 func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, refund func() error, err error) {
 	take := call{path: onKey("take", g.Limit, key, g.Cost), needs: &g.needs}
-	if key == "" {
+	if key == "" || g.ConfiguredKeys {
 		take.path = onKeys("take", g.Limit, keys, g.Cost)
 	}
 	for name, value := range g.Params(r) {
@@ -78,7 +78,7 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	if res.setHeader(answer); !res.Allowed {
 		return res.Limit, nil, nil
 	}
-	if g.Count != nil && res.Limit != "" {
+	if g.Count != nil && res.Limit != "" && !res.Backup {
 		refund = func() error { return g.client.refund(context.WithoutCancel(r.Context()), take) }
 	}
 	return "", refund, nil
@@ -108,9 +108,6 @@ func (g *guard) describe(r *http.Request) string {
 		needs = *known
 	}
 	description := api.Describe(r, needs, g.Key == nil && g.Keys == nil)
-	if g.ConfiguredKeys {
-		description += "&" + api.AttrKeys + "=config"
-	}
 	if client := forwarded.Client(r, g.TrustedProxies); client.IsValid() {
 		description += "&" + api.AttrClient + "=" + client.String()
 	}

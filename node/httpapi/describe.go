@@ -23,7 +23,7 @@ func (s *API) describe(w http.ResponseWriter, r *http.Request, c *call) error {
 		return err
 	}
 	limits := s.decisions.Limits(&c.req)
-	ownKeys := described.AutoKeys() && (c.req.Key == "" || described.ConfiguredKeys() || inbound.OwnKeys(limits))
+	ownKeys := described.AutoKeys() && (c.req.Key == "" || inbound.OwnKeys(limits))
 	if needs := inbound.Needs(&described, limits, ownKeys); needs != nil {
 		w.Header()[api.HeaderNeeds] = []string{strings.Join(needs, ", ")}
 		return &api.Refusal{Status: http.StatusPreconditionRequired,

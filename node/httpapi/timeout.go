@@ -25,7 +25,7 @@ func (s *API) checkTimeout(w http.ResponseWriter, r *http.Request, req *decision
 		return nil
 	}
 	if waits, err := strconv.Atoi(r.Header[timeoutHeader][0]); err != nil || waits >= strictTimeout {
-		return nil
+		return nil //nolint:nilerr // a malformed header announces nothing
 	}
 	needed := strconv.Itoa(strictTimeout)
 	w.Header()[api.HeaderTimeout] = []string{needed}

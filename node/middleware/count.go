@@ -3,15 +3,18 @@ package middleware
 import (
 	"bufio"
 	"cmp"
+	"context"
+	"errors"
 	"net"
 	"net/http"
 )
 
-// serveAndRefund calls next, and then gives the request's tokens back unless its response counts. A panic is a response with the status 500.
+// serveAndRefund calls next, and then gives the request's tokens back unless its response counts. A panic before a response is a status of 500.
+// A request whose client has left always counts, as its work may have been done.
 func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, refund func() error) {
-	recorder, status := &statusRecorder{ResponseWriter: w}, http.StatusInternalServerError
+	recorder, unwritten := &statusRecorder{ResponseWriter: w}, http.StatusInternalServerError
 	defer func() {
-		if g.Count(status) {
+		if errors.Is(r.Context().Err(), context.Canceled) || g.Count(cmp.Or(recorder.status, unwritten)) {
 			return
 		}
 		if err := refund(); err != nil && isDue(&g.saidRefund) {
@@ -19,13 +22,8 @@ func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http
 		}
 	}()
 	next.ServeHTTP(recorder, r)
-	if status = cmp.Or(recorder.status, http.StatusOK); recorder.status == 0 && r.Context().Err() != nil {
-		status = statusAbandoned
-	}
+	unwritten = http.StatusOK
 }
-
-// statusAbandoned stands for a handler that has given up without a response, because its client has left. nginx logs the same number.
-const statusAbandoned = 499
 
 // statusRecorder notes the status of a response. It keeps streaming and WebSockets working.
 type statusRecorder struct {

@@ -160,6 +160,9 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 		return nil
 	}
 	if err := args.Only("parameter", s.ArgNames(req)); err != nil {
+		if args.Value("capacity") != "" && args.Value("refill_rate") != "" && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {
+			return api.Refuse("%v, or set sized_by: caller in the limit's config", err)
+		}
 		return err
 	}
 	var keyRoom, amountRoom [8]string

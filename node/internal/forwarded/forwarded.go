@@ -74,16 +74,18 @@ func Peer(r *http.Request) (netip.Addr, bool) {
 // Client returns a request's client if the application has settled who that is: it names its trusted proxies, or earlier middleware has replaced
 // RemoteAddr by an address without a port, or has called WithClient. Otherwise the result is the zero Addr.
 func Client(r *http.Request, trusted []netip.Prefix) netip.Addr {
-	if _, err := netip.ParseAddrPort(r.RemoteAddr); err != nil {
-		if a, ok := key.ParseAddr(r.RemoteAddr); ok {
-			return a
-		}
-	}
-	if peer, ok := Peer(r); ok && trusted != nil {
+	peer, ok := Peer(r)
+	if ok && trusted != nil {
 		return Walk(peer, r.Header["X-Forwarded-For"], trusted)
 	}
-	earlier, _ := r.Context().Value(clientKey{}).(netip.Addr)
-	return earlier
+	if earlier, found := r.Context().Value(clientKey{}).(netip.Addr); found {
+		return earlier
+	}
+	if _, err := netip.ParseAddrPort(r.RemoteAddr); err != nil {
+		replaced, _ := key.ParseAddr(r.RemoteAddr)
+		return replaced
+	}
+	return netip.Addr{}
 }
 
 type clientKey struct{}

@@ -37,13 +37,23 @@ func (s *Source) Bind(req *decision.Request, r caller.Request, trusted caller.Pr
 
 var specs = limit.NewDerived(func(l *limit.Limit) caller.Spec { return caller.ParseSpec(l.Key) })
 
+// byAddress is how middleware keys a limit without a key setting.
+var byAddress = key.Parse([]string{"ip"})
+
 // Key implements decision.KeySource.
 func (s *Source) Key(l *limit.Limit) (key.Key, error) {
 	values := make([]string, 0, key.MaxParts)
 	var err error
-	if l.Key == "" && s.defaultKey != "" {
+	switch {
+	case l.Key == "" && s.defaultKey != "":
 		values = append(values, s.defaultKey)
-	} else {
+	case l.Key == "" && s.request.AutoKeys():
+		var k key.Key
+		if values, err = caller.Extract(byAddress, &s.request, s.trusted, values, &s.keys); err == nil {
+			k, err = key.FromValues(byAddress, values, &s.keys)
+			values[0] = k.Bucket
+		}
+	default:
 		values, err = caller.Extract(l.KeySpec, &s.request, s.trusted, values, &s.keys)
 	}
 	switch {

@@ -37,7 +37,7 @@ type rule struct {
 	Skip              bool
 	OnDenied          bool `json:"on_denied"`
 	Capacity          int64
-	RefillRate        string `json:"refill_rate"`
+	RefillRate        float64 `json:"refill_rate"`
 }
 
 // startApp starts an application, and nginx in front of it.
@@ -144,8 +144,10 @@ func (o rule) config(log *slog.Logger) middleware.Config {
 		Limit: o.Limit, OnFailure: middleware.FailClosed, Logger: log, ConfiguredKeys: o.Key == "config",
 		TrustedProxies: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")},
 		Count:          map[string]func(int) bool{"failed": middleware.Failed, "successful": middleware.Successful}[o.Count],
-		Size:           func(*http.Request) (int64, string) { return o.Capacity, o.RefillRate },
 		Skip:           func(r *http.Request) bool { return o.Skip && r.Header.Get("X-Skip") != "" },
+	}
+	if o.Capacity > 0 {
+		cfg.Size = func(*http.Request) (int64, string) { return o.Capacity, fmt.Sprintf("%.0f/h", o.RefillRate*3600) }
 	}
 	if o.Key == "number" {
 		cfg.Key = func(r *http.Request) string { return r.Header.Get("X-User") }

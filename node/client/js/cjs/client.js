@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Client = exports.connectWith = exports.refundDescribed = exports.takeDescribed = void 0;
+exports.Client = exports.isFake = exports.connectWith = exports.refundDescribed = exports.takeDescribed = void 0;
 const cluster_js_1 = require("./cluster.js");
 const errors_js_1 = require("./errors.js");
 const lease_js_1 = require("./lease.js");
@@ -11,6 +11,7 @@ const sleep_js_1 = require("./sleep.js");
 exports.takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
 exports.refundDescribed = Symbol.for("openclaw-edge.refundDescribed");
 exports.connectWith = Symbol.for("openclaw-edge.connectWith");
+exports.isFake = Symbol.for("openclaw-edge.isFake");
 class Client {
     #cluster;
     #open;

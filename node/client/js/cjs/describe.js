@@ -4,9 +4,9 @@ exports.below = exports.maxDescription = void 0;
 exports.describe = describe;
 const address_js_1 = require("./address.js");
 exports.maxDescription = 8000;
-function describe(request, needs, keys) {
-    let form = `${keys}peer=${escape((0, address_js_1.plainAddress)(request.peer))}`;
-    if (request.client && needs.includes("peer"))
+function describe(request, needs, autoKeys) {
+    let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape((0, address_js_1.plainAddress)(request.peer))}`;
+    if (request.client && autoKeys)
         form += `&client=${escape((0, address_js_1.plainAddress)(request.client))}`;
     for (const name of needs) {
         if (name === "peer" || name === "keys")

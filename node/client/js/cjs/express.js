@@ -11,6 +11,7 @@ function rateLimit(options) {
         const incoming = (0, incoming_js_1.fromNode)(req, req.ip, req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined);
         incoming.appHost = () => req.hostname;
         incoming.appPaths = () => [req.url, `${req.baseUrl ?? ""}${req.url}`];
+        const proceed = (error) => (res.status(200), next(error));
         decide(req, res, incoming)
             .then((verdict) => {
             const { result, refusal, finish } = verdict;
@@ -23,7 +24,7 @@ function rateLimit(options) {
             if (result)
                 res.locals.rateLimit = result;
             if (refusal)
-                return custom ? custom(req, res.status(refusal.status), next, result) : void res.status(refusal.status).end(refusal.body);
+                return custom ? custom(req, res.status(refusal.status), proceed, result) : void res.status(refusal.status).end(refusal.body);
             if (finish)
                 res.once("finish", () => finish(res.statusCode));
             next();

@@ -12,8 +12,10 @@ function rateLimit(options) {
     return async (request, reply) => {
         const { raw, method, originalUrl, headers: seen } = request;
         const trustsProxies = "ips" in request;
-        const ip = trustsProxies && (0, incoming_js_1.isUnix)(raw.socket) ? ipFromLoopback(request) : request.ip;
-        const incoming = (0, incoming_js_1.fromNode)({ method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket }, ip, trustsProxies ? () => false : undefined);
+        const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket };
+        const incoming = (0, incoming_js_1.fromNode)(seenByNode, request.ip, trustsProxies ? () => false : undefined);
+        if (trustsProxies && incoming.unkeyed)
+            incoming.client = ipFromLoopback(request);
         incoming.appHost = () => request.hostname;
         incoming.appPaths = () => [request.url, (0, describe_js_1.below)(request.url, request.server.prefix)];
         const verdict = await decide(request, reply, incoming);

@@ -30,9 +30,8 @@ function guard(options, framework) {
     const sized = capacity !== undefined && refillRate !== undefined;
     let needs;
     async function take(path, incoming) {
-        const keyFields = custom ? "" : configured || (incoming.local && !incoming.client) ? "keys=auto&keys=config&" : "keys=auto&";
         for (let attempt = 1;; attempt++) {
-            const description = (0, describe_js_1.describe)(incoming, needs ?? [], keyFields);
+            const description = (0, describe_js_1.describe)(incoming, needs ?? [], !custom);
             if (description.length > describe_js_1.maxDescription)
                 throw new errors_js_1.RequestError(431, "the request is too large to describe");
             try {
@@ -45,10 +44,10 @@ function guard(options, framework) {
             }
         }
     }
-    function checkAddressKey({ client, local, peer, header }, { body, degraded }) {
+    function checkAddressKey({ client, unkeyed, peer, header }, { body, degraded }) {
         if (body.unused_key)
             (0, options_js_1.warnOnce)(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
-        if (!client && !local && !degraded && header("x-forwarded-for").length > 0 && (0, address_js_1.isPrivate)(peer)) {
+        if (!client && !unkeyed && !degraded && header("x-forwarded-for").length > 0 && (0, address_js_1.isPrivate)(peer)) {
             (0, options_js_1.warnOnce)(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set ${framework.trust}`);
         }
     }
@@ -56,7 +55,7 @@ function guard(options, framework) {
         const read = (option) => (typeof option === "function" ? (option)(request, response) : option);
         if (skip && (await read(skip)))
             return { headers: {} };
-        const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : defaultKey(incoming);
+        const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured || incoming.unkeyed ? {} : defaultKey(incoming);
         if (!who)
             return unidentified();
         const incomplete = keys && !Object.values(who).every(Boolean);
@@ -64,13 +63,13 @@ function guard(options, framework) {
         const path = await (0, request_js_1.pathOf)(prefix, who, (0, request_js_1.costParams)({ cost: read(cost), amounts: read(amounts), ...size }));
         try {
             const { result, description } = await take(path, incoming);
-            if (incomplete && !needs)
+            if (incomplete && !needs && !Reflect.get(client, client_js_1.isFake))
                 return unidentified();
             if (!custom && !configured && !needs)
                 checkAddressKey(incoming, result);
             const verdict = verdictOf(result);
-            if (counts && result.allowed && result.body.limit) {
-                verdict.finish = async (status) => (countsSafely(() => counts(status, request, response)) ? undefined : client[client_js_1.refundDescribed](path, description));
+            if (counts && result.allowed && result.body.limit && !result.body.backup) {
+                verdict.finish = async (status) => ((await countsSafely(() => counts(status, request, response))) ? undefined : client[client_js_1.refundDescribed](path, description));
             }
             return verdict;
         }
@@ -93,9 +92,9 @@ function optionalFunction(name, option, alternatives = "") {
     if (option !== undefined)
         (0, options_js_1.warnOnce)(`the option ${name} is ignored; it must be ${alternatives}a function`);
 }
-function countsSafely(counts) {
+async function countsSafely(counts) {
     try {
-        return counts();
+        return await counts();
     }
     catch (error) {
         console.warn("openclaw-edge: count threw", error);

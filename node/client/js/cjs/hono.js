@@ -16,21 +16,22 @@ function rateLimit(options) {
     return async (c, next) => {
         const raw = c.env?.incoming;
         const address = peer(c);
-        const local = !address && (!raw?.socket || (0, incoming_js_1.isUnix)(raw.socket));
-        if (local && !raw && needsAddress)
+        const unix = !address && !options.peer && raw?.socket && (0, incoming_js_1.isUnix)(raw.socket);
+        const unconnected = !address && !options.peer && !raw?.socket;
+        if (unconnected && needsAddress)
             (0, options_js_1.warnOnce)("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
         const target = c.req.url.replace(/^\w+:\/\/[^/]*/, "");
         const incoming = {
-            peer: address || (local ? address_js_1.loopback : ""),
-            local,
+            peer: address || (unix || unconnected ? address_js_1.loopback : ""),
+            unkeyed: !address || (!options.peer && !raw && !onWorkers()),
             method: c.req.method,
             target: raw?.url ?? target,
             header: (name) => (name.startsWith(":") ? [new URL(c.req.url).host] : (0, incoming_js_1.headerValues)(name, c.req.raw.headers.get(name), raw?.rawHeaders)),
-            appPaths: () => [target, c.req.routePath.endsWith("/*") ? (0, describe_js_1.below)(target, c.req.routePath.slice(0, -2)) : target],
+            appPaths: () => [target, (0, describe_js_1.below)(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath ?? "")],
         };
         if (trusts)
             c.set("rateLimitClient", (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), trusts));
-        incoming.client = c.get("rateLimitClient");
+        incoming.client = c.get("rateLimitClient") ?? (unconnected ? address_js_1.loopback : undefined);
         const verdict = await decide(c, undefined, incoming);
         const { result, refusal, finish } = verdict;
         const status = (refusal?.status);
@@ -55,8 +56,9 @@ function rateLimit(options) {
         await finish?.(c.res.status);
     };
 }
+const onWorkers = () => globalThis.navigator?.userAgent === "Cloudflare-Workers";
 function peerOf({ env, req }) {
-    if (globalThis.navigator?.userAgent === "Cloudflare-Workers")
+    if (onWorkers())
         return req.header("cf-connecting-ip");
     const bun = env?.server ?? env;
     return env?.incoming?.socket?.remoteAddress ?? env?.remoteAddr?.hostname ?? bun?.requestIP?.(req.raw)?.address;

@@ -21,5 +21,5 @@ function fromNode(req, ip, trusts) {
     let client = trusts || ip !== peer ? ip : undefined;
     if (trusts && local && !ip)
         client = (0, address_js_1.clientBehind)(peer, header("x-forwarded-for"), trusts);
-    return { peer, local, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
+    return { peer, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
 }

@@ -41,9 +41,10 @@ function costParams({ cost, amounts, capacity, refillRate }) {
     if (capacity !== undefined)
         params.push(`capacity=${whole("capacity", capacity)}`);
     if (refillRate !== undefined)
-        params.push(`refill_rate=${(0, protocol_js_1.encode)(`${refillRate}`)}`);
+        params.push(`refill_rate=${(0, protocol_js_1.encode)(rateText(refillRate))}`);
     return params;
 }
+const rateText = (rate) => (typeof rate !== "number" || Number.isInteger(rate) ? `${rate}` : `${(rate * 86_400).toFixed(3)}/d`);
 const amountParams = (amounts) => Object.entries(amounts).map(([name, n]) => `${(0, protocol_js_1.encode)(name)}=${whole(name, n)}`);
 exports.amountParams = amountParams;
 function whole(name, n) {

@@ -9,6 +9,7 @@ class FakeClient extends client_js_1.Client {
     constructor({ onFailure = "open" } = {}) {
         const connect = () => ({ send: async ({ path }) => this.#respond(path), close() { } });
         super(Object.assign({ nodes: ["http://fake.invalid"], onFailure, token: "", onError() { } }, { [client_js_1.connectWith]: connect }));
+        Reflect.set(this, client_js_1.isFake, true);
     }
     allow() {
         [this.#denial, this.#failing] = [undefined, false];

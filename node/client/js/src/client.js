@@ -33,6 +33,8 @@ export const takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
 export const refundDescribed = Symbol.for("openclaw-edge.refundDescribed");
 /** The key of the option with which a fake replaces the transport. */
 export const connectWith = Symbol.for("openclaw-edge.connectWith");
+/** The key of a property that is true for a fake. It does not know which keys the limits need. */
+export const isFake = Symbol.for("openclaw-edge.isFake");
 
 /** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
 export class Client {

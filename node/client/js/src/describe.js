@@ -9,7 +9,7 @@ export const maxDescription = 8000;
 /**
  * @typedef {object} Incoming  An HTTP request, independent of the framework.
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
- * @property {boolean} [local]  The connection has no address of its own.
+ * @property {boolean} [unkeyed]  The connection does not identify a client, so the node reads the keys as the config defines them.
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
  * @property {() => string | undefined} [appHost]  The host according to the framework.
  * @property {() => string[]} [appPaths]  The paths that the framework's routers see.
@@ -18,10 +18,10 @@ export const maxDescription = 8000;
  * @property {(name: string) => string[]} header  The values of a header, by lower-case name.
  */
 
-/** @param {Incoming} request @param {string[]} needs @param {string} keys  The fields that say where keys come from, each followed by &. */
-export function describe(request, needs, keys) {
-  let form = `${keys}peer=${escape(plainAddress(request.peer))}`;
-  if (request.client && needs.includes("peer")) form += `&client=${escape(plainAddress(request.client))}`;
+/** @param {Incoming} request @param {string[]} needs @param {boolean} autoKeys */
+export function describe(request, needs, autoKeys) {
+  let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape(plainAddress(request.peer))}`;
+  if (request.client && autoKeys) form += `&client=${escape(plainAddress(request.client))}`;
   for (const name of needs) {
     if (name === "peer" || name === "keys") continue;
     const values = attribute(request, name);

@@ -7,7 +7,7 @@ import { mergeHeaders } from "./stack.js";
  * @param {import("./guard.js").Options<import("express").Request, import("express").Response> & {
  *   onDenied?: (req: import("express").Request, res: import("express").Response, next: import("express").NextFunction, result: import("./result.js").Result) => unknown,
  * }} options  `onDenied` responds to a request that is denied or blocked. The status and the rate limit headers are set.
- * @returns {import("express").RequestHandler}
+ * @returns {import("express").RequestHandler<any>}  With `any`, a route's later handlers keep the types of its parameters.
  */
 export function rateLimit(options) {
   const decide = guard(options, { trust: '"trust proxy"' });
@@ -16,6 +16,8 @@ export function rateLimit(options) {
     const incoming = fromNode(req, req.ip, req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined);
     incoming.appHost = () => req.hostname;
     incoming.appPaths = () => [req.url, `${req.baseUrl ?? ""}${req.url}`];
+    /** An onDenied that only logs must not leave its status on the application's response. @param {unknown} [error] */
+    const proceed = (error) => (res.status(200), next(error));
     decide(req, res, incoming)
       .then((verdict) => {
         const { result, refusal, finish } = verdict;
@@ -24,7 +26,7 @@ export function rateLimit(options) {
         const headers = mergeHeaders(custom ? denialHeaders(verdict) : verdict.headers, (name) => res.getHeader(name));
         for (const name in headers) res.setHeader(name, headers[name]);
         if (result) res.locals.rateLimit = result;
-        if (refusal) return custom ? custom(req, res.status(refusal.status), next, result) : void res.status(refusal.status).end(refusal.body);
+        if (refusal) return custom ? custom(req, res.status(refusal.status), proceed, result) : void res.status(refusal.status).end(refusal.body);
         if (finish) res.once("finish", () => finish(res.statusCode));
         next();
       })

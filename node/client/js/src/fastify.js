@@ -1,7 +1,7 @@
 import { loopback } from "./address.js";
 import { below } from "./describe.js";
 import { denialHeaders, guard, optionalFunction } from "./guard.js";
-import { fromNode, isUnix } from "./incoming.js";
+import { fromNode } from "./incoming.js";
 import { mergeHeaders } from "./stack.js";
 
 /**
@@ -17,8 +17,9 @@ export function rateLimit(options) {
   return async (request, reply) => {
     const { raw, method, originalUrl, headers: seen } = request;
     const trustsProxies = "ips" in request;
-    const ip = trustsProxies && isUnix(raw.socket) ? ipFromLoopback(request) : request.ip;
-    const incoming = fromNode({ method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket }, ip, trustsProxies ? () => false : undefined);
+    const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket };
+    const incoming = fromNode(seenByNode, request.ip, trustsProxies ? () => false : undefined);
+    if (trustsProxies && incoming.unkeyed) incoming.client = ipFromLoopback(request);
     incoming.appHost = () => request.hostname;
     incoming.appPaths = () => [request.url, below(request.url, request.server.prefix)];
     const verdict = await decide(request, reply, incoming);

@@ -1,7 +1,7 @@
 // The part of the middleware that does not depend on the framework.
 
 import { addressKey, isPrivate, withoutPort } from "./address.js";
-import { Client, refundDescribed, takeDescribed } from "./client.js";
+import { Client, isFake, refundDescribed, takeDescribed } from "./client.js";
 import { describe, maxDescription } from "./describe.js";
 import { RequestError } from "./errors.js";
 import { clientOptions, warnOfUnknown, warnOnce } from "./options.js";
@@ -22,7 +22,7 @@ import { costParams, pathOf, prefixOf } from "./request.js";
  *   `sized_by: caller`.
  * @property {Rate | ((request: Request, response: Response) => Rate | Promise<Rate>)} [refillRate]  Tokens per second, or a rate such as "600/m".
  * @property {(request: Request, response: Response) => unknown} [skip]  If it returns or resolves to a truthy value, the request is not limited.
- * @property {"failed" | "successful" | ((status: number, request: Request, response: Response) => boolean)} [count]  The responses that count.
+ * @property {"failed" | "successful" | ((status: number, request: Request, response: Response) => boolean | Promise<boolean>)} [count]  The responses that count.
  *   The others are refunded, which needs the API token. A status of 400 or more is a failure. Default: all
  */
 
@@ -73,10 +73,8 @@ export function guard(options, framework) {
 
   /** @param {string} path @param {import("./describe.js").Incoming} incoming */
   async function take(path, incoming) {
-    // A Unix socket does not identify a client, so the node finds the keys. For an address, it reads X-Forwarded-For as it does from loopback.
-    const keyFields = custom ? "" : configured || (incoming.local && !incoming.client) ? "keys=auto&keys=config&" : "keys=auto&";
     for (let attempt = 1; ; attempt++) {
-      const description = describe(incoming, needs ?? [], keyFields);
+      const description = describe(incoming, needs ?? [], !custom);
       if (description.length > maxDescription) throw new RequestError(431, "the request is too large to describe");
       try {
         return { description, result: await client[takeDescribed](limit, path, description) };
@@ -88,9 +86,9 @@ export function guard(options, framework) {
   }
 
   /** Warns of signs that the client's address is not the key that the application wants. @param {import("./describe.js").Incoming} incoming @param {Result} result */
-  function checkAddressKey({ client, local, peer, header }, { body, degraded }) {
+  function checkAddressKey({ client, unkeyed, peer, header }, { body, degraded }) {
     if (body.unused_key) warnOnce(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
-    if (!client && !local && !degraded && header("x-forwarded-for").length > 0 && isPrivate(peer)) {
+    if (!client && !unkeyed && !degraded && header("x-forwarded-for").length > 0 && isPrivate(peer)) {
       warnOnce(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set ${framework.trust}`);
     }
   }
@@ -100,18 +98,18 @@ export function guard(options, framework) {
     /** @template T @param {T | ((request: Request, response: Response) => T)} option */
     const read = (option) => (typeof option === "function" ? /** @type {Function} */ (option)(request, response) : option);
     if (skip && (await read(skip))) return { headers: {} };
-    const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : defaultKey(incoming);
+    const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured || incoming.unkeyed ? {} : defaultKey(incoming);
     if (!who) return unidentified();
     const incomplete = keys && !Object.values(who).every(Boolean);
     const size = sized && { capacity: await read(capacity), refillRate: await read(refillRate) };
     const path = await pathOf(prefix, who, costParams({ cost: read(cost), amounts: read(amounts), ...size }));
     try {
       const { result, description } = await take(path, incoming);
-      if (incomplete && !needs) return unidentified(); // unless a node has reported conditions, every key is required, even during an outage
+      if (incomplete && !needs && !Reflect.get(client, isFake)) return unidentified(); // unless a node has reported conditions, every key is required, even during an outage
       if (!custom && !configured && !needs) checkAddressKey(incoming, result);
       const verdict = verdictOf(result);
-      if (counts && result.allowed && result.body.limit) {
-        verdict.finish = async (status) => (countsSafely(() => counts(status, request, response)) ? undefined : client[refundDescribed](path, description));
+      if (counts && result.allowed && result.body.limit && !result.body.backup) {
+        verdict.finish = async (status) => ((await countsSafely(() => counts(status, request, response))) ? undefined : client[refundDescribed](path, description));
       }
       return verdict;
     } catch (error) {
@@ -137,9 +135,9 @@ export function optionalFunction(name, option, alternatives = "") {
 }
 
 /** The response has been sent, so an error can only be logged. The request then counts. @param {() => boolean} counts */
-function countsSafely(counts) {
+async function countsSafely(counts) {
   try {
-    return counts();
+    return await counts();
   } catch (error) {
     console.warn("openclaw-edge: count threw", error);
     return true;

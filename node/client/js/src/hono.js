@@ -18,7 +18,7 @@ import { mergeHeaders } from "./stack.js";
  *   trustedProxies?: string[],
  *   onDenied?: (c: Context, next: import("hono").Next, result: import("./result.js").Result) => Response | void | Promise<Response | void>,
  * }} options
- * @returns {import("hono").MiddlewareHandler}
+ * @returns {import("hono").MiddlewareHandler<{Variables: {rateLimit: import("./result.js").Result | undefined}}>}
  */
 export function rateLimit(options) {
   const decide = guard(options, { options: ["peer", "trustedProxies"], trust: "trustedProxies" });
@@ -26,23 +26,24 @@ export function rateLimit(options) {
   const trusts = options.trustedProxies && networkTest(options.trustedProxies);
   const { peer = peerOf } = options;
   const needsAddress = typeof (options.key ?? options.keys) !== "function";
-  return async (c, next) => {
+  return async (/** @type {Context} */ c, next) => {
     const raw = c.env?.incoming; // set by @hono/node-server
     const address = peer(c);
-    const local = !address && (!raw?.socket || isUnix(raw.socket));
-    if (local && !raw && needsAddress) warnOnce("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
+    const unix = !address && !options.peer && raw?.socket && isUnix(raw.socket);
+    const unconnected = !address && !options.peer && !raw?.socket; // as with app.request
+    if (unconnected && needsAddress) warnOnce("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
     const target = c.req.url.replace(/^\w+:\/\/[^/]*/, "");
     /** @type {import("./describe.js").Incoming} */
     const incoming = {
-      peer: address || (local ? loopback : ""),
-      local,
+      peer: address || (unix || unconnected ? loopback : ""),
+      unkeyed: !address || (!options.peer && !raw && !onWorkers()), // on Bun and Deno too, as in earlier versions
       method: c.req.method,
       target: raw?.url ?? target,
       header: (name) => (name.startsWith(":") ? [new URL(c.req.url).host] : headerValues(name, c.req.raw.headers.get(name), raw?.rawHeaders)),
-      appPaths: () => [target, c.req.routePath.endsWith("/*") ? below(target, c.req.routePath.slice(0, -2)) : target],
+      appPaths: () => [target, below(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath ?? "")],
     };
     if (trusts) c.set("rateLimitClient", clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts));
-    incoming.client = c.get("rateLimitClient"); // later middleware needs no proxy settings of its own
+    incoming.client = c.get("rateLimitClient") ?? (unconnected ? loopback : undefined); // later middleware needs no proxy settings of its own
     const verdict = await decide(c, undefined, incoming);
     const { result, refusal, finish } = verdict;
     const status = /** @type {429} */ (refusal?.status);
@@ -63,9 +64,11 @@ export function rateLimit(options) {
   };
 }
 
+const onWorkers = () => globalThis.navigator?.userAgent === "Cloudflare-Workers";
+
 /** Outside Cloudflare, any client could send CF-Connecting-IP. @param {Context} c @returns {string | undefined} */
 function peerOf({ env, req }) {
-  if (globalThis.navigator?.userAgent === "Cloudflare-Workers") return req.header("cf-connecting-ip");
+  if (onWorkers()) return req.header("cf-connecting-ip");
   const bun = env?.server ?? env;
   return env?.incoming?.socket?.remoteAddress ?? env?.remoteAddr?.hostname ?? bun?.requestIP?.(req.raw)?.address;
 }

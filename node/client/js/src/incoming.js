@@ -34,5 +34,5 @@ export function fromNode(req, ip, trusts) {
   const header = (name) => headerValues(name, Object.hasOwn(req.headers, name) ? req.headers[name] : undefined, req.rawHeaders);
   let client = trusts || ip !== peer ? ip : undefined;
   if (trusts && local && !ip) client = clientBehind(peer, header("x-forwarded-for"), trusts); // frameworks do not take the socket for loopback
-  return { peer, local, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
+  return { peer, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
 }

@@ -50,9 +50,12 @@ function namedKeys(keys) {
 export function costParams({ cost, amounts, capacity, refillRate }) {
   const params = amountParams(cost === undefined ? (amounts ?? {}) : { cost, ...amounts });
   if (capacity !== undefined) params.push(`capacity=${whole("capacity", capacity)}`);
-  if (refillRate !== undefined) params.push(`refill_rate=${encode(`${refillRate}`)}`);
+  if (refillRate !== undefined) params.push(`refill_rate=${encode(rateText(refillRate))}`);
   return params;
 }
+
+/** A node accepts no exponent and few decimals, so a computed rate such as 100 / 60 is sent per day. @param {number | string} rate */
+const rateText = (rate) => (typeof rate !== "number" || Number.isInteger(rate) ? `${rate}` : `${(rate * 86_400).toFixed(3)}/d`);
 
 /** @param {Amounts} amounts */
 export const amountParams = (amounts) => Object.entries(amounts).map(([name, n]) => `${encode(name)}=${whole(name, n)}`);

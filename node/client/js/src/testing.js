@@ -1,4 +1,4 @@
-import { Client, connectWith } from "./client.js";
+import { Client, connectWith, isFake } from "./client.js";
 
 /**
  * @typedef {object} FakeCall
@@ -20,6 +20,7 @@ export class FakeClient extends Client {
   constructor({ onFailure = "open" } = {}) {
     const connect = () => ({ send: async (/** @type {{path: string}} */ { path }) => this.#respond(path), close() {} });
     super(Object.assign({ nodes: ["http://fake.invalid"], onFailure, token: "", onError() {} }, { [connectWith]: connect }));
+    Reflect.set(this, isFake, true);
   }
 
   /** Makes later takes and reservations succeed. */

@@ -41,6 +41,8 @@ test("the fake allows, denies and fails on request", async () => {
   assert.deepEqual(client.calls.slice(0, 2), ["take", "refund"].map((operation) => ({ operation, limit: "api", key: "7", params: { cost: "2" } })));
   await client.reserve("llm", { org: 0 }, { cost: 9 }, (reservation) => reservation.report(4));
   assert.deepEqual(client.calls.slice(-2).map(({ params }) => params), [{ org: "0", cost: "9", ttl: "60000ms" }, { used: "4" }]);
+  const anonymous = new Hono().use(rateLimit({ client, limit: "site", keys: () => ({ user: undefined }) })).get("/", (c) => c.text("hello"));
+  assert.equal((await anonymous.request("/")).status, 200);
   client.fail();
   await assert.rejects(client.charge("api", "ann", { cost: 1 }), UnavailableError);
 });

@@ -60,6 +60,8 @@ export declare const takeDescribed: unique symbol;
 export declare const refundDescribed: unique symbol;
 /** The key of the option with which a fake replaces the transport. */
 export declare const connectWith: unique symbol;
+/** The key of a property that is true for a fake. It does not know which keys the limits need. */
+export declare const isFake: unique symbol;
 /** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
 export declare class Client {
     /** @param {Config} config */

@@ -6,9 +6,9 @@ export type Incoming = {
      */
     peer: string;
     /**
-     * The connection has no address of its own.
+     * The connection does not identify a client, so the node reads the keys as the config defines them.
      */
-    local?: boolean;
+    unkeyed?: boolean;
     /**
      * The client's address, if the application has proxy settings of its own.
      */
@@ -34,7 +34,7 @@ export type Incoming = {
 /**
  * @typedef {object} Incoming  An HTTP request, independent of the framework.
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
- * @property {boolean} [local]  The connection has no address of its own.
+ * @property {boolean} [unkeyed]  The connection does not identify a client, so the node reads the keys as the config defines them.
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
  * @property {() => string | undefined} [appHost]  The host according to the framework.
  * @property {() => string[]} [appPaths]  The paths that the framework's routers see.
@@ -42,7 +42,7 @@ export type Incoming = {
  * @property {string} target  The path and query, not decoded.
  * @property {(name: string) => string[]} header  The values of a header, by lower-case name.
  */
-/** @param {Incoming} request @param {string[]} needs @param {string} keys  The fields that say where keys come from, each followed by &. */
-export declare function describe(request: Incoming, needs: string[], keys: string): string;
+/** @param {Incoming} request @param {string[]} needs @param {boolean} autoKeys */
+export declare function describe(request: Incoming, needs: string[], autoKeys: boolean): string;
 /** Returns a path without so many segments at its start. @param {string} target @param {string} prefix  Such as /api/:tenant. */
 export declare const below: (target: string, prefix: string) => string;

@@ -3,8 +3,8 @@
  * @param {import("./guard.js").Options<import("express").Request, import("express").Response> & {
  *   onDenied?: (req: import("express").Request, res: import("express").Response, next: import("express").NextFunction, result: import("./result.js").Result) => unknown,
  * }} options  `onDenied` responds to a request that is denied or blocked. The status and the rate limit headers are set.
- * @returns {import("express").RequestHandler}
+ * @returns {import("express").RequestHandler<any>}  With `any`, a route's later handlers keep the types of its parameters.
  */
 export declare function rateLimit(options: import("./guard.js").Options<import("express").Request, import("express").Response> & {
     onDenied?: (req: import("express").Request, res: import("express").Response, next: import("express").NextFunction, result: import("./result.js").Result) => unknown;
-}): import("express").RequestHandler;
+}): import("express").RequestHandler<any>;

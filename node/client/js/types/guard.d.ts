@@ -39,7 +39,7 @@ export type Rule<Request, Response = void> = {
      * The responses that count.
      * The others are refunded, which needs the API token. A status of 400 or more is a failure. Default: all
      */
-    count?: "failed" | "successful" | ((status: number, request: Request, response: Response) => boolean);
+    count?: "failed" | "successful" | ((status: number, request: Request, response: Response) => boolean | Promise<boolean>);
 };
 export type Options<Request, Response = void> = Rule<Request, Response> & (import("./client.js").Config | {
     client: Client;

@@ -11,10 +11,14 @@ export type Context = import("hono").Context;
  *   trustedProxies?: string[],
  *   onDenied?: (c: Context, next: import("hono").Next, result: import("./result.js").Result) => Response | void | Promise<Response | void>,
  * }} options
- * @returns {import("hono").MiddlewareHandler}
+ * @returns {import("hono").MiddlewareHandler<{Variables: {rateLimit: import("./result.js").Result | undefined}}>}
  */
 export declare function rateLimit(options: import("./guard.js").Options<Context> & {
     peer?: (c: Context) => string | undefined;
     trustedProxies?: string[];
     onDenied?: (c: Context, next: import("hono").Next, result: import("./result.js").Result) => Response | void | Promise<Response | void>;
-}): import("hono").MiddlewareHandler;
+}): import("hono").MiddlewareHandler<{
+    Variables: {
+        rateLimit: import("./result.js").Result | undefined;
+    };
+}>;

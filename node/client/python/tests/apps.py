@@ -67,7 +67,7 @@ def serve_wsgi():
     from django.conf import settings
     from django.core.wsgi import get_wsgi_application
     from django.http import HttpResponse
-    from django.urls import re_path
+    from django.urls import include, re_path
     from gunicorn.app.base import BaseApplication
 
     from openclaw_edge.django import rate_limit
@@ -90,7 +90,7 @@ def serve_wsgi():
         for rule in reversed(rules):
             view = rate_limit(client, **options_of(rule, denied_view))(view)
             mounts[name] = edge.WSGIMiddleware(mounts[name], client, **options_of(rule, denied_app))
-        urlpatterns.append(re_path(f"^{name}/", view) if FLAVOR == "django" else re_path("", hello))
+        urlpatterns.append(re_path(f"^{name}/", include([re_path("", view)])) if FLAVOR == "django" else re_path("", hello))
 
     class Server(BaseApplication):
         def load_config(self):

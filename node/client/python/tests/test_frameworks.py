@@ -8,6 +8,8 @@ import pytest
 from django.conf import settings
 from django.http import Http404, HttpResponse
 from django.test import AsyncRequestFactory
+from django.utils.decorators import method_decorator
+from django.views import View
 from fastapi import Depends, FastAPI, WebSocket
 from fastapi.testclient import TestClient
 from starlette.websockets import WebSocketDisconnect
@@ -124,3 +126,20 @@ def test_fake_fails_and_recovers_on_request():
         FakeCall("reserve", "llm", "", {"org": "0", "cost": "9", "ttl": "60.000s"}),
         FakeCall("settle", "llm", "", {"used": "4"}),
     ]
+
+
+def test_decorator_on_the_dispatch_of_an_async_class():
+    if not settings.configured:
+        settings.configure(ALLOWED_HOSTS=["*"])
+    limiter = FakeClient()
+
+    @method_decorator(django.rate_limit(limiter, "api"), name="dispatch")
+    class Orders(View):
+        view_is_async = True  # Django 4.1 and later find that out themselves
+
+        async def get(self, _request):
+            return HttpResponse()
+
+    assert asyncio.run(Orders.as_view()(AsyncRequestFactory().get("/"))).status_code == 200
+    limiter.deny()
+    assert asyncio.run(Orders.as_view()(AsyncRequestFactory().get("/"))).status_code == 429

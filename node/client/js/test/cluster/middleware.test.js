@@ -141,3 +141,11 @@ test("without proxy settings, a Unix socket is a trusted proxy, and TCP gets a w
     warn.mock.resetCalls();
   }
 });
+
+test("hono: a request without a connection cannot name its address", async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const app = (options) => new Hono().use(forHono.rateLimit({ nodes, onFailure: "closed", timeout: 60_000, limit: "per-ip", ...options })).get("/", (c) => c.text(c.get("rateLimit").body.key));
+  const init = { headers: { "x-forwarded-for": "203.0.113.7" } };
+  assert.equal(await (await app().request("/", init)).text(), "127.0.0.1");
+  assert.equal((await app({ peer() {} }).request("/", init)).status, 400);
+});

@@ -127,7 +127,11 @@ test("every example compiles under strict", () => {
     declare function generate(): AsyncIterable<{ tokens: number }>;\n`;
   const wrong = "// @ts-expect-error onFailure is required\nnew Client({ nodes: [] });\n";
   const [imports, ...body] = calls.split("\n");
-  const sources = { ...apps, express: stubs + apps.express + recipes, test: testRecipe, calls: `${stubs}${imports}\n${wrong}async () => {${body.join("\n")}};` };
+  const typed = {
+    express: 'app.get("/:id", perUser, (req, res) => res.send(req.params.id.toUpperCase()));',
+    hono: 'app.get("/left", (c) => c.json(c.get("rateLimit")?.remaining ?? 0));',
+  };
+  const sources = { ...apps, hono: apps.hono + typed.hono, express: stubs + apps.express + recipes + typed.express, test: testRecipe, calls: `${stubs}${imports}\n${wrong}async () => {${body.join("\n")}};` };
   const files = (extension) => Object.entries(sources).map(([name, code]) => (write(`${name}.${extension}`, code), `${name}.${extension}`));
   const common = ["--noEmit", "--strict", "--types", "node", "--esModuleInterop"];
   const [latest, five] = [path.join(source, "node_modules/.bin/tsc"), path.join(tools, "typescript/bin/tsc")];

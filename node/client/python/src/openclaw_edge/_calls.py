@@ -69,6 +69,8 @@ def bucket_path(limit: str, key: Key, cost: int | None = None, params: Mapping[s
 
 def sized(amounts: Amounts | None, capacity: int | None, refill_rate: float | str | None) -> dict[str, object]:
     """Returns amounts and a caller's size as parameters."""
+    if isinstance(refill_rate, float):  # a node accepts no exponent and few decimals
+        refill_rate = f"{refill_rate * 86400:.3f}/d"
     size = {"capacity": capacity, "refill_rate": refill_rate}
     return {**(amounts or {}), **{name: value for name, value in size.items() if value is not None}}
 

@@ -75,12 +75,14 @@ class Guard:
         chosen: RequestKey = _address.key_of(client or peer or _address.LOOPBACK)
         if self._key:
             chosen = _read(self._key, argument)
-        elif request.peer and not (client or peer):
+        elif rule.key == "config" or not (request.peer or client):  # a Unix socket does not identify a client
+            chosen = {}  # the node reads the keys
+        elif not (client or peer):
             chosen = request.peer
         if chosen is None or chosen == "":
             return UNIDENTIFIED
         key: Key = {name: "" if value is None else value for name, value in chosen.items()} if isinstance(chosen, Mapping) else chosen
-        incomplete = isinstance(key, Mapping) and (not key or "" in key.values())
+        incomplete = self._key and isinstance(key, Mapping) and (not key or "" in key.values())
         params = _calls.sized(_read(rule.amounts, argument), _read(rule.capacity, argument), _read(rule.refill_rate, argument))
         path = _calls.bucket_path(rule.limit, key, _read(rule.cost, argument), params)
 
@@ -109,11 +111,12 @@ class Guard:
             self._check_address_key(request, result, None if client else peer)
         if not result.allowed:
             return denial(result)
-        return Pass(result, Call("refund", path, (), headers) if self._counts and response.status == 200 else None)
+        refundable = self._counts and response.status == 200 and not result.body.get("backup")
+        return Pass(result, Call("refund", path, (), headers) if refundable else None)
 
     def finish(self, passed: Pass, status: int) -> Steps[None]:
         """Refunds a request unless the status of its response counts. A failure is only logged."""
-        if passed.refund is None or self._counts is None or self._counts(status):
+        if passed.refund is None or _read(self._counts, status):
             return
         try:
             response = yield from self._cluster.send(passed.refund)
@@ -124,12 +127,12 @@ class Guard:
 
     def _client_of(self, request: Request, peer: _address.Address | None) -> _address.Address | None:
         """Returns the client's address if the application has proxy settings of its own, here or in earlier middleware."""
-        if request._resolved and peer:
-            return peer
         if self._trusted is not None:
             client = _address.client_behind(peer or _address.LOOPBACK, request._headers("x-forwarded-for"), self._trusted)
             cast(dict[str, Any], request.raw)[CLIENT] = str(client)
-        return _address.parse(request.raw[CLIENT]) if CLIENT in request.raw else None
+        if CLIENT in request.raw:
+            return _address.parse(request.raw[CLIENT])
+        return peer if request._resolved else None
 
     def _describe(self, request: Request, peer: _address.Address | None, client: _address.Address | None) -> str:
         form: dict[str, Sequence[object]] = {}
@@ -139,8 +142,7 @@ class Guard:
         if client:
             form["client"] = [client]
         if not self._key:
-            # A Unix socket does not identify a client, so the node finds the keys. It reads X-Forwarded-For as it does from loopback.
-            form["keys"] = ["auto", "config"] if self._rule.key == "config" or not (request.peer or client) else ["auto"]
+            form["keys"] = ["auto"]
         return urlencode(form, doseq=True)
 
     def _check_address_key(self, request: Request, result: Result, peer: _address.Address | None) -> None:
@@ -161,5 +163,5 @@ def _read(option: Any, argument: object) -> Any:
     value = option(argument) if callable(option) else option
     if inspect.iscoroutine(value):  # as the result of skip, it would be true for every request
         value.close()
-        raise TypeError("the functions that choose a request's key, cost or size, and skip, must not be async")
+        raise TypeError("a function in the options, such as key or skip, must not be async")
     return value

@@ -48,6 +48,8 @@ def rate_limit(
     guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies))
 
     def before(request: HttpRequest) -> Pass | HttpResponse:
+        if not hasattr(request, "META"):
+            raise TypeError("rate_limit decorates a view function; for a method, use django.utils.decorators.method_decorator")
         verdict = client._run(guard.check(_request_of(request), request))
         request.rate_limit = verdict.result
         if isinstance(verdict, Pass):
@@ -64,7 +66,9 @@ def rate_limit(
         return _add_headers(outcome, dict(passed.result.headers))
 
     def decorate(view: View) -> View:
-        def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
+        def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+            if getattr(_instance_of(view), "view_is_async", False):  # dispatch is a plain method that returns a coroutine
+                return limited_async(request, *args, **kwargs)
             if not isinstance(passed := before(request), Pass):
                 return passed
             try:
@@ -87,6 +91,11 @@ def rate_limit(
     return decorate
 
 
+def _instance_of(view: object) -> object:
+    """Returns the instance of a class-based view, given the partial function that method_decorator passes on."""
+    return getattr(getattr(view, "func", view), "__self__", None)
+
+
 def _request_of(request: HttpRequest) -> Request:
     """Reads META, which Django also fills under ASGI, and which its proxy middleware changes."""
 
@@ -101,8 +110,20 @@ def _request_of(request: HttpRequest) -> Request:
         decoded |= {name: request.META.get(name, "") for name in ("SCRIPT_NAME", "QUERY_STRING")}
         if CLIENT in scope:
             request.META.setdefault(CLIENT, scope[CLIENT])
+    routes = tuple(map(_calls.to_bytes, (request.path, *_below_includes(request))))
     environ = request.META | {name: _calls.to_bytes(text).decode("latin-1") for name, text in decoded.items()}
-    return replace(Request._from_wsgi(environ, (_calls.to_bytes(request.path),), host), raw=request.META)
+    return replace(Request._from_wsgi(environ, routes, host), raw=request.META)
+
+
+def _below_includes(request: HttpRequest) -> list[str]:
+    """Returns the rest of the path that each include() has passed on."""
+    rest, paths = request.path_info.removeprefix("/"), []
+    tried = getattr(request.resolver_match, "tried", None) or [[]]
+    for resolver in tried[-1][:-1]:  # the last entry is the match, and ends with the view's own pattern
+        if not (match := resolver.pattern.match(rest)):
+            break
+        paths.append(rest := match[0])
+    return paths
 
 
 def _add_headers(response: HttpResponse, headers: dict[str, str]) -> HttpResponse:

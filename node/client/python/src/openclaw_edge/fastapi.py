@@ -34,18 +34,18 @@ async def problem_handler(_request: Request, error: Exception) -> Response:
     return Response(error._problem.body(), error.status_code, dict(error._problem.headers))
 
 
-class _Answered(Rejected):
+class _Answered(Exception):
     """Carries the response of on_denied, as a dependency can end a request only with an exception."""
 
-    def __init__(self, problem: Problem, response: Response, app: Any) -> None:
-        super().__init__(problem)
+    def __init__(self, response: Response, app: Any) -> None:
         self.response = response
         # The application is running, so the handler has to be added to the middleware that has copied its handlers.
         layer = app.middleware_stack
         while layer is not None and not hasattr(layer, "add_exception_handler"):
             layer = getattr(layer, "app", None)
-        if layer is not None:
-            layer.add_exception_handler(_Answered, _Answered.handle)
+        if layer is None:
+            raise RuntimeError("on_denied cannot find Starlette's ExceptionMiddleware; register a handler for Rejected instead")
+        layer.add_exception_handler(_Answered, _Answered.handle)
 
     @staticmethod
     async def handle(_request: Request, error: "_Answered") -> Response:
@@ -88,7 +88,7 @@ def rate_limit(
             raise Rejected(verdict)
         answer = on_denied(request)
         answer = answer if isinstance(answer, Response) else await answer
-        raise _Answered(verdict, _add_headers(copy(answer), verdict.limit_headers), request.app)
+        raise _Answered(_add_headers(copy(answer), verdict.limit_headers), request.app)
 
     return dependency
 
