@@ -138,7 +138,7 @@ func (n *Node) newCollections() (err error) {
 	freedBy := func(l *limiter.Limit, key string, tokens int64) (time.Time, bool) {
 		return n.Reservations.FreedBy(l, key, tokens)
 	}
-	eachRunning := func(visit func(string, int64)) { n.Reservations.EachRunning(visit) }
+	eachRunning := func(visit func(string, string, int64)) { n.Reservations.EachRunningKey(visit) }
 
 	cfg := &n.cfg
 	quiet := 10*cfg.RoundWAN + cfg.MaxExtrapolation // after this time, every node has a change
@@ -149,7 +149,7 @@ func (n *Node) newCollections() (err error) {
 		Node: cfg.Node, Writer: n.writer, Limits: cfg.Limits, Version: cfg.LimitsVersion, Customers: n.customers, Coordinator: n.strict,
 		Refill: n.refill, Wall: n.wallNow, View: n.gossip.View, VersionKnown: n.gossip.VersionKnown,
 		Lease: cfg.Lease, MaxExtrapolation: cfg.MaxExtrapolation, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
-		Applied: n.limitsApplied, Previous: n.history.Previous, FreedBy: freedBy, EachRunning: eachRunning,
+		Applied: n.limitsApplied, Previous: n.history.Previous, FreedBy: freedBy, EachRunningKey: eachRunning,
 	})
 	if err != nil {
 		return err

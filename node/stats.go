@@ -58,7 +58,8 @@ func (n *Node) shown() api.Stats {
 	for i := range l.Limits {
 		l := &l.Limits[i]
 		s.Limits[i] = api.LimitStats{Name: l.Name, Refill: l.OfferedRate, Allowed: l.Allowed + l.Overflow + l.Backup + l.Shadow,
-			Backup: l.Backup, Shadow: l.Shadow, Refused: l.Rejected, Live: l.Live, Dry: l.Dry, Left: l.CurrentTokens, Reserved: n.Reservations.OfLimit(l.Name)}
+			Backup: l.Backup, Shadow: l.Shadow, Refused: l.Rejected, Live: l.Live, Dry: l.Dry, Left: l.CurrentTokens, Reserved: n.Reservations.OfLimit(l.Name),
+			Used: l.Used, Locked: l.Locked}
 	}
 	return s
 }

@@ -59,6 +59,7 @@ var layers = map[string][]string{
 	"node/middleware": {"node/api", "node/internal/forwarded"},
 
 	"node/internal/decision":        {"node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match"},
+	"node/internal/view":            {"crdt", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
 	"node/internal/headers":         {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
 	"node/internal/ledger":          {"crdt/..."},
 	"node/internal/account":         {"node/internal/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},

@@ -138,6 +138,10 @@ type Bucket struct {
 	Slots []Slot  `json:"slots"`
 
 	LockedForMS int64 `json:"locked_for_ms,omitempty"` // what is left of a lockout
+
+	CapacityFrom string `json:"capacity_from,omitempty"` // default, plan, override or caller
+	Blocked      bool   `json:"blocked,omitempty"`
+	Next         *Next  `json:"next,omitempty"`
 }
 
 // Buckets is what a look at a group sees.
@@ -182,6 +186,10 @@ type Limit struct {
 
 	Exempt []netip.Prefix `json:"exempt,omitempty"` // addresses that pass
 
+	Keys   []string `json:"keys,omitempty"`   // the names of the key's parts; none for a global limit
+	When   []string `json:"when,omitempty"`   // conditions in words; one of them must match
+	Unless []string `json:"unless,omitempty"` // none of them may match
+
 	Strict         bool    `json:"strict,omitempty"`
 	LockoutSeconds float64 `json:"lockout_seconds,omitempty"`
 
@@ -207,6 +215,9 @@ type Top struct {
 	HotKeys  []TopKey `json:"hot"`
 	DryKeys  []TopKey `json:"dry"`
 	Debts    []TopKey `json:"debts"`
+
+	Locked     int         `json:"locked"` // how many keys are locked out
+	LockedKeys []LockedKey `json:"locked_keys"`
 }
 
 // TopKey is one bucket of a Top.

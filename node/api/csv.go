@@ -30,5 +30,6 @@ func needsEscape(text string) bool {
 
 // UsageColumns returns the columns of a usage export in CSV that follow those of the keys.
 func UsageColumns() []string {
-	return []string{"limit", "plan", "used", "reserved", "remaining", "capacity", "topped_up", "window", "starts_at", "resets_at"}
+	return []string{"limit", "plan", "used", "reserved", "remaining", "capacity", "topped_up", "window", "starts_at", "resets_at",
+		"is_unlimited", "is_blocked", "is_locked"} // an import would apply a column named blocked
 }

@@ -69,6 +69,9 @@ type Erased struct {
 type Usage struct {
 	Customers []Customer `json:"customers"`
 	Limits    []Used     `json:"limits"`
+
+	Shared []Used `json:"shared,omitempty"` // limits with a global key, which all customers share
+	Why    string `json:"why,omitempty"`    // one sentence on why requests are denied; "": they are not
 }
 
 // Used is what is used of one limit.
@@ -85,4 +88,10 @@ type Used struct {
 	RefillRate float64 `json:"refill_rate"`
 	Quota
 	StartsAt *time.Time `json:"starts_at,omitempty"` // of the window; none for a lifetime
+
+	CapacityFrom string  `json:"capacity_from,omitempty"` // default, plan, override or caller
+	Debt         float64 `json:"debt,omitempty"`          // part of used: what exceeds the capacity and the top-ups
+	LockedForMS  int64   `json:"locked_for_ms,omitempty"`
+	Blocked      bool    `json:"blocked,omitempty"`
+	Next         *Next   `json:"next,omitempty"` // nil for the previous window, and in an export
 }

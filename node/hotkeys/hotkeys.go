@@ -1,4 +1,4 @@
-// Package hotkeys ranks buckets for an operator: those taken from most, those that are dry, and those in debt.
+// Package hotkeys ranks buckets for an operator: those taken from most, those that are dry, those in debt, and those locked out.
 package hotkeys
 
 import (
@@ -17,6 +17,9 @@ type Key struct {
 	Key   string
 	Level crdt.Milli
 	Taken crdt.Milli // a second, by the whole cluster
+	Debt  crdt.Milli
+
+	LockedFor time.Duration // only in Top.Lockouts
 }
 
 // List is the best Most of everything offered to it, best first. Offering allocates
@@ -54,37 +57,54 @@ type Top struct {
 	Live, Dry, Indebted int           // buckets; live: not full
 	Hot, Empty, Debts   List
 
+	Locked   int  // keys that are locked out
+	Lockouts List // the longest first
+
 	row Key // being ranked: here, as a variable of Add would be allocated for each bucket
 }
 
 // New ranks by what is taken in a window.
 func New(window time.Duration) *Top {
-	return &Top{Window: max(window, time.Millisecond), Hot: newList(hotter), Empty: newList(drier), Debts: newList(deeper)}
+	return &Top{Window: max(window, time.Millisecond), Hot: newList(hotter), Empty: newList(drier), Debts: newList(deeper), Lockouts: newList(longer)}
 }
 
-// Add ranks one bucket, from which so many millitokens were taken in the window.
+// Add is Rank for a bucket of which only the level is known.
 func (t *Top) Add(l *limit.Limit, key string, level crdt.Milli, taken int64) {
+	t.Rank(l, key, limit.Balance{Level: level, Used: max(0, l.Effective()-level), Debt: max(0, -level)}, taken)
+}
+
+// Rank ranks one bucket, from which so many millitokens were taken in the window.
+func (t *Top) Rank(l *limit.Limit, key string, b limit.Balance, taken int64) {
 	if limit.IsOverflow(key) {
 		key = ""
 	}
 	k := &t.row
-	*k = Key{
-		Limit: l, Key: key, Level: level, Taken: crdt.Milli(float64(taken) / t.Window.Seconds()),
-	}
+	*k = Key{Limit: l, Key: key, Level: b.Level, Debt: b.Debt, Taken: crdt.Milli(float64(taken) / t.Window.Seconds())}
 	if k.Taken > 0 {
 		t.Hot.offer(k)
 	}
-	if level < l.Capacity {
+	if b.IsLive() {
 		t.Live++
 	}
-	if level < crdt.Token {
+	if b.IsEmpty() {
 		t.Dry++
 		t.Empty.offer(k)
 	}
-	if level < 0 {
+	if b.Debt > 0 {
 		t.Indebted++
 		t.Debts.offer(k)
 	}
+}
+
+// AddLocked ranks a key that is locked out.
+func (t *Top) AddLocked(l *limit.Limit, key string, left time.Duration) {
+	t.Locked++
+	t.row = Key{Limit: l, Key: key, LockedFor: left}
+	t.Lockouts.offer(&t.row)
+}
+
+func longer(a, b *Key) bool {
+	return a.LockedFor > b.LockedFor || a.LockedFor == b.LockedFor && named(a, b)
 }
 
 func hotter(a, b *Key) bool { return a.Taken > b.Taken || a.Taken == b.Taken && named(a, b) }
@@ -95,8 +115,7 @@ func drier(a, b *Key) bool {
 }
 
 func deeper(a, b *Key) bool {
-	x, y := min(0, a.Level), min(0, b.Level)
-	return x < y || x == y && named(a, b)
+	return a.Debt > b.Debt || a.Debt == b.Debt && named(a, b)
 }
 
 func named(a, b *Key) bool {

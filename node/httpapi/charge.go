@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/view"
 )
 
 // charge is POST /v1/charge/{limit}/{key}?cost=900: counts what has been used already. It is never refused for want of tokens.
@@ -13,7 +14,7 @@ func (s *API) charge(w http.ResponseWriter, c *call) (int, error) {
 	for i, b := range c.res.Buckets {
 		a := &asks[i]
 		parts[i] = api.ChargedPart{Limit: a.Limit.Name, Key: a.Limit.Shown(a.Key), Cost: a.Cost, Used: b.Used.Tokens(), Remaining: b.Level.Whole(),
-			Debt: b.Debt.Tokens(), Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: quotaOf(a.Limit)}
+			Debt: b.Debt.Tokens(), Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: view.Quota(a.Limit)}
 	}
 	s.setRateLimit(w.Header(), &c.res)
 	out := api.Charged{ChargedPart: parts[c.res.TightestIndex()]}
@@ -30,7 +31,7 @@ func (s *API) credit(w http.ResponseWriter, c *call) (int, error) {
 	for i := range asks {
 		a := &asks[i]
 		parts[i] = api.Credited{Limit: a.Limit.Name, Key: a.Limit.Shown(a.Key), Tokens: a.Cost, Remaining: a.Level.Whole(),
-			Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: quotaOf(a.Limit)}
+			Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: view.Quota(a.Limit)}
 	}
 	s.setRateLimit(w.Header(), &c.res)
 	out := parts[c.res.TightestIndex()]

@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/hotkeys"
+	"github.com/openclaw/edge/node/internal/view"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/page"
 )
@@ -33,18 +33,7 @@ func (s *API) top(w http.ResponseWriter, r *http.Request, _ string) (int, error)
 	shared, _, _ := s.ranks.Do("top", func() (any, error) {
 		return s.Limiter.Top(func() { time.Sleep(limiter.TopWindow) }), nil
 	})
-	t := shared.(*hotkeys.Top)
-	return reply(w, api.Top{Node: s.Node, WindowMS: t.Window.Milliseconds(), Live: t.Live, Dry: t.Dry, Indebted: t.Indebted,
-		HotKeys: topKeys(t.Hot.First(n)), DryKeys: topKeys(t.Empty.First(n)), Debts: topKeys(t.Debts.First(n))})
-}
-
-func topKeys(rows []hotkeys.Key) []api.TopKey {
-	keys := make([]api.TopKey, len(rows))
-	for i, k := range rows {
-		keys[i] = api.TopKey{Limit: k.Limit.Name, Key: k.Limit.Shown(k.Key), Tokens: k.Level.Whole(), Capacity: k.Limit.Base().Tokens(), ToppedUp: k.Limit.ToppedUp().Tokens(),
-			RefillRate: k.Limit.RefillRate().PerSecond(), Debt: max(0, -k.Level).Tokens(), Taken: k.Taken.Tokens()}
-	}
-	return keys
+	return reply(w, view.Top(s.Node, shared.(*hotkeys.Top), n))
 }
 
 // page is GET / and what that page needs.
@@ -59,34 +48,12 @@ func (s *API) limits(w http.ResponseWriter, _ *http.Request, _ string) (int, err
 	set := s.Limiter.InForce()
 	all := api.Limits{Version: set.Set.Edition.Version(), Limits: make([]api.Limit, len(set.All)), Groups: map[string][]string{}, Plans: plansOf(set)}
 	for i, l := range set.All {
-		all.Limits[i] = api.Limit{
-			Name: l.Name, Capacity: l.Capacity.Tokens(), RefillRate: l.MostRate().PerSecond(), Rate: l.MostRate().String(), SizedBy: l.SizedBy(),
-			OnPartition: l.Policy.String(), Key: l.Key, Shadow: l.Shadow, Strict: l.Strict, WarnAt: float64(l.WarnAt) / 100, TimeZone: l.Zone, Quota: quotaOf(l), MaxBuckets: l.MaxBuckets,
-			Counts: l.Amount, InFlight: l.InFlight, Exempt: l.Exempt, TTLSeconds: time.Duration(l.IdleTTL()).Seconds(), Drift: s.Limiter.Drift(l.Name),
-		}
-		all.Limits[i].Starts, all.Limits[i].LockoutSeconds = l.Window.Starts(), l.Lockout.Seconds()
-		if l.WarnAt > 0 {
-			for _, share := range append([]uint8{l.WarnAt}, l.WarnMore...) {
-				all.Limits[i].WarnAtAll = append(all.Limits[i].WarnAtAll, float64(share)/100)
-			}
-		}
+		all.Limits[i] = view.Limit(s.Limiter, l)
 		for _, group := range l.Groups {
 			all.Groups[group] = append(all.Groups[group], l.Name)
 		}
-		if b := l.Backup; b != nil {
-			all.Limits[i].Backup = &api.Backup{Capacity: b.Capacity.Tokens(), RefillRate: b.Rate.PerSecond()}
-		}
 	}
 	return reply(w, all)
-}
-
-// quotaOf is what only limits with a window say.
-func quotaOf(l *limiter.Limit) api.Quota {
-	if l.Quota().Window == crdt.NoWindow {
-		return api.Quota{Unlimited: l.Unlimited}
-	}
-	end := l.End().UTC()
-	return api.Quota{Window: l.Quota().String(), ResetsAt: &end, Unlimited: l.Unlimited}
 }
 
 func (s *API) healthz(w http.ResponseWriter, _ *http.Request, _ string) (int, error) {

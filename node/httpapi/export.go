@@ -45,9 +45,8 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	}
 	page := api.UsagePage{Keys: append([]string{}, l.Keys...), Usage: make([]api.Used, 0, len(keys))}
 	for _, key := range keys {
-		if u := s.usedOf(l, key, listed != l); u.Used > 0 || u.ToppedUp > 0 {
-			u.Key = l.Shown(key)
-			page.Usage = append(page.Usage, u)
+		if k := s.stateOf(l, key, listed != l); k.Bucket.Used > 0 || k.Bucket.ToppedUp > 0 {
+			page.Usage = append(page.Usage, k.Row())
 		}
 	}
 	if next != 0 {

@@ -225,11 +225,22 @@ components:
         used: *number
         reserved: &reserved {type: number, format: double, description: The part of used that is not settled yet.}
         debt: *debt
-        locked_for_ms: {type: integer, description: What is left of a lockout.}
+        locked_for_ms: &lockedFor {type: integer, description: What is left of a lockout.}
+        capacity_from: &capacityFrom {type: string, enum: [default, plan, override, caller], description: "What sets the capacity, without top-ups."}
+        blocked: *boolean
+        next: &next {$ref: "#/components/schemas/Next"}
         slots:
           description: What each run of each node has contributed.
           type: array
           items: {type: object, properties: {node: *string, writer: *string, taken: *number, credited: *number}}
+    Next:
+      description: The answer that a request for one token would get from this limit, on this node. Absent for the previous window and in an export.
+      type: object
+      required: [allowed]
+      properties:
+        allowed: *boolean
+        reason: {type: string, description: "blocked, rate_limited or undecided."}
+        retry_after_ms: {type: integer, description: "2147483647 if waiting does not help, or takes longer than that."}
     Buckets:
       type: object
       required: [limits]
@@ -246,6 +257,11 @@ components:
         reserved: *reserved
         remaining: *integer
         starts_at: *time
+        capacity_from: *capacityFrom
+        debt: *debt
+        locked_for_ms: *lockedFor
+        blocked: *boolean
+        next: *next
     Size:
       type: object
       required: [limit, capacity, refill_rate]
@@ -306,6 +322,9 @@ components:
         in_flight: *boolean
         sized_by: *string
         exempt: &strings {type: array, items: *string}
+        keys: {type: array, items: *string, description: The names of the key's parts. Absent for a global limit.}
+        when: {type: array, items: *string, description: "Conditions in words, one of which must match."}
+        unless: {type: array, items: *string, description: "Conditions in words, none of which may match."}
         backup: {type: object, properties: {capacity: *number, refill_rate: *number}}
         max_buckets: *integer
         ttl_seconds: *number
@@ -397,6 +416,8 @@ components:
         hot: &topKeys {type: array, items: {$ref: "#/components/schemas/TopKey"}}
         dry: *topKeys
         debts: *topKeys
+        locked: {type: integer, description: The number of keys that are locked out.}
+        locked_keys: {type: array, items: {type: object, properties: {limit: *string, key: *string, locked_for_ms: *lockedFor}}}
     Stats:
       description: Counters start at 0 when the node starts.
       type: object
@@ -414,7 +435,8 @@ components:
           type: array
           items:
             type: object
-            properties: {name: *string, refill: *number, allowed: *integer, backup: *integer, shadow: *integer, refused: *integer, live: *integer, dry: *integer, left: *integer, reserved: *integer}
+            properties: {name: *string, refill: *number, allowed: *integer, backup: *integer, shadow: *integer, refused: *integer, live: *integer, dry: *integer, left: *integer, reserved: *integer,
+              used: *number, locked: *integer}
 
 paths:
   /v1/take/{limit}/{key}:
@@ -628,6 +650,8 @@ paths:
                 properties:
                   customers: &customers {type: array, items: {$ref: "#/components/schemas/Customer"}}
                   limits: &usage {type: array, items: {$ref: "#/components/schemas/Used"}}
+                  shared: {type: array, items: {$ref: "#/components/schemas/Used"}, description: "Limits with a global key, which all customers share."}
+                  why: {type: string, description: One sentence on why requests are denied. Absent if they are allowed. Its wording may change.}
         default: *error
   /v1/limits:
     get:

@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/view"
 )
 
 // topUp is POST /v1/topup/{limit}/{key}?tokens=50: the key may use so much more of a quota, until its window ends.
@@ -56,7 +57,7 @@ func (s *API) writeGranted(w http.ResponseWriter, res *decision.Result, out *acc
 	s.decisions.Refresh(res)
 	b := &res.Buckets[0]
 	return reply(w, api.ToppedUp{
-		Limit: b.Limit.Name, Key: res.Tightest().Key, Tokens: out.Tokens, ToppedUp: b.ToppedUp.Tokens(), Remaining: b.Level.Whole(), Capacity: b.Limit.Base().Tokens(), Quota: quotaOf(b.Limit),
+		Limit: b.Limit.Name, Key: res.Tightest().Key, Tokens: out.Tokens, ToppedUp: b.ToppedUp.Tokens(), Remaining: b.Level.Whole(), Capacity: b.Limit.Base().Tokens(), Quota: view.Quota(b.Limit),
 		ID: out.ID, Again: out.Again, Idempotent: out.Idempotent, Revoked: out.Revoked, Nodes: out.Nodes,
 	})
 }

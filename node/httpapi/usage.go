@@ -5,10 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/view"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -38,18 +39,8 @@ func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
 }
 
 func (s *API) bucketBody(key string, b *limiter.Bucket) api.Bucket {
-	slots := make([]api.Slot, len(b.Slots))
-	for i, o := range b.Slots {
-		slots[i] = api.Slot{Node: o.Node, Writer: o.Writer, Taken: o.Taken.Tokens(), Credited: o.Credited.Tokens()}
-	}
-	return api.Bucket{Limit: b.Limit.Name, Key: b.Limit.Shown(key), Tokens: b.Level.Whole(), Used: b.Used.Tokens(), Reserved: s.reserved(b, key),
-		Capacity: b.Limit.Base().Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: b.Limit.RefillRate().PerSecond(), Quota: quotaOf(b.Limit), Debt: b.Debt.Tokens(), Slots: slots,
-		LockedForMS: b.LockedFor.Milliseconds()}
-}
-
-// reserved is how much of what is used is estimates.
-func (s *API) reserved(b *limiter.Bucket, key string) float64 {
-	return min(float64(s.Reservations.Reserved(b.Limit, key)), b.Used.Tokens())
+	k := view.Of(&s.decisions, key, b)
+	return k.Body()
 }
 
 // usage is GET /v1/usage?org=acme&window=previous: each limit whose keys are all given.
@@ -85,38 +76,32 @@ func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 		body.Customers = append(body.Customers, c)
 	}
 	slices.SortFunc(body.Customers, func(a, b api.Customer) int { return strings.Compare(a.Customer, b.Customer) })
+	var keys []view.Key
 	limits, _ := s.Limiter.Limits()
 	for _, l := range limits {
 		missing := func(key string) bool { return p.Value(key) == "" }
-		if l.Shadow || l.Sized() || len(l.Keys) == 0 || slices.ContainsFunc(l.Keys, missing) || previous && l.Previous() == nil {
+		if l.Shadow || l.Sized() || slices.ContainsFunc(l.Keys, missing) || previous && l.Previous() == nil {
 			continue
 		}
-		key, err := s.decisions.UsageKey(l, p)
-		if err != nil {
-			return body, err
+		key, list := limit.GlobalKey, &body.Shared
+		if len(l.Keys) > 0 {
+			if key, err = s.decisions.UsageKey(l, p); err != nil {
+				return body, err
+			}
+			list = &body.Limits
 		}
-		body.Limits = append(body.Limits, s.usedOf(l, key, previous))
+		k := s.stateOf(l, key, previous)
+		keys, *list = append(keys, k), append(*list, k.Used())
+	}
+	if !previous {
+		body.Why = view.Why(body.Customers, keys)
 	}
 	return body, nil
 }
 
-// usedOf returns what a key has used of a limit in the current window, or in the previous one, which the limit must keep. Plans have no
-// history, so plan and capacity are always the current ones.
-func (s *API) usedOf(l *limiter.Limit, key string, previous bool) api.Used {
-	numbers := l.For(key)
-	window := numbers
+func (s *API) stateOf(l *limiter.Limit, key string, previous bool) view.Key {
 	if previous {
-		window = l.Previous()
+		return view.Previous(&s.decisions, l, key)
 	}
-	b := s.decisions.Bucket(window, key)
-	used := api.Used{Limit: l.Name, Key: key, Counts: l.Amount, Plan: numbers.Plan(), Used: b.Used.Tokens(), Reserved: s.reserved(&b, key),
-		Remaining: b.Level.Whole(), Capacity: numbers.Base().Tokens(), ToppedUp: b.ToppedUp.Tokens(), RefillRate: numbers.RefillRate().PerSecond(), Quota: quotaOf(window)}
-	used.Unlimited = numbers.Unlimited
-	if previous {
-		used.Remaining = (numbers.Base() + b.ToppedUp - b.Used).Whole()
-	}
-	if start := window.Start().UTC(); window.Quota().Window != crdt.NoWindow && window.Window != crdt.Lifetime {
-		used.StartsAt = &start
-	}
-	return used
+	return view.Current(&s.decisions, l, key)
 }

@@ -8,6 +8,7 @@
 //	custom.go    numbers for one customer: overrides and top-ups
 //	window.go    quotas, and when they begin anew
 //	step.go      windows shorter than a minute
+//	balance.go   what a bucket holds, as views show it
 //	lockout.go   where locked keys are kept
 //	inforce.go   the limits that hold now
 //	registry.go  how they are made

@@ -85,18 +85,24 @@ const isCustom = plan.HasOverride | plan.HasGrant
 func (l *Limit) custom(s plan.Standing, key string, parts []string, slots crdt.Milli) *Limit {
 	var override ledger.Override
 	if s.Flags&plan.HasOverride != 0 {
-		for i, value := range slices.Backward(parts) { // the first customer that has numbers for this limit decides, as in standingOf
-			a := l.plans.customers.Account(l.Keys[i], value)
-			if override = a.Override(l.Name); override.IsSet() || l.plans.has(l.plans.customers.Of(l.Keys[i], value).Plan) {
-				break
-			}
-		}
+		override = l.overrideOf(parts)
 	}
 	bought := topUps{slots: slots}
 	if s.Flags&plan.HasGrant != 0 {
 		bought.granted = l.plans.customers.Granted(l.Name, key, l.First)
 	}
 	return l.plans.at(s.Plan).with(override, bought)
+}
+
+// overrideOf returns the override that applies to a key. The first customer that has numbers for this limit decides, as in standingOf.
+func (l *Limit) overrideOf(parts []string) (o ledger.Override) {
+	for i, value := range slices.Backward(parts) {
+		a := l.plans.customers.Account(l.Keys[i], value)
+		if o = a.Override(l.Name); o.IsSet() || l.plans.has(l.plans.customers.Of(l.Keys[i], value).Plan) {
+			break
+		}
+	}
+	return o
 }
 
 // For is the limit with the numbers that hold for a bucket's key, but for top-ups in the bucket's slots.

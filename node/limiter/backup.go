@@ -32,6 +32,21 @@ func (n *Limiter) takeBackup(d *Decision, b row) {
 	s.backup[b.place] = a
 }
 
+// backupHasToken reports whether takeBackup would allow a take of one token.
+func (n *Limiter) backupHasToken(l *Limit, key string) bool {
+	if l.Backup == nil || !n.refill.RefillStopped(l.Policy) && !n.Failover() {
+		return false
+	}
+	b := n.table.find(l, key)
+	defer b.unlock()
+	a, used := b.shard.backup[b.place]
+	if b.entry == nil || !used {
+		return l.Backup.Capacity >= crdt.Token
+	}
+	a.refill(l, crdt.Instant(n.refill.Local.Load()))
+	return a.level >= crdt.Token
+}
+
 func (a *allowance) refill(l *Limit, now crdt.Instant) {
 	a.level = min(l.Backup.Capacity, a.level+l.Backup.Rate.Fill(a.at, now))
 	a.at = now

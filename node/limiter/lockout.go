@@ -11,19 +11,24 @@ import (
 
 // lockedFor returns how long a key is still locked out of a limit. A lockout ends two ticks early, so that a client that has waited as long as
 // Retry-After says is not denied by a clock that has yet to tick.
-func (n *Limiter) lockedFor(l *Limit, key string) (left time.Duration) {
+func (n *Limiter) lockedFor(l *Limit, key string) time.Duration {
 	if l.Locks == nil || l.Shadow || l.Unlimited {
 		return 0
 	}
 	b := n.table.find(l.Locks, l.Shown(key))
 	defer b.unlock()
-	if b.entry != nil {
-		left = b.LockedFor(&l.Locks.Definition, l.Locks.Reading())
-	}
-	if left <= limit.TwoTicks {
+	if b.entry == nil {
 		return 0
 	}
-	return left
+	return lockoutLeft(l, b.entry)
+}
+
+// lockoutLeft reads a bucket of l.Locks.
+func lockoutLeft(l *Limit, e *entry) time.Duration {
+	if left := e.LockedFor(&l.Locks.Definition, l.Locks.Reading()); left > limit.TwoTicks {
+		return left
+	}
+	return 0
 }
 
 // A lockout must not deny a client that returns when Retry-After says. So the bucket of a lockout also records the latest such time, and until then,

@@ -47,9 +47,37 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 	if here.entry == nil && !l.Sized() {
 		l = l.For(key)
 	}
-	look := Bucket{Limit: l, Level: b.Level(&l.Definition), Used: b.Used(), Slots: slotInfo(n.cfg.View(), b.Slots()), ToppedUp: max(l.ToppedUp(), b.ToppedUp())}
-	look.Debt, look.LockedFor = max(0, look.Used-l.Base()-look.ToppedUp), n.lockedFor(l, key)
-	return look
+	now := l.BalanceOf(&b, r)
+	return Bucket{Limit: l, Level: now.Level, Used: now.Used, Debt: now.Debt, ToppedUp: max(l.ToppedUp(), b.ToppedUp()),
+		Slots: slotInfo(n.cfg.View(), b.Slots()), LockedFor: n.lockedFor(l, key)}
+}
+
+// Predict returns the answer that a take of one token would get from a bucket that was just read. It takes nothing, counts nothing, and starts
+// no lockout. Its RetryAfter has no random part. It is for use within this module.
+func (n *Limiter) Predict(b *Bucket, key string) Ask {
+	l := b.Limit
+	a := Ask{Key: key, Decision: Decision{Limit: l, Cost: 1, Level: b.Level, Blocked: l.Blocked(key) != nil}}
+	switch {
+	case a.Blocked:
+	case l.Unlimited || l.Exempts(key):
+		a.Allowed = true
+	case l.Strict && (n.cfg.Coordinator == nil || !n.cfg.Coordinator.Available()):
+		a.Allowed, a.Undecided = l.Shadow, !l.Shadow
+	case l.Shadow:
+		a.Allowed = true
+	case l.Effective() == 0:
+	case b.LockedFor > 0:
+		a.LockedFor = b.LockedFor
+	default:
+		a.Allowed = a.Level+l.Early >= crdt.Token || n.backupHasToken(l, key)
+	}
+	if !a.Allowed {
+		if n.waitFor(&a.Decision, key); a.LockedFor > 0 {
+			a.waitForLockout()
+		}
+		a.RetryAfter = a.ResetAfter
+	}
+	return a
 }
 
 // slotInfo names the slots' writers as far as the roster knows them.

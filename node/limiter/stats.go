@@ -2,8 +2,10 @@ package limiter
 
 import (
 	"math"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
 )
 
 // tally counts one limit's events in one shard, under the shard's lock: counting costs the
@@ -56,8 +58,10 @@ type LimitStats struct {
 	OfferedRate    float64    // the same, as the refill clock really ran
 	Refilled       float64    // tokens offered since the start, before the cap
 	CurrentTokens  int64      // whole tokens in all live buckets; the capacity if there are none
-	Capacity, Debt crdt.Milli // Debt: negative levels, summed, as a positive amount
+	Capacity, Debt crdt.Milli // Debt: of all buckets
 	Live, Dry      int        // buckets not full; of those, without a whole token
+	Used           float64    // tokens, by all keys
+	Locked         int        // keys that are locked out
 
 	Allowed, Rejected, Backup, Overflow, Shadow uint64 // takes by result
 	NoRoom                                      uint64 // of Rejected: by a strict limit at max_buckets
@@ -82,17 +86,17 @@ func (n *Limiter) Stats() Stats {
 	for i := range n.table.shards {
 		n.table.shards[i].addTo(of)
 	}
-	n.table.walk(false, func(b row) {
-		if l := limitOf(force, b.entry); l != nil && l.IsPresent() {
-			of[l.Index].add(b.LevelAt(&l.Definition, l.Reading()), l.Effective())
+	n.survey(force, func(l *Limit, _ row, now limit.Balance) { of[l.Index].add(now) }, func(l *Limit, _ string, _ time.Duration) { of[l.Index].Locked++ })
+	addRunning := func(name, key string, calls int64) {
+		if l := force.Find(name); l != nil && l.InFlight {
+			running := crdt.Milli(calls) * crdt.Token
+			of[l.Index].add(limit.Balance{Level: l.For(key).Capacity - running, Used: running})
 		}
-	})
-	if n.cfg.EachRunning != nil {
-		n.cfg.EachRunning(func(name string, calls int64) {
-			if l := force.Find(name); l != nil && l.InFlight {
-				of[l.Index].add(max(0, l.Capacity-crdt.Milli(calls)*crdt.Token), l.Capacity)
-			}
-		})
+	}
+	if n.cfg.EachRunningKey != nil {
+		n.cfg.EachRunningKey(addRunning)
+	} else if n.cfg.EachRunning != nil {
+		n.cfg.EachRunning(func(name string, calls int64) { addRunning(name, "", calls) })
 	}
 	for _, l := range force.All {
 		st := &of[l.Index]
@@ -130,18 +134,16 @@ func (s *shard) addTo(of []LimitStats) {
 	}
 }
 
-// add adds one bucket's level.
-func (st *LimitStats) add(level, capacity crdt.Milli) {
-	if level >= capacity {
+// add adds one bucket.
+func (st *LimitStats) add(b limit.Balance) {
+	if !b.IsLive() {
 		return
 	}
 	st.Live++
-	if level < crdt.Token {
+	if b.IsEmpty() {
 		st.Dry++
 	}
-	if level > 0 {
-		st.CurrentTokens += int64(level / crdt.Token)
-	} else {
-		st.Debt -= level
-	}
+	st.CurrentTokens += b.Level.Whole()
+	st.Used += b.Used.Tokens()
+	st.Debt += b.Debt
 }

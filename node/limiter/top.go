@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/hotkeys"
+	"github.com/openclaw/edge/node/limit"
 )
 
 // topBefore is what a bucket's slots had taken when the window opened. The tag tells another
@@ -42,25 +43,22 @@ func (n *Limiter) Top(wait func()) *Top {
 	})
 	wait()
 	t := hotkeys.New(time.Since(began))
-	force := n.force.Load()
-	n.table.walk(false, func(b row) {
-		l := limitOf(force, b.entry)
-		if l == nil || !l.IsPresent() {
-			return
-		}
+	n.survey(n.force.Load(), func(l *Limit, b row, now limit.Balance) {
 		taken := int64(0)
 		if places := before[b.shard.number]; int(b.place) < len(places) && places[b.place].tag == b.tag {
 			taken = max(0, takenFrom(b.entry)-places[b.place].taken)
 		}
-		t.Add(l, b.key, b.LevelAt(&l.Definition, l.Reading()), taken)
-	})
+		t.Rank(l, b.key, now, taken)
+	}, t.AddLocked)
 	return t
 }
 
 // takenFrom is what was ever taken from the bucket's present state, in millitokens.
 func takenFrom(e *entry) (sum int64) {
 	for _, s := range e.Slots() {
-		sum += s.N
+		if !s.IsNote() {
+			sum += s.N
+		}
 	}
-	return sum - e.ResetAt()
+	return sum
 }

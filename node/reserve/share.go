@@ -139,6 +139,11 @@ func (r *Reservations) OfLimit(limit string) int64 {
 // EachRunning visits, for each key that has any, how much its open reservations hold apart from a bucket. For a concurrency limit, that is the
 // number of running calls.
 func (r *Reservations) EachRunning(visit func(limit string, calls int64)) {
+	r.EachRunningKey(func(limit, _ string, calls int64) { visit(limit, calls) })
+}
+
+// EachRunningKey is EachRunning with the keys.
+func (r *Reservations) EachRunningKey(visit func(limit, key string, calls int64)) {
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
 	for name, k := range r.shares.of {
@@ -149,7 +154,7 @@ func (r *Reservations) EachRunning(visit func(limit string, calls int64)) {
 			}
 		}
 		if calls > 0 {
-			visit(name.limit, calls)
+			visit(name.limit, name.key, calls)
 		}
 	}
 }

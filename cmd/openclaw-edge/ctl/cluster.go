@@ -15,7 +15,8 @@ type limitsCmd struct{}
 
 func (*limitsCmd) Help() string {
 	return `For each limit, the table shows the capacity, the refill rate or window, the key source for proxy requests, and the partition
-policy, which is "strict" for a strict limit. DRIFT marks a limit that differs from this node's config file.`
+policy, which is "strict" for a strict limit. DRIFT marks a limit that differs from this node's config file. The lines below the table
+have the other settings, such as shadow mode, conditions and lockouts.`
 }
 
 func (*limitsCmd) Examples() string {
@@ -58,16 +59,21 @@ func (*limitsCmd) Run(s *session) error {
 		if l.Strict {
 			policy = "strict"
 		}
-		rows = append(rows, []string{name(l.Name), number(l.Capacity), back, key, policy, backup, fmt.Sprint(l.MaxBuckets), drift})
+		rows = append(rows, []string{name(l.Name), capacityText(l.Capacity, l.Unlimited), back, key, policy, backup, fmt.Sprint(l.MaxBuckets), drift})
 	}
 	table(s.out, "LIMIT|CAPACITY|REFILL|KEY|ON PARTITION|BACKUP|MAX BUCKETS|DRIFT", rows)
+	for i := range body.Limits {
+		if more := otherSettings(&body.Limits[i]); more != nil {
+			s.say("limit %s: %s", name(body.Limits[i].Name), strings.Join(more, "; "))
+		}
+	}
 	for _, group := range slices.Sorted(maps.Keys(body.Groups)) {
 		s.say("group %s: %s", group, strings.Join(body.Groups[group], ", "))
 	}
 	for _, plan := range body.Plans {
 		var numbers []string
 		for _, l := range plan.Limits {
-			numbers = append(numbers, fmt.Sprintf("%s %s", l.Limit, number(l.Capacity)))
+			numbers = append(numbers, fmt.Sprintf("%s %s", l.Limit, capacityText(l.Capacity, l.Unlimited)))
 			if l.RefillRate > 0 {
 				numbers[len(numbers)-1] += " and " + rate(l.RefillRate)
 			}
@@ -76,6 +82,35 @@ func (*limitsCmd) Run(s *session) error {
 	}
 	s.say("version %d", body.Version)
 	return nil
+}
+
+func capacityText(capacity float64, unlimited bool) string {
+	if unlimited {
+		return "unlimited"
+	}
+	return number(capacity)
+}
+
+// otherSettings describes the settings of a limit that the table has no column for.
+func otherSettings(l *api.Limit) (all []string) {
+	add := func(set bool, format string, args ...any) {
+		if set {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	var thresholds []string
+	for _, share := range l.WarnAtAll {
+		thresholds = append(thresholds, number(share*100)+"%")
+	}
+	add(l.Shadow, "shadow mode, denies only blocked customers")
+	add(l.When != nil, "applies when %s", strings.Join(l.When, ", or "))
+	add(l.Unless != nil, "skipped when %s", strings.Join(l.Unless, ", or "))
+	add(l.Exempt != nil, "exempts %s", strings.Trim(fmt.Sprint(l.Exempt), "[]"))
+	add(l.LockoutSeconds > 0, "lockout %s", span(l.LockoutSeconds*1000))
+	add(l.SizedBy != "", "sized by the %s", l.SizedBy)
+	add(l.TimeZone != "", "time zone %s", l.TimeZone)
+	add(thresholds != nil, "warns at %s", strings.Join(thresholds, ", "))
+	return all
 }
 
 type healthCmd struct {

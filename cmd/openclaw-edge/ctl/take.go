@@ -209,11 +209,11 @@ func (c *bucketCmd) Run(s *session) error {
 }
 
 func showBucket(s *session, b *api.Bucket) {
-	debt := ""
-	if b.Debt > 0 {
-		debt = fmt.Sprintf(", in debt by %s", number(b.Debt))
+	balance := fmt.Sprintf("has %d of %s tokens left, %s", b.Tokens, number(b.Capacity+b.ToppedUp), refills(b.RefillRate, &b.Quota))
+	if b.Unlimited {
+		balance = fmt.Sprintf("is unlimited, and has used %s tokens", number(b.Used))
 	}
-	s.say("%s has %d of %s tokens left, %s%s", bucketName(b.Limit, b.Key), b.Tokens, number(b.Capacity+b.ToppedUp), refills(b.RefillRate, &b.Quota), debt)
+	s.say("%s %s%s", bucketName(b.Limit, b.Key), balance, standing(&api.Used{CapacityFrom: b.CapacityFrom, ToppedUp: b.ToppedUp, Debt: b.Debt, LockedForMS: b.LockedForMS, Blocked: b.Blocked}))
 	var rows [][]string
 	for _, o := range b.Slots {
 		rows = append(rows, []string{name(o.Node), name(o.Writer), number(o.Taken), number(o.Credited)})

@@ -16,11 +16,12 @@ type topCmd struct {
 }
 
 func (*topCmd) Help() string {
-	return `Shows three lists, updated every second until Ctrl-C:
+	return `Shows these lists, updated every second until Ctrl-C:
 
-    HOT    most tokens taken in the last second, across the cluster
-    EMPTY  less than one token left; buckets still in use come first
-    DEBT   usage beyond the limit, which refill repays first
+    HOT     most tokens taken in the last second, across the cluster
+    EMPTY   less than one token left; buckets still in use come first
+    DEBT    usage beyond the limit, which refill repays first
+    LOCKED  keys that are locked out, the longest lockout first
 
 Denied takes are not counted, so a client that keeps retrying an empty bucket appears under EMPTY with the rate that refill allows.
 Hashed keys, such as API keys, are shown as their hash.
@@ -72,6 +73,7 @@ func show(s *session, t *api.Top, now time.Time) {
 	list(&b, "HOT", t.HotKeys)
 	list(&b, "EMPTY", t.DryKeys)
 	list(&b, "DEBT", t.Debts)
+	listLocked(&b, t)
 	b.WriteString("\n")
 	s.out.Write(b.Bytes())
 }
@@ -86,4 +88,16 @@ func list(w io.Writer, title string, keys []api.TopKey) {
 	}
 	fmt.Fprintln(w)
 	table(w, title+"|TAKEN/S|LEFT|REFILL|DEBT", rows)
+}
+
+func listLocked(w io.Writer, t *api.Top) {
+	if len(t.LockedKeys) == 0 {
+		return
+	}
+	var rows [][]string
+	for _, k := range t.LockedKeys {
+		rows = append(rows, []string{shortened(bucketName(k.Limit, k.Key)), span(float64(k.LockedForMS))})
+	}
+	_, _ = fmt.Fprintln(w) // to a buffer
+	table(w, fmt.Sprintf("LOCKED (%d)|ENDS IN", t.Locked), rows)
 }

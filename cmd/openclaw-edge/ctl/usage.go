@@ -24,8 +24,8 @@ type usageCmd struct {
 }
 
 func (*usageCmd) Help() string {
-	return `Shows the used and remaining tokens and the reset time of every limit that the given keys identify. With --all, lists every customer of one
-limit as a table, JSON or CSV.`
+	return `Shows the used and remaining tokens and the reset time of every limit that the given keys identify, and why requests are denied, if they
+are. With --all, lists every customer of one limit as a table, JSON or CSV.`
 }
 
 func (*usageCmd) Examples() string {
@@ -65,7 +65,9 @@ func (c *usageCmd) Run(s *session) error {
 	if _, err := s.ask("GET", "/v1/usage?"+query.Encode(), &got); err != nil || s.json {
 		return err
 	}
+	blocked := false
 	for _, customer := range got.Customers {
+		blocked = blocked || customer.Blocked != "" || customer.BlockedBy != ""
 		if customer.Blocked != "" {
 			s.say("%s is %s", name(customer.Customer), blockText(&customer))
 		}
@@ -79,6 +81,9 @@ func (c *usageCmd) Run(s *session) error {
 	default:
 		s.say("no limit uses only these keys; add the remaining keys of the limit, such as org=acme user=ann")
 	}
+	if got.Why != "" && !blocked {
+		s.say("denied: %s", got.Why)
+	}
 	return nil
 }
 
@@ -89,9 +94,33 @@ func usageTable(w io.Writer, usage []api.Used, previous bool) {
 		if previous {
 			when = strings.Replace(when, "resets", "ended", 1)
 		}
-		rows[i] = []string{name(u.Limit), name(u.Key), number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity + u.ToppedUp), orDash(u.Plan), when}
+		left, total := strconv.FormatInt(u.Remaining, 10), number(u.Capacity+u.ToppedUp)
+		if u.Unlimited {
+			left, total = "unlimited", "unlimited"
+		}
+		rows[i] = []string{name(u.Limit), name(u.Key), number(u.Used), number(u.Reserved), left, total, orDash(u.Plan), when + standing(&u)}
 	}
 	table(w, "LIMIT|KEY|USED|RESERVED|LEFT|TOTAL|PLAN|", rows)
+}
+
+// standing returns what the figures of a key do not show, each after a comma.
+func standing(u *api.Used) (text string) {
+	if u.CapacityFrom == "override" {
+		text += ", capacity overridden"
+	}
+	if u.ToppedUp > 0 {
+		text += ", topped up by " + number(u.ToppedUp)
+	}
+	if u.Debt > 0 {
+		text += ", in debt by " + number(u.Debt)
+	}
+	if u.LockedForMS > 0 {
+		text += ", locked out for " + span(float64(u.LockedForMS))
+	}
+	if u.Blocked {
+		text += ", blocked"
+	}
+	return text
 }
 
 // usageRow is small, so that a million are quick to append and to sort.
@@ -169,7 +198,7 @@ func writeUsageCSV(w io.Writer, keys []string, rows []usageRow) error {
 			u.ResetsAt = nil
 		}
 		write(append(texts, u.Limit, u.Plan), number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity), number(u.ToppedUp), u.Window,
-			timeCell(u.StartsAt), timeCell(u.ResetsAt))
+			timeCell(u.StartsAt), timeCell(u.ResetsAt), strconv.FormatBool(u.Unlimited), strconv.FormatBool(u.Blocked), strconv.FormatBool(u.LockedForMS > 0))
 	}
 	out.Flush()
 	return out.Error()

@@ -1,6 +1,7 @@
 package match
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -19,6 +20,34 @@ func (r *Rule) Explain(req *Request) []string {
 		return unless
 	}
 	return append(when, unless...)
+}
+
+// Conditions returns the rule's when and unless in words, one string for each condition.
+func (r *Rule) Conditions() (when, unless []string) {
+	if r == nil {
+		return nil, nil
+	}
+	return inWords(r.when), inWords(r.unless)
+}
+
+func inWords(conditions []condition) (all []string) {
+	for _, c := range conditions {
+		clauses := make([]string, len(c))
+		for i := range c {
+			subject, want := c[i].words()
+			clauses[i] = subject + " is " + want
+		}
+		all = append(all, strings.Join(clauses, " and "))
+	}
+	return all
+}
+
+// words returns what a clause looks at, and what it requires.
+func (c *clause) words() (subject, want string) {
+	if subject = c.attribute(); c.field == headerField {
+		subject = "header " + c.header
+	}
+	return subject, cmp.Or(strings.Join(c.values, " or "), "present")
 }
 
 // explain describes the first condition that matches, or else why each one fails.
@@ -43,7 +72,8 @@ func explain(setting string, conditions []condition, req *Request, least outcome
 
 // describe states the outcome of a clause. It does not repeat the request's values, which may be credentials.
 func (c *clause) describe(req *Request) string {
-	subject, known := c.attribute(), false
+	subject, want := c.words()
+	known := false
 	switch c.field {
 	case methodField:
 		known = req.method() != ""
@@ -53,12 +83,7 @@ func (c *clause) describe(req *Request) string {
 		req.parsePath()
 		known = req.ordinary || req.readings != nil
 	case headerField:
-		subject = "header " + c.header
 		_, known = req.header(c.header)
-	}
-	want := strings.Join(c.values, " or ")
-	if want == "" {
-		want = "present"
 	}
 	switch o := c.evaluate(req); {
 	case !known:

@@ -121,8 +121,9 @@ func (h history) play(t *testing.T) (report string) {
 		}()
 		w.check(w.cluster.configure(configFile(h.config, w.version)))
 		w.check(w.cluster.found())
-		for _, s := range h.steps {
+		for i, s := range h.steps {
 			w.betweenOperations()
+			w.checkViews(i)
 			g := h.generator
 			g.Rand, w.at = rand.New(rand.NewPCG(s.seed, 0)), s.node%h.nodes
 			s.run(w, &g)

@@ -25,6 +25,7 @@ func (w *world) audit() {
 		}
 	}
 	w.compareCounts()
+	w.compareTotals()
 }
 
 // callOf returns a call without amounts that leads to a bucket.

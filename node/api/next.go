@@ -1,0 +1,15 @@
+package api
+
+// Next is the answer that a request for one token would get from one limit on this node, now.
+type Next struct {
+	Allowed      bool   `json:"allowed"`
+	Reason       Reason `json:"reason,omitempty"`
+	RetryAfterMS int64  `json:"retry_after_ms,omitempty"` // 2147483647: waiting does not help, or takes longer than that
+}
+
+// LockedKey is a key that is locked out of a limit.
+type LockedKey struct {
+	Limit       string `json:"limit"`
+	Key         string `json:"key"`
+	LockedForMS int64  `json:"locked_for_ms"`
+}

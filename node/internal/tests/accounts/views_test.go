@@ -1,0 +1,77 @@
+package accounts
+
+import (
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+const viewedLimits = `limits:
+  - {name: login, key: user, capacity: 5, refill_rate: 2, lockout: 30m}
+  - {name: quota, key: org, capacity: 100, window: month}
+  - {name: credits, key: {header: team}, capacity: 0, window: lifetime}
+  - {name: calls, key: {header: app}, capacity: 1, in_flight: true}
+  - {name: slow, key: {header: X-Slow}, capacity: 1, refill_rate: 1/1h, when: {path: /export, method: POST}}
+  - {name: trial, key: org, capacity: 1, refill_rate: 1/1h, shadow: true}
+  - {name: all, key: global, capacity: 1000, window: day}
+plans: {pro: {quota: 5000, calls: 3}}`
+
+func TestUsageSaysWhyRequestsAreDenied(t *testing.T) {
+	harness.Story(t, 1, viewedLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		allowed := func(customer string) {
+			t.Helper()
+			a.Want("GET /v1/usage?"+customer, `"next":\{"allowed":true\}\}\]\}\s*$`)
+		}
+		a.OK("POST /v1/take/login/ann?cost=5")
+		a.Want("POST /v1/take/login/ann?cost=5", "^429")
+		time.Sleep(time.Minute)
+		a.Want("GET /v1/usage?user=ann", `"remaining":5,.*"reason":"rate_limited","retry_after_ms":17[34]\d{4}.*exceeded login and is locked out for another 2(9m|8m59s)`)
+		a.Want("GET /v1/top", `"locked":1,"locked_keys":\[\{"limit":"login","key":"ann","locked_for_ms":17`)
+		a.Want("GET /v1/stats", `"name":"login"[^}]*"locked":1`)
+		a.OK("POST /v1/reset/login/ann")
+		allowed("user=ann")
+		a.Want("GET /v1/top", `"locked":0,"locked_keys":\[\]`)
+
+		a.OK("POST /v1/take/trial/acme", "POST /v1/take/trial/acme")
+		allowed("org=acme")
+		a.OK("POST /v1/reserve/quota/acme?cost=100&ttl=10s")
+		a.Want("GET /v1/usage?org=acme", `Open reservations hold the rest of quota`)
+		a.OK("POST /v1/charge/quota/acme?cost=130")
+		a.Want("GET /v1/usage?org=acme", `"capacity_from":"default","debt":130.*The quota quota is used up \(230 of 100\); it resets at 20`)
+		a.OK("PUT /-/plans/org=acme?plan=pro")
+		a.Want("GET /v1/usage?org=acme", `"capacity_from":"plan","next":\{"allowed":true`)
+		a.OK("PUT /-/plans/org=acme?blocked=fraud")
+		a.Want("GET /v1/usage?org=acme", `"blocked":true,"next":\{"allowed":false,"reason":"blocked".*"why":"org=acme is blocked \(fraud\)."`)
+
+		a.Want("GET /v1/usage?team=red", `no balance in credits; it needs a top-up`)
+		a.OK("POST /v1/topup/credits/red?tokens=1")
+		allowed("team=red")
+
+		a.OK("POST /v1/reserve/calls/one", "PUT /-/plans/app=two?plan=pro", "POST /v1/reserve/calls/two")
+		a.Want("GET /v1/usage?app=one", `The concurrency limit calls is full, with 1 of 1 requests running`)
+		a.Want("GET /v1/stats", `"name":"calls"[^}]*"live":2,"dry":1,"left":2,`)
+
+		a.OK("POST /v1/take/slow/x")
+		a.Want("GET /v1/usage?x-slow=x", `The rate limit slow \(for requests that match its conditions\) is exceeded; the next request is allowed in (1h|59m59s)\.`)
+		a.Want("GET /v1/limits", `"keys":\["[Xx]-[Ss]low"\],"when":\["method is POST and path is /export"\]`)
+
+		a.OK("POST /v1/take/all/x?cost=1000")
+		a.Want("GET /v1/usage?user=bob", `The quota all \(shared by all customers\) is used up`)
+	})
+}
+
+// A minority may spend nothing of a window that begins in a partition. What it withholds is neither usage nor debt.
+func TestViewsTellAPartitionFromUsage(t *testing.T) {
+	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 100, window: minute}]", func(net *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		harness.Partition(net, true, a.Machine, nodes[1].Machine, nodes[2].Machine)
+		time.Sleep(time.Minute)
+		a.Want("POST /v1/take/quota/acme", "^429")
+		a.Want("GET /v1/usage?org=acme", `The cluster is partitioned, and this node may spend no more of quota, although only 0 of 100 are used`)
+		a.Want("GET /v1/top", `"debt_keys":0`)
+		a.Want("GET /v1/stats", `"name":"quota"[^}]*"used":0,`)
+	})
+}

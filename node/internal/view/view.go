@@ -1,0 +1,95 @@
+// Package view is the read model: the state of a key, and the settings of a limit, as every response, command and page shows them. They only
+// format what it returns.
+//
+//	view.go    the state of one key in one limit
+//	why.go     the reason for a customer's denials, in one sentence
+//	limits.go  the settings of limits, and the rankings of their keys
+//
+// The figures come from limit.Balance, on which the metrics are also built, and the next decision from limiter.Limiter.Predict.
+package view
+
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Key is the state of one key in one limit, on this node.
+type Key struct {
+	Bucket   limiter.Bucket
+	Numbers  *limiter.Limit // with the customer's plan and override. Plans have no history, so these are always the current ones
+	Reserved float64        // the part of Bucket.Used that is estimates
+	Next     limiter.Ask    // what a request for one token would get; always about the current window
+}
+
+// Of completes a bucket of the current window that was just read.
+func Of(s *decision.Service, key string, b *limiter.Bucket) Key {
+	return Key{Bucket: *b, Numbers: b.Limit, Reserved: reserved(s, b, key), Next: s.Limiter.Predict(b, key)}
+}
+
+// Current reads a key's state in the current window.
+func Current(s *decision.Service, l *limiter.Limit, key string) Key {
+	b := s.Bucket(l.For(key), key)
+	return Of(s, key, &b)
+}
+
+// Previous reads a key's usage in the previous window, which the limit must keep.
+func Previous(s *decision.Service, l *limiter.Limit, key string) Key {
+	k := Current(s, l, key)
+	b := s.Bucket(l.Previous(), key)
+	b.Level, b.LockedFor = k.Numbers.Base()+b.ToppedUp-b.Used, k.Bucket.LockedFor
+	b.Debt = max(0, -b.Level)
+	k.Bucket, k.Reserved = b, reserved(s, &b, key)
+	return k
+}
+
+func reserved(s *decision.Service, b *limiter.Bucket, key string) float64 {
+	return min(float64(s.Reservations.Reserved(b.Limit, key)), b.Used.Tokens())
+}
+
+// Row returns the state as a row of the usage export.
+func (k *Key) Row() api.Used {
+	b, l, window := &k.Bucket, k.Numbers, k.Bucket.Limit
+	u := api.Used{
+		Limit: l.Name, Key: l.Shown(k.Next.Key), Counts: l.Amount, Plan: l.Plan(), Used: b.Used.Tokens(), Reserved: k.Reserved, Remaining: b.Level.Whole(),
+		Capacity: l.Base().Tokens(), CapacityFrom: l.CapacityFrom(k.Next.Key), ToppedUp: b.ToppedUp.Tokens(), RefillRate: l.RefillRate().PerSecond(),
+		Quota: Quota(window), Debt: b.Debt.Tokens(), LockedForMS: b.LockedFor.Milliseconds(), Blocked: k.Next.Blocked,
+	}
+	u.Unlimited = l.Unlimited
+	if start := window.Start().UTC(); window.Quota().Window != crdt.NoWindow && window.Window != crdt.Lifetime {
+		u.StartsAt = &start
+	}
+	return u
+}
+
+// Used returns the state as an entry of GET /v1/usage.
+func (k *Key) Used() api.Used {
+	u := k.Row()
+	if k.Bucket.Limit.IsPresent() {
+		u.Next = &api.Next{Allowed: k.Next.Allowed, Reason: decision.ReasonOf(&k.Next), RetryAfterMS: api.Millis(k.Next.RetryAfter)}
+	}
+	return u
+}
+
+// Body returns the state as the response of GET /v1/buckets.
+func (k *Key) Body() api.Bucket {
+	slots := make([]api.Slot, len(k.Bucket.Slots))
+	for i, o := range k.Bucket.Slots {
+		slots[i] = api.Slot{Node: o.Node, Writer: o.Writer, Taken: o.Taken.Tokens(), Credited: o.Credited.Tokens()}
+	}
+	u := k.Used()
+	return api.Bucket{
+		Limit: u.Limit, Key: u.Key, Tokens: u.Remaining, Used: u.Used, Reserved: u.Reserved, Capacity: u.Capacity, CapacityFrom: u.CapacityFrom, ToppedUp: u.ToppedUp,
+		RefillRate: u.RefillRate, Quota: u.Quota, Debt: u.Debt, LockedForMS: u.LockedForMS, Blocked: u.Blocked, Next: u.Next, Slots: slots,
+	}
+}
+
+// Quota returns the fields that only limits with a window have.
+func Quota(l *limiter.Limit) api.Quota {
+	if l.Quota().Window == crdt.NoWindow {
+		return api.Quota{Unlimited: l.Unlimited}
+	}
+	end := l.End().UTC()
+	return api.Quota{Window: l.Quota().String(), ResetsAt: &end, Unlimited: l.Unlimited}
+}

@@ -1,0 +1,102 @@
+package view
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Why returns one sentence on why requests of these customers are denied, or "" if all limits allow the next one. Of several reasons it gives
+// the one that a request to all limits would get.
+func Why(customers []api.Customer, keys []Key) string {
+	for _, c := range customers {
+		switch {
+		case c.Blocked != "" && c.BlockedUntil != nil:
+			return fmt.Sprintf("%s is blocked until %s (%s).", c.Customer, instant(*c.BlockedUntil), c.Blocked)
+		case c.Blocked != "":
+			return fmt.Sprintf("%s is blocked (%s).", c.Customer, c.Blocked)
+		case c.BlockedBy != "":
+			return fmt.Sprintf("%s is in the blocked network %s.", c.Customer, c.BlockedBy)
+		}
+	}
+	asks := make([]limiter.Ask, len(keys))
+	for i := range keys {
+		asks[i] = keys[i].Next
+	}
+	tightest := limiter.Tightest(asks)
+	for i := range asks {
+		if tightest == &asks[i] && !tightest.Allowed {
+			return keys[i].why() + "."
+		}
+	}
+	return ""
+}
+
+// why explains a denial.
+func (k *Key) why() string {
+	a, b, l := &k.Next, &k.Bucket, k.Numbers
+	name, left := l.Name, l.Effective()-b.Used
+	if len(l.Keys) == 0 {
+		name += " (shared by all customers)"
+	}
+	if l.Conditional() {
+		name += " (for requests that match its conditions)"
+	}
+	used := fmt.Sprintf("%s of %s", amount(b.Used), amount(l.Effective()))
+	switch {
+	case a.Blocked:
+		return l.Customer(a.Key).Name + " is blocked"
+	case a.Undecided:
+		return fmt.Sprintf("The strict limit %s denies all requests on this node, which reaches no coordinator", name)
+	case a.LockedFor > 0 && a.RetryAfter == a.LockedFor:
+		return fmt.Sprintf("The customer exceeded %s and is locked out for another %s", name, span(a.LockedFor))
+	case a.LockedFor > 0:
+		return fmt.Sprintf("The customer is locked out of %s for another %s, and has also used %s; %s", name, span(a.LockedFor), used, k.relief())
+	case left >= crdt.Token:
+		return fmt.Sprintf("The cluster is partitioned, and this node may spend no more of %s, although only %s are used", name, used)
+	case l.InFlight:
+		return fmt.Sprintf("The concurrency limit %s is full, with %s requests running", name, used)
+	case l.Effective() == 0:
+		return fmt.Sprintf("The customer has no balance in %s; %s", name, k.relief())
+	case left.Tokens()+k.Reserved >= 1:
+		return fmt.Sprintf("Open reservations hold the rest of %s, with %s used or reserved; requests are allowed when enough of them are settled or expire", name, used)
+	case l.Quota().Window != crdt.NoWindow:
+		return fmt.Sprintf("The quota %s is used up (%s); %s", name, used, k.relief())
+	}
+	return fmt.Sprintf("The rate limit %s is exceeded; %s", name, k.relief())
+}
+
+// relief says what ends a denial for lack of tokens.
+func (k *Key) relief() string {
+	switch l, wait := k.Numbers, k.Next.RetryAfter; {
+	case wait == api.Never && l.Window != crdt.NoWindow:
+		return "it needs a top-up or a larger capacity"
+	case wait == api.Never:
+		return "it needs a larger capacity"
+	case l.Window != crdt.NoWindow:
+		return "it resets at " + instant(l.End())
+	default:
+		return "the next request is allowed in " + span(wait)
+	}
+}
+
+func instant(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+
+func amount(m crdt.Milli) string { return strconv.FormatFloat(m.Tokens(), 'f', -1, 64) }
+
+// span rounds up to whole seconds, and writes 30m for 30m0s.
+func span(d time.Duration) string {
+	text := (d + time.Second - 1).Truncate(time.Second).String()
+	if strings.HasSuffix(text, "m0s") {
+		text = strings.TrimSuffix(text, "0s")
+	}
+	if strings.HasSuffix(text, "h0m") {
+		text = strings.TrimSuffix(text, "0m")
+	}
+	return text
+}
