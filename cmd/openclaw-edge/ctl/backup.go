@@ -48,6 +48,9 @@ func (c *backupCmd) Run(s *session) error {
 	if err == nil {
 		err = verifyChecksum(tmp, size)
 	}
+	if errors.Is(err, errChecksum) {
+		err = fmt.Errorf("the download is incomplete or damaged: %w; check the node's log", err)
+	}
 	if err == nil {
 		err = tmp.Sync()
 	}
@@ -109,7 +112,27 @@ func verifyChecksum(file io.ReaderAt, size int64) error {
 		}
 	}
 	if !bytes.Equal(sum.Sum(nil), want) {
-		return errors.New("the download is incomplete or damaged: its checksum does not match; check the node's log")
+		return errChecksum
+	}
+	return nil
+}
+
+var errChecksum = errors.New("its checksum does not match")
+
+// checkLargeBackup verifies a large file before it is sent, because a node notices a wrong checksum only when it holds the whole file in memory.
+// It leaves all other files to the node, whose errors are more specific.
+func checkLargeBackup(path string) error {
+	const large = 16 << 20
+	if info, err := os.Stat(path); path != "-" && err == nil && info.Mode().IsRegular() && info.Size() > large {
+		file, err := os.Open(path)
+		if err != nil {
+			return errors.Unwrap(err)
+		}
+		defer func() { _ = file.Close() }()
+		if err = verifyChecksum(file, info.Size()); errors.Is(err, errChecksum) {
+			return fmt.Errorf("the file is truncated, damaged or not a backup: %w; if it is compressed, decompress it first; nothing was changed", err)
+		}
+		return err
 	}
 	return nil
 }
@@ -130,6 +153,9 @@ func (*restoreCmd) Examples() string {
 }
 
 func (c *restoreCmd) Run(s *session) error {
+	if err := checkLargeBackup(c.File); err != nil {
+		return fmt.Errorf("%s: %w", c.File, err)
+	}
 	var got api.Restored
 	if err := s.upload("/-/restore", c.File, &got); err != nil {
 		return err

@@ -32,6 +32,11 @@ const (
 // MaxSize is the size of the largest backup, in bytes. A node holds a backup in memory while it restores it.
 const MaxSize int64 = 4 << 30
 
+var (
+	errNotABackup    = errors.New(`this file was not written by "openclaw-edge backup"; if it is compressed, decompress it first`)
+	errInvalidHeader = errors.New("the backup is damaged: its header is invalid")
+)
+
 // Header says where and when a backup was made.
 type Header struct {
 	Cluster  string        `json:"cluster"`
@@ -115,7 +120,7 @@ func Decode(file []byte) (h Header, batches []Batch, err error) {
 		batches, body = append(batches, Batch{body[0], body[5:end:end]}), body[end:]
 	}
 	if len(batches) == 0 || json.Unmarshal(batches[0].Data, &h) != nil || !h.valid() {
-		return Header{}, nil, errors.New("the backup is damaged: its header is invalid")
+		return Header{}, nil, errInvalidHeader
 	}
 	return h, batches[1:], nil
 }
@@ -128,7 +133,7 @@ func verify(file []byte) ([]byte, error) {
 	case len(file) == 0:
 		return nil, errors.New("the backup is empty")
 	case !bytes.HasPrefix([]byte(magic), file[:min(len(file), len(magic))]):
-		return nil, errors.New(`this file was not written by "openclaw-edge backup"; if it is compressed, decompress it first`)
+		return nil, errNotABackup
 	case endAt <= len(magic) || string(file[endAt:sumAt]) != endMarker:
 		return nil, fmt.Errorf("the backup is truncated or damaged: no end marker after %d bytes", len(file))
 	case sha256.Sum256(file[:sumAt]) != [sha256.Size]byte(file[sumAt:]):

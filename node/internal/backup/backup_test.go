@@ -94,12 +94,36 @@ func TestWriterRejectsWhatCouldNotBeRestored(t *testing.T) {
 	}
 }
 
+func TestReceiveStopsEarlyInAWrongFile(t *testing.T) {
+	zeros := make([]byte, 4<<20)
+	unfinished := strings.TrimSuffix(goldenBody, "OCen")
+	for start, want := range map[string]string{
+		"\x1f\x8b\x08":                   "decompress it first",
+		"OCbk\x02":                       "format version 2",
+		"OCbk\x01":                       "header is invalid",
+		"OCbk\x01\x7f":                   "header is invalid",
+		unfinished:                       "too many batches",
+		unfinished + "some text":         "a batch has a length",
+		string(withChecksum(goldenBody)): "continues after its end",
+	} {
+		rest := bytes.NewReader(zeros)
+		_, err := Receive(io.MultiReader(strings.NewReader(start), rest))
+		if read := len(zeros) - rest.Len(); err == nil || !strings.Contains(err.Error(), want) || read > 1<<20 {
+			t.Errorf("%q: got %v after %d bytes, want %q", start, err, read, want)
+		}
+	}
+}
+
 // The fuzzer cannot guess a checksum, so the test adds it.
 func FuzzDecode(f *testing.F) {
 	f.Add(goldenBody)
 	f.Fuzz(func(t *testing.T, body string) {
 		Decode([]byte(body))
-		h, batches, err := Decode(withChecksum(body))
+		file := withChecksum(body)
+		if got, err := Receive(bytes.NewReader(file)); err == nil && !bytes.Equal(got, file) || err != nil && body == goldenBody {
+			t.Errorf("received %q, %v", got, err)
+		}
+		h, batches, err := Decode(file)
 		if err != nil {
 			return
 		}
