@@ -30,6 +30,8 @@ var layers = map[string][]string{
 
 	"gossip/protocol": {},
 
+	"internal/plancsv": {"crdt", "node/api"},
+
 	"node/api":       {"node/internal/key", "node/internal/forwarded"},
 	"node/config":    {"node/internal/key", "crdt/...", "gossip", "persist/...", "node/api"},
 	"node/access":    {"node/api", "node/config"},
@@ -47,7 +49,7 @@ var layers = map[string][]string{
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
 	"node/page":      {},
 	"node/caller":    {"node/internal/key", "crdt", "node/api", "node/config", "node/limit", "node/internal/match", "node/internal/forwarded"},
-	"node/httpapi":   {"crdt/...", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/page", "node/plan", "node/rating", "node/reserve"},
+	"node/httpapi":   {"crdt/...", "internal/plancsv", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/page", "node/plan", "node/rating", "node/reserve"},
 	"node/envoy":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/config", "node/limit", "node/limiter"},
 	"node/lane":      {},
 	"node/listen":    {},
@@ -73,7 +75,6 @@ var layers = map[string][]string{
 	"node/internal/backup":          {"crdt"},
 	"node/internal/key":             {},
 	"node/internal/forwarded":       {"node/internal/key"},
-	"node/internal/plancsv":         {"node/api"},
 	"node/internal/match":           {"crdt", "node/api"},
 	"node/internal/inbound":         {"node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/model":           {},
@@ -81,7 +82,7 @@ var layers = map[string][]string{
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
 	"alerts":  {"node/..."},
-	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/..."},
+	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/...", "internal/..."},
 
 	"cmd/openclaw-edge/internal/envoyconv": {"crdt", "node/api", "node/config"},
 }

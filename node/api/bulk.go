@@ -13,7 +13,8 @@ type UsagePage struct {
 type Imported struct {
 	Customers      int      `json:"customers"`
 	IgnoredColumns []string `json:"ignored_columns,omitempty"`
-	Nodes          int      `json:"nodes"` // that have the changes
+	Warnings       []string `json:"warnings,omitempty"` // about cells that were applied, but may not mean what they say
+	Nodes          int      `json:"nodes"`              // that have the changes
 }
 
 // Restored is the response to a restore.

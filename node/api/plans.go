@@ -33,6 +33,8 @@ type Customer struct {
 
 	BlockedUntil *time.Time `json:"blocked_until,omitempty"` // when the block ends; nil: never
 	BlockedBy    string     `json:"blocked_by,omitempty"`    // a blocked network that contains this address, as in ip=203.0.113.0/24; not in lists
+
+	Hashed bool `json:"hashed,omitempty"` // the value in Customer is the hash of a key; only in lists
 }
 
 // Customers is some of the customers that have a plan, or are blocked.

@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"io"
 	"net/http"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/backup"
 )
 
@@ -26,7 +28,13 @@ func (s *API) backup(t *transfer) (int, error) {
 
 // restore is POST /-/restore with a backup as its body.
 func (s *API) restore(t *transfer) (int, error) {
-	file, err := t.readAll(backup.MaxSize)
+	var file []byte
+	err := t.receive(backup.MaxSize, func(body io.Reader) (err error) {
+		if file, err = backup.Receive(body); err != nil {
+			return api.Refuse("%v; nothing was changed", err)
+		}
+		return nil
+	})
 	if err != nil {
 		return 0, err
 	}

@@ -14,6 +14,7 @@ import (
 const (
 	bulkTimeout = 15 * time.Minute // for the whole request
 	bulkIdle    = 30 * time.Second // for one read or write
+	bulkDrain   = 3 * time.Second  // for discarding the rest of a rejected file
 )
 
 // transfer is a request that has replaced the server's deadlines.
@@ -67,19 +68,42 @@ func (t *transfer) Write(p []byte) (int, error) {
 	return t.w.Write(p)
 }
 
-// readAll reads a body of up to most bytes.
-func (t *transfer) readAll(most int64) ([]byte, error) {
+// receive passes a body of up to most bytes to parse, which should return as soon as the content is wrong. A failed upload takes precedence over
+// the error of parse.
+func (t *transfer) receive(most int64, parse func(io.Reader) error) error {
 	tooLarge := &api.Refusal{Status: http.StatusRequestEntityTooLarge, Detail: fmt.Sprintf("the file is larger than %d MiB; nothing was changed", most>>20)}
 	if t.r.ContentLength > most {
-		return nil, tooLarge
+		return tooLarge
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(t.w, io.NopCloser(t), most))
+	body := &upload{in: http.MaxBytesReader(t.w, io.NopCloser(t), most)}
+	err := parse(body)
 	switch {
-	case errors.As(err, new(*http.MaxBytesError)):
-		return nil, tooLarge
+	case errors.As(body.err, new(*http.MaxBytesError)):
+		return tooLarge
+	case body.err != nil:
+		return api.Refuse("the upload was interrupted after %d bytes (%v); nothing was changed", body.size, body.err)
 	case err != nil:
-		return nil, api.Refuse("the upload was interrupted after %d bytes (%v); nothing was changed", len(body), err)
+		// Many clients read the response only after they have sent everything, and would report a broken connection instead of the reason.
+		t.until = time.Now().Add(bulkDrain)
+		_, _ = io.Copy(io.Discard, body)
+		return err
 	}
 	_ = t.conn.SetReadDeadline(t.until)
-	return body, nil
+	return nil
+}
+
+// upload records how much of a body was read, and why reading failed.
+type upload struct {
+	in   io.Reader
+	size int64
+	err  error // never io.EOF
+}
+
+func (u *upload) Read(p []byte) (int, error) {
+	n, err := u.in.Read(p)
+	u.size += int64(n)
+	if err != nil && !errors.Is(err, io.EOF) {
+		u.err = err
+	}
+	return n, err
 }

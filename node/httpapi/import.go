@@ -3,13 +3,14 @@ package httpapi
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/internal/plancsv"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/internal/plancsv"
 )
 
 // maxImport is the size of the largest import, in bytes.
@@ -17,10 +18,6 @@ const maxImport = 256 << 20
 
 // importPlans is POST /-/plans with CSV as its body. It applies all rows or none.
 func (s *API) importPlans(t *transfer) (int, error) {
-	body, err := t.readAll(maxImport)
-	if err != nil {
-		return 0, err
-	}
 	set := s.Limiter.InForce()
 	schema := plancsv.Schema{Plans: set.Plans}
 	for _, l := range set.All {
@@ -28,9 +25,9 @@ func (s *API) importPlans(t *transfer) (int, error) {
 	}
 	slices.Sort(schema.Keys)
 	schema.Keys = slices.Compact(schema.Keys)
-	file, err := plancsv.Read(body, schema)
+	file, err := s.readImport(t, schema)
 	if err != nil {
-		return 0, rejectImport(err)
+		return 0, err
 	}
 	changes := make([]account.Change, len(file.Rows))
 	for i := range file.Rows {
@@ -46,7 +43,25 @@ func (s *API) importPlans(t *transfer) (int, error) {
 		return 0, err
 	}
 	s.Logger.Info("operator: plans imported", "customers", len(changes), "peer", t.r.RemoteAddr)
-	return reply(t.w, api.Imported{Customers: len(changes), IgnoredColumns: file.Ignored, Nodes: receipt.Nodes})
+	return reply(t.w, api.Imported{Customers: len(changes), IgnoredColumns: file.Ignored, Warnings: file.Warnings, Nodes: receipt.Nodes})
+}
+
+// readImport parses the body while it arrives.
+func (s *API) readImport(t *transfer, schema plancsv.Schema) (file *plancsv.File, err error) {
+	schema.Check = func(row *plancsv.Row) error {
+		c, err := changeOf(row)
+		if err != nil {
+			return err
+		}
+		return account.Precheck(s.accounts, &c)
+	}
+	err = t.receive(maxImport, func(body io.Reader) (err error) {
+		if file, err = plancsv.Read(body, schema); err != nil {
+			return rejectImport(err)
+		}
+		return nil
+	})
+	return file, err
 }
 
 func rejectImport(why error) error {

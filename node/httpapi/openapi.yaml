@@ -281,6 +281,7 @@ components:
         blocked: {type: string, description: The reason for the block.}
         blocked_until: {type: string, format: date-time, description: When the block ends. Absent for a permanent block.}
         blocked_by: {type: string, description: "A blocked network that contains this address, as in ip=203.0.113.0/24. Lists omit it."}
+        hashed: {type: boolean, description: The customer's value is the hash of a key. Only lists have this field.}
         changed: *time
         ignored_by: {type: array, items: *string, description: Nodes that are too old to apply plans.}
         overrides: {type: array, items: {$ref: "#/components/schemas/Size"}, description: "A value of 0 is inherited from the plan, unless zero_capacity is set."}
@@ -755,7 +756,7 @@ paths:
       responses:
         "200":
           description: All rows are stored.
-          content: {application/json: {schema: {type: object, required: [customers, nodes], properties: {customers: *integer, ignored_columns: *strings, nodes: *nodes}}}}
+          content: {application/json: {schema: {type: object, required: [customers, nodes], properties: {customers: *integer, ignored_columns: *strings, warnings: *strings, nodes: *nodes}}}}
         default: *error
   /-/erase/{customer}:
     parameters: *customer

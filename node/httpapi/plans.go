@@ -244,6 +244,7 @@ func (s *API) customersFrom(from uint32, orphaned bool) api.Customers {
 	body := api.Customers{Customers: make([]api.Customer, len(page)), Next: next}
 	for i := range page {
 		body.Customers[i] = s.customerBody(&page[i])
+		body.Customers[i].Hashed = account.NamedByHash(s.accounts, page[i].Name)
 	}
 	return body
 }

@@ -5,10 +5,28 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/openclaw/edge/internal/plancsv"
 	"github.com/openclaw/edge/node/api"
 )
+
+// writesCSV reports whether a command supports -o csv.
+func writesCSV(command any) bool {
+	usage, isUsage := command.(*usageCmd)
+	_, isList := command.(*planListCmd)
+	return isList || isUsage && usage.All
+}
+
+// writePlansCSV writes customers, sorted by name, as "plan import" reads them.
+func writePlansCSV(s *session, all []api.Customer) error {
+	slices.SortFunc(all, func(a, b api.Customer) int { return strings.Compare(a.Customer, b.Customer) })
+	if slices.ContainsFunc(all, func(c api.Customer) bool { return c.Orphaned }) {
+		s.warn(`some entries have a key, plan or limit that is not in the config, and can be imported only where it exists; see "openclaw-edge plan list --orphaned"`)
+	}
+	return plancsv.Write(s.out, all)
+}
 
 // writeUsageCSV writes a column for each part of the key, named as "plan import" expects it, and then api.UsageColumns.
 func writeUsageCSV(w io.Writer, keys []string, rows []usageRow) error {

@@ -33,6 +33,9 @@ func (c *planImportCmd) Run(s *session) error {
 	}
 	s.say("imported %s", Plural(got.Customers, "customer"))
 	s.sayNodes(got.Nodes)
+	for _, warning := range got.Warnings {
+		s.warn("%s", warning)
+	}
 	if len(got.IgnoredColumns) > 0 {
 		for i, column := range got.IgnoredColumns {
 			got.IgnoredColumns[i] = name(column)

@@ -183,7 +183,10 @@ type planListCmd struct {
 
 func (*planListCmd) Examples() string {
 	return `openclaw-edge plan list
-openclaw-edge plan list --orphaned`
+openclaw-edge plan list --orphaned
+
+# Write a file that "plan import" reads.
+openclaw-edge plan list -o csv > plans.csv`
 }
 
 func (c *planListCmd) Run(s *session) error {
@@ -201,6 +204,8 @@ func (c *planListCmd) Run(s *session) error {
 	}
 	switch {
 	case s.json:
+	case s.csv:
+		return writePlansCSV(s, all)
 	case len(all) == 0:
 		s.say("%s", nobody)
 	default:

@@ -41,8 +41,8 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 		return exitUsage
 	}
 	s, err := newSession(ctx, program.Struct.(*flags), out, errs)
-	if usage, _ := command.Struct.(*usageCmd); err == nil && s.csv && (usage == nil || !usage.All) {
-		err = usageError{errors.New("-o csv is only supported by \"usage --all\"; use table or json")}
+	if err == nil && s.csv && !writesCSV(command.Struct) {
+		err = usageError{errors.New("-o csv is only supported by \"usage --all\" and \"plan list\"; use table or json")}
 	}
 	if err == nil {
 		err = command.Struct.(interface{ Run(*session) error }).Run(s)

@@ -101,6 +101,15 @@ func (s *Service) apply(changes []Change, v versions) (*write, error) {
 	return &w, err
 }
 
+// Precheck validates a change without applying it, and as if all members were upgraded. As a method, it would be part of the public API.
+func Precheck(s *Service, c *Change) error {
+	if s.Starting != nil && s.Starting() { // Apply waits for the data that decides
+		return nil
+	}
+	_, err := InOneSet(s.Limiter, func() ([]ledger.Update, error) { return s.updatesOf(c, versions{}) })
+	return err
+}
+
 // validate returns the updates for all changes, or a *ChangeError.
 func (s *Service) validate(changes []Change, v versions) ([]ledger.Update, error) {
 	updates := make([]ledger.Update, 0, len(changes))

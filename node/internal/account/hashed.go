@@ -20,6 +20,12 @@ func (s *Service) isHashed(name string) bool {
 	return false
 }
 
+// NamedByHash reports whether a customer's name, as in api_key=HASH, has a hash as its value. As a method, it would be part of the public API.
+func NamedByHash(s *Service, customer string) bool {
+	name, value, _ := strings.Cut(customer, "=")
+	return key.IsHash(value) && s.isHashed(name)
+}
+
 // orHash returns counted, which is what limits count a value as, unless the value is a hash already: in the explicit form, or bare if the
 // cluster knows only that customer.
 func (s *Service) orHash(name, value string, counted []string) ([]string, error) {

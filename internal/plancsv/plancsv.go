@@ -1,13 +1,15 @@
-// Package plancsv reads customers' plans, blocks and overrides from CSV, as spreadsheets save it.
+// Package plancsv reads customers' plans, blocks and overrides from CSV, as spreadsheets save it, and writes them.
 //
-//	plancsv.go  rows
-//	text.go     encodings and line endings
-//	header.go   the header row, the delimiter and the meaning of each column
-//	cells.go    numbers and blocks
+//	plancsv.go    rows
+//	text.go       encodings, line endings and the size of a row
+//	header.go     the header row, the delimiter and the meaning of each column
+//	customers.go  IDs that a spreadsheet has changed, and literals
+//	blocks.go     truth values, notes and dates
+//	cells.go      numbers
+//	write.go      the file that "plan list" writes
 package plancsv
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/csv"
 	"errors"
@@ -24,12 +26,23 @@ import (
 // Schema has the names that the config defines.
 type Schema struct {
 	Keys, Limits, Plans []string
+
+	// Check, if set, validates a sample of the rows while the file is read, so that a file that is wrong throughout, or has absurd values, is
+	// rejected before it takes memory. The caller still has to validate all rows.
+	Check func(*Row) error
 }
+
+// The sample for Schema.Check: the first rows, then one in as many, and all long rows.
+const (
+	firstRows = 100
+	longRow   = 256 // bytes
+)
 
 // File is what a file asks for.
 type File struct {
-	Rows    []Row    // one for each customer with a change
-	Ignored []string // columns that have no meaning here
+	Rows     []Row    // one for each customer with a change
+	Ignored  []string // columns that have no meaning here
+	Warnings []string // cells that may not mean what they say
 }
 
 // Row is the change of one customer. What is nil stays as it is, and an empty text is removed.
@@ -39,6 +52,8 @@ type Row struct {
 	Plan, Blocked *string
 	For, Until    *string // the expiry of the block, for the caller to validate
 	Overrides     []Override
+
+	literal bool // Value was in quotes
 }
 
 // Override is a customer's own numbers for one limit. Without any, the override is removed.
@@ -54,36 +69,53 @@ const MaxRows = 2_000_000
 // remove is the cell that removes a plan, a block or an override. An empty cell changes nothing, so that a sparse sheet does no harm.
 const remove = "-"
 
-// Read parses a whole file. The error names the first bad line.
-func Read(data []byte, schema Schema) (*File, error) {
-	text, err := decode(data)
+// maxOverrides is how many overrides a file may have. Each takes far more memory than the two bytes of its cell.
+const maxOverrides = 4 * MaxRows
+
+// maxWarnings is how many warnings a file gets before the rest is only counted.
+const maxWarnings = 10
+
+// Read parses a file. It stops at the first bad line, which the error names, and keeps only what the rows before it change.
+func Read(in io.Reader, schema Schema) (*File, error) {
+	text, err := newTextReader(in)
 	if err != nil {
 		return nil, err
 	}
-	h, body, err := findHeader(text, schema)
+	h, err := findHeader(text, schema)
 	if err != nil {
 		return nil, err
 	}
-	rows, badLine := h.rows(body)
+	rows, badLine := h.rows(text)
 	file := &File{Ignored: h.ignored}
 	file.Rows, err = withoutRepeats(rows) // these rows precede the bad line
 	if err := cmp.Or(err, badLine, file.checkLastRow()); err != nil {
 		return nil, err
 	}
+	if row := roundedID(file.Rows); row != nil {
+		h.warn(row.Line, "the customer %.64q may have been rounded: a spreadsheet keeps only %d digits of a number", row.Value, exactDigits)
+	}
+	if file.Warnings = h.warnings; h.doubts > maxWarnings {
+		file.Warnings = append(file.Warnings, fmt.Sprintf("and %d more", h.doubts-maxWarnings))
+	}
 	return file, nil
 }
 
+func (h *header) warn(line int, format string, args ...any) {
+	if h.doubts++; h.doubts <= maxWarnings {
+		h.warnings = append(h.warnings, fmt.Sprintf("line %d: %s", line, fmt.Sprintf(format, args...)))
+	}
+}
+
 // rows returns the rows that change something, up to the first bad line.
-func (h *header) rows(body []byte) ([]Row, error) {
-	in := newReader(body, h.delimiter)
-	rows := make([]Row, 0, min(MaxRows, 1+bytes.Count(body, []byte("\n")))) // growing to a million rows would cost more than parsing them
+func (h *header) rows(text *textReader) (rows []Row, _ error) {
+	in, overrides := newReader(text, h.delimiter), 0
 	for {
+		text.rowSize = 0
 		cells, err := in.Read()
-		var syntax *csv.ParseError
-		switch {
+		switch syntax, isSyntax := errors.AsType[*csv.ParseError](err); {
 		case errors.Is(err, io.EOF):
 			return rows, nil
-		case errors.As(err, &syntax):
+		case isSyntax:
 			return rows, fmt.Errorf(`line %d: %w; enclose the cell in quotes, and escape each quote inside it as ""`, h.line+syntax.StartLine, syntax.Err)
 		case err != nil:
 			return rows, err
@@ -91,22 +123,38 @@ func (h *header) rows(body []byte) ([]Row, error) {
 			continue
 		}
 		line, _ := in.FieldPos(0)
-		row, err := h.row(cells)
-		row.Line = h.line + line
-		switch {
+		rows = append(rows, Row{Line: h.line + line})
+		row, long := &rows[len(rows)-1], text.rowSize > longRow
+		err = h.readRow(row, cells, long)
+		switch overrides += len(row.Overrides); {
 		case err != nil:
-			return rows, fmt.Errorf("line %d: %w", row.Line, err)
-		case row.Plan == nil && row.Blocked == nil && row.For == nil && row.Until == nil && row.Overrides == nil:
-		case len(rows) == MaxRows:
-			return rows, fmt.Errorf("line %d: more than %d rows; split the file", row.Line, MaxRows)
-		default:
-			rows = append(rows, row)
+		case !row.hasChange():
+			rows = rows[:len(rows)-1]
+		case len(rows) > MaxRows:
+			err = fmt.Errorf("more than %d rows; split the file", MaxRows)
+		case overrides > maxOverrides:
+			err = fmt.Errorf("more than %d overrides; split the file", maxOverrides)
+		case h.Check != nil && (long || len(rows) <= firstRows || len(rows)%firstRows == 0):
+			err = h.Check(row)
+		}
+		if err != nil {
+			return rows[:len(rows)-1], fmt.Errorf("line %d: %w", row.Line, err)
+		}
+		if len(rows) == cap(rows) && len(rows) > 1000 { // repeated rows must not make it grow
+			if rows, err = withoutRepeats(rows); err != nil {
+				return nil, err
+			}
+			rows = slices.Grow(rows, len(rows)) // append grows by a quarter, and would copy a million rows five times over
 		}
 	}
 }
 
-func newReader(text []byte, delimiter rune) *csv.Reader {
-	in := csv.NewReader(bytes.NewReader(text))
+func (r *Row) hasChange() bool {
+	return r.Plan != nil || r.Blocked != nil || r.For != nil || r.Until != nil || r.Overrides != nil
+}
+
+func newReader(text io.Reader, delimiter rune) *csv.Reader {
+	in := csv.NewReader(text)
 	in.Comma, in.FieldsPerRecord, in.ReuseRecord = delimiter, -1, true
 	in.TrimLeadingSpace = delimiter != '\t' // it would swallow empty cells between tabs
 	return in
@@ -144,21 +192,24 @@ func (f *File) checkLastRow() error {
 	if len(f.Rows) < 2 {
 		return nil
 	}
-	if last := f.Rows[len(f.Rows)-1]; last.Plan == nil && last.Blocked == nil && totalLabel.MatchString(last.Value) {
+	if last := f.Rows[len(f.Rows)-1]; last.Plan == nil && last.Blocked == nil && !last.literal && totalLabel.MatchString(last.Value) {
 		return fmt.Errorf("line %d: %q looks like a totals row; delete it, or move it up if it is a customer", last.Line, last.Value)
 	}
 	return nil
 }
 
-// row reads the cells of one row. Cells that are missing at its end count as empty.
-func (h *header) row(cells []string) (row Row, err error) {
+// readRow reads the cells of one row. Cells that are missing at its end count as empty.
+func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 	for i, raw := range cells {
 		cell := api.UnescapeCell(raw)
 		if cell == "" {
 			continue
 		}
 		if i >= len(h.columns) {
-			return row, fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", cell, h.delimiter)
+			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", cell, h.delimiter)
+		}
+		if long && h.columns[i].role != ignoredColumn { // the cells share one string, which the row would keep alive
+			cell = strings.Clone(cell)
 		}
 		switch c := h.columns[i]; c.role {
 		case customerColumn:
@@ -168,7 +219,11 @@ func (h *header) row(cells []string) (row Row, err error) {
 		case planColumn:
 			row.Plan = new(h.plan(cell))
 		case blockedColumn:
-			row.Blocked, err = blockReason(cell)
+			note, literal := unquote(cell, isNote)
+			if !literal {
+				note, err = blockNote(cell)
+			}
+			row.Blocked = &note
 		case forColumn:
 			row.For = expiry(cell)
 		case untilColumn:
@@ -177,16 +232,42 @@ func (h *header) row(cells []string) (row Row, err error) {
 			err = row.override(c, cell, h.delimiter)
 		}
 		if err != nil {
-			return row, err
+			return err
 		}
 	}
 	if row.Value == "" {
-		return row, errors.New("the customer is missing")
+		return errors.New("the customer is missing")
 	}
 	if row.Blocked != nil && *row.Blocked == "" { // a sheet may keep the expiry of a block that it lifts
 		row.For, row.Until = nil, nil
 	}
-	return row, nil
+	if !row.hasChange() {
+		return nil
+	}
+	return cmp.Or(h.readID(row), h.readUntil(row))
+}
+
+func (h *header) readID(row *Row) error {
+	if row.Value, row.literal = unquote(row.Value, isPlainID); row.literal {
+		return nil
+	}
+	doubt, err := inspectID(row.Value)
+	if doubt != "" {
+		h.warn(row.Line, "the customer %q %s", row.Value, doubt)
+	}
+	return err
+}
+
+func (h *header) readUntil(row *Row) error {
+	if row.Until == nil {
+		return nil
+	}
+	end, zoneAssumed, err := blockEnd(*row.Until)
+	if zoneAssumed {
+		h.warn(row.Line, "blocked_until %.64q has no time zone, and was read as UTC", *row.Until)
+	}
+	row.Until = &end
+	return err
 }
 
 // customer reads org=acme. The value alone is enough where only one key can be meant.

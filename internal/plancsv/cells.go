@@ -7,30 +7,7 @@ import (
 	"strings"
 )
 
-// blockReason returns the reason for a block, or "" to lift it. Sheets often have a truth value in this column, and FALSE must not block anybody.
-func blockReason(cell string) (*string, error) {
-	switch strings.ToLower(cell) {
-	case remove, "0", "no", "n", "false", "f", "off", "none", "null", "n/a", "falsch", "nein", "faux", "non", "falso", "onwaar", "nee":
-		cell = ""
-	case "1", "yes", "y", "x", "true", "t", "on", "wahr", "ja", "vrai", "oui", "verdadero", "vero", "waar":
-		cell = "blocked"
-	}
-	if formulaError.MatchString(cell) {
-		return nil, fmt.Errorf("blocked: %s is a spreadsheet formula error; enter a reason, or leave the cell empty", cell)
-	}
-	return &cell, nil
-}
-
-// expiry returns nil for a permanent block.
-func expiry(cell string) *string {
-	if cell == remove || strings.EqualFold(cell, "never") {
-		return nil
-	}
-	return &cell
-}
-
 var (
-	formulaError = regexp.MustCompile(`^#(N/?[AV]|[A-Z/0]+[!?])$`)
 	totalLabel   = regexp.MustCompile(`(?i)^((grand |sub)?totals?|sum|summe|gesamt):?$`)
 	smallNumber  = regexp.MustCompile(`^\d(\.\d+)?e-\d\d?$`)
 	zeroFraction = regexp.MustCompile(`[.,]00?$`)

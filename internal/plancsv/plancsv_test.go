@@ -1,7 +1,10 @@
 package plancsv
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -13,7 +16,7 @@ var schema = Schema{Keys: []string{"org", "user"}, Limits: []string{"burst", "da
 
 // describe returns a file's rows on one line, or the error.
 func describe(text string, schema Schema) string {
-	file, err := Read([]byte(text), schema)
+	file, err := Read(strings.NewReader(text), schema)
 	if err != nil {
 		return err.Error()
 	}
@@ -40,7 +43,7 @@ func describe(text string, schema Schema) string {
 	if file.Ignored != nil {
 		parts = append(parts, fmt.Sprint("ignored", file.Ignored))
 	}
-	return strings.Join(parts, " | ")
+	return strings.Join(append(parts, file.Warnings...), " | ")
 }
 
 const plain = "org,plan,blocked,daily\nacme,pro,,250000\nmüller,free,card declined,\n"
@@ -136,12 +139,96 @@ func TestErrorsNameTheLine(t *testing.T) {
 	}
 }
 
+func TestTheBlockedColumn(t *testing.T) {
+	for want, cells := range map[string]string{
+		"org=a blocked:":        `0.0|0,00|-0|0%|NaN|<NA>|\N|(null)|–|—|−|--|No.|FALSE()|unblocked|Not  Blocked|not_blocked|no longer blocked|nicht gesperrt|in good standing`,
+		"org=a blocked:blocked": "1.0|TRUE|Yes.",
+		"org=a blocked:%s":      "no payment|not paid|non-payment|402|inactive|unpaid|0 of 3 invoices paid",
+		"line 2: blocked: ":     "?|✓|Active|not blocked (paid)|unblocked in May|no - paid|No, paid|#NV|#¡REF!|####",
+	} {
+		for cell := range strings.SplitSeq(cells, "|") {
+			want := strings.Replace(want, "%s", cell, 1)
+			if got := describe("org;blocked\na;"+cell, schema); got != want && (want[0] != 'l' || !strings.HasPrefix(got, want)) {
+				t.Errorf("%s: got %q, want %q", cell, got, want)
+			}
+		}
+	}
+}
+
+func TestMangledIDs(t *testing.T) {
+	for want, ids := range map[string]string{
+		"has rounded":          "1.23457E+17|1,23457E+17|1.2e+17|1E+18|1.23457E17",
+		"a spreadsheet error":  "#N/A|#REF!|#NAME?|#DIV/0!|#ÜBERLAUF!|#N/D|Err:502|########",
+		"like a missing value": "NaN|NULL|<NA>|-",
+		"was reformatted":      "12345.0|1,234,567|3-Mar",
+		"may have been":        "123456789012345000",
+		"":                     "12e345|1e5|#general|10.0.0.0|1.5|123456789012345678|nancy",
+	} {
+		for id := range strings.SplitSeq(ids, "|") {
+			for _, start := range []string{"org;plan\n", "customer;plan\norg="} {
+				if got := describe(start+id+";pro", schema); !strings.Contains(got, want) || strings.Contains(got, "line 2") != (want != "") {
+					t.Errorf("%s: got %q, want %q", id, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestDates(t *testing.T) {
+	for want, cells := range map[string]string{
+		"until:2030-01-31T00:00:00Z":                "2030-01-31|2030/1/31|31.01.2030|1/31/2030|31/01/2030|31-Jan-2030|January 31, 2030",
+		"until:2030-01-31T18:00:00Z":                "2030-01-31 18:00:00 UTC|2030-01-31 19:00:00+01|2030-01-31T12:30-05:30",
+		"18:00:00Z | line 2: blocked_until":         "2030-01-31 18:00|1/31/2030 6:00 PM",
+		"until:2030-02-02T00:00:00Z":                "2/2/2030",
+		"ambiguous; write 2030-02-01 or 2030-01-02": "01/02/2030",
+		"line 2: invalid blocked_until":             "47514|1/31/30|2030-02-30|2030-01-31 25:00|2030-01-31 18:00 CET",
+	} {
+		for cell := range strings.SplitSeq(cells, "|") {
+			if got := describe("org;blocked;blocked_until\na;x;"+cell, schema); !strings.Contains(got, want) {
+				t.Errorf("%s: got %q, want %q", cell, got, want)
+			}
+		}
+	}
+}
+
+func TestAWrongFileIsRejectedEarly(t *testing.T) {
+	checked := schema
+	checked.Check = func(r *Row) error {
+		if *r.Plan == "por" || len(r.Value) > 255 {
+			return errors.New("invalid row")
+		}
+		return nil
+	}
+	start := "org,plan\n" + strings.Repeat("a,pro\n", 150)
+	for _, c := range []struct{ start, repeated, want string }{
+		{"\x1f\x8b", "x", "compressed"},
+		{"", "\x00", "line 1: the text is neither"},
+		{"", "{}\n", "no header"},
+		{"", "x", "line 1: the row is longer"},
+		{strings.Repeat(",", maxColumns), "\n", "line 1: more than 16384 columns"},
+		{start, ",", "line 152: the row is longer"},
+		{start + "\n\"", "b,pro\n", "line 153: the row is longer"},
+		{"org,plan\n", "a,pro\na,free\n", "line 3: org=a already appears"},
+		{start, "b,por\n", "line 201: invalid row"},
+		{start, strings.Repeat("b", 1000) + ",pro\n", "line 152: invalid row"},
+	} {
+		rest := strings.NewReader(strings.Repeat(c.repeated, 2<<20/len(c.repeated)))
+		_, err := Read(io.MultiReader(strings.NewReader(c.start), rest), checked)
+		if err == nil || !strings.Contains(err.Error(), c.want) || rest.Len() < 1<<20 {
+			t.Errorf("%.20q: got %v with %d bytes left, want %q", c.repeated, err, rest.Len(), c.want)
+		}
+	}
+	if got := describe("org,plan\n"+strings.Repeat("\r\n", maxRowSize)+"a,pro", schema); got != "org=a plan:pro" {
+		t.Errorf("after many empty lines: %s", got)
+	}
+}
+
 func FuzzRead(f *testing.F) {
 	for _, text := range spreadsheetVariants() {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		file, err := Read(data, schema)
+		file, err := Read(bytes.NewReader(data), schema)
 		if err != nil {
 			return
 		}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -42,6 +43,8 @@ type header struct {
 	delimiter rune
 	columns   []column
 	ignored   []string
+	warnings  []string
+	doubts    int // all warnings, including those beyond maxWarnings
 }
 
 // maxTitleLines is how many lines may precede the header.
@@ -50,21 +53,34 @@ const maxTitleLines = 50
 // separatorLine is how a file tells Excel its delimiter.
 var separatorLine = regexp.MustCompile(`(?i)^"?sep=([^"\r\n])`)
 
-// findHeader returns the first line that, with some delimiter, has a column for the customer and one for a change. body is what follows it.
-func findHeader(text []byte, schema Schema) (h *header, body []byte, err error) {
-	if len(bytes.TrimSpace(text)) == 0 {
-		return nil, nil, errors.New("the file is empty")
-	}
-	delimiters := ",;\t|"
-	if m := separatorLine.FindSubmatch(text); m != nil {
-		delimiters = string(m[1]) + delimiters
-	}
+// maxColumns is the width of the widest spreadsheet.
+const maxColumns = 1 << 14
+
+// findHeader reads up to the first line that, with some delimiter, has a column for the customer and one for a change.
+func findHeader(text *textReader, schema Schema) (*header, error) {
+	delimiters, empty := ",;\t|", true
 	var closest error
-	for number := 1; number <= maxTitleLines+1 && len(text) > 0; number++ {
-		var line []byte
-		line, text, _ = bytes.Cut(text, []byte("\n"))
+	for number := 1; number <= maxTitleLines+1; number++ {
+		line, err := text.readLine()
+		if errors.Is(err, io.EOF) {
+			if empty {
+				return nil, errors.New("the file is empty")
+			}
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		text.rowSize, empty = 0, empty && len(bytes.TrimSpace(line)) == 0
+		if m := separatorLine.FindSubmatch(line); number == 1 && m != nil {
+			delimiters = string(m[1]) + delimiters
+		}
 		for _, delimiter := range delimiters {
-			cells, _ := newReader(line, delimiter).Read() // a title need not be valid CSV
+			if bytes.Count(line, []byte(string(delimiter))) >= maxColumns {
+				closest = cmp.Or(closest, fmt.Errorf("line %d: more than %d columns", number, maxColumns))
+				continue
+			}
+			cells, _ := newReader(bytes.NewReader(line), delimiter).Read() // a title need not be valid CSV
 			h := &header{Schema: schema, line: number, delimiter: delimiter}
 			for _, cell := range cells {
 				h.columns = append(h.columns, schema.column(cell))
@@ -73,9 +89,9 @@ func findHeader(text []byte, schema Schema) (h *header, body []byte, err error) 
 			switch {
 			case customer && change:
 				if err := h.check(cells); err != nil {
-					return nil, nil, fmt.Errorf("line %d: %w", number, err)
+					return nil, fmt.Errorf("line %d: %w", number, err)
 				}
-				return h, text, nil
+				return h, nil
 			case customer:
 				closest = cmp.Or(closest, fmt.Errorf("line %d: the header has no column to import; add a column named plan, blocked, or one of the limits: %s", number, list(schema.Limits)))
 			case change:
@@ -83,7 +99,7 @@ func findHeader(text []byte, schema Schema) (h *header, body []byte, err error) 
 			}
 		}
 	}
-	return nil, nil, cmp.Or(closest, errors.New("the file has no header; start it with a line such as: customer,plan"))
+	return nil, cmp.Or(closest, errors.New("the file has no header; start it with a line such as: customer,plan"))
 }
 
 // limitField is a column for one of a limit's numbers.

@@ -1,0 +1,118 @@
+package plancsv
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// maxRowSize is the size of the largest row, in bytes. It bounds the memory that a line without an end, or a quote that is never closed, can take.
+const maxRowSize = 256 << 10
+
+// textReader reads a file as UTF-8 without a byte order mark, in lines that end in LF or CRLF. Legacy code pages are rejected: nothing says which
+// one a file uses, and a wrong guess would give a plan to another customer.
+type textReader struct {
+	in      *bufio.Reader
+	utf16   bool
+	line    int    // the number of the last line read
+	unread  []byte // of that line
+	rowLine int    // where the current row starts
+	rowSize int    // bytes read of the current row; the caller resets it after each row
+}
+
+func newTextReader(file io.Reader) (*textReader, error) {
+	t := &textReader{in: bufio.NewReaderSize(file, maxRowSize)}
+	start, err := t.peek(4)
+	startsWith := func(prefix string) bool { return bytes.HasPrefix(start, []byte(prefix)) }
+	switch {
+	case err != nil:
+		return nil, err
+	case startsWith("PK\x03\x04") || startsWith("\xd0\xcf\x11\xe0"):
+		return nil, errors.New("the file is a spreadsheet workbook or an archive; save the sheet as CSV")
+	case startsWith("\x1f\x8b") || startsWith("\x28\xb5\x2f\xfd") || startsWith("\xfd7zX"):
+		return nil, errors.New("the file is compressed; decompress it first")
+	case startsWith("OCbk"):
+		return nil, errors.New(`the file is a backup; use "openclaw-edge restore"`)
+	case startsWith("\xfe\xff") || startsWith("\x00"):
+		t.decodeUTF16(unicode.BigEndian)
+	case startsWith("\xff\xfe") || len(start) > 1 && start[1] == 0:
+		t.decodeUTF16(unicode.LittleEndian)
+	}
+	if start, err = t.peek(maxRowSize); err != nil {
+		return nil, err
+	}
+	if end := bytes.IndexAny(start, "\r\n"); end >= 0 && start[end] == '\r' && !bytes.HasPrefix(bytes.TrimLeft(start[end:], "\r"), []byte("\n")) {
+		t.in = bufio.NewReaderSize(macLines{t.in}, maxRowSize)
+	}
+	return t, nil
+}
+
+// peek returns the next n bytes, or all if there are fewer.
+func (t *textReader) peek(n int) ([]byte, error) {
+	data, err := t.in.Peek(n)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return data, err
+}
+
+func (t *textReader) decodeUTF16(order unicode.Endianness) {
+	t.in, t.utf16 = bufio.NewReaderSize(transform.NewReader(t.in, unicode.UTF16(order, unicode.UseBOM).NewDecoder()), maxRowSize), true
+}
+
+// macLines reads the format "CSV (Macintosh)", whose lines end in CR.
+type macLines struct{ in io.Reader }
+
+func (m macLines) Read(p []byte) (int, error) {
+	n, err := m.in.Read(p)
+	for i, c := range p[:n] {
+		if c == '\r' {
+			p[i] = '\n'
+		}
+	}
+	return n, err
+}
+
+// readLine returns the next line with its ending, or io.EOF. The line is valid until the next call.
+func (t *textReader) readLine() ([]byte, error) {
+	line, err := t.in.ReadSlice('\n')
+	if t.line++; t.line == 1 {
+		line = bytes.TrimLeft(line, "\ufeff")
+	}
+	if t.rowSize == 0 {
+		t.rowLine = t.line
+	}
+	if t.rowSize > 0 || len(line) > 2 || len(bytes.Trim(line, "\r\n")) > 0 { // empty lines between rows do not count
+		t.rowSize += len(line)
+	}
+	tooLong := errors.Is(err, bufio.ErrBufferFull) // the line may end inside a character
+	switch {
+	case bytes.IndexByte(line, 0) >= 0 || !tooLong && !utf8.Valid(line) || t.utf16 && bytes.Contains(line, []byte("\ufffd")):
+		return nil, fmt.Errorf(`line %d: the text is neither UTF-8 nor UTF-16; save the file as "CSV UTF-8"`, t.line)
+	case tooLong || t.rowSize > maxRowSize:
+		return nil, fmt.Errorf("line %d: the row is longer than %d KiB; check that the file is CSV, and that each quote is closed", t.rowLine, maxRowSize>>10)
+	case errors.Is(err, io.EOF):
+		if line = bytes.TrimRight(line, "\x1a"); len(line) > 0 { // the end-of-file character of DOS
+			return line, nil
+		}
+	}
+	return line, err
+}
+
+// Read returns at most one line, so that a csv.Reader never reads beyond the current row.
+func (t *textReader) Read(p []byte) (n int, err error) {
+	if len(t.unread) == 0 {
+		if t.unread, err = t.readLine(); err != nil {
+			return 0, err
+		}
+	}
+	n = copy(p, t.unread)
+	t.unread = t.unread[n:]
+	return n, nil
+}

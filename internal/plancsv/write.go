@@ -1,0 +1,104 @@
+package plancsv
+
+import (
+	"cmp"
+	"encoding/csv"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+)
+
+// Write writes customers so that Read returns their plans, blocks and overrides. What a customer does not have is an empty cell.
+func Write(w io.Writer, customers []api.Customer) error {
+	header := []string{"customer", "plan", "blocked", "blocked_until"}
+	columns := map[string]int{}
+	for i := range customers {
+		eachOverrideCell(&customers[i], func(column, _ string) { columns[column] = 0 })
+	}
+	for _, column := range slices.Sorted(maps.Keys(columns)) {
+		columns[column], header = len(header), append(header, column)
+	}
+	out := csv.NewWriter(w)
+	write := func(cells []string) {
+		for i, cell := range cells {
+			cells[i] = api.EscapeCell(cell)
+		}
+		_ = out.Write(cells) // Error reports it
+	}
+	write(header)
+	row := make([]string, len(header))
+	for i := range customers {
+		c := &customers[i]
+		key, value, _ := strings.Cut(c.Customer, "=")
+		if c.Hashed { // a cluster that does not know the customer cannot tell a bare hash from a key
+			value = "sha256:" + value
+		}
+		clear(row)
+		row[0], row[1], row[2] = key+"="+quote(value, isPlainID), c.Plan, quote(c.Blocked, isNote)
+		if c.BlockedUntil != nil {
+			row[3] = c.BlockedUntil.UTC().Format(time.RFC3339Nano)
+		}
+		eachOverrideCell(c, func(column, cell string) { row[columns[column]] = cell })
+		write(row)
+	}
+	out.Flush()
+	return out.Error()
+}
+
+// eachOverrideCell always names a capacity LIMIT.capacity, as a limit may have the name of a key or of another column.
+func eachOverrideCell(c *api.Customer, visit func(column, cell string)) {
+	for _, o := range c.Overrides {
+		if o.Unlimited {
+			visit(o.Limit+".capacity", "unlimited")
+		} else if o.Capacity > 0 || o.ZeroCapacity {
+			visit(o.Limit+".capacity", strconv.FormatFloat(o.Capacity, 'f', -1, 64))
+		}
+		if o.RefillRate > 0 {
+			visit(o.Limit+".refill_rate", rateCell(o.RefillRate))
+		}
+	}
+}
+
+// rateCell returns the rate that the API reports as perSecond. It always has a unit, so that a spreadsheet leaves it alone.
+func rateCell(perSecond float64) string {
+	number, unit, _ := strings.Cut(exactRate(perSecond), "/")
+	if oneSeparator.MatchString(number) {
+		number += "0"
+	}
+	return number + "/" + cmp.Or(unit, "s")
+}
+
+// exactRate finds the fraction that was rounded to perSecond.
+func exactRate(perSecond float64) string {
+	// The convergents of the continued fraction find rates such as 5/7m.
+	tokens, seconds, lastTokens, lastSeconds := 1.0, 0.0, 0.0, 1.0
+	for x := perSecond; ; x = 1 / (x - math.Floor(x)) {
+		tokens, lastTokens = math.Floor(x)*tokens+lastTokens, tokens
+		seconds, lastSeconds = math.Floor(x)*seconds+lastSeconds, seconds
+		if tokens > 1e12 || seconds > 1e8 {
+			break
+		}
+		if r, err := crdt.RateOf(uint64(tokens), time.Duration(seconds)*time.Second); err == nil && r.PerSecond() == perSecond {
+			return r.String()
+		}
+	}
+	// Any other rate has many decimal places.
+	var text string
+	for _, unit := range []struct {
+		name    string
+		seconds float64
+	}{{"s", 1}, {"m", 60}, {"h", 3600}, {"d", 86400}} {
+		text = strconv.FormatFloat(perSecond*unit.seconds, 'f', 9, 64) + "/" + unit.name
+		if r, err := crdt.ParseRate(text); err == nil && r.PerSecond() == perSecond {
+			return r.String()
+		}
+	}
+	return text
+}
