@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/internal/history"
@@ -93,6 +94,8 @@ func newNode(cfg config.Config) *Node {
 	threeRounds := 3 * max(cfg.RoundRegion, cfg.RoundWAN)
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
 	n.dropped = dropped.New(n.log)
+	n.audit = audit.New(n.log)
+	n.program = &audit.Caller{Log: n.audit, Via: "go", Credential: "none"}
 	n.disk.wake = make(chan struct{}, 1)
 	return n
 }
@@ -150,6 +153,7 @@ func (n *Node) newCollections() (err error) {
 		Refill: n.refill, Wall: n.wallNow, View: n.gossip.View, VersionKnown: n.gossip.VersionKnown,
 		Lease: cfg.Lease, MaxExtrapolation: cfg.MaxExtrapolation, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
 		Applied: n.limitsApplied, Previous: n.history.Previous, FreedBy: freedBy, EachRunningKey: eachRunning,
+		Credited: n.recordCredit, ToppedUp: n.recordTopUp,
 	})
 	if err != nil {
 		return err

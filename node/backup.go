@@ -91,6 +91,7 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 }
 
 // restoreBackup verifies a backup, merges it, and stores the result. Gossip sends the peers what was new.
+// With an error, the result is zero unless something may have been merged.
 func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, error) {
 	h, batches, err := backup.Decode(file)
 	done := api.Restored{Cluster: h.Cluster, Node: h.Node, Time: h.Time}
@@ -98,10 +99,10 @@ func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, er
 		err = n.inspectBackup(batches, &done)
 	}
 	if err != nil {
-		return done, api.Refuse("%v; nothing was changed", err)
+		return api.Restored{}, api.Refuse("%v; nothing was changed", err)
 	}
 	if err := account.AwaitStart(ctx, n.accounts); err != nil { // what is added to a bucket depends on what it has
-		return done, err
+		return api.Restored{}, err
 	}
 	before := n.dropped.Total()
 	if err := n.mergeBackup(h, batches); err != nil {

@@ -98,7 +98,7 @@ func (n *Node) Decide(r Request) (Result, error) {
 // Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay, and so do a group's limits with a global key.
 // The errors are those of Decide.
 func (n *Node) Reset(limit, key string) error {
-	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Key: key, AnyParts: true}, new(decision.Result))
+	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Key: key, AnyParts: true, Caller: n.program}, new(decision.Result))
 }
 
 // ResetNamed is Reset with named keys.
@@ -107,5 +107,5 @@ func (n *Node) ResetNamed(limit string, keys map[string]string) error {
 	if err != nil {
 		return err
 	}
-	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Keys: args}, new(decision.Result))
+	return n.decisions.Do(&decision.Request{Op: decision.Reset, Name: limit, Keys: args, Caller: n.program}, new(decision.Result))
 }

@@ -60,7 +60,7 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	if m.Count != nil && !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }) {
 		taken := r.Clone(r.Context()) // the handler may change its headers
 		refund = func() error {
-			again := decision.Request{Key: key}
+			again := decision.Request{Key: key, Caller: m.node.program}
 			if err := m.complete(&again, taken, new(inbound.Source), keys, params); err != nil {
 				return err
 			}

@@ -59,12 +59,12 @@ func newServer(n *Node) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &server{node: n, log: n.log, metrics: m, reload: reload, certs: certs, envoy: envoy.New(envoy.Config{Limiter: n.Limiter, Gate: gate, Address: n.cfg.GRPC, LegacyHeaders: n.cfg.LegacyHeaders, Logger: n.log}, m.registry), gate: gate}
+	s := &server{node: n, log: n.log, metrics: m, reload: reload, certs: certs, envoy: envoy.New(envoy.Config{Limiter: n.Limiter, Gate: gate, Address: n.cfg.GRPC, LegacyHeaders: n.cfg.LegacyHeaders, Logger: n.log, Audit: n.audit}, m.registry), gate: gate}
 	s.API = httpapi.New(httpapi.Config{
 		Node: n.cfg.Node, Address: n.cfg.HTTP, Limiter: n.Limiter, Ratings: n.Ratings, Reservations: n.Reservations, Customers: n.customers, Accounts: n.accounts, Gate: gate,
 		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
 		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
-		Reload: reload.onRequest, EnvoyJSON: s.envoy.DecideJSON,
+		Reload: reload.onRequest, EnvoyJSONContext: s.envoy.DecideJSONContext, Audit: n.audit,
 		Backup: n.writeBackup, Restore: n.restoreBackup,
 	})
 	s.envoy.Replace(n.cfg.Envoy)
@@ -205,7 +205,7 @@ func (s *server) fastPath(l net.Listener) net.Listener {
 func (s *server) serveRedis(ctx context.Context, l net.Listener) error {
 	srv := &redis.Server{
 		Limiter: s.node.Limiter, Reservations: s.node.Reservations, Gate: s.gate, Address: s.node.cfg.Redis, Timeout: callTimeout, Log: s.log,
-		Metrics: s.metrics.registry, Panics: s.metrics.panics.WithLabelValues("redis"),
+		Metrics: s.metrics.registry, Panics: s.metrics.panics.WithLabelValues("redis"), Audit: s.node.audit,
 	}
 	if err := srv.Serve(ctx, s.certs.listener(l)); err != nil {
 		return fmt.Errorf("redis: %w", err)

@@ -60,7 +60,7 @@ var layers = map[string][]string{
 
 	"node/middleware": {"node/api", "node/internal/forwarded"},
 
-	"node/internal/decision":        {"node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match"},
+	"node/internal/decision":        {"node/internal/audit", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match"},
 	"node/internal/view":            {"crdt", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
 	"node/internal/headers":         {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
 	"node/internal/ledger":          {"crdt/..."},
@@ -68,6 +68,7 @@ var layers = map[string][]string{
 	"node/internal/strict":          {"crdt/...", "gossip", "node/internal/account", "node/internal/durable", "node/internal/strict/election", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
 	"node/internal/strict/election": {},
 	"node/internal/testhook":        {},
+	"node/internal/audit":           {},
 	"node/internal/bitset":          {},
 	"node/internal/dropped":         {},
 	"node/internal/durable":         {"crdt/...", "gossip", "node/api", "node/refill", "node/replica", "persist/datafile"},

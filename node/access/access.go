@@ -75,6 +75,19 @@ func (g *Gate) Ask(who Who, here bool, authorization, peer string) *api.Refusal 
 	return no
 }
 
+// Credential returns the kind of token in an Authorization header: operator, api or read, or none if it has no valid token.
+func (g *Gate) Credential(authorization string) string {
+	switch token := bearer(authorization); {
+	case g.operators.has(token):
+		return "operator"
+	case g.clients.has(token):
+		return "api"
+	case g.readers.has(token):
+		return "read"
+	}
+	return "none"
+}
+
 // Whom says who may use what. here: the node listens on loopback only.
 func (g *Gate) Whom(who Who, here bool) string {
 	switch {

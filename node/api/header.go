@@ -35,6 +35,9 @@ const (
 	// HeaderTimeout is a request header: the milliseconds for which the client waits. If the call may take longer because of a strict limit, the
 	// node does nothing, and responds with 428 and the timeout to use in the same header.
 	HeaderTimeout = "X-RateLimit-Timeout"
+
+	// HeaderActor is a request header: the person or service that the audit log names for the request. It may be percent-encoded, and is not verified.
+	HeaderActor = "X-Actor"
 )
 
 // AppendPolicy appends a limit's member of the field RateLimit-Policy.

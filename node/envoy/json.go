@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"context"
 	"net/http"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -15,12 +16,17 @@ import (
 // DecideJSON is ShouldRateLimit in protobuf JSON, with the status codes of POST /json in envoyproxy/ratelimit: 200, 429, or an
 // *api.Refusal with 400 or 503. The error of authorize is returned unchanged.
 func (e *Service) DecideJSON(body []byte, authorize func(access.Who) error) (code int, response []byte, err error) {
+	return e.DecideJSONContext(context.Background(), body, authorize)
+}
+
+// DecideJSONContext is DecideJSON with a context that identifies the caller for the audit log.
+func (e *Service) DecideJSONContext(ctx context.Context, body []byte, authorize func(access.Who) error) (code int, response []byte, err error) {
 	var q ratelimitv3.RateLimitRequest
 	if err := protojson.Unmarshal(body, &q); err != nil {
 		return 0, nil, api.Refuse(`invalid JSON (%v); send an object such as {"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"alice"}]}]}`, err)
 	}
 	// A charge needs the API token, as it does everywhere on the HTTP port. Operators protect charges by restricting the gRPC port alone.
-	a, err := e.decide(&q, access.Authorized, authorize)
+	a, err := e.decide(ctx, &q, access.Authorized, authorize)
 	if err != nil {
 		if s, ok := status.FromError(err); ok && s.Code() == codes.Unavailable {
 			err = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: s.Message()}

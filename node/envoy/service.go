@@ -7,14 +7,11 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
@@ -23,6 +20,7 @@ import (
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
@@ -60,6 +58,7 @@ type Config struct {
 	Address       string // that gRPC listens on
 	LegacyHeaders bool   // X-RateLimit-Limit, -Remaining and -Reset too
 	Logger        *slog.Logger
+	Audit         *audit.Log // for negative hits over gRPC; nil: there is no audit log
 }
 
 // maxDescriptors bounds one request. Envoy sends as many as its route has actions for.
@@ -101,11 +100,11 @@ func (e *Service) Replace(domains map[string][]config.EnvoyRule) {
 // ShouldRateLimit is envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit. It returns an
 // error only for what Envoy would not send, and for an unconfirmed credit in a request that no limit denies: where Envoy fails open, an error admits.
 func (e *Service) ShouldRateLimit(ctx context.Context, q *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
-	return e.decide(q, access.Open, func(who access.Who) error { return e.refusal(ctx, who) })
+	return e.decide(ctx, q, access.Open, func(who access.Who) error { return e.refusal(ctx, who) })
 }
 
 // decide answers a request of either transport. charges is who may report usage to a rule with charge.
-func (e *Service) decide(q *ratelimitv3.RateLimitRequest, charges access.Who, authorize func(access.Who) error) (*ratelimitv3.RateLimitResponse, error) {
+func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, charges access.Who, authorize func(access.Who) error) (*ratelimitv3.RateLimitResponse, error) {
 	switch n := len(q.GetDescriptors()); {
 	case q.GetDomain() == "":
 		return nil, status.Error(codes.InvalidArgument, "the domain is empty; set it to envoy.domain from the node's config")
@@ -140,7 +139,7 @@ func (e *Service) decide(q *ratelimitv3.RateLimitRequest, charges access.Who, au
 			}
 		}
 	}
-	unconfirmed := e.credit(parts)
+	unconfirmed := e.credit(ctx, parts)
 	all := e.decisions.TakeAll(takes)
 	denied := !all.Allowed
 	if e.charge(parts) || slices.ContainsFunc(parts, func(p part) bool { return p.is(decision.Credit) }) {
@@ -225,13 +224,14 @@ func (e *Service) prepare(set *limit.InForce, p *part, hits int64) error {
 
 // credit carries out the credits of a request. If the coordinator of strict limits does not confirm one, it returns that error, and marks
 // this credit and the remaining ones as undecided: each could wait as long again.
-func (e *Service) credit(parts []part) (err error) {
+func (e *Service) credit(ctx context.Context, parts []part) (err error) {
 	for i := range parts {
 		p := &parts[i]
 		if !p.is(decision.Credit) {
 			continue
 		}
 		if err == nil {
+			p.extra.req.Caller = e.callerOf(ctx)
 			err = e.decisions.Execute(&p.extra.req, p.result)
 		}
 		if err != nil {
@@ -333,12 +333,7 @@ func hits(d *commonv3.RateLimitDescriptor, all uint32) int64 {
 // refusal looks for the token in the call's metadata. Whatever authority a call names, no web page
 // has sent it: browsers do not speak gRPC.
 func (e *Service) refusal(ctx context.Context, who access.Who) error {
-	var from string
-	if p, ok := peer.FromContext(ctx); ok {
-		from = p.Addr.String()
-	}
-	authorization := strings.Join(metadata.ValueFromIncomingContext(ctx, "authorization"), ",")
-	no := e.Gate.Ask(who, access.Loopback(e.Address), authorization, from)
+	no := e.Gate.Ask(who, access.Loopback(e.Address), metadataOf(ctx, "authorization"), peerOf(ctx))
 	switch {
 	case no == nil:
 		return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/audit"
 )
 
 // reloadFile is POST /-/reload?force=true.
@@ -37,7 +38,7 @@ func (s *API) refill(w http.ResponseWriter, r *http.Request, _ string) (int, err
 		return 0, err
 	}
 	s.PauseRefill(paused)
-	s.Logger.Warn("operator: refill pause set", "paused", paused, "peer", r.RemoteAddr)
+	s.record(r, audit.Event{Action: audit.Refill, Details: []any{"paused", paused}})
 	return reply(w, map[string]bool{"refill_paused": paused})
 }
 
@@ -54,7 +55,7 @@ func (s *API) forget(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	if err != nil {
 		return 0, err
 	}
-	s.Logger.Warn("operator: node removed from the member list", "member", node, "force", force, "peer", r.RemoteAddr)
+	s.record(r, audit.Event{Action: audit.Forget, Details: []any{"member", node, "force", force}})
 	return reply(w, map[string]string{"forgotten": node})
 }
 
@@ -69,7 +70,7 @@ func (s *API) failover(w http.ResponseWriter, r *http.Request, _ string) (int, e
 		return 0, err
 	}
 	s.Limiter.SetFailover(on)
-	s.Logger.Warn("operator: failover set", "on", on, "peer", r.RemoteAddr)
+	s.record(r, audit.Event{Action: audit.Failover, Details: []any{"on", on}})
 	return reply(w, map[string]bool{"failover": on})
 }
 

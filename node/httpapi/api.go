@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -61,6 +62,7 @@ type Config struct {
 	Metrics        prometheus.Registerer
 	Panics         prometheus.Counter // of handlers; nil: they are not counted
 	Logger         *slog.Logger
+	Audit          *audit.Log // nil: there is no audit log
 
 	// What only the node as a whole can do.
 	Cluster     func() api.Cluster
@@ -75,6 +77,9 @@ type Config struct {
 
 	// EnvoyJSON decides the body of POST /json. It calls authorize if the request needs more than access.Open.
 	EnvoyJSON func(body []byte, authorize func(access.Who) error) (status int, response []byte, err error)
+
+	// EnvoyJSONContext is used instead of EnvoyJSON if it is set. Its context identifies the caller for the audit log.
+	EnvoyJSONContext func(ctx context.Context, body []byte, authorize func(access.Who) error) (status int, response []byte, err error)
 }
 
 // latencyBounds fit what is measured: a take is some ten microseconds, a snapshot seconds.

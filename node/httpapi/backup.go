@@ -20,9 +20,10 @@ func (s *API) backup(t *transfer) (int, error) {
 		// The status has been sent. A deadline in the past breaks the response, so that no client takes it for complete.
 		_ = t.conn.SetWriteDeadline(clockZero)
 		s.Logger.Error("operator: backup failed", "err", err, "peer", t.r.RemoteAddr)
+		s.recordBackup(t.r, err)
 		return http.StatusInternalServerError, nil
 	}
-	s.Logger.Info("operator: backup downloaded", "peer", t.r.RemoteAddr)
+	s.recordBackup(t.r, nil)
 	return http.StatusOK, nil
 }
 
@@ -39,9 +40,9 @@ func (s *API) restore(t *transfer) (int, error) {
 		return 0, err
 	}
 	done, err := s.Restore(t.r.Context(), file)
+	s.recordRestore(t.r, &done, err)
 	if err != nil {
 		return 0, err
 	}
-	s.Logger.Warn("operator: backup restored", "from_cluster", done.Cluster, "made", done.Time, "buckets", done.Buckets, "dropped", done.Dropped, "peer", t.r.RemoteAddr)
 	return reply(t.w, done)
 }

@@ -35,14 +35,14 @@ var calls = sync.Pool{New: func() any { return new(call) }}
 
 // call returns the handler of /v1/{op}/{limit}/{key}: it parses the request, has it decided, and leaves the response to encode.
 func (s *API) call(op decision.Op, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
-	return s.callWith(op, (*decision.Service).Do, encode)
+	return s.callWith(op, (*decision.Service).Do, op == decision.Credit || op == decision.Reset, encode)
 }
 
 // operation carries out a request.
 type operation func(*decision.Service, *decision.Request, *decision.Result) error
 
-// callWith is call with another operation on the parsed request.
-func (s *API) callWith(op decision.Op, do operation, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
+// callWith is call with another operation on the parsed request. audited says whether that writes to the audit log.
+func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w http.ResponseWriter, c *call) (int, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
 		c := calls.Get().(*call)
 		defer calls.Put(c)
@@ -53,6 +53,9 @@ func (s *API) callWith(op decision.Op, do operation, encode func(w http.Response
 		body := receive(w, r)
 		for {
 			c.req, c.request, c.unusedKey = decision.Request{Op: op, Name: name, Key: key, Example: pathExample}, r, ""
+			if audited {
+				c.req.Caller = s.callerOf(r)
+			}
 			if err := s.decideCall(w, c, body, do); err != nil {
 				return 0, err
 			}

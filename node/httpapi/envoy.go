@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/audit"
 )
 
 // The HTTP endpoints of envoyproxy/ratelimit, for callers and probes that were set up for it.
@@ -15,7 +16,13 @@ func (s *API) envoyJSON(w http.ResponseWriter, r *http.Request, _ string) (int, 
 	if err != nil {
 		return 0, err
 	}
-	status, response, err := s.EnvoyJSON(body, func(who access.Who) error { return s.authorize(who, w, r) })
+	decide := s.EnvoyJSON
+	if s.EnvoyJSONContext != nil {
+		decide = func(body []byte, authorize func(access.Who) error) (int, []byte, error) {
+			return s.EnvoyJSONContext(audit.NewContext(r.Context(), s.callerOf(r)), body, authorize)
+		}
+	}
+	status, response, err := decide(body, func(who access.Who) error { return s.authorize(who, w, r) })
 	if err != nil {
 		return 0, err
 	}

@@ -39,6 +39,9 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	if err != nil {
 		return 0, err
 	}
+	if from == 0 {
+		s.recordExport(r, l.Name, "data", "usage", "previous_window", listed != l)
+	}
 	keys, next := s.Limiter.BucketKeys(listed, from, usagePageSize)
 	if next == 0 {
 		keys = append(keys, s.Limiter.IdleGrantees(listed)...)

@@ -36,13 +36,13 @@ func (s *API) importPlans(t *transfer) (int, error) {
 		}
 	}
 	receipt, err := s.accounts.Apply(t.r.Context(), changes)
+	s.recordImport(t.r, len(changes), receipt, err)
 	if bad, ok := errors.AsType[*account.ChangeError](err); ok {
 		return 0, rejectImport(fmt.Errorf("line %d: %w", file.Rows[bad.Index].Line, bad.Err))
 	}
 	if err != nil {
 		return 0, err
 	}
-	s.Logger.Info("operator: plans imported", "customers", len(changes), "peer", t.r.RemoteAddr)
 	return reply(t.w, api.Imported{Customers: len(changes), IgnoredColumns: file.Ignored, Warnings: file.Warnings, Nodes: receipt.Nodes})
 }
 

@@ -6,6 +6,7 @@ info:
   description: >-
     The HTTP API of a distributed rate limiter. Any node of a cluster serves every endpoint. Parameters shown in the query string
     can also be sent as a form or a JSON object on take, charge, credit, reserve, settle, renew and top-up. Every GET endpoint also supports HEAD.
+    The optional request header X-Actor names a person or service in the audit log.
 servers: [{url: /}]
 tags:
   - {name: decisions, description: Consume and refund tokens.}
@@ -762,7 +763,7 @@ paths:
     parameters: *customer
     post:
       operationId: eraseCustomer
-      summary: Erase all data of a customer
+      summary: Erase the data of a customer, except for votes
       tags: [customers]
       security: *operator
       responses:

@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -133,6 +134,9 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 		return 0, err
 	}
 	receipt, err := s.accounts.Apply(r.Context(), []account.Change{c})
+	if receipt.Nodes > 0 { // it is in effect, even with an error
+		s.recordChange(r, &c, err)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -140,11 +144,6 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	log := s.Logger
-	if body.BlockedUntil != nil {
-		log = log.With("blocked_until", *body.BlockedUntil)
-	}
-	log.Info("operator: customer updated", "customer", body.Customer, "plan", body.Plan, "blocked", body.Blocked, "overrides", body.Overrides, "peer", r.RemoteAddr)
 	body.Nodes = receipt.Nodes
 	for _, m := range s.Cluster().Members {
 		if m.State == "alive" && s.accounts.IgnoresPlans(m.Node) {
@@ -168,10 +167,12 @@ func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, e
 		return 0, err
 	}
 	out, err := s.accounts.Erase(r.Context(), key, value)
+	if out.Nodes > 0 {
+		s.record(r, audit.Event{Action: audit.Erase, Customer: s.erasedName(was.Customer), Details: []any{"unblocked", out.Unblocked}, Err: err})
+	}
 	if err != nil {
 		return 0, err
 	}
-	s.Logger.Warn("operator: customer erased", "key", key, "unblocked", out.Unblocked, "peer", r.RemoteAddr) // not its name
 	return reply(w, api.Erased{Customer: was.Customer, Unblocked: out.Unblocked, Nodes: out.Nodes})
 }
 
@@ -234,6 +235,9 @@ func (s *API) customers(w http.ResponseWriter, r *http.Request, _ string) (int, 
 		if orphaned, _, err = readBool(r, "orphaned"); err != nil {
 			return 0, err
 		}
+	}
+	if from == 0 {
+		s.recordExport(r, "", "data", "plans")
 	}
 	body, _ := account.InOneSet(s.Limiter, func() (api.Customers, error) { return s.customersFrom(uint32(from), orphaned), nil })
 	return reply(w, body)

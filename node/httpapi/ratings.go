@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limiter"
@@ -149,7 +150,7 @@ func (s *API) removePrefix(w http.ResponseWriter, r *http.Request, _ string) (in
 
 func (s *API) removeRatings(w http.ResponseWriter, r *http.Request, name string, prefix bool) (int, error) {
 	removed, err := s.Ratings.RemoveRatings(name, prefix)
-	s.Logger.Warn("operator: ratings removed", "name", name, "prefix", prefix, "subjects", removed, "peer", r.RemoteAddr)
+	s.record(r, audit.Event{Action: audit.RemoveRatings, Amount: new(int64(removed)), Details: []any{"name", name, "prefix", prefix}, Err: err})
 	if err != nil {
 		return 0, err
 	}

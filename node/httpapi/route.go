@@ -54,7 +54,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/v1/take/{limit}/{key}", access.Open, s.call(decision.Take, s.take)},
 		{"GET POST", "/v1/check/{limit}", access.Open, s.check},
 		{"POST", "/v1/credit/{limit}/{key}", access.Authorized, s.call(decision.Credit, s.credit)},
-		{"POST", "/v1/refund/{limit}/{key}", access.Authorized, s.callWith(decision.Take, (*decision.Service).Refund, s.refund)},
+		{"POST", "/v1/refund/{limit}/{key}", access.Authorized, s.callWith(decision.Take, (*decision.Service).Refund, true, s.refund)},
 		{"POST", "/v1/charge/{limit}/{key}", access.Authorized, s.call(decision.Charge, s.charge)},
 		{"POST", "/v1/reset/{limit}/{key}", access.Authorized, s.call(decision.Reset, s.reset)},
 		{"POST", "/v1/topup/{limit}/{key}", access.Authorized, s.call(decision.TopUp, s.topUp)},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/view"
 )
@@ -15,7 +16,9 @@ import (
 func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
 	a := c.res.Tightest()
 	id := strings.Trim(c.request.Header.Get("Idempotency-Key"), `"`) // the draft has it in quotes
+	event := s.decisions.Event(audit.TopUp, a, c.req.Key)
 	out, err := s.accounts.TopUp(c.request.Context(), account.TopUp{Limit: a.Limit.Name, Key: a.Key, ID: id, Tokens: a.Cost, Set: c.req.Set})
+	s.recordGrant(c.request, event, &out, err)
 	if err != nil {
 		return 0, err
 	}
@@ -46,7 +49,9 @@ func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	if req.HasCost || req.Amounts != nil {
 		return 0, api.Refuse("a top-up cannot be partially revoked; omit the amount")
 	}
+	event := s.decisions.Event(audit.Revoke, res.Tightest(), req.Key)
 	out, err := s.accounts.Revoke(r.Context(), account.TopUp{Limit: res.Tightest().Limit.Name, Key: res.Tightest().Key, ID: id})
+	s.recordGrant(r, event, &out, err)
 	if err != nil {
 		return 0, err
 	}

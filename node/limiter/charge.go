@@ -58,9 +58,12 @@ func (n *Limiter) ChargeTogether(asks []Ask) error {
 // Credit gives up to tokens back to the bucket, and no more than was used. The answer's Cost is what it gave.
 func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 	a, err := n.askBucket(limit, key, tokens)
+	if err != nil {
+		return Decision{}, err
+	}
 	asks := []Ask{a}
-	if err == nil {
-		err = n.GiveBack(OpCredit, asks)
+	if err = n.GiveBack(OpCredit, asks); n.cfg.Credited != nil {
+		n.cfg.Credited(&asks[0], key, tokens, err)
 	}
 	return asks[0].Decision, err
 }
@@ -166,6 +169,15 @@ func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 // It keeps the top-up in the bucket, where all releases understand it. Unlike a top-up through the node's API, it is not idempotent and is not
 // written to disk at once.
 func (n *Limiter) TopUp(l *Limit, key string, tokens int64) error {
+	err := StoreTopUp(n, l, key, tokens)
+	if err == nil && n.cfg.ToppedUp != nil {
+		n.cfg.ToppedUp(&Ask{Key: key, Decision: Decision{Limit: l, Cost: tokens}})
+	}
+	return err
+}
+
+// StoreTopUp is TopUp without Config.ToppedUp, for a caller that logs the top-up itself.
+func StoreTopUp(n *Limiter, l *Limit, key string, tokens int64) error {
 	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {
 		return err
 	}

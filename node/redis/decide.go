@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/limit"
@@ -133,6 +134,9 @@ func (t *session) resetKey(words [][]byte) {
 // decideWords decides LIMIT KEY [COST] or LIMIT NAME=VALUE…. It returns false if it has replied with an error.
 func (t *session) decideWords(op decision.Op, words [][]byte) bool {
 	t.req = decision.Request{Op: op, Name: view(words[0]), Example: example}
+	if op == decision.Reset {
+		t.req.Caller = &audit.Caller{Log: t.Audit, Via: "redis", Credential: t.Gate.Credential(t.token), Peer: t.peer, Actor: t.clientName}
+	}
 	words = words[1:]
 	var err error
 	switch hasCost := len(words) == 2 && isNumber(words[1]); {

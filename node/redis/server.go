@@ -25,6 +25,7 @@ import (
 
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/httpapi"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
 )
@@ -41,6 +42,7 @@ type Server struct {
 	Address string        // that it listens on
 	Timeout time.Duration // for a command that has begun, and for an answer that is not read
 	Log     *slog.Logger
+	Audit   *audit.Log // nil: there is no audit log
 
 	Metrics prometheus.Registerer // where Serve registers the request metrics; nil: they are not exported
 	Panics  prometheus.Counter    // counts panics in handlers; nil: not counted

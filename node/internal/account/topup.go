@@ -104,7 +104,7 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 		return Granted{}, err
 	}
 	if !upgraded {
-		err := s.Limiter.TopUp(l, t.Key, t.Tokens)
+		err := limiter.StoreTopUp(s.Limiter, l, t.Key, t.Tokens)
 		s.addBuckets(w, s.Limiter.Batch(l, t.Key), map[string]bool{t.Key: true})
 		return Granted{Tokens: t.Tokens}, err
 	}

@@ -3,6 +3,7 @@ package decision
 import (
 	"slices"
 
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -13,5 +14,5 @@ func (s *Service) Refund(req *Request, res *Result) error {
 		return err
 	}
 	taken := slices.DeleteFunc(res.Asks(), func(a limiter.Ask) bool { return a.Exempt || a.Cost == 0 })
-	return s.Limiter.GiveBack(limiter.OpCredit, taken)
+	return s.credit(audit.Refund, req, taken)
 }

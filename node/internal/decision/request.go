@@ -3,6 +3,7 @@ package decision
 import (
 	"time"
 
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -59,6 +60,8 @@ type Request struct {
 	badSize error      // from Parse, if it concerns only limits in shadow mode
 
 	LockoutOnly bool // a reset keeps the usage
+
+	Caller *audit.Caller // of a credit, a refund or a reset; nil: it is not logged
 
 	TTL time.Duration // of a reservation; 0: reserve.DefaultTTL
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -25,9 +26,19 @@ func (req *Request) parseOnly(value string) error {
 	return nil
 }
 
-func (s *Service) reset(req *Request, asks []limiter.Ask) error {
-	if req.LockoutOnly {
-		return s.Limiter.EndLockouts(asks)
+func (s *Service) reset(req *Request, asks []limiter.Ask) (err error) {
+	events := make([]audit.Event, len(asks))
+	for i := range asks {
+		events[i] = s.resetEvent(req, &asks[i])
 	}
-	return s.Limiter.GiveBack(limiter.OpReset, asks)
+	if req.LockoutOnly {
+		err = s.Limiter.EndLockouts(asks)
+	} else {
+		err = s.Limiter.GiveBack(limiter.OpReset, asks)
+	}
+	for _, e := range events {
+		e.Err = err
+		req.Caller.Record(e)
+	}
+	return err
 }

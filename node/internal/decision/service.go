@@ -15,7 +15,7 @@
 // or counted then.
 //
 // args.go parses the named arguments that HTTP and Redis share, reservation.go settles and renews, reset.go resets, and refund.go undoes a take.
-// shadow.go has the exceptions for limits in shadow mode.
+// shadow.go has the exceptions for limits in shadow mode, and audit.go describes credits and resets for the audit log.
 package decision
 
 import (
@@ -27,6 +27,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -184,7 +185,7 @@ func (s *Service) Execute(req *Request, res *Result) error {
 	case Reserve:
 		return s.reserve(req, res)
 	case Credit:
-		if err := s.Limiter.GiveBack(limiter.OpCredit, asks); err != nil {
+		if err := s.credit(audit.Credit, req, asks); err != nil {
 			return err
 		}
 	case Reset:
