@@ -20,6 +20,7 @@
 //	required     a flag that must be given
 //	optional     an argument that need not be given
 //	group        of a command: the heading under which a Compact help lists it and the commands that follow it
+//	requires     of a command and its commands: completes the sentence "Requires …" at the end of the help
 //	complete     what the shell may complete it with; the program knows these names
 //
 // Why not a library: those that read structs look methods up by name. Then the linker keeps every method of every
@@ -49,6 +50,7 @@ type Command struct {
 	Commands   []*Command
 
 	byDefault *Command
+	requires  string
 	help      bool // --help was given
 }
 
@@ -82,6 +84,7 @@ func (c *Command) describe(fields reflect.Value) {
 		case isCommand:
 			group = cmp.Or(kind.Tag.Get("group"), group)
 			sub := &Command{Name: nameOf(kind), Help: kind.Tag.Get("help"), Group: group, Struct: field.Addr().Interface(), Parent: c}
+			sub.requires = cmp.Or(kind.Tag.Get("requires"), c.requires)
 			sub.describe(field)
 			c.Commands = append(c.Commands, sub)
 			if kind.Tag.Get("default") != "" {
@@ -133,12 +136,16 @@ func (c *Command) Path() string {
 	return c.Parent.Path() + " " + c.Name
 }
 
-// Details returns the paragraphs that follow Help in the command's own help: the result of Struct's method Help, if it has one.
-func (c *Command) Details() string {
+// Details returns the paragraphs that follow Help in the command's own help: the result of Struct's method Help, if it has one, and what the
+// command requires.
+func (c *Command) Details() (text string) {
 	if s, ok := c.Struct.(interface{ Help() string }); ok {
-		return s.Help()
+		text = s.Help()
 	}
-	return ""
+	if c.requires != "" {
+		text = strings.TrimPrefix(text+"\n\nRequires "+c.requires+".", "\n\n")
+	}
+	return text
 }
 
 // Examples returns lines for a shell, including comments: the result of Struct's method Examples, if it has one.

@@ -24,9 +24,7 @@ type backupCmd struct {
 func (*backupCmd) Help() string {
 	return `The backup contains usage, plans, blocks, overrides, top-ups, reservations and ratings, but not the config. Every node holds the
 data of the whole cluster, and keeps serving requests during the backup. The file identifies your customers, so it is
-created with mode 0600.
-
-Requires the operator token.`
+created with mode 0600.`
 }
 
 func (*backupCmd) Examples() string {
@@ -143,9 +141,7 @@ type restoreCmd struct {
 
 func (*restoreCmd) Help() string {
 	return `The backup may come from another cluster with the same limits; its quota usage is then added. Changes that are newer than the backup are kept, and
-restoring the same file twice has no further effect. The node verifies the whole file first, so a damaged backup changes nothing.
-
-Requires the operator token.`
+restoring the same file twice has no further effect. The node verifies the whole file first, so a damaged backup changes nothing.`
 }
 
 func (*restoreCmd) Examples() string {

@@ -10,9 +10,9 @@ type eraseCmd struct{ customerArg }
 
 func (*eraseCmd) Help() string {
 	return `Deletes the customer's usage, plan, overrides, top-ups and block on all nodes. This cannot be undone. The customer's name is removed from
-storage with the next snapshot, but remains in earlier backups. Later requests count as those of a new customer.
+storage with the next snapshot, but remains in earlier backups and logs. Later requests count as those of a new customer.
 
-Requires the operator token.`
+The customer's votes in ratings are kept. They are stored under a hash of the rater. To withdraw one, vote 0 as that rater before you erase.`
 }
 
 func (*eraseCmd) Examples() string {

@@ -29,38 +29,39 @@ type flags struct {
 	Output  string        `short:"o" enum:"table,json,csv" default:"table" placeholder:"table|json" help:"Output format: table, json, or csv for \"usage --all\" and \"plan list\" (default ${default})."`
 	Timeout time.Duration `default:"10s" placeholder:"10s" help:"Timeout for each request (default ${default})."`
 	DataDir string        `env:"OPENCLAW_DATA_DIR" placeholder:"DIR" help:"The node's data directory, from which operator.token is read (default: ./openclaw-data or /var/lib/openclaw-edge if --addr is a loopback address)."`
+	Actor   string        `env:"OPENCLAW_ACTOR" placeholder:"NAME" help:"Who is changing or exporting data, for the node's audit log."`
 	TLSCA   string        `name:"tls-ca" env:"OPENCLAW_TLS_CA" placeholder:"FILE" help:"CA certificates (PEM) to trust instead of the system's."`
 	TLSCert string        `name:"tls-cert" env:"OPENCLAW_TLS_CERT" placeholder:"FILE" help:"Client certificate (PEM) for mutual TLS."`
 	TLSKey  string        `name:"tls-key" env:"OPENCLAW_TLS_KEY" placeholder:"FILE" help:"Private key (PEM) of the client certificate."`
 
-	Take    takeCmd    `cmd:"" group:"Use limits" help:"Take tokens from a bucket."`
-	Charge  chargeCmd  `cmd:"" help:"Record usage that has already happened."`
-	Credit  creditCmd  `cmd:"" help:"Refund tokens to a bucket."`
-	Reset   resetCmd   `cmd:"" help:"Clear a key's usage and lockout."`
-	Bucket  bucketCmd  `cmd:"" help:"Show a bucket without consuming tokens."`
-	Reserve reserveCmd `cmd:"" help:"Reserve an estimated cost, to be settled later."`
-	Settle  settleCmd  `cmd:"" help:"Settle a reservation with the actual usage."`
-	Renew   renewCmd   `cmd:"" help:"Extend the reservation of a long-running request."`
+	Take    takeCmd    `cmd:"" group:"Use limits" help:"Take tokens from a bucket." requires:"the API token if the node sets api.require_token"`
+	Charge  chargeCmd  `cmd:"" help:"Record usage that has already happened." requires:"the API token, if the node has one"`
+	Credit  creditCmd  `cmd:"" help:"Refund tokens to a bucket." requires:"the API token, if the node has one"`
+	Reset   resetCmd   `cmd:"" help:"Clear a key's usage and lockout." requires:"the API token, if the node has one"`
+	Bucket  bucketCmd  `cmd:"" help:"Show a bucket without consuming tokens." requires:"the read token or the API token, if the node has one"`
+	Reserve reserveCmd `cmd:"" help:"Reserve an estimated cost, to be settled later." requires:"the API token, if the node has one"`
+	Settle  settleCmd  `cmd:"" help:"Settle a reservation with the actual usage." requires:"the API token, if the node has one"`
+	Renew   renewCmd   `cmd:"" help:"Extend the reservation of a long-running request." requires:"the API token, if the node has one"`
 
-	Plan   planCmd   `cmd:"" group:"Manage customers" help:"Manage plans, blocks and overrides."`
-	Usage  usageCmd  `cmd:"" help:"Show or export customer usage."`
-	Topup  topupCmd  `cmd:"" help:"Add tokens to a quota until its window ends."`
-	Revoke revokeCmd `cmd:"" help:"Revoke a top-up."`
-	Erase  eraseCmd  `cmd:"" help:"Delete all data about a customer."`
+	Plan   planCmd   `cmd:"" group:"Manage customers" help:"Manage plans, blocks and overrides." requires:"the operator token"`
+	Usage  usageCmd  `cmd:"" help:"Show or export customer usage." requires:"the read token or the API token, if the node has one"`
+	Topup  topupCmd  `cmd:"" help:"Add tokens to a quota until its window ends." requires:"the API token, if the node has one"`
+	Revoke revokeCmd `cmd:"" help:"Revoke a top-up." requires:"the API token, if the node has one"`
+	Erase  eraseCmd  `cmd:"" help:"Delete a customer's data, except for votes." requires:"the operator token"`
 
-	Limits  limitsCmd  `cmd:"" group:"Monitor" help:"List the active limits, groups and plans."`
-	Members membersCmd `cmd:"" help:"List the cluster members and their state."`
-	Top     topCmd     `cmd:"" help:"Show the busiest, empty and overdrawn buckets live."`
+	Limits  limitsCmd  `cmd:"" group:"Monitor" help:"List the active limits, groups and plans." requires:"the read token or the API token, if the node has one"`
+	Members membersCmd `cmd:"" help:"List the cluster members and their state." requires:"the read token or the API token, if the node has one"`
+	Top     topCmd     `cmd:"" help:"Show the busiest, empty and overdrawn buckets live." requires:"the operator token"`
 	Health  healthCmd  `cmd:"" help:"Check whether a node is alive or ready."`
-	Ratings ratingsCmd `cmd:"" help:"Show, rank or remove ratings."`
+	Ratings ratingsCmd `cmd:"" help:"Show, rank or remove ratings." requires:"the read token or the API token, if the node has one"`
 
-	Refill   refillCmd   `cmd:"" group:"Operate a cluster" help:"Pause or resume refill on a node, to test alerts."`
-	Failover failoverCmd `cmd:"" help:"Turn a node's local fallback allowance on or off."`
-	Snapshot snapshotCmd `cmd:"" help:"Write a snapshot to storage now."`
-	Backup   backupCmd   `cmd:"" help:"Save the cluster's data to a file."`
-	Restore  restoreCmd  `cmd:"" help:"Merge a backup into the cluster."`
-	Reload   reloadCmd   `cmd:"" help:"Reload a node's config file."`
-	Forget   forgetCmd   `cmd:"" help:"Remove a permanently lost node from the cluster."`
+	Refill   refillCmd   `cmd:"" group:"Operate a cluster" help:"Pause or resume refill on a node, to test alerts." requires:"the operator token"`
+	Failover failoverCmd `cmd:"" help:"Turn a node's local fallback allowance on or off." requires:"the operator token"`
+	Snapshot snapshotCmd `cmd:"" help:"Write a snapshot to storage now." requires:"the operator token"`
+	Backup   backupCmd   `cmd:"" help:"Save the cluster's data to a file." requires:"the operator token"`
+	Restore  restoreCmd  `cmd:"" help:"Merge a backup into the cluster." requires:"the operator token"`
+	Reload   reloadCmd   `cmd:"" help:"Reload a node's config file." requires:"the operator token"`
+	Forget   forgetCmd   `cmd:"" help:"Remove a permanently lost node from the cluster." requires:"the operator token"`
 
 	Keygen     keygenCmd     `cmd:"" group:"Set up and run" help:"Generate a gossip encryption key."`
 	Explain    explainCmd    `cmd:"" help:"Show which limits and keys apply to a request, and why."`

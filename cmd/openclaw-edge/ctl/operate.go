@@ -12,9 +12,7 @@ type refillCmd struct {
 }
 
 func (*refillCmd) Help() string {
-	return `While refill is paused, the buckets on this node do not refill, and its critical alert fires after two minutes. Other nodes are not affected.
-
-Requires the operator token.`
+	return `While refill is paused, the buckets on this node do not refill, and its critical alert fires after two minutes. Other nodes are not affected.`
 }
 
 func (*refillCmd) Examples() string {
@@ -43,9 +41,7 @@ type failoverCmd struct {
 
 func (*failoverCmd) Help() string {
 	return `Use it when a node has lost its majority and its clients cannot move to another node. Limits that have a "backup" setting then admit
-requests from a local backup bucket, in addition to the cluster-wide limit. Failover turns itself off after one hour.
-
-Requires the operator token.`
+requests from a local backup bucket, in addition to the cluster-wide limit. Failover turns itself off after one hour.`
 }
 
 func (*failoverCmd) Examples() string {
@@ -71,9 +67,7 @@ func (c *failoverCmd) Run(s *session) error {
 type snapshotCmd struct{}
 
 func (*snapshotCmd) Help() string {
-	return `The command returns once all earlier changes are stored. Use it before a risky change, or to verify that storage works.
-
-Requires the operator token.`
+	return `The command returns once all earlier changes are stored. Use it before a risky change, or to verify that storage works.`
 }
 
 func (*snapshotCmd) Examples() string {
@@ -99,9 +93,7 @@ func (*reloadCmd) Help() string {
 	return `If the limits in the file have a higher version than the cluster's, they become active on all nodes. If the file is invalid, nothing
 changes, and the error gives the line and column.
 
-A change that resets or orphans customer data prints a warning. To see these warnings beforehand, run "openclaw-edge check NEW --against OLD".
-
-Requires the operator token.`
+A change that resets or orphans customer data prints a warning. To see these warnings beforehand, run "openclaw-edge check NEW --against OLD".`
 }
 
 func (*reloadCmd) Examples() string {
@@ -130,9 +122,7 @@ type forgetCmd struct {
 
 func (*forgetCmd) Help() string {
 	return `A lost node counts as a member until it is removed, which can reduce the refill rate. If a removed node returns, it sets its old state aside
-and exits. At its next start, it joins as a new member.
-
-Requires the operator token.`
+and exits. At its next start, it joins as a new member.`
 }
 
 func (*forgetCmd) Examples() string {

@@ -26,7 +26,7 @@ type planCmd struct {
 }
 
 func (*planCmd) Help() string {
-	return `Changes apply to all nodes and do not reset usage. All plan commands require the operator token.`
+	return `Changes apply to all nodes and do not reset usage.`
 }
 
 func (*planCmd) Examples() string {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/term"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 // maxAnswer bounds what is read of an answer: a hundred members, limits or keys are some kilobytes.
@@ -30,6 +32,7 @@ type session struct {
 
 	liveErrs bool        // errs is a terminal, and shows progress
 	header   http.Header // for every request
+	actor    string
 
 	base    string // http://HOST:PORT
 	timeout time.Duration
@@ -61,7 +64,7 @@ func newSession(ctx context.Context, f *flags, out, errs io.Writer) (*session, e
 	}
 	s := &session{
 		ctx: ctx, out: out, errs: errs, json: f.Output == "json", csv: f.Output == "csv",
-		base: base, timeout: f.Timeout, who: who, tokens: findTokens(f.DataDir, base),
+		base: base, actor: f.Actor, timeout: f.Timeout, who: who, tokens: findTokens(f.DataDir, base),
 	}
 	s.http = &http.Client{Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	s.live, s.liveErrs = !s.json && isTerminal(out), isTerminal(errs)
@@ -147,6 +150,9 @@ func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
 	}
 	maps.Copy(req.Header, s.header)
 	maps.Copy(req.Header, r.header)
+	if s.actor != "" {
+		req.Header.Set(api.HeaderActor, url.PathEscape(s.actor))
+	}
 	if token := s.tokens.of(r.method, r.path); token.text != "" {
 		req.Header.Set("Authorization", "Bearer "+token.text)
 	}

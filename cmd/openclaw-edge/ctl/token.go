@@ -71,7 +71,7 @@ func onThisMachine(base string) bool {
 
 // operators tells whether a call is the operator's alone.
 func operators(method, path string) bool {
-	return method == http.MethodDelete || strings.HasPrefix(path, "/-/") || path == "/v1/top" || strings.HasPrefix(path, "/v1/top?")
+	return method == http.MethodDelete && strings.HasPrefix(path, "/v1/ratings") || strings.HasPrefix(path, "/-/") || path == "/v1/top" || strings.HasPrefix(path, "/v1/top?")
 }
 
 // of is the token for a call. The operator may do everything: for want of another, his will do.

@@ -24,9 +24,7 @@ func (*topCmd) Help() string {
     LOCKED  keys that are locked out, the longest lockout first
 
 Denied takes are not counted, so a client that keeps retrying an empty bucket appears under EMPTY with the rate that refill allows.
-Hashed keys, such as API keys, are shown as their hash.
-
-Requires the operator token.`
+Hashed keys, such as API keys, are shown as their hash.`
 }
 
 func (*topCmd) Examples() string {

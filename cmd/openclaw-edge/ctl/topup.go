@@ -58,9 +58,7 @@ type revokeCmd struct {
 }
 
 func (*revokeCmd) Help() string {
-	return `Use it after a refund, for example. Tokens that were already used still count as usage.
-
-Requires the operator token.`
+	return `Use it after a refund, for example. Tokens that were already used still count as usage.`
 }
 
 func (*revokeCmd) Examples() string {
