@@ -25,7 +25,7 @@ const maxAncestors = 3
 
 // IsNote reports whether a slot records something other than tokens.
 func (id SlotID) IsNote() bool {
-	return id == Erased || id == LastReset || id.Writer != 0 && toppedUpSerial <= id.Serial && id.Serial <= ancestorSerial
+	return id == Erased || id == LastReset || id.isMarker() || id.Writer != 0 && toppedUpSerial <= id.Serial && id.Serial <= ancestorSerial
 }
 
 // Restored returns the bucket that has to be joined with b to restore a backup that was made at a time. Both are of the same window of a quota.
@@ -64,6 +64,9 @@ func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
 	}
 	if at := backup.ResetAt(); len(b.slots) == 0 && at > next.ResetAt() { // the reservations that it has cleared are restored too
 		next.Raise(LastReset, at, at)
+	}
+	if len(b.slots) == 0 {
+		next.keepMarkers(backup)
 	}
 	if toppedUp > 0 {
 		next.Raise(SlotID{origin, correctionSerial | topUps}, int64(toppedUp), 0)
