@@ -88,6 +88,7 @@ func (r *Reservations) review(rec *reservation, now int64) {
 		return
 	}
 	delete(r.unapplied, rec)
+	rec.listUnsettled(!rec.isFinal())
 	if l.Strict && more < 0 {
 		r.refundStrict(rec, more)
 	} else {

@@ -107,6 +107,8 @@ type reservation struct {
 	sibling *reservation   // the next one of its family
 	limit   *limiter.Limit // as it was when this node learned of the reservation; nil: it was not in force
 
+	prevUnsettled, nextUnsettled *reservation // see listUnsettled
+
 	keptUntil int64 // though its end has come, in Unix seconds; see lateFor
 	changed   int64 // Refill.Local at the last change
 	linkedAt  int64 // Refill.Local when this node learned of its limit
@@ -252,6 +254,7 @@ func (r *Reservations) remove(rec *reservation) {
 		r.unlink(rec)
 	}
 	if rec.share != nil {
+		rec.listUnsettled(false)
 		r.shares.forget(rec)
 	}
 	r.states[rec.state]--
@@ -305,6 +308,7 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 	}
 	if rec.Known() {
 		r.shares.count(rec, state == reservationOpen && rec.Cost > 0 && !r.isSkipped(rec))
+		rec.listUnsettled(!rec.isFinal())
 	}
 	if rec.Known() && !rec.linked {
 		r.link(rec, now)

@@ -24,6 +24,8 @@ type keyShare struct {
 	of   bucketName
 	held int    // settled ones included: they are remembered as long, and take as much room
 	open []hold // the first to end comes first
+
+	unsettled *reservation // the first of those that are not final; guarded by Reservations.mu
 }
 
 // hold is what open reservations take that were made in one second, and end in one. Both are Unix seconds.

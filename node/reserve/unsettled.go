@@ -1,0 +1,66 @@
+package reserve
+
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Confirmed returns the usage of a key in the window of l without estimates. It leaves out open reservations, and also refunds that their owner
+// has yet to make, which Reserved does not count. final is false while a settlement could still change the usage.
+func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli, final bool) {
+	r.mu.Lock() // a bucket and an account change as one
+	defer r.mu.Unlock()
+	_, b := r.Takes.CopyBucket(l, key)
+	used, final = b.Used(), true
+	for rec := r.shares.firstUnsettled(l.Name, key); rec != nil; rec = rec.nextUnsettled {
+		made, takenAt := rec.made(), rec.TakenAt()
+		inWindow := made >= l.Start().Unix() && (l.IsPresent() || made < l.End().Unix())
+		if !inWindow || rec.isFinal() || takenAt <= b.ResetAt() || r.isSetAside(l, takenAt) {
+			continue
+		}
+		settledWith, _ := rec.Used()
+		used -= min(used, crdt.Milli(max(0, rec.Net()-max(0, settledWith)))*crdt.Token)
+		final = false
+	}
+	return used, final
+}
+
+// isFinal reports whether a reservation will not change its bucket again. One that has expired can still be settled.
+func (rec *reservation) isFinal() bool {
+	used, settled := rec.Used()
+	return rec.Apart || settled && rec.Net() == used
+}
+
+func (s *shares) firstUnsettled(limit, key string) *reservation {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if k := s.of[bucketName{limit, key}]; k != nil {
+		return k.unsettled
+	}
+	return nil
+}
+
+// listUnsettled adds a reservation to its key's list of those that are not final, or removes it. Caller holds Reservations.mu.
+func (rec *reservation) listUnsettled(listed bool) {
+	k := rec.share
+	if k == nil || listed == (k.unsettled == rec || rec.prevUnsettled != nil) {
+		return
+	}
+	if listed {
+		if rec.nextUnsettled = k.unsettled; k.unsettled != nil {
+			k.unsettled.prevUnsettled = rec
+		}
+		k.unsettled = rec
+		return
+	}
+	prev, next := rec.prevUnsettled, rec.nextUnsettled
+	if prev == nil {
+		k.unsettled = next
+	} else {
+		prev.nextUnsettled = next
+	}
+	if next != nil {
+		next.prevUnsettled = prev
+	}
+	rec.prevUnsettled, rec.nextUnsettled = nil, nil
+}
