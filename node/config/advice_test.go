@@ -68,6 +68,8 @@ func adviceCases() (cases []string) {
 		"envoy: {domains: {d: [{exempt: true, match: [{key: k}], «charge: true»}]}}", "envoy: {domains: {d: [{limit: a, match: [{key: k}], «replaces: b»}]}}",
 		`envoy: {domains: {d: [{limit: a, match: [{key: k, «pattern: ""»}]}]}}`, "envoy: {domains: {d: [{limit: a, match: [{key: k, «shared: true»}]}]}}",
 		"envoy: {«overrides: a»}",
+		"webhook: {secret_env: EDGE_WEBHOOK_SECRET, «»}", "webhook: {secret_env: EDGE_WEBHOOK_SECRET, url: «billing.example»}",
+		`webhook: {url: "https://a.example", «»}`, `webhook: {url: "https://a.example", secret_env: «whsec_abc»}`,
 	} {
 		cases = append(cases, oneLimit+section)
 	}
@@ -118,6 +120,7 @@ func followAdvice(text, message string) (fixed []string) {
 
 func TestFollowingTheAdviceFixesTheConfig(t *testing.T) {
 	t.Setenv("CF_API_TOKEN", "token")
+	t.Setenv("EDGE_WEBHOOK_SECRET", webhookSecret)
 	var messages []string
 	for _, text := range adviceCases() {
 		got := diagnostics(text)

@@ -70,6 +70,9 @@ type Config struct {
 	TLS   TLS
 	Envoy map[string][]EnvoyRule // by domain; a descriptor goes by the first that matches. nil: no section
 
+	Webhook          *Webhook          // nil: no usage events are sent
+	WebhookTransport http.RoundTripper // sends them; nil: a transport that honors the proxy environment variables
+
 	RatingsLimit string // the limit that votes take from; it need not be in force until somebody rates
 
 	// Variables that hold one token or two, separated by a comma: two while one takes the other's place.

@@ -153,12 +153,14 @@ func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 }
 
 func TestWritingADocumentedDefaultChangesNothing(t *testing.T) {
+	t.Setenv("EDGE_WEBHOOK_SECRET", webhookSecret)
 	const base = `
 keys: {NAME: {ip: true}}
 limits: [{name: a, capacity: 9, window: month, key: NAME}]
 gossip: {keys: [MDEyMzQ1Njc4OWFiY2RlZg==], round: {}}
 persist: {kv: {}, redis: {url: "redis://redis.example"}}
 api: {}
+webhook: {url: "https://billing.example", secret_env: EDGE_WEBHOOK_SECRET}
 envoy: {domains: {NAME: [{match: [{key: k}], limit: a}]}}
 `
 	parse := func(doc any) Config {

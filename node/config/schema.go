@@ -33,6 +33,7 @@ type fileSchema struct {
 	TLS     *tlsSchema     `yaml:"tls" apply:"restart" doc:"TLS for the HTTP API, gRPC, the Redis protocol and metrics. Relative paths are resolved from the directory of the config file. Changing a path needs a restart, but the node reloads the files when their contents change."`
 	Ratings *ratingsSchema `yaml:"ratings" apply:"restart" doc:"The Rating API."`
 	Envoy   *envoySchema   `yaml:"envoy" apply:"reload" doc:"Rules for Envoy's rate limit service protocol."`
+	Webhook *webhookSchema `yaml:"webhook" apply:"reload" doc:"The receiver of [usage events](../guides/webhooks.md). Use the same settings on all nodes."`
 }
 
 type limitSchema struct {
@@ -141,6 +142,13 @@ type apiSchema struct {
 
 type adminSchema struct {
 	TokenEnv at[string] `yaml:"token_env" doc:"Environment variable that holds an admin token. It is valid in addition to the token in the file 'operator.token' in the data directory."`
+}
+
+type webhookSchema struct {
+	position
+	URL       at[string] `yaml:"url" required:"true" doc:"HTTP or HTTPS URL that events are posted to. Redirects are not followed. '${NAME}' inserts an environment variable, which is URL-escaped unless it is the whole value."`
+	SecretEnv at[string] `yaml:"secret_env" required:"true" doc:"Environment variable that holds the signing secret: 'whsec_' followed by 24 to 64 bytes in base64. During a rotation, it holds two secrets separated by a comma."`
+	MaxRate   at[uint64] `yaml:"max_rate" default:"100" range:"1..5000" doc:"Maximum number of requests per second from each node."`
 }
 
 type tlsSchema struct {

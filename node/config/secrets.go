@@ -76,6 +76,9 @@ func (r *reader) exposed(f *fileSchema) {
 			break
 		}
 	}
+	if f.Webhook != nil && strings.Contains(f.Webhook.URL.value, "@") && !strings.Contains(f.Webhook.URL.value, "${") {
+		warn(f.Webhook.URL, "webhook.url")
+	}
 	if f.Persist != nil && f.Persist.Redis != nil {
 		if url := f.Persist.Redis.URL; url.good && strings.Contains(url.value, "@") && !strings.Contains(url.value, "${") {
 			warn(url, "persist.redis.url")

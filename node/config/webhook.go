@@ -1,0 +1,89 @@
+package config
+
+import (
+	"encoding/base64"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+// Webhook says where a node sends usage events.
+type Webhook struct {
+	URL     Secret   // it may contain a credential
+	Keys    []Secret // the decoded signing secrets; each request has a signature from each
+	MaxRate uint     // requests per second from this node; 0: DefaultWebhookRate
+}
+
+// DefaultWebhookRate is the default of webhook.max_rate.
+const DefaultWebhookRate = 100
+
+// The sizes of a signing secret that the Standard Webhooks specification allows, in bytes.
+const (
+	minWebhookKey = 24
+	maxWebhookKey = 64
+)
+
+var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+
+// webhook reads the section webhook. Its messages quote neither the URL nor the secret.
+func (r *reader) webhook(section *webhookSchema) *Webhook {
+	if section == nil {
+		return nil
+	}
+	return &Webhook{URL: r.webhookURL(section), Keys: r.webhookKeys(section), MaxRate: uint(section.MaxRate.or(DefaultWebhookRate))}
+}
+
+func (r *reader) webhookURL(section *webhookSchema) Secret {
+	given := section.URL
+	if !given.set {
+		r.fail(section.position, "webhook.url: missing; add the address of the receiver, such as `url: \"https://billing.example/edge\"`")
+	}
+	if !given.good {
+		return ""
+	}
+	text, err := expand(given.value)
+	if err != nil {
+		r.fail(given.pos, "webhook.url: %v", err)
+		return ""
+	}
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" {
+		r.fail(given.pos, "webhook.url: invalid URL; use one such as `\"https://billing.example/edge\"`")
+		return ""
+	}
+	if ip, _ := netip.ParseAddr(u.Hostname()); u.Scheme == "http" && !ip.IsLoopback() && u.Hostname() != "localhost" {
+		r.warn(given.pos, "webhook.url: events contain customer keys, and http does not encrypt them; use https unless the network is trusted")
+	}
+	return Secret(text)
+}
+
+func (r *reader) webhookKeys(section *webhookSchema) (keys []Secret) {
+	name := section.SecretEnv
+	switch {
+	case !name.set:
+		r.fail(section.position, "webhook.secret_env: missing; name the environment variable that holds the signing secret, such as `secret_env: EDGE_WEBHOOK_SECRET`")
+		return nil
+	case !name.good:
+		return nil
+	case strings.HasPrefix(name.value, "whsec_") || !variableName.MatchString(name.value):
+		r.fail(name.pos, "webhook.secret_env: expected the name of an environment variable, such as `EDGE_WEBHOOK_SECRET`; keep the secret itself out of the file")
+		return nil
+	}
+	const howTo = "set it to whsec_ followed by the output of `openssl rand -base64 32`"
+	value := env(name.value)
+	if value == "" {
+		r.fail(name.pos, "webhook.secret_env: environment variable %s is empty or not set; %s", name.value, howTo)
+		return nil
+	}
+	for _, secret := range strings.SplitN(value, ",", 2) {
+		encoded, prefixed := strings.CutPrefix(strings.TrimSpace(secret), "whsec_")
+		key, err := base64.StdEncoding.DecodeString(encoded)
+		if !prefixed || err != nil || len(key) < minWebhookKey || len(key) > maxWebhookKey {
+			r.fail(name.pos, "webhook.secret_env: environment variable %s must hold one or two secrets of %d to %d bytes; %s", name.value, minWebhookKey, maxWebhookKey, howTo)
+			return nil
+		}
+		keys = append(keys, Secret(key))
+	}
+	return keys
+}
