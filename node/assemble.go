@@ -42,6 +42,7 @@ import (
 //	reservations    estimates, which take from limits
 //	committer       the journal for all of the above
 //	services        decisions and accounts, which the front ends call
+//	webhooks        usage events
 //
 // The first two must exist before the data that they work on, and get it in the last step.
 func New(cfg config.Config) (*Node, error) {
@@ -66,6 +67,7 @@ func New(cfg config.Config) (*Node, error) {
 		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit, Starting: n.starting,
 		Members: n.members, VersionKnown: n.gossip.VersionKnown,
 	}
+	n.webhooks = n.newWebhooks()
 
 	n.strict.Attach(strict.Data{Limiter: n.Limiter, Reservations: n.Reservations, Journal: n.committer})
 	*state = *replica.New(n.replicated())
@@ -188,6 +190,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all := n.strict.Handlers()
 	all[methodCommit] = n.committer.Receive
 	all[methodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
+	all[methodSendsWebhooks] = n.webhooks.Answer
 	return all
 }
 

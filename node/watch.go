@@ -25,7 +25,7 @@ import (
 
 // reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its
 // content changes. A bad file leaves the limits in force, is logged and sets the metric to 0.
-// Limits, gossip keys and Envoy's rules are reloaded; other changes need a restart, and are logged as such.
+// Limits, gossip keys, Envoy's rules and the webhook are reloaded; other changes need a restart, and are logged as such.
 type reloader struct {
 	node  *Node
 	certs *certificates  // nil: none; read again together with the file
@@ -142,6 +142,10 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	if r.envoy != nil {
 		r.envoy.Replace(c.Envoy)
 		r.warnOfOpenCharges(c.Envoy)
+	}
+	if !reflect.DeepEqual(c.Webhook, r.applied.Webhook) { // a webhook that a Go program has set stays until the file changes it
+		r.node.webhooks.Configure(c.Webhook)
+		r.applied.Webhook = c.Webhook
 	}
 	r.node.reloaded.Set(1)
 	r.fault.Store(nil)

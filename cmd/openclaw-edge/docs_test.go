@@ -219,6 +219,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 func TestConfigsInTheDocumentsAreGood(t *testing.T) {
 	t.Setenv("CF_API_TOKEN", "token")
 	t.Setenv("REDIS_PASSWORD", "password")
+	t.Setenv("EDGE_WEBHOOK_SECRET", "whsec_"+process.GossipKey)
 	t.Setenv("GOSSIP_KEY", process.GossipKey)
 	validate := schemaValidator(t)
 	const minimal = "limits: [{name: per-ip, key: ip, capacity: 100, refill_rate: 10}]\n"

@@ -5,6 +5,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,7 @@ type flags struct {
 	Check   checkCmd   `cmd:"" help:"Validate a config file."`
 	Convert convertCmd `cmd:"" help:"Convert the config of another rate limiter."`
 	Schema  schemaCmd  `cmd:"" help:"Print the JSON Schema of the config file."`
+	Webhook webhookCmd `cmd:"" help:"Test the receiver of usage webhooks."`
 	Version versionCmd `cmd:"" help:"Print the version."`
 }
 
@@ -167,6 +169,8 @@ func start(args []string) int {
 		err = c.run()
 	case *schemaCmd:
 		_, err = os.Stdout.Write(config.JSONSchema())
+	case *webhookTestCmd:
+		err = testWebhook(cmp.Or(c.File, program.Struct.(*flags).Config))
 	case *versionCmd:
 		fmt.Println("openclaw-edge", node.Version())
 	default:

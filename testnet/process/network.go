@@ -86,6 +86,9 @@ func (w *Network) Machine(i int) Machine {
 	return Machine{w.addr(i), []string{"ip", "netns", "exec", w.prefix + strconv.Itoa(i)}}
 }
 
+// Host is the address at which the machines reach the test's process. No cut affects it.
+func (w *Network) Host() string { return w.addr(253) }
+
 // Name gives a name on every machine the addresses of some, as DNS does for the pods of a service. Nodes look it up anew within
 // five seconds.
 func (w *Network) Name(name string, machines ...int) {

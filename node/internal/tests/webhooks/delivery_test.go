@@ -1,0 +1,125 @@
+package webhooks
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+func TestAClusterSendsEachEventOnce(t *testing.T) {
+	withoutThird := func(c *config.Config) {
+		if c.Node == "edge-2" {
+			c.Webhook = nil
+		}
+	}
+	play(t, 3, monthly, withoutThird, func(w *world) {
+		for _, n := range w.nodes {
+			n.MustTake("quota", "merged", 27)
+		}
+		w.expect("a node has no webhook", append(warnMany(w.nodes[2], "a", 20), "warning merged 81/100 0.8")...)
+
+		harness.Kill(w.machines[1])
+		w.expect("a node is dead", warnMany(w.nodes[0], "b", 20)...)
+
+		w.machines[1].Config.DataDir = nodetest.Disk(t)
+		w.machines[1].Start()
+		w.expect("it is back with an empty disk")
+	})
+}
+
+func TestBothSidesOfAPartitionUseOneID(t *testing.T) {
+	play(t, 2, monthly, nil, func(w *world) {
+		w.respond(func(string) int { return http.StatusServiceUnavailable })
+		w.nodes[0].MustTake("quota", "acme", 81)
+		time.Sleep(time.Second)
+		harness.Partition(w.net, true, w.machines[0], w.machines[1])
+		w.respond(nil)
+		w.expect("apart", "warning acme 81/100 0.8", "warning acme 81/100 0.8 again")
+		harness.Partition(w.net, false, w.machines[0], w.machines[1])
+		w.expect("healed")
+	})
+}
+
+func TestClosedWaitsForAMemberThatIsCutOff(t *testing.T) {
+	play(t, 3, daily, beforeMidnight(30*time.Second), func(w *world) {
+		harness.Partition(w.net, true, w.machines[2], w.machines[:2]...)
+		w.nodes[0].MustTake("quota", "acme", 10)
+		w.nodes[2].MustTake("quota", "acme", 5)
+		time.Sleep(100 * time.Second)
+		w.expect("apart")
+		harness.Partition(w.net, false, w.machines[2], w.machines[:2]...)
+		time.Sleep(45 * time.Second)
+		w.expect("healed", "closed acme 15/100")
+	})
+}
+
+func TestClosedDoesNotWaitForever(t *testing.T) {
+	if !seeds.Long() {
+		t.Skip("it plays six hours; set OPENCLAW_LONG=1")
+	}
+	play(t, 3, daily, beforeMidnight(30*time.Second), func(w *world) {
+		harness.Partition(w.net, true, w.machines[2], w.machines[:2]...)
+		w.nodes[0].MustTake("quota", "majority", 10)
+		w.nodes[2].MustTake("quota", "minority", 5)
+		time.Sleep(61 * time.Minute)
+		w.expect("after an hour", "closed majority 10/100")
+		time.Sleep(5 * time.Hour)
+		w.expect("after six", "closed minority 5/100")
+	})
+}
+
+func TestAFailingReceiverGetsFewRequestsAndLosesNothing(t *testing.T) {
+	for _, status := range []int{http.StatusInternalServerError, 0} {
+		play(t, 1, monthly, nil, func(w *world) {
+			n := w.nodes[0]
+			w.respond(func(string) int { return status })
+			want := warnMany(n, "a", 500)
+			if _, requests := w.take(2 * time.Minute); requests == 0 || requests > 250 {
+				t.Errorf("status %d: %d requests in two minutes", status, requests)
+			}
+			if page, log := n.Server().Page(), n.Log.String(); !strings.Contains(page, "\nopenclaw_webhook_backlog 500\n") ||
+				!strings.Contains(log, "webhook: delivery failed") || strings.Contains(log, "hunter2") {
+				t.Errorf("status %d: wrong backlog or log:\n%s", status, log)
+			}
+			w.respond(nil)
+			time.Sleep(30 * time.Second)
+			w.expect("recovered", want...)
+			if !strings.Contains(n.Server().Page(), "\nopenclaw_webhook_backlog 0\n") {
+				t.Error("the backlog is not 0")
+			}
+		})
+	}
+}
+
+func TestRejectedEventsHoldUpNoOthers(t *testing.T) {
+	play(t, 1, monthly, nil, func(w *world) {
+		w.respond(func(event string) int {
+			if strings.Contains(event, " bad") {
+				return http.StatusBadRequest
+			}
+			return http.StatusOK
+		})
+		warnMany(w.nodes[0], "bad", 150)
+		time.Sleep(3 * time.Minute)
+		want := warnMany(w.nodes[0], "good", 10)
+		time.Sleep(10 * time.Second)
+		w.expect("behind rejected events", want...)
+	})
+}
+
+func TestTheRateIsLimited(t *testing.T) {
+	play(t, 1, monthly, func(c *config.Config) { c.Webhook.MaxRate = 5 }, func(w *world) {
+		warnMany(w.nodes[0], "a", 200)
+		early, _ := w.take(30 * time.Second)
+		late, _ := w.take(40 * time.Second)
+		if len(early) > 5*30 || len(early)+len(late) != 200 {
+			t.Errorf("%d events in 30 s, and %d later", len(early), len(late))
+		}
+	})
+}

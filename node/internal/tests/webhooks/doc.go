@@ -1,0 +1,2 @@
+// Package webhooks tests usage webhooks on whole nodes, in virtual time.
+package webhooks

@@ -1,0 +1,118 @@
+package webhook
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// event is something that a bucket's usage says has happened. It has been delivered once the bucket's marker has reached mark.
+type event struct {
+	marker  crdt.Marker
+	mark    int64 // the lowest usage that causes the event, in tokens; for MarkClosed the window's end in Unix seconds
+	percent uint8 // of a warning
+}
+
+var eventTypes = map[crdt.Marker]string{
+	crdt.MarkWarned:    "quota.warning",
+	crdt.MarkExhausted: "quota.exhausted",
+	crdt.MarkClosed:    "quota.closed",
+}
+
+// hasEvents reports whether the present window of a limit is a lifetime, or lasts a day or longer.
+func hasEvents(l *limit.Limit) bool {
+	return !l.InFlight && (l.Window == crdt.Lifetime || l.Previous() != nil)
+}
+
+// appendThresholds appends the undelivered events of a bucket in the present window, in the order in which rising usage causes them.
+func appendThresholds(events []event, l *limit.Limit, b *crdt.Bucket, used crdt.Milli) []event {
+	capacity := l.Effective()
+	if l.Shadow || l.Unlimited || used <= 0 {
+		return events
+	}
+	first := len(events)
+	warn := func(percent uint8) {
+		threshold := capacity * crdt.Milli(percent) / 100
+		e := event{crdt.MarkWarned, min(threshold.Whole()+1, crdt.MaxMark), percent}
+		if threshold == 0 || used <= threshold || e.mark <= b.Marked(e.marker) {
+			return
+		}
+		if last := len(events) - 1; last >= first && events[last].mark == e.mark { // one token passes both thresholds of a small quota
+			events = events[:last]
+		}
+		events = append(events, e)
+	}
+	warn(l.WarnAt)
+	for _, percent := range l.WarnMore {
+		warn(percent)
+	}
+	exhausted := event{marker: crdt.MarkExhausted, mark: min(max(1, capacity.Whole()), crdt.MaxMark)}
+	if capacity-used < crdt.Token && exhausted.mark > b.Marked(exhausted.marker) {
+		events = append(events, exhausted)
+	}
+	return events
+}
+
+// appendClosed appends the event of a bucket whose window has ended, unless it has been delivered.
+func appendClosed(events []event, l *limit.Limit, b *crdt.Bucket) []event {
+	if e := (event{marker: crdt.MarkClosed, mark: l.End().Unix()}); b.Used() > 0 && e.mark > b.Marked(e.marker) {
+		return append(events, e)
+	}
+	return events
+}
+
+// epoch separates the events of a key before and after a reset or an erasure.
+type epoch struct {
+	resetAt  int64
+	erasedAt crdt.Stamp
+}
+
+// id returns the webhook-id of an event. All nodes, and all later releases, must compute the same.
+func (e event) id(cluster string, of bucketID, in epoch) string {
+	if e.marker == crdt.MarkClosed {
+		in = epoch{} // a window closes once, even if a node has missed a reset
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %x %d %s %d %d %d",
+		cluster, of.limit, of.key, of.window, eventTypes[e.marker], e.mark, in.resetAt, in.erasedAt))
+	return "msg_" + hex.EncodeToString(sum[:16])
+}
+
+// payload is the body of a request.
+type payload struct {
+	Type      string    `json:"type"`
+	Timestamp time.Time `json:"timestamp"`
+	Data      usage     `json:"data"`
+}
+
+// usage is the state of a bucket when an event is sent. Amounts are tokens.
+type usage struct {
+	Limit     string    `json:"limit"`
+	Key       string    `json:"key"`
+	Used      float64   `json:"used"`
+	Capacity  *float64  `json:"capacity"` // with top-ups; nil: unlimited
+	Window    string    `json:"window"`
+	StartsAt  time.Time `json:"starts_at,omitzero"`
+	ResetsAt  time.Time `json:"resets_at,omitzero"`
+	Threshold float64   `json:"threshold,omitempty"` // a fraction of the capacity
+	Shadow    bool      `json:"shadow,omitempty"`
+}
+
+// usageOf describes a bucket. l is the limit of its window with its customer's top-ups, and present the limit in force.
+func usageOf(present, l *limit.Limit, key string, used crdt.Milli) usage {
+	u := usage{Limit: l.Name, Key: key, Used: used.Tokens(), Window: l.Interval().String(), Shadow: l.Shadow}
+	numbers := l
+	if !l.IsPresent() {
+		numbers = present.For(key) // a past window knows no plans, so this is the capacity that the export shows
+	}
+	if !numbers.Unlimited {
+		u.Capacity = new((numbers.Base() + l.ToppedUp()).Tokens())
+	}
+	if l.Window != crdt.Lifetime {
+		u.StartsAt, u.ResetsAt = l.Start().UTC(), l.End().UTC()
+	}
+	return u
+}

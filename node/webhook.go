@@ -1,0 +1,37 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/webhook"
+)
+
+func (n *Node) newWebhooks() *webhook.Sender {
+	s := webhook.New(webhook.Config{
+		Cluster: n.cfg.Cluster, Node: n.cfg.Node, Limiter: n.Limiter, Reservations: n.Reservations, Refill: n.refill, View: n.gossip.View,
+		Ask: n.askSendsWebhooks, Transport: n.cfg.WebhookTransport, Log: n.log,
+	})
+	s.Configure(n.cfg.Webhook)
+	return s
+}
+
+// askSendsWebhooks returns nil if a member confirms that it sends webhooks.
+func (n *Node) askSendsWebhooks(ctx context.Context, member gossip.Member) error {
+	_, err := n.gossip.Call(ctx, member, methodSendsWebhooks, nil)
+	return err
+}
+
+// SendTestWebhook sends one signed event of the type webhook.test to the receiver of a config, and returns its webhook-id. It needs no node.
+func SendTestWebhook(ctx context.Context, cfg *config.Config) (id string, err error) {
+	if cfg.Webhook == nil {
+		return "", errors.New("the config has no webhook section; add one with url and secret_env")
+	}
+	if id, err = webhook.SendTest(ctx, cfg.Webhook, cfg.WebhookTransport); err != nil {
+		return "", fmt.Errorf("webhook: %w", err)
+	}
+	return id, nil
+}
