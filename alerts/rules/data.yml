@@ -1,4 +1,4 @@
-# Data alerts: discarded data, customer tables that are nearly full, and handler panics.
+# Data alerts: discarded data, customer tables that are nearly full, handler panics, and undelivered webhooks.
 groups:
   - name: openclaw-data
     interval: 15s
@@ -47,3 +47,17 @@ groups:
           description: "A request handler ({{ $labels.front_end }}) panicked on node {{ $labels.node }} ({{ $labels.instance }}) in the last ten minutes, and the request failed. This is a bug. The log has the stack trace."
           promised: 0s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawhandlerpanics
+
+      # A large backlog that is draining, as after the end of a window, does not fire.
+      - alert: OpenClawWebhookBacklog
+        expr: |
+          (min_over_time(openclaw_webhook_backlog[5m]) > 0 unless delta(openclaw_webhook_backlog[5m]) < 0)
+            * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Usage webhooks are not being delivered from {{ $labels.node }}"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has had at least {{ $value }} undelivered webhook events for five minutes, and the backlog is not shrinking."
+          promised: 10m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawwebhookbacklog

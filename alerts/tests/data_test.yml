@@ -114,3 +114,31 @@ tests:
               description: "A request handler (redis) panicked on node edge-1 (n1) in the last ten minutes, and the request failed. This is a bug. The log has the stack trace."
               promised: 0s
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawhandlerpanics
+
+  - name: one webhook event is stuck, while another node drains a large backlog
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_webhook_backlog{job="edge",instance="n1"}', values: '0x19 1x59 0x40'}
+      - {series: 'openclaw_webhook_backlog{job="edge",instance="n2"}', values: '0x19 200000-1500x100'}
+      - {series: 'openclaw_webhook_backlog{job="old",instance="n1"}', values: '0x120'}
+    promql_expr_test:
+      - {expr: &backlog 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawWebhookBacklog",alertstate="firing"})', eval_time: 14m15s}
+      - &stuck
+        expr: *backlog
+        eval_time: 15m20s
+        exp_samples: [{labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}]
+      - {<<: *stuck, eval_time: 19m}
+      - {expr: *backlog, eval_time: 20m30s}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: OpenClawWebhookBacklog
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
+            exp_annotations:
+              summary: "Usage webhooks are not being delivered from edge-1"
+              description: "Node edge-1 (n1) has had at least 1 undelivered webhook events for five minutes, and the backlog is not shrinking."
+              promised: 10m
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawwebhookbacklog
