@@ -76,7 +76,7 @@ func TestAnOperatorSeesWhatIsGoingOn(t *testing.T) {
 	b.Until("on this machine it does not", chromium.Says("#status", "ready")+` && !document.querySelector("#plain").checkVisibility()`)
 	b.Until("a stranger sees whether the node is fit, and no more", chromium.Says("#wrong", "This node is ready for traffic")+` && document.querySelector("#members").children.length === 0`)
 	b.Do(chromedp.SendKeys("#token", "not-the-right-token\r"))
-	b.Until("a wrong token is told", chromium.Says("#refused", "does not accept that operator token")+` && sessionStorage.length === 0`)
+	b.Until("a wrong token is told", chromium.Says("#refused", "does not accept that token")+` && sessionStorage.length === 0`)
 	enter(b, node)
 	b.Until("all is well", chromium.Says("#wrong", "reaches 3 of 3 members")+` && !location.href.includes("token")`)
 

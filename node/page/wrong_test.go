@@ -53,6 +53,9 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 		{"both stores are down", `Object.assign(s.cluster.store, { fallback_active: true, last_snapshot: "2026-12-23T02:50:00Z" })`, "Cloudflare KV or Redis accepts writes", "Snapshots go to"},
 		{"a mistake in the file", `s.stats.file_error = "edge.yaml:4:32: limits[0].capacity: …"`, "remains active: edge.yaml:4:32", "well"},
 		{"a quota is used up", `Object.assign(s.limits[0], { window: "day", refill_rate: 0, refill: 0, refused: 9, dry: 2 })`, "raise its capacity", "refill"},
+		{"a shadow limit counts a blocked customer", `Object.assign(s.limits[0], { inShadow: true, refused: 9 })`, "", "."},
+		{"several limits deny", `s.limits = ["a", "b", "c"].map((name) => ({ ...s.limits[0], name, refused: 9 })); s.top = { dry: [{ limit: "a", key: "x" }, { limit: "b", key: "x" }] }`,
+			"a, b and c are denying requests for “x”.", "\n"},
 		{"backup without the button", `s.limits[0].backup = 1`, "They activate automatically", "hour"},
 		{"a key that turns the line around", `s.limits[0].refused = 9; s.top = { dry: [{ limit: "per-user", key: "a\u202eb" }] }`, "“a�b”", "\u202e"},
 	} {

@@ -1,12 +1,14 @@
 // The page of a node. It asks its node once a second while somebody looks. The node keeps nothing for it: all history is here.
 
+import { ask, roleOf, session, setToken } from "/page/api.js";
+import { confirm } from "/page/confirm.js";
+import * as customer from "/page/customer.js";
 import { attribute, h, number, text } from "/page/dom.js";
 import { wrong } from "/page/wrong.js";
 import { each, keys, limits, members, span, stores } from "/page/views.js";
 
 const $ = (id) => document.getElementById(id);
 
-const saved = "openclaw-token";
 const runbook = "https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#"; // opened by who presses it alone
 const shown = 30; // limits at once
 const moment = { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", second: "2-digit", timeZoneName: "short" };
@@ -15,35 +17,42 @@ const s = { answers: true, ready: true, state: "ready", reason: "" }; // all tha
 const past = new Map(); // by limit: a point for each second, see join
 const since = new Map(); // by finding: when it began, or early: the page found it so
 const again = { limits: 0, top: 0 }; // when to ask for what changes seldom, or costs more
-let token = sessionStorage.getItem(saved) ?? "";
 let busiest = []; // names of limits
 let opened = Date.now(); // or since when there is a token
 
-// ask calls the API. It throws if the node does not answer.
-async function ask(path, method = "GET") {
-  const headers = token ? { Authorization: "Bearer " + token } : {};
-  const reply = await fetch(path, { method, headers, cache: "no-store", signal: AbortSignal.timeout(5000) });
-  return { ok: reply.ok, status: reply.status, body: await reply.json() };
-}
-
 async function look() {
-  const as = token, paths = ["/readyz"];
-  if (as) paths.push("/v1/stats", "/v1/cluster");
-  if (as && Date.now() > again.limits) paths.push("/v1/limits");
-  const answers = await Promise.all(paths.map((path) => ask(path))).catch(() => null);
+  const { token } = session;
+  const answers = await read(token).catch(() => null);
   s.answers = answers !== null;
   if (answers) {
     const [ready, ...more] = answers;
     Object.assign(s, { ready: ready.ok, state: ready.body.state ?? "ready", reason: ready.body.detail ?? "" });
-    if (as && as === token) learn(...more);
+    if (token === session.token) learn(...more);
   }
   show();
+  await customer.refresh();
 }
 
-function learn(stats, cluster, terms) {
-  if (!stats.ok) return leave(stats.status === 401 ? "This node does not accept that operator token." : stats.body.detail);
+// read makes the calls that are due and that the token permits.
+async function read(token) {
+  if (token && !session.role) {
+    const { role, why } = await roleOf(token);
+    if (token === session.token && role) session.role = role;
+    else if (token === session.token) leave(why);
+  }
+  const operator = session.role === "operator";
+  return Promise.all([ask("/readyz"), session.role && Date.now() > again.limits && ask("/v1/limits"), operator && ask("/v1/stats"), operator && ask("/v1/cluster")]);
+}
+
+function learn(terms, stats, cluster) {
+  const refused = [terms, stats, cluster].find((r) => r && !r.ok);
+  if (refused) return leave(refused.status === 401 ? "This node no longer accepts that token." : refused.body.detail);
+  if (terms) {
+    [s.terms, again.limits] = [terms.body.limits, Date.now() + 10000];
+    customer.configure(terms.body);
+  }
+  if (!stats) return;
   Object.assign(s, { stats: stats.body, cluster: cluster.body });
-  if (terms) [s.terms, again.limits] = [terms.body.limits, Date.now() + 10000];
   join(Boolean(terms));
   if (Date.now() < again.top) return;
   again.top = Infinity;
@@ -56,7 +65,7 @@ function join(choose) {
   const self = s.cluster.node, others = s.stats.members.filter((m) => m.node !== self && m.misses);
   s.members = s.cluster.members.map((m) => ({ ...m, ...hearing.get(m.node), self: m.node === self,
     witness: others.find((o) => o.node !== m.node && !o.misses.includes(m.node))?.node })); // who reaches it
-  s.limits = s.terms.filter((l) => stats.has(l.name)).map((l) => note({ ...l, ...stats.get(l.name) }));
+  s.limits = s.terms.filter((l) => stats.has(l.name)).map((l) => note({ ...l, ...stats.get(l.name), inShadow: Boolean(l.shadow) })); // in stats, shadow is a counter
   if (choose) busiest = [...s.limits].sort((a, b) => b.refused - a.refused || b.allowed - a.allowed).slice(0, shown).map((l) => l.name);
 }
 
@@ -87,7 +96,9 @@ function show() {
     lines.unshift({ id: "well", tone: "good", text: !s.cluster ? "This node is ready for traffic."
       : `No problems found. This node ${s.cluster.expected_members === 1 ? "is the only member" : `reaches ${s.cluster.reachable_members} of ${s.cluster.expected_members} members`}.` });
   each($("wrong"), lines, (f) => f.id, finding);
-  $("enter").hidden = Boolean(token);
+  $("enter").hidden = Boolean(session.token);
+  $("lookup").hidden = $("session").hidden = !session.role;
+  text($("role"), session.role === "operator" ? "Operator" : "Read-only");
   for (const column of document.querySelectorAll(".column")) {
     column.hidden = !s.cluster;
     column.classList.toggle("stale", !s.answers);
@@ -119,8 +130,8 @@ function showMore() {
   members($("members"), s.members.map((m) => ({ ...m, coordinates: m.node === s.cluster.coordinator })), forget);
   stores($("stores"), s);
   if (s.top) {
-    keys($("keys"), s.top);
-    text($("keys-sum"), `${number(s.top.live_keys)} not full, ${number(s.top.dry_keys)} empty. Rates include all reachable nodes.`);
+    keys($("keys"), s.top, s.terms);
+    text($("keys-sum"), `${number(s.top.live_keys)} not full, ${number(s.top.dry_keys)} empty, ${number(s.top.locked)} locked. Rates include all reachable nodes.`);
   }
   text($("pause"), s.cluster.refill_paused ? "Resume refill" : "Pause refill");
   text($("failover"), s.stats.failover ? "Disable backup buckets" : "Enable backup buckets");
@@ -139,48 +150,30 @@ $("failover").onclick = () => {
 };
 
 function forget(node) {
-  sure("Forget " + node, `This removes ${node} from the cluster, and the other nodes take over its share of the refill. Do this only if ${node} is permanently gone. If it is still running behind a network partition, both sides could refill at the full rate.`, "/-/forget/" + encodeURIComponent(node));
+  sure("Forget " + node, `This removes ${node} from the cluster, and the other nodes take over its share of the refill. Do this only if ${node} is permanently gone. If it is still running behind a network partition, both sides could refill at the full rate.`, "/-/forget/" + encodeURIComponent(node), true);
 }
 
-// sure says what will happen, and does it if that is wanted. What the node refuses it explains, and what can be forced may be.
-function sure(title, consequence, path) {
-  const dialog = $("sure"), [says, refusal] = dialog.querySelectorAll("p"), [cancel, go] = dialog.querySelectorAll("button");
-  text($("sure-title"), title + "?");
-  text(says, consequence);
-  text(go, title);
-  refusal.hidden = true;
-  cancel.onclick = () => dialog.close();
-  go.onclick = async () => {
-    const { ok, status, body } = await ask(path, "POST").catch(() => ({ body: { detail: "The node is not responding." } }));
-    if (ok) {
-      dialog.close();
-      return look();
-    }
-    text(refusal, body.detail);
-    refusal.hidden = false;
-    if (status === 409 && !path.includes("?")) {
-      path += "?force=true";
-      text(go, title + " anyway");
-    }
-  };
-  dialog.showModal();
-}
+const sure = (title, consequence, path, forcible) => confirm({ title, consequence, forcible, request: () => ({ path }), done: look });
 
 $("enter").onsubmit = (e) => {
   e.preventDefault();
-  token = $("token").value.trim();
+  const token = $("token").value.trim();
   $("token").value = "";
   if (!/^[!-~]+$/.test(token)) return leave("A token contains only printable ASCII characters and no spaces.");
-  sessionStorage.setItem(saved, token);
+  setToken(token);
   $("refused").hidden = true;
   opened = Date.now();
   look();
 };
 
+$("sign-out").onclick = () => {
+  sessionStorage.clear();
+  location.reload(); // leaves nothing of what the token has read
+};
+
 // leave forgets a token that the node refuses.
 function leave(why) {
-  token = "";
-  sessionStorage.removeItem(saved);
+  setToken("");
   delete s.cluster;
   again.limits = 0;
   text($("refused"), why);
@@ -199,4 +192,5 @@ async function watch() {
   watching = false;
 }
 document.addEventListener("visibilitychange", watch);
+customer.follow();
 watch();

@@ -1,6 +1,7 @@
 // What the page shows to an operator: members, limits, keys, stores.
 
 import { attribute, h, number, svg, text } from "/page/dom.js";
+import { conditions, duration, exactRate, few, rate } from "/page/format.js";
 import { ago, called, names, visible } from "/page/wrong.js";
 
 // each keeps one element for each item, by its key, so that nobody loses the focus or a selection. make returns {root, show}.
@@ -9,12 +10,6 @@ export function each(root, items, key, make) {
   root.rows = new Map(items.map((item) => [key(item), old.get(key(item)) ?? make(item)]));
   if ([...root.rows.keys()].join("\n") !== [...old.keys()].join("\n")) root.replaceChildren(...[...root.rows.values()].map((r) => r.root));
   for (const item of items) root.rows.get(key(item)).show(item);
-}
-
-// few shows a digit behind the point where it matters.
-function few(x) {
-  const round = Math.round(10 * x) / 10;
-  return number(round, round < 10 && round % 1 ? 1 : 0);
 }
 
 // members shows them by region, and who hears whom.
@@ -56,31 +51,34 @@ function limit({ name }) {
     return t;
   };
   const slow = h("span", {}, h("span", { class: "swatch low" }, "▬"), " slow refill");
-  const policy = h("span", { class: "policy" }), terms = h("small"), top = h("span");
+  const policy = h("span", { class: "policy" }), terms = h("small"), applies = h("p", { class: "aside" }), top = h("span");
   const offers = tile("refill"), allows = tile("allowed"), refuses = tile("denied"), keys = tile("keys");
   const lines = Object.fromEntries(["low", "allowed", "refused"].map((c) => [c, svg("path", { class: c })]));
   const chart = svg("svg", { class: "chart", viewBox: "0 0 300 46", preserveAspectRatio: "none", role: "img", "aria-label": "Allowed and denied requests per second" });
   chart.append(...Object.values(lines));
-  const root = h("article", { class: "limit", "data-limit": name }, h("h3", {}, name, " ", policy, terms),
+  const root = h("article", { class: "limit", "data-limit": name }, h("h3", {}, name, " ", policy, terms), applies,
     h("div", { class: "tiles" }, offers.root, allows.root, refuses.root, keys.root), chart,
     h("p", { class: "sum" }, h("span", {}, h("span", { class: "swatch" }, "—"), " allowed  ", h("span", { class: "swatch refused" }, "- -"), " denied  ", slow), top));
   return { root, show(l) {
-    text(policy, (l.strict ? "strict" : l.on_partition) + (l.shadow ? ", shadow" : ""));
-    const back = l.in_flight ? "concurrent requests" : l.window ? `${l.counts ?? ""} per ${l.window}` : `${l.counts ?? "tokens"}, ${few(l.refill_rate)}/s`;
-    text(terms, `${number(l.capacity)} ${back.trim()}${l.key ? ", keyed by " + l.key : ""}`);
+    text(policy, (l.strict ? "strict" : l.on_partition) + (l.inShadow ? ", shadow" : ""));
+    const back = l.in_flight ? "concurrent requests" : l.window ? `${l.counts ?? ""} per ${l.window}` : `${l.counts ?? "tokens"}, ${exactRate(l)}`;
+    text(terms, `${l.unlimited ? "unlimited" : number(l.capacity)} ${back.trim()}${l.key ? ", keyed by " + (l.keys?.join(" and ") || l.key) : ""}`);
+    text(applies, conditions(l));
     if (l.in_flight) {
       text(offers.label, "in flight");
       say(offers, number(l.reserved), "across all keys", "");
     } else if (l.window) {
       text(offers.label, "used by all keys");
-      say(offers, number(Math.max(1, l.live) * l.capacity - l.left), "resets in " + ago(Date.parse(l.resets_at) - Date.now()), "");
+      say(offers, number(l.used), l.window === "lifetime" ? "never resets" : "resets in " + duration(Date.parse(l.resets_at) - Date.now()), "");
     } else {
       const share = l.refill_rate ? l.refill / l.refill_rate : 1;
-      say(offers, few(l.refill) + "/s", share >= 0.95 ? "per key, full rate" : share >= 0.01 ? `per key, ${number(100 * share)} %` : "▼ refill stopped", share >= 0.95 ? "" : share >= 0.2 ? "note" : "bad");
+      say(offers, share >= 0.95 ? exactRate(l) : rate(l.refill), share >= 0.95 ? "per key, full rate" : share >= 0.01 ? `per key, ${number(100 * share)} %` : "▼ refill stopped", share >= 0.95 ? "" : share >= 0.2 ? "note" : "bad");
     }
-    say(allows, few(l.allowed) + "/s", l.backup > 0 ? few(l.backup) + "/s from backup" : l.shadowed > 0 ? few(l.shadowed) + "/s over the limit" : "", "");
-    say(refuses, few(l.refused) + "/s", l.refused > 0 ? `${number((100 * l.refused) / (l.allowed + l.refused))} % of requests` : "", l.refused > 0 ? "note" : "");
-    say(keys, number(l.live), l.dry ? `${number(l.dry)} empty` : "not full", "");
+    say(allows, few(l.allowed) + "/s", l.backup > 0 ? few(l.backup) + "/s from backup" : "", "");
+    text(refuses.label, l.inShadow ? "would deny" : "denied");
+    if (l.inShadow) say(refuses, few(l.shadowed) + "/s", "not enforced", "");
+    else say(refuses, few(l.refused) + "/s", l.refused > 0 ? `${number((100 * l.refused) / (l.allowed + l.refused))} % of requests` : "", l.refused > 0 ? "note" : "");
+    say(keys, number(l.live), [l.dry && `${number(l.dry)} empty`, l.locked && `${number(l.locked)} locked`].filter(Boolean).join(", ") || "not full", "");
     if (l.reserved && !l.in_flight) text(keys.word, `${keys.word.textContent}, ${number(l.reserved)} reserved`);
     slow.hidden = !l.past.some((p) => p.low);
     draw(lines, l.past, top);
@@ -108,26 +106,40 @@ function draw(lines, past, top) {
   text(top, `last ${ago(1000 * shown)}, peak ${few(most)}/s`);
 }
 
-// keys shows those that take most, and those that are empty.
-export function keys(root, top) {
-  const lists = [["Highest usage", top.hot], ["Empty", top.dry]].map(([title, rows]) => ({ title, rows }));
+// keys shows those that take most, those that are empty, and those that are locked.
+export function keys(root, top, terms) {
+  const lists = [["Highest usage", top.hot], ["Empty", top.dry], ["Locked", top.locked_keys ?? []]].map(([title, rows]) => ({ title, rows }));
   each(root, lists, (l) => l.title, ({ title }) => {
     const list = h("div"), none = h("p", { class: "aside" }, "none");
     return { root: h("div", {}, h("h3", {}, title), none, list), show({ rows }) {
       none.hidden = rows.length > 0;
-      each(list, rows, (k) => k.limit + " " + k.key, taken);
+      each(list, rows.map((k) => ({ ...k, terms: terms.find((l) => l.name === k.limit) ?? {} })), (k) => k.limit + " " + k.key, title === "Locked" ? locked : taken);
     } };
   });
 }
 
+// keyName links a key to its customer page, if the key can be split into its named parts.
+function keyName({ key, limit, terms: { keys = [], shadow, sized_by } }) {
+  const parts = keys.length > 1 ? key.split("|").map((part) => part.replace(/%7C|%25/g, decodeURIComponent)) : [key], name = h("b", {}, visible(key) || "(new keys sharing a bucket)");
+  const linked = key && parts.length === keys.length && !shadow && !sized_by;
+  return h("span", { class: "key" }, linked ? h("a", { href: "#" + new URLSearchParams(keys.map((k, i) => [k, parts[i]])) }, name) : name,
+    " ", h("small", {}, limit + (shadow ? " (shadow, not enforced)" : "")));
+}
+
 function taken(k) {
-  const left = h("small"), rate = h("span"), bar = h("span", { class: "bar" });
-  const root = h("div", { class: "taken" }, h("span", { class: "key" }, h("b", {}, visible(k.key) || "(new keys sharing a bucket)"), " ", h("small", {}, k.limit)), h("span", {}, rate, " ", left), h("span", { class: "gauge", "aria-hidden": "true" }, bar));
+  const left = h("small"), speed = h("span"), bar = h("span", { class: "bar" });
+  const root = h("div", { class: "taken" }, keyName(k), h("span", {}, speed, " ", left), h("span", { class: "gauge", "aria-hidden": "true" }, bar));
   return { root, show(k) {
-    text(rate, few(k.taken_per_second) + "/s");
-    text(left, k.debt > 0 ? `empty, debt ${few(k.debt)}` : k.tokens < 1 ? "empty" : `${number(k.tokens)} of ${number(k.capacity)} left`);
-    bar.style.width = `${Math.min(100, (100 * k.tokens) / k.capacity)}%`;
+    const total = k.capacity + (k.topped_up ?? 0);
+    text(speed, few(k.taken_per_second) + "/s");
+    text(left, k.unlimited ? "unlimited" : k.debt > 0 ? `empty, debt ${few(k.debt)}` : k.tokens < 1 ? "empty" : `${number(k.tokens)} of ${number(total)} left`);
+    bar.style.width = `${total ? Math.min(100, (100 * k.tokens) / total) : 0}%`;
   } };
+}
+
+function locked(k) {
+  const left = h("small");
+  return { root: h("div", { class: "taken locked" }, keyName(k), left), show: (k) => text(left, "for another " + duration(k.locked_for_ms)) };
 }
 
 export function stores(root, { cluster: { store, time_ms: now }, stats }) {

@@ -39,6 +39,7 @@ export function wrong(s) {
     strict(s, say);
     refill(s, say);
     stores(s, say);
+    denials(s, say);
     limits(s, say);
   }
   return list;
@@ -68,7 +69,7 @@ function where(s, gone) {
 }
 
 function strict(s, say) {
-  const denying = s.limits.filter((l) => l.strict && !l.shadow).map((l) => l.name);
+  const denying = s.limits.filter((l) => l.strict && !l.inShadow).map((l) => l.name);
   if (denying.length > 0 && !s.cluster.coordinator)
     say("strict", "bad", `This node reaches no coordinator of strict limits, so it denies all requests to ${names(denying)}.`,
       s.cluster.strict_unavailable?.replace(/^.*?, because (.*)/, "The reason is that $1.") ?? "Start the missing members or repair the network.",
@@ -124,17 +125,23 @@ function stores({ ready, cluster: { store, time_ms: now }, stats }, say) {
     say("fallback", "note", `${sentence(first + " is failing or still catching up")} Snapshots go to ${second}. Requests are not affected.`, `Repair ${first} or wait for it to recover. The data in ${second} is then copied back automatically.`, "OpenClawStoreFallbackActive");
 }
 
+// denials is one notice for all limits that deny requests. A shadow limit counts only those of blocked customers, which are not its doing.
+function denials(s, say) {
+  const denying = s.limits.filter((l) => !l.inShadow && l.refused > 0.1 && l.refused > 0.05 * (l.allowed + l.refused)).sort((a, b) => b.refused - a.refused);
+  if (denying.length === 0) return;
+  const named = (list) => names(list.map((l) => l.name), 4);
+  const keys = new Set([...(s.top?.locked_keys ?? []), ...(s.top?.dry ?? [])].filter((k) => denying.some((l) => l.name === k.limit)).map((k) => (k.key ? quoted(k.key) : "new keys that share a bucket")));
+  const stopped = denying.filter((l) => !l.window && l.refill < 0.2 * l.refill_rate), empty = denying.filter((l) => l.live > 1 && l.dry === l.live && !stopped.includes(l));
+  const todo = [
+    stopped.length && `The refill of ${named(stopped)} has almost stopped on this node; see above.`,
+    empty.length && `All buckets of ${named(empty)} are empty because traffic exceeds the limit. If the traffic is legitimate, raise ${empty.length > 1 ? "their" : "its"} ${[...new Set(empty.map((l) => (l.window ? "capacity" : "refill_rate")))].join(" or ")}.`,
+  ].filter(Boolean).join(" ");
+  say("refused", todo ? "note" : "", `${named(denying)} ${denying.length > 1 ? "are" : "is"} denying requests${keys.size ? " for " + names([...keys], 3) : ""}.`,
+    todo || "The limits are working as configured. Look up a customer below to see why its requests are denied.",
+    empty.length ? "OpenClawTokenBucketEmpty" : "OpenClawTokenBucketRejectionSpike", { after: 3000 });
+}
+
 function limits(s, say) {
-  const refusing = s.limits.filter((l) => l.refused > 0.1 && l.refused > 0.05 * (l.allowed + l.refused)).sort((a, b) => b.refused - a.refused);
-  for (const l of refusing.slice(0, 3)) {
-    const dry = (s.top?.dry ?? []).filter((k) => k.limit === l.name).map((k) => (k.key ? quoted(k.key) : "new keys that share a bucket"));
-    const all = l.live > 1 && l.dry === l.live, stopped = !l.window && l.refill < 0.2 * l.refill_rate;
-    say("refused " + l.name, all || stopped ? "note" : "", `${l.name} is denying requests${dry.length ? " for " + names(dry, 3) : ""}.`,
-      stopped ? "Its refill has almost stopped on this node; see above." : all ? `All of its buckets are empty because traffic exceeds the limit. If the traffic is legitimate, raise its ${l.window ? "capacity" : "refill_rate"}.`
-        : "The limit is working as configured. If a client ignores Retry-After, contact its owner.",
-      all ? "OpenClawTokenBucketEmpty" : "OpenClawTokenBucketRejectionSpike", { after: 3000 });
-  }
-  if (refusing.length > 3) say("refused more", "", `${refusing.length - 3} more limits are denying requests.`, "", "OpenClawTokenBucketRejectionSpike");
   if (s.stats.file_error)
     say("file", "note", `The config file could not be loaded, so the previous config remains active: ${s.stats.file_error}.`, "Correct the file and save it.", "OpenClawReloadFailed");
   const drift = s.limits.filter((l) => l.drift).map((l) => l.name);

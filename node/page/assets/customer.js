@@ -1,0 +1,195 @@
+// The customer page. It formats GET /v1/usage, which decides whether and why requests are denied.
+
+import * as actions from "/page/actions.js";
+import { ask, session } from "/page/api.js";
+import { confirm } from "/page/confirm.js";
+import { attribute, h, number, text } from "/page/dom.js";
+import { conditions, date, duration, exactRate, few, rate } from "/page/format.js";
+import { each } from "/page/views.js";
+import { names, visible } from "/page/wrong.js";
+
+const $ = (id) => document.getElementById(id);
+const never = 2147483647; // as retry_after_ms
+
+let config = { limits: [] }; // GET /v1/limits
+let asked = null; // the [key, value] pairs of the open customer
+let latest = 0; // counts requests, so that a late response does not replace a newer one
+
+const same = (a, b) => a.toLowerCase() === b.toLowerCase(); // key names ignore case
+const valueOf = (key) => asked?.find(([name]) => same(name, key))?.[1];
+const split = (customer) => customer.split(/=(.*)/s, 2);
+const listed = () => config.limits.filter((l) => !l.shadow && !l.sized_by); // the limits that /v1/usage reports
+
+// configure offers one search field for each key name.
+export function configure(limits) {
+  config = limits;
+  const keys = listed().flatMap((l) => l.keys ?? []).filter((key, i, all) => all.findIndex((k) => same(k, key)) === i);
+  each($("lookup-keys"), keys, (key) => key, (key) => {
+    const input = h("input", { "data-key": key, value: valueOf(key) ?? "", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
+    return { root: h("label", { class: "field" }, key, input), show() {} };
+  });
+}
+
+function open(pairs) {
+  asked = pairs.length > 0 ? pairs : null;
+  for (const input of $("lookup").querySelectorAll("input")) input.value = valueOf(input.dataset.key) ?? "";
+  $("customer").hidden = $("lookup-error").hidden = $("receipt").hidden = true;
+  return refresh();
+}
+
+// follow opens the customer in the address, such as #org=acme.
+export const follow = () => open([...new URLSearchParams(location.hash.slice(1))].filter(([, value]) => value));
+
+// address names customers as the node does. It has a hash in place of a secret key, which must not reach the browser's history.
+const address = (customers) => "#" + new URLSearchParams(customers.map((c) => split(c.customer))
+  .map(([key, value]) => [key, value !== valueOf(key) && /^[0-9a-f]{32}$/.test(value) ? "sha256:" + value : value]));
+
+addEventListener("hashchange", () => {
+  scrollTo(0, 0);
+  follow();
+});
+
+$("lookup").onsubmit = (e) => {
+  e.preventDefault();
+  history.pushState(null, "", location.pathname);
+  open([...e.target.querySelectorAll("input")].map((input) => [input.dataset.key, input.value.trim()]).filter(([, value]) => value));
+};
+
+$("close").onclick = () => {
+  history.pushState(null, "", location.pathname);
+  open([]);
+};
+
+// refresh reads the open customer again.
+export async function refresh() {
+  const mine = ++latest;
+  if (!asked || !session.role) return void ($("customer").hidden = true);
+  const path = "/v1/usage?" + new URLSearchParams(asked);
+  const hasPrevious = listed().some((l) => l.window) && !config.limits.some((l) => l.keys?.some((key) => same(key, "window"))); // such a key takes the parameter
+  const [now, before] = await Promise.all([ask(path), hasPrevious && ask(path + "&window=previous")])
+    .catch(() => [{ body: { detail: "The node is not responding." } }]);
+  if (mine !== latest) return;
+  text($("lookup-error"), now.ok ? "" : now.body.detail);
+  $("lookup-error").hidden = Boolean(now.ok);
+  $("customer").classList.toggle("stale", !now.ok);
+  if (!now.ok) return;
+  if (!location.hash) history.replaceState(null, "", address(now.body.customers));
+  show(now.body, before.ok ? [...before.body.limits, ...(before.body.shared ?? [])] : []);
+}
+
+function show({ customers, limits, shared = [], why }, previous) {
+  const missing = listed().filter((l) => l.keys?.some((key) => !valueOf(key)));
+  const needed = [...new Set(missing.flatMap((l) => l.keys).filter((key) => !valueOf(key)))];
+  const terms = new Map(config.limits.map((l) => [l.name, l]));
+  const rows = (list) => list.map((u) => ({ ...u, customers, terms: terms.get(u.limit) ?? {}, previous: previous.find((p) => p.limit === u.limit) }));
+  text($("customer-name"), customers.map((c) => visible(c.customer)).join(", "));
+  text($("why"), why ? visible(why) : limits.length > 0 ? "The limits below allow this customer’s next request." : "No limit can be checked with these keys alone.");
+  attribute($("why"), "class", "line " + (why ? "bad" : limits.length > 0 ? "good" : "note"));
+  text($("unchecked"), missing.length > 0 ? `Not checked: ${names(missing.map((l) => l.name))}. Enter ${names(needed)} to include ${missing.length > 1 ? "them" : "it"}.` : "");
+  each($("accounts"), customers, (c) => c.customer, account);
+  each($("usage"), rows(limits), (u) => u.limit, (u) => usage(u, true));
+  each($("shared"), rows(shared), (u) => u.limit, (u) => usage(u, false));
+  $("shared-title").hidden = shared.length === 0;
+  $("read-only").hidden = session.role === "operator";
+  $("customer").hidden = false;
+}
+
+// action is a button for operators. describe returns one of actions.js.
+function action(name, label, describe) {
+  const root = h("button", { type: "button", "data-action": name, click() {
+    const change = describe();
+    confirm({ ...change, audited: true, done(body) {
+      text($("receipt"), change.receipt(body));
+      $("receipt").hidden = false;
+      $("receipt").scrollIntoView({ block: "nearest" });
+      refresh();
+    } });
+  } }, label);
+  return { root, offer: (possible) => (root.hidden = !possible || session.role !== "operator") };
+}
+
+// account shows the plan and the block of one customer.
+function account({ customer }) {
+  let c;
+  const [key] = split(customer), who = () => ({ name: visible(customer), path: `${key}=${valueOf(key)}` });
+  const name = h("b"), plan = h("span"), blocked = h("span", { class: "denied" });
+  const assign = action("plan", "Change plan", () => actions.assignPlan(who(), config.plans ?? [], c.plan));
+  const block = action("block", "Block", () => actions.block(who()));
+  const unblock = action("unblock", "Unblock", () => actions.unblock(who()));
+  const network = action("unblock-network", "Unblock network", () => actions.unblock({ name: c.blocked_by, path: c.blocked_by }, true));
+  const root = h("div", { class: "account" }, h("p", {}, name, plan, blocked), h("div", { class: "actions" }, unblock.root, network.root, assign.root, block.root));
+  return { root, show(now) {
+    c = now;
+    text(name, asked.length > 1 ? visible(customer) : "");
+    text(plan, (c.plan ? `Plan: ${c.plan}${c.missing ? " (no longer configured, so the defaults apply)" : ""}` : "No plan")
+      + (c.overrides ? `, with overrides for ${names(c.overrides.map((o) => o.limit))}` : ""));
+    text(blocked, [c.blocked && `Blocked${c.blocked_until ? " until " + date(c.blocked_until) : ""}: ${visible(c.blocked)}`, c.blocked_by && `In the blocked network ${c.blocked_by}`].filter(Boolean).join(". "));
+    assign.offer(config.plans?.length || c.plan);
+    block.offer(!c.blocked);
+    unblock.offer(c.blocked);
+    network.offer(c.blocked_by);
+  } };
+}
+
+// verdict is the label of a limit: what the node says about the next request.
+function verdict({ next, blocked, locked_for_ms, terms }) {
+  if (next.allowed) return "allows";
+  if (blocked) return "blocked";
+  if (locked_for_ms) return "locked";
+  return { rate_limited: terms.in_flight ? "all in use" : "exhausted", exceeds_capacity: "no capacity" }[next.reason] ?? next.reason;
+}
+
+// outlook says what is left, or when a denial ends. The tokens of a locked or blocked key are of no use, so it does not mention them.
+function outlook({ next, locked_for_ms, remaining, unlimited }) {
+  if (next.allowed) return unlimited ? "" : `${number(remaining)} left`;
+  if (locked_for_ms) return `locked for ${duration(locked_for_ms)}`;
+  return next.retry_after_ms > 0 && next.retry_after_ms !== never ? `retry in ${duration(next.retry_after_ms)}` : "";
+}
+
+// details lists what explains a bar.
+function details(u) {
+  const { terms } = u, from = { plan: `from the plan ${u.plan}`, override: "from an override" }[u.capacity_from] ?? "by default";
+  return [
+    `${u.unlimited ? "Unlimited" : "Capacity " + number(u.capacity)} ${from}${u.topped_up ? `, plus ${number(u.topped_up)} topped up` : ""}`,
+    terms.in_flight ? "Concurrent requests" : u.window === "lifetime" ? "Never resets" : u.window ? `Resets ${date(u.resets_at)}`
+      : !u.unlimited && `Refills at ${u.refill_rate === terms.refill_rate ? exactRate(terms) : rate(u.refill_rate)}`,
+    u.reserved > 0 && !terms.in_flight && `${few(u.reserved)} of the usage is reserved`,
+    u.debt > 0 && `Debt of ${few(u.debt)}`,
+  ].filter(Boolean).join("\n");
+}
+
+// usage shows one limit as a bar. A limit that all customers share has no actions.
+function usage({ limit }, own) {
+  let u;
+  const who = () => ({
+    name: u.customers.filter((c) => u.terms.keys.some((key) => same(key, split(c.customer)[0]))).map((c) => visible(c.customer)).join(", "),
+    query: new URLSearchParams(u.terms.keys.map((key) => [key, valueOf(key)])),
+  });
+  const tag = h("span"), figures = h("b"), left = h("span"), facts = h("p", { class: "aside facts" }), applies = h("p", { class: "aside" }), before = h("p", { class: "aside facts" });
+  const used = h("span", { class: "bar" }), reserved = h("span", { class: "bar reserved" });
+  const meter = h("div", { class: "meter", "aria-hidden": "true" }, used, reserved);
+  const unlock = action("unlock", "Unlock", () => actions.unlock(who(), u));
+  const topUp = action("topup", "Top up", () => actions.topUp(who(), u));
+  const reset = action("reset", "Reset", () => actions.reset(who(), u));
+  const root = h("article", { "data-usage": limit }, h("h3", {}, limit, tag), h("p", { class: "figures" }, figures, left), meter, facts, applies, before,
+    h("div", { class: "actions" }, unlock.root, topUp.root, reset.root));
+  return { root, show(now) {
+    u = now;
+    const total = u.capacity + (u.topped_up ?? 0), width = (tokens) => `${total ? Math.min(100, (100 * tokens) / total) : 0}%`, unit = u.counts ? " " + u.counts : "";
+    attribute(root, "class", "usage" + (u.next.allowed ? "" : " denies"));
+    attribute(tag, "class", "status " + (u.next.allowed ? "good" : "bad"));
+    text(tag, verdict(u));
+    text(figures, `${few(u.used)}${u.unlimited ? "" : " of " + number(total)}${unit} used`);
+    text(left, outlook(u));
+    meter.hidden = Boolean(u.unlimited);
+    used.style.width = width(u.used - u.reserved);
+    reserved.style.width = width(u.reserved);
+    text(facts, details(u));
+    text(applies, conditions(u.terms));
+    text(before, u.previous ? `Previous window: ${few(u.previous.used)}${unit} used by ${date(u.previous.resets_at)}` : "");
+    const changeable = own && u.terms.keys && !u.terms.in_flight;
+    unlock.offer(changeable && u.locked_for_ms);
+    topUp.offer(changeable && u.window && !u.unlimited);
+    reset.offer(changeable);
+  } };
+}

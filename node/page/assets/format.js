@@ -1,0 +1,32 @@
+// Numbers, rates and times as text.
+
+import { number } from "/page/dom.js";
+
+// few shows a digit behind the point where it matters.
+export function few(x) {
+  const round = Math.round(10 * x) / 10;
+  return number(round, round < 10 && round % 1 ? 1 : 0);
+}
+
+// rate shows tokens per second in a unit in which a slow rate does not round to 0.
+export function rate(perSecond) {
+  const [unit, seconds] = [["s", 1], ["m", 60], ["h", 3600]].find(([, n]) => perSecond * n > 0.999 || !perSecond) ?? ["d", 86400];
+  return `${Number((perSecond * seconds).toPrecision(3)).toLocaleString("en", { maximumFractionDigits: 9 })}/${unit}`;
+}
+
+// exactRate is the configured refill rate of a limit.
+export const exactRate = (l) => (l.rate.includes("/") ? l.rate : l.rate + "/s");
+
+// duration shows a wait in its two largest units.
+export function duration(ms) {
+  const s = Math.max(1, Math.ceil(ms / 1000));
+  const parts = [[s / 86400, "d"], [(s / 3600) % 24, "h"], [(s / 60) % 60, "min"], [s % 60, "s"]].map(([n, unit]) => [Math.floor(n), unit]);
+  const first = parts.findIndex(([n]) => n);
+  return parts.slice(first, first + 2).filter(([n]) => n).map((p) => p.join("\u00a0")).join(" ");
+}
+
+export const date = (time) => new Date(time).toLocaleString("en-GB", { day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });
+
+// conditions says to which requests a limit applies, or "" if it applies to all.
+export const conditions = ({ when, unless }) =>
+  [when?.length && `Applies only to: ${when.join(", or ")}.`, unless?.length && `Does not apply to: ${unless.join(", or ")}.`].filter(Boolean).join(" ");
