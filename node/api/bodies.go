@@ -230,6 +230,7 @@ type TopKey struct {
 	RefillRate float64 `json:"refill_rate"`
 	Debt       float64 `json:"debt"`
 	Taken      float64 `json:"taken_per_second"` // by the whole cluster
+	Unlimited  bool    `json:"unlimited,omitempty"`
 }
 
 // Reloaded is the answer to POST /-/reload.

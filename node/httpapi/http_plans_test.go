@@ -40,8 +40,9 @@ plans:
 		{"POST /v1/topup/requests?org=acme&user=ann", ``, 400, `top-ups apply only to quotas`},
 		{"POST /v1/topup/chat?org=acme", ``, 400, `is a group, but this operation requires a single limit`},
 		{"GET /v1/usage?org=acme&user=ann", ``, 200, `^{"customers":\[{"customer":"org=acme","plan":"scale",[^}]*},{"customer":"user=ann","plan":""}\],"limits":\[` +
-			`{"limit":"money","key":"acme","counts":"usd_micros","used":9000,"reserved":9000,"remaining":4991500,"capacity":5000000,"topped_up":500,"refill_rate":0,"window":"year","resets_at":"[^"]*","starts_at":"[^"]*"},` +
-			`{"limit":"requests","key":"acme\|ann","plan":"scale","used":2,"reserved":0,"remaining":598,"capacity":600,"refill_rate":[^}]*},{"limit":"tokens",`},
+			`{"limit":"money","key":"acme","counts":"usd_micros","used":9000,"reserved":9000,"remaining":4991500,"capacity":5000000,"topped_up":500,"refill_rate":0,"window":"year","resets_at":"[^"]*","starts_at":"[^"]*",` +
+			`"capacity_from":"default","next":{"allowed":true}},` +
+			`{"limit":"requests","key":"acme\|ann","plan":"scale","used":2,"reserved":0,"remaining":598,"capacity":600,"refill_rate":[^}]*}},{"limit":"tokens",`},
 		{"GET /v1/usage?og=acme", ``, 400, `no limit is keyed by og`},
 		{"GET /v1/usage", ``, 400, `/v1/usage\?org=acme`},
 		{"PUT /-/plans/org=acme", `{"blocked":"card \"declined\""}`, 200, `"plan":"scale","blocked":"card \\"declined\\""`},

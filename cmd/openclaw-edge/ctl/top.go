@@ -82,7 +82,11 @@ func list(w io.Writer, title string, keys []api.TopKey) {
 	}
 	var rows [][]string
 	for _, k := range keys {
-		rows = append(rows, []string{shortened(bucketName(k.Limit, k.Key)), number(k.Taken), fmt.Sprintf("%d of %s", k.Tokens, number(k.Capacity+k.ToppedUp)), rate(k.RefillRate), number(k.Debt)})
+		left := fmt.Sprintf("%d of %s", k.Tokens, number(k.Capacity+k.ToppedUp))
+		if k.Unlimited {
+			left = "unlimited"
+		}
+		rows = append(rows, []string{shortened(bucketName(k.Limit, k.Key)), number(k.Taken), left, rate(k.RefillRate), number(k.Debt)})
 	}
 	fmt.Fprintln(w)
 	table(w, title+"|TAKEN/S|LEFT|REFILL|DEBT", rows)

@@ -106,9 +106,6 @@ func standing(u *api.Used) (text string) {
 	if u.CapacityFrom == "override" {
 		text += ", capacity overridden"
 	}
-	if u.ToppedUp > 0 {
-		text += ", topped up by " + number(u.ToppedUp)
-	}
 	if u.Debt > 0 {
 		text += ", in debt by " + number(u.Debt)
 	}

@@ -45,7 +45,7 @@ func topKeys(rows []hotkeys.Key) []api.TopKey {
 	for i, k := range rows {
 		keys[i] = api.TopKey{
 			Limit: k.Limit.Name, Key: k.Limit.Shown(k.Key), Tokens: k.Level.Whole(), Capacity: k.Limit.Base().Tokens(), ToppedUp: k.Limit.ToppedUp().Tokens(),
-			RefillRate: k.Limit.RefillRate().PerSecond(), Debt: k.Debt.Tokens(), Taken: k.Taken.Tokens(),
+			RefillRate: k.Limit.RefillRate().PerSecond(), Debt: k.Debt.Tokens(), Taken: k.Taken.Tokens(), Unlimited: k.Limit.Unlimited,
 		}
 	}
 	return keys
