@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -184,10 +185,18 @@ func isDue(said *atomic.Int64) bool {
 // addressKey returns the default key: the client's address, or the /64 around one of IPv6.
 func (g *Guard) addressKey(r *http.Request) string {
 	client := forwarded.Client(r, g.TrustedProxies)
+	if replaced, _ := api.ParseAddr(r.RemoteAddr); g.TrustedProxies == nil && client.IsValid() && client == replaced && !hasPort(r.RemoteAddr) {
+		return r.RemoteAddr // other middleware has set it; a limit that is keyed by address applies its own ipv6_prefix
+	}
 	if ok := client.IsValid(); !ok {
 		if client, ok = forwarded.Peer(r); !ok {
 			return r.RemoteAddr
 		}
 	}
 	return string(api.AppendNet(nil, client, api.Subscriber))
+}
+
+func hasPort(address string) bool {
+	_, err := netip.ParseAddrPort(address)
+	return err == nil
 }

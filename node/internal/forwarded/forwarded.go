@@ -82,8 +82,9 @@ func Client(r *http.Request, trusted []netip.Prefix) netip.Addr {
 		return earlier
 	}
 	if _, err := netip.ParseAddrPort(r.RemoteAddr); err != nil {
-		replaced, _ := key.ParseAddr(r.RemoteAddr)
-		return replaced
+		if replaced, ok := key.ParseAddr(r.RemoteAddr); ok {
+			return replaced
+		}
 	}
 	return netip.Addr{}
 }

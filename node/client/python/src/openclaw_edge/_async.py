@@ -111,7 +111,7 @@ class AsyncClient:
         *,
         on_failure: Literal["open", "closed"],
         token: str | None = None,
-        timeout: float | None = None,
+        timeout: float = 0.25,
         tls: ssl.SSLContext | None = None,
     ) -> None:
         self._cluster = Cluster(nodes, on_failure, token, timeout)

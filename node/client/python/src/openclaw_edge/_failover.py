@@ -133,13 +133,13 @@ class Node:
 class Cluster:
     """A client's options, and the health of its nodes. Threads may share it."""
 
-    def __init__(self, nodes: str | Sequence[str], on_failure: str, token: str | None, timeout: float | None) -> None:
+    def __init__(self, nodes: str | Sequence[str], on_failure: str, token: str | None, timeout: float) -> None:
         self.nodes = [Node(url.strip()) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
         if not self.nodes:
             raise ValueError("nodes is empty; specify the URL of at least one node")
         if on_failure not in ("open", "closed"):
             raise ValueError('on_failure must be "open" or "closed"')
-        if timeout is not None and not 0 < timeout < math.inf:
+        if not 0 < timeout < math.inf:
             raise ValueError("timeout must be a positive number of seconds")
         token = (os.environ.get("OPENCLAW_API_TOKEN", "").split(",")[0] if token is None else token).strip()
         if not (token.isascii() and token.isprintable()):
@@ -147,7 +147,7 @@ class Cluster:
         self.fail_open = on_failure == "open"
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._next_warning = 0.0
-        self._timeout = timeout
+        self._timeout = None if timeout == DEFAULT_TIMEOUT else timeout  # None: nodes may ask for more
         self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
 
     def send(self, call: Call) -> Steps[Response]:

@@ -88,7 +88,7 @@ class Client:
     nodes: the URLs of the nodes, nearest first, as a list or separated by commas.
     on_failure: whether requests are allowed ("open") or not ("closed") if no node decides.
     token: the API token. The default is the first value of OPENCLAW_API_TOKEN.
-    timeout: seconds to wait for each node. The default is 0.25, or what a strict limit needs.
+    timeout: seconds to wait for each node. At its default, a call waits longer if a strict limit needs that.
     tls: the settings for https nodes. The default trusts the system's certificate authorities.
     """
 
@@ -98,7 +98,7 @@ class Client:
         *,
         on_failure: Literal["open", "closed"],
         token: str | None = None,
-        timeout: float | None = None,
+        timeout: float = 0.25,
         tls: ssl.SSLContext | None = None,
     ) -> None:
         self._cluster = Cluster(nodes, on_failure, token, timeout)
