@@ -30,8 +30,6 @@ var layers = map[string][]string{
 
 	"gossip/protocol": {},
 
-	"internal/plancsv": {"crdt", "node/api"},
-
 	"node/api":       {"node/internal/key", "node/internal/forwarded"},
 	"node/config":    {"node/internal/key", "crdt/...", "gossip", "persist/...", "node/api"},
 	"node/access":    {"node/api", "node/config"},
@@ -39,7 +37,7 @@ var layers = map[string][]string{
 	"node/agreement": {"crdt/...", "gossip", "node/api"},
 	"node/timeofday": {"gossip", "node/refill"},
 	"node/items":     {"node/internal/bitset"},
-	"node/plan":      {"crdt/...", "node/api", "node/internal/bitset", "node/internal/dropped", "node/internal/ledger", "node/items"},
+	"node/plan":      {"crdt/...", "node/api", "node/internal/bitset", "node/internal/dropped", "node/internal/ledger", "node/internal/plancsv", "node/items"},
 	"node/limit":     {"node/internal/key", "crdt/...", "node/api", "node/internal/ledger", "node/plan", "node/refill", "node/timeofday", "node/internal/match"},
 	"node/hotkeys":   {"crdt", "node/limit"},
 	"node/refusal":   {"crdt", "node/limit"},
@@ -49,7 +47,7 @@ var layers = map[string][]string{
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
 	"node/page":      {},
 	"node/caller":    {"node/internal/key", "crdt", "node/api", "node/config", "node/limit", "node/internal/match", "node/internal/forwarded"},
-	"node/httpapi":   {"crdt/...", "internal/plancsv", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/page", "node/plan", "node/rating", "node/reserve"},
+	"node/httpapi":   {"crdt/...", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/page", "node/plan", "node/rating", "node/reserve"},
 	"node/envoy":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/config", "node/limit", "node/limiter"},
 	"node/lane":      {},
 	"node/listen":    {},
@@ -76,6 +74,7 @@ var layers = map[string][]string{
 	"node/internal/backup":          {"crdt"},
 	"node/internal/key":             {},
 	"node/internal/forwarded":       {"node/internal/key"},
+	"node/internal/plancsv":         {"crdt", "node/api"},
 	"node/internal/match":           {"crdt", "node/api"},
 	"node/internal/inbound":         {"node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/webhook":         {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/refill", "node/reserve"},

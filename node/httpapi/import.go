@@ -8,13 +8,16 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/internal/plancsv"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/plancsv"
 )
 
 // maxImport is the size of the largest import, in bytes.
 const maxImport = 256 << 20
+
+// maxRepeated is how many customers with several rows an import warns of.
+const maxRepeated = 10
 
 // importPlans is POST /-/plans with CSV as its body. It applies all rows or none.
 func (s *API) importPlans(t *transfer) (int, error) {
@@ -42,6 +45,10 @@ func (s *API) importPlans(t *transfer) (int, error) {
 	}
 	if err != nil {
 		return 0, err
+	}
+	for _, pair := range account.Repeated(s.accounts, changes, maxRepeated) {
+		file.Warnings = append(file.Warnings, fmt.Sprintf("line %d: this is the customer of line %d in another spelling; where the rows differ, the later one applies",
+			file.Rows[pair[1]].Line, file.Rows[pair[0]].Line))
 	}
 	return reply(t.w, api.Imported{Customers: len(changes), IgnoredColumns: file.Ignored, Warnings: file.Warnings, Nodes: receipt.Nodes})
 }

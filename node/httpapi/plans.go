@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -31,11 +32,20 @@ func plansOf(set *limit.InForce) (all []api.Plan) {
 func (s *API) customerPath(r *http.Request, rest string) (key, value string, err error) {
 	text, err := pathText(r, rest)
 	key, value, _ = strings.Cut(text, "=")
-	key, value = strings.TrimSpace(key), strings.TrimSpace(value) // no header has these spaces
+	key = strings.TrimSpace(key)
+	if trimmed := strings.TrimSpace(value); trimmed != value && !s.knows(key, value) { // usually a typing error, but a query can have such a key
+		value = trimmed
+	}
 	if err != nil || key == "" || value == "" {
 		return "", "", api.Refuse("invalid customer %.64q; expected KEY=VALUE, as in org=acme (available keys: %s)", text, strings.Join(s.Limiter.KeyNames(), ", "))
 	}
 	return key, value, nil
+}
+
+// knows reports whether the cluster has data of a customer.
+func (s *API) knows(key, value string) bool {
+	values, _ := s.Limiter.Counted(key, value) // none if it is invalid
+	return slices.ContainsFunc(values, func(v string) bool { return s.Limiter.KnowsCustomer(key, v) })
 }
 
 // customer is GET /-/plans/{customer}.
@@ -198,7 +208,7 @@ func (s *API) accountOf(key, value string) (api.Customer, error) {
 
 func (s *API) customerBody(a *ledger.Account) api.Customer {
 	name := a.Plan.Value
-	body := api.Customer{Customer: a.Name, Plan: name, Blocked: a.Block.Value, Missing: name != "" && !s.Limiter.HasPlan(name), Orphaned: s.accounts.IsOrphaned(a)}
+	body := api.Customer{Customer: account.ShownName(s.accounts, a.Name), Plan: name, Blocked: a.Block.Value, Missing: name != "" && !s.Limiter.HasPlan(name), Orphaned: s.accounts.IsOrphaned(a)}
 	if changed := a.Changed(); changed > 0 {
 		at := changed.Time().UTC()
 		body.Changed = &at

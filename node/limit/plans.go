@@ -2,6 +2,7 @@ package limit
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -201,7 +202,11 @@ func (l *Limit) CustomerOf(parts []string) (c crdt.Customer) {
 		return c
 	}
 	for i, value := range slices.Backward(parts) {
-		switch one := l.plans.customers.Look(l.Keys[i], value); {
+		one := l.plans.customers.Look(l.Keys[i], value)
+		if name, stored, _ := strings.Cut(one.Name, "="); stored != value && key.Parts(l.spec())[i].Hash {
+			one.Name = name + "=" + value // the account is from before the key was hashed, and has the secret in its name
+		}
+		switch {
 		case one.Blocked != "":
 			return one
 		case c.Plan == "" && one.Plan != "" && (l.plan == "" || one.Plan == l.plan):

@@ -22,7 +22,7 @@ func fetched(t *testing.T) map[string]*httptest.ResponseRecorder {
 		if !page.Serve(files[name], name) {
 			t.Fatalf("there is no %s", name)
 		}
-		for _, m := range regexp.MustCompile(`"/page/([^"]+)"`).FindAllStringSubmatch(files[name].Body.String(), -1) {
+		for _, m := range regexp.MustCompile(`"(?:page|\.)/([^"]+)"`).FindAllStringSubmatch(files[name].Body.String(), -1) {
 			names = append(names, m[1])
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/openclaw/edge/internal/plancsv"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/plan"
 )
 
 // writesCSV reports whether a command supports -o csv.
@@ -25,7 +25,7 @@ func writePlansCSV(s *session, all []api.Customer) error {
 	if slices.ContainsFunc(all, func(c api.Customer) bool { return c.Orphaned }) {
 		s.warn(`some entries have a key, plan or limit that is not in the config, and can be imported only where it exists; see "openclaw-edge plan list --orphaned"`)
 	}
-	return plancsv.Write(s.out, all)
+	return plan.WriteCSV(s.out, all)
 }
 
 // writeUsageCSV writes a column for each part of the key, named as "plan import" expects it, and then api.UsageColumns.

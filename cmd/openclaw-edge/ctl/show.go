@@ -159,6 +159,9 @@ func refills(perSecond float64, q *api.Quota) string {
 	if q.Window == "lifetime" {
 		return "never resets"
 	}
+	if q.ResetsAt == nil && perSecond == 0 {
+		return "concurrency limit"
+	}
 	if q.ResetsAt == nil {
 		return "refills " + rate(perSecond)
 	}

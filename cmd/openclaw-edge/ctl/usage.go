@@ -115,6 +115,9 @@ func standing(u *api.Used) (text string) {
 	if u.Blocked {
 		text += ", blocked"
 	}
+	if u.Next != nil && u.Next.Reason == api.ReasonUndecided {
+		text += ", denied because this node reaches no coordinator"
+	}
 	return text
 }
 

@@ -101,6 +101,26 @@ func (s *Service) apply(changes []Change, v versions) (*write, error) {
 	return &w, err
 }
 
+// Repeated returns up to most pairs of changes, by their indexes, that name one customer in different spellings. As a method, it would be part
+// of the public API.
+func Repeated(s *Service, changes []Change, most int) (pairs [][2]int) {
+	first := make(map[ledger.Who]int32, len(changes))
+	for i := 0; i < len(changes) && len(pairs) < most; i++ {
+		c := &changes[i]
+		values, _, err := s.Values(c.Key, c.Value)
+		if err != nil {
+			continue
+		}
+		who := ledger.WhoIs(c.Key, values[0])
+		if earlier, seen := first[who]; seen {
+			pairs = append(pairs, [2]int{int(earlier), i})
+		} else {
+			first[who] = int32(i)
+		}
+	}
+	return pairs
+}
+
 // Precheck validates a change without applying it, and as if all members were upgraded. As a method, it would be part of the public API.
 func Precheck(s *Service, c *Change) error {
 	if s.Starting != nil && s.Starting() { // Apply waits for the data that decides

@@ -69,3 +69,20 @@ func (s *Service) orphanedValue(name, value string) (string, bool) {
 	}
 	return "", false
 }
+
+// ShownName returns a customer's name as responses and logs show it. An account from before its key was hashed has the secret in its name,
+// which becomes the hash. As a method, it would be part of the public API.
+func ShownName(s *Service, customer string) string {
+	name, value, _ := strings.Cut(customer, "=")
+	if key.IsHash(value) || !s.isHashed(name) {
+		return customer
+	}
+	for _, l := range s.Limiter.InForce().All {
+		for i, part := range key.Parts(l.KeySpec) {
+			if !part.Hash && strings.EqualFold(l.Keys[i], name) {
+				return customer // this limit needs the value itself
+			}
+		}
+	}
+	return name + "=" + string(key.AppendHash(nil, value))
+}

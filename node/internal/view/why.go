@@ -87,7 +87,7 @@ func (k *Key) relief() string {
 
 func instant(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-func amount(m crdt.Milli) string { return strconv.FormatFloat(m.Tokens(), 'f', -1, 64) }
+func amount(m crdt.Milli) string { return strconv.FormatInt((m + crdt.Token/2).Whole(), 10) }
 
 // span rounds up to whole seconds, and writes 30m for 30m0s.
 func span(d time.Duration) string {

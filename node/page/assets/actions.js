@@ -1,8 +1,8 @@
 // What an operator can do for a customer. Each function returns the argument of confirm, with a receipt(body) that describes the result.
 // A subject is {name, query} for a bucket, and {name, path} for an account. Its name is for display only.
 
-import { h, number } from "/page/dom.js";
-import { date } from "/page/format.js";
+import { h, number } from "./dom.js";
+import { date } from "./format.js";
 
 const select = (options, chosen) => h("select", {}, ...options.map(([value, label]) => h("option", { value, selected: value === chosen }, label)));
 const bucket = (op, limit, who, more = "") => ({ path: `/v1/${op}/${encodeURIComponent(limit)}?${who.query}${more}` });

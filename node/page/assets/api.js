@@ -11,11 +11,11 @@ export function setToken(token) {
   else sessionStorage.removeItem(saved);
 }
 
-// ask calls the API. It throws if the node does not respond.
+// ask calls the API relative to the page, which a proxy may serve under a prefix. It throws if the node does not respond.
 export async function ask(path, { method = "GET", headers = {}, body, token = session.token } = {}) {
   if (token) headers = { ...headers, Authorization: "Bearer " + token };
   if (body) headers = { ...headers, "Content-Type": "application/json" };
-  const reply = await fetch(path, { method, headers, body: body && JSON.stringify(body), cache: "no-store", signal: AbortSignal.timeout(5000) });
+  const reply = await fetch("." + path, { method, headers, body: body && JSON.stringify(body), cache: "no-store", signal: AbortSignal.timeout(5000) });
   return { ok: reply.ok, status: reply.status, body: await reply.json() };
 }
 

@@ -1,7 +1,7 @@
 // The dialog that confirms a change.
 
-import { ask } from "/page/api.js";
-import { h, text } from "/page/dom.js";
+import { ask } from "./api.js";
+import { h, text } from "./dom.js";
 
 const $ = (id) => document.getElementById(id);
 const savedActor = "openclaw-actor";

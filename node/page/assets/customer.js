@@ -1,12 +1,12 @@
 // The customer page. It formats GET /v1/usage, which decides whether and why requests are denied.
 
-import * as actions from "/page/actions.js";
-import { ask, session } from "/page/api.js";
-import { confirm } from "/page/confirm.js";
-import { attribute, h, number, text } from "/page/dom.js";
-import { conditions, date, duration, exactRate, few, rate } from "/page/format.js";
-import { each } from "/page/views.js";
-import { names, visible } from "/page/wrong.js";
+import * as actions from "./actions.js";
+import { ask, session } from "./api.js";
+import { confirm } from "./confirm.js";
+import { attribute, h, number, text } from "./dom.js";
+import { conditions, date, duration, exactRate, few, rate } from "./format.js";
+import { each } from "./views.js";
+import { names, visible } from "./wrong.js";
 
 const $ = (id) => document.getElementById(id);
 const never = 2147483647; // as retry_after_ms
@@ -73,7 +73,7 @@ export async function refresh() {
   $("lookup-error").hidden = Boolean(now.ok);
   $("customer").classList.toggle("stale", !now.ok);
   if (!now.ok) return;
-  if (!location.hash) history.replaceState(null, "", address(now.body.customers));
+  history.replaceState(null, "", address(now.body.customers));
   show(now.body, before.ok ? [...before.body.limits, ...(before.body.shared ?? [])] : []);
 }
 

@@ -1,6 +1,6 @@
 // Numbers, rates and times as text.
 
-import { number } from "/page/dom.js";
+import { number } from "./dom.js";
 
 // few shows a digit behind the point where it matters.
 export function few(x) {

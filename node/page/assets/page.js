@@ -1,11 +1,11 @@
 // The page of a node. It asks its node once a second while somebody looks. The node keeps nothing for it: all history is here.
 
-import { ask, roleOf, session, setToken } from "/page/api.js";
-import { confirm } from "/page/confirm.js";
-import * as customer from "/page/customer.js";
-import { attribute, h, number, text } from "/page/dom.js";
-import { wrong } from "/page/wrong.js";
-import { each, keys, limits, members, span, stores } from "/page/views.js";
+import { ask, roleOf, session, setToken } from "./api.js";
+import { confirm } from "./confirm.js";
+import * as customer from "./customer.js";
+import { attribute, h, number, text } from "./dom.js";
+import { wrong } from "./wrong.js";
+import { each, keys, limits, members, span, stores } from "./views.js";
 
 const $ = (id) => document.getElementById(id);
 

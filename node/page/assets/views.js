@@ -1,8 +1,8 @@
 // What the page shows to an operator: members, limits, keys, stores.
 
-import { attribute, h, number, svg, text } from "/page/dom.js";
-import { conditions, duration, exactRate, few, rate } from "/page/format.js";
-import { ago, called, names, visible } from "/page/wrong.js";
+import { attribute, h, number, svg, text } from "./dom.js";
+import { conditions, duration, exactRate, few, rate } from "./format.js";
+import { ago, called, names, visible } from "./wrong.js";
 
 // each keeps one element for each item, by its key, so that nobody loses the focus or a selection. make returns {root, show}.
 export function each(root, items, key, make) {

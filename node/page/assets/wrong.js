@@ -1,6 +1,6 @@
 // What is wrong, in words: what it is, what it means, what to do, and where the runbook says more. Worst first.
 
-import { number } from "/page/dom.js";
+import { number } from "./dom.js";
 
 // names lists some of them, as people do.
 export function names(list, most = 6) {

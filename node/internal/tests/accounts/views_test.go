@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -73,5 +74,37 @@ func TestViewsTellAPartitionFromUsage(t *testing.T) {
 		a.Want("GET /v1/usage?org=acme", `The cluster is partitioned, and this node may spend no more of quota, although only 0 of 100 are used`)
 		a.Want("GET /v1/top", `"debt_keys":0`)
 		a.Want("GET /v1/stats", `"name":"quota"[^}]*"used":0,`)
+	})
+}
+
+func TestAKeyThatBecomesHashedIsNoLongerShown(t *testing.T) {
+	harness.Story(t, 1, "limits: [{name: quota, key: {header: Token}, capacity: 100, window: day}]", func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		a.OK("PUT /-/plans/token=sk-secret?blocked=leaked")
+		a.Reload(2, "limits: [{name: quota, key: {header: Token, hash: true}, capacity: 100, window: day}]")
+		explicit := "token=sha256:" + hashOf("sk-secret")
+		for _, call := range []string{"GET /v1/usage?" + explicit, "GET /-/plans", "POST /v1/take/quota/sk-secret", "POST /-/erase/" + explicit} {
+			if got := a.Want(call, "token="+hashOf("sk-secret")); strings.Contains(got, "sk-secret") {
+				t.Errorf("%s shows the key: %s", call, got)
+			}
+		}
+	})
+}
+
+func TestAKnownCustomerKeepsTheSpacesInItsKey(t *testing.T) {
+	harness.Story(t, 1, viewedLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		a.OK("POST /v1/take/quota?org=ws%20", "POST /v1/take/quota?org=ws", "PUT /-/plans/org=ws%20?blocked=abuse", "POST /v1/take/quota?org=ws")
+		a.Want("POST /v1/take/quota?org=ws%20", "^403")
+		a.OK("POST /-/erase/org=ws%20")
+		a.WantUsage("org=ws%20", 0, 0)
+		a.WantUsage("org=ws", 2, 0)
+		a.Want("PUT /-/plans/org=typed%20?plan=pro", `"customer":"org=typed"`)
+	})
+}
+
+func TestAnImportWarnsOfTwoSpellingsOfACustomer(t *testing.T) {
+	harness.Story(t, 1, "limits: [{name: login, key: ip, capacity: 5, refill_rate: 1}]", func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].Want("POST /-/plans ip,blocked\n192.0.2.4,abuse\n192.0.2.5,abuse\n::ffff:192.0.2.4,no\n", `^200 .*"line 4: this is the customer of line 2 in another spelling`)
 	})
 }

@@ -19,7 +19,7 @@ func TestGroupResetLeavesGlobalLimitsAlone(t *testing.T) {
 	ordinaryAndStrict(t, resetLimits, func(_ *testing.T, nodes []*harness.Operator) {
 		a := nodes[1]
 		a.OK("POST /v1/take/coupon?user=ann", "POST /v1/take/coupon?user=bob")
-		a.Want("POST /v1/reset/coupon?user=ann", `^200  {"limits":\[{"limit":"once","key":"ann","tokens":1,[^\]]*\]}\]}`)
+		a.Want("POST /v1/reset/coupon?user=ann", `^200  {"limits":\[{"limit":"once","key":"ann","tokens":1,[^\]]*\][^\[]*"allowed":true}}\]}`)
 		a.OK("POST /v1/reset/coupon/bob")
 		a.Want("POST /v1/reset/shared", `^200  {"limits":\[\]}`)
 		a.Want("GET /v1/buckets/stock", `"used":2,`)
