@@ -58,10 +58,9 @@ func (r surface) keeps(t *testing.T, list string, today []section) {
 		there[s.head] = append(there[s.head], s.lines...)
 	}
 	var gone string
-	accepted := strings.Split(readFile(t, "accepted.txt"), "\n")
 	for _, s := range r.read(t, list) {
 		lines, ok := there[s.head]
-		lost := slices.DeleteFunc(s.lines, func(line string) bool { return slices.Contains(lines, line) || slices.Contains(accepted, s.head+" "+line) })
+		lost := slices.DeleteFunc(s.lines, func(line string) bool { return slices.Contains(lines, line) })
 		if !ok || len(lost) > 0 {
 			gone += strings.Join(append([]string{s.head}, lost...), "\n\t") + "\n"
 		}
