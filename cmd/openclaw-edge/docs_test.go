@@ -184,8 +184,11 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	generated := documents(t)[manual+"reference/cli.md"]
-	for _, flag := range regexp.MustCompile(`--[a-z][a-z-]*|OPENCLAW_[A-Z_]+`).FindAllString(string(help)+generated, -1) {
+	allHelp := bytes.NewBuffer(help)
+	for _, c := range append(withSubcommands(overview()), ctl.Program()) {
+		c.PrintHelp(allHelp)
+	}
+	for _, flag := range regexp.MustCompile(`--[a-z][a-z-]*|OPENCLAW_[A-Z_]+`).FindAllString(allHelp.String(), -1) {
 		known[flag] = true
 	}
 	found := 0

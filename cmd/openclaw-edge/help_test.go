@@ -78,8 +78,8 @@ const referenceIntroduction = `# Command line reference
 
 <!-- Generated from the command definitions. To update: ` + updateReference + ` -->
 
-This page lists every command, flag, environment variable and exit code of openclaw-edge. To see the same information in a terminal, run
-"openclaw-edge help" or "openclaw-edge help COMMAND".
+This page lists the commands of openclaw-edge and what they have in common. For a command's arguments, flags and examples, run
+"openclaw-edge COMMAND --help".
 
 ## Syntax
 
@@ -91,7 +91,7 @@ This page lists every command, flag, environment variable and exit code of openc
 - Everything after ` + "`--`" + ` is an argument. Use it for a key that starts with a hyphen.
 - A flag takes precedence over its environment variable. For the settings in the config file, see [Configuration](configuration.md).
 - In scripts, use ` + "`-o json`" + `. The default output is for people, and its wording may change between releases.
-- The ` + "`openclawctl` binary contains only the client commands, and `openclaw_exporter` only the exporter" + `.
+- For a binary with only the client commands or only the exporter, run "go install ./cmd/openclawctl" or "go install ./cmd/openclaw_exporter".
 `
 
 const updateReference = "OPENCLAW_UPDATE=1 go test ./cmd/openclaw-edge -run TestCLIReferenceIsCurrent"
@@ -117,15 +117,13 @@ func cliReference() string {
 	fmt.Fprintf(&page, "%s-->\n%s", head, inlineCode(rest))
 
 	page.paragraph("## Commands")
-	var index [][]string
 	for _, group := range program.Groups() {
-		var links []string
+		var rows [][2]string
 		for _, c := range group {
-			links = append(links, fmt.Sprintf("[`%s`](#%[1]s)", c.Name))
+			rows = append(rows, [2]string{c.Name, c.Help + subcommandList(c)})
 		}
-		index = append(index, []string{group[0].Group, strings.Join(links, ", ")})
+		page.pairs(group[0].Group, "Description", rows)
 	}
-	page.table([]string{"Task", "Commands"}, index)
 
 	page.paragraph("## Node flags")
 	page.paragraph("These flags configure the node that `run` starts.")
@@ -139,49 +137,29 @@ func cliReference() string {
 	page.pairs("Variable", "Description", program.Env)
 	page.paragraph("## Exit codes")
 	page.pairs("Code", "Meaning", program.ExitCodes)
-
-	for _, group := range program.Groups() {
-		page.paragraph("## " + group[0].Group)
-		for _, top := range group {
-			for _, c := range withSubcommands(top) {
-				page.command(c)
-			}
-		}
-	}
 	return page.String()
+}
+
+// subcommandList is a sentence that names the commands below c, if it has any.
+func subcommandList(c *cli.Command) string {
+	var names []string
+	for _, sub := range c.Commands {
+		names = append(names, backquoted(sub.Name))
+	}
+	if names == nil {
+		return ""
+	}
+	return " Subcommands: " + strings.Join(names, ", ") + "."
 }
 
 type referencePage struct{ strings.Builder }
 
 func (p *referencePage) paragraph(text string) {
-	if text != "" {
-		fmt.Fprintf(p, "\n%s\n", text)
-	}
+	fmt.Fprintf(p, "\n%s\n", text)
 }
 
-func (p *referencePage) command(c *cli.Command) {
-	p.paragraph("### " + strings.TrimPrefix(typedPath(c), "openclaw-edge "))
-	p.paragraph(inlineCode(c.Help))
-	p.paragraph("```text\n" + strings.Replace(c.Usage(), c.Path(), typedPath(c), 1) + "\n```")
-	p.paragraph(inlineCode(c.Details()))
-	var args [][2]string
-	for _, a := range c.Args {
-		args = append(args, [2]string{a.Summary(), a.Help})
-	}
-	p.pairs("Argument", "Description", args)
-	p.flags(c.Flags)
-	p.pairs("Variable", "Description", c.Env)
-	p.paragraph("```bash\n" + c.Examples() + "\n```")
-}
-
-// flags has a column for environment variables only if a flag has one.
 func (p *referencePage) flags(flags []*cli.Value) {
 	statedDefault := regexp.MustCompile(` \(default:? ([^)]*)\)`)
-	header := []string{"Flag", "Default", "Description"}
-	withEnv := slices.ContainsFunc(flags, func(f *cli.Value) bool { return f.Env != "" })
-	if withEnv {
-		header = slices.Insert(header, 1, "Variable")
-	}
 	var rows [][]string
 	for _, f := range flags {
 		if f.Name == "help" {
@@ -198,13 +176,10 @@ func (p *referencePage) flags(flags []*cli.Value) {
 		if m := statedDefault.FindStringSubmatch(f.Help); m != nil {
 			stated = inlineCode(m[1])
 		}
-		row := []string{backquoted(name), cmp.Or(backquoted(f.Default), stated), inlineCode(statedDefault.ReplaceAllString(f.Help, ""))}
-		if withEnv {
-			row = slices.Insert(row, 1, backquoted(f.Env))
-		}
-		rows = append(rows, row)
+		help := inlineCode(statedDefault.ReplaceAllString(f.Help, ""))
+		rows = append(rows, []string{backquoted(name), backquoted(f.Env), cmp.Or(backquoted(f.Default), stated), help})
 	}
-	p.table(header, rows)
+	p.table([]string{"Flag", "Variable", "Default", "Description"}, rows)
 }
 
 func (p *referencePage) pairs(left, right string, pairs [][2]string) {
@@ -216,9 +191,6 @@ func (p *referencePage) pairs(left, right string, pairs [][2]string) {
 }
 
 func (p *referencePage) table(header []string, rows [][]string) {
-	if len(rows) == 0 {
-		return
-	}
 	p.WriteString("\n")
 	for _, row := range slices.Concat([][]string{header, slices.Repeat([]string{"---"}, len(header))}, rows) {
 		for _, cell := range row {
@@ -235,14 +207,8 @@ func backquoted(text string) string {
 	return "`" + text + "`"
 }
 
-// inlineCode marks quoted text, flags and NAME=VALUE pairs in help text as code. Indented lines are code blocks already.
+// inlineCode marks quoted text, flags and NAME=VALUE pairs in help text as code.
 func inlineCode(text string) string {
 	literal := regexp.MustCompile("`[^`]*`" + `|"[^"]*"|--[a-z][a-z-]*(?:=\w+| json)?|[\w.]+=[\w=]+(?:,[\w=]+)*`)
-	lines := strings.Split(text, "\n")
-	for i, line := range lines {
-		if !strings.HasPrefix(line, "    ") {
-			lines[i] = literal.ReplaceAllStringFunc(line, func(s string) string { return backquoted(strings.Trim(s, "`\"")) })
-		}
-	}
-	return strings.Join(lines, "\n")
+	return literal.ReplaceAllStringFunc(text, func(s string) string { return backquoted(strings.Trim(s, "`\"")) })
 }
