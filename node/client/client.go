@@ -40,7 +40,7 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 )
 
-// Fallback is what becomes of a request that no node has decided on.
+// Fallback says what happens to a request when no node decides it.
 type Fallback int
 
 // There is no default: a server that serves everybody while its limiter is down, and one that
@@ -50,33 +50,66 @@ const (
 	FailClosed                     // refuse it with 503
 )
 
-// Config of a Client. OnFailure and either Nodes or Addr are required, Limit for Middleware only.
+// Config configures a [Client]. Nodes and OnFailure are required.
+//
+// The fields from Limit to Size are used only by [Client.Middleware], which requires Limit. [Client.MiddlewareFor] takes its own settings.
 type Config struct {
-	Addr      string   // of a node: http://HOST:PORT or https://HOST:PORT
-	OnFailure Fallback // when no node decides in time
+	// Addr is the URL of a single node, such as http://HOST:PORT. Prefer Nodes.
+	//
+	// With Addr, the middleware, Charge, ChargeNamed, the resets and the lower-level methods use a circuit breaker. After five consecutive
+	// failures they fail immediately, and retry the node once per second. Their errors do not match ErrUnavailable or ErrOutcomeUnknown.
+	Addr string
 
-	Limit string                                  // that requests are counted against, or a group of limits
-	Key   func(r *http.Request) string            // who is limited; see middleware.Config for the default
-	Keys  func(r *http.Request) map[string]string // in the place of Key, where limits count by several, as in org and user
-	Cost  int64                                   // tokens for each request; 0: 1
+	// OnFailure says whether requests are allowed or denied when no node decides in time.
+	OnFailure Fallback
 
-	Amounts func(r *http.Request) map[string]int64                    // see middleware.Config
-	Size    func(r *http.Request) (capacity int64, refillRate string) // the same
+	// Limit is the name of the limit or group that requests count against.
+	Limit string
 
-	Token string // that the node's api.token_env asks for; "": what OPENCLAW_API_TOKEN holds, if anything
+	// Key returns the key of a request, such as a user ID. See [middleware.Config] for the default.
+	Key func(r *http.Request) string
 
-	Timeout   time.Duration     // of one call; 0: 250 ms, or what a strict limit needs. More rides out slow moments, and costs a request as much when the node hangs
-	MaxConns  int               // to the node, kept open; 0: 128. What finds none free waits, within Timeout
-	TLS       *tls.Config       // to an https node: authorities to trust, our certificate; nil: what the system trusts, and none
-	Transport http.RoundTripper // nil: a pool of MaxConns, with TLS
-	Logger    *slog.Logger      // nil: slog.Default(). Says when the node does not decide, every ten seconds at most
+	// Keys returns named keys, such as org and user. Set it instead of Key if the limits have several keys.
+	Keys func(r *http.Request) map[string]string
 
-	// Nodes replaces Addr with the URLs of one or more nodes, nearest first. Calls fail over between them, and Timeout and MaxConns
-	// apply to each.
+	// Cost is the number of tokens that each request consumes. The default is 1.
+	Cost int64
+
+	// Amounts returns what a request uses of the amounts that limits count, such as LLM tokens.
+	Amounts func(r *http.Request) map[string]int64
+
+	// Size returns the capacity and the refill rate, such as "600/m", for limits with sized_by: caller.
+	Size func(r *http.Request) (capacity int64, refillRate string)
+
+	// Token is the API token. The default is the first value of OPENCLAW_API_TOKEN.
+	Token string
+
+	// Timeout is the time that each node has to respond. The default is 250 ms, or as long as a strict limit needs.
+	// A longer timeout tolerates slow responses, but delays requests for longer when a node hangs.
+	Timeout time.Duration
+
+	// MaxConns is the maximum number of connections to each node. The default is 128.
+	// If all are in use, a call waits for one, and that wait counts toward Timeout.
+	MaxConns int
+
+	// TLS configures connections to https nodes. By default, the client trusts the system's certificate authorities and presents no certificate.
+	TLS *tls.Config
+
+	// Transport replaces the client's connection pool, so MaxConns has no effect. It cannot be combined with TLS.
+	Transport http.RoundTripper
+
+	// Logger receives a message when no node decides, at most every ten seconds. The default is slog.Default().
+	Logger *slog.Logger
+
+	// Nodes lists the URLs of one or more nodes or load balancers, nearest first. Calls fail over between them.
 	Nodes []string
 }
 
-// Client calls the nodes of a cluster; any number of goroutines may use it. Make it with New.
+// Client calls the nodes of a cluster. Create it with [New]. It is safe for concurrent use.
+//
+// [Client.Decide], [Client.Wait] and [Client.WithReservation] return a denial as a result, and apply OnFailure during an outage.
+// The lower-level methods for takes, reservations, renewals and settlements, such as [Client.Take], each make one API call. They ignore
+// OnFailure, and return a block or a cost above the capacity as a [*CallError] with a Reason.
 type Client struct {
 	cfg     Config
 	nodes   []*node

@@ -3,10 +3,38 @@ openapi: 3.1.0
 info:
   title: OpenClaw Edge
   version: "1"
-  description: >-
-    The HTTP API of a distributed rate limiter. Any node of a cluster serves every endpoint. Parameters shown in the query string
-    can also be sent as a form or a JSON object on take, charge, credit, reserve, settle, renew and top-up. Every GET endpoint also supports HEAD.
+  description: |-
+    The HTTP API of a distributed rate limiter. Any node of a cluster serves every endpoint. Every GET endpoint also supports HEAD.
     The optional request header X-Actor names a person or service in the audit log.
+
+    ## Parameters
+
+    Parameters shown in the query string can also be sent as a form or a JSON object on take, charge, credit, reserve, settle, renew and top-up.
+
+    | Endpoint | Unknown query parameter | Unknown body field | Same name in query and body |
+    | --- | --- | --- | --- |
+    | take, credit, reserve | 400 | ignored | the query applies |
+    | settle, renew | ignored | ignored | the query applies |
+    | charge, top-up, batch | 400 | 400 | 400 |
+    | check | ignored | the body is not read | the body is not read |
+
+    Except on checks, the response header `X-RateLimit-Ignored` lists what was ignored, and `openclaw_http_ignored_parameters_total` counts such requests.
+    A body that has no named fields is listed as `(body)`.
+
+    A body with malformed JSON or an invalid value is rejected with 400, because the request could be undercounted. If the query already gives the amount,
+    such a body is ignored instead.
+
+    ## Hashes without a prefix
+
+    For a key with `hash: true`, a named value of 32 lower-case hex digits without `sha256:` may be a secret or a hash. The node looks for a customer
+    with a bucket or a top-up in the current or previous window, or with a plan, block or override:
+
+    | The node knows a customer | Top-up, plan, block or override | Removal of a plan, block or override | Query or reset |
+    | --- | --- | --- | --- |
+    | only with this hash | the hash | the hash | the hash |
+    | only with this secret | the secret | the secret | the secret |
+    | with neither | 400 | the secret | the secret |
+    | with both | 400 | 400 | the secret |
 servers: [{url: /}]
 tags:
   - {name: decisions, description: Consume and refund tokens.}
@@ -49,16 +77,53 @@ components:
     request:
       name: X-RateLimit-Request
       in: header
-      description: >-
-        A form-encoded description of the HTTP request that is being limited, of at most 8000 bytes. Limits whose conditions do not select it are
-        skipped. Its fields are peer, method, host, path, header.NAME, query.NAME and cookie.NAME; send only peer and those in X-RateLimit-Needs.
-        With keys=auto, the node may read the keys from the description, and the key in the URL is only a default. The fields client, app_host and
-        app_path give the view of the application's framework.
+      description: |-
+        A form-encoded description of the HTTP request that is being limited, of at most 8000 bytes. Limits whose conditions do not select it are skipped.
+
+        | Field | Value |
+        | --- | --- |
+        | `peer` | The IP address of the client's connection. |
+        | `keys` | `auto` if the application has chosen no key. The node then reads the keys from the description. |
+        | `client` | The client's IP address, if the application has resolved it behind its own proxies. The node then ignores `X-Forwarded-For`. |
+        | `method`, `host` | As in the request. |
+        | `path` | As in the request line, not decoded, and without the query. |
+        | `app_path`, `app_host` | The path and host that the application's framework sees, where they differ. `app_path` may be repeated. The node never asks for these. |
+        | `header.NAME` | The value of a header. `NAME` is in lower case. |
+        | `query.NAME`, `cookie.NAME` | The decoded value of a query parameter or cookie. |
+
+        Send an empty value for an attribute that the request lacks, and repeat the field for one that it repeats. Unknown fields are ignored.
+
+        With `keys=auto`, a key in the URL is a default. The node uses it unless the limit or group has conditions, several key names, or a key with
+        `query`, `cookie` or `lowercase`. If that ignores a configured key, the response says so in `unused_key`. Without a key in the URL, a limit
+        that has no `key` setting counts by address.
+
+        Begin with only `peer` and `keys`. If the limits need more, the node consumes nothing, and returns 428 with the complete list in `X-RateLimit-Needs`.
+        Retry with those fields, and keep the list for later takes of that limit or group. This way, the node never receives headers or cookies that no limit reads.
+
+        ```text
+        POST /v1/take/site/203.0.113.7
+        X-RateLimit-Request: keys=auto&peer=203.0.113.7
+
+        428 Precondition Required
+        X-RateLimit-Needs: header.x-forwarded-for, header.x-user-id, method, path, peer
+
+        POST /v1/take/site/203.0.113.7
+        X-RateLimit-Request: keys=auto&peer=203.0.113.7&header.x-forwarded-for=&header.x-user-id=&method=POST&path=%2Flogin
+        ```
+
+        | Status | Meaning | What middleware does |
+        | --- | --- | --- |
+        | 204 | No limit applies. | Allow the request. |
+        | 422 | A limit applies, but its key is missing, repeated or invalid. | Respond with 400. Do not fail open. |
+        | 428 | The description lacks attributes. | Add them and retry, at most twice. |
+        | 431 | The description is too long. | Respond with 431. Do not fail open. |
       schema: {type: string, maxLength: 8000}
     timeout:
       name: X-RateLimit-Timeout
       in: header
-      description: The milliseconds for which the client waits. If a strict limit needs longer, the response is 428, and has that time in the same header.
+      description: >-
+        The milliseconds for which the client waits. If a strict limit needs longer, the node does nothing, and responds at once with 428 and that
+        time in the same header. This applies to all calls on one limit or group except reads, and to settlements and renewals if any limit is strict.
       schema: {type: integer}
 
   responses:
@@ -532,7 +597,9 @@ paths:
     parameters: *byKey
     post:
       <<: &refundOp
-        description: Send the parameters and headers of a take that was allowed. Each call gives its tokens back again.
+        description: >-
+          Send the parameters and headers of a take that was allowed. Each call gives its tokens back again, also to a limit in shadow mode that was
+          empty. A refund after the end of a quota's window applies to the new window. Do not refund a take whose response has "backup":true.
         tags: [decisions]
         security: *write
         parameters: *takeParameters
@@ -546,7 +613,13 @@ paths:
     parameters: *byKey
     post:
       <<: &resetOp
-        description: Top-ups, plans and blocks stay. The reset of a group leaves its limits with a global key alone.
+        description: |-
+          Top-ups, plans and blocks stay. The reset of a group leaves its limits with a global key alone.
+
+          A reset clears the usage that the node knows of. Usage on other nodes within the last gossip round stays. Simultaneous resets on several nodes count once.
+
+          A reset also clears the estimates of open reservations. They refund nothing when they are settled or expire, and only usage above the estimate is charged. A renewal reserves its rest anew.
+          A reservation on a node that had not yet heard of a reset in the same second counts as made before it. Near `max_buckets`, a node may evict a bucket that a reset has emptied, and then forgets the reset.
         tags: [decisions]
         security: *write
         parameters: [*named, {name: only, in: query, description: End the lockout and keep the usage., schema: {type: string, enum: [lockout]}}]
@@ -576,7 +649,21 @@ paths:
     post:
       operationId: settle
       summary: Replace an estimate with the actual usage
-      description: Idempotent. Returns 409 if the reservation was settled with other amounts, and 410 if it has ended or no node has it.
+      description: |-
+        Idempotent. Returns 409 if the reservation was settled with other amounts, and 410 if it has ended or no node has it.
+
+        | Situation | Result |
+        | --- | --- |
+        | The reservation expires while all nodes are stopping, and they stay down for more than five minutes | The estimate may stay counted. |
+        | The key was reset after the reservation | Nothing is refunded. Usage above the estimate is charged. |
+        | A config change has set the key's usage aside | The same, until the change is reverted. A reservation that ends in between keeps its whole estimate, and one made in between refunds nothing after the revert. |
+        | The settlement goes to another node | `applied` is false until the reserving node receives it. If that node is unreachable for 3 s, another node applies it. |
+        | Both sides of a partition settle | The larger amount counts. |
+        | A partition lasts until five minutes after `expires_at` | The other side never counts the settlement. |
+        | The tokens came from a backup bucket | The settlement has no effect on them. |
+
+        A node that does not know the reservation asks the other members for up to 1 s. If all confirm that they do not have it, the response is 410.
+        Otherwise it is 202. If the reservation then never arrives, the settlement is logged and counted in `openclaw_data_dropped_total{kind="settlement"}`.
       tags: [reservations]
       security: *write
       parameters: [&id {$ref: "#/components/parameters/id"}, &used {$ref: "#/components/parameters/used"}, *named]
@@ -750,7 +837,12 @@ paths:
     post:
       operationId: importCustomers
       summary: Import plans, blocks and overrides from CSV
-      description: Up to 256 MiB. All rows are applied or none.
+      description: |-
+        All rows are applied or none. `openclaw-edge plan import --help` describes the file.
+
+        A file can have up to 2 million rows and 256 MiB; a larger body returns 413. A row can have up to 256 KiB, and a file up to 8 million overrides. The node parses the file
+        as it arrives, and stops at a wrong format or an oversized row. A node runs one import, backup or restore at a time, and returns 409 for
+        a second one. An import times out after 15 minutes, or after 30 seconds without progress.
       tags: [customers]
       security: *operator
       requestBody: {required: true, content: {text/csv: {schema: *string}}}
@@ -775,7 +867,10 @@ paths:
     get:
       operationId: exportUsage
       summary: List all customers' usage of a limit
-      description: Request all pages from the same node.
+      description: |-
+        Each page has up to 10,000 rows in `usage`, and the last page also lists customers who have only a top-up. While a response
+        has a `next` field, repeat the request to the same node with `&from=NEXT`, even if the page was empty. A cursor returns 409 on another node, after a restart,
+        or after the window has ended.
       tags: [customers]
       security: *operator
       parameters: [{name: limit, in: query, required: true, schema: *string}, *window, *from]
@@ -793,7 +888,9 @@ paths:
     post:
       operationId: restore
       summary: Merge a backup into the cluster
-      description: Up to 4 GiB. The quota usage of another cluster is added, once.
+      description: >-
+        The quota usage of another cluster is added, once. A file of more than 4 GiB returns 413, and a node that is still loading its own data returns 503.
+        A node runs one import, backup or restore at a time, and returns 409 for a second one. Each may take 15 minutes, with no stall longer than 30 s.
       tags: [operations]
       security: *operator
       requestBody: {required: true, content: {application/octet-stream: {}}}

@@ -19,7 +19,20 @@ and LIMIT.refill_rate to override a rate. An empty cell changes nothing, and "-"
     acme,pro,,250000
     initech,-,card declined,
 
-If any row is invalid, the error names its line and nothing is applied.`
+If any row is invalid, the error names its line and nothing is applied.
+
+The file may be UTF-8 or UTF-16, with commas, semicolons or tabs, a sep= line, title rows, blank rows, and headers in any letter case.
+Ambiguous input is rejected: numbers such as 250.000 or 1.2E+11, legacy code pages, a totals row, and conflicting rows for one customer.
+Two spellings of one customer, such as Ann and ann for a lower-cased key, cause a warning, and the later row applies.
+
+In the column blocked, TRUE, yes and 1 block with the note "blocked". FALSE, no, 0, NaN, NULL, "not blocked" and similar values unblock.
+Unclear cells, such as ? or active, are rejected. An expiry that is empty, "-" or never makes the block permanent. Dates such as 2030-01-31,
+31.01.2030, 1/31/2030 and 31 Jan 2030 are accepted, and 01/02/2030 is rejected as ambiguous. A time without a time zone is read as UTC, with
+a warning.
+
+Spreadsheets damage IDs that look like numbers. A customer such as 1.23457E+17 or #N/A is rejected. One such as NULL, 1042.0, 1,234,567 or
+3-Mar is imported with a warning, and so are long numbers that all end in zeros after 15 digits. If such a text is the real ID, or if a word
+such as no is the note of a block, put it in double quotes inside the cell: "#N/A" in a spreadsheet, which is """#N/A""" in the file.`
 }
 
 func (*planImportCmd) Examples() string {
