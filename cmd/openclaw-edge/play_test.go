@@ -32,6 +32,7 @@ func TestCommandsOfTheDocumentsWork(t *testing.T) {
 			continue
 		}
 		t.Run(strings.ReplaceAll(strings.TrimPrefix(name, manual), "/", "-"), func(t *testing.T) {
+			avoidMidnight()
 			r := newReader(t, text)
 			r.play(text)
 			for _, p := range r.running {
@@ -41,12 +42,23 @@ func TestCommandsOfTheDocumentsWork(t *testing.T) {
 	}
 }
 
+// avoidMidnight waits for the next day if it is about to begin, so that no daily or monthly quota resets between two commands of a page.
+func avoidMidnight() {
+	const day = 24 * time.Hour
+	if left := time.Until(time.Now().Truncate(day).Add(day)); left < time.Minute {
+		time.Sleep(left + time.Second)
+	}
+}
+
 // play types the commands of one document.
 func (r *reader) play(text string) {
 	r.files(text)
+	r.programs(text)
 	for _, block := range blocks(text, "console") {
 		for _, c := range commands(block) {
-			if staying.MatchString(c.text) {
+			if port, ok := applications[c.text]; ok {
+				r.serve(c.text, port)
+			} else if staying.MatchString(c.text) {
 				r.start(c)
 			} else {
 				r.run(c)
@@ -104,7 +116,7 @@ func newReader(t *testing.T, text string) *reader {
 	return r
 }
 
-var portWritten = regexp.MustCompile(`(?:127\.0\.0\.1:|--metrics-port=)(\d+)`)
+var portWritten = regexp.MustCompile(`(?:127\.0\.0\.1:|--metrics-port=|app\.listen\()(\d+)`)
 
 // moved puts the ports that are used in the place of those that are written.
 func (r *reader) moved(text string) string {
@@ -150,6 +162,7 @@ var variable = []struct {
 	{regexp.MustCompile(`"expires_at":"[\d-]{10}T[\d:]{8}Z"`), `"expires_at":"THEN"`},
 	{regexp.MustCompile(`(resets_at":"|resets at )[\dT:Z-]+`), "${1}THEN"},
 	{regexp.MustCompile(`(?m)^ *(\d+ \d{3})$`), "$1"}, // of uniq -c
+	{regexp.MustCompile(`(?m) +$`), ""},               // of a table's empty last column
 }
 
 const patience = 30 * time.Second
