@@ -42,20 +42,22 @@ func judgePath(t interface{ Errorf(string, ...any) }, pattern, target string) ou
 func TestPaths(t *testing.T) {
 	for pattern, cases := range map[string]map[outcome]string{
 		"/login": {
-			yes: `/login //login /login/ /login?a=/../b /%6cogin /l%6Fgin http://a.example/login HTTPS://a//login`,
+			yes: `/login /login/ /login?a=/../b /%6cogin /l%6Fgin http://a.example/login HTTPS://a:443/login`,
 			uncertain: `/LOGIN /%4cogin /./login /public/../login /public/%2e%2e/login /public/..%2flogin /%2flogin /login%2F /login;a=b /login%3Ba /public/..;/login ` +
-				`/public\..\login /login%5c /login#a /login/a/.. /login//.. /a//../login /../login /%zz/../%6cogin * login http:///login http://a\login`,
-			no: `/ /logins /log/in /login/a /a/login /%256cogin /login% /a?/login http://login`,
+				`/public\..\login /login%5c /login#a /login/a/.. /login//.. /a//../login /../login /%zz/../%6cogin * login http:///login http://a\login ` +
+				`//login //a/login /\a/login /login;a/b /%256cogin /login%20 /%C2%A0login /login%0A //a@b/login#`,
+			no: `/ /logins /log/in /login/a /a/login /login% /a?/login http://login /users/ann@example.com /files/a%20b /caf%C3%A9 /café /a:b /a;b/login ` +
+				`/50%25deals /100%2510 /O'Brien /a|b /a#b /a?q=à /a//b@c http://a/ann@example.com /go/https://example.com/a%2Fb;c`,
 		},
 		"/public/**": {
 			yes:       `/public /public/ /public/a/b /public/a%20b /public/a/../b /public/a;v=1 /public/.well-known /public/a%2Fb /public/` + strings.Repeat("a/", 100),
 			uncertain: `/Public/a /public/../login /public/%2E./login /public/..%2Flogin /public/..;/login /public/..\login /login/../public/a /public%2Fa /public//../a /public/#/../../a`,
 			no:        `/ /publications /a/public`,
 		},
-		"/flats/*/lock": {yes: `/flats/7/lock /flats//7/lock/`, uncertain: `/flats/a%2Fb/lock /flats/../lock /flats%2F7/lock`, no: `/flats/lock /flats//lock /flats/7/8/lock`},
+		"/flats/*/lock": {yes: `/flats/7/lock /flats/7/lock/`, uncertain: `/flats//7/lock /flats//lock /flats/a%2Fb/lock /flats/../lock /flats%2F7/lock`, no: `/flats/lock /flats/7/8/lock`},
 		"/**/*.php":     {yes: `/a.php /.php /a/b.php/c.php`, uncertain: `/a/B.PHP`, no: `/ /a.php/b /aphp`},
-		"/café/é*s":     {yes: `/caf%C3%A9/étés /café/és`, uncertain: `/CAFÉ/Étés /café/éſ`, no: `/cafe/és /caf%E9/és`},
-		"/":             {yes: `/ // /?a http://a.example`, uncertain: `/a/..`, no: `/a`},
+		"/café/é*s":     {yes: `/caf%C3%A9/étés /café/és`, uncertain: `/CAFÉ/Étés /café/éſ /caf%E9/és`, no: `/cafe/és`},
+		"/":             {yes: `/ /?a http://a.example`, uncertain: `// /a/..`, no: `/a`},
 		"/a":            {uncertain: "/" + strings.Repeat("b", maxPath) + " " + strings.Repeat("/b", maxSegments+1)},
 	} {
 		for want, targets := range cases {
@@ -64,6 +66,17 @@ func TestPaths(t *testing.T) {
 					t.Errorf("%s on %.60s: outcome %d, want %d", pattern, target, got, want)
 				}
 			}
+		}
+	}
+}
+
+func TestUnsafeTargetsAreUnknown(t *testing.T) {
+	for _, target := range []string{
+		"/a%0Ab", "/a%00", "/a\tb", "/a%7F", "/a%C2%85", "/a%E2%80%A8", "/a%C0%AF", "/a\xa0", "/a\xc3%A9",
+		"http://u@h/a", "http://h:x/a", "http://h;x/a", "ftp://h/a", "http://h/'/a", "/a//u@h/b#", "/a//u@h/b?#", "/{/a?\xa0", `/a\b#`,
+	} {
+		if got := judgePath(t, "/login", target); got != uncertain {
+			t.Errorf("%q: outcome %d, want %d", target, got, uncertain)
 		}
 	}
 }

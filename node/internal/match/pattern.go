@@ -65,7 +65,7 @@ func (s *segment) matches(text string, fold bool) bool {
 	if s.glob {
 		return s.text == "*" || matchGlob(s.text, text, fold)
 	}
-	return equal(s.text, text, fold)
+	return text != "" && equal(s.text, text, fold)
 }
 
 func matchGlob(glob, text string, fold bool) bool {

@@ -3,6 +3,8 @@ package match
 import (
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -20,18 +22,23 @@ type step []func(path string) string
 // steps is what may happen to a path on its way to a handler. The optional steps come both before and after decoding, because a proxy may
 // decode a path that the application then cleans, or the other way around.
 var steps = []step{
-	{keep, cutFragment},
+	{keep, cutFragment, cutAtSemicolon},
 	{keep, convertBackslashes},
+	{keep, cutAuthority},
 	{keep, cutParameters},
 	{keep, resolveDots, mergeAndResolveDots},
-	{api.Unescape, decodeSegments},
+	{api.Unescape, decodeSegments, decodeTwice},
 	{keep, convertBackslashes},
 	{keep, cutParameters},
+	{keep, trimSegments},
 	{keep, resolveDots, mergeAndResolveDots},
 }
 
-// readingsOf returns the non-empty segments of each interpretation of a path, or nil if there are too many.
+// readingsOf returns the segments of each interpretation of a path, or nil if the path is not text or has too many.
 func readingsOf(path string) (readings [][]string) {
+	if !utf8.ValidString(path) || !isText(api.Unescape(path)) {
+		return nil
+	}
 	paths := []string{path}
 	for _, alternatives := range steps {
 		next := make([]string, 0, 4)
@@ -47,13 +54,23 @@ func readingsOf(path string) (readings [][]string) {
 		}
 	}
 	for _, p := range paths {
-		segments := split(p)
-		if len(segments) > maxSegments {
-			return nil
+		readings = append(readings, split(p))
+		if strings.Contains(p, "//") { // Fastify serves /flats//lock as /flats/:id/lock
+			readings = append(readings, strings.Split(strings.TrimSuffix(p[1:], "/"), "/"))
 		}
-		readings = append(readings, segments)
+	}
+	if len(readings) > maxReadings || slices.ContainsFunc(readings, func(segments []string) bool { return len(segments) > maxSegments }) {
+		return nil
 	}
 	return readings
+}
+
+// isText reports whether a path is UTF-8 without control characters. Servers drop such characters, stop at them, or guess another encoding,
+// in too many ways to list. For example, $ in Python's regular expressions also matches before a final line feed.
+func isText(path string) bool {
+	return utf8.ValidString(path) && !strings.ContainsFunc(path, func(r rune) bool {
+		return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' // the line and paragraph separators
+	})
 }
 
 func split(path string) []string {
@@ -67,6 +84,21 @@ func cutFragment(path string) string {
 	return path
 }
 
+// cutAtSemicolon takes a semicolon for the start of the query, as Fastify does with useSemicolonDelimiter.
+func cutAtSemicolon(path string) string {
+	path, _, _ = strings.Cut(cutFragment(path), ";")
+	return path
+}
+
+// cutAuthority reads //host/path as an application does that resolves the target against a base URL.
+func cutAuthority(path string) string {
+	if !strings.HasPrefix(path, "//") {
+		return path
+	}
+	_, path, _ = strings.Cut(strings.TrimLeft(path, "/"), "/")
+	return "/" + path
+}
+
 func convertBackslashes(path string) string { return strings.ReplaceAll(path, `\`, "/") }
 
 // cutParameters removes ;name=value from each segment, as Java servers do.
@@ -74,21 +106,37 @@ func cutParameters(path string) string {
 	if !strings.Contains(path, ";") {
 		return path
 	}
-	segments := strings.Split(path, "/")
-	for i := range segments {
-		segments[i], _, _ = strings.Cut(segments[i], ";")
-	}
-	return strings.Join(segments, "/")
+	return mapSegments(path, func(segment string) string {
+		segment, _, _ = strings.Cut(segment, ";")
+		return segment
+	})
 }
+
+// trimSegments removes the white space around each segment.
+func trimSegments(path string) string {
+	if !strings.ContainsFunc(path, isSpace) {
+		return path
+	}
+	return mapSegments(path, func(segment string) string { return strings.TrimFunc(segment, isSpace) })
+}
+
+func isSpace(r rune) bool { return unicode.IsSpace(r) || r == '\uFEFF' }
 
 // decodeSegments decodes a path as a server does that splits it first. A slash within a segment stays %2F.
 func decodeSegments(path string) string {
 	if !strings.Contains(path, "%") {
 		return path
 	}
+	return mapSegments(path, func(segment string) string { return strings.ReplaceAll(api.Unescape(segment), "/", "%2F") })
+}
+
+// decodeTwice is what an application sees behind a proxy that forwards the decoded path.
+func decodeTwice(path string) string { return api.Unescape(api.Unescape(path)) }
+
+func mapSegments(path string, change func(segment string) string) string {
 	segments := strings.Split(path, "/")
 	for i := range segments {
-		segments[i] = strings.ReplaceAll(api.Unescape(segments[i]), "/", "%2F")
+		segments[i] = change(segments[i])
 	}
 	return strings.Join(segments, "/")
 }

@@ -1,6 +1,9 @@
 package match
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // Attributes is what a front end knows about the HTTP request that is being limited. Method, Host and Target return "" if the attribute was
 // not supplied or is ambiguous.
@@ -113,12 +116,11 @@ func (r *Request) setPath(path string) {
 	if path == "" || len(path) > maxPath {
 		return
 	}
-	r.ordinary = !strings.ContainsAny(path, `%\;#`)
-	for rest := path; r.ordinary && rest != ""; {
+	r.ordinary = isPlain(path)
+	for rest := path[1:]; r.ordinary && rest != ""; {
 		var segment string
 		switch segment, rest, _ = strings.Cut(rest, "/"); {
-		case segment == "":
-		case segment == "." || segment == ".." || r.depth == len(r.segments):
+		case segment == "" || segment == "." || segment == ".." || r.depth == len(r.segments):
 			r.ordinary = false
 		default:
 			r.segments[r.depth] = segment
@@ -130,22 +132,50 @@ func (r *Request) setPath(path string) {
 	}
 }
 
-// pathOf returns the path of a request target, or "" if it has none.
+// isPlain reports whether a path has only characters that all servers leave as they are.
+func isPlain(path string) bool {
+	for i := range len(path) {
+		if c := path[i]; c <= ' ' || c > '~' || c == '%' || c == '\\' || c == ';' || c == '#' {
+			return false
+		}
+	}
+	return true
+}
+
+// pathOf returns the path of a request target, or "" if it has none or URL parsers disagree on where it is.
 func pathOf(target string) string {
-	target, _, _ = strings.Cut(target, "?")
-	if strings.HasPrefix(target, "/") {
-		return target
+	path, _, _ := strings.Cut(target, "?")
+	if !strings.HasPrefix(path, "/") {
+		path = absolutePath(path)
 	}
-	scheme, rest, absolute := strings.Cut(target, "://")
-	if !absolute || !strings.EqualFold(scheme, "http") && !strings.EqualFold(scheme, "https") {
+	if confusesExpress(target, path) {
 		return ""
 	}
-	switch i := strings.IndexAny(rest, `/\#`); {
-	case i < 0:
-		return "/"
-	case i == 0 || rest[i] != '/': // URL parsers disagree on where the host ends
+	return path
+}
+
+// absolutePath returns the path of an HTTP URL without a query, or "" unless its authority is a plain host.
+func absolutePath(url string) string {
+	scheme, rest, _ := strings.Cut(url, "://")
+	host, _, _ := strings.Cut(rest, "/")
+	if !strings.EqualFold(scheme, "http") && !strings.EqualFold(scheme, "https") || normalHost(host) == "" {
 		return ""
-	default:
-		return rest[i:]
 	}
+	return cmp.Or(rest[len(host):], "/")
+}
+
+// confusesExpress reports whether Express may route a target by an arbitrary part of its path.
+//
+// If a target is absolute, or has a fragment or white space, each nested router passes the rest of it to Node's url.parse. That takes
+// //user@host for an authority. It also escapes some characters, after which the router removes a prefix of the wrong length.
+func confusesExpress(target, path string) bool {
+	if !strings.ContainsAny(path, "\"'<>\\^`{|}") && (!strings.Contains(path, "@") || !strings.Contains(path, "//")) {
+		return false
+	}
+	for i := range len(target) {
+		if c := target[i]; c <= ' ' || c == '#' || c == 0xA0 { // a no-break space, as Node reads bytes as Latin-1
+			return true
+		}
+	}
+	return target[0] != '/'
 }

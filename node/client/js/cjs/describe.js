@@ -27,13 +27,17 @@ function appViews({ appHost, appPaths }, name) {
 }
 const below = (target, prefix) => `/${cut(target, "?")[0].split("/").slice(prefix.split("/").filter(Boolean).length + 1).join("/")}`;
 exports.below = below;
+function withoutQuery(target) {
+    const [path, query] = cut(target, "?");
+    return /[#\s]/.test(query) ? `${path}#` : path;
+}
 function attribute({ method, target, header }, name) {
     if (name === "method")
         return [method];
     if (name === "host")
         return [...header(":authority"), ...header("host")].slice(0, 1);
     if (name === "path")
-        return [cut(target, "?")[0]];
+        return [withoutQuery(target)];
     const [kind, field] = cut(name, ".");
     if (kind === "header")
         return header(field);

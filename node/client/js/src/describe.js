@@ -40,11 +40,20 @@ function appViews({ appHost, appPaths }, name) {
 /** Returns a path without so many segments at its start. @param {string} target @param {string} prefix  Such as /api/:tenant. */
 export const below = (target, prefix) => `/${cut(target, "?")[0].split("/").slice(prefix.split("/").filter(Boolean).length + 1).join("/")}`;
 
+/**
+ * A # or white space in the query changes how Express parses the path, so an empty fragment stands in for such a query.
+ * @param {string} target
+ */
+function withoutQuery(target) {
+  const [path, query] = cut(target, "?");
+  return /[#\s]/.test(query) ? `${path}#` : path;
+}
+
 /** @param {Incoming} request @param {string} name @returns {string[]} */
 function attribute({ method, target, header }, name) {
   if (name === "method") return [method];
   if (name === "host") return [...header(":authority"), ...header("host")].slice(0, 1);
-  if (name === "path") return [cut(target, "?")[0]];
+  if (name === "path") return [withoutQuery(target)];
   const [kind, field] = cut(name, ".");
   if (kind === "header") return header(field);
   if (kind === "query") return queryValues(cut(target, "?")[1], field);

@@ -43,6 +43,6 @@ test("a description has every spelling of a parameter or cookie", () => {
   const request = { peer: "::ffff:203.0.113.7", method: "GET", target: "/a%2Fb?k=a+b;K=%ff#k=c&Only=1", header: (name) => headers[name] ?? [] };
   assert.equal(
     describe(request, ["path", "peer", "query.k", "query.only", "cookie.sid", "header.odd", "header.none"], true),
-    "keys=auto&peer=203.0.113.7&path=%2Fa%252Fb&query.k=a%20b&query.k=%FF&query.k=c&query.only=&cookie.sid=xA&cookie.sid=%25zz&header.odd=%FF%0D%0A%26&header.none=",
+    "keys=auto&peer=203.0.113.7&path=%2Fa%252Fb%23&query.k=a%20b&query.k=%FF&query.k=c&query.only=&cookie.sid=xA&cookie.sid=%25zz&header.odd=%FF%0D%0A%26&header.none=",
   );
 });
