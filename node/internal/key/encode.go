@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"net/netip"
-	"net/url"
 	"strings"
 	"unicode/utf8"
 )
@@ -96,41 +95,4 @@ func ParseAddr(text string) (netip.Addr, bool) {
 		a = with.Addr()
 	}
 	return a.Unmap().WithZone(""), err == nil
-}
-
-// AppendPath appends the first n segments of a request's target, so that all spellings of a resource have one key. The path is decoded, and
-// has no query, empty segments, "." or "..".
-func AppendPath(b []byte, uri string, n int) []byte {
-	if i := strings.IndexAny(uri, "?#"); i >= 0 {
-		uri = uri[:i]
-	}
-	if _, rest, absolute := strings.Cut(uri, "://"); absolute && uri[0] != '/' {
-		_, uri, _ = strings.Cut(rest, "/")
-	}
-	if decoded, err := url.PathUnescape(uri); err == nil {
-		uri = decoded
-	}
-	var begins [MaxSegments]int // in b, of the first n segments
-	empty, depth := len(b), 0
-	for segment := range strings.SplitSeq(uri, "/") {
-		switch segment {
-		case "", ".":
-		case "..":
-			if depth--; depth < 0 {
-				depth = 0
-			} else if depth < n {
-				b = b[:begins[depth]]
-			}
-		default:
-			if depth < n {
-				begins[depth] = len(b)
-				b = append(append(b, '/'), segment...)
-			}
-			depth++
-		}
-	}
-	if len(b) == empty {
-		b = append(b, '/')
-	}
-	return b
 }

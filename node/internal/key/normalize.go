@@ -3,7 +3,6 @@ package key
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 )
 
@@ -64,13 +63,6 @@ func (p *Part) fromStored(value string) string {
 		return strings.ToLower(value)
 	}
 	return value
-}
-
-// isCleanPath reports whether AppendPath can return text for this number of segments.
-func isCleanPath(text string, segments int) bool {
-	rest, ok := strings.CutPrefix(text, "/")
-	parts := strings.Split(rest, "/")
-	return ok && (rest == "" || len(parts) <= segments && !slices.ContainsFunc(parts, func(p string) bool { return p == "" || p == "." || p == ".." }))
 }
 
 // Credentials returns a header's value. Of Authorization and Proxy-Authorization it drops the scheme, which clients may write in any case.
