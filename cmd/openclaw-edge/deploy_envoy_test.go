@@ -7,10 +7,12 @@ package main
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	bootstrapv3 "github.com/envoyproxy/go-control-plane/envoy/config/bootstrap/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -24,6 +26,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/testnet/process"
 )
 
 // uncomment is the commented block that begins with the line first, without what stands before
@@ -76,6 +79,42 @@ func TestTheEnvoyConfigurationIsOne(t *testing.T) {
 				t.Errorf("it asks for %v", asked)
 			}
 		})
+	}
+}
+
+// The file leaves it to the node to recognize a route, so all spellings share the route's bucket.
+func TestEnvoyLimitsEverySpellingOfTheLogin(t *testing.T) {
+	text := deployed(t, "envoy.yaml")
+	n := process.Start(t, process.Options{Config: strings.Replace(edgeConfig(t, text), "5/15m", "1/d", 1)})
+	n.Ready(time.Minute)
+	asked := envoyAsks(t, text)
+	for i, path := range []string{"/login", "/login/", "/LOGIN", "/orders", "/%6cogin", "/login%0A", "/orders", "/login;a/b"} {
+		values := map[string]string{"remote_address": "203.0.113.7", "method": "POST", "host": fmt.Sprint("host", i), "path": path}
+		var descriptors []string
+		for _, d := range asked {
+			var entries []string
+			for _, e := range d {
+				entries = append(entries, fmt.Sprintf(`{"key":%q,"value":%q}`, e.Key, values[e.Key]))
+			}
+			descriptors = append(descriptors, `{"entries":[`+strings.Join(entries, ",")+`]}`)
+		}
+		body := `{"domain":"edge","descriptors":[` + strings.Join(descriptors, ",") + `]}`
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.HTTP+"/json", strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = resp.Body.Close()
+		want := http.StatusOK
+		if path == "/login;a/b" { // the sixth login
+			want = http.StatusTooManyRequests
+		}
+		if resp.StatusCode != want {
+			t.Errorf("%s: status %d, want %d", path, resp.StatusCode, want)
+		}
 	}
 }
 
@@ -156,15 +195,16 @@ func valid(t *testing.T, unpack func() (proto.Message, error)) {
 	}
 }
 
+// edgeConfig returns the node's config from the file's header comment.
+func edgeConfig(t *testing.T, text string) string {
+	return uncomment(t, text, "limits:") + uncomment(t, text, "groups:") + uncomment(t, text, "envoy:")
+}
+
 // edgeRules is the node's section envoy, as the comment has it.
 func edgeRules(t *testing.T, text string) map[string][]config.EnvoyRule {
 	t.Helper()
-	limits := "limits:\n"
-	for _, name := range []string{"logins", "per-user", "per-ip"} {
-		limits += "- {name: " + name + ", capacity: 10, refill_rate: 1}\n"
-	}
 	path := filepath.Join(t.TempDir(), "edge.yaml")
-	if err := os.WriteFile(path, []byte(limits+uncomment(t, text, "envoy:")), 0o644); err != nil {
+	if err := os.WriteFile(path, []byte(edgeConfig(t, text)), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	c, _, err := config.Read(path)
@@ -191,8 +231,8 @@ func shape(limit *routev3.RateLimit) (d []config.EnvoyEntry) {
 
 func matched(rules []config.EnvoyRule, d []config.EnvoyEntry) bool {
 	for _, r := range rules {
-		fits := len(r.Match) == len(d)
-		for i := range d {
+		fits := len(r.Match) == len(d) || r.Prefix && len(r.Match) < len(d)
+		for i := range r.Match {
 			fits = fits && r.Match[i].Key == d[i].Key && (r.Match[i].Value == "" || r.Match[i].Value == d[i].Value)
 		}
 		if fits {

@@ -6,16 +6,25 @@
 #                  ▼
 #              openclaw-edge :8081
 #
-# Add these rules to the node's config, and define the limits that they name:
+# The node's config:
 #
+#   limits:
+#     - {name: logins, key: ip, capacity: 5, refill_rate: 5/15m, when: {method: POST, path: /login}}
+#     - {name: per-user, capacity: 100, refill_rate: 10}
+#     - {name: per-ip, key: ip, capacity: 300, refill_rate: 30}
+#   groups:
+#     routes: [logins]
 #   envoy:
 #     domains:
 #       edge:
-#         - {match: [{key: route, value: login}, {key: remote_address}], limit: logins}
+#         - {match: [{key: remote_address}, {key: method, pattern: "*", shared: true}], prefix: true, limit: routes}
 #         - {match: [{key: user}], limit: per-user}
 #         - {match: [{key: remote_address}], limit: per-ip}
 #
 # Then start Envoy: envoy -c envoy.yaml
+#
+# To limit another route, add a limit with "when" to the group. Do not use an Envoy route for
+# this: match: {path: /login} misses /login/, /LOGIN and /%6cogin, which your API may serve.
 #
 # By default, requests are limited by client address. To also limit by authenticated user,
 # remove every "#user" marker and put your authentication filter before the rate limit
@@ -58,23 +67,21 @@ static_resources:
                               - {name: ":method", string_match: {exact: OPTIONS}}
                               - {name: access-control-request-method, present_match: true}
                           route: {cluster: api}
-                        - match: {path: /login}
+                        - match: {prefix: /}
                           route:
                             cluster: api
                             rate_limits:
                               # Each list of actions makes one descriptor with its own bucket. The
                               # request is denied if any descriptor is over its limit.
                               - actions:
-                                  - generic_key: {descriptor_key: route, descriptor_value: login}
                                   - remote_address: {}
+                              # For conditions. To let them read a header, append it with
+                              # skip_if_absent: true, or a request without it loses this descriptor.
                               - actions:
                                   - remote_address: {}
-                        - match: {prefix: /}
-                          route:
-                            cluster: api
-                            rate_limits:
-                              - actions:
-                                  - remote_address: {}
+                                  - request_headers: {header_name: ":method", descriptor_key: method}
+                                  - request_headers: {header_name: ":authority", descriptor_key: host, skip_if_absent: true}
+                                  - request_headers: {header_name: ":path", descriptor_key: path, skip_if_absent: true}
                               #user - actions:
                               #user     - request_headers: {header_name: x-user-id, descriptor_key: user}
                 http_filters:
