@@ -58,14 +58,10 @@ func startApp(t *testing.T, flavor, nodeURL string, routes map[string][]rule) *a
 		go func() { _ = server.Serve(unix) }()
 		t.Cleanup(func() { _ = server.Close() })
 	case "express", "fastify", "hono":
-		if _, err := os.Stat(clientDir + "/js/node_modules/" + flavor); err != nil {
-			t.Skip("run npm ci --ignore-scripts in node/client/js")
-		}
+		needPackage(t, flavor)
 		a.run(t, exec.Command("node", "js/test/apps.mjs", flavor, nodeURL), tcp, unix)
 	default:
-		if exec.Command("/usr/bin/python3", "-c", "import importlib.util as u; assert all(map(u.find_spec, 'aiohttp django fastapi gunicorn uvicorn'.split()))").Run() != nil {
-			t.Skip("needs Debian's Python with aiohttp, Django, FastAPI, Gunicorn and Uvicorn")
-		}
+		needPython(t)
 		a.run(t, exec.Command("/usr/bin/python3", "-B", "python/tests/apps.py", flavor, nodeURL), tcp, unix)
 	}
 	servers := ""
@@ -76,6 +72,18 @@ func startApp(t *testing.T, flavor, nodeURL string, routes map[string][]rule) *a
 	must(t, os.WriteFile(file, []byte(strings.ReplaceAll(nginxConfig, "SERVERS", servers)), 0o600))
 	a.run(t, exec.Command("nginx", "-p", dir, "-e", "stderr", "-c", file))
 	return a
+}
+
+func needPackage(t *testing.T, name string) {
+	if _, err := os.Stat(clientDir + "/js/node_modules/" + name); err != nil {
+		t.Skip("run npm ci --ignore-scripts in node/client/js")
+	}
+}
+
+func needPython(t *testing.T) {
+	if exec.Command("/usr/bin/python3", "-c", "import importlib.util as u; assert all(map(u.find_spec, 'aiohttp django fastapi gunicorn uvicorn'.split()))").Run() != nil {
+		t.Skip("needs Debian's Python with aiohttp, Django, FastAPI, Gunicorn and Uvicorn")
+	}
 }
 
 const nginxConfig = `daemon off; master_process off; pid nginx.pid;

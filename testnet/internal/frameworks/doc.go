@@ -15,4 +15,6 @@
 //	on_denied: true respond with 418, and the reason as plain text
 //
 // The router responds to every path with the status in the query parameter status, by default 200. For status=throw, its handler fails.
+//
+// TestServedSpellingsAreCounted has applications of its own, with ordinary routes, and sends them generated spellings of those routes.
 package frameworks
