@@ -69,7 +69,7 @@ var mutations = []mutation{
 	{"when without the attribute", matchFile, "anyReaches(r.when, req, uncertain)", "anyReaches(r.when, req, yes)"},
 	{"unless", matchFile, " && !anyReaches(r.unless, req, yes)", ""},
 	{"unless in doubt", matchFile, "anyReaches(r.unless, req, yes)", "anyReaches(r.unless, req, uncertain)"},
-	{"decode paths", "internal/match/readings.go", "{api.Unescape, decodeSegments},", ""},
+	{"decode paths", "internal/match/readings.go", "{api.Unescape, decodeSegments, decodeTwice},", ""},
 	{"attributes from Envoy", "envoy/attributes.go", `p.single("path")`, `""`},
 	{"lower-case a value", "internal/key/normalize.go", "value = strings.ToLower(value)", ""},
 	{"lower-case a single key", "internal/key/normalize.go", "return strings.ToLower(value)", "return value"},
