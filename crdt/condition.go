@@ -1,7 +1,6 @@
 package crdt
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"regexp"
@@ -9,17 +8,13 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/vmihailenco/msgpack/v5"
-
-	"github.com/openclaw/edge/crdt/wire"
 )
 
 // Bounds of a limit's conditions.
 const (
 	MaxConditions       = 32  // in When, and in Unless
 	MaxConditionValues  = 64  // methods, hosts, paths, or values of one header
-	MaxConditionHeaders = 16  // in one condition
+	MaxConditionHeaders = 16  // in one condition; also of query parameters, and of cookies
 	MaxConditionText    = 256 // bytes of a host, a path pattern or a header value
 )
 
@@ -30,12 +25,19 @@ type Condition struct {
 	Hosts   []string          // in lower case, without a port; *.example.com stands for all subdomains
 	Paths   []string          // percent-decoded patterns; * matches within a segment, and ** any number of segments
 	Headers []HeaderCondition // sorted by name; all must match
+	Query   []HeaderCondition // the same for query parameters
+	Cookies []HeaderCondition // the same for cookies
+
+	HostExpressions []string // regular expressions, as further alternatives to Hosts
+	PathExpressions []string // regular expressions, as further alternatives to Paths
 }
 
-// HeaderCondition is a requirement on one request header.
+// HeaderCondition is a requirement on one request header, query parameter or cookie. Without Values and Expressions, it must be present and
+// not empty.
 type HeaderCondition struct {
-	Name   string   // in lower case
-	Values []string // the header must equal one of them; none: it must be present and not empty
+	Name        string   // in lower case if it is a header
+	Values      []string // it must equal one of them,
+	Expressions []string // or match one of these regular expressions
 }
 
 // Conditional reports whether the limit applies only to some requests.
@@ -59,6 +61,8 @@ var (
 	methodText = regexp.MustCompile(`^[A-Z][A-Z_-]{0,31}$`)
 	hostText   = regexp.MustCompile(`^((\*\.)?[a-z0-9_-]+(\.[a-z0-9_-]+)*|\[[0-9a-f:.]+\])$`)
 	headerText = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
+
+	parameterText = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.\[\]-]{0,63}$`)
 )
 
 // CheckMethod returns an error unless text is valid in Condition.Methods.
@@ -123,25 +127,32 @@ func (d *Definition) checkConditions() error {
 			return fmt.Errorf("invalid condition: %w", err)
 		}
 	}
-	return nil
+	return errors.Join(CheckExpressionTotal(d.When), CheckExpressionTotal(d.Unless))
 }
 
 func (c *Condition) check() error {
-	switch {
-	case len(c.Methods)+len(c.Hosts)+len(c.Paths)+len(c.Headers) == 0:
+	if len(c.Methods)+len(c.Hosts)+len(c.Paths)+len(c.Headers) == 0 && !c.extended() {
 		return errors.New("it is empty")
-	case len(c.Headers) > MaxConditionHeaders:
-		return fmt.Errorf("it has more than %d headers", MaxConditionHeaders)
 	}
-	for i, h := range c.Headers {
-		if !headerText.MatchString(h.Name) || i > 0 && c.Headers[i-1].Name >= h.Name {
-			return fmt.Errorf("header %.64q: names must be valid, in lower case, sorted and unique", h.Name)
+	return errors.Join(
+		checkNamed("header", c.Headers, headerText), checkNamed("query parameter", c.Query, parameterText), checkNamed("cookie", c.Cookies, parameterText),
+		checkValues(c.Methods, CheckMethod), checkValues(c.Hosts, CheckHost), checkValues(c.Paths, CheckPath),
+		checkValues(c.HostExpressions, CheckExpression), checkValues(c.PathExpressions, CheckExpression))
+}
+
+func checkNamed(kind string, all []HeaderCondition, name *regexp.Regexp) error {
+	if len(all) > MaxConditionHeaders {
+		return fmt.Errorf("it has more than %d %ss", MaxConditionHeaders, kind)
+	}
+	for i, h := range all {
+		if !name.MatchString(h.Name) || i > 0 && all[i-1].Name >= h.Name {
+			return fmt.Errorf("%s %.64q: names must be valid, sorted and unique, and those of headers in lower case", kind, h.Name)
 		}
-		if err := checkValues(h.Values, CheckHeaderValue); err != nil {
+		if err := errors.Join(checkValues(h.Values, CheckHeaderValue), checkValues(h.Expressions, CheckExpression)); err != nil {
 			return err
 		}
 	}
-	return errors.Join(checkValues(c.Methods, CheckMethod), checkValues(c.Hosts, CheckHost), checkValues(c.Paths, CheckPath))
+	return nil
 }
 
 func checkValues(values []string, check func(string) error) error {
@@ -157,61 +168,4 @@ func checkValues(values []string, check func(string) error) error {
 		}
 	}
 	return nil
-}
-
-// encodeConditions returns the value of the setting When or Unless, in msgpack, or nil if there are no conditions:
-//
-//	conditions: [condition…]
-//	condition:  [[method…], [host…], [path…], [header…]]
-//	header:     [name, [value…]]
-func encodeConditions(conditions []Condition) []byte {
-	if len(conditions) == 0 {
-		return nil
-	}
-	var buf bytes.Buffer
-	e := msgpack.NewEncoder(&buf)
-	list := func(values []string) {
-		e.EncodeArrayLen(len(values))
-		for _, value := range values {
-			e.EncodeString(value)
-		}
-	}
-	e.EncodeArrayLen(len(conditions))
-	for _, c := range conditions {
-		e.EncodeArrayLen(4)
-		list(c.Methods)
-		list(c.Hosts)
-		list(c.Paths)
-		e.EncodeArrayLen(len(c.Headers))
-		for _, h := range c.Headers {
-			e.EncodeArrayLen(2)
-			e.EncodeString(h.Name)
-			list(h.Values)
-		}
-	}
-	return buf.Bytes()
-}
-
-// decodeConditions is the reverse of encodeConditions. It returns nil for a malformed value.
-func decodeConditions(b []byte) (conditions []Condition) {
-	r := wire.NewReader(b)
-	list := func() (values []string) {
-		for n := r.Array(MaxConditionValues); n > 0 && r.Err() == nil; n-- {
-			values = append(values, string(r.String(1, MaxConditionText)))
-		}
-		return values
-	}
-	for n := r.Array(MaxConditions); n > 0 && r.Err() == nil; n-- {
-		r.Tuple(4)
-		c := Condition{Methods: list(), Hosts: list(), Paths: list()}
-		for n := r.Array(MaxConditionHeaders); n > 0 && r.Err() == nil; n-- {
-			r.Tuple(2)
-			c.Headers = append(c.Headers, HeaderCondition{Name: string(r.String(1, MaxName)), Values: list()})
-		}
-		conditions = append(conditions, c)
-	}
-	if r.Err() != nil {
-		return nil
-	}
-	return conditions
 }

@@ -81,11 +81,17 @@ var settings = []setting{
 			d.Lockout = time.Duration(ms) * time.Millisecond
 		}},
 	{field: "When", tag: 11, fastPath: true, // conditions are evaluated before a take
-		encode: func(d *Definition) []byte { return encodeConditions(d.When) },
-		decode: func(d *Definition, v []byte) { d.When = decodeConditions(v) }},
+		encode: func(d *Definition) []byte { return basicConditions.encode(d.When) },
+		decode: func(d *Definition, v []byte) { d.When = basicConditions.decode(v) }},
 	{field: "Unless", tag: 12, fastPath: true,
-		encode: func(d *Definition) []byte { return encodeConditions(d.Unless) },
-		decode: func(d *Definition, v []byte) { d.Unless = decodeConditions(v) }},
+		encode: func(d *Definition) []byte { return basicConditions.encode(d.Unless) },
+		decode: func(d *Definition, v []byte) { d.Unless = basicConditions.decode(v) }},
+	{field: "When", tag: 13, fastPath: true, // instead of tag 11
+		encode: func(d *Definition) []byte { return extendedConditions.encode(d.When) },
+		decode: func(d *Definition, v []byte) { d.When = extendedConditions.decode(v) }},
+	{field: "Unless", tag: 14, fastPath: true, // instead of tag 12
+		encode: func(d *Definition) []byte { return extendedConditions.encode(d.Unless) },
+		decode: func(d *Definition, v []byte) { d.Unless = extendedConditions.decode(v) }},
 	{field: "Strict", tag: 20,
 		encode: func(d *Definition) []byte { return valueIf(d.Strict, "") },
 		decode: func(d *Definition, _ []byte) { d.Strict = true }},

@@ -114,7 +114,7 @@ func TestSettingsDefaultToTheSafeSide(t *testing.T) {
 func TestReleasedTagsKeepTheirSettings(t *testing.T) {
 	for tag, field := range map[uint64]string{
 		1: "Amount", 2: "InFlight", 3: "MaxRate", 4: "Exempt", 5: "PlanEntry", 6: "Window", 7: "Window", 8: "WarnMore", 9: "UnknownWords",
-		10: "Lockout", 11: "When", 12: "Unless", 20: "Strict",
+		10: "Lockout", 11: "When", 12: "Unless", 13: "When", 14: "Unless", 20: "Strict",
 	} {
 		if !slices.ContainsFunc(settings, func(s setting) bool { return s.tag == tag && s.field == field }) {
 			t.Errorf("tag %d is no longer that of %s", tag, field)

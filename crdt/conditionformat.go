@@ -1,0 +1,115 @@
+package crdt
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/openclaw/edge/crdt/wire"
+)
+
+// conditionFormat is an encoding of the setting When or Unless, in msgpack. A list uses the basic format if that can express it:
+//
+//	conditions: [condition…]
+//
+//	basic
+//	condition:  [[method…], [host…], [path…], [header…]]
+//	header:     [name, [value…]]
+//
+//	extended
+//	condition:  [[method…], [host…], [path…], [header…], [host expression…], [path expression…], [query…], [cookie…]]
+//	header, query, cookie: [name, [value…], [expression…]]
+type conditionFormat struct{ conditionLen, namedLen int }
+
+var (
+	basicConditions    = conditionFormat{4, 2}
+	extendedConditions = conditionFormat{8, 3}
+)
+
+func formatOf(conditions []Condition) conditionFormat {
+	if slices.ContainsFunc(conditions, func(c Condition) bool { return c.extended() }) {
+		return extendedConditions
+	}
+	return basicConditions
+}
+
+// extended reports whether the condition needs the extended format.
+func (c *Condition) extended() bool {
+	return len(c.Query)+len(c.Cookies)+len(c.HostExpressions)+len(c.PathExpressions) > 0 ||
+		slices.ContainsFunc(c.Headers, func(h HeaderCondition) bool { return len(h.Expressions) > 0 })
+}
+
+// encode returns nil if there are no conditions, or if they use the other format.
+func (f conditionFormat) encode(conditions []Condition) []byte {
+	if len(conditions) == 0 || formatOf(conditions) != f {
+		return nil
+	}
+	var buf bytes.Buffer
+	e := msgpack.NewEncoder(&buf)
+	list := func(values []string) {
+		e.EncodeArrayLen(len(values))
+		for _, value := range values {
+			e.EncodeString(value)
+		}
+	}
+	named := func(all []HeaderCondition) {
+		e.EncodeArrayLen(len(all))
+		for _, h := range all {
+			e.EncodeArrayLen(f.namedLen)
+			e.EncodeString(h.Name)
+			if list(h.Values); f == extendedConditions {
+				list(h.Expressions)
+			}
+		}
+	}
+	e.EncodeArrayLen(len(conditions))
+	for _, c := range conditions {
+		e.EncodeArrayLen(f.conditionLen)
+		list(c.Methods)
+		list(c.Hosts)
+		list(c.Paths)
+		if named(c.Headers); f == extendedConditions {
+			list(c.HostExpressions)
+			list(c.PathExpressions)
+			named(c.Query)
+			named(c.Cookies)
+		}
+	}
+	return buf.Bytes()
+}
+
+// decode is the reverse of encode. It returns nil for a malformed value.
+func (f conditionFormat) decode(b []byte) (conditions []Condition) {
+	r := wire.NewReader(b)
+	list := func(maxText int) (values []string) {
+		for n := r.Array(MaxConditionValues); n > 0 && r.Err() == nil; n-- {
+			values = append(values, string(r.String(1, maxText)))
+		}
+		return values
+	}
+	named := func() (all []HeaderCondition) {
+		for n := r.Array(MaxConditionHeaders); n > 0 && r.Err() == nil; n-- {
+			r.Tuple(f.namedLen)
+			h := HeaderCondition{Name: string(r.String(1, MaxName)), Values: list(MaxConditionText)}
+			if f == extendedConditions {
+				h.Expressions = list(maxExpressionText)
+			}
+			all = append(all, h)
+		}
+		return all
+	}
+	for n := r.Array(MaxConditions); n > 0 && r.Err() == nil; n-- {
+		r.Tuple(f.conditionLen)
+		c := Condition{Methods: list(MaxConditionText), Hosts: list(MaxConditionText), Paths: list(MaxConditionText), Headers: named()}
+		if f == extendedConditions {
+			c.HostExpressions, c.PathExpressions = list(maxExpressionText), list(maxExpressionText)
+			c.Query, c.Cookies = named(), named()
+		}
+		conditions = append(conditions, c)
+	}
+	if r.Err() != nil {
+		return nil
+	}
+	return conditions
+}
