@@ -30,7 +30,7 @@ var layers = map[string][]string{
 
 	"gossip/protocol": {},
 
-	"node/api":       {"node/internal/key", "node/internal/forwarded"},
+	"node/api":       {"node/internal/key", "node/internal/forwarded", "node/internal/param"},
 	"node/config":    {"node/internal/key", "crdt/...", "gossip", "persist/...", "node/api"},
 	"node/access":    {"node/api", "node/config"},
 	"node/refill":    {"crdt/...", "gossip"},
@@ -75,7 +75,8 @@ var layers = map[string][]string{
 	"node/internal/key":             {},
 	"node/internal/forwarded":       {"node/internal/key"},
 	"node/internal/plancsv":         {"crdt", "node/api"},
-	"node/internal/match":           {"crdt", "node/api"},
+	"node/internal/match":           {"crdt", "node/api", "node/internal/param"},
+	"node/internal/param":           {},
 	"node/internal/inbound":         {"node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/webhook":         {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/refill", "node/reserve"},
 	"node/internal/model":           {},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/param"
 )
 
 // A take may describe the HTTP request that it is for, so that the node can evaluate conditions and find keys. The client sends only the
@@ -40,6 +41,10 @@ const (
 	AttrClient  = "client"   // the client's IP address, if the application has proxy settings of its own
 	AttrAppHost = "app_host" // the host, if it differs from AttrHost
 	AttrAppPath = "app_path" // a path that a router sees, if it differs from AttrPath; may be repeated
+
+	// AttrRaw, followed by an attribute that starts with AttrQuery or AttrCookie, has the undecoded pairs that an application may read as that
+	// parameter. It is cut at 1024 bytes, and is omitted if they are spelled plainly. A node never asks for it.
+	AttrRaw = "raw_"
 )
 
 // Describe returns the value of HeaderRequest for a request, with the peer's address and the named attributes. autoKeys sets AttrKeys.
@@ -56,6 +61,9 @@ func Describe(r *http.Request, attributes []string, autoKeys bool) string {
 			form[name] = values
 		} else if !form.Has(name) {
 			form.Set(name, "")
+		}
+		if raw, unusual := rawOf(r, name); unusual {
+			form.Set(AttrRaw+name, raw)
 		}
 	}
 	if path := forwarded.RoutePath(r); path != "" && form.Has(AttrPath) {
@@ -81,6 +89,17 @@ func attributeOf(r *http.Request, attribute string) []string {
 		return AppendCookieValues(nil, r.Header["Cookie"], name)
 	}
 	return nil
+}
+
+func rawOf(r *http.Request, attribute string) (raw string, unusual bool) {
+	if name, ok := strings.CutPrefix(attribute, AttrQuery); ok {
+		_, query, _ := strings.Cut(Target(r), "?")
+		return param.RawQuery(query, name)
+	}
+	if name, ok := strings.CutPrefix(attribute, AttrCookie); ok {
+		return param.RawCookies(r.Header["Cookie"], name)
+	}
+	return "", false
 }
 
 // Target returns the path and query of a request as its client sent them, before any handler rewrote the URL.

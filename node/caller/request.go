@@ -49,6 +49,9 @@ func Described(description string) (Request, error) {
 // Has reports whether an attribute of api.Describe was supplied. Only a described request can lack one.
 func (r *Request) Has(attribute string) bool { return r.http != nil || r.form.Has(attribute) }
 
+// Description returns the fields of a described request, and nil for any other. The result must not be changed.
+func (r *Request) Description() url.Values { return r.form }
+
 // AutoKeys reports whether the description leaves the choice of keys to the node.
 func (r *Request) AutoKeys() bool { return r.form.Get(api.AttrKeys) == "auto" }
 

@@ -45,6 +45,7 @@ func adviceCases() (cases []string) {
 		"when: «[]»", "when: «{}»", "unless: «null»", "when: {method: «GET POST»}", "when: {host: «a.example:80»}", "when: {path: «login»}",
 		"when: {path: «/a**»}", `when: {path: «"/a?b"»}`, "when: {path: «/a%2Fb»}", `when: {path: «"/users/:id"»}`, "when: {header: «{}»}",
 		"when: {header: «X Y»}", "when: {header: {X-Version: «2»}}", "key: {query: «a b»}", "key: {query: api_key, «»}", "key: {cookie: session, «»}",
+		`when: {header: {A: «"*bot*"»}}`, `when: {query: «{matches: "^a"}»}`, "when: {cookie: {a: «{}»}}", `when: {path: «"^/a"»}`, `when: {path: «"/**/*.{js,css}"»}`,
 		"warn_at: «80»", "warn_at: [50%, «80»]", "warn_at: «[]»",
 		"time_zone: «Berlin»", "«starts: 17»", "«sized_by: caller»", "«backup: {capacity: 1, refill_rate: 1}»",
 		"on_partition: «maybe»", "shadow: «1»", "ttl: «10»", "«shadw»: true",

@@ -17,14 +17,16 @@ import (
 type conditionSchema struct {
 	position
 	Method lenient[valueList]    `yaml:"method" items:"1..64" doc:"HTTP method. 'GET' does not include 'HEAD'."`
-	Host   lenient[valueList]    `yaml:"host" items:"1..64" doc:"Host name without a port. '*.example.com' matches all subdomains, and must be quoted."`
-	Path   lenient[valueList]    `yaml:"path" items:"1..64" doc:"Path pattern of up to 256 bytes. '*' matches any text within a segment, and '**' any number of segments."`
-	Header lenient[headerSchema] `yaml:"header" doc:"Up to 16 request headers, all of which must match. A name or a list of names requires a value that is not empty. A mapping such as '{X-Tier: free, X-Region: [eu, us]}' requires one of the given values."`
+	Host   lenient[matcherList]  `yaml:"host" items:"1..64" doc:"Host name without a port. '*.example.com' matches all subdomains, and must be quoted. '{matches: REGEXP}' takes a Go regular expression of up to 512 bytes."`
+	Path   lenient[matcherList]  `yaml:"path" items:"1..64" doc:"Path pattern of up to 256 bytes. '*' matches any text within a segment, and '**' any number of segments. '{matches: REGEXP}' takes a Go regular expression of up to 512 bytes."`
+	Header lenient[headerSchema] `yaml:"header" doc:"Up to 16 request headers, all of which must match. A name or a list of names requires a value that is not empty. A mapping such as '{X-Tier: free, X-Region: [eu, us]}' requires one of the given values, each of which may be '{matches: REGEXP}'."`
+	Query  lenient[headerSchema] `yaml:"query" doc:"Up to 16 query parameters, all of which must match. It has the forms of 'header'."`
+	Cookie lenient[headerSchema] `yaml:"cookie" doc:"Up to 16 cookies, all of which must match. It has the forms of 'header'."`
 }
 
 type valueList = oneOrMore[at[string]]
 
-// headerSchema stands for the two forms of header: a valueList of names, or a mapping from names to valueLists.
+// headerSchema stands for the two forms of header, query and cookie: a valueList of names, or a mapping from names to matcherLists.
 type headerSchema struct{}
 
 // conditions reads when or unless.
@@ -50,25 +52,31 @@ func (r *reader) conditions(setting *lenient[oneOrMore[conditionSchema]], path s
 		}
 		all = append(all, r.condition(&list[i], at))
 	}
+	if len(r.problems) == before {
+		if err := crdt.CheckExpressionTotal(all); err != nil {
+			r.fail(setting.pos(), "%s: %v", path, err)
+		}
+	}
 	return all
 }
 
-func (r *reader) condition(c *conditionSchema, path string) crdt.Condition {
-	if !c.Method.isSet() && !c.Host.isSet() && !c.Path.isSet() && !c.Header.isSet() {
-		r.fail(c.position, "%s: empty; add a method, host, path or header, as in `{path: /login}`", path)
+func (r *reader) condition(c *conditionSchema, path string) (out crdt.Condition) {
+	if !c.Method.isSet() && !c.Host.isSet() && !c.Path.isSet() && !c.Header.isSet() && !c.Query.isSet() && !c.Cookie.isSet() {
+		r.fail(c.position, "%s: empty; add a method, host, path, header, query or cookie, as in `{path: /login}`", path)
 	}
-	return crdt.Condition{
-		Methods: r.values(c.Method.node, path+".method", func(a at[string]) (string, error) {
-			method := strings.ToUpper(a.value)
-			return method, crdt.CheckMethod(method)
-		}),
-		Hosts: r.values(c.Host.node, path+".host", func(a at[string]) (string, error) {
-			host := strings.TrimSuffix(strings.ToLower(a.value), ".")
-			return host, crdt.CheckHost(host)
-		}),
-		Paths:   r.values(c.Path.node, path+".path", func(a at[string]) (string, error) { return r.pathPattern(a, path+".path") }),
-		Headers: r.headerConditions(c.Header.node, path+".header"),
-	}
+	out.Methods = r.values(c.Method.node, path+".method", func(a at[string]) (string, error) {
+		method := strings.ToUpper(a.value)
+		return method, crdt.CheckMethod(method)
+	})
+	out.Hosts, out.HostExpressions = r.matchers(c.Host.node, path+".host", func(a at[string]) (string, error) {
+		host := strings.TrimSuffix(strings.ToLower(a.value), ".")
+		return host, crdt.CheckHost(host)
+	})
+	out.Paths, out.PathExpressions = r.matchers(c.Path.node, path+".path", func(a at[string]) (string, error) { return r.pathPattern(a, path+".path") })
+	out.Headers = r.namedConditions(c.Header.node, headerField, path)
+	out.Query = r.namedConditions(c.Query.node, queryField, path)
+	out.Cookies = r.namedConditions(c.Cookie.node, cookieField, path)
+	return out
 }
 
 // values reads a value or a list of values, and returns their canonical forms, sorted. n is nil if the file does not have the setting.
@@ -109,49 +117,80 @@ func (r *reader) pathPattern(a at[string], path string) (string, error) {
 	}
 	segments := strings.FieldsFunc(api.Unescape(a.value), func(r rune) bool { return r == '/' })
 	pattern := "/" + strings.Join(segments, "/")
-	if i := slices.IndexFunc(segments, func(s string) bool { return s[0] == ':' || s[0] == '{' }); i >= 0 {
-		placeholder := segments[i]
+	if i := slices.IndexFunc(segments, placeholder.MatchString); i >= 0 {
+		written := segments[i]
 		segments[i] = "*"
-		r.warn(a.pos, "%s: %s matches only that exact text; to match any segment, use `/%s`", path, placeholder, strings.Join(segments, "/"))
+		r.warn(a.pos, "%s: %s matches only that exact text; to match any segment, use `/%s`", path, written, strings.Join(segments, "/"))
+	} else if pathLooksLikeExpression(pattern) {
+		r.warnOfPattern(a, path, pathExpression(pattern))
 	}
 	return pattern, crdt.CheckPath(pattern)
 }
 
-func (r *reader) headerConditions(n ast.Node, path string) (all []crdt.HeaderCondition) {
+// namedField is header, query or cookie.
+type namedField struct {
+	kind, plural       string
+	example, withValue string
+	canonical          func(at[string]) (string, error) // of a name
+}
+
+var (
+	headerField = namedField{"header", "headers", "X-User-ID", "{X-Tier: free}", conditionHeader}
+	queryField  = namedField{"query", "query parameters", "q", "{format: csv}", conditionParameter}
+	cookieField = namedField{"cookie", "cookies", "session", "{tier: free}", conditionParameter}
+)
+
+func (r *reader) namedConditions(n ast.Node, f namedField, parent string) (all []crdt.HeaderCondition) {
+	path := join(parent, f.kind)
 	switch n.(type) {
 	case nil:
 		return nil
 	case *ast.MappingNode, *ast.MappingValueNode:
-		if all = r.headerValues(n, path); len(all) == 0 {
-			r.fail(positionOf(n.GetToken()), "%s: empty; use a name, such as `X-User-ID`, or names with values, such as `{X-Tier: free}`", path)
+		if all = r.namedValues(n, f, path); len(all) == 0 {
+			r.fail(positionOf(n.GetToken()), "%s: empty; use a name, such as `%s`, or names with values, such as `%s`", path, f.example, f.withValue)
 		}
 	default:
-		for _, name := range r.values(n, path, conditionHeader) {
+		for _, name := range r.values(n, path, f.canonical) {
 			all = append(all, crdt.HeaderCondition{Name: name})
 		}
 	}
 	if len(all) > crdt.MaxConditionHeaders {
-		r.fail(positionOf(n.GetToken()), "%s: has %d headers; the maximum is %d", path, len(all), crdt.MaxConditionHeaders)
+		r.fail(positionOf(n.GetToken()), "%s: has %d %s; the maximum is %d", path, len(all), f.plural, crdt.MaxConditionHeaders)
 	}
 	return all
 }
 
-// headerValues reads the mapping form of header.
-func (r *reader) headerValues(n ast.Node, path string) (all []crdt.HeaderCondition) {
+// namedValues reads the mapping form of header, query or cookie.
+func (r *reader) namedValues(n ast.Node, f namedField, path string) (all []crdt.HeaderCondition) {
 	seen := map[string]bool{}
-	for _, e := range (&lenient[mapping[lenient[valueList]]]{n}).decode(r, path) {
-		name, err := conditionHeader(e.Name)
+	for _, e := range (&lenient[mapping[lenient[matcherList]]]{n}).decode(r, path) {
+		name, err := f.canonical(e.Name)
 		if err != nil {
 			r.fail(e.Name.pos, "%s: invalid name %q; %v", path, e.Name.value, err)
 		} else if seen[name] {
 			r.fail(e.Name.pos, "%s: %s appears twice; put its values in one list", path, e.Name.value)
 		}
 		seen[name] = true
-		values := r.values(e.Value.node, join(path, e.Name.value), func(a at[string]) (string, error) { return a.value, crdt.CheckHeaderValue(a.value) })
-		all = append(all, crdt.HeaderCondition{Name: name, Values: values})
+		h, place := crdt.HeaderCondition{Name: name}, join(path, e.Name.value)
+		h.Values, h.Expressions = r.matchers(e.Value.node, place, func(a at[string]) (string, error) {
+			if name == "matches" && valueLooksLikePattern(f, name, a.value) {
+				r.warn(a.pos, "%s: matches is read as a name here; write `{%s: {matches: 'REGEXP'}}`", place, f.example)
+			} else if valueLooksLikePattern(f, name, a.value) {
+				r.warnOfPattern(a, place, valueExpression(a.value))
+			}
+			return a.value, crdt.CheckHeaderValue(a.value)
+		})
+		all = append(all, h)
 	}
 	slices.SortFunc(all, func(a, b crdt.HeaderCondition) int { return cmp.Compare(a.Name, b.Name) })
 	return all
+}
+
+func conditionParameter(a at[string]) (string, error) {
+	if !parameterName.MatchString(a.value) {
+		return a.value, errors.New("use 1 to 64 letters, digits, dashes, underscores, dots or brackets, such as `user_id`")
+	}
+	return a.value, nil
 }
 
 // conditionHeader returns a header's name in lower case.

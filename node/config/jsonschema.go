@@ -96,7 +96,9 @@ func (s setting) schemaOf(t reflect.Type) jsonSchema {
 	case reflect.TypeFor[crdt.Rate]():
 		return scalarSchema("number", ratePattern).with(jsonSchema{"exclusiveMinimum": 0, "maximum": crdt.MaxRate, "examples": []any{10, "600/m"}})
 	case reflect.TypeFor[headerSchema]():
-		return anyOf(s.schemaOf(reflect.TypeFor[valueList]()), s.schemaOf(reflect.TypeFor[mapping[valueList]]()))
+		return anyOf(s.schemaOf(reflect.TypeFor[valueList]()), s.schemaOf(reflect.TypeFor[mapping[matcherList]]()))
+	case reflect.TypeFor[matcherSchema]():
+		return anyOf(jsonSchema{"type": "string"}, objectSchema(reflect.TypeFor[expressionSchema]()).with(jsonSchema{"type": "object"}))
 	case reflect.TypeFor[percent]():
 		return scalarSchema("number", percentPattern).with(jsonSchema{"minimum": 0.01, "exclusiveMaximum": 1, "examples": []any{"80%"}})
 	case reflect.TypeFor[crdt.Interval]():

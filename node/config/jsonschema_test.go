@@ -91,6 +91,8 @@ func TestSchemaAndReaderAgreeOnValues(t *testing.T) {
 		{"limits: [{name: a, capacity: 9, window: day, key: ?}]", []string{"ip", "{ip: true}", "[ip, {path: 2}]", `{header: A, hash: "true"}`}, []string{"[]", "7", "{path: 17}", "[ip, {path: 1}, {path: 2}, {path: 3}]"}},
 		{"limits: [{name: a, capacity: 9, window: day, key: ip, exempt: ?}]", []string{"10.0.0.0/8", "[10.0.0.0/8]", "[]"}, []string{"7"}},
 		{"limits: [{name: a, capacity: 9, window: day, on_partition: ?}]", []string{"share", "Open"}, []string{"maybe", "opened"}},
+		{"limits: [{name: a, capacity: 9, window: day, when: {path: ?}}]", []string{"/a", "{matches: a}", "{matches: [a, b]}", "[/a, {matches: b}]"}, []string{"{}", "{match: a}", "{matches: []}", "{matches: 1}"}},
+		{"limits: [{name: a, capacity: 9, window: day, when: {query: ?}}]", []string{"a", "[a, b]", "{a: b}", "{a: [b, {matches: c}]}"}, []string{"1", "{a: {b: c}}", "[{matches: a}]"}},
 		{oneLimit + "keys: {k: ?}", []string{"{header: A}"}, []string{"ip", "[{ip: true}]"}},
 		{oneLimit + "groups: {g: ?}", []string{"[a]"}, []string{"a", "[]"}},
 		{oneLimit + "plans: {p: ?}", []string{"{}", "null", "{a: 5}", "{a: 5k}", "{a: {capacity: 5}}", "{a: 0}", "{a: unlimited}"}, []string{"5", "{a: lots}"}},

@@ -101,6 +101,7 @@ func typeName(s setting, t reflect.Type) string {
 		reflect.TypeFor[time.Duration](): "duration", reflect.TypeFor[crdt.Rate](): "rate", reflect.TypeFor[crdt.Interval](): "window",
 		reflect.TypeFor[capacity](): "`unlimited` or integer", reflect.TypeFor[percent](): "percentage", reflect.TypeFor[keySchema](): "key source",
 		reflect.TypeFor[conditionSchema](): "condition", reflect.TypeFor[headerSchema](): "string, list or mapping",
+		reflect.TypeFor[matcherSchema](): "string or mapping",
 	}[t]
 	if low, high, ok := boundsOf(s.Tag, "range"); ok {
 		return fmt.Sprintf("%s, %s to %s", name, low, high)

@@ -90,6 +90,7 @@ components:
         | `app_path`, `app_host` | The path and host that the application's framework sees, where they differ. `app_path` may be repeated. The node never asks for these. |
         | `header.NAME` | The value of a header. `NAME` is in lower case. |
         | `query.NAME`, `cookie.NAME` | The decoded value of a query parameter or cookie. |
+        | `raw_query.NAME`, `raw_cookie.NAME` | The undecoded pairs that an application may read as it, such as `q[]=a&Q=b`, cut at 1024 bytes. Conditions then read these instead. Omit it if each pair is `NAME=` followed by letters, digits or `_.~-`. The node never asks for these. |
 
         Send an empty value for an attribute that the request lacks, and repeat the field for one that it repeats. Unknown fields are ignored.
 

@@ -3,6 +3,7 @@ package match
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -44,10 +45,14 @@ func inWords(conditions []condition) (all []string) {
 
 // words returns what a clause looks at, and what it requires.
 func (c *clause) words() (subject, want string) {
-	if subject = c.attribute(); c.field == headerField {
-		subject = "header " + c.header
+	if subject = c.attribute; c.name != "" {
+		subject = [...]string{headerField: "header ", queryField: "query parameter ", cookieField: "cookie "}[c.field] + c.name
 	}
-	return subject, cmp.Or(strings.Join(c.values, " or "), "present")
+	alternatives := slices.Clone(c.values)
+	for _, e := range c.expressions {
+		alternatives = append(alternatives, "matched by "+e.source)
+	}
+	return subject, cmp.Or(strings.Join(alternatives, " or "), "present")
 }
 
 // explain describes the first condition that matches, or else why each one fails.
@@ -83,7 +88,9 @@ func (c *clause) describe(req *Request) string {
 		req.parsePath()
 		known = req.ordinary || req.readings != nil
 	case headerField:
-		_, known = req.header(c.header)
+		_, known = req.header(c.name)
+	default:
+		known = c.parameterIsKnown(req)
 	}
 	switch o := c.evaluate(req); {
 	case !known:

@@ -7,6 +7,8 @@
 //	request.go   the attributes of a request, each parsed at most once
 //	readings.go  the ways in which servers interpret an unusual path
 //	pattern.go   path patterns
+//	regexp.go    regular expressions
+//	values.go    the values of headers, query parameters and cookies
 //	explain.go   the evaluation in words
 package match
 
@@ -30,10 +32,14 @@ type condition []clause
 
 // clause is one field of a condition. It matches if one of its values does.
 type clause struct {
-	field    field
-	header   string    // canonical
-	values   []string  // none: the header must be present
-	patterns []pattern // the compiled values of a path clause
+	field       field
+	name        string       // of a query parameter or cookie, or the canonical one of a header
+	attribute   string       // its name in a request description
+	raw         string       // the same for the raw form of a query parameter or cookie
+	values      []string     // none, and no expressions: it must be present
+	patterns    []pattern    // the compiled values of a path clause
+	expressions []expression // further alternatives
+	isKey       bool         // the limit is keyed by the same header, query parameter or cookie
 }
 
 type field uint8
@@ -43,6 +49,8 @@ const (
 	hostField
 	pathField
 	headerField
+	queryField
+	cookieField
 )
 
 // outcome is the result of a clause.
@@ -69,45 +77,58 @@ func Compile(d *crdt.Definition) *Rule {
 	if !d.Conditional() {
 		return nil
 	}
-	r := &Rule{when: compile(d.When), unless: compile(d.Unless)}
+	_, places := d.KeyNames()
+	r := &Rule{when: compile(d.When, places), unless: compile(d.Unless, places)}
 	for _, c := range slices.Concat(slices.Concat(r.when, r.unless)...) {
-		r.needs = append(r.needs, c.attribute())
+		r.needs = append(r.needs, c.attribute)
 	}
 	slices.Sort(r.needs)
 	r.needs = slices.Compact(r.needs)
 	return r
 }
 
-func compile(conditions []crdt.Condition) (all []condition) {
+// compile returns the clauses of each condition. places are the parts of the limit's key, such as query=user,hash.
+func compile(conditions []crdt.Condition, places []string) (all []condition) {
 	for _, c := range conditions {
 		var clauses condition
 		if len(c.Methods) > 0 {
-			clauses = append(clauses, clause{field: methodField, values: c.Methods})
+			clauses = append(clauses, clause{field: methodField, attribute: api.AttrMethod, values: c.Methods})
 		}
-		if len(c.Hosts) > 0 {
-			clauses = append(clauses, clause{field: hostField, values: c.Hosts})
+		if len(c.Hosts)+len(c.HostExpressions) > 0 {
+			clauses = append(clauses, clause{field: hostField, attribute: api.AttrHost, values: c.Hosts, expressions: compileExpressions(c.HostExpressions, hostField)})
 		}
-		if len(c.Paths) > 0 {
-			path := clause{field: pathField, values: c.Paths}
+		if len(c.Paths)+len(c.PathExpressions) > 0 {
+			path := clause{field: pathField, attribute: api.AttrPath, values: c.Paths, expressions: compileExpressions(c.PathExpressions, pathField)}
 			for _, text := range c.Paths {
 				path.patterns = append(path.patterns, compilePattern(text))
 			}
 			clauses = append(clauses, path)
 		}
-		for _, h := range c.Headers {
-			clauses = append(clauses, clause{field: headerField, header: textproto.CanonicalMIMEHeaderKey(h.Name), values: h.Values})
+		for i, named := range [][]crdt.HeaderCondition{c.Headers, c.Query, c.Cookies} {
+			for _, h := range named {
+				clauses = append(clauses, compileNamed(headerField+field(i), h, places))
+			}
 		}
 		all = append(all, clauses)
 	}
 	return all
 }
 
-// attribute returns the name of the clause's attribute in a request description.
-func (c *clause) attribute() string {
-	if c.field == headerField {
-		return api.AttrHeader + strings.ToLower(c.header)
+// compileNamed returns the clause for a header, a query parameter or a cookie.
+func compileNamed(f field, h crdt.HeaderCondition, places []string) clause {
+	prefix := [...]string{headerField: api.AttrHeader, queryField: api.AttrQuery, cookieField: api.AttrCookie}[f]
+	c := clause{field: f, name: h.Name, attribute: prefix + h.Name, values: h.Values, expressions: compileExpressions(h.Expressions, f)}
+	if f == headerField {
+		c.name = textproto.CanonicalMIMEHeaderKey(h.Name)
+	} else {
+		c.raw = api.AttrRaw + c.attribute
 	}
-	return [...]string{api.AttrMethod, api.AttrHost, api.AttrPath}[c.field]
+	c.isKey = slices.ContainsFunc(places, func(place string) bool {
+		place, _, _ = strings.Cut(place, ",")
+		place = strings.Replace(place, "=", ".", 1)
+		return place == c.attribute || f == headerField && strings.EqualFold(place, c.attribute)
+	})
+	return c
 }
 
 // Needs returns the attributes that the rule reads, by their names in a request description. The result must not be changed.
@@ -118,7 +139,7 @@ func (r *Rule) Needs() []string {
 	return r.needs
 }
 
-// Applies reports whether the limit applies to a request. It allocates only for an unusual path or an upper-case host.
+// Applies reports whether the limit applies to a request. It allocates only for an unusual path, an upper-case host or an encoded value.
 func (r *Rule) Applies(req *Request) bool {
 	return r == nil || (r.when == nil || anyReaches(r.when, req, uncertain)) && !anyReaches(r.unless, req, yes)
 }
@@ -163,8 +184,10 @@ func (c *clause) evaluate(req *Request) outcome {
 			}
 		}
 		return no
+	case queryField, cookieField:
+		return c.matchParameter(req)
 	}
-	return c.matchHeader(req.header(c.header))
+	return c.matchValues(req.header(c.name))
 }
 
 func (c *clause) matchMethod(method string) outcome {
@@ -182,23 +205,26 @@ func (c *clause) matchHost(host string) outcome {
 			return yes
 		}
 	}
-	return outcomeOf(host == "", false)
+	if host == "" || c.expressions != nil && len(host) > maxValue {
+		return uncertain
+	}
+	return c.matchExpressions(host)
 }
 
 func (c *clause) matchPath(req *Request) outcome {
 	if req.parsePath(); req.ordinary {
-		return c.matchReading(req.segments[:req.depth])
+		return c.matchReading(req.segments[:req.depth], req)
 	}
 	some, all := len(req.readings) == 0, len(req.readings) > 0
 	for _, segments := range req.readings {
-		o := c.matchReading(segments)
+		o := c.matchReading(segments, req)
 		some, all = some || o != no, all && o == yes
 	}
 	return outcomeOf(some, all)
 }
 
 // matchReading is uncertain if the path matches only when case is ignored.
-func (c *clause) matchReading(segments []string) (o outcome) {
+func (c *clause) matchReading(segments []string, req *Request) (o outcome) {
 	for i := range c.patterns {
 		if p := &c.patterns[i]; p.matches(segments, true) {
 			if o = uncertain; p.matches(segments, false) {
@@ -206,17 +232,8 @@ func (c *clause) matchReading(segments []string) (o outcome) {
 			}
 		}
 	}
+	if c.expressions != nil {
+		return max(o, c.matchPathExpressions(segments, req.endsInSlash()))
+	}
 	return o
-}
-
-func (c *clause) matchHeader(values []string, known bool) outcome {
-	if !known {
-		return uncertain
-	}
-	some, all := false, true
-	for _, value := range values {
-		ok := value != "" && (len(c.values) == 0 || slices.Contains(c.values, value))
-		some, all = some || ok, all && ok
-	}
-	return outcomeOf(some, all)
 }

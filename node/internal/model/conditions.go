@@ -3,6 +3,7 @@ package model
 import (
 	"net/url"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -11,6 +12,7 @@ import (
 type Attributes struct {
 	Method, Host, Path string            // "": not supplied
 	Headers            map[string]string // no entry: not supplied; "": the request lacks it
+	Query, Cookies     map[string]string // the same; the query is supplied only with the path
 }
 
 // Condition is one entry of when or unless. All its fields must match, each with any of its values.
@@ -18,6 +20,11 @@ type Condition struct {
 	Methods, Hosts, Paths []string
 	Present               []string            // headers that must not be empty
 	Equal                 map[string][]string // by header
+	Query, Cookies        map[string][]string // by name; no values: it must not be empty
+
+	// Regular expressions. Those for the host and the path are further alternatives to Hosts and Paths.
+	HostExpression, PathExpression string
+	HeaderExpressions              map[string]string
 }
 
 // AppliesTo reports whether the limit takes part in a request. An attribute that was not supplied never lets a request skip it.
@@ -32,11 +39,24 @@ func (l Limit) AppliesTo(a *Attributes) bool {
 }
 
 func (c Condition) matches(a *Attributes, ifMissing bool) bool {
-	field := func(patterns []string, value string, matches func(pattern, value string) bool) bool {
-		if patterns == nil || value == "" {
-			return patterns == nil || ifMissing
+	field := func(patterns []string, expression, value string, matches func(pattern, value string) bool) bool {
+		if unset := patterns == nil && expression == ""; unset || value == "" {
+			return unset || ifMissing
 		}
-		return slices.ContainsFunc(patterns, func(pattern string) bool { return matches(pattern, value) })
+		return expression != "" && regexp.MustCompile(expression).MatchString(value) ||
+			slices.ContainsFunc(patterns, func(pattern string) bool { return matches(pattern, value) })
+	}
+	query := a.Query
+	if a.Path == "" {
+		query = nil
+	}
+	if !matchesParameters(c.Query, query, ifMissing) || !matchesParameters(c.Cookies, a.Cookies, ifMissing) {
+		return false
+	}
+	for name, expression := range c.HeaderExpressions {
+		if value, supplied := a.Headers[name]; !regexp.MustCompile(expression).MatchString(value) && (supplied || !ifMissing) {
+			return false
+		}
 	}
 	for name, values := range c.Equal {
 		if value, supplied := a.Headers[name]; !slices.Contains(values, value) && (supplied || !ifMissing) {
@@ -48,19 +68,36 @@ func (c Condition) matches(a *Attributes, ifMissing bool) bool {
 			return false
 		}
 	}
-	return field(c.Methods, a.Method, strings.EqualFold) && field(c.Hosts, a.Host, matchesHost) && field(c.Paths, a.Path, matchesPath)
+	host, _, _ := strings.Cut(strings.ToLower(a.Host), ":")
+	return field(c.Methods, "", a.Method, strings.EqualFold) && field(c.Hosts, c.HostExpression, host, matchesHost) &&
+		field(c.Paths, c.PathExpression, servedPath(a.Path), matchesPath)
+}
+
+func matchesParameters(wanted map[string][]string, sent map[string]string, ifMissing bool) bool {
+	for name, values := range wanted {
+		value, supplied := sent[name]
+		if matches := value != "" && (values == nil || slices.Contains(values, value)); !matches && (supplied || !ifMissing) {
+			return false
+		}
+	}
+	return true
 }
 
 func matchesHost(pattern, host string) bool {
-	host, _, _ = strings.Cut(strings.ToLower(host), ":")
 	matched, _ := path.Match(pattern, host)
 	return matched
 }
 
-// matchesPath compares a pattern with the path that the most lenient server would serve.
-func matchesPath(pattern, requested string) bool {
+// servedPath returns the path that the most lenient server would serve.
+func servedPath(requested string) string {
+	if requested == "" {
+		return ""
+	}
 	decoded, _ := url.PathUnescape(requested)
-	cleaned := path.Clean(strings.ToLower(decoded))
+	return path.Clean(strings.ToLower(decoded))
+}
+
+func matchesPath(pattern, cleaned string) bool {
 	if prefix, ok := strings.CutSuffix(pattern, "/**"); ok {
 		return strings.HasPrefix(cleaned+"/", prefix+"/")
 	}

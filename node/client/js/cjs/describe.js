@@ -4,6 +4,8 @@ exports.below = exports.maxDescription = void 0;
 exports.describe = describe;
 const address_js_1 = require("./address.js");
 exports.maxDescription = 8000;
+const maxRaw = 1024;
+const maxPairs = 1000;
 function describe(request, needs, autoKeys) {
     let form = `${autoKeys ? "keys=auto&" : ""}peer=${escape((0, address_js_1.plainAddress)(request.peer))}`;
     if (request.client && autoKeys)
@@ -17,6 +19,9 @@ function describe(request, needs, autoKeys) {
         for (const view of appViews(request, name))
             if (view && view !== values[0])
                 form += `&app_${name}=${escape(view)}`;
+        const raw = rawPairs(request, name);
+        if (raw)
+            form += `&raw_${escape(name)}=${escape(raw)}`;
     }
     return form;
 }
@@ -57,6 +62,29 @@ function cookieValues(headers, name) {
     const pairs = headers.flatMap((header) => header.split(";")).map((pair) => cut(pair, "=").map(trim));
     return pairs.filter(([key]) => unescape(key) === name).map(([, value]) => unescape(value.replace(/^"(.*)"$/s, "$1")));
 }
+function rawPairs({ target, header }, attribute) {
+    const [kind, name] = cut(attribute, ".");
+    if (kind !== "query" && kind !== "cookie")
+        return "";
+    const inQuery = kind === "query";
+    const query = cut(target, "?")[1];
+    const all = inQuery ? query.split("&") : header("cookie").join(";").split(";").map(trim);
+    const pairs = all.filter((pair) => {
+        const later = pair.split(inQuery ? /[;#]/ : /[, \t]/).slice(1).filter((piece) => piece.includes("="));
+        return [pair, ...later].some((piece) => isAlias(cut(piece, "=")[0], name));
+    });
+    if (inQuery && pairs.length > 0 && (query.includes("#") || all.length > maxPairs))
+        pairs.unshift("#");
+    const plain = pairs.every((pair) => pair.startsWith(`${name}=`) && /^[\w.~-]+$/.test(pair.slice(name.length + 1)));
+    return plain ? "" : pairs.join(inQuery ? "&" : ";").slice(0, maxRaw);
+}
+function isAlias(key, name) {
+    const stem = name.replace(/\[\]$/, "");
+    const text = unescape(key.replaceAll("+", " ")).replace(padding, "");
+    return fold(text.slice(0, stem.length)) === fold(stem) && (text.length === stem.length || padding.test(text[stem.length]));
+}
+const padding = /^(?:[^!-~]|[[\]#])+/;
+const fold = (text) => text.toLowerCase().replace(/[ .[]/g, "_");
 function cut(text, separator) {
     const at = text.indexOf(separator);
     return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + separator.length)];

@@ -6,6 +6,9 @@ import { plainAddress } from "./address.js";
 /** The maximum length of a description. */
 export const maxDescription = 8000;
 
+const maxRaw = 1024; // bytes of the undecoded pairs of one parameter
+const maxPairs = 1000; // of a query; some servers ignore further ones
+
 /**
  * @typedef {object} Incoming  An HTTP request, independent of the framework.
  * @property {string} peer  The address of the connection, or "". That of a Unix socket is 127.0.0.1.
@@ -27,6 +30,8 @@ export function describe(request, needs, autoKeys) {
     const values = attribute(request, name);
     for (const value of values.length > 0 ? values : [""]) form += `&${escape(name)}=${escape(value)}`;
     for (const view of appViews(request, name)) if (view && view !== values[0]) form += `&app_${name}=${escape(view)}`;
+    const raw = rawPairs(request, name);
+    if (raw) form += `&raw_${escape(name)}=${escape(raw)}`;
   }
   return form;
 }
@@ -77,6 +82,38 @@ function cookieValues(headers, name) {
   const pairs = headers.flatMap((header) => header.split(";")).map((pair) => cut(pair, "=").map(trim));
   return pairs.filter(([key]) => unescape(key) === name).map(([, value]) => unescape(value.replace(/^"(.*)"$/s, "$1")));
 }
+
+/**
+ * Returns the undecoded pairs that an application may read as a query parameter or cookie, or "" if they are spelled
+ * plainly. It follows node/internal/param in Go.
+ * @param {Incoming} request @param {string} attribute
+ */
+function rawPairs({ target, header }, attribute) {
+  const [kind, name] = cut(attribute, ".");
+  if (kind !== "query" && kind !== "cookie") return "";
+  const inQuery = kind === "query";
+  const query = cut(target, "?")[1];
+  const all = inQuery ? query.split("&") : header("cookie").join(";").split(";").map(trim);
+  const pairs = all.filter((pair) => {
+    const later = pair.split(inQuery ? /[;#]/ : /[, \t]/).slice(1).filter((piece) => piece.includes("="));
+    return [pair, ...later].some((piece) => isAlias(cut(piece, "=")[0], name));
+  });
+  if (inQuery && pairs.length > 0 && (query.includes("#") || all.length > maxPairs)) pairs.unshift("#");
+  const plain = pairs.every((pair) => pair.startsWith(`${name}=`) && /^[\w.~-]+$/.test(pair.slice(name.length + 1)));
+  return plain ? "" : pairs.join(inQuery ? "&" : ";").slice(0, maxRaw);
+}
+
+/** Reports whether some framework reads an undecoded key, such as Q or q[], as the name. @param {string} key @param {string} name */
+function isAlias(key, name) {
+  const stem = name.replace(/\[\]$/, "");
+  const text = unescape(key.replaceAll("+", " ")).replace(padding, "");
+  return fold(text.slice(0, stem.length)) === fold(stem) && (text.length === stem.length || padding.test(text[stem.length]));
+}
+
+const padding = /^(?:[^!-~]|[[\]#])+/;
+
+/** @param {string} text */
+const fold = (text) => text.toLowerCase().replace(/[ .[]/g, "_");
 
 /** @param {string} text @param {string} separator */
 function cut(text, separator) {

@@ -32,8 +32,9 @@ limits:
   - {name: login, key: user, capacity: 1, refill_rate: 1/h, when: {method: POST, path: /login}}
   - {name: sessions, key: session, capacity: 1, refill_rate: 1/h, when: {path: /cookie}}
   - {name: apikeys, key: apikey, capacity: 1, refill_rate: 1/h, when: {path: /query}}
+  - {name: search, key: user, capacity: 1, refill_rate: 1/h, when: {path: {matches: "^/search$"}, query: q}}
 groups:
-  routes: [login, sessions, apikeys]
+  routes: [login, sessions, apikeys, search]
   budget: [uploads, tokens]
 """
 

@@ -101,6 +101,9 @@ def test_conditions_and_keys_from_the_request(protect, key):
         ("GET", f"/query?key={key}%ff", {}, 200),
         ("GET", f"/query?a=b;k%65y={key}%FF", {}, 429),
         ("GET", "/query?key=a&KEY=b", {}, 400),
+        ("GET", "/search?q=a", {"X-User-ID": key}, 200),
+        ("GET", "/search?q[]=a", {"X-User-ID": key}, 429),
+        ("GET", "/search?page=2", {"X-User-ID": key}, 200),
     ]:
         assert send(method, path, headers=headers).status_code == status, (method, path)
 

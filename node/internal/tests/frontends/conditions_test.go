@@ -75,8 +75,8 @@ func (f *frontEnds) counted(send func()) string {
 	return strings.Join(names, " ")
 }
 
-func TestConditionsSelectTheSameLimitsOnEveryFrontEnd(t *testing.T) {
-	f := startFrontEnds(t, siteLimits)
+// everyWay returns the front ends that have the whole request, as functions that serve it with the group site.
+func (f *frontEnds) everyWay(t *testing.T) map[string]func(*http.Request) int {
 	ways := f.middlewares(middleware.Config{Limit: "site"}, nil)
 	ways["check"] = func(r *http.Request) int {
 		in, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+f.HTTPAddr+"/v1/check/site", nil)
@@ -101,6 +101,38 @@ func TestConditionsSelectTheSameLimitsOnEveryFrontEnd(t *testing.T) {
 		}
 		return map[bool]int{true: 200, false: 429}[res.Allowed]
 	}
+	return ways
+}
+
+func TestExpressionsQueriesAndCookiesOnEveryFrontEnd(t *testing.T) {
+	f := startFrontEnds(t, `
+limits:
+  - {name: bots, key: ip, capacity: 1000, window: lifetime, when: {header: {User-Agent: {matches: "(?i)bot|crawl"}}}}
+  - {name: search, key: ip, capacity: 1000, window: lifetime, when: {path: {matches: "^/(search|find)$"}, query: q}}
+  - {name: session, key: {cookie: sid, hash: true}, capacity: 1000, window: lifetime, when: {cookie: sid}}
+  - {name: visitor, key: ip, capacity: 1000, window: lifetime, unless: {cookie: sid}}
+groups: {site: [bots, search, session, visitor]}
+`)
+	for way, send := range f.everyWay(t) {
+		for request, want := range map[string]string{
+			"GET a.example /search|User-Agent: ExampleBot/1": "200 bots visitor",
+			"GET a.example /SEARCH/?q=a+b|Cookie: sid=s%3A1": "200 search session",
+			"GET a.example /find?q[]=a|Cookie: sid=":         "200 search visitor",
+			"GET a.example /find?q":                          "200 search visitor",
+			"GET a.example /other?q=a|Cookie: a=b":           "200 visitor",
+			"GET a.example /|Cookie: sid=1; sid=2":           "400 ",
+		} {
+			status := 0
+			if got := f.counted(func() { status = send(fixture.SiteRequest(request)) }); fmt.Sprint(status, " ", got) != want {
+				t.Errorf("%s, %s: %d %s, want %s", request, way, status, got, want)
+			}
+		}
+	}
+}
+
+func TestConditionsSelectTheSameLimitsOnEveryFrontEnd(t *testing.T) {
+	f := startFrontEnds(t, siteLimits)
+	ways := f.everyWay(t)
 	for _, c := range []struct {
 		request, limits string
 		status          int

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/openclaw/edge/node/internal/model"
@@ -22,15 +23,27 @@ func (g *generator) conditions(paths []string) (conditions []model.Condition) {
 	for range pick(g, 1, 1, 2) {
 		var c model.Condition
 		for range pick(g, 1, 1, 2) {
-			switch g.IntN(6) {
+			switch g.IntN(10) {
 			case 0:
 				c.Methods = pick(g, []string{"POST"}, []string{"GET", "PUT"})
 			case 1:
 				c.Hosts = pick(g, []string{"example.com"}, []string{"*.example.com", "example.org"})
 			case 2:
-				c.Equal, c.Present = nil, pick(g, []string{"X-Tier"}, []string{"X-Tier", "X-Region"})
+				c.Equal, c.HeaderExpressions, c.Present = nil, nil, pick(g, []string{"X-Tier"}, []string{"X-Tier", "X-Region"})
 			case 3:
-				c.Present, c.Equal = nil, pick(g, map[string][]string{"X-Tier": {"free"}}, map[string][]string{"X-Tier": {"free"}, "X-Region": {"eu", "us"}})
+				c.Present, c.HeaderExpressions, c.Equal = nil, nil, pick(g, map[string][]string{"X-Tier": {"free"}}, map[string][]string{"X-Tier": {"free"}, "X-Region": {"eu", "us"}})
+			case 4:
+				c.Query = pick(g, map[string][]string{"format": nil}, map[string][]string{"format": {"csv", "xml"}})
+			case 5:
+				c.Cookies = pick(g, map[string][]string{"beta": nil}, map[string][]string{"beta": {"on"}})
+			case 6:
+				c.Present, c.Equal, c.HeaderExpressions = nil, nil, map[string]string{pick(g, "X-Tier", "X-Region"): "(?i)^(FR|e)"}
+			case 7:
+				if g.percent(30) {
+					c.HostExpression = `^(api|bad)\.?example`
+				} else {
+					c.PathExpression = "^" + strings.NewReplacer("/**", "(/.*)?", "*", "[^/]+").Replace(pick(g, paths...)) + "$"
+				}
 			default:
 				c.Paths = slices.Compact([]string{pick(g, paths...), pick(g, paths...)})
 			}
@@ -47,12 +60,52 @@ func conditionsYAML(conditions []model.Condition) string {
 		for _, name := range sortedKeys(c.Equal) {
 			equal = append(equal, name+": "+oneOrList("%s", c.Equal[name]))
 		}
-		fields := slices.DeleteFunc([]string{"method: " + oneOrList("%s", c.Methods), "host: " + oneOrList("%q", c.Hosts), "path: " + oneOrList("%q", c.Paths),
+		for name, expression := range c.HeaderExpressions {
+			equal = append(equal, name+": "+matchersYAML(nil, expression))
+		}
+		fields := slices.DeleteFunc([]string{"method: " + oneOrList("%s", c.Methods), "host: " + matchersYAML(c.Hosts, c.HostExpression),
+			"path: " + matchersYAML(c.Paths, c.PathExpression), "query: " + parameterYAML(c.Query), "cookie: " + parameterYAML(c.Cookies),
 			"header: " + oneOrList("%s", c.Present) + when(equal != nil, "{"+strings.Join(equal, ", ")+"}")},
 			func(field string) bool { return strings.HasSuffix(field, ": ") })
 		items = append(items, "{"+strings.Join(fields, ", ")+"}")
 	}
 	return oneOrList("%s", items)
+}
+
+func matchersYAML(values []string, expression string) string {
+	var items []string
+	for _, value := range values {
+		items = append(items, strconv.Quote(value))
+	}
+	if expression != "" {
+		items = append(items, "{matches: '"+expression+"'}")
+	}
+	return oneOrList("%s", items)
+}
+
+// parameterYAML returns the condition on at most one query parameter or cookie.
+func parameterYAML(wanted map[string][]string) (text string) {
+	for name, values := range wanted {
+		if text = name; values != nil {
+			text = "{" + name + ": " + oneOrList("%q", values) + "}"
+		}
+	}
+	return text
+}
+
+// withPairs appends the parameters that are not empty to a URI or a Cookie header.
+func withPairs(text, separator string, parameters map[string]string) string {
+	for _, name := range sortedKeys(parameters) {
+		if parameters[name] != "" {
+			text += separator + name + "=" + parameters[name]
+		}
+	}
+	return text
+}
+
+// targetOf returns the path and the query, or "" if the path is not supplied.
+func targetOf(a *model.Attributes) string {
+	return when(a.Path != "", withPairs(a.Path+"?page=2", "&", a.Query))
 }
 
 // oneOrList is yamlList without brackets around a single value.
@@ -66,7 +119,8 @@ func oneOrList(format string, values []string) string {
 
 func (g *generator) attributes() *model.Attributes {
 	return &model.Attributes{Method: pick(g, "GET", "POST", "POST", "DELETE"), Path: pick(g, requestPaths...),
-		Host:    pick(g, "example.com", "example.com:8443", "api.example.com", "API.Example.com", "badexample.com"),
+		Host:  pick(g, "example.com", "example.com:8443", "api.example.com", "API.Example.com", "badexample.com"),
+		Query: map[string]string{"format": pick(g, "", "csv", "json")}, Cookies: map[string]string{"beta": pick(g, "", "on", "off")},
 		Headers: map[string]string{"X-Tier": pick(g, "", "free", "free", "paid"), "X-Region": pick(g, "", "eu", "us", "asia")}}
 }
 
@@ -103,7 +157,7 @@ func (c *call) dropUnusedKeys() {
 
 // proxyHeaders returns the headers with which a proxy describes the call to /v1/check.
 func (c call) proxyHeaders() http.Header {
-	h, uri := http.Header{}, c.Attributes.Path
+	h, uri, cookies := http.Header{}, targetOf(c.Attributes), withPairs("theme=dark", "; ", c.Attributes.Cookies)
 	set := func(name, value string) {
 		if value != "" {
 			h.Set(name, value)
@@ -116,9 +170,9 @@ func (c call) proxyHeaders() http.Header {
 		}
 		switch name {
 		case queryKey:
-			uri += "?page=2" + strings.Repeat("&login="+url.QueryEscape(value), times)
+			uri += strings.Repeat("&login="+url.QueryEscape(value), times)
 		case cookieKey:
-			set("Cookie", "theme=dark"+strings.Repeat("; sid="+value, times))
+			cookies += strings.Repeat("; sid="+value, times)
 		default:
 			set(keyHeaders[name], value)
 		}
@@ -132,6 +186,7 @@ func (c call) proxyHeaders() http.Header {
 	}
 	set(methodHeader, c.Attributes.Method)
 	set(uriHeader, uri)
+	set("Cookie", cookies)
 	set("X-Forwarded-Host", c.Attributes.Host)
 	return h
 }
@@ -139,7 +194,8 @@ func (c call) proxyHeaders() http.Header {
 // incomingRequest returns the request that a middleware sees.
 func (c call) incomingRequest() *http.Request {
 	r := newRequest(c.Attributes.Method, c.Attributes.Path, "")
-	r.Host, r.RequestURI = c.Attributes.Host, c.Attributes.Path
+	r.Host, r.RequestURI = c.Attributes.Host, targetOf(c.Attributes)
+	r.Header.Set("Cookie", withPairs("theme=dark", "; ", c.Attributes.Cookies))
 	for name, value := range c.Attributes.Headers {
 		r.Header.Set(name, value)
 	}

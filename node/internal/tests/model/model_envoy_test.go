@@ -50,6 +50,7 @@ func (g *generator) newEnvoyCall(c call) envoyCall {
 	if a := g.attributes(); g.percent(70) && kind == envoyTake && slices.ContainsFunc(c.limits, isConditional) {
 		kind, attributes = envoyDescribe, a
 		delete(a.Headers, "X-Region")
+		a.Cookies = nil
 	}
 	d := &commonv3.RateLimitDescriptor{Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: kind, Value: c.Target}}}
 	for _, name := range keyNames(c.limits) {
@@ -57,7 +58,7 @@ func (g *generator) newEnvoyCall(c call) envoyCall {
 	}
 	e := envoyCall{descriptor: d, text: fmt.Sprintf("%s=%s %s", kind, c.Target, strings.Join(pairs(c.Keys), " "))}
 	if a := attributes; a != nil {
-		for i, value := range []string{a.Method, a.Host, a.Path, a.Headers["X-Tier"]} {
+		for i, value := range []string{a.Method, a.Host, targetOf(a), a.Headers["X-Tier"]} {
 			d.Entries = append(d.Entries, &commonv3.RateLimitDescriptor_Entry{Key: envoyAttributes[i], Value: value})
 			e.text += " " + envoyAttributes[i] + "=" + value
 		}

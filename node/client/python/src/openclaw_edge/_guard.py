@@ -138,6 +138,7 @@ class Guard:
         form: dict[str, Sequence[object]] = {}
         for name in self._needs:
             form[name], form["app_" + name] = request._attribute(name) or [b""], request._app_views(name)
+            form["raw_" + name] = request._raw_pairs(name)
         form["peer"] = [peer or _address.LOOPBACK]
         if client:
             form["client"] = [client]

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote, unquote_to_bytes
 
-from . import _calls
+from . import _calls, _param
 
 
 @dataclass(frozen=True)
@@ -69,6 +69,13 @@ class Request:
             return []
         routes = {b"/" + route.removeprefix(b"/") for route in self._routes} - {unquote_to_bytes(_calls.to_bytes(self.path))}
         return [quote(route).encode() for route in sorted(routes)]
+
+    def _raw_pairs(self, attribute: str) -> list[bytes]:
+        """Returns the undecoded form of a query parameter or cookie, unless it is spelled plainly."""
+        kind, _, name = attribute.partition(".")
+        if kind == "query":
+            return _param.raw_query(self._query, name.encode())
+        return _param.raw_cookies(self._headers("cookie"), name.encode()) if kind == "cookie" else []
 
     def _attribute(self, attribute: str) -> list[bytes]:
         kind, _, name = attribute.partition(".")
