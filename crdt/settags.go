@@ -40,7 +40,7 @@ var settings = []setting{
 	{field: "TTL"},
 	{field: "MaxBuckets"},
 	{field: "Backup", tooNew: func(d *Definition) bool { return d.Backup != nil && !d.Backup.Rate.isDecimal() }},
-	{field: "Key", tooNew: (*Definition).HasExtendedKey},
+	{field: "Key", tooNew: func(d *Definition) bool { return d.HasExtendedKey() || d.hasHostKey() }},
 	{field: "Groups"},
 	{field: "Shadow"},
 	{field: "WarnAt"},

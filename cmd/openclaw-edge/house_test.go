@@ -75,7 +75,7 @@ var layers = map[string][]string{
 	"node/internal/key":             {},
 	"node/internal/forwarded":       {"node/internal/key"},
 	"node/internal/plancsv":         {"crdt", "node/api"},
-	"node/internal/match":           {"crdt", "node/api", "node/internal/param"},
+	"node/internal/match":           {"crdt", "node/api", "node/internal/key", "node/internal/param"},
 	"node/internal/param":           {},
 	"node/internal/inbound":         {"node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/webhook":         {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/refill", "node/reserve"},

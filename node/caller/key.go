@@ -40,6 +40,8 @@ func ParseSpec(text string) Spec {
 			k.needs = append(k.needs, api.AttrPath)
 		case key.Method:
 			k.needs = append(k.needs, api.AttrMethod)
+		case key.Host:
+			k.needs = append(k.needs, api.AttrHost)
 		}
 	}
 	return k
@@ -91,7 +93,11 @@ func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, err
 	if err != nil {
 		return key.Key{}, err
 	}
-	return key.FromValues(spec, values, buf)
+	found, err := key.FromValues(spec, values, buf)
+	if err != nil {
+		return key.Key{}, api.Refuse("%v", err)
+	}
+	return found, nil
 }
 
 // Extract appends r's value for each part of a key to room, as the request has it. It is for use within this module; other programs use Spec.
@@ -131,8 +137,22 @@ func (r *Request) value(p *key.Part, trusted Proxies, buf *key.Buffer) (string, 
 	case key.Method:
 		method, err := r.required(r.Method(), originalMethod, forwardedMethod)
 		return Method(method), err
+	case key.Host:
+		return r.servedHost()
 	}
 	return r.named(p)
+}
+
+// servedHost returns the host that the application serves. A framework that trusts its proxy may take it from X-Forwarded-Host, and a client
+// could then get new buckets by changing the Host header.
+func (r *Request) servedHost() (string, error) {
+	switch host := cmp.Or(r.AppHost(), r.Host()); {
+	case host != "":
+		return host, nil
+	case r.forwarded:
+		return "", api.Refuse("the header X-Forwarded-Host is missing or repeated, and the limit is keyed by the host; configure the proxy to set it")
+	}
+	return "", api.Refuse("the limit is keyed by the host of the request, which is missing or repeated")
 }
 
 // named returns the only value of a header, a query parameter or a cookie. See Single for why a second one is an error.

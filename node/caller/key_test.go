@@ -38,8 +38,9 @@ func TestACheckHasTheKeyThatAllHave(t *testing.T) {
 func TestKeysAndProxiesOfTheFileAreUnderstood(t *testing.T) {
 	for written, want := range map[string]string{
 		"[{header: X-API-Key, hash: true}, {method: true}, {path: 3}]": "header=X-API-Key,hash+method+path=3",
-		"{path: 16}":   "path=16",
-		"[{ip: true}]": "ip",
+		"[{host: true, lowercase: true}, ip]":                          "host+ip",
+		"{path: 16}":                                                   "path=16",
+		"[{ip: true}]":                                                 "ip",
 	} {
 		c, _, err := config.Parse("edge.yaml", []byte(`
 trusted_proxies: [10.1.2.3/8, 192.0.2.1, "::ffff:198.51.100.0/120", "2001:db8::1"]

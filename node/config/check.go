@@ -76,7 +76,7 @@ func inlineSource(word string) string {
 	case lower == "global":
 		return "`{global: true}` for one shared bucket"
 	case lower == "host":
-		word = "X-Forwarded-Host"
+		return "`{host: true}` for the host"
 	case slices.Contains(secretHeaders, lower):
 		word += ", hash: true"
 	case !headerName.MatchString(word) || !strings.ContainsFunc(word[:1], unicode.IsLetter):
@@ -136,13 +136,13 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 	for _, it := range []struct {
 		on   bool
 		spec string
-	}{{k.IP.value, r.ipSpec(k, path)}, {k.Method.value, "method"}, {k.Global.value, "global"}} {
+	}{{k.IP.value, r.ipSpec(k, path)}, {k.Method.value, "method"}, {k.Host.value, "host"}, {k.Global.value, "global"}} {
 		if it.on {
 			specs = append(specs, it.spec)
 		}
 	}
 	if len(specs) != 1 {
-		r.fail(k.position, "%s: needs exactly one key source, such as `{header: X-User-ID}`, `{query: user}`, `{cookie: user}`, `{ip: true}`, `{path: 1}`, `{method: true}` or `{global: true}`", path)
+		r.fail(k.position, "%s: needs exactly one key source, such as `{header: X-User-ID}`, `{query: user}`, `{cookie: user}`, `{ip: true}`, `{path: 1}`, `{method: true}`, `{host: true}` or `{global: true}`", path)
 		return ""
 	}
 	if k.Path.set && !k.Path.good {
@@ -151,7 +151,7 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 	if k.Hash.value && !k.Header.set && !k.Query.set && !k.Cookie.set {
 		r.fail(k.Hash.pos, "%s.hash: applies only to a header, query parameter or cookie; remove it", path)
 	}
-	if k.Lowercase.value && !k.IP.value && !k.Global.value { // these keys have no upper-case letters
+	if k.Lowercase.value && !k.IP.value && !k.Host.value && !k.Global.value { // these keys have no upper-case letters
 		specs[0] += ",lower"
 	}
 	if k.Hash.value {
@@ -180,7 +180,9 @@ func (r *reader) keyHeader(k *keySchema, path string) {
 	case !headerName.MatchString(name):
 		r.fail(k.Header.pos, "%s.header: invalid header name %q; use 1 to 64 letters, digits, dashes or underscores, such as `X-User-ID`", path, k.Header.value)
 	case name == "host":
-		r.fail(k.Header.pos, "%s.header: in a proxy check, Host names this node instead of your API; use `X-Forwarded-Host`", path)
+		r.fail(k.Header.pos, "%s.header: in a proxy check, Host names this node instead of your API; use the key `{host: true}`", path)
+	case name == "x-forwarded-host":
+		r.warn(k.Header.pos, "%s.header: clients can bypass the limit by changing the case, port or trailing dot of %s; use the key `{host: true}`", path, k.Header.value)
 	case slices.Contains(addressHeaders, name):
 		r.warn(k.Header.pos, "%s.header: clients can forge %s to bypass the limit; use the key `{ip: true}`, and list your proxies in trusted_proxies", path, k.Header.value)
 	case !k.Hash.value && slices.Contains(secretHeaders, name):

@@ -73,7 +73,7 @@ type backupSchema struct {
 type keySchema struct {
 	position
 	Name      at[string] // ip, global, or a name under keys, instead of the fields below
-	Header    at[string] `yaml:"header" doc:"One bucket per value of this request header. 'Host' is not allowed; use 'X-Forwarded-Host'."`
+	Header    at[string] `yaml:"header" doc:"One bucket per value of this request header. For the host, use 'host' instead."`
 	Query     at[string] `yaml:"query" doc:"One bucket per value of this query parameter. A request that repeats it is rejected."`
 	Cookie    at[string] `yaml:"cookie" doc:"One bucket per value of this cookie. A request that repeats it is rejected."`
 	Lowercase at[bool]   `yaml:"lowercase" default:"false" doc:"Convert the value to lower case, before any hashing, so that all spellings share a bucket."`
@@ -82,6 +82,7 @@ type keySchema struct {
 	Prefix    at[uint64] `yaml:"ipv6_prefix" default:"64" range:"16..128" doc:"Length of the IPv6 prefix that counts as one client. Requires 'ip'."`
 	Path      at[uint64] `yaml:"path" range:"1..16" doc:"One bucket per URL path prefix of this many segments."`
 	Method    at[bool]   `yaml:"method" default:"false" doc:"One bucket per HTTP method."`
+	Host      at[bool]   `yaml:"host" default:"false" doc:"One bucket per host, ignoring case, the port and a trailing dot. A request without a valid host is rejected."`
 	Global    at[bool]   `yaml:"global" default:"false" doc:"One bucket for all requests."`
 }
 

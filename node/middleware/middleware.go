@@ -31,7 +31,7 @@ const (
 // Config says which requests are limited, and by what. Limit and OnFailure are required.
 //
 // Without Key and Keys, the key is the client's address (of IPv6, its /64). But with ConfiguredKeys, or if the limits have conditions, several key
-// names, or a key with query, cookie or lowercase, each key is read from the request as its limit's config says.
+// names, or a key with query, cookie, host or lowercase, each key is read from the request as its limit's config says.
 type Config struct {
 	Limit     string                                  // that requests are counted against, or a group of limits
 	Key       func(r *http.Request) string            // who is limited; "" is rejected with 400

@@ -63,10 +63,13 @@ func (s *Source) Key(l *limit.Limit) (key.Key, error) {
 		return key.Key{}, err
 	}
 	k, err := key.FromValues(l.KeySpec, values, &s.keys)
-	if err == nil && k.Bucket == "" {
+	switch {
+	case err != nil:
+		return key.Key{}, api.Refuse("%s: %v", l.Name, err)
+	case k.Bucket == "":
 		return key.Key{}, api.Refuse("the key for %s is empty", l.Name)
 	}
-	return k, err
+	return k, nil
 }
 
 // OwnKeys reports whether a middleware without a key function takes the keys of these limits from the request. Otherwise it keys them all
@@ -74,7 +77,7 @@ func (s *Source) Key(l *limit.Limit) (key.Key, error) {
 func OwnKeys(limits []*limit.Limit) bool {
 	first := ""
 	for _, l := range limits {
-		if l.Rule != nil || l.HasExtendedKey() {
+		if l.Rule != nil || l.HasExtendedKey() || key.HasHost(l.KeySpec) {
 			return true
 		}
 		for _, name := range l.Keys {

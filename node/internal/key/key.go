@@ -113,12 +113,12 @@ func join(parts []string, buf *Buffer) Key {
 }
 
 // Value normalizes a value for the i-th part of a key. If the part is an address and the value is not, it returns an error together with the
-// value itself. If the key has a secret part, that value is hashed, as it may be the secret in the wrong position.
+// value itself. If the key has a secret part, that value is hashed, as it may be the secret in the wrong position. An invalid host is NoValue.
 func Value(s Spec, i int, value string, buf *Buffer) (string, error) {
 	normal, err := s.parts[i].Normalize(value, buf)
 	switch {
-	case err == nil:
-		return normal, nil
+	case err == nil, s.parts[i].Source == Host:
+		return normal, err
 	case secretIndex(s) >= 0:
 		return hash(value, buf), err
 	}
@@ -135,6 +135,9 @@ func FromPath(s Spec, text string) (Key, error) {
 		return Key{}, errEmpty
 	case len(s.parts) == 0:
 		return Key{Bucket: Everyone}, nil
+	}
+	if err := checkHosts(s, text); err != nil {
+		return Key{}, err
 	}
 	k := fromText(s, text, (*Part).fromPath)
 	if err := Validate(k.Bucket); err != nil {

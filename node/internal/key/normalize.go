@@ -19,6 +19,8 @@ func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 			return value, nil
 		}
 		return buf.keepUnless(value, AppendNet(room[:0], a, p.Width)), nil
+	case p.Source == Host:
+		return hostValue(value, buf)
 	case p.Source == Path && p.Width > 0:
 		value = buf.keepUnless(value, AppendPath(room[:0], value, p.Width))
 	case p.credentials:
@@ -46,7 +48,7 @@ func (p *Part) fromPath(value string) string {
 func (p *Part) fromStored(value string) string {
 	switch {
 	case IsHash(value) || value == NoValue:
-	case p.Hash, p.Source == Path && !isCleanPath(value, p.Width):
+	case p.Hash, p.Source == Host, p.Source == Path && !isCleanPath(value, p.Width):
 		value, _ = p.Normalize(value, nil)
 	case p.credentials:
 		if words := strings.Fields(value); len(words) == 2 { // a scheme and the credentials

@@ -30,10 +30,11 @@ const (
 	Path
 	Method
 	Global
+	Host
 	Unknown // a later version's
 )
 
-var sources = map[string]Source{"": None, "header": Header, "query": Query, "cookie": Cookie, "ip": IP, "path": Path, "method": Method, "global": Global}
+var sources = map[string]Source{"": None, "header": Header, "query": Query, "cookie": Cookie, "ip": IP, "path": Path, "method": Method, "global": Global, "host": Host}
 
 // Part is one part of a key setting. Its text is a source, then optionally ",lower" and ",hash":
 //
@@ -44,6 +45,7 @@ var sources = map[string]Source{"": None, "header": Header, "query": Query, "coo
 //	ip, or ip=48               203.0.113.7; of an IPv6 address, the first 64 or 48 bits
 //	path=2                     the first two segments of the path: /v1/users
 //	method                     GET
+//	host                       shop.example.com, in lower case and without a port or trailing dot
 type Part struct {
 	Source Source
 	Field  string // the name of the query parameter or cookie, or the canonical name of the header
@@ -102,7 +104,7 @@ func Parse(texts []string) (s Spec) {
 		p := ParsePart(text)
 		p.Unsupported = p.Unsupported || p.Source == None && len(texts) > 1
 		s.parts = append(s.parts, p)
-		s.verbatim = s.verbatim && p.Source != IP && p.Source != Path && !p.Hash && !p.Lower && !p.credentials
+		s.verbatim = s.verbatim && p.Source != IP && p.Source != Path && p.Source != Host && !p.Hash && !p.Lower && !p.credentials
 	}
 	return s
 }

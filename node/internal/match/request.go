@@ -3,6 +3,8 @@ package match
 import (
 	"cmp"
 	"strings"
+
+	"github.com/openclaw/edge/node/internal/key"
 )
 
 // Attributes is what a front end knows about the HTTP request that is being limited. Method, Host and Target return "" if the attribute was
@@ -64,22 +66,7 @@ func (r *Request) host() string {
 	return r.hostText
 }
 
-// normalHost returns a host in lower case, without its port and trailing dot. It returns "" for anything but a single plain host.
-func normalHost(host string) string {
-	if i := strings.LastIndexByte(host, ':'); i >= 0 && strings.Trim(host[i+1:], "0123456789") == "" {
-		host = host[:i]
-	}
-	literal := strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]")
-	for i := range len(host) {
-		switch c := host[i]; {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '.', c == '-', c == '_':
-		case literal && (c == ':' || i == 0 || i == len(host)-1):
-		default:
-			return ""
-		}
-	}
-	return strings.ToLower(strings.TrimRight(host, "."))
-}
+func normalHost(host string) string { return key.NormalHost(host) }
 
 func (r *Request) header(name string) (values []string, known bool) {
 	if name != r.headerName {
