@@ -36,7 +36,7 @@ func eachProxy(t *testing.T, test func(w *proxiedAPI)) {
 
 // optionalLogin returns the replacements that authenticate the clients that send credentials.
 func (w *proxiedAPI) optionalLogin() []string {
-	return append([]string{"#user ", "", "#anon ", ""}, w.inPlace...)
+	return append([]string{"#user ", "", "#anon ", "", "#peruser ", ""}, w.inPlace...)
 }
 
 // forged are the identity and forwarding headers that a client must not be able to set.
@@ -113,10 +113,11 @@ func TestProxiesDescribeTheRequestAndDropForgedHeaders(t *testing.T) {
 			api.expect(w.T, "API, preflight", map[string]string{"X-User-ID": ""})
 		}
 
-		w.with(addresses...)
+		w.with(append(addresses, longTimeouts...)...)
 		expect("")
 		expect("", "Authorization", login("alice", "unchecked"))
 		expect("", "Connection", "X-Forwarded-For, X-Forwarded-Host, X-Forwarded-Method, X-Forwarded-Uri, X-Original-Method, X-Original-URI")
+		w.forwardsHeadersUnlessCheckWarns(node)
 
 		w.with(append(w.optionalLogin(), addresses...)...)
 		expect("")
@@ -126,7 +127,7 @@ func TestProxiesDescribeTheRequestAndDropForgedHeaders(t *testing.T) {
 		}
 
 		// The manual's edits for a gateway that authenticates users in front of the proxy.
-		w.with(append(addresses, "$remote_user;\n    default \"\";", "$remote_user;\n    default $http_x_user_id;",
+		w.with(append(addresses, `$openclaw_user { default "";`, "$openclaw_user { default $http_x_user_id;",
 			"request_header -X-User-ID", "", "http-request del-header X-User-ID", "", `X-User-Id: ""`, "")...)
 		w.call(from("127.0.0.2"), "GET", "/", "", "X-User-ID", "alice")
 		node.expect(w.T, "node, behind a gateway", map[string]string{"X-User-ID": "alice"})

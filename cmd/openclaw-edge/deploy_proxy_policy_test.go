@@ -17,6 +17,7 @@ limits:
   - {name: anonymous, key: ip, capacity: 100, window: 15m, unless: {header: X-User-ID}}
   - {name: members, key: user, capacity: 20, window: second, when: {header: X-User-ID}}
   - {name: login, key: ip, capacity: 5, refill_rate: 5/15m, lockout: 30m, when: {method: POST, path: /login}}
+  - {name: open, key: ip, capacity: unlimited}
 groups:
   site: [anonymous, members, login]
 plans:
@@ -30,12 +31,14 @@ limits:
   - {name: free, key: ip, capacity: 100, refill_rate: 1/d, when: {header: {X-Tier: free}}}
   - {name: by-query, key: {query: api_key}, capacity: 2, refill_rate: 1/d, when: {path: /public/feed}}
   - {name: by-cookie, key: {cookie: session, hash: true}, capacity: 2, refill_rate: 1/d, when: {path: /public/cart}}
+  - {name: open, key: ip, capacity: unlimited}
 groups:
   site: [private, tenants, free, by-query, by-cookie]
 `
 
 func TestProxiesEnforceConditionalLimits(t *testing.T) {
 	eachProxy(t, func(w *proxiedAPI) {
+		w.countsWrongPasswords()
 		w.enforce(sitePolicy)
 		w.separatesMembersFromAnonymousClients()
 		w.locksOutLoginsUntilReset()
@@ -49,7 +52,7 @@ func TestProxiesEnforceConditionalLimits(t *testing.T) {
 func (w *proxiedAPI) enforce(limits string) {
 	w.limits = limits
 	address, _ := w.startNode(false)
-	w.with(append(w.optionalLogin(), w.node, address, "per-ip", "site")...)
+	w.with(append(w.checksAfterLogin("site"), "#anon ", "", w.node, address)...)
 }
 
 var policyName = regexp.MustCompile(`"([^"]+)"`)

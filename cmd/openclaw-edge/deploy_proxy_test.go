@@ -51,6 +51,7 @@ limits:
   - {name: per-user, capacity: 3, refill_rate: 1/d, key: {header: X-User-ID}}
   - {name: per-day, capacity: 100, window: day, warn_at: 1%, key: {header: X-User-ID}}
   - {name: per-ip, capacity: 3, refill_rate: 1/d, key: {ip: true}}
+  - {name: open, capacity: unlimited, key: ip}
 groups: {api: [per-user, per-day]}
 `
 

@@ -68,13 +68,18 @@ func TestShippedConfigurationsOfProxies(t *testing.T) {
 			w.passesTheReasonOn()
 			w.passesLegacyHeadersOn()
 
-			w.with(append([]string{"#user ", "", "per-ip", "per-user"}, p.inPlace...)...)
+			w.with(w.checksAfterLogin("per-user")...)
 			w.limitsByUser()
-			w.with(append([]string{"#user ", "", "per-ip", "api"}, p.inPlace...)...)
+			w.with(w.checksAfterLogin("api")...)
 			w.limitsByGroup()
 			w.failsOpen()
 		})
 	}
+}
+
+// checksAfterLogin returns the replacements that check a limit after authentication. The check before it allows everything.
+func (w *proxiedAPI) checksAfterLogin(limit string) []string {
+	return append([]string{"#user ", "", "#peruser ", "", "per-ip", "open", "per-user", limit}, w.inPlace...)
 }
 
 // Three requests an address, then 429, whatever it writes into X-Forwarded-For; another client has its
@@ -240,7 +245,7 @@ func (w *proxiedAPI) blamesNoClientForItsOwnMistakes() {
 			}
 		}
 	}
-	for _, change := range [][]string{{"/v1/check/per-ip", "/v1/check/", "set $openclaw_limit per-ip;", `set $openclaw_limit "";`}, withCost("none")} {
+	for _, change := range [][]string{{"/v1/check/per-ip", "/v1/check/", "{args.0}", "", "set $openclaw_limit per-ip;", `set $openclaw_limit "";`}, withCost("none")} {
 		w.with(change...)
 		if r := w.call(from("127.0.0.13"), "GET", "/", ""); r.status < 400 || strings.Contains(r.body, "header is missing") {
 			w.Errorf("with %q: %+v", change, r)
@@ -313,7 +318,7 @@ func (w *proxiedAPI) limitsByUser() {
 		}
 	}
 	w.stands(w.call(from("127.0.0.9"), "GET", "/", "", "Authorization", login("alice", "secret")), "per-user", 0)
-	w.turnsAwayWhoIsNotLoggedIn()
+	w.turnsAwayWhoIsNotLoggedIn(401)
 }
 
 // A group is asked as a limit is. Clients see all of its policies, and the tightest limit.
@@ -334,11 +339,13 @@ func (w *proxiedAPI) limitsByGroup() {
 	}
 }
 
-func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn() {
+// guessed is the status for a wrong password.
+func (w *proxiedAPI) turnsAwayWhoIsNotLoggedIn(guessed int) {
 	w.Helper()
-	for _, headers := range [][]string{{"X-User-ID", "alice"}, {"Authorization", login("alice", "guessed"), "X-User-ID", "alice"}} {
-		if r := w.call(from("127.0.0.9"), "GET", "/", "", headers...); r.status != 401 {
-			w.Errorf("with %q: %+v, want 401", headers, r)
+	for i, headers := range [][]string{{"X-User-ID", "alice"}, {"Authorization", login("alice", "guessed"), "X-User-ID", "alice"}} {
+		want := []int{401, guessed}[i]
+		if r := w.call(from("127.0.0.9"), "GET", "/", "", headers...); r.status != want || r.header.Get("WWW-Authenticate") == "" {
+			w.Errorf("with %q: %+v, want %d", headers, r, want)
 		}
 	}
 }
@@ -351,7 +358,6 @@ func (w *proxiedAPI) failsOpen() {
 		if r := w.call(from("127.0.0.2"), "GET", "/", "", "Authorization", login("mallory", "secret")); r.status != 500 {
 			w.Errorf("without a node: %+v", r)
 		}
-		w.turnsAwayWhoIsNotLoggedIn()
 		return
 	}
 	fastest := patience // of five: the machine may be busy
@@ -366,7 +372,11 @@ func (w *proxiedAPI) failsOpen() {
 	if fastest > 2*time.Second {
 		w.Errorf("without a node: after %v", fastest)
 	}
-	w.turnsAwayWhoIsNotLoggedIn()
+	if w.program == "caddy" { // an error in its error handler keeps the first status
+		w.turnsAwayWhoIsNotLoggedIn(502)
+	} else {
+		w.turnsAwayWhoIsNotLoggedIn(401)
+	}
 }
 
 // What the proxy guide says of a node without a config holds for the package's config, too: each limit finds its key in a request.

@@ -39,7 +39,7 @@ func adviceCases() (cases []string) {
 		"key: «path»", "key: «method»", "key: «user id»", `key: «"123456"»`, "key: «globl»", "key: [ip, «x-user-id»]",
 		"key: «{hash: true}»", "key: «{ip: true, path: 1}»", "key: «{header: X-Real-IP}»", "«key: null»",
 		"key: [ip, «ip»]", "key: [ip, «global»]", "key: {ip: true, «hash: true»}", "key: {path: 1, «ipv6_prefix: 48»}",
-		"key: {header: «X Y»}", "key: «{header: Host}»", "key: «{header: X-Forwarded-Host}»", "key: {header: Cookie, «»}",
+		"key: {header: «X Y»}", "key: «{header: Host}»", "key: «{header: X-Forwarded-Host}»", "when: {«header: Upgrade»}", "key: {header: Cookie, «»}",
 		"«key: global», ‹exempt: 10.0.0.0/8›", "key: ip, exempt: [«office»]",
 		"«counts: cost»", "«counts: null»", "«counts: {input: 1}»", "counts: «Input Tokens»", "counts: «ttl»",
 		"when: «[]»", "when: «{}»", "unless: «null»", "when: {method: «GET POST»}", "when: {host: «a.example:80»}", "when: {path: «login»}",

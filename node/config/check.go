@@ -176,6 +176,7 @@ func (r *reader) keyHeader(k *keySchema, path string) {
 		return
 	}
 	name := strings.ToLower(k.Header.value)
+	r.forwardedHeader(k.Header.pos, k.Header.value, path+".header")
 	switch {
 	case !headerName.MatchString(name):
 		r.fail(k.Header.pos, "%s.header: invalid header name %q; use 1 to 64 letters, digits, dashes or underscores, such as `X-User-ID`", path, k.Header.value)

@@ -58,6 +58,8 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 	r.strict(l, &d, path)
 	r.warnAt(l, &d, path)
 	d.When, d.Unless = r.conditions(&l.When, path+".when"), r.conditions(&l.Unless, path+".unless")
+	r.forwardedConditions(l.When.pos, d.When, path+".when")
+	r.forwardedConditions(l.Unless.pos, d.Unless, path+".unless")
 	d.TTL = l.TTL.or(d.TTL)
 	if b := l.Backup; b != nil {
 		r.needCapacity(b.Capacity.set, b.position, path+".backup")

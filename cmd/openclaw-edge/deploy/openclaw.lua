@@ -8,7 +8,7 @@ local wait = 5000 -- milliseconds. Keep it above the timeouts of "listen opencla
 -- The node receives all request headers, for keys and conditions, except these. They describe
 -- the client's connection and body, which the check does not share.
 local omitted = {
-	"connection", "content-length", "expect", "host", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade",
+	"connection", "content-length", "expect", "host", "keep-alive", "te", "trailer", "transfer-encoding",
 }
 
 -- Maps each response header to the suffix of its txn.openclaw_ variable.

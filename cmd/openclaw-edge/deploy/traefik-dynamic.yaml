@@ -5,9 +5,11 @@
 # start. Tested with Traefik 3.7.
 # Documentation: cmd/openclaw-edge/docs/integrations/proxies.md
 #
-# By default, requests are limited by client address (the limit per-ip). To limit by
-# authenticated user, remove every "#user" marker and replace per-ip with per-user.
-# Users then authenticate with basicAuth. Any other method must set X-User-Id.
+# Requests are limited by client address (the limit per-ip). That check comes before
+# authentication, so wrong passwords count. To authenticate users, remove every "#user" marker.
+# They then authenticate with basicAuth. Any other method must set X-User-Id.
+# To also limit each user, remove every "#peruser" marker as well. That adds a second check
+# (the limit per-user) after authentication.
 # To also admit requests without credentials, remove every "#anon" marker as well.
 # Never key a limit by a user name that the client supplies: a client could invent
 # names, or use up the limits of other users.
@@ -31,7 +33,7 @@ http:
       service: api
     #anon anonymous: # keep this rule longer than that of api, so that it has priority
     #anon   rule: PathPrefix(`/`) && !HeaderRegexp(`Authorization`, `.`)
-    #anon   middlewares: [openclaw-prepare, openclaw-check]
+    #anon   middlewares: [openclaw-anonymous]
     #anon   service: api
     preflight: # the longest rule, so it has the highest priority
       rule: Method(`OPTIONS`) && HeaderRegexp(`Access-Control-Request-Method`, `.`)
@@ -43,8 +45,15 @@ http:
       chain:
         middlewares:
           - openclaw-prepare
-          #user - openclaw-login
           - openclaw-check
+          #user - openclaw-login
+          #peruser - openclaw-check-user
+    #anon openclaw-anonymous:
+    #anon   chain:
+    #anon     middlewares:
+    #anon       - openclaw-prepare
+    #anon       - openclaw-check
+    #anon       #peruser - openclaw-check-user
     openclaw-prepare:
       chain:
         middlewares:
@@ -78,8 +87,13 @@ http:
         # 127.0.0.1 by default. If another proxy is in front of Traefik, add it to both the
         # entry point's forwardedHeaders.trustedIPs and the node's trusted_proxies.
         trustForwardHeader: true
-        authResponseHeaders: [RateLimit, RateLimit-Policy, X-RateLimit-Warning, X-RateLimit-Warned-At, X-RateLimit-Blocked, X-RateLimit-Reason,
+        authResponseHeaders: &headers [RateLimit, RateLimit-Policy, X-RateLimit-Warning, X-RateLimit-Warned-At, X-RateLimit-Blocked, X-RateLimit-Reason,
           X-RateLimit-Limit, X-RateLimit-Remaining, X-RateLimit-Reset] # with legacy_headers
+    #peruser openclaw-check-user:
+    #peruser   forwardAuth:
+    #peruser     address: http://127.0.0.1:8080/v1/check/per-user
+    #peruser     trustForwardHeader: true
+    #peruser     authResponseHeaders: *headers
 
   services:
     api:
