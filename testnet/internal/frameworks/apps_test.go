@@ -171,7 +171,7 @@ func (o rule) config(log *slog.Logger) middleware.Config {
 
 // embed runs a node in this process.
 func embed(t *testing.T) *node.Node {
-	cfg, _, err := config.Parse("", []byte(limits))
+	cfg, _, err := config.Parse("", []byte(withExample(t, limits)))
 	must(t, err)
 	cfg = cfg.Embedded()
 	cfg.Logger = slog.New(slog.DiscardHandler)

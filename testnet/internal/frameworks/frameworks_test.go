@@ -90,6 +90,7 @@ func TestMiddleware(t *testing.T) {
 	in := json.NewDecoder(bytes.NewReader(text))
 	in.DisallowUnknownFields()
 	must(t, in.Decode(&table))
+	table.Scenarios = append(table.Scenarios, readExample(t).Scenarios...)
 	n := startNode(t)
 	for _, flavor := range flavors {
 		t.Run(flavor, func(t *testing.T) {
@@ -114,7 +115,7 @@ func TestMiddleware(t *testing.T) {
 
 func startNode(t *testing.T) *process.Node {
 	n := process.Start(t, process.Options{Node: "edge-1", Env: []string{"OPENCLAW_API_TOKEN=" + token},
-		Config: limits + "api: {token_env: OPENCLAW_API_TOKEN, require_token: true}\n"})
+		Config: withExample(t, limits) + "api: {token_env: OPENCLAW_API_TOKEN, require_token: true}\n"})
 	n.Ready(patience)
 	n.Eventually(patience, "a coordinator", func() bool { return n.Metric("openclaw_strict_available") == 1 })
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+n.HTTP+"/-/plans/org=blocked", strings.NewReader(`{"blocked":"abuse"}`))
@@ -230,6 +231,7 @@ func (v *visitor) get(t *testing.T, path string, headers map[string]string) (r r
 			req.Header.Set(name, strings.NewReplacer("$K", "key"+v.number, "$N", v.number).Replace(value))
 		}
 	}
+	req.Host = req.Header.Get("Host")
 	resp, err := browser.Do(req)
 	for began := time.Now(); err != nil && time.Since(began) < patience; time.Sleep(20 * time.Millisecond) {
 		resp, err = browser.Do(req)
