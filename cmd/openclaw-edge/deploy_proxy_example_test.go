@@ -3,10 +3,13 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 // The middleware plays the same file, in testnet/internal/frameworks. The first segment of a path names the limit.
@@ -18,8 +21,9 @@ func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 	var example struct {
 		Limits    []string
 		Scenarios []struct {
-			Name  string
-			Steps []struct {
+			Name         string
+			MaxLockoutMS int64 `json:"max_lockout_ms"` // the client ends up locked out, for at most this long
+			Steps        []struct {
 				Path            string
 				Headers, Fields map[string]string
 				Want            []int
@@ -39,6 +43,7 @@ func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 				limit = next
 				w.with(append([]string{w.node, address, "per-ip", limit}, longTimeouts...)...)
 			}
+			client := fmt.Sprint("127.0.2.", i+1)
 			for _, step := range s.Steps {
 				var headers []string
 				for name, value := range step.Headers {
@@ -46,7 +51,7 @@ func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 				}
 				var r reply
 				for n, want := range step.Want {
-					if r = w.call(from(fmt.Sprint("127.0.2.", i+1)), "GET", strings.TrimPrefix(step.Path, "/"+limit), "", headers...); r.status != want {
+					if r = w.call(from(client), "GET", strings.TrimPrefix(step.Path, "/"+limit), "", headers...); r.status != want {
 						w.Fatalf("%s: request %d of %+v: %+v", s.Name, n+1, step, r)
 					}
 				}
@@ -56,6 +61,22 @@ func TestProxiesEnforceTheExampleLimits(t *testing.T) {
 					}
 				}
 			}
+			if s.MaxLockoutMS > 0 {
+				w.expectLockout(limit+"/"+client, s.MaxLockoutMS)
+			}
 		}
 	})
+}
+
+// expectLockout checks a bucket, given as LIMIT/KEY. Retry-After would not show a lockout that is shorter than the wait for a token.
+func (w *proxiedAPI) expectLockout(bucket string, maxMS int64) {
+	w.Helper()
+	resp, err := http.Get("http://" + w.lastNode + "/v1/buckets/" + bucket)
+	if err != nil {
+		w.Fatal(err)
+	}
+	var b api.Bucket
+	if got := read(w.T, resp); json.Unmarshal([]byte(got.body), &b) != nil || b.LockedForMS <= 0 || b.LockedForMS > maxMS {
+		w.Errorf("%s: %+v, want a lockout of at most %d ms", bucket, got, maxMS)
+	}
 }
