@@ -15,6 +15,7 @@ const (
 	HashedKey      = "apikey"
 	LowerKey       = "user"
 	LowerHashedKey = "email"
+	HostKey        = "tenant"
 )
 
 // Keys holds the values of a request's keys by name, as the caller sends them.
@@ -27,6 +28,12 @@ func normalize(name, value string) string {
 		return strings.ToLower(value)
 	case LowerHashedKey:
 		return normalize(HashedKey, strings.ToLower(value))
+	case HostKey:
+		host, _, _ := strings.Cut(strings.ToLower(value), ":")
+		if strings.ContainsAny(host, "@|") {
+			return ""
+		}
+		return strings.TrimSuffix(host, ".")
 	case HashedKey:
 		sum := sha256.Sum256([]byte(value))
 		return hex.EncodeToString(sum[:16])

@@ -24,6 +24,7 @@ var keyValues = map[string][]string{
 	queryKey:        {"a@example.com", "A@Example.com", "b@example.com"},
 	cookieKey:       {"s1", "S1"},
 	model.HashedKey: {"sk-1", "sk-2"},
+	model.HostKey:   {"example.com", "Example.com:8443", "api.example.com", "api.example.com:1"},
 	// Several spellings of one IPv4 address, and two addresses of one IPv6 network.
 	model.AddressKey: {"10.1.2.3", "203.0.113.7", "203.0.113.7:50001", "::ffff:203.0.113.7", "2001:db8::1", "2001:db8::2", "2001:db8:1::1"},
 }

@@ -140,7 +140,9 @@ func forProxy(g *generator, c *call) {
 	case 3:
 		c.Repeated = pick(g, queryKey, cookieKey)
 	}
-	if g.percent(50) {
+	if slices.Contains(keyNames(c.limits), model.HostKey) {
+		c.Attributes.Host = c.Keys[model.HostKey]
+	} else if g.percent(50) {
 		c.dropUnusedKeys()
 	}
 }
@@ -173,6 +175,7 @@ func (c call) proxyHeaders() http.Header {
 			uri += strings.Repeat("&login="+url.QueryEscape(value), times)
 		case cookieKey:
 			cookies += strings.Repeat("; sid="+value, times)
+		case model.HostKey: // an attribute
 		default:
 			set(keyHeaders[name], value)
 		}

@@ -174,7 +174,7 @@ func (g *generator) newLimit(name string) model.Limit {
 func (g *generator) key() []string {
 	const ip, hashed = model.AddressKey, model.HashedKey
 	return pick(g, [][]string{{"org"}, {"org"}, {"user"}, {hashed}, {ip}, {ip}, {"org", "user"}, {"org", hashed}, {ip, "user"},
-		{queryKey}, {cookieKey}, {"org", queryKey}, nil}...)
+		{queryKey}, {cookieKey}, {"org", queryKey}, {model.HostKey}, {model.HostKey, "user"}, nil}...)
 }
 
 // setKind gives a limit a refill rate, a window or in_flight.
@@ -269,6 +269,7 @@ const keysYAML = `keys:
   apikey: {header: X-Api-Key, hash: true}
   email: {query: login, lowercase: true, hash: true}
   session: {cookie: sid}
+  tenant: {host: true}
 `
 
 // keyHeaders maps key names to the headers in which /v1/check finds them.
