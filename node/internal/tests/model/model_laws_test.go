@@ -46,6 +46,8 @@ type balance struct {
 	at     time.Time
 	hidden bool // a later reading has not shown it
 	line   int  // the length of the history at that time
+
+	ahead time.Duration // for which it may not refill, because it had a short window that has not ended
 }
 
 // left returns what the key may still take. It is negative for a debt.
@@ -59,6 +61,12 @@ func (b balance) String() string {
 func (w *world) readBalances(accept func(model.Limit) bool) map[balanceID]balance {
 	all := map[balanceID]balance{}
 	for _, l := range w.model.Config.Limits {
+		if until := time.Now().Add(l.Length()); l.Carries() && until.After(w.refilledUntil[l.Name]) {
+			if w.refilledUntil == nil {
+				w.refilledUntil = map[string]time.Time{}
+			}
+			w.refilledUntil[l.Name] = until
+		}
 		if l.MaxBuckets > 0 || !accept(l) {
 			continue
 		}
@@ -79,6 +87,7 @@ func (w *world) readBalances(accept func(model.Limit) bool) map[balanceID]balanc
 		slices.Sort(paths)
 		for _, path := range slices.Compact(paths) {
 			b := balance{limit: l, groups: groups, at: time.Now(), line: len(w.history)}
+			b.ahead = max(0, w.refilledUntil[l.Name].Sub(b.at))
 			w.decodeOK(w.serve(newRequest("GET", path, "")), &b.Bucket)
 			id := balanceID{limit: l.Name, key: b.Key, window: b.Window}
 			if l.Sized {
@@ -119,7 +128,7 @@ func isExplainedByTime(was, now balance) bool {
 	case l.Rate > 0:
 		tolerance := inTokens(model.Tolerance)
 		least = was.Used - was.Reserved - was.RefillRate*passed.Seconds() - tolerance
-		most = max(0, was.Used-was.RefillRate*(passed-clock).Seconds()) + tolerance
+		most = max(0, was.Used-was.RefillRate*max(-clock, passed-clock-was.ahead).Seconds()) + tolerance
 	}
 	if was.limit.Shadow && was.limit.UsesRefillClock() && was.Used > was.Capacity {
 		least = 0 // its debt may be forgiven at any time

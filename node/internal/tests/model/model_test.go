@@ -180,6 +180,8 @@ type world struct {
 	earlier  []model.Config        // what each revert brings back, the last one first
 	balances map[balanceID]balance // the latest of each quota
 
+	refilledUntil map[string]time.Time // by limit: the latest end of a window shorter than a minute that it has had
+
 	history          []string
 	reservationNames []string // pairs of an id and its short name in reports
 }
