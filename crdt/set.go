@@ -32,6 +32,7 @@ type Set struct {
 	Limits  []Definition // sorted by name
 	wire    []byte
 	tagged  bool
+	needs   int // see NeedsVersion
 }
 
 // Edition names a set. Of two sets, the newer one has more forced changes, then the higher version, then the larger hash.
@@ -89,7 +90,7 @@ func NewSet(forced, version uint64, defs []Definition) (*Set, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
-	s.Edition.Number = forced<<48 | version
+	s.Edition.Number, s.needs = forced<<48|version, s.neededVersion()
 	s.wire = s.encode()
 	s.Edition.Hash = xxhash.Sum64(s.wire)
 	if len(s.wire) > maxSetBytes {
@@ -103,6 +104,21 @@ func (s *Set) Bytes() []byte { return s.wire }
 
 // Tagged reports whether the set needs the tagged format, which nodes read from gossip version TaggedSince on.
 func (s *Set) Tagged() bool { return s.tagged }
+
+// NeedsVersion returns the lowest gossip version whose nodes read the set and enforce all its limits, or 0 if all do.
+func (s *Set) NeedsVersion() int { return s.needs }
+
+// neededVersion computes NeedsVersion.
+func (s *Set) neededVersion() int {
+	if !s.tagged {
+		return 0
+	}
+	version := TaggedSince
+	for i := range s.Limits {
+		version = max(version, s.Limits[i].NeedsVersion())
+	}
+	return version
+}
 
 func (s *Set) validate() error {
 	if len(s.Limits) == 0 || len(s.Limits) > MaxLimits {

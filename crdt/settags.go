@@ -15,14 +15,15 @@ import (
 
 // setting says how one field of a Definition is replicated, and what it means for a take.
 //
-// A new setting needs only a field, an unused tag, encode and decode. The defaults are the safe ones: a limit that uses the setting is sent only
-// to nodes that read tags, never takes the fast path, and does not pass the setting on to its plan entries.
+// A new setting needs a field, an unused tag, encode, decode and since. The defaults of the rest are the safe ones: a limit that uses the setting
+// never takes the fast path, and does not pass the setting on to its plan entries.
 type setting struct {
 	field string // its name in Definition
 
 	tag    uint64                        // 0: it has a fixed position in both formats, see Definition.encode
 	encode func(*Definition) []byte      // returns nil if the setting is not used
 	decode func(d *Definition, v []byte) // may ignore a malformed value: DecodeSet then rejects the set, because it encodes to other bytes
+	since  int                           // the first gossip version that enforces the tag; 0: all that read it. See NeedsVersion
 
 	inText   bool                   // the frozen text format has a word for it, see settext.go
 	tooNew   func(*Definition) bool // reports a value that nodes which read only the text format would reject or misread; may be nil
@@ -104,6 +105,20 @@ func (d *Definition) uses(s *setting) bool { return s.tag != 0 && s.encode(d) !=
 func (d *Definition) needsTags() bool {
 	return len(d.unknownFields) > 0 ||
 		slices.ContainsFunc(settings, func(s setting) bool { return !s.inText && d.uses(&s) || s.tooNew != nil && s.tooNew(d) })
+}
+
+// NeedsVersion returns the lowest gossip version whose nodes enforce the definition, or 0 if all do. A long definition may need TaggedSince even
+// so: see Set.NeedsVersion.
+func (d *Definition) NeedsVersion() (version int) {
+	if d.needsTags() {
+		version = TaggedSince
+	}
+	for i := range settings {
+		if s := &settings[i]; s.since > version && d.uses(s) {
+			version = s.since
+		}
+	}
+	return version
 }
 
 // NeedsFullDecision reports whether a take depends on more than its bucket and the customer's account, so that it cannot use the fast path.

@@ -41,7 +41,7 @@ type Agreement struct {
 func New(cfg Config, file *crdt.Set) *Agreement {
 	a := &Agreement{Config: cfg, offers: make(chan struct{}, 1), file: file}
 	a.changed.Store(true)
-	a.upgrade.withheld.Store(file != nil && file.Tagged())
+	a.upgrade.withheld.Store(file != nil && file.NeedsVersion() > 0)
 	return a
 }
 

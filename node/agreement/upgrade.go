@@ -13,12 +13,13 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-// Older nodes cannot read a set in the tagged format, and one that receives such a set stops being ready. So:
+// A set may need a gossip version (crdt.Set.NeedsVersion). An older node that receives it either cannot read it and stops being ready, or does not
+// enforce the limits with settings that it does not know. So:
 //
-//   - A tagged set is never sent to an older node.
-//   - A reload that would introduce the format is rejected until all members are known to read it.
-//   - A node that starts with a tagged file withholds it from all peers until it knows the members. If some are older, it applies the cluster's
-//     limits instead, and its file once they are upgraded or gone.
+//   - A set is never sent to a node that is too old for it.
+//   - A reload that would raise the version that the cluster's limits need is rejected until all members are known to have it.
+//   - A node that starts with a file that needs a version withholds it from all peers until it knows the members. If some are older, it applies
+//     the cluster's limits instead, and its file once they are upgraded or gone.
 
 const (
 	reviewEvery = time.Second
@@ -29,27 +30,41 @@ const (
 
 // upgrade is the state of these rules.
 type upgrade struct {
-	withheld atomic.Bool // the node started with a tagged file, and the cluster is not known to read it
-	cluster  *crdt.Set   // the newest set that peers sent meanwhile
-	reviews  int         // since the first sync
-	reported string      // the older members that the log named last
+	withheld atomic.Bool  // the node started with a file that needs a version, and the cluster is not known to have it
+	inUse    atomic.Int64 // the highest version that a set from a peer needed meanwhile
+	cluster  *crdt.Set    // the newest set that peers sent meanwhile
+	reviews  int          // since the first sync
+	reported string       // the older members that the log named last
 }
 
 // ForPeer returns the set to send to a peer of a gossip version, or nil if there is none.
 func (a *Agreement) ForPeer(version int) *crdt.Set {
 	set := a.Newest()
-	if set.Tagged() && (version < crdt.TaggedSince || a.upgrade.withheld.Load()) {
+	if needs := set.NeedsVersion(); version < needs || a.upgrade.withheld.Load() && needs > a.versionInUse() {
 		return nil
 	}
 	return set
 }
 
-// unfit returns the members that cannot read the tagged format, and those whose version is unknown.
-func (a *Agreement) unfit(v *gossip.View) (older, silent []string) {
+// versionInUse returns the version that the cluster's limits are known to need already.
+func (a *Agreement) versionInUse() int {
+	if a.upgrade.withheld.Load() {
+		return int(a.upgrade.inUse.Load())
+	}
+	return a.InForce().NeedsVersion()
+}
+
+// withheldVersion returns the version that a starting node waits for. The file and the limits in force differ after a rejected reload. Caller holds mu.
+func (a *Agreement) withheldVersion() int {
+	return max(a.file.NeedsVersion(), a.InForce().NeedsVersion())
+}
+
+// unfit returns the members that are older than a version, and those whose version is unknown.
+func (a *Agreement) unfit(v *gossip.View, needs int) (older, silent []string) {
 	for _, m := range v.Members {
 		switch {
-		case m.Version >= crdt.TaggedSince || m.Node == v.Self:
-		case m.Version == 0 && m.HeardAt.IsZero() || a.isUnknown(m):
+		case m.Version >= needs || m.Node == v.Self:
+		case m.Version == 0 && m.HeardAt.IsZero() || a.isUnknown(m, needs):
 			silent = append(silent, m.Node)
 		default:
 			older = append(older, m.Node)
@@ -58,33 +73,36 @@ func (a *Agreement) unfit(v *gossip.View) (older, silent []string) {
 	return older, silent
 }
 
-// isUnknown tells whether a member may read the tagged format, although its Version does not say so.
-func (a *Agreement) isUnknown(m gossip.Member) bool {
-	return m.Version < crdt.TaggedSince && a.VersionKnown != nil && !a.VersionKnown(m)
+// isUnknown tells whether a member may have the needed version, although its Version does not say so.
+func (a *Agreement) isUnknown(m gossip.Member, needs int) bool {
+	return m.Version < needs && a.VersionKnown != nil && !a.VersionKnown(m)
 }
 
-// awaitVersions waits briefly for unknown versions if limits would introduce the tagged format. Nothing repeats a reload that was rejected because
+// awaitVersions waits briefly for unknown versions if limits would raise the version in use. Nothing repeats a reload that was rejected because
 // a node was just joining.
 func (a *Agreement) awaitVersions(limits []crdt.Definition) {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
-	unknown := func() bool { return a.VersionKnown != nil && slices.ContainsFunc(a.View().Members, a.isUnknown) }
-	if !unknown() || a.InForce().Tagged() && !a.upgrade.withheld.Load() {
+	unknown := func(needs int) bool {
+		return a.VersionKnown != nil && slices.ContainsFunc(a.View().Members, func(m gossip.Member) bool { return a.isUnknown(m, needs) })
+	}
+	if !unknown(gossip.Version) {
 		return
 	}
-	if file, err := crdt.NewSet(0, 0, limits); err != nil || !file.Tagged() {
+	file, err := crdt.NewSet(0, 0, limits)
+	if err != nil || file.NeedsVersion() <= a.versionInUse() {
 		return
 	}
-	for waited := time.Duration(0); waited < most && unknown(); waited += step {
+	for waited := time.Duration(0); waited < most && unknown(file.NeedsVersion()); waited += step {
 		time.Sleep(step)
 	}
 }
 
-// checkMembers rejects a file that would introduce the tagged format too early. Caller holds mu.
+// checkMembers rejects a file that would raise the version in use too early. Caller holds mu.
 func (a *Agreement) checkMembers(file *crdt.Set) error {
-	if !file.Tagged() || a.InForce().Tagged() && !a.upgrade.withheld.Load() {
+	if file.NeedsVersion() <= a.versionInUse() {
 		return nil
 	}
-	older, silent := a.unfit(a.View())
+	older, silent := a.unfit(a.View(), file.NeedsVersion())
 	var todo []string
 	if len(older) > 0 {
 		todo = append(todo, "upgrade "+strings.Join(older, ", "))
@@ -103,9 +121,13 @@ func (a *Agreement) checkMembers(file *crdt.Set) error {
 func (a *Agreement) heard(set *crdt.Set) {
 	switch u := &a.upgrade; {
 	case !u.withheld.Load():
-	case set.Tagged(): // the cluster uses the format already
+	case set.NeedsVersion() >= a.withheldVersion(): // the cluster depends on that version already
 		a.publishFile()
 	default:
+		if set.NeedsVersion() > a.versionInUse() {
+			u.inUse.Store(int64(set.NeedsVersion()))
+			a.changed.Store(true) // ForPeer may now return the set in force
+		}
 		if u.cluster == nil || set.Newer(u.cluster) {
 			u.cluster = set
 		}
@@ -123,8 +145,8 @@ func (a *Agreement) reviewMembers() {
 			a.upgrade.reviews++
 		}
 		a.decideOnFile()
-	case a.InForce().Tagged():
-		older, _ := a.unfit(a.View())
+	case a.versionInUse() > 0:
+		older, _ := a.unfit(a.View(), a.versionInUse())
 		a.report(older, "older nodes cannot read the cluster's limits, so they enforce their own and do not share usage; upgrade them")
 	}
 }
@@ -132,10 +154,10 @@ func (a *Agreement) reviewMembers() {
 // decideOnFile publishes the withheld file, gives way to the cluster's limits, or waits. Caller holds mu.
 func (a *Agreement) decideOnFile() {
 	u, v := &a.upgrade, a.View()
-	switch older, silent := a.unfit(v); {
+	switch older, silent := a.unfit(v, a.withheldVersion()); {
 	case len(older) > 0:
 		a.report(older, "older nodes cannot read the limits in this node's config file; using the cluster's limits until those nodes are upgraded")
-		if u.cluster != nil && a.InForce().Tagged() {
+		if u.cluster != nil && a.InForce().NeedsVersion() > a.versionInUse() {
 			a.adopt(u.cluster)
 		}
 	case v.Phase == gossip.Synced && (len(silent) == 0 || u.reviews > maxReviews):
