@@ -75,6 +75,8 @@ type Definition struct {
 	Strict     bool          // one node makes the decisions, and a majority stores them
 	Settings
 
+	LockoutMore []time.Duration // the second and further lockouts of a key; none: all last as long as Lockout
+
 	// Later is Settings as text, such as "counts=tokens". Normalize keeps the two in agreement.
 	//
 	// Deprecated: Use the fields of Settings.

@@ -10,6 +10,9 @@ func (d *Definition) Expired(b *Bucket, r Instant) bool {
 		return false
 	}
 	retry, _ := b.Retry()
+	if until := b.steps().until; until > 0 && r-d.Idle < until { // the margin outlasts older copies, whose last lockout may have been longer
+		return false
+	}
 	return r >= retry
 }
 

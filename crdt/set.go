@@ -181,6 +181,8 @@ func (d *Definition) validate() error {
 		return fail(fmt.Sprintf("a window shorter than a minute allows at most %d tokens per second", MaxRate))
 	case d.Lockout != 0 && (d.Lockout < time.Second || d.Lockout > MaxLockout || d.Lockout%time.Millisecond > 0 || d.InFlight):
 		return fail("lockout must be 1s to 365d, and does not apply to a concurrency limit")
+	case !d.hasValidSteps():
+		return fail(fmt.Sprintf("lockout must have at most %d durations of 1s to 365d, none shorter than the one before", MaxLockoutSteps))
 	case d.Rate == Rate{} && d.Window == NoWindow && d.Later == "" && d.Unknown() == "":
 		return fail("refill rate must be positive")
 	case d.Rate != Rate{} && d.Window != NoWindow || d.Window >= windows && !d.Window.Own():

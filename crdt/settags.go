@@ -87,12 +87,15 @@ var settings = []setting{
 	{field: "Unless", tag: 12, fastPath: true,
 		encode: func(d *Definition) []byte { return basicConditions.encode(d.Unless) },
 		decode: func(d *Definition, v []byte) { d.Unless = basicConditions.decode(v) }},
-	{field: "When", tag: 13, fastPath: true, // instead of tag 11
+	{field: "When", tag: 13, since: 4, fastPath: true, // instead of tag 11
 		encode: func(d *Definition) []byte { return extendedConditions.encode(d.When) },
 		decode: func(d *Definition, v []byte) { d.When = extendedConditions.decode(v) }},
-	{field: "Unless", tag: 14, fastPath: true, // instead of tag 12
+	{field: "Unless", tag: 14, since: 4, fastPath: true, // instead of tag 12
 		encode: func(d *Definition) []byte { return extendedConditions.encode(d.Unless) },
 		decode: func(d *Definition, v []byte) { d.Unless = extendedConditions.decode(v) }},
+	{field: "LockoutMore", tag: 15, since: 4,
+		encode: func(d *Definition) []byte { return encodeDurations(d.LockoutMore) },
+		decode: func(d *Definition, v []byte) { d.LockoutMore = decodeDurations(v) }},
 	{field: "Strict", tag: 20,
 		encode: func(d *Definition) []byte { return valueIf(d.Strict, "") },
 		decode: func(d *Definition, _ []byte) { d.Strict = true }},
@@ -112,6 +115,9 @@ func (d *Definition) needsTags() bool {
 func (d *Definition) NeedsVersion() (version int) {
 	if d.needsTags() {
 		version = TaggedSince
+	}
+	if d.hasHostKey() {
+		version = hostKeySince
 	}
 	for i := range settings {
 		if s := &settings[i]; s.since > version && d.uses(s) {

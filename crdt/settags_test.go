@@ -57,7 +57,7 @@ func TestEveryFieldOfADefinitionIsInTheSettingsTable(t *testing.T) {
 func sample(t *testing.T, f reflect.StructField) (d Definition) {
 	rate, _ := ParseRate("10")
 	v := reflect.ValueOf(&d).Elem().FieldByIndex(f.Index)
-	for _, value := range []any{true, "x", rate, 2 * time.Second, &Backup{Token, rate}, []string{"x"}, []uint8{90},
+	for _, value := range []any{true, "x", rate, 2 * time.Second, &Backup{Token, rate}, []string{"x"}, []uint8{90}, []time.Duration{time.Minute},
 		[]netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, []Condition{{Methods: []string{"GET"}}}} {
 		if reflect.TypeOf(value) == f.Type {
 			v.Set(reflect.ValueOf(value))
@@ -114,10 +114,19 @@ func TestSettingsDefaultToTheSafeSide(t *testing.T) {
 func TestReleasedTagsKeepTheirSettings(t *testing.T) {
 	for tag, field := range map[uint64]string{
 		1: "Amount", 2: "InFlight", 3: "MaxRate", 4: "Exempt", 5: "PlanEntry", 6: "Window", 7: "Window", 8: "WarnMore", 9: "UnknownWords",
-		10: "Lockout", 11: "When", 12: "Unless", 13: "When", 14: "Unless", 20: "Strict",
+		10: "Lockout", 11: "When", 12: "Unless", 13: "When", 14: "Unless", 15: "LockoutMore", 20: "Strict",
 	} {
 		if !slices.ContainsFunc(settings, func(s setting) bool { return s.tag == tag && s.field == field }) {
 			t.Errorf("tag %d is no longer that of %s", tag, field)
+		}
+	}
+}
+
+// Nodes of version 3 read all tags, but enforce only those that they were released with.
+func TestLaterTagsNeedALaterVersion(t *testing.T) {
+	for _, s := range settings {
+		if released := s.tag <= 12 || s.tag == 20; released != (s.since <= TaggedSince) {
+			t.Errorf("%s, tag %d: since is %d", s.field, s.tag, s.since)
 		}
 	}
 }

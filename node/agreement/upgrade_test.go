@@ -135,3 +135,52 @@ func TestAMemberOfUnknownVersionIsNotOlder(t *testing.T) {
 		}
 	})
 }
+
+// escalating returns a set with a setting that nodes enforce from version 4 on.
+func escalating(t *testing.T, version uint64) *crdt.Set {
+	t.Helper()
+	d := crdt.Definition{Name: "a", Capacity: crdt.Token, Window: crdt.Day, MaxBuckets: 1, Lockout: time.Minute, LockoutMore: []time.Duration{time.Hour}}
+	set, err := crdt.NewSet(0, version, []crdt.Definition{d})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return set
+}
+
+func TestANewSettingNeedsMembersThatEnforceIt(t *testing.T) {
+	tagged := setWith(t, 1, 10)
+	m := start(tagged, newPeer)
+	m.reviewMembers()
+	if err := m.Replace(escalating(t, 2).Limits, 2, true); err == nil || !strings.Contains(err.Error(), "upgrade edge-2") || m.inForce != tagged {
+		t.Errorf("with a member of version 3: %v", err)
+	}
+	m.view.Members[0].Version = 4
+	if err := m.Replace(escalating(t, 2).Limits, 2, false); err != nil || m.ForPeer(4) == nil || m.ForPeer(3) != nil {
+		t.Errorf("after the upgrade: %v, or the set goes to the wrong peers", err)
+	}
+}
+
+func TestAFileWithANewSettingWaitsInATaggedCluster(t *testing.T) {
+	file, cluster := escalating(t, 2), setWith(t, 1, 10)
+	m := start(file, newPeer)
+	if m.reviewMembers(); m.ForPeer(4) != nil {
+		t.Error("the file is sent to upgraded peers")
+	}
+	if m.Follow(cluster); m.inForce != cluster || m.ForPeer(3) != cluster {
+		t.Error("the cluster's limits are not in force, or are not passed on")
+	}
+	m.view.Members[0].Version = 4
+	if m.reviewMembers(); m.ForPeer(4) != file {
+		t.Error("the file is not published after the upgrade")
+	}
+}
+
+func TestARejectedReloadDoesNotPublishAWithheldFile(t *testing.T) {
+	m := start(escalating(t, 2), newPeer)
+	if err := m.Replace(setWith(t, 1, 1).Limits, 1, false); err == nil {
+		t.Fatal("a lower version was accepted")
+	}
+	if m.reviewMembers(); m.ForPeer(4) != nil {
+		t.Error("the file is sent to upgraded peers")
+	}
+}

@@ -137,7 +137,9 @@ type Bucket struct {
 	Debt  float64 `json:"debt"`
 	Slots []Slot  `json:"slots"`
 
-	LockedForMS int64 `json:"locked_for_ms,omitempty"` // what is left of a lockout
+	LockedForMS   int64 `json:"locked_for_ms,omitempty"`   // what is left of a lockout
+	LockoutStep   int   `json:"lockout_step,omitempty"`    // of the last lockout in the limit's list, counted from 1
+	NextLockoutMS int64 `json:"next_lockout_ms,omitempty"` // set with LockoutStep
 
 	CapacityFrom string `json:"capacity_from,omitempty"` // default, plan, override or caller
 	Blocked      bool   `json:"blocked,omitempty"`
@@ -191,7 +193,9 @@ type Limit struct {
 	Unless []string `json:"unless,omitempty"` // none of them may match
 
 	Strict         bool    `json:"strict,omitempty"`
-	LockoutSeconds float64 `json:"lockout_seconds,omitempty"`
+	LockoutSeconds float64 `json:"lockout_seconds,omitempty"` // of several, the first
+
+	LockoutStepsSeconds []float64 `json:"lockout_steps_seconds,omitempty"` // all of them, if there are several
 
 	Backup     *Backup `json:"backup,omitempty"`
 	MaxBuckets uint32  `json:"max_buckets"`

@@ -96,4 +96,7 @@ type Used struct {
 	LockedForMS  int64   `json:"locked_for_ms,omitempty"`
 	Blocked      bool    `json:"blocked,omitempty"`
 	Next         *Next   `json:"next,omitempty"` // nil for the previous window, and in an export
+
+	LockoutStep   int   `json:"lockout_step,omitempty"`    // of the last lockout in the limit's list, counted from 1
+	NextLockoutMS int64 `json:"next_lockout_ms,omitempty"` // set with LockoutStep
 }

@@ -20,6 +20,8 @@ type Explanation struct {
 	Error   string   `json:"error,omitempty"`  // why there is no key; the request is rejected then
 	Exempt  bool     `json:"exempt,omitempty"` // the client's address is exempt
 	Shadow  bool     `json:"shadow,omitempty"` // the limit counts, but does not deny
+
+	LockoutStepsSeconds []float64 `json:"lockout_steps_seconds,omitempty"` // the durations of the key's lockouts, if there are several
 }
 
 // Explain evaluates the conditions and keys of a limit or group for a request, as a proxy check would. An empty name stands for all limits.
@@ -68,5 +70,10 @@ func (e *Explanation) setKey(d *crdt.Definition, r *Request, trusted Proxies) er
 		return err
 	}
 	e.Key, e.Exempt, e.Shadow = k.Bucket, l.ExemptsCustomer(k.Parts()), d.Shadow
+	if len(d.LockoutMore) > 0 && !e.Exempt && !e.Shadow && d.Capacity != crdt.Unlimited {
+		for _, step := range d.Lockouts() {
+			e.LockoutStepsSeconds = append(e.LockoutStepsSeconds, step.Seconds())
+		}
+	}
 	return nil
 }

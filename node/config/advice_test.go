@@ -82,6 +82,7 @@ func adviceCases() (cases []string) {
 		"limits: [{name: a, capacity: 9, refill_rate: 1, strict: true, «on_partition: open»}]",
 		"limits: [{name: a, capacity: 9, refill_rate: 1, strict: true, «backup: {capacity: 1, refill_rate: 1}»}]",
 		"limits: [{name: a, capacity: 0, refill_rate: 1, «sized_by: caller»}]", "limits: [{name: a, capacity: 9, in_flight: true, «lockout: 1m»}]",
+		"limits: [{name: a, capacity: 9, window: day, lockout: «[]»}]",
 		"limits: [{name: a, capacity: 9, refill_rate: 1, sized_by: caller}]\nplans: {p: {«a: 5»}}",
 		`keys: {org: {header: X-Org}, user: {header: X-User}, team: {header: X-Team}}
 limits: [{name: a, capacity: 1, window: day, key: org}, {name: b, capacity: 1, window: day, key: [user, team]}]

@@ -166,15 +166,6 @@ func (r *reader) strict(l *limitSchema, d *crdt.Definition, path string) {
 	}
 }
 
-func (r *reader) lockout(l *limitSchema, d *crdt.Definition, path string) {
-	if l.Lockout.good {
-		d.Lockout = l.Lockout.value.Truncate(time.Millisecond)
-	}
-	if l.Lockout.set && l.inFlight {
-		r.fail(l.Lockout.pos, "%s.lockout: does not apply to a concurrency limit; remove it", path)
-	}
-}
-
 func (r *reader) rate(rate at[crdt.Rate], capacity crdt.Milli, path string) crdt.Rate {
 	if rate.good && capacity != crdt.Unlimited && rate.value.Time(capacity) > maxFill {
 		r.fail(rate.pos, "%s.refill_rate: at %s, the bucket takes more than 50 years to fill; increase the rate or reduce the capacity", path, rate.value)

@@ -103,7 +103,7 @@ func typeName(s setting, t reflect.Type) string {
 		reflect.TypeFor[conditionSchema](): "condition", reflect.TypeFor[headerSchema](): "string, list or mapping",
 		reflect.TypeFor[matcherSchema](): "string or mapping",
 	}[t]
-	if low, high, ok := boundsOf(s.Tag, "range"); ok {
+	if low, high, ok := boundsOf(s.Tag, "range"); ok && t.Kind() != reflect.Slice {
 		return fmt.Sprintf("%s, %s to %s", name, low, high)
 	}
 	if scalar {
@@ -131,6 +131,7 @@ func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 		"limits[].key": {1, MaxKeyParts}, "limits[].warn_at": {1, maxShares}, "limits[].exempt": {0, crdt.MaxExempt},
 		"keys.NAME.ipv6_prefix": {MinPrefix, 128}, "keys.NAME.path": {1, api.MaxSegments}, "envoy.domains.NAME[].match": {1, MaxEnvoyEntries},
 	}
+	want["limits[].lockout"] = [2]uint64{1, crdt.MaxLockoutSteps}
 	for _, path := range []string{"limits[].when", "limits[].unless"} {
 		want[path] = [2]uint64{1, crdt.MaxConditions}
 		for _, field := range []string{"method", "host", "path"} {
@@ -138,7 +139,7 @@ func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 		}
 	}
 	for _, s := range allSettings() {
-		got := s.Tag.Get("range") + s.Tag.Get("items")
+		got := cmp.Or(s.Tag.Get("items"), s.Tag.Get("range"))
 		bounds, known := want[s.path]
 		delete(want, s.path)
 		if (known || s.Tag.Get("items") != "") && got != fmt.Sprintf("%d..%d", bounds[0], bounds[1]) {

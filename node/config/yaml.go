@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
@@ -42,6 +43,8 @@ type reader struct {
 	problems []problemAt
 	warnings []string
 	called   map[string]string // by name: what the section keys says of it, as crdt.Definition.Key has it
+
+	tag reflect.StructTag // of the setting that is being read
 }
 
 type problemAt struct {
@@ -162,6 +165,9 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 		if v.Type() == reflect.TypeFor[oneOrMore[keySchema]]() {
 			r.warn(positionOf(n.GetToken()), "%s: empty, so callers must pass the bucket key; use `key: ip` to limit by client address, or remove it", path)
 		}
+		if v.Type() == reflect.TypeFor[oneOrMore[at[time.Duration]]]() {
+			r.fail(positionOf(n.GetToken()), "%s: the value is missing", path)
+		}
 		return // a section whose lines are all commented out
 	}
 	switch v.Kind() {
@@ -184,9 +190,10 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 			return
 		}
 		seq, ok := n.(*ast.SequenceNode)
+		tag := r.tag // the range of a list applies to each item
 		if _, lone := v.Interface().(interface{ orOne() }); lone && !ok {
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-			r.value(n, v.Index(0), path)
+			r.constrained(n, v.Index(0), tag, path)
 			return
 		}
 		if !ok {
@@ -195,7 +202,7 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 		}
 		v.Set(reflect.MakeSlice(v.Type(), len(seq.Values), len(seq.Values)))
 		for i, item := range seq.Values {
-			r.value(item, v.Index(i), fmt.Sprintf("%s[%d]", path, i))
+			r.constrained(item, v.Index(i), tag, fmt.Sprintf("%s[%d]", path, i))
 		}
 	default:
 		panic("config: no rule for " + v.Type().String())
@@ -270,11 +277,16 @@ func (r *reader) fields(n ast.Node, v reflect.Value, path string) {
 
 // setting reads n into the field s of the struct v.
 func (r *reader) setting(n ast.Node, v reflect.Value, s setting, path string) {
-	field := v.FieldByIndex(s.Index)
-	if a, ok := field.Addr().Interface().(interface{ constrain(reflect.StructTag) }); ok {
-		a.constrain(s.Tag)
+	r.constrained(n, v.FieldByIndex(s.Index), s.Tag, path)
+}
+
+// constrained reads n into v, within the range and the enum of a tag.
+func (r *reader) constrained(n ast.Node, v reflect.Value, tag reflect.StructTag, path string) {
+	if a, ok := v.Addr().Interface().(interface{ constrain(reflect.StructTag) }); ok {
+		a.constrain(tag)
 	}
-	r.value(n, field, path)
+	r.tag = tag
+	r.value(n, v, path)
 }
 
 func (r *reader) pairs(n ast.Node, path string) []*ast.MappingValueNode {

@@ -293,6 +293,8 @@ components:
         reserved: &reserved {type: number, format: double, description: The part of used that is not settled yet.}
         debt: *debt
         locked_for_ms: &lockedFor {type: integer, description: What is left of a lockout.}
+        lockout_step: &lockoutStep {type: integer, description: "With a list of lockouts: the position of the key's last one, counted from 1. Absent if none is remembered."}
+        next_lockout_ms: &nextLockout {type: integer, description: "With lockout_step: how long the next lockout would last."}
         capacity_from: &capacityFrom {type: string, enum: [default, plan, override, caller], description: "What sets the capacity, without top-ups."}
         blocked: *boolean
         next: &next {$ref: "#/components/schemas/Next"}
@@ -327,6 +329,8 @@ components:
         capacity_from: *capacityFrom
         debt: *debt
         locked_for_ms: *lockedFor
+        lockout_step: *lockoutStep
+        next_lockout_ms: *nextLockout
         blocked: *boolean
         next: *next
     Size:
@@ -397,6 +401,7 @@ components:
         max_buckets: *integer
         ttl_seconds: *number
         lockout_seconds: *number
+        lockout_steps_seconds: {type: array, items: *number, description: "The durations of a key's lockouts, if there are several. lockout_seconds is the first."}
         drift: {type: boolean, description: This node's config file differs from the active limit.}
     Limits:
       type: object

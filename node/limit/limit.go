@@ -29,21 +29,22 @@ import (
 // Limit is a limit in force. It is immutable: a reload puts another in its place. A take that still uses the old one does no harm, as no
 // bucket depends on it.
 type Limit struct {
-	Rule      *match.Rule   // its compiled conditions; nil: it has none
-	shown     *atomic.Int64 // the refill clock that its buckets live on
-	plans     *byPlan       // nil: there can be none
-	sizes     *sizes        // nil: the limit has numbers of its own
-	Index     int           // of its counters; a name keeps its index for good
-	ID        uint16        // of its buckets, see identity
-	Removed   bool          // not in force any more, or not yet
-	Unlimited bool          // it counts usage and denies nothing; its Capacity is crdt.MaxCapacity
-	Locks     *Limit        // holds the keys that are locked out; nil: there is no lockout
-	step      *stepClock    // nil: it has no short window
-	plan      string        // whose numbers these are; "": everybody's
-	size      Size          // that a caller brought
-	topUps    topUps
-	plainUpTo int64 // see Plain
-	*Counts         // of its ID
+	Rule       *match.Rule   // its compiled conditions; nil: it has none
+	shown      *atomic.Int64 // the refill clock that its buckets live on
+	plans      *byPlan       // nil: there can be none
+	sizes      *sizes        // nil: the limit has numbers of its own
+	Index      int           // of its counters; a name keeps its index for good
+	ID         uint16        // of its buckets, see identity
+	Removed    bool          // not in force any more, or not yet
+	Unlimited  bool          // it counts usage and denies nothing; its Capacity is crdt.MaxCapacity
+	keepsSteps bool          // it is the Locks of a limit whose lockouts get longer
+	Locks      *Limit        // holds the keys that are locked out; nil: there is no lockout
+	step       *stepClock    // nil: it has no short window
+	plan       string        // whose numbers these are; "": everybody's
+	size       Size          // that a caller brought
+	topUps     topUps
+	plainUpTo  int64 // see Plain
+	*Counts          // of its ID
 	crdt.Definition
 	hash    uint64   // of the name: for segments
 	Keys    []string // what callers call the parts of its key

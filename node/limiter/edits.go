@@ -263,8 +263,7 @@ func (n *Limiter) bringBack(f *limit.InForce, owner *Limit, a *asideBucket) bool
 		if n.isAsideErased(f, a) {
 			return true
 		}
-		to, in.Bucket = owner.Locks, crdt.NewBucket(owner.Locks.Reading())
-		in.Bucket.Lock(&to.Definition, to.Reading(), time.UnixMilli(a.until).Sub(n.Now()))
+		to, in.Bucket = owner.Locks, movedLock(owner.Locks, &a.Bucket, time.UnixMilli(a.until).Sub(n.Now()))
 	case to == nil:
 		return false
 	case owner == nil && n.caughtUp.Load():

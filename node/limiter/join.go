@@ -194,7 +194,7 @@ func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 		switch {
 		case unsure || l.Strict || theirs.ToppedUp() > 0 || isFull(l) && l.HasAccount(key):
 			here = n.table.admit(here.shard, l, at, key)
-		case isFull(l) && mayForget(l, theirs, at, crdt.Token):
+		case isFull(l) && mayForget(l, theirs, at, crdt.Token), l.HasTooManySteps() && mayForget(l, theirs, at, 0):
 			return 0, false // it would be the next one to be evicted, and each audit would bring it back
 		default:
 			here = n.table.create(here.shard, l, at, key)

@@ -23,7 +23,8 @@ func (n *Limiter) setAside(b row, was, owner *Limit) {
 	if a.window == 0 {
 		a.Advance(&was.For(a.key).Definition, was.Reading())
 	}
-	if n.writeNote(a, was, owner); a.window != 0 || a.Used() > 0 {
+	steps, _ := a.Steps(was.Reading())
+	if n.writeNote(a, was, owner); a.window != 0 || a.Used() > 0 || steps > 0 {
 		n.shelve(a)
 	}
 }
@@ -39,7 +40,8 @@ func (n *Limiter) writeNote(a *asideBucket, was, owner *Limit) {
 	case a.window != 0:
 		a.until = max(a.until, keptUntil(was))
 	case owner != nil:
-		a.meaning, a.until = meaningOf(owner), now.Add(a.LockedFor(&was.Definition, was.Reading())).UnixMilli()
+		_, remembered := a.Steps(was.Reading())
+		a.meaning, a.until = meaningOf(owner), now.Add(max(remembered, a.LockedFor(&was.Definition, was.Reading()))).UnixMilli()
 	default:
 		own := was.For(a.key)
 		a.capacity, a.until = int64(own.Capacity)+1, now.Add(min(asideFor, own.Rate.Time(a.Used()))+time.Minute).UnixMilli()

@@ -23,6 +23,20 @@ func (n *Limiter) lockedFor(l *Limit, key string) time.Duration {
 	return lockoutLeft(l, b.entry)
 }
 
+// lockoutStep returns the position of a key's last lockout in the limit's list, counted from 1. It is 0 if none is remembered, or there is no list.
+func (n *Limiter) lockoutStep(l *Limit, key string) int {
+	if l.Locks == nil || len(l.LockoutMore) == 0 || l.Shadow || l.Unlimited {
+		return 0
+	}
+	b := n.table.find(l.Locks, l.Shown(key))
+	defer b.unlock()
+	if b.entry == nil {
+		return 0
+	}
+	steps, _ := b.Steps(l.Locks.Reading())
+	return min(steps, 1+len(l.LockoutMore))
+}
+
 // lockoutLeft reads a bucket of l.Locks.
 func lockoutLeft(l *Limit, e *entry) time.Duration {
 	if left := e.LockedFor(&l.Locks.Definition, l.Locks.Reading()); left > limit.TwoTicks {
@@ -111,12 +125,16 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 	case waiting && promised > -retrySlack:
 		return
 	default:
-		a.LockedFor = l.Lockout
+		steps, _ := b.Steps(r)
+		a.LockedFor = l.LockoutAfter(steps)
 		// A quota can allow small requests while a large one waits for the next window. Their lockout must not outlast that wait.
-		if l.Quota().Window != crdt.NoWindow && l.Lockout < l.Period() && promised > limit.TwoTicks && wait < promised+retrySlack && promised < wait+retrySlack {
-			a.LockedFor = min(l.Lockout, wait)
+		if l.Quota().Window != crdt.NoWindow && a.LockedFor < l.Period() && promised > limit.TwoTicks && wait < promised+retrySlack && promised < wait+retrySlack {
+			a.LockedFor = min(a.LockedFor, wait)
 		}
 		b.Lock(&l.Locks.Definition, r, a.LockedFor)
+		if len(l.LockoutMore) > 0 {
+			b.AddStep(r, a.LockedFor)
+		}
 		b.touch(dirtyBucket)
 	}
 	a.waitForLockout()
@@ -144,4 +162,18 @@ func (n *Limiter) endWait(l *Limit, key string) {
 	if b.entry != nil && b.EndWait() {
 		b.touch(dirtyBucket)
 	}
+}
+
+// movedLock returns a lockout and its steps on the clock of other Locks. left is the time until both are over.
+func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
+	r := to.Reading()
+	moved := crdt.NewBucket(r)
+	steps, remembered := old.Steps(old.Mark)
+	if locked := left - max(0, remembered-old.LockedFor(&to.Definition, old.Mark)); locked > 0 {
+		moved.Lock(&to.Definition, r, locked)
+	}
+	if steps > 0 {
+		moved.SetSteps(r, steps, left)
+	}
+	return moved
 }

@@ -22,6 +22,7 @@ type Bucket struct {
 	ToppedUp    crdt.Milli // what may be used beyond it in this window
 	Slots       []SlotInfo
 	LockedFor   time.Duration // what is left of a lockout
+	LockoutStep int           // of the last lockout in the limit's list, counted from 1; 0: the next one is the first
 }
 
 // Look reads a bucket without taking. A key that was never met has a full bucket.
@@ -49,7 +50,7 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 	}
 	now := l.BalanceOf(&b, r)
 	return Bucket{Limit: l, Level: now.Level, Used: now.Used, Debt: now.Debt, ToppedUp: max(l.ToppedUp(), b.ToppedUp()),
-		Slots: slotInfo(n.cfg.View(), b.Slots()), LockedFor: n.lockedFor(l, key)}
+		Slots: slotInfo(n.cfg.View(), b.Slots()), LockedFor: n.lockedFor(l, key), LockoutStep: n.lockoutStep(l, key)}
 }
 
 // Predict returns the answer that a take of one token would get from a bucket that was just read. It takes nothing, counts nothing, and starts

@@ -7,7 +7,7 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// ResetKey clears a key's usage of a limit, and its lockout. Top-ups stay. Of a limit that callers size, it clears the buckets of all rates.
+// ResetKey clears a key's usage of a limit, its lockout and the steps of earlier ones. Top-ups stay. Of a limit that callers size, it clears the buckets of all rates.
 func (n *Limiter) ResetKey(l *Limit, key string) {
 	n.reset(l, key)
 	if l.Sized() {
@@ -19,10 +19,11 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 	if l.Locks != nil {
 		n.endLockout(l, key)
 		n.endWait(l, key)
+		n.clearSteps(l, key)
 	}
 }
 
-// EndLockouts ends the lockouts of asks, and keeps their usage. The error is that of GiveBack.
+// EndLockouts ends the lockouts of asks, and keeps their usage and their steps. The error is that of GiveBack.
 //
 // For a strict limit it fetches the coordinator's buckets, and shares them again afterwards. Unlike an operation of its own, that also works with
 // a coordinator of an older release.
@@ -44,7 +45,15 @@ func (n *Limiter) EndLockouts(asks []Ask) error {
 func (n *Limiter) endLockout(l *Limit, key string) {
 	b := n.table.find(l.Locks, l.Shown(key))
 	defer b.unlock()
-	if b.entry != nil && b.Reset(&l.Locks.Definition, l.Locks.Reading()) {
+	if b.entry != nil && b.Unlock(&l.Locks.Definition, l.Locks.Reading()) {
+		b.touch(dirtyBucket)
+	}
+}
+
+func (n *Limiter) clearSteps(l *Limit, key string) {
+	b := n.table.find(l.Locks, l.Shown(key))
+	defer b.unlock()
+	if b.entry != nil && b.ClearSteps(&l.Locks.Definition, l.Locks.Reading()) {
 		b.touch(dirtyBucket)
 	}
 }

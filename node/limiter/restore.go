@@ -40,6 +40,7 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 		}
 		in.Bucket.Mark, in.Bucket.Touched = in.Bucket.Mark.Rebase(then, now), in.Bucket.Touched.Rebase(then, now)
 		in.Bucket.ForgetErasure()
+		in.Bucket.RebaseSteps(then, now)
 		outdated := l != nil && isOutdated(l, in.Key) // a backup is never from the first release, so the key setting was edited
 		if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
 			b.n.reconcile(l, in, made)
@@ -113,11 +114,17 @@ func restoredTokens(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket
 }
 
 // restoredLock is crdt.Bucket.Restored for a lockout, whose end is a reading of the clock that it was made on. A live lockout stays as it is, and
-// so does one that was reset after the backup's had begun.
+// so does one that was reset after the backup's had begun. Live steps stay too, unless the backup's lockout applies and has more.
 func restoredLock(l *Limit, live crdt.Bucket, backup *crdt.Bucket) crdt.Bucket {
 	r := l.Reading()
-	if left := backup.LockedFor(&l.Definition, r); left > 0 && live.LockedFor(&l.Definition, r) == 0 && backup.Touched > live.Touched {
+	left := backup.LockedFor(&l.Definition, r)
+	applies := left > 0 && live.LockedFor(&l.Definition, r) == 0 && backup.Touched > live.Touched
+	if applies {
 		live.Lock(&l.Definition, r, left)
+	}
+	ours, _ := live.Steps(r)
+	if steps, remembered := backup.Steps(r); steps > 0 && (applies || !live.HasSteps()) {
+		live.SetSteps(r, max(steps, ours), remembered)
 	}
 	return live
 }

@@ -53,7 +53,7 @@ func (n *Limiter) sweep(i int) {
 			return
 		}
 		quiet := r-b.Touched >= crdt.Instant(n.cfg.Quiet) // until then, concurrent credits may still leave a surplus
-		if l.Held.Load() > int64(l.MaxBuckets)*7/8 && quiet && mayForget(l, &b.Bucket, r, 0) {
+		if (l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps()) && quiet && mayForget(l, &b.Bucket, r, 0) {
 			n.changed.note(b.segmentBit()) // after a restart, a stored copy might be refilled at a lower rate
 			n.table.evict(b, l)            // before memory runs out: makeRoom looks for one to evict in a single shard only
 			s.tallyOf(l.Index).evictedMemory++

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -106,11 +107,20 @@ func otherSettings(l *api.Limit) (all []string) {
 	add(l.When != nil, "applies when %s", strings.Join(l.When, ", or "))
 	add(l.Unless != nil, "skipped when %s", strings.Join(l.Unless, ", or "))
 	add(l.Exempt != nil, "exempts %s", strings.Trim(fmt.Sprint(l.Exempt), "[]"))
-	add(l.LockoutSeconds > 0, "lockout %s", span(l.LockoutSeconds*1000))
+	add(l.LockoutSeconds > 0, "lockout %s", cmp.Or(lockouts(l.LockoutStepsSeconds), span(l.LockoutSeconds*1000)))
 	add(l.SizedBy != "", "sized by the %s", l.SizedBy)
 	add(l.TimeZone != "", "time zone %s", l.TimeZone)
 	add(thresholds != nil, "warns at %s", strings.Join(thresholds, ", "))
 	return all
+}
+
+// lockouts lists the durations of a key's lockouts.
+func lockouts(seconds []float64) string {
+	steps := make([]string, len(seconds))
+	for i, s := range seconds {
+		steps[i] = span(s * 1000)
+	}
+	return strings.Join(steps, ", then ")
 }
 
 type healthCmd struct {

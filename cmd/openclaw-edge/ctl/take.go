@@ -96,6 +96,9 @@ func taken(t *api.Take) string {
 	case t.Backup:
 		end = "; served from the backup bucket because refill has stopped on this node or failover is on"
 	}
+	if t.Locked {
+		end = ", locked out" + end
+	}
 	for i, limit := range t.Warning {
 		end += [...]string{"; warning threshold reached for ", ", "}[min(i, 1)] + limit
 		if share := t.WarnedAt[limit]; share > 0 { // an older node does not say
@@ -213,7 +216,8 @@ func showBucket(s *session, b *api.Bucket) {
 	if b.Unlimited {
 		balance = fmt.Sprintf("is unlimited, and has used %s tokens", number(b.Used))
 	}
-	s.say("%s %s%s", bucketName(b.Limit, b.Key), balance, standing(&api.Used{CapacityFrom: b.CapacityFrom, Debt: b.Debt, LockedForMS: b.LockedForMS, Blocked: b.Blocked, Next: b.Next}))
+	s.say("%s %s%s", bucketName(b.Limit, b.Key), balance, standing(&api.Used{CapacityFrom: b.CapacityFrom, Debt: b.Debt, LockedForMS: b.LockedForMS,
+		LockoutStep: b.LockoutStep, NextLockoutMS: b.NextLockoutMS, Blocked: b.Blocked, Next: b.Next}))
 	var rows [][]string
 	for _, o := range b.Slots {
 		rows = append(rows, []string{name(o.Node), name(o.Writer), number(o.Taken), number(o.Credited)})

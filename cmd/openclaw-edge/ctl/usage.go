@@ -112,6 +112,9 @@ func standing(u *api.Used) (text string) {
 	if u.LockedForMS > 0 {
 		text += ", locked out for " + span(float64(u.LockedForMS))
 	}
+	if u.LockoutStep > 0 {
+		text += fmt.Sprintf(", lockout step %d (next: %s)", u.LockoutStep, span(float64(u.NextLockoutMS)))
+	}
 	if u.Blocked {
 		text += ", blocked"
 	}

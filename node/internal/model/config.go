@@ -63,6 +63,7 @@ type Limit struct {
 	OnPartition  string // "": quorum
 	When, Unless []Condition
 	Lockout      time.Duration
+	LockoutMore  []time.Duration // the second and further lockouts
 }
 
 // Clone returns a copy whose limits, groups and plans can be replaced without changing c.

@@ -259,6 +259,7 @@ func (m *Model) Apply(node int, d Decision) {
 		if lock := m.LockAfter(d, v); lock != v.Lock {
 			if other := m.LockOf(b); other != v.Lock { // another verdict of this decision has changed it, or another node at the same moment
 				lock.AtLeast, lock.AtMost, lock.RetryBy = latest(lock.AtLeast, other.AtLeast), latest(lock.AtMost, other.AtMost), latest(lock.RetryBy, other.RetryBy)
+				lock.Steps = lock.Steps.join(other.Steps, m.Now)
 			}
 			m.locks[b.anyRate()] = lock
 		}

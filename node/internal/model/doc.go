@@ -12,6 +12,7 @@
 //	decide.go        the decision order, and what a decision takes and counts
 //	adjust.go        charges, credits and the bound on debts
 //	lockout.go       lockouts, resets and Retry-After
+//	steps.go         lockouts that get longer
 //	reservations.go  reserve, renew, settle and expiry
 //	restores.go      backups of another cluster
 //

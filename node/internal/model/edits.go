@@ -95,8 +95,12 @@ func (m *Model) Reload(cfg Config) {
 			m.bringLocksBack(l)
 			m.applyDeferred(l)
 		}
-		if was := before.Limit(l.Name); was != nil && l.Lockout < was.Lockout {
+		was := before.Limit(l.Name)
+		if was != nil && l.longestLockout() < was.longestLockout() {
 			m.mayLoseLocks(l)
+		}
+		if was == nil || l.Lockout == 0 || l.MaxBuckets > 0 || l.counting() != was.counting() || !slices.Equal(l.Key, was.Key) {
+			m.mayLoseSteps(l)
 		}
 	}
 	if !before.HasStrict() && cfg.HasStrict() {
@@ -128,6 +132,7 @@ func (m *Model) catchUp() {
 	}
 	for id, lock := range m.locks {
 		lock.AtLeast, lock.RetryFrom = lock.AtLeast.Add(-m.behind), time.Time{}
+		lock.Steps.From = lock.Steps.From.Add(-m.behind)
 		m.locks[id] = lock
 	}
 	m.Disturb()
@@ -261,8 +266,9 @@ func (m *Model) bringLocksBack(l Limit) {
 		}
 		lock := m.locks[id.BucketID]
 		lock.AtMost, lock.RetryBy, lock.Waiting = latest(lock.AtMost, a.AtMost), latest(lock.RetryBy, a.RetryBy), lock.Waiting || a.Waiting
+		lock.Steps = lock.Steps.join(a.Steps.mayBeLost(), m.Now)
 		if id.counting == l.counting() {
-			if delete(m.asideLocks, id); l.Lockout >= a.limit.Lockout {
+			if delete(m.asideLocks, id); l.longestLockout() >= a.limit.longestLockout() {
 				lock.AtLeast = latest(lock.AtLeast, a.AtLeast)
 			}
 		}

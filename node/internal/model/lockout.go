@@ -18,6 +18,8 @@ type Lock struct {
 	// The latest time at which a client was told to retry is between these two. No lockout starts before it while Waiting.
 	RetryFrom, RetryBy time.Time
 	Waiting            bool // no request has been allowed since the last denial
+
+	Steps Steps
 }
 
 // Reset clears a key's usage, estimates and lockout, for all rates that callers have used. Grants and running calls stay.
@@ -34,11 +36,14 @@ func (m *Model) Reset(r Request) {
 	}
 }
 
-// EndLockout is a reset that keeps the usage.
+// EndLockout is a reset that keeps the usage and the steps.
 func (m *Model) EndLockout(r Request) {
 	for _, l := range m.resetBy(r) {
 		id := m.Lookup(l, r.Keys).anyRate()
 		lock := m.locks[id]
+		if forgotten := m.Now.Add(stepMemory - lockTolerance); forgotten.Before(lock.Steps.From) {
+			lock.Steps.From = forgotten
+		}
 		lock.AtLeast, lock.AtMost = time.Time{}, time.Time{}
 		m.locks[id] = lock
 	}
@@ -59,6 +64,7 @@ func (m *Model) LockOf(b *Bucket) Lock { return m.locks[b.anyRate()] }
 func (m *Model) MayLoseLock(b *Bucket) {
 	lock := m.LockOf(b)
 	lock.AtLeast, lock.RetryFrom, lock.Waiting = time.Time{}, time.Time{}, true
+	lock.Steps = lock.Steps.mayBeLost()
 	m.locks[b.anyRate()] = lock
 }
 
@@ -77,10 +83,11 @@ func (m *Model) PauseClock(d time.Duration) {
 			lock.AtMost = lock.AtMost.Add(d)
 		}
 		lock.RetryFrom, lock.RetryBy = time.Time{}, lock.RetryBy.Add(d) // a restore does not keep the time to retry
+		lock.Steps.By = lock.Steps.By.Add(d)
 		m.locks[id] = lock
 	}
 	for id, a := range m.asideLocks {
-		a.AtMost = a.AtMost.Add(d)
+		a.AtMost, a.Steps.By = a.AtMost.Add(d), a.Steps.By.Add(d)
 		m.asideLocks[id] = a
 	}
 }
@@ -97,16 +104,18 @@ func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 	case !v.locks() || v.Locked || v.Report:
 		return lock // later denials do not extend it
 	case d.Outcome == Allowed:
-		return Lock{RetryBy: lock.RetryBy}
+		return Lock{RetryBy: lock.RetryBy, Steps: lock.Steps}
 	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure, m.Now.Before(lock.RetryFrom) && v.Limit.MaxBuckets == 0: // near it, an ended lock is evicted
 		return lock
 	}
-	end, retries := m.Now.Add(v.Limit.Lockout), m.Now.Before(lock.RetryBy)
-	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))                              // or it may end with the window
-	if d.deniedBy(v) && !v.Bucket.Unknown && !m.Crowded(v.Limit) && m.Now.After(lock.AtMost) && !mayBeSpared { // max_buckets also bounds the locks
-		lock.AtLeast = end.Add(-lockTolerance)
+	least, most := lock.Steps.At(m.Now)
+	end, retries := m.Now.Add(v.Limit.lockoutAfter(most)), m.Now.Before(lock.RetryBy)
+	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))                                 // or it may end with the window
+	sure := d.deniedBy(v) && !v.Bucket.Unknown && !m.Crowded(v.Limit) && m.Now.After(lock.AtMost) && !mayBeSpared // max_buckets also bounds the locks
+	if sure {
+		lock.AtLeast = m.Now.Add(v.Limit.lockoutAfter(least) - lockTolerance)
 	}
-	lock.AtMost = latest(lock.AtMost, end.Add(lockTolerance))
+	lock.AtMost, lock.Steps = latest(lock.AtMost, end.Add(lockTolerance)), m.stepsAfter(v, sure)
 	return lock
 }
 

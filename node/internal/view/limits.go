@@ -22,6 +22,11 @@ func Limit(n *limiter.Limiter, l *limiter.Limit) api.Limit {
 			out.WarnAtAll = append(out.WarnAtAll, float64(share)/100)
 		}
 	}
+	if len(l.LockoutMore) > 0 {
+		for _, step := range l.Lockouts() {
+			out.LockoutStepsSeconds = append(out.LockoutStepsSeconds, step.Seconds())
+		}
+	}
 	if b := l.Backup; b != nil {
 		out.Backup = &api.Backup{Capacity: b.Capacity.Tokens(), RefillRate: b.Rate.PerSecond()}
 	}

@@ -39,7 +39,7 @@ func Previous(s *decision.Service, l *limiter.Limit, key string) Key {
 	k := Current(s, l, key)
 	b := s.Bucket(l.Previous(), key)
 	b.Level, b.LockedFor = k.Numbers.Base()+b.ToppedUp-b.Used, k.Bucket.LockedFor
-	b.Debt = max(0, -b.Level)
+	b.Debt, b.LockoutStep = max(0, -b.Level), k.Bucket.LockoutStep
 	k.Bucket, k.Reserved = b, reserved(s, &b, key)
 	return k
 }
@@ -57,6 +57,9 @@ func (k *Key) Row() api.Used {
 		Quota: Quota(window), Debt: b.Debt.Tokens(), LockedForMS: b.LockedFor.Milliseconds(), Blocked: k.Next.Blocked,
 	}
 	u.Unlimited = l.Unlimited
+	if b.LockoutStep > 0 {
+		u.LockoutStep, u.NextLockoutMS = b.LockoutStep, l.LockoutAfter(b.LockoutStep).Milliseconds()
+	}
 	if start := window.Start().UTC(); window.Quota().Window != crdt.NoWindow && window.Window != crdt.Lifetime {
 		u.StartsAt = &start
 	}
@@ -82,6 +85,7 @@ func (k *Key) Body() api.Bucket {
 	return api.Bucket{
 		Limit: u.Limit, Key: u.Key, Tokens: u.Remaining, Used: u.Used, Reserved: u.Reserved, Capacity: u.Capacity, CapacityFrom: u.CapacityFrom, ToppedUp: u.ToppedUp,
 		RefillRate: u.RefillRate, Quota: u.Quota, Debt: u.Debt, LockedForMS: u.LockedForMS, Blocked: u.Blocked, Next: u.Next, Slots: slots,
+		LockoutStep: u.LockoutStep, NextLockoutMS: u.NextLockoutMS,
 	}
 }
 

@@ -54,9 +54,9 @@ func (k *Key) why() string {
 	case a.Undecided:
 		return fmt.Sprintf("The strict limit %s denies all requests on this node, which reaches no coordinator", name)
 	case a.LockedFor > 0 && a.RetryAfter == a.LockedFor:
-		return fmt.Sprintf("The customer exceeded %s and is locked out for another %s", name, span(a.LockedFor))
+		return fmt.Sprintf("The customer exceeded %s and is locked out for another %s%s", name, span(a.LockedFor), k.step())
 	case a.LockedFor > 0:
-		return fmt.Sprintf("The customer is locked out of %s for another %s, and has also used %s; %s", name, span(a.LockedFor), used, k.relief())
+		return fmt.Sprintf("The customer is locked out of %s for another %s%s, and has also used %s; %s", name, span(a.LockedFor), k.step(), used, k.relief())
 	case left >= crdt.Token:
 		return fmt.Sprintf("The cluster is partitioned, and this node may spend no more of %s, although only %s are used", name, used)
 	case l.InFlight:
@@ -69,6 +69,14 @@ func (k *Key) why() string {
 		return fmt.Sprintf("The quota %s is used up (%s); %s", name, used, k.relief())
 	}
 	return fmt.Sprintf("The rate limit %s is exceeded; %s", name, k.relief())
+}
+
+// step says how far a key's lockouts have escalated, or returns "" if they do not.
+func (k *Key) step() string {
+	if k.Bucket.LockoutStep == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (step %d of %d)", k.Bucket.LockoutStep, len(k.Numbers.Lockouts()))
 }
 
 // relief says what ends a denial for lack of tokens.

@@ -155,6 +155,7 @@ function details(u) {
       : !u.unlimited && `Refills at ${u.refill_rate === terms.refill_rate ? exactRate(terms) : rate(u.refill_rate)}`,
     u.reserved > 0 && !terms.in_flight && `${few(u.reserved)} of the usage is reserved`,
     u.debt > 0 && `Debt of ${few(u.debt)}`,
+    u.lockout_step > 0 && `Lockout step ${u.lockout_step}; the next one lasts ${duration(u.next_lockout_ms)}`,
   ].filter(Boolean).join("\n");
 }
 

@@ -123,9 +123,18 @@ var settings = []setting{{
 	yaml:  func(l model.Limit) string { return when(l.Zone != nil, l.Zone.String()) },
 }, {
 	name: "lockout", percent: 30, applies: hasBuckets,
-	set:   func(g *generator, l *model.Limit) { l.Lockout = pick(g, 5*time.Second, 20*time.Second, 30*time.Minute) },
-	clear: func(l *model.Limit) { l.Lockout = 0 },
-	yaml:  func(l model.Limit) string { return when(l.Lockout > 0, durationText(l.Lockout)) },
+	set: func(g *generator, l *model.Limit) {
+		const s, m = time.Second, time.Minute
+		steps := pick(g, [][]time.Duration{{5 * s}, {2 * s, 8 * s, 30 * m}, {20 * s}, {2 * s, 20 * s}, {30 * m}, {5 * s, 10 * m}}...)
+		l.Lockout, l.LockoutMore = steps[0], steps[1:]
+	},
+	clear: func(l *model.Limit) { l.Lockout, l.LockoutMore = 0, nil },
+	yaml: func(l model.Limit) string {
+		if len(l.LockoutMore) > 0 {
+			return yamlList("%v", append([]time.Duration{l.Lockout}, l.LockoutMore...))
+		}
+		return when(l.Lockout > 0, durationText(l.Lockout))
+	},
 }, {
 	name: "when", percent: 25,
 	set:   func(g *generator, l *model.Limit) { l.When = g.conditions(limitedPaths) },

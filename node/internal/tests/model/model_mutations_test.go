@@ -83,8 +83,11 @@ var mutations = []mutation{
 	{"reset estimates", resetFile, "b.NoteReset(now)", "_ = now"},
 	{"reset only the lockout", "internal/decision/reset.go", "if req.LockoutOnly {", "if false {"},
 	{"lock", lockoutFile, "b.Lock(&l.Locks.Definition, r, a.LockedFor)", ""},
+	{"count a lockout", lockoutFile, "b.AddStep(r, a.LockedFor)", ""},
+	{"lengthen a lockout", lockoutFile, "l.LockoutAfter(steps)", "l.LockoutAfter(0 * steps)"},
+	{"reset the steps", resetFile, "n.clearSteps(l, key)", ""},
 	{"extend no lockout", lockoutFile, "a.LockedFor == 0 && a.isExhausted() {", "a.isExhausted() {\nn.reset(a.Limit.Locks, a.Limit.Shown(a.Key))\nn.endWait(a.Limit, a.Key)"},
-	{"lock no unlimited customer", lockoutFile, " || l.Unlimited {", " {"},
+	{"lock no unlimited customer", lockoutFile, "nil || l.Shadow || l.Unlimited {", "nil || l.Shadow {"},
 	{"read a locked key", "redis/decide.go", "t.res.Buckets[0].LockedFor > 0 {", "false {"},
 	{"Retry-After of a lockout", lockoutFile, "max(a.RetryAfter, a.LockedFor)", "a.RetryAfter"},
 }

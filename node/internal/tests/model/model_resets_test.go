@@ -2,6 +2,7 @@ package model_test
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/node/internal/model"
@@ -96,7 +97,20 @@ func raceResets(w *world, g *generator) {
 // exhaust repeats a take until it has been denied twice, which random takes rarely achieve.
 func exhaust(w *world, g *generator) {
 	c, ok := w.callFor(g, takable)
-	for tries, denials := 0, 0; ok && tries < 8 && denials < 2; tries++ {
+	if !ok {
+		return
+	}
+	w.exhaust(c)
+	if i := slices.IndexFunc(c.limits, func(l model.Limit) bool { return len(l.LockoutMore) > 0 }); i >= 0 { // go on to the next step
+		w.logf("wait for the end of a first lockout")
+		w.sleep(c.limits[i].Lockout + 2*time.Second)
+		w.betweenOperations()
+		w.exhaust(c)
+	}
+}
+
+func (w *world) exhaust(c call) {
+	for tries, denials := 0, 0; tries < 8 && denials < 2; tries++ {
 		if w.decide(w.httpTake(c), c.Request).Outcome != model.Allowed {
 			denials++
 		}

@@ -16,6 +16,7 @@ func (w *world) audit() {
 	for _, b := range w.model.Buckets() {
 		if got, ok := w.readBucket(b); ok {
 			w.compareLock(time.Duration(got.LockedForMS)*time.Millisecond, b)
+			w.compareStep(got.LockoutStep, b)
 			w.compareUsage(api.Used{Key: got.Key, Used: got.Used, Reserved: got.Reserved, Remaining: got.Tokens, Capacity: got.Capacity, ToppedUp: got.ToppedUp}, b)
 		}
 	}
@@ -73,6 +74,18 @@ func (w *world) compareLock(got time.Duration, b *model.Bucket) {
 	}
 	if end.Before(want.AtLeast) || got > 0 && end.After(want.AtMost) {
 		w.failf("%s/%s is locked for %v, want %v to %v", b.Limit, b.Key, got, max(0, time.Until(want.AtLeast)), max(0, time.Until(want.AtMost)))
+	}
+}
+
+// compareStep checks the position of a key's last lockout in the list of its limit.
+func (w *world) compareStep(got int, b *model.Bucket) {
+	l := w.model.Config.Limit(b.Limit)
+	least, most := w.model.LockOf(b).Steps.At(time.Now())
+	if len(l.LockoutMore) == 0 || l.Shadow || w.model.SizeOf(b).Capacity == model.Unlimited {
+		least, most = 0, 0
+	}
+	if steps := 1 + len(l.LockoutMore); got < min(least, steps) || got > min(most, steps) {
+		w.failf("%s/%s is at lockout step %d of %d, after %d to %d lockouts", b.Limit, b.Key, got, steps, least, most)
 	}
 }
 

@@ -1,0 +1,151 @@
+package crdt
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+)
+
+// MaxLockoutSteps is the most durations that the lockout of a limit can have.
+const MaxLockoutSteps = 10
+
+// stepMemory is how long a key's steps are remembered after its last lockout has ended.
+const stepMemory = day
+
+// Lockouts returns the durations of a key's first, second and further lockouts, or nil if the limit has no lockout.
+func (d *Definition) Lockouts() []time.Duration {
+	if d.Lockout == 0 {
+		return nil
+	}
+	return append([]time.Duration{d.Lockout}, d.LockoutMore...)
+}
+
+// LockoutAfter returns the duration of a lockout that follows so many earlier ones. The last step repeats.
+func (d *Definition) LockoutAfter(steps int) time.Duration {
+	if steps = min(steps, len(d.LockoutMore)); steps > 0 {
+		return d.LockoutMore[steps-1]
+	}
+	return d.Lockout
+}
+
+// hasValidSteps reports whether LockoutMore continues Lockout with durations that do not get shorter.
+func (d *Definition) hasValidSteps() bool {
+	return len(d.LockoutMore) == 0 || d.Lockout > 0 && len(d.LockoutMore) < MaxLockoutSteps && slices.IsSorted(d.Lockouts()) &&
+		!slices.ContainsFunc(d.LockoutMore, func(step time.Duration) bool { return step > MaxLockout || step%time.Millisecond != 0 })
+}
+
+// encodeDurations returns 8 bytes for each duration: its milliseconds, big-endian.
+func encodeDurations(all []time.Duration) (v []byte) {
+	for _, d := range all {
+		v = binary.BigEndian.AppendUint64(v, uint64(d.Milliseconds()))
+	}
+	return v
+}
+
+func decodeDurations(v []byte) (all []time.Duration) {
+	for ; len(v) >= 8; v = v[8:] {
+		all = append(all, time.Duration(binary.BigEndian.Uint64(v))*time.Millisecond)
+	}
+	return all
+}
+
+// stepSlot counts the lockouts of a key, in the bucket of its lockout. Only a limit with several steps opens it. P and N are both
+//
+//	| epoch: 26 bits | count: 4 bits | until: 32 bits |
+//
+// so it does not affect the lockout, and merges by its maximum. Nodes that start a lockout from the same count write the same count, which makes
+// simultaneous lockouts one step. Whatever lowers count or until starts a new epoch.
+var stepSlot = SlotID{Serial: 15}
+
+const (
+	untilBits, countBits = 32, 4
+
+	maxStepUntil = 1<<untilBits - 1
+	maxStepCount = 1<<countBits - 1
+	maxStepEpoch = maxMilli >> (untilBits + countBits) // from then on, only the expiry of the bucket lowers the count
+)
+
+// steps is the content of stepSlot.
+type steps struct {
+	epoch, count int64
+	until        Instant // the reading at which count is forgotten; stored in seconds
+}
+
+func (b *Bucket) steps() steps {
+	s, _ := b.Slot(stepSlot)
+	return steps{s.P >> (untilBits + countBits), s.P >> untilBits & maxStepCount, Instant(s.P&maxStepUntil) * Instant(time.Second)}
+}
+
+func (s steps) pack() int64 {
+	seconds := (time.Duration(s.until) + time.Second - 1) / time.Second
+	return min(s.epoch, maxStepEpoch)<<(untilBits+countBits) | min(s.count, maxStepCount)<<untilBits | max(0, min(int64(seconds), maxStepUntil))
+}
+
+// raiseSteps stores s, and reports whether that is a change.
+func (b *Bucket) raiseSteps(s steps, r Instant) bool {
+	more := s.pack() - b.steps().pack()
+	if more <= 0 {
+		return false
+	}
+	b.Raise(stepSlot, more, more)
+	b.Touched = max(b.Touched, min(r, b.Mark))
+	return true
+}
+
+// Steps returns how many lockouts of the key are remembered at reading r, up to 15, and for how much longer.
+func (b *Bucket) Steps(r Instant) (count int, left time.Duration) {
+	if s := b.steps(); s.count > 0 && r < s.until {
+		return int(s.count), time.Duration(s.until - r)
+	}
+	return 0, 0
+}
+
+// AddStep counts a lockout of this length that starts at reading r.
+func (b *Bucket) AddStep(r Instant, length time.Duration) {
+	count, _ := b.Steps(r)
+	b.SetSteps(r, count+1, length+stepMemory)
+}
+
+// SetSteps replaces what Steps returns at reading r, up to which the bucket must have been advanced. It reports whether that is a change.
+func (b *Bucket) SetSteps(r Instant, count int, left time.Duration) bool {
+	was := b.steps()
+	next := steps{was.epoch, int64(count), r + Instant(left)}
+	if next.pack() < was.pack() {
+		next.epoch++
+	}
+	return b.raiseSteps(next, r)
+}
+
+// ClearSteps makes the next lockout the first, and reports whether that is a change. The bucket is kept for as long as it would have been, so
+// that an old copy of it cannot bring the steps back.
+func (b *Bucket) ClearSteps(d *Definition, r Instant) bool {
+	count, left := b.Steps(r)
+	if count == 0 {
+		return false
+	}
+	b.Advance(d, r)
+	return b.SetSteps(r, 0, left)
+}
+
+// Unlock ends a lockout, and reports whether there was one. Its step is remembered for a day from now.
+func (b *Bucket) Unlock(d *Definition, r Instant) bool {
+	if !b.Reset(d, r) {
+		return false
+	}
+	if count, _ := b.Steps(r); count > 0 {
+		b.SetSteps(r, count, stepMemory)
+	}
+	return true
+}
+
+// HasSteps reports whether a lockout was ever counted in the bucket, even if it has been cleared or forgotten since.
+func (b *Bucket) HasSteps() bool { return b.steps() != steps{} }
+
+// RebaseSteps moves the steps to another refill clock, which reads to when the bucket's own reads from.
+func (b *Bucket) RebaseSteps(from, to Instant) {
+	if slot := b.find(stepSlot); slot != nil && slot.P == slot.N {
+		s := b.steps()
+		s.until += to - from
+		slot.P, slot.N = s.pack(), s.pack()
+	}
+}

@@ -1,0 +1,65 @@
+package model
+
+import "time"
+
+// stepMemory is how long the lockouts of a key are counted after the last one has ended.
+const stepMemory = 24 * time.Hour
+
+// Steps bounds the number of a key's earlier lockouts. There are at least Least until From, at most Most until By, and none afterwards.
+type Steps struct {
+	Least, Most int
+	From, By    time.Time
+}
+
+// At returns the bounds at a time.
+func (s Steps) At(now time.Time) (least, most int) {
+	if now.Before(s.From) {
+		least = s.Least
+	}
+	if now.Before(s.By) {
+		most = s.Most
+	}
+	return least, most
+}
+
+// join returns the steps of a key that two nodes have locked at the same moment. They do not add up.
+func (s Steps) join(o Steps, now time.Time) Steps {
+	least, most := s.At(now)
+	otherLeast, otherMost := o.At(now)
+	return Steps{max(least, otherLeast), max(most, otherMost), latest(s.From, o.From), latest(s.By, o.By)}
+}
+
+// mayBeLost returns the steps without their lower bound.
+func (s Steps) mayBeLost() Steps { return Steps{Most: s.Most, By: s.By} }
+
+// lockoutAfter returns the duration of a lockout that follows so many others.
+func (l Limit) lockoutAfter(steps int) time.Duration {
+	all := append([]time.Duration{l.Lockout}, l.LockoutMore...)
+	return all[min(steps, len(all)-1)]
+}
+
+func (l Limit) longestLockout() time.Duration { return l.lockoutAfter(len(l.LockoutMore)) }
+
+// stepsAfter returns the steps after a denial that may have started a lockout, and certainly has if sure. Only a list of durations counts them.
+func (m *Model) stepsAfter(v Verdict, sure bool) Steps {
+	s := v.Lock.Steps
+	if len(v.Limit.LockoutMore) == 0 {
+		return s
+	}
+	least, most := s.At(m.Now)
+	s.Most, s.By = most+1, latest(s.By, m.Now.Add(v.Limit.lockoutAfter(most)+stepMemory+2*lockTolerance))
+	if sure && v.Limit.MaxBuckets == 0 { // near max_buckets, steps are forgotten
+		s.Least, s.From = least+1, m.Now.Add(v.Limit.lockoutAfter(least)+stepMemory-lockTolerance)
+	}
+	return s
+}
+
+// mayLoseSteps records that an edit may have made a limit forget its steps.
+func (m *Model) mayLoseSteps(l Limit) {
+	for id, lock := range m.locks {
+		if id.Limit == l.Name {
+			lock.Steps = lock.Steps.mayBeLost()
+			m.locks[id] = lock
+		}
+	}
+}
