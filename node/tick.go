@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 )
 
@@ -75,7 +76,7 @@ func (n *Node) logRefill() {
 // tick is one step of the daemon.
 func (n *Node) tick(now time.Time) {
 	v := n.gossip.View()
-	before := n.refill.State.Load()
+	before, readings, starting := n.refill.State.Load(), n.refill.Readings(), !n.CaughtUp()
 	if n.refill.Tick(now, v) {
 		n.logRefill()
 	}
@@ -100,6 +101,19 @@ func (n *Node) tick(now time.Time) {
 	n.followVotes(v, before)
 	n.saveSoon()
 	n.customers.Tick()
+	if n.customers.HasExpired() && (starting || hasJumped(readings, n.refill.Readings())) {
+		n.customers.Invalidate() // more buckets may turn out to be from before an expiry: see limit.Limit.EndOverrides
+	}
 	n.Reservations.Tick()
 	n.Limiter.Tick(n.restoredAll())
+}
+
+// hasJumped tells whether a refill clock has made up for a downtime or a partition during one tick.
+func hasJumped(before, after crdt.Readings) bool {
+	for p := range before {
+		if after[p]-before[p] > crdt.Instant(time.Second) {
+			return true
+		}
+	}
+	return false
 }

@@ -144,6 +144,8 @@ type Bucket struct {
 	CapacityFrom string `json:"capacity_from,omitempty"` // default, plan, override or caller
 	Blocked      bool   `json:"blocked,omitempty"`
 	Next         *Next  `json:"next,omitempty"`
+
+	OverrideUntil *time.Time `json:"override_until,omitempty"` // when the override of the capacity or the refill rate ends
 }
 
 // Buckets is what a look at a group sees.

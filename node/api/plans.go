@@ -16,6 +16,8 @@ type PlanNumber struct {
 
 	Unlimited    bool `json:"unlimited,omitempty"`     // usage is counted and never denied
 	ZeroCapacity bool `json:"zero_capacity,omitempty"` // of an override: its capacity is 0, and not taken from the plan
+
+	Until *time.Time `json:"until,omitempty"` // of an override: when it ends; nil: never
 }
 
 // Customer is a customer that has a plan, or is blocked.
@@ -99,4 +101,6 @@ type Used struct {
 
 	LockoutStep   int   `json:"lockout_step,omitempty"`    // of the last lockout in the limit's list, counted from 1
 	NextLockoutMS int64 `json:"next_lockout_ms,omitempty"` // set with LockoutStep
+
+	OverrideUntil *time.Time `json:"override_until,omitempty"` // when the override of the capacity or the refill rate ends
 }

@@ -71,7 +71,11 @@ func (s *API) recordChange(r *http.Request, c *account.Change, err error) {
 		record(audit.Event{Action: audit.Block, Details: []any{"blocked", *c.Blocked}})
 	}
 	for _, limit := range slices.Sorted(maps.Keys(c.Overrides)) {
-		record(overrideEvent(limit, c.Overrides[limit]))
+		e := overrideEvent(limit, c.Overrides[limit])
+		if i := slices.IndexFunc(now.Overrides, func(o api.PlanNumber) bool { return o.Limit == limit }); i >= 0 && now.Overrides[i].Until != nil {
+			e.Details = append(e.Details, "until", *now.Overrides[i].Until)
+		}
+		record(e)
 	}
 }
 

@@ -22,7 +22,7 @@ const maxRepeated = 10
 // importPlans is POST /-/plans with CSV as its body. It applies all rows or none.
 func (s *API) importPlans(t *transfer) (int, error) {
 	set := s.Limiter.InForce()
-	schema := plancsv.Schema{Plans: set.Plans}
+	schema := plancsv.Schema{Plans: set.Plans, Now: s.Limiter.Now()}
 	for _, l := range set.All {
 		schema.Limits, schema.Keys = append(schema.Limits, l.Name), append(schema.Keys, l.Keys...)
 	}
@@ -87,7 +87,7 @@ func changeOf(row *plancsv.Row) (c account.Change, err error) {
 	for _, o := range row.Overrides {
 		var numbers *account.Override
 		if o.Capacity != "" || o.Rate != "" {
-			numbers = new(account.Override)
+			numbers = &account.Override{Expiry: account.Expiry{For: optionalText(o.For), Until: optionalText(o.Until)}}
 		}
 		if o.Capacity != "" {
 			err = numbers.SetCapacity(o.Capacity)
@@ -101,4 +101,11 @@ func changeOf(row *plancsv.Row) (c account.Change, err error) {
 		c.Overrides[o.Limit] = numbers
 	}
 	return c, nil
+}
+
+func optionalText(text string) *string {
+	if text == "" {
+		return nil
+	}
+	return &text
 }

@@ -296,6 +296,7 @@ components:
         lockout_step: &lockoutStep {type: integer, description: "With a list of lockouts: the position of the key's last one, counted from 1. Absent if none is remembered."}
         next_lockout_ms: &nextLockout {type: integer, description: "With lockout_step: how long the next lockout would last."}
         capacity_from: &capacityFrom {type: string, enum: [default, plan, override, caller], description: "What sets the capacity, without top-ups."}
+        override_until: &overrideUntil {type: string, format: date-time, description: When the override of the capacity or the refill rate ends. Absent if it is permanent.}
         blocked: *boolean
         next: &next {$ref: "#/components/schemas/Next"}
         slots:
@@ -327,6 +328,7 @@ components:
         remaining: *integer
         starts_at: *time
         capacity_from: *capacityFrom
+        override_until: *overrideUntil
         debt: *debt
         locked_for_ms: *lockedFor
         lockout_step: *lockoutStep
@@ -342,6 +344,7 @@ components:
         refill_rate: *number
         unlimited: {type: boolean, description: Usage is counted and never denied.}
         zero_capacity: {type: boolean, description: The override sets the capacity to 0.}
+        until: {type: string, format: date-time, description: When the override ends. Absent for a permanent override.}
     Customer:
       type: object
       required: [customer, plan]
@@ -371,7 +374,11 @@ components:
           type: object
           additionalProperties:
             type: [integer, string, object, "null"]
-            properties: {capacity: {type: [integer, string]}, refill_rate: {type: [number, string]}}
+            properties:
+              capacity: {type: [integer, string]}
+              refill_rate: {type: [number, string]}
+              for: {type: string, description: "Ends the override after a duration, such as 24h or 7d."}
+              until: {type: string, format: date-time, description: Ends the override at this time. Excludes for.}
     Limit:
       description: An active limit. The configuration reference explains the settings.
       type: object

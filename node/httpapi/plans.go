@@ -85,8 +85,9 @@ func (s *API) setCustomer(w http.ResponseWriter, r *http.Request, rest string) (
 }
 
 // readOverrides reads numbers in the shape of a plan: {"daily":250000,"burst":{"capacity":200,"refill_rate":"600/m"},"old":null}.
+// An object may also have "for" or "until".
 func readOverrides(text string) (map[string]*account.Override, error) {
-	const help = `expected {"LIMIT":1000}, {"LIMIT":{"capacity":200,"refill_rate":"600/m"}}, or {"LIMIT":null} to remove an override`
+	const help = `expected {"LIMIT":1000}, {"LIMIT":{"capacity":200,"refill_rate":"600/m","for":"7d"}}, or {"LIMIT":null} to remove an override`
 	all := map[string]*account.Override{}
 	if !strings.HasPrefix(text, "{") {
 		return nil, api.Refuse("overrides: %s", help)
@@ -96,8 +97,10 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 			return api.Refuse("overrides: %.64s appears twice, or there are more than %d overrides", f.name, crdt.MaxLimits)
 		}
 		var numbers struct {
-			Capacity   *word `json:"capacity"`
-			RefillRate *word `json:"refill_rate"`
+			Capacity   *word   `json:"capacity"`
+			RefillRate *word   `json:"refill_rate"`
+			For        *string `json:"for"`
+			Until      *string `json:"until"`
 		}
 		switch {
 		case string(f.raw) == "null":
@@ -108,7 +111,7 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 		default:
 			err = readJSON(f.raw, &numbers, help)
 		}
-		o := new(account.Override)
+		o := &account.Override{Expiry: account.Expiry{For: numbers.For, Until: numbers.Until}}
 		if all[f.name] = o; err == nil && numbers.Capacity != nil {
 			err = o.SetCapacity(string(*numbers.Capacity))
 		}
@@ -228,7 +231,11 @@ func overrideBody(o ledger.Override) api.PlanNumber {
 	if o.Special == ledger.Unlimited {
 		o.Capacity = crdt.MaxCapacity
 	}
-	return api.PlanNumber{Limit: o.Limit, Capacity: o.Capacity.Tokens(), RefillRate: o.Rate.PerSecond(), Unlimited: o.Special == ledger.Unlimited, ZeroCapacity: o.Special == ledger.Zero}
+	body := api.PlanNumber{Limit: o.Limit, Capacity: o.Capacity.Tokens(), RefillRate: o.Rate.PerSecond(), Unlimited: o.Special == ledger.Unlimited, ZeroCapacity: o.Special == ledger.Zero}
+	if o.Until != 0 {
+		body.Until = new(o.Until.Time().UTC())
+	}
+	return body
 }
 
 // maxCustomers is how many one answer has.

@@ -29,6 +29,7 @@ type numbers struct {
 	plan *Limit
 	Size
 	topUps
+	expires bool
 }
 
 // customs is the custom limits that were needed lately.
@@ -42,7 +43,7 @@ const maxCustoms = 50_000
 
 // with returns a plan's limit with an override and top-ups.
 func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
-	n := numbers{l, Size{l.configured(), l.Rate}, bought}
+	n := numbers{l, Size{l.configured(), l.Rate}, bought, o.Until != 0}
 	switch {
 	case o.Special == ledger.Unlimited:
 		n.Capacity = crdt.Unlimited
@@ -64,6 +65,7 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 	}
 	custom := *l
 	custom.Rate, custom.topUps, custom.derived = n.Rate, bought, new(derivedValues)
+	custom.expires = n.expires
 	custom.setCapacity(n.Capacity)
 	custom.Capacity += bought.granted
 	custom.Withheld, custom.Early, custom.Idle = custom.withheld(), custom.early(l.plans.tick), custom.IdleTTL()

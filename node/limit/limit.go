@@ -6,6 +6,7 @@
 //	plans.go     other numbers for some customers, and who is blocked
 //	network.go   customers that are networks
 //	custom.go    numbers for one customer: overrides and top-ups
+//	expiry.go    overrides that end
 //	window.go    quotas, and when they begin anew
 //	step.go      windows shorter than a minute
 //	balance.go   what a bucket holds, as views show it
@@ -37,6 +38,7 @@ type Limit struct {
 	ID         uint16        // of its buckets, see identity
 	Removed    bool          // not in force any more, or not yet
 	Unlimited  bool          // it counts usage and denies nothing; its Capacity is crdt.MaxCapacity
+	expires    bool          // its numbers are those of an override with an expiry
 	keepsSteps bool          // it is the Locks of a limit whose lockouts get longer
 	Locks      *Limit        // holds the keys that are locked out; nil: there is no lockout
 	step       *stepClock    // nil: it has no short window

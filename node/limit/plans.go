@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/refill"
 )
 
 // Each plan that says something of a limit has a Limit of its own: the same buckets, with other numbers. No state depends on a capacity, so
@@ -20,6 +22,7 @@ type byPlan struct {
 	customers *plan.Customers
 	limits    []*Limit      // by plan.Customers.ID. The first has the numbers for everybody, and nil means the same
 	tick      time.Duration // of the refill clock
+	authority func() *refill.Authority
 	customs   customs
 }
 
@@ -58,11 +61,14 @@ func (l *Limit) PlanChanges() uint32 {
 	return l.plans.customers.Changes()
 }
 
-// Of is the limit with the numbers that hold for a bucket, and tells whether its customer is blocked. It never changes the bucket: a change of
-// plans is applied to buckets once, by the node that accepts it.
+// Of is the limit with the numbers that hold for a bucket, and tells whether its customer is blocked. A change of plans is applied to buckets once,
+// by the node that accepts it. Of changes a bucket only when it finds that an override has expired: see EndOverrides.
 func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked bool) {
 	if now := l.PlanChanges(); c.Asked != now {
 		*c = Customer{l.standing(key), now}
+		if c.Flags&plan.HadOverride != 0 {
+			l.EndOverrides(key, b, l.Reading())
+		}
 	}
 	var slots crdt.Milli
 	if l.Window != crdt.NoWindow && !l.Stale(b) {
@@ -95,11 +101,15 @@ func (l *Limit) custom(s plan.Standing, key string, parts []string, slots crdt.M
 	return l.plans.at(s.Plan).with(override, bought)
 }
 
-// overrideOf returns the override that applies to a key. The first customer that has numbers for this limit decides, as in standingOf.
-func (l *Limit) overrideOf(parts []string) (o ledger.Override) {
+// overrideOf returns the override that applies to a key.
+func (l *Limit) overrideOf(parts []string) ledger.Override { return l.overrideAt(parts, 0) }
+
+// overrideAt returns the override that applies to a key at a time; 0: now. The first customer that has numbers for this limit decides, as in
+// standingOf.
+func (l *Limit) overrideAt(parts []string, at crdt.Stamp) (o ledger.Override) {
 	for i, value := range slices.Backward(parts) {
-		a := l.plans.customers.Account(l.Keys[i], value)
-		if o = a.Override(l.Name); o.IsSet() || l.plans.has(l.plans.customers.Of(l.Keys[i], value).Plan) {
+		stored, now := l.plans.customers.Override(l.Keys[i], value, l.Name)
+		if o = stored.AsOf(cmp.Or(at, now)); o.IsSet() || l.plans.has(l.plans.customers.Of(l.Keys[i], value).Plan) {
 			break
 		}
 	}

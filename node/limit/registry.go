@@ -81,7 +81,7 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 				return nil, err
 			}
 			if g.Customers != nil {
-				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick}
+				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick, authority: g.authority}
 			}
 			if err := g.addLocks(l); err != nil {
 				return nil, err

@@ -180,6 +180,8 @@ func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	if here.entry != nil {
 		mine = &here.Bucket
 	}
+	n.endOverrides(l, key, mine)
+	n.endOverrides(l, key, theirs)
 	var replace, lacks bool
 	unsure := !n.caughtUp.Load() || stored && mine == nil // of its plan, which may be in the next segment
 	if stored && mine != nil && mine.Mark < theirs.Mark {
@@ -245,6 +247,7 @@ func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id 
 	}
 	known := false
 	if here.entry != nil {
+		n.endOverrides(l, key, &here.Bucket)
 		here.Advance(&l.Definition, refillTo(l, &here.Bucket, in.Taken.Touched, at))
 		if !in.Taken.WithinBounds(l.Window != crdt.NoWindow, horizon, &here.Bucket) {
 			n.dropInvalid(l.Name)

@@ -90,6 +90,7 @@ func (n *Limiter) liveCopy(l *Limit, key string) (live crdt.Bucket, found bool) 
 		return live, false
 	}
 	live = b.Clone()
+	n.endOverrides(l, key, &live)
 	live.Advance(&l.Definition, l.Reading())
 	return live, true
 }
@@ -136,6 +137,7 @@ func catchUp(l *Limit, in *crdt.Entry, r crdt.Instant) bool {
 		return true // load finds its window
 	}
 	l = l.For(string(in.Key))
+	l.EndOverrides(string(in.Key), &in.Bucket, r)
 	in.Bucket.Advance(&l.Definition, r)
 	return !l.Expired(&in.Bucket, r)
 }

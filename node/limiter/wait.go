@@ -16,6 +16,9 @@ func (d *Decision) mayWait() bool {
 // waitFor tells an answer how long to wait. It divides, for which no lock need be held.
 func (n *Limiter) waitFor(d *Decision, key string) {
 	n.Waits(d)
+	if d.Limit.Expires() && !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided {
+		n.waitPastOverride(d, key)
+	}
 	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided && !d.Limit.InFlight && n.cfg.FreedBy != nil {
 		n.untilSettled(d, key)
 	}

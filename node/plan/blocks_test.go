@@ -33,7 +33,7 @@ func (n *node) pass(d time.Duration) {
 
 func TestABlockThatEndsFreesItsPlace(t *testing.T) {
 	n := newRecordsNode()
-	n.most = 3 * endsPerTick
+	n.most = 3 * endsPerLock
 	for i := range n.most {
 		n.block(t, fmt.Sprint("a", i), "abuse", time.Hour)
 	}

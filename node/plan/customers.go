@@ -5,7 +5,7 @@
 //	lookup.go      reading one account
 //	list.go        counting and listing accounts
 //	write.go       changing accounts
-//	temporary.go   blocks with an expiry
+//	temporary.go   blocks and overrides with an expiry
 //	networks.go    blocks of whole networks
 //	grants.go      top-ups
 //	expire.go      erasures, and what is forgotten in time
@@ -38,13 +38,13 @@ type Customers struct {
 	newErasure   chan struct{}
 	hasNetworks  atomic.Bool
 	nextEnd      atomic.Uint64 // the earliest expiry in temporary, as a crdt.Stamp; 0: none
-	lastEnd      atomic.Uint64 // the latest expiry of a block that is marked as ended
+	lastEnd      atomic.Uint64 // the latest expiry that is marked as passed
 
 	table     items.Table[customer] // its lock guards what follows, too. Its Touch is for Values
 	places    map[ledger.Who]uint32
 	free      []uint32 // places to reuse
 	live      int      // accounts that have more than tombstones
-	temporary temporaryBlocks
+	temporary expiries
 	networks  []*networkIndex // one for each key with blocked networks
 	grants    keyed[ledger.GrantName, grant]
 	granted   map[grantedTo]crdt.Milli
@@ -80,16 +80,18 @@ type customer struct {
 	stamps        [2]struct{ at, replaces crdt.Stamp }
 	overrides     *[]ledger.Override // nil for most
 	changed       int64              // by Local
-	terms         *blockTerms        // nil for most
+	terms         *terms             // nil for most
 	plan          uint16
 	segment       uint8
 }
 
-// blockTerms is the state of a block that has an expiry or covers a network.
-type blockTerms struct {
-	ledger.Terms
-	ended bool // it no longer counts as set; see Customers.Tick
-	index int  // in Customers.temporary, while it has an expiry and has not ended
+// terms is the state of an account that has an expiry, or blocks a network. See Customers.Tick.
+type terms struct {
+	ledger.Terms            // of the block
+	ended        bool       // the block no longer counts as set
+	asOf         crdt.Stamp // nor do the overrides that had ended by then
+	next         crdt.Stamp // the first expiry after asOf; 0: none
+	index        int        // in Customers.temporary, while there is a next expiry
 }
 
 // legacy returns the customer as older nodes keep it.
@@ -102,7 +104,7 @@ func (e *customer) legacy() *crdt.Customer {
 	return &c
 }
 
-// account returns the replicated record, which includes a block that has ended.
+// account returns the replicated record, which includes a block and overrides that have ended.
 func (e *customer) account() ledger.Account {
 	a := ledger.Account{
 		Name:  e.Name,
@@ -123,7 +125,19 @@ func (e *customer) isSet() bool { return e.Plan != "" || e.hasBlock() || e.hasOv
 func (e *customer) hasBlock() bool { return e.Blocked != "" && (e.terms == nil || !e.terms.ended) }
 
 func (e *customer) hasOverride() bool {
-	return e.overrides != nil && slices.ContainsFunc(*e.overrides, ledger.Override.IsSet)
+	return e.overrides != nil && slices.ContainsFunc(*e.overrides, func(o ledger.Override) bool { return o.AsOf(e.asOf()).IsSet() })
+}
+
+func (e *customer) hasEndedOverride() bool {
+	return e.terms != nil && e.overrides != nil && slices.ContainsFunc(*e.overrides, func(o ledger.Override) bool { return o.Ended(e.terms.asOf) })
+}
+
+// asOf returns the time by which the entry's overrides count as ended.
+func (e *customer) asOf() crdt.Stamp {
+	if e.terms == nil {
+		return 0
+	}
+	return e.terms.asOf
 }
 
 // New returns an empty table.
@@ -160,8 +174,8 @@ func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
 	if overrides := a.Overrides; len(overrides) > 0 {
 		e.overrides = &overrides
 	}
-	if e.Blocked = a.Block.Value; a.Block.Terms != (ledger.Terms{}) {
-		e.terms = &blockTerms{Terms: a.Block.Terms}
+	if e.Blocked = a.Block.Value; a.Block.Terms != (ledger.Terms{}) || a.LastEnd() != 0 {
+		e.terms = &terms{Terms: a.Block.Terms}
 	}
 	c.enter(e)
 	c.noteAccount(e)

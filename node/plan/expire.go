@@ -161,7 +161,7 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 	var stamps []crdt.Stamp
 	c.table.Walk(func(_ uint32, e *customer) {
 		if a := e.account(); e.Name != "" && !e.isSet() {
-			stamps = append(stamps, max(a.Changed(), a.Block.Until))
+			stamps = append(stamps, max(a.Changed(), a.LastEnd()))
 		}
 	})
 	c.walk(1, c.erasures.len, false, func(place uint32) bool {
@@ -181,8 +181,8 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 func (c *Customers) dropTombstones(until crdt.Stamp) (freed int) {
 	c.walk(1, func() int { return len(c.table.All) }, true, func(place uint32) bool {
 		before, until := len(c.free), until
-		if e := c.table.All[place]; e.terms != nil && e.terms.Until != 0 && !e.terms.ended {
-			until = min(until, e.terms.Until-1) // stamps can be ahead of the clock, and the block is still in force
+		if e := c.table.All[place]; e.terms != nil && e.terms.next != 0 {
+			until = min(until, e.terms.next-1) // stamps can be ahead of the clock, and the value is still in force
 		}
 		if a := c.table.All[place].account(); a.DropTombstones(until) {
 			c.shrink(place, &a)

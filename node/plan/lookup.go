@@ -21,6 +21,7 @@ const (
 	HasOverride
 	HasGrant // set by the limit, as grants belong to buckets
 	WasErased
+	HadOverride // one that has expired
 )
 
 // Changes is another number after each change. What was asked before holds until then. It is 0 until there is a record.
@@ -48,8 +49,23 @@ func (c *Customers) Of(key, value string) (s Standing) {
 		if e.hasOverride() {
 			s.Flags |= HasOverride
 		}
+		if e.hasEndedOverride() {
+			s.Flags |= HadOverride
+		}
 	}
 	return s
+}
+
+// Override returns a customer's override of a limit, even if it has ended, and the time by which to tell that. It allocates nothing.
+func (c *Customers) Override(key, value, limit string) (o ledger.Override, asOf crdt.Stamp) {
+	who := ledger.WhoIs(key, value)
+	c.table.RLock()
+	defer c.table.RUnlock()
+	if e := c.at(who); e != nil {
+		a := e.account()
+		return a.Override(limit), e.asOf()
+	}
+	return o, 0
 }
 
 // at is nil for a customer of whom nothing is known. Caller holds the lock.
@@ -73,16 +89,17 @@ func summary(a *ledger.Account) crdt.Customer {
 	return c
 }
 
-// current returns an entry's account, with a tombstone in the place of a block that has ended. Caller holds the lock.
+// current returns an entry's account, with a tombstone in the place of each value that has ended. Caller holds the lock.
 func (c *Customers) current(e *customer) ledger.Account {
 	a := e.account()
 	if !c.isBlocked(e) {
 		a.Block.Value, a.Block.Terms = "", ledger.Terms{}
 	}
+	a.EndOverrides(e.asOf())
 	return a
 }
 
-// Account returns all that is known of a customer. A block that has ended appears as lifted.
+// Account returns all that is known of a customer. A block or an override that has ended appears as removed.
 func (c *Customers) Account(key, value string) ledger.Account {
 	who := ledger.WhoIs(key, value)
 	c.table.RLock()

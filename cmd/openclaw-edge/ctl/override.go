@@ -3,10 +3,12 @@ package ctl
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -14,15 +16,20 @@ import (
 type planOverrideCmd struct {
 	customerArg
 	Numbers []string `arg:"" name:"limit=value" complete:"limits" help:"LIMIT=CAPACITY, LIMIT.refill_rate=RATE, or LIMIT=none to remove the override."`
+	For     *string  `placeholder:"DURATION" help:"End the overrides after this long, such as 30m, 24h or 7d."`
+	Until   *string  `placeholder:"TIME" help:"End the overrides at this time, such as 2030-01-31T18:00:00Z."`
 }
 
 func (*planOverrideCmd) Help() string {
 	return `An override takes precedence over the customer's plan. It replaces any earlier override of the same limit, so set the capacity and the rate
-in one command. Overrides of other limits are kept. A capacity of 0 allows only top-ups, and "unlimited" counts usage without ever denying it.`
+in one command. Overrides of other limits are kept. A capacity of 0 allows only top-ups, and "unlimited" counts usage without ever denying it.
+
+Without --for or --until, an override lasts until you remove it. When it expires, the plan or the default applies, and not an earlier override.`
 }
 
 func (*planOverrideCmd) Examples() string {
 	return `openclaw-edge plan override org=acme daily=250000
+openclaw-edge plan override org=acme daily=250000 --for 7d
 openclaw-edge plan override org=acme burst=200 burst.refill_rate=100/s
 openclaw-edge plan override org=acme daily=unlimited
 openclaw-edge plan override org=acme daily=none`
@@ -30,6 +37,9 @@ openclaw-edge plan override org=acme daily=none`
 
 func (c *planOverrideCmd) Run(s *session) error {
 	overrides, err := parseOverrides(c.Numbers)
+	if err == nil {
+		err = c.addExpiry(overrides)
+	}
 	if err != nil {
 		return usageError{err}
 	}
@@ -38,6 +48,26 @@ func (c *planOverrideCmd) Run(s *session) error {
 		return err
 	}
 	return c.send(s, request{method: "PUT", path: c.path(), header: http.Header{"Content-Type": {"application/json"}}, body: bytes.NewReader(body)})
+}
+
+// addExpiry adds --for or --until to each override that is set.
+func (c *planOverrideCmd) addExpiry(overrides map[string]map[string]any) error {
+	field, value := "for", c.For
+	switch {
+	case c.For != nil && c.Until != nil:
+		return errors.New("--for and --until are mutually exclusive; use only one of them")
+	case c.Until != nil:
+		field, value = "until", c.Until
+	case c.For == nil:
+		return nil
+	}
+	for limit, fields := range overrides {
+		if fields == nil {
+			return fmt.Errorf("--%s does not apply to %s=none; remove that override in a separate command", field, name(limit))
+		}
+		fields[field] = *value
+	}
+	return nil
 }
 
 // parseOverrides returns the fields of each limit's override. A nil map, which is null in JSON, removes one.
@@ -72,7 +102,7 @@ func parseOverrides(words []string) (map[string]map[string]any, error) {
 	return all, nil
 }
 
-// overridesText lists a customer's overrides as "plan override" takes them.
+// overridesText lists a customer's overrides as "plan override" takes them, each followed by its expiry.
 func overridesText(c *api.Customer) string {
 	var words []string
 	for _, o := range c.Overrides {
@@ -83,6 +113,9 @@ func overridesText(c *api.Customer) string {
 		}
 		if o.RefillRate > 0 {
 			words = append(words, name(o.Limit)+".refill_rate="+rate(o.RefillRate))
+		}
+		if o.Until != nil {
+			words = append(words, "(until "+o.Until.Format(time.RFC3339)+")")
 		}
 	}
 	return strings.Join(words, " ")

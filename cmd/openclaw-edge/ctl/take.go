@@ -216,7 +216,7 @@ func showBucket(s *session, b *api.Bucket) {
 	if b.Unlimited {
 		balance = fmt.Sprintf("is unlimited, and has used %s tokens", number(b.Used))
 	}
-	s.say("%s %s%s", bucketName(b.Limit, b.Key), balance, standing(&api.Used{CapacityFrom: b.CapacityFrom, Debt: b.Debt, LockedForMS: b.LockedForMS,
+	s.say("%s %s%s", bucketName(b.Limit, b.Key), balance, standing(&api.Used{CapacityFrom: b.CapacityFrom, OverrideUntil: b.OverrideUntil, Debt: b.Debt, LockedForMS: b.LockedForMS,
 		LockoutStep: b.LockoutStep, NextLockoutMS: b.NextLockoutMS, Blocked: b.Blocked, Next: b.Next}))
 	var rows [][]string
 	for _, o := range b.Slots {

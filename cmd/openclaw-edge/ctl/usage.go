@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -105,6 +106,11 @@ func usageTable(w io.Writer, usage []api.Used, previous bool) {
 func standing(u *api.Used) (text string) {
 	if u.CapacityFrom == "override" {
 		text += ", capacity overridden"
+	} else if u.OverrideUntil != nil {
+		text += ", refill rate overridden"
+	}
+	if u.OverrideUntil != nil {
+		text += " until " + u.OverrideUntil.Format(time.RFC3339)
 	}
 	if u.Debt > 0 {
 		text += ", in debt by " + number(u.Debt)

@@ -11,14 +11,14 @@ import (
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
-// Expiry is when a block ends, as a request gives it. At most one field may be set, and without any the block is permanent.
+// Expiry is when a block or an override ends, as a request gives it. At most one field may be set, and without any it is permanent.
 type Expiry struct {
 	For   *string // a duration, such as 24h or 7d
 	Until *string // a time in RFC 3339 format
 }
 
-// maxBlockYears bounds an expiry.
-const maxBlockYears = 100
+// maxExpiryYears bounds an expiry.
+const maxExpiryYears = 100
 
 // setBlock validates the block of a change, and adds it to an update.
 func (s *Service) setBlock(u *ledger.Update, c *Change, v versions) error {
@@ -36,7 +36,7 @@ func (s *Service) setBlock(u *ledger.Update, c *Change, v versions) error {
 	if note == "" {
 		return api.Refuse("blocked_for and blocked_until need a reason in blocked; to change an expiry, send the whole block again")
 	}
-	end, err := c.Expiry.end(s.Limiter.Now())
+	end, err := c.Expiry.end(s.Limiter.Now(), "blocked_")
 	if err == nil {
 		err = v.require("blocks with an expiry")
 	}
@@ -44,27 +44,27 @@ func (s *Service) setBlock(u *ledger.Update, c *Change, v versions) error {
 	return err
 }
 
-// end returns when a block ends that is made now.
-func (e Expiry) end(now time.Time) (end time.Time, err error) {
+// end returns when a block or an override ends that is made now. prefix starts the names of the two fields in errors.
+func (e Expiry) end(now time.Time, prefix string) (end time.Time, err error) {
 	switch {
 	case e.For != nil && e.Until != nil:
-		return end, api.Refuse("blocked_for and blocked_until are mutually exclusive; send only one of them")
+		return end, api.Refuse("%sfor and %suntil are mutually exclusive; send only one of them", prefix, prefix)
 	case e.For != nil:
 		d, err := crdt.ParseDuration(*e.For)
 		if err != nil || d < time.Second {
-			return end, api.Refuse("invalid blocked_for %.64q; expected a duration of at least one second, such as 90s, 30m, 24h or 7d", *e.For)
+			return end, api.Refuse("invalid %sfor %.64q; expected a duration of at least one second, such as 90s, 30m, 24h or 7d", prefix, *e.For)
 		}
 		end = now.Add(d)
 	default:
 		if end, err = time.Parse(time.RFC3339, *e.Until); err != nil {
-			return end, api.Refuse("invalid blocked_until %.64q; expected an RFC 3339 time with a time zone, such as 2030-01-31T18:00:00Z", *e.Until)
+			return end, api.Refuse("invalid %suntil %.64q; expected an RFC 3339 time with a time zone, such as 2030-01-31T18:00:00Z", prefix, *e.Until)
 		}
 	}
 	switch {
 	case !end.After(now):
-		return end, api.Refuse("blocked_until %s is in the past; the cluster's time is %s", end.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
-	case end.After(now.AddDate(maxBlockYears, 0, 0)):
-		return end, api.Refuse("a block must end within %d years; omit the expiry for a permanent block", maxBlockYears)
+		return end, api.Refuse("%suntil %s is in the past; the cluster's time is %s", prefix, end.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	case end.After(now.AddDate(maxExpiryYears, 0, 0)):
+		return end, api.Refuse("the expiry must be within %d years; omit it for a permanent change", maxExpiryYears)
 	}
 	return end, nil
 }

@@ -31,6 +31,7 @@ type Override struct {
 	Capacity int64
 	Special  ledger.Special // takes the place of Capacity
 	Rate     crdt.Rate
+	Expiry   Expiry
 }
 
 // SetCapacity reads a whole number of tokens, which may be 0, or the word unlimited.
@@ -180,6 +181,9 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		if err == nil && o.IsSet() {
 			err = network.checkOverride(name)
 		}
+		if err == nil && o.Until != 0 {
+			err = v.withExpiringOverrides().require("overrides with an expiry")
+		}
 		if err == nil && o.IsSet() {
 			err = v.require("overrides")
 		}
@@ -261,10 +265,19 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 		return fail("this limit is not keyed by %s", c.Key)
 	case l.Sized():
 		return fail("this limit cannot be overridden because callers supply its capacity and refill rate (sized_by: caller)")
+	case o.Expiry != Expiry{} && *o == Override{Expiry: o.Expiry}:
+		return fail("an expiry needs a capacity or a refill_rate; to change an expiry, send the whole override again")
 	case o.Capacity < 0 || o.Capacity > l.Quota().MaxCapacity().Whole() || *o == Override{}:
 		return fail(`capacity must be from 0 to %d, or "unlimited"; use null to remove the override`, l.Quota().MaxCapacity().Whole())
 	case o.Rate != crdt.Rate{} && l.RefillRate() == crdt.Rate{}:
 		return fail("this limit has no refill_rate; override only its capacity")
+	}
+	if o.Expiry != (Expiry{}) {
+		end, err := o.Expiry.end(s.Limiter.Now(), "")
+		if err != nil {
+			return fail("%v", err)
+		}
+		out.Until = crdt.StampAt(end)
 	}
 	out.Capacity, out.Special, out.Rate = crdt.Milli(o.Capacity)*crdt.Token, o.Special, o.Rate
 	return out, nil

@@ -4,7 +4,7 @@
 //	service.go  what all writes share
 //	versions.go what the members understand
 //	change.go   plans, blocks and overrides
-//	block.go    the note and the expiry of a block
+//	block.go    the note of a block, and expiries
 //	network.go  customers that are networks
 //	hashed.go   customers that are named by a hash
 //	topup.go    grants

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
@@ -19,6 +20,17 @@ type versions struct {
 	noNode  bool     // the service runs outside a node
 	older   []string // members that lack it
 	unknown []string // members that may have it
+
+	noExpiry []string // members that have it, but not overrides with an expiry
+}
+
+// expiringOverridesSince is the gossip.Version from which nodes know overrides with an expiry.
+const expiringOverridesSince = 4
+
+// withExpiringOverrides also counts the members without that feature as older.
+func (v versions) withExpiringOverrides() versions {
+	v.older = slices.Concat(v.older, v.noExpiry)
+	return v
 }
 
 func (s *Service) versions() (v versions) {
@@ -27,7 +39,9 @@ func (s *Service) versions() (v versions) {
 	}
 	for _, m := range s.Members() {
 		switch {
+		case m.Version >= expiringOverridesSince:
 		case m.Version >= plan.RecordsSince:
+			v.noExpiry = append(v.noExpiry, m.Node)
 		case s.VersionKnown(m):
 			v.older = append(v.older, m.Node)
 		default:

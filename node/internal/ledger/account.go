@@ -59,7 +59,8 @@ type Override struct {
 	Capacity crdt.Milli
 	Rate     crdt.Rate
 	At       crdt.Stamp
-	Special  Special // takes the place of Capacity, which is then 0
+	Special  Special    // takes the place of Capacity, which is then 0
+	Until    crdt.Stamp // when it ends; 0: never
 }
 
 // Special is a capacity that Override.Capacity cannot express.
@@ -74,8 +75,20 @@ const (
 // IsSet tells whether o is not a tombstone.
 func (o Override) IsSet() bool { return o.Capacity > 0 || o.Special != 0 || o.Rate != crdt.Rate{} }
 
+// Ended tells whether the override is over. Like a block that has ended, it then counts as a tombstone, and its record stays as it is.
+func (o Override) Ended(now crdt.Stamp) bool { return o.Until != 0 && o.Until <= now }
+
+// AsOf returns the override as it applies at a time: a tombstone, if it has ended by then.
+func (o Override) AsOf(now crdt.Stamp) Override {
+	if o.Ended(now) {
+		return Override{Limit: o.Limit, At: o.At}
+	}
+	return o
+}
+
+// replaces ranks an override with an expiry above the tombstone that an older node makes of it, which has the same stamp.
 func (o Override) replaces(old Override) bool {
-	order := cmp.Or(cmp.Compare(o.At, old.At), cmp.Compare(o.Capacity, old.Capacity), cmp.Compare(o.Special, old.Special))
+	order := cmp.Or(cmp.Compare(o.At, old.At), cmp.Compare(o.Until, old.Until), cmp.Compare(o.Capacity, old.Capacity), cmp.Compare(o.Special, old.Special))
 	return order > 0 || order == 0 && o.Rate != old.Rate && (o.Rate.Above(old.Rate) || old.Rate == crdt.Rate{})
 }
 
@@ -106,6 +119,26 @@ func (a *Account) Override(limit string) Override {
 		return a.Overrides[i]
 	}
 	return Override{}
+}
+
+// EndOverrides replaces the overrides that have ended with tombstones. The result is for reading, and must not be merged.
+func (a *Account) EndOverrides(now crdt.Stamp) {
+	if !slices.ContainsFunc(a.Overrides, func(o Override) bool { return o.Ended(now) }) {
+		return
+	}
+	a.Overrides = slices.Clone(a.Overrides)
+	for i, o := range a.Overrides {
+		a.Overrides[i] = o.AsOf(now)
+	}
+}
+
+// LastEnd returns the latest expiry of the block and the overrides; 0: there is none.
+func (a *Account) LastEnd() crdt.Stamp {
+	last := a.Block.Until
+	for _, o := range a.Overrides {
+		last = max(last, o.Until)
+	}
+	return last
 }
 
 func (a *Account) find(limit string) (int, bool) {
@@ -167,10 +200,13 @@ func (a *Account) Drop(drop func(at crdt.Stamp, isSet bool) bool) (changed bool)
 	return changed
 }
 
-// DropTombstones drops the tombstones up to a stamp, and a block that had ended by then. It tells whether there were any.
+// DropTombstones drops the tombstones up to a stamp, and the block and overrides that had ended by then. It tells whether there were any.
 func (a *Account) DropTombstones(until crdt.Stamp) (changed bool) {
 	if a.Block.Ended(until) && a.Block.At <= until {
 		a.Block, changed = Register{}, true
+	}
+	if ended := func(o Override) bool { return o.Ended(until) && o.At <= until }; slices.ContainsFunc(a.Overrides, ended) {
+		a.Overrides, changed = slices.DeleteFunc(slices.Clone(a.Overrides), ended), true
 	}
 	return a.Drop(func(at crdt.Stamp, isSet bool) bool { return !isSet && at <= until }) || changed
 }

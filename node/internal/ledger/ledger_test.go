@@ -34,6 +34,9 @@ func history(r *rand.Rand) (states []Account) {
 			if o.Capacity == 0 {
 				o.Special = Special(r.IntN(3))
 			}
+			if o.IsSet() {
+				o.Until = noon * crdt.Stamp(step%3)
+			}
 			in = a.Write(&Update{Overrides: []Override{o}}, now)
 		case 3:
 			in = replicas[r.IntN(2)]
@@ -137,7 +140,7 @@ func TestOfTwoGrantsWithOneIDTheLargerCounts(t *testing.T) {
 func examples() []Record {
 	rate, _ := crdt.ParseRate("600/m")
 	return []Record{
-		&Account{Name: "org=acme", Plan: Register{Value: "pro", At: 300, Replaces: 200}, Block: Register{At: 400}, Overrides: []Override{{"burst", 200_000, rate, 500, 0}, {Limit: "old", At: 600}}},
+		&Account{Name: "org=acme", Plan: Register{Value: "pro", At: 300, Replaces: 200}, Block: Register{At: 400}, Overrides: []Override{{"burst", 200_000, rate, 500, 0, 0}, {Limit: "old", At: 600}}},
 		&Grant{GrantName{"daily", "acme", "evt_1"}, []Who{WhoIs("org", "acme")}, 50_000, 64, 700, 1_800_000_000, true},
 		&Erasure{WhoIs("ORG", "acme"), 800, crdt.Readings{5, 0, 7}},
 		&Account{Name: "ip=10.0.0.0/8", Block: Register{"abuse", 9, 0, Terms{99, true}}, Overrides: []Override{{Limit: "a", At: 1, Special: Zero}, {Limit: "b", At: 2, Special: Unlimited}}},
@@ -171,6 +174,31 @@ func TestTheFormatIsStable(t *testing.T) {
 	}
 	if Each(batch[:len(batch)-1], func(Record) {}) == nil {
 		t.Error("a truncated batch is accepted")
+	}
+}
+
+// An older node skips the fields that it does not know, and sends the rest back.
+func TestAnOlderNodeReadsAnOverrideWithAnExpiryAsRemoved(t *testing.T) {
+	rate, _ := crdt.ParseRate("600/m")
+	for fields, o := range map[string]Override{
+		"3063" + "3805" + "4208312f313030303030": {Limit: "a", At: 1, Until: 99, Capacity: 5, Rate: rate},
+		"3063" + "4802":                          {Limit: "a", At: 1, Until: 99, Special: Unlimited},
+	} {
+		const known = "0a0161" + "2001" // the limit and the stamp
+		encoded := o.appendFields(nil)
+		if got, err := readOverride(encoded); hex.EncodeToString(encoded) != known+fields || got != o || err != nil {
+			t.Errorf("%x is read as %+v: %v", encoded, got, err)
+		}
+		if echo, err := readOverride(encoded[:len(known)/2]); echo.IsSet() || echo.replaces(o) || !o.replaces(echo) || err != nil {
+			t.Errorf("an older node has %+v: %v", echo, err)
+		}
+	}
+}
+
+func TestAnOverrideThatHasEndedIsDroppedLikeATombstone(t *testing.T) {
+	a := Account{Overrides: []Override{{Limit: "a", At: 1, Until: 99, Capacity: 5}}}
+	if a.DropTombstones(98) || !a.DropTombstones(99) || a.Changed() != 0 {
+		t.Errorf("%+v", a)
 	}
 }
 

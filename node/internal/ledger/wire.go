@@ -18,8 +18,11 @@ import (
 //	account   1: name  2: plan register  3: block register  4: override, repeated and sorted by limit
 //	register  1: value  2: at  3: replaces  4: until  5: network
 //	override  1: limit  2: capacity  3: rate, as an exact fraction  4: at  5: special capacity (1: zero, 2: unlimited)
+//	          6: until  7, 8, 9: take the place of 2, 3 and 5 if there is an until
 //	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked
 //	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy
+//
+// A release that does not know field 6 thus reads an override with an expiry as a removed one, and not as a permanent one.
 const format = 8
 
 const (
@@ -46,13 +49,23 @@ func (a *Account) appendFields(b []byte) []byte {
 		b = appendBytes(b, protowire.Number(2+i), appendNumber(appendNumber(fields, 4, r.Until), 5, wire.Bit(r.Network)))
 	}
 	for _, o := range a.Overrides {
-		fields := appendNumber(appendBytes(room[:0], 1, o.Limit), 2, o.Capacity)
-		if o.Rate != (crdt.Rate{}) {
-			fields = appendBytes(fields, 3, o.Rate.AppendExact(nil))
-		}
-		b = appendBytes(b, 4, appendNumber(appendNumber(fields, 4, o.At), 5, uint64(o.Special)))
+		b = appendBytes(b, 4, o.appendFields(room[:0]))
 	}
 	return b
+}
+
+func (o Override) appendFields(b []byte) []byte {
+	var rate []byte
+	if o.Rate != (crdt.Rate{}) {
+		rate = o.Rate.AppendExact(nil)
+	}
+	b = appendBytes(b, 1, o.Limit)
+	if o.Until == 0 {
+		b = appendBytes(appendNumber(b, 2, o.Capacity), 3, rate)
+		return appendNumber(appendNumber(b, 4, o.At), 5, uint64(o.Special))
+	}
+	b = appendNumber(appendNumber(b, 4, o.At), 6, o.Until)
+	return appendNumber(appendBytes(appendNumber(b, 7, o.Capacity), 8, rate), 9, uint64(o.Special))
 }
 
 func (g *Grant) appendFields(b []byte) []byte {
@@ -224,23 +237,28 @@ func readRegister(b []byte, most int) (r Register, err error) {
 }
 
 func readOverride(b []byte) (o Override, err error) {
+	var permanent, temporary bool // which tags its numbers have
 	err = eachField(b, func(f field) error {
 		ok := true
+		permanent, temporary = permanent || f.tag == 2 || f.tag == 3 || f.tag == 5, temporary || f.tag >= 7 && f.tag <= 9
 		switch f.tag {
 		case 1:
 			o.Limit = string(f.bytes)
-		case 2:
+		case 2, 7:
 			o.Capacity, ok = crdt.Milli(f.number), f.number <= uint64(crdt.MaxCapacity)
-		case 3:
+		case 3, 8:
 			o.Rate, ok = crdt.ParseExact(string(f.bytes))
 		case 4:
 			o.At = crdt.Stamp(f.number)
-		case 5:
+		case 6:
+			o.Until = crdt.Stamp(f.number)
+		case 5, 9:
 			o.Special, ok = Special(f.number), f.number <= uint64(Unlimited)
 		}
 		return valid(nil, ok, "override")
 	})
-	return o, valid(err, hasLength(o.Limit, crdt.MaxName) && isStamp(o.At) && (o.Special == 0 || o.Capacity == 0), "override")
+	validEnd := o.Until == 0 && !temporary || isStamp(o.Until) && o.IsSet() && !permanent
+	return o, valid(err, hasLength(o.Limit, crdt.MaxName) && isStamp(o.At) && validEnd && (o.Special == 0 || o.Capacity == 0), "override")
 }
 
 func readGrant(b []byte) (*Grant, error) {

@@ -94,13 +94,13 @@ var (
 	zoneLayouts  = []string{"Z07:00", "Z0700", "Z07"}
 )
 
-// blockEnd returns a date or a time in RFC 3339 format. A date means the start of that day. Without a time zone it is in UTC; zoneAssumed reports
+// endTime returns a date or a time in RFC 3339 format. A date means the start of that day. Without a time zone it is in UTC; zoneAssumed reports
 // that for a time of day, which is more likely to be local.
-func blockEnd(cell string) (end string, zoneAssumed bool, err error) {
+func endTime(field, cell string) (end string, zoneAssumed bool, err error) {
 	if _, err := time.Parse(time.RFC3339, cell); err == nil {
 		return cell, false, nil
 	}
-	invalid := fmt.Errorf("invalid blocked_until %.64q; expected a date such as 2030-01-31, or a time such as 2030-01-31T18:00:00Z", cell)
+	invalid := fmt.Errorf("invalid %s %.64q; expected a date such as 2030-01-31, or a time such as 2030-01-31T18:00:00Z", field, cell)
 	m := dateAndTime.FindStringSubmatch(strings.ToUpper(strings.Join(strings.Fields(cell), " ")))
 	if m == nil {
 		return "", false, invalid
@@ -112,7 +112,7 @@ func blockEnd(cell string) (end string, zoneAssumed bool, err error) {
 	case dates == nil || clocks == nil || zones == nil:
 		return "", false, invalid
 	case !dates[0].Equal(dates[len(dates)-1]):
-		return "", false, fmt.Errorf("blocked_until %q is ambiguous; write %s or %s", cell, dates[0].Format(time.DateOnly), dates[len(dates)-1].Format(time.DateOnly))
+		return "", false, fmt.Errorf("%s %q is ambiguous; write %s or %s", field, cell, dates[0].Format(time.DateOnly), dates[len(dates)-1].Format(time.DateOnly))
 	}
 	_, offset := zones[0].Zone()
 	at := dates[0].Add(clocks[0].Sub(clocks[0].Truncate(24*time.Hour)) - time.Duration(offset)*time.Second)

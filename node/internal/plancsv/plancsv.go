@@ -5,6 +5,7 @@
 //	header.go     the header row, the delimiter and the meaning of each column
 //	customers.go  IDs that a spreadsheet has changed, and literals
 //	blocks.go     truth values, notes and dates
+//	expiry.go     the expiry of an override
 //	cells.go      numbers
 //	write.go      the file that "plan list" writes
 package plancsv
@@ -19,6 +20,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -26,6 +28,7 @@ import (
 // Schema has the names that the config defines.
 type Schema struct {
 	Keys, Limits, Plans []string
+	Now                 time.Time // overrides that have ended by then are left out
 
 	// Check, if set, validates a sample of the rows while the file is read, so that a file that is wrong throughout, or has absurd values, is
 	// rejected before it takes memory. The caller still has to validate all rows.
@@ -61,6 +64,8 @@ type Override struct {
 	Limit    string
 	Capacity string // plain digits, or unlimited; "": not given
 	Rate     string // "": not given
+
+	For, Until string // its expiry, for the caller to validate; "": not given
 }
 
 // MaxRows is how many rows with a change a file may have.
@@ -229,7 +234,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 		case untilColumn:
 			row.Until = expiry(cell)
 		case capacityColumn, rateColumn:
-			err = row.override(c, cell, h.delimiter)
+			err = h.readOverride(row, c, cell)
 		}
 		if err != nil {
 			return err
@@ -241,7 +246,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 	if row.Blocked != nil && *row.Blocked == "" { // a sheet may keep the expiry of a block that it lifts
 		row.For, row.Until = nil, nil
 	}
-	if !row.hasChange() {
+	if h.skipEnded(row); !row.hasChange() {
 		return nil
 	}
 	return cmp.Or(h.readID(row), h.readUntil(row))
@@ -262,7 +267,7 @@ func (h *header) readUntil(row *Row) error {
 	if row.Until == nil {
 		return nil
 	}
-	end, zoneAssumed, err := blockEnd(*row.Until)
+	end, zoneAssumed, err := endTime("blocked_until", *row.Until)
 	if zoneAssumed {
 		h.warn(row.Line, "blocked_until %.64q has no time zone, and was read as UTC", *row.Until)
 	}
@@ -294,18 +299,21 @@ func (h *header) plan(cell string) string {
 	return cmp.Or(name, cell)
 }
 
-// override adds a limit's capacity or refill rate to the row.
-func (r *Row) override(c column, cell string, delimiter rune) (err error) {
+// readOverride adds a limit's capacity or refill rate to a row.
+func (h *header) readOverride(r *Row, c column, cell string) error {
 	i := slices.IndexFunc(r.Overrides, func(o Override) bool { return o.Limit == c.name })
 	if i < 0 {
 		i, r.Overrides = len(r.Overrides), append(r.Overrides, Override{Limit: c.name})
 	}
-	switch o := &r.Overrides[i]; {
+	o := &r.Overrides[i]
+	cell, err := h.cutExpiry(o, r.Line, cell)
+	switch {
+	case err != nil:
 	case cell == remove || strings.EqualFold(cell, "none"):
 	case c.role == rateColumn:
-		o.Rate, err = refillRate(cell, delimiter)
+		o.Rate, err = refillRate(cell, h.delimiter)
 	default:
-		o.Capacity, err = capacity(cell, delimiter)
+		o.Capacity, err = capacity(cell, h.delimiter)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)

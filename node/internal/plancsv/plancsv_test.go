@@ -224,6 +224,7 @@ func TestAWrongFileIsRejectedEarly(t *testing.T) {
 }
 
 func FuzzRead(f *testing.F) {
+	f.Add([]byte("org,burst,burst.refill_rate,daily\nacme,5 for 7d,1/s for 7d,unlimited until 2030-01-31 18:00\n"))
 	for _, text := range spreadsheetVariants() {
 		f.Add([]byte(text))
 	}

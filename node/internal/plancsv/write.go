@@ -55,13 +55,17 @@ func Write(w io.Writer, customers []api.Customer) error {
 // eachOverrideCell always names a capacity LIMIT.capacity, as a limit may have the name of a key or of another column.
 func eachOverrideCell(c *api.Customer, visit func(column, cell string)) {
 	for _, o := range c.Overrides {
+		until := ""
+		if o.Until != nil {
+			until = " until " + o.Until.UTC().Format(time.RFC3339Nano)
+		}
 		if o.Unlimited {
-			visit(o.Limit+".capacity", "unlimited")
+			visit(o.Limit+".capacity", "unlimited"+until)
 		} else if o.Capacity > 0 || o.ZeroCapacity {
-			visit(o.Limit+".capacity", strconv.FormatFloat(o.Capacity, 'f', -1, 64))
+			visit(o.Limit+".capacity", strconv.FormatFloat(o.Capacity, 'f', -1, 64)+until)
 		}
 		if o.RefillRate > 0 {
-			visit(o.Limit+".refill_rate", rateCell(o.RefillRate))
+			visit(o.Limit+".refill_rate", rateCell(o.RefillRate)+until)
 		}
 	}
 }

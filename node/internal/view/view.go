@@ -9,6 +9,8 @@
 package view
 
 import (
+	"time"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
@@ -21,11 +23,17 @@ type Key struct {
 	Numbers  *limiter.Limit // with the customer's plan and override. Plans have no history, so these are always the current ones
 	Reserved float64        // the part of Bucket.Used that is estimates
 	Next     limiter.Ask    // what a request for one token would get; always about the current window
+
+	now time.Time // only if an override will end
 }
 
 // Of completes a bucket of the current window that was just read.
 func Of(s *decision.Service, key string, b *limiter.Bucket) Key {
-	return Key{Bucket: *b, Numbers: b.Limit, Reserved: reserved(s, b, key), Next: s.Limiter.Predict(b, key)}
+	k := Key{Bucket: *b, Numbers: b.Limit, Reserved: reserved(s, b, key), Next: s.Limiter.Predict(b, key)}
+	if b.Limit.Expires() {
+		k.now = s.Limiter.Now()
+	}
+	return k
 }
 
 // Current reads a key's state in the current window.
@@ -60,6 +68,9 @@ func (k *Key) Row() api.Used {
 	if b.LockoutStep > 0 {
 		u.LockoutStep, u.NextLockoutMS = b.LockoutStep, l.LockoutAfter(b.LockoutStep).Milliseconds()
 	}
+	if end, next := l.AfterOverride(k.Next.Key); next != nil {
+		u.OverrideUntil = new(end.UTC())
+	}
 	if start := window.Start().UTC(); window.Quota().Window != crdt.NoWindow && window.Window != crdt.Lifetime {
 		u.StartsAt = &start
 	}
@@ -86,6 +97,7 @@ func (k *Key) Body() api.Bucket {
 		Limit: u.Limit, Key: u.Key, Tokens: u.Remaining, Used: u.Used, Reserved: u.Reserved, Capacity: u.Capacity, CapacityFrom: u.CapacityFrom, ToppedUp: u.ToppedUp,
 		RefillRate: u.RefillRate, Quota: u.Quota, Debt: u.Debt, LockedForMS: u.LockedForMS, Blocked: u.Blocked, Next: u.Next, Slots: slots,
 		LockoutStep: u.LockoutStep, NextLockoutMS: u.NextLockoutMS,
+		OverrideUntil: u.OverrideUntil,
 	}
 }
 

@@ -81,7 +81,10 @@ func (k *Key) step() string {
 
 // relief says what ends a denial for lack of tokens.
 func (k *Key) relief() string {
+	end, next := k.Numbers.AfterOverride(k.Next.Key)
 	switch l, wait := k.Numbers, k.Next.RetryAfter; {
+	case next != nil && wait != api.Never && k.now.Add(wait).Sub(end).Abs() < time.Second:
+		return "its override ends at " + instant(end)
 	case wait == api.Never && l.Window != crdt.NoWindow:
 		return "it needs a top-up or a larger capacity"
 	case wait == api.Never:

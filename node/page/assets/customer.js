@@ -122,7 +122,7 @@ function account({ customer }) {
     c = now;
     text(name, asked.length > 1 ? visible(customer) : "");
     text(plan, (c.plan ? `Plan: ${c.plan}${c.missing ? " (no longer configured, so the defaults apply)" : ""}` : "No plan")
-      + (c.overrides ? `, with overrides for ${names(c.overrides.map((o) => o.limit))}` : ""));
+      + (c.overrides ? `, with overrides for ${names(c.overrides.map((o) => o.limit + (o.until ? ` (until ${date(o.until)})` : "")))}` : ""));
     text(blocked, [c.blocked && `Blocked${c.blocked_until ? " until " + date(c.blocked_until) : ""}: ${visible(c.blocked)}`, c.blocked_by && `In the blocked network ${c.blocked_by}`].filter(Boolean).join(". "));
     assign.offer(config.plans?.length || c.plan);
     block.offer(!c.blocked);
@@ -153,6 +153,7 @@ function details(u) {
     `${u.unlimited ? "Unlimited" : "Capacity " + number(u.capacity)} ${from}${u.topped_up ? `, plus ${number(u.topped_up)} topped up` : ""}`,
     terms.in_flight ? "Concurrent requests" : u.window === "lifetime" ? "Never resets" : u.window ? `Resets ${date(u.resets_at)}`
       : !u.unlimited && `Refills at ${u.refill_rate === terms.refill_rate ? exactRate(terms) : rate(u.refill_rate)}`,
+    u.override_until && `The override ends ${date(u.override_until)}`,
     u.reserved > 0 && !terms.in_flight && `${few(u.reserved)} of the usage is reserved`,
     u.debt > 0 && `Debt of ${few(u.debt)}`,
     u.lockout_step > 0 && `Lockout step ${u.lockout_step}; the next one lasts ${duration(u.next_lockout_ms)}`,

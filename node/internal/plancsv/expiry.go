@@ -1,0 +1,60 @@
+package plancsv
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The expiry of an override is in the cell of its number: "250000 until 2030-01-31" or "250000 for 7d". A column of its own would be ignored
+// by a release that does not know it, which would make the override permanent. Such a release rejects these cells.
+var withExpiry = regexp.MustCompile(`(?i)^(.+?) +(for|until) +(.+)$`)
+
+// cutExpiry moves a cell's expiry, if it has one, to the override, and returns the number.
+func (h *header) cutExpiry(o *Override, line int, cell string) (string, error) {
+	if !strings.Contains(cell, " ") { // most cells
+		return cell, nil
+	}
+	m := withExpiry.FindStringSubmatch(cell)
+	if m == nil {
+		return cell, nil
+	}
+	number, duration, until := m[1], m[3], ""
+	if number == remove || strings.EqualFold(number, "none") {
+		return "", errors.New("the removal of an override cannot have an expiry")
+	}
+	if strings.EqualFold(m[2], "until") {
+		end, zoneAssumed, err := endTime("expiry", m[3])
+		if err != nil {
+			return "", err
+		}
+		if duration, until = "", end; zoneAssumed {
+			h.warn(line, "the expiry %.64q has no time zone, and was read as UTC", m[3])
+		}
+	}
+	if o.For+o.Until != "" && (o.For != duration || o.Until != until) {
+		return "", errors.New("the capacity and the refill rate have different expiries; they are one override, and end together")
+	}
+	o.For, o.Until = duration, until
+	return number, nil
+}
+
+// skipEnded removes the overrides that have ended from a row, so that an export can still be imported later.
+func (h *header) skipEnded(row *Row) {
+	row.Overrides = slices.DeleteFunc(row.Overrides, func(o Override) bool {
+		if o.Until == "" {
+			return false
+		}
+		end, err := time.Parse(time.RFC3339, o.Until)
+		ended := err == nil && !end.After(h.Now)
+		if ended {
+			h.warn(row.Line, "the override of %s ended at %s, and was not imported", o.Limit, end.UTC().Format(time.RFC3339))
+		}
+		return ended
+	})
+	if len(row.Overrides) == 0 {
+		row.Overrides = nil
+	}
+}

@@ -1,0 +1,222 @@
+package accounts
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+const expiryLimits = `limits:
+  - {name: daily, key: org, capacity: 10, window: day}
+  - {name: burst, key: org, capacity: 10, refill_rate: 1/h}
+  - {name: exact, key: org, capacity: 10, refill_rate: 1/h, strict: true}
+  - {name: brief, key: org, capacity: 10, window: 30s}
+  - {name: calls, key: org, capacity: 1, in_flight: true}
+  - {name: pair, key: [org, user], capacity: 10, refill_rate: 1/h}
+plans: {pro: {daily: 20}}
+`
+
+const (
+	until = `"until":"2000-01-01T00:00:40Z"`
+	trial = `{"capacity":100,` + until + `}`
+)
+
+// sleepUntil sleeps until so many seconds after the start of virtual time.
+func sleepUntil(seconds int) {
+	time.Sleep(time.Until(time.Date(2000, 1, 1, 0, 0, seconds, 0, time.UTC)))
+}
+
+// startTrial gives acme overrides of all kinds of limits, and uses more than the defaults allow.
+func startTrial(o *harness.Operator) {
+	o.OK(`PUT /-/plans/org=acme {"plan":"pro","overrides":{"daily":` + trial + `,"burst":` + trial + `,"exact":` + trial + `,"calls":` + trial + `}}`)
+	o.OK("POST /v1/take/daily/acme?cost=50", "POST /v1/take/burst/acme?cost=50", "POST /v1/take/exact/acme?cost=50", "POST /v1/reserve/calls/acme", "POST /v1/reserve/calls/acme")
+}
+
+func wantTrialEnded(nodes ...*harness.Operator) {
+	for _, o := range nodes {
+		o.Want("GET /v1/buckets/daily/acme", `"used":50,.*"capacity":20,.*"capacity_from":"plan"`)
+		o.Want("GET /v1/buckets/burst/acme", `"used":(10|9\.9\d*),.*"capacity":10,.*"debt":0,`)
+		o.Want("GET /v1/buckets/exact/acme", `"used":(10|9\.9\d*),.*"capacity":10,.*"debt":0,`)
+		o.Want("GET /v1/buckets/calls/acme", `"capacity":1,`)
+		o.Want("GET /-/plans/org=acme", `"plan":"pro","changed":"[^"]*"}`)
+		for _, limit := range []string{"daily", "burst"} {
+			o.Want("POST /v1/take/"+limit+"/acme", "^429 ")
+		}
+	}
+}
+
+func TestAnOverrideEndsOnAllNodes(t *testing.T) {
+	harness.Story(t, 3, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		startTrial(a)
+		a.OK(`PUT /-/plans/org=other {"overrides":{"daily":` + trial + `}}`)
+		backup := harness.NewOperator(a.Machine).Do("GET /-/backup", "")
+		c.Restart()
+		sleepUntil(39)
+		for _, o := range nodes {
+			o.Want("GET /v1/buckets/daily/acme", `"capacity":100,.*"override_until":"2000-01-01T00:00:40Z"`)
+		}
+		sleepUntil(43)
+		wantTrialEnded(nodes...)
+		b.Want("POST /v1/take/exact/acme", "^429 ")
+		b.Want("POST /v1/reserve/calls/acme", "^429 ")
+		harness.NewOperator(c.Machine).Do("POST /-/restore", backup)
+		b.Restart()
+		time.Sleep(10 * time.Second)
+		wantTrialEnded(nodes...)
+		if n := harness.PartsOf(b.Node).Customers().Len(); n.Customers != 1 {
+			t.Errorf("an override that has ended still counts: %+v", n)
+		}
+		a.OK("POST /v1/charge/burst/acme?cost=5", "PUT /-/plans/org=acme?blocked=")
+		time.Sleep(time.Second)
+		b.Want("GET /v1/buckets/burst/acme", `"used":14\.9`) // a later debt is not forgiven
+	})
+}
+
+func TestAnOverrideEndsWhileAllNodesAreDown(t *testing.T) {
+	harness.Story(t, 2, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		startTrial(nodes[0])
+		time.Sleep(time.Second)
+		harness.RestartAfter(2*time.Minute, nodes[0].Machine, nodes[1].Machine)
+		wantTrialEnded(harness.NewOperator(nodes[0].Machine), harness.NewOperator(nodes[1].Machine))
+	})
+}
+
+// Neither side has a majority, so the refill clock stands still.
+func TestAnOverrideEndsInAPartition(t *testing.T) {
+	harness.Story(t, 2, expiryLimits, func(net *memnet.Network, nodes []*harness.Operator) {
+		startTrial(nodes[0])
+		time.Sleep(time.Second)
+		harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine)
+		sleepUntil(50)
+		wantTrialEnded(nodes...)
+		harness.Partition(net, false, nodes[0].Machine, nodes[1].Machine)
+		time.Sleep(15 * time.Second)
+		wantTrialEnded(nodes...)
+	})
+}
+
+func TestAnOverrideEndsInABackup(t *testing.T) {
+	var backup string
+	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		startTrial(nodes[0])
+		backup = nodes[0].Do("GET /-/backup", "")
+	})
+	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		sleepUntil(90)
+		nodes[0].Do("POST /-/restore", backup)
+		wantTrialEnded(nodes...)
+	})
+}
+
+func TestChangesOfAnOverrideThatExpires(t *testing.T) {
+	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		set := func(org, body string) { a.OK("PUT /-/plans/org=" + org + ` {"overrides":` + body + "}") }
+		set("replaced", `{"daily":500}`)
+		for _, org := range []string{"replaced", "renewed", "kept", "other", "planned", "removed"} {
+			set(org, `{"daily":`+trial+"}")
+		}
+		set("renewed", `{"daily":{"capacity":100,"for":"1h"}}`)
+		set("kept", `{"daily":100}`)
+		set("other", `{"burst":7}`)
+		set("removed", `{"daily":null}`)
+		set("fast", `{"burst":{"refill_rate":"1/s",`+until+`},"brief":`+trial+`,"pair":{"capacity":30}}`)
+		a.OK(`PUT /-/plans/user=ann {"overrides":{"pair":`+trial+"}}", "PUT /-/plans/org=planned?plan=pro", "POST /v1/take/pair/fast|ann?cost=90")
+		a.Want("GET /v1/buckets/daily/planned", `"capacity":100,`)
+		a.Want("GET /v1/buckets/daily/removed", `"capacity":10,`)
+		sleepUntil(35)
+		a.OK("POST /v1/take/burst/fast?cost=10", "POST /v1/take/brief/fast?cost=90")
+		sleepUntil(50)
+		for org, capacity := range map[string]string{"replaced": "10", "renewed": "100", "kept": "100", "other": "10", "planned": "20"} {
+			a.Want("GET /v1/buckets/daily/"+org, `"capacity":`+capacity+",")
+		}
+		a.Want("GET /v1/buckets/burst/other", `"capacity":7,`)
+		a.Want("GET /v1/buckets/burst/fast", `"tokens":[45],`) // five seconds at the override's rate
+		a.Want("GET /v1/buckets/pair/fast|ann", `"used":29\.9.*"capacity":30,`)
+		sleepUntil(61)
+		a.OK("POST /v1/take/brief/fast?cost=10")
+	})
+}
+
+func TestWaitsConsiderTheEndOfAnOverride(t *testing.T) {
+	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a, zero := nodes[0], `{"capacity":0,`+until+"}"
+		sleepUntil(10)
+		a.OK("POST /v1/take/daily/spent?cost=10", `PUT /-/plans/org=spent {"overrides":{"daily":`+zero+"}}",
+			`PUT /-/plans/org=paused {"overrides":{"daily":`+zero+`,"burst":`+zero+`,"exact":`+zero+`,"brief":`+zero+`,"calls":`+zero+"}}",
+			`PUT /-/plans/org=fast {"overrides":{"burst":{"refill_rate":"1/m",`+until+"}}}", "POST /v1/take/burst/fast?cost=10")
+		for _, limit := range []string{"daily", "burst", "exact", "brief", "calls"} {
+			a.Want("GET /v1/buckets/"+limit+"/paused", `"retry_after_ms":(29|30)\d{3}}`)
+		}
+		a.Want("POST /v1/take/daily/paused", `^429 .*"retry_after_ms":(29|30)\d{3}\b`)
+		a.Want("POST /v1/take/exact/paused", `^429 .*"retry_after_ms":(29|30)\d{3}\b`)
+		a.Want("GET /v1/usage?org=paused", "its override ends at 2000-01-01 00:00:40 UTC")
+		a.Want("GET /v1/buckets/daily/spent", `"retry_after_ms":863\d{5}}`) // the default is used up, too
+		a.Want("GET /v1/buckets/burst/fast", `"retry_after_ms":18\d{5}}`)   // half of the token comes at 1/h
+	})
+}
+
+func TestAnExportKeepsTheExpiryOfAnOverride(t *testing.T) {
+	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		a.Want("POST /-/plans org,plan,burst,burst.refill_rate,daily\nacme,pro,50 until 2000-01-01T00:00:40Z,5/s,unlimited FOR 1h", `"customers":1`)
+		var list api.Customers
+		var file strings.Builder
+		if err := json.Unmarshal([]byte(harness.NewOperator(a.Machine).Do("GET /-/plans", "")), &list); err != nil {
+			t.Fatal(err)
+		}
+		if err := plan.WriteCSV(&file, list.Customers); err != nil {
+			t.Fatal(err)
+		}
+		a.OK("DELETE /-/plans/org=acme", "POST /-/plans "+file.String())
+		a.Want("GET /-/plans/org=acme", `"capacity":50,"refill_rate":5,`+until+`.*"unlimited":true,"until":"2000-01-01T01:00:`)
+		sleepUntil(41)
+		a.OK("DELETE /-/plans/org=acme")
+		a.Want("POST /-/plans "+file.String(), "line 2: the override of burst ended at 2000-01-01T00:00:40Z")
+		a.Want("GET /-/plans/org=acme", `"plan":"pro".*"overrides":\[{"limit":"daily",[^}]*"until":"2000-01-01T01:00:`)
+	})
+}
+
+func TestInvalidExpiriesOfOverridesAreRejected(t *testing.T) {
+	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		for fields, want := range map[string]string{
+			`"for":"1h"`:                                  "needs a capacity",
+			`"capacity":1,"for":""`:                       "invalid for",
+			`"capacity":1,"for":7`:                        "invalid JSON",
+			`"capacity":1,"until":"1999-01-01T00:00:00Z"`: "in the past",
+			`"capacity":1,"for":"1h",` + until:            "only one",
+		} {
+			a.Want(`PUT /-/plans/org=a {"overrides":{"daily":{`+fields+"}}}", "^400 .*overrides.daily: .*"+want)
+		}
+		for cells, want := range map[string]string{"5 for ever,": "invalid for", "5 until noon,": "invalid expiry", "- for 1h,": "removal", "5 for 1h,1/s for 2h": "different expiries"} {
+			a.Want("POST /-/plans org,burst,burst.refill_rate\na,"+cells, "^400 .*line 2: .*"+want)
+		}
+		harness.PartsOf(a.Node).Accounts().Members = func() []gossip.Member { return []gossip.Member{{Node: "old", Version: 3}} }
+		a.Want(`PUT /-/plans/org=a {"overrides":{"daily":`+trial+"}}", "^409 .*overrides with an expiry .*these nodes: old")
+		a.Want("GET /-/plans", `"customers":\[\]`)
+		a.OK(`PUT /-/plans/org=a {"overrides":{"daily":5}}`)
+	})
+}
+
+func TestAnExpiryAddsNoAllocationsToATake(t *testing.T) {
+	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		allocs := func() float64 { return testing.AllocsPerRun(200, func() { a.Take("burst", "acme", 1) }) }
+		before := allocs()
+		a.OK(`PUT /-/plans/org=acme {"overrides":{"burst":` + trial + `,"daily":5}}`)
+		during := allocs()
+		sleepUntil(41)
+		if after := allocs(); during != before || after != before {
+			t.Errorf("%v allocations without the override, %v with it, and %v after it", before, during, after)
+		}
+	})
+}
