@@ -20,6 +20,8 @@ type Account struct {
 	Blocked   bool
 	BlockEnds time.Time       // zero: never
 	Overrides map[string]Size // by limit; never modified, so that copies can share it
+
+	OverrideEnds map[string]time.Time // of the overrides that expire, by limit; never modified either
 }
 
 // Change is a write to an account. What it does not name stays as it is.
@@ -28,6 +30,8 @@ type Change struct {
 	Blocked    *bool
 	BlockedFor time.Duration   // with Blocked; 0: until it is lifted
 	Overrides  map[string]Size // by limit
+
+	OverridesFor time.Duration // with Overrides; 0: until they are removed
 }
 
 // NoOverride removes an override in a Change.
@@ -53,6 +57,7 @@ func (m *Model) Change(c Customer, change Change) bool {
 	}
 	overrides := map[string]Size{}
 	maps.Copy(overrides, a.Overrides)
+	a.OverrideEnds = m.overrideEndsAfter(a, change)
 	for name, size := range change.Overrides {
 		switch l := m.Config.Limit(name); {
 		case size == NoOverride:

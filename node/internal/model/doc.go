@@ -7,6 +7,7 @@
 //	keys.go          how keys are normalized, and which are exempt
 //	model.go         the state, and how it changes with time
 //	customers.go     plans, blocks, overrides and erasures
+//	expiry.go        overrides that end
 //	edits.go         reloads, and the data that they set aside
 //	grants.go        top-ups
 //	decide.go        the decision order, and what a decision takes and counts

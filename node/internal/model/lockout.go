@@ -160,7 +160,7 @@ func (m *Model) RetryAfter(d Decision) (least, most time.Duration) {
 		}
 		lacking, rate := max(1, v.Cost)*Token-v.Level, m.SizeOf(&v.Bucket).Rate
 		switch {
-		case v.Bucket.Unknown, v.Capacity == 0, rate == 0 && lacking+v.Bucket.Margin > 0:
+		case rate > 0 && m.overrideEndsWithin(&v.Bucket, rate.timeFor(lacking+v.Bucket.Margin)+lockTolerance), v.Bucket.Unknown, v.Capacity == 0, rate == 0 && lacking+v.Bucket.Margin > 0:
 			most = unbounded
 		case rate > 0:
 			most = max(most, rate.timeFor(lacking+v.Bucket.Margin)+lockTolerance)

@@ -32,6 +32,8 @@ type Model struct {
 	behind   time.Duration   // what restarts may have withheld from the refill clock
 	crowded  map[string]bool // limits that have reached max_buckets
 
+	unsettledUntil time.Time // an override has just ended, and nodes may still adapt its buckets
+
 	firstWrites map[steps]time.Time // since the last Rejoin; nil: there was none
 
 	aside      map[asideID]aside
@@ -75,7 +77,7 @@ func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
 		unsteady: m.unsteady, erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
-		firstWrites: maps.Clone(m.firstWrites)}
+		firstWrites: maps.Clone(m.firstWrites), unsettledUntil: m.unsettledUntil}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)
 	}
@@ -151,8 +153,16 @@ func (m *Model) markEvictable(l Limit) {
 	}
 }
 
-// Advance lets time pass: buckets refill, windows end and reservations expire.
+// Advance lets time pass: buckets refill, windows end, and reservations, blocks and overrides expire.
 func (m *Model) Advance(now time.Time) {
+	for end := m.nextOverrideEnd(); !end.IsZero() && !end.After(now); end = m.nextOverrideEnd() {
+		m.advance(end)
+		m.endOverrides()
+	}
+	m.advance(now)
+}
+
+func (m *Model) advance(now time.Time) {
 	for _, b := range m.buckets {
 		l := m.Config.Limit(b.Limit)
 		m.endWindows(b, now)

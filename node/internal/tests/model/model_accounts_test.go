@@ -39,7 +39,7 @@ func (w *world) newChange(g *generator, c model.Customer) (change model.Change) 
 		case n < 6:
 			change.Blocked, change.BlockedFor = g.block(40)
 		default:
-			change.Overrides = w.newOverrides(g, c)
+			change.Overrides, change.OverridesFor = w.newOverrides(g, c), pick(g, 0, 0, 15*time.Second, 30*time.Minute)
 		}
 	}
 	return change
@@ -95,12 +95,17 @@ func changeJSON(change model.Change) string {
 		switch body["overrides"] = overrides; {
 		case size == model.NoOverride:
 			overrides[name] = nil
-		case size.Rate == 0:
+		case size.Rate == 0 && change.OverridesFor == 0:
 			overrides[name] = capacityValue(size.Capacity)
+		case size.Rate == 0:
+			overrides[name] = map[string]any{"capacity": capacityValue(size.Capacity)}
 		case size.Capacity == model.Inherited:
 			overrides[name] = map[string]any{"refill_rate": rateText(size)}
 		default:
 			overrides[name] = map[string]any{"capacity": capacityValue(size.Capacity), "refill_rate": rateText(size)}
+		}
+		if fields, ok := overrides[name].(map[string]any); ok && change.OverridesFor > 0 {
+			fields["for"] = durationText(change.OverridesFor)
 		}
 	}
 	text, err := json.Marshal(body)
@@ -168,6 +173,9 @@ func (w *world) afterWrite(nodes int) {
 func (w *world) compareAccount(got api.Customer, c model.Customer) {
 	want, overrides := w.model.Account(c), map[string]model.Size{}
 	for _, o := range got.Overrides {
+		if ends := *cmp.Or(o.Until, new(time.Time)); ends.Sub(want.OverrideEnds[o.Limit]).Abs() > 2*time.Second {
+			w.failf("the override of %s for %s ends at %v\nmodel: %v", o.Limit, c, ends, want.OverrideEnds[o.Limit])
+		}
 		capacity := int64(o.Capacity)
 		if capacity == 0 && !o.ZeroCapacity {
 			capacity = model.Inherited

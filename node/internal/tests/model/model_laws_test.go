@@ -115,10 +115,13 @@ func (w *world) expectNoChange(restart func()) {
 	}
 }
 
-// isExplainedByTime allows for refill, for reservations that have expired, and for the tolerances of the refill clock: see model.StopAll and
+// isExplainedByTime allows for refill, for reservations and overrides that have expired, and for the tolerances of the refill clock: see model.StopAll and
 // model.Disturb.
 func isExplainedByTime(was, now balance) bool {
 	const clock = 1500 * time.Millisecond
+	if was.OverrideUntil != nil && !was.OverrideUntil.After(now.at) {
+		return now.OverrideUntil == nil || now.OverrideUntil.After(now.at) // the model checks the rest
+	}
 	passed := now.at.Sub(was.at)
 	least, most := was.Used-(was.Reserved-now.Reserved), was.Used
 	switch l := was.limit; {

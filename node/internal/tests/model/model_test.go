@@ -236,7 +236,7 @@ func (w *world) settleDown() {
 		if slices.ContainsFunc(w.model.Config.Limits, func(l model.Limit) bool { return l.ResetsBetween(now.Add(-guard), now.Add(guard)) }) {
 			until = now.Round(time.Second).Add(guard)
 		}
-		if w.model.BlockEndsWithin(0) {
+		if w.model.BlockEndsWithin(0) || w.model.OverrideEndsWithin(0) {
 			until = now.Add(guard)
 		}
 		for _, r := range w.model.Reservations {

@@ -39,6 +39,7 @@ func (w *world) compareViews(buckets []*model.Bucket) {
 			if same := (api.Bucket{Limit: u.Limit, Key: u.Key, Tokens: u.Remaining, Used: u.Used, Reserved: u.Reserved, Capacity: u.Capacity, ToppedUp: u.ToppedUp,
 				CapacityFrom: u.CapacityFrom, RefillRate: u.RefillRate, Quota: u.Quota, Debt: u.Debt, LockedForMS: u.LockedForMS, Blocked: u.Blocked, Next: u.Next, Slots: got.Slots,
 				LockoutStep: u.LockoutStep, NextLockoutMS: u.NextLockoutMS,
+				OverrideUntil: u.OverrideUntil,
 			}); w.inJSON(same) != w.inJSON(got) {
 				w.failf("/v1/usage has %s\n/v1/buckets has %s", w.inJSON(u), w.inJSON(got))
 			}

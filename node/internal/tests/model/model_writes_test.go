@@ -22,11 +22,11 @@ func writeOnSeveralNodes(w *world, g *generator) {
 	}
 }
 
-// awayFromWindowEnd makes sure that no block and no window of a minute or longer ends during the next few writes.
+// awayFromWindowEnd makes sure that no block, no override and no window of a minute or longer ends during the next few writes.
 func (w *world) awayFromWindowEnd() {
 	const writes = 8 * time.Second
 	ends := func(l model.Limit) bool { return !l.Carries() && l.ResetsBetween(time.Now(), time.Now().Add(writes)) }
-	for slices.ContainsFunc(w.model.Config.Limits, ends) || w.model.BlockEndsWithin(writes) {
+	for slices.ContainsFunc(w.model.Config.Limits, ends) || w.model.BlockEndsWithin(writes) || w.model.OverrideEndsWithin(writes) {
 		w.sleep(time.Second)
 		w.settleDown()
 	}

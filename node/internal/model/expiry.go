@@ -1,0 +1,73 @@
+package model
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// overrideEndsAfter returns the expiries of an account after a change. A new override replaces the old one's expiry.
+func (m *Model) overrideEndsAfter(a Account, change Change) map[string]time.Time {
+	ends := map[string]time.Time{}
+	maps.Copy(ends, a.OverrideEnds)
+	for name, size := range change.Overrides {
+		if delete(ends, name); size != NoOverride && change.OverridesFor > 0 {
+			ends[name] = m.Now.Add(change.OverridesFor)
+		}
+	}
+	return ends
+}
+
+// nextOverrideEnd returns the earliest expiry of any override, or the zero time.
+func (m *Model) nextOverrideEnd() (next time.Time) {
+	for _, a := range m.accounts {
+		for _, end := range a.OverrideEnds {
+			if next.IsZero() || end.Before(next) {
+				next = end
+			}
+		}
+	}
+	return next
+}
+
+// OverrideEndsWithin reports whether an override may expire during the next d, or may not quite have expired yet.
+func (m *Model) OverrideEndsWithin(d time.Duration) bool {
+	next := m.nextOverrideEnd()
+	return m.Now.Before(m.unsettledUntil) || !next.IsZero() && next.Sub(m.Now) < d+lockTolerance
+}
+
+// overrideEndsWithin reports whether an override of a bucket expires during the next d.
+func (m *Model) overrideEndsWithin(b *Bucket, d time.Duration) bool {
+	return slices.ContainsFunc(m.customersOf(b), func(c Customer) bool {
+		end, expires := m.Account(c).OverrideEnds[b.Limit]
+		return expires && end.Sub(m.Now) < d
+	})
+}
+
+// endOverrides removes the overrides that are due, as an operator would. A debt that a bucket had under its override may shrink.
+func (m *Model) endOverrides() {
+	m.unsettledUntil = latest(m.unsettledUntil, m.Now.Add(2*lockTolerance))
+	for _, b := range m.buckets {
+		l := m.Config.Limit(b.Limit)
+		if !l.UsesRefillClock() || !m.overrideEndsWithin(b, 1) {
+			continue
+		}
+		b.Unknown = b.Unknown || b.Used+b.Margin > m.SizeOf(b).Capacity*Token+Tolerance
+	}
+	m.resize(func() {
+		for customer, a := range m.accounts {
+			a.Overrides, a.OverrideEnds = maps.Clone(a.Overrides), maps.Clone(a.OverrideEnds)
+			for name, end := range a.OverrideEnds {
+				if end.After(m.Now) {
+					continue
+				}
+				delete(a.Overrides, name)
+				delete(a.OverrideEnds, name)
+				if slices.ContainsFunc(m.Config.Limits, func(l Limit) bool { return l.Name == name && l.Carries() }) {
+					m.unsettledUntil = latest(m.unsettledUntil, m.Now.Add(time.Minute/2)) // until its window has ended
+				}
+			}
+			m.accounts[customer] = a
+		}
+	})
+}
