@@ -61,6 +61,17 @@ func TestADowngradeExhaustsAWarnedCustomer(t *testing.T) {
 	})
 }
 
+func TestThresholdsFollowTheEndOfAnOverride(t *testing.T) {
+	play(t, 1, monthly, nil, func(w *world) {
+		n := w.nodes[0]
+		n.OK(`PUT /-/plans/org=acme {"overrides":{"quota":{"capacity":1000,"for":"1m"}}}`)
+		n.MustTake("quota", "acme", 90)
+		w.expect("with the override")
+		time.Sleep(time.Minute)
+		w.expect("after it", "warning acme 90/100 0.8")
+	})
+}
+
 func TestEstimatesCauseNoEvents(t *testing.T) {
 	play(t, 1, monthly, nil, func(w *world) {
 		n := w.nodes[0]
