@@ -86,7 +86,7 @@ func TestParametersThatAreNotSuppliedAreUnknown(t *testing.T) {
 
 func TestPathExpressions(t *testing.T) {
 	for source, cases := range map[string]map[outcome]string{
-		"^/(search|find)$": {yes: "/search /find/ //search?a /%73earch", uncertain: "/SEARCH /a/../find /find;a *", no: "/ /searches /a/find"},
+		"^/(search|find)$": {yes: "/search /find/ /%73earch", uncertain: "/SEARCH //search?a /a/../find /find;a *", no: "/ /searches /a/find"},
 		"^/health/$":       {yes: "/health/ /health//?a", uncertain: "/health /Health/ /health?/", no: "/health/a"},
 		"^/api/.+$":        {yes: "/api/a/b", uncertain: "/api/a%0Ab /api/../a", no: "/api /api/"},
 		"^/$":              {yes: "/ //", no: "/a"},
