@@ -51,6 +51,7 @@ func (r *reader) conditions(setting *lenient[oneOrMore[conditionSchema]], path s
 			at = fmt.Sprintf("%s[%d]", path, i)
 		}
 		all = append(all, r.condition(&list[i], at))
+		r.adviseOnCondition(&all[i], list[i].position, at, strings.HasSuffix(path, "unless"))
 	}
 	if len(r.problems) == before {
 		if err := crdt.CheckExpressionTotal(all); err != nil {
@@ -173,7 +174,7 @@ func (r *reader) namedValues(n ast.Node, f namedField, path string) (all []crdt.
 		seen[name] = true
 		h, place := crdt.HeaderCondition{Name: name}, join(path, e.Name.value)
 		h.Values, h.Expressions = r.matchers(e.Value.node, place, func(a at[string]) (string, error) {
-			if name == "matches" && valueLooksLikePattern(f, name, a.value) {
+			if name == "matches" && (f.kind == "header" || valueLooksLikePattern(f, name, a.value)) {
 				r.warn(a.pos, "%s: matches is read as a name here; write `{%s: {matches: 'REGEXP'}}`", place, f.example)
 			} else if valueLooksLikePattern(f, name, a.value) {
 				r.warnOfPattern(a, place, valueExpression(a.value))

@@ -18,9 +18,9 @@ func parseCondition(condition string) (Config, string) {
 }
 
 func TestExpressionsQueriesAndCookiesAreRead(t *testing.T) {
-	cfg, said := parseCondition(`{host: {matches: [b, a, b]}, path: [/a, {matches: '^/\d'}], header: {A: {matches: "^Bearer "}, matches: x}, query: [q, Q], cookie: {s: [x, {matches: z}]}}`)
+	cfg, said := parseCondition(`{host: {matches: [b, a, b]}, path: [/a, {matches: '^/\d'}], header: {A: {matches: "^Bearer "}, B: x}, query: [q, Q], cookie: {s: [x, {matches: z}]}}`)
 	want := []crdt.Condition{{HostExpressions: []string{"a", "b"}, Paths: []string{"/a"}, PathExpressions: []string{`^/\d`},
-		Headers: []crdt.HeaderCondition{{Name: "a", Expressions: []string{"^Bearer "}}, {Name: "matches", Values: []string{"x"}}},
+		Headers: []crdt.HeaderCondition{{Name: "a", Expressions: []string{"^Bearer "}}, {Name: "b", Values: []string{"x"}}},
 		Query:   []crdt.HeaderCondition{{Name: "Q"}, {Name: "q"}},
 		Cookies: []crdt.HeaderCondition{{Name: "s", Values: []string{"x"}, Expressions: []string{"z"}}}}}
 	if said != "" || !reflect.DeepEqual(cfg.Limits[0].When, want) {
@@ -43,6 +43,17 @@ func TestAdviceOnPatterns(t *testing.T) {
 		`{path: "/**/*.{js,css}"}`:              `{matches: '^(/.*)?/[^/]*\.(js|css)$'}`,
 		`{path: "/users/<id>"}`:                 "use `/users/*`",
 		`{path: "^/api"}`:                       "For a regular expression",
+
+		`{header: {matches: bot}}`:                     "matches is read as a name",
+		`{path: {matches: '^login$'}}`:                 "starts with a slash",
+		`{path: {matches: '^/search\?q='}}`:            "without its query",
+		`{path: {matches: '^/a%20b$'}}`:                "without percent-encoding",
+		`{host: {matches: '^a.com:8080$'}}`:            "without its port",
+		`{header: {A: {matches: /bot/i}}}`:             "delimiters",
+		`{method: PSOT}`:                               "did you mean POST?",
+		`{path: /a}, unless: {path: {matches: /live}}`: "anchor it",
+
+		`{method: [PURGE, GET], host: {matches: '^(?:1|2)\.a$'}, path: {matches: [/a, '^/b?$']}}, unless: {path: {matches: '\.css$'}}`: "",
 
 		`{path: {matches: "(?!a)"}}`:     "no lookaround",
 		`{path: {matches: "\bx"}}`:       "single quotes",

@@ -65,8 +65,20 @@ func (c *clause) matchValue(value string) outcome {
 		return min(uncertain, c.matchExpressions(""))
 	case c.requiresOnlyPresence() || slices.Contains(c.values, value):
 		return yes
+	case c.field == headerField && c.name == "Upgrade" && c.namesProtocol(value):
+		return max(uncertain, c.matchExpressions(value))
 	}
 	return c.matchExpressions(value)
+}
+
+// namesProtocol reports whether an Upgrade header offers one of the clause's values. Servers read it as a list, and ignore case.
+func (c *clause) namesProtocol(header string) bool {
+	for protocol := range strings.SplitSeq(header, ",") {
+		if slices.ContainsFunc(c.values, func(value string) bool { return strings.EqualFold(value, strings.TrimSpace(protocol)) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // matchValues matches the values of a header, or the decoded ones in a description.

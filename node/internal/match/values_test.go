@@ -183,3 +183,12 @@ func BenchmarkOrdinaryRequest(b *testing.B) {
 		}
 	}
 }
+
+func TestUpgradeIsAListThatIgnoresCase(t *testing.T) {
+	c := crdt.Condition{Headers: []crdt.HeaderCondition{{Name: "upgrade", Values: []string{"websocket"}}}}
+	for value, want := range map[string]outcome{"websocket": yes, "WebSocket": uncertain, "h2c, websocket": uncertain, "h2c": no} {
+		if got := judge(t, c, attributes{target: "/", headers: http.Header{"Upgrade": {value}}}); got != want {
+			t.Errorf("%s: outcome %d, want %d", value, got, want)
+		}
+	}
+}
