@@ -243,6 +243,9 @@ func (l *Limit) Differs(was *Limit) bool {
 	if l.plans == nil || was.plans == nil {
 		return l.differs(was)
 	}
+	if l.Window == crdt.NoWindow && l.Policy == was.Policy && !slices.Equal(l.Keys, was.Keys) {
+		return true // plans and overrides go by the names of the keys, so any bucket may get other numbers
+	}
 	for id := range uint16(max(len(l.plans.limits), len(was.plans.limits))) {
 		// A plan that gains or loses its numbers changes which part of a key decides.
 		if l.plans.at(id).differs(was.plans.at(id)) || l.Rate != (crdt.Rate{}) && l.plans.has(id) != was.plans.has(id) {

@@ -88,3 +88,19 @@ func TestALongerWindowBringsBackTheUsageOfAnEndedTopUp(t *testing.T) {
 		e.wantLeft("ann", 50)
 	})
 }
+
+func TestRenamingAKeyLeavesNoDebtFromAPlanOrOverride(t *testing.T) {
+	const small, plans = "capacity: 100, refill_rate: 1/d", ";plans: {pro: {a: 500}}"
+	withEdits(t, small+plans, func(e *editor) {
+		e.OK(`PUT /-/plans/org=ann {"overrides":{"a":{"capacity":500}}}`, `PUT /-/plans/org=bob {"plan":"pro"}`)
+		e.OK("POST /v1/take/a/ann?cost=400", "POST /v1/take/a/bob?cost=400", "POST /v1/take/a/cy?cost=30", "POST /v1/charge/a/dan?cost=120")
+		e.edit(small + ", key: user" + plans)
+		for range 2 {
+			e.wantLeft("ann", 0)
+			e.wantLeft("bob", 0)
+			e.wantLeft("cy", 70)
+			e.wantLeft("dan", -20) // it had this debt before
+			e.idle(0)
+		}
+	})
+}
