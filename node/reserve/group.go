@@ -162,7 +162,8 @@ func (r *Reservations) isSkipped(rec *reservation) bool {
 // isApart tells whether an allowed ask has left its key's own bucket alone.
 func (r *Reservations) isApart(a *limiter.Ask) bool {
 	charged := a.Limit.Window != crdt.NoWindow && r.Takes.KnowsTime() // a quota in shadow mode counts what it would have denied
-	return a.Limit.InFlight || a.Backup || a.Shared || a.Exempt || a.Untaken && !charged
+	shared := a.Shared && a.Cost > 0                                  // an estimate of 0 is in no bucket, so its settlement can count as a charge does
+	return a.Limit.InFlight || a.Backup || shared || a.Exempt || a.Untaken && !charged
 }
 
 // isDenied tells whether screening has denied an ask. It needs no memory then, and an error in place of the denial would look like an outage.
