@@ -34,10 +34,19 @@ type Part struct {
 	Erased   bool // with its customer: a settlement does not count it
 	cleared  bool // by a reset: only usage above the estimate counts
 	late     bool // it is settled after its estimate was refunded
+	unnamed  bool // a restored cluster has no name for its amount, so the estimate stands
 	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what an empty token bucket in shadow mode let pass
 
 	keys    Keys
 	counted place // where the estimate was taken
+}
+
+// usage returns the part's entry in the amounts of a settlement.
+func (p Part) usage(used map[string]int64) int64 {
+	if p.unnamed {
+		return p.Estimate
+	}
+	return used[p.Limit.Counts]
 }
 
 // Reserve records the reservation of an allowed decision. In a group, limits that count requests have no part: they stay taken.
@@ -62,7 +71,7 @@ func (m *Model) Settle(i int, used map[string]int64) {
 	res := m.Reservations[i]
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
 	for _, p := range res.Parts {
-		switch n := used[p.Limit.Counts]; {
+		switch n := p.usage(used); {
 		case p.cleared:
 			m.adjustPart(p, max(0, n-p.Estimate))
 		case m.WindowEnded(p): // up to the estimate it counts in its own window, and the excess in the current one
@@ -89,7 +98,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 	old.Parts = slices.Clone(old.Parts)
 	for j, p := range old.Parts {
 		if !p.Limit.InFlight {
-			p.Estimate = max(0, p.Estimate-used[p.Limit.Counts])
+			p.Estimate = max(0, p.Estimate-p.usage(used))
 		}
 		l := m.Config.Limit(p.Limit.Name)
 		if l.Shadow && l.UsesRefillClock() && !old.Expired && !p.cleared && !m.WindowEnded(p) {

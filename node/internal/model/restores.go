@@ -1,6 +1,9 @@
 package model
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Restore adds the quotas of another cluster's backup. earlier is the latest backup of that cluster that was restored before, or an empty Model;
 // only the difference counts. Both must have been advanced to m.Now.
@@ -27,8 +30,8 @@ func (m *Model) Restore(backup, earlier *Model) {
 // Buckets beyond max_buckets may be dropped.
 func (m *Model) RestoreIntoEmpty() {
 	for i, res := range m.Reservations {
+		m.Reservations[i].Parts = m.withPresentAmounts(res)
 		if slices.ContainsFunc(res.Parts, m.isSetAside) { // the backup omits it
-			m.Reservations[i].Parts = slices.Clone(res.Parts)
 			for j := range res.Parts {
 				m.Reservations[i].Parts[j].Erased, m.Reservations[i].Parts[j].taken = true, false
 			}
@@ -44,6 +47,21 @@ func (m *Model) RestoreIntoEmpty() {
 			m.MayLoseLock(b)
 		}
 	}
+}
+
+// withPresentAmounts returns a copy of a reservation's parts for a cluster that does not know what their limits counted before an edit.
+func (m *Model) withPresentAmounts(res Reservation) []Part {
+	parts, ofGroup := slices.Clone(res.Parts), strings.Contains(res.ID, ".")
+	for i, p := range parts {
+		switch l := m.Config.Limit(p.Limit.Name); {
+		case l == nil || l.InFlight || p.Limit.InFlight:
+		case ofGroup && l.Counts == "":
+			parts[i].unnamed = true
+		default:
+			parts[i].Limit.Counts, parts[i].unnamed = l.Counts, false
+		}
+	}
+	return parts
 }
 
 // isSetAside reports whether the present definition shows the time at which a part was taken, but counts it in another place.

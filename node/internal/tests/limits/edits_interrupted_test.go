@@ -146,3 +146,21 @@ func TestAReservationOfATokenBucketHoldsNoSlotAfterAnEdit(t *testing.T) {
 		e.Want("GET /v1/buckets/a/ann", `"used":0,`)
 	})
 }
+
+func TestARestoredReservationIsSettledWithThePresentAmount(t *testing.T) {
+	const quota = "capacity: 100, window: month, counts: "
+	var id, backup string
+	harness.Story(t, 1, limitA(quota+"tokens"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		id = fixture.IDOf(nodes[0].Do("POST /v1/reserve/a/ann?tokens=30&ttl=10m", ""))
+		nodes[0].Reload(2, limitA(quota+"usd"))
+		backup = nodes[0].Do("GET /-/backup", "")
+	})
+	harness.Story(t, 1, limitA(quota+"usd"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		time.Sleep(time.Minute)
+		nodes[0].Do("POST /-/restore", backup)
+		nodes[0].Want("POST /v1/settle/"+id+"?tokens=40", `"status":400`)
+		nodes[0].OK("POST /v1/settle/" + id + "?usd=40")
+		time.Sleep(time.Second)
+		nodes[0].ExpectLevel("after the settlement", "a", "ann", 60, 0)
+	})
+}
