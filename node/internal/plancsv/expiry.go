@@ -6,15 +6,26 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // The expiry of an override is in the cell of its number: "250000 until 2030-01-31" or "250000 for 7d". A column of its own would be ignored
 // by a release that does not know it, which would make the override permanent. Such a release rejects these cells.
-var withExpiry = regexp.MustCompile(`(?i)^(.+?) +(for|until) +(.+)$`)
+var withExpiry = regexp.MustCompile(`(?i)^(.+?)\pZ+(for|until)\pZ+(.+)$`)
+
+var expiryColumn = regexp.MustCompile(`(?i)(^|[ ._-])(for|until|expires|expiry|expires_at)$`)
+
+// warnOfExpiryColumns warns about an ignored column that seems to be meant as the expiry of the file's overrides.
+func (h *header) warnOfExpiryColumns() {
+	hasOverrides := slices.ContainsFunc(h.columns, func(c column) bool { return c.role == capacityColumn || c.role == rateColumn })
+	if i := slices.IndexFunc(h.ignored, expiryColumn.MatchString); i >= 0 && hasOverrides {
+		h.warn(h.line, `the column %.64q sets no expiry; an override is permanent unless its own cell has one, as in "250000 until 2030-01-31"`, h.ignored[i])
+	}
+}
 
 // cutExpiry moves a cell's expiry, if it has one, to the override, and returns the number.
 func (h *header) cutExpiry(o *Override, line int, cell string) (string, error) {
-	if !strings.Contains(cell, " ") { // most cells
+	if !strings.ContainsFunc(cell, unicode.IsSpace) { // most cells
 		return cell, nil
 	}
 	m := withExpiry.FindStringSubmatch(cell)

@@ -90,6 +90,7 @@ func Read(in io.Reader, schema Schema) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	h.warnOfExpiryColumns()
 	rows, badLine := h.rows(text)
 	file := &File{Ignored: h.ignored}
 	file.Rows, err = withoutRepeats(rows) // these rows precede the bad line

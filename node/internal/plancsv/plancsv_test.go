@@ -242,3 +242,16 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestExpiriesAsPeopleTypeThem(t *testing.T) {
+	file, err := Read(strings.NewReader("org,daily,daily.until\na,5\u00a0for\u00a07d,2030-01-31"), schema)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if o := file.Rows[0].Overrides[0]; o.Capacity != "5" || o.For != "7d" {
+		t.Errorf("override %+v", o)
+	}
+	if len(file.Warnings) != 1 || !strings.HasPrefix(file.Warnings[0], `line 1: the column "daily.until" sets no expiry`) {
+		t.Errorf("warnings %q", file.Warnings)
+	}
+}

@@ -12,7 +12,7 @@ const account = (who, body) => ({ method: "PUT", path: "/-/plans/" + encodeURICo
 
 export const unlock = (who, { limit }) => ({
   title: `Unlock ${who.name}`, verb: "Unlock",
-  consequence: `This ends the lockout of ${limit} and keeps the usage. If no tokens are left, the next request starts a new lockout; use Reset to clear both.`,
+  consequence: `This ends the lockout of ${limit} and keeps the usage. If no tokens are left, requests are still denied; use Reset to clear both.`,
   request: () => bucket("reset", limit, who, "&only=lockout"),
   receipt: () => `Unlocked ${limit} for ${who.name}.`,
 });
