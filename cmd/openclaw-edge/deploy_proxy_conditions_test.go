@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,7 +15,7 @@ import (
 // longTimeouts are replacements that keep a proxy from failing open on a slow machine.
 var longTimeouts = []string{"250ms", "30s", "500ms", "30s"}
 
-// countsWrongPasswords checks that the address limit comes before authentication, with and without a second check after it.
+// countsWrongPasswords checks that wrong passwords count against the address limit, with and without a second check.
 func (w *proxiedAPI) countsWrongPasswords() {
 	w.Helper()
 	right, wrong := []string{"Authorization", login("alice", "secret"), "X-User-ID", "forged"}, []string{"Authorization", login("alice", "guess")}
@@ -29,15 +30,24 @@ func (w *proxiedAPI) countsWrongPasswords() {
 			}
 		}
 		// A denial must not reveal whether the password was right.
-		for _, headers := range [][]string{wrong, right} {
-			if r := w.expect(429, "per-ip", v.client, "GET /", headers...); r.header.Get("WWW-Authenticate") != "" {
-				w.Errorf("with %s, a denial asks for a password: %+v", v.markers, r)
-			}
-		}
+		w.deniesAlike(v.client, "GET /", wrong, right)
 	}
 	// Only one request has counted for alice, whose limit is 3.
 	for i, status := range []int{200, 200, 429} {
 		w.expect(status, "per-user", fmt.Sprint("127.0.0.", 22+i), "GET /", right...)
+	}
+}
+
+// deniesAlike checks that per-ip denies the request with either list of headers, and that the responses differ only in times.
+func (w *proxiedAPI) deniesAlike(client, request string, a, b []string) {
+	w.Helper()
+	describe := func(headers []string) string {
+		r := w.expect(429, "per-ip", client, request, headers...)
+		r.header.Del("Date")
+		return regexp.MustCompile(`\d+`).ReplaceAllString(fmt.Sprint(r), "N")
+	}
+	if first, second := describe(a), describe(b); first != second {
+		w.Errorf("%s: the denials differ:\n%s\n%s", request, first, second)
 	}
 }
 

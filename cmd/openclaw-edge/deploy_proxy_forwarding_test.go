@@ -1,10 +1,12 @@
 package main
 
 import (
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -119,15 +121,20 @@ func TestProxiesDescribeTheRequestAndDropForgedHeaders(t *testing.T) {
 		expect("", "Connection", "X-Forwarded-For, X-Forwarded-Host, X-Forwarded-Method, X-Forwarded-Uri, X-Original-Method, X-Original-URI")
 		w.forwardsHeadersUnlessCheckWarns(node)
 
-		w.with(append(w.optionalLogin(), addresses...)...)
+		w.with(slices.Concat(w.optionalLogin(), addresses, longTimeouts)...)
 		expect("")
 		expect("alice", "Authorization", login("alice", "secret"))
 		if r := w.call(from("127.0.0.2"), "GET", "/", "", "Authorization", login("alice", "wrong")); r.status != 401 {
 			w.Errorf("a wrong password: %+v, want 401", r)
 		}
 
+		w.ignoresNamesInConnection(node, api)
+		if r := w.call(from("127.0.0.2"), "OPTIONS", "/", "", "Access-Control-Request-Method", "", "Authorization", login("alice", "wrong")); r.status != 401 {
+			w.Errorf("OPTIONS with an empty Access-Control-Request-Method: %+v, want 401", r)
+		}
+
 		// The manual's edits for a gateway that authenticates users in front of the proxy.
-		w.with(append(addresses, `$openclaw_user { default "";`, "$openclaw_user { default $http_x_user_id;",
+		w.with(append(addresses, `default "";   # behind a gateway`, "default $http_x_user_id; #",
 			"request_header -X-User-ID", "", "http-request del-header X-User-ID", "", `X-User-Id: ""`, "")...)
 		w.call(from("127.0.0.2"), "GET", "/", "", "X-User-ID", "alice")
 		node.expect(w.T, "node, behind a gateway", map[string]string{"X-User-ID": "alice"})
@@ -143,6 +150,35 @@ func TestProxiesDescribeTheRequestAndDropForgedHeaders(t *testing.T) {
 		w.with()
 		w.staysClosedForLargeRequests()
 	})
+}
+
+// A client cannot remove the proxy's headers by naming them in Connection, or hide one of its own from the node alone.
+func (w *proxiedAPI) ignoresNamesInConnection(node, api *headerRecorder) {
+	w.Helper()
+	const names = "x-user-id, X-Forwarded-For, X-Forwarded-Host, X-Forwarded-Method, X-Forwarded-Uri, X-Original-Method, X-Original-URI, X-Tier"
+	for _, headers := range [][]string{
+		{"Connection", names},
+		{"Connection", "keep-alive", "Connection", names},
+		{"Connection", "Upgrade, " + names, "Upgrade", "websocket"},
+		{"Connection", "Upgrade", "Connection", names, "Upgrade", "websocket"},
+	} {
+		r := w.call(from("127.0.0.2"), "GET", "/a", "", append(headers, "Host", "shop.example", "X-Tier", "free",
+			"Sec-WebSocket-Key", "AAAAAAAAAAAAAAAAAAAAAA==", "Authorization", login("alice", "secret"))...)
+		received := api.last.Load()
+		if r.status != 200 || received == nil {
+			w.Fatalf("with %q: %+v", headers, r)
+		}
+		if connection := fmt.Sprint(received.Values("Connection")); strings.Contains(connection, "X-") {
+			w.Errorf("with %q: the API received Connection: %s, which its own proxy would obey", headers, connection)
+		}
+		if upgrades := slices.Contains(headers, "websocket") && w.program != "nginx"; upgrades != strings.EqualFold(received.Get("Connection"), "upgrade") {
+			w.Errorf("with %q: the API received Connection: %q", headers, received.Values("Connection"))
+		}
+		want := map[string]string{"X-User-ID": "alice", "X-Forwarded-For": "127.0.0.2", "X-Forwarded-Host": "shop.example", "X-Tier": received.Get("X-Tier")}
+		api.expect(w.T, fmt.Sprint("API, with ", headers), want)
+		want["X-Original-Method X-Forwarded-Method"], want["X-Original-URI X-Forwarded-Uri"] = "GET", "/a"
+		node.expect(w.T, fmt.Sprint("node, with ", headers), want)
+	}
 }
 
 // A request that is too large to check must not be mistaken for an outage, which fails open.

@@ -41,7 +41,7 @@ type proxiedAPI struct {
 	stopNode         func()
 	stop             func()
 	config, shipped  string // its name, and what it says
-	inner            string // where HAProxy listens for itself
+	inner            string // where HAProxy or nginx listens for itself
 	limits           string // the config of the next node to start
 	log              program.Output
 }
@@ -99,9 +99,9 @@ func newProxied(t *testing.T, p *proxy, binary string) *proxiedAPI {
 	if p.program != "traefik" { // which is told when it starts
 		w.replace("127.0.0.1:8000", front)
 	}
+	w.inner = process.FreeAddr(t)
+	w.write(w.config, strings.ReplaceAll(w.read(), "127.0.0.1:8089", w.inner))
 	if p.program == "haproxy" {
-		w.inner = process.FreeAddr(t)
-		w.replace("127.0.0.1:8089", w.inner)
 		w.write("openclaw.lua", deployed(t, "openclaw.lua"))
 		w.replace("lua-load openclaw.lua", "lua-load "+filepath.Join(w.dir, "openclaw.lua"))
 	}

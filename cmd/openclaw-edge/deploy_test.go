@@ -139,7 +139,7 @@ func (w *proxiedAPI) passesEverythingOn() {
 			w.Errorf("%s: %+v", path, r)
 		}
 	}
-	if w.inner != "" {
+	if w.program == "haproxy" {
 		if resp, err := http.Get("http://" + w.inner + "/v1/cluster"); err != nil || resp.StatusCode != 403 {
 			w.Errorf("who finds the way to the node: %v %v, want 403", resp, err)
 		}
