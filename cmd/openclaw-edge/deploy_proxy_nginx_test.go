@@ -10,6 +10,7 @@ import (
 // nginxLocations have settings of their own. OTHER is the address of a second API.
 const nginxLocations = `
 location /admin { set $openclaw_limit per-ip; set $openclaw_realm Admins; auth_basic_user_file admins; proxy_pass http://api; }
+location /members { set $openclaw_limit per-ip; set $openclaw_anon $openclaw_preflight; proxy_pass http://api; }
 location /literal { set $openclaw_limit per-ip; auth_basic Admins; auth_basic_user_file admins; proxy_pass http://api; }
 location /prefix/ { set $openclaw_limit per-ip; proxy_pass http://api/v2/; }
 location ~ ^/capture/(.*) { set $openclaw_limit per-ip; proxy_pass http://api/v3/$1; }
@@ -92,6 +93,11 @@ func TestNginxLocationsKeepTheirSettings(t *testing.T) {
 
 	stopNode()
 	serves(false)
+
+	w.with(slices.Concat([]string{"#anon ", ""}, changes)...)
+	w.expect(200, "", "127.0.0.4", "GET /")
+	w.expect(401, "", "127.0.0.4", "GET /members")
+	w.expect(200, "", "127.0.0.4", "GET /members", alice...)
 
 	w.shipped = strictVariant(w.shipped)
 	w.with(changes...)
