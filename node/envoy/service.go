@@ -222,17 +222,22 @@ func (e *Service) prepare(set *limit.InForce, p *part, hits int64) error {
 	return e.decisions.Prepare(&req, p.result)
 }
 
-// credit carries out the credits of a request. If the coordinator of strict limits does not confirm one, it returns that error, and marks
-// this credit and the remaining ones as undecided: each could wait as long again.
+// credit carries out the credits of a request, those with a strict limit in one operation. If the coordinator does not confirm it, credit
+// returns that error, and marks the credits from the first strict one on as undecided.
 func (e *Service) credit(ctx context.Context, parts []part) (err error) {
+	sent := false
 	for i := range parts {
 		p := &parts[i]
 		if !p.is(decision.Credit) {
 			continue
 		}
-		if err == nil {
-			p.extra.req.Caller = e.callerOf(ctx)
+		p.extra.req.Caller = e.callerOf(ctx)
+		switch {
+		case err != nil:
+		case !p.result.HasStrict():
 			err = e.decisions.Execute(&p.extra.req, p.result)
+		case !sent:
+			err, sent = e.decisions.CreditAll(&p.extra.req, strictCredits(parts[i:])), true
 		}
 		if err != nil {
 			e.decisions.Undecide(p.result)
@@ -241,14 +246,31 @@ func (e *Service) credit(ctx context.Context, parts []part) (err error) {
 	return err
 }
 
-// charge carries out the charges of a request, and tells whether it has any.
+func strictCredits(parts []part) (results []*decision.Result) {
+	for i := range parts {
+		if p := &parts[i]; p.is(decision.Credit) && p.result.HasStrict() {
+			results = append(results, p.result)
+		}
+	}
+	return results
+}
+
+// charge carries out the charges of a request, and tells whether it has any. Those with a strict limit go to the coordinator together.
 func (e *Service) charge(parts []part) (found bool) {
+	var last *part
+	var strict []limiter.Ask
 	for i := range parts {
 		if p := &parts[i]; p.is(decision.Charge) {
-			_ = e.decisions.Execute(&p.extra.req, &p.extra.res) // a prepared charge cannot fail: it applies on this node first
+			e.decisions.ChargeHere(&p.extra.req, &p.extra.res)
 			e.decisions.Refresh(p.result)
-			found = true
+			if found = true; p.extra.res.HasStrict() {
+				last, strict = p, append(strict, p.extra.res.Asks()...)
+			}
 		}
+	}
+	if last != nil {
+		e.Limiter.Share(strict, nil)
+		e.decisions.Refresh(last.result) // with the usage that the coordinator has returned
 	}
 	return found
 }

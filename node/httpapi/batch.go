@@ -60,9 +60,7 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 		all := s.decisions.TakeAll(results[i : i+1])
 		return 0, fmt.Errorf("takes[%d]: %w", i, all.Err())
 	}
-	for i := range results {
-		s.decisions.TakeAll(results[i : i+1])
-	}
+	s.decisions.TakeEach(results)
 	all := decision.Join(results)
 	return s.writeBatch(w, &all, results), nil
 }

@@ -13,7 +13,7 @@ type allowance struct {
 // the operator has switched failover on. Caller holds the shard's lock.
 func (n *Limiter) takeBackup(d *Decision, b row) {
 	l, s := d.Limit, b.shard
-	if !n.refill.RefillStopped(l.Policy) && !n.Failover() {
+	if !n.backupActive(l) {
 		return
 	}
 	now := crdt.Instant(n.refill.Local.Load())
@@ -32,9 +32,14 @@ func (n *Limiter) takeBackup(d *Decision, b row) {
 	s.backup[b.place] = a
 }
 
+// backupActive reports whether an empty bucket of a limit is served from its backup now.
+func (n *Limiter) backupActive(l *Limit) bool {
+	return l.Backup != nil && (n.refill.RefillStopped(l.Policy) || n.Failover())
+}
+
 // backupHasToken reports whether takeBackup would allow a take of one token.
 func (n *Limiter) backupHasToken(l *Limit, key string) bool {
-	if l.Backup == nil || !n.refill.RefillStopped(l.Policy) && !n.Failover() {
+	if !n.backupActive(l) {
 		return false
 	}
 	b := n.table.find(l, key)

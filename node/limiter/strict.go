@@ -79,14 +79,24 @@ func (n *Limiter) forward(op *Operation, asks []Ask) bool {
 
 // Coordinate has the coordinator decide a take or a reservation, and sets the result in op and asks. Without a decision, it is denied.
 func (n *Limiter) Coordinate(op *Operation, asks []Ask) {
-	denied := slices.ContainsFunc(asks, func(a Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.Shadow })
 	for i := range asks {
 		asks[i].capCost()
 	}
-	if !denied && n.forward(op, asks) {
+	if !deniedOutright(asks) && n.forward(op, asks) {
 		return
 	}
 	op.Allowed, op.ID = false, ""
+	n.denyHere(asks)
+}
+
+// deniedOutright reports whether a take is denied whatever its buckets hold.
+func deniedOutright(asks []Ask) bool {
+	return slices.ContainsFunc(asks, func(a Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.Shadow })
+}
+
+// denyHere denies a take that the coordinator has not decided.
+func (n *Limiter) denyHere(asks []Ask) {
+	denied := deniedOutright(asks)
 	for i := range asks {
 		switch a := &asks[i]; {
 		case a.Blocked || a.TooLarge && !a.Limit.Shadow:

@@ -16,6 +16,7 @@
 //
 // args.go parses the named arguments that HTTP and Redis share, reservation.go settles and renews, reset.go resets, and refund.go undoes a take.
 // shadow.go has the exceptions for limits in shadow mode, and audit.go describes credits and resets for the audit log.
+// sequence.go executes several requests with one call to the coordinator of strict limits.
 package decision
 
 import (
@@ -193,11 +194,7 @@ func (s *Service) Execute(req *Request, res *Result) error {
 			return err
 		}
 	case Charge:
-		for i := range asks {
-			if a := &asks[i]; !a.Exempt {
-				s.Limiter.AdjustAt(req.Set.Find(a.Limit.Name), a.Key, a.Cost)
-			}
-		}
+		s.ChargeHere(req, res)
 		s.Limiter.Share(asks, nil)
 	}
 	res.Allowed = true

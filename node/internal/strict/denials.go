@@ -41,7 +41,7 @@ func (d *denials) clear() {
 
 // repeatOrSubmit is submit for a take. If it has repeated a denial instead, it has set the result in op.
 func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began time.Time) (result []byte, repeated bool) {
-	version := limitsVersion{s.Limiter.Edition().Hash, op.Asks[0].Limit.PlanChanges()}
+	version := s.versionOf(op)
 	last, asksAgain := s.denials.find(encoded, version, s.Round)
 	if last != nil && !asksAgain && last.refreshed != nil {
 		<-last.refreshed
@@ -53,15 +53,42 @@ func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began ti
 	}
 	sent := time.Now()
 	result = s.submit(op, encoded, began)
-	var next *denial
-	if decodeResult(result, op) && !op.Allowed {
-		next = &denial{result: result, at: time.Now(), emptyUntil: sent.Add(emptyFor(op.Asks, s.Round+time.Since(sent))), limits: version}
-	}
-	s.denials.replace(encoded, next)
+	s.remember(op, encoded, &denial{result: result, limits: version}, sent)
 	if asksAgain {
 		close(last.refreshed)
 	}
 	return result, false
+}
+
+func (s *Service) versionOf(op *limiter.Operation) limitsVersion {
+	return limitsVersion{s.Limiter.Edition().Hash, op.Asks[0].Limit.PlanChanges()}
+}
+
+// remember completes and keeps d if its result is a denial, and otherwise forgets the last denial of the operation.
+func (s *Service) remember(op *limiter.Operation, encoded []byte, d *denial, sent time.Time) {
+	if !decodeResult(d.result, op) || op.Allowed {
+		s.denials.replace(encoded, nil)
+		return
+	}
+	d.at, d.emptyUntil = time.Now(), sent.Add(emptyFor(op.Asks, s.Round+time.Since(sent)))
+	s.denials.replace(encoded, d)
+}
+
+// repeatAll sets the results of several takes if all were denied within the last round. If only some were, the others could change their results.
+func (s *Service) repeatAll(ops []*limiter.Operation, encoded [][]byte) bool {
+	var found []denial
+	for i, op := range ops {
+		last, ok := s.denials.recent(encoded[i], s.versionOf(op), s.Round)
+		if !ok || !limiter.NeedsCoordinator(op.Asks) {
+			return false
+		}
+		found = append(found, last)
+	}
+	for i, op := range ops {
+		decodeResult(found[i].result, op) // it was decoded before it was kept
+		s.Limiter.Repeat(op.Asks, time.Since(found[i].at))
+	}
+	return true
 }
 
 // emptyFor returns for how long a denial holds if nothing is given back. Nobody knows that of a concurrency limit, so it gets unknown.
@@ -81,13 +108,28 @@ func (d *denials) find(encoded []byte, version limitsVersion, round time.Duratio
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	found := d.by[string(encoded)]
-	if found == nil || found.limits != version || !time.Now().Before(found.emptyUntil) {
+	if !found.holds(version) {
 		return nil, false
 	}
 	if asksAgain = time.Since(found.at) >= round && found.refreshed == nil; asksAgain {
 		found.refreshed = make(chan struct{})
 	}
 	return new(*found), asksAgain
+}
+
+// recent returns a copy of the last denial of an operation, if it may be repeated without asking again.
+func (d *denials) recent(encoded []byte, version limitsVersion, round time.Duration) (last denial, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if found := d.by[string(encoded)]; found.holds(version) && time.Since(found.at) < round {
+		return *found, true
+	}
+	return denial{}, false
+}
+
+// holds reports whether the bucket is still expected to be empty. d may be nil.
+func (d *denial) holds(version limitsVersion) bool {
+	return d != nil && d.limits == version && time.Now().Before(d.emptyUntil)
 }
 
 // replace remembers a denial, or with nil forgets the last one.

@@ -9,6 +9,7 @@
 //	outage.go      why there is no coordinator, and the log of that
 //	ready.go       whether this node counts toward a majority, which readiness waits for
 //	submit.go      a request on the node that received it: batches, retries and the deadline
+//	sequence.go    several takes of one request, which are sent together
 //	denials.go     denials that this node may repeat
 //	coordinate.go  a batch on the coordinator: deciding it once, and confirming it
 //	execute.go     the operations, and the state that they change

@@ -19,13 +19,15 @@ const (
 	retryAfter = 20 * time.Millisecond
 )
 
-// request is an operation that waits for the coordinator.
+// request is one or more operations that wait for the coordinator. They stay in one batch, in order.
 type request struct {
-	encoded []byte
-	once    bool // it must not be repeated in another term
-	at      time.Time
-	done    chan struct{}
-	result  []byte // nil: undecided
+	operations [][]byte
+	weight     int
+	once       bool // it must not be repeated in another term
+	applied    bool // it has been applied here already, and gossip will deliver it, so it does not wait for an election
+	at         time.Time
+	done       chan struct{}
+	results    [][]byte // nil: undecided
 }
 
 // queue is the requests of this node.
@@ -64,32 +66,50 @@ func (s *Service) Forward(op *limiter.Operation) bool {
 		result = s.submit(op, encoded, began)
 	}
 	decided := decodeResult(result, op)
+	s.countResult(decided, began)
+	return decided
+}
+
+func (s *Service) countResult(decided bool, began time.Time) {
 	if decided {
 		s.metrics.count("decided", began)
 	} else {
 		s.metrics.count("undecided", began)
 	}
-	return decided
 }
 
 // submit returns the encoded result of an operation, or nil.
 func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time) []byte {
-	r := &request{encoded: encoded, once: op.Kind == limiter.OpCredit || op.Kind == limiter.OpReset, at: time.Now(), done: make(chan struct{})}
+	r := &request{operations: [][]byte{encoded}, weight: weightOf(op, encoded),
+		once: op.Kind == limiter.OpCredit || op.Kind == limiter.OpReset, applied: op.Kind == limiter.OpShare}
+	if results := s.enqueue(r, began); results != nil {
+		return results[0]
+	}
+	return nil
+}
+
+// weightOf estimates the bytes that an operation adds to a response.
+func weightOf(op *limiter.Operation, encoded []byte) int {
 	weight := 2*len(encoded) + 40*len(op.Asks)
 	if op.Kind == limiter.OpReserve {
 		weight += 100 * len(op.Asks)
 	}
+	return weight
+}
+
+// enqueue returns the encoded results of a request, or nil if there are none by began plus Deadline.
+func (s *Service) enqueue(r *request, began time.Time) [][]byte {
+	r.at, r.done = time.Now(), make(chan struct{})
 	s.mu.Lock()
 	q := &s.queue
-	// What is only shared has been applied here already, and gossip will deliver it.
-	if !s.running || s.route.Way == election.Fail || q.waiting >= maxWaiting || op.Kind == limiter.OpShare && s.route.Way == election.Wait {
+	if !s.running || s.route.Way == election.Fail || q.waiting >= maxWaiting || r.applied && s.route.Way == election.Wait {
 		s.mu.Unlock()
 		return nil
 	}
-	if q.weight+weight > batchWeight {
+	if q.weight+r.weight > batchWeight {
 		s.launch()
 	}
-	q.next, q.weight = append(q.next, r), q.weight+weight
+	q.next, q.weight = append(q.next, r), q.weight+r.weight
 	q.waiting++
 	if len(q.open) == 0 {
 		s.launch()
@@ -109,7 +129,7 @@ func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time)
 		}
 	}
 	<-r.done
-	return r.result
+	return r.results
 }
 
 // launch sends the requests that are queued as one batch. Caller holds mu.
@@ -147,7 +167,7 @@ func (s *Service) launch() {
 func (s *Service) deliver(b *batch, requests []*request) {
 	deadline := requests[0].at.Add(Deadline)
 	for _, r := range requests {
-		b.operations = append(b.operations, r.encoded)
+		b.operations = append(b.operations, r.operations...)
 	}
 	b.edition = s.Limiter.Edition().Number
 	var maybeApplied election.Term // in which the batch may have been carried out
@@ -165,9 +185,9 @@ func (s *Service) deliver(b *batch, requests []*request) {
 				dropUnrepeatable(b, requests)
 			}
 			results, refused := s.attempt(ctx, route, b)
-			if len(results) == len(requests) {
-				for i, r := range requests {
-					r.result = results[i]
+			if len(results) == len(b.operations) {
+				for _, r := range requests {
+					r.results, results = results[:len(r.operations)], results[len(r.operations):]
 				}
 				cancel()
 				return
@@ -186,10 +206,12 @@ func (s *Service) deliver(b *batch, requests []*request) {
 
 // dropUnrepeatable leaves credits and resets undecided. A take that counts twice only denies more, but these would allow more.
 func dropUnrepeatable(b *batch, requests []*request) {
-	for i, r := range requests {
+	rest := b.operations
+	for _, r := range requests {
 		if r.once {
-			b.operations[i] = nil
+			clear(rest[:len(r.operations)])
 		}
+		rest = rest[len(r.operations):]
 	}
 }
 

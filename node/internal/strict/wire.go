@@ -215,6 +215,11 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 	return w.state(state{})
 }
 
+// encodeShare returns an operation that only merges state. It has no asks, so the response does not include that state.
+func encodeShare(st state) []byte {
+	return writer{}.uint(uint64(limiter.OpShare)).string("").uint(0, 0).state(st)
+}
+
 func decodeOperation(b []byte) (*operation, error) {
 	r, op := reader{b: b}, new(operation)
 	op.Kind, op.Group, op.TTL = limiter.OpKind(r.upTo(uint64(limiter.OpShare))), string(r.bytes()), time.Duration(r.upTo(uint64(reserve.MaxTTL)))

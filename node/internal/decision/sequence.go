@@ -1,0 +1,55 @@
+package decision
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// TakeEach executes prepared takes in order. Each is allowed or denied on its own, but those of strict limits share one wait for the coordinator.
+func (s *Service) TakeEach(parts []Result) {
+	s.Limiter.DrawEach(func(yield func([]limiter.Ask, *bool) bool) {
+		for i := range parts {
+			if !yield(parts[i].Asks(), &parts[i].Allowed) {
+				return
+			}
+		}
+	})
+	for i := range parts {
+		parts[i].conclude(parts[i].Allowed)
+	}
+}
+
+// HasStrict reports whether one of the limits is strict.
+func (r *Result) HasStrict() bool {
+	return slices.ContainsFunc(r.Asks(), func(a limiter.Ask) bool { return a.Limit.Strict })
+}
+
+// CreditAll executes prepared credits as one operation. req is any of them: they must have the same Caller and Key.
+func (s *Service) CreditAll(req *Request, parts []*Result) error {
+	var asks []limiter.Ask
+	for _, p := range parts {
+		asks = append(asks, p.Asks()...)
+	}
+	var all Result
+	all.reset(len(asks))
+	copy(all.Asks(), asks)
+	if err := s.Execute(req, &all); err != nil {
+		return err
+	}
+	asks = all.Asks()
+	for _, p := range parts {
+		asks, p.Allowed = asks[copy(p.Asks(), asks):], true
+	}
+	return nil
+}
+
+// ChargeHere applies a prepared charge to this node's buckets. Pass its asks to Limiter.Share afterward, alone or with those of other charges.
+func (s *Service) ChargeHere(req *Request, res *Result) {
+	asks := res.Asks()
+	for i := range asks {
+		if a := &asks[i]; !a.Exempt {
+			s.Limiter.AdjustAt(req.Set.Find(a.Limit.Name), a.Key, a.Cost)
+		}
+	}
+}
