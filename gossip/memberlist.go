@@ -47,8 +47,8 @@ func (r *runner) open(ctx context.Context) error {
 		}
 		inner = t
 		host, _, _ := net.SplitHostPort(cfg.Bind)
-		listening = net.JoinHostPort(host, strconv.Itoa(t.GetAutoBindPort()))
-		c.AdvertisePort = cmp.Or(c.AdvertisePort, t.GetAutoBindPort())
+		listening = net.JoinHostPort(host, strconv.Itoa(int(t.addr().Port())))
+		c.AdvertisePort = cmp.Or(c.AdvertisePort, int(t.addr().Port()))
 	}
 	t := newTransport(inner, r.g.counts.drop)
 	c.Transport = t
