@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"math/bits"
 	"slices"
 	"time"
 )
@@ -131,12 +132,17 @@ func (q *queue) compact() {
 	if len(q.ids) <= q.unique {
 		return
 	}
-	seen := make(map[uint32]struct{}, len(q.ids))
-	kept := make([]uint32, 0, len(q.ids))
+	// A hash table that is at most half full, with positions in kept, from 1. A map is much slower.
+	width := bits.Len(uint(len(q.ids))) + 1
+	seen, kept := make([]uint32, 1<<width), q.ids[:0]
 	for _, id := range q.ids {
-		if _, duplicate := seen[id]; !duplicate {
-			seen[id] = struct{}{}
+		i := int(uint64(id) * 0x9e3779b97f4a7c15 >> (64 - width))
+		for seen[i] != 0 && kept[seen[i]-1] != id {
+			i = (i + 1) & (len(seen) - 1)
+		}
+		if seen[i] == 0 {
 			kept = append(kept, id)
+			seen[i] = uint32(len(kept))
 		}
 	}
 	q.ids, q.unique = kept, len(kept)

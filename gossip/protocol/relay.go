@@ -39,6 +39,10 @@ func (n *Node) changed(ids []uint32, from *peer) {
 // rule 3, for what peers sent us in the last lease.
 func (n *Node) queueChanges() {
 	linkLost := n.updateHeard()
+	first := n.relayed
+	if linkLost {
+		first = 0
+	}
 	for _, p := range n.peers {
 		for _, from := range p.relaysFrom() {
 			if q := p.relayPending[from]; !n.reachUnknown(from, p) {
@@ -46,8 +50,8 @@ func (n *Node) queueChanges() {
 				n.queueChange(p, change{at: q.since, ids: q.ids, from: from})
 			}
 		}
-		for i, c := range n.changes {
-			if i >= n.relayed || linkLost && c.from != nil {
+		for i, c := range n.changes[first:] {
+			if first+i >= n.relayed || c.from != nil {
 				n.queueChange(p, c)
 			}
 		}
@@ -58,7 +62,8 @@ func (n *Node) queueChanges() {
 		keep--
 		items += len(n.changes[keep].ids)
 	}
-	n.changes = slices.Delete(n.changes, 0, keep)
+	clear(n.changes[:keep])
+	n.changes = n.changes[keep:]
 	n.relayed = len(n.changes)
 }
 

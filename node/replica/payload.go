@@ -28,7 +28,7 @@ func (r *Replica) Pack(dst []byte, ids []uint32, max, version int) (payload []by
 		kind := r.kindOf(ids[covered])
 		first, size := r.firstItem(kind), r.Kinds[kind].size()
 		r.run = r.run[:0]
-		for _, id := range ids[covered:] {
+		for _, id := range ids[covered:min(len(ids), covered+longestRun(max))] {
 			if id < first || uint64(id-first) >= size {
 				break
 			}
@@ -53,6 +53,10 @@ func (r *Replica) Pack(dst []byte, ids []uint32, max, version int) (payload []by
 	}
 	return dst, covered
 }
+
+// longestRun is how many items are offered to a collection at a time: more than usually fit into room bytes. Offering the whole queue for each
+// packet would take quadratic time.
+func longestRun(room int) int { return 16 + max(0, room)/8 }
 
 // versioned is a Collection with items that only some versions can read.
 type versioned interface {

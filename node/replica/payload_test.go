@@ -82,3 +82,11 @@ func TestABadBatchSpoilsOnlyItself(t *testing.T) {
 		t.Errorf("%v, and behind it came %v", err, r.got(1))
 	}
 }
+
+func TestPackCoversMoreItemsThanOneRun(t *testing.T) {
+	r, ids := of("a"), make([]uint32, 3*longestRun(1000))
+	payload, covered := r.Pack(nil, ids, 1000, gossip.Version)
+	if _, err := r.Unpack(payload, nil); err != nil || covered != len(ids) || len(strings.Join(r.got(0), "")) != len(ids) {
+		t.Errorf("%d bytes cover %d of %d items (%v)", len(payload), covered, len(ids), err)
+	}
+}
