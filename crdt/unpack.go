@@ -44,17 +44,26 @@ func (u *Unpacker) Open(batch []byte) error {
 
 // Next returns the next entry, which is valid until the next call. Its Bucket stays valid. Next returns nil at the end.
 func (u *Unpacker) Next() (*Entry, error) {
-	setAlone := u.r.Left() == 0 && len(u.bases)+len(u.r.Writers.Values) == 0 && (u.Set != nil || u.BadSet != nil)
-	if !setAlone && u.r.More() {
-		u.next()
-		if u.r.Err() == nil {
-			return &u.entry, nil
-		}
+	u.entry.Bucket = Bucket{}
+	if ok, err := u.NextInto(&u.entry); !ok {
+		return nil, err
 	}
-	return nil, u.r.BatchErr("buckets")
+	return &u.entry, nil
 }
 
-func (u *Unpacker) next() {
+// NextInto reads the next entry into e, and reuses the memory of e's slots. It returns false at the end, and after an error.
+func (u *Unpacker) NextInto(e *Entry) (bool, error) {
+	setAlone := u.r.Left() == 0 && len(u.bases)+len(u.r.Writers.Values) == 0 && (u.Set != nil || u.BadSet != nil)
+	if !setAlone && u.r.More() {
+		u.next(e)
+		if u.r.Err() == nil {
+			return true, nil
+		}
+	}
+	return false, u.r.BatchErr("buckets")
+}
+
+func (u *Unpacker) next(e *Entry) {
 	r := &u.r
 	n := r.Array(6 + 4*maxSlots)
 	if n != takenLen && (n < 6 || (n-6)%4 != 0) || n-6 > r.Left() { // no memory is allocated for slots that are not there
@@ -65,21 +74,24 @@ func (u *Unpacker) next() {
 	if r.Err() != nil {
 		return
 	}
-	e, base := &u.entry, u.bases[i]
+	base := u.bases[i]
 	e.Limit, e.Policy = r.Names.Values[i].name, r.Names.Values[i].policy
 	e.Key = r.String(0, MaxKey)
-	b := Bucket{Gen: uint32(r.Uint(maxGen))}
+	b := &e.Bucket
+	*b = Bucket{PNCounter: PNCounter{slots: b.slots[:0]}}
+	gen := uint32(r.Uint(maxGen))
 	if e.Taken = nil; n == takenLen {
-		e.Bucket, e.Taken = Bucket{}, u.taken(b.Gen, base)
+		e.Taken = u.taken(gen, base)
 		return
 	}
+	b.Gen = gen
 	level := r.Int(maxMilli)
 	b.Mark = base + Instant(r.Int(int64(maxInstant)))
 	b.Touched = b.Mark - Instant(r.Int(int64(maxInstant)))
 	if b.Touched < 0 || b.Touched > b.Mark || b.Mark > maxInstant {
 		r.Fail("clock values out of order")
 	}
-	if n > 6 {
+	if (n-6)/4 > cap(b.slots) {
 		b.slots = make([]Slot, 0, (n-6)/4)
 	}
 	for range (n - 6) / 4 {
@@ -97,7 +109,6 @@ func (u *Unpacker) next() {
 		}
 	}
 	b.Filled = Milli(level - b.sum)
-	e.Bucket = b
 }
 
 func (u *Unpacker) amount() int64 { return int64(u.r.Uint(uint64(maxMilli))) }

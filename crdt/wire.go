@@ -70,46 +70,45 @@ func (p *Packer) Set(s *Set) {
 // Add appends a bucket, and returns false if the batch has more than max bytes then. Only the first bucket may be larger. base is a reading near
 // the bucket's mark.
 func (p *Packer) Add(d *Definition, key string, b *Bucket, base Instant, max int) bool {
-	return p.batch.Add(max-headSize, func(e *msgpack.Encoder) {
-		base := p.begin(e, 6+4*len(b.slots), d, key, b.Gen, base)
-		e.EncodeInt(int64(b.Filled) + b.sum)
-		e.EncodeInt(int64(b.Mark - base))
-		e.EncodeInt(int64(b.Mark - b.Touched))
+	return p.batch.Append(max-headSize, func(e []byte) []byte {
+		e, base := p.begin(wire.AppendArray(e, 6+4*len(b.slots)), d, key, b.Gen, base)
+		e = wire.AppendInt(e, int64(b.Filled)+b.sum)
+		e = wire.AppendInt(e, int64(b.Mark-base))
+		e = wire.AppendInt(e, int64(b.Mark-b.Touched))
 		for i := range b.slots {
 			s := &b.slots[i]
-			e.EncodeUint(p.batch.Writers.Number(s.Writer))
-			e.EncodeUint(uint64(s.Serial))
-			e.EncodeUint(uint64(s.P))
-			e.EncodeUint(uint64(s.N))
+			e = wire.AppendUint(e, p.batch.Writers.Number(s.Writer))
+			e = wire.AppendUint(e, uint64(s.Serial))
+			e = wire.AppendUint(e, uint64(s.P))
+			e = wire.AppendUint(e, uint64(s.N))
 		}
+		return e
 	})
 }
 
 // AddTaken appends one slot of a bucket, as Add does a whole bucket.
 func (p *Packer) AddTaken(d *Definition, key string, t *Taken, base Instant, max int) bool {
-	return p.batch.Add(max-headSize, func(e *msgpack.Encoder) {
-		base := p.begin(e, takenLen, d, key, t.Gen, base)
-		e.EncodeInt(int64(t.Touched - base))
-		e.EncodeUint(wire.Bit(t.Opened))
-		e.EncodeUint(p.batch.Writers.Number(t.Writer))
-		e.EncodeUint(uint64(t.Serial))
-		e.EncodeUint(uint64(t.N))
+	return p.batch.Append(max-headSize, func(e []byte) []byte {
+		e, base := p.begin(wire.AppendArray(e, takenLen), d, key, t.Gen, base)
+		e = wire.AppendInt(e, int64(t.Touched-base))
+		e = wire.AppendUint(e, wire.Bit(t.Opened))
+		e = wire.AppendUint(e, p.batch.Writers.Number(t.Writer))
+		e = wire.AppendUint(e, uint64(t.Serial))
+		return wire.AppendUint(e, uint64(t.N))
 	})
 }
 
-// begin writes the first values of an entry. It returns the base that the limit has in this batch.
-func (p *Packer) begin(e *msgpack.Encoder, length int, d *Definition, key string, gen uint32, base Instant) Instant {
+// begin appends the first values of an entry. It also returns the base that the limit has in this batch.
+func (p *Packer) begin(e []byte, d *Definition, key string, gen uint32, base Instant) ([]byte, Instant) {
 	p.bases = p.bases[:len(p.batch.Names.Values)] // Add may have undone the last entry
 	n := p.batch.Names.Number(packedLimit{d.Name, d.Policy})
 	if int(n) == len(p.bases) {
 		p.bases = append(p.bases, base)
 		p.batch.Head += 1 + 2 + len(d.Name) + 1 + 9
 	}
-	e.EncodeArrayLen(length)
-	e.EncodeUint(n)
-	e.EncodeString(key)
-	e.EncodeUint(uint64(gen))
-	return p.bases[n]
+	e = wire.AppendUint(e, n)
+	e = wire.AppendString(e, key)
+	return wire.AppendUint(e, uint64(gen)), p.bases[n]
 }
 
 // Take appends the batch to dst, if it is not empty, and begins a new one.

@@ -59,8 +59,12 @@ func (r *Reader) Format(want uint64) {
 
 // code returns the first byte of a value.
 func (r *Reader) code() byte {
-	if b := r.next(1); b != nil {
-		return b[0]
+	if r.err == nil && r.at < len(r.src) {
+		r.at++
+		return r.src[r.at-1]
+	}
+	if r.err == nil {
+		r.err = errShort
 	}
 	return 0
 }
@@ -88,7 +92,15 @@ func (r *Reader) number(size int, least uint64) (v uint64) {
 }
 
 // Uint reads an integer of 0 to most.
-func (r *Reader) Uint(most uint64) uint64 { return r.uintOf(r.code(), most) }
+func (r *Reader) Uint(most uint64) uint64 {
+	if r.err == nil && r.at < len(r.src) {
+		if v := uint64(r.src[r.at]); v <= min(most, math.MaxInt8) { // most values take one byte
+			r.at++
+			return v
+		}
+	}
+	return r.uintOf(r.code(), most)
+}
 
 func (r *Reader) uintOf(code byte, most uint64) (v uint64) {
 	switch {
