@@ -121,6 +121,9 @@ func (l *Limit) For(key string) *Limit {
 	if l.sizes != nil {
 		return l.sizedBy(key)
 	}
+	if l.PlanChanges() == 0 {
+		return l.Default() // without splitting the key
+	}
 	var room [maxParts]string
 	l, _ = l.ForCustomer(key, l.appendParts(room[:0], key))
 	return l

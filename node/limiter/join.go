@@ -66,7 +66,7 @@ func (b *Buckets) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bool,
 	if order < 0 && n.caughtUp.Load() {
 		return 0, false, gossip.ErrNotYet
 	}
-	l := force.Of(in.Limit, in.Policy)
+	l := b.last.of(force, in)
 	switch {
 	case l == nil && (order <= 0 || n.limits.Rejected() != nil):
 		return 0, false, nil // its limit was removed, or will never be known here
@@ -211,7 +211,9 @@ func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	if replace {
 		n.table.retireSlot(here.entry, l.First)
 		here.Bucket = *theirs
-		here.MoveInto(here.room[:])
+		if here.MoveInto(here.room[:]); len(here.Slots()) > len(here.room) {
+			here.MoveInto(make([]crdt.Slot, len(here.Slots()))) // readAhead reuses the memory of theirs
+		}
 	}
 	if lacks && !stored {
 		n.echo(here)

@@ -4,20 +4,20 @@ import (
 	"unsafe"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
 )
 
-// In a large table, finding a bucket is three cache misses in a row, and half the cost of merging it. The misses of several buckets
-// overlap only if no lock is taken between them. So Join reads a few entries ahead, and looks them all up before it merges any.
-const aheadEntries = 8
+// In a large table, finding a bucket is three cache misses in a row: the index, the entry and its key. That is most of the cost of packing or
+// merging it. The misses of several buckets overlap only if no lock is taken between them, and no branch depends on them. So buckets are
+// handled in groups, and each of the three is loaded for the whole group before the next.
+const aheadEntries = 16
 
-// readAhead returns the next entries of the batch, also if an error follows them.
+// readAhead returns the next entries of the batch, also if an error follows them. Their slots are valid until the next call.
 func (b *Buckets) readAhead() ([]crdt.Entry, error) {
 	for i := range b.ahead {
-		e, err := b.reader.Next()
-		if e == nil {
+		if ok, err := b.reader.NextInto(&b.ahead[i]); !ok {
 			return b.ahead[:i], err
 		}
-		b.ahead[i] = *e
 	}
 	return b.ahead[:], nil
 }
@@ -27,25 +27,69 @@ func (b *Buckets) prefetch(entries []crdt.Entry) {
 	if len(entries) < 2 {
 		return
 	}
-	t, l := b.n.table, b.n.force.Load().Of(entries[0].Limit, entries[0].Policy)
-	var hashes [aheadEntries]uint64
-	var limits [aheadEntries]uint16
+	t, force := b.n.table, b.n.force.Load()
+	var in [aheadEntries]*shard
+	var tags [aheadEntries]uint32
 	var locked uint64
 	for i := range entries {
-		if e := &entries[i]; i > 0 && e.Limit != entries[i-1].Limit {
-			l = b.n.force.Load().Of(e.Limit, e.Policy)
+		e := &entries[i]
+		hash := t.hash(keyOf(e))
+		in[i] = t.shard(hash)
+		if l := b.last.of(force, e); l != nil {
+			tags[i] = tag(hash, l.ID)
 		}
-		if l != nil {
-			limits[i] = l.ID
-		}
-		hashes[i] = t.hash(keyOf(&entries[i]))
-		locked |= 1 << shardNumber(hashes[i])
+		locked |= 1 << shardNumber(hash)
 	}
 	t.lock(locked)
-	for i := range entries {
-		t.shard(hashes[i]).find(hashes[i], limits[i], keyOf(&entries[i]))
+	defer t.unlock(locked)
+	for i, s := range in[:len(entries)] {
+		b.loaded += s.index[int(tags[i])&(len(s.index)-1)]
 	}
-	t.unlock(locked)
+	found := make([]*entry, 0, aheadEntries)
+	for i, s := range in[:len(entries)] {
+		if place := s.firstWithTag(tags[i]); place != 0 {
+			found = append(found, s.at(place))
+		}
+	}
+	b.prefetchEntries(found)
+}
+
+// firstWithTag returns the place that find most likely returns, or 0. It reads only the index.
+func (s *shard) firstWithTag(tag uint32) (place uint32) {
+	for i := int(tag); ; i++ {
+		if word := s.index[i&(len(s.index)-1)]; word == 0 || uint32(word>>32) == tag {
+			return uint32(word)
+		}
+	}
+}
+
+// prefetchEntries reads both cache lines of each entry, and then the keys. The caller holds the locks of their shards.
+func (b *Buckets) prefetchEntries(entries []*entry) {
+	var sum uint64
+	for _, e := range entries {
+		sum += uint64(e.tag) + uint64(e.customer.Asked)
+	}
+	for _, e := range entries {
+		if e.key != "" {
+			sum += uint64(e.key[0])
+		}
+	}
+	b.loaded += sum
+}
+
+// lastLimit caches the result of InForce.Of, as most entries have the same limit as the one before.
+type lastLimit struct {
+	force  *limit.InForce
+	name   string
+	policy crdt.Policy
+	limit  *Limit
+}
+
+func (c *lastLimit) of(force *limit.InForce, e *crdt.Entry) *Limit {
+	if c.force != force || c.name != e.Limit || c.policy != e.Policy {
+		*c = lastLimit{force, e.Limit, e.Policy, force.Of(e.Limit, e.Policy)}
+	}
+	return c.limit
 }
 
 // keyOf returns an entry's key without copying it. It is part of the batch, so it must not be kept: shard.insert makes a copy.
