@@ -193,12 +193,12 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	return nil
 }
 
-// fastPath answers simple takes and checks itself, unless the config turns that off. It returns the other connections for net/http.
+// fastPath serves simple requests for decisions itself, unless the config turns that off. It returns the other connections for net/http.
 func (s *server) fastPath(l net.Listener) net.Listener {
 	if s.node.cfg.NoFastPath {
 		return s.certs.listener(l)
 	}
-	return lane.Listen(lane.Config{Listener: l, Handler: s, Paths: []string{"/v1/take/", "/v1/check/"}, State: listen.NoteIdle,
+	return lane.Listen(lane.Config{Listener: l, Handler: s, Paths: httpapi.FastPaths(), State: listen.NoteIdle,
 		Timeout: callTimeout, Idle: idleTimeout, Log: s.log, TLS: s.certs.server()})
 }
 

@@ -44,6 +44,12 @@ type method struct {
 	ok, limited prometheus.Counter
 }
 
+// FastPaths returns the prefixes of the paths that package lane may serve. Their handlers write short responses, use neither the request's
+// context nor an http.ResponseController, and keep only strings of the request. One that waits for a strict limit has its own timeout.
+func FastPaths() []string {
+	return []string{"/v1/take/", "/v1/check/", "/v1/reserve/", "/v1/settle/", "/v1/renew/", "/v1/refund/", "/v1/charge/", "/v1/credit/", "/v1/reset/", "/v1/buckets/"}
+}
+
 func (s *API) buildRoutes() {
 	s.unknown = s.newRoute("other")
 	for _, it := range []struct {

@@ -1,11 +1,17 @@
-// Package lane answers short HTTP requests on their connection, at two thirds of the cost of net/http.
+// Package lane is the HTTP fast path. It serves short HTTP/1.1 requests on their connection, at about half the CPU cost of net/http, and
+// calls the same handler.
 //
-// The same handler answers, whichever way a request comes. A connection begins in the lane. The first request that is not of the plainest form
-// (request.go) goes to net/http with its connection, and all that follow go with it.
+// It serves a GET or POST for one of Config.Paths, with any percent-encoding, a header of up to 32 KiB and 100 lines, and a body only if
+// that has arrived with the header. A connection begins in the lane. It moves to net/http for good at the first other request, such as one
+// that is malformed, or has Connection: close, Transfer-Encoding or Expect.
+//
+// A handler must not change the request, and may keep only its strings. The request's context is never canceled. The response is sent
+// when the handler returns.
 //
 //	lane.go     the listener
 //	session.go  one connection, with or without TLS
 //	request.go  which requests stay, and how they are read
+//	target.go   the request line
 //	answer.go   what the handler writes
 //	socket_*.go how both get to the network
 package lane
@@ -26,6 +32,7 @@ type Listener struct {
 	failed   chan error
 	closed   chan struct{}
 	close    sync.Once
+	endedAt  time.Time // is set before closed is closed
 
 	mu      sync.Mutex // guards what follows
 	open    map[net.Conn]struct{}
@@ -82,16 +89,20 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
+// closeGrace is how long a client has to read a response after Close.
+const closeGrace = time.Second
+
 // Close returns when no connection is in the lane any more.
 func (l *Listener) Close() error {
 	err := l.Listener.Close()
 	l.close.Do(func() {
+		l.endedAt = time.Now()
 		close(l.closed)
 		l.mu.Lock()
 		l.ending = true
 		for c := range l.open {
-			_ = c.SetReadDeadline(time.Now())                   // a connection that waits for a request ends
-			_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // an answer is short
+			_ = c.SetReadDeadline(time.Now())                  // a connection that waits for a request ends
+			_ = c.SetWriteDeadline(time.Now().Add(closeGrace)) // an answer is short
 		}
 		l.mu.Unlock()
 	})

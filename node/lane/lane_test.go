@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -24,7 +26,7 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "text/plain")
 	body, err := io.ReadAll(r.Body)
-	fmt.Fprintf(w, "%s %q %q %q host %s, %d %q %v\n", r.Method, r.RequestURI, r.URL.Path, r.URL.RawQuery, r.Host, r.ContentLength, body, err)
+	text := fmt.Appendf(nil, "%s %q %#v host %s, %d %q %v\n", r.Method, r.RequestURI, *r.URL, r.Host, r.ContentLength, body, err)
 	for _, name := range slices.Sorted(func(yield func(string) bool) {
 		for name := range r.Header {
 			if !yield(name) {
@@ -32,8 +34,9 @@ func echo(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	}) {
-		fmt.Fprintf(w, "%s: %q\n", name, r.Header[name])
+		text = fmt.Appendf(text, "%s: %q\n", name, r.Header[name])
 	}
+	fmt.Fprintf(w, "%.400s%x", text, sha256.Sum256(text)) // net/http sends a long response in chunks
 }
 
 // served is a server on loopback, with a lane or without one. in counts the connections that net/http got.
@@ -87,7 +90,25 @@ const (
 	check = "GET /v1/check/per-ip HTTP/1.1\r\nhost: a\r\nX-Forwarded-For: 203.0.113.7\r\n\r\n"
 )
 
-var streams = []string{
+// post returns a take with further header lines and a body.
+func post(key, lines, body string) string {
+	return "POST /v1/take/a/" + key + " HTTP/1.1\r\nHost: a\r\n" + lines + "\r\n" + body
+}
+
+// staying are streams that the lane serves to their end.
+var staying = []string{
+	post("u1%40example.com", "", "") + post("2001%3Adb8%3A%3A%2F64?cost=1", "", "") + post("b?user=a%20b+c&x=%zz?", "", "") + take,
+	post("Zo%C3%AB%20%25%3F%00", "", "") + post("%c3%ab", "", "") + post("it's(me)!*", "", "") + post("a|b#c\xff%20", "", "") + post("b?", "", "") + post("b??", "", ""),
+	post("b", "X: 1\r\nX: 2\r\n", "") + post("b", "X: 3\r\nX: 4\r\n", "") + post("b", "X: 3\r\n", "") + post("b", "X: 3\r\nX: Zoë\t\xff\r\n", ""),
+	post("b", "Content-Length: 6\r\n", "cost=5") + post("b", "Content-Length: 7\r\n", "cost=50") + post("b", "Content-Length: 0\r\n", "") + take,
+	"GET /v1/check/a HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}" + take,
+	take + post("b?k="+strings.Repeat("%41", 5000), "X: "+strings.Repeat("x", 8000)+"\r\n", "") + post(strings.Repeat("%2F", 255), "", ""),
+}
+
+var streams = append([]string{
+	post("%", "", ""), post("%4", "", ""), post("%4?0", "", ""), post("%g0", "", ""), post("b?\x7f", "", ""), post("b c", "", ""), post("b", "X: \x7f\r\n", ""),
+	post("b", "Content-Length: 6\r\n", "cost"), post("b", "Content-Length: +1\r\n", "x"), post("b", "Content-Length: 1\r\nContent-Length: 2\r\n", "xy"),
+	post("b", "Content-Length: 1\r\n", "x\r\n") + take, post("b", strings.Repeat("X: 1\r\n", maxLines), ""), post(strings.Repeat("b", maxRequest), "", ""),
 	take, check, take + take + check + take,
 	take + "POST /v1/take/a/b HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\ncost=5" + take,
 	take + "GET / HTTP/1.1\r\nHost: a\r\n\r\n" + take,
@@ -99,7 +120,7 @@ var streams = []string{
 	"GET /v1/check/a HTTP/1.1\r\nHost: a\r\nX-User: 1\r\n\r\nGET /v1/check/a HTTP/1.1\r\nHost: b\r\nX-User: 2\r\n\r\nGET /v1/check/a HTTP/1.1\r\nHost: b\r\nY: 2\r\n\r\n", "POST /v1/take/a/b HTTP/1.1\r\nHost: a\r\nX: \x01\r\n\r\n", "POST /v1/take/a/b? HTTP/1.1\r\nHost: a\r\n\r\n",
 	"POST /v1/take/a/b HTTP/1.1\nHost: a\n\n", "POST /v1/take/a/" + strings.Repeat("b", 5000) + " HTTP/1.1\r\nHost: a\r\n\r\n", "\r\n" + take, "POST  /v1/take/a/b HTTP/1.1\r\nHost: a\r\n\r\n",
 	"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "POST /v1/take/a/b HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n" + take, "POST /v1/take/a/b HTTP/1.1\r\nHost: a\r\nContent-Length: 00\r\n\r\n",
-}
+}, staying...)
 
 // net/http is the judge: the same bytes get the same answer with a lane and without one.
 func TestTheLaneAnswersAsNetHTTP(t *testing.T) {
@@ -128,8 +149,10 @@ func FuzzLane(f *testing.F) {
 // Plain requests stay in the lane, and the first other one leaves it with its connection.
 func TestWhoLeavesTheLane(t *testing.T) {
 	address, in, _ := served(t, true, time.Second)
-	if said(t, address, take+check+take); in.Load() != 0 {
-		t.Errorf("net/http got %d connections of plain requests", in.Load())
+	for _, stream := range append([]string{take + check + take}, staying...) {
+		if said(t, address, stream); in.Swap(0) != 0 {
+			t.Errorf("net/http got %.200q", stream)
+		}
 	}
 	if said(t, address, take+"GET / HTTP/1.1\r\nHost: a\r\n\r\n"+take); in.Load() != 1 {
 		t.Errorf("net/http got %d connections, want 1", in.Load())
@@ -175,3 +198,26 @@ func TestAStopEndsIdleConnections(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// Close waits for a handler that outlasts closeGrace, as one for a strict limit can. Its response is sent, and the next request is not begun.
+func TestCloseAnswersAWaitingRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := net.Pipe()
+		l := &Listener{closed: make(chan struct{}), open: map[net.Conn]struct{}{}, Config: Config{
+			Listener: noListener{}, Paths: []string{"/v1/take/"}, State: func(net.Conn, http.ConnState) {}, Timeout: time.Minute, Idle: time.Minute,
+			Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(3 * closeGrace) }),
+		}}
+		l.serve(server)
+		if _, err := io.WriteString(client, take+take); err != nil {
+			t.Fatal(err)
+		}
+		go l.Close()
+		if out, err := io.ReadAll(client); err != nil || strings.Count(string(out), "200 OK") != 1 {
+			t.Errorf("got %q, %v; want one response", out, err)
+		}
+	})
+}
+
+type noListener struct{ net.Listener }
+
+func (noListener) Close() error { return nil }

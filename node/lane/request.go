@@ -6,14 +6,11 @@ import (
 	"net/textproto"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// A request for the lane has no body, no escapes in its path, and no header that asks for anything of the connection:
-//
-//	POST /v1/take/per-user/alice HTTP/1.1        GET /v1/check/per-ip HTTP/1.1
-//	Host: 127.0.0.1:8080                         Host: 127.0.0.1:8080
-//	                                             X-Forwarded-For: 203.0.113.7
+// request is the request that is being served. Its memory is reused for the next one, except for its strings, which a handler may keep.
 //
 // Connections repeat themselves, so what stood in the last request at the same place is not read again.
 type request struct {
@@ -24,7 +21,14 @@ type request struct {
 	target string
 	lines  []line // of the header; those of this request first
 	used   int
+	joined bool // Header has a repeated name, whose values are a copy
+	body   body
 }
+
+// body is a request's body in buf.
+type body struct{ bytes.Reader }
+
+func (*body) Close() error { return nil }
 
 // line is a line of a header, as it was written and as handlers see it.
 type line struct {
@@ -32,15 +36,19 @@ type line struct {
 	written string // of text, the name
 	name    string
 	values  []string
+	length  int64 // of the body, if name is Content-Length
 }
 
-// maxRequest is the longest one.
-const maxRequest = 4 << 10
+const (
+	usualRequest = 4 << 10  // bytes that a connection's buffer starts with
+	maxRequest   = 32 << 10 // and may grow to: the clients send up to 16 KiB of keys and 8,000 bytes of description
+	maxLines     = 100
+)
 
 func newRequest(peer string) *request {
 	return &request{
 		Request: http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{}, Body: http.NoBody, URL: &url.URL{}, RemoteAddr: peer},
-		buf:     make([]byte, 0, maxRequest), fresh: true,
+		buf:     make([]byte, 0, usualRequest), fresh: true,
 	}
 }
 
@@ -82,91 +90,77 @@ func (r *request) read(paths []string) form {
 	}
 	end := bytes.Index(r.buf, headEnd)
 	switch {
-	case end < 0 && (len(r.buf) == cap(r.buf) || hasBareEnd(r.buf)):
+	case end < 0 && (len(r.buf) == maxRequest || hasBareEnd(r.buf)):
 		return other
 	case end < 0:
+		if len(r.buf) == cap(r.buf) {
+			r.buf = append(make([]byte, 0, 2*len(r.buf)), r.buf...)
+		}
 		return part
 	}
 	first := bytes.IndexByte(r.buf, '\n')
 	if first == 0 || r.buf[first-1] != '\r' || !r.readTarget(r.buf[:first-1], paths) || !r.readHeader(r.buf[first+1:end+2]) {
 		return other
 	}
-	r.size = end + len(headEnd)
+	r.size, r.Body = end+len(headEnd), http.NoBody
+	if r.ContentLength > 0 {
+		if r.ContentLength > int64(len(r.buf)-r.size) { // it may never come: a proxy's check can announce the body of its client
+			return other
+		}
+		r.body.Reset(r.buf[r.size:][:r.ContentLength])
+		r.size, r.Body = r.size+int(r.ContentLength), &r.body
+	}
 	return whole
 }
 
 // hasBareEnd tells whether a line ends without \r. Only net/http knows where such a request ends.
 func hasBareEnd(b []byte) bool { return bytes.Count(b, []byte("\n")) > bytes.Count(b, []byte("\r\n")) }
 
-// readTarget reads GET /path HTTP/1.1.
-func (r *request) readTarget(text []byte, paths []string) bool {
-	text, ok := bytes.CutSuffix(text, []byte(" HTTP/1.1"))
-	if !ok {
-		return false
-	}
-	if r.target != "" && string(text) == r.target {
-		return true
-	}
-	r.target = string(text)
-	method, target, _ := strings.Cut(r.target, " ")
-	if method != http.MethodGet && method != http.MethodPost {
-		return false
-	}
-	path, query, hasQuery := strings.Cut(target, "?")
-	if hasQuery && query == "" || !isPlain(target) || !slices.ContainsFunc(paths, func(begin string) bool { return strings.HasPrefix(path, begin) }) {
-		return false
-	}
-	r.Method, r.RequestURI = method, target
-	*r.URL = url.URL{Path: path, RawQuery: query}
-	return true
-}
-
-// plain letters mean nothing but themselves in a target.
-var plain = func() (is [256]bool) {
-	for _, c := range []byte("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/-_.~$&+,:;=@?") {
-		is[c] = true
-	}
-	return is
-}()
-
-func isPlain(target string) bool {
-	for i := range len(target) {
-		if !plain[target[i]] {
-			return false
-		}
-	}
-	return true
-}
-
 // readHeader reads the lines of a header. Where only values differ from the last one, those are put in place.
 func (r *request) readHeader(text []byte) bool {
-	before, same := r.used, true
+	before, same := r.used, !r.joined
 	for r.used = 0; len(text) > 0; r.used++ {
-		end := bytes.IndexByte(text, '\n')
 		if r.used == len(r.lines) {
+			if r.used == maxLines {
+				return false
+			}
 			r.lines = append(r.lines, line{values: make([]string, 1)})
 		}
 		l := &r.lines[r.used]
-		if l.text != string(text[:end+1]) {
+		if n := len(l.text); n == 0 || n > len(text) || l.text != string(text[:n]) {
 			name := l.name
-			if !l.read(string(text[:end+1])) {
+			if !l.read(string(text[:bytes.IndexByte(text, '\n')+1])) {
 				return false
 			}
-			same = same && l.name == name && name != "Host"
+			same = same && l.name == name && name != "Host" && name != "Content-Length"
 		}
-		text = text[end+1:]
+		text = text[len(l.text):]
 	}
 	if same && before == r.used && before > 0 {
 		return true
 	}
+	for i := r.used; i < before; i++ { // so that a connection holds the strings of only one request
+		r.lines[i].values[0] = ""
+		r.lines[i] = line{values: r.lines[i].values}
+	}
+	return r.fillHeader()
+}
+
+// fillHeader sets the fields of the request from its lines.
+func (r *request) fillHeader() bool {
 	clear(r.Header)
-	r.Host = ""
+	r.Host, r.ContentLength, r.joined = "", 0, false
 	for i := range r.lines[:r.used] {
-		switch l := &r.lines[i]; {
+		l := &r.lines[i]
+		switch earlier := r.Header[l.name]; {
 		case l.name == "Host" && r.Host == "":
 			r.Host = l.values[0]
-		case r.Header[l.name] != nil || l.name == "Host": // net/http says what two of them mean
+		case l.name == "Host" || l.name == "Content-Length" && earlier != nil: // net/http says what two of them mean
 			return false
+		case earlier != nil:
+			r.Header[l.name], r.joined = slices.Concat(earlier, l.values), true
+		case l.name == "Content-Length":
+			r.Header[l.name], r.ContentLength = l.values, l.length
 		default:
 			r.Header[l.name] = l.values
 		}
@@ -189,7 +183,7 @@ func (l *line) read(text string) bool {
 	}
 	value = trimBlanks(value)
 	for i := range len(value) {
-		if c := value[i]; c < ' ' || c > '~' {
+		if c := value[i]; c < ' ' && c != '\t' || c == 0x7f {
 			return false
 		}
 	}
@@ -198,7 +192,9 @@ func (l *line) read(text string) bool {
 	case "Connection":
 		return strings.EqualFold(value, "keep-alive")
 	case "Content-Length":
-		return value == "0"
+		n, err := strconv.ParseUint(value, 10, 31)
+		l.length = int64(n)
+		return err == nil
 	case "Host":
 		return value != "" && !strings.ContainsFunc(value, notInHost)
 	case "Transfer-Encoding", "Expect", "Upgrade", "Trailer", "Te", "Pragma", "Keep-Alive", "Proxy-Connection", "Http2-Settings":

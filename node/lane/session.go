@@ -95,7 +95,12 @@ func (s *session) take(n int, err error) bool {
 		case whole:
 			s.deadline.begun = false
 			s.Handler.ServeHTTP(s.out, &s.in.Request)
-			if _, err := s.stream.Write(s.out.finish(now)); err != nil {
+			// A handler may have waited beyond the time that Close allows for writing. Then the rest of a pipeline is dropped, as in net/http.
+			late := s.isEnding() && time.Since(s.endedAt) > closeGrace/2
+			if late {
+				_ = s.conn.SetWriteDeadline(time.Now().Add(closeGrace))
+			}
+			if _, err := s.stream.Write(s.out.finish(now)); err != nil || late {
 				return false
 			}
 			s.in.next()
