@@ -3,7 +3,6 @@ package caller
 import (
 	"net/http"
 	"net/netip"
-	"net/url"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
@@ -15,7 +14,7 @@ import (
 type Request struct {
 	http      *http.Request // nil if it is described
 	forwarded bool
-	form      url.Values
+	form      description
 	client    netip.Addr // as the application sees it; zero: it follows from the peer
 }
 
@@ -31,34 +30,43 @@ func DirectBehind(r *http.Request, trusted []netip.Prefix) Request {
 }
 
 // Described returns the request in a value of api.HeaderRequest. Unknown attributes are ignored.
-func Described(description string) (Request, error) {
+func Described(description string) (r Request, err error) {
+	if err := r.SetDescription(description); err != nil {
+		return Request{}, err
+	}
+	return r, nil
+}
+
+// SetDescription is Described for a Request that is reused. It invalidates copies of r, and the slices that r has returned.
+func (r *Request) SetDescription(description string) error {
 	if len(description) > api.MaxDescription {
-		return Request{}, &api.Refusal{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: api.HeaderRequest + " is longer than 8000 bytes; reject the request that it describes"}
+		return &api.Refusal{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: api.HeaderRequest + " is longer than 8000 bytes; reject the request that it describes"}
 	}
-	form, err := url.ParseQuery(description)
-	if err != nil {
-		return Request{}, api.Refuse("%s is not form-encoded; write it like a query, as in method=POST&path=%%2Flogin", api.HeaderRequest)
+	*r = Request{form: r.form}
+	if r.form.parse(description) != nil {
+		return api.Refuse("%s is not form-encoded; write it like a query, as in method=POST&path=%%2Flogin", api.HeaderRequest)
 	}
-	described := Request{form: form}
-	if text := form.Get(api.AttrClient); text != "" {
-		described.client, _ = api.ParseAddr(text)
+	if text := r.form.first(api.AttrClient); text != "" {
+		r.client, _ = api.ParseAddr(text)
 	}
-	return described, nil
+	return nil
 }
 
 // Has reports whether an attribute of api.Describe was supplied. Only a described request can lack one.
-func (r *Request) Has(attribute string) bool { return r.http != nil || r.form.Has(attribute) }
+func (r *Request) Has(attribute string) bool { return r.http != nil || r.form.all(attribute) != nil }
 
-// Description returns the fields of a described request, and nil for any other. The result must not be changed.
-func (r *Request) Description() url.Values { return r.form }
+// Attribute returns the values of an attribute of api.Describe, and whether the request is described. The values must not be changed.
+func (r *Request) Attribute(name string) (values []string, described bool) {
+	return r.form.all(name), r.http == nil
+}
 
 // AutoKeys reports whether the description leaves the choice of keys to the node.
-func (r *Request) AutoKeys() bool { return r.form.Get(api.AttrKeys) == "auto" }
+func (r *Request) AutoKeys() bool { return r.form.first(api.AttrKeys) == "auto" }
 
 // AppPaths returns the other paths under which the application's routers see the request, such as without the prefix of a mounted router.
 func (r *Request) AppPaths() []string {
 	if r.http == nil || r.forwarded {
-		return r.form[api.AttrAppPath]
+		return r.form.all(api.AttrAppPath)
 	}
 	if path := forwarded.RoutePath(r.http); path != "" {
 		return []string{path}
@@ -67,7 +75,7 @@ func (r *Request) AppPaths() []string {
 }
 
 // AppHost returns the host that the application's framework reports if it differs from Host, and otherwise "".
-func (r *Request) AppHost() string { return r.form.Get(api.AttrAppHost) }
+func (r *Request) AppHost() string { return r.form.first(api.AttrAppHost) }
 
 // Method returns the method, or "" if it is unknown or ambiguous.
 func (r *Request) Method() string {
@@ -77,7 +85,7 @@ func (r *Request) Method() string {
 	case r.http != nil:
 		return r.http.Method
 	}
-	return agreed(r.form[api.AttrMethod], nil)
+	return agreed(r.form.all(api.AttrMethod), nil)
 }
 
 // Host returns the host, possibly with a port, or "" if it is unknown or ambiguous.
@@ -88,7 +96,7 @@ func (r *Request) Host() string {
 	case r.http != nil:
 		return r.http.Host
 	}
-	return agreed(r.form[api.AttrHost], nil)
+	return agreed(r.form.all(api.AttrHost), nil)
 }
 
 // Target returns the URI of the request line, or "" if it is unknown or ambiguous.
@@ -99,7 +107,7 @@ func (r *Request) Target() string {
 	case r.http != nil:
 		return api.Target(r.http)
 	}
-	return agreed(r.form[api.AttrPath], nil)
+	return agreed(r.form.all(api.AttrPath), nil)
 }
 
 // Header returns the values of a header, given its canonical name. known is false if a description does not mention it.
@@ -107,8 +115,15 @@ func (r *Request) Header(name string) (values []string, known bool) {
 	if r.http != nil {
 		return r.http.Header[name], true
 	}
-	values, known = r.form[api.AttrHeader+strings.ToLower(name)]
-	return values, known
+	attribute := append(make([]byte, 0, 64), api.AttrHeader...)
+	for _, c := range []byte(name) {
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		attribute = append(attribute, c)
+	}
+	values = r.form.all(string(attribute))
+	return values, values != nil
 }
 
 // Proxies write one header of each pair, and pass on the other one if the client sent it.
@@ -147,7 +162,7 @@ func (r *Request) address(trusted Proxies) (peer netip.Addr, ok bool) {
 	case r.client.IsValid():
 		return r.client, true
 	case r.http == nil:
-		peer, ok = api.ParseAddr(r.form.Get(api.AttrPeer))
+		peer, ok = api.ParseAddr(r.form.first(api.AttrPeer))
 	default:
 		peer, ok = forwarded.Peer(r.http)
 	}
@@ -158,7 +173,7 @@ func (r *Request) address(trusted Proxies) (peer netip.Addr, ok bool) {
 // query appends the values of a query parameter.
 func (r *Request) query(values []string, name string) ([]string, error) {
 	if r.http == nil {
-		return r.form[api.AttrQuery+name], nil
+		return r.form.all(api.AttrQuery + name), nil
 	}
 	target, err := r.required(r.Target(), originalURI, forwardedURI)
 	return api.AppendQueryValues(values, target, name), err
@@ -167,7 +182,7 @@ func (r *Request) query(values []string, name string) ([]string, error) {
 // cookie appends the values of a cookie.
 func (r *Request) cookie(values []string, name string) []string {
 	if r.http == nil {
-		return r.form[api.AttrCookie+name]
+		return r.form.all(api.AttrCookie + name)
 	}
 	return api.AppendCookieValues(values, r.http.Header["Cookie"], name)
 }

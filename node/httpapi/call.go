@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/inbound"
@@ -28,7 +29,9 @@ type call struct {
 	source  inbound.Source
 	request *http.Request
 
-	unusedKey string // see api.Take
+	described caller.Request  // see describe
+	args      [8]decision.Arg // room for those of the query
+	unusedKey string          // see api.Take
 }
 
 var calls = sync.Pool{New: func() any { return new(call) }}
@@ -100,7 +103,7 @@ var amountsHeader = http.CanonicalHeaderKey(api.HeaderAmounts)
 // parse completes a request from the query and the body.
 func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 	r, req := c.request, &c.req
-	args, err := readQueryArgs(r)
+	args, err := appendQueryArgs(c.args[:0], r)
 	switch {
 	case req.Op == decision.Read && req.Key != "": // what a read does not need may be wrong
 		args, _ = paramsOf(r, body, "")

@@ -18,13 +18,13 @@ func (s *API) describe(w http.ResponseWriter, r *http.Request, c *call) error {
 	if err != nil {
 		return err
 	}
-	described, err := caller.Described(description)
-	if err != nil {
+	described := &c.described
+	if err := described.SetDescription(description); err != nil {
 		return err
 	}
 	limits := s.decisions.Limits(&c.req)
 	ownKeys := described.AutoKeys() && (c.req.Key == "" || inbound.OwnKeys(limits))
-	if needs := inbound.Needs(&described, limits, ownKeys); needs != nil {
+	if needs := inbound.Needs(described, limits, ownKeys); needs != nil {
 		w.Header()[api.HeaderNeeds] = []string{strings.Join(needs, ", ")}
 		return &api.Refusal{Status: http.StatusPreconditionRequired,
 			Detail: "the limits need more attributes of the request; add those in " + api.HeaderNeeds + " to " + api.HeaderRequest + " and retry"}
@@ -32,6 +32,6 @@ func (s *API) describe(w http.ResponseWriter, r *http.Request, c *call) error {
 	if described.AutoKeys() && !ownKeys {
 		c.unusedKey = inbound.UnusedKey(limits)
 	}
-	c.source.Bind(&c.req, described, s.TrustedProxies, ownKeys)
+	c.source.Bind(&c.req, *described, s.TrustedProxies, ownKeys)
 	return nil
 }

@@ -19,8 +19,10 @@ import (
 //	?cost=50&org=acme     cost=50&org=acme     {"cost": 50, "org": "acme"}
 
 // readQueryArgs reads the parameters in the query.
-func readQueryArgs(r *http.Request) (args decision.Args, err error) {
-	err = eachFormField(r.URL.RawQuery, func(f field) error {
+func readQueryArgs(r *http.Request) (decision.Args, error) { return appendQueryArgs(nil, r) }
+
+func appendQueryArgs(args decision.Args, r *http.Request) (decision.Args, error) {
+	err := eachFormField(r.URL.RawQuery, func(f field) error {
 		if f.invalid != nil {
 			return unreadable(f.invalid, badQuery)
 		}

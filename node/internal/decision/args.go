@@ -130,8 +130,11 @@ func (s *Service) AmountNames(req *Request) []string {
 }
 
 // ArgNames returns the arguments that Parse accepts for a request.
-func (s *Service) ArgNames(req *Request) []string {
-	limits, names := s.Limits(req), make([]string, 0, 8)
+func (s *Service) ArgNames(req *Request) []string { return s.argNames(req, make([]string, 0, 8)) }
+
+// argNames is ArgNames in the memory of an empty slice. It is apart so that ArgNames is inlined, and that memory is on the caller's stack.
+func (s *Service) argNames(req *Request, names []string) []string {
+	limits := s.Limits(req)
 	if req.Key == "" && req.Source == nil {
 		names = appendKeyNames(names, limits)
 	}

@@ -13,14 +13,14 @@ import (
 // Described is implemented by Attributes that may come from a request description. The query parameters and cookies of any other request are
 // in its Target and its Cookie header.
 type Described interface {
-	Description() url.Values // nil: the request is not described
+	Attribute(name string) (values []string, described bool)
 }
 
-func (r *Request) description() url.Values {
+func (r *Request) attribute(name string) (values []string, described bool) {
 	if d, ok := r.Attributes.(Described); ok {
-		return d.Description()
+		return d.Attribute(name)
 	}
-	return nil
+	return nil, false
 }
 
 // tally combines the outcomes of a clause for all values that an application may read.
@@ -104,8 +104,8 @@ func (c *clause) matchSent(value string) outcome {
 }
 
 func (c *clause) parameterIsKnown(req *Request) bool {
-	if form := req.description(); form != nil {
-		return form.Has(c.attribute)
+	if values, described := req.attribute(c.attribute); described {
+		return values != nil
 	}
 	if c.field == queryField {
 		return req.Attributes.Target() != ""
@@ -119,8 +119,9 @@ func (c *clause) matchParameter(req *Request) outcome {
 	if !c.parameterIsKnown(req) {
 		return uncertain
 	}
-	if form := req.description(); form != nil {
-		return c.matchDescribed(form[c.attribute], form[c.raw])
+	if values, described := req.attribute(c.attribute); described {
+		raw, _ := req.attribute(c.raw)
+		return c.matchDescribed(values, raw)
 	}
 	if c.field == queryField {
 		_, query, _ := strings.Cut(req.Attributes.Target(), "?")

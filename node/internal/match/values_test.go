@@ -17,7 +17,7 @@ type described struct {
 	form url.Values
 }
 
-func (d *described) Description() url.Values { return d.form }
+func (d *described) Attribute(name string) ([]string, bool) { return d.form[name], true }
 
 // judgeParameter returns the outcomes of a condition for a query or a Cookie header, in a proxy check and through middleware.
 func judgeParameter(t *testing.T, c crdt.Condition, key, text string) (direct, middleware outcome) {
