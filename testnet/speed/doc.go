@@ -1,10 +1,10 @@
 // Package speed compares a node with the fastest programs of their kind. Both run by turns, and what counts is the ratio: machines are noisy,
-// and slow down both. CI does not run it:
+// and slow down both. CI does not run the benchmarks:
 //
 //	go test ./testnet/speed -run '^$' -bench . -benchtime 1x
 //
 //	BenchmarkRefusedTakes    takes in one process, beside sethvargo/go-limiter
-//	BenchmarkHTTP            checks in four deployments, beside nginx's limit_req. Needs nginx, wrk and taskset
+//	BenchmarkHTTP            checks and the clients' requests, beside nginx's limit_req. Needs nginx, wrk and taskset. -rounds 3 shortens it
 //	BenchmarkDuringSnapshot  latencies while a million buckets are saved, beside those of the same node when it rests
 //	BenchmarkRedisPort       takes over the Redis protocol, beside a script in Redis. Needs redis-server
 //	BenchmarkStrict          a strict limit on three nodes, beside a Redis primary with two replicas and WAIT 1. Needs redis-server

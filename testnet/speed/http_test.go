@@ -1,6 +1,7 @@
 package speed_test
 
 import (
+	"flag"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -20,6 +21,9 @@ limits:
   - {name: user, capacity: 100, refill_rate: 10, key: {header: X-User}}
   - {name: api-key, capacity: 100, refill_rate: 10, key: {header: X-Api-Key}}
   - {name: org, capacity: 10000, refill_rate: 1000, key: {header: X-Org}}
+  - {name: one, capacity: 100, refill_rate: 10}
+  - {name: writes, capacity: 100, refill_rate: 10, key: {header: X-User}, when: {method: POST, path: /api/**}}
+  - {name: large, capacity: 1000000, refill_rate: 1000, key: {header: X-User}}
 groups: {all: [user, api-key, org]}
 `
 	nginxConfig = `
@@ -32,11 +36,15 @@ http {
 	limit_req_zone $http_x_user zone=user:64m rate=10r/s;
 	limit_req_zone $http_x_api_key zone=api-key:64m rate=10r/s;
 	limit_req_zone $http_x_org zone=org:64m rate=1000r/s;
+	limit_req_zone $uri zone=one:64m rate=10r/s;
+	limit_req_zone $http_x_user zone=large:64m rate=1000r/s;
 	server {
 		listen %s;
 		ssl_certificate cert.pem; ssl_certificate_key key.pem;
 		ssl_protocols TLSv1.3; ssl_conf_command Ciphersuites TLS_AES_128_GCM_SHA256; # as Go chooses
 		location = /v1/check/user { limit_req zone=user burst=100 nodelay; empty_gif; }
+		location = /v1/check/large { limit_req zone=large burst=1000000 nodelay; empty_gif; }
+		location /v1/take/one/ { limit_req zone=one burst=100 nodelay; empty_gif; }
 		location = /v1/check/all {
 			limit_req zone=user burst=100 nodelay;
 			limit_req zone=api-key burst=100 nodelay;
@@ -47,18 +55,19 @@ http {
 }`
 )
 
-// wrkScript sends the requests of 100,000 users in a random order. With three keys, each user also has an API key and one of 1,000 orgs.
+var (
+	rounds    = flag.Int("rounds", 7, "alternating rounds of BenchmarkHTTP")
+	roundTime = flag.Duration("round-time", time.Second, "load in one round of BenchmarkHTTP, in whole seconds; three times as long in a cluster")
+)
+
+// wrkScript sends the requests of 100,000 users in a random order. Each has a number in place of 123, and one of 1,000 orgs in place of ORG.
 const wrkScript = `
-local requests, n, three = {}, 0, %t
+local template, requests, n = %q, {}, 0
 function init()
 	for i = 1, 100000 do
-		local headers = {["X-User"] = "user-" .. i}
-		if three then
-			headers["X-Api-Key"], headers["X-Org"] = "key-" .. i, "org-" .. i %% 1000
-		end
 		local j = math.random(i)
 		requests[i] = requests[j]
-		requests[j] = wrk.format("GET", nil, headers)
+		requests[j] = template:gsub("u123", "u" .. i):gsub("ORG", i %% 1000)
 	end
 end
 function request()
@@ -66,43 +75,103 @@ function request()
 	return requests[n]
 end`
 
+// settleScript extends wrkScript so that each reservation is settled.
+const settleScript = `
+local before, after = (%q):match("^(.-)ID(.*)$")
+local reserve, ids = request, {}
+function request()
+	local id = table.remove(ids)
+	return id and before .. id .. after or reserve()
+end
+function response(status, headers, body)
+	ids[#ids + 1] = body:match('^{"id":"([^"]+)","expires_at"')
+end`
+
 // deployment is a way to run the servers.
 type deployment struct {
-	name, limit string
-	nodes       int
-	tls         bool
+	nodes      int // each in its own region
+	tls, token bool
 }
 
-// BenchmarkHTTP divides the CPU time of a /v1/check by that of nginx's limit_req. The servers run on one core, and wrk on the other one
+// BenchmarkHTTP divides the CPU time of a request by that of nginx's limit_req. The servers run on one core, and wrk on the other one
 // with 32 connections. In a cluster, one node gets all requests, and the CPU time is that of all nodes.
+//
+// The rows of the clients replay testdata/CLIENT.http. They also divide a described take, and a reservation together with its settlement,
+// by a plain take.
 func BenchmarkHTTP(b *testing.B) {
 	needs(b, "nginx", "wrk", "taskset")
-	for _, d := range []deployment{
-		{name: "one-limit", limit: "user", nodes: 1},
-		{name: "group", limit: "all", nodes: 1},
-		{name: "tls", limit: "user", nodes: 1, tls: true},
-		{name: "cluster", limit: "user", nodes: 3},
+	const head = " HTTP/1.1\r\nHost: 127.0.0.1:8080\r\n"
+	const user = head + "X-User: u123\r\n"
+	for _, row := range []struct {
+		name, request string
+		deployment
+	}{
+		{"one-limit", "GET /v1/check/user" + user, deployment{nodes: 1}},
+		{"group", "GET /v1/check/all" + user + "X-Api-Key: key-u123\r\nX-Org: org-ORG\r\n", deployment{nodes: 1}},
+		{"tls", "GET /v1/check/user" + user, deployment{nodes: 1, tls: true}},
+		{"encoded", "POST /v1/take/one/u123%40example.com" + head, deployment{nodes: 1}},
+		{"cluster", "GET /v1/check/large" + user, deployment{nodes: 3}},
 	} {
-		b.Run(d.name, func(b *testing.B) {
-			dir := b.TempDir()
-			cert, key := certs.New(b, "benchmark").Issue(1, time.Hour)
-			writeFile(b, dir, "cert.pem", cert)
-			writeFile(b, dir, "key.pem", key)
-			script := writeFile(b, dir, "wrk.lua", fmt.Sprintf(wrkScript, d.limit == "all"))
-			theirs, ours := d.startNginx(b, dir), d.startNodes(b, dir)
-			measure := func(s *server, ns *[]float64) func() float64 {
-				s.cpuPerRequest(b, script, d.limit) // creates the buckets
-				return func() float64 {
-					*ns = append(*ns, s.cpuPerRequest(b, script, d.limit))
-					return (*ns)[len(*ns)-1]
-				}
-			}
-			var ourNs, theirNs []float64
-			byTurns(b, 9, measure(ours, &ourNs), measure(theirs, &theirNs))
-			b.ReportMetric(median(ourNs), "our-ns")
-			b.ReportMetric(median(theirNs), "their-ns")
+		b.Run(row.name, func(b *testing.B) { row.compare(b, row.request+"\r\n") })
+	}
+	for _, name := range []string{"go", "js", "python"} {
+		b.Run("client-"+name, func(b *testing.B) {
+			b.Setenv(tokenEnv, apiToken)
+			sent := recorded(b, name)
+			ns := deployment{nodes: 1, token: true}.compare(b, sent[0],
+				fmt.Sprintf(wrkScript, sent[1]), fmt.Sprintf(wrkScript, sent[2])+fmt.Sprintf(settleScript, sent[3]))
+			b.ReportMetric(medianRatio(ns[2], ns[1]), "described/plain")
+			b.ReportMetric(2*medianRatio(ns[3], ns[1]), "reserve+settle/plain")
 		})
 	}
+}
+
+// compare runs the servers by turns, and reports their ratio for a request. It returns the nanoseconds per request in each round: of nginx,
+// of the nodes, and of the nodes under each further wrk script.
+func (d deployment) compare(b *testing.B, request string, more ...string) (ns [][]float64) {
+	dir := b.TempDir()
+	cert, key := certs.New(b, "benchmark").Issue(1, time.Hour)
+	writeFile(b, dir, "cert.pem", cert)
+	writeFile(b, dir, "key.pem", key)
+	nginx, nodes := d.startNginx(b, dir), d.startNodes(b, dir)
+	asGet := strings.Replace(request, "POST ", "GET ", 1) // empty_gif rejects a POST, and return would skip limit_req
+	scripts := append([]string{fmt.Sprintf(wrkScript, asGet), fmt.Sprintf(wrkScript, request)}, more...)
+	load, rest := *roundTime, time.Duration(0)
+	if d.nodes > 1 {
+		load, rest = 3*load, 500*time.Millisecond // to finish replicating
+	}
+	measure := func(i int) float64 {
+		script := writeFile(b, dir, "wrk.lua", scripts[i])
+		if i == 0 {
+			return nginx.cpuPerRequest(b, script, load, 0)
+		}
+		return nodes.cpuPerRequest(b, script, load, rest)
+	}
+	for i := range scripts {
+		measure(i) // creates the buckets
+	}
+	ns = make([][]float64, len(scripts))
+	for round := range *rounds * b.N {
+		for i := range scripts {
+			if round%2 == 1 {
+				i = len(scripts) - 1 - i
+			}
+			ns[i] = append(ns[i], measure(i))
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(medianRatio(ns[1], ns[0]), "of-theirs")
+	b.ReportMetric(median(ns[1]), "our-ns")
+	b.ReportMetric(median(ns[0]), "their-ns")
+	return ns
+}
+
+func medianRatio(a, b []float64) float64 {
+	ratios := make([]float64, len(a))
+	for i := range a {
+		ratios[i] = a[i] / b[i]
+	}
+	return median(ratios)
 }
 
 func (d deployment) url(addr string) string {
@@ -129,15 +198,20 @@ func (d deployment) startNodes(b *testing.B, dir string) *server {
 	if d.tls {
 		config += "tls: {cert: cert.pem, key: key.pem}\n"
 	}
+	if d.token {
+		config += tokenLines
+	}
 	file := writeFile(b, dir, "edge.yaml", config)
 	var join []string
 	for i := range d.nodes {
 		name, addr, gossip := fmt.Sprint("edge-", i+1), process.FreeAddr(b), process.FreeAddr(b)
 		s.start(b, append([]string{process.Binary(b), "--config", file, "--node", name, "--data-dir", filepath.Join(dir, name),
-			"--http", addr, "--gossip", gossip, "--grpc", process.FreeAddr(b), "--metrics-port", "0"}, join...)...)
+			"--http", addr, "--gossip", gossip, "--grpc", process.FreeAddr(b), "--metrics-port", "0", "--region", fmt.Sprint("region-", i+1)}, join...)...)
 		s.url, join = d.url(addr), []string{"--join", gossip}
 		await(b, s.url+"/readyz", "")
 	}
-	await(b, s.url+"/v1/cluster", strings.Repeat(`"edge-\d".*`, d.nodes))
+	if d.nodes > 1 {
+		await(b, s.url+"/v1/cluster", strings.Repeat(`"edge-\d".*`, d.nodes))
+	}
 	return s
 }

@@ -39,16 +39,15 @@ func (s *server) start(b *testing.B, words ...string) {
 
 var answered = regexp.MustCompile(`(\d+) requests in`)
 
-// cpuPerRequest runs wrk, and returns the server's CPU time for each check, in nanoseconds. It includes half a second after the load, in
-// which a cluster finishes replicating.
-func (s *server) cpuPerRequest(b *testing.B, script, limit string) float64 {
+// cpuPerRequest runs wrk, and returns the server's CPU time for each request, in nanoseconds. It includes the time of rest after the load.
+func (s *server) cpuPerRequest(b *testing.B, script string, load, rest time.Duration) float64 {
 	before := s.cpu(b)
-	out, err := exec.Command("taskset", "-c", "1", "wrk", "-t1", "-c32", "-d3s", "-s", script, s.url+"/v1/check/"+limit).Output()
+	out, err := exec.Command("taskset", "-c", "1", "wrk", "-t1", "-c32", fmt.Sprintf("-d%.0fs", load.Seconds()), "-s", script, s.url).Output()
 	found := answered.FindSubmatch(out)
 	if err != nil || found == nil || strings.Contains(string(out), "Non-2xx") || strings.Contains(string(out), "Socket errors") {
 		b.Fatalf("wrk: %v\n%s", err, out)
 	}
-	time.Sleep(500 * time.Millisecond)
+	time.Sleep(rest)
 	n, _ := strconv.ParseFloat(string(found[1]), 64)
 	return (s.cpu(b) - before) / n
 }
@@ -92,7 +91,7 @@ func needs(b *testing.B, programs ...string) {
 	}
 }
 
-func writeFile(b *testing.B, dir, name, text string) string {
+func writeFile(b testing.TB, dir, name, text string) string {
 	file := filepath.Join(dir, name)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		b.Fatal(err)

@@ -1,0 +1,226 @@
+package speed_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/client"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/httpapi"
+	"github.com/openclaw/edge/node/lane"
+	"github.com/openclaw/edge/node/middleware"
+	"github.com/openclaw/edge/node/nodetest"
+)
+
+const (
+	apiToken   = "the-token-of-the-benchmark-0123456789"
+	tokenEnv   = "OPENCLAW_API_TOKEN"
+	tokenLines = "api: {token_env: " + tokenEnv + "}\n"
+)
+
+// clientCalls has the start of each request in testdata/CLIENT.http: a take, a described take, a reservation and its settlement.
+var clientCalls = []string{"POST /v1/take/one/", "POST /v1/take/writes", "POST /v1/reserve/", "POST /v1/settle/"}
+
+// The real clients stay on the fast path, and send the requests that BenchmarkHTTP replays.
+func TestClientsUseTheFastPath(t *testing.T) {
+	t.Setenv(tokenEnv, apiToken)
+	cfg, _, err := config.Parse("", []byte(edgeLimits+tokenLines))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, at, _ := nodetest.Start(t, nodetest.Local(cfg, t.TempDir()), node.New)
+	const python = "/usr/bin/python3"
+	for _, c := range []struct {
+		name           string
+		probe, command []string
+	}{
+		{name: "go"},
+		{"js", []string{"node", "--version"}, []string{"node", "testdata/client.mjs"}},
+		{"python", []string{python, "-c", "from typing import Self"}, []string{python, "-B", "testdata/client.py", "sync"}},
+		{"aiohttp", []string{python, "-c", "import aiohttp; from typing import Self"}, []string{python, "-B", "testdata/client.py", "async"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			call := callFromGo
+			if c.command != nil {
+				if err := exec.Command(c.probe[0], c.probe[1:]...).Run(); err != nil {
+					t.Skipf("%s: %v", c.probe[0], err)
+				}
+				call = func(ctx context.Context, url string) error {
+					if out, err := exec.CommandContext(ctx, c.command[0], append(c.command[1:], url)...).CombinedOutput(); err != nil {
+						return fmt.Errorf("%w\n%s", err, out)
+					}
+					return nil
+				}
+			}
+			// The clients have their default timeout, as another one changes their headers. A busy machine can exceed it.
+			sent, err := record(t, at.HTTP, call)
+			for began := time.Now(); err != nil && time.Since(began) < time.Minute; time.Sleep(time.Second) {
+				t.Log("retrying:", err)
+				sent, err = record(t, at.HTTP, call)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if c.name == "aiohttp" { // its headers depend on its version
+				return
+			}
+			if os.Getenv("OPENCLAW_UPDATE") != "" {
+				writeFile(t, "testdata", c.name+".http", strings.ReplaceAll(sent, "\r\n", "\n"))
+			}
+			if want := strings.Join(recorded(t, c.name), ""); sent != want {
+				t.Errorf("the client sends\n%s\nbut the benchmark sends\n%s\nupdate it with OPENCLAW_UPDATE=1", sent, want)
+			}
+		})
+	}
+}
+
+func callFromGo(ctx context.Context, url string) error {
+	const user = "u123@example.com"
+	c, err := client.New(client.Config{Nodes: []string{url}, OnFailure: client.FailClosed, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if _, err := c.Take(ctx, "one", user, 1); err != nil {
+		return err
+	}
+	r, w := httptest.NewRequest(http.MethodPost, "/api/orders", nil), httptest.NewRecorder()
+	r.RemoteAddr, r.Header["X-User"] = "203.0.113.7:1", []string{user}
+	c.MiddlewareFor(middleware.Config{Limit: "writes", ConfiguredKeys: true, Count: middleware.Successful})(http.NotFoundHandler()).ServeHTTP(w, r)
+	if w.Code != http.StatusNotFound { // which is refunded
+		return fmt.Errorf("middleware: %d %s", w.Code, w.Body)
+	}
+	reservation, err := c.Reserve(ctx, "one", user, 5, 0)
+	if err != nil {
+		return err
+	}
+	renewed, err := c.Renew(ctx, reservation.ID, map[string]int64{"used": 1}, time.Minute)
+	if err != nil {
+		return err
+	}
+	_, settleErr := c.Settle(ctx, renewed.ID, 3)
+	_, chargeErr := c.Charge(ctx, "one", "2001:db8::/64", 1)
+	_, usageErr := c.Usage(ctx, client.Request{Limit: "one", Key: "Zoë (it's me!)"})
+	return errors.Join(settleErr, chargeErr, usageErr, c.Reset(ctx, "one", user))
+}
+
+// recorded returns a client's requests, in the order of clientCalls.
+func recorded(t testing.TB, name string) []string {
+	text, err := os.ReadFile("testdata/" + name + ".http")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.SplitAfterN(strings.ReplaceAll(string(text), "\n", "\r\n"), "\r\n\r\n", len(clientCalls))
+}
+
+var reservationID = regexp.MustCompile(`/v1/settle/[^? ]+`)
+
+// record lets a client call a node through a fast path that has no net/http behind it. It returns the last request of each of clientCalls.
+func record(t *testing.T, nodeAddr string, call func(ctx context.Context, url string) error) (string, error) {
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	tap := &tap{Listener: tcp}
+	fast := lane.Listen(lane.Config{Listener: tap, Handler: forwardTo(nodeAddr), Paths: httpapi.FastPaths(), State: func(net.Conn, http.ConnState) {},
+		Timeout: time.Minute, Idle: time.Minute, Log: slog.Default()})
+	var left sync.WaitGroup
+	hasLeft := false
+	left.Go(func() {
+		for c, err := fast.Accept(); err == nil; c, err = fast.Accept() {
+			hasLeft = true
+			c.Close()
+		}
+	})
+	err = call(t.Context(), "http://"+tcp.Addr().String())
+	fast.Close()
+	left.Wait()
+	if hasLeft {
+		t.Fatalf("a request has left the fast path:\n%s", tap.streams)
+	}
+	last := make([]string, len(clientCalls))
+	for _, stream := range tap.streams {
+		for request := range strings.SplitAfterSeq(stream.String(), "\r\n\r\n") {
+			for i, start := range clientCalls {
+				if strings.HasPrefix(request, start) {
+					last[i] = strings.ReplaceAll(reservationID.ReplaceAllString(request, "/v1/settle/ID"), tcp.Addr().String(), "127.0.0.1:8080")
+				}
+			}
+		}
+	}
+	if err == nil && last[len(last)-1] == "" { // a scope does not report that
+		err = errors.New("the reservation was not settled")
+	}
+	return strings.Join(last, ""), err
+}
+
+func forwardTo(addr string) http.HandlerFunc {
+	transport := &http.Transport{DisableKeepAlives: true}
+	return func(w http.ResponseWriter, r *http.Request) {
+		out := r.Clone(r.Context())
+		out.URL.Scheme, out.URL.Host, out.RequestURI = "http", addr, ""
+		response, err := transport.RoundTrip(out)
+		if err != nil {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		defer response.Body.Close()
+		maps.Copy(w.Header(), response.Header)
+		w.Header().Del("Content-Length")
+		w.Header().Del("Date")
+		w.WriteHeader(response.StatusCode)
+		_, _ = io.Copy(w, response.Body) // the client reports a short body
+	}
+}
+
+// tap keeps what each connection has received.
+type tap struct {
+	net.Listener
+	mu      sync.Mutex // guards streams until Close
+	closed  bool
+	streams []*bytes.Buffer
+}
+
+func (l *tap) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	stream := new(bytes.Buffer)
+	if !l.closed {
+		l.streams = append(l.streams, stream)
+	}
+	return &tapped{c, io.TeeReader(c, stream)}, nil
+}
+
+func (l *tap) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+	return l.Listener.Close()
+}
+
+type tapped struct {
+	net.Conn
+	in io.Reader
+}
+
+func (c *tapped) Read(b []byte) (int, error) { return c.in.Read(b) }
