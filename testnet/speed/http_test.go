@@ -57,22 +57,24 @@ http {
 
 var (
 	rounds    = flag.Int("rounds", 7, "alternating rounds of BenchmarkHTTP")
-	roundTime = flag.Duration("round-time", time.Second, "load in one round of BenchmarkHTTP, in whole seconds; three times as long in a cluster")
+	roundTime = flag.Duration("round-time", 2*time.Second, "load in one round of BenchmarkHTTP, in whole seconds; half of it for the clients")
 )
 
-// wrkScript sends the requests of 100,000 users in a random order. Each has a number in place of 123, and one of 1,000 orgs in place of ORG.
+// wrkScript sends the requests of 100,000 users in a random order. Each has its number in place of 123. A request that names the user twice
+// may end with one of 1,000 orgs, in place of ORG.
 const wrkScript = `
-local template, requests, n = %q, {}, 0
+local template, users, n = (%q):gsub("%%%%", "%%%%%%%%"):gsub("u123", "u%%%%d"):gsub("ORG", "%%%%d"), {}, 0
 function init()
+	math.randomseed(os.time())
 	for i = 1, 100000 do
 		local j = math.random(i)
-		requests[i] = requests[j]
-		requests[j] = template:gsub("u123", "u" .. i):gsub("ORG", i %% 1000)
+		users[i] = users[j]
+		users[j] = i
 	end
 end
 function request()
-	n = n %% #requests + 1
-	return requests[n]
+	n = n %% #users + 1
+	return template:format(users[n], users[n], users[n] %% 1000)
 end`
 
 // settleScript extends wrkScript so that each reservation is settled.
@@ -127,25 +129,27 @@ func BenchmarkHTTP(b *testing.B) {
 }
 
 // compare runs the servers by turns, and reports their ratio for a request. It returns the nanoseconds per request in each round: of nginx,
-// of the nodes, and of the nodes under each further wrk script.
+// of the nodes, and of other nodes under each further wrk script.
 func (d deployment) compare(b *testing.B, request string, more ...string) (ns [][]float64) {
 	dir := b.TempDir()
 	cert, key := certs.New(b, "benchmark").Issue(1, time.Hour)
 	writeFile(b, dir, "cert.pem", cert)
 	writeFile(b, dir, "key.pem", key)
-	nginx, nodes := d.startNginx(b, dir), d.startNodes(b, dir)
+	servers := []*server{d.startNginx(b, dir), d.startNodes(b, dir)}
+	for range more { // so that no load pays for the snapshots and garbage of another
+		servers = append(servers, d.startNodes(b, b.TempDir()))
+	}
 	asGet := strings.Replace(request, "POST ", "GET ", 1) // empty_gif rejects a POST, and return would skip limit_req
 	scripts := append([]string{fmt.Sprintf(wrkScript, asGet), fmt.Sprintf(wrkScript, request)}, more...)
 	load, rest := *roundTime, time.Duration(0)
 	if d.nodes > 1 {
-		load, rest = 3*load, 500*time.Millisecond // to finish replicating
+		rest = 500 * time.Millisecond // to finish replicating
+	}
+	if len(more) > 0 {
+		load = max(load/2, time.Second)
 	}
 	measure := func(i int) float64 {
-		script := writeFile(b, dir, "wrk.lua", scripts[i])
-		if i == 0 {
-			return nginx.cpuPerRequest(b, script, load, 0)
-		}
-		return nodes.cpuPerRequest(b, script, load, rest)
+		return servers[i].cpuPerRequest(b, writeFile(b, dir, "wrk.lua", scripts[i]), load, rest)
 	}
 	for i := range scripts {
 		measure(i) // creates the buckets
