@@ -29,6 +29,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/match"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -56,7 +57,12 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
-	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) && !req.hasConditions(l) {
+	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) {
+		if req.hasConditions(l) && !l.Rule.Applies(&match.Request{Attributes: req.Attributes}) {
+			res.reset(0)
+			res.skipped = 1
+			return s.Execute(req, res)
+		}
 		bucket, lossy, err := req.bucketFor(l)
 		if err != nil && !l.Shadow {
 			return err
