@@ -1,6 +1,7 @@
 package caller
 
 import (
+	"encoding/hex"
 	"net/url"
 	"slices"
 	"strings"
@@ -24,34 +25,66 @@ func (d *description) parse(text string) (err error) {
 	return err
 }
 
+// parseOrdinary reads the text in one pass. All decoded values share one allocation.
 func (d *description) parseOrdinary(text string) bool {
-	if strings.Contains(text, ";") {
-		return false
-	}
+	var decoded strings.Builder
 	for text != "" {
-		var pair string
-		if pair, text, _ = strings.Cut(text, "&"); pair == "" {
-			continue
-		}
-		name, value, _ := strings.Cut(pair, "=")
-		if isEscaped(pair) {
-			var nameErr, err error
-			if isEscaped(name) {
-				name, nameErr = url.QueryUnescape(name)
-			}
-			if value, err = url.QueryUnescape(value); err != nil || nameErr != nil {
+		end, equals, escaped := 0, -1, false
+		for ; end < len(text) && text[end] != '&'; end++ {
+			switch c := text[end]; {
+			case c > '=':
+			case c == '=' && equals < 0:
+				equals = end
+			case c == '%' || c == '+':
+				if escaped = true; equals < 0 {
+					return false
+				}
+			case c == ';':
 				return false
 			}
+		}
+		if equals < 0 {
+			return false
+		}
+		name, value := text[:equals], text[equals+1:end]
+		if escaped {
+			start := decoded.Len()
+			if decoded.Grow(len(text) - equals); !writeDecoded(&decoded, value) {
+				return false
+			}
+			value = decoded.String()[start:]
 		}
 		if n := len(d.names); n == maxPairs || slices.Contains(d.names, name) && d.names[n-1] != name {
 			return false
 		}
-		d.names, d.values = append(d.names, name), append(d.values, value)
+		d.names, d.values, text = append(d.names, name), append(d.values, value), text[min(end+1, len(text)):]
 	}
 	return true
 }
 
-func isEscaped(text string) bool { return strings.Contains(text, "%") || strings.Contains(text, "+") }
+// writeDecoded writes a form-encoded value, and reports whether it is valid.
+func writeDecoded(b *strings.Builder, value string) bool {
+	start := 0
+	for i := 0; i < len(value); i++ {
+		if value[i] != '%' && value[i] != '+' {
+			continue
+		}
+		b.WriteString(value[start:i])
+		c := [1]byte{' '}
+		if value[i] == '%' {
+			if i += 2; i >= len(value) {
+				return false
+			}
+			if _, err := hex.Decode(c[:], []byte{value[i-1], value[i]}); err != nil {
+				return false
+			}
+		}
+		b.WriteByte(c[0])
+		start = i + 1
+	}
+	b.WriteString(value[start:])
+	return true
+}
 
 // all returns the values of an attribute, or nil if it is missing.
 func (d *description) all(name string) []string {

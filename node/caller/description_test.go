@@ -8,7 +8,7 @@ import (
 )
 
 func FuzzDescriptionAgreesWithParseQuery(f *testing.F) {
-	for _, text := range []string{"keys=auto&path=%2Fa+b&header.x=", "a=1&a=2&&b", "a=1&b=2&a=3", "a%3D=%", "a;b", "=&%61=1&a=2", strings.Repeat("a=1&", maxPairs+1)} {
+	for _, text := range []string{"keys=auto&path=%2Fa+b&header.x=", "a=1&a=2&&b", "a=1&b=2&a=3", "a%3D=%", "a;b", "a=%4", "a=%zz", "a=1&a=%3d=%41&b=+", "=&%61=1&a=2", strings.Repeat("a=1&", maxPairs+1)} {
 		f.Add("stale=1", text)
 		f.Add(text, "a=1")
 	}

@@ -75,8 +75,8 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 	if err := s.checkTimeout(w, r, &c.req); err != nil {
 		return err
 	}
-	if takes && r.Header[requestHeader] != nil {
-		if err := s.describe(w, r, c); err != nil {
+	if description := r.Header[requestHeader]; takes && description != nil {
+		if err := s.describe(w, c, description); err != nil {
 			return err
 		}
 	}

@@ -13,23 +13,24 @@ var requestHeader = http.CanonicalHeaderKey(api.HeaderRequest)
 
 // describe applies api.HeaderRequest to a take that has its name and its key, but no parameters yet. If the limits need attributes that the
 // description lacks, it asks for them with 428.
-func (s *API) describe(w http.ResponseWriter, r *http.Request, c *call) error {
-	description, err := caller.Single(r, requestHeader)
-	if err != nil {
+func (s *API) describe(w http.ResponseWriter, c *call, header []string) error {
+	if len(header) != 1 {
+		_, err := caller.Single(c.request, requestHeader)
 		return err
 	}
 	described := &c.described
-	if err := described.SetDescription(description); err != nil {
+	if err := described.SetDescription(header[0]); err != nil {
 		return err
 	}
 	limits := s.decisions.Limits(&c.req)
-	ownKeys := described.AutoKeys() && (c.req.Key == "" || inbound.OwnKeys(limits))
+	autoKeys := described.AutoKeys()
+	ownKeys := autoKeys && (c.req.Key == "" || inbound.OwnKeys(limits))
 	if needs := inbound.Needs(described, limits, ownKeys); needs != nil {
 		w.Header()[api.HeaderNeeds] = []string{strings.Join(needs, ", ")}
 		return &api.Refusal{Status: http.StatusPreconditionRequired,
 			Detail: "the limits need more attributes of the request; add those in " + api.HeaderNeeds + " to " + api.HeaderRequest + " and retry"}
 	}
-	if described.AutoKeys() && !ownKeys {
+	if autoKeys && !ownKeys {
 		c.unusedKey = inbound.UnusedKey(limits)
 	}
 	c.source.Bind(&c.req, *described, s.TrustedProxies, ownKeys)
