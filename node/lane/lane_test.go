@@ -98,7 +98,7 @@ func post(key, lines, body string) string {
 // staying are streams that the lane serves to their end.
 var staying = []string{
 	post("u1%40example.com", "", "") + post("2001%3Adb8%3A%3A%2F64?cost=1", "", "") + post("b?user=a%20b+c&x=%zz?", "", "") + take,
-	post("Zo%C3%AB%20%25%3F%00", "", "") + post("%c3%ab", "", "") + post("it's(me)!*", "", "") + post("a|b#c\xff%20", "", "") + post("b?", "", "") + post("b??", "", ""),
+	post("Zo%C3%AB%20%25%3F%00", "", "") + post("%c3", "", "") + post("%3f", "", "") + post("it's(me)!*", "", "") + post("a|b#c\xff%20", "", "") + post("b?", "", "") + post("b??", "", ""),
 	post("b", "X: 1\r\nX: 2\r\n", "") + post("b", "X: 3\r\nX: 4\r\n", "") + post("b", "X: 3\r\n", "") + post("b", "X: 3\r\nX: Zoë\t\xff\r\n", ""),
 	post("b", "Content-Length: 6\r\n", "cost=5") + post("b", "Content-Length: 7\r\n", "cost=50") + post("b", "Content-Length: 0\r\n", "") + take,
 	"GET /v1/check/a HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}" + take,
