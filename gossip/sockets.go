@@ -113,7 +113,7 @@ func (s *sockets) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
 func (s *sockets) WriteTo(b []byte, addr string) (time.Time, error) {
 	to, err := netip.ParseAddrPort(addr)
 	if err == nil {
-		_, err = s.udp.WriteToUDPAddrPort(b, netip.AddrPortFrom(to.Addr().Unmap(), to.Port()))
+		err = sendTo(s.udp, b, netip.AddrPortFrom(to.Addr().Unmap(), to.Port()))
 	}
 	return time.Now(), err
 }

@@ -1,0 +1,45 @@
+package gossip
+
+import (
+	"encoding/binary"
+	"net"
+	"net/netip"
+	"os"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// sendTo sends a packet without telling Go's scheduler, for the same reason as packetReader.
+func sendTo(c *net.UDPConn, b []byte, to netip.AddrPort) error {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var addr [unix.SizeofSockaddrInet6]byte
+	binary.BigEndian.PutUint16(addr[2:], to.Port())
+	switch ip := to.Addr(); {
+	case len(c.LocalAddr().(*net.UDPAddr).IP) == net.IPv6len && ip.Zone() == "": // a socket on all addresses reaches IPv4 in this form too
+		binary.NativeEndian.PutUint16(addr[:], unix.AF_INET6)
+		*(*[16]byte)(addr[8:]) = ip.As16()
+	case ip.Is4():
+		binary.NativeEndian.PutUint16(addr[:], unix.AF_INET)
+		*(*[4]byte)(addr[4:]) = ip.As4()
+	default:
+		_, err = c.WriteToUDPAddrPort(b, to)
+		return err
+	}
+	var errno unix.Errno
+	err = raw.Write(func(fd uintptr) (done bool) {
+		_, _, errno = unix.RawSyscall6(unix.SYS_SENDTO, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0,
+			uintptr(unsafe.Pointer(&addr)), uintptr(len(addr)))
+		return errno != unix.EAGAIN
+	})
+	if err == nil && errno != 0 {
+		err = os.NewSyscallError("sendto", errno)
+	}
+	if err != nil { // memberlist tells a failed link from a local error by this type
+		return &net.OpError{Op: "write", Net: "udp", Source: c.LocalAddr(), Addr: net.UDPAddrFromAddrPort(to), Err: err}
+	}
+	return nil
+}
