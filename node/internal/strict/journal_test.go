@@ -52,7 +52,7 @@ func TestATermIsNotReliedOnUntilARetrySavesIt(t *testing.T) {
 		}
 		for _, saved := range []bool{false, true} {
 			err := s.storeInTerm(t.Context(), next, state{})
-			if told, _ := decodeStatus(s.ownStatus()); (err == nil) != saved || (told.Term == next) != saved {
+			if told, _ := decodeStatus(s.ownStatus().encode()); (err == nil) != saved || (told.Term == next) != saved {
 				t.Errorf("saved: %v, but the confirmation is %v and the announced term %+v", saved, err, told.Term)
 			}
 			if err := os.RemoveAll(obstacle); err != nil {

@@ -15,8 +15,8 @@ import (
 
 const (
 	statusEvery = 200 * time.Millisecond
-	tickEvery   = 50 * time.Millisecond
-	idleEvery   = time.Second // without strict limits; Wake ends the wait
+	tickEvery   = 50 * time.Millisecond // a node that rests ticks only with its statuses
+	idleEvery   = time.Second           // without strict limits; Wake ends the wait
 
 	copyParts   = 8               // of the buckets, fetched in parallel: each page takes several round trips
 	pageTimeout = 5 * time.Second // for one page of a copy
@@ -32,7 +32,7 @@ func (s *Service) Wake() { s.poke() }
 // It starts a goroutine for each status, copy and batch, and waits for them.
 func (s *Service) Run(ctx context.Context) {
 	defer s.stop()
-	var sent time.Time
+	var polled time.Time
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -40,7 +40,6 @@ func (s *Service) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-s.wake:
-			sent = time.Time{}
 		case <-timer.C:
 		}
 		s.noteOutage(time.Now(), cmp.Or(s.establish(ctx), s.awaitedVoters()))
@@ -51,15 +50,25 @@ func (s *Service) Run(ctx context.Context) {
 			timer.Reset(idleEvery)
 			continue
 		}
-		timer.Reset(tickEvery)
-		cluster := s.cluster()
-		s.update(func(e *election.Node) { e.Tick(time.Now(), cluster) })
+		cluster, rests := s.cluster(), false
+		s.update(func(e *election.Node) {
+			now := time.Now()
+			noteAlive(e, now, s.Peers.View())
+			e.Tick(now, cluster)
+			rests = e.Rests()
+		})
 		s.startCopies(ctx)
 		s.confirmPendingRefunds()
 		s.forgetOrigins(cluster.Members)
-		if time.Since(sent) >= statusEvery {
-			sent = time.Now()
-			s.sendStatuses(ctx)
+		poll := time.Since(polled) >= statusEvery
+		if poll {
+			polled = time.Now()
+		}
+		s.sendStatuses(ctx, poll)
+		if rests {
+			timer.Reset(statusEvery - time.Since(polled))
+		} else {
+			timer.Reset(tickEvery)
 		}
 	}
 }
@@ -84,6 +93,7 @@ func (s *Service) cluster() election.Cluster {
 	c.Busy = !s.allDelivered() || len(s.refunds) > 0
 	s.mu.Unlock()
 	c.Unloaded = !own.Informed() && len(s.Unread(true)) > 0
+	c.Members = make([]election.Member, 0, len(v.Members))
 	for i := range v.Known {
 		switch m := &v.Known[i]; m.State {
 		case gossip.Joined:
@@ -97,7 +107,7 @@ func (s *Service) cluster() election.Cluster {
 
 // ownStatus returns the message that this node sends, and responds with. Its term is on the disk: while a change is being saved, it repeats the
 // previous status, without the roles that have ended.
-func (s *Service) ownStatus() []byte {
+func (s *Service) ownStatus() *statusMessage {
 	s.mu.Lock()
 	now, sent := s.election.Send(), &s.announced
 	if s.term.holds(&now.Saved) {
@@ -108,25 +118,7 @@ func (s *Service) ownStatus() []byte {
 	m := statusMessage{from: s.self, Status: *sent, floor: s.queue.floor()}
 	s.mu.Unlock()
 	m.clock = s.Refill.SteadyNow()
-	return m.encode()
-}
-
-func (s *Service) sendStatuses(ctx context.Context) {
-	status, v := s.ownStatus(), s.Peers.View()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, m := range v.Members {
-		if m.Node == v.Self {
-			continue
-		}
-		s.spawn(func() {
-			ctx, cancel := context.WithTimeout(ctx, max(election.Silence/2, 3*m.RTT))
-			defer cancel()
-			if response, err := s.Peers.Call(ctx, m, methodStatus, status); err == nil {
-				_ = s.hear(response, true) // a malformed status counts as silence
-			}
-		})
-	}
+	return &m
 }
 
 func (s *Service) answerStatus(request []byte) ([]byte, error) {
@@ -136,7 +128,7 @@ func (s *Service) answerStatus(request []byte) ([]byte, error) {
 	if err := s.hear(request, false); err != nil {
 		return nil, err
 	}
-	return s.ownStatus(), nil
+	return s.ownStatus().encode(), nil
 }
 
 func (s *Service) hear(message []byte, responded bool) error {

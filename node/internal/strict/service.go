@@ -5,6 +5,7 @@
 //	election/      who coordinates and who votes, without I/O
 //	service.go     the service, its state and its shutdown
 //	peers.go       exchanging statuses, and copying state
+//	links.go       which peers get a status, and when
 //	establish.go   making sure that a new node has not missed the data
 //	outage.go      why there is no coordinator, and the log of that
 //	ready.go       whether this node counts toward a majority, which readiness waits for
@@ -101,6 +102,7 @@ type Service struct {
 	routeCtx  context.Context // ends when the route changes
 	endRoute  context.CancelFunc
 	copying   map[election.Member]bool
+	links     map[uint64]*link // by writer
 	queue     queue
 	origins   map[uint64]*origin // by writer
 
@@ -113,7 +115,7 @@ type Service struct {
 // New returns a service that denies all strict requests until it runs.
 func New(cfg Config) *Service {
 	s := &Service{Config: cfg, self: election.Member{ID: idOf(cfg.Node), Writer: cfg.Writer}, metrics: newMetrics(), wake: make(chan struct{}, 1),
-		copying: map[election.Member]bool{}, origins: map[uint64]*origin{}, refunds: map[reserve.Part]*refund{}}
+		copying: map[election.Member]bool{}, links: map[uint64]*link{}, origins: map[uint64]*origin{}, refunds: map[reserve.Part]*refund{}}
 	s.term.log, s.term.onSaved = cfg.Log, s.poke
 	s.election = election.New(s.self.ID, cfg.Writer, election.Saved{})
 	s.routeCtx, s.endRoute = context.WithCancel(context.Background())

@@ -6,6 +6,7 @@
 //
 //	election.go  terms, and what a node knows of its peers
 //	history.go   telling the decisions of separate clusters apart
+//	watch.go     which peers a node exchanges statuses with
 //	takeover.go  replacing the coordinator
 //	voters.go    changing the voters
 //	route.go     where a request goes, and when a decision is confirmed
@@ -90,7 +91,7 @@ func (s *Status) Informed() bool { return s.Synced != Epoch{} }
 
 // Cluster is what the rest of the node knows.
 type Cluster struct {
-	Members  []Member // sorted by name, with this node
+	Members  []Member // sorted by name, with this node; never changed in place
 	CaughtUp bool     // this node has loaded its data, and knows the time
 	Majority bool     // it reaches a majority of the members that vote
 	NonVoter bool     // it never coordinates, though the voters may still list it from its previous run
@@ -107,6 +108,7 @@ type Node struct {
 	self    Member
 	status  Status
 	cluster Cluster
+	members map[ID]Member // cluster.Members
 	peers   map[ID]*peer
 	now     time.Time
 
@@ -140,7 +142,7 @@ func (n *Node) Send() Status {
 
 // Hear takes in a peer's status. responded says that it answers a message of this node, which proves that the link works both ways.
 func (n *Node) Hear(now time.Time, from Member, s Status, responded bool) {
-	if !slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return m.ID == from.ID && m.Writer == from.Writer }) {
+	if m, ok := n.member(from.ID); !ok || m.Writer != from.Writer {
 		return
 	}
 	p := n.peers[from.ID]
@@ -195,12 +197,10 @@ func (n *Node) Tick(now time.Time, c Cluster) {
 	if now.Sub(n.now) > Silence { // this node was not running, so the silence of others says nothing
 		n.startedAt, n.workedAt = now, now
 	}
-	n.now, n.cluster = now, c
-	for id, p := range n.peers {
-		if m, ok := n.member(id); !ok || m.Writer != p.writer {
-			delete(n.peers, id)
-		}
+	if !slices.Equal(c.Members, n.cluster.Members) {
+		n.setMembers(c.Members)
 	}
+	n.now, n.cluster = now, c
 	n.status.Failing = c.Failing
 	n.status.Fit = n.isFit()
 	n.handOver()
@@ -215,6 +215,19 @@ func (n *Node) Tick(now time.Time, c Cluster) {
 		n.changeVoters()
 	}
 	n.updateRole()
+}
+
+// setMembers indexes the members, and forgets the peers that have left or restarted.
+func (n *Node) setMembers(members []Member) {
+	n.members = make(map[ID]Member, len(members))
+	for _, m := range members {
+		n.members[m.ID] = m
+	}
+	for id, p := range n.peers {
+		if m, ok := n.member(id); !ok || m.Writer != p.writer {
+			delete(n.peers, id)
+		}
+	}
 }
 
 // updateRole sets what this node says about the coordinator.
@@ -243,11 +256,8 @@ func (n *Node) stores(id ID) bool {
 }
 
 func (n *Node) member(id ID) (Member, bool) {
-	i := slices.IndexFunc(n.cluster.Members, func(m Member) bool { return m.ID == id })
-	if i < 0 {
-		return Member{}, false
-	}
-	return n.cluster.Members[i], true
+	m, ok := n.members[id]
+	return m, ok
 }
 
 // reachable returns the status of a peer that has responded lately, or nil.

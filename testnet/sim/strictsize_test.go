@@ -1,0 +1,46 @@
+package sim_test
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/seeds"
+)
+
+// All nodes ask for one offer at the same moment, before and after a crash of the coordinator. OPENCLAW_LONG=1 runs 100 nodes.
+func TestALargeStrictClusterFailsOver(t *testing.T) {
+	nodes := 7
+	if seeds.Long() {
+		nodes = 100
+	}
+	playStrict(t, 1, nodes, strictYAML, func(c *strictCluster) {
+		burst := func(key string, want int64) {
+			var allowed, undecided atomic.Int64
+			for _, m := range c.roles() {
+				c.clients.Go(func() {
+					if d := c.take(m.Node, "offer", key, 1); d.Allowed {
+						allowed.Add(1)
+					} else if d.Undecided {
+						undecided.Add(1)
+					}
+				})
+			}
+			c.clients.Wait()
+			if allowed.Load() != want || undecided.Load() != 0 {
+				t.Errorf("%s: %d allowed and %d undecided, want %d and 0", key, allowed.Load(), undecided.Load(), want)
+			}
+		}
+		burst("ann", 1)
+		c.kill(c.roles()[0])
+		crashed := c.Now()
+		burst("ann", 0)
+		if t.Logf("%d nodes: decisions resumed after %v", nodes, c.Now()-crashed); c.Now()-crashed > 2*time.Second {
+			t.Error("that is more than 2 s")
+		}
+		for i := range 3 {
+			burst(fmt.Sprint("new-", i), 1)
+		}
+	})
+}
