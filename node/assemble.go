@@ -126,7 +126,7 @@ func (n *Node) newGossip(state *replica.Replica, handlers map[gossip.Method]goss
 	n.gossip, err = gossip.New(gossip.Config{
 		Protocol: gossip.Protocol{
 			Cluster: cfg.Cluster, Node: cfg.Node, Region: cfg.Region, Writer: uint64(n.writer),
-			RoundRegion: cfg.RoundRegion, RoundWAN: cfg.RoundWAN, Lease: cfg.Lease, WallAhead: cfg.WallAhead, State: state,
+			RoundRegion: cfg.RoundRegion, RoundWAN: cfg.RoundWAN, Lease: cfg.Lease, MaxSilence: n.refill.MaxExtrapolation, WallAhead: cfg.WallAhead, State: state,
 		},
 		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
 		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers,

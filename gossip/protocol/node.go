@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Config describes a node. All fields but WallAhead are required.
+// Config describes a node. All fields but MaxSilence and WallAhead are required.
 type Config struct {
 	Cluster      string // nodes of different clusters ignore each other
 	Node, Region string // at most MaxName bytes each. The name of a node stays the same when it restarts
@@ -15,6 +15,7 @@ type Config struct {
 	RoundRegion time.Duration // between frames to a peer of our region, and between calls of Tick
 	RoundWAN    time.Duration // between frames to other peers: a longer one saves packets and delays changes
 	Lease       time.Duration // a peer that is silent for longer gets no items until it is back
+	MaxSilence  time.Duration // how old Member.ProvenAt may get without harm; if it is long enough, heartbeats are sent less often
 	AuditEvery  time.Duration // between audits that this node starts, jittered by a quarter; one costs 8 kB
 	WallAhead   time.Duration // in tests: how far its wall clock is ahead of the times that it is given
 
@@ -88,8 +89,9 @@ func (n *Node) Tick(now time.Time) {
 	n.drain()
 	n.queueChanges()
 	if n.phase != Joining {
+		idle := n.isIdle()
 		for _, p := range n.peers {
-			if p.more || !now.Before(p.next) {
+			if p.more || !now.Before(p.next) && !n.skipsRound(p, idle) {
 				n.sendRound(p)
 			}
 			n.sendBacklog(p)

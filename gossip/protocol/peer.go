@@ -11,11 +11,14 @@ import (
 // has received nothing yet.
 type peer struct {
 	Entry
-	index    int           // of its entry in the sorted roster
-	interval time.Duration // between two frames to it
-	next     time.Time     // when to send the next one
-	version  int           // that it announces
-	more     bool          // the last packets had no room for everything: go on at the next tick
+	index      int           // of its entry in the sorted roster
+	interval   time.Duration // between two frames to it
+	next       time.Time     // when to send the next one
+	sentAt     time.Time     // of the last round in which it got one
+	sentRoster uint64        // the hash of our roster then
+	awaitsAck  bool          // since then, more than a heartbeat of it has arrived, or a frame was lost
+	version    int           // that it announces
+	more       bool          // the last packets had no room for everything: go on at the next tick
 
 	// What its frames tell.
 	received     acks           // which of them arrived
@@ -25,6 +28,8 @@ type peer struct {
 	rosterHash   uint64         // of its roster
 	founders     founders       // the clusters whose state it has; 0: its first sync is not done
 	hears        map[*peer]bool // the peers whose frames it receives; nil: not known yet
+	hearsBits    bitset         // from which hears was made
+	hearsRoster  uint64         // the hash of the roster then
 	syncing      bool           // it asks us for everything
 	syncID       uint64         // of its newest sync request; 0: it never made one
 	syncSince    time.Time      // when it made that request

@@ -42,6 +42,7 @@ func (n *Node) Receive(now, arrived time.Time, b []byte) {
 		n.updatePeer(p, f)
 		p.acknowledged(&f.head, arrived, now)
 	}
+	p.awaitsAck = p.awaitsAck || len(f.items) > 0 || f.flags&flagStream != 0 || f.seq != p.received.newest+1
 	p.received.add(f.seq)
 	n.receiveSections(p, f)
 }

@@ -130,7 +130,7 @@ func (n *Node) updateHeard() bool {
 
 // hearsNow reports whether a frame of p arrived in the last rounds.
 func (n *Node) hearsNow(p *peer) bool {
-	return n.now.Sub(p.heardAt) <= min(missedRounds*p.interval+p.rtt+n.cfg.RoundRegion, n.cfg.Lease/2)
+	return n.now.Sub(p.heardAt) <= min(missedRounds*n.heartbeatEvery(p)+p.rtt+n.cfg.RoundRegion, n.cfg.Lease/2)
 }
 
 // updateHears notes which members p hears. After a silence, p itself needs a while to hear all of them again.
@@ -138,6 +138,10 @@ func (n *Node) updateHears(p *peer, members bitset) {
 	if n.now.Sub(p.steadySince) < n.cfg.Lease/2 {
 		return
 	}
+	if p.hears != nil && p.hearsRoster == n.rosterHash && slices.Equal(p.hearsBits, members) {
+		return
+	}
+	p.hearsBits, p.hearsRoster = append(p.hearsBits[:0], members...), n.rosterHash
 	hears := make(map[*peer]bool, len(n.peers))
 	for _, q := range n.peers {
 		if members.has(q.index) {

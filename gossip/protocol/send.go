@@ -63,6 +63,7 @@ func (n *Node) sendRound(p *peer) {
 		}
 	}
 	n.updateVersion(p)
+	p.sentAt, p.sentRoster, p.awaitsAck = n.now, n.rosterHash, false
 	d := n.newFrame(p, 0, maxPacket)
 	n.addRoster(p, d)
 	d.addSyncRequest(p)
