@@ -63,6 +63,7 @@ type Node struct {
 	client *http.Client
 	log    program.Output
 	child  *program.Child // of the last start
+	pid    int
 }
 
 const (
@@ -128,7 +129,7 @@ func (n *Node) Restart() {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	n.child = child
+	n.child, n.pid = child, cmd.Process.Pid
 	n.client.CloseIdleConnections() // those to the last process
 	n.Eventually(startWithin, "listens", func() bool { return n.Status("/healthz") == http.StatusOK })
 }
@@ -156,6 +157,9 @@ func (n *Node) Ready(within time.Duration) {
 
 // Logs is what the node has written since the first start.
 func (n *Node) Logs() string { return n.log.String() }
+
+// PID returns the process ID of the last start.
+func (n *Node) PID() int { return n.pid }
 
 // Kill ends the process with SIGKILL, if it runs, and waits.
 func (n *Node) Kill() { n.child.Kill() }
