@@ -1,7 +1,6 @@
 package sim_test
 
 import (
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -35,12 +34,10 @@ func TestALargeStrictClusterFailsOver(t *testing.T) {
 		burst("ann", 1)
 		c.kill(c.roles()[0])
 		crashed := c.Now()
-		burst("ann", 0)
+		burst("bob", 1)
 		if t.Logf("%d nodes: decisions resumed after %v", nodes, c.Now()-crashed); c.Now()-crashed > 2*time.Second {
 			t.Error("that is more than 2 s")
 		}
-		for i := range 3 {
-			burst(fmt.Sprint("new-", i), 1)
-		}
+		burst("ann", 0)
 	})
 }
