@@ -281,7 +281,7 @@ func schemaValidator(t *testing.T) func(text string) error {
 // Every metric that a page names is in the generated reference. alerts/ checks the runbook.
 func TestMetricsInTheDocumentsExist(t *testing.T) {
 	all := documents(t)
-	metric := regexp.MustCompile(`[^$\w/](openclaw_\w+?)(?:_bucket|_sum|_count)?\b`)                       // $openclaw_… is a variable of nginx
+	metric := regexp.MustCompile(`[^$\w/](openclaw_\w+?)(?:_bucket|_sum|_count)?\b`)                                          // $openclaw_… is a variable of nginx
 	known := map[string]bool{"openclaw_exporter": true, "openclaw_edge": true, "openclaw_allow": true, "openclaw_deny": true} // a program, and names in proxy configs
 	for _, m := range metric.FindAllStringSubmatch(all[manual+"reference/metrics.md"], -1) {
 		known[m[1]] = true
