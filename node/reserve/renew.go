@@ -35,7 +35,8 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	if ttl < MinTTL || ttl > MaxRenewal {
 		return out, api.Refuse("ttl %v is out of range for a renewal (%v to %v); use a value such as ttl=60s", ttl, MinTTL, MaxRenewal)
 	}
-	now := r.Wall().Unix()
+	wall := r.Wall()
+	now := wall.Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	parts, err := r.parts(id, now, used)
@@ -47,7 +48,8 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	if err != nil {
 		return out, err
 	}
-	next := r.renewalID(base, group, parts, now, int64((ttl+time.Second-1)/time.Second))
+	// The clock is up to a tick old. Rounded down, it could end the reservation before its ttl.
+	next := r.renewalID(base, group, parts, wall.Round(time.Second).Unix(), int64((ttl+time.Second-1)/time.Second))
 	most := r.bounds.ofPeers() // a running call is no reason to refuse new ones
 	if len(r.byID)+len(parts) > most.all {
 		r.counts.full.Add(1)
@@ -137,7 +139,7 @@ func (r *Reservations) nextID(old reservations.ID, now, ttl int64) reservations.
 	}
 	made, known := old.Made()
 	if !known {
-		made = now
+		made = r.Wall().Unix()
 	}
 	sum := sha256.Sum256(old[:12])
 	sum[0] &^= 8 // as newID has it

@@ -74,3 +74,30 @@ func TestAnEstimateOfZeroNeedsATokenAndHoldsNone(t *testing.T) {
 		}
 	})
 }
+
+// A node's clock shows the time of its last tick, which can be in the previous second.
+func TestARenewalLastsItsTTLDespiteAStaleClock(t *testing.T) {
+	const ttl, stale = 2 * time.Second, 100 * time.Millisecond
+	for after := time.Duration(0); after < ttl; after += stale / 2 {
+		synctest.Test(t, func(t *testing.T) {
+			n := reserver(t)
+			id := mustReserve(t, n, "alice", 100, time.Minute).ID
+			time.Sleep(after)
+			n.Wall = func() time.Time { return time.Now().Add(-stale) }
+			if _, err := n.Renew(id, ttl, used(0)); err != nil {
+				t.Fatal(err)
+			}
+			n.Wall = time.Now
+			for _, c := range []struct {
+				sleep time.Duration
+				held  int64
+			}{{ttl, 100}, {ttl + time.Second, 0}} {
+				time.Sleep(c.sleep)
+				n.Reservations.Tick()
+				if held := n.Reserved(n.Find("bench"), "alice"); held != c.held {
+					t.Errorf("renewed after %v: %d tokens are reserved, want %d", after, held, c.held)
+				}
+			}
+		})
+	}
+}
