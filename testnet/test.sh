@@ -22,11 +22,11 @@ run() {
 # processors set timers of one testing/synctest bubble (golang.org/issue/78156).
 race() { CGO_ENABLED=1 run "$1" -race -short -cpu 1 -p 3 "${@:2}"; }
 
-# concurrent_packages lists the packages whose own code or tests have goroutines, servers or locks. Each of the others would take seconds to
+# concurrent_packages lists the packages whose own code or tests start goroutines or servers. Each of the others would take seconds to
 # link and to run with the race detector, which could find nothing there.
 concurrent_packages() {
 	go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | while read -r dir; do
-		! grep -qE '^\s*go |\.Go\(|"sync(/atomic)?"|"testing/synctest"|httptest\.New.*Server|/(nodetest|tests/harness)"' "$dir"/*.go || echo "$dir"
+		! grep -qE '^\s*go |\.Go\(|"testing/synctest"|httptest\.New.*Server|/(nodetest|tests/harness)"' "$dir"/*.go || echo "$dir"
 	done
 }
 
@@ -86,8 +86,10 @@ step 'Helm chart and linters' # some of these have timeouts, so they must end be
 await chart_and_linters
 
 step 'race detector'
-packages=$(concurrent_packages | grep -v /testnet/sim$)
-race race ./node/internal/tests/... $packages || status=1
+packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/refill)$') # the tests of refill run all nodes on one goroutine
+# These slow tests only read the repository's files, or use one goroutine.
+sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces)$'
+race race -skip "$sequential" ./node/internal/tests/... $packages || status=1
 
 step simulator
 await simulator

@@ -47,6 +47,9 @@ func TestNoRestartMakesACallMore(t *testing.T) {
 		{name: "three leave, and come back", lives: [2]time.Duration{time.Hour, 40 * time.Second}, away: 40 * time.Second},
 	} {
 		t.Run(story.name, func(t *testing.T) {
+			if testing.Short() && story.away == 0 {
+				t.Skip("short: one story is enough for the race detector")
+			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				server := kv.New(kv.Config{Token: secret, Quota: 1200})

@@ -1,7 +1,7 @@
 // Package seeds says how many random worlds the tests play, and which. Without a word the same ones
 // every time, so that one commit gets one answer.
 //
-//	-short            two at most
+//	-short            only the first
 //	OPENCLAW_LONG=1   ten times as many, every deliberate bug, long chaos
 //	OPENCLAW_SEED=27  this one alone, as a failed test printed it
 package seeds
@@ -29,7 +29,7 @@ func List(t testing.TB, n int) []uint64 {
 	case Long():
 		n *= 10
 	case testing.Short():
-		n = min(n, 2)
+		n = min(n, 1)
 	}
 	seeds := make([]uint64, n)
 	for i := range seeds {

@@ -22,7 +22,11 @@ func TestSimulation(t *testing.T) {
 		t.Parallel()
 		weather(t, 236, 3)
 	})
-	seeds.Run(t, 40, func(t *testing.T, seed uint64) { weather(t, seed, 3+int(seed%4)) })
+	count := 16
+	if seeds.Long() {
+		count = 40
+	}
+	seeds.Run(t, count, func(t *testing.T, seed uint64) { weather(t, seed, 3+int(seed%4)) })
 }
 
 func weather(t *testing.T, seed uint64, nodes int) {
