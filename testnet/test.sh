@@ -69,13 +69,13 @@ wait
 has_history || echo "commit $first_release is missing, so the tests that build a release are skipped; fetch it with git fetch --unshallow" >&2
 
 step tests # the slowest packages start first
+in_background simulator
+simulator=$!
 packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
 run packages -p 4 ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge ./node/internal/tests/... ./node $packages || status=1
 
 # These tests count tokens in real time, and mostly wait. The background jobs use the rest of the CPU time.
 step 'tests with real processes'
-in_background simulator
-simulator=$!
 in_background simulator_race
 simulator_race=$!
 in_background chart_and_linters
@@ -87,9 +87,11 @@ await chart_and_linters
 
 step 'race detector'
 packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/refill)$') # the tests of refill run all nodes on one goroutine
+# The model plays the features of these packages under the race detector, and the simulator's sample plays strict limits on several nodes.
+[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/node/internal/tests/(accounts|keys|limits|persistence)$' <<<"$packages")
 # These slow tests only read the repository's files, or use one goroutine.
 sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces)$'
-race race -skip "$sequential" ./node/internal/tests/... $packages || status=1
+race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages || status=1
 
 step simulator
 await simulator
