@@ -76,7 +76,7 @@ func (h *History) IsSetAside(limit string, at int64, start time.Time) bool {
 		return true
 	}
 	began, _ := window.Around(time.UnixMilli(at), zone)
-	return !began.Equal(start)
+	return crdt.Generation(began) != crdt.Generation(start) // as for buckets, only the minute counts
 }
 
 // layoutAt returns the layout that a limit had at a time, if it may have changed since. Caller holds mu.

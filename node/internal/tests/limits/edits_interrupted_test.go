@@ -164,3 +164,38 @@ func TestARestoredReservationIsSettledWithThePresentAmount(t *testing.T) {
 		nodes[0].ExpectLevel("after the settlement", "a", "ann", 60, 0)
 	})
 }
+
+// Usage continues in a window that starts in the same minute, so the estimates in it have to be refunded.
+func TestAReservationIsRefundedInAWindowThatStartsInTheSameMinute(t *testing.T) {
+	harness.Story(t, 1, limitA("capacity: 100, window: 90s"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		time.Sleep(time.Until(time.Date(2000, 1, 1, 0, 1, 35, 0, time.UTC)))
+		r, err := n.Node.Reserve("a", "ann", 30, time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		n.Reload(2, limitA("capacity: 100, window: minute"))
+		n.ExpectLevel("after the edit", "a", "ann", 70, 0)
+		n.OK("POST /v1/settle/" + r.ID + "?used=10")
+		n.ExpectLevel("after the settlement", "a", "ann", 90, 0)
+	})
+}
+
+// A node that has just started has not swept its shelf yet.
+func TestABackupOmitsUsageThatWasSetAsideTooLongAgo(t *testing.T) {
+	const settings = "capacity: 100, window: lifetime"
+	harness.Story(t, 1, limitA(settings), func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		n.OK("POST /v1/take/a/ann?cost=60")
+		n.Reload(2, limitA("removed"))
+		time.Sleep(time.Second)
+		harness.StopAll(n.Machine)
+		n.Config = fixture.WithFile(t, n.Config, harness.AccountsFile(3, limitA(settings)))
+		n.Config.WallAhead += 31 * day
+		harness.StartAll(n.Machine)
+		n.OK("POST /v1/take/a/ann")
+		n.Do("POST /-/restore", n.Do("GET /-/backup", ""))
+		n.ExpectLevel("after the restore", "a", "ann", 99, 0)
+	})
+}
