@@ -21,6 +21,7 @@
 //
 //   - The refill clock advances in ticks, so a partly refilled bucket is known only to within Tolerance.
 //   - A window that is shorter than a minute may end once too few or too many times around a restart or a partition.
+//   - After such a window is shortened, resets may be skipped for the length of the former one.
 //   - With on_partition: open, the other sides of a long partition may have refilled a bucket, too.
 //   - A token bucket that comes back from an edit with another size or clock may have refilled by any amount.
 //   - The end of a lockout is known only to within about a second.

@@ -96,6 +96,9 @@ func (m *Model) Reload(cfg Config) {
 			m.applyDeferred(l)
 		}
 		was := before.Limit(l.Name)
+		if was != nil && was.Carries() && l.Carries() && l.Length() < was.Length() {
+			m.maySkipResetsFor(l, was.Length()) // its buckets are refilled up to the end of the former window
+		}
 		if was != nil && l.longestLockout() < was.longestLockout() {
 			m.mayLoseLocks(l)
 		}

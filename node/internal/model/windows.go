@@ -133,6 +133,13 @@ func (m *Model) MaySkipReset() {
 	}
 }
 
+// maySkipResetsFor records that a limit's short windows of the next d may end without a reset.
+func (m *Model) maySkipResetsFor(l Limit, d time.Duration) {
+	for at := m.Now; at.Sub(m.Now) <= d; at = at.Add(l.Length()) {
+		m.unsteady = append(slices.Clip(m.unsteady), window{l.Length(), l.windowAt(at)})
+	}
+}
+
 // steps identifies the short windows that end together.
 type steps struct {
 	length      time.Duration

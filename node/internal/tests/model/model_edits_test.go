@@ -217,6 +217,9 @@ func (w *world) deliver(g *generator, cfg model.Config) {
 	if cfg.HasStrict() || changesKind { // the first strict limit needs an election
 		w.sleep(time.Second)
 	}
+	if cfg.HasStrict() && w.node().Cluster().StrictUnavailable != "" { // in its first 2 s, a new node waits for others to find it
+		w.sleep(time.Second)
+	}
 	w.sleep(100 * time.Millisecond) // reservations that have ended without their limit are applied
 }
 
