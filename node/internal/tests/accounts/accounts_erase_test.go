@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -232,5 +233,21 @@ func TestAnOldBackupRestoresNoErasedUsageOfARemovedLimit(t *testing.T) {
 		target.Reload(2, with)
 		target.Want("GET /v1/usage?org=ann", `"limit":"quota","key":"ann","used":0,`)
 		target.Want("GET /v1/usage?org=bob", `"limit":"quota","key":"bob","used":200,`)
+	})
+}
+
+func TestErasureRemovesAReservationFromWhenCallersSizedTheLimit(t *testing.T) {
+	const limits = "limits: [{name: a, key: org, capacity: 10, refill_rate: 1%s}]"
+	harness.Story(t, 1, fmt.Sprintf(limits, ", sized_by: caller"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		r, err := n.Node.Reserve("a", "ann", 1, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.Reload(2, fmt.Sprintf(limits, ""))
+		time.Sleep(2 * time.Second)
+		n.OK("POST /-/erase/org=ann")
+		time.Sleep(5 * time.Second)
+		n.Want("POST /v1/settle/"+r.ID+"?used=1", "^410")
 	})
 }

@@ -112,6 +112,7 @@ func crashNode(w *world, g *generator) {
 		if got, ok := w.readBucket(b); ok && isNear(got.Used, without.Used, without.Margin) {
 			b.Used, b.Margin, b.Unknown = without.Used, max(b.Margin, without.Margin), b.Unknown || without.Unknown
 		}
+		b.Unknown = b.Unknown || b.Previous != without.Previous // its window has ended meanwhile, with or without the take
 	}
 }
 
