@@ -73,9 +73,15 @@ func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
 
 // reset clears a bucket, and records when. It does that even if nothing is used, as an open reservation could still refund later usage.
 func (n *Limiter) reset(l *Limit, key string) {
-	now := n.ChangeTime().UnixMilli()
+	now, reserved := n.ChangeTime().UnixMilli(), false
+	if n.cfg.FreedBy != nil && l.Window == crdt.NoWindow && !l.InFlight {
+		_, reserved = n.cfg.FreedBy(l, key, 1)
+	}
 	b := n.table.find(l, key)
 	defer b.unlock()
+	if b.entry == nil && reserved { // it has refilled, and was evicted
+		b = n.table.create(b.shard, l, l.Reading(), key)
+	}
 	if b.entry == nil {
 		return
 	}

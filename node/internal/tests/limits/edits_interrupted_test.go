@@ -199,3 +199,16 @@ func TestABackupOmitsUsageThatWasSetAsideTooLongAgo(t *testing.T) {
 		n.ExpectLevel("after the restore", "a", "ann", 99, 0)
 	})
 }
+
+func TestAResetEndsTheRefundsOfAKeyWhoseBucketWasEvicted(t *testing.T) {
+	harness.Story(t, 1, limitA("capacity: 10, refill_rate: 10/m, ttl: 1m"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		r, err := n.Node.Reserve("a", "ann", 5, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Minute)
+		n.OK("POST /v1/reset/a/ann", "POST /v1/take/a/ann?cost=8", "POST /v1/settle/"+r.ID+"?used=0")
+		n.ExpectLevel("after the settlement", "a", "ann", 2, 0.1)
+	})
+}
