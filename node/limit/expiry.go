@@ -55,7 +55,7 @@ func (l *Limit) nextEnded(parts []string, after crdt.Stamp) (first crdt.Stamp) {
 func (l *Limit) readingAt(past crdt.Stamp, now crdt.Instant) (at, margin crdt.Instant) {
 	elapsed, slack := max(0, l.plans.customers.Now().Sub(past.Time())), expiryMargin
 	if elapsed < sweptWithin && !l.Strict { // a partition slows the clock down
-		elapsed = time.Duration(float64(elapsed) * l.plans.authority().Speeds[l.Policy])
+		elapsed -= l.plans.withheld(l.Policy, elapsed)
 	}
 	if l.step != nil { // its clock moves by whole windows
 		length := l.step.window.Length()
@@ -88,4 +88,24 @@ func (l *Limit) AfterOverride(key string) (end time.Time, next *Limit) {
 		bought = topUps{}
 	}
 	return end, l.plans.at(s.Plan).with(l.overrideAt(parts, o.Until), bought)
+}
+
+// noteSpeeds records which refill clocks run in real time.
+func (g *Registry) noteSpeeds() {
+	for p, speed := range g.authority().Speeds {
+		if speed == 1 {
+			g.fullSpeedAt[p].Store(g.Time.Now().UnixNano())
+		}
+	}
+}
+
+// withheldFrom estimates by how much a refill clock has fallen behind during the last d. A starting node has the reading of its peers, whose
+// clocks have run.
+func (g *Registry) withheldFrom(p crdt.Policy, d time.Duration) time.Duration {
+	at := g.fullSpeedAt[p].Load()
+	if at == 0 {
+		return 0
+	}
+	slowFor := min(d, max(0, g.Time.Now().Sub(time.Unix(0, at))))
+	return time.Duration(float64(slowFor) * (1 - g.authority().Speeds[p]))
 }

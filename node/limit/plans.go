@@ -11,7 +11,6 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/plan"
-	"github.com/openclaw/edge/node/refill"
 )
 
 // Each plan that says something of a limit has a Limit of its own: the same buckets, with other numbers. No state depends on a capacity, so
@@ -20,9 +19,9 @@ import (
 // byPlan is a limit with the numbers of each plan, which all of them share.
 type byPlan struct {
 	customers *plan.Customers
-	limits    []*Limit      // by plan.Customers.ID. The first has the numbers for everybody, and nil means the same
-	tick      time.Duration // of the refill clock
-	authority func() *refill.Authority
+	limits    []*Limit                                           // by plan.Customers.ID. The first has the numbers for everybody, and nil means the same
+	tick      time.Duration                                      // of the refill clock
+	withheld  func(p crdt.Policy, d time.Duration) time.Duration // see Registry.withheldFrom
 	customs   customs
 }
 

@@ -3,6 +3,7 @@ package limit
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -25,6 +26,8 @@ type Registry struct {
 	indices map[string]int // by name
 	counts  []*Counts      // by ID
 	steps   map[stepKey]*stepClock
+
+	fullSpeedAt [crdt.Policies]atomic.Int64 // when each refill clock last ran in real time, in Unix nanoseconds; 0: not since the start
 }
 
 // maxNames bounds how many names of limits a process ever gives an index: each costs 4 kB of
@@ -59,6 +62,7 @@ func (g *Registry) Apply(set *crdt.Set, old *InForce) (*InForce, error) {
 
 // Roll begins the windows that are due. all: the time was wrong until now, and no window is sure. It returns f if there is nothing to do.
 func (g *Registry) Roll(f *InForce, all bool) (*InForce, error) {
+	g.noteSpeeds()
 	now, a := g.Time.Now(), g.authority()
 	isDue := func(l *Limit) bool { return l.Window != crdt.NoWindow && (all || l.isLate(now, a)) }
 	if !slices.ContainsFunc(f.All, isDue) {
@@ -81,7 +85,7 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 				return nil, err
 			}
 			if g.Customers != nil {
-				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick, authority: g.authority}
+				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick, withheld: g.withheldFrom}
 			}
 			if err := g.addLocks(l); err != nil {
 				return nil, err

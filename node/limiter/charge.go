@@ -135,6 +135,7 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 	if b.entry == nil {
 		return false
 	}
+	b.noticeExpiry(l)
 	if more < 0 {
 		b.Credit(&l.Definition, r, -amount, n.table.slot())
 	} else {

@@ -16,6 +16,14 @@ func (n *Limiter) endOverrides(l *Limit, key string, b *crdt.Bucket) {
 	}
 }
 
+// noticeExpiry adapts a token bucket to an override that has just ended. It must come before any refill, after which the bucket counts as
+// adapted. Caller holds the shard's lock.
+func (e *entry) noticeExpiry(l *Limit) {
+	if l.Window == crdt.NoWindow {
+		e.of(l)
+	}
+}
+
 // waitPastOverride corrects the wait of a denial, if the customer's override ends before the wait does. The caller holds no lock.
 func (n *Limiter) waitPastOverride(d *Decision, key string) {
 	l := d.Limit

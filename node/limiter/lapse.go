@@ -21,6 +21,7 @@ func (n *Limiter) setAside(b row, was, owner *Limit) {
 	n.noteErasure(b.entry)
 	a := &asideBucket{asideID: asideID{limit: was.Name, key: b.key, window: windowOf(&b.Bucket), policy: was.Policy}, Bucket: b.Clone()}
 	if a.window == 0 {
+		n.endOverrides(was, a.key, &a.Bucket)
 		a.Advance(&was.For(a.key).Definition, was.Reading())
 	}
 	steps, _ := a.Steps(was.Reading())

@@ -17,6 +17,7 @@ func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 	b := n.table.find(l, key)
 	defer b.unlock()
 	if b.entry != nil && (record.TakenAt == 0 || b.ResetAt() < record.TakenAt) {
+		b.noticeExpiry(l)
 		if record.asked == 0 {
 			record.before = b.Discards()
 		}

@@ -220,3 +220,38 @@ func TestAnExpiryAddsNoAllocationsToATake(t *testing.T) {
 		}
 	})
 }
+
+// The refill clock of a node that starts or is cut off stands still, but it has run since the override ended.
+func TestADebtFromAfterAnOverrideIsKeptWhenTheClockStops(t *testing.T) {
+	for _, restart := range []bool{true, false} {
+		harness.Story(t, 3, expiryLimits, func(net *memnet.Network, nodes []*harness.Operator) {
+			n := nodes[0]
+			startTrial(n)
+			sleepUntil(44)
+			n.OK("POST /v1/charge/burst/acme?cost=5")
+			if time.Sleep(time.Second); restart {
+				n.Restart()
+			} else {
+				harness.Partition(net, true, n.Machine, nodes[1].Machine, nodes[2].Machine)
+			}
+			sleepUntil(55)
+			n.Want("GET /v1/buckets/burst/acme", `"debt":(5|4\.9\d*),`)
+		})
+	}
+}
+
+func TestTheFirstWriteAfterAnOverrideMakesNoDebt(t *testing.T) {
+	for write, used := range map[string]string{"charge/burst/acme?cost=5": `15|14\.9\d*`, "credit/burst/acme?tokens=4": `6|5\.9\d*`, "settle/ID?used=0": `7|6\.9\d*`} {
+		harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+			n := nodes[0]
+			startTrial(n)
+			r, err := n.Node.Reserve("burst", "acme", 3, time.Hour)
+			if err != nil {
+				t.Fatal(err)
+			}
+			sleepUntil(42)
+			n.OK("POST /v1/" + strings.Replace(write, "ID", r.ID, 1))
+			n.Want("GET /v1/buckets/burst/acme", `"used":(`+used+`),`)
+		})
+	}
+}
