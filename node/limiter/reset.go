@@ -88,6 +88,7 @@ func (n *Limiter) reset(l *Limit, key string) {
 	delete(b.shard.backup, b.place)
 	if l, _ = b.of(l); !l.Stale(&b.Bucket) {
 		b.Reset(&l.Definition, l.Reading())
+		b.Discard() // a peer may have evicted an idle bucket, and the surplus would pay for its takes from a new one
 		b.NoteReset(now)
 		b.touch(dirtyBucket)
 	}

@@ -1,10 +1,12 @@
 package limits
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
 )
 
 const resetLimits = `
@@ -43,6 +45,29 @@ func TestLockoutOnlyResetKeepsTheUsage(t *testing.T) {
 			}
 			nodes[0].OK(take)
 			nodes[0].WantUsage("org=acme", float64(21*(i+1)), 0)
+		}
+	})
+}
+
+// Each node evicts an idle bucket at another time. A reset on a node that still has it sends it to those that have begun a new one.
+func TestAResetDoesNotReviveASurplusOfCredits(t *testing.T) {
+	harness.Story(t, 2, limitA("capacity: 10, refill_rate: 1/h, ttl: 20s"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		forAllKeys := func(n *harness.Operator, request string) {
+			for key := range 50 {
+				n.OK(fmt.Sprintf(request, key))
+			}
+		}
+		forAllKeys(nodes[0], "POST /v1/take/a/%d?cost=5")
+		time.Sleep(time.Second)
+		for _, n := range nodes {
+			forAllKeys(n, "POST /v1/credit/a/%d?tokens=5")
+		}
+		time.Sleep(26 * time.Second) // the ttl, and half a sweep
+		forAllKeys(nodes[0], "POST /v1/reset/a/%d")
+		forAllKeys(nodes[1], "POST /v1/take/a/%d?cost=3")
+		time.Sleep(time.Second)
+		for key := range 50 {
+			nodes[0].ExpectLevel("after the take", "a", fmt.Sprint(key), 7, 0.1)
 		}
 	})
 }
