@@ -255,3 +255,15 @@ func TestTheFirstWriteAfterAnOverrideMakesNoDebt(t *testing.T) {
 		})
 	}
 }
+
+func TestALimitThatIsRemovedJustAfterAnOverrideComesBackWithoutDebt(t *testing.T) {
+	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		startTrial(n)
+		sleepUntil(41)
+		n.Reload(2, strings.Replace(expiryLimits, "name: burst", "name: brust", 1))
+		time.Sleep(20 * time.Second)
+		n.Reload(3, expiryLimits)
+		n.Want("GET /v1/buckets/burst/acme", `"used":(10|9\.9\d*),.*"debt":0,`)
+	})
+}
