@@ -36,6 +36,7 @@ type Part struct {
 	late     bool // it is settled after its estimate was refunded
 	unnamed  bool // a restored cluster has no name for its amount, so the estimate stands
 	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what an empty token bucket in shadow mode let pass
+	unsure   bool // taken is a guess: the response does not tell whether a token bucket in shadow mode was empty
 
 	keys    Keys
 	counted place // where the estimate was taken
@@ -60,7 +61,7 @@ func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	for _, v := range d.Verdicts {
 		if l := v.Limit; l.Name == r.Target || l.InFlight || l.Counts != "" {
 			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.counts(),
-				keys: v.Bucket.Keys, counted: l.placeAt(m.Now)})
+				unsure: v.Unsure && l.Shadow && l.UsesRefillClock(), keys: v.Bucket.Keys, counted: l.placeAt(m.Now)})
 		}
 	}
 	m.Reservations = append(m.Reservations, res)
@@ -146,6 +147,9 @@ func (m *Model) clearParts(id BucketID) {
 }
 
 func (m *Model) adjustPart(p Part, tokens int64) {
+	if p.unsure && tokens != 0 && !p.Erased && !m.Unplaced(p) {
+		m.bucketOf(p).Unknown = true // also a bucket that an edit has begun since
+	}
 	if !p.taken {
 		return
 	}
