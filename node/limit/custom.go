@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"strings"
 	"sync"
 
 	"github.com/openclaw/edge/crdt"
@@ -82,6 +83,9 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 func (l *Limit) Erasure(key string) (all ledger.Erasure) {
 	if l.plans == nil || !l.plans.customers.HasErased() || IsOverflow(key) {
 		return all
+	}
+	if i := strings.LastIndexByte(key, 0); i > 0 && l.sizes == nil { // a rate follows the key, from when callers sized the limit
+		key = key[:i]
 	}
 	for i, value := range l.partsOf(key) {
 		e := l.plans.customers.Erasure(l.Keys[i], value)

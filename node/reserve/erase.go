@@ -1,7 +1,6 @@
 package reserve
 
 import (
-	"strings"
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
@@ -29,9 +28,6 @@ func (r *Reservations) PurgeErased() {
 // so one that was made in the second of the erasure counts as before it.
 func (r *Reservations) isErased(rec *reservations.Reservation) bool {
 	at := r.Takes.Erasure(rec.Limit, rec.Key).At
-	if key, _, sized := strings.Cut(rec.Key, "\x00"); sized && key != "" { // the limit may no longer know that a rate follows the key
-		at = max(at, r.Takes.Erasure(rec.Limit, key).At)
-	}
 	made, known := rec.ID.Made()
 	if at == 0 || known && time.Unix(made, 0).After(at.Time()) {
 		return false

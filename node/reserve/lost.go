@@ -19,7 +19,7 @@ const confirmWithin = time.Second
 
 var (
 	errLost = &api.Refusal{Status: http.StatusGone,
-		Detail: "no node has a record of this reservation, possibly because of a crash; the settlement was not counted; record the usage with POST /v1/charge/LIMIT/KEY"}
+		Detail: "no node has a record of this reservation, possibly because of a crash or an erasure; the settlement was not counted; unless the customer was erased, record the usage with POST /v1/charge/LIMIT/KEY"}
 
 	errUnknown  = errors.New("reserve: this node has no record of the reservation")
 	errMayExist = errors.New("reserve: the reservation may exist")

@@ -236,18 +236,21 @@ func TestAnOldBackupRestoresNoErasedUsageOfARemovedLimit(t *testing.T) {
 	})
 }
 
-func TestErasureRemovesAReservationFromWhenCallersSizedTheLimit(t *testing.T) {
-	const limits = "limits: [{name: a, key: org, capacity: 10, refill_rate: 1%s}]"
+func TestErasureRemovesTheDataFromWhenCallersSizedTheLimit(t *testing.T) {
+	const limits = "limits: [{name: a, key: org, capacity: 10, refill_rate: 1/h%s}]"
 	harness.Story(t, 1, fmt.Sprintf(limits, ", sized_by: caller"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]
-		r, err := n.Node.Reserve("a", "ann", 1, time.Hour)
+		r, err := n.Node.Reserve("a", "annabel", 1, time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
 		n.Reload(2, fmt.Sprintf(limits, ""))
 		time.Sleep(2 * time.Second)
-		n.OK("POST /-/erase/org=ann")
+		n.OK("POST /-/erase/org=annabel")
 		time.Sleep(5 * time.Second)
-		n.Want("POST /v1/settle/"+r.ID+"?used=1", "^410")
+		n.Want("POST /v1/settle/"+r.ID+"?used=1", "^410.*erasure")
+		if strings.Contains(n.Do("GET /-/backup", ""), "annabel") {
+			t.Error("the backup has the customer's name")
+		}
 	})
 }
