@@ -20,10 +20,11 @@ const (
 )
 
 // EndOverrides adapts a bucket that refills to the overrides of its key that have expired since its mark: it is refilled at the override's rate
-// up to the expiry, and then owes no more than before. now is the present reading of the bucket's clock. It is for use within this module.
-func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) {
+// up to the expiry, and then owes no more than before. now is the present reading of the bucket's clock. It reports whether it has forgiven usage.
+// It is for use within this module.
+func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) (forgave bool) {
 	if l.plans == nil || !l.plans.customers.HasExpired() || l.Rate == (crdt.Rate{}) || l.sizes != nil || l.beside || l.Stale(b) || IsOverflow(key) {
-		return
+		return false
 	}
 	var room [maxParts]string
 	parts := l.appendParts(room[:0], key)
@@ -35,9 +36,10 @@ func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) {
 		base := l.plans.at(l.standingOf(key, parts).Plan)
 		was, next := base.with(l.overrideAt(parts, end-1), topUps{}), base.with(l.overrideAt(parts, end), topUps{})
 		b.Advance(&was.Definition, at)
-		b.Forgive(min(next.MostUsed(), next.Capacity+max(0, b.Used()-was.Capacity)))
+		forgave = b.Forgive(min(next.MostUsed(), next.Capacity+max(0, b.Used()-was.Capacity))) || forgave
 		b.Advance(&next.Definition, min(now, at+2*margin)) // beyond the margin, so that it is not adapted again
 	}
+	return forgave
 }
 
 // nextEnded returns the first expiry after a time, among the overrides of a key's parts that have ended; 0: there is none.

@@ -9,11 +9,9 @@ import (
 )
 
 // endOverrides is Limit.EndOverrides for a bucket that is about to be merged, and may be nil. A node that is starting leaves that to the bucket's
-// first use, as the override may have been renewed.
-func (n *Limiter) endOverrides(l *Limit, key string, b *crdt.Bucket) {
-	if b != nil && n.caughtUp.Load() {
-		l.EndOverrides(key, b, l.Reading())
-	}
+// first use, as the override may have been renewed. Peers have to hear of what it forgives: their copies had other takes when they adapted them.
+func (n *Limiter) endOverrides(l *Limit, key string, b *crdt.Bucket) (forgave bool) {
+	return b != nil && n.caughtUp.Load() && l.EndOverrides(key, b, l.Reading())
 }
 
 // noticeExpiry adapts a token bucket to an override that has just ended. It must come before any refill, after which the bucket counts as

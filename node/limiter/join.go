@@ -180,8 +180,7 @@ func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 	if here.entry != nil {
 		mine = &here.Bucket
 	}
-	n.endOverrides(l, key, mine)
-	n.endOverrides(l, key, theirs)
+	forgaveMine, forgaveTheirs := n.endOverrides(l, key, mine), n.endOverrides(l, key, theirs)
 	var replace, lacks bool
 	unsure := !n.caughtUp.Load() || stored && mine == nil // of its plan, which may be in the next segment
 	if stored && mine != nil && mine.Mark < theirs.Mark {
@@ -214,6 +213,9 @@ func (n *Limiter) keep(l *Limit, in *crdt.Entry, stored bool) (id uint32, learnt
 		if here.MoveInto(here.room[:]); len(here.Slots()) > len(here.room) {
 			here.MoveInto(make([]crdt.Slot, len(here.Slots()))) // readAhead reuses the memory of theirs
 		}
+	}
+	if forgaveMine || forgaveTheirs {
+		here.touch(dirtyBucket)
 	}
 	if lacks && !stored {
 		n.echo(here)

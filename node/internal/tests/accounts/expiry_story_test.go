@@ -267,3 +267,17 @@ func TestALimitThatIsRemovedJustAfterAnOverrideComesBackWithoutDebt(t *testing.T
 		n.Want("GET /v1/buckets/burst/acme", `"used":(10|9\.9\d*),.*"debt":0,`)
 	})
 }
+
+// Usage from the first second after the expiry may count as that of the override. All nodes must come to the same result.
+func TestNodesAgreeOnUsageFromTheMomentOfAnExpiry(t *testing.T) {
+	harness.Story(t, 3, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		startTrial(nodes[0])
+		sleepUntil(40)
+		time.Sleep(300 * time.Millisecond)
+		nodes[1].OK("POST /v1/charge/burst/acme?cost=30")
+		sleepUntil(43)
+		for _, n := range nodes {
+			n.Want("GET /v1/buckets/burst/acme", `"used":(10|9\.9\d*),`)
+		}
+	})
+}
