@@ -39,7 +39,8 @@ func (b *Bucket) Retry() (at Instant, waiting bool) {
 	return Instant(s.P/2) * Instant(time.Millisecond), s.P%2 == 1
 }
 
-// NoteRetry records in the bucket of a lockout that a client was told at reading r to retry after a wait. The bucket does not expire before then.
+// NoteRetry records in the bucket of a lockout that a client was told at reading r to retry after a wait. The bucket does not expire before then,
+// which is the only effect on any other bucket.
 func (b *Bucket) NoteRetry(d *Definition, r Instant, wait time.Duration) {
 	b.Advance(d, r)
 	s, _ := b.Slot(retrySlot)

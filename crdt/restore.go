@@ -23,9 +23,12 @@ const (
 // maxAncestors is more than one because nodes that use a new bucket at the same moment disagree on who was first.
 const maxAncestors = 3
 
+// settledWithin is longer than any reservation can wait for its settlement.
+const settledWithin = 2 * time.Hour
+
 // IsNote reports whether a slot records something other than tokens.
 func (id SlotID) IsNote() bool {
-	return id == Erased || id == LastReset || id.isMarker() || id.Writer != 0 && toppedUpSerial <= id.Serial && id.Serial <= ancestorSerial
+	return id == Erased || id == LastReset || id == retrySlot || id.isMarker() || id.Writer != 0 && toppedUpSerial <= id.Serial && id.Serial <= ancestorSerial
 }
 
 // Restored returns the bucket that has to be joined with b to restore a backup that was made at a time. Both are of the same window of a quota.
@@ -62,8 +65,9 @@ func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
 		next.Join(&theirs)
 		used, toppedUp = min(used, next.taken()-b.taken()), 0
 	}
-	if at := backup.ResetAt(); len(b.slots) == 0 && at > next.ResetAt() { // the reservations that it has cleared are restored too
-		next.Raise(LastReset, at, at)
+	// The reservations that a reset has cleared are restored too, and must refund nothing.
+	if more := backup.ResetAt() - next.ResetAt(); more > 0 && (len(b.slots) == 0 || made.Sub(time.UnixMilli(backup.ResetAt())) < settledWithin) {
+		next.Raise(LastReset, more, more)
 	}
 	if len(b.slots) == 0 {
 		next.keepMarkers(backup)

@@ -27,6 +27,28 @@ func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 	record.asked += amount
 }
 
+// AdjustAside is Adjust for an estimate in a quota's bucket that a config edit has set aside, so that a revert brings back the settled usage.
+// window is the first generation of that bucket, and takenAt is as in Refunds. Peers learn of the change when the bucket comes back.
+func AdjustAside(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64) {
+	if window == 0 || tokens == 0 {
+		return
+	}
+	for policy := range crdt.Policy(crdt.Policies) {
+		a := n.aside.find(asideID{limit: e.Limit, key: e.Key, window: window, policy: policy})
+		if a == nil {
+			continue
+		}
+		if a.ResetAt() >= takenAt || holderOf(n.force.Load(), a) != nil { // the table has a later copy, which may have been reset
+			return
+		}
+		next, amount := *a, crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed)))*crdt.Token
+		next.Bucket = a.Clone()
+		next.Raise(n.table.slot(), int64(min(max(0, -amount), a.Used())), int64(max(0, amount)))
+		n.shelve(&next)
+		return
+	}
+}
+
 // TakeBack charges tokens that other nodes have refunded for the same reservation. How much of that their buckets were credited is not
 // replicated, so it assumes the same fraction as here. See crdt.Bucket.TakeBack.
 func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {

@@ -71,6 +71,9 @@ func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
 	return rates
 }
 
+// reservedAtMost is longer than any reservation stays open.
+const reservedAtMost = time.Hour + time.Minute
+
 // reset clears a bucket, and records when. It does that even if nothing is used, as an open reservation could still refund later usage.
 func (n *Limiter) reset(l *Limit, key string) {
 	now, reserved := n.ChangeTime().UnixMilli(), false
@@ -89,7 +92,9 @@ func (n *Limiter) reset(l *Limit, key string) {
 	if l, _ = b.of(l); !l.Stale(&b.Bucket) {
 		b.Reset(&l.Definition, l.Reading())
 		b.Discard() // a peer may have evicted an idle bucket, and the surplus would pay for its takes from a new one
-		b.NoteReset(now)
+		if b.NoteReset(now); reserved {
+			b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // or the bucket would expire with its record of the reset
+		}
 		b.touch(dirtyBucket)
 	}
 }

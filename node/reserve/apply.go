@@ -108,6 +108,8 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		excess := beyond(rec, net) - beyond(rec, net-more)
 		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.TakenAt()) {
 			r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
+		} else if r.WindowAt != nil {
+			limiter.AdjustAside(r.Takes, &rec.Estimate, r.WindowAt(rec.Limit, rec.TakenAt()), rec.TakenAt(), more-excess)
 		}
 		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)
 		return

@@ -147,6 +147,9 @@ type Config struct {
 	// with this start. EditedAt returns the time of the last change that may have. Both may be nil.
 	IsSetAside func(limit string, at int64, start time.Time) bool
 	EditedAt   func() int64
+
+	// WindowAt returns the first generation of the window in which a limit counted at such a time, or 0 if it was not a quota. It may be nil.
+	WindowAt func(limit string, at int64) uint32
 }
 
 // New makes an empty table.

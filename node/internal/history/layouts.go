@@ -68,15 +68,33 @@ func (h *History) IsSetAside(limit string, at int64, start time.Time) bool {
 	if now := layoutOf(d); was == now || was.Window == crdt.NoWindow || now.Window == crdt.NoWindow {
 		return was != now
 	}
-	window, zone := crdt.Interval{Window: was.Window}, h.zone(was.Zone)
-	if was.Window == crdt.Custom {
-		window = crdt.IntervalOf(was.Length)
+	return h.windowOf(was, at) != crdt.Generation(start) // as for buckets, only the minute counts
+}
+
+// WindowAt returns the first generation of the window in which a limit counted at a time in Unix milliseconds, or 0 if it was not a quota.
+func (h *History) WindowAt(limit string, at int64) uint32 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	was, changed := h.layoutAt(limit, at)
+	if !changed && h.current != nil {
+		if d := h.current.Find(limit); d != nil {
+			was = layoutOf(d)
+		}
 	}
-	if zone == nil {
-		return true
+	return h.windowOf(was, at)
+}
+
+// windowOf is WindowAt for a layout. It also returns 0 if the time zone is unknown. Caller holds mu.
+func (h *History) windowOf(l layout, at int64) uint32 {
+	window, zone := crdt.Interval{Window: l.Window}, h.zone(l.Zone)
+	if l.Window == crdt.Custom {
+		window = crdt.IntervalOf(l.Length)
+	}
+	if l.Window == crdt.NoWindow || zone == nil {
+		return 0
 	}
 	began, _ := window.Around(time.UnixMilli(at), zone)
-	return crdt.Generation(began) != crdt.Generation(start) // as for buckets, only the minute counts
+	return crdt.Generation(began)
 }
 
 // layoutAt returns the layout that a limit had at a time, if it may have changed since. Caller holds mu.

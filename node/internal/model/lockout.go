@@ -30,7 +30,9 @@ func (m *Model) Reset(r Request) {
 		m.clearParts(id)
 		for _, b := range m.buckets {
 			if b.anyRate() == id {
-				b.Used, b.Margin, b.credited = 0, 0, true
+				if b.Used, b.Margin, b.credited = 0, 0, true; !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
+					b.resetAt = m.Now
+				}
 			}
 		}
 	}

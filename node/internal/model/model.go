@@ -63,6 +63,9 @@ type Bucket struct {
 	written   bool  // something was taken or charged
 	credited  bool  // something was given back
 	mayReturn int64 // usage that was cleared during the current short window: see Disturb
+
+	chargedAt time.Time
+	resetAt   time.Time // a reset in a window without a charge leaves no record
 }
 
 // New returns a cluster in which nothing has been used.

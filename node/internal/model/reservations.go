@@ -164,9 +164,17 @@ func (m *Model) adjustPart(p Part, tokens int64) {
 	m.adjust(b, tokens)
 }
 
-// adjustPrevious is adjustPart for a part of the previous window. Earlier windows are not kept.
+// adjustPrevious is adjustPart for a part of the previous window, or of a window that is set aside. Other windows are not kept.
 func (m *Model) adjustPrevious(p Part, tokens int64) {
-	if l := m.Config.Limit(p.Bucket.Limit); !p.taken || !l.KeepsPrevious() || !l.shows(p.counted, m.Now) {
+	l, id := m.Config.Limit(p.Bucket.Limit), asideID{p.Bucket, p.counted}
+	if !p.taken {
+		return
+	}
+	if !l.KeepsPrevious() || !l.shows(p.counted, m.Now) {
+		if a, ok := m.aside[id]; ok && !p.counted.refills {
+			a.Used, a.settled = max(0, a.Used+tokens*Token), a.settled || tokens != 0
+			m.aside[id] = a
+		}
 		return
 	}
 	if b := m.bucketOf(p); b != nil {

@@ -3,6 +3,7 @@ package model
 import (
 	"slices"
 	"strings"
+	"time"
 )
 
 // Restore adds the quotas of another cluster's backup. earlier is the latest backup of that cluster that was restored before, or an empty Model;
@@ -16,6 +17,7 @@ func (m *Model) Restore(backup, earlier *Model) {
 		b := m.Lookup(*l, theirs.Keys)
 		b.Used, b.Previous = max(0, b.Used+theirs.Used-was.Used), max(0, b.Previous+theirs.Previous-was.Previous)
 		b.written = true
+		m.clearPartsBefore(b.BucketID, theirs.resetAt)
 		// The time of the other cluster's usage is only estimated on this one's clock, so it may seem to precede a recent erasure.
 		b.Unknown = b.Unknown || theirs.Unknown || m.WasErased(b)
 	}
@@ -26,9 +28,20 @@ func (m *Model) Restore(backup, earlier *Model) {
 	}
 }
 
+// clearPartsBefore records that another cluster has reset a key. That also ends the refunds of this cluster's earlier reservations.
+func (m *Model) clearPartsBefore(id BucketID, resetAt time.Time) {
+	for i, res := range m.Reservations {
+		parts := slices.Clone(res.Parts)
+		for j, p := range parts {
+			parts[j].cleared = p.cleared || p.Bucket == id && p.Made.Before(resetAt) && p.counted == m.Config.Limit(id.Limit).placeAt(resetAt)
+		}
+		m.Reservations[i].Parts = parts
+	}
+}
+
 // RestoreIntoEmpty records that a new cluster continues from a backup, which lacks the windows that are shorter than a minute.
-// Buckets beyond max_buckets may be dropped.
-func (m *Model) RestoreIntoEmpty() {
+// Buckets beyond max_buckets may be dropped. ofSeveral says that the backup is from one of several nodes.
+func (m *Model) RestoreIntoEmpty(ofSeveral bool) {
 	for i, res := range m.Reservations {
 		m.Reservations[i].Parts = m.withPresentAmounts(res)
 		if slices.ContainsFunc(res.Parts, m.isSetAside) { // the backup omits it
@@ -36,6 +49,10 @@ func (m *Model) RestoreIntoEmpty() {
 				m.Reservations[i].Parts[j].Erased, m.Reservations[i].Parts[j].taken = true, false
 			}
 		}
+	}
+	for id, a := range m.aside {
+		a.Unknown = a.Unknown || a.settled && ofSeveral
+		m.aside[id] = a
 	}
 	m.deferred = slices.Clone(m.deferred)
 	for i := range m.deferred {

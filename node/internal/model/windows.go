@@ -151,7 +151,9 @@ func (m *Model) Rejoin() { m.firstWrites = map[steps]time.Time{} }
 
 // noteWrite records that tokens were taken from a bucket, or given back if negative.
 func (m *Model) noteWrite(b *Bucket, tokens int64) {
-	b.written = true
+	if b.written = true; tokens > 0 {
+		b.chargedAt = m.Now
+	}
 	l := m.Config.Limit(b.Limit)
 	if m.firstWrites == nil || !l.Carries() || tokens <= 0 {
 		return

@@ -104,3 +104,25 @@ func TestRenamingAKeyLeavesNoDebtFromAPlanOrOverride(t *testing.T) {
 		}
 	})
 }
+
+func TestARevertBringsBackTheRefundsOfTheInterim(t *testing.T) {
+	for _, mistake := range []string{"capacity: 0, window: month", "capacity: 5, refill_rate: 1/d", lowercase} {
+		t.Run(mistake, func(t *testing.T) {
+			withEdits(t, prepaid, func(e *editor) {
+				e.idle(70 * day) // until then, the previous month has the generation of a lifetime
+				e.OK("POST /v1/topup/a/Ann?tokens=100", "POST /v1/take/a/Ann?cost=10")
+				cleared := e.idOf("POST /v1/reserve/a/Ann?cost=20&ttl=10m")
+				e.OK("POST /v1/reset/a/Ann", "POST /v1/take/a/Ann?cost=10")
+				time.Sleep(time.Second)
+				settled, late := e.idOf("POST /v1/reserve/a/Ann?cost=30&ttl=10m"), e.idOf("POST /v1/reserve/a/Ann?cost=20&ttl=30s")
+				e.idOf("POST /v1/reserve/a/Ann?cost=15&ttl=30s")
+				e.edit(mistake)
+				e.OK("POST /v1/settle/"+settled+"?used=5", "POST /v1/settle/"+cleared+"?used=0")
+				time.Sleep(35 * time.Second) // two expire
+				e.OK("POST /v1/settle/" + late + "?used=7")
+				e.edit(prepaid)
+				e.wantLeft("Ann", 100-10-5-7)
+			})
+		})
+	}
+}

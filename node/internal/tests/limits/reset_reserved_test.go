@@ -114,3 +114,15 @@ func TestReloadsAndResetsAtOneMomentKeepTheirOrder(t *testing.T) {
 		a.WantUsage("org=acme", 500, 0)
 	})
 }
+
+func TestAResetOutlastsTheTTLOfItsBucketWhileAReservationIsOpen(t *testing.T) {
+	withEdits(t, "capacity: 10, refill_rate: 10/m, ttl: 10s", func(e *editor) {
+		id := e.idOf("POST /v1/reserve/a/ann?cost=5&ttl=10m")
+		e.OK("POST /v1/reset/a/ann")
+		time.Sleep(30 * time.Second)
+		e.edit("capacity: 10, refill_rate: 10/h, ttl: 10s")
+		e.OK("POST /v1/take/a/ann?cost=8", "POST /v1/settle/"+id+"?used=0")
+		e.wantLeft("ann", 2)
+		e.Want("GET /v1/buckets/a/ann", `^[^?]*$`) // the notes are not among the slots
+	})
+}

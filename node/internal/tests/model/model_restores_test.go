@@ -56,7 +56,7 @@ func restoreIntoEmptyCluster(w *world, g *generator) {
 	w.model.StopAll()
 	w.check(w.cluster.found())
 	w.afterRestart()
-	w.model.RestoreIntoEmpty()
+	w.model.RestoreIntoEmpty(len(w.cluster.members) > 1)
 	for range 1 + g.IntN(2) {
 		w.restore(g, b)
 	}

@@ -166,3 +166,19 @@ func TestRestoreKeepsLiveLockouts(t *testing.T) {
 		}
 	})
 }
+
+func TestARestoredReservationRefundsNothingAfterItsReset(t *testing.T) {
+	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
+		a := nodes[0]
+		a.OK("POST /v1/take/api/ann?cost=7")
+		old.OK("POST /v1/reserve/api/ann?cost=200&ttl=20s", "POST /v1/reserve/api/bob?cost=200&ttl=20s")
+		restore(old.Do("GET /-/backup", ""), a)
+		for _, key := range []string{"ann", "bob"} {
+			old.OK("POST /v1/reset/api/"+key, "POST /v1/take/api/"+key+"?cost=250")
+		}
+		restore(old.Do("GET /-/backup", ""), a)
+		time.Sleep(30 * time.Second)
+		a.WantUsage("org=ann", 257, 0)
+		a.WantUsage("org=bob", 250, 0)
+	})
+}
