@@ -89,6 +89,8 @@ step 'race detector'
 packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/refill)$') # the tests of refill run all nodes on one goroutine
 # The model plays the features of these packages under the race detector, and the simulator's sample plays strict limits on several nodes.
 [[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/node/internal/tests/(accounts|keys|limits|persistence)$' <<<"$packages")
+# These are test tools, or their goroutines are in tests that -short skips. Each would take seconds to compile and link again.
+[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet|node/page|testnet/.*)$' <<<"$packages")
 # These slow tests only read the repository's files, or use one goroutine.
 sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces)$'
 race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages || status=1

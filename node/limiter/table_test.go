@@ -11,6 +11,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // The table against a map: inserts, removals and look-ups in any order.
@@ -93,14 +94,17 @@ func TestAMillionBucketsAreSmall(t *testing.T) {
 	runtime.KeepAlive(keys)
 }
 
-// Five million random keys, each emptied at once, against max_buckets of a million: memory stays
+// Five times as many random keys as max_buckets, each emptied at once: memory stays
 // bounded, keys already known keep their own buckets, and strangers share the overflow buckets.
 func TestAFloodOfEmptiedKeysSharesTheOverflowBuckets(t *testing.T) {
 	if testing.Short() {
-		t.Skip("short: five million keys")
+		t.Skip("short: a million keys")
 	}
-	const most = 1_000_000
-	n := quietNode(t, 100, "1/h", most)
+	most := 200_000
+	if seeds.Long() {
+		most = 1_000_000
+	}
+	n := quietNode(t, 100, "1/h", uint32(most))
 	for i := range 1000 {
 		n.Take("bench", fmt.Sprintf("established-%d", i), 10)
 	}
@@ -117,7 +121,7 @@ func TestAFloodOfEmptiedKeysSharesTheOverflowBuckets(t *testing.T) {
 	}
 	grown := heap() - before
 	t.Logf("%d strangers admitted, %d MiB", admitted, grown>>20)
-	if grown > most*220 {
+	if int(grown) > most*220 {
 		t.Errorf("memory grew by %d bytes", grown)
 	}
 	if admitted > most-1000+limit.OverflowBuckets {

@@ -22,7 +22,7 @@ func TestSimulation(t *testing.T) {
 		t.Parallel()
 		weather(t, 236, 3)
 	})
-	count := 16
+	count := 10
 	if seeds.Long() {
 		count = 40
 	}

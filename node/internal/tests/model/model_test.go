@@ -39,9 +39,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-func TestOneNodeMatchesModel(t *testing.T) { checkModel(t, 1, 100) }
+func TestOneNodeMatchesModel(t *testing.T) { checkModel(t, 1, 50) }
 
-func TestThreeNodesMatchModel(t *testing.T) { checkModel(t, 3, 20) }
+func TestThreeNodesMatchModel(t *testing.T) { checkModel(t, 3, 10) }
 
 const (
 	stepsPerHistory  = 100
@@ -51,7 +51,7 @@ const (
 // checkModel plays count seeds, or as many as OPENCLAW_MODEL_SEEDS says.
 func checkModel(t *testing.T, nodes, count int) {
 	if seeds.Long() {
-		count *= 2
+		count *= 4
 	}
 	if text := os.Getenv("OPENCLAW_MODEL_SEEDS"); text != "" {
 		var err error
