@@ -65,7 +65,8 @@ type Limit struct {
 type Counts struct {
 	Held     atomic.Int64  // buckets that this node has
 	Repeated atomic.Uint64 // takes that were refused as the one before (node/refusal)
-	_        [48]byte
+	forgiven atomic.Uint64 // see TakeForgiven
+	_        [40]byte
 }
 
 // Each name has several IDs. The buckets of a limit that refills have one for each policy: another policy means another refill clock, on which

@@ -281,3 +281,18 @@ func TestNodesAgreeOnUsageFromTheMomentOfAnExpiry(t *testing.T) {
 		}
 	})
 }
+
+// A restart can skip the reset of a short window. That must not bring back what the expiry of an override has canceled.
+func TestARestartMakesNoDebtOfAnEndedOverride(t *testing.T) {
+	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		sleepUntil(31)
+		n.OK(`PUT /-/plans/org=acme {"overrides":{"brief":`+trial+`}}`, "POST /v1/take/brief/acme?cost=15")
+		harness.RestartAfter(3*time.Second, n.Machine)
+		sleepUntil(85)
+		n.Want("GET /v1/buckets/brief/acme", `"used":0,`)
+		n.Restart()
+		time.Sleep(time.Second)
+		n.Want("GET /v1/buckets/brief/acme", `"debt":0,`)
+	})
+}
