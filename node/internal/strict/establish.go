@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -76,20 +75,10 @@ func (s *Service) establish(ctx context.Context) (why string) {
 	case len(unread) > 0:
 		return fmt.Sprintf("it has not read the store %s yet, which may have earlier usage; repair the store, or correct its settings and restart the node", strings.Join(unread, " and "))
 	case len(unanswered) > 0:
-		return fmt.Sprintf("it has no answer from %s, which may have earlier usage; %s", names(unanswered), startOrForget)
+		return fmt.Sprintf("it has no answer from %s, which may have earlier usage; %s", names(unanswered), s.startOrForget(unanswered))
 	}
 	s.update(func(e *election.Node) { e.SetEstablished(true) })
 	return ""
-}
-
-const startOrForget = "start the missing nodes, or remove those that are permanently gone with openclaw-edge forget (add --force if there is no majority without them)"
-
-func names(all []string) string {
-	const most = 10
-	if len(all) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(all[:most], ", "), len(all)-most)
-	}
-	return strings.Join(all, ", ")
 }
 
 // askMembers asks the members whether they are established. It returns those that have not answered as new, and a reachable one that is established.
@@ -150,26 +139,4 @@ func (s *Service) copyToEstablish(ctx context.Context, from gossip.Member) {
 	if len(s.copying) == 0 && s.route.Way != election.Direct && !s.election.Status().Failing {
 		s.startCopy(ctx, election.Member{ID: idOf(from.Node), Writer: from.Writer}, func(e *election.Node) { e.SetEstablished(true) })
 	}
-}
-
-// awaitedVoters says which voters a takeover needs although they are not members that have simply failed, or returns "".
-func (s *Service) awaitedVoters() string {
-	s.mu.Lock()
-	ids, met := s.election.Awaited(), len(s.election.Status().Unmerged) > 0
-	s.mu.Unlock()
-	var missing []string
-	for _, m := range s.Peers.View().Known {
-		if slices.Contains(ids, idOf(m.Node)) {
-			missing = append(missing, m.Node)
-		}
-	}
-	switch {
-	case met && len(missing) > 0:
-		return fmt.Sprintf("two clusters have met, and it needs the usage from %s; %s", names(missing), startOrForget)
-	case met:
-		return "two clusters have met, and their usage is being merged; if this lasts, " + startOrForget
-	case len(missing) > 0:
-		return fmt.Sprintf("several voters stopped together, and %s may have continued apart; %s", names(missing), startOrForget)
-	}
-	return ""
 }

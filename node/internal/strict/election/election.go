@@ -8,6 +8,7 @@
 //	history.go   telling the decisions of separate clusters apart
 //	watch.go     which peers a node exchanges statuses with
 //	takeover.go  replacing the coordinator
+//	missing.go   what a takeover waits for
 //	voters.go    changing the voters
 //	route.go     where a request goes, and when a decision is confirmed
 package election
@@ -177,6 +178,9 @@ func (n *Node) Accept(now time.Time, t Term) bool {
 func (n *Node) Leave() {
 	n.status.Leaving, n.status.StoppedAs, n.status.Serving, n.takeover = true, n.self.ID, false, nil
 }
+
+// Rejoin records that the cluster has continued without this node, which counts for nothing until it has copied again.
+func (n *Node) Rejoin() { n.status.Synced, n.status.Serving, n.takeover = Epoch{}, false, nil }
 
 // SetEstablished records whether this node may coordinate without having copied from a coordinator.
 func (n *Node) SetEstablished(established bool) { n.status.Established = established }

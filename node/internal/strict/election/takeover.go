@@ -42,7 +42,7 @@ func (n *Node) Copies() (all []Copy) {
 		switch s := n.reachable(m.ID); {
 		case s == nil:
 		case n.takeover != nil:
-			if n.takeover.copied[m.ID] == nil && n.isVoter(m) && (s.Term == own.Term || s.Failing) { // a failing disk cannot accept a term
+			if n.takeover.copied[m.ID] == nil && n.mayHaveVoted(m) && (s.Term == own.Term || s.Failing) { // a failing disk cannot accept a term
 				all = append(all, Copy{From: m, term: own.Term, status: *s})
 			}
 		case s.Term != own.Term || !s.Serving || !n.agrees(s) || s.Epoch.compare(own.Synced) <= 0:
@@ -67,8 +67,18 @@ func (n *Node) Copied(now time.Time, c Copy) {
 	n.Tick(now, n.cluster)
 }
 
-func (n *Node) isVoter(m Member) bool {
-	return m.Votes || slices.ContainsFunc(n.status.histories(), func(h History) bool { return slices.Contains(h.Voters, m.ID) })
+// mayHaveVoted tells whether a member may be a voter of the last term. Moving a vote does not move data, so a replaced member remains one
+// until a coordinator has removed it from its list.
+func (n *Node) mayHaveVoted(m Member) bool {
+	return m.Votes || slices.ContainsFunc(n.status.histories(), func(h History) bool {
+		return slices.Contains(h.Voters, m.ID) || m.Replaced && n.mayLackVoter(&h)
+	})
+}
+
+// mayLackVoter tells whether the last coordinator may have added a voter, decided with it alone, and then lost the record of both with its disk.
+func (n *Node) mayLackVoter(h *History) bool {
+	keptDisk := func(id ID) bool { s := n.statusOf(id); return s == nil || s.Enrolled }
+	return !keptDisk(h.Epoch.Term.Node) && !isMajority(h.Voters, keptDisk)
 }
 
 // isFit tells whether this node has the data, and reaches enough others to finish a takeover.
@@ -112,7 +122,7 @@ func (n *Node) losesVoters() bool {
 // hasEveryVoter goes by the cluster's members, so that it also holds after an operator has removed voters that are gone for good.
 func (n *Node) hasEveryVoter(has func(ID) bool) bool {
 	self, _ := n.member(n.self.ID)
-	return n.cluster.Majority && self.Votes && !slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return m.Votes && !has(m.ID) })
+	return n.cluster.Majority && self.Votes && !slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return !has(m.ID) && n.mayHaveVoted(m) })
 }
 
 // handOver makes a node with a failing disk give way to one that is fit. A result that is still on its way would be rejected under the next
@@ -176,7 +186,7 @@ func (n *Node) continueTakeover() {
 	t, s := n.takeover, &n.status
 	copied := func(id ID) *Status { return t.copied[id] }
 	fenced := func(id ID) bool { return copied(id) != nil && copied(id).Term == s.Term }
-	waiting := slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return n.isVoter(m) && n.reaches(m.ID) && copied(m.ID) == nil })
+	waiting := slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return n.mayHaveVoted(m) && n.reaches(m.ID) && copied(m.ID) == nil })
 	switch elapsed := n.now.Sub(t.began); {
 	case elapsed > giveUpAfter:
 		n.takeover, n.unfitTill, s.Fit = nil, n.now.Add(2*Silence), false

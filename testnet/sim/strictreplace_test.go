@@ -1,0 +1,83 @@
+package sim_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/testnet/sim"
+)
+
+// addApartFrom starts a new node that does not reach some others.
+func (c *strictCluster) addApartFrom(others ...*sim.Machine) *sim.Machine {
+	m := c.Add("r")
+	c.Cut([]*sim.Machine{m}, others)
+	c.start(m)
+	return m
+}
+
+// wantAdvice checks that a node names the command that ends its wait for strict limits.
+func (c *strictCluster) wantAdvice(m *sim.Machine, command string) {
+	c.t.Helper()
+	if got := m.Node.Cluster().StrictUnavailable; !strings.HasSuffix(got, "openclaw-edge "+command) {
+		c.t.Errorf("%s says %q; want the command %q", m.Name, got, command)
+	}
+}
+
+// replaceOnlyHolder lets holder and wiped allow an offer without lagging. Then wiped loses its disk, and a new node gets the vote of holder.
+func (c *strictCluster) replaceOnlyHolder(holder, wiped, lagging *sim.Machine) {
+	c.isolate(lagging)
+	c.sleep(2 * time.Second)
+	c.mustRedeem(holder, "ann")
+	c.isolate(holder)
+	c.kill(wiped)
+	c.wipe(wiped)
+	c.connect(wiped, lagging)
+	c.start(wiped)
+	c.sleep(8 * time.Second)
+	c.addApartFrom(holder)
+	c.keepTrying(lagging, "ann", 30*time.Second)
+	if slices.ContainsFunc(lagging.Node.Cluster().Members, func(m api.Member) bool { return m.Node == holder.Name && m.Voter }) {
+		c.t.Errorf("%s was not replaced", holder.Name)
+	}
+	c.wantAdvice(lagging, "forget "+holder.Name)
+}
+
+func TestAReplacedVoterWithTheOnlyCopyIsAwaited(t *testing.T) {
+	for first := range 3 { // the coordinator plays each role
+		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
+			all := c.roles()
+			lagging := all[(first+2)%3]
+			c.replaceOnlyHolder(all[first], all[(first+1)%3], lagging)
+			c.recover()
+			c.keepTrying(lagging, "ann", time.Millisecond)
+		})
+	}
+}
+
+func TestForgetEndsTheWaitForAReplacedVoter(t *testing.T) {
+	threeRoles(t, func(c *strictCluster, holder, wiped, lagging *sim.Machine) {
+		c.replaceOnlyHolder(holder, wiped, lagging)
+		c.kill(holder)
+		must(t, lagging.Node.Forget(holder.Name, false))
+		c.recover()
+	})
+}
+
+func TestAVoterWhoseDataWasPassedOnIsNotAwaited(t *testing.T) {
+	threeRoles(t, func(c *strictCluster, coordinator, successor, _ *sim.Machine) {
+		c.mustRedeem(coordinator, "ann")
+		c.kill(coordinator)
+		c.awaitReady(c.addApartFrom())
+		c.sleep(3 * time.Second)
+		all := c.endAll(c.kill, true)
+		c.wipe(successor)
+		for _, m := range all {
+			c.start(m)
+		}
+		c.recover()
+		c.keepTrying(successor, "ann", time.Millisecond)
+	})
+}
