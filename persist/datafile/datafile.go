@@ -67,7 +67,9 @@ func syncDir(dir string, sync func(*os.File) error) error {
 }
 
 // MakeDir creates a private directory in the data directory if it is missing, and syncs its name. It also recreates a deleted data directory.
-func MakeDir(dir string) error {
+func MakeDir(dir string) error { return makeDir(dir, (*os.File).Sync) }
+
+func makeDir(dir string, sync func(*os.File) error) error {
 	if _, err := os.Stat(dir); err == nil {
 		return nil
 	}
@@ -78,7 +80,11 @@ func MakeDir(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	return SyncDir(parent)
+	err := syncDir(parent, sync)
+	if err != nil {
+		os.Remove(dir) // otherwise the next call would assume that it is synced
+	}
+	return err
 }
 
 // Read returns the content of a file. Of one that is larger than limit, it returns limit+1 bytes.

@@ -69,3 +69,12 @@ func TestTheDirectoryIsSyncedAfterTheRename(t *testing.T) {
 		t.Errorf("got %v, want the error of the directory", err)
 	}
 }
+
+func TestMakeDirFailsUntilTheNameIsSynced(t *testing.T) {
+	dir, broken := filepath.Join(t.TempDir(), "journal"), errors.New("input/output error")
+	for i, want := range []error{broken, broken, nil} {
+		if err := makeDir(dir, func(*os.File) error { return want }); !errors.Is(err, want) {
+			t.Errorf("call %d: got %v, want %v", i, err, want)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/persist/datafile"
 )
 
 type backupCmd struct {
@@ -58,9 +59,8 @@ func (c *backupCmd) Run(s *session) error {
 	if err != nil {
 		return fmt.Errorf("%s was not written: %w", c.File, err)
 	}
-	if d, err := os.Open(dir); err == nil {
-		_ = d.Sync() // not every system can sync a directory
-		d.Close()
+	if err := datafile.SyncDir(dir); err != nil && !errors.Is(err, os.ErrPermission) { // a directory can be writable without being readable
+		return fmt.Errorf("%s may not survive a power failure: %w; check the disk and repeat the backup", c.File, err)
 	}
 	if s.json {
 		return json.NewEncoder(s.out).Encode(map[string]any{"file": c.File, "bytes": size})

@@ -55,6 +55,14 @@ func (p *Pending) Wait(ctx context.Context) error {
 
 func (s *stage) isHung() bool { return !s.began.IsZero() && time.Since(s.began) > s.hungAfter }
 
+// failure returns why the stage is failing, or nil.
+func (s *stage) failure() error {
+	if s.isHung() {
+		return errHung
+	}
+	return s.err
+}
+
 // enqueue adds entries to the next call of a stage. Caller holds mu.
 func (j *Journal) enqueue(s *stage, entries [][]byte) *Pending {
 	if s.isHung() { // which also bounds the queue
@@ -89,7 +97,7 @@ func (j *Journal) work(s *stage) {
 			j.log.Info("the journal can be written again")
 		}
 		j.mu.Lock()
-		if s.err = p.err; s == &j.writes && p.err == nil && j.syncDue == nil && j.closed == nil {
+		if s.err = p.err; s == &j.writes && j.syncDue == nil && j.closed == nil { // also after a failure, to close the file
 			j.syncDue = time.AfterFunc(syncAfter, func() { j.startSync() })
 		}
 		p.records = nil
@@ -98,12 +106,12 @@ func (j *Journal) work(s *stage) {
 	s.began = time.Time{}
 }
 
-// startWrite queues entries. They are synced soon after they are written.
+// startWrite queues entries. They are synced soon after they are written. It fails while syncs do, which bounds the records in memory.
 func (j *Journal) startWrite(entries ...[]byte) *Pending {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.closed != nil {
-		return failedWith(j.closed)
+	if err := cmp.Or(j.closed, j.syncs.failure()); err != nil {
+		return failedWith(err)
 	}
 	return j.enqueue(&j.writes, entries)
 }
@@ -119,10 +127,23 @@ func (j *Journal) startSync() *Pending {
 	return j.enqueue(&j.syncs, nil)
 }
 
+// retrySync queues a sync if the last one has failed.
+func (j *Journal) retrySync() *Pending {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.syncs.err == nil || j.closed != nil {
+		return nil
+	}
+	return j.enqueue(&j.syncs, nil)
+}
+
 // append returns once the entries are synced, or the disk counts as hung. Callers that arrive during a sync share the next one.
 func (j *Journal) append(entries ...[]byte) error {
 	ctx, cancel := context.WithTimeout(context.Background(), syncHungAfter)
 	defer cancel()
+	if err := j.retrySync().Wait(ctx); err != nil {
+		return err
+	}
 	if err := j.startWrite(entries...).Wait(ctx); err != nil {
 		return err
 	}
@@ -140,7 +161,11 @@ func (j *Journal) Err() error {
 	err := cmp.Or(j.closed, j.writes.err, j.syncs.err)
 	if err != nil && j.closed == nil && time.Since(j.probed) >= probeEvery {
 		j.probed = time.Now()
-		j.enqueue(&j.writes, nil)
+		if j.syncs.err != nil {
+			j.enqueue(&j.syncs, nil)
+		} else {
+			j.enqueue(&j.writes, nil)
+		}
 	}
 	return err
 }
@@ -155,8 +180,4 @@ func (j *Journal) Close() {
 	defer cancel()
 	_ = last.Wait(ctx) // work logs a failure
 	_ = j.startSync().Wait(ctx)
-	if j.files.TryLock() {
-		defer j.files.Unlock()
-		j.closeFile()
-	}
 }

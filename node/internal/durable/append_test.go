@@ -42,5 +42,6 @@ func TestAHungDiskFailsWritesAtOnceUntilItResponds(t *testing.T) {
 	_, err = io.ReadFull(reader, make([]byte, len(fileMagic)))
 	must(t, errors.Join(err, os.Remove(path)))
 	nodetest.Eventually(t, "the journal works again", func() bool { return j.Err() == nil })
+	_ = j.startSync().Wait(t.Context()) // a FIFO cannot be synced
 	must(t, j.append([]byte("kept")))
 }

@@ -37,6 +37,9 @@ type Journal struct {
 	log   *slog.Logger
 	large chan struct{}
 
+	syncFile func(*os.File) error // tests replace these two
+	syncDir  func(string) error
+
 	mu      sync.Mutex // guards the next group; never held during I/O
 	closed  error      // why nothing can be appended; nil: the journal is open
 	writes  stage
@@ -44,11 +47,10 @@ type Journal struct {
 	syncDue *time.Timer // nil: all that was written is synced, or about to be
 	probed  time.Time
 
-	files    sync.Mutex       // held while files are written or deleted, and guards the rest
-	current  uint64           // number of the file to append to
-	file     *os.File         // that file; nil: it is not open
-	info     fs.FileInfo      // identifies it
-	unsynced []string         // paths of files, and of the directory
+	files    sync.Mutex // held while files are written or deleted, and guards the rest
+	current  uint64     // number of the file to append to
+	file     *os.File   // that file, which the next sync closes; nil: it is not open
+	unsynced unsynced
 	sizes    map[uint64]int64 // of the files that a snapshot can make obsolete
 	limit    int64            // maxJournal, except in tests
 }
@@ -56,6 +58,7 @@ type Journal struct {
 // NewJournal returns a journal in a directory. Appends fail until it is opened.
 func NewJournal(dir string, log *slog.Logger) *Journal {
 	j := &Journal{dir: dir, log: log, large: make(chan struct{}, 1), closed: errClosed, sizes: map[uint64]int64{}, limit: maxJournal}
+	j.syncFile, j.syncDir = (*os.File).Sync, datafile.SyncDir
 	j.writes, j.syncs = stage{do: j.flush, hungAfter: writeHungAfter}, stage{do: j.syncFiles, hungAfter: syncHungAfter}
 	return j
 }
@@ -130,9 +133,6 @@ func (j *Journal) flush(records []byte) error {
 	if size > j.limit {
 		return errFull
 	}
-	if len(records) > 0 && j.file != nil && slices.Contains(j.unsynced, j.file.Name()) { // it has been opened or checked since the last sync
-		return j.write(records)
-	}
 	if err := j.openFile(); err != nil {
 		return err
 	}
@@ -142,100 +142,60 @@ func (j *Journal) flush(records []byte) error {
 	return j.write(records)
 }
 
-// openFile opens the current file, again if somebody has deleted it: it would still take writes.
-func (j *Journal) openFile() error {
-	path := j.path(j.current)
-	if j.file != nil {
-		if info, err := os.Stat(path); err == nil && os.SameFile(info, j.info) && info.Size() == j.sizes[j.current] {
-			return nil
-		}
-		j.closeFile()
-	}
+// create opens a file for appending. It creates the file and the directory if they are missing. Caller holds files.
+func (j *Journal) create(number uint64) (*os.File, error) {
 	if err := datafile.MakeDir(j.dir); err != nil {
-		return err
+		return nil, err
 	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	return os.OpenFile(j.path(number), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+}
+
+// openFile opens the current file. That happens again after each sync, which also replaces a file that somebody has deleted.
+func (j *Journal) openFile() error {
+	if j.file != nil {
+		return nil
+	}
+	f, err := j.create(j.current)
 	if err != nil {
 		return err
 	}
-	if j.info, err = f.Stat(); err != nil {
+	info, err := f.Stat()
+	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	j.file, j.sizes[j.current] = f, j.info.Size()
-	j.markUnsynced(j.dir)
+	j.file, j.sizes[j.current] = f, info.Size()
+	j.unsynced.files = append(j.unsynced.files, f)
+	j.unsynced.dir = j.unsynced.dir || info.Size() == 0
 	return nil
 }
 
-func (j *Journal) closeFile() {
-	if j.file != nil {
-		_ = j.file.Close() // a sync reports what can fail
-		j.file = nil
-	}
-}
-
-func (j *Journal) markUnsynced(path string) {
-	if !slices.Contains(j.unsynced, path) {
-		j.unsynced = append(j.unsynced, path)
-	}
-}
-
 func (j *Journal) write(records []byte) error {
-	size := j.sizes[j.current]
+	size, b := j.sizes[j.current], records
 	if size == 0 {
-		records = append([]byte(fileMagic), records...)
+		b = append([]byte(fileMagic), records...)
 	}
-	j.markUnsynced(j.file.Name())
-	_, err := j.file.Write(records)
+	_, err := j.file.Write(b)
 	if err != nil && j.file.Truncate(size) == nil {
 		return err
 	}
-	j.sizes[j.current] += int64(len(records))
+	j.sizes[j.current] += int64(len(b))
 	if err != nil {
 		j.nextFile() // nothing may follow a partial record
+		return err
 	}
-	return err
+	j.unsynced.records = append(j.unsynced.records, records...)
+	return nil
 }
 
 func (j *Journal) nextFile() {
-	j.closeFile()
+	j.file = nil
 	j.current++
 }
 
 // writeProbe writes a file that is no part of the journal, and deletes it.
 func (j *Journal) writeProbe() error {
 	path := filepath.Join(j.dir, "probe")
-	j.markUnsynced(j.dir)
 	return errors.Join(os.WriteFile(path, make([]byte, probeSize), 0o600), os.Remove(path))
-}
-
-// syncFiles syncs what has been written. Writes continue meanwhile.
-func (j *Journal) syncFiles([]byte) (err error) {
-	j.files.Lock()
-	paths := j.unsynced
-	j.unsynced = nil
-	j.files.Unlock()
-	for _, path := range paths {
-		if failed := j.sync(path); !errors.Is(failed, fs.ErrNotExist) { // a snapshot has replaced it
-			err = errors.Join(err, failed)
-		}
-	}
-	if err != nil {
-		j.files.Lock()
-		defer j.files.Unlock()
-		j.nextFile() // this one may have a hole now
-	}
-	return err
-}
-
-func (j *Journal) sync(path string) error {
-	if path == j.dir {
-		return datafile.SyncDir(path)
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // Large receives a value when the journal has grown so much that a snapshot should not wait for its turn.

@@ -1,0 +1,78 @@
+package durable
+
+import (
+	"errors"
+	"os"
+)
+
+// A sync that succeeds covers every record that was written before it began, even if earlier syncs failed. Repeating fsync would not achieve
+// that: the kernel reports an error once, and drops the pages. So records stay in memory until they are synced, and are copied to a new file
+// after a failure.
+
+// unsynced is what a power failure could lose.
+type unsynced struct {
+	records []byte
+	files   []*os.File // open since before the writes, as a descriptor that is opened later can miss their errors
+	dir     bool       // a file was created
+	dropped bool       // a sync has failed, so the files cannot be trusted with records
+}
+
+// syncFiles syncs what has been written. Writes continue meanwhile.
+func (j *Journal) syncFiles([]byte) (err error) {
+	j.files.Lock()
+	u := j.unsynced
+	j.unsynced, j.file = unsynced{}, nil
+	spare := j.current + 1
+	if u.dropped {
+		j.current = spare + 1 // a replay would stop at a hole in the current file
+	}
+	j.files.Unlock()
+
+	if u.dropped {
+		err = j.rewrite(spare, u.records)
+	} else {
+		err = j.sync(u.files, u.dir)
+	}
+	for _, f := range u.files {
+		_ = f.Close() // the sync reports what can fail
+	}
+	if err != nil {
+		j.files.Lock()
+		defer j.files.Unlock()
+		j.unsynced.records, j.unsynced.dropped = append(u.records, j.unsynced.records...), true
+	}
+	return err
+}
+
+func (j *Journal) sync(files []*os.File, dir bool) error {
+	for _, f := range files {
+		if err := j.syncFile(f); err != nil {
+			return err
+		}
+	}
+	if dir {
+		return j.syncDir(j.dir)
+	}
+	return nil
+}
+
+// rewrite saves records in a new file and syncs it. A failed attempt leaves no file.
+func (j *Journal) rewrite(number uint64, records []byte) error {
+	j.files.Lock()
+	f, err := j.create(number)
+	j.files.Unlock()
+	if err != nil {
+		return err
+	}
+	size, err := f.Write(append([]byte(fileMagic), records...))
+	if err == nil {
+		err = j.sync([]*os.File{f}, true)
+	}
+	if err = errors.Join(err, f.Close()); err != nil && os.Remove(f.Name()) == nil {
+		return err
+	}
+	j.files.Lock()
+	defer j.files.Unlock()
+	j.sizes[number] = int64(size)
+	return err
+}
