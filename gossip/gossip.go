@@ -134,10 +134,19 @@ func (g *Gossip) View() *View { return g.view.Load() }
 // Forget removes another node from the cluster for good, even if it is alive: its caller has to know that this is wise. Only a non-voter
 // joins again by itself. Forget fails for unknown nodes (ErrUnknown), and if Run does not run.
 func (g *Gossip) Forget(node string) error {
+	return g.changeRoster(func(n *protocol.Node, now time.Time) error { return n.Forget(now, node) })
+}
+
+// Evict is like Forget, but the member keeps its data and joins again if it returns: see Config.Rejoin. To older releases it is the same as Forget.
+func (g *Gossip) Evict(node string, absentSince time.Time) error {
+	return g.changeRoster(func(n *protocol.Node, now time.Time) error { return n.Evict(now, node, absentSince) })
+}
+
+func (g *Gossip) changeRoster(change func(*protocol.Node, time.Time) error) error {
 	err := errNotRunning
 	if r := g.runner.Load(); r != nil {
 		r.step(func(n *protocol.Node, now time.Time) {
-			err = n.Forget(now, node)
+			err = change(n, now)
 			r.publish(n)
 		})
 	}

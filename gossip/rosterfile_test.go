@@ -13,7 +13,7 @@ import (
 // An operator may open the file and save it. If that counted as damage, the node would not know its cluster any more.
 func TestARosterFileSavedByAnEditorIsRead(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "roster")
-	if err := saveRoster(file, "openclaw", []protocol.Entry{{Node: "edge-1"}, {Node: "edge-2"}}); err != nil {
+	if err := saveRoster(file, "openclaw", savedRoster{entries: []protocol.Entry{{Node: "edge-1"}, {Node: "edge-2"}}}); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(file)
@@ -23,18 +23,18 @@ func TestARosterFileSavedByAnEditorIsRead(t *testing.T) {
 	if err := os.WriteFile(file, append([]byte("\ufeff"), bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if es, err := loadRoster(file, "openclaw"); err != nil || len(es) != 2 {
-		t.Errorf("%v %v", es, err)
+	if saved, err := loadRoster(file, "openclaw"); err != nil || len(saved.entries) != 2 {
+		t.Errorf("%v %v", saved, err)
 	}
 }
 
 func FuzzDecodeRoster(f *testing.F) {
 	f.Add([]byte(`{"format":1,"cluster":"c","sum":0,"entries":[]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		es, err := decodeRoster(b, "c")
+		saved, err := decodeRoster(b, "c")
 		if err != nil {
 			return
 		}
-		protocol.New(protocol.Config{Announced: func(protocol.Entry) int { return 0 }}, time.Now(), es)
+		protocol.New(protocol.Config{Announced: func(protocol.Entry) int { return 0 }}, time.Now(), saved.entries)
 	})
 }

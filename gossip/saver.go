@@ -1,9 +1,8 @@
 package gossip
 
 import (
+	"slices"
 	"time"
-
-	"github.com/openclaw/edge/gossip/protocol"
 )
 
 const (
@@ -32,7 +31,7 @@ func (r *runner) startSaver() (stop func()) {
 func (r *runner) keepFiles(stopping <-chan struct{}) {
 	cfg := &r.g.cfg
 	var retry <-chan time.Time // nil: the last writes succeeded
-	var roster []protocol.Entry
+	var roster *savedRoster
 	for last := false; !last; {
 		changed := r.changed
 		if retry != nil {
@@ -45,13 +44,18 @@ func (r *runner) keepFiles(stopping <-chan struct{}) {
 			last = true
 		}
 		r.mu.Lock()
-		if r.unsaved != nil {
-			roster, r.unsaved = r.unsaved, nil
+		if r.unsaved {
+			roster, r.unsaved = &savedRoster{entries: r.roster}, false
+			for _, e := range r.roster {
+				if e.Writer == cfg.Writer || slices.Contains(r.earlierRuns, e.Writer) {
+					roster.runs = append(roster.runs, e.Writer)
+				}
+			}
 		}
 		r.mu.Unlock()
 		var err error
 		if roster != nil {
-			err = saveRoster(cfg.RosterFile, cfg.Cluster, roster)
+			err = saveRoster(cfg.RosterFile, cfg.Cluster, *roster)
 		}
 		if err == nil {
 			roster, err = nil, r.versions.save(cfg.versionsFile(), r.g.View().Known)

@@ -127,6 +127,7 @@ func (n *Node) newGossip(state *replica.Replica, handlers map[gossip.Method]goss
 		Protocol: gossip.Protocol{
 			Cluster: cfg.Cluster, Node: cfg.Node, Region: cfg.Region, Writer: uint64(n.writer),
 			RoundRegion: cfg.RoundRegion, RoundWAN: cfg.RoundWAN, Lease: cfg.Lease, MaxSilence: n.refill.MaxExtrapolation, WallAhead: cfg.WallAhead, State: state,
+			Rejoin: n.rejoin,
 		},
 		Bind: cfg.Gossip, Advertise: cfg.Advertise, Seeds: cfg.Join, Keys: cfg.GossipKeys, Encryption: cfg.GossipEncryption,
 		RosterFile: cfg.DataFile("roster"), Transport: transport, Logger: n.log, Handlers: handlers,

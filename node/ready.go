@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
@@ -48,6 +49,28 @@ func (n *Node) State() (api.State, string) {
 
 // starting tells whether the node runs, and has not caught up yet.
 func (n *Node) starting() bool { return n.gossip.Addr() != "" && !n.CaughtUp() }
+
+// majorityLog is the state of logNoMajority.
+type majorityLog struct {
+	next time.Time // of the next check
+	said string    // "": the node has had a majority since
+}
+
+// logNoMajority logs what /readyz says once the majority has been missing for a lease, and whenever that text changes.
+func (n *Node) logNoMajority(now time.Time) {
+	l := &n.majorityLog
+	if !n.lacksMajority() {
+		*l = majorityLog{next: now.Add(n.cfg.Lease)}
+	}
+	if now.Before(l.next) {
+		return
+	}
+	l.next = now.Add(n.cfg.Lease)
+	if state, why := n.State(); state == api.NoMajority && why != l.said {
+		l.said = why
+		n.log.Warn(why)
+	}
+}
 
 // noMajority says which members are missing, and what to do. otherKey has the nodes that send with another gossip key.
 func noMajority(v *gossip.View, a *refill.Authority, otherKey []string) string {

@@ -97,6 +97,7 @@ func (n *Node) tick(now time.Time) {
 		n.keeper.Load().begin()
 	}
 	n.followVoteWait(now)
+	n.logNoMajority(now)
 	n.forgetSilent(now, v)
 	n.followVotes(v, before)
 	n.saveSoon()

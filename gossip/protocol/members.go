@@ -30,6 +30,12 @@ func (n *Node) merge(es []Entry) {
 		return
 	}
 	me := n.roster[n.cfg.Node]
+	if me.isEvicted() {
+		if n.left = !n.leaveAt.IsZero(); !n.left { // otherwise the next run joins again
+			n.Join(n.now)
+		}
+		return
+	}
 	if me.State == Forgotten {
 		n.err = ErrForgotten
 		return
@@ -55,7 +61,9 @@ func (n *Node) updatePeers() {
 		}
 		p := old[e.Node]
 		if p == nil || p.Writer != e.Writer {
+			syncDue := p != nil && p.syncDue
 			p = n.newPeer(e)
+			p.syncDue = syncDue
 		}
 		p.Entry, p.index = e, i
 		n.byName[e.Node] = p
@@ -92,7 +100,11 @@ func (n *Node) queueForNewPeer(p *peer, others map[string]*peer) {
 func (n *Node) Join(now time.Time) {
 	n.now = now
 	me := n.roster[n.cfg.Node]
-	if me.State == Forgotten && n.restarted && n.phase == Joining {
+	forgotten := me.State == Forgotten && n.restarted && n.phase == Joining
+	if me.isEvicted() {
+		forgotten = !n.acceptEviction(me)
+	}
+	if forgotten {
 		n.err = ErrForgotten
 		return
 	}
@@ -103,13 +115,15 @@ func (n *Node) Join(now time.Time) {
 	n.merge([]Entry{{Node: n.cfg.Node, Region: n.cfg.Region, Addr: n.cfg.Addr, Writer: n.cfg.Writer, Counter: n.roster.next(), State: Joined}})
 }
 
-// Forget removes another node from the cluster. A non-voter may return.
+// Forget removes another node from the cluster, also one that was only evicted so far. A non-voter may return.
 func (n *Node) Forget(now time.Time, node string) error {
 	n.now = now
 	e, known := n.roster[node]
 	switch {
 	case node == n.cfg.Node:
 		return errors.New("gossip: a node cannot remove itself; stop it, and it leaves the cluster")
+	case e.isEvicted():
+		e.Region = ""
 	case !known || e.State == Forgotten || e.State == Left && isNonVoter(e.Node, e.Writer):
 		return fmt.Errorf("%w: %q", ErrUnknown, node)
 	}
@@ -123,7 +137,7 @@ func (n *Node) Forget(now time.Time, node string) error {
 
 // MergeRoster takes in a roster that came outside of frames, by a stream that anybody can open if there are no keys. A restarted node becomes
 // a member this way. A node that has joined takes only joined entries from it. It learns from the frames of members which nodes left or were
-// forgotten.
+// forgotten. Only a node that is evicted itself takes the whole roster, so that those evicted with it cannot give it back its vote.
 func (n *Node) MergeRoster(now time.Time, b []byte) {
 	n.now = now
 	r := reader{b: b}
@@ -134,6 +148,8 @@ func (n *Node) MergeRoster(now time.Time, b []byte) {
 	}
 	if n.phase != Joining {
 		n.undoMutualForget(es)
+	}
+	if n.phase != Joining && !n.evictsUs(es) {
 		for i, e := range es {
 			if e.Node == n.cfg.Node && e.Writer != n.cfg.Writer && e.State != Joined && e.compare(n.roster[e.Node]) > 0 {
 				es[i].State, es[i].Counter = Joined, e.Counter+1 // an earlier run of this node has left: its entry becomes a rival, and Join takes the name back
@@ -152,7 +168,8 @@ func (n *Node) undoMutualForget(es []Entry) {
 		ours := n.roster[e.Node]
 		if e.Writer == ours.Writer {
 			forgotByThem = forgotByThem || e.Writer == n.cfg.Writer && e.State == Forgotten
-			forgotByUs = forgotByUs || e.State == Joined && ours.State == Forgotten
+			rejoined := ours.isEvicted() && e.compare(ours) > 0
+			forgotByUs = forgotByUs || e.State == Joined && ours.State == Forgotten && !rejoined
 		}
 	}
 	if !forgotByThem || !forgotByUs {
@@ -161,7 +178,7 @@ func (n *Node) undoMutualForget(es []Entry) {
 	for i, e := range es {
 		ours, p := n.roster[e.Node], n.byName[e.Node]
 		if e.State == Forgotten && e.Writer == ours.Writer && (e.Writer == n.cfg.Writer || p != nil && !n.silent(p)) {
-			es[i].State, es[i].Counter = Joined, max(e.Counter, ours.Counter)+1
+			es[i].State, es[i].Counter, es[i].Region = Joined, max(e.Counter, ours.Counter)+1, ours.Region
 		}
 	}
 	n.log(slog.LevelWarn, "cluster merged again after both sides of a partition had removed each other")

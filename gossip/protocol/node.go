@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Config describes a node. All fields but MaxSilence and WallAhead are required.
+// Config describes a node. All fields but MaxSilence, WallAhead and Rejoin are required.
 type Config struct {
 	Cluster      string // nodes of different clusters ignore each other
 	Node, Region string // at most MaxName bytes each. The name of a node stays the same when it restarts
@@ -20,6 +20,10 @@ type Config struct {
 	WallAhead   time.Duration // in tests: how far its wall clock is ahead of the times that it is given
 
 	State State
+
+	// Rejoin is called when this node learns that it was evicted, before it joins again. absentSince is zero if it is not known. If Rejoin returns
+	// false, the node ends with ErrForgotten instead. It must not block or call this node.
+	Rejoin func(absentSince time.Time) bool
 
 	// Package gossip knows these once it listens.
 	Addr      string          // IP:port at which peers reach it
@@ -41,6 +45,8 @@ type Node struct {
 	memberHash  uint64 // of the joined entries
 	rosterBytes []byte // as sent to peers
 	restarted   bool   // there was a saved roster
+	wasListed   bool   // it had this node as a member, or as one that had left
+	rejoins     int    // see View
 	founded     bool
 	contacted   bool      // frames arrived while the roster was empty
 	removalSent time.Time // see sendRemoval
@@ -77,6 +83,8 @@ func New(cfg Config, now time.Time, saved []Entry) *Node {
 	}
 	n.restarted = len(saved) > 0
 	n.merge(saved)
+	me, known := n.roster[cfg.Node]
+	n.wasListed = known && me.State != Forgotten
 	n.scheduleAudit()
 	return n
 }

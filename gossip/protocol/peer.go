@@ -33,6 +33,7 @@ type peer struct {
 	syncing      bool           // it asks us for everything
 	syncID       uint64         // of its newest sync request; 0: it never made one
 	syncSince    time.Time      // when it made that request
+	syncDue      bool           // see syncFromAll
 	missedSync   bool           // we did not hear it when our sync ended, nor since
 	refusedItems bool           // since our last audit it sent items that we could not take yet
 

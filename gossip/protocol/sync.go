@@ -40,8 +40,8 @@ func founderOf(writer uint64) founders {
 	return 1<<(writer%64) | 1<<(writer>>6%64) | 1<<(writer>>12%64)
 }
 
-// hasMore reports whether p has the state of a cluster that this node lacks.
-func (n *Node) hasMore(p *peer) bool { return p.founders&^n.sync.founders != 0 }
+// hasMore reports whether p has the state of a cluster that this node lacks, or may have changes that it missed.
+func (n *Node) hasMore(p *peer) bool { return p.syncDue || p.founders&^n.sync.founders != 0 }
 
 // noteHeard brings the next audit forward if p was out of reach during this node's sync, and for longer than it takes to meet a peer.
 func (n *Node) noteHeard(p *peer) {
@@ -140,6 +140,7 @@ func (n *Node) syncDone(p *peer, id uint64) {
 	}
 	s := &n.sync
 	p.syncRequest, s.needed, s.rejoined, s.peer, s.founders = 0, false, false, nil, s.founders|s.offered
+	p.syncDue = false
 	for _, q := range n.peers {
 		q.missedSync = !n.hearsNow(q)
 	}

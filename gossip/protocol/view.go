@@ -23,6 +23,7 @@ type View struct {
 	Phase     Phase
 	Founded   bool   // this node founded the cluster, alone
 	Contacted bool   // members sent frames before this node knew any: so there is a cluster
+	Rejoins   int    // how often this run has joined again after an eviction
 	PhaseNote string // why the phase is what it is, for humans
 }
 
@@ -44,7 +45,7 @@ type Member struct {
 // View returns what this node knows as of its last call.
 func (n *Node) View() *View {
 	v := &View{At: n.now, Self: n.cfg.Node, Roster: n.memberHash, Phase: n.phase, Founded: n.founded, Contacted: n.contacted, PhaseNote: n.phaseNote,
-		Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
+		Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
 	for _, e := range n.entries {
 		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State, NonVoter: isNonVoter(e.Node, e.Writer)}
 		if p := n.byName[e.Node]; p != nil {

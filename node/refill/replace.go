@@ -248,16 +248,22 @@ func (a *Authority) ReachesAll(v *gossip.View) bool {
 }
 
 // Surplus returns the replaced, absent member that started first if too many are listed, or else "".
-func (a *Authority) Surplus() string {
+func (a *Authority) Surplus() string { return a.SurplusExcept(func(string) bool { return false }) }
+
+// SurplusExcept is like Surplus, but skips the members that are needed.
+func (a *Authority) SurplusExcept(needed func(node string) bool) string {
 	replaced := a.absent.without(&a.nonVoters)
 	if !a.Majority || replaced.len() <= max(minKept, a.votes.len()) {
 		return ""
 	}
 	var absent []gossip.Member
 	for i, m := range a.view.Members {
-		if replaced.Has(i) {
+		if replaced.Has(i) && !needed(m.Node) {
 			absent = append(absent, m)
 		}
+	}
+	if len(absent) == 0 {
+		return ""
 	}
 	return slices.MinFunc(absent, func(x, y gossip.Member) int { return cmp.Compare(x.Counter, y.Counter) }).Node
 }

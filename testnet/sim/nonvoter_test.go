@@ -54,13 +54,16 @@ func playFleet(t *testing.T, voters int, story func(f *fleet)) {
 	f := &fleet{noVote: map[string]bool{}, ahead: map[string]time.Duration{}}
 	tune := func(c *config.Config) error {
 		c.Tick, c.NoVote, c.WallAhead = 50*time.Millisecond, f.noVote[c.Node], f.ahead[c.Node]
+		if join, own := f.joins[c.Node]; own {
+			c.Join = join
+		}
 		if !c.NoVote {
 			c.Logger = slog.New(slog.NewTextHandler(&f.warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		}
 		return nil
 	}
 	play(t, sim.Config{Limits: file.Limits, Tune: tune}, func(t *testing.T, c *sim.Cluster) {
-		f.strictCluster = &strictCluster{Cluster: c, t: t, grants: map[strictBucket][]*grant{}}
+		f.strictCluster = &strictCluster{Cluster: c, t: t, joins: map[string][]string{}, grants: map[strictBucket][]*grant{}}
 		defer f.clients.Wait()
 		for range voters {
 			c.Add("r")

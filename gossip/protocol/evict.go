@@ -1,0 +1,88 @@
+package protocol
+
+import (
+	"fmt"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// An evicted member was removed automatically, not by an operator. If it returns, it joins again with its data and without its vote.
+//
+// Its entry has the state Forgotten, and "evicted UNIX_SECONDS" as its region, which is not a valid region name. Older releases reject a roster
+// with a new state or field, and the entry can outlast a rollback. They pass this one on unchanged, and treat the member as forgotten.
+const evictedPrefix = "evicted "
+
+// evictionLead is how far the counter of an eviction is above all others. The member may restart behind a partition, which raises its own
+// counter. If that entry won, the member would return with its old vote.
+const evictionLead = 1 << 10
+
+// evicted reports whether e is an eviction, and since when the member has been absent, if the entry says so.
+func (e Entry) evicted() (since time.Time, ok bool) {
+	text, marked := strings.CutPrefix(e.Region, evictedPrefix)
+	if e.State != Forgotten || !marked {
+		return time.Time{}, false
+	}
+	if seconds, err := strconv.ParseUint(text, 10, 40); err == nil && seconds > 0 {
+		since = time.Unix(int64(seconds), 0)
+	}
+	return since, true
+}
+
+func (e Entry) isEvicted() bool {
+	_, ok := e.evicted()
+	return ok
+}
+
+// Evict removes another member, which keeps its data and may join again. Its Config.Rejoin then gets absentSince, which may be zero.
+func (n *Node) Evict(now time.Time, node string, absentSince time.Time) error {
+	n.now = now
+	p := n.byName[node]
+	if p == nil {
+		return fmt.Errorf("%w: %q", ErrUnknown, node)
+	}
+	e, next := p.Entry, n.roster.next()
+	e.State, e.Counter = Forgotten, max(next, next+evictionLead)
+	e.Region = evictedPrefix + strconv.FormatInt(max(0, absentSince.Unix()), 10)
+	n.merge([]Entry{e})
+	return nil
+}
+
+// evictsUs reports whether a roster has a new eviction of this node. It does not count if an operator has forgotten members of that roster here.
+func (n *Node) evictsUs(es []Entry) (evicted bool) {
+	for _, e := range es {
+		ours := n.roster[e.Node]
+		if e.State == Joined && ours.State == Forgotten && !ours.isEvicted() && ours.compare(e) > 0 {
+			return false
+		}
+		evicted = evicted || e.Node == n.cfg.Node && e.isEvicted() && e.compare(ours) > 0
+	}
+	return evicted
+}
+
+// acceptEviction prepares this node to join again after the eviction e, and reports whether it may.
+func (n *Node) acceptEviction(e Entry) bool {
+	since, _ := e.evicted()
+	if e.Writer != n.cfg.Writer && !n.wasListed { // the entry is about another data directory
+		if n.phase == Joining {
+			return true
+		}
+		since = time.Time{}
+	}
+	if n.cfg.Rejoin != nil && !n.cfg.Rejoin(since) {
+		return false
+	}
+	n.log(slog.LevelWarn, "joining again with all data: the cluster removed this node while it was unreachable")
+	n.rejoins++
+	n.syncFromAll()
+	return true
+}
+
+// syncFromAll fetches the state of each peer that may vote, one at a time. Peers drop their queues for an evicted member, and any single one
+// may have been cut off together with it.
+func (n *Node) syncFromAll() {
+	for _, p := range n.peers {
+		p.syncDue = p.mayVote()
+	}
+}

@@ -1,0 +1,77 @@
+package protocol
+
+import (
+	"testing"
+	"time"
+)
+
+// Older releases accept no state above Forgotten, and no longer region.
+func FuzzEviction(f *testing.F) {
+	f.Add("evicted 1767225600", int64(1767225600))
+	f.Add("evicted -1", time.Time{}.Unix())
+	f.Fuzz(func(t *testing.T, region string, seconds int64) {
+		e := Entry{Node: "b", Region: region[:min(len(region), MaxName)], Addr: "10.0.0.2:7946", Writer: 2, Counter: 1}
+		if since, _ := (Entry{Region: region, State: Forgotten}).evicted(); e.isEvicted() || since.Before(time.Time{}) {
+			t.Errorf("%q is read as an eviction since %v", region, since)
+		}
+		n := New(Config{Node: "a", Announced: func(Entry) int { return Version }}, epoch, []Entry{e})
+		seconds %= 1 << 40
+		err := n.Evict(epoch, "b", time.Unix(seconds, 0))
+		e = n.roster["b"]
+		since, ok := e.evicted()
+		if err != nil || !ok || !e.Valid() || e.State != Forgotten || since.IsZero() != (seconds <= 0) || seconds > 0 && since.Unix() != seconds {
+			t.Errorf("an eviction since %d is %+v, %v", seconds, e, err)
+		}
+	})
+}
+
+func TestSidesThatEvictedEachOtherMerge(t *testing.T) {
+	c := newCluster(t, 1)
+	nodes := c.grow(2)
+	for i, n := range nodes {
+		if err := n.Evict(c.now, nodes[1-i].name, c.now); err != nil {
+			t.Fatal(err)
+		}
+	}
+	nodes[0].exchange()
+	nodes[0].exchange()
+	c.agree(2)
+	for _, m := range nodes[0].View().Members {
+		if m.Region != "here" {
+			t.Errorf("%s is in the region %q", m.Node, m.Region)
+		}
+	}
+}
+
+// b has missed that c joined again. That must not look like two sides that removed each other.
+func TestAMissedRejoinDoesNotUndoAnEviction(t *testing.T) {
+	c := newCluster(t, 1)
+	nodes := c.grow(3)
+	a, b := nodes[0], nodes[1]
+	for _, n := range nodes[:2] {
+		n.Evict(c.now, "c", c.now)
+	}
+	nodes[2].MergeRoster(c.now, a.Roster())
+	a.MergeRoster(c.now, nodes[2].Roster())
+	a.Evict(c.now, "b", c.now)
+	if b.MergeRoster(c.now, a.Roster()); b.View().Rejoins != 1 {
+		t.Error("b returns with its vote")
+	}
+}
+
+// An operator has made b the cluster, and b has restarted since. An old machine must not make it give up its data.
+func TestAForgottenNodeEvictsNobody(t *testing.T) {
+	c := newCluster(t, 1)
+	nodes := c.grow(2)
+	a, b := nodes[0], nodes[1]
+	a.Evict(c.now, "b", c.now)
+	b.Forget(c.now, "a")
+	cfg := b.cfg
+	cfg.Writer, cfg.Rejoin = cfg.Writer+1, func(time.Time) bool { return false }
+	restarted := New(cfg, c.now, b.entries)
+	restarted.Join(c.now)
+	restarted.MergeRoster(c.now, a.Roster())
+	if done, err := restarted.Done(); done {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,37 @@
+package node
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/ledger"
+)
+
+// evictsSince is the gossip version from which a member that was removed automatically keeps its data.
+const evictsSince = 5
+
+// evict removes an unreachable member so that it can return with its data. While an older release is running, it forgets the member instead.
+func (n *Node) evict(v *gossip.View, node string) error {
+	a, absentSince := n.refill.State.Load(), n.Now()
+	for _, m := range v.Members {
+		if m.Node == node {
+			absentSince = absentSince.Add(-n.silent[m.Writer])
+		} else if m.Version < evictsSince && a.HasLinkTo(m.Node) && n.gossip.VersionKnown(m) {
+			return n.gossip.Forget(node)
+		}
+	}
+	return n.gossip.Evict(node, absentSince)
+}
+
+// rejoin is gossip.Config.Rejoin. Data that is older than the cluster's memory of erasures must not return.
+func (n *Node) rejoin(absentSince time.Time) bool {
+	if own := n.inMajorityAt.Load(); own > 0 && own < absentSince.UnixMilli() { // the peer counted only since its own start
+		absentSince = time.UnixMilli(own)
+	}
+	if !absentSince.IsZero() && n.wallNow().Sub(absentSince) >= ledger.TombstoneTTL {
+		n.log.Error("this node was absent for longer than erasures are remembered, so it cannot rejoin with its data", "since", absentSince)
+		return false
+	}
+	n.strict.Rejoin()
+	return true
+}
