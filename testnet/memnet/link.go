@@ -16,6 +16,8 @@ type Link struct {
 	Duplicate float64
 	// Reorder is the share of packets held back by another Delay + Jitter + 10 ms, so that later ones overtake.
 	Reorder float64
+	// SlowStart makes each stream send ten packets in its first round trip, and twice as many in each further one, as TCP does.
+	SlowStart bool
 }
 
 // reorderAtLeast is what a reordered packet waits on top, on links without delay.

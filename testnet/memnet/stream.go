@@ -45,8 +45,29 @@ type half struct {
 	arrived []byte  // arrived, not read
 	unread  int     // bytes in queue and arrived
 	ended   bool    // the FIN arrived
+	flight  flight
 	stalled time.Duration
 	waiting bool // since stalled, for a cut to heal
+}
+
+// initialWindow is Linux's first congestion window, in bytes.
+const initialWindow = 10 * 1448
+
+// flight is the bytes that a stream sends in one round trip.
+type flight struct {
+	at         time.Duration
+	size, sent int
+}
+
+// wait returns how long the last of so many more bytes waits for the congestion window.
+func (f *flight) wait(now time.Duration, bytes int, roundTrip time.Duration) time.Duration {
+	if f.size == 0 || now >= f.at+roundTrip {
+		*f = flight{at: now, size: max(f.size, initialWindow)}
+	}
+	for f.sent += bytes; f.sent > f.size; {
+		*f = flight{at: f.at + roundTrip, size: min(2*f.size, window), sent: f.sent - f.size}
+	}
+	return max(0, f.at-now)
 }
 
 // chunk is a part of a stream under way; fin stands behind the last.
@@ -79,6 +100,9 @@ func (h *half) put(c chunk) {
 	for tries := 0; fate.lost && tries < lossRetries; tries++ {
 		fate = link.draw(h.lane.streams)
 		delay += stallAgain + 2*link.Delay
+	}
+	if link.SlowStart {
+		delay += h.flight.wait(n.now(), len(c.body), 2*link.Delay)
 	}
 	c.at = n.now() + delay // or later: it does not overtake those before it
 	h.unread += len(c.body)

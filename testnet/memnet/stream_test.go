@@ -219,3 +219,19 @@ func TestShutdownDeliversWhatWasWritten(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowStartDoublesTheBytesOfEachRoundTrip(t *testing.T) {
+	for size, want := range map[int]time.Duration{14_000: 50, 15_000: 150, 100_000: 250, 1_000_000: 650} {
+		synctest.Test(t, func(t *testing.T) {
+			network := memnet.New(1)
+			network.Default(memnet.Link{Delay: 50 * time.Millisecond, SlowStart: true})
+			near, far, _, _ := dialed(t, network)
+			began := time.Now()
+			_, failed := near.Write(make([]byte, size))
+			_, err := io.ReadFull(far, make([]byte, size))
+			if err = errors.Join(failed, err); err != nil || time.Since(began) != want*time.Millisecond {
+				t.Errorf("%d bytes took %v, want %d ms (%v)", size, time.Since(began), want, err)
+			}
+		})
+	}
+}
