@@ -56,7 +56,7 @@ func New(cfg config.Config) (*Node, error) {
 	}
 	n.strict = strict.New(strict.Config{
 		Node: cfg.Node, Writer: uint64(n.writer), NonVoter: cfg.NoVote, Isolated: n.isolated(), Peers: n.gossip, Refill: n.refill,
-		Round: n.cfg.RoundRegion, Log: n.log, Unread: n.unreadStores,
+		Round: n.cfg.RoundRegion, Log: n.log, Unread: n.unreadStores, SnapshotIntact: n.snapshotIntact,
 	})
 	if err := n.newCollections(); err != nil {
 		return nil, fmt.Errorf("node: %w", err)

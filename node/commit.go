@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/openclaw/edge/gossip"
@@ -49,4 +50,28 @@ func (k *keeper) boundJournal(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// checkpoint is the journal's Checkpoint for a snapshot of this run.
+func (k *keeper) checkpoint() (saved func()) {
+	truncate, writer := k.n.journal.Checkpoint(), uint64(k.n.writer)
+	return func() {
+		values, ok := k.snapshots.LocalValues(writer)
+		if !ok {
+			values = math.MaxInt32 // no restart finds that many
+		}
+		truncate(durable.Snapshot{Writer: writer, Values: values})
+	}
+}
+
+// checkSnapshot notes whether the restore has found the whole snapshot that replaced the start of the journal.
+func (k *keeper) checkSnapshot() {
+	_, needed := k.n.committer.Mark()
+	found, ok := k.snapshots.LocalValues(needed.Writer)
+	k.intact.Store(ok && found >= needed.Values)
+}
+
+func (n *Node) snapshotIntact() bool {
+	k := n.keeper.Load()
+	return k != nil && k.intact.Load()
 }

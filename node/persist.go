@@ -36,6 +36,7 @@ type keeper struct {
 	snapshots *snapshot.Manager
 	stores    config.Stores
 	restored  atomic.Bool
+	intact    atomic.Bool   // see checkSnapshot
 	rounds    atomic.Bool   // the node has caught up: there is something to snapshot
 	begun     chan struct{} // closed when rounds is set
 }
@@ -65,7 +66,7 @@ func (n *Node) openKeeper() (*keeper, error) {
 	k := &keeper{n: n, segments: replica.NewSegments(n.replicated()), stores: open, begun: make(chan struct{})}
 	var checkpoint func() func()
 	if n.journal != nil {
-		checkpoint = n.journal.Checkpoint
+		checkpoint = k.checkpoint
 	}
 	k.snapshots, err = snapshot.New(snapshot.Config{
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, Writer: uint64(n.writer), Segments: k.segments.Specs(),
@@ -190,6 +191,7 @@ func (k *keeper) restore(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, restoreLimit)
 	defer cancel()
 	_, _ = k.snapshots.Restore(ctx) // it logs what it did not read, and Run reads on
+	k.checkSnapshot()
 	if k.snapshots.Stats().Restored.Bytes > muchRead {
 		debug.FreeOSMemory()
 	}

@@ -39,6 +39,8 @@ func (p testParts) Writer() crdt.Writer              { return p.n.writer }
 func (p testParts) RestoredAll() bool                { return p.n.restoredAll() }
 func (p testParts) Hears(node string, w uint64) bool { return p.n.hears(node, w) }
 
+func (p testParts) SyncedJournal() map[string]int64 { return p.n.journal.Synced() }
+
 func (p testParts) Commit(ctx context.Context, batches []durable.Batch) (durable.Receipt, error) {
 	return p.n.committer.Commit(ctx, batches)
 }

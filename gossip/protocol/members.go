@@ -110,6 +110,9 @@ func (n *Node) Join(now time.Time) {
 	}
 	if n.phase == Joining {
 		n.founded = len(n.roster) == 0
+		if me.State == Joined {
+			n.resumes = me.Writer
+		}
 		n.startSync()
 	}
 	n.merge([]Entry{{Node: n.cfg.Node, Region: n.cfg.Region, Addr: n.cfg.Addr, Writer: n.cfg.Writer, Counter: n.roster.next(), State: Joined}})

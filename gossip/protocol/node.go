@@ -48,6 +48,7 @@ type Node struct {
 	wasListed   bool   // it had this node as a member, or as one that had left
 	rejoins     int    // see View
 	founded     bool
+	resumes     uint64    // see View
 	contacted   bool      // frames arrived while the roster was empty
 	removalSent time.Time // see sendRemoval
 

@@ -21,6 +21,7 @@ type View struct {
 	Known     []Member // all entries of the roster, also of nodes that left or were forgotten
 	Roster    uint64   // hash of the joined entries (names, counters, writers): equal on nodes that agree
 	Phase     Phase
+	Resumes   uint64 // the writer of this node's previous run, if that was still a member when this one joined; otherwise 0
 	Founded   bool   // this node founded the cluster, alone
 	Contacted bool   // members sent frames before this node knew any: so there is a cluster
 	Rejoins   int    // how often this run has joined again after an eviction
@@ -45,7 +46,7 @@ type Member struct {
 // View returns what this node knows as of its last call.
 func (n *Node) View() *View {
 	v := &View{At: n.now, Self: n.cfg.Node, Roster: n.memberHash, Phase: n.phase, Founded: n.founded, Contacted: n.contacted, PhaseNote: n.phaseNote,
-		Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
+		Resumes: n.resumes, Rejoins: n.rejoins, Known: make([]Member, 0, len(n.entries)), Members: make([]Member, 0, len(n.entries))}
 	for _, e := range n.entries {
 		m := Member{Node: e.Node, Region: e.Region, Addr: e.Addr, Writer: e.Writer, Counter: e.Counter, State: e.State, NonVoter: isNonVoter(e.Node, e.Writer)}
 		if p := n.byName[e.Node]; p != nil {

@@ -219,6 +219,24 @@ func (n *Limiter) PackStrict(part, parts int, cursor uint32, size int) (batch []
 	return packer.Take(nil), next
 }
 
+// StrictSums hashes the name and the state of each strict bucket. Unlike Sums, it includes recent changes and all that a merge could add, so a
+// copy with the same hashes need not be merged.
+func (b *Buckets) StrictSums(each func(id uint32, name, state uint64)) {
+	force := b.n.force.Load()
+	b.n.table.walk(false, func(here row) {
+		l := knownLimitOf(force, here.entry)
+		if l == nil || l.Removed || !l.Strict || l.Stale(&here.Bucket) {
+			return
+		}
+		name := crdt.HashKey(l.Name, here.key)
+		state := crdt.Mix(crdt.Mix(sumOf(&here.Bucket, name), uint64(here.Filled)), uint64(here.Touched))
+		if l.Window == crdt.NoWindow { // the mark of a quota has no effect, and differs between nodes
+			state = crdt.Mix(state, uint64(here.Mark))
+		}
+		each(here.id(), name, state)
+	})
+}
+
 // followMark moves the clock of strict limits up to the mark of a bucket that this node receives, which would not refill before that.
 func (n *Limiter) followMark(l *Limit, mark crdt.Instant) {
 	if !l.Strict || l.Window != crdt.NoWindow {

@@ -46,6 +46,11 @@ func TopUp(n Node, limit, key, id string, tokens int64) (copies int, err error) 
 	return testhook.Parts(n).(granter).TopUp(limit, key, id, tokens)
 }
 
+// SyncedJournal returns the size to which a power failure would cut each journal file that a node has written, by name.
+func SyncedJournal(n Node) map[string]int64 {
+	return testhook.Parts(n).(interface{ SyncedJournal() map[string]int64 }).SyncedJournal()
+}
+
 // Run starts the node that create makes, and returns when it listens. stop returns what the node's Run did.
 func Run[N Node](c config.Config, create func(config.Config) (N, error)) (n N, at config.Addresses, stop func() error, err error) {
 	bound := make(chan config.Addresses, 1)

@@ -22,7 +22,7 @@ func (r *Reservations) share(parts []Part) (tried, confirmed bool) {
 		return false, false
 	}
 	r.mu.Lock()
-	strict := slices.ContainsFunc(parts, func(id Part) bool { rec := r.byID[id]; return rec != nil && (!rec.Known() || r.isStrict(rec)) })
+	strict := slices.ContainsFunc(parts, func(id Part) bool { rec := r.byID[id]; return rec != nil && r.mayBeStrict(rec) })
 	r.mu.Unlock()
 	return strict, strict && r.Takes.Share(nil, parts)
 }
@@ -51,6 +51,9 @@ func (r *Reservations) isStrict(rec *reservation) bool {
 	l := r.Takes.Find(rec.Limit)
 	return l != nil && l.Strict
 }
+
+// mayBeStrict is isStrict, and also holds for a settlement that has arrived before its estimate.
+func (r *Reservations) mayBeStrict(rec *reservation) bool { return !rec.Known() || r.isStrict(rec) }
 
 // mayApply tells whether this node is the one to charge a reservation's bucket with so many more tokens. Only the coordinator refunds to a strict
 // limit, or two nodes could both do it. Without a coordinator, usage above the estimate is charged as for any other limit.
@@ -102,7 +105,7 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 		r.mu.Lock()
 		end := min(from+lookedAtOnce, len(r.places))
 		for place := from; place < end && next == 0; place++ {
-			if rec := r.places[place]; rec != nil && (!rec.Known() || r.isStrict(rec)) && !packer.Add(&rec.Reservation, size) {
+			if rec := r.places[place]; rec != nil && r.mayBeStrict(rec) && !packer.Add(&rec.Reservation, size) {
 				next = uint32(place)
 			}
 		}
@@ -110,6 +113,11 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 		r.mu.Unlock()
 	}
 	return packer.Take(nil), next
+}
+
+// StrictSums hashes the ID and the state of each reservation that PackStrict would return.
+func (c *Items) StrictSums(each func(id uint32, name, state uint64)) {
+	c.r.sums(c.r.mayBeStrict, each)
 }
 
 var errNotKept = errors.New("reserve: a reservation of a strict limit was not kept")

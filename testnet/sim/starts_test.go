@@ -148,6 +148,7 @@ func (c *strictCluster) startWith(m *sim.Machine, join ...*sim.Machine) {
 func (c *strictCluster) wipe(m *sim.Machine) {
 	c.note("wipe %s", m.Name)
 	m.Wipe()
+	c.promise.losesData(m)
 }
 
 // wipeWithList starts a node with an empty disk, under an old or a new name, and often behind a partition.
@@ -165,7 +166,6 @@ func (c *strictCluster) wipeWithList() {
 	}
 	switch c.random.IntN(3) {
 	case 0:
-		c.note("isolate %s", m.Name)
 		c.isolate(m)
 	case 1:
 		c.partition()

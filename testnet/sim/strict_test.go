@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/openclaw/edge/testnet/memnet"
@@ -87,10 +88,12 @@ func (c *strictCluster) partitions() {
 
 func (c *strictCluster) kill(m *sim.Machine) {
 	c.note("crash %s", m.Name)
+	synctest.Wait() // the copy of its disk is not atomic
 	c.mu.Lock()
 	c.killed = append(c.killed, m.Node)
 	c.mu.Unlock()
 	must(c.t, c.Crash(m))
+	c.promise.ends(m)
 }
 
 func (c *strictCluster) start(m *sim.Machine) {
@@ -100,9 +103,11 @@ func (c *strictCluster) start(m *sim.Machine) {
 
 func (c *strictCluster) stop(m *sim.Machine) {
 	c.note("stop %s", m.Name)
-	for c.Stop(m); !m.Ended(); {
+	c.Stop(m)
+	for c.promise.ends(m); !m.Ended(); {
 		c.sleep(20 * time.Millisecond)
 	}
+	c.promise.stopped(m)
 }
 
 func (c *strictCluster) crash() {

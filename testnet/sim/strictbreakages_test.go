@@ -19,7 +19,7 @@ var strictBreakages = []breakage{
 	{name: "no fence on the coordinator", law: "confirmed in the term of another", story: "TestADecisionIsNotConfirmedInALaterTerm",
 		file: "node/internal/strict/election/route.go", from: "return t == n.status.Term && ", to: "return "},
 	{name: "no copy", law: "exceeded: ", story: "TestAStrictTakeoverCopiesWhatTheSuccessorMissed",
-		file: "node/internal/strict/peers.go", from: "s.store(page.state)", to: "nil"},
+		file: "node/internal/strict/copy.go", from: "c.store(page)", to: "error(nil)"},
 	{name: "a restarted node is trusted", law: "exceeded: ", story: "TestARestartedNodeMakesNoStrictMajority",
 		file: "node/internal/strict/election/election.go", from: "return s.Synced != Epoch{}", to: "return true"},
 	{name: "a restart forgets the term", law: "exceeded: ", story: "TestARestartedNodeRemembersTheStrictTerm",
@@ -53,7 +53,7 @@ var strictBreakages = []breakage{
 	{name: "no journal", law: "exceeded: ", story: "TestStrictTakesSurviveACrashOfAllNodes",
 		file: "node/internal/strict/journal.go", from: "s.Journal.Record(batches)", to: "s.Journal.Record(batches[:0])"},
 	{name: "copies are not journaled", law: "exceeded: ", story: "TestACopySurvivesACrash",
-		file: "node/internal/strict/peers.go", from: "s.journal(page.state)(ctx)", to: "nil"},
+		file: "node/internal/strict/copy.go", from: "return c.journalMatching(parts, own)", to: "return nil"},
 	{name: "a survivor does not journal its own state", law: "exceeded: ", story: "TestTheSurvivorOfAScaleDown",
 		file: "node/internal/strict/election/takeover.go", from: "_, ok := n.member(id); return !ok", to: "return false"},
 	{name: "a frozen status vouches for the coordinator", law: "stuck: ", story: "TestAFailingDiskDoesNotVouch",
@@ -62,6 +62,24 @@ var strictBreakages = []breakage{
 		file: "node/internal/strict/election/takeover.go", from: "!n.hasRemainingMajority(&h, has)", to: "!n.hasRemainingMajority(&h, fenced)"},
 	{name: "a failing disk keeps coordinating", law: "coordinates with a failing disk", story: "TestOneFailingDiskOfThreeDeniesNothing",
 		file: "node/internal/strict/election/takeover.go", from: "if !s.Failing || !slices", to: "if true || !slices"},
+	{name: "a replaced voter is not awaited", law: "exceeded: ", story: "TestAHealthyMajorityDecides/seed=[258]$",
+		file: "node/internal/strict/election/takeover.go", from: "!has(m.ID) && n.mayHaveVoted(m)", to: "!has(m.ID) && m.Votes"},
+	{name: "a takeover copies everything", law: "unavailable: ", story: "TestALargeMajorityDecides",
+		file: "node/internal/strict/copy.go", from: "case m.Version < comparesSince:", to: "case m.Version >= 0:"},
+	{name: "no mark", law: "unavailable: ", story: "TestAHealthyMajorityDecides/seed=[14]$",
+		file: "node/internal/strict/mark.go", from: "if complete && m.degraded", to: "if false && m.degraded"},
+	{name: "a mark without syncs", law: "exceeded: ", story: "TestAVoterCountsAfterARestartInAnOutage",
+		file: "node/internal/durable/committer.go", from: "!j.syncsEach()", to: "true"},
+	{name: "a mark trusts any journal", law: "exceeded: ", story: "TestAVoterWithDamagedDataDoesNotCount",
+		file: "node/internal/durable/mark.go", from: "intact[number] >= size", to: "intact[number] >= 0*size"},
+	{name: "a mark trusts any snapshot", law: "exceeded: ", story: "TestAVoterWithDamagedDataDoesNotCount",
+		file: "node/internal/strict/mark.go", from: "s.SnapshotIntact() && ", to: ""},
+	{name: "a mark outlives another run", law: "want the command", story: "TestAMarkIsIgnoredAfterAnotherRun",
+		file: "node/internal/strict/mark.go", from: "case m.note.writer == v.Resumes:", to: "case true:"},
+	{name: "a mark outlives the membership", law: "exists: true", story: "TestTheMarkEnds",
+		file: "node/node.go", from: " && n.strict.Retire()", to: ""},
+	{name: "an uninformed node saves a mark", law: "exists: true", story: "TestAMarkIsIgnoredAfterAnotherRun",
+		file: "node/internal/strict/mark.go", from: "own.Informed() && ", to: ""},
 	{name: "non-voters count for the majority", law: "is no_majority with 7 members", story: "TestNonVotersMakeNoMajority",
 		file: "node/refill/authority.go", from: "	both.union(&a.nonVoters)\n", to: ""},
 }
@@ -80,7 +98,7 @@ func TestStrictBreakagesAreCaught(t *testing.T) {
 			if strings.HasPrefix(b.name, "no fence") {
 				pkg = "./node/internal/strict"
 			}
-			cmd := exec.Command("go", "test", "-overlay", replaced, "-vet=off", "-count=1", "-timeout=2m", "-run", b.story, pkg)
+			cmd := exec.Command("go", "test", "-overlay", replaced, "-vet=off", "-count=1", "-timeout=5m", "-run", b.story, pkg)
 			cmd.Dir = root
 			if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), b.law) {
 				t.Errorf("%s does not report %q:\n%s", b.story, b.law, out)

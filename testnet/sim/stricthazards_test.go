@@ -8,9 +8,11 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -24,14 +26,22 @@ func threeRoles(t *testing.T, story func(c *strictCluster, coordinator, successo
 	})
 }
 
-func (c *strictCluster) isolate(m *sim.Machine) { c.Cut([]*sim.Machine{m}, c.Machines) }
+func (c *strictCluster) isolate(m *sim.Machine) {
+	c.note("isolate %s", m.Name)
+	c.Cut([]*sim.Machine{m}, c.Machines)
+}
 
 func (c *strictCluster) connect(a, b *sim.Machine) { c.Heal([]*sim.Machine{a}, []*sim.Machine{b}) }
 
-// cutPower is a crash that also loses the journal, as if none of it had been synced yet.
+// cutPower is a crash that also loses the part of the journal that is not synced yet.
 func (c *strictCluster) cutPower(m *sim.Machine) {
+	synctest.Wait()
+	synced := nodetest.SyncedJournal(m.Node)
+	c.note("power failure")
 	c.kill(m)
-	must(c.t, os.RemoveAll(filepath.Join(m.Dir(), "journal")))
+	for name, size := range synced {
+		must(c.t, os.Truncate(filepath.Join(m.Dir(), "journal", name), size))
+	}
 }
 
 func (c *strictCluster) mustRedeem(m *sim.Machine, key string) {

@@ -38,6 +38,7 @@ type strictCluster struct {
 	probes  int
 	clients sync.WaitGroup
 	log     []string
+	promise *promise // nil: it is not checked
 
 	joins     map[string][]string // the join lists of machines that do not list all others, by name
 	store     *sharedStore        // nil: nodes have only their disks
@@ -48,7 +49,8 @@ type strictCluster struct {
 	nodes   []*node.Node // that a load balancer would use
 	grants  map[strictBucket][]*grant
 	slowest time.Duration
-	killed  []*node.Node // a real process would not have responded any more
+	events  []time.Duration // the times of the log
+	killed  []*node.Node    // a real process would not have responded any more
 }
 
 type strictBucket struct{ limit, key string }
@@ -105,11 +107,15 @@ func (c *strictCluster) tune(cfg *config.Config) error {
 
 func (c *strictCluster) note(format string, args ...any) {
 	c.log = append(c.log, fmt.Sprintf("%8.3f ", c.Now().Seconds())+fmt.Sprintf(format, args...))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.events = append(c.events, c.Now())
 }
 
 // sleep lets time pass, with 50 random requests a second if the cluster is loaded.
 func (c *strictCluster) sleep(d time.Duration) {
 	for end := c.Now() + d; c.Now() < end; time.Sleep(min(20*time.Millisecond, end-c.Now())) {
+		c.promise.tick()
 		var nodes []*node.Node
 		for _, m := range c.Up() {
 			if !slices.Contains(c.outside, m) {
@@ -139,7 +145,11 @@ func (c *strictCluster) request(random *rand.Rand) {
 	case 0, 1:
 		c.take(n, "rate", "k", 1)
 	case 2, 3, 4:
-		c.take(n, "offer", recent(150*time.Millisecond, 20), 1)
+		key := recent(offerEvery, 20)
+		if c.promise != nil {
+			key = c.offerAtRisk(random)
+		}
+		c.take(n, "offer", key, 1)
 	case 5:
 		c.reserve(random, strictBucket{"pool", "k"}, 1)
 	case 6:
@@ -147,6 +157,18 @@ func (c *strictCluster) request(random *rand.Rand) {
 	case 7:
 		c.take(n, "budget", recent(3*time.Second, 2), 3)
 	}
+}
+
+const offerEvery = 150 * time.Millisecond
+
+// offerAtRisk returns a new offer, or one from just before an earlier fault.
+func (c *strictCluster) offerAtRisk(random *rand.Rand) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.events) == 0 || random.IntN(2) == 0 {
+		return fmt.Sprint(int(c.Now() / offerEvery))
+	}
+	return fmt.Sprint(int(c.events[random.IntN(len(c.events))]/offerEvery) - random.IntN(5))
 }
 
 // anyNode returns a running node, or one that has just stopped.
@@ -185,6 +207,7 @@ func (c *strictCluster) take(n *node.Node, limit, key string, cost int64) (d lim
 	if err != nil {
 		c.t.Error(err)
 	}
+	c.promise.judge(n, end-start, d.Undecided)
 	if d.Allowed && !c.isKilled(n) {
 		c.record(strictBucket{limit, key}, &grant{start: start, end: end, tokens: cost})
 	}
@@ -198,8 +221,9 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 	accept := func(newID string, at time.Time) { id, expires = newID, c.Now()+time.Until(at) }
 	work := func() { time.Sleep(time.Duration(random.IntN(900)) * time.Millisecond) }
 	start, end := c.timed(func() {
-		n := c.anyNode(random)
-		if r, err := n.Reserve(b.limit, b.key, tokens, time.Duration(1+random.IntN(3))*time.Second); err == nil && !c.isKilled(n) {
+		n, began := c.anyNode(random), c.Now()
+		r, err := n.Reserve(b.limit, b.key, tokens, time.Duration(1+random.IntN(3))*time.Second)
+		if c.promise.judge(n, c.Now()-began, err != nil || r.Take.Undecided); err == nil && !c.isKilled(n) {
 			accept(r.ID, r.Expires)
 		}
 	})

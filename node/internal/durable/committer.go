@@ -43,7 +43,7 @@ func New(cfg Config) *Committer { return &Committer{cfg: cfg} }
 
 // Open loads what the journal holds, and makes it writable.
 func (c *Committer) Open() {
-	count := 0
+	count, unusable := 0, false
 	c.cfg.Journal.open(func(b []byte) {
 		e, err := decodeEntry(b)
 		if err == nil {
@@ -52,11 +52,15 @@ func (c *Committer) Open() {
 		}
 		if err != nil {
 			c.cfg.Logger.Error("skipped an unusable journal entry", "err", err)
+			unusable = true
 			return
 		}
 		count++
 	})
 	c.opened.Store(true)
+	if unusable {
+		c.SetMark(nil)
+	}
 	if count > 0 {
 		c.cfg.Logger.Info("journal replayed", "entries", count)
 	}
@@ -96,13 +100,20 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	return receipt, nil
 }
 
-// Record starts to journal batches that have been applied in memory, without waiting for a sync and without sending them to peers. On a node
-// that runs without a journal, it does nothing.
-func (c *Committer) Record(batches []Batch) *Pending {
+// Record starts to journal batches that have been applied in memory, without sending them to peers. The result waits until they are written, or
+// synced if there is a mark. On a node that runs without a journal, it does nothing.
+func (c *Committer) Record(batches []Batch) (wait func(context.Context) error) {
 	if !c.opened.Load() || len(batches) == 0 {
-		return nil
+		return func(context.Context) error { return nil }
 	}
-	return c.cfg.Journal.startWrite(entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()...)
+	j := c.cfg.Journal
+	written := j.startWrite(entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()...)
+	return func(ctx context.Context) error {
+		if err := written.Wait(ctx); err != nil || !j.syncsEach() {
+			return err
+		}
+		return j.startSync().Wait(ctx)
+	}
 }
 
 // Err returns why the journal is failing. It is nil on a node that runs without one.

@@ -32,7 +32,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add(appendRecord(appendRecord(nil, []byte("a")), []byte("bc")))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		read := 0
-		skipped, err := readRecords(bytes.NewReader(append([]byte(fileMagic), b...)), func(entry []byte) {
+		_, skipped, err := readRecords(bytes.NewReader(append([]byte(fileMagic), b...)), func(entry []byte) {
 			record := appendRecord(nil, entry)
 			if read += len(record); !bytes.Contains(b, record) {
 				t.Errorf("entry %x was not written", entry)

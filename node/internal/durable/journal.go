@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,20 +47,24 @@ type Journal struct {
 	syncs   stage
 	syncDue *time.Timer // nil: all that was written is synced, or about to be
 	probed  time.Time
+	marking marking
 
 	files    sync.Mutex // held while files are written or deleted, and guards the rest
 	current  uint64     // number of the file to append to
 	file     *os.File   // that file, which the next sync closes; nil: it is not open
 	unsynced unsynced
 	sizes    map[uint64]int64 // of the files that a snapshot can make obsolete
-	limit    int64            // maxJournal, except in tests
+	first    uint64           // the files before it are from earlier runs, or are in the snapshot
+	synced   map[uint64]int64 // the bytes of each file that a restart must find
+	snapshot Snapshot
+	limit    int64 // maxJournal, except in tests
 }
 
 // NewJournal returns a journal in a directory. Appends fail until it is opened.
 func NewJournal(dir string, log *slog.Logger) *Journal {
-	j := &Journal{dir: dir, log: log, large: make(chan struct{}, 1), closed: errClosed, sizes: map[uint64]int64{}, limit: maxJournal}
+	j := &Journal{dir: dir, log: log, large: make(chan struct{}, 1), closed: errClosed, sizes: map[uint64]int64{}, synced: map[uint64]int64{}, limit: maxJournal}
 	j.syncFile, j.syncDir = (*os.File).Sync, datafile.SyncDir
-	j.writes, j.syncs = stage{do: j.flush, hungAfter: writeHungAfter}, stage{do: j.syncFiles, hungAfter: syncHungAfter}
+	j.writes, j.syncs = stage{do: j.flush, hungAfter: writeHungAfter}, stage{do: j.syncAndMark, hungAfter: syncHungAfter}
 	return j
 }
 
@@ -72,6 +77,7 @@ func (j *Journal) open(each func(entry []byte)) {
 	j.files.Lock()
 	defer j.files.Unlock()
 	var closed error
+	intact := map[uint64]int64{}
 	files, err := os.ReadDir(j.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		closed = err
@@ -83,34 +89,37 @@ func (j *Journal) open(each func(entry []byte)) {
 			continue
 		}
 		j.current = max(j.current, number+1)
-		if err := j.replay(number, each); err != nil {
+		if intact[number], err = j.replay(number, each); err != nil {
 			j.log.Error("a journal file cannot be read, so recent administrative writes and strict decisions may be missing; it is kept for the next start", "file", j.path(number), "err", err)
 		}
 	}
+	j.first = j.current
+	inherited := j.inheritMark(intact)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.closed = closed
+	j.closed, j.marking = closed, inherited
 }
 
-func (j *Journal) replay(number uint64, each func(entry []byte)) error {
+// replay returns the number of bytes before the first damaged one.
+func (j *Journal) replay(number uint64, each func(entry []byte)) (intact int64, err error) {
 	f, err := os.Open(j.path(number))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer f.Close()
 	size := int64(0)
-	skipped, err := readRecords(bufio.NewReader(f), func(entry []byte) {
+	intact, skipped, err := readRecords(bufio.NewReader(f), func(entry []byte) {
 		size += int64(recordHeader + len(entry))
 		each(entry)
 	})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if skipped > 0 {
 		j.log.Warn("skipped an incomplete or damaged part of a journal file; after a crash, this is normally a write that was never acknowledged", "file", f.Name(), "bytes", skipped)
 	}
 	j.sizes[number] = size + skipped
-	return nil
+	return intact, nil
 }
 
 // flush appends records to the current file. Without records, it finds out whether that would work.
@@ -163,6 +172,9 @@ func (j *Journal) openFile() error {
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
+	if info.Size() < j.synced[j.current] {
+		j.synced[j.current] = math.MaxInt64 // it is incomplete, however much is appended
+	}
 	j.file, j.sizes[j.current] = f, info.Size()
 	j.unsynced.files = append(j.unsynced.files, f)
 	j.unsynced.dir = j.unsynced.dir || info.Size() == 0
@@ -183,7 +195,10 @@ func (j *Journal) write(records []byte) error {
 		j.nextFile() // nothing may follow a partial record
 		return err
 	}
-	j.unsynced.records = append(j.unsynced.records, records...)
+	if j.unsynced.sizes == nil {
+		j.unsynced.sizes = map[uint64]int64{}
+	}
+	j.unsynced.records, j.unsynced.sizes[j.current] = append(j.unsynced.records, records...), j.sizes[j.current]
 	return nil
 }
 
@@ -202,14 +217,15 @@ func (j *Journal) writeProbe() error {
 func (j *Journal) Large() <-chan struct{} { return j.large }
 
 // Checkpoint is called before a snapshot reads the state, which has all that was appended so far. Call truncate once that snapshot is safe.
-func (j *Journal) Checkpoint() (truncate func()) {
+func (j *Journal) Checkpoint() (truncate func(Snapshot)) {
 	j.files.Lock()
 	defer j.files.Unlock()
 	if j.sizes[j.current] > 0 {
 		j.nextFile()
 	}
 	end := j.current
-	return func() {
+	return func(s Snapshot) {
+		j.replaceInMark(end, s)
 		j.files.Lock()
 		defer j.files.Unlock()
 		for _, number := range slices.Sorted(maps.Keys(j.sizes)) {

@@ -31,13 +31,14 @@ func appendRecord(dst, entry []byte) []byte {
 }
 
 // readRecords calls each with the entries of a file, and returns how many bytes were not part of an intact record. Those are normally the
-// end of a write that a crash interrupted. It reads on behind a damaged entry.
-func readRecords(r io.Reader, each func(entry []byte)) (skipped int64, err error) {
+// end of a write that a crash interrupted. It reads on behind a damaged entry. intact is the number of bytes before the first one.
+func readRecords(r io.Reader, each func(entry []byte)) (intact, skipped int64, err error) {
 	b := make([]byte, recordHeader+maxEntry)
 	n, err := io.ReadFull(r, b[:len(fileMagic)])
 	if magic := string(b[:n]); err == nil && magic != fileMagic && magic[:3] == fileMagic[:3] {
-		return 0, errNewerFile
+		return 0, 0, errNewerFile
 	}
+	intact = int64(n)
 	for err == nil {
 		if n, err = io.ReadFull(r, b[:recordHeader]); err != nil {
 			break
@@ -45,7 +46,7 @@ func readRecords(r io.Reader, each func(entry []byte)) (skipped int64, err error
 		size := binary.BigEndian.Uint32(b[4:])
 		if size == 0 || size > maxEntry {
 			rest, err := io.Copy(io.Discard, r)
-			return skipped + recordHeader + rest, err
+			return intact, skipped + recordHeader + rest, err
 		}
 		record := b[:recordHeader+size]
 		n, err = io.ReadFull(r, record[recordHeader:])
@@ -54,6 +55,9 @@ func readRecords(r io.Reader, each func(entry []byte)) (skipped int64, err error
 		case err != nil:
 		case crc32.Checksum(record[4:], castagnoli) == binary.BigEndian.Uint32(record):
 			each(record[recordHeader:])
+			if skipped == 0 {
+				intact += int64(n)
+			}
 		default:
 			skipped += int64(n)
 		}
@@ -61,5 +65,5 @@ func readRecords(r io.Reader, each func(entry []byte)) (skipped int64, err error
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = nil
 	}
-	return skipped + int64(n), err
+	return intact, skipped + int64(n), err
 }

@@ -3,6 +3,7 @@ package durable
 import (
 	"errors"
 	"os"
+	"path/filepath"
 )
 
 // A sync that succeeds covers every record that was written before it began, even if earlier syncs failed. Repeating fsync would not achieve
@@ -12,13 +13,14 @@ import (
 // unsynced is what a power failure could lose.
 type unsynced struct {
 	records []byte
-	files   []*os.File // open since before the writes, as a descriptor that is opened later can miss their errors
-	dir     bool       // a file was created
-	dropped bool       // a sync has failed, so the files cannot be trusted with records
+	files   []*os.File       // open since before the writes, as a descriptor that is opened later can miss their errors
+	sizes   map[uint64]int64 // of those files with the records
+	dir     bool             // a file was created
+	dropped bool             // a sync has failed, so the files cannot be trusted with records
 }
 
 // syncFiles syncs what has been written. Writes continue meanwhile.
-func (j *Journal) syncFiles([]byte) (err error) {
+func (j *Journal) syncFiles() (err error) {
 	j.files.Lock()
 	u := j.unsynced
 	j.unsynced, j.file = unsynced{}, nil
@@ -30,18 +32,38 @@ func (j *Journal) syncFiles([]byte) (err error) {
 
 	if u.dropped {
 		err = j.rewrite(spare, u.records)
+		u.sizes = map[uint64]int64{spare: int64(len(fileMagic) + len(u.records))}
 	} else {
 		err = j.sync(u.files, u.dir)
 	}
 	for _, f := range u.files {
 		_ = f.Close() // the sync reports what can fail
 	}
+	j.files.Lock()
+	defer j.files.Unlock()
 	if err != nil {
-		j.files.Lock()
-		defer j.files.Unlock()
 		j.unsynced.records, j.unsynced.dropped = append(u.records, j.unsynced.records...), true
+		return err
 	}
-	return err
+	for number, size := range u.sizes {
+		if number >= j.first {
+			j.synced[number] = max(j.synced[number], size)
+		}
+	}
+	return nil
+}
+
+// Synced returns how many bytes are synced of each file that this run has written, by name. Tests simulate a power failure with it.
+func (j *Journal) Synced() map[string]int64 {
+	j.files.Lock()
+	defer j.files.Unlock()
+	sizes := map[string]int64{}
+	for number := range j.sizes {
+		if number >= j.first {
+			sizes[filepath.Base(j.path(number))] = j.synced[number]
+		}
+	}
+	return sizes
 }
 
 func (j *Journal) sync(files []*os.File, dir bool) error {

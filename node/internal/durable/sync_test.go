@@ -167,7 +167,7 @@ func TestAnIdleJournalRewritesWhatAFailedSyncDropped(t *testing.T) {
 		time.Sleep(probeEvery)
 		must(t, j.Err())
 		wantEntries(t, disk.afterPowerFailure(t), "confirmed before its sync")
-		j.Checkpoint()()
+		j.Checkpoint()(Snapshot{})
 		wantEntries(t, j.dir)
 	})
 }

@@ -31,6 +31,15 @@ func (w writer) list(items [][]byte) writer {
 	return w
 }
 
+// sums appends checksums, which varints would make longer.
+func (w writer) sums(values []uint64) writer {
+	w = w.uint(uint64(8 * len(values)))
+	for _, n := range values {
+		w = binary.BigEndian.AppendUint64(w, n)
+	}
+	return w
+}
+
 // flags packs booleans into one number, the first in the lowest bit.
 func (w writer) flags(values ...*bool) writer {
 	var bits uint64
@@ -99,6 +108,19 @@ func (r *reader) list() [][]byte {
 		items[i] = r.bytes()
 	}
 	return items
+}
+
+func (r *reader) sums() []uint64 {
+	b := r.bytes()
+	if len(b) == 0 || len(b)%8 != 0 {
+		r.fail()
+		return nil
+	}
+	values := make([]uint64, len(b)/8)
+	for i := range values {
+		values[i] = binary.BigEndian.Uint64(b[8*i:])
+	}
+	return values
 }
 
 func (r *reader) flags(values ...*bool) {

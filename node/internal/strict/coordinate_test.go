@@ -59,7 +59,7 @@ func newScripted(t *testing.T) *scripted {
 	rate, err := crdt.ParseRate("1/d")
 	if err == nil {
 		s.Limiter, err = limiter.New(limiter.Config{Node: "a", Writer: crdt.Writer(s.Writer), Refill: s.Refill, View: s.Peers.View, Logger: s.Log, Coordinator: s.Service,
-			Limits: []crdt.Definition{{Name: "ten", Capacity: 10 * crdt.Token, Rate: rate, MaxBuckets: 100, Strict: true}}})
+			Limits: []crdt.Definition{{Name: "ten", Capacity: 10 * crdt.Token, Rate: rate, MaxBuckets: 10_000, Strict: true}}})
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -49,6 +49,7 @@ func (s *Service) establish(ctx context.Context) (why string) {
 	if !s.establishment.checked {
 		s.update(func(e *election.Node) {
 			e.SetEstablished(own.Informed() || own.Established && !s.Peers.View().Founded)
+			s.resume()
 			s.establishment = establishment{checked: true, isNew: map[uint64]bool{}, asking: map[uint64]bool{}}
 		})
 		own = s.status()
@@ -137,6 +138,6 @@ func (s *Service) copyToEstablish(ctx context.Context, from gossip.Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.copying) == 0 && s.route.Way != election.Direct && !s.election.Status().Failing {
-		s.startCopy(ctx, election.Member{ID: idOf(from.Node), Writer: from.Writer}, func(e *election.Node) { e.SetEstablished(true) })
+		s.startCopy(ctx, election.Copy{From: election.Member{ID: idOf(from.Node), Writer: from.Writer}}, func(e *election.Node) { e.SetEstablished(true) })
 	}
 }

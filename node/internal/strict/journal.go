@@ -28,11 +28,40 @@ func (s *Service) journal(st state) (wait func(context.Context) error) {
 	}
 	written := s.Journal.Record(batches)
 	return func(ctx context.Context) error {
-		if err := written.Wait(ctx); err != nil {
+		if err := written(ctx); err != nil {
 			return err
 		}
 		return s.term.wait(ctx)
 	}
+}
+
+// journalAll journals all strict state in memory. Gossip journals nothing, so some of it may be on no disk of this node.
+func (s *Service) journalAll(ctx context.Context, advance func()) error {
+	write := func(st state) error {
+		ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+		defer cancel()
+		defer advance()
+		return s.journal(st)(ctx)
+	}
+	for _, pack := range []func(*state, uint32) uint32{
+		func(st *state, from uint32) (next uint32) {
+			st.buckets, next = s.Limiter.PackStrict(0, 1, from, durable.MaxBatch)
+			return next
+		},
+		func(st *state, from uint32) (next uint32) {
+			st.reservations, next = s.Reservations.PackStrict(from, durable.MaxBatch)
+			return next
+		},
+	} {
+		for cursor, more := uint32(0), true; more; more = cursor != 0 {
+			var st state
+			cursor = pack(&st, cursor)
+			if err := write(st); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // DiskFailure returns why this node cannot write its journal or its term, or nil.

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/strict/election"
@@ -17,10 +15,6 @@ const (
 	statusEvery = 200 * time.Millisecond
 	tickEvery   = 50 * time.Millisecond // a node that rests ticks only with its statuses
 	idleEvery   = time.Second           // without strict limits; Wake ends the wait
-
-	copyParts   = 8               // of the buckets, fetched in parallel: each page takes several round trips
-	pageTimeout = 5 * time.Second // for one page of a copy
-	pageSize    = gossip.MaxCall - 64
 )
 
 var errInactive = errors.New("strict: this node has no strict limits")
@@ -32,6 +26,7 @@ func (s *Service) Wake() { s.poke() }
 // It starts a goroutine for each status, copy and batch, and waits for them.
 func (s *Service) Run(ctx context.Context) {
 	defer s.stop()
+	s.inheritMark()
 	var polled time.Time
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -43,6 +38,8 @@ func (s *Service) Run(ctx context.Context) {
 		case <-timer.C:
 		}
 		s.noteOutage(time.Now(), cmp.Or(s.establish(ctx), s.awaitedVoters()))
+		s.followMark(ctx)
+		s.indexes.expire()
 		if !s.Limiter.HasStrict() {
 			if s.Limiter.CaughtUp() {
 				s.update((*election.Node).Idle)
@@ -144,81 +141,6 @@ func (s *Service) hear(message []byte, responded bool) error {
 		}
 	})
 	return nil
-}
-
-func (s *Service) startCopies(ctx context.Context) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, c := range s.election.Copies() {
-		if !s.copying[c.From] {
-			s.startCopy(ctx, c.From, func(e *election.Node) { e.Copied(time.Now(), c) })
-		}
-	}
-}
-
-// startCopy copies from a peer, and calls done if that succeeds. Caller holds mu.
-func (s *Service) startCopy(ctx context.Context, from election.Member, done func(*election.Node)) {
-	s.copying[from] = s.spawn(func() {
-		err := s.copyFrom(ctx, from)
-		if err != nil {
-			s.Log.Debug("cannot copy the state of strict limits", "err", err)
-		}
-		s.update(func(e *election.Node) {
-			if delete(s.copying, from); err == nil {
-				done(e)
-			}
-		})
-	})
-}
-
-// copyFrom merges all strict buckets of a peer, and then its reservations: one that records a refund must not be missing if the refund is here.
-// It journals them, as the voters that have them on their disks may be replaced by this node.
-func (s *Service) copyFrom(ctx context.Context, from election.Member) error {
-	fetch := func(ctx context.Context, part uint64) error {
-		for page := (copyPage{part: part}); ; {
-			ctx, cancel := context.WithTimeout(ctx, pageTimeout)
-			response, err := s.call(ctx, from, methodCopy, page.encode())
-			if err == nil {
-				page, err = decodeCopyPage(response)
-			}
-			if err == nil && from != s.self {
-				err = s.store(page.state)
-			}
-			if err == nil {
-				err = s.journal(page.state)(ctx)
-			}
-			cancel()
-			if page.state = (state{}); err != nil || page.cursor == 0 {
-				return err
-			}
-		}
-	}
-	g, parts := errgroup.WithContext(ctx)
-	for part := range uint64(copyParts) {
-		g.Go(func() error { return fetch(parts, part) })
-	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	return fetch(ctx, copyParts)
-}
-
-func (s *Service) answerCopy(request []byte) ([]byte, error) {
-	if !s.Limiter.CaughtUp() {
-		return nil, errStarting
-	}
-	page, err := decodeCopyPage(request)
-	if err != nil {
-		return nil, err
-	}
-	var next uint32
-	if page.part < copyParts {
-		page.state.buckets, next = s.Limiter.PackStrict(int(page.part), copyParts, uint32(page.cursor), pageSize)
-	} else {
-		page.state.reservations, next = s.Reservations.PackStrict(uint32(page.cursor), pageSize)
-	}
-	page.cursor = uint64(next)
-	return page.encode(), nil
 }
 
 // statusMessage is a status, and what travels with it.

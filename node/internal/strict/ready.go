@@ -30,4 +30,9 @@ func (s *Service) Needs(node string) bool {
 }
 
 // Rejoin tells the service that the cluster had removed this node. It counts toward no majority until it has copied from a coordinator.
-func (s *Service) Rejoin() { s.update((*election.Node).Rejoin) }
+func (s *Service) Rejoin() {
+	s.update(func(e *election.Node) {
+		e.Rejoin()
+		s.dropMark()
+	})
+}

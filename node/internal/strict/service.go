@@ -4,7 +4,10 @@
 //
 //	election/      who coordinates and who votes, without I/O
 //	service.go     the service, its state and its shutdown
-//	peers.go       exchanging statuses, and copying state
+//	peers.go       exchanging statuses
+//	copy.go        copying the state of a peer, or what differs of it
+//	copyall.go     copying from and to older nodes, which send everything
+//	index.go       checksums of the state
 //	links.go       which peers get a status, and when
 //	establish.go   making sure that a new node has not missed the data
 //	outage.go      why there is no coordinator, and the log of that
@@ -16,6 +19,7 @@
 //	execute.go     the operations, and the state that they change
 //	refunds.go     refunds, which wait until a majority has stored their reservation
 //	journal.go     writing decisions to the disk
+//	mark.go        counting as a voter after a restart
 //	termfile.go    the file with the term
 //	wire.go        the formats of messages and of that file
 package strict
@@ -50,6 +54,8 @@ const (
 	methodRelay
 	methodStore
 	methodEstablished
+	methodSummary
+	methodDifferences
 )
 
 // Config is what the service needs of the node.
@@ -63,6 +69,8 @@ type Config struct {
 	Unread   func(local bool) []string // the stores that have never been read; local: only those in the data directory
 	Round    time.Duration             // for how long a denial may be repeated
 	Log      *slog.Logger
+
+	SnapshotIntact func() bool // this run has loaded the whole snapshot on which the journal's mark depends
 }
 
 // Peers is what the service needs of a *gossip.Gossip.
@@ -87,6 +95,7 @@ type Service struct {
 	self    election.Member
 	metrics metrics
 	denials denials
+	indexes indexes
 	outage  outage
 	why     atomic.Pointer[reason] // see Unavailable
 	term    termFile
@@ -110,6 +119,7 @@ type Service struct {
 	refunding bool                     // confirmPendingRefunds is under way
 
 	establishment establishment
+	marker        marker
 }
 
 // New returns a service that denies all strict requests until it runs.
@@ -131,7 +141,7 @@ func idOf(node string) election.ID { return election.ID(xxhash.Sum64String(node)
 func (s *Service) Handlers() map[gossip.Method]gossip.Handler {
 	return map[gossip.Method]gossip.Handler{
 		methodStatus: s.answerStatus, methodCopy: s.answerCopy, methodDecide: s.answerDecide, methodRelay: s.answerRelay, methodStore: s.answerStore,
-		methodEstablished: s.answerEstablished,
+		methodEstablished: s.answerEstablished, methodSummary: s.answerSummary, methodDifferences: s.answerDifferences,
 	}
 }
 
@@ -236,9 +246,6 @@ func (s *Service) member(who election.Member) (gossip.Member, bool) {
 var errNoMember = errors.New("strict: the node is not a member any more")
 
 func (s *Service) call(ctx context.Context, to election.Member, method gossip.Method, request []byte) ([]byte, error) {
-	if to == s.self && method == methodCopy {
-		return s.answerCopy(request)
-	}
 	m, ok := s.member(to)
 	if !ok {
 		return nil, errNoMember

@@ -17,8 +17,11 @@ import (
 //	saved      term, epoch, [voter…]                 state  buckets, reservations
 //	more       flags, id, [origin…], [unmerged…]     unmerged  epoch, [voter…], [origin…]
 //	file       format 1, saved, more
+//	mark       writer, synced, [origin…]
 //	status     member, saved, serial, synced, flags, clock, floor, more
 //	copy       part, cursor, state                   store  term, state
+//	summary    8 × (count, sum)
+//	compare    part, cursor, size, sums (8 bytes each)     differences  cursor, state
 //	batch      origin, id, floor, coordinator, term, edition, flags, [operation…]
 //	verdict    outcome, term, [result…], state
 //	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], state
@@ -127,6 +130,17 @@ func decodeSaved(b []byte) (election.Saved, error) {
 	return s, nil
 }
 
+func (m *markNote) encode() []byte {
+	return writer{}.uint(m.writer).epoch(m.synced).origins(&election.History{Origins: m.origins})
+}
+
+func decodeMarkNote(b []byte) (markNote, error) {
+	r := reader{b: b}
+	run, h := r.uint(), election.History{Epoch: r.epoch()}
+	r.origins(&h)
+	return markNote{run, h.Epoch, h.Origins}, r.err
+}
+
 func (m *statusMessage) flags() []*bool {
 	return []*bool{&m.Serving, &m.Working, &m.Relays, &m.Fit, &m.Leaving, &m.Failing}
 }
@@ -156,6 +170,52 @@ func decodeCopyPage(b []byte) (copyPage, error) {
 	r := reader{b: b}
 	p := copyPage{r.upTo(copyParts), r.upTo(math.MaxUint32), r.state()}
 	return p, r.err
+}
+
+func (s *summary) encode() []byte {
+	var w writer
+	for _, part := range s {
+		w = w.uint(part.count, part.sum)
+	}
+	return w
+}
+
+func decodeSummary(b []byte) (s summary, err error) {
+	r := reader{b: b}
+	for i := range s {
+		s[i].count, s[i].sum = r.uint(), r.uint()
+	}
+	return s, r.err
+}
+
+// comparison asks for the items of a part that are in ranges with other checksums than the sender's.
+type comparison struct {
+	part   uint64
+	cursor uint64   // the lowest name to send
+	size   uint64   // of the response in bytes, at most, unless its only item is larger
+	sums   []uint64 // of each range
+}
+
+func (c *comparison) encode() []byte { return writer{}.uint(c.part, c.cursor, c.size).sums(c.sums) }
+
+func decodeComparison(b []byte) (comparison, error) {
+	r := reader{b: b}
+	c := comparison{r.upTo(copyParts - 1), r.uint(), r.upTo(pageSize), r.sums()}
+	return c, r.err
+}
+
+// differences is the response to a comparison.
+type differences struct {
+	cursor uint64 // for the next request; 0: there is no more
+	state  state
+}
+
+func (d *differences) encode() []byte { return writer{}.uint(d.cursor).state(d.state) }
+
+func decodeDifferences(b []byte) (differences, error) {
+	r := reader{b: b}
+	d := differences{r.uint(), r.state()}
+	return d, r.err
 }
 
 func encodeStore(t election.Term, st state) []byte { return writer{}.term(t).state(st) }

@@ -77,7 +77,7 @@ func (s *Saved) Equal(o *Saved) bool {
 type Status struct {
 	Saved
 	Serial uint64 // orders the statuses of one run
-	Synced Epoch  // at which this run last had all the state of a serving coordinator; zero: it never had
+	Synced Epoch  // at which this node last had all the state of a serving coordinator; zero: it never had
 
 	Serving bool // it coordinates Term, and has finished its takeover
 	Working bool // it coordinates Term, and reaches enough voters to decide or to take over
@@ -177,6 +177,17 @@ func (n *Node) Accept(now time.Time, t Term) bool {
 // Leave makes this node give up its role and its vote.
 func (n *Node) Leave() {
 	n.status.Leaving, n.status.StoppedAs, n.status.Serving, n.takeover = true, n.self.ID, false, nil
+}
+
+// Resume records that this run has all that an earlier one had confirmed, which was synced at an epoch of a history with these origins. It
+// returns false if that is not enough: the node has lost its term, or has heard of the decisions of another cluster since.
+func (n *Node) Resume(synced Epoch, origins []uint64) bool {
+	s := &n.status
+	if !s.Enrolled || slices.ContainsFunc(s.Origins, func(origin uint64) bool { return !slices.Contains(origins, origin) }) {
+		return false
+	}
+	n.sync(synced)
+	return true
 }
 
 // Rejoin records that the cluster has continued without this node, which counts for nothing until it has copied again.

@@ -18,3 +18,10 @@ func (n *Node) IsFailing(id ID) bool { return n.reaches(id) && !n.stores(id) && 
 func (n *Node) CanRecover() bool {
 	return slices.ContainsFunc(n.cluster.Members, func(m Member) bool { s := n.statusOf(m.ID); return s != nil && s.Fit })
 }
+
+// IsDegraded tells whether this node is a voter, and another one could not take part in a takeover.
+func (n *Node) IsDegraded() bool {
+	voters := n.status.Voters
+	return slices.Contains(voters, n.self.ID) &&
+		slices.ContainsFunc(voters, func(id ID) bool { return id != n.self.ID && (!n.stores(id) || !n.statusOf(id).Informed()) })
+}

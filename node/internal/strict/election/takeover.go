@@ -10,15 +10,17 @@ const (
 	patience = time.Second
 	// settleTime is how old Cluster.Busy can be.
 	settleTime = 100 * time.Millisecond
-	// giveUpAfter is how long a node tries to take over before it lets another one try.
+	// giveUpAfter is how long a node tries to take over without progress, before it lets another one try.
 	giveUpAfter = 10 * time.Second
 )
 
 // takeover is the progress of a node that has started a term, and does not serve yet.
 type takeover struct {
-	began     time.Time
-	copied    map[ID]*Status // whose state this node has, and their status when the copy began
-	journaled bool           // see losesVoters
+	began      time.Time
+	advancedAt time.Time      // when a copy last got further than any before it from the same peer
+	steps      map[ID]int     // how far that was
+	copied     map[ID]*Status // whose state this node has, and their status when the copy began
+	journaled  bool           // see losesVoters
 }
 
 // Copy is a request to merge all strict state of a peer into this node's.
@@ -51,6 +53,13 @@ func (n *Node) Copies() (all []Copy) {
 		}
 	}
 	return all
+}
+
+// Advanced records that a copy has completed so many steps. One that keeps failing at the same point makes no progress.
+func (n *Node) Advanced(now time.Time, c Copy, steps int) {
+	if t := n.takeover; t != nil && c.term == n.status.Term && steps > t.steps[c.From.ID] {
+		t.advancedAt, t.steps[c.From.ID] = now, steps
+	}
 }
 
 // Copied records that a copy is complete.
@@ -178,7 +187,7 @@ func (n *Node) coordinatorHasEnded() bool {
 
 func (n *Node) startTakeover() {
 	n.Accept(n.now, Term{n.status.Term.Number + 1, n.self.Writer, n.self.ID})
-	n.takeover = &takeover{began: n.now, copied: map[ID]*Status{n.self.ID: &n.status}}
+	n.takeover = &takeover{began: n.now, advancedAt: n.now, steps: map[ID]int{}, copied: map[ID]*Status{n.self.ID: &n.status}}
 }
 
 // continueTakeover starts to serve once this node has copied enough.
@@ -188,7 +197,7 @@ func (n *Node) continueTakeover() {
 	fenced := func(id ID) bool { return copied(id) != nil && copied(id).Term == s.Term }
 	waiting := slices.ContainsFunc(n.cluster.Members, func(m Member) bool { return n.mayHaveVoted(m) && n.reaches(m.ID) && copied(m.ID) == nil })
 	switch elapsed := n.now.Sub(t.began); {
-	case elapsed > giveUpAfter:
+	case n.now.Sub(t.advancedAt) > giveUpAfter:
 		n.takeover, n.unfitTill, s.Fit = nil, n.now.Add(2*Silence), false
 		return
 	case waiting && elapsed < patience, n.now.Before(n.unfitTill), !t.journaled && n.losesVoters():

@@ -24,3 +24,21 @@ func TestAReplacedMemberIsAwaitedIfOnlyALostDiskCouldListIt(t *testing.T) {
 		}
 	}
 }
+
+func TestATakeoverIsAbandonedOnlyWithoutProgress(t *testing.T) {
+	for _, advances := range []bool{true, false} {
+		members, now := []Member{{ID: 1, Writer: 1, Votes: true}, {ID: 2, Writer: 2, Votes: true}}, time.Unix(1, 0)
+		n := New(1, 1, Saved{Established: true})
+		n.Tick(now, Cluster{Members: members, CaughtUp: true, Majority: true})
+		for step := 1; step < 120; step++ {
+			now = now.Add(Silence / 2)
+			n.Hear(now, members[1], Status{Saved: n.Status().Saved, Serial: uint64(step)}, true)
+			for _, c := range n.Copies() {
+				n.Advanced(now, c, map[bool]int{true: step, false: step % 3}[advances]) // or it fails, and starts again
+			}
+		}
+		if terms := n.Status().Term.Number; (terms == 1) != advances {
+			t.Errorf("progress: %v, attempts in a minute: %d", advances, terms)
+		}
+	}
+}

@@ -1,0 +1,193 @@
+package sim_test
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
+	"github.com/openclaw/edge/testnet/sim"
+)
+
+// betweenRegions has a round trip of 150 ms.
+var betweenRegions = memnet.Link{Delay: 75 * time.Millisecond, SlowStart: true}
+
+// While faults last, a healthy majority decides every request, and no strict limit is exceeded. OPENCLAW_LONG=1 plays 1,000 histories.
+func TestAHealthyMajorityDecides(t *testing.T) {
+	count := 6
+	if seeds.Long() {
+		count = 100
+	}
+	seeds.Run(t, count, func(t *testing.T, seed uint64) {
+		nodes := []int{3, 5, 3, 4, 3}[seed/3%5]
+		playStrictWith(t, &strictCluster{snapshots: seed%2 == 0}, seed, nodes, startsYAML, func(c *strictCluster) {
+			c.Net.Default(betweenRegions)
+			c.watchPromise()
+			c.loaded = true
+			c.pause(time.Second)
+			[]func(){c.shiftingFaults, c.restartsInAnOutage, c.lostDiskAndReplacement}[seed%3]()
+			c.note("heal")
+			for _, m := range c.Machines {
+				if m.Node == nil {
+					c.start(m)
+				}
+			}
+			c.recover()
+			c.loaded = false
+			c.clients.Wait()
+			t.Logf("%d requests had to be decided while a voter was missing", c.promise.judged)
+		})
+	})
+}
+
+// loseMinority crashes or cuts off as many voters as the cluster can spare, and returns the others.
+func (c *strictCluster) loseMinority(ways ...func(*sim.Machine)) (majority []*sim.Machine) {
+	all := oneOf(c, c.roles(), c.shuffled())
+	spare := (len(all) - 1) / 2
+	for _, m := range all[:spare] {
+		oneOf(c, ways...)(m)
+	}
+	majority = all[spare:]
+	c.random.Shuffle(len(majority), func(i, j int) { majority[i], majority[j] = majority[j], majority[i] })
+	return majority
+}
+
+// restartsInAnOutage restarts some or all of a bare majority, in every way.
+func (c *strictCluster) restartsInAnOutage() {
+	majority := c.loseMinority(c.kill, c.isolate)
+	c.sleep(outageBefore + 100*time.Millisecond)
+	for range 1 + c.random.IntN(2) {
+		c.pause(2 * time.Second)
+		restarted := majority[c.random.IntN(len(majority)):]
+		for _, m := range restarted {
+			if c.promise.survives(m) {
+				oneOf(c, c.kill, c.cutPower, c.cutPower, c.stop)(m)
+			} else {
+				c.kill(m) // a power failure of several such nodes may lose takes
+			}
+		}
+		for _, m := range restarted {
+			c.pause(time.Second)
+			c.start(m)
+		}
+		c.sleep(oneOf[time.Duration](c, 6, 9) * time.Second)
+	}
+	c.sleep(promiseAfter + strictDeadline)
+}
+
+// lostDiskAndReplacement leaves the latest decisions only on voters that are unreachable, and offers new nodes for their votes.
+func (c *strictCluster) lostDiskAndReplacement() {
+	majority := c.loseMinority(c.isolate)
+	c.sleep(oneOf[time.Duration](c, 1, 3, 7) * time.Second)
+	wiped, holders := majority[0], majority[1:]
+	c.HealAll()
+	for _, m := range holders {
+		oneOf(c, c.kill, c.isolate)(m)
+	}
+	c.kill(wiped)
+	if oneOf(c, true, true, true, false) {
+		c.wipe(wiped)
+	}
+	c.pause(time.Second)
+	c.start(wiped)
+	c.pause(8 * time.Second)
+	for range holders {
+		c.addApartFrom(holders...)
+		c.promise.membersChange()
+		c.sleep(15 * time.Second)
+	}
+	c.sleep(5 * time.Second)
+}
+
+// shiftingFaults moves partitions, and stops and starts nodes, without healing in between.
+func (c *strictCluster) shiftingFaults() {
+	for range 4 {
+		down := slices.DeleteFunc(slices.Clone(c.Machines), func(m *sim.Machine) bool { return m.Node != nil })
+		switch choice := c.random.IntN(5); {
+		case len(down) > 0 && (choice < 2 || 2*len(down) >= len(c.Machines)):
+			c.start(oneOf(c, down...))
+		case choice%2 == 0:
+			c.partition()
+		default:
+			m := c.victim()
+			if oneOf(c, c.kill, c.cutPower, c.stop)(m); oneOf(c, true, false) {
+				c.start(m)
+			}
+		}
+		c.sleep(oneOf[time.Duration](c, 4, 7, 16) * time.Second)
+	}
+}
+
+const largeYAML = startsYAML + `  - {name: tokens, key: user, capacity: 1000000, window: lifetime, strict: true}
+  - {name: slow, key: user, capacity: 10, refill_rate: 1/h, strict: true}
+`
+
+// fill adds so many strict items through a node: a tenth each are token buckets and quotas, and the rest are reservations.
+func (c *strictCluster) fill(m *sim.Machine, prefix string, items int) {
+	const workers = 200
+	var all sync.WaitGroup
+	for first := range workers {
+		all.Go(func() {
+			for i := first; i < items/10; i += workers {
+				key := fmt.Sprint(prefix, i)
+				d, err := m.Node.Take("slow", key, 1)
+				for j := 0; j < 8 && err == nil && d.Allowed; j++ {
+					r, failed := m.Node.Reserve("tokens", key, 50, 30*time.Minute)
+					d.Allowed, err = r.ID != "", failed
+				}
+				if err != nil || !d.Allowed {
+					c.t.Errorf("cannot fill %s: %v", key, err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+}
+
+// wantFilled checks that a node has exactly the usage that fill has added.
+func (c *strictCluster) wantFilled(m *sim.Machine, prefix string, items int) {
+	c.t.Helper()
+	for i := range items / 10 {
+		if b, err := m.Node.Look("tokens", fmt.Sprint(prefix, i)); err != nil || b.Used.Whole() != 400 {
+			c.t.Fatalf("%s counts %v tokens of %s%d, want 400 (%v)", m.Name, b.Used.Whole(), prefix, i, err)
+		}
+	}
+}
+
+// The successor has 200,000 items, and misses the last 1,000 when the coordinator crashes. Later it restarts.
+func TestALargeMajorityDecides(t *testing.T) {
+	long(t)
+	playStrict(t, 1, 3, largeYAML, func(c *strictCluster) {
+		all := c.roles()
+		coordinator, successor, third := all[0], all[1], all[2]
+		c.fill(coordinator, "old", 200_000)
+		c.sleep(3 * time.Second)
+		c.Net.Default(betweenRegions)
+		c.watchPromise()
+		c.sleep(promiseAfter)
+
+		c.Links(all[:1], all[2:], delay(time.Millisecond)) // so that gossip has no time to relay
+		c.Links(all[2:], all[:1], delay(time.Millisecond))
+		c.Cut(all[:1], all[1:2])
+		c.fill(coordinator, "new", 1000)
+		c.kill(coordinator)
+		c.loaded = true
+		c.sleep(outageBefore + time.Second)
+		c.wantFilled(successor, "new", 1000)
+
+		c.cutPower(successor)
+		c.start(successor)
+		restarted := c.Now()
+		c.awaitDecision(third)
+		t.Logf("decisions resumed %v after the restart", c.Now()-restarted)
+		c.sleep(promiseAfter + strictDeadline)
+		c.wantFilled(successor, "old", 200_000)
+		if c.clients.Wait(); c.promise.judged < 200 {
+			t.Errorf("the promise covered only %d requests", c.promise.judged)
+		}
+	})
+}
