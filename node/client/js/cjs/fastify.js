@@ -6,16 +6,19 @@ const describe_js_1 = require("./describe.js");
 const guard_js_1 = require("./guard.js");
 const incoming_js_1 = require("./incoming.js");
 const stack_js_1 = require("./stack.js");
+const trust_js_1 = require("./trust.js");
 function rateLimit(options) {
     const decide = (0, guard_js_1.guard)(options, { trust: "trustProxy" });
     const onDenied = (0, guard_js_1.optionalFunction)("onDenied", options.onDenied);
     return async (request, reply) => {
         const { raw, method, originalUrl, headers: seen } = request;
         const trustsProxies = "ips" in request;
+        if (trustsProxies)
+            (0, trust_js_1.checkTrust)("trustProxy", Object.getPrototypeOf(request), (peer, forwardedFor) => ipFrom(request, peer, { "x-forwarded-for": forwardedFor }));
         const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket };
         const incoming = (0, incoming_js_1.fromNode)(seenByNode, request.ip, trustsProxies ? () => false : undefined);
         if (trustsProxies && incoming.unkeyed)
-            incoming.client = ipFromLoopback(request);
+            incoming.client = ipFrom(request, address_js_1.loopback, raw.headers);
         incoming.appHost = () => request.hostname;
         incoming.appPaths = () => [request.url, (0, describe_js_1.below)(request.url, request.server.prefix)];
         const verdict = await decide(request, reply, incoming);
@@ -35,7 +38,7 @@ function rateLimit(options) {
         return body === undefined || reply.sent ? reply : reply.send(body);
     };
 }
-function ipFromLoopback(request) {
-    const raw = Object.create(request.raw, { socket: { value: { remoteAddress: address_js_1.loopback } } });
+function ipFrom(request, peer, headers) {
+    const raw = Object.create(request.raw, { socket: { value: { remoteAddress: peer } }, headers: { value: headers } });
     return Object.create(request, { raw: { value: raw } }).ip;
 }

@@ -7,10 +7,13 @@ const guard_js_1 = require("./guard.js");
 const incoming_js_1 = require("./incoming.js");
 const options_js_1 = require("./options.js");
 const stack_js_1 = require("./stack.js");
+const trust_js_1 = require("./trust.js");
 function rateLimit(options) {
     const decide = (0, guard_js_1.guard)(options, { options: ["peer", "trustedProxies"], trust: "trustedProxies" });
     const onDenied = (0, guard_js_1.optionalFunction)("onDenied", options.onDenied);
     const trusts = options.trustedProxies && (0, address_js_1.networkTest)(options.trustedProxies);
+    if (trusts)
+        (0, trust_js_1.checkTrust)("trustedProxies", trusts, (from, forwardedFor) => (0, address_js_1.clientBehind)(from, [forwardedFor], trusts));
     const { peer = peerOf } = options;
     const needsAddress = typeof (options.key ?? options.keys) !== "function";
     return async (c, next) => {

@@ -1,6 +1,8 @@
+import { clientBehind } from "./address.js";
 import { denialHeaders, guard, optionalFunction } from "./guard.js";
 import { fromNode } from "./incoming.js";
 import { mergeHeaders } from "./stack.js";
+import { checkTrust } from "./trust.js";
 
 /**
  * Returns Express middleware that limits requests. Later handlers find the result in `res.locals.rateLimit`.
@@ -13,7 +15,9 @@ export function rateLimit(options) {
   const decide = guard(options, { trust: '"trust proxy"' });
   const onDenied = optionalFunction("onDenied", options.onDenied);
   return (req, res, next) => {
-    const incoming = fromNode(req, req.ip, req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined);
+    const trusts = req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined;
+    if (typeof trusts === "function") checkTrust('"trust proxy"', trusts, (peer, forwardedFor) => clientBehind(peer, [forwardedFor], trusts));
+    const incoming = fromNode(req, req.ip, trusts);
     incoming.appHost = () => req.hostname;
     incoming.appPaths = () => [req.url, `${req.baseUrl ?? ""}${req.url}`];
     /** An onDenied that only logs must not leave its status on the application's response. @param {unknown} [error] */

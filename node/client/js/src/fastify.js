@@ -3,6 +3,7 @@ import { below } from "./describe.js";
 import { denialHeaders, guard, optionalFunction } from "./guard.js";
 import { fromNode } from "./incoming.js";
 import { mergeHeaders } from "./stack.js";
+import { checkTrust } from "./trust.js";
 
 /**
  * Returns a Fastify hook that limits requests. Use it as `onRequest`, or as `preHandler` if the key depends on the body.
@@ -17,9 +18,10 @@ export function rateLimit(options) {
   return async (request, reply) => {
     const { raw, method, originalUrl, headers: seen } = request;
     const trustsProxies = "ips" in request;
+    if (trustsProxies) checkTrust("trustProxy", Object.getPrototypeOf(request), (peer, forwardedFor) => ipFrom(request, peer, { "x-forwarded-for": forwardedFor }));
     const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket };
     const incoming = fromNode(seenByNode, request.ip, trustsProxies ? () => false : undefined);
-    if (trustsProxies && incoming.unkeyed) incoming.client = ipFromLoopback(request);
+    if (trustsProxies && incoming.unkeyed) incoming.client = ipFrom(request, loopback, raw.headers);
     incoming.appHost = () => request.hostname;
     incoming.appPaths = () => [request.url, below(request.url, request.server.prefix)];
     const verdict = await decide(request, reply, incoming);
@@ -36,8 +38,11 @@ export function rateLimit(options) {
   };
 }
 
-/** Returns the address that Fastify would report if a request had come from loopback. @param {import("fastify").FastifyRequest} request @returns {string} */
-function ipFromLoopback(request) {
-  const raw = Object.create(request.raw, { socket: { value: { remoteAddress: loopback } } });
+/**
+ * Returns the address that Fastify would report if a request had another peer and other headers.
+ * @param {import("fastify").FastifyRequest} request @param {string} peer @param {object} headers @returns {string}
+ */
+function ipFrom(request, peer, headers) {
+  const raw = Object.create(request.raw, { socket: { value: { remoteAddress: peer } }, headers: { value: headers } });
   return Object.create(request, { raw: { value: raw } }).ip;
 }

@@ -4,6 +4,7 @@ import { denialHeaders, guard, optionalFunction } from "./guard.js";
 import { headerValues, isUnix } from "./incoming.js";
 import { warnOnce } from "./options.js";
 import { mergeHeaders } from "./stack.js";
+import { checkTrust } from "./trust.js";
 
 /** @typedef {import("hono").Context} Context */
 
@@ -24,6 +25,7 @@ export function rateLimit(options) {
   const decide = guard(options, { options: ["peer", "trustedProxies"], trust: "trustedProxies" });
   const onDenied = optionalFunction("onDenied", options.onDenied);
   const trusts = options.trustedProxies && networkTest(options.trustedProxies);
+  if (trusts) checkTrust("trustedProxies", trusts, (from, forwardedFor) => clientBehind(from, [forwardedFor], trusts));
   const { peer = peerOf } = options;
   const needsAddress = typeof (options.key ?? options.keys) !== "function";
   return async (/** @type {Context} */ c, next) => {

@@ -10,3 +10,5 @@ limits:
   - {name: pair, key: [org, user], capacity: 2, refill_rate: 1/d}
   - {name: login, key: user, capacity: 1, refill_rate: 1/d, when: {method: POST, path: /login}}
   - {name: cart, key: session, capacity: 1, refill_rate: 1/d, when: {path: /cart}}
+  - {name: search, key: user, capacity: 1, refill_rate: 1/d, when: {path: /search}}
+  - {name: top-search, key: user, capacity: 1, refill_rate: 1/d, when: {path: /search}, unless: {path: /admin/search}}

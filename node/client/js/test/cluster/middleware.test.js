@@ -149,3 +149,18 @@ test("hono: a request without a connection cannot name its address", async (t) =
   assert.equal(await (await app().request("/", init)).text(), "127.0.0.1");
   assert.equal((await app({ peer() {} }).request("/", init)).status, 400);
 });
+
+test("a path condition also matches below a mount point, unless it excludes the full path", async (t) => {
+  for (const [limit, want] of [["search", [200, 429, 429]], ["top-search", [200, 200, 200]]]) {
+    const options = { nodes, limit, onFailure: "closed", timeout: 60_000 };
+    const router = express.Router().use(forExpress.rateLimit(options)).get("/search", (req, res) => res.end());
+    const plugin = async (app) => void app.addHook("onRequest", forFastify.rateLimit(options)).get("/search", async () => "");
+    const fastify = Fastify().register(plugin, { prefix: "/admin" }).register(plugin);
+    await fastify.ready();
+    for (const server of [http.createServer(express().use("/admin", router).use(router)), fastify.server]) {
+      const [url, headers, got] = [await listen(t, server), { "x-user-id": randomUUID() }, []];
+      for (const target of ["/admin/search", "/admin/search", "/search", "/search"]) got.push((await request(url, target, headers)).status);
+      assert.deepEqual(got, [...want, 429]);
+    }
+  }
+});

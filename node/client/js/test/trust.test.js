@@ -1,0 +1,76 @@
+// The warning about proxy settings that let a client choose its address, in real frameworks.
+
+import assert from "node:assert/strict";
+import http from "node:http";
+import { createRequire } from "node:module";
+import path from "node:path";
+import test from "node:test";
+import { getRequestListener } from "@hono/node-server";
+import express from "express";
+import express4 from "express4";
+import Fastify from "fastify";
+import { Hono } from "hono";
+import { fakeNode, listen, request } from "./helpers.js";
+
+const require = createRequire(import.meta.url);
+
+/** Returns middleware from a new copy of the package, which has not logged any warning yet. @param {string} framework @param {object} options */
+function rateLimit(framework, options) {
+  const file = require.resolve(`../cjs/${framework}.js`);
+  for (const loaded of Object.keys(require.cache)) if (loaded.startsWith(path.dirname(file))) delete require.cache[loaded];
+  return require(file).rateLimit(options);
+}
+
+/** @typedef {(trust: any, options: object) => http.Server | Promise<http.Server>} Server */
+
+/** @param {typeof express} create @returns {Server} */
+const withExpress = (create) => (trust, options) => http.createServer(create().set("trust proxy", trust).use(rateLimit("express", options), (req, res) => res.end()));
+
+/** @type {Record<string, Server>} */
+const servers = {
+  express: withExpress(express),
+  express4: withExpress(express4),
+  async fastify(trustProxy, options) {
+    const app = Fastify({ trustProxy }).addHook("onRequest", rateLimit("fastify", options)).get("/", async () => "");
+    await app.ready();
+    return app.server;
+  },
+  hono: (trustedProxies, options) => http.createServer(getRequestListener(new Hono().use(rateLimit("hono", { ...options, trustedProxies })).get("/", (c) => c.text("")).fetch)),
+};
+
+const [forged, real] = ["192.0.2.9", "203.0.113.7"];
+
+/** @param {string} address */
+function throwsForStrangers(address) {
+  assert.ok(["127.0.0.1", real].includes(address));
+  return address !== real;
+}
+
+const settings = [
+  { trust: true, key: forged, warnings: 1 },
+  { trust: () => true, key: forged, warnings: 1 },
+  { trust: ["0.0.0.0/1", "128.0.0.0/1"], key: forged, warnings: 1 },
+  { trust: ["127.0.0.1", "2000::/3"], key: real, warnings: 1 }, // IPv6 clients can forge
+  { trust: 100, key: forged, warnings: 1 },
+  { trust: 1, key: real, warnings: 0 },
+  { trust: "loopback", key: real, warnings: 0 },
+  { trust: ["127.0.0.1", "10.0.0.0/8", "198.51.100.0/24", "2001:db8::/32"], key: real, warnings: 0 },
+  { trust: throwsForStrangers, key: real, warnings: 0 },
+];
+
+for (const [name, server] of Object.entries(servers)) {
+  for (const { trust, key, warnings } of settings) {
+    if (name === "hono" && !Array.isArray(trust)) continue;
+    if (name === "fastify" && typeof trust === "number") continue; // it ignores a number of hops
+    test(`${name}: trusting ${`${trust}`.split("\n")[0]} logs ${warnings} warning(s)`, async (t) => {
+      const warn = t.mock.method(console, "warn", () => {});
+      const url = await listen(t, await server(trust, { nodes: [await fakeNode(t)], limit: "l", onFailure: "closed", timeout: 60_000 }));
+      for (let i = 0; i < 3; i++) {
+        const { headers } = await request(url, "/", { "x-forwarded-for": `${forged}, ${real}` });
+        assert.equal(headers.ratelimit, `/v1/take/l/${key}`);
+      }
+      assert.equal(warn.mock.callCount(), warnings);
+      for (const call of warn.mock.calls) assert.match(call.arguments[0], /trusts every address, so a client can choose its own/);
+    });
+  }
+}
