@@ -192,6 +192,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all[methodCommit] = n.committer.Receive
 	all[methodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
 	all[methodSendsWebhooks] = n.webhooks.Answer
+	all[methodWillSave] = n.answerWillSave
 	return all
 }
 

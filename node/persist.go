@@ -39,6 +39,9 @@ type keeper struct {
 	intact    atomic.Bool   // see checkSnapshot
 	rounds    atomic.Bool   // the node has caught up: there is something to snapshot
 	begun     chan struct{} // closed when rounds is set
+
+	successor    atomic.Uint64 // the writer of the voter that saves the changes of this stopping node; 0: none
+	primaryFails atomic.Bool   // the last write to the primary store failed
 }
 
 const (
@@ -72,7 +75,7 @@ func (n *Node) openKeeper() (*keeper, error) {
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, Writer: uint64(n.writer), Segments: k.segments.Specs(),
 		Primary: open.Primary, Shared: open.Shared, Fallback: open.Fallback, Disk: open.Disk,
 		Every: n.cfg.Persist.SnapshotEvery, ReconcileEvery: n.cfg.Persist.ReconcileEvery,
-		WallAhead: n.cfg.WallAhead, State: k.segments, Current: n.mayWrite, Heard: n.hears, Observe: n.stores.observe, SetAside: n.keepAside,
+		WallAhead: n.cfg.WallAhead, State: keptSegments{k.segments, k}, Current: n.mayWrite, Heard: n.hears, Observe: k.observe, SetAside: n.keepAside,
 		Checkpoint: checkpoint, Erasures: n.accounts.FinishErasures, Logger: n.log.With("part", "persist"),
 	})
 	if err != nil {

@@ -70,3 +70,31 @@ func TestOlderNodesOwnNoSegments(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise each start and stop of a non-voter would move segments, which their new owners write again.
+func TestNonVotersOwnSegmentsOnlyIfNoVoterDoes(t *testing.T) {
+	for name, c := range map[string]struct {
+		voter, sidecar int // versions
+		cut            bool
+		want           []string
+	}{
+		"connected":        {voter: 5, sidecar: 5, want: []string{"voter"}},
+		"partitioned":      {voter: 5, sidecar: 5, cut: true, want: []string{"sidecar"}},
+		"an older voter":   {voter: 4, sidecar: 5, want: []string{"sidecar"}},
+		"an older cluster": {voter: 4, sidecar: 4, want: []string{"sidecar", "voter"}},
+	} {
+		v := &gossip.View{Self: "sidecar", Members: []gossip.Member{{Node: "sidecar", NonVoter: true, Version: c.sidecar}, {Node: "voter", Version: c.voter}}}
+		var a refill.Authority
+		if !c.cut {
+			a.Reach.Add(1)
+		}
+		var owners []string
+		for i := range 64 {
+			owners = append(owners, owner(v, &a, fmt.Sprint(i)))
+		}
+		slices.Sort(owners)
+		if owners = slices.Compact(owners); !slices.Equal(owners, c.want) {
+			t.Errorf("%s: owners %q, want %q", name, owners, c.want)
+		}
+	}
+}

@@ -29,6 +29,10 @@ func (m *Manager) Finish(ctx context.Context) error {
 	saved := m.checkpoint()
 	m.noteErasures()
 	m.readChanges()
+	for i := range m.segments {
+		s := &m.segments[i]
+		s.owned = s.owned || s.mayHoldErased // no later round will replace the value, so a failure must be retried and reported
+	}
 	for fewest, progress := math.MaxInt, begin; ; {
 		m.finishing = new([roles]bool)
 		err := m.finishPass(ctx, begin)

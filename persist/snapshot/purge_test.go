@@ -1,11 +1,14 @@
 package snapshot
 
 import (
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/segment"
 )
 
@@ -78,4 +81,39 @@ func TestErasedDataLeavesOlderValues(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A node that has handed over all segments is still the only one that can replace its own values. It retries if the store fails.
+func TestFinishWithoutOwnedSegmentsWritesErasuresAndPendingSegments(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kv, redis := newMemory("kv", 0), newMemory("redis", 0)
+		y, owns := &erasing{toy: newToy(toySegments)}, true
+		y.owns = func(int) bool { return owns }
+		cfg := toyConfig(y.toy, kv, redis, nil)
+		cfg.State, cfg.Erasures = y, y.count.Load
+		m := mustNew(t, cfg)
+		snapshot := func() {
+			if err := m.Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		down := func(string, int) fault { return fault{err: &persist.Error{Store: "kv", Err: errDown}} }
+		y.raise(0, "secret", 1)
+		snapshot()
+		kv.setFault(down)
+		y.raise(1, "pending", 1)
+		snapshot()
+
+		owns = false
+		y.erase()
+		y.raise(2, "handed-over", 1)
+		redis.setFault(down)
+		time.AfterFunc(finishRetry/2, func() { kv.setFault(nil) })
+		if err := m.Finish(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(contentOf(kv)); strings.Contains(got, "secret") || !strings.Contains(got, "pending") || strings.Contains(got, "handed-over") {
+			t.Errorf("the store has %s, want only the pending segment", got)
+		}
+	})
 }

@@ -1,0 +1,117 @@
+package persistence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/persist"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+// countingStore is one node's connection to a shared store.
+type countingStore struct {
+	fixture.SharedStore
+	written atomic.Int64 // values
+}
+
+func (s *countingStore) Put(ctx context.Context, values []persist.Value) error {
+	s.written.Add(int64(len(values)))
+	return s.SharedStore.Put(ctx, values)
+}
+
+func (s *countingStore) Close() error { return nil }
+
+// storeUser is a machine whose only store is a shared one.
+type storeUser struct {
+	*harness.Machine
+	store *countingStore
+}
+
+func newStoreUser(t *testing.T, net *memnet.Network, i int, shared persist.Store) storeUser {
+	u := storeUser{harness.NewMachine(t, net, i, nodetest.Disk(t)), &countingStore{}}
+	u.store.Store = shared
+	u.Config.Stores = &config.Stores{Primary: u.store, Shared: true}
+	u.Config.Persist.SnapshotEvery = 10000 * time.Hour
+	return u
+}
+
+// In each case, a non-voter serves requests and stops at once. A new cluster must then find them in the store.
+func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
+	const customers = 20
+	for name, c := range map[string]struct {
+		configure func(peer *config.Config)
+		before    func(peer, sidecar storeUser) // the requests
+		peerStops time.Duration                 // after the sidecar begins to stop; 0: after it has stopped
+		skips     bool
+	}{
+		"a voter stays": {skips: true},
+		"the changes are lost at first": {skips: true, before: func(peer, sidecar storeUser) {
+			peer.Net.Cut(peer.Addr, sidecar.Addr)
+			time.AfterFunc(300*time.Millisecond, func() { peer.Net.Heal(peer.Addr, sidecar.Addr) })
+		}},
+		"no member votes":               {configure: func(peer *config.Config) { peer.NoVote = true }},
+		"the voter has no shared store": {configure: func(peer *config.Config) { peer.Stores = nil }},
+		"the voter is leaving":          {peerStops: time.Millisecond},
+		"a partition has just begun":    {before: func(peer, sidecar storeUser) { peer.Net.Cut(peer.Addr, sidecar.Addr) }},
+		"a partition has lasted": {before: func(peer, sidecar storeUser) {
+			peer.Net.Cut(peer.Addr, sidecar.Addr)
+			time.Sleep(10 * time.Second)
+		}},
+		"the voter's writes fail": {before: func(peer, _ storeUser) {
+			peer.store.Err.Store(&persist.Error{Store: "kv", Op: "put", Kind: persist.Failed, Err: errors.New("down")})
+			for i := range customers {
+				peer.MustTake("slow", fmt.Sprint(i), 1)
+			}
+			if peer.Snapshot(peer.T.Context()) == nil {
+				peer.T.Error("the snapshot succeeded")
+			}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+				shared := fixture.NewSharedStore(t)
+				defer shared.Close()
+				peer, sidecar, next := newStoreUser(t, net, 0, shared), newStoreUser(t, net, 1, shared), newStoreUser(t, net, 2, shared)
+				sidecar.Config.NoVote, sidecar.Config.Join = true, []string{peer.Addr}
+				if c.configure != nil {
+					c.configure(&peer.Config)
+				}
+				peer.Launch()
+				sidecar.Launch()
+				time.Sleep(15 * time.Second)
+				if c.before != nil {
+					c.before(peer, sidecar)
+				}
+				for i := range customers {
+					sidecar.MustTake("hourly", fmt.Sprint(i), 500)
+				}
+				stopPeer := sync.OnceValue(peer.End)
+				if c.peerStops > 0 {
+					time.AfterFunc(c.peerStops, func() { _ = stopPeer() })
+				}
+				sidecar.Stop()
+				if written := sidecar.store.written.Load(); (written == 0) != c.skips {
+					t.Errorf("the non-voter wrote %d values", written)
+				}
+				time.Sleep(5 * time.Second)
+				if err := stopPeer(); err != nil && peer.store.Err.Load() == nil {
+					t.Error(err)
+				}
+				next.Start()
+				defer next.Stop()
+				for i := range customers {
+					next.ExpectLevel("restored", "hourly", fmt.Sprint(i), 500, 5)
+				}
+			})
+		})
+	}
+}
