@@ -153,7 +153,7 @@ func (d *drill) program(path string, args ...string) (addr string) {
 
 // faster divides all times of a rule file.
 func faster(t *testing.T, text string) string {
-	return regexp.MustCompile(`(\[|\b(?:for|interval): )(\d\w*)`).ReplaceAllStringFunc(text, func(at string) string {
+	return regexp.MustCompile(`(\[|\b(?:for|interval): |\boffset )(\d\w*)`).ReplaceAllStringFunc(text, func(at string) string {
 		lead := strings.TrimRight(at, "0123456789smhd")
 		return lead + strconv.FormatInt((duration(t, at[len(lead):])/speed).Milliseconds(), 10) + "ms"
 	})

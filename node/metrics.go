@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/memory"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/listen"
 )
@@ -46,6 +47,10 @@ func newMetrics(n *Node) *metrics {
 		}, []string{"front_end"}),
 	}
 	m.registry.MustRegister(n.counts, m.grpc, m.refused, m.panics, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "openclaw_memory_limit_bytes",
+		Help: "Memory that the process can use: the lowest of the limit of its container or systemd unit, GOMEMLIMIT, and what other processes leave of the machine's memory.",
+	}, memory.Limit))
 	return m
 }
 

@@ -63,7 +63,7 @@ groups:
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmembersmissing
 
-      # Fires when a node reaches fewer nodes than are up. A crash lowers both numbers, so it does not fire.
+      # Fires when a node reaches fewer nodes than are up. A crash or a rollout lowers both numbers, so it does not fire.
       # Both sides use a one-minute window; otherwise they would differ for one scrape after a crash.
       # The exporter also detects partitions among nodes that this Prometheus does not scrape.
       - alert: OpenClawClusterSplit
@@ -71,7 +71,7 @@ groups:
           (
             max without (state) (max_over_time(openclaw_cluster_members{state="alive"}[1m]))
               * on (job, instance) group_left (node, region, cluster) openclaw:node:info
-          ) < on (job, cluster) group_left () openclaw:job:nodes_up
+          ) < on (job, cluster) group_left () openclaw:job:nodes_established
             or
           min_over_time(openclaw_exporter_split_groups[1m]) > 1
         for: 1m

@@ -1,4 +1,4 @@
-# Data alerts: discarded data, customer tables that are nearly full, handler panics, and undelivered webhooks.
+# Data alerts: discarded data, customer tables or memory that are nearly full, handler panics, and undelivered webhooks.
 groups:
   - name: openclaw-data
     interval: 15s
@@ -34,6 +34,20 @@ groups:
           description: "The {{ $labels.table }} table on node {{ $labels.node }} ({{ $labels.instance }}) is {{ $value | humanizePercentage }} full. Once it is full, entries are rejected or dropped."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcustomertablenearlyfull
+
+      # The threshold is below 90% of a container's limit, where the garbage collector holds the usage for as long as it can.
+      - alert: OpenClawMemoryNearlyFull
+        expr: |
+          (min_over_time(process_resident_memory_bytes[1m]) / max_over_time(openclaw_memory_limit_bytes[1m]) > 0.8)
+            * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} uses {{ $value | humanizePercentage }} of its memory"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) uses {{ $value | humanizePercentage }} of the memory that is available to it. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
+          promised: 3m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemorynearlyfull
 
       - alert: OpenClawHandlerPanics
         expr: |

@@ -25,9 +25,18 @@ groups:
         expr: max by (job, instance) (last_over_time(openclaw_cluster_non_voter[1d])) == 1
 
       # Number of voting nodes per cluster that were scraped in the last minute. A node that restarts with a new
-      # version counts once.
+      # version or address counts once.
       - record: openclaw:job:nodes_up
-        expr: count by (job, cluster) (group by (job, instance, cluster) (last_over_time(openclaw_build_info[1m])) unless on (job, instance) openclaw:node:non_voter)
+        expr: count by (job, cluster) (group by (job, node, cluster) (last_over_time(openclaw_build_info[1m]) unless on (job, instance) openclaw:node:non_voter))
+
+      # Like `openclaw:job:nodes_up`, but only nodes that were also scraped in the minute before. These ran at the same
+      # time, so a replaced pod and a successor with another name do not add up.
+      - record: openclaw:job:nodes_established
+        expr: |
+          count by (job, cluster) (group by (job, node, cluster) (
+            last_over_time(openclaw_build_info[1m]) and last_over_time(openclaw_build_info[1m] offset 1m)
+              unless on (job, instance) openclaw:node:non_voter
+          ))
 
       # Present for each target whose scrapes have failed for a minute, with the node's name if it is known.
       - record: openclaw:node:down

@@ -142,3 +142,29 @@ tests:
               description: "Node edge-1 (n1) has had at least 1 undelivered webhook events for five minutes, and the backlog is not shrinking."
               promised: 10m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawwebhookbacklog
+
+  - name: memory is nearly full
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x80'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x80'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x80'}
+      # n1 reaches 81%, fails a scrape, and gets a higher limit at 15m. n2 stays at 79%, except for a minute. old-1 knows no limit.
+      - {series: 'process_resident_memory_bytes{job="edge",instance="n1"}', values: '500x19 810x7 stale 810x51'}
+      - {series: 'openclaw_memory_limit_bytes{job="edge",instance="n1"}', values: '1000x27 stale 1000x30 2000x20'}
+      - {series: 'process_resident_memory_bytes{job="edge",instance="n2"}', values: '790x29 950x4 790x45'}
+      - {series: 'openclaw_memory_limit_bytes{job="edge",instance="n2"}', values: '1000x80'}
+      - {series: 'process_resident_memory_bytes{job="old",instance="n1"}', values: '990x80'}
+    promql_expr_test:
+      - {expr: &memory 'ALERTS{alertname="OpenClawMemoryNearlyFull",alertstate="firing"}', eval_time: 7m35s}
+      - {expr: *memory, eval_time: 15m30s}
+    alert_rule_test:
+      - eval_time: 8m20s
+        alertname: OpenClawMemoryNearlyFull
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
+            exp_annotations:
+              summary: "edge-1 uses 81% of its memory"
+              description: "Node edge-1 (n1) uses 81% of the memory that is available to it. At the limit, it slows down or is killed. Its peers hold the same data, so they may follow."
+              promised: 3m
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawmemorynearlyfull

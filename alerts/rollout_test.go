@@ -1,0 +1,147 @@
+package alerts
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// Times are in seconds.
+const (
+	rolloutPods   = 6
+	rolloutBegins = 150
+	rolloutEnds   = 720 // of the test
+	podStartup    = 20  // from the start of a process until it has joined and is ready
+)
+
+// rollout replaces pods one at a time. Each new pod has a new address.
+type rollout struct {
+	renames bool // as in a Deployment
+	every   int  // between two replacements
+	gap     int  // from the stop of a pod to the start of its successor; negative if they overlap
+	scrape  int  // interval
+	cutAt   int  // when the first pod's zone is cut off from the others; 0: never
+}
+
+type pod struct {
+	name        string
+	slot        int
+	start, stop int
+}
+
+func (r rollout) pods() (all []pod) {
+	for slot := range rolloutPods {
+		old := pod{fmt.Sprint("edge-", slot), slot, -3600, rolloutBegins + slot*r.every}
+		next := pod{old.name, slot, old.stop + r.gap, rolloutEnds + 1}
+		if r.renames {
+			next.name += "-new"
+		}
+		all = append(all, old, next)
+	}
+	return all
+}
+
+// metrics returns a scrape of a running pod. Each key is a series without its closing brace.
+func (r rollout) metrics(p pod, now int) map[string]int {
+	ready, alive := 0, 1
+	if now >= p.start+podStartup {
+		ready = 1
+		for _, q := range r.pods() {
+			cut := r.cutAt > 0 && now >= r.cutAt && (p.slot == 0) != (q.slot == 0)
+			if q != p && q.start+podStartup <= now && now < q.stop && !cut {
+				alive++
+			}
+		}
+	}
+	return map[string]int{
+		`openclaw_build_info{cluster="c",region="eu",node="` + p.name + `",`: 1,
+
+		`openclaw_cluster_members{state="alive",`:           alive,
+		`openclaw_ready{`:                                   ready,
+		`openclaw_token_bucket_refill_rate{`:                ready,
+		`openclaw_token_bucket_config_refill_rate{`:         1,
+		`openclaw_token_bucket_live_keys{`:                  ready,
+		`openclaw_strict_available{`:                        ready,
+		`openclaw_strict_waiting_for_data{`:                 1 - ready,
+		`openclaw_strict_max_buckets{`:                      1000,
+		`openclaw_strict_no_room_total{`:                    0,
+		`openclaw_journal_healthy{`:                         1,
+		`openclaw_snapshot_interval_seconds{`:               10,
+		`openclaw_snapshot_last_success_timestamp_seconds{`: ready * now,
+		`process_start_time_seconds{`:                       p.start,
+	}
+}
+
+// series returns promtool's input. It has no staleness markers, which Prometheus writes late for a removed target.
+func (r rollout) series() (all []map[string]string) {
+	for i, p := range r.pods() {
+		values := map[string]string{}
+		for now := 0; now <= rolloutEnds; now += 5 {
+			scraped := (now+5*i)%r.scrape == 0 && p.start <= now && now < p.stop
+			for name, value := range r.metrics(p, now) {
+				if scraped {
+					values[name] += fmt.Sprint(" ", value)
+				} else {
+					values[name] += " _"
+				}
+			}
+		}
+		for name, text := range values {
+			all = append(all, map[string]string{"series": fmt.Sprintf(`%sjob="edge",instance="10.0.0.%d"}`, name, i), "values": text})
+		}
+	}
+	return all
+}
+
+// expect checks the value of a query at a time.
+func (r rollout) expect(t *testing.T, query string, at, want int) {
+	t.Helper()
+	text, err := json.Marshal(map[string]any{"interval": "5s", "input_series": r.series(), "promql_expr_test": []any{
+		map[string]any{"expr": query + " or vector(0)", "eval_time": fmt.Sprint(at, "s"), "exp_samples": []any{map[string]any{"labels": "{}", "value": want}}},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c := (testCase{every: "15s", text: string(text)}); !c.holds(t, tool(t, "promtool"), c.needs(rules(t))) {
+		t.Errorf("after %d s, %s is not %d", at, query, want)
+	}
+}
+
+var rollouts = map[string]rollout{
+	"StatefulSet":                 {every: 30, gap: 5, scrape: 15},
+	"StatefulSet with slow pulls": {every: 60, gap: 35, scrape: 30},
+	"Deployment":                  {renames: true, every: 30, gap: -25, scrape: 15},
+	"Deployment without a surge":  {renames: true, every: 30, gap: 5, scrape: 30},
+}
+
+func TestRolloutFiresNoCriticalAlert(t *testing.T) {
+	var critical []string
+	simulated := fmt.Sprint(rollout{}.metrics(pod{}, 0))
+	for _, r := range slices.DeleteFunc(alerting(t), func(r rule) bool { return r.Labels["severity"] != "critical" }) {
+		critical = append(critical, r.Alert)
+		for _, name := range regexp.MustCompile(`\b(openclaw|process)_\w+`).FindAllString(r.Expr, -1) {
+			if !strings.Contains(simulated, name+"{") && !strings.HasPrefix(name, "openclaw_exporter_") {
+				t.Errorf("%s reads %s; add it to rollout.metrics", r.Alert, name)
+			}
+		}
+	}
+	for name, r := range rollouts {
+		t.Run(name, func(t *testing.T) {
+			r.expect(t, `count(last_over_time(ALERTS{alertstate="firing",alertname=~"`+strings.Join(critical, "|")+`"}[1h]))`, rolloutEnds, 0)
+		})
+	}
+}
+
+func TestPartitionFiresDespiteARollout(t *testing.T) {
+	const split = `ALERTS{alertname="OpenClawClusterSplit",alertstate="firing"`
+	for name, r := range rollouts {
+		t.Run(name, func(t *testing.T) {
+			r.cutAt = rolloutBegins + r.every
+			r.expect(t, `count(`+split+`,instance="10.0.0.1"})`, r.cutAt+135, 1)
+			r.expect(t, `count(`+split+`})`, rolloutEnds, rolloutPods)
+		})
+	}
+}
