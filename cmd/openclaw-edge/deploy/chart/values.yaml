@@ -32,8 +32,10 @@ redis:
   enabled: false
   port: 6379
 
+# Plan for about 500 MB per million buckets. Each of the two limits above can have a million (max_buckets).
+# If you set a lower limits.memory, the request is lowered to it.
 resources:
-  requests: {cpu: 100m, memory: 256Mi} # a million buckets use about 160 MB
+  requests: {cpu: 100m, memory: 1Gi}
 
 # Volume for the data directory (member list, snapshots and journal). If null, the data is lost when the pod is deleted.
 volumeClaim:

@@ -46,12 +46,25 @@ spec:
     matchLabels: {{- include "openclaw-edge.internal.labels" . | nindent 6 }}
 {{- /* pod is the pod spec before .Values.pod is applied. */}}
 {{- define "openclaw-edge.internal.pod" -}}
-topologySpreadConstraints: # losing one machine should not lose the majority
+topologySpreadConstraints: # losing one machine or zone should not lose the majority
   - maxSkew: 1
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
       matchLabels: {{- include "openclaw-edge.internal.labels" . | nindent 8 }}
+  - maxSkew: 1
+    topologyKey: topology.kubernetes.io/zone
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels: {{- include "openclaw-edge.internal.labels" . | nindent 8 }}
+affinity: # the scheduler ignores both constraints on machines that have no zone label
+  podAntiAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: kubernetes.io/hostname
+          labelSelector:
+            matchLabels: {{- include "openclaw-edge.internal.labels" . | nindent 14 }}
 terminationGracePeriodSeconds: 300 # time to save the final snapshot, which usually takes a second
 automountServiceAccountToken: false
 enableServiceLinks: false # a Service named openclaw-http would set OPENCLAW_HTTP_PORT and the like
@@ -109,7 +122,7 @@ containers:
       timeoutSeconds: 5
     lifecycle:
       preStop: {sleep: {seconds: 3}} # keep serving until the pod is removed from the Service endpoints
-    resources: {{- toYaml .Values.resources | nindent 6 }}
+    resources: {{- include "openclaw-edge.internal.resources" . | nindent 6 }}
     securityContext:
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true
