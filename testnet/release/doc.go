@@ -1,4 +1,4 @@
-// Package release checks compatibility with the released commits, 667cf90, c8671d2 and 4ab249f. Programs written against any of them keep
+// Package release checks compatibility with the released commits, 667cf90, c8671d2, 4ab249f and 58d0024. Programs written against any of them keep
 // working, and the data that they stored opens completely.
 //
 //	what must keep working              test                                       what was released

@@ -19,9 +19,10 @@ const (
 	firstRelease  = "667cf90"
 	secondRelease = "c8671d2"
 	thirdRelease  = "4ab249f"
+	fourthRelease = "58d0024"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease} // oldest first
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease} // oldest first
 
 const patience = time.Minute // for what takes seconds on a quiet machine
 

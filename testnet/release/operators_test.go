@@ -18,6 +18,7 @@ import (
 // node/config/config_test.go:TestTheWholeSchemaIsRead.
 func TestConfigsAreAccepted(t *testing.T) {
 	t.Setenv("GOSSIP_KEY", process.GossipKey)
+	t.Setenv("WEBHOOK_SECRET", webhookSecret)
 	t.Setenv("CF_API_TOKEN", "token")
 	t.Setenv("REDIS_PASSWORD", "password")
 	archive, err := txtar.ParseFile("testdata/configs.txtar")

@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/redis"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // storedLimits are the limits of the first release's buckets. As far as possible, what is used of them does not change with time.
@@ -40,6 +41,7 @@ type fixture struct {
 	limits  string    // the config, without the section persist
 	clock   time.Time // at which the nodes start; zero: now
 	lost    string    // a file that is deleted from each data directory before the start; "": none
+	env     []string  // variables that the config refers to
 }
 
 // stores has a function for each kind of fixture, which starts nodes on a copy of it.
@@ -60,6 +62,12 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 	}
 	first := fixture{release: firstRelease, limits: storedLimits}
 	for store := range stores {
+		if seeds.Long() || slices.Contains([]string{"killed", "cluster", "backup"}, store) { // the other stores hold the same segments
+			t.Run(fourthRelease+"/"+store, func(t *testing.T) {
+				t.Parallel()
+				checkFourthRelease(t, store)
+			})
+		}
 		t.Run(thirdRelease+"/"+store, func(t *testing.T) {
 			t.Parallel()
 			checkThirdRelease(t, store, time.Minute)
@@ -116,6 +124,7 @@ func (f fixture) starter(t *testing.T, persist string) func(process.Options) *pr
 	ahead := time.Until(f.clock)
 	return func(o process.Options) *process.Node {
 		o.Config, o.Hasty = f.limits+"persist: {snapshot_every: 2s, "+persist+"}\n", true
+		o.Env = append(o.Env, f.env...)
 		if !f.clock.IsZero() {
 			o.Binary, o.Env = os.Args[0], append(o.Env, clockVariable+"="+ahead.String())
 		}
