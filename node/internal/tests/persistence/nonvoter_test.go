@@ -62,6 +62,15 @@ func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
 		"the voter has no shared store": {configure: func(peer *config.Config) { peer.Stores = nil }},
 		"the voter is leaving":          {peerStops: time.Millisecond},
 		"a partition has just begun":    {before: func(peer, sidecar storeUser) { peer.Net.Cut(peer.Addr, sidecar.Addr) }},
+		"the voter is slow to leave": {peerStops: time.Millisecond, before: func(peer, _ storeUser) {
+			dead := harness.NewMachine(peer.T, peer.Net, 3, nodetest.Disk(peer.T))
+			dead.Config.NoVote, dead.Config.Join = true, []string{peer.Addr}
+			dead.Start()
+			time.Sleep(5 * time.Second)
+			peer.Net.Cut(peer.Addr, dead.Addr)
+			peer.MustTake("slow", "never acknowledged", 1)
+			time.AfterFunc(3*time.Second, dead.Stop)
+		}},
 		"a partition has lasted": {before: func(peer, sidecar storeUser) {
 			peer.Net.Cut(peer.Addr, sidecar.Addr)
 			time.Sleep(10 * time.Second)
@@ -112,6 +121,30 @@ func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
 					next.ExpectLevel("restored", "hourly", fmt.Sprint(i), 500, 5)
 				}
 			})
+		})
+	}
+}
+
+// Between regions, a call to the voter can overtake the changes, which wait for the next round.
+func TestPartitionDuringTheStopOfANonVoterLosesNothing(t *testing.T) {
+	for cut := 25 * time.Millisecond; cut < 500*time.Millisecond; cut += 50 * time.Millisecond {
+		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+			shared := fixture.NewSharedStore(t)
+			defer shared.Close()
+			voter, sidecar, next := newStoreUser(t, net, 0, shared), newStoreUser(t, net, 1, shared), newStoreUser(t, net, 2, shared)
+			sidecar.Config.NoVote, sidecar.Config.Join, sidecar.Config.Region = true, []string{voter.Addr}, "far"
+			harness.StartAll(voter.Machine, sidecar.Machine)
+			for range 100 { // so that a round is never overdue
+				sidecar.MustTake("slow", "busy", 1)
+				time.Sleep(50 * time.Millisecond)
+			}
+			sidecar.MustTake("hourly", "ann", 500)
+			time.AfterFunc(cut, func() { net.Cut(voter.Addr, sidecar.Addr) })
+			sidecar.Stop()
+			voter.Stop()
+			next.Start()
+			defer next.Stop()
+			next.ExpectLevel(fmt.Sprint("a partition after ", cut), "hourly", "ann", 500, 5)
 		})
 	}
 }
