@@ -462,7 +462,7 @@ components:
               rtt_ms: *number
               clock_skew_ms: *number
               version: {type: integer, description: The gossip protocol version; 0 if unknown.}
-              voter: {type: boolean, description: "Whether the member counts for the majority. False for a new member, and for one whose vote a replacement has taken over."}
+              voter: {type: boolean, description: "Whether the member counts for the majority. False for a new member, and for one that lost its vote while it was unreachable."}
               never_votes: {type: boolean, description: "True for a member with `gossip.vote: false`, and otherwise absent."}
         expected_members: *integer
         reachable_members: {type: integer, description: Includes this node.}

@@ -10,10 +10,15 @@ import (
 
 // A member that stays silent is replaced: it remains listed, but counts for nothing until it returns. The voters agree on each such change by
 // single-decree Paxos, whose messages are the state in the frame headers. node/DESIGN.md has the safety argument.
+//
+// A member that loses its vote without a successor is demoted. It is replaced as far as majorities go, but it may only be cut off, so it keeps
+// its share and is still expected.
 
 const (
 	replacesSince = 3   // the gossip version from which nodes take part
 	stableLeases  = 2   // how long a member must have been reachable to get a vote, or silent to lose it
+	demotesSince  = 5   // the gossip version from which nodes leave a demoted member its share
+	demoteLeases  = 5   // how long a voter must have been silent to be demoted
 	maxReplacing  = 512 // members; with more, the set of replaced ones might not fit in a header
 	minKept       = 16  // replaced members that stay listed; a cluster with more voters keeps one for each voter
 )
@@ -51,6 +56,7 @@ type stance struct {
 	durable  bool // Progress is on disk
 	out, in  int  // the pending change, as indices into the members plus one; 0: nobody
 	replaced Members
+	demoted  Members // part of replaced
 }
 
 // knowsMore reports whether a peer knows of a change that this node does not.
@@ -80,6 +86,7 @@ func (r *Clock) learn(now time.Time, v *gossip.View) {
 			for j := range v.Members {
 				p := r.peers[v.Members[j].Node]
 				p.replaced = s.replaced.Has(j) || p.replaced && !newer
+				p.demoted = p.replaced && (s.demoted.Has(j) || p.demoted && !newer)
 				p.vote = !p.replaced && (p.vote || newer && from.report.votes.Has(j))
 			}
 		}
@@ -128,29 +135,37 @@ func (r *Clock) isBacked(a *Authority) bool {
 }
 
 func (r *Clock) commit() {
+	in := r.peers[r.pending.In]
 	if p := r.peers[r.pending.Out]; p != nil {
+		p.demoted = (p.vote || p.demoted) && (in == nil || in.demoted) // a share passes only to a member that has none
 		p.vote, p.replaced = false, true
 	}
-	if p := r.peers[r.pending.In]; p != nil {
-		p.vote, p.replaced = true, false
+	if in != nil {
+		in.vote, in.replaced, in.demoted = true, false, false
 	}
 	r.progress, r.pending, r.proposed = Progress{Epoch: r.progress.Epoch + 1}, Change{}, 0
 }
 
-// wanted returns the change that this node would propose. A voter is replaced only by another member, so the number of voters never falls.
+// wanted returns the change that this node would propose. The number of voters falls only from an even one, which tolerates no more failures
+// than the odd one below it.
 func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if !a.canReplace() {
 		return Change{}
 	}
-	var voter, newcomer, candidate, added string
+	var voter, overdue, demoted, newcomer, candidate, added string
 	for i := range a.Members {
 		node := a.view.Members[i].Node
 		p := r.peers[node]
-		dead := !a.Linked.Has(i) && !p.replaced && now.Sub(p.seenAt) >= stableLeases*r.Lease
+		dead := !a.Linked.Has(i) && (!p.replaced || p.demoted) && now.Sub(p.seenAt) >= stableLeases*r.Lease
 		switch {
 		case a.nonVoters.Has(i):
 		case dead && p.vote:
 			voter = cmp.Or(voter, node)
+			if now.Sub(p.seenAt) >= demoteLeases*r.Lease {
+				overdue = cmp.Or(overdue, node)
+			}
+		case dead && p.demoted:
+			demoted = cmp.Or(demoted, node)
 		case dead:
 			newcomer = cmp.Or(newcomer, node)
 		case !p.vote && a.recent.Has(i) && r.isStable(now, p):
@@ -160,8 +175,11 @@ func (r *Clock) wanted(now time.Time, a *Authority) Change {
 			}
 		}
 	}
-	if voter != "" && candidate != "" {
-		return Change{Out: voter, In: candidate}
+	if out := cmp.Or(voter, demoted); out != "" && candidate != "" {
+		return Change{Out: out, In: candidate}
+	}
+	if votes := a.votes.len(); overdue != "" && votes >= 4 && votes%2 == 0 && a.allRun(demotesSince) {
+		return Change{Out: overdue}
 	}
 	return Change{Out: newcomer, In: added}
 }
@@ -171,13 +189,16 @@ func (r *Clock) isStable(now time.Time, p *peer) bool {
 }
 
 // canReplace reports whether all members that count take part in the agreement.
-func (a *Authority) canReplace() bool {
+func (a *Authority) canReplace() bool { return a.Members <= maxReplacing && a.allRun(replacesSince) }
+
+// allRun reports whether all members that are not replaced have at least a gossip version.
+func (a *Authority) allRun(version int) bool {
 	for i := range a.Members {
-		if a.view.Members[i].Version < replacesSince && !a.replaced.Has(i) {
+		if a.view.Members[i].Version < version && !a.replaced.Has(i) {
 			return false
 		}
 	}
-	return a.Members <= maxReplacing
+	return true
 }
 
 // CanGrantVotes reports whether a member without a vote can expect one. Among older releases it cannot, though it gets one if nobody is missing.
@@ -215,7 +236,7 @@ func (r *Clock) MarkSaved(k Saved) {
 	r.durable = k.Progress
 }
 
-// IsReplaced reports whether a member has been replaced, and has not got its vote back.
+// IsReplaced reports whether a member has been replaced or demoted, and has not got its vote back.
 func (a *Authority) IsReplaced(node string) bool {
 	i := a.index(node)
 	return i >= 0 && a.replaced.Has(i)

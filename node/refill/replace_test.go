@@ -187,7 +187,7 @@ func (h *history) step() {
 
 func (h *history) addNode() {
 	seed, n := h.nodes[h.random.IntN(len(h.nodes))], h.add(Saved{})
-	n.name, n.version = fmt.Sprintf("%08x", h.random.Uint32()), replacesSince
+	n.name, n.version = fmt.Sprintf("%08x", h.random.Uint32()), demotesSince
 	h.side[n.name], n.sees = h.side[seed.name], append(slices.Clone(seed.sees), n)
 	slices.SortFunc(n.sees, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
 	seed.sees = n.sees
@@ -229,7 +229,7 @@ func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
 	}
 	for i := range histories {
 		seed := 110 + i // in 111, only one side learns of new votes, and more nodes join the other
-		h := &history{replacingWorld(t, 3+int(seed%3)), rand.New(rand.NewPCG(seed, 0)), make(map[string]int)}
+		h := &history{demotingWorld(t, 3+int(seed%3)), rand.New(rand.NewPCG(seed, 0)), make(map[string]int)}
 		h.link = func(from, to string) bool { return h.side[from] == h.side[to] }
 		for range 8 {
 			sides := 1 + h.random.IntN(3)
@@ -270,5 +270,17 @@ func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
 	}
 	if changes < histories {
 		t.Errorf("only %d changes were committed in %d histories", changes, histories)
+	}
+}
+
+func TestANeededMemberIsNoSurplus(t *testing.T) {
+	a := &Authority{view: new(gossip.View), Majority: true}
+	for i := range minKept + 1 {
+		a.view.Members = append(a.view.Members, gossip.Member{Node: fmt.Sprint("n", i), Counter: uint64(i)})
+		a.absent.Add(i)
+	}
+	got := []string{a.Surplus(), a.SurplusExcept(func(node string) bool { return node == "n0" }), a.SurplusExcept(func(string) bool { return true })}
+	if !slices.Equal(got, []string{"n0", "n1", ""}) {
+		t.Errorf("%q", got)
 	}
 }
