@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/gossip"
@@ -13,14 +14,20 @@ const evictsSince = 5
 // evict removes an unreachable member so that it can return with its data. While an older release is running, it forgets the member instead.
 func (n *Node) evict(v *gossip.View, node string) error {
 	a, absentSince := n.refill.State.Load(), n.Now()
+	if !allEvict(v.Members, func(m gossip.Member) bool { return a.HasLinkTo(m.Node) && n.gossip.VersionKnown(m) }) {
+		return n.gossip.Forget(node)
+	}
 	for _, m := range v.Members {
 		if m.Node == node {
 			absentSince = absentSince.Add(-n.silent[m.Writer])
-		} else if m.Version < evictsSince && a.HasLinkTo(m.Node) && n.gossip.VersionKnown(m) {
-			return n.gossip.Forget(node)
 		}
 	}
 	return n.gossip.Evict(node, absentSince)
+}
+
+// allEvict reports whether no running member is too old for evictions. Dead members are never upgraded, so they do not count.
+func allEvict(members []gossip.Member, running func(gossip.Member) bool) bool {
+	return !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Version < evictsSince && running(m) })
 }
 
 // rejoin is gossip.Config.Rejoin. Data that is older than the cluster's memory of erasures must not return.
