@@ -61,10 +61,13 @@ func (l *Limit) PlanChanges() uint32 {
 }
 
 // Of is the limit with the numbers that hold for a bucket, and tells whether its customer is blocked. A change of plans is applied to buckets once,
-// by the node that accepts it. Of changes a bucket only when it finds that an override has expired: see EndOverrides.
+// by the node that accepts it. Of changes a bucket only when it finds that an override has expired (see EndOverrides), or that the bucket is erased.
 func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked bool) {
 	if now := l.PlanChanges(); c.Asked != now {
 		*c = Customer{l.standing(key), now}
+		if c.Flags&plan.WasErased != 0 {
+			l.clearErased(key, b)
+		}
 		if c.Flags&plan.HadOverride != 0 {
 			l.EndOverrides(key, b, l.Reading())
 		}

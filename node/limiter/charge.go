@@ -137,7 +137,7 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 	}
 	b.noticeExpiry(l)
 	if more < 0 {
-		b.Credit(&l.Definition, r, -amount, n.table.slot())
+		b.refund(l, r, -amount, n.table.slot())
 	} else {
 		b.Advance(&l.Definition, r)
 		if l.IsPresent() { // only then can a surplus pay for takes

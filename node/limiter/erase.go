@@ -17,12 +17,24 @@ func (n *Limiter) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
 
 // noteErasure copies an erasure of the bucket's customer into the bucket, before that is sent or stored.
 func (n *Limiter) noteErasure(e *entry) {
-	if e.customer.Flags&plan.WasErased == 0 {
+	if customers := n.registry.Customers; customers == nil || !customers.HasErased() {
 		return
 	}
-	if l := knownLimitOf(n.force.Load(), e); l != nil {
+	l := knownLimitOf(n.force.Load(), e)
+	if l != nil && (e.customer.Flags&plan.WasErased != 0 || e.customer.Asked != l.PlanChanges()) { // or the flags are out of date
 		e.NoteErasure(l.ErasedBefore(l.Erasure(e.key)))
 	}
+}
+
+// refund credits a bucket for a reservation. That is no use of a quota: a reservation can expire on a node that has missed an erasure, which
+// must still cover the bucket. A token bucket has to count it as one, or peers would ignore the full bucket as idle.
+func (e *entry) refund(l *Limit, r crdt.Instant, amount crdt.Milli, slot crdt.SlotID) crdt.Milli {
+	touched := e.Touched
+	credited := e.Credit(&l.Definition, r, amount, slot)
+	if l.Window != crdt.NoWindow {
+		e.Touched = touched
+	}
+	return credited
 }
 
 // Readings returns the present readings of the refill clock.

@@ -238,6 +238,14 @@ func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id 
 	at := l.MergeAt(in.Taken.Touched, crdt.Instant(n.cfg.MaxExtrapolation))
 	here := n.table.find(l, key)
 	defer here.unlock()
+	erased := l.ErasedBefore(l.Erasure(key))
+	if here.entry != nil && here.Touched < erased {
+		n.erase(here, l)
+		here.entry = nil
+	}
+	if in.Taken.Touched < erased || here.entry != nil && in.Taken.Touched < here.ErasedBefore() {
+		return 0, false, nil
+	}
 	if !n.caughtUp.Load() && l.Window == crdt.NoWindow { // the bucket has to be refilled first, and its rate is not known
 		if here.entry != nil && at-here.Mark > crdt.Instant(n.cfg.Lease) {
 			return 0, false, nil // a stored copy: the sync brings the whole bucket. With ErrNotYet, it would never end under load
@@ -246,6 +254,7 @@ func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id 
 			l = slowest
 		}
 	}
+	isNew := here.entry == nil || l.Stale(&here.Bucket)
 	if here.entry == nil && in.Taken.Opened {
 		here = n.table.create(here.shard, l, at, key)
 	}
@@ -256,6 +265,9 @@ func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id 
 		if !in.Taken.WithinBounds(l.Window != crdt.NoWindow, horizon, &here.Bucket) {
 			n.dropInvalid(l.Name)
 			return 0, false, nil
+		}
+		if isNew { // it is only as recent as the take, whose tombstone may follow
+			here.Touched = min(here.Touched, in.Taken.Touched)
 		}
 		learnt, known = here.JoinTaken(in.Taken)
 	}

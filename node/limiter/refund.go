@@ -21,7 +21,7 @@ func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 		if record.asked == 0 {
 			record.before = b.Discards()
 		}
-		record.credited += b.Credit(&l.Definition, r, amount, n.table.slot())
+		record.credited += b.refund(l, r, amount, n.table.slot())
 		b.touch(dirtyBucket)
 	}
 	record.asked += amount

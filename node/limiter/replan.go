@@ -42,6 +42,7 @@ func (n *Limiter) Replan(customers []Customer, max int, change func() error) (ba
 			if l, _ := b.of(r.was); l.Capacity != r.was.Capacity || l.Rate != r.was.Rate {
 				l.Adopt(&b.Bucket, r.was)
 				b.touch(dirtyBucket)
+				n.noteErasure(b.entry)
 				p.add(l, b)
 				changed[b.key] = true
 			}
@@ -104,6 +105,7 @@ func (n *Limiter) Batch(l *Limit, key string) [][]byte {
 	b := n.table.find(l, key)
 	defer b.unlock()
 	if b.entry != nil {
+		n.noteErasure(b.entry)
 		p.add(l, b)
 	}
 	return p.finish()

@@ -39,6 +39,9 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 			return
 		}
 		in.Bucket.Mark, in.Bucket.Touched = in.Bucket.Mark.Rebase(then, now), in.Bucket.Touched.Rebase(then, now)
+		if !b.n.placeAfterErasure(l, in) {
+			return
+		}
 		in.Bucket.ForgetErasure()
 		in.Bucket.RebaseSteps(then, now)
 		outdated := l != nil && isOutdated(l, in.Key) // a backup is never from the first release, so the key setting was edited
@@ -57,6 +60,26 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 		}
 		b.n.shelve(a)
 	})
+}
+
+// beforeOurClock bounds the readings of restored erasures that precede this cluster's refill clock. See plan.Records.Restore.
+const beforeOurClock = crdt.Instant(100 * time.Millisecond)
+
+// placeAfterErasure tells whether a bucket counts, whose backup is later than any erasure of its customer: the backup's node may have missed
+// that. The bucket's converted readings are estimates, so they are corrected if it is known to be later. l may be nil.
+func (n *Limiter) placeAfterErasure(l *Limit, in *crdt.Entry) bool {
+	const ms = crdt.Instant(time.Millisecond)
+	b, noted := &in.Bucket, in.Bucket.ErasedBefore()
+	var erased crdt.Instant
+	if l != nil {
+		erased = l.ErasedBefore(l.Erasure(string(in.Key)))
+	} else if erased = n.Erasure(in.Limit, string(in.Key)).Clock[in.Policy]; erased == 0 && noted > 0 {
+		erased = beforeOurClock - 1 // the tombstone cannot be found without the names of the limit's keys
+	}
+	if erased < beforeOurClock || noted/ms == erased/ms {
+		b.Mark, b.Touched = max(b.Mark, erased), max(b.Touched, erased)
+	}
+	return b.Touched >= erased || l == nil // without the limit, the shelf decides
 }
 
 // reconcile replaces a bucket from a backup by the one that has to be merged, as the live bucket may have another history. The result only

@@ -81,8 +81,9 @@ func (t *table) find(l *Limit, key string) row {
 func (t *table) getOrCreate(l *Limit, r crdt.Instant, key string) row {
 	b := t.find(l, key)
 	if b.entry == nil {
-		b = t.create(b.shard, l, r, key)
+		return t.create(b.shard, l, r, key)
 	}
+	b.of(l) // applies an erasure, or the end of an override
 	return b
 }
 

@@ -52,7 +52,7 @@ func (n *Limiter) sweep(i int) {
 			s.tallyOf(l.Index).evictedFull++
 			return
 		}
-		quiet := r-b.Touched >= crdt.Instant(n.cfg.Quiet) // until then, concurrent credits may still leave a surplus
+		quiet := b.dirty != dirtyBucket && r-b.Touched >= crdt.Instant(n.cfg.Quiet) // until then, concurrent credits may still leave a surplus
 		if (l.Held.Load() > int64(l.MaxBuckets)*7/8 || l.HasTooManySteps()) && quiet && mayForget(l, &b.Bucket, r, 0) {
 			n.changed.note(b.segmentBit()) // after a restart, a stored copy might be refilled at a lower rate
 			n.table.evict(b, l)            // before memory runs out: makeRoom looks for one to evict in a single shard only

@@ -60,6 +60,16 @@ type entry struct {
 	ledger.Record
 	segment uint8
 	changed int64
+	grant   *grant // if Record is one
+}
+
+// pack adds an entry to a batch, as ledger.Packer.Add does. Caller holds the lock.
+func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
+	if e.grant == nil {
+		return p.Add(e.Record, max)
+	}
+	var room [4]ledger.Record
+	return p.AddAll(c.appendGrant(room[:0], e.grant), max)
 }
 
 // entry returns an item, which is valid while the caller holds the lock. room is for an account.
@@ -67,17 +77,17 @@ func (c *Customers) entry(item uint32, room *ledger.Account) entry {
 	switch place := item & (1<<placeBits - 1); item >> placeBits {
 	case erasureItem:
 		if e := c.erasures.at(place); e != nil {
-			return entry{&e.Erasure, e.segment(), e.changed}
+			return entry{&e.Erasure, e.segment(), e.changed, nil}
 		}
 	case accountItem:
 		if place > 0 && int(place) < len(c.table.All) && c.table.All[place].Name != "" {
 			e := c.table.All[place]
 			*room = e.account()
-			return entry{room, e.segment, e.changed}
+			return entry{room, e.segment, e.changed, nil}
 		}
 	case grantItem:
 		if g := c.grants.at(place); g != nil {
-			return entry{&g.Grant, g.segment, g.changed}
+			return entry{&g.Grant, g.segment, g.changed, g}
 		}
 	}
 	return entry{}
@@ -129,7 +139,7 @@ func (r *Records) Pack(dst []byte, items []uint32, max int) (_ []byte, covered i
 	defer r.c.table.RUnlock()
 	var room ledger.Account
 	for _, item := range items {
-		if e := r.c.entry(item, &room); e.Record != nil && !r.packer.Add(e.Record, max) {
+		if e := r.c.entry(item, &room); e.Record != nil && !r.c.pack(&r.packer, e, max) {
 			break
 		}
 		covered++
@@ -251,9 +261,9 @@ func (r *Records) Save(ctx context.Context, which []int, max int, emit func(segm
 		wanted[segment] = true
 	}
 	r.c.each(0, func(_ uint32, e entry) bool {
-		if p := &packers[e.segment]; wanted[e.segment] && !p.Add(e.Record, max) {
+		if p := &packers[e.segment]; wanted[e.segment] && !r.c.pack(p, e, max) {
 			batches[e.segment] = append(batches[e.segment], p.Take(nil))
-			p.Add(e.Record, max)
+			r.c.pack(p, e, max)
 		}
 		return true
 	})

@@ -48,6 +48,7 @@ type Customers struct {
 	networks  []*networkIndex // one for each key with blocked networks
 	grants    keyed[ledger.GrantName, grant]
 	granted   map[grantedTo]crdt.Milli
+	keysOf    func(limit string) []string // see Purge
 	erasures  keyed[ledger.Who, erasure]
 	dirty     [itemKinds]bitset.Set // places of the records that peers have to hear of
 	ids       map[string]uint16     // of plans, by name; for good

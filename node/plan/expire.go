@@ -123,11 +123,20 @@ func (c *Customers) erasedAt(whos ...ledger.Who) (at crdt.Stamp) {
 }
 
 // Purge discards the grants of erased customers. keysOf returns the names of a limit's keys, which may have changed since a grant was made. It must
-// not call c.
+// not call c, which keeps it for the grants that arrive later.
 func (c *Customers) Purge(keysOf func(limit string) []string) {
+	c.table.Lock()
+	c.keysOf = keysOf
+	c.table.Unlock()
 	c.removeGrants(func(g *grant) bool {
-		keys := keysOf(g.Limit)
-		return g.At <= max(c.erasedAt(g.Owners...), c.erasedAt(Owners(keys, g.Key)...))
+		if g.apart == nil {
+			return g.At <= c.grantErasedAt(&g.Grant)
+		}
+		left := c.unerased(g)
+		if len(left) > 0 && len(left) < len(*g.apart) {
+			c.setCopies(g, left)
+		}
+		return len(left) == 0
 	})
 }
 

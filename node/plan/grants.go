@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
@@ -11,9 +12,21 @@ import (
 )
 
 type grant struct {
-	ledger.Grant
-	changed int64 // by Local
-	segment uint8
+	ledger.Grant                // what counts
+	apart        *ledger.Copies // what that is merged from; nil if there is only one
+	changed      int64          // by Local
+	segment      uint8
+}
+
+// copies returns the grant's copies in a new slice. g may be nil.
+func (g *grant) copies() ledger.Copies {
+	switch {
+	case g == nil:
+		return nil
+	case g.apart == nil:
+		return ledger.Copies{g.Grant}
+	}
+	return slices.Clone(*g.apart)
 }
 
 // grantedTo is what grants are added up by.
@@ -48,58 +61,106 @@ func (c *Customers) GrantedKeys(limit string, window uint32) (keys []string) {
 func (c *Customers) Grant(name ledger.GrantName) (ledger.Grant, bool) {
 	c.table.RLock()
 	defer c.table.RUnlock()
-	if g := c.grants.get(name); g != nil {
-		return g.Grant, true
+	if copies := c.unerased(c.grants.get(name)); len(copies) > 0 {
+		return copies.Merged(), true
 	}
 	return ledger.Grant{}, false
 }
 
-// WriteGrant stores a new or a revoked grant. It stamps a new one.
-func (c *Customers) WriteGrant(g *ledger.Grant) error {
-	now := crdt.StampAt(c.Now())
-	c.table.Lock()
-	defer c.table.Unlock()
-	if c.grants.get(g.GrantName) == nil {
-		if len(c.grants.places) >= c.mostGrants {
-			return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("the maximum of %d top-ups has been reached; wait until some expire, or give frequent buyers an override instead", c.mostGrants)}
-		}
-		g.At = max(now, c.erasedAt(g.Owners...)+1)
-	}
-	if item, changed := c.mergeGrant(g); changed {
-		c.touch(item)
+// GrantRecords returns the records that carry a grant to a peer or a journal. It is for use within this module.
+func GrantRecords(c *Customers, name ledger.GrantName) []ledger.Record {
+	c.table.RLock()
+	defer c.table.RUnlock()
+	if g := c.grants.get(name); g != nil {
+		return c.appendGrant(nil, new(grant{Grant: g.Grant, apart: new(g.copies())}))
 	}
 	return nil
 }
 
+// appendGrant appends the copies of a grant, behind the tombstones of its owners. So the receiver discards an erased copy first, even if it is of a
+// release that does not keep copies apart. The copies point into g. Caller holds the lock.
+func (c *Customers) appendGrant(records []ledger.Record, g *grant) []ledger.Record {
+	for _, who := range g.Owners {
+		if e := c.erasures.get(who); e != nil {
+			records = append(records, new(e.Erasure))
+		}
+	}
+	if g.apart == nil {
+		return append(records, &g.Grant)
+	}
+	for i := range *g.apart {
+		records = append(records, &(*g.apart)[i])
+	}
+	return records
+}
+
+// WriteGrant stores a new grant, which it stamps, or revokes one that Grant has returned.
+func (c *Customers) WriteGrant(g *ledger.Grant) error {
+	now := crdt.StampAt(c.Now())
+	c.table.Lock()
+	defer c.table.Unlock()
+	known := c.grants.get(g.GrantName)
+	copies := known.copies()
+	if !g.Revoked {
+		if known == nil && len(c.grants.places) >= c.mostGrants {
+			return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("the maximum of %d top-ups has been reached; wait until some expire, or give frequent buyers an override instead", c.mostGrants)}
+		}
+		g.At = max(now, c.grantErasedAt(g)+1)
+		copies = ledger.Copies{*g}
+	}
+	for i := range copies {
+		copies[i].Revoked = g.Revoked
+		if item, changed := c.mergeGrant(&copies[i]); changed {
+			c.touch(item)
+		}
+	}
+	return nil
+}
+
+// grantErasedAt returns the latest erasure of a grant's owners, also under the names that its limit's keys have now. Caller holds the lock.
+func (c *Customers) grantErasedAt(g *ledger.Grant) crdt.Stamp {
+	at := c.erasedAt(g.Owners...)
+	if c.keysOf != nil && c.HasErased() {
+		at = max(at, c.erasedAt(Owners(c.keysOf(g.Limit), g.Key)...))
+	}
+	return at
+}
+
+// unerased returns the copies that no erasure covers, as Purge may not have run yet. g may be nil. Caller holds the lock.
+func (c *Customers) unerased(g *grant) ledger.Copies {
+	return slices.DeleteFunc(g.copies(), func(g ledger.Grant) bool { return g.At <= c.grantErasedAt(&g) })
+}
+
 // mergeGrant returns the grant's item, if it has changed. Caller holds the lock.
 func (c *Customers) mergeGrant(in *ledger.Grant) (item uint32, changed bool) {
-	if in.At <= c.erasedAt(in.Owners...) {
+	if in.At <= c.grantErasedAt(in) {
 		c.recorded.Or(1 << segment(in.Key)) // a store may have it: replace that copy
 		return 0, false
 	}
 	g := c.grants.get(in.GrantName)
-	if g != nil && g.At <= c.erasedAt(g.Owners...) { // Purge has not come by yet
-		c.removeGrant(g)
-		g = nil
-	}
+	copies, changed := c.unerased(g).Add(in)
 	switch {
-	case g != nil:
-		c.count(g, -1)
-		changed = g.Merge(in)
-		if c.count(g, 1); !changed {
-			return 0, false
-		}
-	case len(c.grants.places) >= c.mostGrants+c.mostGrants/4:
+	case !changed:
+		return 0, false
+	case g == nil && len(c.grants.places) >= c.mostGrants+c.mostGrants/4:
 		c.Dropped.Record(dropped.GrantNoMemory, "limit", in.Limit)
 		return 0, false
-	default:
-		g = &grant{Grant: *in, segment: segment(in.Key)}
-		c.grants.add(g.GrantName, g)
-		c.count(g, 1)
+	case g == nil:
+		g = &grant{segment: segment(in.Key)}
+		c.grants.add(in.GrantName, g)
 	}
-	g.changed = c.Local()
-	c.note(g.segment)
+	c.setCopies(g, copies)
 	return itemOf(grantItem, c.grants.places[g.GrantName]), true
+}
+
+// setCopies replaces the copies of a grant. There must be at least one. Caller holds the lock.
+func (c *Customers) setCopies(g *grant, copies ledger.Copies) {
+	c.count(g, -1)
+	if g.Grant, g.apart, g.changed = copies.Merged(), nil, c.Local(); len(copies) > 1 {
+		g.apart = new(copies)
+	}
+	c.count(g, 1)
+	c.note(g.segment)
 }
 
 // count adds a grant to its sum, or takes it out.

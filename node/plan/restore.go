@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"time"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/ledger"
 )
@@ -10,14 +12,18 @@ import (
 func (r *Records) Restore(batch []byte, theirs, ours crdt.Readings) error {
 	return ledger.Each(batch, func(record ledger.Record) {
 		if in, ok := record.(*ledger.Erasure); ok {
+			var known ledger.Erasure
 			r.c.table.RLock()
-			known := r.c.erasedAt(in.Who) >= in.At
+			if e := r.c.erasures.get(in.Who); e != nil {
+				known = e.Erasure
+			}
 			r.c.table.RUnlock()
-			if known { // converted readings are estimates, and must not replace exact ones
+			if known.At >= in.At { // converted readings are estimates, and must not replace exact ones
 				return
 			}
 			for p := range in.Clock {
-				in.Clock[p] = in.Clock[p].Rebase(theirs[p], ours[p])
+				// All times before our clock began convert to 0. The erasure still has to cover what earlier backups have restored.
+				in.Clock[p] = max(in.Clock[p].Rebase(theirs[p], ours[p]), known.Clock[p]+crdt.Instant(time.Millisecond))
 			}
 		}
 		r.c.merge(record, r.c.touch)

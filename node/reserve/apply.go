@@ -104,6 +104,9 @@ func (r *Reservations) review(rec *reservation, now int64) {
 
 // adjust charges the bucket with so many more tokens, which have brought the reservation's account to net. Caller holds mu.
 func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int64) {
+	if r.isErased(&rec.Reservation) { // PurgeErased has not run yet, and the bucket may be a new one
+		return
+	}
 	if ended := rec.made() < l.Start().Unix(); ended || !r.isCounted(l, rec.Key, rec.TakenAt()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
 		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.TakenAt()) {

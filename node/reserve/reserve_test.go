@@ -37,7 +37,7 @@ type node struct {
 	config replica.Config
 }
 
-func quietNode(t testing.TB, capacity int64, per string, maxBuckets uint32) *node {
+func quietNode(t testing.TB, capacity int64, per string, maxBuckets uint32, changes ...func(*limiter.Config)) *node {
 	t.Helper()
 	rate, err := crdt.ParseRate(per)
 	if err != nil {
@@ -46,10 +46,14 @@ func quietNode(t testing.TB, capacity int64, per string, maxBuckets uint32) *nod
 	lease, extrapolation, quiet := 3*time.Second, 600*time.Millisecond, 2600*time.Millisecond
 	n := &node{clock: refill.New(refill.Config{Lease: lease, MaxExtrapolation: extrapolation})}
 	view, writer := func() *gossip.View { return &gossip.View{Self: "edge-1"} }, crdt.NewWriter("edge-1", rand.Uint32())
-	n.Limiter, err = limiter.New(limiter.Config{
+	cfg := limiter.Config{
 		Node: "edge-1", Writer: writer, Refill: n.clock, View: view, Lease: lease, MaxExtrapolation: extrapolation, Quiet: quiet, Logger: slog.New(slog.DiscardHandler),
 		Limits: []crdt.Definition{{Name: "bench", Capacity: crdt.Milli(capacity) * crdt.Token, Rate: rate, MaxBuckets: maxBuckets}},
-	})
+	}
+	for _, change := range changes {
+		change(&cfg)
+	}
+	n.Limiter, err = limiter.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

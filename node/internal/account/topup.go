@@ -88,7 +88,7 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 		if g.Amount.Whole() != t.Tokens {
 			return Granted{}, &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("this Idempotency-Key was already used for a top-up of %d tokens; send the same amount to retry it, or use a new Idempotency-Key for a new top-up", g.Amount.Whole())}
 		}
-		w.add(&g)
+		s.addGrant(w, name)
 		return Granted{ID: g.ID, Tokens: t.Tokens, Again: true, Idempotent: true, Revoked: g.Revoked}, nil
 	}
 	set := s.Limiter.InForce()
@@ -118,7 +118,7 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(t.Tokens) * crdt.Token, Window: l.First, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
 	g.Owners = plan.Owners(l.Keys, t.Key)
 	err = s.Customers.WriteGrant(&g)
-	w.add(&g)
+	s.addGrant(w, name)
 	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != ""}, err
 }
 
@@ -129,6 +129,13 @@ func (s *Service) revoke(t TopUp, _ versions, w *write) (Granted, error) {
 	}
 	out := Granted{ID: g.ID, Tokens: g.Amount.Whole(), Again: g.Revoked, Idempotent: true, Revoked: true}
 	g.Revoked = true
-	w.add(&g)
-	return out, s.Customers.WriteGrant(&g)
+	err := s.Customers.WriteGrant(&g)
+	s.addGrant(w, g.GrantName)
+	return out, err
+}
+
+func (s *Service) addGrant(w *write, name ledger.GrantName) {
+	for _, r := range plan.GrantRecords(s.Customers, name) {
+		w.add(r)
+	}
 }

@@ -3,6 +3,7 @@
 //
 //	account.go  a customer's plan, block and overrides
 //	grant.go    top-ups, and erasures
+//	copies.go   top-ups that share a name
 //	wire.go     their format
 //	legacy.go   accounts as releases with one register per customer see them
 package ledger

@@ -103,13 +103,19 @@ func appendNumber[T ~uint64 | ~int64 | ~uint32](b []byte, tag protowire.Number, 
 type Packer struct{ batch, record []byte }
 
 // Add appends a record, and returns false instead if the batch would have more than max bytes. Only the first record may be larger.
-func (p *Packer) Add(r Record, max int) bool {
+func (p *Packer) Add(r Record, max int) bool { return p.AddAll([]Record{r}, max) }
+
+// AddAll is Add for records that have to be in the same batch.
+func (p *Packer) AddAll(records []Record, max int) bool {
 	before := len(p.batch)
 	if before == 0 {
 		p.batch = append(p.batch, format)
 	}
-	p.record = r.appendFields(p.record[:0])
-	if p.batch = appendBytes(p.batch, r.tag(), p.record); before > 0 && len(p.batch) > max {
+	for _, r := range records {
+		p.record = r.appendFields(p.record[:0])
+		p.batch = appendBytes(p.batch, r.tag(), p.record)
+	}
+	if before > 0 && len(p.batch) > max {
 		p.batch = p.batch[:before]
 		return false
 	}

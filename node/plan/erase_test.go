@@ -1,0 +1,141 @@
+package plan
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/replica/replicatest"
+)
+
+var welcome = ledger.GrantName{Limit: "daily", Key: "acme", ID: "welcome"}
+
+func keyedByOrg(string) []string { return []string{"org"} }
+
+// randomWrite returns a grant or an account of org=acme. The grant may be from a time when the limit's key had another name.
+func randomWrite(random *rand.Rand, at crdt.Stamp) ledger.Record {
+	if random.IntN(2) == 0 {
+		return &ledger.Grant{GrantName: welcome, Owners: Owners([]string{"org", "team"}[random.IntN(2):][:1], "acme"), At: at,
+			Amount: 1 + crdt.Milli(random.IntN(9)), Window: random.Uint32N(2), Until: random.Int64N(9), Revoked: random.IntN(3) == 0}
+	}
+	value := []string{"", "one", "two"}[random.IntN(3)]
+	updates := []ledger.Update{{Plan: &value}, {Block: &value}, {Overrides: []ledger.Override{{Limit: "daily", Capacity: crdt.Milli(random.IntN(3))}}}}
+	a := ledger.Account{Name: "org=acme"}
+	return new(a.Write(&updates[random.IntN(3)], at))
+}
+
+// receive merges a record as if it came from a peer, a store or a backup.
+func (n *node) receive(t *testing.T, random *rand.Rand, r ledger.Record) {
+	t.Helper()
+	var p ledger.Packer
+	p.Add(r, 0)
+	var err error
+	switch batch := p.Take(nil); random.IntN(3) {
+	case 0:
+		err = n.Records().Join(batch, func(uint32) {})
+	case 1:
+		err = n.Records().Load(batch, n.now, crdt.Readings{})
+	default:
+		err = n.Records().Restore(batch, crdt.Readings{}, crdt.Readings{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// purgeIfDue does what a node does after a tombstone has arrived.
+func (n *node) purgeIfDue() {
+	select {
+	case <-n.NewErasure():
+		n.Purge(keyedByOrg)
+	default:
+	}
+}
+
+func (n *node) describe() string {
+	g, _ := n.Grant(welcome)
+	return fmt.Sprint(n.Account("org", "acme"), g, n.Granted("daily", "acme", 0), n.Granted("daily", "acme", 1))
+}
+
+func TestOnlyWritesAfterTheLastErasureCountInAnyMergeOrder(t *testing.T) {
+	for seed := range uint64(300) {
+		random, want := rand.New(rand.NewPCG(seed, 0)), newRecordsNode()
+		var history []ledger.Record
+		for i := range 8 {
+			at := crdt.StampAt(want.now.Add(time.Duration(i-8) * time.Second))
+			if random.IntN(5) == 0 {
+				history, want = append(history, &ledger.Erasure{Who: ledger.WhoIs("org", "acme"), At: at}), newRecordsNode()
+				continue
+			}
+			history = append(history, randomWrite(random, at))
+			want.receive(t, random, history[i])
+		}
+		nodes := []*node{newRecordsNode(), newRecordsNode(), newRecordsNode()}
+		for _, i := range random.Perm(2 * len(history)) {
+			to := random.IntN(3)
+			nodes[to].receive(t, random, history[i/2])
+			if random.IntN(3) == 0 {
+				replicatest.Sync(t, nodes[to].Replica, nodes[(to+1)%3].Replica)
+			}
+			nodes[random.IntN(3)].purgeIfDue()
+		}
+		for i := range 4 {
+			replicatest.Sync(t, nodes[i%3].Replica, nodes[(i+1)%3].Replica)
+		}
+		for _, n := range nodes {
+			if n.purgeIfDue(); n.describe() != want.describe() {
+				t.Fatalf("seed %d:\n got %s\nwant %s", seed, n.describe(), want.describe())
+			}
+		}
+	}
+}
+
+func TestAnErasedGrantIsUnknownBeforeThePurge(t *testing.T) {
+	n := newRecordsNode()
+	n.grant(t, "acme", "welcome", 9)
+	n.Erase("org", []string{"acme"}, crdt.StampAt(n.now), crdt.Readings{})
+	if _, known := n.Grant(welcome); known {
+		t.Error("a new top-up would count as a retry")
+	}
+	n.grant(t, "acme", "welcome", 5)
+	if n.Purge(keyedByOrg); n.Granted("daily", "acme", 64) != 5 {
+		t.Errorf("granted %d, want 5", n.Granted("daily", "acme", 64))
+	}
+}
+
+// Older releases merge all grants of one name, unless they have the tombstone.
+func TestAGrantIsSentAndSavedBehindItsTombstone(t *testing.T) {
+	n := newRecordsNode()
+	n.Erase("org", []string{"acme"}, crdt.StampAt(n.now), crdt.Readings{})
+	n.grant(t, "acme", "welcome", 5)
+	check := func(_ int, batch []byte) error {
+		types := ""
+		err := ledger.Each(batch, func(r ledger.Record) { types += fmt.Sprintf("%T ", r) })
+		if types != "*ledger.Erasure *ledger.Grant " {
+			t.Errorf("the batch has %s", types)
+		}
+		return err
+	}
+	sent, _ := n.Records().Pack(nil, []uint32{itemOf(grantItem, 1)}, 1)
+	_ = check(0, sent)
+	if err := n.Records().Save(t.Context(), []int{int(segment("acme"))}, 1, check); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestManyCopiesOfAGrantCountOnceAndConverge(t *testing.T) {
+	n, learnt := newRecordsNode(), 0
+	for range 2 {
+		learnt = 0
+		for at := range crdt.Stamp(50) {
+			n.merge(&ledger.Grant{GrantName: welcome, Amount: 50 - crdt.Milli(at), At: at + 1}, func(uint32) { learnt++ })
+		}
+	}
+	sent, _ := n.Records().Pack(nil, []uint32{itemOf(grantItem, 1)}, 1)
+	if got := n.Granted("daily", "acme", 0); got != 50 || learnt > 0 || len(sent) > 300 {
+		t.Errorf("granted %d, %d repeated records were new, %d bytes", got, learnt, len(sent))
+	}
+}
