@@ -146,6 +146,8 @@ type Bucket struct {
 	Next         *Next  `json:"next,omitempty"`
 
 	OverrideUntil *time.Time `json:"override_until,omitempty"` // when the override of the capacity or the refill rate ends
+
+	ReadAs string `json:"read_as,omitempty"` // see Customer.ReadAs
 }
 
 // Buckets is what a look at a group sees.

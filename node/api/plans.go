@@ -37,6 +37,8 @@ type Customer struct {
 	BlockedBy    string     `json:"blocked_by,omitempty"`    // a blocked network that contains this address, as in ip=203.0.113.0/24; not in lists
 
 	Hashed bool `json:"hashed,omitempty"` // the value in Customer is the hash of a key; only in lists
+
+	ReadAs string `json:"read_as,omitempty"` // "secret" if the request had 32 hex digits for a hashed key, and no customer was known by that secret or hash
 }
 
 // Customers is some of the customers that have a plan, or are blocked.
@@ -60,6 +62,8 @@ type ToppedUp struct {
 	Idempotent bool   `json:"idempotent"`   // false: a retry would count again
 	Revoked    bool   `json:"revoked,omitempty"`
 	Nodes      int    `json:"nodes"` // that have confirmed it
+
+	ReadAs string `json:"read_as,omitempty"` // see Customer.ReadAs
 }
 
 // Erased is the answer to an erasure.
@@ -67,6 +71,8 @@ type Erased struct {
 	Customer  string `json:"customer"`
 	Unblocked bool   `json:"unblocked"` // the customer was blocked, and is not any more
 	Nodes     int    `json:"nodes"`     // that have confirmed it
+
+	ReadAs string `json:"read_as,omitempty"` // see Customer.ReadAs
 }
 
 // Usage is what customers have used of each limit.

@@ -38,6 +38,9 @@ func (s *API) importPlans(t *transfer) (int, error) {
 			return 0, rejectImport(fmt.Errorf("line %d: %w", file.Rows[i].Line, err))
 		}
 	}
+	if err := s.warnOfSecrets(t.r.Context(), file); err != nil {
+		return 0, err
+	}
 	receipt, err := s.accounts.Apply(t.r.Context(), changes)
 	s.recordImport(t.r, len(changes), receipt, err)
 	if bad, ok := errors.AsType[*account.ChangeError](err); ok {

@@ -33,8 +33,10 @@ info:
     | --- | --- | --- | --- |
     | only with this hash | the hash | the hash | the hash |
     | only with this secret | the secret | the secret | the secret |
-    | with neither | 400 | the secret | the secret |
+    | with neither | the secret | the secret | the secret |
     | with both | 400 | 400 | the secret |
+
+    If it knows neither, the response has `"read_as":"secret"`, and an import has a warning. Billing systems must write hashes with `sha256:`.
 servers: [{url: /}]
 tags:
   - {name: decisions, description: Consume and refund tokens.}
@@ -282,6 +284,7 @@ components:
         again: {type: boolean, description: "This is a retry, and nothing changed."}
         idempotent: {type: boolean, description: "If false, a retry would add the tokens again."}
         revoked: *boolean
+        read_as: &readAs {type: string, description: "`secret` if 32 hex digits for a hashed key matched no known customer, and were read as the secret. If they were a hash, repeat the request with sha256:HASH."}
         nodes: &nodes {type: integer, description: Nodes that confirmed the write.}
     Bucket:
       type: object
@@ -292,6 +295,7 @@ components:
         used: *number
         reserved: &reserved {type: number, format: double, description: The part of used that is not settled yet.}
         debt: *debt
+        read_as: *readAs
         locked_for_ms: &lockedFor {type: integer, description: What is left of a lockout.}
         lockout_step: &lockoutStep {type: integer, description: "With a list of lockouts: the position of the key's last one, counted from 1. Absent if none is remembered."}
         next_lockout_ms: &nextLockout {type: integer, description: "With lockout_step: how long the next lockout would last."}
@@ -356,6 +360,7 @@ components:
         blocked_until: {type: string, format: date-time, description: When the block ends. Absent for a permanent block.}
         blocked_by: {type: string, description: "A blocked network that contains this address, as in ip=203.0.113.0/24. Lists omit it."}
         hashed: {type: boolean, description: The customer's value is the hash of a key. Only lists have this field.}
+        read_as: *readAs
         changed: *time
         ignored_by: {type: array, items: *string, description: Nodes that are too old to apply plans.}
         overrides: {type: array, items: {$ref: "#/components/schemas/Size"}, description: "A value of 0 is inherited from the plan, unless zero_capacity is set."}
@@ -874,7 +879,7 @@ paths:
       responses:
         "200":
           description: The customer is erased.
-          content: {application/json: {schema: {type: object, required: [customer, unblocked, nodes], properties: {customer: *string, unblocked: *boolean, nodes: *nodes}}}}
+          content: {application/json: {schema: {type: object, required: [customer, unblocked, nodes], properties: {customer: *string, unblocked: *boolean, nodes: *nodes, read_as: *readAs}}}}
         default: *error
   /-/usage:
     get:

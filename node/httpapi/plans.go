@@ -146,6 +146,10 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if c.Key, c.Value, err = s.customerPath(r, rest); err != nil {
 		return 0, err
 	}
+	assumed, err := s.assumesSecret(r.Context(), c.Key, c.Value)
+	if err != nil {
+		return 0, err
+	}
 	receipt, err := s.accounts.Apply(r.Context(), []account.Change{c})
 	if receipt.Nodes > 0 { // it is in effect, even with an error
 		s.recordChange(r, &c, err)
@@ -157,7 +161,7 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	body.Nodes = receipt.Nodes
+	body.Nodes, body.ReadAs = receipt.Nodes, readAs(assumed)
 	for _, m := range s.Cluster().Members {
 		if m.State == "alive" && s.accounts.IgnoresPlans(m.Node) {
 			body.IgnoredBy = append(body.IgnoredBy, m.Node)
@@ -186,7 +190,7 @@ func (s *API) erase(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	if err != nil {
 		return 0, err
 	}
-	return reply(w, api.Erased{Customer: was.Customer, Unblocked: out.Unblocked, Nodes: out.Nodes})
+	return reply(w, api.Erased{Customer: was.Customer, Unblocked: out.Unblocked, Nodes: out.Nodes, ReadAs: was.ReadAs})
 }
 
 // customerOf is accountOf for a customer that can have usage.
@@ -206,6 +210,7 @@ func (s *API) accountOf(key, value string) (api.Customer, error) {
 	a := s.Customers.Account(strings.ToLower(key), values[0])
 	body := s.customerBody(&a)
 	body.BlockedBy = s.accounts.BlockedNetwork(key, values[0])
+	body.ReadAs = readAs(account.AssumesSecret(s.accounts, key, value))
 	return body, nil
 }
 

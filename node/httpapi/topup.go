@@ -14,6 +14,9 @@ import (
 
 // topUp is POST /v1/topup/{limit}/{key}?tokens=50: the key may use so much more of a quota, until its window ends.
 func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
+	if err := s.confirmSecret(c.request.Context(), &c.req, &c.res); err != nil {
+		return 0, err
+	}
 	a := c.res.Tightest()
 	id := strings.Trim(c.request.Header.Get("Idempotency-Key"), `"`) // the draft has it in quotes
 	event := s.decisions.Event(audit.TopUp, a, c.req.Key)
@@ -43,6 +46,9 @@ func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	if err = s.decisions.Parse(&req, slices.DeleteFunc(args, func(a decision.Arg) bool { return strings.EqualFold(a.Name, "id") })); err == nil {
 		err = s.decisions.Do(&req, &res)
 	}
+	if err == nil {
+		err = s.confirmSecret(r.Context(), &req, &res)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -63,6 +69,6 @@ func (s *API) writeGranted(w http.ResponseWriter, res *decision.Result, out *acc
 	b := &res.Buckets[0]
 	return reply(w, api.ToppedUp{
 		Limit: b.Limit.Name, Key: res.Tightest().Key, Tokens: out.Tokens, ToppedUp: b.ToppedUp.Tokens(), Remaining: b.Level.Whole(), Capacity: b.Limit.Base().Tokens(), Quota: view.Quota(b.Limit),
-		ID: out.ID, Again: out.Again, Idempotent: out.Idempotent, Revoked: out.Revoked, Nodes: out.Nodes,
+		ID: out.ID, Again: out.Again, Idempotent: out.Idempotent, Revoked: out.Revoked, Nodes: out.Nodes, ReadAs: readAs(decision.AssumedSecret(res)),
 	})
 }

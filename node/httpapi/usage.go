@@ -18,7 +18,7 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 	s.setRateLimit(w.Header(), &c.res)
 	all := api.Buckets{Limits: []api.Bucket{}}
 	for i, a := range c.res.Asks() {
-		body := s.bucketBody(a.Key, &c.res.Buckets[i])
+		body := s.bucketBody(&c.res, i)
 		if a.Limit.Name == c.req.Name {
 			return reply(w, body)
 		}
@@ -32,15 +32,17 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 // reset is POST /v1/reset/{limit}/{key}. It returns the buckets that it has reset, as they are afterwards.
 func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
 	all := api.Buckets{Limits: []api.Bucket{}} // clients reject null
-	for i, a := range c.res.Asks() {
-		all.Limits = append(all.Limits, s.bucketBody(a.Key, &c.res.Buckets[i]))
+	for i := range c.res.Asks() {
+		all.Limits = append(all.Limits, s.bucketBody(&c.res, i))
 	}
 	return reply(w, all)
 }
 
-func (s *API) bucketBody(key string, b *limiter.Bucket) api.Bucket {
-	k := view.Of(&s.decisions, key, b)
-	return k.Body()
+func (s *API) bucketBody(res *decision.Result, i int) api.Bucket {
+	k := view.Of(&s.decisions, res.Asks()[i].Key, &res.Buckets[i])
+	body := k.Body()
+	body.ReadAs = readAs(decision.AssumedSecret(res))
+	return body
 }
 
 // usage is GET /v1/usage?org=acme&window=previous: each limit whose keys are all given.

@@ -30,5 +30,6 @@ func (c *eraseCmd) Run(s *session) error {
 	}
 	s.say("erased %s%s", name(got.Customer), lifted)
 	s.sayNodes(got.Nodes)
+	s.warnReadAs(got.ReadAs)
 	return nil
 }

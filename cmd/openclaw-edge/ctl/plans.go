@@ -73,6 +73,7 @@ func (c *customerArg) send(s *session, r request) error {
 		s.say("overrides: %s", text)
 	}
 	s.sayNodes(got.Nodes)
+	s.warnReadAs(got.ReadAs)
 	if len(got.IgnoredBy) > 0 {
 		s.say("not applied on %s: upgrade these nodes", strings.Join(got.IgnoredBy, " "))
 	}

@@ -40,6 +40,8 @@ func (c *resetCmd) Run(s *session) error {
 	}
 	if len(got.Limits) == 0 {
 		s.say("nothing was %s: the limits of %s have a global key; name one of them instead", done, c.Limit)
+	} else {
+		s.warnReadAs(got.Limits[0].ReadAs)
 	}
 	return nil
 }

@@ -75,6 +75,13 @@ func (s *session) warn(format string, args ...any) {
 	fmt.Fprintf(s.errs, "openclaw-edge: warning: "+format+"\n", args...)
 }
 
+// warnReadAs warns if a response says that a value was read as a secret, although it may be a hash.
+func (s *session) warnReadAs(readAs string) {
+	if readAs != "" {
+		s.warn("the 32 hex digits match no known customer, and were read as the secret key; if they are a hash, write sha256:HASH")
+	}
+}
+
 // table writes rows under a header, in columns.
 func table(w io.Writer, header string, rows [][]string) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

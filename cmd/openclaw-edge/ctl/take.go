@@ -208,6 +208,9 @@ func (c *bucketCmd) Run(s *session) error {
 	for i := range got.Limits {
 		showBucket(s, &got.Limits[i])
 	}
+	if len(got.Limits) > 0 {
+		s.warnReadAs(got.Limits[0].ReadAs)
+	}
 	return nil
 }
 

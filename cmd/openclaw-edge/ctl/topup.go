@@ -39,6 +39,7 @@ func (c *topupCmd) Run(s *session) error {
 	}
 	s.say("%s%d: %s", what, t.Tokens, leftAfter(&t))
 	s.sayNodes(t.Nodes)
+	s.warnReadAs(t.ReadAs)
 	if c.ID == "" && t.ID != "" {
 		s.note("top-up ID: %s", name(t.ID))
 	}

@@ -71,6 +71,7 @@ func (c *usageCmd) Run(s *session) error {
 			s.say("%s is %s", name(customer.Customer), blockText(&customer))
 		}
 		s.sayBlockedBy(&customer)
+		s.warnReadAs(customer.ReadAs)
 	}
 	switch {
 	case len(got.Limits) > 0:

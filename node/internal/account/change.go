@@ -200,7 +200,7 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		}
 	}
 	sets := new(ledger.Account).Write(&u, 0)
-	if err := s.checkUnambiguous(c, values, sets.IsSet()); err != nil {
+	if err := s.checkUnambiguous(c, values); err != nil {
 		return nil, err
 	}
 	switch {

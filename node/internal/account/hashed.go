@@ -43,16 +43,27 @@ func (s *Service) orHash(name, value string, counted []string) ([]string, error)
 	return counted, nil
 }
 
-// checkUnambiguous rejects a change for a value that may be a key or a hash. values are those of Values. A change that only removes is
-// harmless if neither customer is known.
-func (s *Service) checkUnambiguous(c *Change, values []string, sets bool) error {
-	if !key.IsHash(c.Value) || slices.Contains(values, c.Value) || !s.isHashed(c.Key) {
-		return nil
-	}
-	if s.Limiter.KnowsCustomer(c.Key, c.Value) || sets && !s.knowsAny(c.Key, values) {
+// mayBeHash reports whether a value that is read as a secret could also be a hash. values are those of Values.
+func (s *Service) mayBeHash(name, value string, values []string) bool {
+	return key.IsHash(value) && !slices.Contains(values, value) && s.isHashed(name)
+}
+
+// checkUnambiguous rejects a change for a value that is both the secret of a known customer and the hash of another.
+func (s *Service) checkUnambiguous(c *Change, values []string) error {
+	if s.mayBeHash(c.Key, c.Value, values) && s.Limiter.KnowsCustomer(c.Key, c.Value) {
 		return api.Refuse("%v", key.ErrAmbiguous)
 	}
 	return nil
+}
+
+// AssumesSecret reports whether a value that looks like a hash is read as a secret only because neither reading names a known customer. Ask
+// before a write, which makes the customer known. As a method, it would be part of the public API.
+func AssumesSecret(s *Service, name, value string) bool {
+	if !key.IsHash(value) {
+		return false
+	}
+	values, _, err := s.Values(name, value)
+	return err == nil && s.mayBeHash(name, value, values) && !s.knowsAny(name, values)
 }
 
 func (s *Service) knowsAny(name string, values []string) bool {

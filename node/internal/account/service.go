@@ -106,7 +106,7 @@ func (s *Service) awaitStart(ctx context.Context) error {
 	return nil
 }
 
-// AwaitStart is awaitStart for a restore. As a method, it would be part of the public API.
+// AwaitStart is awaitStart for a caller that reads the state before it writes. As a method, it would be part of the public API.
 func AwaitStart(ctx context.Context, s *Service) error { return s.awaitStart(ctx) }
 
 // waitUntil reports whether done returns true within two seconds.

@@ -11,7 +11,7 @@ func (req *Request) acceptsHashes() bool {
 }
 
 // keyOf returns the customer's key for a limit, in any form that the operation accepts.
-func (s *Service) keyOf(req *Request, l *limiter.Limit) (k key.Key, err error) {
+func (s *Service) keyOf(req *Request, res *Result, l *limiter.Limit) (k key.Key, err error) {
 	if !req.acceptsHashes() {
 		return req.keyFor(l)
 	}
@@ -25,25 +25,31 @@ func (s *Service) keyOf(req *Request, l *limiter.Limit) (k key.Key, err error) {
 	if k, err = req.keyFor(l); err != nil { // a value is missing or invalid
 		return k, err
 	}
-	return s.namedCustomer(req.Op, l, req.Keys)
+	k, assumed, err := s.namedCustomer(req.Op, l, req.Keys)
+	res.assumedSecret = res.assumedSecret || assumed
+	return k, err
 }
+
+// AssumedSecret reports whether a value that looks like a hash was read as a secret only because neither reading names a known customer. As a
+// method, it would be part of the public API.
+func AssumedSecret(res *Result) bool { return res.assumedSecret }
 
 // UsageKey returns the key of the bucket that a query for these values shows. Unlike a Read, it accepts the network that an address counts as.
 func (s *Service) UsageKey(l *limiter.Limit, args Args) (string, error) {
 	if _, shown, err := key.FromExplicit(l.KeySpec, valuesOf(l, args)); err != nil && shown.Bucket != "" {
 		return shown.Bucket, nil
 	}
-	k, err := s.namedCustomer(Read, l, args)
+	k, _, err := s.namedCustomer(Read, l, args)
 	return k.Bucket, err
 }
 
 // namedCustomer returns the key for values that are as a request has them, or as responses show them. They count as shown if the cluster knows only
-// that customer. A top-up is rejected if it knows both or neither.
-func (s *Service) namedCustomer(op Op, l *limiter.Limit, args Args) (key.Key, error) {
+// that customer. A top-up is rejected if it knows both.
+func (s *Service) namedCustomer(op Op, l *limiter.Limit, args Args) (_ key.Key, assumedSecret bool, _ error) {
 	values := valuesOf(l, args)
 	given, shown, err := key.FromExplicit(l.KeySpec, values)
 	if err != nil || given.Bucket == shown.Bucket {
-		return given, invalid(err)
+		return given, false, invalid(err)
 	}
 	knowsGiven, knowsShown, hasBare := s.hasData(l, given.Bucket), s.hasData(l, shown.Bucket), false
 	byBucket := knowsGiven || knowsShown
@@ -56,11 +62,11 @@ func (s *Service) namedCustomer(op Op, l *limiter.Limit, args Args) (key.Key, er
 	}
 	switch {
 	case knowsShown && !knowsGiven:
-		return shown, nil
-	case hasBare && knowsShown == knowsGiven && op == TopUp:
-		return given, invalid(key.ErrAmbiguous)
+		return shown, false, nil
+	case hasBare && knowsShown && op == TopUp:
+		return given, false, invalid(key.ErrAmbiguous)
 	}
-	return given, nil
+	return given, hasBare && !knowsGiven, nil
 }
 
 // hasData reports whether a key has been used or topped up in the current or the previous window, even if it was reset since.

@@ -27,6 +27,8 @@ type Result struct {
 	n       int
 	skipped int    // limits whose conditions did not match
 	keys    []byte // storage keys of sized limits
+
+	assumedSecret bool // see AssumedSecret
 }
 
 // Asks returns what each limit decided.

@@ -102,7 +102,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	var unpriced error
 	for i, l := range limits {
 		a := &asks[i]
-		k, err := s.keyOf(req, l)
+		k, err := s.keyOf(req, res, l)
 		if err != nil && l.Shadow && req.Op.takes() {
 			a.Exempt = true
 			continue

@@ -15,7 +15,7 @@ const HashPrefix = "sha256:"
 var (
 	errBadHash = errors.New("invalid hash; expected " + HashPrefix + " followed by 32 or 64 hex digits")
 
-	// ErrAmbiguous is for a write with a value that IsHash, if nothing tells what it is. It does not repeat the value, which may be a secret.
+	// ErrAmbiguous is for a write with a value that IsHash, if both readings name a known customer. It does not repeat the value, which may be a secret.
 	ErrAmbiguous = errors.New("a value of 32 hex digits may be a key or the hash of one, and the stored data does not tell which; nothing was changed; write " +
 		HashPrefix + "HASH, with the hash that exports show or the SHA-256 of the key")
 )

@@ -77,6 +77,8 @@ export async function refresh() {
   show(now.body, before.ok ? [...before.body.limits, ...(before.body.shared ?? [])] : []);
 }
 
+const readAsSecret = "The 32 hex digits matched no known customer, and were read as the secret key. If they are a hash, put sha256: before them.";
+
 function show({ customers, limits, shared = [], why }, previous) {
   const missing = listed().filter((l) => l.keys?.some((key) => !valueOf(key)));
   const needed = [...new Set(missing.flatMap((l) => l.keys).filter((key) => !valueOf(key)))];
@@ -85,6 +87,8 @@ function show({ customers, limits, shared = [], why }, previous) {
   text($("customer-name"), customers.map((c) => visible(c.customer)).join(", "));
   text($("why"), why ? visible(why) : limits.length > 0 ? "The limits below allow this customer’s next request." : "No limit can be checked with these keys alone.");
   attribute($("why"), "class", "line " + (why ? "bad" : limits.length > 0 ? "good" : "note"));
+  text($("read-as"), readAsSecret);
+  $("read-as").hidden = !customers.some((c) => c.read_as);
   text($("unchecked"), missing.length > 0 ? `Not checked: ${names(missing.map((l) => l.name))}. Enter ${names(needed)} to include ${missing.length > 1 ? "them" : "it"}.` : "");
   each($("accounts"), customers, (c) => c.customer, account);
   each($("usage"), rows(limits), (u) => u.limit, (u) => usage(u, true));
@@ -99,7 +103,7 @@ function action(name, label, describe) {
   const root = h("button", { type: "button", "data-action": name, click() {
     const change = describe();
     confirm({ ...change, audited: true, done(body) {
-      text($("receipt"), change.receipt(body));
+      text($("receipt"), change.receipt(body) + (body.read_as ? " " + readAsSecret : ""));
       $("receipt").hidden = false;
       $("receipt").scrollIntoView({ block: "nearest" });
       refresh();

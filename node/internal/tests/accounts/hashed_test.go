@@ -73,6 +73,55 @@ func TestABareHashWorksWhileTheCustomerIsKnown(t *testing.T) {
 	})
 }
 
+func TestHexDigitsOfAnUnknownCustomerAreTheSecret(t *testing.T) {
+	hashedStory(t, func(a *harness.Operator) {
+		const said = `"read_as":"secret"`
+		for _, c := range []struct{ call, body, says, leaves string }{
+			{"PUT /-/plans/x-key=KEY?plan=pro", "", said, `"capacity":5000`},
+			{"PUT /-/plans/x-key=KEY?blocked=unpaid", "", said, `"blocked":true`},
+			{"PUT /-/plans/x-key=KEY", `{"overrides":{"quota":77}}`, said, `"capacity":77`},
+			{"POST /v1/topup/quota?tokens=50&x-key=KEY", "", said, `"topped_up":`},
+			{"POST /v1/topup/pair?tokens=50&org=acme&x-key=KEY", "", said, `"topped_up":`},
+			{"POST /-/plans", "x-key,plan\nann,pro\nKEY,pro\n", `"warnings":["line 3: `, `"capacity":5000`},
+			{"DELETE /-/plans/x-key=KEY", "", said, ""},
+			{"GET /-/plans/x-key=KEY", "", said, ""},
+			{"GET /v1/usage?x-key=KEY", "", said, ""},
+			{"GET /v1/buckets/quota?x-key=KEY", "", said, ""},
+			{"POST /v1/reset/quota?x-key=KEY", "", said, ""},
+			{"POST /-/erase/x-key=KEY", "", said, ""},
+		} {
+			secret := hashOf(c.call)
+			send := func(value string) string {
+				return a.Do(strings.Replace(c.call, "KEY", value, 1), strings.Replace(c.body, "KEY", value, 1))
+			}
+			if got := send(secret); !strings.Contains(got, c.says) || strings.Contains(got, secret) {
+				t.Errorf("%s: %s; want %s, and not the secret", c.call, got, c.says)
+			}
+			a.Want("GET /v1/usage?org=acme&x-key=sha256:"+hashOf(secret), c.leaves)
+			a.Send("POST /v1/take/quota?x-key=" + secret)
+			for _, certain := range []string{secret, "sha256:" + hashOf("new "+c.call), "not-hex"} {
+				if got := send(certain); strings.Contains(got, c.says) {
+					t.Errorf("%s with %s: %s", c.call, certain, got)
+				}
+			}
+		}
+	})
+}
+
+func TestAStartingNodeDoesNotTakeAKnownHashForASecret(t *testing.T) {
+	harness.Story(t, 3, hashedLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a, c := nodes[0], nodes[2]
+		c.Stop()
+		a.OK("POST /v1/take/quota?x-key=ann")
+		time.Sleep(time.Second)
+		c.Launch()
+		for strings.HasPrefix(c.Send("POST /v1/topup/quota?tokens=50&x-key="+hashOf("ann")), "503") {
+			time.Sleep(time.Millisecond)
+		}
+		a.WantUsage("x-key=ann", 1, 50)
+	})
+}
+
 func TestAWriteForAnAmbiguousValueIsRejected(t *testing.T) {
 	hashedStory(t, func(a *harness.Operator) {
 		value := hashOf("ann")
@@ -85,7 +134,6 @@ func TestAWriteForAnAmbiguousValueIsRejected(t *testing.T) {
 				}
 			}
 		}
-		rejected(topUp, plan)
 		a.OK(reset, "POST /v1/take/quota?x-key="+value, topUp, plan) // it is an API key
 		a.WantUsage("x-key="+value, 1, 500)
 		a.OK("POST /v1/take/quota?x-key=ann") // and the hash of another
