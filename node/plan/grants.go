@@ -67,22 +67,23 @@ func (c *Customers) Grant(name ledger.GrantName) (ledger.Grant, bool) {
 	return ledger.Grant{}, false
 }
 
-// GrantRecords returns the records that carry a grant to a peer or a journal. It is for use within this module.
-func GrantRecords(c *Customers, name ledger.GrantName) []ledger.Record {
+// GrantBatch returns the batch of Records that carries a grant, or nil if that is unknown. It is for use within this module.
+func GrantBatch(c *Customers, name ledger.GrantName) []byte {
 	c.table.RLock()
 	defer c.table.RUnlock()
+	var p ledger.Packer
 	if g := c.grants.get(name); g != nil {
-		return c.appendGrant(nil, new(grant{Grant: g.Grant, apart: new(g.copies())}))
+		p.AddAll(c.appendGrant(nil, g), 0)
 	}
-	return nil
+	return p.Take(nil)
 }
 
 // appendGrant appends the copies of a grant, behind the tombstones of its owners. So the receiver discards an erased copy first, even if it is of a
-// release that does not keep copies apart. The copies point into g. Caller holds the lock.
+// release that does not keep copies apart. The records are valid while the caller holds the lock.
 func (c *Customers) appendGrant(records []ledger.Record, g *grant) []ledger.Record {
 	for _, who := range g.Owners {
 		if e := c.erasures.get(who); e != nil {
-			records = append(records, new(e.Erasure))
+			records = append(records, &e.Erasure)
 		}
 	}
 	if g.apart == nil {

@@ -135,7 +135,5 @@ func (s *Service) revoke(t TopUp, _ versions, w *write) (Granted, error) {
 }
 
 func (s *Service) addGrant(w *write, name ledger.GrantName) {
-	for _, r := range plan.GrantRecords(s.Customers, name) {
-		w.add(r)
-	}
+	w.batches = append(w.batches, durable.Batch{Kind: RecordsKind, Data: plan.GrantBatch(s.Customers, name)})
 }
