@@ -45,7 +45,7 @@ func (r *runner) keepFiles(stopping <-chan struct{}) {
 		}
 		r.mu.Lock()
 		if r.unsaved {
-			roster, r.unsaved = &savedRoster{entries: r.roster}, false
+			roster, r.unsaved = &savedRoster{entries: r.roster, rejoins: r.rejoins}, false
 			for _, e := range r.roster {
 				if e.Writer == cfg.Writer || slices.Contains(r.earlierRuns, e.Writer) {
 					roster.runs = append(roster.runs, e.Writer)

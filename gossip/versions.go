@@ -161,6 +161,7 @@ func (r *runner) awaitVersion(ctx context.Context, m Member) int {
 // publish makes the protocol's view the current one. A member whose present run has not announced a version shows that of its last run.
 func (r *runner) publish(n *protocol.Node) {
 	v := n.View()
+	v.Rejoins += r.earlierRejoins
 	for _, members := range [][]Member{v.Members, v.Known} {
 		for i := range members {
 			if m := &members[i]; m.Node != v.Self {

@@ -24,7 +24,7 @@ type View struct {
 	Resumes   uint64 // the writer of this node's previous run, if that was still a member when this one joined; otherwise 0
 	Founded   bool   // this node founded the cluster, alone
 	Contacted bool   // members sent frames before this node knew any: so there is a cluster
-	Rejoins   int    // how often this run has joined again after an eviction
+	Rejoins   int    // how often this run has joined again after an eviction. Package gossip adds the earlier runs
 	PhaseNote string // why the phase is what it is, for humans
 }
 

@@ -1,6 +1,8 @@
 package sim_test
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -10,7 +12,7 @@ import (
 
 // Two evicted nodes return to one of the three remaining voters. With their old votes, these three would be a second majority.
 func TestEvictedNodesReturnWithoutVotes(t *testing.T) {
-	for _, restarts := range []int{0, 4} {
+	for _, restarts := range []int{0, 1, 4} {
 		play(t, forgetful(), func(t *testing.T, c *sim.Cluster) {
 			whole(t, c, "a", "a", "b", "b", "b")
 			all := c.Machines
@@ -22,8 +24,16 @@ func TestEvictedNodesReturnWithoutVotes(t *testing.T) {
 			}
 			c.Run(20*time.Second, nil)
 			c.Cut(all[2:3], all[3:])
+			clock, err := os.ReadFile(filepath.Join(all[0].Dir(), "clock"))
+			must(t, err)
 			c.Heal(all[:2], all[2:3])
 			c.Run(12*time.Second, nil)
+			if restarts == 1 { // a power failure brings back the clock file from before the return
+				must(t, c.Crash(all[0]))
+				must(t, os.WriteFile(filepath.Join(all[0].Dir(), "clock"), clock, 0o600))
+				must(t, c.Start(all[0]))
+				c.Run(12*time.Second, nil)
+			}
 			for _, m := range all[:3] {
 				if voters := votersOf(m); !slices.Equal(voters, machineNames(all[2:])) || speed(m, "quorum") > 0 || m.Node.Cluster().ExpectedMembers != 5 {
 					t.Errorf("%d restarts: %s has the voters %v: %v", restarts, m.Name, voters, standing(c))
