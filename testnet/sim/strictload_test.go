@@ -40,10 +40,11 @@ type strictCluster struct {
 	log     []string
 	promise *promise // nil: it is not checked
 
-	joins     map[string][]string // the join lists of machines that do not list all others, by name
-	store     *sharedStore        // nil: nodes have only their disks
-	snapshots bool                // are taken while nodes run; at their random times, they would hide a missing journal from a story
-	outside   []*sim.Machine      // that the load balancer does not know yet
+	joins     map[string][]string  // the join lists of machines that do not list all others, by name
+	store     *sharedStore         // nil: nodes have only their disks
+	snapshots bool                 // are taken while nodes run; at their random times, they would hide a missing journal from a story
+	retune    func(*config.Config) // changes the config of the next start
+	outside   []*sim.Machine       // that the load balancer does not know yet
 
 	mu      sync.Mutex   // guards what follows
 	nodes   []*node.Node // that a load balancer would use
@@ -96,6 +97,10 @@ func (c *strictCluster) tune(cfg *config.Config) error {
 	}
 	if join, own := c.joins[cfg.Node]; own {
 		cfg.Join = join
+	}
+	if c.retune != nil {
+		c.retune(cfg)
+		c.retune = nil
 	}
 	if c.store == nil {
 		return nil
@@ -315,7 +320,7 @@ func (c *strictCluster) check(limits []crdt.Definition) {
 		slices.SortFunc(grants, func(a, b *grant) int { return cmp.Compare(a.end, b.end) })
 		excess := heldAbove(grants, l.Capacity.Whole())
 		if l.Rate != (crdt.Rate{}) {
-			excess = takenAbove(grants, l.Capacity.Whole(), l.Rate.PerSecond())
+			excess = c.takenAbove(grants, l.Capacity.Whole(), l.Rate.PerSecond())
 		}
 		if excess != "" {
 			c.t.Errorf("exceeded: %s/%s: %s", b.limit, b.key, excess)
@@ -332,17 +337,22 @@ func (c *strictCluster) check(limits []crdt.Definition) {
 }
 
 // clockLead is by how much the clock of a new coordinator can be ahead of its predecessor's: one network delay, with its jitter.
-const clockLead = 45 * time.Millisecond
+func (c *strictCluster) clockLead() time.Duration {
+	if c.promise != nil {
+		return betweenRegions.Delay
+	}
+	return 45 * time.Millisecond
+}
 
 // takenAbove describes an interval in which more than capacity + rate × length was allowed, if there is one. grants are sorted by their end.
-func takenAbove(grants []*grant, capacity int64, rate float64) string {
+func (c *strictCluster) takenAbove(grants []*grant, capacity int64, rate float64) string {
 	for _, first := range grants {
 		var sum int64
 		for _, g := range grants {
 			if g.start < first.start {
 				continue
 			}
-			if sum += g.tokens; float64(sum) > float64(capacity)+rate*(g.end-first.start+clockLead).Seconds() {
+			if sum += g.tokens; float64(sum) > float64(capacity)+rate*(g.end-first.start+c.clockLead()).Seconds() {
 				return fmt.Sprintf("%d tokens from %v to %v", sum, first.start, g.end)
 			}
 		}

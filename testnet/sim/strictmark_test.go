@@ -1,11 +1,16 @@
 package sim_test
 
 import (
+	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -140,4 +145,43 @@ func TestTheLastNodeIsAwaitedAlthoughTheOthersHadMarks(t *testing.T) {
 		c.keepTrying(first, "ann", 20*time.Second)
 		c.recover()
 	})
+}
+
+type portInUse struct{ memberlist.NodeAwareTransport }
+
+func (portInUse) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return nil, 0, errors.New("address already in use")
+}
+
+func TestAVoterCountsAfterAFailedStartInAnOutage(t *testing.T) {
+	playStrict(t, 1, 3, startsYAML, func(c *strictCluster) {
+		lagging, _ := c.onlyOnOneDisk(0, c.kill, func(m *sim.Machine) {
+			c.retune = func(cfg *config.Config) { cfg.Transport = portInUse{cfg.Transport} }
+			c.start(m)
+			if c.sleep(10 * time.Second); c.Failed() == nil {
+				t.Error("the start has not failed")
+			}
+			c.stop(m)
+		})
+		c.mustRedeem(lagging, "unused")
+	})
+}
+
+// A run from memory may be unable to write the member list, which then does not show it.
+func TestARunWithoutAJournalRemovesTheMarkOrConfirmsNothing(t *testing.T) {
+	for _, removable := range []bool{true, false} {
+		threeRoles(t, func(c *strictCluster, coordinator, m, third *sim.Machine) {
+			c.isolate(third)
+			c.sleep(outageBefore)
+			if c.kill(m); !removable {
+				must(c.t, errors.Join(os.Remove(markOf(m)), os.MkdirAll(filepath.Join(markOf(m), "blocked"), 0o700)))
+			}
+			c.retune = func(cfg *config.Config) { cfg.Persist.Backend = config.BackendNone }
+			c.start(m)
+			c.sleep(promiseAfter)
+			if c.wantMark(m, !removable); c.decides(coordinator) != removable {
+				t.Errorf("the mark can be removed: %v, the node confirms: %v", removable, !removable)
+			}
+		})
+	}
 }

@@ -81,3 +81,25 @@ func TestAVoterWhoseDataWasPassedOnIsNotAwaited(t *testing.T) {
 		c.keepTrying(successor, "ann", time.Millisecond)
 	})
 }
+
+func TestAVoterThatWasReplacedWithoutStrictLimitsIsNotAwaited(t *testing.T) {
+	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
+		c.mustRedeem(coordinator, "ann")
+		strict, ordinary := c.Limits(), c.Limits()
+		for i := range ordinary {
+			ordinary[i].Strict = false
+		}
+		must(t, c.Reload(coordinator, ordinary))
+		c.sleep(3 * time.Second)
+		c.kill(coordinator)
+		c.awaitReady(c.addApartFrom())
+		c.kill(successor)
+		c.start(successor)
+		c.awaitReady(successor)
+		c.sleep(3 * time.Second)
+		must(t, c.Reload(third, strict))
+		c.sleep(time.Second)
+		c.recover()
+		c.keepTrying(third, "ann", time.Millisecond)
+	})
+}

@@ -35,7 +35,8 @@ type Config struct {
 type Committer struct {
 	cfg     Config
 	opened  atomic.Bool
-	loading sync.Mutex // guards cfg.Kinds
+	stuck   atomic.Pointer[error] // see Bypass
+	loading sync.Mutex            // guards cfg.Kinds
 }
 
 // New returns a Committer. If it has a journal, Open has to be called before the first write.
@@ -116,8 +117,11 @@ func (c *Committer) Record(batches []Batch) (wait func(context.Context) error) {
 	}
 }
 
-// Err returns why the journal is failing. It is nil on a node that runs without one.
+// Err returns why the journal is failing. It is nil on a node that runs without one, unless Bypass has failed.
 func (c *Committer) Err() error {
+	if err := c.stuck.Load(); err != nil {
+		return *err
+	}
 	if !c.opened.Load() {
 		return nil
 	}

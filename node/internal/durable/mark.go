@@ -143,6 +143,19 @@ func (c *Committer) Mark() (note []byte, needs Snapshot) {
 	return bytes.Clone(j.marking.note), j.snapshot
 }
 
+// Bypass replaces Open for a run that does not use the journal in dir. A mark there would make the next run believe that this one has lost nothing.
+// So Bypass removes it, and Err reports a failure to do so.
+func (c *Committer) Bypass(dir string) {
+	j := NewJournal(dir, c.cfg.Logger)
+	if _, err := os.Lstat(j.markPath()); dir == "" || err != nil {
+		return
+	}
+	if err := j.deleteMark(); err != nil {
+		c.cfg.Logger.Error("this node confirms no strict decisions; repair the disk, then restart", "err", err)
+		c.stuck.Store(&err)
+	}
+}
+
 // PrepareMark makes Record wait for a sync from now on. It returns false on a node that runs without a journal.
 func (c *Committer) PrepareMark() bool {
 	if c.opened.Load() {

@@ -23,9 +23,10 @@ const (
 	rangeSize = 16      // items that share a checksum
 	maxRanges = 1 << 16 // in one request
 
-	pageTimeout = 5 * time.Second
-	pageSize    = gossip.MaxCall - 64
-	minPageSize = pageSize / 64 // on a link that is too slow for larger ones
+	maxCopyPause = 4 * time.Second
+	pageTimeout  = 5 * time.Second
+	pageSize     = gossip.MaxCall - 64
+	minPageSize  = pageSize / 64 // on a link that is too slow for larger ones
 )
 
 var errSameName = errors.New("strict: more keys have the same hash than fit into a page")
@@ -50,12 +51,15 @@ func (s *Service) startCopies(ctx context.Context) {
 // startCopy copies from a peer, and calls done if that succeeds. Caller holds mu.
 func (s *Service) startCopy(ctx context.Context, c election.Copy, done func(*election.Node)) {
 	s.copying[c.From] = s.spawn(func() {
-		err := (&copier{Service: s, Copy: c}).run(ctx)
+		attempt := &copier{Service: s, Copy: c}
+		err := attempt.run(ctx)
 		if err != nil {
 			s.Log.Debug("cannot copy the state of strict limits", "err", err)
+			attempt.backOff(ctx)
 		}
 		s.update(func(e *election.Node) {
 			if delete(s.copying, c.From); err == nil {
+				s.copyPause = 0
 				done(e)
 			}
 		})
@@ -73,6 +77,21 @@ func (c *copier) run(ctx context.Context) error {
 		return err
 	}
 	return c.fetchAll(ctx)
+}
+
+// backOff delays the next attempt after one that has cost both nodes a walk over their state, and this one room in its journal.
+func (c *copier) backOff(ctx context.Context) {
+	if c.steps == 0 {
+		return
+	}
+	c.mu.Lock()
+	c.copyPause = min(max(2*c.copyPause, tickEvery), maxCopyPause)
+	pause := c.copyPause
+	c.mu.Unlock()
+	select {
+	case <-time.After(pause):
+	case <-ctx.Done():
+	}
 }
 
 // advance keeps a takeover from being abandoned.
@@ -109,6 +128,7 @@ func (c *copier) fetchDifferences(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.advance()
 	own := c.index(time.Second) // what an older one lacks is only fetched in vain
 	var reservations [copyParts][][]byte
 	g, parts := errgroup.WithContext(ctx)

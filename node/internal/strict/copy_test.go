@@ -2,6 +2,7 @@ package strict
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -84,5 +85,38 @@ func TestACopySendsOnlyDifferences(t *testing.T) {
 func TestACopyUsesSmallerPagesOnASlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		withReservations(t, 0).copyOver(withReservations(t, 8000), comparesSince, minPageSize+64)
+	})
+}
+
+// refusingLink refuses what does not fit into a packet.
+type refusingLink struct {
+	narrowLink
+	copies atomic.Int32
+}
+
+func (l *refusingLink) Call(_ context.Context, _ gossip.Member, method gossip.Method, request []byte) ([]byte, error) {
+	if method != methodSummary {
+		return nil, errors.New("connection refused")
+	}
+	l.copies.Add(1)
+	return l.to.answerSummary(request)
+}
+
+func TestACopyThatKeepsFailingBacksOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := withReservations(t, 0)
+		link := &refusingLink{narrowLink: narrowLink{Peers: s.Peers, to: withReservations(t, 10)}}
+		s.Peers, link.View().Members[1].Version = link, comparesSince
+		for range time.Minute / tickEvery {
+			s.mu.Lock()
+			if !s.copying[s.members[1]] {
+				s.startCopy(t.Context(), election.Copy{From: s.members[1]}, nil)
+			}
+			s.mu.Unlock()
+			time.Sleep(tickEvery)
+		}
+		if copies := link.copies.Load(); copies < 10 || copies > 30 {
+			t.Errorf("%d attempts in a minute", copies)
+		}
 	})
 }

@@ -42,7 +42,8 @@ func (s *Service) Run(ctx context.Context) {
 		s.indexes.expire()
 		if !s.Limiter.HasStrict() {
 			if s.Limiter.CaughtUp() {
-				s.update((*election.Node).Idle)
+				members := s.cluster().Members
+				s.update(func(e *election.Node) { e.Idle(members) })
 			}
 			timer.Reset(idleEvery)
 			continue

@@ -111,6 +111,7 @@ type Service struct {
 	routeCtx  context.Context // ends when the route changes
 	endRoute  context.CancelFunc
 	copying   map[election.Member]bool
+	copyPause time.Duration    // after the last copy, which has failed
 	links     map[uint64]*link // by writer
 	queue     queue
 	origins   map[uint64]*origin // by writer

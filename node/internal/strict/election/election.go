@@ -118,6 +118,7 @@ type Node struct {
 	takeover  *takeover // nil: this node is not taking over
 	unfitTill time.Time // after a takeover that did not finish
 	yieldedAt time.Time // when this coordinator began to hand over; zero: it does not
+	waived    []Member  // see Idle
 	mergedAt  Epoch     // copies of earlier epochs lack the decisions of another cluster
 }
 
@@ -196,8 +197,12 @@ func (n *Node) Rejoin() { n.status.Synced, n.status.Serving, n.takeover = Epoch{
 // SetEstablished records whether this node may coordinate without having copied from a coordinator.
 func (n *Node) SetEstablished(established bool) { n.status.Established = established }
 
-// Idle records that the cluster has no strict limits, so that voters leave without giving up their votes.
-func (n *Node) Idle() { n.status.StoppedAs = 0 }
+// Idle records that the cluster has no strict limits, so that voters leave without giving up their votes. No coordinator removes the voters that
+// are replaced meanwhile. Their usage is only that of ordinary limits now, so the next takeover does not wait for it.
+func (n *Node) Idle(members []Member) {
+	n.status.StoppedAs = 0
+	n.waived = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.Replaced })
+}
 
 // sync records that this node has all the state of a coordinator.
 func (n *Node) sync(e Epoch) {
@@ -234,6 +239,7 @@ func (n *Node) Tick(now time.Time, c Cluster) {
 
 // setMembers indexes the members, and forgets the peers that have left or restarted.
 func (n *Node) setMembers(members []Member) {
+	n.waived = slices.DeleteFunc(n.waived, func(m Member) bool { return !slices.Contains(members, m) })
 	n.members = make(map[ID]Member, len(members))
 	for _, m := range members {
 		n.members[m.ID] = m

@@ -126,8 +126,8 @@ func (n *Node) remaining(h *History) []ID {
 	stopped := func(id ID) bool { s := n.statusOf(id); return s != nil && s.StoppedAs == id && !s.Leaving }
 	stoppedTogether := stopped(n.self.ID) || slices.ContainsFunc(h.Voters, stopped)
 	return slices.DeleteFunc(slices.Clone(h.Voters), func(id ID) bool {
-		if _, ok := n.member(id); ok {
-			return false
+		if m, ok := n.member(id); ok {
+			return slices.Contains(n.waived, m)
 		}
 		return !stoppedTogether || !slices.Contains(n.cluster.Left, id)
 	})

@@ -79,7 +79,7 @@ func (n *Node) Copied(now time.Time, c Copy) {
 // mayHaveVoted tells whether a member may be a voter of the last term. Moving a vote does not move data, so a replaced member remains one
 // until a coordinator has removed it from its list.
 func (n *Node) mayHaveVoted(m Member) bool {
-	return m.Votes || slices.ContainsFunc(n.status.histories(), func(h History) bool {
+	return m.Votes || !slices.Contains(n.waived, m) && slices.ContainsFunc(n.status.histories(), func(h History) bool {
 		return slices.Contains(h.Voters, m.ID) || m.Replaced && n.mayLackVoter(&h)
 	})
 }
