@@ -37,3 +37,21 @@ func TestTheStrictClockCountsAStopButNoCorrectionOfTheMachinesClock(t *testing.T
 		})
 	}
 }
+
+// The clock would otherwise jump, and refill buckets at once, when a node returns that has kept running.
+func TestTheStrictClockCountsAStartThatCrashed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := refill.New(refill.Config{})
+		r.SetSteady(crdt.Instant(time.Hour))
+		for range 3 {
+			saved := r.Save(time.Now())
+			time.Sleep(time.Minute)
+			r = refill.New(refill.Config{})
+			r.Restore(saved)
+		}
+		r.StartSteady(time.Now())
+		if stop := time.Duration(r.SteadyNow()) - time.Hour; stop != 3*time.Minute {
+			t.Errorf("three minutes count as %v", stop)
+		}
+	})
+}

@@ -320,7 +320,7 @@ func (c *strictCluster) check(limits []crdt.Definition) {
 		slices.SortFunc(grants, func(a, b *grant) int { return cmp.Compare(a.end, b.end) })
 		excess := heldAbove(grants, l.Capacity.Whole())
 		if l.Rate != (crdt.Rate{}) {
-			excess = c.takenAbove(grants, l.Capacity.Whole(), l.Rate.PerSecond())
+			excess = takenAbove(grants, l.Capacity.Whole(), l.Rate.PerSecond())
 		}
 		if excess != "" {
 			c.t.Errorf("exceeded: %s/%s: %s", b.limit, b.key, excess)
@@ -337,22 +337,17 @@ func (c *strictCluster) check(limits []crdt.Definition) {
 }
 
 // clockLead is by how much the clock of a new coordinator can be ahead of its predecessor's: one network delay, with its jitter.
-func (c *strictCluster) clockLead() time.Duration {
-	if c.promise != nil {
-		return betweenRegions.Delay
-	}
-	return 45 * time.Millisecond
-}
+const clockLead = 45 * time.Millisecond
 
 // takenAbove describes an interval in which more than capacity + rate × length was allowed, if there is one. grants are sorted by their end.
-func (c *strictCluster) takenAbove(grants []*grant, capacity int64, rate float64) string {
+func takenAbove(grants []*grant, capacity int64, rate float64) string {
 	for _, first := range grants {
 		var sum int64
 		for _, g := range grants {
 			if g.start < first.start {
 				continue
 			}
-			if sum += g.tokens; float64(sum) > float64(capacity)+rate*(g.end-first.start+c.clockLead()).Seconds() {
+			if sum += g.tokens; float64(sum) > float64(capacity)+rate*(g.end-first.start+clockLead).Seconds() {
 				return fmt.Sprintf("%d tokens from %v to %v", sum, first.start, g.end)
 			}
 		}
