@@ -137,7 +137,7 @@ func (n *Node) newGossip(state *replica.Replica, handlers map[gossip.Method]goss
 
 // newCollections creates the replicated data.
 //
-// Three functions refer to a part that is created later. Released APIs fix that: the limiter owns the time of day, which customers need,
+// Some functions refer to a part that is created later. Released APIs fix that: the limiter owns the time of day, which customers need,
 // and its Config asks for what only the reservations know.
 func (n *Node) newCollections() (err error) {
 	now := func() time.Time { return n.Limiter.Now() }
@@ -148,7 +148,15 @@ func (n *Node) newCollections() (err error) {
 
 	cfg := &n.cfg
 	quiet := 10*cfg.RoundWAN + cfg.MaxExtrapolation // after this time, every node has a change
-	n.customers = plan.New(plan.Config{Now: now, Local: n.refill.Local.Load, Quiet: quiet, Logger: n.log, Dropped: n.dropped})
+	n.customers = plan.New(plan.Config{
+		Now: now, Local: n.refill.Local.Load, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
+		Steady: func(least crdt.Instant) crdt.Instant {
+			n.refill.SetSteady(least)
+			n.refill.SteadyNow()
+			return crdt.Instant(n.refill.Steady.Load()) // which stands still while refill is paused
+		},
+		ShownName: func(name string) string { return account.ShownName(n.accounts, name) },
+	})
 	n.history = history.New(n.log, func() time.Time { return n.Limiter.ChangeTime() })
 	n.history.Grantees = n.customers.GrantedKeys
 	n.Limiter, err = limiter.New(limiter.Config{

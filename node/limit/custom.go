@@ -81,7 +81,7 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 
 // clearErased empties a bucket that an erasure covers. Otherwise a use before the purge would make all of its usage look recent.
 func (l *Limit) clearErased(key string, b *crdt.Bucket) {
-	if before := l.ErasedBefore(l.Erasure(key)); b.Touched >= before || l.Reading() < before {
+	if before := l.ErasedBefore(ledger.ErasureFor(l.Erasure(key), b)); b.Touched >= before || l.Reading() < before {
 		return
 	}
 	empty := crdt.Bucket{Mark: b.Mark, Touched: b.Touched}

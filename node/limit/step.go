@@ -91,10 +91,14 @@ func (l *Limit) MergeAt(mark, maxAhead crdt.Instant) crdt.Instant {
 // ErasedBefore returns the reading before which an erasure covers the limit's buckets. A step can lag the refill clock by up to a window, and
 // what is used after the erasure must count. So a copy from the window of the erasure is discarded only while that is in progress.
 func (l *Limit) ErasedBefore(e ledger.Erasure) crdt.Instant {
-	if l.step != nil {
-		return e.Clock[l.Policy] - crdt.Instant(l.step.window.Length())
+	before := e.Clock[l.Policy]
+	if l.Strict {
+		before = max(before, e.Steady)
 	}
-	return e.Clock[l.Policy]
+	if l.step != nil {
+		return before - crdt.Instant(l.step.window.Length())
+	}
+	return before
 }
 
 // Steps tells whether the limit has a window shorter than a minute. Its Window is then NoWindow, as its buckets refill: see Quota.

@@ -118,6 +118,7 @@ func (e *edit) changedNames() map[string]bool {
 // putEditInForce activates new limits, and moves the buckets that they hold in another way. Takes go on meanwhile: a new window has an ID that the
 // old limit does not use, and has all its buckets before it is activated. Caller holds mu.
 func (n *Limiter) putEditInForce(old, next *limit.InForce) {
+	n.noteErasuresBeforeStrict(old, next)
 	e := newEdit(old, next)
 	changed := e.changedNames()
 	if len(changed) == 0 || old.Set == nil {

@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
@@ -12,7 +13,7 @@ import (
 // isErased tells whether an erasure covers a bucket: while it is in progress, all of the customer's buckets, and then those last used before it.
 // That goes by the refill clock. Its readings cannot be converted to a time of day, as it stalls and jumps in partitions.
 func (n *Limiter) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
-	return e.At > 0 && (b.Touched < l.ErasedBefore(e) || !n.Now().After(e.At.Time()))
+	return e.At > 0 && (b.Touched < l.ErasedBefore(ledger.ErasureFor(e, b)) || !n.Now().After(e.At.Time()))
 }
 
 // noteErasure copies an erasure of the bucket's customer into the bucket, before that is sent or stored.
@@ -22,8 +23,24 @@ func (n *Limiter) noteErasure(e *entry) {
 	}
 	l := knownLimitOf(n.force.Load(), e)
 	if l != nil && (e.customer.Flags&plan.WasErased != 0 || e.customer.Asked != l.PlanChanges()) { // or the flags are out of date
-		e.NoteErasure(l.ErasedBefore(l.Erasure(e.key)))
+		e.NoteErasure(e.erasedBefore(l))
 	}
+}
+
+// noteErasuresBeforeStrict notes erasures by the old clock if an edit makes a limit strict. See ledger.ErasureFor.
+func (n *Limiter) noteErasuresBeforeStrict(old, next *limit.InForce) {
+	becomesStrict := func(was *Limit) bool {
+		l := next.Find(was.Name)
+		return l != nil && l.Strict && !was.Strict
+	}
+	if customers := n.registry.Customers; customers != nil && customers.HasErased() && slices.ContainsFunc(old.All, becomesStrict) {
+		n.table.walk(false, func(b row) { n.noteErasure(b.entry) })
+	}
+}
+
+// erasedBefore returns the reading of l's clock before which an erasure covers the bucket.
+func (e *entry) erasedBefore(l *Limit) crdt.Instant {
+	return l.ErasedBefore(ledger.ErasureFor(l.Erasure(e.key), &e.Bucket))
 }
 
 // refund credits a bucket for a reservation. That is no use of a quota: a reservation can expire on a node that has missed an erasure, which

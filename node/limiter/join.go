@@ -239,7 +239,7 @@ func (b *Buckets) joinTaken(l *Limit, in *crdt.Entry, horizon crdt.Instant) (id 
 	here := n.table.find(l, key)
 	defer here.unlock()
 	erased := l.ErasedBefore(l.Erasure(key))
-	if here.entry != nil && here.Touched < erased {
+	if here.entry != nil && here.Touched < erased && here.Touched < here.erasedBefore(l) {
 		n.erase(here, l)
 		here.entry = nil
 	}

@@ -26,10 +26,11 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 			if l.Steps() {
 				return // the backup does not say which step its clock showed, and the window has usually ended
 			}
-			if erasedSince(l.Erasure(string(in.Key))) {
+			if e := l.Erasure(string(in.Key)); erasedSince(e) || l.Strict && missedErasure(&in.Bucket, made, e) {
 				return
 			}
-			if now = ours[l.Policy]; l.Strict && l.Window == crdt.NoWindow { // it has a clock of its own, up to which Save has refilled it
+			// A strict limit has a clock of its own, up to which Save has refilled it. A quota that follows an erasure is converted like its tombstone.
+			if now = ours[l.Policy]; l.Strict && (l.Window == crdt.NoWindow || in.Bucket.ErasedBefore() == 0) {
 				then, now = in.Bucket.Mark+crdt.Instant(max(0, b.n.Now().Sub(made))), l.Reading()
 			}
 			if !catchUp(l, in, then) {
@@ -42,7 +43,6 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 		if !b.n.placeAfterErasure(l, in) {
 			return
 		}
-		in.Bucket.ForgetErasure()
 		in.Bucket.RebaseSteps(then, now)
 		outdated := l != nil && isOutdated(l, in.Key) // a backup is never from the first release, so the key setting was edited
 		if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
@@ -62,6 +62,12 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 	})
 }
 
+// missedErasure tells whether a strict bucket in a backup was last used before an erasure that its node had not heard of. Its mark is from when
+// the backup was made, on a clock that runs at real time.
+func missedErasure(b *crdt.Bucket, made time.Time, e ledger.Erasure) bool {
+	return e.At > 0 && b.ErasedBefore() == 0 && made.Add(-time.Duration(b.Mark-b.Touched)).Before(e.At.Time())
+}
+
 // beforeOurClock bounds the readings of restored erasures that precede this cluster's refill clock. See plan.Records.Restore.
 const beforeOurClock = crdt.Instant(100 * time.Millisecond)
 
@@ -70,16 +76,27 @@ const beforeOurClock = crdt.Instant(100 * time.Millisecond)
 func (n *Limiter) placeAfterErasure(l *Limit, in *crdt.Entry) bool {
 	const ms = crdt.Instant(time.Millisecond)
 	b, noted := &in.Bucket, in.Bucket.ErasedBefore()
-	var erased crdt.Instant
+	e := n.Erasure(in.Limit, string(in.Key))
+	erased := e.Clock[in.Policy]
 	if l != nil {
-		erased = l.ErasedBefore(l.Erasure(string(in.Key)))
-	} else if erased = n.Erasure(in.Limit, string(in.Key)).Clock[in.Policy]; erased == 0 && noted > 0 {
+		e = l.Erasure(string(in.Key))
+		erased = e.Clock[l.Policy]
+	} else if erased == 0 && noted > 0 {
 		erased = beforeOurClock - 1 // the tombstone cannot be found without the names of the limit's keys
 	}
-	if erased < beforeOurClock || noted/ms == erased/ms {
+	if erased < beforeOurClock || noted/ms == erased/ms || noted > 0 && noted/ms == e.Steady/ms {
 		b.Mark, b.Touched = max(b.Mark, erased), max(b.Touched, erased)
 	}
-	return b.Touched >= erased || l == nil // without the limit, the shelf decides
+	b.ForgetErasure()
+	switch {
+	case b.Touched < erased:
+		return l == nil // without the limit, the shelf decides
+	case l != nil && l.Strict:
+		b.Mark, b.Touched = max(b.Mark, e.Steady), max(b.Touched, e.Steady)
+	case l == nil && noted > 0:
+		b.NoteErasure(e.Clock[in.Policy]) // in case the limit returns as a strict one
+	}
+	return true
 }
 
 // reconcile replaces a bucket from a backup by the one that has to be merged, as the live bucket may have another history. The result only

@@ -65,10 +65,13 @@ type entry struct {
 
 // pack adds an entry to a batch, as ledger.Packer.Add does. Caller holds the lock.
 func (c *Customers) pack(p *ledger.Packer, e entry, max int) bool {
+	var room [4]ledger.Record
+	if a, ok := e.Record.(*ledger.Account); ok && c.HasErased() { // the receiver must discard an erased account first, or its name would stay
+		return p.AddAll(append(c.appendErasures(room[:0], identities(a.Name)[0]), a), max)
+	}
 	if e.grant == nil {
 		return p.Add(e.Record, max)
 	}
-	var room [4]ledger.Record
 	return p.AddAll(c.appendGrant(room[:0], e.grant), max)
 }
 
@@ -186,9 +189,10 @@ func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
 func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	whos := identities(in.Name)
 	erasedAt := c.erasedAt(whos[:]...)
-	if in.Drop(func(at crdt.Stamp, _ bool) bool { return at <= erasedAt }) {
-		c.changed.Or(1 << segment(in.Name)) // a store may have it: replace that copy
-		c.recorded.Or(1 << segment(in.Name))
+	stored := segment(in.Name)
+	if renamed := erasedAt > 0 && c.dropSecret(in); in.Drop(func(at crdt.Stamp, _ bool) bool { return at <= erasedAt }) || renamed {
+		c.changed.Or(1 << stored) // a store may have it: replace that copy
+		c.recorded.Or(1 << stored)
 	}
 	var a ledger.Account
 	wasSet, isSet := false, c.isSetNow(*in)
@@ -212,7 +216,7 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 			c.Logger.Warn("plans: concurrent changes to the same customer; keeping the later one", "customer", in.Name, r.name, r.won.Value, "lost_"+r.name, r.lost.Value)
 		}
 	}
-	if !a.Merge(in) {
+	if renamed := erasedAt > 0 && c.dropSecret(&a); !a.Merge(in) && !renamed {
 		return 0
 	}
 	return c.put(place, &a)

@@ -64,6 +64,11 @@ type Config struct {
 	Quiet   time.Duration    // after a change every node has it
 	Logger  *slog.Logger
 	Dropped *dropped.Recorder
+
+	// Steady moves the clock of strict limits up to a reading, and returns what it shows. It may be nil.
+	Steady func(least crdt.Instant) crdt.Instant
+	// ShownName replaces a secret in an account's name with its hash. It must not call Customers, and may be nil.
+	ShownName func(name string) string
 }
 
 // How many records a node accepts from operators. From peers and stores it takes a quarter more.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/ledger"
 	"github.com/openclaw/edge/node/replica/replicatest"
 )
@@ -137,5 +138,33 @@ func TestManyCopiesOfAGrantCountOnceAndConverge(t *testing.T) {
 	sent, _ := n.Records().Pack(nil, []uint32{itemOf(grantItem, 1)}, 1)
 	if got := n.Granted("daily", "acme", 0); got != 50 || learnt > 0 || len(sent) > 300 {
 		t.Errorf("granted %d, %d repeated records were new, %d bytes", got, learnt, len(sent))
+	}
+}
+
+// The secret looks like a hash, so only the tombstone can tell which name to keep.
+func TestAnAccountIsSentBehindItsTombstone(t *testing.T) {
+	const secret = "00000000000000000000000000000001"
+	hash := string(api.AppendHash(nil, secret))
+	n, away := newRecordsNode(), newRecordsNode()
+	away.set(t, secret, "old")
+	n.Erase("org", []string{hash, secret}, crdt.StampAt(n.now.Add(time.Second)), crdt.Readings{})
+	n.set(t, hash, "new")
+	sent, _ := n.Records().Pack(nil, []uint32{itemOf(accountItem, 1)}, 1)
+	if err := away.Records().Join(sent, func(uint32) {}); err != nil {
+		t.Fatal(err)
+	}
+	if got := away.Look("org", hash); got.Name != "org="+hash || got.Plan != "new" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestRetriesDoNotMergeAGrantWithAnErasedOne(t *testing.T) {
+	n, owners := newRecordsNode(), Owners([]string{"org"}, "acme")
+	for at := range crdt.Stamp(50) {
+		n.merge(&ledger.Grant{GrantName: welcome, Owners: owners, Amount: 5, Window: uint32(min(at, 1)), At: at + 1}, func(uint32) {})
+	}
+	n.Erase("org", []string{"acme"}, 1, crdt.Readings{})
+	if n.Purge(keyedByOrg); n.Granted("daily", "acme", 1) != 5 {
+		t.Errorf("the grant is not in its own window: %s", n.describe())
 	}
 }

@@ -37,13 +37,31 @@ func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt
 		}
 	}
 	for _, who := range whos {
-		e := ledger.Erasure{Who: who, At: max(at, c.erasedAt(who)), Clock: clock}
+		e := ledger.Erasure{Who: who, At: max(at, c.erasedAt(who)), Clock: clock, Steady: c.steady(0)}
 		if item, changed := c.mergeErasure(&e); changed {
 			c.touch(item)
 		}
 		all = append(all, e)
 	}
 	return all
+}
+
+// steady calls Config.Steady, or returns 0 without one.
+func (c *Customers) steady(least crdt.Instant) crdt.Instant {
+	if c.Steady == nil {
+		return 0
+	}
+	return c.Steady(least)
+}
+
+// dropSecret names the account of an erased customer by its hash if the key is hashed, and tells whether that changed it. A name has no stamp,
+// so the secret may come from the erased account.
+func (c *Customers) dropSecret(a *ledger.Account) bool {
+	was := a.Name
+	if c.ShownName != nil && was != "" {
+		a.Name = c.ShownName(was)
+	}
+	return a.Name != was
 }
 
 // mergeErasure returns the tombstone's item, if it has changed. Caller holds the lock.
@@ -59,8 +77,10 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 		c.erasures.add(in.Who, e)
 	}
 	e.changed = c.Local()
+	c.steady(e.Steady) // on a clock that is behind, new usage would look erased
 	if place := c.places[in.Who]; place != 0 {
-		if a := c.table.All[place].account(); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) {
+		a := c.table.All[place].account()
+		if renamed := c.dropSecret(&a); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) || renamed {
 			c.shrink(place, &a)
 		}
 	}
@@ -120,6 +140,16 @@ func (c *Customers) erasedAt(whos ...ledger.Who) (at crdt.Stamp) {
 		}
 	}
 	return at
+}
+
+// appendErasures appends the tombstones of these customers, which are valid while the caller holds the lock.
+func (c *Customers) appendErasures(records []ledger.Record, whos ...ledger.Who) []ledger.Record {
+	for _, who := range whos {
+		if e := c.erasures.get(who); e != nil {
+			records = append(records, &e.Erasure)
+		}
+	}
+	return records
 }
 
 // Purge discards the grants of erased customers. keysOf returns the names of a limit's keys, which may have changed since a grant was made. It must

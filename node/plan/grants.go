@@ -81,11 +81,7 @@ func GrantBatch(c *Customers, name ledger.GrantName) []byte {
 // appendGrant appends the copies of a grant, behind the tombstones of its owners. So the receiver discards an erased copy first, even if it is of a
 // release that does not keep copies apart. The records are valid while the caller holds the lock.
 func (c *Customers) appendGrant(records []ledger.Record, g *grant) []ledger.Record {
-	for _, who := range g.Owners {
-		if e := c.erasures.get(who); e != nil {
-			records = append(records, &e.Erasure)
-		}
-	}
+	records = c.appendErasures(records, g.Owners...)
 	if g.apart == nil {
 		return append(records, &g.Grant)
 	}

@@ -21,6 +21,7 @@ func (r *Records) Restore(batch []byte, theirs, ours crdt.Readings) error {
 			if known.At >= in.At { // converted readings are estimates, and must not replace exact ones
 				return
 			}
+			in.Steady = max(0, r.c.steady(0)-crdt.Instant(max(0, r.c.Now().Sub(in.At.Time())))) // that clock runs at real time
 			for p := range in.Clock {
 				// All times before our clock began convert to 0. The erasure still has to cover what earlier backups have restored.
 				in.Clock[p] = max(in.Clock[p].Rebase(theirs[p], ours[p]), known.Clock[p]+crdt.Instant(time.Millisecond))

@@ -69,8 +69,8 @@ func (r *Clock) StartSteady(now time.Time) {
 	}
 }
 
-// FollowSteady makes the quorum clock catch up with Steady, once all members are present. An erasure has only a reading of the quorum clock,
-// so it would miss the strict buckets that were used last if that fell behind for good, as it does a little with every restart.
+// FollowSteady makes the quorum clock catch up with Steady, once all members are present. An erasure by an older release has only a reading of
+// the quorum clock, so it would miss the strict buckets that were used last if that fell behind for good, as it does with every restart.
 func (r *Clock) FollowSteady() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

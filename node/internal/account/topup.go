@@ -88,8 +88,9 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 		if g.Amount.Whole() != t.Tokens {
 			return Granted{}, &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("this Idempotency-Key was already used for a top-up of %d tokens; send the same amount to retry it, or use a new Idempotency-Key for a new top-up", g.Amount.Whole())}
 		}
+		err := s.repeat(&g)
 		s.addGrant(w, name)
-		return Granted{ID: g.ID, Tokens: t.Tokens, Again: true, Idempotent: true, Revoked: g.Revoked}, nil
+		return Granted{ID: g.ID, Tokens: t.Tokens, Again: true, Idempotent: true, Revoked: g.Revoked}, err
 	}
 	set := s.Limiter.InForce()
 	if t.Set != nil && t.Set != set {
@@ -111,15 +112,31 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 	if err := s.Limiter.CheckTopUp(s.Limiter.LookAt(l, t.Key).Limit, t.Tokens); err != nil {
 		return Granted{}, err
 	}
+	g := s.newGrant(l, name, t.Tokens)
+	err = s.Customers.WriteGrant(&g)
+	s.addGrant(w, name)
+	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != ""}, err
+}
+
+// newGrant returns a grant for the present window of l.
+func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) ledger.Grant {
 	until := l.End()
 	if l.Previous() != nil { // it is reported during the next window, which may be a longer month
 		until = until.Add(l.Period() + 4*24*time.Hour)
 	}
-	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(t.Tokens) * crdt.Token, Window: l.First, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
-	g.Owners = plan.Owners(l.Keys, t.Key)
-	err = s.Customers.WriteGrant(&g)
-	s.addGrant(w, name)
-	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != ""}, err
+	g := ledger.Grant{GrantName: name, Amount: crdt.Milli(tokens) * crdt.Token, Window: l.First, Until: max(until.Unix(), s.Limiter.Now().Add(retryFor).Unix())}
+	g.Owners = plan.Owners(l.Keys, name.Key)
+	return g
+}
+
+// repeat records a retry as a copy of its grant, which counts once. The customer may have been erased without this node's knowledge. The
+// request is then a new top-up, and the copy outlasts the tombstone.
+func (s *Service) repeat(g *ledger.Grant) error {
+	l := s.Limiter.Find(g.Limit)
+	if g.Revoked || l == nil || l.Window == crdt.NoWindow || l.First < g.Window { // after an edit, an earlier window would move the grant
+		return nil
+	}
+	return s.Customers.WriteGrant(new(s.newGrant(l, g.GrantName, g.Amount.Whole())))
 }
 
 func (s *Service) revoke(t TopUp, _ versions, w *write) (Granted, error) {

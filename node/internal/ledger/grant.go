@@ -3,6 +3,7 @@ package ledger
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -52,15 +53,26 @@ func (g *Grant) Merge(o *Grant) (changed bool) {
 
 // Erasure is the tombstone of an erased customer. Whatever was written or used up to At is discarded wherever it turns up.
 type Erasure struct {
-	Who   Who
-	At    crdt.Stamp
-	Clock crdt.Readings // the refill clock shortly before At, as buckets have no time of day
+	Who    Who
+	At     crdt.Stamp
+	Clock  crdt.Readings // the refill clock shortly before At, as buckets have no time of day
+	Steady crdt.Instant  // the clock of strict limits at that time; 0: an older release wrote or relayed the tombstone
+}
+
+// ErasureFor returns the erasure as it applies to a bucket. One that records its reading of the quorum clock was in use after the erasure, when its limit
+// was not strict. The strict clock may have been ahead then, and must not cover it.
+func ErasureFor(e Erasure, b *crdt.Bucket) Erasure {
+	const ms = crdt.Instant(time.Millisecond)
+	if e.Steady > 0 && b.ErasedBefore() > 0 && b.ErasedBefore()/ms == e.Clock[crdt.Quorum]/ms {
+		e.Steady = 0
+	}
+	return e
 }
 
 // Merge adds what another tombstone knows, and tells whether that changed e. It keeps Who.
 func (e *Erasure) Merge(o *Erasure) (changed bool) {
 	was := *e
-	e.At = max(e.At, o.At)
+	e.At, e.Steady = max(e.At, o.At), max(e.Steady, o.Steady)
 	e.Clock.Join(o.Clock)
 	return *e != was
 }

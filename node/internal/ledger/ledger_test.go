@@ -142,8 +142,9 @@ func examples() []Record {
 	return []Record{
 		&Account{Name: "org=acme", Plan: Register{Value: "pro", At: 300, Replaces: 200}, Block: Register{At: 400}, Overrides: []Override{{"burst", 200_000, rate, 500, 0, 0}, {Limit: "old", At: 600}}},
 		&Grant{GrantName{"daily", "acme", "evt_1"}, []Who{WhoIs("org", "acme")}, 50_000, 64, 700, 1_800_000_000, true},
-		&Erasure{WhoIs("ORG", "acme"), 800, crdt.Readings{5, 0, 7}},
+		&Erasure{WhoIs("ORG", "acme"), 800, crdt.Readings{5, 0, 7}, 0},
 		&Account{Name: "ip=10.0.0.0/8", Block: Register{"abuse", 9, 0, Terms{99, true}}, Overrides: []Override{{Limit: "a", At: 1, Special: Zero}, {Limit: "b", At: 2, Special: Unlimited}}},
+		&Erasure{Who: WhoIs("org", "acme"), At: 800, Steady: 9},
 	}
 }
 
@@ -161,7 +162,8 @@ func unpack(batch []byte) (records []Record, err error) {
 }
 
 const golden = "080a400a086f72673d61636d65120b0a0370726f10ac0218c8011a0310900322180a05627572737410c09a0c1a08312f31303030303020f40322080a036f6c6420d80412370a056461696c79120461636d651a056576745f3122109700da984ae7c963a20a5ba7cd5ebcaa28d08603304038bc054080a4a7da0648011a190a109700da984ae7c963a20a5ba7cd5ebcaa10a00618052807" +
-	"0a300a0d69703d31302e302e302e302f381a0d0a05616275736510092063280122070a01612001280122070a016220022802"
+	"0a300a0d69703d31302e302e302e302f381a0d0a05616275736510092063280122070a01612001280122070a016220022802" +
+	"1a170a109700da984ae7c963a20a5ba7cd5ebcaa10a0063009"
 
 func TestTheFormatIsStable(t *testing.T) {
 	batch := pack(examples())

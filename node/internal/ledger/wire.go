@@ -20,9 +20,9 @@ import (
 //	override  1: limit  2: capacity  3: rate, as an exact fraction  4: at  5: special capacity (1: zero, 2: unlimited)
 //	          6: until  7, 8, 9: take the place of 2, 3 and 5 if there is an until
 //	grant     1: limit  2: key  3: id  4: owner, repeated  5: amount  6: window  7: at  8: until  9: revoked
-//	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy
+//	erasure   1: who  2: at  3, 4, 5: the refill clock of each policy  6: the clock of strict limits
 //
-// A release that does not know field 6 thus reads an override with an expiry as a removed one, and not as a permanent one.
+// A release that does not know field 6 of an override thus reads one with an expiry as a removed one, and not as a permanent one.
 const format = 8
 
 const (
@@ -82,7 +82,7 @@ func (e *Erasure) appendFields(b []byte) []byte {
 	for policy, reading := range e.Clock {
 		b = appendNumber(b, protowire.Number(3+policy), reading)
 	}
-	return b
+	return appendNumber(b, 6, e.Steady)
 }
 
 func appendBytes[T string | []byte](b []byte, tag protowire.Number, value T) []byte {
@@ -309,6 +309,9 @@ func readErasure(b []byte) (*Erasure, error) {
 			}
 		case 2:
 			e.At = crdt.Stamp(f.number)
+		case 6:
+			e.Steady = crdt.Instant(f.number)
+			return valid(nil, f.number < 1<<63, "erasure")
 		case 3, 4, 5:
 			e.Clock[f.tag-3] = crdt.Instant(f.number)
 			return valid(nil, f.number < 1<<63, "erasure")

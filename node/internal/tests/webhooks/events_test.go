@@ -162,3 +162,25 @@ func TestAMonthClosesAlthoughItsFirstDayHas(t *testing.T) {
 		w.expect("the month", "closed acme 15/100")
 	})
 }
+
+func TestErasedMarkersDoNotReturnFromADisk(t *testing.T) {
+	for _, limit := range []string{monthly, strings.Replace(monthly, "window: month", "window: lifetime, strict: true", 1)} {
+		play(t, 3, limit, nil, func(w *world) {
+			n, away := w.nodes[0], w.nodes[2]
+			w.expect("at the start")
+			warnings := warnMany(n, "org", 3)
+			w.expect("before the erasure", warnings...)
+			if err := away.Snapshot(away.T.Context()); err != nil {
+				t.Fatal(err)
+			}
+			harness.Kill(away.Machine)
+			time.Sleep(10 * time.Second)
+			n.OK("POST /-/erase/org=org0", "POST /-/erase/org=org1", "POST /-/erase/org=org2", "POST /v1/charge/quota/org0?cost=81", "POST /v1/charge/quota/org1?cost=1")
+			away.Start()
+			time.Sleep(time.Minute)
+			w.expect("after the return", warnings[0])
+			away.OK("POST /v1/take/quota/org1?cost=80", "POST /v1/take/quota/org2?cost=81")
+			w.expect("past the threshold again", warnings[1:]...)
+		})
+	}
+}
