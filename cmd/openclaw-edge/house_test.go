@@ -84,7 +84,7 @@ var layers = map[string][]string{
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
 	"alerts":  {"node/..."},
-	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/...", "internal/..."},
+	"cmd":     {"node/...", "testnet/...", "alerts/...", "cmd/...", "internal/...", "persist/datafile"},
 
 	"cmd/openclaw-edge/internal/envoyconv": {"crdt", "node/api", "node/config"},
 }
