@@ -96,6 +96,6 @@ func noMajority(v *gossip.View, a *refill.Authority, otherKey []string) string {
 		return fmt.Sprintf("no majority: %d of %d votes are missing (%s), so quorum limits do not refill on this node; %s uses a different gossip key: correct gossip.keys, then run openclaw-edge reload",
 			len(names), votes, strings.ReplaceAll(gone, " ", ", "), otherKey[0])
 	}
-	return fmt.Sprintf("no majority: %d of %d votes are missing (%s), so quorum limits do not refill on this node; send traffic to another region and restart the missing nodes (an empty disk is fine); only if they are permanently gone, run: openclaw-edge forget %s --force",
+	return fmt.Sprintf("no majority: %d of %d votes are missing (%s), so quorum limits do not refill on this node; send traffic to another region and restart the missing nodes with their disks; only if they are permanently gone, run: openclaw-edge forget %s --force",
 		len(names), votes, strings.ReplaceAll(gone, " ", ", "), gone)
 }

@@ -38,8 +38,8 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 		{"joining for long", `Object.assign(s, { ready: false, state: "joining", reason: "joining: looking for other nodes" }); s.limits[0].refill = 0; s.cluster.store.last_snapshot = null`,
 			"check that its --join", "short of CPU|snapshot"},
 		{"no majority", `Object.assign(s, { ready: false, state: "no_majority" }); s.limits[0].refill = 0; ` + away + ` s.reason = "no majority: 2 of 3 votes are missing (ap-1, us-1), so quorum limits do not refill on this node; ` +
-			`send traffic to another region and restart the missing nodes (an empty disk is fine); only if they are permanently gone, run: openclaw-edge forget ap-1 us-1 --force"`,
-			"If the missing nodes are running, repair the network and do not restart anything. If they are down, start them (an empty disk is fine). Only if they are permanently gone, run: openclaw-edge forget", "Refill is slow"},
+			`send traffic to another region and restart the missing nodes with their disks; only if they are permanently gone, run: openclaw-edge forget ap-1 us-1 --force"`,
+			"If the missing nodes are running, repair the network and do not restart anything. If they are down, start them with their disks. Only if they are permanently gone, run: openclaw-edge forget", "Refill is slow"},
 		{"no majority since the start", `Object.assign(s, { ready: false, state: "no_majority" }); ` + away + ` s.reason = "no majority: this node has not reached ap-1, us-1 since it started; ` +
 			`start them, or check that --join and the gossip key match; only if they are permanently gone, run: openclaw-edge forget ap-1 us-1 --force"`,
 			"has not reached ap-1, us-1|run: openclaw-edge forget ap-1 us-1 --force", "Startup"},

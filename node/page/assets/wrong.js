@@ -56,7 +56,7 @@ function notReady(s, say) {
     todo.push("it keeps enforcing its previous limits", "if it runs an older version than the other nodes, upgrade it");
   else if (alone(s))
     todo.splice(0, todo.length - 1, "once a key has used up its tokens, its requests are denied", "send traffic to another region",
-      "if the missing nodes are running, repair the network and do not restart anything", "if they are down, start them (an empty disk is fine)"); // the last one stays: how to forget them
+      "if the missing nodes are running, repair the network and do not restart anything", "if they are down, start them with their disks"); // the last one stays: how to forget them
   say("ready", "bad", sentence(what), todo.map(sentence).join(" "), alone(s) ? "OpenClawClusterSplit" : "", { lost: alone(s) ? longest(s) : 0 });
 }
 
