@@ -196,13 +196,13 @@ func (p *promise) stopped(m *sim.Machine) {
 	}
 	type entry struct {
 		Node  string
-		State gossip.MemberState
+		State int
 	}
 	var roster struct{ Entries []entry }
 	text, err := os.ReadFile(filepath.Join(m.Dir(), "roster"))
 	must(p.c.t, err)
 	must(p.c.t, json.Unmarshal(text, &roster))
-	if slices.ContainsFunc(roster.Entries, func(e entry) bool { return e.Node == m.Name && e.State != gossip.Joined }) {
+	if slices.ContainsFunc(roster.Entries, func(e entry) bool { return e.Node == m.Name && e.State != int(gossip.Joined) }) {
 		p.losesData(m)
 		p.membersChange()
 	}

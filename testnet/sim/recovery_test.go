@@ -21,25 +21,27 @@ func TestAHealthyMajorityDecides(t *testing.T) {
 	if seeds.Long() {
 		count = 100
 	}
-	seeds.Run(t, count, func(t *testing.T, seed uint64) {
-		nodes := []int{3, 5, 3, 4, 3}[seed/3%5]
-		playStrictWith(t, &strictCluster{snapshots: seed%2 == 0}, seed, nodes, startsYAML, func(c *strictCluster) {
-			c.Net.Default(betweenRegions)
-			c.watchPromise()
-			c.loaded = true
-			c.pause(time.Second)
-			[]func(){c.shiftingFaults, c.restartsInAnOutage, c.lostDiskAndReplacement}[seed%3]()
-			c.note("heal")
-			for _, m := range c.Machines {
-				if m.Node == nil {
-					c.start(m)
-				}
+	seeds.Run(t, count, playRecovery)
+}
+
+func playRecovery(t *testing.T, seed uint64) {
+	nodes := []int{3, 5, 3, 4, 3}[seed/3%5]
+	playStrictWith(t, &strictCluster{snapshots: seed%2 == 0}, seed, nodes, startsYAML, func(c *strictCluster) {
+		c.Net.Default(betweenRegions)
+		c.watchPromise()
+		c.loaded = true
+		c.pause(time.Second)
+		[]func(){c.shiftingFaults, c.restartsInAnOutage, c.lostDiskAndReplacement}[seed%3]()
+		c.note("heal")
+		for _, m := range c.Machines {
+			if m.Node == nil {
+				c.start(m)
 			}
-			c.recover()
-			c.loaded = false
-			c.clients.Wait()
-			t.Logf("%d requests had to be decided while a voter was missing", c.promise.judged)
-		})
+		}
+		c.recover()
+		c.loaded = false
+		c.clients.Wait()
+		t.Logf("%d requests had to be decided while a voter was missing", c.promise.judged)
 	})
 }
 
@@ -190,4 +192,43 @@ func TestALargeMajorityDecides(t *testing.T) {
 			t.Errorf("the promise covered only %d requests", c.promise.judged)
 		}
 	})
+}
+
+// Each of them could leave if it were the only one to stop. If all did, the dead node would be the last member.
+func TestTheSurvivorsOfACrashRestartTogether(t *testing.T) {
+	for _, nodes := range []int{4, 5} {
+		playStrict(t, 1, nodes, startsYAML, func(c *strictCluster) {
+			c.kill(c.roles()[nodes-1])
+			c.sleep(outageBefore)
+			c.mustRedeem(c.roles()[0], "ann")
+			for _, m := range c.endAll(c.Stop, true) {
+				c.start(m)
+			}
+			c.recover()
+			c.awaitReady(c.roles()...)
+			c.keepTrying(c.roles()[0], "ann", time.Millisecond)
+		})
+	}
+}
+
+func TestNodesLeaveTogetherIfAMajorityRemains(t *testing.T) {
+	playStrict(t, 1, 5, startsYAML, func(c *strictCluster) {
+		all := c.roles()
+		c.kill(all[4])
+		c.sleep(outageBefore)
+		c.Stop(all[3])
+		c.stop(all[2])
+		c.sleep(outageBefore)
+		c.recover()
+		c.awaitReady(all[:2]...)
+	})
+}
+
+// In these histories, the successor reaches the coordinator only through a peer (396), the coordinator keeps only a minority (363), or
+// its majority moves during a request (303).
+func TestAPartialCutDelaysNoRequestBeyondItsDeadline(t *testing.T) {
+	long(t)
+	for _, seed := range []uint64{396, 363, 303} {
+		playRecovery(t, seed)
+	}
 }

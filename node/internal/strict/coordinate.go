@@ -221,14 +221,31 @@ func (s *Service) replicate(ctx context.Context, term election.Term, changed sta
 	}
 	s.mu.Unlock()
 	var stored []election.ID
-	for range pending {
-		if m := <-acks; m != nil {
+	recheck := time.NewTicker(statusEvery)
+	defer recheck.Stop()
+	for pending > 0 {
+		select {
+		case m := <-acks:
+			if pending--; m == nil {
+				continue
+			}
 			if stored = append(stored, m.ID); s.confirms(term, stored) {
 				return true
+			}
+		case <-recheck.C:
+			if s.hasReplicaBesides(replicas) { // the caller's retry includes it
+				return false
 			}
 		}
 	}
 	return false
+}
+
+// hasReplicaBesides tells whether a voter has become reachable that is not one of these.
+func (s *Service) hasReplicaBesides(asked []election.Member) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.election.Replicas(), func(m election.Member) bool { return !slices.Contains(asked, m) })
 }
 
 var (

@@ -91,6 +91,10 @@ func (s *Service) missingVoters() string {
 	missing, underWay := s.nodesWhere(s.election.Misses), s.election.CanRecover()
 	failing := s.nodesWhere(s.election.IsFailing)
 	s.mu.Unlock()
+	a := s.Refill.State.Load()
+	if gone := slices.DeleteFunc(slices.Clone(missing), a.HasLinkTo); len(gone) > 0 { // forget rejects the others, which may only be slow
+		missing = gone
+	}
 	switch {
 	case !underWay && len(failing) > 0:
 		return fmt.Sprintf("they have no coordinator: %s cannot write to the data directory; repair the disk", names(failing))

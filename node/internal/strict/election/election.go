@@ -114,6 +114,7 @@ type Node struct {
 	now     time.Time
 
 	startedAt time.Time // of the ticks, after a pause too
+	served    bool      // at workedAt, the coordinator was serving, or a peer was relaying to it
 	workedAt  time.Time // when the coordinator of this term last worked, or the term began
 	takeover  *takeover // nil: this node is not taking over
 	unfitTill time.Time // after a takeover that did not finish
@@ -169,7 +170,7 @@ func (n *Node) Hear(now time.Time, from Member, s Status, responded bool) {
 // nothing for any other term.
 func (n *Node) Accept(now time.Time, t Term) bool {
 	if t.Compare(n.status.Term) > 0 {
-		n.status.Term, n.workedAt, n.takeover = t, now, nil
+		n.status.Term, n.workedAt, n.served, n.takeover = t, now, false, nil
 		n.status.Serving, n.status.Working, n.status.Relays = false, false, false
 	}
 	return t == n.status.Term
@@ -215,7 +216,7 @@ func (n *Node) sync(e Epoch) {
 // Tick lets time pass.
 func (n *Node) Tick(now time.Time, c Cluster) {
 	if now.Sub(n.now) > Silence { // this node was not running, so the silence of others says nothing
-		n.startedAt, n.workedAt = now, now
+		n.startedAt, n.workedAt, n.served = now, now, false
 	}
 	if !slices.Equal(c.Members, n.cluster.Members) {
 		n.setMembers(c.Members)
@@ -258,7 +259,7 @@ func (n *Node) updateRole() {
 	c := n.reachable(s.Term.Node)
 	s.Relays = c != nil && c.Term == s.Term && c.Working && n.agrees(c)
 	if _, relayed := n.relay(); s.Working || s.Relays || relayed {
-		n.workedAt = n.now
+		n.workedAt, n.served = n.now, s.Relays && c.Serving || !s.Relays && relayed
 	}
 }
 

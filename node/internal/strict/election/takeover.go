@@ -172,6 +172,9 @@ func (n *Node) grace() time.Duration {
 	if p := n.peers[n.status.Term.Node]; p != nil && p.Term == n.status.Term && p.Working && !p.respondedAt.IsZero() {
 		return 0
 	}
+	if n.served { // the coordinator or a peer has reported the loss, after waiting for as long
+		return Silence / 4
+	}
 	return Silence
 }
 
