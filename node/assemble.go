@@ -198,6 +198,7 @@ func (n *Node) confirmLack(ctx context.Context, member gossip.Member, id string)
 func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all := n.strict.Handlers()
 	all[methodIsStopping] = n.answerIsStopping
+	all[methodRelayCommit] = n.answerRelayCommit
 	all[methodCommit] = n.committer.Receive
 	all[methodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
 	all[methodSendsWebhooks] = n.webhooks.Answer

@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/durable"
 )
@@ -29,10 +28,7 @@ func (n *Node) newCommitter() *durable.Committer {
 	return durable.New(durable.Config{
 		Journal: n.journal, Kinds: n.replicated().Kinds, Refill: n.refill, Wall: n.wallNow, Logger: log,
 		View: n.gossip.View,
-		Send: func(ctx context.Context, to gossip.Member, entry []byte) error {
-			_, err := n.gossip.Call(ctx, to, methodCommit, entry)
-			return err
-		},
+		Send: n.sendEntry,
 	})
 }
 

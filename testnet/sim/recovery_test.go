@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
@@ -231,4 +232,17 @@ func TestAPartialCutDelaysNoRequestBeyondItsDeadline(t *testing.T) {
 	for _, seed := range []uint64{396, 363, 303} {
 		playRecovery(t, seed)
 	}
+}
+
+func TestATopUpReachesTheCoordinatorAroundABrokenLink(t *testing.T) {
+	playStrict(t, 1, 3, startsYAML, func(c *strictCluster) {
+		all := c.roles()
+		c.Cut(all[:1], all[1:2])
+		c.sleep(promiseAfter)
+		copies, err := nodetest.TopUp(all[1].Node, "prepaid", "ann", "order", 100)
+		must(c.t, err)
+		if d, err := all[1].Node.Take("prepaid", "ann", 30); err != nil || !d.Allowed || copies != 3 {
+			t.Errorf("%d nodes have the top-up, and a take is allowed: %v (%v)", copies, d.Allowed, err)
+		}
+	})
 }

@@ -20,6 +20,9 @@ import (
 // peerTimeout is how long a peer has to confirm an entry. One that misses it gets the rest of the write by gossip.
 const peerTimeout = time.Second
 
+// diskTimeout is how long a write that a peer has confirmed waits for this node's disk.
+const diskTimeout = 3 * time.Second
+
 // Config is what a Committer needs.
 type Config struct {
 	Journal *Journal       // nil: the node persists nothing of its own
@@ -79,7 +82,7 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	var confirmed atomic.Int32
 	v := c.cfg.View()
 	for _, m := range v.Members {
-		if m.Node != v.Self && v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease { // a call to an older node fails at once
+		if m.Node != v.Self && (v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease || c.cfg.Refill.State.Load().HasLinkTo(m.Node)) { // a call to an older node fails at once
 			sending.Go(func() {
 				if c.send(ctx, m, entries) {
 					confirmed.Add(1)
@@ -87,11 +90,21 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 			})
 		}
 	}
-	var err error
+	appended := make(chan error, 1)
 	if c.cfg.Journal != nil && len(entries) > 0 {
-		err = c.cfg.Journal.append(entries...)
+		go func() { appended <- c.cfg.Journal.append(entries...) }()
+	} else {
+		appended <- nil
 	}
-	sending.Wait()
+	var giveUp <-chan time.Time
+	if sending.Wait(); confirmed.Load() > 0 {
+		giveUp = time.After(diskTimeout)
+	}
+	err := errHung
+	select {
+	case err = <-appended:
+	case <-giveUp:
+	}
 
 	receipt := Receipt{Nodes: 1 + int(confirmed.Load()), Synced: c.cfg.Journal != nil && err == nil}
 	if err != nil && receipt.Nodes == 1 {

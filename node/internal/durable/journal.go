@@ -116,7 +116,7 @@ func (j *Journal) replay(number uint64, each func(entry []byte)) (intact int64, 
 		return 0, err
 	}
 	if skipped > 0 {
-		j.log.Warn("skipped an incomplete or damaged part of a journal file; after a crash, this is normally a write that was never acknowledged", "file", f.Name(), "bytes", skipped)
+		j.log.Warn("skipped an incomplete or damaged part of a journal file; at the end of the file, this is normally a write that a crash interrupted; elsewhere, acknowledged writes may be lost", "file", f.Name(), "offset", intact, "bytes", skipped)
 	}
 	j.sizes[number] = size + skipped
 	return intact, nil

@@ -1,0 +1,66 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+)
+
+// A write goes around a broken link before it is acknowledged. Otherwise the coordinator of strict limits could deny a customer who has just paid.
+// The request is the writer of the final receiver in 8 bytes, big endian, and then the journal entry.
+
+const (
+	relaysCommitsSince = 5 // the gossip version from which nodes answer methodRelayCommit
+	maxRelays          = 3 // peers that are asked at once
+	relayTimeout       = time.Second
+)
+
+var errNoRelay = errors.New("no peer has passed the write on")
+
+// sendEntry has a member journal an entry, through other members if it is silent.
+func (n *Node) sendEntry(ctx context.Context, to gossip.Member, entry []byte) error {
+	v, a := n.gossip.View(), n.refill.State.Load()
+	if v.At.Sub(to.HeardAt) < n.cfg.Lease {
+		_, err := n.gossip.Call(ctx, to, methodCommit, entry)
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	request, asked := append(binary.BigEndian.AppendUint64(nil, to.Writer), entry...), 0
+	var confirmed atomic.Bool
+	var relays sync.WaitGroup
+	for _, via := range v.Members {
+		if asked == maxRelays || via.Node == v.Self || via.Node == to.Node || via.Version < relaysCommitsSince || !a.Reaches(via.Node) {
+			continue
+		}
+		asked++
+		relays.Go(func() {
+			if _, err := n.gossip.Call(ctx, via, methodRelayCommit, request); err == nil {
+				confirmed.Store(true)
+				cancel()
+			}
+		})
+	}
+	if relays.Wait(); !confirmed.Load() {
+		return errNoRelay
+	}
+	return nil
+}
+
+func (n *Node) answerRelayCommit(request []byte) ([]byte, error) {
+	if len(request) < 8 {
+		return nil, errNoRelay
+	}
+	to, listed := memberByWriter(n.gossip.View(), binary.BigEndian.Uint64(request))
+	if !listed || !n.refill.State.Load().Reaches(to.Node) {
+		return nil, errNoRelay
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), relayTimeout)
+	defer cancel()
+	return n.gossip.Call(ctx, to, methodCommit, request[8:])
+}
