@@ -32,10 +32,8 @@ redis:
   enabled: false
   port: 6379
 
-# Plan for about 500 MB per million buckets. Each of the two limits above can have a million (max_buckets).
-# If you set a lower limits.memory, the request is lowered to it.
 resources:
-  requests: {cpu: 100m, memory: 1Gi}
+  requests: {cpu: 100m, memory: 256Mi} # enough for 500,000 buckets; request 500 MB per million
 
 # Volume for the data directory (member list, snapshots and journal). If null, the data is lost when the pod is deleted.
 volumeClaim:

@@ -58,23 +58,3 @@ have an IP address. Without their names, one that starts first with a new volume
 {{- define "openclaw-edge.internal.redisPort" -}}
 {{- with .Values.redis }}{{ if .enabled }}{{ .port | default 6379 | int }}{{ end }}{{ end -}}
 {{- end }}
-
-{{- /* bytes converts a quantity such as 512Mi to a number. */}}
-{{- define "openclaw-edge.internal.bytes" -}}
-{{- $units := dict "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 -}}
-{{- $unit := regexFind "[A-Za-z]*$" (toString .) -}}
-{{- mulf (toString . | trimSuffix $unit) (get $units $unit | default 1) -}}
-{{- end }}
-
-{{- /* resources lowers the memory request to the limit. Otherwise Kubernetes would reject values that only set a limit below the default request. */}}
-{{- define "openclaw-edge.internal.resources" -}}
-{{- $resources := deepCopy (.Values.resources | default dict) -}}
-{{- $request := ($resources.requests).memory -}}
-{{- $limit := ($resources.limits).memory -}}
-{{- if and $request $limit -}}
-{{- if gt (include "openclaw-edge.internal.bytes" $request | float64) (include "openclaw-edge.internal.bytes" $limit | float64) -}}
-{{- $_ := set $resources.requests "memory" $limit -}}
-{{- end -}}
-{{- end -}}
-{{- toYaml $resources -}}
-{{- end }}

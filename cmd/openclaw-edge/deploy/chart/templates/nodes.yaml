@@ -122,7 +122,7 @@ containers:
       timeoutSeconds: 5
     lifecycle:
       preStop: {sleep: {seconds: 3}} # keep serving until the pod is removed from the Service endpoints
-    resources: {{- include "openclaw-edge.internal.resources" . | nindent 6 }}
+    resources: {{- toYaml .Values.resources | nindent 6 }}
     securityContext:
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true
