@@ -64,3 +64,13 @@ func (p *Packer) Len() int { return len(p.Append(nil)) }
 //
 // Deprecated: Count the calls of [Packer.Add] that return true. [Packer.Take] appends nothing for an empty batch.
 func (p *Packer) Entries() int { return p.batch.Entries() }
+
+// ForgetErasure removes the records of NoteErasure and NoteRetry from a bucket that moves to another refill clock.
+//
+// Deprecated: Use [Bucket.Rebase].
+func (b *Bucket) ForgetErasure() { b.removeNotes(erasureClock, retryClock) }
+
+// RebaseSteps moves the steps to another refill clock, which reads to when the bucket's own reads from.
+//
+// Deprecated: Use [Bucket.Rebase].
+func (b *Bucket) RebaseSteps(from, to Instant) { b.shiftNotes(to-from, stepClock) }

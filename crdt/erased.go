@@ -1,9 +1,6 @@
 package crdt
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // Erased names the slot that records an erasure of the bucket's customer: P and N are both its reading of the refill clock, in milliseconds. So
 // it adds nothing to the level, and merges by its maximum. With it, a node that has not heard of the erasure yet does not merge an erased copy
@@ -21,10 +18,4 @@ func (b *Bucket) NoteErasure(r Instant) {
 	if more := int64(r-b.ErasedBefore()) / int64(time.Millisecond); more > 0 {
 		b.Raise(Erased, more, more)
 	}
-}
-
-// ForgetErasure removes that record, and that of NoteRetry, from a bucket that moves to another refill clock.
-// The bucket must have no slot of this node's own.
-func (b *Bucket) ForgetErasure() {
-	b.slots = slices.DeleteFunc(b.slots, func(s Slot) bool { return (s.SlotID == Erased || s.SlotID == retrySlot) && s.P == s.N })
 }

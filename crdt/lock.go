@@ -36,7 +36,7 @@ var retrySlot = SlotID{Serial: 9}
 // Retry returns the reading that NoteRetry has recorded, or 0. waiting is false if EndWait has been called since.
 func (b *Bucket) Retry() (at Instant, waiting bool) {
 	s, _ := b.Slot(retrySlot)
-	return Instant(s.P/2) * Instant(time.Millisecond), s.P%2 == 1
+	return retryClock.reading(s.P), s.P%2 == 1
 }
 
 // NoteRetry records in the bucket of a lockout that a client was told at reading r to retry after a wait. The bucket does not expire before then,

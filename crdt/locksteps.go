@@ -73,7 +73,11 @@ type steps struct {
 
 func (b *Bucket) steps() steps {
 	s, _ := b.Slot(stepSlot)
-	return steps{s.P >> (untilBits + countBits), s.P >> untilBits & maxStepCount, Instant(s.P&maxStepUntil) * Instant(time.Second)}
+	return unpackSteps(s.P)
+}
+
+func unpackSteps(v int64) steps {
+	return steps{v >> (untilBits + countBits), v >> untilBits & maxStepCount, Instant(v&maxStepUntil) * Instant(time.Second)}
 }
 
 func (s steps) pack() int64 {
@@ -140,12 +144,3 @@ func (b *Bucket) Unlock(d *Definition, r Instant) bool {
 
 // HasSteps reports whether a lockout was ever counted in the bucket, even if it has been cleared or forgotten since.
 func (b *Bucket) HasSteps() bool { return b.steps() != steps{} }
-
-// RebaseSteps moves the steps to another refill clock, which reads to when the bucket's own reads from.
-func (b *Bucket) RebaseSteps(from, to Instant) {
-	if slot := b.find(stepSlot); slot != nil && slot.P == slot.N {
-		s := b.steps()
-		s.until += to - from
-		slot.P, slot.N = s.pack(), s.pack()
-	}
-}

@@ -26,10 +26,6 @@ const (
 
 func (m Marker) slot() SlotID { return SlotID{Serial: uint32(m)} }
 
-func (id SlotID) isMarker() bool {
-	return id.Writer == 0 && uint32(markedReset) <= id.Serial && id.Serial <= uint32(MarkClosed)
-}
-
 // Marked returns the highest value that SetMark has recorded, or 0. A reset clears all markers but MarkClosed.
 func (b *Bucket) Marked(m Marker) int64 {
 	switch value := b.marker(m); {
@@ -67,12 +63,5 @@ func (b *Bucket) marker(m Marker) int64 {
 func (b *Bucket) raiseMarker(m Marker, to int64) {
 	if more := to - b.marker(m); more > 0 {
 		b.Raise(m.slot(), more, more)
-	}
-}
-
-// keepMarkers copies the markers of the bucket that b replaces.
-func (b *Bucket) keepMarkers(old *Bucket) {
-	for m := markedReset; m <= MarkClosed; m++ {
-		b.raiseMarker(m, old.marker(m))
 	}
 }

@@ -6,14 +6,7 @@ func (d *Definition) Expired(b *Bucket, r Instant) bool {
 	if d.Window != NoWindow {
 		return d.Stale(b)
 	}
-	if d.Idle == 0 || r-b.Touched < d.Idle || !b.Full(d, r) {
-		return false
-	}
-	retry, _ := b.Retry()
-	if until := b.steps().until; until > 0 && r-d.Idle < until { // the margin outlasts older copies, whose last lockout may have been longer
-		return false
-	}
-	return r >= retry
+	return d.Idle != 0 && r-b.Touched >= d.Idle && b.Full(d, r) && !d.retains(b, r)
 }
 
 // MergeAt is the reading at which a node whose clock shows r merges what another node marked: the later of both, but no more

@@ -7,8 +7,6 @@ import (
 
 // Two copies of a quota's bucket have the same history if they share a writer. Join is right only for those: it takes the larger of two resets,
 // and the later of two generations. A copy with another history is added instead, and the bucket notes what was added from where.
-//
-// A note is a slot whose P and N are equal. So it adds nothing to the level, and nodes that do not know it pass it on. Regenerate keeps notes.
 
 // The serials of these slots. Their writer is the origin of a backup, or for ancestorSerial a writer of the first generation.
 const (
@@ -22,14 +20,6 @@ const (
 
 // maxAncestors is more than one because nodes that use a new bucket at the same moment disagree on who was first.
 const maxAncestors = 3
-
-// settledWithin is longer than any reservation can wait for its settlement.
-const settledWithin = 2 * time.Hour
-
-// IsNote reports whether a slot records something other than tokens.
-func (id SlotID) IsNote() bool {
-	return id == Erased || id == LastReset || id == retrySlot || id.isMarker() || id.Writer != 0 && toppedUpSerial <= id.Serial && id.Serial <= ancestorSerial
-}
 
 // Restored returns the bucket that has to be joined with b to restore a backup that was made at a time. Both are of the same window of a quota.
 // If the key has no bucket, b has no slots and the first generation of that window.
@@ -60,18 +50,15 @@ func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
 	if b.Gen == backup.Gen && b.Gen%Generations == 0 {
 		theirs := backup.Clone()
 		if len(b.slots) > 0 { // what all nodes of the origin have written does not apply to this bucket
-			theirs.PNCounter = backup.filter(func(s Slot) bool { return s.Writer != 0 || s.SlotID == Discarded })
+			theirs.PNCounter = backup.filter(func(s Slot) bool { return s.rules().restore == withTakes })
 		}
 		next.Join(&theirs)
 		used, toppedUp = min(used, next.taken()-b.taken()), 0
 	}
-	// The reservations that a reset has cleared are restored too, and must refund nothing.
-	if more := backup.ResetAt() - next.ResetAt(); more > 0 && (len(b.slots) == 0 || made.Sub(time.UnixMilli(backup.ResetAt())) < settledWithin) {
-		next.Raise(LastReset, more, more)
-	}
-	if len(b.slots) == 0 {
-		next.keepMarkers(backup)
-	}
+	next.joinSlots(backup, func(s Slot) bool {
+		fate := s.rules().restore
+		return fate != withTakes && len(b.slots) == 0 || fate == ifUnsettled && made.Sub(time.UnixMilli(s.P)) < settledWithin
+	})
 	if toppedUp > 0 {
 		next.Raise(SlotID{origin, correctionSerial | topUps}, int64(toppedUp), 0)
 	}
@@ -141,18 +128,11 @@ func (b *Bucket) untraced() bool {
 	return b.Gen%Generations > 0 && !slices.ContainsFunc(b.slots, func(s Slot) bool { return s.Serial == ancestorSerial })
 }
 
-// keepHistory copies the notes of a quota's bucket into its next generation. The second generation also notes the first writers.
-func (b *Bucket) keepHistory(old *Bucket) {
-	if old.Gen%Generations == 0 {
-		writers := old.writers()
-		for _, w := range writers[:min(len(writers), maxAncestors)] {
-			b.raiseNote(w, ancestorSerial, 1)
-		}
-	}
-	for _, s := range old.slots {
-		if s.Writer != 0 && s.IsNote() {
-			b.Raise(s.SlotID, s.P, s.N)
-		}
+// noteAncestors notes the first writers of a quota's first generation in the second.
+func (b *Bucket) noteAncestors(first *Bucket) {
+	writers := first.writers()
+	for _, w := range writers[:min(len(writers), maxAncestors)] {
+		b.raiseNote(w, ancestorSerial, 1)
 	}
 }
 

@@ -47,7 +47,7 @@ func (b *Bucket) keepTopUps(old *Bucket) {
 	var first *Slot
 	for i := range old.slots {
 		s := &old.slots[i]
-		if s.Serial >= topUps && (first == nil || cmp.Or(cmp.Compare(s.Writer, first.Writer), cmp.Compare(s.Serial, first.Serial)) < 0) {
+		if s.rules().compaction == summedAsTopUp && (first == nil || cmp.Or(cmp.Compare(s.Writer, first.Writer), cmp.Compare(s.Serial, first.Serial)) < 0) {
 			first = s
 		}
 	}
