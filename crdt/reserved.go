@@ -42,6 +42,11 @@ var reservedSlots = []reservedSlot{
 	{asideKeyNames, shared, noClock, notRetained, dropped, ifKeyIsNew},
 	{asideTaken, shared, noClock, notRetained, dropped, ifKeyIsNew},
 
+	{foldSteps.Serial, shared, noClock, notRetained, dropped, withTakes},
+	{foldWitness.Serial, shared, noClock, notRetained, dropped, withTakes},
+	{foldedTakes.Serial, shared, noClock, notRetained, summed, withTakes},
+	{foldedTopUps.Serial, shared, noClock, notRetained, summedAsTopUp, withTakes},
+
 	{correctionSerial, perWriter, noClock, notRetained, summed, withTakes},
 	{ancestorSerial, perWriter, noClock, notRetained, copied, withTakes},
 	{madeSerial, perWriter, wallClock, notRetained, copied, withTakes},
@@ -72,14 +77,14 @@ const (
 	whileReserved            // while a reservation from before its time can be open: see Bucket.RetainedAt
 )
 
-// compactionFate is what Regenerate does with a slot.
+// compactionFate is what a new generation does with a slot. A fold keeps all reserved slots, except the top-ups of writers.
 type compactionFate uint8
 
 const (
 	summed        compactionFate = iota // into the usage
 	summedAsTopUp                       // into one slot of top-ups
 	copied                              // a note
-	dropped                             // a note about a stored copy, which the compaction outdates
+	dropped                             // a note that is only true of the slots that it came with
 )
 
 // restoreFate is when Restored takes a slot from a backup with another history.
@@ -111,7 +116,7 @@ func (id SlotID) rules() reservedSlot {
 		return reservedSlot{}
 	}
 	for _, row := range reservedSlots {
-		if row.serial == min(id.Serial, topUps) && (row.perWriter == (id.Writer != 0) || row.serial == topUps) {
+		if row.serial == min(id.Serial, topUps) && row.perWriter == (id.Writer != 0) {
 			return row
 		}
 	}

@@ -39,7 +39,10 @@ func releasedBuckets(t *testing.T) (quota, lock, aside Bucket) {
 
 func TestReleasedBatchHasEveryReservedSlot(t *testing.T) {
 	quota, lock, aside := releasedBuckets(t)
-	all := slices.Concat(quota.slots, lock.slots, aside.slots)
+	folded := lastGeneration(1) // has the slots that were reserved since
+	folded.TopUp(&folded.quota, 0, Token, SlotID{1, 1})
+	folded.compactFully()
+	all := slices.Concat(quota.slots, lock.slots, aside.slots, folded.slots)
 	for _, row := range reservedSlots {
 		i := slices.IndexFunc(all, func(s Slot) bool { return min(s.Serial, topUps) == row.serial && (s.Writer != 0) == row.perWriter })
 		if i < 0 || all[i].rules() != row || all[i].IsNote() != (all[i].P == all[i].N) {

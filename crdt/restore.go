@@ -109,9 +109,10 @@ func (b *Bucket) names() (all []Writer) {
 
 // writers returns the writers in the order of their slots, without the one that all nodes share.
 func (b *Bucket) writers() (all []Writer) {
+	seen := map[Writer]bool{0: true}
 	for _, s := range b.slots {
-		if s.Writer != 0 && !slices.Contains(all, s.Writer) {
-			all = append(all, s.Writer)
+		if !seen[s.Writer] {
+			all, seen[s.Writer] = append(all, s.Writer), true
 		}
 	}
 	return all
@@ -155,7 +156,7 @@ func (b *Bucket) taken() (sum Milli) {
 func (c *PNCounter) filter(keep func(Slot) bool) (kept PNCounter) {
 	for _, s := range c.slots {
 		if keep(s) {
-			kept.Raise(s.SlotID, s.P, s.N)
+			kept.slots, kept.sum = append(kept.slots, s), kept.sum+s.P-s.N
 		}
 	}
 	return kept

@@ -25,7 +25,7 @@ func (b *Bucket) Taken() (t Taken, ok bool) {
 // for the time before the take.
 func (b *Bucket) JoinTaken(t *Taken) (learnt, known bool) {
 	s := b.find(t.SlotID)
-	if b.Gen != t.Gen || s == nil && !t.Opened {
+	if b.Gen != t.Gen || s == nil && (!t.Opened || !b.mayOpen(t.SlotID)) {
 		return false, false
 	}
 	if s == nil {

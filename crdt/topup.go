@@ -11,6 +11,7 @@ const topUps = 1 << 31
 // TopUp allows n more in the present window, at reading r. id is the slot that a Take would open.
 func (b *Bucket) TopUp(d *Definition, r Instant, n Milli, id SlotID) {
 	b.Advance(d, r)
+	id = b.inRound(id)
 	id.Serial |= topUps
 	b.Raise(id, int64(n), 0)
 	b.Touched = b.Mark

@@ -38,7 +38,7 @@ func (u *Unpacker) Open(batch []byte) error {
 		u.bases = append(u.bases, Instant(r.Uint(uint64(maxInstant))))
 		return l
 	})
-	r.LoadWriters()
+	r.Writers.Load(&r.Reader, maxSlots, func() Writer { return Writer(r.Uint(1<<64 - 1)) })
 	return u.r.BatchErr("buckets")
 }
 
@@ -96,7 +96,7 @@ func (u *Unpacker) next(e *Entry) {
 	}
 	for range (n - 6) / 4 {
 		s := Slot{SlotID: SlotID{r.Writer(), uint32(r.Uint(1<<32 - 1))}, P: u.amount(), N: u.amount()}
-		if r.Err() == nil && b.find(s.SlotID) != nil {
+		if r.Err() == nil && len(b.slots) < manySlots && b.find(s.SlotID) != nil {
 			r.Fail("duplicate slot")
 		}
 		b.slots = append(b.slots, s)
@@ -107,6 +107,9 @@ func (u *Unpacker) next(e *Entry) {
 		if r.Err() != nil {
 			return
 		}
+	}
+	if len(b.slots) > manySlots && len(b.index()) < len(b.slots) {
+		r.Fail("duplicate slot")
 	}
 	b.Filled = Milli(level - b.sum)
 }

@@ -31,10 +31,10 @@ const (
 // MaxKey is the longest key of a bucket, in bytes.
 const MaxKey = 255
 
-// Decoders accept no more than this. Encoders stay far below: a bucket starts a new generation after 32 slots of dead writers, and when a slot
-// is exhausted.
+// Decoders accept no more than this. Encoders stay far below: a bucket is compacted after 32 slots of dead writers, and when a slot is exhausted.
+// Releases up to 58d0024 accept 4,096 slots, but have written more.
 const (
-	maxSlots       = 4096
+	maxSlots       = 1 << 20
 	maxGen         = 1<<32 - 1
 	maxCompactions = 1 << 24            // generations of a bucket that refills
 	maxInstant     = Instant(1<<62 - 1) // 146 years

@@ -29,27 +29,41 @@ func Bit(b bool) uint64 {
 // Dictionary numbers values in the order of their first use.
 type Dictionary[V comparable] struct {
 	Values []V
-	used   int // while reading: how many were referred to
+	used   int       // while reading: how many were referred to
+	later  map[V]int // the numbers from maxSearched on. It may have values that were since cut from Values
 }
+
+// maxSearched is how many values of a dictionary are found by a linear search.
+const maxSearched = 1024
 
 // Number returns the number of a value, and adds it if it is new.
 func (d *Dictionary[V]) Number(v V) uint64 {
-	i := slices.Index(d.Values, v)
-	if i < 0 {
-		i = len(d.Values)
-		d.Values = append(d.Values, v)
+	n := len(d.Values)
+	if i := slices.Index(d.Values[:min(n, maxSearched)], v); i >= 0 {
+		return uint64(i)
 	}
-	return uint64(i)
+	if n >= maxSearched {
+		if n == maxSearched || d.later == nil {
+			d.later = map[V]int{}
+			for i := maxSearched; i < n; i++ {
+				d.later[d.Values[i]] = i
+			}
+		}
+		if i, ok := d.later[v]; ok && i < n && d.Values[i] == v {
+			return uint64(i)
+		}
+		d.later[v] = n
+	}
+	d.Values = append(d.Values, v)
+	return uint64(n)
 }
 
 // Load reads the dictionary, with read for each value.
 func (d *Dictionary[V]) Load(r *Reader, most int, read func() V) {
 	for n := r.Array(most); n > 0 && r.err == nil; n-- {
-		v := read()
-		if slices.Contains(d.Values, v) {
+		if next := uint64(len(d.Values)); d.Number(read()) != next {
 			r.Fail("duplicate name")
 		}
-		d.Values = append(d.Values, v)
 	}
 }
 

@@ -1,0 +1,162 @@
+package crdt
+
+import (
+	"math"
+	"slices"
+)
+
+// A window has a fixed number of generations. In the last one, a quota's bucket is compacted by folding, which can be repeated without end.
+// Its slots belong to numbered rounds, and compactions alternate between two steps:
+//
+//  1. Start a round. Each writer that hears of it leaves its slot, and opens one whose serial is tagged with the round.
+//  2. Fold the earlier rounds, which no longer change: add their slots to foldedTakes and foldedTopUps, and remove them.
+//
+// Join folds both copies up to the same round first. Their totals then cover the same rounds and merge by their maximum, so nothing counts twice.
+// Nothing is lost either, as long as one copy has all of the rounds that are folded.
+//
+// Releases up to 58d0024 read a folded bucket correctly, but count usage twice if they merge it with a copy from before the fold. Join repairs
+// what they send. The slots that they open after the first fold have no tag, and are never folded.
+var (
+	foldSteps    = SlotID{Serial: 16} // a note: the number of steps so far
+	foldWitness  = SlotID{Serial: 17} // a note: the hash of the oldest slot of round 0, which has no tags by which to recognize its slots
+	foldedTakes  = SlotID{Serial: 18}
+	foldedTopUps = SlotID{Serial: topUps}
+)
+
+// A tagged serial is
+//
+//	| top-up: 1 bit | 1 | 0 | round: low 13 bits | the writer's serial: low 16 bits |
+const (
+	tagMask, tagged = 3 << 29, 2 << 29
+	roundShift      = 16
+	roundMask       = 1<<13 - 1
+
+	// openRounds is how many rounds a bucket can hold: one to be folded, the current one, and single slots that arrive ahead of the next.
+	openRounds = 3
+)
+
+// Results of roundOf that are not rounds.
+const alreadyFolded, neverFolded = -1, math.MaxInt64
+
+// Folds reports whether the bucket is in the last generation of a window, where Regenerate folds its slots instead of replacing it. That must
+// wait until no member runs release 58d0024 or an earlier one.
+func (b *Bucket) Folds() bool { return b.Gen%Generations == Generations-1 && b.IsQuota() }
+
+// DeadSlots returns how many slots a compaction would save: those of takes and top-ups that it removes, less one for each live writer.
+func (b *Bucket) DeadSlots(live []Writer) (dead int) {
+	folded, seen := b.foldedRounds(), make([]bool, len(live))
+	relapsed := b.hasWitness()
+	for _, s := range b.slots {
+		if s.roundOf(folded, relapsed) == neverFolded {
+			continue
+		}
+		if i := slices.Index(live, s.Writer); i >= 0 && !seen[i] {
+			seen[i] = true
+		} else {
+			dead++
+		}
+	}
+	return dead
+}
+
+func (b *Bucket) foldStep() int64 {
+	if !b.Folds() {
+		return 0
+	}
+	s, _ := b.Slot(foldSteps)
+	return s.P
+}
+
+func (b *Bucket) foldedRounds() int64 { return b.foldStep() / 2 }
+
+// inRound returns the ID under which a writer opens a slot in the current round.
+func (b *Bucket) inRound(id SlotID) SlotID {
+	if round := (b.foldStep() + 1) / 2; round > 0 {
+		id.Serial = tagged | uint32(round&roundMask)<<roundShift | id.Serial&(1<<roundShift-1)
+	}
+	return id
+}
+
+// roundOf returns the round of a slot in a bucket that has folded so many. relapsed is the result of hasWitness.
+func (id SlotID) roundOf(folded int64, relapsed bool) int64 {
+	hasTag, ahead := id.Serial&tagMask == tagged, (int64(id.Serial>>roundShift)-folded)&roundMask
+	switch {
+	case id.Writer == 0 || id.Serial&^topUps >= toppedUpSerial: // reserved, and written again under the same ID
+		return neverFolded
+	case hasTag && ahead < openRounds:
+		return folded + ahead
+	case folded == 0:
+		return 0
+	case hasTag || relapsed:
+		return alreadyFolded
+	}
+	return neverFolded
+}
+
+// mayOpen reports whether a slot that arrives without its bucket is certain not to have been folded, and has a round that b can tell.
+func (b *Bucket) mayOpen(id SlotID) bool {
+	round := id.roundOf(b.foldedRounds(), true)
+	return !b.Folds() || round > 0 || round == 0 && id.Serial&tagMask != tagged
+}
+
+func (id SlotID) hash() int64 { return int64(Mix(uint64(id.Writer), uint64(id.Serial))) & maxMilli }
+
+// hasWitness reports whether an older node has merged round 0 back into the bucket.
+func (b *Bucket) hasWitness() bool {
+	witness, ok := b.Slot(foldWitness)
+	return ok && slices.ContainsFunc(b.slots, func(s Slot) bool { return s.hash() == witness.P })
+}
+
+// fold takes the next step, and returns false if there is nothing to fold.
+func (b *Bucket) fold() bool {
+	if b.DeadSlots(nil) == 0 {
+		return false
+	}
+	step := b.foldStep() + 1
+	if oldest := slices.IndexFunc(b.slots, func(s Slot) bool { return s.roundOf(0, false) == 0 }); step == 2 && oldest >= 0 {
+		b.addToTotal(foldWitness, b.slots[oldest].hash(), b.slots[oldest].hash())
+	}
+	*b, _ = b.atStep(step)
+	return true
+}
+
+// atStep returns the bucket as it is after a step that is not before its own, without any slots that an older node has brought back. If that is
+// no change, the result shares the slots of b.
+func (b *Bucket) atStep(step int64) (next Bucket, changed bool) {
+	more, folded, relapsed := step-b.foldStep(), b.foldedRounds(), b.hasWitness()
+	goes := func(s Slot) bool { return s.roundOf(folded, relapsed) < step/2 }
+	if more == 0 && !slices.ContainsFunc(b.slots, goes) {
+		return *b, false
+	}
+	next = Bucket{Gen: b.Gen, Filled: b.Filled, Mark: b.Mark, Touched: b.Touched, PNCounter: b.filter(func(s Slot) bool { return !goes(s) })}
+	next.addToTotal(foldSteps, more, more)
+	for _, s := range b.slots {
+		switch {
+		case !goes(s) || s.roundOf(folded, relapsed) == alreadyFolded:
+		case s.rules().compaction == summedAsTopUp:
+			next.addToTotal(foldedTopUps, s.P, s.N)
+		default:
+			next.addToTotal(foldedTakes, s.P, s.N)
+		}
+	}
+	return next, true
+}
+
+// addToTotal is Raise within the bounds of decoders.
+func (b *Bucket) addToTotal(id SlotID, p, n int64) {
+	s, _ := b.Slot(id)
+	b.Raise(id, min(p, maxMilli-s.P), min(n, maxMilli-s.N))
+}
+
+// joinCounters is PNCounter.Join for two buckets of one generation, either of which may have been folded.
+func (b *Bucket) joinCounters(o *Bucket) (learnt, lacks bool) {
+	step := max(b.foldStep(), o.foldStep())
+	if step == 0 {
+		return b.PNCounter.Join(&o.PNCounter, math.MaxInt)
+	}
+	var changed bool
+	*b, changed = b.atStep(step)
+	theirs, _ := o.atStep(step)
+	learnt, lacks = b.PNCounter.Join(&theirs.PNCounter, math.MaxInt)
+	return learnt || changed, lacks || o.foldStep() < step
+}
