@@ -35,6 +35,24 @@ groups:
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcustomertablenearlyfull
 
+      # The second condition also catches the lower maximum of a single key.
+      # "for" is longer than the window, so a single rejection does not fire the alert.
+      - alert: OpenClawReservationTableNearlyFull
+        expr: |
+          (
+            sum without (state) (last_over_time(openclaw_reservations_held[3m])) / last_over_time(openclaw_reservations_limit[3m]) > 0.9
+              or
+            sum without (result) (rate(openclaw_reservations_total{result="full"}[3m])) > 0
+          ) * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 4m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} is running out of room for reservations"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) holds more than 90% of its maximum number of reservations, or already rejects some with 503 because the table or one key is at its maximum."
+          promised: 4m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawreservationtablenearlyfull
+
       # The threshold is below 90% of a container's limit, where the garbage collector holds the usage for as long as it can.
       - alert: OpenClawMemoryNearlyFull
         expr: |

@@ -87,6 +87,44 @@ tests:
               promised: 5m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcustomertablenearlyfull
 
+  - name: the reservation table is nearly full
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 reaches 91 %, with a failed scrape on the way, and falls back at 20m.
+      - {series: 'openclaw_reservations_held{job="edge",instance="n1",state="open"}', values: '100x33 stale 100x85'}
+      - {series: 'openclaw_reservations_held{job="edge",instance="n1",state="settled"}', values: '400x19 810x13 stale 810x44 400x40'}
+      - {series: 'openclaw_reservations_limit{job="edge",instance="n1"}', values: '1000x33 stale 1000x85'}
+      # n2 stays at 89 %, and rejects once. n3 rejects from 5m to 15m.
+      - {series: 'openclaw_reservations_held{job="edge",instance="n2",state="open"}', values: '890x120'}
+      - {series: 'openclaw_reservations_limit{job="edge",instance="n2"}', values: '1000x120'}
+      - {series: 'openclaw_reservations_total{job="edge",instance="n2",result="full"}', values: '0x19 1x100'}
+      - {series: 'openclaw_reservations_total{job="edge",instance="n2",result="reserved"}', values: '0+9x120'}
+      - {series: 'openclaw_reservations_total{job="edge",instance="n3",result="full"}', values: '0x19 1+1x40 41x59'}
+    promql_expr_test:
+      - {expr: &reservations 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawReservationTableNearlyFull",alertstate="firing"})', eval_time: 8m35s}
+      - &noRoom
+        expr: *reservations
+        eval_time: 9m20s
+        exp_samples:
+          - {labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}
+          - {labels: '{job="edge",instance="n3",node="edge-3",region="ap",severity="warning"}', value: 1}
+      - {<<: *noRoom, eval_time: 17m20s}
+      - {expr: *reservations, eval_time: 20m30s}
+    alert_rule_test:
+      - eval_time: 19m
+        alertname: OpenClawReservationTableNearlyFull
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
+            exp_annotations:
+              summary: "edge-1 is running out of room for reservations"
+              description: "Node edge-1 (n1) holds more than 90% of its maximum number of reservations, or already rejects some with 503 because the table or one key is at its maximum."
+              promised: 4m
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawreservationtablenearlyfull
+
   - name: a handler panics once
     interval: 15s
     input_series:

@@ -4,6 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 var (
 	descReservationsHeld    = prometheus.NewDesc("openclaw_reservations_held", "Number of reservations that this node tracks, by state.", []string{"state"}, nil)
+	descReservationsLimit   = prometheus.NewDesc("openclaw_reservations_limit", "Number of tracked reservations at which this node rejects new ones.", nil, nil)
 	descReservations        = prometheus.NewDesc("openclaw_reservations_total", "Reserve, renew and settle requests, and expired reservations, by result.", []string{"result"}, nil)
 	descReserved            = prometheus.NewDesc("openclaw_reservations_open_tokens", "Tokens held by open reservations, summed over all keys. For a concurrency limit, the number of requests in flight.", []string{"bucket"}, nil)
 	descReservationsRefused = prometheus.NewDesc("openclaw_reservations_refused_total", "Reservations from peers and stores that this node rejected, by reason.", []string{"reason"}, nil)
@@ -15,6 +16,7 @@ func (r *Reservations) Collect(gauge, counter func(d *prometheus.Desc, v float64
 	for state, name := range [reservationStates]string{"open", "settled", "freed", "waiting"} {
 		gauge(descReservationsHeld, float64(held[state]), name)
 	}
+	gauge(descReservationsLimit, float64(r.bounds.all))
 	limits, _ := r.Takes.Limits()
 	for _, l := range limits {
 		gauge(descReserved, float64(r.OfLimit(l.Name)), l.Name)

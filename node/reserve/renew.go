@@ -51,7 +51,13 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	// The clock is up to a tick old. Rounded down, it could end the reservation before its ttl.
 	next := r.renewalID(base, group, parts, wall.Round(time.Second).Unix(), int64((ttl+time.Second-1)/time.Second))
 	most := r.bounds.ofPeers() // a running call is no reason to refuse new ones
-	if len(r.byID)+len(parts) > most.all {
+	missing := 0
+	for i := range parts {
+		if r.byID[r.partID(next, group, parts[i].limit)] == nil {
+			missing++
+		}
+	}
+	if len(r.byID)+missing > most.all {
 		r.counts.full.Add(1)
 		return out, errFull
 	}

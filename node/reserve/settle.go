@@ -41,8 +41,12 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 	if err != nil {
 		return nil, err
 	}
+	missing := 0
 	for i := range parts {
 		p := &parts[i]
+		if p.rec == nil {
+			missing++
+		}
 		switch before, again := p.usedBefore(); {
 		case p.unreported && again:
 			p.used = before
@@ -53,17 +57,14 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 			return nil, r.settledBefore(p.rec, before, p.used)
 		}
 	}
-	if len(r.byID)+len(parts) > r.bounds.all {
+	most := r.bounds.ofPeers() // a peer has admitted the parts that are missing
+	if missing > 0 && (len(r.byID)+missing > most.all || r.states[reservationWaiting]+missing > r.bounds.waiting) {
 		r.counts.full.Add(1)
 		return nil, errFull
 	}
 	out := make([]Settled, len(parts))
 	for i, p := range parts {
-		rec := r.getOrCreate(p.id, now, false, r.bounds)
-		if rec == nil {
-			r.counts.full.Add(1)
-			return nil, errFull
-		}
+		rec := r.getOrCreate(p.id, now, false, most)
 		*ids = append(*ids, p.id)
 		_, again := rec.Used()
 		if again {

@@ -1,0 +1,51 @@
+package reserve
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/openclaw/edge/node/limiter"
+)
+
+func TestFullTableAcceptsSettlements(t *testing.T) {
+	n, peer := reserver(t), reserver(t)
+	id := mustReserve(t, n, "alice", 100, time.Minute).ID
+	for range 3 {
+		mustReserve(t, n, "bob", 1, time.Minute)
+	}
+	n.Reservations.bounds = bounds{all: 4, waiting: 1, share: 4}
+	mustSettle(t, n, mustReserve(t, peer, "carol", 1, time.Minute).ID, 1) // it has yet to arrive
+	for range 2 {
+		mustSettle(t, n, id, 700)
+		wantLevel(t, n, "alice", 300)
+	}
+}
+
+func TestFullTableAcceptsRepeatedRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := reserver(t)
+		n.Reservations.bounds = bounds{all: 2, share: 2}
+		id := mustReserve(t, n, "alice", 100, time.Minute).ID
+		for range 2 {
+			if _, err := n.Renew(id, time.Minute, used(30)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+func TestFullTableSettlesAllPartsOrNone(t *testing.T) {
+	n := quietNode(t, 1000, "1/d", 100, func(c *limiter.Config) {
+		c.Limits[0].Groups, c.Limits[0].Amount = []string{"chat"}, "tokens"
+		c.Limits = append(c.Limits, c.Limits[0])
+		c.Limits[1].Name = "other"
+	})
+	n.Reservations.bounds.waiting = 1
+	now := time.Now().Unix()
+	_, err := n.SettleTogether(n.clientID(n.newID(now, now+60), "chat"), used(5))
+	wantRefusal(t, err, 503, "maximum number of reservations")
+	if held := len(n.byID); held != 0 {
+		t.Errorf("%d parts were recorded", held)
+	}
+}
