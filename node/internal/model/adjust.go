@@ -27,7 +27,7 @@ func (m *Model) Credit(r Request, nodes int) {
 		b, tokens := m.getOrCreate(l, r.Keys, size), r.Amounts[cmp.Or(l.Counts, Cost)]
 		capacity := cmp.Or(size, new(m.SizeOf(b))).Capacity + m.ToppedUp(b)
 		if debt := b.Used - capacity*Token; nodes > 1 && tokens > capacity && -b.Margin < debt && debt < b.Margin {
-			b.Unknown = true // either may apply
+			m.Forget(b, ConcurrentCredits) // either may apply
 		}
 		if min(tokens*Token, b.Used) <= capacity*Token {
 			tokens *= int64(nodes)
@@ -38,19 +38,22 @@ func (m *Model) Credit(r Request, nodes int) {
 
 // adjust adds tokens to a bucket's usage, up to the bound on debts, or gives back at most what was used.
 func (m *Model) adjust(b *Bucket, tokens int64) {
+	if b.requested = true; tokens > 0 {
+		b = m.servedBy(b)
+	}
 	used := max(0, b.Used+tokens*Token)
-	if m.Config.Limit(b.Limit).UsesRefillClock() {
+	if m.Config.Limit(b.Limit).UsesRefillClock() || b.Overflow {
 		used = min(used, max(b.Used, m.maxUsed(b)))
 	}
 	b.Used, b.credited = used, b.credited || tokens < 0
 	m.noteWrite(b, tokens)
 }
 
-// maxUsed returns the bound on the usage of a bucket that refills. A shadow limit has no debt.
+// maxUsed returns the bound on the usage of a bucket that refills. A shadow limit and an overflow bucket have no debt.
 func (m *Model) maxUsed(b *Bucket) int64 {
 	size := m.SizeOf(b)
 	switch l := m.Config.Limit(b.Limit); {
-	case l.Shadow:
+	case l.Shadow, b.Overflow:
 		return size.Capacity * Token
 	case l.Carries():
 		return math.MaxInt64 // histories do not reach a day's worth

@@ -28,6 +28,9 @@ type Size struct {
 // Rate is a number of tokens per week, a unit in which 1/m, 5/15m and 3/7m are all whole numbers.
 type Rate int64
 
+// ticks covers the tick of the refill clock, the early refill of two ticks, and the delay until a new rate reaches all nodes.
+const ticks = 250 * time.Millisecond
+
 const week = 7 * 24 * time.Hour
 
 // Per returns the rate of so many tokens per period. The period must divide a week.
@@ -36,6 +39,14 @@ func Per(tokens int64, period time.Duration) Rate { return Rate(tokens * int64(w
 // Over returns the refill during d, in units of Token.
 func (r Rate) Over(d time.Duration) int64 {
 	return int64(r) * d.Milliseconds() / (week.Milliseconds() / Token)
+}
+
+// Tolerance returns how far the product may differ on a partly refilled bucket: see RefillTicks. The product counts in thousandths of a token.
+func (r Rate) Tolerance() int64 {
+	if r == 0 {
+		return 0
+	}
+	return r.Over(ticks) + 3*Token/1000
 }
 
 // timeFor returns how long it takes to refill an amount in units of Token.

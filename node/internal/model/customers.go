@@ -87,7 +87,7 @@ func (m *Model) Erase(c Customer) {
 		if !m.belongsTo(b, c) {
 			continue
 		}
-		*b = Bucket{BucketID: id, Keys: b.Keys, mayReturn: b.mayReturn + b.Used + b.Margin}
+		*b = Bucket{BucketID: id, Keys: b.Keys, requested: b.requested, mayReturn: b.mayReturn + b.Used + b.Margin}
 		maps.DeleteFunc(m.grants, func(g GrantID, _ Grant) bool { return g.Bucket == id })
 		m.eraseParts(id)
 		delete(m.locks, id.anyRate())
@@ -112,6 +112,9 @@ func (m *Model) resize(change func()) {
 	}
 	change()
 	for b, was := range before {
+		if rate := m.SizeOf(b).Rate; rate != was.Rate && b.Used+b.Margin > 0 && m.Tolerates(RefillTicks) {
+			b.Margin += max(rate, was.Rate).Tolerance()
+		}
 		if size := m.SizeOf(b); m.Config.Limit(b.Limit).UsesRefillClock() && size.Capacity < was.Capacity {
 			debt := max(0, b.Used-was.Capacity*Token)
 			b.Used = min(b.Used, size.Capacity*Token+debt, m.maxUsed(b))
@@ -121,6 +124,9 @@ func (m *Model) resize(change func()) {
 
 // customersOf returns the parts of a bucket's key.
 func (m *Model) customersOf(b *Bucket) (customers []Customer) {
+	if b.Overflow {
+		return nil
+	}
 	for _, name := range m.Config.Limit(b.Limit).Key {
 		customers = append(customers, Customer{name, b.Keys[name]})
 	}

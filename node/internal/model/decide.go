@@ -23,6 +23,8 @@ type Request struct {
 	ProbeMissing bool // an amount that is not given costs 0, instead of being invalid
 	ClampSize    bool // a size above the maximum, or a rate of 0, becomes the maximum instead of being invalid
 	Report       bool // it accompanies a report of usage, and has no effect on lockouts
+
+	served bool // the product has decided it
 }
 
 // Outcome is the result of a request. When its limits disagree, the highest one applies.
@@ -56,6 +58,8 @@ type Verdict struct {
 	Capacity int64 // tokens, without top-ups
 	ToppedUp int64 // tokens
 	Level    int64 // what was left for this take, in units of Token
+
+	AfterUnsure bool // Level assumes that an earlier, unsure take from this bucket has passed
 }
 
 // Denies reports whether the limit denies the request.
@@ -80,8 +84,17 @@ type Decision struct {
 	Verdicts []Verdict
 }
 
-// Judge decides on requests that pass or fail together. It takes and counts nothing: see Apply.
-func (m *Model) Judge(requests ...Request) (d Decision) {
+// Judge decides on requests that pass or fail together, and that the product has just served. It takes and counts nothing: see Apply.
+func (m *Model) Judge(requests ...Request) Decision {
+	requests = slices.Clone(requests)
+	for i := range requests {
+		requests[i].served = true
+	}
+	return m.Predict(requests...)
+}
+
+// Predict is Judge for requests that were not sent. Like a bucket's view, it ignores overflow buckets.
+func (m *Model) Predict(requests ...Request) (d Decision) {
 	for _, r := range requests {
 		limits := m.Config.Resolve(r.Target)
 		if !m.wellFormed(r, limits) {
@@ -127,17 +140,22 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	if size != nil {
 		v.Capacity = size.Capacity
 	}
+	need := max(1, cost) // a cost of 0 asks whether a token is left
+	blocked := m.isBlocked(b)
+	if r.served && !blocked && sizeOK && !l.exempts(r.Keys) && need <= v.Effective() {
+		b = m.servedBy(b)
+		v.Bucket = *b
+	}
+	b.requested = b.requested || r.served
 	v.Level = v.Effective()*Token - m.Used(b)
-	afterUnsure := false
 	for _, e := range earlier {
 		if e.Bucket.BucketID == b.BucketID && e.takes() {
 			v.Level -= e.Cost * Token
-			afterUnsure = afterUnsure || e.Unsure
+			v.AfterUnsure = v.AfterUnsure || e.Unsure
 		}
 	}
-	need := max(1, cost) // a cost of 0 asks whether a token is left
 	switch {
-	case m.isBlocked(b):
+	case blocked:
 		v.Outcome = Blocked
 	case !l.Shadow && (!sizeOK || !costOK):
 		v.Outcome = Invalid
@@ -153,7 +171,7 @@ func (m *Model) judge(r Request, l Limit, earlier []Verdict) Verdict {
 	case b.Unknown:
 		v.Unsure = true
 	case v.Level+b.Margin < need*Token:
-		v.Outcome, v.Unsure = RateLimited, afterUnsure
+		v.Outcome, v.Unsure = RateLimited, v.AfterUnsure
 	default:
 		v.Unsure = v.Level-b.Margin < need*Token || v.locks() && m.Now.Before(v.Lock.AtMost)
 	}
@@ -246,15 +264,18 @@ func (m *Model) Apply(node int, d Decision) {
 	if d.Outcome == Invalid {
 		return
 	}
-	least, most := m.RetryAfter(d)
-	defer m.noteRetry(d, least, most)
+	if d.Outcome == RateLimited {
+		defer m.noteRetry(d, m.RetryAfter(d))
+	}
 	for _, v := range d.Verdicts {
 		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
 		taken := d.Outcome == Allowed && v.takes()
 		if d.Outcome == Allowed && v.counts() && v.Cost > 0 {
 			b.Used += v.Cost * Token
 			m.noteWrite(b, v.Cost)
-			b.Unknown = b.Unknown || v.Unsure && v.Limit.Shadow && v.Limit.UsesRefillClock() // the response does not tell whether it was taken
+			if v.Unsure && v.Limit.Shadow && v.Limit.UsesRefillClock() {
+				m.Forget(b, ShadowVerdict)
+			}
 		}
 		if lock := m.LockAfter(d, v); lock != v.Lock {
 			if other := m.LockOf(b); other != v.Lock { // another verdict of this decision has changed it, or another node at the same moment
@@ -264,10 +285,8 @@ func (m *Model) Apply(node int, d Decision) {
 			m.locks[b.anyRate()] = lock
 		}
 		switch {
-		case v.Outcome == Invalid: // another limit found the customer blocked; this one may or may not be judged
-			c.Unsure++
+		case v.Outcome == Invalid: // another limit found the customer blocked
 		case d.Outcome > RateLimited && (v.Outcome < d.Outcome || !v.Denies()) && d.isStrict(): // the coordinator is not asked
-			c.Unsure++
 		case v.Unsure && (v.Limit.Shadow || d.Outcome != Allowed):
 			c.Unsure++
 		case v.Denies():

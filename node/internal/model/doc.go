@@ -12,23 +12,18 @@
 //	grants.go        top-ups
 //	decide.go        the decision order, and what a decision takes and counts
 //	adjust.go        charges, credits and the bound on debts
-//	lockout.go       lockouts, resets and Retry-After
+//	lockout.go       lockouts and resets
 //	steps.go         lockouts that get longer
 //	reservations.go  reserve, renew, settle and expiry
 //	restores.go      backups of another cluster
+//	retry.go         Retry-After
+//	eviction.go      max_buckets and overflow buckets
+//	limitations.go   all tolerances, with the documentation that permits each
+//	resume.go        how a tolerance ends
+//	tally.go         what a history has reached
 //
-// The model is exact, except in these cases where the product promises only bounds:
-//
-//   - The refill clock advances in ticks, so a partly refilled bucket is known only to within Tolerance.
-//   - A window that is shorter than a minute may end once too few or too many times around a restart or a partition.
-//   - After such a window is shortened, resets may be skipped for the length of the former one.
-//   - With on_partition: open, the other sides of a long partition may have refilled a bucket, too.
-//   - A token bucket that comes back from an edit with another size or clock may have refilled by any amount.
-//   - The end of a lockout is known only to within about a second.
-//   - Some buckets are Unknown, such as those that may have been evicted at max_buckets.
-//
-// A verdict that depends on any of these is Unsure, and the model follows the product. Blocks, exemptions and costs above
-// the capacity are never unsure.
+// The model is exact, except where a Limitation gives a bucket a Margin or makes it Unknown. A verdict that depends on that is Unsure,
+// and the model follows the product. Blocks, exemptions and costs above the capacity are never unsure.
 //
 // The tests that compare it with real nodes are in node/internal/tests/model.
 package model

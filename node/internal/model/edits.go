@@ -75,6 +75,10 @@ type asideLock struct {
 
 // Reload replaces the config.
 func (m *Model) Reload(cfg Config) {
+	m.tallyEdit(cfg)
+	holds := m.Holds
+	m.Holds = nil // the node may not have this config yet
+	defer func() { m.Holds = holds }()
 	var edited []string
 	for _, was := range m.Config.Limits {
 		l := cfg.Limit(was.Name)
@@ -97,23 +101,28 @@ func (m *Model) Reload(cfg Config) {
 			m.applyDeferred(l)
 		}
 		was := before.Limit(l.Name)
-		if was != nil && was.Carries() && l.Carries() && l.Length() < was.Length() {
+		if was != nil && was.Carries() && l.Carries() && l.Length() < was.Length() && m.Tolerates(RefillPause) {
 			m.maySkipResetsFor(l, was.Length()) // its buckets are refilled up to the end of the former window
 		}
-		if was != nil && l.longestLockout() < was.longestLockout() {
+		if was != nil && l.longestLockout() < was.longestLockout() && m.Tolerates(ShorterLockout) {
 			m.mayLoseLocks(l)
 		}
-		if was == nil || l.Lockout == 0 || l.MaxBuckets > 0 || l.counting() != was.counting() || !slices.Equal(l.Key, was.Key) {
-			m.mayLoseSteps(l)
+		if l.MaxBuckets > 0 {
+			m.mayLoseSteps(l, StepRoom)
+		} else if was != nil && slices.Contains(edited, l.Name) {
+			m.mayLoseSteps(l, EditedLock)
 		}
 	}
-	if !before.HasStrict() && cfg.HasStrict() {
+	if !before.HasStrict() && cfg.HasStrict() && m.Tolerates(Downtime) {
 		m.catchUp()
 	}
 }
 
 // MayHaveKeptRates records that a reload may have taken effect at any time up to now. before is a copy from before it.
 func (m *Model) MayHaveKeptRates(before *Model) {
+	if !m.Tolerates(EditByRestart) {
+		return
+	}
 	for _, d := range before.deferred { // charged before or after the refill of that time
 		if b := m.buckets[d.Bucket]; b != nil && m.Config.Limit(b.Limit).UsesRefillClock() {
 			b.Margin += max(d.tokens, -d.tokens) * Token
@@ -204,15 +213,19 @@ func (m *Model) bringBack(l Limit) {
 		if a.expires.IsZero() {
 			delete(m.aside, id)
 		}
-		a.Unknown = a.Unknown || m.mayHaveLapsed(id, a, l)
+		if a.Used > 0 && m.mayHaveLapsed(id, a, l) {
+			m.Forget(&a.Bucket, Lapsed)
+		}
 		b := m.buckets[id.BucketID]
 		if b == nil {
 			b = &Bucket{BucketID: id.BucketID, Keys: keys}
 			m.buckets[id.BucketID] = b
 		}
 		b.Unknown, b.written, b.credited = b.Unknown || a.Unknown, b.written || a.written, b.credited || a.credited
+		b.requested, b.evicted, b.charged = b.requested || a.requested, b.evicted || a.evicted, max(b.charged, a.charged)
+		b.wasReset = b.wasReset || a.wasReset
 		if !slices.Equal(l.Key, a.limit.Key) && m.WasErased(b) {
-			b.Unknown = true // the erasure applies under the new key name, unless the bucket was used since
+			m.Forget(b, RekeyedErasure) // the erasure applies under the new key name, unless the bucket was used since
 		}
 		if id.place != l.placeAt(m.Now) {
 			b.Previous = a.Used
@@ -222,7 +235,6 @@ func (m *Model) bringBack(l Limit) {
 			m.refillReturned(b, a)
 		}
 	}
-	m.markEvictable(l)
 }
 
 // mayHaveLapsed reports whether usage without a top-up may or may not return: it has waited for more than 30 days under another key setting, or
@@ -239,20 +251,24 @@ func (m *Model) refillReturned(b *Bucket, a aside) {
 	if size.Capacity < a.size.Capacity {
 		b.Used = min(b.Used, size.Capacity*Token+max(0, b.Used-a.size.Capacity*Token), m.maxUsed(b))
 	}
-	if l.Carries() && b.written && l.Window != a.limit.Window {
+	if l.Carries() && b.written && l.Window != a.limit.Window && m.Tolerates(RefillPause) {
 		b.Margin += a.size.Rate.Over(l.Length()) // the clock of a short window stands at its start, before the latest refill
+		b.pausedUntil = m.Now.Add(l.Length())
 	}
 	switch {
 	case b.Used+b.Margin == 0:
 	case l.Carries() || a.limit.Carries():
-		if away > 0 || l.Window != a.limit.Window {
-			b.Margin += size.Rate.Over(a.limit.Length()) // the clock of a short window is ahead by up to its length
+		if (away > 0 || l.Window != a.limit.Window) && m.Tolerates(EditedBucket) {
+			if m.Tolerates(RefillPause) {
+				b.Margin += size.Rate.Over(a.limit.Length()) // the clock of a short window is ahead by up to its length
+				b.pausedUntil = m.Now.Add(a.limit.Length() + l.Length())
+			}
 			b.mayHaveRefilled()
 		}
-	case away > 0 && (size != a.size || a.expires.IsZero()):
+	case away > 0 && (size != a.size || a.expires.IsZero()) && m.Tolerates(EditedBucket):
 		b.mayHaveRefilled()
 	default:
-		b.refill(size.Rate.Over(away))
+		m.refill(b, away)
 	}
 }
 
@@ -265,14 +281,17 @@ func (b *Bucket) mayHaveRefilled() {
 // bringLocksBack gives a limit the locks that started under its kind and window. Those of other definitions may return with their usage.
 func (m *Model) bringLocksBack(l Limit) {
 	for id, a := range m.asideLocks {
-		if id.Limit != l.Name || id.counting != l.counting() && a.limit.placeAt(m.Now) != l.placeAt(m.Now) {
+		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.placeAt(m.Now) != l.placeAt(m.Now) || !m.Tolerates(EditedLock)) {
 			continue
 		}
 		lock := m.locks[id.BucketID]
 		lock.AtMost, lock.RetryBy, lock.Waiting = latest(lock.AtMost, a.AtMost), latest(lock.RetryBy, a.RetryBy), lock.Waiting || a.Waiting
-		lock.Steps = lock.Steps.join(a.Steps.mayBeLost(), m.Now)
+		if id.counting != l.counting() {
+			a.Steps = a.Steps.mayBeLost()
+		}
+		lock.Steps = lock.Steps.join(a.Steps, m.Now)
 		if id.counting == l.counting() {
-			if delete(m.asideLocks, id); l.longestLockout() >= a.limit.longestLockout() {
+			if delete(m.asideLocks, id); l.longestLockout() >= a.limit.longestLockout() || !m.Tolerates(ShorterLockout) {
 				lock.AtLeast = latest(lock.AtLeast, a.AtLeast)
 			}
 		}
@@ -295,7 +314,12 @@ func (m *Model) mayLoseLocks(l Limit) {
 func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
 	l := m.Config.Limit(b.Limit)
 	id := asideID{b.BucketID, l.placeAt(at)}
-	if _, known := m.aside[id]; known || l.shows(id.place, now) || m.granted(b.BucketID, id.place) == 0 {
+	if a, known := m.aside[id]; known { // the longer window that this one has continued
+		a.Used, a.Unknown = used, b.Unknown || a.Used != used && m.Tolerates(SharedStart)
+		m.aside[id] = a
+		return
+	}
+	if l.shows(id.place, now) || m.granted(b.BucketID, id.place) == 0 {
 		return
 	}
 	a := aside{Bucket: *b, limit: *l, size: m.SizeOf(b), since: m.Now, ends: l.windowEnd(at), expires: m.Now}
@@ -315,7 +339,7 @@ func (m *Model) expireAside() {
 
 // eraseAside discards what a customer has under earlier definitions.
 func (m *Model) eraseAside(c Customer) {
-	maps.DeleteFunc(m.aside, func(id asideID, a aside) bool { return a.limit.isKeyOf(id.Key, c) })
+	maps.DeleteFunc(m.aside, func(id asideID, a aside) bool { return !id.Overflow && a.limit.isKeyOf(id.Key, c) })
 	maps.DeleteFunc(m.asideLocks, func(id asideLockID, a asideLock) bool { return a.limit.isKeyOf(id.Key, c) })
 	maps.DeleteFunc(m.grants, func(id GrantID, g Grant) bool { return g.limit.isKeyOf(id.Bucket.Key, c) })
 	m.deferred = slices.DeleteFunc(slices.Clone(m.deferred), func(d deferred) bool { return d.Limit.isKeyOf(d.Bucket.Key, c) })
@@ -333,7 +357,7 @@ func (m *Model) HasRekeyedPart(c Customer) bool {
 	return slices.ContainsFunc(m.Reservations, func(res Reservation) bool {
 		return slices.ContainsFunc(res.Parts, func(p Part) bool {
 			l := m.Config.Limit(p.Bucket.Limit)
-			return l != nil && p.Limit.isKeyOf(p.Bucket.Key, c) != l.isKeyOf(p.Bucket.Key, c)
+			return l != nil && p.Limit.isKeyOf(p.Bucket.Key, c) != l.isKeyOf(p.Bucket.Key, c) && m.Tolerates(RekeyedPart)
 		})
 	})
 }
@@ -353,7 +377,7 @@ func (m *Model) applyDeferred(l Limit) {
 		case d.Bucket.Limit != l.Name:
 			m.deferred = append(m.deferred, d)
 		case d.mayBeLost && !m.Unplaced(d.Part):
-			m.bucketOf(d.Part).Unknown = true
+			m.Forget(m.bucketOf(d.Part), LostDeferred)
 		case m.WindowEnded(d.Part) && d.tokens < 0:
 			m.adjustPrevious(d.Part, d.tokens)
 		case m.WindowEnded(d.Part) && d.late:
@@ -382,16 +406,18 @@ func (m *Model) bucketOf(p Part) *Bucket {
 // Unplaced reports whether the present definition has no bucket for a part: its limit is missing, or has another kind or key.
 func (m *Model) Unplaced(p Part) bool { return m.bucketOf(p) == nil }
 
-// adjustUnplaced is adjustPart for such a part. Where a change of key or kind leaves the tokens is not specified.
-func (m *Model) adjustUnplaced(p Part, tokens int64) {
-	if m.Config.Limit(p.Bucket.Limit) == nil {
+// adjustUnplaced is adjustPart for such a part. It changes the usage that is set aside for the window around a time.
+func (m *Model) adjustUnplaced(p Part, tokens int64, at time.Time) {
+	l := m.Config.Limit(p.Bucket.Limit)
+	if l == nil {
 		m.deferred = append(slices.Clip(m.deferred), deferred{Part: p, tokens: tokens})
 		return
 	}
-	for id, a := range m.aside {
-		if id.BucketID == p.Bucket && tokens != 0 {
-			a.Unknown = true
-			m.aside[id] = a
+	id := asideID{p.Bucket, l.placeAt(at)}
+	if a, ok := m.aside[id]; ok && tokens != 0 {
+		if a.Used = max(0, a.Used+tokens*Token); id.place.refills {
+			m.Forget(&a.Bucket, EditedBucket)
 		}
+		m.aside[id] = a
 	}
 }

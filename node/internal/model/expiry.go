@@ -44,15 +44,16 @@ func (m *Model) overrideEndsWithin(b *Bucket, d time.Duration) bool {
 	})
 }
 
-// endOverrides removes the overrides that are due, as an operator would. A debt that a bucket had under its override may shrink.
+// endOverrides removes the overrides that are due, as an operator would.
 func (m *Model) endOverrides() {
 	m.unsettledUntil = latest(m.unsettledUntil, m.Now.Add(2*lockTolerance))
+	used := map[*Bucket]int64{}
 	for _, b := range m.buckets {
-		l := m.Config.Limit(b.Limit)
-		if !l.UsesRefillClock() || !m.overrideEndsWithin(b, 1) {
+		if !m.overrideEndsWithin(b, 1) {
 			continue
 		}
-		b.Unknown = b.Unknown || b.Used+b.Margin > m.SizeOf(b).Capacity*Token+Tolerance
+		used[b] = b.Used
+		m.reach(OverrideEndsLocked, m.Now.Before(m.LockOf(b).AtLeast))
 	}
 	m.resize(func() {
 		for customer, a := range m.accounts {
@@ -70,4 +71,7 @@ func (m *Model) endOverrides() {
 			m.accounts[customer] = a
 		}
 	})
+	for b, was := range used {
+		m.reach(OverrideEndsAbove, was > m.SizeOf(b).Capacity*Token)
+	}
 }

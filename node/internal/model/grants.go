@@ -34,7 +34,7 @@ func (m *Model) Grant(id GrantID) (g Grant, ok bool) {
 // MayBeForgotten reports whether a grant is so old that the product need not know its id any more.
 func (m *Model) MayBeForgotten(id GrantID) bool {
 	g, ok := m.grants[id]
-	return ok && m.Now.Sub(g.Made) >= grantKeptFor
+	return ok && m.Now.Sub(g.Made) >= grantKeptFor && m.Tolerates(OldGrant)
 }
 
 // Grants returns the ids of all grants, in a fixed order.

@@ -8,9 +8,6 @@ import (
 // lockTolerance is how far the end of a lock or a block may differ, as it is stored in whole seconds and read from a ticking clock.
 const lockTolerance = 1300 * time.Millisecond
 
-// unbounded is the longest wait for a quota or a concurrency limit.
-const unbounded = 1<<63 - 1
-
 // Lock is the lockout of a key. It certainly lasts until AtLeast, and has certainly ended at AtMost.
 type Lock struct {
 	AtLeast, AtMost time.Time
@@ -29,8 +26,8 @@ func (m *Model) Reset(r Request) {
 		m.locks[id] = Lock{RetryBy: m.locks[id].RetryBy}
 		m.clearParts(id)
 		for _, b := range m.buckets {
-			if b.anyRate() == id {
-				if b.Used, b.Margin, b.credited = 0, 0, true; !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
+			if b.anyRate() == id && !b.Overflow {
+				if b.Used, b.Margin, b.wasReset = 0, 0, true; !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
 					b.resetAt = m.Now
 				}
 			}
@@ -62,8 +59,26 @@ func (id BucketID) anyRate() BucketID { return BucketID{Limit: id.Limit, Key: id
 // LockOf returns the lock of a bucket's key.
 func (m *Model) LockOf(b *Bucket) Lock { return m.locks[b.anyRate()] }
 
+// IsVague reports whether the bounds of a lock differ by more than the precision of its clock.
+func (l Lock) IsVague(now time.Time) bool {
+	return l.AtMost.Sub(latest(now, l.AtLeast)) > 2*lockTolerance
+}
+
+// NarrowLock records the least and the most that any node reports as left of a lockout. The caller has checked that both are within its bounds.
+func (m *Model) NarrowLock(b *Bucket, least, most time.Duration) {
+	lock := m.LockOf(b)
+	lock.AtLeast, lock.AtMost = m.Now.Add(least-lockTolerance), m.Now.Add(most+lockTolerance)
+	if most == 0 {
+		lock.AtMost = time.Time{}
+	}
+	m.locks[b.anyRate()] = lock
+}
+
 // MayLoseLock records that the lock of a bucket's key may have ended early.
-func (m *Model) MayLoseLock(b *Bucket) {
+func (m *Model) MayLoseLock(b *Bucket, why Limitation) {
+	if !m.Tolerates(why) {
+		return
+	}
 	lock := m.LockOf(b)
 	lock.AtLeast, lock.RetryFrom, lock.Waiting = time.Time{}, time.Time{}, true
 	lock.Steps = lock.Steps.mayBeLost()
@@ -72,6 +87,9 @@ func (m *Model) MayLoseLock(b *Bucket) {
 
 // MayStillWait records that several nodes have decided at the same moment, so it is open whether an allowed request or a denial came last.
 func (m *Model) MayStillWait() {
+	if !m.Tolerates(Burst) {
+		return
+	}
 	for id, lock := range m.locks {
 		lock.Waiting, lock.RetryFrom = true, time.Time{}
 		m.locks[id] = lock
@@ -103,35 +121,39 @@ func (v Verdict) locks() bool {
 func (m *Model) LockAfter(d Decision, v Verdict) Lock {
 	lock := v.Lock
 	switch {
-	case !v.locks() || v.Locked || v.Report:
+	case !v.locks() || v.Locked || v.Report || v.Bucket.Overflow:
 		return lock // later denials do not extend it
 	case d.Outcome == Allowed:
 		return Lock{RetryBy: lock.RetryBy, Steps: lock.Steps}
-	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure, m.Now.Before(lock.RetryFrom) && v.Limit.MaxBuckets == 0: // near it, an ended lock is evicted
+	case d.Outcome != RateLimited, v.Outcome != RateLimited && !v.Unsure, m.Now.Before(lock.RetryFrom) && (v.Limit.MaxBuckets == 0 || !m.Tolerates(LockRoom)): // near it, an ended lock is evicted
 		return lock
 	}
 	least, most := lock.Steps.At(m.Now)
 	end, retries := m.Now.Add(v.Limit.lockoutAfter(most)), m.Now.Before(lock.RetryBy)
-	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))                                 // or it may end with the window
-	sure := d.deniedBy(v) && !v.Bucket.Unknown && !m.Crowded(v.Limit) && m.Now.After(lock.AtMost) && !mayBeSpared // max_buckets also bounds the locks
-	if sure {
-		lock.AtLeast = m.Now.Add(v.Limit.lockoutAfter(least) - lockTolerance)
+	mayBeSpared := retries && (lock.Waiting || v.Limit.ResetsBetween(m.Now, end))                                                               // or it may end with the window
+	sure := d.deniedBy(v) && !v.Bucket.Unknown && (!m.MayBeFull(v.Limit) || !m.Tolerates(LockRoom)) && m.Now.After(lock.AtMost) && !mayBeSpared // max_buckets also bounds the locks
+	var slack time.Duration
+	if m.Tolerates(WholeSeconds) {
+		slack = lockTolerance
 	}
-	lock.AtMost, lock.Steps = latest(lock.AtMost, end.Add(lockTolerance)), m.stepsAfter(v, sure)
+	if sure {
+		lock.AtLeast = m.Now.Add(v.Limit.lockoutAfter(least) - slack)
+	}
+	lock.AtMost, lock.Steps = latest(lock.AtMost, end.Add(slack)), m.stepsAfter(v, sure)
 	return lock
 }
 
 // noteRetry records the bounds on the wait that a rate_limited denial has announced.
-func (m *Model) noteRetry(d Decision, least, most time.Duration) {
+func (m *Model) noteRetry(d Decision, wait Wait) {
 	for _, v := range d.Verdicts {
-		if d.Outcome != RateLimited || !v.locks() || v.Report {
+		if wait.Least == Never || !v.locks() || v.Report || v.Bucket.Overflow {
 			continue
 		}
 		id := v.Bucket.anyRate()
 		lock := m.locks[id]
-		lock.Waiting, lock.RetryBy = true, latest(lock.RetryBy, m.Now.Add(most).Add(2*lockTolerance))
-		if v.Outcome == RateLimited && !v.Unsure && !v.Bucket.Unknown && most != unbounded {
-			lock.RetryFrom = latest(lock.RetryFrom, m.Now.Add(least))
+		lock.Waiting, lock.RetryBy = true, latest(lock.RetryBy, m.Now.Add(wait.Most).Add(2*lockTolerance))
+		if v.Outcome == RateLimited && !v.Unsure && !v.Bucket.Unknown && wait.Most != Never {
+			lock.RetryFrom = latest(lock.RetryFrom, m.Now.Add(wait.Least))
 		}
 		m.locks[id] = lock
 	}
@@ -149,30 +171,6 @@ func (d *Decision) deniedBy(v Verdict) bool {
 }
 
 func (v Verdict) mayDeny() bool { return v.Denies() || v.Unsure && !v.Limit.Shadow }
-
-// RetryAfter returns bounds on the wait that a rate_limited denial announces: the longest lock, or the longest time until a bucket
-// has refilled. The wait for a quota or a concurrency limit has no upper bound here.
-func (m *Model) RetryAfter(d Decision) (least, most time.Duration) {
-	for _, v := range d.Verdicts {
-		if !v.mayDeny() {
-			continue
-		}
-		if lock := m.LockAfter(d, v); v.locks() {
-			least, most = max(least, lock.AtLeast.Sub(m.Now)), max(most, lock.AtMost.Sub(m.Now))
-		}
-		lacking, rate := max(1, v.Cost)*Token-v.Level, m.SizeOf(&v.Bucket).Rate
-		switch {
-		case rate > 0 && m.overrideEndsWithin(&v.Bucket, rate.timeFor(lacking+v.Bucket.Margin)+lockTolerance), v.Bucket.Unknown, v.Capacity == 0, rate == 0 && lacking+v.Bucket.Margin > 0:
-			most = unbounded
-		case rate > 0:
-			most = max(most, rate.timeFor(lacking+v.Bucket.Margin)+lockTolerance)
-			if !v.Unsure && m.Reserved(&v.Bucket) == 0 { // the end of a reservation may free tokens sooner
-				least = max(least, rate.timeFor(lacking-v.Bucket.Margin)-lockTolerance)
-			}
-		}
-	}
-	return least, most
-}
 
 func latest(a, b time.Time) time.Time {
 	if a.After(b) {

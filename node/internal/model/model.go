@@ -7,20 +7,19 @@ import (
 	"time"
 )
 
-const (
-	// Token is the unit of usage. A rate of one token per minute refills 1 per millisecond.
-	Token = 60_000
-
-	// Tolerance is how far the product may differ on a partly refilled bucket. It covers 250 ms at 60 tokens per minute:
-	// the tick of the refill clock, the early refill of two ticks, and the delay until a new rate reaches all nodes.
-	Tolerance = Token / 4
-)
+// Token is the unit of usage. A rate of one token per minute refills 1 per millisecond.
+const Token = 60_000
 
 // Model is the state of a cluster. It is not safe for concurrent use.
 type Model struct {
 	Config       Config
 	Now          time.Time
 	Reservations []Reservation // those that can still be settled, oldest first
+	Tally        Tally
+	Without      []Limitation // tolerances that are turned off
+
+	// Holds reports whether the only node has a bucket in memory. It is nil for several nodes, of which each evicts on its own.
+	Holds func(*Bucket) bool
 
 	buckets  map[BucketID]*Bucket
 	accounts map[string]Account // by Customer.String
@@ -45,6 +44,7 @@ type Model struct {
 type BucketID struct {
 	Limit, Key string
 	Rate       Rate // the caller's rate if the limit is sized by callers, otherwise 0
+	Overflow   bool // the bucket that serves the key while it has none of its own
 }
 
 func (a BucketID) compare(b BucketID) int {
@@ -58,29 +58,34 @@ type Bucket struct {
 	Used     int64 // in units of Token
 	Previous int64 // Used at the end of the previous window, with later settlements
 	Margin   int64 // possible error of Used
-	Unknown  bool  // Used and Previous cannot be predicted any more
+	Unknown  bool  // Used and Previous cannot be predicted: see Forget and Resume
 
+	requested bool  // a node may have created it
+	evicted   bool  // with usage
+	charged   int64 // all that was ever taken or charged, which bounds an Unknown usage
 	written   bool  // something was taken or charged
 	credited  bool  // something was given back
+	wasReset  bool
 	mayReturn int64 // usage that was cleared during the current short window: see Disturb
 
-	chargedAt time.Time
-	resetAt   time.Time // a reset in a window without a charge leaves no record
+	pausedUntil time.Time // see RefillPause
+	chargedAt   time.Time
+	resetAt     time.Time // a reset in a window without a charge leaves no record
 }
 
 // New returns a cluster in which nothing has been used.
 func New(cfg Config, now time.Time) *Model {
-	return &Model{Config: cfg, Now: now, buckets: map[BucketID]*Bucket{}, accounts: map[string]Account{},
+	return &Model{Config: cfg, Now: now, Tally: NewTally(), buckets: map[BucketID]*Bucket{}, accounts: map[string]Account{},
 		grants: map[GrantID]Grant{}, counts: map[counter]Counts{}, locks: map[BucketID]Lock{}, crowded: map[string]bool{},
 		aside: map[asideID]aside{}, asideLocks: map[asideLockID]asideLock{}}
 }
 
-// Clone returns an independent copy.
+// Clone returns an independent copy without Holds.
 func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
 		unsteady: m.unsteady, erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
-		firstWrites: maps.Clone(m.firstWrites), unsettledUntil: m.unsettledUntil}
+		firstWrites: maps.Clone(m.firstWrites), unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)
 	}
@@ -89,6 +94,10 @@ func (m *Model) Clone() *Model {
 
 // Buckets returns every bucket that a request has referred to, in a fixed order.
 func (m *Model) Buckets() []*Bucket {
+	return slices.DeleteFunc(m.allBuckets(), func(b *Bucket) bool { return b.Overflow })
+}
+
+func (m *Model) allBuckets() []*Bucket {
 	return slices.SortedFunc(maps.Values(m.buckets), func(a, b *Bucket) int { return a.compare(b.BucketID) })
 }
 
@@ -107,7 +116,6 @@ func (m *Model) getOrCreate(l Limit, keys Keys, size *Size) *Bucket {
 	if m.buckets[id] == nil {
 		m.buckets[id] = &Bucket{BucketID: id, Keys: keys}
 	}
-	m.markEvictable(l)
 	return m.buckets[id]
 }
 
@@ -117,43 +125,6 @@ func (m *Model) Used(b *Bucket) int64 {
 		return m.Reserved(b) * Token
 	}
 	return b.Used
-}
-
-// Crowded reports whether a limit has ever seen more keys than max_buckets.
-func (m *Model) Crowded(l Limit) bool {
-	if m.crowded[l.Name] || l.MaxBuckets == 0 {
-		return m.crowded[l.Name]
-	}
-	n := 0
-	for id := range m.aside {
-		if id.Limit == l.Name && l.shows(id.place, m.Now) {
-			n++
-		}
-	}
-	for id := range m.buckets {
-		if id.Limit == l.Name {
-			n++
-		}
-	}
-	m.crowded[l.Name] = n > l.MaxBuckets
-	return m.crowded[l.Name]
-}
-
-// markEvictable applies the bound at max_buckets: a bucket with at most one token used may be evicted, and its key may then
-// share an overflow bucket. All other buckets stay exact, and so do those of customers with an account.
-func (m *Model) markEvictable(l Limit) {
-	if !m.Crowded(l) {
-		return
-	}
-	for _, b := range m.buckets {
-		switch {
-		case b.Limit != l.Name:
-		case m.hasAccount(b):
-			b.Unknown = b.Unknown && b.written
-		case b.Used <= Token+b.Margin:
-			b.Unknown = true
-		}
-	}
 }
 
 // Advance lets time pass: buckets refill, windows end, and reservations, blocks and overrides expire.
@@ -169,45 +140,61 @@ func (m *Model) advance(now time.Time) {
 	for _, b := range m.buckets {
 		l := m.Config.Limit(b.Limit)
 		m.endWindows(b, now)
-		if l.Shadow && l.UsesRefillClock() && b.Used > m.SizeOf(b).Capacity*Token {
-			b.Unknown = true // a shadow limit has no debt, but when it is forgiven is not specified
+		if m.hasShadowDebt(b, b.Used) {
+			m.Forget(b, ShadowDebt)
 		}
-		if l.Strict && l.Rate > 0 && b.Used > 0 {
-			b.Margin = max(b.Margin, Tolerance) // its clock also moves between ticks
+		if l.Strict && l.Rate > 0 && b.Used > 0 && m.Tolerates(RefillTicks) {
+			b.Margin = max(b.Margin, m.SizeOf(b).Rate.Tolerance()) // its clock also moves between ticks
 		}
-		b.refill(m.SizeOf(b).Rate.Over(now.Sub(m.Now)))
+		m.refill(b, now.Sub(m.Now))
 	}
 	m.Now = now
 	m.expire()
 	m.expireBlocks()
 	m.expireAside()
-	for _, l := range m.Config.Limits {
-		m.markEvictable(l)
-	}
 }
 
-func (b *Bucket) refill(amount int64) {
-	switch {
-	case amount >= b.Used+max(b.Margin, Tolerance):
+// hasShadowDebt reports whether a limit that records no debt has one from before it was put in shadow mode, or from several nodes.
+func (m *Model) hasShadowDebt(b *Bucket, used int64) bool {
+	l := m.Config.Limit(b.Limit)
+	return l.Shadow && l.UsesRefillClock() && used > m.SizeOf(b).Capacity*Token
+}
+
+func (m *Model) refill(b *Bucket, d time.Duration) {
+	rate := m.SizeOf(b).Rate
+	if b.Overflow && b.Rate > 0 && m.Tolerates(Eviction) { // callers with all rates share it
+		b.Margin += min(b.Used, max(0, m.Config.Limit(b.Limit).Rate-rate).Over(d))
+	}
+	switch amount, margin := rate.Over(d), max(b.Margin, rate.Tolerance()); {
+	case amount == 0:
+	case amount >= b.Used+margin:
 		b.Used, b.Margin = 0, 0
-	case amount > 0 && b.Used > 0:
-		b.Used, b.Margin = max(0, b.Used-amount), max(b.Margin, Tolerance)
+	case amount >= b.Used:
+		b.Used, b.Margin = 0, min(b.Used+b.Margin, max(b.Used+margin-amount, rate.Tolerance()))
+	case m.Tolerates(RefillTicks):
+		b.Used, b.Margin = b.Used-amount, margin
+	default:
+		b.Used -= amount
 	}
 }
 
 // StopAll records that no node is running. The next start counts the downtime as refill, but withholds up to a second of it in
 // case the wall clock has changed. The clock also stands still during the last moments of a stop.
 func (m *Model) StopAll() {
+	if m.MayUndoEvictions(); !m.Tolerates(Downtime) {
+		return
+	}
 	m.PauseClock(time.Second * 5 / 4)
 	m.behind += time.Second * 5 / 4
 	for _, b := range m.buckets {
+		m.reach(ShortWindowStopped, b.Used > 0 && m.Config.Limit(b.Limit).Carries())
 		if perSecond := m.SizeOf(b).Rate.Over(time.Second); perSecond > 0 && b.Used+b.Margin > 0 {
-			b.Margin = max(b.Margin, Tolerance) + perSecond*5/4
+			b.Margin = max(b.Margin, m.SizeOf(b).Rate.Tolerance()) + perSecond*5/4
 		}
 	}
 	for id, a := range m.aside {
 		if perSecond := a.size.Rate.Over(time.Second); perSecond > 0 && a.Used+a.Margin > 0 {
-			a.Margin = max(a.Margin, Tolerance) + perSecond*5/4
+			a.Margin = max(a.Margin, a.size.Rate.Tolerance()) + perSecond*5/4
 			m.aside[id] = a
 		}
 	}
@@ -217,7 +204,15 @@ func (m *Model) StopAll() {
 // node's snapshot is then the only copy, and may lack the credit.
 func (m *Model) Crash() {
 	for _, b := range m.buckets {
-		b.Unknown = b.Unknown || b.credited && m.Config.Limit(b.Limit).MaxBuckets > 0
+		if m.Config.Limit(b.Limit).MaxBuckets == 0 {
+			continue
+		}
+		if b.credited {
+			m.Forget(b, EvictedCredit)
+		}
+		if b.wasReset {
+			m.Forget(b, EvictedReset)
+		}
 	}
 }
 
@@ -225,7 +220,7 @@ func (m *Model) Crash() {
 // the two other nodes may then have refilled for that long, too.
 func (m *Model) RefillOnOtherSides(d time.Duration) {
 	for _, b := range m.buckets {
-		if d > 0 && b.Used+b.Margin > 0 && m.Config.Limit(b.Limit).OnPartition == "open" {
+		if d > 0 && b.Used+b.Margin > 0 && m.Config.Limit(b.Limit).OnPartition == "open" && m.Tolerates(OpenPartition) {
 			b.Margin += m.SizeOf(b).Rate.Over(2 * d)
 		}
 	}

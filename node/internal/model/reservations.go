@@ -36,8 +36,8 @@ type Part struct {
 	late     bool // it is settled after its estimate was refunded
 	unnamed  bool // a restored cluster has no name for its amount, so the estimate stands
 	taken    bool // from the bucket: not so for an exempt address, a concurrency limit, or what an empty token bucket in shadow mode let pass
-	unsure   bool // taken is a guess: the response does not tell whether a token bucket in shadow mode was empty
 
+	unsure  Limitation // why taken is a guess, or ""
 	keys    Keys
 	counted place // where the estimate was taken
 }
@@ -60,8 +60,15 @@ func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	}
 	for _, v := range d.Verdicts {
 		if l := v.Limit; l.Name == r.Target || l.InFlight || l.Counts != "" {
-			res.Parts = append(res.Parts, Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, taken: v.counts(),
-				unsure: v.Unsure && l.Shadow && l.UsesRefillClock(), keys: v.Bucket.Keys, counted: l.placeAt(m.Now)})
+			p := Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, keys: v.Bucket.Keys, counted: l.placeAt(m.Now)}
+			p.taken, p.Bucket.Overflow = v.counts() && (!v.Bucket.Overflow || v.Cost == 0), false
+			switch {
+			case v.Unsure && l.Shadow && l.UsesRefillClock():
+				p.unsure = ShadowVerdict
+			case v.Bucket.Unknown && m.MayBeFull(l):
+				p.unsure = Eviction
+			}
+			res.Parts = append(res.Parts, p)
 		}
 	}
 	m.Reservations = append(m.Reservations, res)
@@ -72,6 +79,9 @@ func (m *Model) Settle(i int, used map[string]int64) {
 	res := m.Reservations[i]
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
 	for _, p := range res.Parts {
+		if p.unsure == EvictedReset && !m.Unplaced(p) {
+			m.Forget(m.bucketOf(p), EvictedReset)
+		}
 		switch n := p.usage(used); {
 		case p.cleared:
 			m.adjustPart(p, max(0, n-p.Estimate))
@@ -117,10 +127,15 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 // Reserved returns the sum of a bucket's open estimates in the current window, in tokens.
 func (m *Model) Reserved(b *Bucket) (tokens int64) {
 	for _, res := range m.Reservations {
-		for _, p := range res.Parts {
-			if p.Bucket == b.BucketID && !res.Expired && !p.Erased && !m.WindowEnded(p) && !p.cleared && (p.taken || p.Limit.InFlight) {
-				tokens += p.Estimate
-			}
+		tokens += m.heldBy(res, b)
+	}
+	return tokens
+}
+
+func (m *Model) heldBy(res Reservation, b *Bucket) (tokens int64) {
+	for _, p := range res.Parts {
+		if p.Bucket == b.BucketID && !res.Expired && !p.Erased && !m.WindowEnded(p) && !p.cleared && (p.taken || p.Limit.InFlight) {
+			tokens += p.Estimate
 		}
 	}
 	return tokens
@@ -138,8 +153,8 @@ func (m *Model) clearParts(id BucketID) {
 		parts := slices.Clone(res.Parts)
 		for j, p := range parts {
 			parts[j].cleared = p.cleared || p.Bucket.anyRate() == id && !m.WindowEnded(p)
-			if b := m.buckets[p.Bucket]; b != nil && parts[j].cleared && m.Config.Limit(b.Limit).MaxBuckets > 0 {
-				b.Unknown = true // near max_buckets, the emptied bucket is evicted with its record of the reset
+			if b := m.buckets[p.Bucket]; b != nil && parts[j].cleared && m.Config.Limit(b.Limit).MaxBuckets > 0 && m.Tolerates(EvictedReset) {
+				b.Unknown, parts[j].unsure = true, EvictedReset
 			}
 		}
 		m.Reservations[i].Parts = parts
@@ -147,21 +162,20 @@ func (m *Model) clearParts(id BucketID) {
 }
 
 func (m *Model) adjustPart(p Part, tokens int64) {
-	if p.unsure && tokens != 0 && !p.Erased && !m.Unplaced(p) {
-		m.bucketOf(p).Unknown = true // also a bucket that an edit has begun since
+	if p.unsure != "" && tokens != 0 && !p.Erased && !m.Unplaced(p) {
+		m.Forget(m.bucketOf(p), p.unsure) // also a bucket that an edit has begun since
 	}
 	if !p.taken {
 		return
 	}
 	b := m.bucketOf(p)
 	if b == nil {
-		m.adjustUnplaced(p, tokens)
+		m.adjustUnplaced(p, tokens, m.Now)
 		return
 	}
-	if m.Config.Limit(b.Limit).exempts(b.Keys) {
-		b.Unknown = true // not specified: the address became exempt while its estimate was held
+	if tokens < 0 || !m.Config.Limit(b.Limit).exempts(b.Keys) { // the address may have become exempt while its estimate was held
+		m.adjust(b, tokens)
 	}
-	m.adjust(b, tokens)
 }
 
 // adjustPrevious is adjustPart for a part of the previous window, or of a window that is set aside. Other windows are not kept.
@@ -178,9 +192,12 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 		return
 	}
 	if b := m.bucketOf(p); b != nil {
+		if p.unsure != "" || m.MayBeFull(*l) && b.Previous <= Token {
+			m.Forget(b, Eviction)
+		}
 		b.Previous = max(0, b.Previous+tokens*Token)
 	} else {
-		m.adjustUnplaced(p, tokens)
+		m.adjustUnplaced(p, tokens, l.lastOfPrevious(m.Now))
 	}
 }
 
@@ -210,7 +227,7 @@ func (m *Model) expire() {
 			}
 			if m.WindowEnded(p) {
 				m.adjustPrevious(p, -p.Estimate)
-				if b := m.buckets[p.Bucket]; b != nil && p.Limit.Carries() && p.taken && !p.Limit.ResetsBetween(p.Made, res.ExpiresFrom) {
+				if b := m.buckets[p.Bucket]; b != nil && p.Limit.Carries() && p.taken && !p.Limit.ResetsBetween(p.Made, res.ExpiresFrom) && m.Tolerates(RefundDelay) {
 					b.Margin += min(p.Estimate*Token, b.Used) // if it expired before the end of its window, less was carried over
 				}
 			} else {

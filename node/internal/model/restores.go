@@ -16,10 +16,12 @@ func (m *Model) Restore(backup, earlier *Model) {
 		}
 		b := m.Lookup(*l, theirs.Keys)
 		b.Used, b.Previous = max(0, b.Used+theirs.Used-was.Used), max(0, b.Previous+theirs.Previous-was.Previous)
-		b.written = true
+		b.written, b.requested, b.charged = true, true, b.charged+theirs.charged
 		m.clearPartsBefore(b.BucketID, theirs.resetAt)
 		// The time of the other cluster's usage is only estimated on this one's clock, so it may seem to precede a recent erasure.
-		b.Unknown = b.Unknown || theirs.Unknown || m.WasErased(b)
+		if m.WasErased(b) {
+			m.Forget(b, ForeignErasure)
+		}
 	}
 	for id, g := range backup.grants {
 		if _, known := m.grants[id]; !known {
@@ -51,7 +53,9 @@ func (m *Model) RestoreIntoEmpty(ofSeveral bool) {
 		}
 	}
 	for id, a := range m.aside {
-		a.Unknown = a.Unknown || a.settled && ofSeveral
+		if a.settled && ofSeveral {
+			m.Forget(&a.Bucket, AsideSettled)
+		}
 		m.aside[id] = a
 	}
 	m.deferred = slices.Clone(m.deferred)
@@ -60,8 +64,12 @@ func (m *Model) RestoreIntoEmpty(ofSeveral bool) {
 	}
 	for _, b := range m.buckets {
 		l := m.Config.Limit(b.Limit)
-		if b.Unknown = b.Unknown || l.Carries() || m.Crowded(*l); m.Crowded(*l) {
-			m.MayLoseLock(b)
+		if l.Carries() {
+			b.Used, b.Margin, b.mayReturn = 0, 0, 0
+		}
+		if m.MayBeFull(*l) && (b.requested || b.Overflow) {
+			m.Forget(b, RestoreFull)
+			m.MayLoseLock(b, RestoreFull)
 		}
 	}
 }

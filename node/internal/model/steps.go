@@ -48,16 +48,16 @@ func (m *Model) stepsAfter(v Verdict, sure bool) Steps {
 	}
 	least, most := s.At(m.Now)
 	s.Most, s.By = most+1, latest(s.By, m.Now.Add(v.Limit.lockoutAfter(most)+stepMemory+2*lockTolerance))
-	if sure && v.Limit.MaxBuckets == 0 { // near max_buckets, steps are forgotten
+	if sure && (v.Limit.MaxBuckets == 0 || !m.Tolerates(StepRoom)) { // near max_buckets, steps are forgotten
 		s.Least, s.From = least+1, m.Now.Add(v.Limit.lockoutAfter(least)+stepMemory-lockTolerance)
 	}
 	return s
 }
 
 // mayLoseSteps records that an edit may have made a limit forget its steps.
-func (m *Model) mayLoseSteps(l Limit) {
+func (m *Model) mayLoseSteps(l Limit, why Limitation) {
 	for id, lock := range m.locks {
-		if id.Limit == l.Name {
+		if id.Limit == l.Name && lock.Steps.Least > 0 && m.Tolerates(why) {
 			lock.Steps = lock.Steps.mayBeLost()
 			m.locks[id] = lock
 		}

@@ -116,7 +116,7 @@ func (m *Model) perWindow(b *Bucket) int64 {
 // and usage that was erased in that window may return.
 func (m *Model) Disturb() {
 	for _, b := range m.buckets {
-		if !m.Config.Limit(b.Limit).Carries() {
+		if !m.Config.Limit(b.Limit).Carries() || b.Used+b.Margin+b.mayReturn == 0 || !m.Tolerates(ShortWindow) {
 			continue
 		}
 		if b.Used+b.Margin > 0 {
@@ -128,6 +128,9 @@ func (m *Model) Disturb() {
 
 // MaySkipReset records that the current short windows may end without a reset.
 func (m *Model) MaySkipReset() {
+	if !m.Tolerates(SkippedReset) {
+		return
+	}
 	for _, l := range m.Config.Limits {
 		m.unsteady = append(slices.Clip(m.unsteady), window{l.Length(), l.windowAt(m.Now)})
 	}
@@ -152,14 +155,14 @@ func (m *Model) Rejoin() { m.firstWrites = map[steps]time.Time{} }
 // noteWrite records that tokens were taken from a bucket, or given back if negative.
 func (m *Model) noteWrite(b *Bucket, tokens int64) {
 	if b.written = true; tokens > 0 {
-		b.chargedAt = m.Now
+		b.chargedAt, b.charged = m.Now, b.charged+tokens*Token
 	}
 	l := m.Config.Limit(b.Limit)
 	if m.firstWrites == nil || !l.Carries() || tokens <= 0 {
 		return
 	}
 	id := steps{l.Length(), l.OnPartition}
-	if first, ok := m.firstWrites[id]; !ok || first.Equal(m.Now) {
+	if first, ok := m.firstWrites[id]; (!ok || first.Equal(m.Now)) && m.Tolerates(Rejoin) {
 		m.firstWrites[id] = m.Now
 		b.Margin += min(tokens*Token, m.perWindow(b))
 	}

@@ -3,6 +3,7 @@ package model_test
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +21,7 @@ type response struct {
 	policies map[string]int64 // the capacities in RateLimit-Policy, by limit
 	id       string           // of a reservation
 
-	retryAfter time.Duration // 0: the response has none
+	retryAfter time.Duration // 0: the front end has none
 }
 
 // level is what a response says about one limit. Fields that a front end lacks are zero.
@@ -56,6 +57,7 @@ func (w *world) decide(got response, requests ...model.Request) model.Decision {
 
 func (w *world) compare(got response, want *model.Decision) {
 	want.Follow(got.outcome)
+	w.precision.verdicts.add(slices.ContainsFunc(want.Verdicts, func(v model.Verdict) bool { return v.Unsure }))
 	w.history[len(w.history)-1] += "  -> " + got.outcome.String()
 	if got.outcome != want.Outcome {
 		w.failf("the outcome is %v, want %v\n%s", got.outcome, want.Outcome, explain(want))
@@ -63,8 +65,8 @@ func (w *world) compare(got response, want *model.Decision) {
 	if got.outcome > model.RateLimited {
 		return
 	}
-	if least, most := w.model.RetryAfter(*want); got.outcome == model.RateLimited && got.retryAfter > 0 && (got.retryAfter < least || got.retryAfter-time.Second > most) {
-		w.failf("the response says to retry after %v, want %v to %v\n%s", got.retryAfter, least, most, explain(want))
+	if got.outcome == model.RateLimited && got.retryAfter > 0 {
+		w.compareWait("the response", got.retryAfter, w.model.RetryAfter(*want), want)
 	}
 	enforced := slices.DeleteFunc(slices.Clone(want.Verdicts), func(v model.Verdict) bool { return v.Limit.Shadow })
 	for i, l := range got.levels {
@@ -79,7 +81,7 @@ func (w *world) compare(got response, want *model.Decision) {
 	}
 	for limit, capacity := range got.policies {
 		matches := func(v model.Verdict) bool {
-			return v.Limit.Name == limit && v.Capacity != model.Unlimited && (v.Unsure || v.Effective() == capacity)
+			return v.Limit.Name == limit && v.Capacity != model.Unlimited && (v.Bucket.Unknown || v.Effective() == capacity)
 		}
 		if !slices.ContainsFunc(want.Verdicts, matches) {
 			w.failf("RateLimit-Policy has a capacity of %d for %s\n%s", capacity, limit, explain(want))
@@ -90,13 +92,23 @@ func (w *world) compare(got response, want *model.Decision) {
 	}
 }
 
+// compareWait checks a Retry-After, which may be rounded up to seconds, or a retry_after_ms, which has a maximum.
+func (w *world) compareWait(source string, got time.Duration, want model.Wait, d *model.Decision) {
+	if slices.ContainsFunc(d.Verdicts, func(v model.Verdict) bool { return v.Limit.Window != "" && (v.Denies() || v.Unsure && !v.Limit.Shadow) }) {
+		w.precision.quotaWaits.add(want.Most == model.Never && want.Least != model.Never)
+	}
+	if got < want.Least && got != math.MaxInt32*time.Millisecond || got-time.Second-want.Spread > want.Most {
+		w.failf("%s says to retry after %v, want %v to %v\n%s", source, got, want.Least, want.Most, explain(d))
+	}
+}
+
 func (l level) matches(v model.Verdict, left int64, mayBeLocked bool) bool {
 	b := v.Bucket
 	if cmp.Or(l.limit, b.Limit) != b.Limit || cmp.Or(l.key, b.Key) != b.Key {
 		return false
 	}
 	if l.toppedUp != nil && *l.toppedUp != v.ToppedUp || cmp.Or(l.capacity, v.Effective()) != v.Effective() {
-		return v.Unsure
+		return b.Unknown
 	}
 	if l.locked != nil && (*l.locked && !mayBeLocked || !*l.locked && v.Locked) {
 		return false
@@ -104,7 +116,7 @@ func (l level) matches(v model.Verdict, left int64, mayBeLocked bool) bool {
 	if v.Locked {
 		return l.remaining == 0
 	}
-	return v.Unsure || b.Unknown || mayBeLocked && l.remaining == 0 || isRemaining(l.remaining, left, b.Margin)
+	return v.AfterUnsure || b.Unknown || mayBeLocked && l.remaining == 0 || isRemaining(l.remaining, left, b.Margin)
 }
 
 // isRemaining reports whether a number of whole tokens fits a level.
@@ -149,7 +161,7 @@ func explain(d *model.Decision) string {
 	var lines []string
 	for _, v := range d.Verdicts {
 		lines = append(lines, fmt.Sprintf("model: %s/%s has %.2f of %d for a cost of %d: %v", v.Limit.Name, v.Bucket.Key, inTokens(v.Level), v.Effective(), v.Cost, v.Outcome)+
-			when(v.Exempt, ", exempt")+when(v.Limit.Shadow, ", shadow")+when(v.Locked, ", locked")+when(v.Unsure, ", unsure"))
+			when(v.Bucket.Overflow, ", overflow")+when(v.Exempt, ", exempt")+when(v.Limit.Shadow, ", shadow")+when(v.Locked, ", locked")+when(v.Unsure, ", unsure"))
 	}
 	return strings.Join(lines, "\n")
 }

@@ -35,7 +35,6 @@ func (g *generator) anyCapacity() int64 {
 	return capacity
 }
 
-// rate returns at most 60 tokens per minute, as model.Tolerance assumes.
 func (g *generator) rate() model.Rate {
 	return pick(g, perMinute(2), perMinute(6), perMinute(12), perMinute(30), perMinute(60), fivePer15m, threePer7m, model.Per(25, 90*time.Second))
 }

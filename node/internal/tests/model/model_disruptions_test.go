@@ -96,7 +96,7 @@ func crashNode(w *world, g *generator) {
 		return
 	}
 	w.awaitSnapshot()
-	w.model.Judge(c.Request) // creates the buckets
+	w.model.Predict(c.Request) // creates the buckets
 	lost := w.model.Clone()
 	d := w.decide(w.httpTake(c), c.Request)
 	w.crashAndRestart()
@@ -107,12 +107,18 @@ func crashNode(w *world, g *generator) {
 	for _, v := range d.Verdicts {
 		b, without := w.model.Bucket(v.Bucket.BucketID), lost.Bucket(v.Bucket.BucketID)
 		if !v.Locked {
-			w.model.MayLoseLock(b)
+			w.model.MayLoseLock(b, model.CrashLoss)
 		}
-		if got, ok := w.readBucket(b); ok && isNear(got.Used, without.Used, without.Margin) {
+		if b.Overflow {
+			w.model.Forget(b, model.CrashLoss)
+			continue
+		}
+		if got, ok := w.readBucket(b); ok && isNear(got.Used, without.Used, without.Margin) && w.model.Tolerates(model.CrashLoss) {
 			b.Used, b.Margin, b.Unknown = without.Used, max(b.Margin, without.Margin), b.Unknown || without.Unknown
 		}
-		b.Unknown = b.Unknown || b.Previous != without.Previous // its window has ended meanwhile, with or without the take
+		if b.Previous != without.Previous { // its window has ended meanwhile, with or without the take
+			w.model.Forget(b, model.CrashLoss)
+		}
 	}
 }
 

@@ -102,7 +102,9 @@ func (w *world) envoy(calls []envoyCall) {
 		request.Descriptors, takes, texts = append(request.Descriptors, c.descriptor), append(takes, c.take), append(texts, c.text)
 	}
 	w.logf("Envoy [%s]", strings.Join(texts, "] ["))
+	served := w.watchEvictions(takes)
 	reply := w.shouldRateLimit(request)
+	served()
 	h := http.Header{}
 	for _, field := range reply.GetResponseHeadersToAdd() {
 		h.Add(field.GetKey(), field.GetValue())

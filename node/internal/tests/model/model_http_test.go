@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -147,10 +148,10 @@ func (w *world) fromHeaders(allowed bool, h http.Header) response {
 	return got
 }
 
-// retryAfter returns the value of Retry-After, or 0.
+// retryAfter returns the value of Retry-After. A denial without one says that waiting does not help.
 func retryAfter(h http.Header) time.Duration {
 	d, _ := time.ParseDuration(header(h, "Retry-After") + "s")
-	return d
+	return cmp.Or(d, model.Never)
 }
 
 // parsePolicies returns the capacities in RateLimit-Policy.
@@ -193,6 +194,7 @@ func (w *world) sendBatch(atomic bool, calls []call) *httptest.ResponseRecorder 
 	}
 	body, err := json.Marshal(map[string]any{"atomic": atomic, "takes": takes})
 	w.check(err)
+	defer w.watchEvictions(requestsOf(calls))()
 	return w.send("POST", "/v1/take", string(body))
 }
 
@@ -213,11 +215,14 @@ func (w *world) atomicBatch(calls []call) {
 			got.warnings[limit] = max(got.warnings[limit], percent)
 		}
 	}
-	var requests []model.Request
+	w.decide(got, requestsOf(calls)...)
+}
+
+func requestsOf(calls []call) (requests []model.Request) {
 	for _, c := range calls {
 		requests = append(requests, c.Request)
 	}
-	w.decide(got, requests...)
+	return requests
 }
 
 // independentBatch sends a batch that is not atomic. A cost above both the customer's and the limit's own capacity rejects all of it.
@@ -227,7 +232,7 @@ func (w *world) independentBatch(calls []call) {
 		return v.Denies() && v.Outcome == model.ExceedsCapacity && (v.Limit.Sized || v.Cost > v.Limit.Capacity)
 	}
 	for _, c := range calls {
-		if d := w.model.Judge(c.Request); d.Outcome == model.ExceedsCapacity && slices.ContainsFunc(d.Verdicts, impossible) {
+		if d := w.model.Predict(c.Request); d.Outcome == model.ExceedsCapacity && slices.ContainsFunc(d.Verdicts, impossible) {
 			w.decide(w.decodeTake(rec), c.Request)
 			return
 		}

@@ -129,7 +129,7 @@ func isExplainedByTime(was, now balance) bool {
 		perWindow := max(1, was.Capacity)
 		least, most = was.Used-was.Reserved-perWindow*(2+math.Ceil(float64(passed)/float64(l.Length()))), most+perWindow
 	case l.Rate > 0:
-		tolerance := inTokens(model.Tolerance)
+		tolerance := inTokens(model.Rate(was.RefillRate * float64(model.Per(1, time.Second))).Tolerance())
 		least = was.Used - was.Reserved - was.RefillRate*passed.Seconds() - tolerance
 		most = max(0, was.Used-was.RefillRate*max(-clock, passed-clock-was.ahead).Seconds()) + tolerance
 	}

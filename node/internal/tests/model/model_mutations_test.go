@@ -101,7 +101,7 @@ func TestModelDetectsMutations(t *testing.T) {
 			if !seeds.Long() {
 				return // the rest compiles the node for each mutation
 			}
-			cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", "^TestOneNodeMatchesModel$", ".")
+			cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", "^TestNodesMatchModel$/nodes=1", ".")
 			cmd.Env = append(os.Environ(), "OPENCLAW_LONG=", "OPENCLAW_SEED=", "OPENCLAW_MODEL_SEEDS=100")
 			out, _ := cmd.CombinedOutput()
 			if !strings.Contains(string(out), differsFromModel) {

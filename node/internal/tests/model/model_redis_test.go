@@ -104,8 +104,11 @@ func (w *world) fromNumbers(reply any, r model.Request) (got response) {
 	}
 	got.levels = []level{{capacity: numbers[1].(int64), remaining: numbers[2].(int64)}}
 	if numbers[0] == int64(1) {
-		got.outcome, got.retryAfter = model.RateLimited, time.Duration(max(0, numbers[3].(int64)))*time.Second
-		if want := w.model.Judge(r).Outcome; numbers[3] == int64(-1) && (want == model.Blocked || want == model.ExceedsCapacity) {
+		got.outcome, got.retryAfter = model.RateLimited, time.Duration(numbers[3].(int64))*time.Second
+		if got.retryAfter < 0 {
+			got.retryAfter = model.Never
+		}
+		if want := w.model.Predict(r).Outcome; numbers[3] == int64(-1) && (want == model.Blocked || want == model.ExceedsCapacity) {
 			got.outcome = want
 		}
 	}
@@ -151,7 +154,7 @@ func (w *world) throttle(c call, size model.Size, quantity int64) {
 		w.decide(got, c.Request)
 		return
 	}
-	want := w.model.Judge(c.Request)
+	want := w.model.Predict(c.Request)
 	switch l := w.model.Config.Limit("throttle"); {
 	case size.Capacity > l.Capacity || size.Rate > l.Rate:
 		want.Outcome = model.Invalid // only in a take does a block or shadow mode precede the validation

@@ -39,6 +39,7 @@ func restoreOwnBackup(w *world, g *generator) {
 	}
 	w.settleDown()
 	w.restore(g, b)
+	w.model.MayUndoEvictions()
 	w.model.Crash() // like a snapshot, the backup may be the only copy of an evicted bucket
 }
 

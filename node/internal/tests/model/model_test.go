@@ -16,6 +16,9 @@ package model_test
 //	model_resets_test.go       resets, and takes that lead to a lockout
 //	model_compare_test.go      what must be equal in decisions and metrics
 //	model_usage_test.go        what must be equal in buckets and usage
+//	model_scenarios_test.go    sequences that random steps rarely produce
+//	model_choices_test.go      what the model learns from the nodes where several results are permitted
+//	model_precision_test.go    bounds on how often the model is unsure, and its citations of the manual
 //	model_laws_test.go         two properties of every history that do not depend on the model
 //	model_mutations_test.go    proof that the test notices a missing step
 //	model_cluster_test.go      the nodes
@@ -39,17 +42,24 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-func TestOneNodeMatchesModel(t *testing.T) { checkModel(t, 1, 50) }
-
-func TestThreeNodesMatchModel(t *testing.T) { checkModel(t, 3, 10) }
-
 const (
 	stepsPerHistory  = 100
 	differsFromModel = "the product differs from the model"
 )
 
+// TestNodesMatchModel plays the histories, and then checks that the comparison was precise enough to mean something.
+func TestNodesMatchModel(t *testing.T) {
+	const onOneNode, onThreeNodes = 50, 10
+	all := &summary{Tally: model.NewTally()}
+	t.Run("nodes=1", func(t *testing.T) { checkModel(t, 1, onOneNode, all) })
+	t.Run("nodes=3", func(t *testing.T) { checkModel(t, 3, onThreeNodes, all) })
+	if t.Log(all); all.histories == onOneNode+onThreeNodes && os.Getenv("OPENCLAW_MODEL_SEEDS") == "" {
+		all.check(t)
+	}
+}
+
 // checkModel plays count seeds, or as many as OPENCLAW_MODEL_SEEDS says.
-func checkModel(t *testing.T, nodes, count int) {
+func checkModel(t *testing.T, nodes, count int, all *summary) {
 	if seeds.Long() {
 		count *= 4
 	}
@@ -59,19 +69,18 @@ func checkModel(t *testing.T, nodes, count int) {
 			t.Fatal("OPENCLAW_MODEL_SEEDS: ", err)
 		}
 	}
-	maxFailures := int32(max(3, count/100)) // shrinking is slow, so the remaining seeds are skipped
 	var failures atomic.Int32
 	seeds.Run(t, count, func(t *testing.T, seed uint64) {
-		if failures.Load() >= maxFailures {
-			t.Skip("enough seeds have failed")
-		}
 		h := newHistory(seed, nodes)
-		if report := h.play(t); report != "" {
-			if failures.Add(1) > maxFailures {
-				t.Skip("enough seeds have failed")
-			}
-			t.Errorf("%s; repeat with OPENCLAW_SEED=%d\n%s", differsFromModel, seed, h.shrink(t, report))
+		w, report := h.play(t)
+		if report == "" {
+			all.add(w)
+			return
 		}
+		if failures.Add(1) <= 3 && os.Getenv("OPENCLAW_MODEL_SHRINK") != "0" { // shrinking is slow
+			report = h.shrink(t, report)
+		}
+		t.Errorf("%s; repeat with OPENCLAW_SEED=%d\n%s", differsFromModel, seed, report)
 	})
 }
 
@@ -103,15 +112,26 @@ func newHistory(seed uint64, nodes int) history {
 	for range stepsPerHistory {
 		h.steps = append(h.steps, step{pick(g, weighted...), g.IntN(nodes), g.Uint64()})
 	}
+	for i := range uint64(2) {
+		for _, op := range []operation{scenarios[(2*seed+i)%uint64(len(scenarios))], pick(g, weighted...), pick(g, weighted...)} {
+			h.steps = append(h.steps, step{op, g.IntN(nodes), g.Uint64()})
+		}
+	}
 	return h
 }
 
-// play returns "" if product and model agree. Otherwise it returns the config, the operations and the first difference.
-func (h history) play(t *testing.T) (report string) {
+// play reports "" if product and model agree. Otherwise it reports the config, the operations and the first difference.
+func (h history) play(t *testing.T) (w *world, report string) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(h.start))
-		w := &world{cluster: newCluster(h.nodes, nodetest.Disk(t)), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers,
+		w = &world{cluster: newCluster(h.nodes, nodetest.Disk(t)), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers,
 			balances: map[balanceID]balance{}}
+		if h.nodes == 1 {
+			w.model.Holds = w.holds
+		}
+		for name := range strings.SplitSeq(os.Getenv("OPENCLAW_MODEL_WITHOUT"), ",") {
+			w.model.Without = append(w.model.Without, model.Limitation(name))
+		}
 		defer w.cluster.close()
 		defer func() {
 			if cause := recover(); cause != nil {
@@ -136,13 +156,13 @@ func (h history) play(t *testing.T) (report string) {
 			w.audit()
 		}
 	})
-	return report
+	return w, report
 }
 
 // shrink removes nodes, steps and parts of the config for as long as the history fails for the same reason, and returns the last report.
 func (h history) shrink(t *testing.T, report string) string {
 	accept := func(smaller history) bool {
-		r := smaller.play(t)
+		_, r := smaller.play(t)
 		same := r != "" && brokenLaw(r) == brokenLaw(report)
 		if same {
 			h, report = smaller, r
@@ -185,6 +205,7 @@ type world struct {
 
 	refilledUntil map[string]time.Time // by limit: the latest end of a window shorter than a minute that it has had
 
+	precision        precision
 	history          []string
 	reservationNames []string // pairs of an id and its short name in reports
 }
@@ -222,6 +243,7 @@ func (w *world) sleep(d time.Duration) {
 func (w *world) betweenOperations() {
 	w.settleDown()
 	w.expectNoGift()
+	w.followChoices()
 }
 
 // settleDown waits until the next operation has one correct result: gossip has converged, no reservation is about to expire,

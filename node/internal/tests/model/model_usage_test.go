@@ -58,18 +58,25 @@ func (w *world) readBucket(b *model.Bucket) (got api.Bucket, ok bool) {
 func (w *world) compareUsage(got api.Used, b *model.Bucket) {
 	used, capacity, toppedUp := w.model.Used(b), w.model.SizeOf(b).Capacity, w.model.ToppedUp(b)
 	reserved, left := min(used, w.model.Reserved(b)*model.Token), (capacity+toppedUp)*model.Token-used
+	w.precision.amounts.add(b.Unknown)
 	if got.Key != b.Key || got.Capacity != float64(capacity) || got.ToppedUp != float64(toppedUp) ||
 		!b.Unknown && (!isNear(got.Used, used, b.Margin) || !isNear(got.Reserved, reserved, b.Margin) || !isRemaining(got.Remaining, left, b.Margin)) {
-		w.failf("%s/%s has used %v, reserved %v, remaining %d of %v+%v\nmodel: %s/%s has used %.2f, reserved %.2f, remaining %.2f of %d+%d",
+		w.failf("%s/%s has used %v, reserved %v, remaining %d of %v+%v\nmodel: %s/%s has used %.3f ± %.3f, reserved %.2f, remaining %.2f of %d+%d",
 			b.Limit, got.Key, got.Used, got.Reserved, got.Remaining, got.Capacity, got.ToppedUp,
-			b.Limit, b.Key, inTokens(used), inTokens(reserved), inTokens(left), capacity, toppedUp)
+			b.Limit, b.Key, inTokens(used), inTokens(b.Margin), inTokens(reserved), inTokens(left), capacity, toppedUp)
 	}
 }
 
-// compareLock checks what is left of a lockout. Limits in shadow mode and unlimited customers have none.
+// showsLock reports whether a bucket can be locked. Limits in shadow mode and unlimited customers cannot.
+func (w *world) showsLock(b *model.Bucket) bool {
+	l := w.model.Config.Limit(b.Limit)
+	return l.Lockout > 0 && !l.Shadow && w.model.SizeOf(b).Capacity != model.Unlimited
+}
+
+// compareLock checks what is left of a lockout.
 func (w *world) compareLock(got time.Duration, b *model.Bucket) {
 	want, end := w.model.LockOf(b), time.Now().Add(got)
-	if l := w.model.Config.Limit(b.Limit); l.Lockout == 0 || l.Shadow || w.model.SizeOf(b).Capacity == model.Unlimited {
+	if !w.showsLock(b) {
 		want = model.Lock{}
 	}
 	if end.Before(want.AtLeast) || got > 0 && end.After(want.AtMost) {
@@ -131,6 +138,7 @@ func (w *world) comparePrevious(keys model.Keys) {
 			continue
 		}
 		b := w.model.Lookup(l, keys)
+		w.precision.amounts.add(b.Unknown)
 		if toppedUp := w.model.ToppedUpBefore(b); got.Key != b.Key || got.ToppedUp != float64(toppedUp) || !b.Unknown && !isNear(got.Used, b.Previous, 0) {
 			w.failf("in the previous window, %s/%s has used %v, topped up by %v\nmodel: %s/%s has used %.2f, topped up by %d",
 				l.Name, got.Key, got.Used, got.ToppedUp, l.Name, b.Key, inTokens(b.Previous), toppedUp)

@@ -60,7 +60,7 @@ func (w *world) inJSON(v any) string {
 func (w *world) comparePrediction(got api.Bucket, c call) {
 	l := c.limits[0]
 	c.Reserve, c.Amounts = l.InFlight, map[string]int64{model.Cost: 1}
-	want := w.model.Judge(c.Request)
+	want := w.model.Predict(c.Request)
 	outcome := model.Allowed
 	for _, o := range []model.Outcome{model.RateLimited, model.Blocked} {
 		if string(got.Next.Reason) == o.String() {
@@ -70,11 +70,8 @@ func (w *world) comparePrediction(got api.Bucket, c call) {
 	if want.Follow(outcome); outcome != want.Outcome || got.Next.Allowed != (outcome == model.Allowed) || got.Blocked != (outcome == model.Blocked) {
 		w.failf("the view of %s/%s predicts %+v, want %v\n%s", got.Limit, got.Key, *got.Next, want.Outcome, explain(&want))
 	}
-	// A real denial may start a lockout, which the prediction does not include.
-	if wait := time.Duration(got.Next.RetryAfterMS) * time.Millisecond; outcome == model.RateLimited && got.Next.RetryAfterMS < math.MaxInt32 {
-		if least, most := w.model.RetryAfter(want); wait <= 0 || wait-time.Second > most || l.Lockout == 0 && wait+time.Second < least {
-			w.failf("the view of %s/%s says to retry after %v, want %v to %v\n%s", got.Limit, got.Key, wait, least, most, explain(&want))
-		}
+	if outcome == model.RateLimited {
+		w.compareWait("the view", time.Duration(got.Next.RetryAfterMS)*time.Millisecond, w.model.PredictedWait(want), &want)
 	}
 }
 

@@ -97,11 +97,11 @@ func (w *world) topUpOnBothSides(g *generator, sides []int) {
 }
 
 // changeInPartition changes or erases an account. The sides then refill and forgive by different numbers, so the customer's buckets
-// that refill are not predicted any more.
+// that refill are not predicted until it has healed.
 func (w *world) changeInPartition(g *generator, c model.Customer) {
 	for _, b := range w.model.Buckets() {
 		if l := w.model.Config.Limit(b.Limit); l.UsesRefillClock() && b.Used+b.Margin > 0 && slices.Contains(l.Key, c.Name) {
-			b.Unknown = true
+			w.model.Forget(b, model.PartitionedAccount)
 		}
 	}
 	// What one side counts after the partition has begun survives an erasure on the other, and an expiry counts.

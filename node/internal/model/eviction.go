@@ -1,0 +1,96 @@
+package model
+
+// At max_buckets, a node may evict a bucket with at most one token used, and serves a key without a bucket from an overflow bucket.
+// Which keys that affects depends on a random hash. So the model asks Holds which of the permitted choices the node has made, and computes
+// all amounts itself. Histories have so few keys that each has an overflow bucket to itself.
+
+// Crowded reports whether a limit has ever had requests for more keys than max_buckets.
+func (m *Model) Crowded(l Limit) bool {
+	if m.crowded[l.Name] || l.MaxBuckets == 0 {
+		return m.crowded[l.Name]
+	}
+	n := 0
+	for id, a := range m.aside {
+		if id.Limit == l.Name && a.requested && l.shows(id.place, m.Now) {
+			n++
+		}
+	}
+	for id, b := range m.buckets {
+		if id.Limit == l.Name && b.requested {
+			n++
+		}
+	}
+	m.crowded[l.Name] = n > l.MaxBuckets
+	return m.crowded[l.Name]
+}
+
+// MayBeFull reports whether a limit may have no room for another bucket.
+func (m *Model) MayBeFull(l Limit) bool { return l.MaxBuckets > 0 && m.Crowded(l) }
+
+// mayBeAbsent reports whether a node is permitted to have no bucket for a key after a request for it.
+func (m *Model) mayBeAbsent(b *Bucket) bool {
+	return !b.Overflow && m.MayBeFull(*m.Config.Limit(b.Limit)) && !m.hasAccount(b) && (b.Unknown || b.Used <= Token+b.Margin)
+}
+
+func (m *Model) overflowOf(b *Bucket) *Bucket {
+	id := b.BucketID
+	if id.Overflow = true; m.buckets[id] == nil {
+		m.buckets[id] = &Bucket{BucketID: id, Keys: b.Keys}
+	}
+	return m.buckets[id]
+}
+
+// servedBy returns the bucket that has served a take or a charge of b's key: b, or its overflow bucket.
+func (m *Model) servedBy(b *Bucket) *Bucket {
+	b.requested = true
+	m.FollowEvictions()
+	switch {
+	case !m.mayBeAbsent(b):
+	case m.Holds == nil:
+		m.Forget(b, Eviction)
+	case b.Unknown:
+		m.Forget(m.overflowOf(b), Eviction)
+	case !m.Holds(b):
+		m.Tally.Reached[OverflowUsed]++
+		return m.overflowOf(b)
+	}
+	return b
+}
+
+// FollowEvictions clears the buckets that the node was permitted to evict, and has evicted.
+func (m *Model) FollowEvictions() {
+	for _, b := range m.buckets {
+		switch {
+		case b.Used+b.Margin == 0 || !m.mayBeAbsent(b):
+		case m.Holds == nil:
+			m.Forget(b, Eviction)
+		case !m.Holds(b) && m.Tolerates(Eviction):
+			b.Used, b.Margin, b.evicted = 0, 0, true
+		}
+	}
+}
+
+// MayHaveEvicted records that the takes of one request have evicted buckets, so Holds does not tell what each of them has found.
+func (m *Model) MayHaveEvicted(requests []Request) {
+	for _, v := range m.Predict(requests...).Verdicts {
+		m.buckets[v.Bucket.BucketID].requested = true
+	}
+	for _, b := range m.Buckets() {
+		if m.mayBeAbsent(b) {
+			b.evicted = true
+			m.Forget(b, Eviction)
+		}
+	}
+}
+
+// MayUndoEvictions records that a node has read a snapshot or a backup, which may have the token that an eviction has forgotten.
+func (m *Model) MayUndoEvictions() {
+	for _, b := range m.buckets {
+		if b.Overflow && b.Rate > 0 {
+			m.Forget(b, SizedOverflow)
+		}
+		if b.evicted {
+			m.Forget(b, Eviction)
+		}
+	}
+}

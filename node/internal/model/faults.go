@@ -1,0 +1,16 @@
+package model
+
+// Open faults of the product. Delete each with its fix, and this file with the last.
+const (
+	EvictedReset   Limitation = "EvictedReset"   // an eviction forgets a reset
+	ShorterLockout Limitation = "ShorterLockout" // an unrelated edit shortens running lockouts
+	RefillPause    Limitation = "RefillPause"    // refill pauses after a short window is replaced
+	SkippedReset   Limitation = "SkippedReset"   // a restart skips a reset of a short window
+	Rejoin         Limitation = "Rejoin"         // a restarted node's first takes count in the short window before
+	FutileWait     Limitation = "FutileWait"     // Retry-After names the next window although the cost needs a top-up of this one
+	SharedStart    Limitation = "SharedStart"    // a revert loses what a shorter window with the same start has counted
+	SizedOverflow  Limitation = "SizedOverflow"  // a restart loses the overflow buckets of a limit that callers size
+	ForeignErasure Limitation = "ForeignErasure" // an erasure discards later usage from another cluster's backup
+)
+
+var faults = []Limitation{EvictedReset, ShorterLockout, RefillPause, SkippedReset, Rejoin, FutileWait, SharedStart, SizedOverflow, ForeignErasure}

@@ -1,0 +1,92 @@
+package model
+
+import "slices"
+
+// Limitation is a reason for which the model accepts more than one result.
+type Limitation string
+
+// The limitations, and what the model tolerates because of each.
+const (
+	RefillTicks        Limitation = "RefillTicks"        // a partly refilled bucket has a margin
+	WholeSeconds       Limitation = "WholeSeconds"       // the end of a lockout has a margin
+	Downtime           Limitation = "Downtime"           // each restart of all nodes widens both margins
+	RetrySpread        Limitation = "RetrySpread"        // Retry-After has a random part
+	RefundDelay        Limitation = "RefundDelay"        // a refund may come before or after the end of a short window
+	OldGrant           Limitation = "OldGrant"           // the id of an old top-up is not sent again
+	ShadowVerdict      Limitation = "ShadowVerdict"      // no response tells whether an unsure shadow limit has counted
+	ShadowDebt         Limitation = "ShadowDebt"         // a debt from an edit or a burst is dropped at any time
+	Eviction           Limitation = "Eviction"           // see eviction.go
+	LockRoom           Limitation = "LockRoom"           // a denial at max_buckets may start no lockout
+	StepRoom           Limitation = "StepRoom"           // earlier lockouts may be forgotten at max_buckets
+	EvictedCredit      Limitation = "EvictedCredit"      // a stored copy may lack the credit that emptied an evicted bucket
+	Burst              Limitation = "Burst"              // simultaneous requests have no order
+	ConcurrentCredits  Limitation = "ConcurrentCredits"  // simultaneous credits near the capacity add up or count once
+	CrashLoss          Limitation = "CrashLoss"          // the last take before a crash may be lost, with its lockout
+	OpenPartition      Limitation = "OpenPartition"      // other sides may have refilled a bucket, too
+	ShortWindow        Limitation = "ShortWindow"        // a short window may end once too few or too many times while a node is away
+	PartitionedAccount Limitation = "PartitionedAccount" // the sides refill and forgive by different sizes
+	EditByRestart      Limitation = "EditByRestart"      // either rate may apply during the restart
+	EditedBucket       Limitation = "EditedBucket"       // a token bucket that returns with another size or clock may have refilled
+	EditedLock         Limitation = "EditedLock"         // a lockout and its steps may or may not follow usage to another definition
+	Lapsed             Limitation = "Lapsed"             // usage that need not be kept any more may still return
+	AsideSettled       Limitation = "AsideSettled"       // one node's backup may lack a settlement of usage that is set aside
+	RekeyedErasure     Limitation = "RekeyedErasure"     // an erasure may cover a bucket that an edit gives to the customer
+	RekeyedPart        Limitation = "RekeyedPart"        // such a customer is not erased
+	RestoreFull        Limitation = "RestoreFull"        // a restore may drop buckets beyond max_buckets
+	LostDeferred       Limitation = "LostDeferred"       // a restore may skip the refund for a missing limit
+)
+
+// Citation is text on a page, whose path is relative to the manual.
+type Citation struct{ Page, Text string }
+
+const (
+	limitationsPage = "reference/guarantees-and-limitations.md"
+	limitsPage      = "guides/limits-and-quotas.md"
+	plansPage       = "guides/plans-and-blocks.md"
+	clusterPage     = "operations/cluster.md"
+	storagePage     = "operations/storage.md"
+	designPage      = "../../../node/DESIGN.md" // the manual refers to it for rare cases
+)
+
+// Citations says where users are told of each limitation. Behavior that is not documented is a fault, and gets no entry.
+var Citations = map[Limitation]Citation{
+	RefillTicks:        {limitationsPage, "Refill advances in ticks, so it can be up to 250 ms early or late."},
+	WholeSeconds:       {limitationsPage, "Lockouts, blocks and overrides end within about a second of their time."},
+	Downtime:           {limitationsPage, "about a second of the downtime does not count as refill"},
+	RetrySpread:        {limitsPage, "`Retry-After` adds up to 30 seconds"},
+	RefundDelay:        {"reference/http-api.md", "The estimate is refunded within 2 s after `ttl`."},
+	OldGrant:           {plansPage, "across partitions, and for at least 7 days"},
+	ShadowVerdict:      {limitsPage, "counts only the requests that it would have allowed"},
+	ShadowDebt:         {limitsPage, "and records no debt"},
+	Eviction:           {limitationsPage, "so that key gains up to one token. If no bucket qualifies, new keys share 4,096 overflow buckets."},
+	LockRoom:           {limitsPage, "At most `max_buckets` keys of a limit can be locked at a time"},
+	StepRoom:           {"guides/protect-a-login.md", "Beyond that, some keys return to the first step."},
+	EvictedCredit:      {designPage, "A crash near `max_buckets` can undo a credit."},
+	Burst:              {limitationsPage, "Between gossip rounds, each node decides alone."},
+	ConcurrentCredits:  {designPage, "counts once even if several nodes receive it"},
+	CrashLoss:          {limitationsPage, "A crash [loses recent usage]"},
+	OpenPartition:      {"concepts.md", "Each side refills at the full rate."},
+	ShortWindow:        {limitsPage, "behaves like a token bucket in a partition"},
+	PartitionedAccount: {plansPage, "A partitioned node accepts changes too."},
+	EditByRestart:      {limitationsPage, "refills the downtime at the new rate"},
+	EditedBucket:       {limitationsPage, "can give each key one additional capacity, once"},
+	EditedLock:         {limitsPage, "Some [config changes](../operations/cluster.md#changes-that-affect-customer-data) end it."},
+	Lapsed:             {clusterPage, "Usage is *set aside* for 30 days"},
+	AsideSettled:       {clusterPage, "Set-aside usage stays on the nodes that had it at the edit."},
+	RekeyedErasure:     {designPage, "A bucket records only when it was last used."},
+	RekeyedPart:        {designPage, "A reservation of a limit whose `key` has been edited since is not erased."},
+	RestoreFull:        {storagePage, "exits with code 1 if the node [dropped data]"},
+	LostDeferred:       {designPage, "A reservation that was open during the backup and ended long ago keeps its estimate as usage."},
+}
+
+// Tolerates counts the use of a tolerance, and reports true unless it is in m.Without.
+func (m *Model) Tolerates(l Limitation) bool {
+	if _, cited := Citations[l]; !cited && !slices.Contains(faults, l) {
+		panic("no citation for the tolerance " + l)
+	}
+	m.Tally.Tolerated[l]++
+	return !slices.Contains(m.Without, l)
+}
+
+// Forget makes a bucket Unknown because of a limitation, until Resume.
+func (m *Model) Forget(b *Bucket, why Limitation) { b.Unknown = b.Unknown || m.Tolerates(why) }

@@ -1,0 +1,45 @@
+package model
+
+// Feature is a situation that histories must reach often enough for the comparison to say something about it.
+type Feature string
+
+// The features.
+const (
+	OverflowUsed       Feature = "an overflow bucket serves a key"
+	OverrideEndsAbove  Feature = "an override ends with usage above the next capacity"
+	OverrideEndsLocked Feature = "an override ends during a lockout"
+	SweepAfterReset    Feature = "a reset bucket with an open reservation idles at max_buckets"
+	EditDuringLockout  Feature = "the config is edited during a lockout"
+	LockoutShortened   Feature = "a lockout outlasts its edited setting"
+	WindowShortened    Feature = "a short window with usage is shortened"
+	WindowEdited       Feature = "a quota with usage gets another window"
+	ShortWindowStopped Feature = "all nodes stop with usage in a short window"
+)
+
+// Tally counts what has happened in a history. Copies of a Model share it.
+type Tally struct {
+	Reached   map[Feature]int
+	Tolerated map[Limitation]int
+}
+
+// NewTally returns an empty Tally.
+func NewTally() Tally { return Tally{map[Feature]int{}, map[Limitation]int{}} }
+
+func (m *Model) reach(f Feature, reached bool) {
+	if reached {
+		m.Tally.Reached[f]++
+	}
+}
+
+// tallyEdit counts the features of a reload that is about to happen.
+func (m *Model) tallyEdit(cfg Config) {
+	for _, b := range m.buckets {
+		was, l, locked := m.Config.Limit(b.Limit), cfg.Limit(b.Limit), m.locks[b.BucketID].AtLeast.Sub(m.Now)
+		if m.reach(EditDuringLockout, locked > 0); l == nil {
+			continue
+		}
+		m.reach(LockoutShortened, l.Lockout > 0 && l.longestLockout() < min(locked, was.longestLockout()))
+		m.reach(WindowShortened, b.Used > 0 && was.Carries() && l.Carries() && l.Length() < was.Length())
+		m.reach(WindowEdited, b.Used > 0 && !was.UsesRefillClock() && !l.UsesRefillClock() && l.Window != was.Window)
+	}
+}

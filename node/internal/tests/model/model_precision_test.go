@@ -1,0 +1,107 @@
+package model_test
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+// maxVaguePercent bounds the shares of unsure decisions, and of usage checks that ignore the amount.
+const maxVaguePercent = 5
+
+// leastReached is how often the default histories must reach each feature.
+var leastReached = map[model.Feature]int{
+	model.OverflowUsed:       15,
+	model.OverrideEndsAbove:  15,
+	model.OverrideEndsLocked: 10,
+	model.SweepAfterReset:    10,
+	model.EditDuringLockout:  30,
+	model.LockoutShortened:   10,
+	model.WindowEdited:       20,
+	model.ShortWindowStopped: 15,
+}
+
+// share counts comparisons, and those among them in which the model had no definite answer.
+type share struct{ vague, all int }
+
+func (s *share) add(vague bool) {
+	if s.all++; vague {
+		s.vague++
+	}
+}
+
+func (s share) plus(o share) share { return share{s.vague + o.vague, s.all + o.all} }
+
+func (s share) exceeds(percent int) bool { return s.all == 0 || s.vague*100 > s.all*percent }
+
+func (s share) String() string {
+	return fmt.Sprintf("%d of %d (%.1f%%)", s.vague, s.all, 100*float64(s.vague)/float64(max(1, s.all)))
+}
+
+type precision struct{ verdicts, amounts, quotaWaits share }
+
+// summary adds up the histories that have passed.
+type summary struct {
+	mu sync.Mutex // guards all fields while histories run
+	model.Tally
+	precision
+	histories int
+}
+
+func (s *summary) add(w *world) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.histories++
+	s.precision = precision{s.verdicts.plus(w.precision.verdicts), s.amounts.plus(w.precision.amounts), s.quotaWaits.plus(w.precision.quotaWaits)}
+	for f, n := range w.model.Tally.Reached {
+		s.Reached[f] += n
+	}
+	for l, n := range w.model.Tally.Tolerated {
+		s.Tolerated[l] += n
+	}
+}
+
+func (s *summary) String() string {
+	text := fmt.Sprintf("%d histories\ndecisions with an unsure verdict: %v\nusage checks that ignore the amount: %v\nwaits for a quota that lack a bound: %v\n",
+		s.histories, s.verdicts, s.amounts, s.quotaWaits)
+	for _, f := range slices.Sorted(maps.Keys(leastReached)) {
+		text += fmt.Sprintf("%s: %d\n", f, s.Reached[f])
+	}
+	return fmt.Sprint(text, "tolerances: ", s.Tolerated)
+}
+
+func (s *summary) check(t *testing.T) {
+	if s.verdicts.exceeds(maxVaguePercent) {
+		t.Errorf("%v decisions have an unsure verdict, want at most %d%%", s.verdicts, maxVaguePercent)
+	}
+	if s.amounts.exceeds(maxVaguePercent) {
+		t.Errorf("%v usage checks ignore the amount, want at most %d%%", s.amounts, maxVaguePercent)
+	}
+	if s.quotaWaits.exceeds(0) {
+		t.Errorf("%v waits for a quota lack a bound, want none", s.quotaWaits)
+	}
+	for f, least := range leastReached {
+		if s.Reached[f] < least {
+			t.Errorf("%s only %d times, want at least %d", f, s.Reached[f], least)
+		}
+	}
+}
+
+func TestTolerancesCiteTheManual(t *testing.T) {
+	for name, c := range model.Citations {
+		page, err := os.ReadFile(filepath.Join(nodeDir, "../cmd/openclaw-edge/docs", c.Page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.Text == "" || !strings.Contains(strings.Join(strings.Fields(string(page)), " "), c.Text) {
+			t.Errorf("%s does not say %q: remove the tolerance %s, or update its citation", c.Page, c.Text, name)
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package model_test
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/model"
+)
+
+// scenarios are sequences that random steps rarely produce. Each history ends with two of them.
+var scenarios = []operation{outliveOverride, outliveOverrideLocked, resetAtMaxBuckets, editDuringLockout, editWindow}
+
+// scenario is a limit that was added for one scenario, and a new customer of it.
+type scenario struct {
+	*world
+	g    *generator
+	name string // of both
+}
+
+// newScenario adds a limit with a capacity of 5. It has one of the windows, of which "" stands for a refill rate.
+func (w *world) newScenario(g *generator, l model.Limit, windows ...string) scenario {
+	s, cfg := scenario{w, g, fmt.Sprintf("s%c%c", 'a'+w.version/26, 'a'+w.version%26)}, w.model.Config.Clone()
+	l.Name, l.Key, l.Capacity = s.name, []string{"org"}, 5
+	if l.Window = pick(g, windows...); l.Window == "" {
+		l.Rate = pick(g, perMinute(2), fivePer15m, threePer7m)
+	}
+	cfg.Limits = append(cfg.Limits, l)
+	w.deliver(g, cfg)
+	w.betweenOperations()
+	return s
+}
+
+func (s scenario) call(cost int64) call {
+	return call{limits: s.model.Config.Resolve(s.name),
+		Request: model.Request{Target: s.name, Keys: model.Keys{"org": s.name}, Amounts: map[string]int64{model.Cost: cost}}}
+}
+
+func (s scenario) take(costs ...int64) {
+	for _, cost := range costs {
+		s.decide(s.httpTake(s.call(cost)), s.call(cost).Request)
+	}
+	s.settleDown()
+}
+
+// pause reads nothing, because a read may bring a bucket up to date and so hide a fault.
+func (s scenario) pause(d time.Duration) {
+	s.logf("wait %v", d)
+	s.sleep(d)
+	s.settleDown()
+}
+
+func (s scenario) edit(change func(*model.Config, *model.Limit)) {
+	cfg := s.model.Config.Clone()
+	change(&cfg, cfg.Limit(s.name))
+	s.deliver(s.g, cfg)
+	s.betweenOperations()
+}
+
+func (s scenario) setWindow(window string) {
+	s.edit(func(_ *model.Config, l *model.Limit) { l.Window = window })
+}
+
+func (s scenario) exhaustOverride() {
+	const lasts = 5 * time.Second
+	s.change(model.Customer{Name: "org", Value: s.name}, model.Change{Overrides: map[string]model.Size{s.name: {Capacity: 40}}, OverridesFor: lasts})
+	s.take(38, pick[int64](s.g, 3, 5, 9))
+	s.pause(lasts)
+}
+
+func outliveOverride(w *world, g *generator) {
+	s := w.newScenario(g, model.Limit{}, "", "", "45s", "hour", "lifetime")
+	s.exhaustOverride()
+	pick(g, nothing, nothing, restartNode)(w, g)
+	s.take(1)
+	w.audit()
+}
+
+func outliveOverrideLocked(w *world, g *generator) {
+	s := w.newScenario(g, model.Limit{Lockout: time.Minute}, "", "", "", "hour")
+	s.exhaustOverride()
+	w.audit()
+	s.take(1)
+}
+
+// resetAtMaxBuckets leaves a reset bucket idle until a sweep could evict it. The settlement must not refund what is taken afterwards.
+func resetAtMaxBuckets(w *world, g *generator) {
+	s := w.newScenario(g, model.Limit{MaxBuckets: 1}, "", "hour", "month", "lifetime")
+	c := s.call(4)
+	c.Reserve = true
+	got := w.decodeTake(w.send("POST", c.url("reserve", "ttl=20m"), ""))
+	w.model.Reserve(got.id, c.Request, w.decide(got, c.Request), 20*time.Minute)
+	w.nameReservation(got.id)
+	w.settleDown()
+	c.Amounts = nil
+	w.reset(g, c)
+	w.model.Reset(c.Request)
+	s.pause(25 * time.Second)
+	w.model.Tally.Reached[model.SweepAfterReset]++
+	s.take(3)
+	w.decodeOK(w.send("POST", "/v1/settle/"+got.id+"?used=0", ""), new(any))
+	w.model.Settle(slices.IndexFunc(w.model.Reservations, func(r model.Reservation) bool { return r.ID == got.id }), nil)
+	w.settleDown()
+	w.audit()
+}
+
+// editDuringLockout shortens the setting of a running lockout, and changes other limits with it or afterwards.
+func editDuringLockout(w *world, g *generator) {
+	other := w.newScenario(g, model.Limit{}, "")
+	s := w.newScenario(g, model.Limit{Lockout: time.Hour}, "", "", "day")
+	s.take(5, 1)
+	for range 2 {
+		s.edit(func(c *model.Config, l *model.Limit) { l.Lockout, c.Limit(other.name).Rate = time.Minute, g.rate() })
+		s.take(1)
+	}
+	pick(g, nothing, restartNode, crossMinute)(w, g)
+	w.settleDown()
+	w.audit()
+}
+
+// editWindow switches back and forth between two windows that may begin at the same moment, or 30 seconds apart.
+func editWindow(w *world, g *generator) {
+	windows := pick(g, []string{"minute", "hour"}, []string{"hour", "minute"})
+	s := w.newScenario(g, model.Limit{}, windows[0])
+	for i := range 3 {
+		s.take(2)
+		s.setWindow(windows[(i+1)%2])
+		s.take(1)
+		s.pause(pick(g, 0, 30*time.Second))
+		w.audit()
+	}
+}
