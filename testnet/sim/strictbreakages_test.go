@@ -84,16 +84,21 @@ var strictBreakages = []breakage{
 		file: "node/refill/authority.go", from: "	both.union(&a.nonVoters)\n", to: ""},
 }
 
-// Without OPENCLAW_LONG, this only checks that the breakages still match the source.
+func TestStrictBreakagesAreUpToDate(t *testing.T) {
+	for _, b := range strictBreakages {
+		overlay(t, "../..", b)
+	}
+}
+
 func TestStrictBreakagesAreCaught(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	must(t, err)
+	if !seeds.Long() {
+		t.Skip("compiles the simulation for each breakage; set OPENCLAW_LONG=1")
+	}
 	for _, b := range strictBreakages {
 		t.Run(b.name, func(t *testing.T) {
 			replaced := overlay(t, root, b)
-			if !seeds.Long() {
-				return
-			}
 			pkg := "./testnet/sim"
 			if strings.HasPrefix(b.name, "no fence") {
 				pkg = "./node/internal/strict"

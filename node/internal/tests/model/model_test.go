@@ -25,6 +25,7 @@ package model_test
 //	model_{http,redis,envoy,go}_test.go  the encodings of the front ends
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -71,6 +72,9 @@ func checkModel(t *testing.T, nodes, count int, all *summary) {
 	}
 	var failures atomic.Int32
 	seeds.Run(t, count, func(t *testing.T, seed uint64) {
+		if failures.Load() > 0 && flag.Lookup("test.failfast").Value.String() == "true" { // the flag does not stop parallel subtests
+			t.Skip("another seed has failed")
+		}
 		h := newHistory(seed, nodes)
 		w, report := h.play(t)
 		if report == "" {
