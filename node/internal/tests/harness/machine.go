@@ -111,14 +111,21 @@ func Partition(net *memnet.Network, cut bool, one *Machine, others ...*Machine) 
 // Launch starts a node without waiting until it is ready.
 func (m *Machine) Launch() {
 	m.T.Helper()
+	if err := m.TryLaunch(); err != nil {
+		m.T.Fatal(err)
+	}
+}
+
+// TryLaunch is like Launch, but returns an error instead of failing the test.
+func (m *Machine) TryLaunch() error {
 	transport, err := m.Net.Listen(m.Addr)
 	if err != nil {
-		m.T.Fatal(err)
+		return err
 	}
 	m.Config.Transport = transport
 	n, err := node.New(m.Config)
 	if err != nil {
-		m.T.Fatal(err)
+		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -129,6 +136,7 @@ func (m *Machine) Launch() {
 			m.T.Errorf("%s: %v", m.Config.Node, err)
 		}
 	}
+	return nil
 }
 
 // Start starts a node, and waits until it is ready.
@@ -165,10 +173,7 @@ func Kill(ms ...*Machine) {
 	}
 	disks := make([]string, len(ms))
 	for i, m := range ms {
-		disks[i] = nodetest.Disk(m.T)
-		if err := os.CopyFS(disks[i], os.DirFS(m.Config.DataDir)); err != nil {
-			m.T.Fatal(err)
-		}
+		disks[i] = m.copyDisk()
 	}
 	links(ms[0].Net.Cut)
 	for i, m := range ms {
@@ -176,6 +181,23 @@ func Kill(ms ...*Machine) {
 		m.Config.DataDir = disks[i]
 	}
 	links(ms[0].Net.Heal)
+}
+
+// Crash is like Kill, but takes no time, so the next node can start before any peer notices. The old one ends in the background.
+func (m *Machine) Crash() {
+	synctest.Wait()
+	m.Config.DataDir = m.copyDisk()
+	_ = m.Config.Transport.Shutdown()
+	end := m.End
+	go func() { _ = end() }()
+}
+
+func (m *Machine) copyDisk() string {
+	dir := nodetest.Disk(m.T)
+	if err := os.CopyFS(dir, os.DirFS(m.Config.DataDir)); err != nil {
+		m.T.Fatal(err)
+	}
+	return dir
 }
 
 // Level returns the tokens in a bucket.

@@ -5,51 +5,42 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
-	"sync"
+	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
-	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
-// cluster is the product under test: real nodes on an in-memory network, in virtual time.
+// cluster is the product under test. Its methods return errors, so that a history that fails in them is reported and shrunk.
 type cluster struct {
-	network  *memnet.Network
 	members  []*member
 	config   config.Config
-	isolated *member        // cut off from the others, or nil
-	running  sync.WaitGroup // all goroutines, including those of crashed nodes
+	isolated *member // cut off from the others, or nil
 }
 
-// member is one machine, and the node that runs on it.
+// member is a machine, and the clients of its node. Its Node is nil while none runs.
 type member struct {
-	name, addr, dir string
-
-	*node.Node
-	fronts    *harness.Server
-	redis     *redisConn
-	token     string // the operator's
-	transport memberlist.NodeAwareTransport
-	cancel    context.CancelFunc
-	ended     chan error
+	*harness.Operator
+	bearer     string // the operator's Authorization header
+	redis      *redisConn
+	closeRedis context.CancelFunc
 }
 
 var noLog = slog.New(slog.DiscardHandler)
 
-func newCluster(nodes int, dir string) *cluster {
-	c := &cluster{network: memnet.New(1)}
-	for i := 1; i <= nodes; i++ {
-		name := fmt.Sprint("n", i)
-		c.members = append(c.members, &member{name: name, addr: fmt.Sprintf("10.0.0.%d:7946", i), dir: filepath.Join(dir, name)})
+func newCluster(t *testing.T, net *memnet.Network, nodes int) *cluster {
+	c := &cluster{}
+	for i := range nodes {
+		m := harness.NewMachine(t, net, i, nodetest.Disk(t))
+		m.Config.Node, m.Config.Tick, m.Config.Insecure, m.Config.Logger = fmt.Sprint("n", i+1), config.Default().Tick, true, noLog
+		m.Config.Redis = "127.0.0.1:6379" // not bound: a loopback address means that clients need no token
+		c.members = append(c.members, &member{Operator: harness.NewOperator(m)})
 	}
 	return c
 }
@@ -67,7 +58,7 @@ func (c *cluster) configure(yaml string) (err error) {
 	}
 	for _, m := range c.members {
 		if m.Node != nil {
-			m.fronts.Envoy.Replace(c.config.Envoy) // without a file, because a file watcher would stop virtual time
+			m.Server().Envoy.Replace(c.config.Envoy) // without a file, because a file watcher would stop virtual time
 			err = errors.Join(err, m.Replace(c.config.Limits, c.config.LimitsVersion))
 		}
 	}
@@ -88,7 +79,7 @@ func (c *cluster) start(members ...*member) error {
 		var join []string
 		for _, other := range c.members {
 			if other != m {
-				join = append(join, other.addr)
+				join = append(join, other.Addr)
 			}
 		}
 		if err := c.launch(m, join); err != nil {
@@ -119,15 +110,15 @@ func (c *cluster) isolate(m *member) {
 	c.isolated = m
 	for _, other := range c.members {
 		if other != m {
-			c.network.Cut(m.addr, other.addr)
+			m.Net.Cut(m.Addr, other.Addr)
 		}
 	}
 }
 
 // heal ends a partition, and waits until the cluster is ready.
 func (c *cluster) heal() error {
+	c.isolated.Net.HealAll()
 	c.isolated = nil
-	c.network.HealAll()
 	return c.awaitReady()
 }
 
@@ -141,33 +132,17 @@ func (c *cluster) reachableFrom(m *member) (n int) {
 	return n
 }
 
-func (c *cluster) launch(m *member, join []string) (err error) {
-	if m.transport, err = c.network.Listen(m.addr); err != nil {
+func (c *cluster) launch(m *member, join []string) error {
+	m.Config.Limits, m.Config.LimitsVersion, m.Config.Envoy, m.Config.Join = c.config.Limits, c.config.LimitsVersion, c.config.Envoy, join
+	if err := m.TryLaunch(); err != nil {
 		return err
 	}
-	cfg := c.config
-	cfg.Node, cfg.Gossip, cfg.Join, cfg.Transport, cfg.DataDir = m.name, m.addr, join, m.transport, m.dir
-	cfg.NoListen, cfg.Insecure, cfg.Logger = true, true, noLog
-	cfg.Redis = "127.0.0.1:6379" // not bound: a loopback address means that clients need no token
-	n, err := node.New(cfg)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	m.Node, m.cancel, m.ended = n, cancel, ended
-	c.running.Go(func() { ended <- n.Run(ctx) })
 	synctest.Wait()
-	fronts, err := harness.NewServer(n)
-	if err != nil {
-		return err
-	}
+	ctx, cancel := context.WithCancel(context.Background())
 	listener, conn := newRedisPipe()
-	m.fronts, m.redis = fronts, conn
-	c.running.Go(func() { fronts.ServeRedis(ctx, listener) })
-	token, err := os.ReadFile(filepath.Join(m.dir, "operator.token"))
-	m.token = strings.TrimSpace(string(token))
-	return err
+	go m.Server().ServeRedis(ctx, listener)
+	m.redis, m.closeRedis, m.bearer = conn, cancel, fixture.OperatorBearer(m.T, &m.Config)
+	return nil
 }
 
 // stop shuts a node down cleanly.
@@ -175,27 +150,17 @@ func (m *member) stop() error {
 	if m.Node == nil {
 		return nil
 	}
-	m.Node = nil
-	m.cancel()
-	return <-m.ended
+	m.disconnect()
+	return m.End()
 }
 
-// crash is kill -9: the node sends nothing more, and the next start finds the data directory as it is now.
-func (m *member) crash() error {
-	synctest.Wait()
-	old := m.dir
-	m.dir += "+"
-	err := os.CopyFS(m.dir, os.DirFS(old))
-	m.transport.Shutdown()
+func (m *member) disconnect() {
+	m.closeRedis()
 	m.Node = nil
-	m.cancel()
-	return err
 }
 
 func (c *cluster) close() {
 	for _, m := range c.members {
 		m.stop()
 	}
-	c.running.Wait()
-	time.Sleep(5 * time.Minute) // memberlist's last goroutines end
 }

@@ -82,7 +82,8 @@ func (w *world) awaitSnapshot() {
 
 func (w *world) crashAndRestart() {
 	w.logf("crash and restart")
-	w.check(w.node().crash())
+	w.node().Crash()
+	w.node().disconnect()
 	if len(w.cluster.members) > 1 {
 		w.model.Crash()
 	}

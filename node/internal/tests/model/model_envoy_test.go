@@ -129,7 +129,7 @@ func (w *world) shouldRateLimit(request *ratelimitv3.RateLimitRequest) *ratelimi
 	w.check(err)
 	received := new(ratelimitv3.RateLimitRequest)
 	w.check(envoy.Codec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, received))
-	sent, err := w.node().fronts.Envoy.ShouldRateLimit(context.Background(), received)
+	sent, err := w.node().Server().Envoy.ShouldRateLimit(context.Background(), received)
 	w.check(err)
 	buffers, err := envoy.Codec().Marshal(sent)
 	w.check(err)

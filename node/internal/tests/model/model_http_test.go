@@ -27,7 +27,7 @@ func newRequest(method, path, body string) *http.Request {
 
 func (w *world) serve(r *http.Request) *httptest.ResponseRecorder {
 	rec := httptest.NewRecorder()
-	w.node().fronts.ServeHTTP(rec, r)
+	w.node().Server().ServeHTTP(rec, r)
 	return rec
 }
 
@@ -38,7 +38,7 @@ func (w *world) send(method, path, body string) *httptest.ResponseRecorder {
 }
 
 func (w *world) serveAsOperator(r *http.Request) *httptest.ResponseRecorder {
-	r.Header.Set("Authorization", "Bearer "+w.node().token)
+	r.Header.Set("Authorization", w.node().bearer)
 	return w.serve(r)
 }
 

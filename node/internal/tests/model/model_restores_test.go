@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/memnet"
 )
 
 // backup is a backup file, and the model's state when it was made.
@@ -52,7 +54,7 @@ func restoreIntoEmptyCluster(w *world, g *generator) {
 		w.compareCounts()
 		w.check(m.stop())
 		w.model.ResetCounts(i)
-		m.dir += "+"
+		m.Config.DataDir = nodetest.Disk(m.T)
 	}
 	w.model.StopAll()
 	w.check(w.cluster.found())
@@ -95,11 +97,10 @@ func restoreOtherCluster(w *world, g *generator) {
 // backUpOtherCluster runs a cluster with the same name and config for a while, and returns an earlier and a later backup of it.
 func (w *world) backUpOtherCluster(g *generator, c call) (backups []backup) {
 	w.logf("start another cluster")
-	other := &world{cluster: newCluster(1, fmt.Sprint(w.node().dir, "-other", len(w.history))), model: model.New(w.model.Config, time.Now())}
+	other := &world{cluster: newCluster(w.node().T, memnet.New(1), 1), model: model.New(w.model.Config, time.Now())}
 	other.cluster.config = w.cluster.config
 	defer func() {
-		other.node().stop()
-		other.cluster.running.Wait()
+		other.cluster.close()
 		for _, line := range other.history {
 			w.history = append(w.history, "    other: "+line)
 		}

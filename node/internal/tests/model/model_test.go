@@ -39,7 +39,8 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/model"
-	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
@@ -126,9 +127,9 @@ func newHistory(seed uint64, nodes int) history {
 
 // play reports "" if product and model agree. Otherwise it reports the config, the operations and the first difference.
 func (h history) play(t *testing.T) (w *world, report string) {
-	synctest.Test(t, func(t *testing.T) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		time.Sleep(time.Until(h.start))
-		w = &world{cluster: newCluster(h.nodes, nodetest.Disk(t)), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers,
+		w = &world{cluster: newCluster(t, net, h.nodes), model: model.New(h.config, time.Now()), version: 1, callers: h.generator.callers,
 			balances: map[balanceID]balance{}}
 		if h.nodes == 1 {
 			w.model.Holds = w.holds
@@ -228,7 +229,7 @@ func (w *world) check(err error) {
 func (w *world) node() *member { return w.cluster.members[w.at] }
 
 func (w *world) logf(format string, args ...any) {
-	w.history = append(w.history, time.Now().UTC().Format("Jan 2 15:04:05.0 ")+w.node().name+"  "+fmt.Sprintf(format, args...))
+	w.history = append(w.history, time.Now().UTC().Format("Jan 2 15:04:05.0 ")+w.node().Config.Node+"  "+fmt.Sprintf(format, args...))
 }
 
 func (w *world) nameReservation(id string) {
