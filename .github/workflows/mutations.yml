@@ -26,4 +26,4 @@ jobs:
       - name: Break each rule, and expect a failure
         env:
           OPENCLAW_LONG: "1"
-        run: go test -v -timeout 5h -run ${{ matrix.tests }} ${{ matrix.package }}
+        run: go test -tags mutations -v -timeout 5h -run ${{ matrix.tests }} ${{ matrix.package }}

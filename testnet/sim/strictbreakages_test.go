@@ -1,13 +1,6 @@
 package sim_test
 
-import (
-	"os/exec"
-	"path/filepath"
-	"strings"
-	"testing"
-
-	"github.com/openclaw/edge/testnet/seeds"
-)
+import "testing"
 
 // strictBreakages each remove one rule of the protocol of strict limits. law is a part of the failure that the story must report.
 // The fence matters only within one round trip of a takeover, so its stories script the peers, in package strict.
@@ -87,27 +80,5 @@ var strictBreakages = []breakage{
 func TestStrictBreakagesAreUpToDate(t *testing.T) {
 	for _, b := range strictBreakages {
 		overlay(t, "../..", b)
-	}
-}
-
-func TestStrictBreakagesAreCaught(t *testing.T) {
-	root, err := filepath.Abs("../..")
-	must(t, err)
-	if !seeds.Long() {
-		t.Skip("compiles the simulation for each breakage; set OPENCLAW_LONG=1")
-	}
-	for _, b := range strictBreakages {
-		t.Run(b.name, func(t *testing.T) {
-			replaced := overlay(t, root, b)
-			pkg := "./testnet/sim"
-			if strings.HasPrefix(b.name, "no fence") {
-				pkg = "./node/internal/strict"
-			}
-			cmd := exec.Command("go", "test", "-overlay", replaced, "-vet=off", "-count=1", "-timeout=5m", "-run", b.story, pkg)
-			cmd.Dir = root
-			if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), b.law) {
-				t.Errorf("%s does not report %q:\n%s", b.story, b.law, out)
-			}
-		})
 	}
 }

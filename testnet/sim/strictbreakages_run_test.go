@@ -1,0 +1,29 @@
+//go:build mutations
+
+package sim_test
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestStrictBreakagesAreCaught(t *testing.T) {
+	root, err := filepath.Abs("../..")
+	must(t, err)
+	for _, b := range strictBreakages {
+		t.Run(b.name, func(t *testing.T) {
+			replaced := overlay(t, root, b)
+			pkg := "./testnet/sim"
+			if strings.HasPrefix(b.name, "no fence") {
+				pkg = "./node/internal/strict"
+			}
+			cmd := exec.Command("go", "test", "-overlay", replaced, "-vet=off", "-count=1", "-timeout=5m", "-run", b.story, pkg)
+			cmd.Dir = root
+			if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), b.law) {
+				t.Errorf("%s does not report %q:\n%s", b.story, b.law, out)
+			}
+		})
+	}
+}
