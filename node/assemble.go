@@ -155,7 +155,7 @@ func (n *Node) newCollections() (err error) {
 			n.refill.SteadyNow()
 			return crdt.Instant(n.refill.Steady.Load()) // which stands still while refill is paused
 		},
-		ShownName: func(name string) string { return account.ShownName(n.accounts, name) },
+		OnlyHashed: func(key string) bool { return account.OnlyHashed(n.accounts, key) },
 	})
 	n.history = history.New(n.log, func() time.Time { return n.Limiter.ChangeTime() })
 	n.history.Grantees = n.customers.GrantedKeys

@@ -190,7 +190,7 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	whos := identities(in.Name)
 	erasedAt := c.erasedAt(whos[:]...)
 	stored := segment(in.Name)
-	if renamed := erasedAt > 0 && c.dropSecret(in); in.Drop(func(at crdt.Stamp, _ bool) bool { return at <= erasedAt }) || renamed {
+	if renamed := erasedAt > 0 && c.dropArrivingSecret(in); in.Drop(func(at crdt.Stamp, _ bool) bool { return at <= erasedAt }) || renamed {
 		c.changed.Or(1 << stored) // a store may have it: replace that copy
 		c.recorded.Or(1 << stored)
 	}
@@ -213,13 +213,19 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 		won, lost ledger.Register
 	}{{"plan", in.Plan, a.Plan}, {"blocked", in.Block, a.Block}} {
 		if r.won.Overrules(r.lost) && !c.hasEnded(r.lost.Terms) {
-			c.Logger.Warn("plans: concurrent changes to the same customer; keeping the later one", "customer", in.Name, r.name, r.won.Value, "lost_"+r.name, r.lost.Value)
+			shown := *in
+			c.dropSecret(&shown)
+			c.Logger.Warn("plans: concurrent changes to the same customer; keeping the later one", "customer", shown.Name, r.name, r.won.Value, "lost_"+r.name, r.lost.Value)
 		}
 	}
-	if renamed := erasedAt > 0 && c.dropSecret(&a); !a.Merge(in) && !renamed {
+	changed := a.Merge(in)
+	if changed {
+		place = c.put(place, &a)
+	}
+	if renamed := erasedAt > 0 && c.dropStoredSecret(place); !changed && !renamed {
 		return 0
 	}
-	return c.put(place, &a)
+	return place
 }
 
 // Sums hashes what has rested on this node.
@@ -237,6 +243,7 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 		switch record := e.Record.(type) {
 		case *ledger.Account:
 			record.DropTombstones(expired) // it is a copy
+			record.Literal = false         // older releases drop it
 			name, stays = xxhash.Sum64String(record.Name), record.Changed() > 0
 		case *ledger.Grant:
 			name, stays = crdt.HashKey(record.ID, record.Key), record.Until > soon.Unix()

@@ -42,8 +42,9 @@ type Customers struct {
 
 	table     items.Table[customer] // its lock guards what follows, too. Its Touch is for Values
 	places    map[ledger.Who]uint32
-	free      []uint32 // places to reuse
-	live      int      // accounts that have more than tombstones
+	former    map[uint32][]ledger.Who // by place: the identities of a renamed account, which still find it
+	free      []uint32                // places to reuse
+	live      int                     // accounts that have more than tombstones
 	temporary expiries
 	networks  []*networkIndex // one for each key with blocked networks
 	grants    keyed[ledger.GrantName, grant]
@@ -67,8 +68,8 @@ type Config struct {
 
 	// Steady moves the clock of strict limits up to a reading, and returns what it shows. It may be nil.
 	Steady func(least crdt.Instant) crdt.Instant
-	// ShownName replaces a secret in an account's name with its hash. It must not call Customers, and may be nil.
-	ShownName func(name string) string
+	// OnlyHashed tells whether all limits with a key keep only the hashes of its values. It must not call Customers, and may be nil.
+	OnlyHashed func(key string) bool
 }
 
 // How many records a node accepts from operators. From peers and stores it takes a quarter more.
@@ -89,6 +90,7 @@ type customer struct {
 	terms         *terms             // nil for most
 	plan          uint16
 	segment       uint8
+	literal       bool
 }
 
 // terms is the state of an account that has an expiry, or blocks a network. See Customers.Tick.
@@ -113,9 +115,10 @@ func (e *customer) legacy() *crdt.Customer {
 // account returns the replicated record, which includes a block and overrides that have ended.
 func (e *customer) account() ledger.Account {
 	a := ledger.Account{
-		Name:  e.Name,
-		Plan:  ledger.Register{Value: e.Plan, At: e.stamps[0].at, Replaces: e.stamps[0].replaces},
-		Block: ledger.Register{Value: e.Blocked, At: e.stamps[1].at, Replaces: e.stamps[1].replaces},
+		Name:    e.Name,
+		Literal: e.literal,
+		Plan:    ledger.Register{Value: e.Plan, At: e.stamps[0].at, Replaces: e.stamps[0].replaces},
+		Block:   ledger.Register{Value: e.Blocked, At: e.stamps[1].at, Replaces: e.stamps[1].replaces},
 	}
 	if e.terms != nil {
 		a.Block.Terms = e.terms.Terms
@@ -150,7 +153,7 @@ func (e *customer) asOf() crdt.Stamp {
 func New(cfg Config) *Customers {
 	return &Customers{
 		Config: cfg, newErasure: make(chan struct{}, 1), places: map[ledger.Who]uint32{}, granted: map[grantedTo]crdt.Milli{},
-		ids: map[string]uint16{"": 0}, names: []string{""}, most: Most, mostGrants: MostGrants, mostTombstones: MostTombstones,
+		former: map[uint32][]ledger.Who{}, ids: map[string]uint16{"": 0}, names: []string{""}, most: Most, mostGrants: MostGrants, mostTombstones: MostTombstones,
 	}
 }
 
@@ -165,12 +168,15 @@ func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
 	}
 	e := c.table.All[place]
 	if e.Name != a.Name {
+		if e.Name != "" {
+			c.former[place] = c.identitiesAt(place)
+		}
 		for _, who := range identities(a.Name) {
 			c.places[who] = place
 		}
 	}
 	c.release(e)
-	*e = customer{Customer: a.Legacy(), changed: c.Local(), plan: c.id(a.Plan.Value), segment: segment(a.Name)}
+	*e = customer{Customer: a.Legacy(), changed: c.Local(), plan: c.id(a.Plan.Value), segment: segment(a.Name), literal: a.Literal}
 	for i, r := range [...]ledger.Register{a.Plan, a.Block} {
 		e.stamps[i].at, e.stamps[i].replaces = r.At, r.Replaces
 	}
@@ -239,11 +245,12 @@ func (c *Customers) note(segment uint8) {
 // remove frees the place of an account. Caller holds the lock.
 func (c *Customers) remove(place uint32) {
 	e := c.table.All[place]
-	for _, who := range identities(e.Name) {
+	for _, who := range c.identitiesAt(place) {
 		if c.places[who] == place {
 			delete(c.places, who)
 		}
 	}
+	delete(c.former, place)
 	c.release(e)
 	c.pruneNetworks()
 	*e, c.free = customer{}, append(c.free, place)

@@ -168,3 +168,28 @@ func TestRetriesDoNotMergeAGrantWithAnErasedOne(t *testing.T) {
 		t.Errorf("the grant is not in its own window: %s", n.describe())
 	}
 }
+
+func TestAnErasedHexSecretLeavesTheNameInAnyMergeOrder(t *testing.T) {
+	for seed := range uint64(200) {
+		random, n, secret := rand.New(rand.NewPCG(seed, 0)), newRecordsNode(), fmt.Sprintf("%016x%016x", seed<<56, seed)
+		n.OnlyHashed = func(string) bool { return true }
+		hash, at := string(api.AppendHash(nil, secret)), crdt.StampAt(n.now)
+		history := []ledger.Record{
+			&ledger.Erasure{Who: ledger.WhoIs("org", hash), At: at},
+			&ledger.Account{Name: "org=" + secret, Literal: true, Plan: ledger.Register{Value: "new", At: at + 1}},
+			&ledger.Account{Name: "org=" + secret, Plan: ledger.Register{Value: "new", At: at + 1}}, // from the legacy format
+			&ledger.Account{Name: "org=" + hash, Block: ledger.Register{Value: "unpaid", At: at + 2}},
+		}
+		for _, i := range random.Perm(len(history)) {
+			n.receive(t, random, history[i])
+		}
+		n.OnlyHashed = nil // lookups now show the stored name
+		if got := n.Look("org", hash); got.Name != "org="+hash || got.Plan != "new" || got.Blocked != "unpaid" || n.Len().Customers != 1 {
+			t.Fatalf("seed %d: %+v, %+v", seed, got, n.Len())
+		}
+		n.Erase("org", []string{hash}, at+3, crdt.Readings{})
+		if len(n.places)+len(n.former) > 0 {
+			t.Fatalf("seed %d: the secret would find the next account in this place", seed)
+		}
+	}
+}

@@ -54,16 +54,6 @@ func (c *Customers) steady(least crdt.Instant) crdt.Instant {
 	return c.Steady(least)
 }
 
-// dropSecret names the account of an erased customer by its hash if the key is hashed, and tells whether that changed it. A name has no stamp,
-// so the secret may come from the erased account.
-func (c *Customers) dropSecret(a *ledger.Account) bool {
-	was := a.Name
-	if c.ShownName != nil && was != "" {
-		a.Name = c.ShownName(was)
-	}
-	return a.Name != was
-}
-
 // mergeErasure returns the tombstone's item, if it has changed. Caller holds the lock.
 func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool) {
 	e := c.erasures.get(in.Who)
@@ -79,8 +69,8 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 	e.changed = c.Local()
 	c.steady(e.Steady) // on a clock that is behind, new usage would look erased
 	if place := c.places[in.Who]; place != 0 {
-		a := c.table.All[place].account()
-		if renamed := c.dropSecret(&a); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) || renamed {
+		c.dropStoredSecret(place)
+		if a := c.table.All[place].account(); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) {
 			c.shrink(place, &a)
 		}
 	}

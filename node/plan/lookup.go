@@ -96,6 +96,9 @@ func (c *Customers) current(e *customer) ledger.Account {
 		a.Block.Value, a.Block.Terms = "", ledger.Terms{}
 	}
 	a.EndOverrides(e.asOf())
+	if a.Literal { // callers would take the secret for a hash
+		c.dropSecret(&a)
+	}
 	return a
 }
 

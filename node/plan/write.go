@@ -110,7 +110,7 @@ func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now
 	}
 	for i := range updates {
 		u := &updates[i]
-		a := ledger.Account{Name: strings.ToLower(u.Key) + "=" + u.Value}
+		a := ledger.Account{Name: strings.ToLower(u.Key) + "=" + u.Value, Literal: u.Literal}
 		if e := c.at(whos[i]); e != nil {
 			a = e.account()
 		}

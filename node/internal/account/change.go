@@ -218,7 +218,7 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		if err := plan.CheckName(c.Key, value); err != nil {
 			return nil, err
 		}
-		u.Value = value
+		u.Value, u.Literal = value, s.isLiteral(c, value)
 		updates[i] = u
 		updates[i].Terms.Network = upgraded && network.isWide() && value == network.String()
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/ledger"
 )
 
 // isHashed reports whether a limit keeps only the hashes of a key's values.
@@ -84,16 +85,25 @@ func (s *Service) orphanedValue(name, value string) (string, bool) {
 // ShownName returns a customer's name as responses and logs show it. An account from before its key was hashed has the secret in its name,
 // which becomes the hash. As a method, it would be part of the public API.
 func ShownName(s *Service, customer string) string {
-	name, value, _ := strings.Cut(customer, "=")
-	if key.IsHash(value) || !s.isHashed(name) {
+	if name, _, _ := strings.Cut(customer, "="); !OnlyHashed(s, name) {
 		return customer
 	}
+	return ledger.HashedName(&ledger.Account{Name: customer})
+}
+
+// OnlyHashed reports whether a key is hashed, and no limit needs its values. As a method, it would be part of the public API.
+func OnlyHashed(s *Service, name string) bool {
 	for _, l := range s.Limiter.InForce().All {
 		for i, part := range key.Parts(l.KeySpec) {
 			if !part.Hash && strings.EqualFold(l.Keys[i], name) {
-				return customer // this limit needs the value itself
+				return false
 			}
 		}
 	}
-	return name + "=" + string(key.AppendHash(nil, value))
+	return s.isHashed(name)
+}
+
+// isLiteral reports whether counted, one of the Values of a change, only looks like a hash.
+func (s *Service) isLiteral(c *Change, counted string) bool {
+	return key.IsHash(counted) && strings.Contains(strings.ToLower(c.Value), counted) && !s.isHashed(c.Key)
 }

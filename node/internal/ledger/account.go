@@ -98,6 +98,7 @@ type Account struct {
 	Name        string // of a key and its value, such as org=acme
 	Plan, Block Register
 	Overrides   []Override // sorted by limit. Copies of an Account share them, so they are never changed in place
+	Literal     bool       // the value in Name looks like a hash, but is none: the key was not hashed when the account was created
 }
 
 // IsSet tells whether the account has more than tombstones.
@@ -149,7 +150,10 @@ func (a *Account) find(limit string) (int, bool) {
 // Merge adds what another copy knows, and tells whether that changed a.
 func (a *Account) Merge(o *Account) (changed bool) {
 	if a.Name == "" || o.Name != a.Name && compareNames(o.Name, a.Name) < 0 {
-		a.Name, changed = o.Name, true
+		a.Name, a.Literal, changed = o.Name, false, true
+	}
+	if o.Literal && !a.Literal && o.Name == a.Name {
+		a.Literal, changed = true, true
 	}
 	if o.Plan.compare(a.Plan) > 0 {
 		a.Plan, changed = o.Plan, true
@@ -218,12 +222,13 @@ type Update struct {
 	Plan, Block *string
 	Terms       Terms      // of a Block that is not empty
 	Overrides   []Override // without stamps
+	Literal     bool       // see Account.Literal
 }
 
 // Write returns the registers that an update writes, to be merged into a. They are stamped after now and after everything in a, so a write wins
 // wherever a is known, also if its value is not new.
 func (a *Account) Write(u *Update, now crdt.Stamp) Account {
-	w, last := Account{Name: a.Name}, max(now, a.Changed())
+	w, last := Account{Name: a.Name, Literal: a.Literal}, max(now, a.Changed())
 	if u.Plan != nil {
 		last = nextStamp(last, false)
 		w.Plan = Register{Value: *u.Plan, At: last, Replaces: a.Plan.At}
@@ -262,6 +267,16 @@ func Hashed(key, value string) Who {
 	var room [crdt.MaxKey]byte
 	sum := sha256.Sum256(append(room[:0], value...))
 	return Who(sum[:len(Who{})]).of(key)
+}
+
+// HashedName returns an account's name with the hash in the place of its value, unless that is a hash already.
+func HashedName(a *Account) string {
+	key, value, _ := strings.Cut(a.Name, "=")
+	if isHash(value) && !a.Literal {
+		return a.Name
+	}
+	sum := sha256.Sum256([]byte(value))
+	return key + "=" + hex.EncodeToString(sum[:len(Who{})])
 }
 
 func isHash(value string) bool {

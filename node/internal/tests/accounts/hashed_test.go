@@ -142,3 +142,22 @@ func TestAWriteForAnAmbiguousValueIsRejected(t *testing.T) {
 		a.WantUsage("x-key=ann", 1, 0)
 	})
 }
+
+const hexSecret = "00000000000000000000000000000001"
+
+func TestAHexSecretFromBeforeHashingIsNoHash(t *testing.T) {
+	harness.Story(t, 2, strings.ReplaceAll(hashedLimits, ", hash: true", ""), func(_ *memnet.Network, nodes []*harness.Operator) {
+		a, customer := nodes[1], "x-key="+hexSecret
+		nodes[0].OK("PUT /-/plans/" + customer + "?plan=pro")
+		a.Want("GET /-/plans", customer)
+		a.Reload(2, hashedLimits)
+		time.Sleep(time.Second)
+		for _, call := range []string{"GET /-/plans", "POST /v1/topup/quota?tokens=50&" + customer, "POST /v1/take/quota?cost=3000&" + customer,
+			"PUT /-/plans/" + customer + "?plan=pro", "GET /v1/usage?" + customer} {
+			if got := a.Want(call, "^200"); strings.Contains(got, hexSecret) {
+				t.Errorf("%s shows the secret: %s", call, got)
+			}
+		}
+		a.WantUsage(customer, 3000, 50)
+	})
+}

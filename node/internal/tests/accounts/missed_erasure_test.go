@@ -135,22 +135,23 @@ func TestErasedUsageThatWasSetAsideDoesNotReturnFromADisk(t *testing.T) {
 
 func TestAnErasedSecretDoesNotNameTheNextAccount(t *testing.T) {
 	const plain = "limits: [{name: quota, key: {header: X-Key}, capacity: 100, window: lifetime}]"
-	for _, writer := range []int{0, 2} {
+	for i := range 4 {
+		writer, secret := i%2*2, []string{"hunter2", hexSecret}[i/2]
 		harness.Story(t, 3, plain, func(net *memnet.Network, nodes []*harness.Operator) {
 			key := nodes[0].KeyNames()[0]
-			nodes[0].OK("PUT /-/plans/" + key + `=hunter2 {"blocked":"unpaid"}`)
+			nodes[0].OK("PUT /-/plans/" + key + "=" + secret + ` {"blocked":"unpaid"}`)
 			nodes[0].Reload(2, strings.Replace(plain, "X-Key", "X-Key, hash: true", 1))
 			time.Sleep(time.Second)
 			harness.Partition(net, true, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 			time.Sleep(8 * time.Second)
-			nodes[0].OK("POST /-/erase/" + key + "=hunter2")
-			nodes[writer].OK("PUT /-/plans/" + key + `=hunter2 {"overrides":{"quota":300}}`)
+			nodes[0].OK("POST /-/erase/" + key + "=" + secret)
+			nodes[writer].OK("PUT /-/plans/" + key + "=" + secret + ` {"overrides":{"quota":300}}`)
 			harness.Partition(net, false, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
 			time.Sleep(15 * time.Second)
 			nodes[0].Reload(3, plain) // responses now show the stored name
 			time.Sleep(time.Second)
 			for _, o := range nodes {
-				if got := o.Want("GET /-/plans", "300"); strings.Contains(got, "hunter2") || strings.Contains(got, "unpaid") {
+				if got := o.Want("GET /-/plans", "300"); strings.Contains(got, secret) || strings.Contains(got, "unpaid") {
 					t.Errorf("written on node %d: %s", writer, got)
 				}
 			}
