@@ -71,6 +71,9 @@ func TestRecordsAreSyncedUntilTheMarkIsDurablyRemoved(t *testing.T) {
 		if !confirmsUnsynced() {
 			t.Error("a record waits for a sync without a mark")
 		}
+		if c.PrepareMark(); confirmsUnsynced() {
+			t.Error("no sync while a mark is being prepared")
+		}
 	})
 }
 

@@ -84,6 +84,9 @@ func TestANodeThatHasNotLoadedItsDataIsNotCopied(t *testing.T) {
 		if _, err := s.answerCopy(new(copyPage).encode()); (err == nil) != loaded {
 			t.Errorf("loaded: %v, error: %v", loaded, err)
 		}
+		if _, err := s.answerSummary(nil); (err == nil) != loaded {
+			t.Errorf("loaded: %v, error of the summary: %v", loaded, err)
+		}
 		s.Limiter.Begin()
 	}
 }
