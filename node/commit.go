@@ -2,11 +2,14 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"math"
+	"os"
 	"time"
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/persist/datafile"
 )
 
 const (
@@ -26,10 +29,18 @@ func (n *Node) newCommitter() *durable.Committer {
 		n.journal = durable.NewJournal(dir, log)
 	}
 	return durable.New(durable.Config{
-		Journal: n.journal, Kinds: n.replicated().Kinds, Refill: n.refill, Wall: n.wallNow, Logger: log,
+		Journal: n.journal, Kinds: n.replicated().Kinds, Refill: n.refill, Wall: n.wallNow, Logger: log, Dropped: n.dropped,
 		View: n.gossip.View,
 		Send: n.sendEntry,
 	})
+}
+
+// dropStaleManifest removes the journal's manifest if an older release has run since it was written.
+func (n *Node) dropStaleManifest() {
+	var f clockFile
+	if raw, err := datafile.Read(n.cfg.DataFile("clock"), maxClockFile); err == nil && json.Unmarshal(raw, &f) == nil && !f.Manifest {
+		_ = os.Remove(n.cfg.DataFile(journalDir + durable.ManifestSuffix)) // at worst, a loss is reported by mistake
+	}
 }
 
 // boundJournal takes a snapshot whenever the journal is large, until ctx ends.

@@ -69,7 +69,7 @@ var layers = map[string][]string{
 	"node/internal/audit":           {},
 	"node/internal/bitset":          {},
 	"node/internal/dropped":         {},
-	"node/internal/durable":         {"crdt/...", "gossip", "node/api", "node/refill", "node/replica", "persist/datafile"},
+	"node/internal/durable":         {"crdt/...", "gossip", "node/api", "node/internal/dropped", "node/refill", "node/replica", "persist/datafile"},
 	"node/internal/history":         {"crdt", "node/config", "persist/datafile"},
 	"node/internal/backup":          {"crdt"},
 	"node/internal/key":             {},

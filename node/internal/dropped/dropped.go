@@ -22,7 +22,8 @@ var (
 	ClockInvalid        = cause("clock", "invalid")         // the file with the refill clock is damaged
 	CustomerNoMemory    = cause("customer", "no_memory")    // from a peer or a store, while the table is full
 	GrantNoMemory       = cause("grant", "no_memory")       // the same
-	ReservationNoMemory = cause("reservation", "no_memory") // the same
+	JournalInvalid      = cause("journal", "invalid")       // a file lacks entries that had been synced
+	ReservationNoMemory = cause("reservation", "no_memory") // from a peer or a store, while the table is full
 	ReservationInvalid  = cause("reservation", "invalid")   // it ends later than any clock allows
 	SegmentInvalid      = cause("segment", "invalid")       // a stored value that is damaged, or of a newer version or another cluster
 	SettlementUnmatched = cause("settlement", "unmatched")  // accepted with 202, and its reservation never arrived

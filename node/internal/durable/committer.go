@@ -13,6 +13,7 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/replica"
 )
@@ -32,6 +33,7 @@ type Config struct {
 	View    func() *gossip.View
 	Send    func(ctx context.Context, to gossip.Member, entry []byte) error // to that member's Receive
 	Logger  *slog.Logger
+	Dropped *dropped.Recorder
 }
 
 // Committer journals writes and sends them to peers. It is safe for concurrent use.
@@ -48,7 +50,7 @@ func New(cfg Config) *Committer { return &Committer{cfg: cfg} }
 // Open loads what the journal holds, and makes it writable.
 func (c *Committer) Open() {
 	count, unusable := 0, false
-	c.cfg.Journal.open(func(b []byte) {
+	incomplete := c.cfg.Journal.open(func(b []byte) {
 		e, err := decodeEntry(b)
 		if err == nil {
 			c.cfg.Refill.Inherit(e.clock, e.at)
@@ -61,6 +63,11 @@ func (c *Committer) Open() {
 		}
 		count++
 	})
+	for _, file := range incomplete {
+		c.cfg.Logger.Error("acknowledged writes are lost from a journal file that is damaged, truncated or missing; this node continues with the intact entries; "+
+			"unless a peer or a store has the rest, strict limits can allow those takes again, and you have to repeat the top-ups, plan changes and erasures since the last snapshot", "file", file)
+		c.cfg.Dropped.Record(dropped.JournalInvalid)
+	}
 	c.opened.Store(true)
 	if unusable {
 		c.SetMark(nil)

@@ -32,9 +32,9 @@ func FuzzRecords(f *testing.F) {
 	f.Add(appendRecord(appendRecord(nil, []byte("a")), []byte("bc")))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		read := 0
-		_, skipped, err := readRecords(bytes.NewReader(append([]byte(fileMagic), b...)), func(entry []byte) {
+		_, skipped, err := readRecords(bytes.NewReader(append([]byte(fileMagic), b...)), int64(len(b)/2), func(entry []byte) {
 			record := appendRecord(nil, entry)
-			if read += len(record); !bytes.Contains(b, record) {
+			if read += len(record); !bytes.Contains(b, record[:4]) || !bytes.Contains(b, entry) { // its length may have been repaired
 				t.Errorf("entry %x was not written", entry)
 			}
 		})

@@ -1,7 +1,6 @@
 package durable
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -38,6 +37,8 @@ type Journal struct {
 	log   *slog.Logger
 	large chan struct{}
 
+	manifest manifest
+
 	syncFile func(*os.File) error // tests replace these two
 	syncDir  func(string) error
 
@@ -63,6 +64,7 @@ type Journal struct {
 // NewJournal returns a journal in a directory. Appends fail until it is opened.
 func NewJournal(dir string, log *slog.Logger) *Journal {
 	j := &Journal{dir: dir, log: log, large: make(chan struct{}, 1), closed: errClosed, sizes: map[uint64]int64{}, synced: map[uint64]int64{}, limit: maxJournal}
+	j.manifest.path, j.manifest.sizes = dir+ManifestSuffix, map[uint64]int64{}
 	j.syncFile, j.syncDir = (*os.File).Sync, datafile.SyncDir
 	j.writes, j.syncs = stage{do: j.flush, hungAfter: writeHungAfter}, stage{do: j.syncAndMark, hungAfter: syncHungAfter}
 	return j
@@ -73,11 +75,12 @@ func (j *Journal) path(number uint64) string {
 }
 
 // open calls each with the entries that earlier runs have left, and then allows appends. A file that cannot be read is logged and left alone.
-func (j *Journal) open(each func(entry []byte)) {
+// It returns the files that lack data which had been synced.
+func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 	j.files.Lock()
 	defer j.files.Unlock()
 	var closed error
-	intact := map[uint64]int64{}
+	intact, synced := map[uint64]int64{}, j.manifest.load()
 	files, err := os.ReadDir(j.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		closed = err
@@ -89,8 +92,13 @@ func (j *Journal) open(each func(entry []byte)) {
 			continue
 		}
 		j.current = max(j.current, number+1)
-		if intact[number], err = j.replay(number, each); err != nil {
+		if intact[number], err = j.replay(number, synced[number], each); err != nil {
 			j.log.Error("a journal file cannot be read, so recent administrative writes and strict decisions may be missing; it is kept for the next start", "file", j.path(number), "err", err)
+		}
+	}
+	for _, number := range slices.Sorted(maps.Keys(synced)) {
+		if j.current = max(j.current, number+1); intact[number] < synced[number] {
+			incomplete = append(incomplete, j.path(number))
 		}
 	}
 	j.first = j.current
@@ -98,24 +106,25 @@ func (j *Journal) open(each func(entry []byte)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.closed, j.marking = closed, inherited
+	return incomplete
 }
 
 // replay returns the number of bytes before the first damaged one.
-func (j *Journal) replay(number uint64, each func(entry []byte)) (intact int64, err error) {
+func (j *Journal) replay(number uint64, synced int64, each func(entry []byte)) (intact int64, err error) {
 	f, err := os.Open(j.path(number))
 	if err != nil {
 		return 0, err
 	}
 	defer f.Close()
 	size := int64(0)
-	intact, skipped, err := readRecords(bufio.NewReader(f), func(entry []byte) {
+	intact, skipped, err := readRecords(f, synced, func(entry []byte) {
 		size += int64(recordHeader + len(entry))
 		each(entry)
 	})
 	if err != nil {
 		return 0, err
 	}
-	if skipped > 0 {
+	if skipped > 0 && intact >= synced { // otherwise the loss is certain, and open reports it
 		j.log.Warn("skipped an incomplete or damaged part of a journal file; at the end of the file, this is normally a write that a crash interrupted; elsewhere, acknowledged writes may be lost", "file", f.Name(), "offset", intact, "bytes", skipped)
 	}
 	j.sizes[number] = size + skipped
@@ -226,6 +235,9 @@ func (j *Journal) Checkpoint() (truncate func(Snapshot)) {
 	end := j.current
 	return func(s Snapshot) {
 		j.replaceInMark(end, s)
+		if err := j.manifest.release(end); err != nil {
+			j.log.Warn("cannot update the journal's manifest; the next start may report a loss by mistake", "err", err)
+		}
 		j.files.Lock()
 		defer j.files.Unlock()
 		for _, number := range slices.Sorted(maps.Keys(j.sizes)) {

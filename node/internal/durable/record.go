@@ -15,6 +15,7 @@ import (
 const (
 	fileMagic    = "OCJ1"
 	recordHeader = 8
+	maxRecord    = recordHeader + maxEntry
 )
 
 var (
@@ -30,40 +31,85 @@ func appendRecord(dst, entry []byte) []byte {
 	return dst
 }
 
-// readRecords calls each with the entries of a file, and returns how many bytes were not part of an intact record. Those are normally the
-// end of a write that a crash interrupted. It reads on behind a damaged entry. intact is the number of bytes before the first one.
-func readRecords(r io.Reader, each func(entry []byte)) (intact, skipped int64, err error) {
-	b := make([]byte, recordHeader+maxEntry)
-	n, err := io.ReadFull(r, b[:len(fileMagic)])
-	if magic := string(b[:n]); err == nil && magic != fileMagic && magic[:3] == fileMagic[:3] {
+// readRecords calls each with the intact entries of a file, and returns how many bytes were not part of one. intact is the number of bytes before
+// the first of those. synced is the file's size in the manifest, or 0.
+func readRecords(r io.Reader, synced int64, each func(entry []byte)) (intact, skipped int64, err error) {
+	w := window{r: r, room: make([]byte, 4*maxRecord)}
+	if err := w.advance(0); err != nil || len(w.b) < len(fileMagic) {
+		return 0, int64(len(w.b)), err
+	}
+	if version := w.b[3]; synced == 0 && string(w.b[:3]) == fileMagic[:3] && version > fileMagic[3] && version <= '9' {
 		return 0, 0, errNewerFile
 	}
-	intact = int64(n)
-	for err == nil {
-		if n, err = io.ReadFull(r, b[:recordHeader]); err != nil {
-			break
+	size, aligned := len(fileMagic), true // aligned: a record must begin here
+	for {
+		if err = w.advance(size); skipped == 0 {
+			intact = w.offset
 		}
-		size := binary.BigEndian.Uint32(b[4:])
-		if size == 0 || size > maxEntry {
-			rest, err := io.Copy(io.Discard, r)
-			return intact, skipped + recordHeader + rest, err
+		if err != nil || len(w.b) == 0 {
+			return intact, skipped, err
 		}
-		record := b[:recordHeader+size]
-		n, err = io.ReadFull(r, record[recordHeader:])
-		n += recordHeader
-		switch {
-		case err != nil:
-		case crc32.Checksum(record[4:], castagnoli) == binary.BigEndian.Uint32(record):
-			each(record[recordHeader:])
-			if skipped == 0 {
-				intact += int64(n)
-			}
+		if isRecord(w.b) || aligned && repairLength(w.b) {
+			size, aligned = recordSize(w.b), true
+			each(w.b[recordHeader:size])
+			continue
+		}
+		// Callers choose the keys in an entry, which can look like records. So an entry is searched only if its length is wrong.
+		switch size = recordSize(w.b); {
+		case aligned && size > len(w.b) && (w.offset >= synced || w.offset+int64(len(w.b)) < synced): // the end of the file is missing
+			size = len(w.b)
+		case aligned && size > 0 && (size == len(w.b) || size < len(w.b) && isRecord(w.b[size:])):
 		default:
-			skipped += int64(n)
+			size, aligned = 1, false
+		}
+		skipped += int64(size)
+	}
+}
+
+// recordSize returns the size that the header at the start of b declares, or 0 if no record can have it.
+func recordSize(b []byte) int {
+	if len(b) >= recordHeader {
+		if length := binary.BigEndian.Uint32(b[4:]); length > 0 && length <= maxEntry {
+			return recordHeader + int(length)
 		}
 	}
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		err = nil
+	return 0
+}
+
+// isRecord tells whether b starts with an intact record.
+func isRecord(b []byte) bool {
+	size := recordSize(b)
+	return size > 0 && size <= len(b) && crc32.Checksum(b[4:size], castagnoli) == binary.BigEndian.Uint32(b)
+}
+
+// repairLength corrects one byte of the length of the record at the start of b, if that makes its checksum match.
+func repairLength(b []byte) bool {
+	for i := 4; i < min(recordHeader, len(b)); i++ {
+		for range 256 { // which ends with the original value
+			if b[i]++; isRecord(b) {
+				return true
+			}
+		}
 	}
-	return intact, skipped + int64(n), err
+	return false
+}
+
+// window is a position in a file, with the bytes that follow: more than any two records, or the rest of the file.
+type window struct {
+	b      []byte
+	offset int64
+	r      io.Reader // nil after the end
+	room   []byte
+}
+
+func (w *window) advance(n int) error {
+	if w.b, w.offset = w.b[n:], w.offset+int64(n); w.r == nil || len(w.b) > 2*maxRecord {
+		return nil
+	}
+	kept := copy(w.room, w.b)
+	read, err := io.ReadFull(w.r, w.room[kept:])
+	if w.b = w.room[:kept+read]; errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		w.r, err = nil, nil
+	}
+	return err
 }

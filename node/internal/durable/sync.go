@@ -26,7 +26,7 @@ func (j *Journal) syncFiles() (err error) {
 	j.unsynced, j.file = unsynced{}, nil
 	spare := j.current + 1
 	if u.dropped {
-		j.current = spare + 1 // a replay would stop at a hole in the current file
+		j.current = spare + 1 // an older release's replay would stop at a hole in the current file
 	}
 	j.files.Unlock()
 
@@ -38,6 +38,9 @@ func (j *Journal) syncFiles() (err error) {
 	}
 	for _, f := range u.files {
 		_ = f.Close() // the sync reports what can fail
+	}
+	if err == nil {
+		j.manifest.raise(u.sizes)
 	}
 	j.files.Lock()
 	defer j.files.Unlock()

@@ -1,0 +1,79 @@
+package durable
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"sync"
+
+	"github.com/openclaw/edge/persist/datafile"
+)
+
+// ManifestSuffix follows the name of a journal's directory in that of its manifest. Older releases delete journal files without updating the
+// manifest, so it has to be removed after one of them has run.
+const ManifestSuffix = ".manifest"
+
+// manifest is a file with the synced size of each journal file. It lets the next run tell lost data from a write that a crash interrupted.
+// It is outside the journal's directory, which may be lost as a whole. Its format is that of a mark, with the files' magic as the note.
+type manifest struct {
+	path string
+
+	mu    sync.Mutex // held while the file is written, and guards the rest
+	sizes map[uint64]int64
+	first uint64 // the files before it are in the snapshot
+}
+
+// load returns the sizes that earlier runs have left. A damaged manifest has none.
+func (m *manifest) load() map[uint64]int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	b, _ := datafile.Read(m.path, maxEntry)
+	if saved, ok := decodeMark(b); ok && string(saved.note) == fileMagic {
+		m.sizes = saved.synced
+	}
+	return maps.Clone(m.sizes)
+}
+
+// raise notes sizes that have been synced. They are lower bounds, so this needs no sync, and may fail.
+func (m *manifest) raise(sizes map[uint64]int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	changed := false
+	for number, size := range sizes {
+		if number >= m.first && size > m.sizes[number] {
+			m.sizes[number], changed = size, true
+		}
+	}
+	if changed {
+		_ = m.save(false)
+	}
+}
+
+// release durably removes the files before end, which are about to be deleted. If that fails, it deletes the manifest.
+func (m *manifest) release(end uint64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.first = max(m.first, end)
+	before := len(m.sizes)
+	maps.DeleteFunc(m.sizes, func(number uint64, _ int64) bool { return number < end })
+	if len(m.sizes) == before || m.save(true) == nil {
+		return nil
+	}
+	if err := os.Remove(m.path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// save overwrites the file in place, which also works on a full disk. Caller holds mu.
+func (m *manifest) save(durably bool) error {
+	f, err := os.OpenFile(m.path, os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write((&mark{note: []byte(fileMagic), synced: m.sizes}).encode()); err == nil && durably {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
