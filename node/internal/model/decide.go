@@ -218,7 +218,9 @@ func (d *Decision) Follow(got Outcome) {
 }
 
 func (d *Decision) isStrict() bool {
-	return slices.ContainsFunc(d.Verdicts, func(v Verdict) bool { return v.Limit.Strict })
+	return slices.ContainsFunc(d.Verdicts, func(v Verdict) bool {
+		return v.Limit.Strict && !v.Limit.Shadow && !v.Exempt && v.Outcome != Invalid && v.Capacity != Unlimited
+	})
 }
 
 // Left returns a limit's level after the decision, in units of Token.
@@ -286,7 +288,7 @@ func (m *Model) Apply(node int, d Decision) {
 		}
 		switch {
 		case v.Outcome == Invalid: // another limit found the customer blocked
-		case d.Outcome > RateLimited && (v.Outcome < d.Outcome || !v.Denies()) && d.isStrict(): // the coordinator is not asked
+		case d.Outcome > RateLimited && (v.Outcome <= RateLimited || !v.Denies()) && d.isStrict(): // the coordinator is not asked
 		case v.Unsure && (v.Limit.Shadow || d.Outcome != Allowed):
 			c.Unsure++
 		case v.Denies():

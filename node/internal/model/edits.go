@@ -263,19 +263,19 @@ func (m *Model) refillReturned(b *Bucket, a aside) {
 				b.Margin += size.Rate.Over(a.limit.Length()) // the clock of a short window is ahead by up to its length
 				b.pausedUntil = m.Now.Add(a.limit.Length() + l.Length())
 			}
-			b.mayHaveRefilled()
+			b.mayHaveRefilled(size.Rate)
 		}
 	case away > 0 && (size != a.size || a.expires.IsZero()) && m.Tolerates(EditedBucket):
-		b.mayHaveRefilled()
+		b.mayHaveRefilled(size.Rate)
 	default:
 		m.refill(b, away)
 	}
 }
 
 // mayHaveRefilled widens the margin to include an unused bucket.
-func (b *Bucket) mayHaveRefilled() {
+func (b *Bucket) mayHaveRefilled(r Rate) {
 	b.Used = (b.Used + b.Margin + 1) / 2
-	b.Margin = b.Used
+	b.Margin = b.Used + r.Tolerance()
 }
 
 // bringLocksBack gives a limit the locks that started under its kind and window. Those of other definitions may return with their usage.

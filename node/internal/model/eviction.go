@@ -76,7 +76,7 @@ func (m *Model) MayHaveEvicted(requests []Request) {
 		m.buckets[v.Bucket.BucketID].requested = true
 	}
 	for _, b := range m.Buckets() {
-		if m.mayBeAbsent(b) {
+		if b.requested && m.mayBeAbsent(b) {
 			b.evicted = true
 			m.Forget(b, Eviction)
 		}

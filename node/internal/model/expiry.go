@@ -53,6 +53,9 @@ func (m *Model) endOverrides() {
 			continue
 		}
 		used[b] = b.Used
+		if debt := b.Used - m.SizeOf(b).Capacity*Token; debt > 0 && m.Config.Limit(b.Limit).UsesRefillClock() && m.Tolerates(OverrideDebt) {
+			b.Used, b.Margin = b.Used-debt/2, b.Margin+(debt+1)/2
+		}
 		m.reach(OverrideEndsLocked, m.Now.Before(m.LockOf(b).AtLeast))
 	}
 	m.resize(func() {

@@ -12,6 +12,7 @@ const (
 	Downtime           Limitation = "Downtime"           // each restart of all nodes widens both margins
 	RetrySpread        Limitation = "RetrySpread"        // Retry-After has a random part
 	RefundDelay        Limitation = "RefundDelay"        // a refund may come before or after the end of a short window
+	OverrideDebt       Limitation = "OverrideDebt"       // a debt from before the end of an override may be canceled, too
 	OldGrant           Limitation = "OldGrant"           // the id of an old top-up is not sent again
 	ShadowVerdict      Limitation = "ShadowVerdict"      // no response tells whether an unsure shadow limit has counted
 	ShadowDebt         Limitation = "ShadowDebt"         // a debt from an edit or a burst is dropped at any time
@@ -55,6 +56,7 @@ var Citations = map[Limitation]Citation{
 	Downtime:           {limitationsPage, "about a second of the downtime does not count as refill"},
 	RetrySpread:        {limitsPage, "`Retry-After` adds up to 30 seconds"},
 	RefundDelay:        {"reference/http-api.md", "The estimate is refunded within 2 s after `ttl`."},
+	OverrideDebt:       {plansPage, "its usage above the new capacity is canceled"},
 	OldGrant:           {plansPage, "across partitions, and for at least 7 days"},
 	ShadowVerdict:      {limitsPage, "counts only the requests that it would have allowed"},
 	ShadowDebt:         {limitsPage, "and records no debt"},

@@ -61,7 +61,7 @@ func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
 		low = max(low, room+1)
 	}
 	least, most = m.untilFits(v, low), m.untilFits(v, max(low, high))
-	if !v.Limit.InFlight && room >= 0 {
+	if !v.Limit.InFlight && (room >= 0 || m.Reserved(&v.Bucket)*Token >= low-room && m.Tolerates(FutileWait)) {
 		least = min(least, m.untilRefunded(v, low-room, func(r Reservation) time.Time { return r.ExpiresFrom }))
 		if !v.Bucket.Unknown {
 			most = min(most, m.untilRefunded(v, high-room, func(r Reservation) time.Time { return r.ExpiredBy }))
