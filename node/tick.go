@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/limit"
 )
 
 // refillLoop is the refill daemon. It closes ticks when takes may come: after its first step, and where there is nobody to join,
@@ -86,6 +87,7 @@ func (n *Node) tick(now time.Time) {
 	}
 	if restored {
 		n.refill.Resume(n.Now())
+		limit.ResumeSteps(n.InForce(), n.Now())
 	}
 	if restored && n.HasStrict() {
 		n.refill.FollowSteady()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/refill"
 )
 
 // A window shorter than a minute lasts only a few gossip rounds. If its buckets began anew like those of other quotas, every window would be
@@ -17,13 +18,20 @@ import (
 // when it steps. How far it steps follows the refill clock, so partitions and wrong clocks affect it like any other token bucket.
 type stepClock struct {
 	window crdt.Interval
-	refill *atomic.Int64 // the clock that it follows
+	clocks *refill.Clock
+	refill *atomic.Int64 // the one of them that it follows
 	shown  atomic.Int64
 	end    atomic.Int64 // of the present window, in Unix seconds
 
-	mu      sync.Mutex // serializes writes to shown and end, and guards nearEnd
-	nearEnd bool       // a peer may have started the next window
+	mu       sync.Mutex // serializes writes to shown and end, and guards what follows
+	nearEnd  bool       // a peer may have started the next window
+	anchor   stepAnchor // of the present window; until resumed, of the previous run
+	fromFile bool       // RestoreSteps has found an anchor
+	resumed  bool       // see ResumeSteps
 }
+
+// restartError is how much a refill clock may gain in a restart. That must not round up, or only some nodes would leave out a step.
+const restartError = int64(5 * time.Millisecond)
 
 type stepKey struct {
 	window crdt.Interval
@@ -37,7 +45,7 @@ func (g *Registry) stepClockOf(w crdt.Interval, refill *atomic.Int64) *stepClock
 		if g.steps == nil {
 			g.steps = map[stepKey]*stepClock{}
 		}
-		c = &stepClock{window: w, refill: refill}
+		c = &stepClock{window: w, clocks: g.Refill, refill: refill}
 		g.steps[stepKey{w, refill}] = c
 	}
 	c.advance(g.Time.Now())
@@ -50,18 +58,37 @@ func (c *stepClock) advance(now time.Time) {
 	defer c.mu.Unlock()
 	start, end := c.window.Around(now, time.UTC)
 	length, held, last := int64(c.window.Length()), c.shown.Load(), time.Unix(c.end.Load(), 0)
-	atStart := c.refill.Load() - int64(now.Sub(start))
-	due := (atStart + length - 1) / length * length
+	due := c.due(now, start)
 	switch moved := end.Sub(last); {
 	case moved.Abs() > 2*c.window.Length(): // the first call, or the time was set
-	case moved > 0 && atStart > held-length/2: // jitter must not round down, which would skip a reset
-		due = max(due, held+length)
-	case moved <= 0 && due <= held+length: // the same window, and the refill clock has not jumped
+	case moved == c.window.Length() && due.Reading > held && due.Reading < held+length+restartError:
+		due.Step = held + length
+	case moved > 0 && due.Reading > held-length/2: // jitter must not round down, which would skip a reset
+		due.Step = max(due.Step, held+length)
+	case moved <= 0 && due.Step <= held+length: // the same window, and the refill clock has not jumped
 		c.nearEnd = last.Sub(now) < c.window.Length()/4
 		return
 	}
+	c.show(due, end)
+}
+
+// due returns the step that the refill clock gives the window with this start. Caller holds mu.
+func (c *stepClock) due(now, start time.Time) stepAnchor {
+	length, reading := int64(c.window.Length()), c.refill.Load()-int64(now.Sub(start))
+	step := (reading + length - 1) / length * length
+	if exact, ok := c.anchor.at(start); ok && !c.resumed && reading < exact.Reading+stepJitter {
+		step = min(step, exact.Step) // jitter must not round up, which would add a reset
+	}
+	return stepAnchor{start.Unix(), step, reading}
+}
+
+// show moves the clock forward to a step, and holds it until end. Caller holds mu.
+func (c *stepClock) show(due stepAnchor, end time.Time) {
+	if due.Step = max(due.Step, c.shown.Load()); c.resumed && !c.clocks.Stopping() { // the refill clock slows down then
+		c.anchor = due
+	}
 	c.nearEnd = false
-	c.shown.Store(max(held, due))
+	c.shown.Store(due.Step)
 	c.end.Store(end.Unix())
 }
 
@@ -75,7 +102,9 @@ func (c *stepClock) mergeAt(mark int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.nearEnd && mark > c.shown.Load() && mark < c.refill.Load()+2*length {
-		c.shown.Store(mark)
+		if c.shown.Store(mark); c.resumed {
+			c.anchor.Step = mark
+		}
 	}
 	return mark
 }

@@ -282,7 +282,7 @@ func TestNodesAgreeOnUsageFromTheMomentOfAnExpiry(t *testing.T) {
 	})
 }
 
-// A restart can skip the reset of a short window. That must not bring back what the expiry of an override has canceled.
+// A restart during a short window must not bring back what the expiry of an override has canceled.
 func TestARestartMakesNoDebtOfAnEndedOverride(t *testing.T) {
 	harness.Story(t, 1, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]

@@ -53,7 +53,7 @@ var mutations = []mutation{
 	{"erase usage", "limiter/erase.go", "return e.At > 0 &&", "return false &&"},
 	{"erase reservations", "reserve/erase.go", "rec != nil && r.isErased", "false && r.isErased"},
 
-	{"end a short window", stepFile, "c.shown.Store(max(held, due))", "_ = due"},
+	{"end a short window", stepFile, "c.shown.Store(due.Step)", "_ = due"},
 	{"carry into the next short window", "limit/limit.go", "min(l.Capacity, w.MaxCapacity()).Whole()", "w.MaxCapacity().Whole()"},
 	{"count after an erasure in a short window", stepFile, " - crdt.Instant(l.step.window.Length())", ""},
 	{"restore no short window", "limiter/restore.go", "if l.Steps() {", "if false {"},
