@@ -71,11 +71,7 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 		for i := range segments {
 			segments[i] = i
 		}
-		save := kind.Save
-		if kind.ID == reservationsKind {
-			save = n.Reservations.Items().Backup
-		}
-		err := save(ctx, segments, backupBatchSize, func(_ int, batch []byte) error {
+		err := kind.Save(ctx, segments, backupBatchSize, func(_ int, batch []byte) error {
 			select {
 			case queue <- backup.Batch{Kind: kind.ID, Data: slices.Clone(batch)}:
 				return nil

@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
@@ -77,7 +78,7 @@ func (r *Reservations) review(rec *reservation, now int64) {
 	}
 	r.unapplied[rec] = struct{}{}
 	l := r.Takes.Find(rec.Limit)
-	if !r.mayApply(rec, more) || l == nil || l.Window != crdt.NoWindow && !r.Takes.KnowsTime() { // it may come back, and so may the time
+	if !r.mayApply(rec, more) || !r.canAdjust(l, rec, now) {
 		return
 	}
 	if more < 0 && r.holds > 0 {
@@ -89,7 +90,7 @@ func (r *Reservations) review(rec *reservation, now int64) {
 	}
 	delete(r.unapplied, rec)
 	rec.listUnsettled(!rec.isFinal())
-	if l.Strict && more < 0 {
+	if l != nil && l.Strict && more < 0 {
 		r.refundStrict(rec, more)
 	} else {
 		r.adjust(l, rec, rec.Net(), more)
@@ -102,17 +103,21 @@ func (r *Reservations) review(rec *reservation, now int64) {
 	r.changed.Or(1 << segmentOf(rec.ID))
 }
 
-// adjust charges the bucket with so many more tokens, which have brought the reservation's account to net. Caller holds mu.
+// adjust charges the bucket with so many more tokens, which have brought the reservation's account to net. l may be nil. Caller holds mu.
 func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int64) {
 	if r.isErased(&rec.Reservation) { // PurgeErased has not run yet, and the bucket may be a new one
 		return
 	}
-	if ended := rec.made() < l.Start().Unix(); ended || !r.isCounted(l, rec.Key, rec.TakenAt()) {
+	if l == nil {
+		limiter.AdjustAside(r.Takes, &rec.Estimate, r.windowOf(rec), rec.TakenAt(), more)
+		return
+	}
+	if ended := rec.made() < l.Start().Unix(); ended || !r.isCounted(l, rec.Key, rec.source()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
-		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.TakenAt()) {
+		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.source()) {
 			r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
-		} else if r.WindowAt != nil {
-			limiter.AdjustAside(r.Takes, &rec.Estimate, r.WindowAt(rec.Limit, rec.TakenAt()), rec.TakenAt(), more-excess)
+		} else {
+			limiter.AdjustAside(r.Takes, &rec.Estimate, r.windowOf(rec), rec.TakenAt(), more-excess)
 		}
 		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)
 		return
@@ -122,22 +127,25 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.Takes.Refund(l, l.Stored(rec.Key), -more, &rec.refunds)
 		return
 	}
-	twice := refundedTwice(rec, more)
+	twice := min(more, rec.RefundedTwice())
 	if twice > 0 {
 		r.Takes.TakeBack(l, l.Stored(rec.Key), twice, rec.refunds)
 	}
 	r.Takes.AdjustAt(l, l.Stored(rec.Key), more-twice)
 }
 
-// refundedTwice returns how much of a charge only takes back what several nodes have refunded, on the sides of a partition.
-func refundedTwice(rec *reservation, charge int64) int64 {
-	var all, largest int64
-	for _, s := range rec.Account() {
-		if s.Writer != 0 { // see SetTakenAt
-			all, largest = all+s.P, max(largest, s.P)
-		}
+// lastChance is the Unix second until which a reservation waits for a missing limit, which this node may be yet to learn of. It leaves time to
+// replicate and store the account before the reservation is forgotten.
+func (rec *reservation) lastChance() int64 {
+	return rec.ID.Deadline() + int64((reservations.Kept-time.Minute)/time.Second)
+}
+
+// canAdjust tells whether a reservation's bucket can be changed now. If l is nil, that is the bucket which the removal of a quota has set aside.
+func (r *Reservations) canAdjust(l *limiter.Limit, rec *reservation, now int64) bool {
+	if l == nil { // it may have been strict, so only one side of a partition does it
+		return now >= rec.lastChance() && r.windowOf(rec) != 0 && r.Refill.State.Load().Majority
 	}
-	return max(0, min(charge, all-largest))
+	return l.Window == crdt.NoWindow || r.Takes.KnowsTime()
 }
 
 // beyond is how much of what was used counts now, if the estimate is gone or was taken from a quota that is over: what exceeds it.

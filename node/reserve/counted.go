@@ -8,12 +8,42 @@ import (
 )
 
 // A reset removes the estimates in a bucket, and a config change can set them aside. Refunding one would then give back other usage. So each
-// reservation has a time (reservations.Reservation.TakenAt) to compare with the bucket's last reset and with the history of the limits.
+// reservation records a source: the counter that holds its estimate, and a time to compare with the bucket's last reset. The reservations of
+// older nodes have no counter. For those, and on those nodes, the time is also compared with the node's own history of the limits.
 //
-// It is the start of the second in which the estimate was taken, or just after a reset or change in that second that this node knew of. So a
+// The time is the start of the second in which the estimate was taken, or just after a reset or change in that second that this node knew of. So a
 // reset on another node at about the same moment counts as the later one: in doubt, nothing is refunded.
 
-// takenAt returns that time for an estimate that is about to be taken in a Unix second.
+// source says where and when an estimate was taken.
+type source struct {
+	counter uint32 // see counterOf; 0: unknown
+	takenAt int64  // see reservations.Reservation.TakenAt
+}
+
+func (rec *reservation) source() source { return source{rec.Counter(), rec.TakenAt()} }
+
+// counterOf identifies the buckets that a limit counts in, among all that have had its name. For a quota, it is the first generation of the
+// window, and otherwise below crdt.Generations. It is stored.
+func counterOf(l *limiter.Limit) uint32 {
+	switch {
+	case l.InFlight:
+		return 1
+	case l.Window == crdt.NoWindow:
+		return 2 + uint32(l.Policy)
+	}
+	return l.First
+}
+
+// sourceOf returns the source of an estimate that is about to be taken in a Unix second. l may be nil.
+func (r *Reservations) sourceOf(l *limiter.Limit, key string, now int64) source {
+	s := source{takenAt: r.takenAt(l, key, now)}
+	if l != nil && (l.Window == crdt.NoWindow || now < l.End().Unix()) { // otherwise the take may find the next window's bucket
+		s.counter = counterOf(l)
+	}
+	return s
+}
+
+// takenAt returns the time for an estimate that is about to be taken in a Unix second.
 func (r *Reservations) takenAt(l *limiter.Limit, key string, now int64) int64 {
 	if l == nil || l.InFlight {
 		return 0
@@ -37,32 +67,26 @@ func (r *Reservations) editedAt() int64 {
 }
 
 // isCounted tells whether a key's bucket in the window of l still holds an estimate that was taken in that window.
-func (r *Reservations) isCounted(l *limiter.Limit, key string, takenAt int64) bool {
+func (r *Reservations) isCounted(l *limiter.Limit, key string, s source) bool {
 	if l.Stored(key) != key { // the key setting was edited, and the bucket is set aside
 		return false
 	}
-	return r.Takes.ResetAt(l, key) < takenAt && !r.isSetAside(l, takenAt)
+	return r.Takes.ResetAt(l, key) < s.takenAt && !r.isSetAside(l, s)
 }
 
-func (r *Reservations) isSetAside(l *limiter.Limit, takenAt int64) bool {
-	return r.IsSetAside != nil && r.IsSetAside(l.Name, takenAt, l.Start())
+// isSetAside tells whether an estimate from the time of l's window was taken from other buckets than those of l.
+func (r *Reservations) isSetAside(l *limiter.Limit, s source) bool {
+	if s.counter != 0 {
+		return s.counter != counterOf(l)
+	}
+	return r.IsSetAside != nil && r.IsSetAside(l.Name, s.takenAt, l.Start())
 }
 
-// hasPartSetAside reports whether an active limit would take one of a reservation's estimates for its own, although it was taken under another
-// definition. Caller holds mu.
-func (r *Reservations) hasPartSetAside(rec *reservation) bool {
-	if !rec.linked {
-		return false
+// windowOf returns the first generation of the window that holds an estimate, or 0 if it is not a quota's.
+func (r *Reservations) windowOf(rec *reservation) uint32 {
+	s := rec.source()
+	if s.counter == 0 && r.WindowAt != nil {
+		return r.WindowAt(rec.Limit, s.takenAt)
 	}
-	for part := r.families[rec.family()]; part != nil; part = part.sibling {
-		l, at := r.Takes.Find(part.Limit), part.TakenAt()
-		ended := func() bool { return l != nil && l.Window != crdt.NoWindow && at < l.Start().UnixMilli() }
-		if ended() {
-			l = l.Previous()
-		}
-		if l != nil && !part.Apart && !ended() && r.isSetAside(l, at) {
-			return true
-		}
-	}
-	return false
+	return s.counter / crdt.Generations * crdt.Generations
 }

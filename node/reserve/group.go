@@ -114,10 +114,10 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	if err := r.hasRoom(asks, r.bounds); err != nil && !slices.ContainsFunc(asks, isDenied) {
 		return out, nil, err
 	}
-	takenAt := make([]int64, 0, 8)
+	sources := make([]source, 0, 8)
 	for i := range asks {
 		a := &asks[i]
-		takenAt = append(takenAt, r.takenAt(a.Limit, a.Key, now.Unix())) // before the take, so that a reset in between counts as later
+		sources = append(sources, r.sourceOf(a.Limit, a.Key, now.Unix())) // before the take, so that a reset in between counts as later
 		if a.Limit.InFlight && !a.Blocked {
 			a.Cost, a.Level = max(1, a.Cost), crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key))*crdt.Token
 		}
@@ -128,7 +128,7 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	}
 	for i := range asks {
 		if a := &asks[i]; hasPart(group, a.Limit) {
-			rec := r.begin(r.partID(base, group, a.Limit.Name), now.Unix(), takenAt[i], r.bounds, crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node,
+			rec := r.begin(r.partID(base, group, a.Limit.Name), now.Unix(), sources[i], r.bounds, crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node,
 				Cost: a.Cost, Apart: r.isApart(a)})
 			rec.limit = a.Limit // another may be in force by now
 			if r.Takes.HasStrict() {
@@ -189,13 +189,14 @@ func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 }
 
 // begin makes a reservation whose estimate has been taken.
-func (r *Reservations) begin(id reservations.ID, now, takenAt int64, most bounds, e crdt.Estimate) *reservation {
+func (r *Reservations) begin(id reservations.ID, now int64, from source, most bounds, e crdt.Estimate) *reservation {
 	rec := r.getOrCreate(id, now, true, most)
 	if rec.Estimate = e; e.Apart {
 		rec.Cost = max(1, e.Cost) // a running call keeps its slot, and the format has no 0 without an account
 	} else {
 		rec.Apply(r.Writer, e.Cost)
-		rec.SetTakenAt(takenAt)
+		rec.SetTakenAt(from.takenAt)
+		rec.SetCounter(from.counter)
 	}
 	r.restate(rec, now)
 	r.touch(rec, true)

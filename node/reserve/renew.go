@@ -71,10 +71,15 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 		if to := r.partID(next, group, p.limit); r.byID[to] == nil || !r.byID[to].Known() {
 			e := p.rec.Estimate
 			e.Node, e.Cost = r.Node, max(0, e.Cost-p.used)
-			if l := r.Takes.Find(e.Limit); l != nil && !l.InFlight {
+			l := r.Takes.Find(e.Limit)
+			if l != nil && !l.InFlight {
 				e.Key = l.Stored(e.Key) // the key setting may have been edited
 			}
-			rec := r.begin(to, now, r.takenAt(r.Takes.Find(e.Limit), e.Key, now), most, e)
+			from := r.sourceOf(l, e.Key, now)
+			if l == nil {
+				from = p.rec.source() // the estimate stays where it is: see carryOver
+			}
+			rec := r.begin(to, now, from, most, e)
 			rec.limit, rec.fresh, rec.charged = p.reservedOn, true, !e.Apart
 			if !e.Apart {
 				r.Takes.Adjust(e.Limit, e.Key, e.Cost-r.carryOver(p, e.Cost))
@@ -92,7 +97,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 // where the new part cannot be charged in full: while the limit is missing, and for a token bucket in shadow mode, which has no debt.
 func (r *Reservations) carryOver(p *part, tokens int64) int64 {
 	l := r.Takes.Find(p.rec.Limit)
-	if l != nil && (!l.Shadow || l.Window != crdt.NoWindow || p.rec.made() < l.Start().Unix() || !r.isCounted(l, p.rec.Key, p.rec.TakenAt())) {
+	if l != nil && (!l.Shadow || l.Window != crdt.NoWindow || p.rec.made() < l.Start().Unix() || !r.isCounted(l, p.rec.Key, p.rec.source())) {
 		return 0
 	}
 	if tokens = min(tokens, p.rec.Net()-p.used); tokens <= 0 || !p.rec.Apply(r.Writer, -tokens) {

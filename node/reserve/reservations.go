@@ -202,8 +202,11 @@ func (r *Reservations) getOrCreate(id reservations.ID, now int64, known bool, mo
 // schedule puts a reservation under the next second in which time alone does something to it.
 func (r *Reservations) schedule(rec *reservation, now int64) {
 	at := rec.ID.Deadline() + 1
+	if at <= now && !rec.isFinal() {
+		at = rec.lastChance()
+	}
 	if at <= now {
-		at = max(at+int64(reservations.Kept/time.Second), rec.keptUntil+1)
+		at = max(rec.ID.Deadline()+1+int64(reservations.Kept/time.Second), rec.keptUntil+1)
 	}
 	at = max(at, r.second) // the wall clock was set back
 	r.due[at] = append(r.due[at], rec)

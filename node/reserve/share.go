@@ -31,8 +31,8 @@ type keyShare struct {
 // hold is what open reservations take that were made in one second, and end in one. Both are Unix seconds.
 type hold struct {
 	until, made, tokens int64
-	takenAt             int64 // see reservations.Reservation.TakenAt
-	apart               bool  // from no bucket: calls at once, and what another bucket served
+	source
+	apart bool // from no bucket: calls at once, and what another bucket served
 }
 
 func (h hold) compare(o hold) int {
@@ -43,7 +43,7 @@ func (h hold) compare(o hold) int {
 			apart = -1
 		}
 	}
-	return cmp.Or(cmp.Compare(h.until, o.until), cmp.Compare(h.made, o.made), cmp.Compare(h.takenAt, o.takenAt), apart)
+	return cmp.Or(cmp.Compare(h.until, o.until), cmp.Compare(h.made, o.made), cmp.Compare(h.takenAt, o.takenAt), cmp.Compare(h.counter, o.counter), apart)
 }
 
 // add notes tokens more or fewer.
@@ -90,7 +90,7 @@ func (s *shares) hold(rec *reservation, open bool) {
 	switch {
 	case (rec.open.tokens > 0) == open:
 	case open:
-		rec.open = hold{until: rec.ID.Deadline(), made: rec.made(), takenAt: rec.TakenAt(), tokens: rec.Cost, apart: rec.Apart}
+		rec.open = hold{until: rec.ID.Deadline(), made: rec.made(), source: rec.source(), tokens: rec.Cost, apart: rec.Apart}
 		rec.share.add(rec.open)
 		s.by[rec.share.of.limit] += rec.open.tokens
 	default:
@@ -186,10 +186,10 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		return
 	}
 	for _, h := range k.open {
-		if !h.apart && (h.takenAt <= resetAt || h.takenAt <= editedAt && r.isSetAside(l, h.takenAt)) {
+		if !h.apart && (h.takenAt <= resetAt || (h.counter != 0 || h.takenAt <= editedAt) && r.isSetAside(l, h.source)) {
 			continue
 		}
-		if h.apart && h.takenAt <= editedAt-1000 && r.isSetAside(l, h.takenAt+1000) { // it has only the second in which it was made
+		if h.apart && h.takenAt <= editedAt-1000 && r.isSetAside(l, source{takenAt: h.takenAt + 1000}) { // it has only the second in which it was made
 			continue
 		}
 		if h.made >= since && (l.IsPresent() || h.made < l.End().Unix()) && h.apart == l.InFlight && !visit(h) {

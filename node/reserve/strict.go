@@ -71,8 +71,8 @@ func (r *Reservations) refundStrict(rec *reservation, more int64) {
 	r.Takes.AfterStored(rec.ID, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if l := r.Takes.Find(rec.Limit); l != nil && rec.place != 0 {
-			r.adjust(l, rec, net, more)
+		if rec.place != 0 {
+			r.adjust(r.Takes.Find(rec.Limit), rec, net, more)
 		}
 	})
 }

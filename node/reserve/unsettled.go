@@ -15,7 +15,7 @@ func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli,
 	for rec := r.shares.firstUnsettled(l.Name, key); rec != nil; rec = rec.nextUnsettled {
 		made, takenAt := rec.made(), rec.TakenAt()
 		inWindow := made >= l.Start().Unix() && (l.IsPresent() || made < l.End().Unix())
-		if !inWindow || rec.isFinal() || takenAt <= b.ResetAt() || r.isSetAside(l, takenAt) {
+		if !inWindow || rec.isFinal() || takenAt <= b.ResetAt() || r.isSetAside(l, rec.source()) {
 			continue
 		}
 		settledWith, _ := rec.Used()

@@ -4,7 +4,7 @@
 //	history.go  changes of the limits
 //	topups.go   which top-ups a change sets aside
 //	file.go     what is kept in the data directory
-//	layouts.go  which changes have set a reservation's estimate aside
+//	layouts.go  which changes have set aside the estimate of a reservation that records no counter
 package history
 
 import (

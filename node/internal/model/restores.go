@@ -46,11 +46,6 @@ func (m *Model) clearPartsBefore(id BucketID, resetAt time.Time) {
 func (m *Model) RestoreIntoEmpty(ofSeveral bool) {
 	for i, res := range m.Reservations {
 		m.Reservations[i].Parts = m.withPresentAmounts(res)
-		if slices.ContainsFunc(res.Parts, m.isSetAside) { // the backup omits it
-			for j := range res.Parts {
-				m.Reservations[i].Parts[j].Erased, m.Reservations[i].Parts[j].taken = true, false
-			}
-		}
 	}
 	for id, a := range m.aside {
 		if a.settled && ofSeveral {
@@ -87,10 +82,4 @@ func (m *Model) withPresentAmounts(res Reservation) []Part {
 		}
 	}
 	return parts
-}
-
-// isSetAside reports whether the present definition shows the time at which a part was taken, but counts it in another place.
-func (m *Model) isSetAside(p Part) bool {
-	l := m.Config.Limit(p.Limit.Name)
-	return l != nil && p.taken && l.shows(l.placeAt(p.Made), m.Now) && l.placeAt(p.Made) != p.counted
 }

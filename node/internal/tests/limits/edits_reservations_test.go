@@ -1,0 +1,77 @@
+package limits
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+// A node that has not seen an edit must still refund the bucket that holds the estimate, and no other.
+func TestAReservationFindsItsBucketWithoutTheHistoryOfEdits(t *testing.T) {
+	for _, c := range []struct {
+		before, after   string
+		level, reverted float64 // 0: not checked
+	}{
+		{"refill_rate: 1/d", "window: lifetime", 860, 0},
+		{"refill_rate: 1/d", "refill_rate: 1/d, on_partition: open", 860, 0},
+		{"window: lifetime", "refill_rate: 1/d", 860, 970},
+		{"window: day, strict: true", "window: lifetime, strict: true", 860, 970},
+		{"window: day", "window: week", 860, 970},
+		{"window: day", "window: month", 830, 830}, // both began at the same moment
+	} {
+		t.Run(c.before+" to "+c.after, func(t *testing.T) {
+			before, after := limitA("capacity: 1000, "+c.before), limitA("capacity: 1000, "+c.after)
+			var id, backup string
+			settle := func(how string, n *harness.Operator) {
+				if c.level != c.reverted {
+					n.Want("GET /v1/buckets/a/ann", `"reserved":0,`)
+				}
+				n.OK("POST /v1/settle/" + id + "?used=30")
+				time.Sleep(5 * time.Second)
+				n.ExpectLevel(how, "a", "ann", c.level, 0.1)
+				if n.Reload(3, before); c.reverted != 0 {
+					n.ExpectLevel(how+", reverted", "a", "ann", c.reverted, 0)
+				}
+			}
+			harness.Story(t, 1, before, func(_ *memnet.Network, nodes []*harness.Operator) {
+				n := nodes[0]
+				id = (&editor{Operator: n}).idOf("POST /v1/reserve/a/ann?cost=100&ttl=30m")
+				n.Reload(2, after)
+				time.Sleep(time.Second)
+				n.OK("POST /v1/take/a/ann?cost=140")
+				backup = n.Do("GET /-/backup", "")
+				n.Stop()
+				if err := os.Remove(n.Config.DataFile("limits")); err != nil {
+					t.Error(err)
+				}
+				n.Start()
+				settle("restarted", n)
+			})
+			harness.Story(t, 1, after, func(_ *memnet.Network, nodes []*harness.Operator) {
+				time.Sleep(time.Minute)
+				nodes[0].Do("POST /-/restore", backup)
+				settle("restored", nodes[0])
+			})
+		})
+	}
+}
+
+func TestAReservationThatEndsWhileItsLimitIsRemovedIsRefunded(t *testing.T) {
+	quota := limitA("capacity: 1000, window: lifetime")
+	harness.Story(t, 1, quota, func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := &editor{Operator: nodes[0]}
+		id := n.idOf("POST /v1/reserve/a/ann?cost=100&ttl=30s")
+		n.idOf("POST /v1/reserve/a/ann?cost=200&ttl=30s")
+		n.Reload(2, limitA("removed"))
+		n.OK("POST /v1/settle/" + id + "?used=30")
+		time.Sleep(7 * time.Minute)
+		n.Reload(3, quota)
+		n.ExpectLevel("after the revert", "a", "ann", 970, 0)
+		n.Restart()
+		time.Sleep(5 * time.Second)
+		n.ExpectLevel("after a restart", "a", "ann", 970, 0)
+	})
+}
