@@ -272,7 +272,11 @@ func (m *Model) Apply(node int, d Decision) {
 	for _, v := range d.Verdicts {
 		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
 		taken := d.Outcome == Allowed && v.takes()
-		if d.Outcome == Allowed && v.counts() && v.Cost > 0 {
+		switch {
+		case d.Outcome != Allowed || !v.counts() || v.Cost == 0:
+		case !taken: // a shadow quota counts its excess like a charge
+			m.adjust(b, v.Cost)
+		default:
 			b.Used += v.Cost * Token
 			m.noteWrite(b, v.Cost)
 			if v.Unsure && v.Limit.Shadow && v.Limit.UsesRefillClock() {

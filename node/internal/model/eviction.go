@@ -86,9 +86,6 @@ func (m *Model) MayHaveEvicted(requests []Request) {
 // MayUndoEvictions records that a node has read a snapshot or a backup, which may have the token that an eviction has forgotten.
 func (m *Model) MayUndoEvictions() {
 	for _, b := range m.buckets {
-		if b.Overflow && b.Rate > 0 {
-			m.Forget(b, SizedOverflow)
-		}
 		if b.evicted {
 			m.Forget(b, Eviction)
 		}

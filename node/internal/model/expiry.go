@@ -53,9 +53,6 @@ func (m *Model) endOverrides() {
 			continue
 		}
 		used[b] = b.Used
-		if debt := b.Used - m.SizeOf(b).Capacity*Token; debt > 0 && m.Config.Limit(b.Limit).UsesRefillClock() && m.Tolerates(OverrideDebt) {
-			b.Used, b.Margin = b.Used-debt/2, b.Margin+(debt+1)/2
-		}
 		m.reach(OverrideEndsLocked, m.Now.Before(m.LockOf(b).AtLeast))
 	}
 	m.resize(func() {
@@ -75,6 +72,9 @@ func (m *Model) endOverrides() {
 		}
 	})
 	for b, was := range used {
+		if debt := b.Used - m.SizeOf(b).Capacity*Token; debt > 0 && m.Config.Limit(b.Limit).UsesRefillClock() && m.Tolerates(OverrideDebt) {
+			b.Used, b.Margin = b.Used-debt/2, b.Margin+(debt+1)/2
+		}
 		m.reach(OverrideEndsAbove, was > m.SizeOf(b).Capacity*Token)
 	}
 }

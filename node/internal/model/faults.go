@@ -6,11 +6,8 @@ const (
 	ShorterLockout Limitation = "ShorterLockout" // an unrelated edit shortens running lockouts
 	RefillPause    Limitation = "RefillPause"    // refill pauses after a short window is replaced
 	SkippedReset   Limitation = "SkippedReset"   // a restart skips a reset of a short window
-	Rejoin         Limitation = "Rejoin"         // a restarted node's first takes count in the short window before
 	FutileWait     Limitation = "FutileWait"     // Retry-After names a time at which the cost exceeds the capacity
 	SharedStart    Limitation = "SharedStart"    // a revert loses what a shorter window with the same start has counted
-	SizedOverflow  Limitation = "SizedOverflow"  // a restart loses the overflow buckets of a limit that callers size
-	ForeignErasure Limitation = "ForeignErasure" // an erasure discards later usage from another cluster's backup
 )
 
-var faults = []Limitation{EvictedReset, ShorterLockout, RefillPause, SkippedReset, Rejoin, FutileWait, SharedStart, SizedOverflow, ForeignErasure}
+var faults = []Limitation{EvictedReset, ShorterLockout, RefillPause, SkippedReset, FutileWait, SharedStart}

@@ -33,8 +33,6 @@ type Model struct {
 
 	unsettledUntil time.Time // an override has just ended, and nodes may still adapt its buckets
 
-	firstWrites map[steps]time.Time // since the last Rejoin; nil: there was none
-
 	aside      map[asideID]aside
 	asideLocks map[asideLockID]asideLock
 	deferred   []deferred
@@ -85,7 +83,7 @@ func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
 		unsteady: m.unsteady, erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
-		firstWrites: maps.Clone(m.firstWrites), unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
+		unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)
 	}
@@ -162,8 +160,9 @@ func (m *Model) hasShadowDebt(b *Bucket, used int64) bool {
 
 func (m *Model) refill(b *Bucket, d time.Duration) {
 	rate := m.SizeOf(b).Rate
-	if b.Overflow && b.Rate > 0 && m.Tolerates(Eviction) { // callers with all rates share it
-		b.Margin += min(b.Used, max(0, m.Config.Limit(b.Limit).Rate-rate).Over(d))
+	if b.Overflow && b.Rate > 0 && b.Used > 0 && d > 0 && m.Tolerates(Eviction) { // callers with all rates share it
+		b.mayHaveRefilled(rate)
+		return
 	}
 	switch amount, margin := rate.Over(d), max(b.Margin, rate.Tolerance()); {
 	case amount == 0:

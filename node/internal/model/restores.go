@@ -18,10 +18,6 @@ func (m *Model) Restore(backup, earlier *Model) {
 		b.Used, b.Previous = max(0, b.Used+theirs.Used-was.Used), max(0, b.Previous+theirs.Previous-was.Previous)
 		b.written, b.requested, b.charged = true, true, b.charged+theirs.charged
 		m.clearPartsBefore(b.BucketID, theirs.resetAt)
-		// The time of the other cluster's usage is only estimated on this one's clock, so it may seem to precede a recent erasure.
-		if m.WasErased(b) {
-			m.Forget(b, ForeignErasure)
-		}
 	}
 	for id, g := range backup.grants {
 		if _, known := m.grants[id]; !known {

@@ -63,7 +63,7 @@ func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
 	least, most = m.untilFits(v, low), m.untilFits(v, max(low, high))
 	if !v.Limit.InFlight && (room >= 0 || m.Reserved(&v.Bucket)*Token >= low-room && m.Tolerates(FutileWait)) {
 		least = min(least, m.untilRefunded(v, low-room, func(r Reservation) time.Time { return r.ExpiresFrom }))
-		if !v.Bucket.Unknown {
+		if !v.Bucket.Unknown && room >= 0 {
 			most = min(most, m.untilRefunded(v, high-room, func(r Reservation) time.Time { return r.ExpiredBy }))
 		}
 	}
@@ -85,6 +85,7 @@ func (m *Model) untilFits(v Verdict, used int64) time.Duration {
 	}
 	later := m.Clone()
 	later.Tally, later.Holds, later.Reservations = NewTally(), nil, nil
+	later.Without = []Limitation{OverrideDebt} // a wait must suffice if the debt stays
 	b := later.buckets[v.Bucket.BucketID]
 	b.Used = used
 	later.Advance(m.nextOverrideEnd())

@@ -143,27 +143,9 @@ func (m *Model) maySkipResetsFor(l Limit, d time.Duration) {
 	}
 }
 
-// steps identifies the short windows that end together.
-type steps struct {
-	length      time.Duration
-	onPartition string
-}
-
-// Rejoin records that a node has started in a cluster. Its peers may count its first takes of a short window in the window before.
-func (m *Model) Rejoin() { m.firstWrites = map[steps]time.Time{} }
-
 // noteWrite records that tokens were taken from a bucket, or given back if negative.
 func (m *Model) noteWrite(b *Bucket, tokens int64) {
 	if b.written = true; tokens > 0 {
 		b.chargedAt, b.charged = m.Now, b.charged+tokens*Token
-	}
-	l := m.Config.Limit(b.Limit)
-	if m.firstWrites == nil || !l.Carries() || tokens <= 0 {
-		return
-	}
-	id := steps{l.Length(), l.OnPartition}
-	if first, ok := m.firstWrites[id]; (!ok || first.Equal(m.Now)) && m.Tolerates(Rejoin) {
-		m.firstWrites[id] = m.Now
-		b.Margin += min(tokens*Token, m.perWindow(b))
 	}
 }

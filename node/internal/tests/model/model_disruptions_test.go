@@ -63,9 +63,7 @@ func (w *world) startAllAfter(down time.Duration) {
 // afterRestart tells the model in which short windows the nodes have come back.
 func (w *world) afterRestart() {
 	w.sleep(0)
-	if w.model.MaySkipReset(); len(w.cluster.members) > 1 {
-		w.model.Rejoin()
-	}
+	w.model.MaySkipReset()
 }
 
 // awaitSnapshot waits until a crash loses nothing that has happened so far. With several nodes, the peers have it.
