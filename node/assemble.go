@@ -183,6 +183,7 @@ func (n *Node) newCollections() (err error) {
 // limitsApplied is called with each set of limits that the limiter applies.
 func (n *Node) limitsApplied(set *crdt.Set) {
 	n.history.Applied(set)
+	plan.RequestPurge(n.customers) // a limit's key may name an erased customer again
 	n.strict.Wake()
 }
 

@@ -77,11 +77,19 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 	c.hasErased.Store(true)
 	c.erasureCount.Add(1)
 	c.note(e.segment())
+	RequestPurge(c)
+	return itemOf(erasureItem, c.erasures.places[in.Who]), true
+}
+
+// RequestPurge signals NewErasure if any customer was erased lately. It is for use within this module.
+func RequestPurge(c *Customers) {
+	if !c.HasErased() {
+		return
+	}
 	select {
 	case c.newErasure <- struct{}{}:
 	default:
 	}
-	return itemOf(erasureItem, c.erasures.places[in.Who]), true
 }
 
 // refusesTombstone bounds what arrives between two calls of Expire.
@@ -108,7 +116,7 @@ func (c *Customers) HasErased() bool { return c.hasErased.Load() }
 // ErasureCount grows whenever a tombstone arrives.
 func (c *Customers) ErasureCount() uint64 { return c.erasureCount.Load() }
 
-// NewErasure receives a value after a tombstone has arrived.
+// NewErasure receives a value after a tombstone has arrived, and after RequestPurge.
 func (c *Customers) NewErasure() <-chan struct{} { return c.newErasure }
 
 // Erasure returns a customer's tombstone. Its At is 0 if there is none.

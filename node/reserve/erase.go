@@ -3,6 +3,7 @@ package reserve
 import (
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 )
 
@@ -15,7 +16,7 @@ func (r *Reservations) PurgeErased() {
 		r.mu.Lock()
 		r.erased = r.Wall().Unix() + erasureAhead
 		for place := from; place < min(from+lookedAtOnce, len(r.places)); place++ {
-			if rec := r.places[place]; rec != nil && r.isErased(&rec.Reservation) {
+			if rec := r.places[place]; rec != nil && (r.isErased(&rec.Reservation) || r.isErasedAsMade(rec)) {
 				r.remove(rec)
 			}
 		}
@@ -27,7 +28,16 @@ func (r *Reservations) PurgeErased() {
 // isErased tells whether a reservation is from before its customer's erasure, and then has its segment stored again. An id tells the second only,
 // so one that was made in the second of the erasure counts as before it.
 func (r *Reservations) isErased(rec *reservations.Reservation) bool {
-	at := r.Takes.Erasure(rec.Limit, rec.Key).At
+	return r.isErasedAt(rec, r.Takes.Erasure(rec.Limit, rec.Key).At)
+}
+
+// isErasedAsMade is isErased under the key names that the limit had when the reservation was made, if this node knows them.
+func (r *Reservations) isErasedAsMade(rec *reservation) bool {
+	return rec.fresh && rec.limit != nil && r.isErasedAt(&rec.Reservation, rec.limit.Erasure(rec.Key).At)
+}
+
+// isErasedAt is isErased for the time of an erasure, which is 0 if there was none.
+func (r *Reservations) isErasedAt(rec *reservations.Reservation, at crdt.Stamp) bool {
 	made, known := rec.ID.Made()
 	if at == 0 || known && time.Unix(made, 0).After(at.Time()) {
 		return false

@@ -254,3 +254,31 @@ func TestErasureRemovesTheDataFromWhenCallersSizedTheLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestAnErasureDuringAKeyEditCoversReservations(t *testing.T) {
+	const limits = "limits: [{name: calls, key: %s, capacity: 1, in_flight: true}, {name: other, key: org, capacity: 5, refill_rate: 1}]"
+	for i := range 4 {
+		edited, restart := []string{"user", "[org, user]"}[i%2], i >= 2
+		t.Run(fmt.Sprint(edited, restart), func(t *testing.T) {
+			harness.Story(t, 1, fmt.Sprintf(limits, "org"), func(_ *memnet.Network, nodes []*harness.Operator) {
+				a := nodes[0]
+				time.Sleep(5 * time.Second)
+				id := fixture.IDOf(a.Do("POST /v1/reserve/calls?org=annabel&ttl=10m", ""))
+				a.OK("POST /v1/reserve/calls?org=bob&ttl=10m")
+				a.Reload(2, fmt.Sprintf(limits, edited))
+				if restart {
+					a.Restart()
+				}
+				a.OK("POST /-/erase/org=annabel")
+				if backup := a.Do("GET /-/backup", ""); !restart && strings.Contains(backup, "annabel") {
+					t.Error("the backup has the customer's name")
+				}
+				a.Reload(3, fmt.Sprintf(limits, "org"))
+				time.Sleep(10 * time.Second)
+				a.Want("POST /v1/reserve/calls?org=annabel", "^200")
+				a.Want("POST /v1/reserve/calls?org=bob", "^429")
+				a.Want("POST /v1/settle/"+id+"?used=1", "^410")
+			})
+		})
+	}
+}

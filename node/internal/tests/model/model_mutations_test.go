@@ -51,7 +51,7 @@ var mutations = []mutation{
 	{"admit accounts at max_buckets", "limiter/room.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
 	{"settle in the previous window", "reserve/apply.go", "more-excess, time.Unix", "0, time.Unix"},
 	{"erase usage", "limiter/erase.go", "return e.At > 0 &&", "return false &&"},
-	{"erase reservations", "reserve/erase.go", "rec != nil && r.isErased", "false && r.isErased"},
+	{"erase reservations", "reserve/erase.go", "rec != nil && (r.isErased", "false && (r.isErased"},
 
 	{"end a short window", stepFile, "c.shown.Store(due.Step)", "_ = due"},
 	{"carry into the next short window", "limit/limit.go", "min(l.Capacity, w.MaxCapacity()).Whole()", "w.MaxCapacity().Whole()"},
