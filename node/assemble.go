@@ -65,7 +65,7 @@ func New(cfg config.Config) (*Node, error) {
 	n.decisions = decision.Service{Limiter: n.Limiter, Reservations: n.Reservations}
 	n.accounts = &account.Service{
 		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit, Starting: n.starting,
-		Members: n.members, VersionKnown: n.gossip.VersionKnown,
+		Members: n.members, VersionKnown: n.gossip.VersionKnown, LacksMajority: n.lacksMajority,
 	}
 	n.webhooks = n.newWebhooks()
 

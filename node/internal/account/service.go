@@ -41,10 +41,11 @@ type Service struct {
 	Reservations *reserve.Reservations
 
 	// The rest is nil outside a node. Writes then stay in memory, and only those that older nodes understand are accepted.
-	Commit       durable.Commit
-	Members      func() []gossip.Member
-	VersionKnown func(gossip.Member) bool
-	Starting     func() bool // the node runs, and has not caught up
+	Commit        durable.Commit
+	Members       func() []gossip.Member
+	VersionKnown  func(gossip.Member) bool
+	Starting      func() bool // the node runs, and has not caught up
+	LacksMajority func() bool
 
 	mu sync.Mutex // serializes writes in memory, which check what is there first. It is not held during Commit
 

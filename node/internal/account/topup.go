@@ -86,7 +86,7 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 	name := ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: cmp.Or(t.ID, rand.Text())}
 	if g, known := s.Customers.Grant(name); known {
 		if g.Amount.Whole() != t.Tokens {
-			return Granted{}, &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("this Idempotency-Key was already used for a top-up of %d tokens; send the same amount to retry it, or use a new Idempotency-Key for a new top-up", g.Amount.Whole())}
+			return Granted{}, s.conflict(&g)
 		}
 		err := s.repeat(&g)
 		s.addGrant(w, name)
@@ -118,6 +118,16 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != ""}, err
 }
 
+// conflict returns the error for a top-up that has the ID of g and another amount. It is final only with a majority, as g may have been erased.
+func (s *Service) conflict(g *ledger.Grant) error {
+	used := fmt.Sprintf("this Idempotency-Key was already used for a top-up of %d tokens", g.Amount.Whole())
+	if s.LacksMajority != nil && s.LacksMajority() {
+		return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+			Detail: used + ", but this node has no majority, and may have missed an erasure of the customer; nothing was changed; retry on another node"}
+	}
+	return &api.Refusal{Status: http.StatusConflict, Detail: used + "; send the same amount to retry it, or use a new Idempotency-Key for a new top-up"}
+}
+
 // newGrant returns a grant for the present window of l.
 func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) ledger.Grant {
 	until := l.End()
@@ -130,10 +140,10 @@ func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) 
 }
 
 // repeat records a retry as a copy of its grant, which counts once. The customer may have been erased without this node's knowledge. The
-// request is then a new top-up, and the copy outlasts the tombstone.
+// request is then a new top-up, and the copy outlasts the tombstone. Without one, a revoked grant stays revoked.
 func (s *Service) repeat(g *ledger.Grant) error {
 	l := s.Limiter.Find(g.Limit)
-	if g.Revoked || l == nil || l.Window == crdt.NoWindow || l.First < g.Window { // after an edit, an earlier window would move the grant
+	if l == nil || l.Window == crdt.NoWindow || l.First < g.Window { // after an edit, an earlier window would move the grant
 		return nil
 	}
 	return s.Customers.WriteGrant(new(s.newGrant(l, g.GrantName, g.Amount.Whole())))

@@ -194,3 +194,29 @@ func TestStrictUsageCountsAfterATombstoneFromAClockThatIsAhead(t *testing.T) {
 		wantOnlyUnerasedUsage(nodes[:2]...)
 	})
 }
+
+func TestAStaleGrantDoesNotCancelATopUpAfterAnErasure(t *testing.T) {
+	harness.Story(t, 3, plainQuota, func(net *memnet.Network, nodes []*harness.Operator) {
+		a, away := nodes[0], nodes[2]
+		for _, org := range []string{"ann", "bob", "cat"} {
+			away.Want("POST /v1/topup/quota/"+org+"?tokens=600", "^200", "welcome")
+			away.OK("DELETE /v1/topup/quota/" + org + "?id=welcome")
+		}
+		harness.Partition(net, true, away.Machine, a.Machine, nodes[1].Machine)
+		time.Sleep(15 * time.Second)
+		a.OK("POST /-/erase/org=ann", "POST /-/erase/org=bob")
+		away.Want("POST /v1/topup/quota/ann?tokens=600", "^200", "welcome")
+		away.Want("POST /v1/topup/quota/cat?tokens=600", `"revoked":true`, "welcome")
+		away.Want("POST /v1/topup/quota/bob?tokens=70", "^503", "welcome")
+		a.Want("POST /v1/topup/quota/cat?tokens=70", "^409", "welcome")
+		harness.Partition(net, false, away.Machine, a.Machine, nodes[1].Machine)
+		time.Sleep(15 * time.Second)
+		away.Want("POST /v1/topup/quota/bob?tokens=70", `"again":false`, "welcome")
+		time.Sleep(time.Second)
+		for _, o := range nodes {
+			o.WantUsage("org=ann", 0, 600)
+			o.WantUsage("org=bob", 0, 70)
+			o.WantUsage("org=cat", 0, 0)
+		}
+	})
+}
