@@ -47,8 +47,16 @@ function guard(options, framework) {
     function checkAddressKey({ client, unkeyed, peer, header }, { body, degraded }) {
         if (body.unused_key)
             (0, options_js_1.warnOnce)(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
-        if (!client && !unkeyed && !degraded && header("x-forwarded-for").length > 0 && (0, address_js_1.isPrivate)(peer)) {
+        if (unkeyed || degraded || (client && client !== peer) || !(0, address_js_1.isPrivate)(peer))
+            return;
+        const lastHop = header("x-forwarded-for").at(-1)?.split(",").pop()?.trim();
+        if (lastHop === undefined)
+            return;
+        if (!client) {
             (0, options_js_1.warnOnce)(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set ${framework.trust}`);
+        }
+        else if ((0, address_js_1.addressKey)((0, address_js_1.withoutPort)(lastHop)) !== (0, address_js_1.addressKey)(peer)) {
+            (0, options_js_1.warnOnce)(`requests have X-Forwarded-For, but their proxy is not trusted, so all its clients share one bucket; list its address in ${framework.trust}`);
         }
     }
     return async function decide(request, response, incoming) {

@@ -88,8 +88,13 @@ export function guard(options, framework) {
   /** Warns of signs that the client's address is not the key that the application wants. @param {import("./describe.js").Incoming} incoming @param {Result} result */
   function checkAddressKey({ client, unkeyed, peer, header }, { body, degraded }) {
     if (body.unused_key) warnOnce(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
-    if (!client && !unkeyed && !degraded && header("x-forwarded-for").length > 0 && isPrivate(peer)) {
+    if (unkeyed || degraded || (client && client !== peer) || !isPrivate(peer)) return;
+    const lastHop = header("x-forwarded-for").at(-1)?.split(",").pop()?.trim();
+    if (lastHop === undefined) return;
+    if (!client) {
       warnOnce(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set ${framework.trust}`);
+    } else if (addressKey(withoutPort(lastHop)) !== addressKey(peer)) {
+      warnOnce(`requests have X-Forwarded-For, but their proxy is not trusted, so all its clients share one bucket; list its address in ${framework.trust}`);
     }
   }
 

@@ -74,3 +74,15 @@ for (const [name, server] of Object.entries(servers)) {
     });
   }
 }
+
+for (const [name, trust] of Object.entries({ fastify: 1, express: "10.0.0.0/8", hono: ["10.0.0.0/8"] })) {
+  test(`${name}: trusting ${trust} leaves out the proxy, and logs one warning`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
+    const url = await listen(t, await servers[name](trust, { nodes: [await fakeNode(t)], limit: "l", onFailure: "closed", timeout: 60_000 }));
+    await request(url, "/", { "x-forwarded-for": "127.0.0.1" }); // a client on the proxy's host
+    assert.equal(warn.mock.callCount(), 0);
+    for (let i = 0; i < 2; i++) await request(url, "/", { "x-forwarded-for": real });
+    assert.equal(warn.mock.callCount(), 1);
+    assert.match(warn.mock.calls[0].arguments[0], /share one bucket/);
+  });
+}
