@@ -38,7 +38,7 @@ type Customer struct {
 
 	Hashed bool `json:"hashed,omitempty"` // the value in Customer is the hash of a key; only in lists
 
-	ReadAs string `json:"read_as,omitempty"` // "secret" if the request had 32 hex digits for a hashed key, and no customer was known by that secret or hash
+	ReadAs string `json:"read_as,omitempty"` // "secret" if the request had 32 or 64 hex digits for a hashed key, and no customer was known by that secret or hash
 }
 
 // Customers is some of the customers that have a plan, or are blocked.

@@ -3,9 +3,11 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/plancsv"
 )
 
@@ -21,9 +23,9 @@ func readAs(assumedSecret bool) string {
 }
 
 // assumesSecret is account.AssumesSecret before a write. It waits for a starting node, which does not know all customers yet.
-func (s *API) assumesSecret(ctx context.Context, key, value string) (bool, error) {
+func (s *API) assumesSecret(ctx context.Context, name, value string) (bool, error) {
 	err := account.AwaitStart(ctx, s.accounts)
-	return account.AssumesSecret(s.accounts, key, value), err
+	return account.AssumesSecret(s.accounts, name, value), err
 }
 
 // confirmSecret resolves the customer of a top-up again if that was unknown, as the node may have been starting.
@@ -37,22 +39,30 @@ func (s *API) confirmSecret(ctx context.Context, req *decision.Request, res *dec
 	return s.decisions.Do(req, res)
 }
 
-// warnOfSecrets adds one warning to an import for all rows whose customer is assumed to be a secret.
-func (s *API) warnOfSecrets(ctx context.Context, file *plancsv.File) error {
+// resolveHashes decides the rows of an import that resemble a hash and match no known customer, and adds one warning for each reading. They have
+// a secret, except in a usage export, whose released format has hashes without a prefix.
+func (s *API) resolveHashes(ctx context.Context, file *plancsv.File) error {
 	if err := account.AwaitStart(ctx, s.accounts); err != nil {
 		return err
 	}
-	count, first := 0, 0
+	isExport := slices.Contains(file.Ignored, "used") && slices.Contains(file.Ignored, "topped_up")
+	var secrets, hashes []int
 	for i := range file.Rows {
-		if row := &file.Rows[i]; account.AssumesSecret(s.accounts, row.Key, row.Value) {
-			if count++; count == 1 {
-				first = row.Line
-			}
+		switch row := &file.Rows[i]; {
+		case !account.AssumesSecret(s.accounts, row.Key, row.Value):
+		case isExport && key.IsHash(row.Value):
+			row.Value, hashes = key.HashPrefix+row.Value, append(hashes, row.Line)
+		default:
+			secrets = append(secrets, row.Line)
 		}
 	}
-	if count > 0 {
-		file.Warnings = append(file.Warnings, fmt.Sprintf("line %d: the 32 hex digits match no known customer, and were read as the secret key (%d of %d rows); "+
-			"if they are a hash, write sha256:HASH", first, count, len(file.Rows)))
+	warn := func(lines []int, reading, advice string) {
+		if len(lines) > 0 {
+			file.Warnings = append(file.Warnings, fmt.Sprintf("line %d: the hex digits match no known customer, and were read as %s (%d of %d rows); %s",
+				lines[0], reading, len(lines), len(file.Rows), advice))
+		}
 	}
+	warn(secrets, "the secret key", "if they are a hash, write sha256:HASH")
+	warn(hashes, "a hash from a usage export", "if they are the secret key, delete the column topped_up")
 	return nil
 }

@@ -32,14 +32,14 @@ func (s *API) importPlans(t *transfer) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if err := s.resolveHashes(t.r.Context(), file); err != nil {
+		return 0, err
+	}
 	changes := make([]account.Change, len(file.Rows))
 	for i := range file.Rows {
 		if changes[i], err = changeOf(&file.Rows[i]); err != nil {
 			return 0, rejectImport(fmt.Errorf("line %d: %w", file.Rows[i].Line, err))
 		}
-	}
-	if err := s.warnOfSecrets(t.r.Context(), file); err != nil {
-		return 0, err
 	}
 	receipt, err := s.accounts.Apply(t.r.Context(), changes)
 	s.recordImport(t.r, len(changes), receipt, err)

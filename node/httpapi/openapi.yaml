@@ -29,7 +29,7 @@ info:
     For a key with `hash: true`, a named value of 32 lower-case hex digits without `sha256:` may be a secret or a hash. The node looks for a customer
     with a bucket or a top-up in the current or previous window, or with a plan, block or override:
 
-    | The node knows a customer | Top-up, plan, block or override | Removal of a plan, block or override | Query or reset |
+    | The node knows a customer | Top-up, plan, block or override | Erasure, or removal of a plan, block or override | Query or reset |
     | --- | --- | --- | --- |
     | only with this hash | the hash | the hash | the hash |
     | only with this secret | the secret | the secret | the secret |
@@ -284,7 +284,7 @@ components:
         again: {type: boolean, description: "This is a retry, and nothing changed."}
         idempotent: {type: boolean, description: "If false, a retry would add the tokens again."}
         revoked: *boolean
-        read_as: &readAs {type: string, description: "`secret` if 32 hex digits for a hashed key matched no known customer, and were read as the secret. If they were a hash, repeat the request with sha256:HASH."}
+        read_as: &readAs {type: string, description: "`secret` if 32 or 64 hex digits for a hashed key matched no known customer, and were read as the secret. If they were a hash, repeat the request with sha256:HASH."}
         nodes: &nodes {type: integer, description: Nodes that confirmed the write.}
     Bucket:
       type: object

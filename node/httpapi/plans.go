@@ -270,7 +270,7 @@ func (s *API) customersFrom(from uint32, orphaned bool) api.Customers {
 	body := api.Customers{Customers: make([]api.Customer, len(page)), Next: next}
 	for i := range page {
 		body.Customers[i] = s.customerBody(&page[i])
-		body.Customers[i].Hashed = account.NamedByHash(s.accounts, page[i].Name)
+		body.Customers[i].Hashed = account.NamedByHash(s.accounts, body.Customers[i].Customer)
 	}
 	return body
 }

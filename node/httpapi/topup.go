@@ -65,10 +65,11 @@ func (s *API) revoke(w http.ResponseWriter, r *http.Request, rest string) (int, 
 }
 
 func (s *API) writeGranted(w http.ResponseWriter, res *decision.Result, out *account.Granted) (int, error) {
+	assumed := decision.AssumedSecret(res) || out.Again && decision.UnusedSecret(res)
 	s.decisions.Refresh(res)
 	b := &res.Buckets[0]
 	return reply(w, api.ToppedUp{
 		Limit: b.Limit.Name, Key: res.Tightest().Key, Tokens: out.Tokens, ToppedUp: b.ToppedUp.Tokens(), Remaining: b.Level.Whole(), Capacity: b.Limit.Base().Tokens(), Quota: view.Quota(b.Limit),
-		ID: out.ID, Again: out.Again, Idempotent: out.Idempotent, Revoked: out.Revoked, Nodes: out.Nodes, ReadAs: readAs(decision.AssumedSecret(res)),
+		ID: out.ID, Again: out.Again, Idempotent: out.Idempotent, Revoked: out.Revoked, Nodes: out.Nodes, ReadAs: readAs(assumed),
 	})
 }

@@ -188,6 +188,9 @@ func (c *Customers) merge(record ledger.Record, learnt func(item uint32)) {
 // mergeAccount returns the account's place if it has changed, and otherwise 0. Caller holds the lock.
 func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	whos := identities(in.Name)
+	if e := c.at(whos[0]); in.IsHash || e != nil && e.isHash && e.Name == in.Name { // the legacy format lacks IsHash
+		whos[1] = whos[0]
+	}
 	erasedAt := c.erasedAt(whos[:]...)
 	stored := segment(in.Name)
 	if renamed := erasedAt > 0 && c.dropArrivingSecret(in); in.Drop(func(at crdt.Stamp, _ bool) bool { return at <= erasedAt }) || renamed {
@@ -196,7 +199,7 @@ func (c *Customers) mergeAccount(in *ledger.Account) (place uint32) {
 	}
 	var a ledger.Account
 	wasSet, isSet := false, c.isSetNow(*in)
-	if place = c.places[whos[0]]; place != 0 {
+	if place = c.placeToMerge(whos[0], in.Name); place != 0 {
 		a, wasSet = c.table.All[place].account(), c.table.All[place].isSet()
 	}
 	switch {
@@ -243,7 +246,9 @@ func (r *Records) Sums(_ crdt.Readings, each func(item uint32, name, state uint6
 		switch record := e.Record.(type) {
 		case *ledger.Account:
 			record.DropTombstones(expired) // it is a copy
-			record.Literal = false         // older releases drop it
+
+			// Older releases drop these fields.
+			record.Literal, record.IsHash = false, false
 			name, stays = xxhash.Sum64String(record.Name), record.Changed() > 0
 		case *ledger.Grant:
 			name, stays = crdt.HashKey(record.ID, record.Key), record.Until > soon.Unix()

@@ -91,6 +91,7 @@ type customer struct {
 	plan          uint16
 	segment       uint8
 	literal       bool
+	isHash        bool
 }
 
 // terms is the state of an account that has an expiry, or blocks a network. See Customers.Tick.
@@ -117,6 +118,7 @@ func (e *customer) account() ledger.Account {
 	a := ledger.Account{
 		Name:    e.Name,
 		Literal: e.literal,
+		IsHash:  e.isHash,
 		Plan:    ledger.Register{Value: e.Plan, At: e.stamps[0].at, Replaces: e.stamps[0].replaces},
 		Block:   ledger.Register{Value: e.Blocked, At: e.stamps[1].at, Replaces: e.stamps[1].replaces},
 	}
@@ -167,16 +169,18 @@ func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
 		place = c.table.Add(new(customer))
 	}
 	e := c.table.All[place]
-	if e.Name != a.Name {
-		if e.Name != "" {
-			c.former[place] = c.identitiesAt(place)
-		}
-		for _, who := range identities(a.Name) {
-			c.places[who] = place
+	if e.Name != a.Name && e.Name != "" {
+		c.former[place] = c.identitiesAt(place)
+	}
+	if e.Name != a.Name || e.literal != a.Literal {
+		for i, who := range identities(a.Name) {
+			if i == 0 || a.Literal || c.places[who] == 0 { // see placeOf
+				c.places[who] = place
+			}
 		}
 	}
 	c.release(e)
-	*e = customer{Customer: a.Legacy(), changed: c.Local(), plan: c.id(a.Plan.Value), segment: segment(a.Name), literal: a.Literal}
+	*e = customer{Customer: a.Legacy(), changed: c.Local(), plan: c.id(a.Plan.Value), segment: segment(a.Name), literal: a.Literal, isHash: a.IsHash}
 	for i, r := range [...]ledger.Register{a.Plan, a.Block} {
 		e.stamps[i].at, e.stamps[i].replaces = r.At, r.Replaces
 	}

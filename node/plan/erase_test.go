@@ -193,3 +193,28 @@ func TestAnErasedHexSecretLeavesTheNameInAnyMergeOrder(t *testing.T) {
 		}
 	}
 }
+
+// Segments of both formats are loaded concurrently.
+func TestAHashAndItsHashStayTwoAccountsInAnyMergeOrder(t *testing.T) {
+	for seed := range uint64(300) {
+		random, n := rand.New(rand.NewPCG(seed, 0)), newRecordsNode()
+		n.OnlyHashed = func(string) bool { return true }
+		first, at := string(api.AppendHash(nil, fmt.Sprint(seed))), crdt.StampAt(n.now)
+		hashes := []string{first, string(api.AppendHash(nil, first)), "nobody"}
+		erased := random.IntN(3)
+		history := []ledger.Record{&ledger.Erasure{Who: ledger.WhoIs("org", hashes[erased]), At: at}}
+		want := []string{"one", "two", ""}
+		for i := range 4 {
+			history = append(history, &ledger.Account{Name: "org=" + hashes[i%2], IsHash: i < 2, Plan: ledger.Register{Value: want[i%2], At: at}})
+		}
+		for _, i := range random.Perm(len(history)) {
+			n.receive(t, random, history[i])
+		}
+		want[erased] = ""
+		for i, hash := range hashes {
+			if got := n.Look("org", hash); got.Plan != want[i] || n.Len().Customers != max(1, erased) {
+				t.Fatalf("seed %d: customer %d is %+v of %+v, want the plan %q", seed, i, got, n.Len(), want[i])
+			}
+		}
+	}
+}

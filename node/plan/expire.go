@@ -22,17 +22,23 @@ func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt
 	c.table.Lock()
 	defer c.table.Unlock()
 	var whos []ledger.Who
-	for _, value := range values {
-		names := []string{key + "=" + value}
-		if e := c.at(ledger.WhoIs(key, value)); e != nil {
-			a := e.account()
-			names, at = append(names, a.Name), max(at, a.Changed())
+	add := func(who ledger.Who) {
+		if !slices.Contains(whos, who) {
+			whos = append(whos, who)
 		}
-		for _, name := range names {
-			for _, who := range identities(name) {
-				if !slices.Contains(whos, who) {
-					whos = append(whos, who)
-				}
+	}
+	for _, value := range values {
+		if !c.isHash(key, value) {
+			add(ledger.Hashed(key, value))
+		}
+		who := ledger.WhoIs(key, value)
+		add(who)
+		if e := c.at(who); e != nil {
+			a := e.account()
+			at = max(at, a.Changed())
+			named := identities(a.Name)
+			if add(named[0]); !a.IsHash {
+				add(named[1])
 			}
 		}
 	}
@@ -68,7 +74,7 @@ func (c *Customers) mergeErasure(in *ledger.Erasure) (item uint32, changed bool)
 	}
 	e.changed = c.Local()
 	c.steady(e.Steady) // on a clock that is behind, new usage would look erased
-	if place := c.places[in.Who]; place != 0 {
+	if place := c.placeOf(in.Who); place != 0 {
 		c.dropStoredSecret(place)
 		if a := c.table.All[place].account(); a.Drop(func(at crdt.Stamp, _ bool) bool { return at <= e.At }) {
 			c.shrink(place, &a)

@@ -70,7 +70,7 @@ func (c *Customers) Override(key, value, limit string) (o ledger.Override, asOf 
 
 // at is nil for a customer of whom nothing is known. Caller holds the lock.
 func (c *Customers) at(who ledger.Who) *customer {
-	if place := c.places[who]; place != 0 {
+	if place := c.placeOf(who); place != 0 {
 		return c.table.All[place]
 	}
 	return nil

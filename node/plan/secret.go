@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/ledger"
 )
 
@@ -13,7 +14,7 @@ import (
 // dropSecret names an account by its hash if the key is hashed, and tells whether that changed it.
 func (c *Customers) dropSecret(a *ledger.Account) bool {
 	was := a.Name
-	if key, _, ok := strings.Cut(was, "="); ok && c.OnlyHashed != nil && c.OnlyHashed(key) {
+	if name, _, ok := strings.Cut(was, "="); ok && c.OnlyHashed != nil && c.OnlyHashed(name) {
 		a.Name, a.Literal = ledger.HashedName(a), false
 	}
 	return a.Name != was
@@ -55,4 +56,35 @@ func (c *Customers) identitiesAt(place uint32) []ledger.Who {
 		}
 	}
 	return all
+}
+
+// isHash reports whether a value that the limits count by is certainly a hash.
+func (c *Customers) isHash(name, value string) bool {
+	return key.IsHash(value) && c.OnlyHashed != nil && c.OnlyHashed(name)
+}
+
+// placeOf returns the place of a customer's account, or 0. The index also has each account under the hash of its value. If that value is
+// certainly a hash already, this is the identity of another customer. Caller holds the lock.
+func (c *Customers) placeOf(who ledger.Who) uint32 {
+	place := c.places[who]
+	if place != 0 && c.table.All[place].isHash && c.isAlias(place, who) {
+		return 0
+	}
+	return place
+}
+
+// placeToMerge is placeOf for an arriving copy. An entry from the legacy format may yet turn out to be named by a hash, and a merge could not be
+// undone. So it takes no copy with another name, unless its own is known to be a secret. Caller holds the lock.
+func (c *Customers) placeToMerge(who ledger.Who, name string) uint32 {
+	place := c.places[who]
+	if place != 0 && c.table.All[place].Name != name && !c.table.All[place].literal && c.isAlias(place, who) {
+		return 0
+	}
+	return place
+}
+
+// isAlias reports whether an identity finds an entry only as the hash of a value that looks like a hash. Caller holds the lock.
+func (c *Customers) isAlias(place uint32, who ledger.Who) bool {
+	name, value, _ := strings.Cut(c.table.All[place].Name, "=")
+	return ledger.WhoIs(name, value) != who && !slices.Contains(c.former[place], who)
 }

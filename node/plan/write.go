@@ -113,10 +113,12 @@ func (c *Customers) write(written []ledger.Account, updates []ledger.Update, now
 		a := ledger.Account{Name: strings.ToLower(u.Key) + "=" + u.Value, Literal: u.Literal}
 		if e := c.at(whos[i]); e != nil {
 			a = e.account()
+		} else {
+			a.IsHash = c.isHash(u.Key, u.Value)
 		}
 		w := a.Write(u, max(now, c.erasedAt(whos[i])))
 		a.Merge(&w)
-		c.touchAccount(c.put(c.places[whos[i]], &a))
+		c.touchAccount(c.put(c.placeOf(whos[i]), &a))
 		written = append(written, w)
 	}
 	return written

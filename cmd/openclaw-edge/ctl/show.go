@@ -78,7 +78,7 @@ func (s *session) warn(format string, args ...any) {
 // warnReadAs warns if a response says that a value was read as a secret, although it may be a hash.
 func (s *session) warnReadAs(readAs string) {
 	if readAs != "" {
-		s.warn("the 32 hex digits match no known customer, and were read as the secret key; if they are a hash, write sha256:HASH")
+		s.warn("the hex digits match no known customer, and were read as the secret key; if they are a hash, write sha256:HASH")
 	}
 }
 

@@ -25,17 +25,13 @@ func (s *Service) Erase(ctx context.Context, key, value string) (out Erased, err
 	if err := s.awaitStart(ctx); err != nil {
 		return out, err
 	}
-	values, err := InOneSet(s.Limiter, func() ([]string, error) {
-		values, _, err := s.Values(key, value)
-		return values, err
-	})
+	values, err := InOneSet(s.Limiter, func() ([]string, error) { return s.erasedValues(key, value) })
 	if err == nil {
 		err = s.withVersions(ctx, func(v versions) error { return v.require("erasures") })
 	}
 	if err != nil {
 		return out, err
 	}
-	values = append(values, value) // it may be a hash already
 	// Earlier usage on any node must be below the tombstone's readings.
 	if !sleep(ctx, eraseMargin) {
 		return out, ctx.Err()

@@ -57,14 +57,32 @@ func (s *Service) checkUnambiguous(c *Change, values []string) error {
 	return nil
 }
 
+// erasedValues returns the values that an erasure covers. Bare digits count as both a secret and a hash, as KnowsCustomer does not see all data,
+// so they are rejected if they name two known customers.
+func (s *Service) erasedValues(name, value string) ([]string, error) {
+	values, _, err := s.Values(name, value)
+	if err != nil {
+		return nil, err
+	}
+	if !key.IsHash(value) || !s.isHashed(name) {
+		return append(values, value), nil
+	}
+	hash := string(key.AppendHash(nil, value))
+	// The two are one customer if they share an account from before the key was hashed.
+	if s.Customers.Account(name, value).Name != s.Customers.Account(name, hash).Name {
+		err = s.checkUnambiguous(&Change{Key: name, Value: value}, values)
+	}
+	return append(values, value, hash), err
+}
+
 // AssumesSecret reports whether a value that looks like a hash is read as a secret only because neither reading names a known customer. Ask
 // before a write, which makes the customer known. As a method, it would be part of the public API.
 func AssumesSecret(s *Service, name, value string) bool {
-	if !key.IsHash(value) {
+	if !key.ResemblesHash(value) || !s.isHashed(name) {
 		return false
 	}
 	values, _, err := s.Values(name, value)
-	return err == nil && s.mayBeHash(name, value, values) && !s.knowsAny(name, values)
+	return err == nil && !slices.Contains(values, value) && !s.knowsAny(name, values)
 }
 
 func (s *Service) knowsAny(name string, values []string) bool {

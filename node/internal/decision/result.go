@@ -29,6 +29,7 @@ type Result struct {
 	keys    []byte // storage keys of sized limits
 
 	assumedSecret bool // see AssumedSecret
+	unusedSecret  bool // see UnusedSecret
 }
 
 // Asks returns what each limit decided.

@@ -22,14 +22,30 @@ var (
 
 // ParseHash returns the hash, as responses show it, that a value has in the explicit form. It is empty for a value without HashPrefix.
 func ParseHash(value string) (string, error) {
-	digits, explicit := strings.CutPrefix(strings.ToLower(value), HashPrefix)
+	digits, explicit := strings.CutPrefix(strings.ToLower(strings.TrimSpace(value)), HashPrefix)
 	switch {
 	case !explicit:
 		return "", nil
-	case IsHash(digits), len(digits) == 2*hashDigits && IsHash(digits[:hashDigits]) && IsHash(digits[hashDigits:]):
+	case isDigest(digits):
 		return digits[:hashDigits], nil
+	case !strings.HasPrefix(strings.ToLower(value), HashPrefix): // behind a space, it has always been accepted as a secret
+		return "", nil
 	}
 	return "", errBadHash
+}
+
+// isDigest reports whether a text is a hash as responses show it, or a whole SHA-256.
+func isDigest(text string) bool {
+	return IsHash(text) || len(text) == 2*hashDigits && IsHash(text[:hashDigits]) && IsHash(text[hashDigits:])
+}
+
+// ResemblesHash reports whether a value that is not an explicit hash may be meant as a hash.
+func ResemblesHash(value string) bool {
+	digits, explicit := strings.CutPrefix(strings.ToLower(strings.TrimSpace(value)), HashPrefix)
+	if explicit {
+		return !isDigest(digits)
+	}
+	return isDigest(digits)
 }
 
 // FromExplicit is FromValues for values that may be explicit hashes. It also returns the key that results if the values are as responses show them.

@@ -99,6 +99,7 @@ type Account struct {
 	Plan, Block Register
 	Overrides   []Override // sorted by limit. Copies of an Account share them, so they are never changed in place
 	Literal     bool       // the value in Name looks like a hash, but is none: the key was not hashed when the account was created
+	IsHash      bool       // the value in Name is certainly a hash. Older releases set neither this nor Literal
 }
 
 // IsSet tells whether the account has more than tombstones.
@@ -150,10 +151,10 @@ func (a *Account) find(limit string) (int, bool) {
 // Merge adds what another copy knows, and tells whether that changed a.
 func (a *Account) Merge(o *Account) (changed bool) {
 	if a.Name == "" || o.Name != a.Name && compareNames(o.Name, a.Name) < 0 {
-		a.Name, a.Literal, changed = o.Name, false, true
+		a.Name, a.Literal, a.IsHash, changed = o.Name, false, false, true
 	}
-	if o.Literal && !a.Literal && o.Name == a.Name {
-		a.Literal, changed = true, true
+	if o.Name == a.Name && (o.Literal && !a.Literal || o.IsHash && !a.IsHash) {
+		a.Literal, a.IsHash, changed = a.Literal || o.Literal, a.IsHash || o.IsHash, true
 	}
 	if o.Plan.compare(a.Plan) > 0 {
 		a.Plan, changed = o.Plan, true
@@ -228,7 +229,7 @@ type Update struct {
 // Write returns the registers that an update writes, to be merged into a. They are stamped after now and after everything in a, so a write wins
 // wherever a is known, also if its value is not new.
 func (a *Account) Write(u *Update, now crdt.Stamp) Account {
-	w, last := Account{Name: a.Name, Literal: a.Literal}, max(now, a.Changed())
+	w, last := Account{Name: a.Name, Literal: a.Literal, IsHash: a.IsHash}, max(now, a.Changed())
 	if u.Plan != nil {
 		last = nextStamp(last, false)
 		w.Plan = Register{Value: *u.Plan, At: last, Replaces: a.Plan.At}

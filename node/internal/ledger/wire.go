@@ -15,7 +15,7 @@ import (
 // tags are skipped, so that later versions can add fields and kinds of records.
 //
 //	batch     8  then any number of  1: account  2: grant  3: erasure
-//	account   1: name  2: plan register  3: block register  4: override, repeated and sorted by limit  5: literal
+//	account   1: name  2: plan register  3: block register  4: override, repeated and sorted by limit  5: literal  6: is hash
 //	register  1: value  2: at  3: replaces  4: until  5: network
 //	override  1: limit  2: capacity  3: rate, as an exact fraction  4: at  5: special capacity (1: zero, 2: unlimited)
 //	          6: until  7, 8, 9: take the place of 2, 3 and 5 if there is an until
@@ -51,7 +51,8 @@ func (a *Account) appendFields(b []byte) []byte {
 	for _, o := range a.Overrides {
 		b = appendBytes(b, 4, o.appendFields(room[:0]))
 	}
-	return appendNumber(b, 5, wire.Bit(a.Literal))
+	b = appendNumber(b, 5, wire.Bit(a.Literal))
+	return appendNumber(b, 6, wire.Bit(a.IsHash))
 }
 
 func (o Override) appendFields(b []byte) []byte {
@@ -217,6 +218,8 @@ func readAccount(b []byte) (*Account, error) {
 			return valid(err, n == 0 || n < maxOverrides && a.Overrides[n-1].Limit < o.Limit, "list of overrides")
 		case 5:
 			a.Literal = f.number != 0
+		case 6:
+			a.IsHash = f.number != 0
 		}
 		return err
 	})

@@ -77,7 +77,7 @@ export async function refresh() {
   show(now.body, before.ok ? [...before.body.limits, ...(before.body.shared ?? [])] : []);
 }
 
-const readAsSecret = "The 32 hex digits matched no known customer, and were read as the secret key. If they are a hash, put sha256: before them.";
+const readAsSecret = "The hex digits matched no known customer, and were read as the secret key. If they are a hash, put sha256: before them.";
 
 function show({ customers, limits, shared = [], why }, previous) {
   const missing = listed().filter((l) => l.keys?.some((key) => !valueOf(key)));

@@ -137,7 +137,7 @@ func TestAWriteForAnAmbiguousValueIsRejected(t *testing.T) {
 		a.OK(reset, "POST /v1/take/quota?x-key="+value, topUp, plan) // it is an API key
 		a.WantUsage("x-key="+value, 1, 500)
 		a.OK("POST /v1/take/quota?x-key=ann") // and the hash of another
-		rejected(topUp, plan, "DELETE /-/plans/x-key="+value)
+		rejected(topUp, plan, "DELETE /-/plans/x-key="+value, "POST /-/erase/x-key="+value)
 		a.OK(reset)
 		a.WantUsage("x-key=ann", 1, 0)
 	})
@@ -159,5 +159,92 @@ func TestAHexSecretFromBeforeHashingIsNoHash(t *testing.T) {
 			}
 		}
 		a.WantUsage(customer, 3000, 50)
+	})
+}
+
+// The hash of the first customer is the secret of the second.
+func TestAnErasureByHashCoversOneCustomer(t *testing.T) {
+	hashes := []string{hashOf("ann"), hashOf(hashOf("ann"))}
+	for _, planned := range [][]int{{}, {0}, {1}, {0, 1}, {1, 0}} {
+		for erased := range hashes {
+			t.Run(fmt.Sprint(planned, erased), func(t *testing.T) {
+				harness.Story(t, 2, hashedLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
+					a, plans := nodes[0], [2]string{}
+					name := func(i int) string { return "x-key=sha256:" + hashes[i] }
+					a.OK("POST /v1/topup/quota?tokens=50&"+name(0), "POST /v1/topup/quota?tokens=50&"+name(1))
+					for _, i := range planned {
+						a.OK("PUT /-/plans/" + name(i) + "?plan=pro")
+						plans[i] = "pro"
+					}
+					a.Restart()
+					a.Want("POST /-/erase/"+name(erased), `"customer":"x-key=`+hashes[erased])
+					a.Restart()
+					for _, o := range nodes {
+						o.WantUsage(name(erased), 0, 0)
+						o.WantUsage(name(1-erased), 0, 50)
+						o.Want("GET /-/plans/"+name(1-erased), `"plan":"`+plans[1-erased]+`"`)
+						if got := o.Do("GET /-/plans", ""); strings.Contains(got, hashes[erased]) {
+							t.Errorf("the erased customer is listed: %s", got)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestAccountsFromBeforeHashingAreExportedAndErasedByHash(t *testing.T) {
+	plain := strings.ReplaceAll(hashedLimits, ", hash: true", "")
+	for _, c := range [][2]string{{"ann", "ann"}, {hexSecret, hexSecret}, {hexSecret, "sha256:" + hashOf(hexSecret)}} {
+		harness.Story(t, 1, plain, func(_ *memnet.Network, nodes []*harness.Operator) {
+			a, customer := nodes[0], "x-key="+c[0]
+			a.OK("PUT /-/plans/"+customer+"?plan=pro", "POST /v1/take/quota?"+customer)
+			a.Reload(2, hashedLimits)
+			a.OK("POST /v1/take/quota?" + customer)
+			a.Want("GET /-/plans", hashOf(c[0])+`.*"hashed":true`)
+			a.Want("POST /-/erase/x-key="+c[1], `"customer":"x-key=`+hashOf(c[0]))
+			a.WantUsage(customer, 0, 0)
+			a.Reload(3, plain)
+			a.WantUsage(customer, 0, 0)
+		})
+	}
+}
+
+func TestWhatResemblesAHashIsReportedAsASecret(t *testing.T) {
+	const said = `"read_as":"secret"`
+	for _, value := range []string{hashOf("ann"), strings.ToUpper(hashOf("ann")), fmt.Sprintf("%x", sha256.Sum256([]byte("ann")))} {
+		hashedStory(t, func(a *harness.Operator) {
+			topUp := "POST /v1/topup/quota?tokens=50&x-key=" + value
+			a.Want("GET /-/plans/x-key="+value, said)
+			if value != hashOf("ann") { // in a path, that is the hash
+				a.Want("GET /v1/buckets/quota/"+value, said)
+			}
+			a.Want(topUp, said, "welcome")
+			a.Want(topUp, `"again":true.*`+said, "welcome")
+			a.OK("POST /v1/take/quota?x-key=" + value)
+			a.WantUsage("x-key="+value, 1, 50)
+			if got := a.Send(topUp, "welcome"); strings.Contains(got, said) {
+				t.Errorf("the secret is in use: %s", got)
+			}
+		})
+	}
+}
+
+func TestSpacesAroundAnExplicitHashAreIgnored(t *testing.T) {
+	hashedStory(t, func(a *harness.Operator) {
+		a.OK("POST /v1/topup/quota?tokens=50&x-key=%20sha256:"+hashOf("ann"), "POST /v1/topup/quota/%20sha256:"+hashOf("ann")+"%20?tokens=1")
+		a.WantUsage("x-key=ann", 0, 51)
+		a.Want("POST /v1/topup/quota?tokens=50&x-key=%20sha256:abc", `"read_as":"secret"`)
+	})
+}
+
+func TestAnImportedUsageExportNamesCustomersByHash(t *testing.T) {
+	hashedStory(t, func(a *harness.Operator) {
+		a.OK("POST /v1/take/quota?x-key=" + hexSecret)
+		const cells = ",quota,pro,1,0,4999,5000,0,day,,,false,false,false\n"
+		a.Do("POST /-/plans", "x-key,"+strings.Join(api.UsageColumns(), ",")+"\n"+hashOf("ann")+cells+hexSecret+cells+"bob"+cells)
+		for _, secret := range []string{"ann", hexSecret, "bob"} {
+			a.Want("GET /-/plans/x-key=sha256:"+hashOf(secret), `"plan":"pro"`)
+		}
 	})
 }
