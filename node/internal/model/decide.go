@@ -273,7 +273,7 @@ func (m *Model) Apply(node int, d Decision) {
 		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
 		taken := d.Outcome == Allowed && v.takes()
 		switch {
-		case d.Outcome != Allowed || !v.counts() || v.Cost == 0:
+		case d.Outcome != Allowed || !v.counts() || v.Cost == 0, !taken && b.Overflow:
 		case !taken: // a shadow quota counts its excess like a charge
 			m.adjust(b, v.Cost)
 		default:
