@@ -170,7 +170,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it builds our programs, and asks them for their flags")
 	}
-	known := map[string]bool{"OPENCLAW_ADMIN_TOKEN": true, "OPENCLAW_API_TOKEN": true, "OPENCLAW_READ_TOKEN": true, "OPENCLAW_LONG": true, "OPENCLAW_UPDATE": true, "OPENCLAW_SEED": true, "OPENCLAW_MODEL_SEEDS": true, "OPENCLAW_BASELINE": true, // named by the file, and by testnet/seeds
+	known := map[string]bool{"OPENCLAW_ADMIN_TOKEN": true, "OPENCLAW_API_TOKEN": true, "OPENCLAW_READ_TOKEN": true, "OPENCLAW_LONG": true, "OPENCLAW_UPDATE": true, "OPENCLAW_SEED": true, "OPENCLAW_MODEL_SEEDS": true, "OPENCLAW_MODEL_SHRINK": true, "OPENCLAW_MODEL_WITHOUT": true, "OPENCLAW_BASELINE": true, // named by the file, and by testnet/seeds
 		"--cacert": true, "--cert": true, "--key": true, // curl's
 		"--config": true, "--listen": true, "--offline": true, // caddy's, systemd-analyze's
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
