@@ -5,9 +5,8 @@ const (
 	EvictedReset   Limitation = "EvictedReset"   // an eviction forgets a reset
 	ShorterLockout Limitation = "ShorterLockout" // an unrelated edit shortens running lockouts
 	RefillPause    Limitation = "RefillPause"    // refill pauses after a short window is replaced
-	SkippedReset   Limitation = "SkippedReset"   // a restart skips a reset of a short window
 	FutileWait     Limitation = "FutileWait"     // Retry-After names a time at which the cost exceeds the capacity
 	SharedStart    Limitation = "SharedStart"    // a revert loses what a shorter window with the same start has counted
 )
 
-var faults = []Limitation{EvictedReset, ShorterLockout, RefillPause, SkippedReset, FutileWait, SharedStart}
+var faults = []Limitation{EvictedReset, ShorterLockout, RefillPause, FutileWait, SharedStart}

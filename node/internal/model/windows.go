@@ -112,7 +112,7 @@ func (m *Model) perWindow(b *Bucket) int64 {
 	return min(max(1, m.SizeOf(b).Capacity), 1_000_000) * Token
 }
 
-// Disturb records a restart or a partition. A window that is shorter than a minute may then end once too few or too many times,
+// Disturb records that a node is away from its running peers. A window that is shorter than a minute may then end once too few or too many times,
 // and usage that was erased in that window may return.
 func (m *Model) Disturb() {
 	for _, b := range m.buckets {
@@ -123,16 +123,6 @@ func (m *Model) Disturb() {
 			b.Margin += m.perWindow(b)
 		}
 		b.Margin += b.mayReturn
-	}
-}
-
-// MaySkipReset records that the current short windows may end without a reset.
-func (m *Model) MaySkipReset() {
-	if !m.Tolerates(SkippedReset) {
-		return
-	}
-	for _, l := range m.Config.Limits {
-		m.unsteady = append(slices.Clip(m.unsteady), window{l.Length(), l.windowAt(m.Now)})
 	}
 }
 

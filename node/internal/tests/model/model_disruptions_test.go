@@ -20,10 +20,11 @@ func restartNode(w *world, _ *generator) {
 func (w *world) startAgain() {
 	if w.model.ResetCounts(w.at); len(w.cluster.members) == 1 {
 		w.model.StopAll()
+	} else {
+		w.model.Disturb()
 	}
-	w.model.Disturb()
 	w.check(w.cluster.start(w.node()))
-	w.afterRestart()
+	w.sleep(0)
 }
 
 // restartCluster stops all nodes cleanly. Time is cheap while no node runs, so this is also how histories reach the end of long windows.
@@ -53,17 +54,10 @@ func (w *world) stopAll() {
 func (w *world) startAllAfter(down time.Duration) {
 	w.logf("start all nodes after %v", down)
 	w.model.StopAll()
-	w.model.Disturb()
 	time.Sleep(down)
 	w.check(w.cluster.start(w.cluster.members...))
 	time.Sleep(w.cluster.config.Lease + time.Second) // the downtime counts once all members have been back for a lease
-	w.afterRestart()
-}
-
-// afterRestart tells the model in which short windows the nodes have come back.
-func (w *world) afterRestart() {
 	w.sleep(0)
-	w.model.MaySkipReset()
 }
 
 // awaitSnapshot waits until a crash loses nothing that has happened so far. With several nodes, the peers have it.
@@ -101,7 +95,9 @@ func crashNode(w *world, g *generator) {
 	w.crashAndRestart()
 	w.settleDown()
 	lost.StopAll()
-	lost.Disturb()
+	if len(w.cluster.members) > 1 {
+		lost.Disturb()
+	}
 	lost.Advance(w.model.Now)
 	for _, v := range d.Verdicts {
 		b, without := w.model.Bucket(v.Bucket.BucketID), lost.Bucket(v.Bucket.BucketID)

@@ -127,7 +127,7 @@ func isExplainedByTime(was, now balance) bool {
 	switch l := was.limit; {
 	case l.Carries():
 		perWindow := max(1, was.Capacity)
-		least, most = was.Used-was.Reserved-perWindow*(2+math.Ceil(float64(passed)/float64(l.Length()))), most+perWindow
+		least = was.Used - was.Reserved - perWindow*(2+math.Ceil(float64(passed)/float64(l.Length())))
 	case l.Rate > 0:
 		tolerance := inTokens(model.Rate(was.RefillRate * float64(model.Per(1, time.Second))).Tolerance())
 		least = was.Used - was.Reserved - was.RefillRate*passed.Seconds() - tolerance

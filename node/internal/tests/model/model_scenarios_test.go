@@ -9,7 +9,7 @@ import (
 )
 
 // scenarios are sequences that random steps rarely produce. Each history ends with two of them.
-var scenarios = []operation{outliveOverride, outliveOverrideLocked, resetAtMaxBuckets, editDuringLockout, editWindow}
+var scenarios = []operation{outliveOverride, outliveOverrideLocked, resetAtMaxBuckets, editDuringLockout, editWindow, restartInShortWindow}
 
 // scenario is a limit that was added for one scenario, and a new customer of it.
 type scenario struct {
@@ -129,4 +129,22 @@ func editWindow(w *world, g *generator) {
 		s.pause(pick(g, 0, 30*time.Second))
 		w.audit()
 	}
+}
+
+// takeInNextWindows takes the whole capacity in this window and the next two.
+func (s scenario) takeInNextWindows() {
+	for range 3 {
+		s.take(5, 1)
+		s.pause(s.model.Config.Limit(s.name).Length())
+	}
+	s.audit()
+}
+
+func restartInShortWindow(w *world, g *generator) {
+	s := w.newScenario(g, model.Limit{}, "3s", "10s")
+	s.take(5)
+	w.stopAll()
+	w.startAllAfter(time.Duration(g.IntN(12_000)) * time.Millisecond)
+	w.settleDown()
+	s.takeInNextWindows()
 }
