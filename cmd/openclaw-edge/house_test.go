@@ -41,7 +41,7 @@ var layers = map[string][]string{
 	"node/limit":     {"node/internal/key", "crdt/...", "node/api", "node/internal/ledger", "node/plan", "node/refill", "node/timeofday", "node/internal/match"},
 	"node/hotkeys":   {"crdt", "node/limit"},
 	"node/refusal":   {"crdt", "node/limit"},
-	"node/limiter":   {"node/internal/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
+	"node/limiter":   {"node/internal/store", "node/internal/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
 	"node/reserve":   {"crdt/...", "gossip", "node/api", "node/internal/dropped", "node/limiter", "node/refill"},
 	"node/rating":    {"node/internal/key", "crdt/...", "node/api", "node/internal/decision", "node/internal/dropped", "node/items", "node/limiter", "node/refill"},
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
@@ -59,6 +59,7 @@ var layers = map[string][]string{
 	"node/middleware": {"node/api", "node/internal/forwarded"},
 
 	"node/internal/decision":        {"node/internal/audit", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match"},
+	"node/internal/store":           {"crdt", "gossip", "node/agreement", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal"},
 	"node/internal/view":            {"crdt", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
 	"node/internal/headers":         {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
 	"node/internal/ledger":          {"crdt/..."},

@@ -34,7 +34,7 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 		return 0, err
 	}
 	// Pages from two nodes or two windows would miss some customers and repeat others.
-	scope := fmt.Sprintf("%s.%s.%d.%d.", s.Node, processID, listed.ID, listed.First)
+	scope := fmt.Sprintf("%s.%s.%d.%d.", s.Node, processID, listed.Series, listed.First)
 	from, err := readCursor(p.Value("from"), scope)
 	if err != nil {
 		return 0, err

@@ -79,18 +79,6 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 	return &custom
 }
 
-// clearErased empties a bucket that an erasure covers. Otherwise a use before the purge would make all of its usage look recent.
-func (l *Limit) clearErased(key string, b *crdt.Bucket) {
-	if before := l.ErasedBefore(ledger.ErasureFor(l.Erasure(key), b)); b.Touched >= before || l.Reading() < before {
-		return
-	}
-	empty := crdt.Bucket{Mark: b.Mark, Touched: b.Touched}
-	if l.Window != crdt.NoWindow {
-		empty.Gen = b.Gen - b.Gen%crdt.Generations
-	}
-	*b = empty
-}
-
 // Erasure returns the merged tombstones of the customers in a bucket's key. Its At is 0 for most.
 func (l *Limit) Erasure(key string) (all ledger.Erasure) {
 	if l.plans == nil || !l.plans.customers.HasErased() || IsOverflow(key) {

@@ -67,7 +67,7 @@ func (l *Limit) PartsInPath(text string) []string {
 
 // HeldOfRemoved counts the buckets of limits that are not in force.
 //
-// Deprecated: A limiter keeps such buckets apart from its table.
+// Deprecated: A limiter keeps such buckets without a Limit.
 func (f *InForce) HeldOfRemoved() (n int64) {
 	for _, l := range f.byID {
 		if l != nil && l.Removed {
@@ -80,38 +80,35 @@ func (f *InForce) HeldOfRemoved() (n int64) {
 // AddRemoved adds a limit that is not in force, by what a store says of its buckets. It returns f if there is one, and no limit after too many
 // names.
 //
-// Deprecated: A limiter keeps such buckets apart from its table.
+// Deprecated: A limiter keeps such buckets without a Limit.
 func (g *Registry) AddRemoved(f *InForce, d crdt.Definition) (*InForce, *Limit) {
-	return g.addRemoved(f, d, int(d.Policy))
+	return g.AddRemovedWindow(f, d, 0)
 }
 
-// AddRemovedWindow is AddRemoved for buckets of a quota. There is one limit for each i from 0 on, so that several windows of a key can be kept.
-// It returns no limit if i is too large.
+// AddRemovedWindow is AddRemoved for buckets of a quota. It returns no limit if i is 3 or more.
 //
-// Deprecated: A limiter keeps such buckets apart from its table.
+// Deprecated: A limiter keeps such buckets without a Limit.
 func (g *Registry) AddRemovedWindow(f *InForce, d crdt.Definition, i int) (*InForce, *Limit) {
-	if i >= windowIDs {
-		return f, nil
-	}
-	return g.addRemoved(f, d, crdt.Policies+i)
-}
-
-func (g *Registry) addRemoved(f *InForce, d crdt.Definition, i int) (*InForce, *Limit) {
-	index, err := g.indexOf(d.Name)
-	if err != nil {
-		return f, nil
-	}
-	if l := f.At(identity(index, i)); l != nil {
-		return f, l
-	}
 	l, err := g.newLimit(d, nil, f.Tick)
-	if err != nil {
+	if err != nil || i >= 3 {
 		return f, nil
 	}
-	l.ID, l.Present, l.Removed = identity(index, i), d.Present, true
-	l.Counts = g.counts[l.ID]
+	if known := f.At(l.ID); known != nil {
+		return f, known
+	}
+	l.Present, l.Removed, l.Counts = d.Present, true, new(Counts)
 	next := *f
-	next.counts, next.byID = g.counts, append(slices.Clone(f.byID), make([]*Limit, len(g.counts)-len(f.byID))...)
+	next.byID = append(slices.Clone(f.byID), make([]*Limit, len(g.indices)-len(f.byID))...)
 	next.byID[l.ID] = l
 	return &next, l
 }
+
+// CountsOf returns the counts of a limit's present buckets.
+//
+// Deprecated: Use Limit.Counts.
+func (f *InForce) CountsOf(l *Limit) []*Counts { return []*Counts{l.Counts} }
+
+// TakeForgiven returns the empty set of segments.
+//
+// Deprecated: limiter.Buckets.Changed includes the segments in which an expired override has forgiven usage.
+func TakeForgiven(*InForce) (segments uint64) { return 0 }

@@ -36,22 +36,10 @@ func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) (forg
 		base := l.plans.at(l.standingOf(key, parts).Plan)
 		was, next := base.with(l.overrideAt(parts, end-1), topUps{}), base.with(l.overrideAt(parts, end), topUps{})
 		b.Advance(&was.Definition, at)
-		forgave = b.Forgive(min(next.MostUsed(), next.Capacity+max(0, b.Used()-was.Capacity))) || forgave
+		forgave = CarryDebt(next, b, was.Capacity) || forgave
 		b.Advance(&next.Definition, min(now, at+2*margin)) // beyond the margin, so that it is not adapted again
 	}
-	if forgave {
-		l.forgiven.Or(1 << l.Segment(key))
-	}
 	return forgave
-}
-
-// TakeForgiven returns the set of segments in which EndOverrides has forgiven usage since the last call. They have to be stored again: after a
-// restart, the reading at the expiry can only be estimated. It is for use within this module.
-func TakeForgiven(f *InForce) (segments uint64) {
-	for _, l := range f.All {
-		segments |= l.forgiven.Swap(0)
-	}
-	return segments
 }
 
 // nextEnded returns the first expiry after a time, among the overrides of a key's parts that have ended; 0: there is none.

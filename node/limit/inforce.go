@@ -19,23 +19,19 @@ type InForce struct {
 	byName map[string]*Limit
 	named  map[string][]*Limit // by name or group, in the order of their names
 	byID   []*Limit            // with those that were removed: as they were last in force
-	counts []*Counts           // by ID
 	locks  map[string]*Limit   // by name: see Limit.Locks
 	steps  []*stepClock
 }
 
 // newInForce takes the limits of a set in the order of their names. Those of old that are missing are removed from now on.
-func newInForce(set *crdt.Set, limits []*Limit, old *InForce, counts []*Counts) *InForce {
+func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForce {
 	f := &InForce{
-		Set: set, All: slices.Clone(limits), Tick: tickOf(set), counts: counts,
-		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, locks: map[string]*Limit{}, byID: make([]*Limit, len(counts)),
+		Set: set, All: slices.Clone(limits), Tick: tickOf(set),
+		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, locks: map[string]*Limit{}, byID: make([]*Limit, names),
 	}
 	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.ID, b.ID) })
 	for _, l := range limits {
 		f.byID[l.ID], f.byName[l.Name] = l, l
-		if l.previous != nil {
-			f.byID[l.previous.ID], f.byID[l.next.ID] = l.previous, l.next
-		}
 		f.HasStrict = f.HasStrict || l.Strict
 		if l.Locks != nil {
 			f.byID[l.Locks.ID], f.locks[l.Locks.Name] = l.Locks, l.Locks
@@ -91,7 +87,7 @@ func (f *InForce) Of(name string, p crdt.Policy) *Limit {
 	return nil
 }
 
-// At is the limit whose buckets have this ID, in force or removed; nil: this node has never met it.
+// At is the limit with this ID, in force or removed; nil: this node has never met it.
 func (f *InForce) At(id uint16) *Limit {
 	if int(id) < len(f.byID) {
 		return f.byID[id]
@@ -100,10 +96,7 @@ func (f *InForce) At(id uint16) *Limit {
 }
 
 // Names is how many names of limits this node has met. Each Limit.Index is below.
-func (f *InForce) Names() int { return len(f.counts) / idsPerName }
-
-// CountsOf returns the counts of all IDs that a limit's name has.
-func (f *InForce) CountsOf(l *Limit) []*Counts { return f.counts[l.Index*idsPerName:][:idsPerName] }
+func (f *InForce) Names() int { return len(f.byID) }
 
 // The refill clock ticks no more often than some limit needs: it is what wakes an idle node.
 const (

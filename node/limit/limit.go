@@ -36,7 +36,8 @@ type Limit struct {
 	plans      *byPlan       // nil: there can be none
 	sizes      *sizes        // nil: the limit has numbers of its own
 	Index      int           // of its counters; a name keeps its index for good
-	ID         uint16        // of its buckets, see identity
+	ID         uint16        // see InForce.At
+	Series     uint32        // identifies its buckets in this process; for use within this module
 	Removed    bool          // not in force any more, or not yet
 	Unlimited  bool          // it counts usage and denies nothing; its Capacity is crdt.MaxCapacity
 	expires    bool          // its numbers are those of an override with an expiry
@@ -47,7 +48,7 @@ type Limit struct {
 	size       Size          // that a caller brought
 	topUps     topUps
 	plainUpTo  int64 // see Plain
-	*Counts          // of its ID
+	*Counts          // of its series
 	crdt.Definition
 	hash    uint64   // of the name: for segments
 	Keys    []string // what callers call the parts of its key
@@ -62,19 +63,12 @@ type Limit struct {
 	derived *derivedValues // nil: there may be thousands of limits like this one
 }
 
-// Counts are what takes of one ID count at once, and not under the lock of a shard. They have a cache line of their own.
+// Counts are what takes of one series count at once, and not under the lock of a shard. They have a cache line of their own.
 type Counts struct {
 	Held     atomic.Int64  // buckets that this node has
 	Repeated atomic.Uint64 // takes that were refused as the one before (node/refusal)
-	forgiven atomic.Uint64 // see TakeForgiven
-	_        [40]byte
+	_        [48]byte
 }
-
-// Each name has several IDs. The buckets of a limit that refills have one for each policy: another policy means another refill clock, on which
-// their marks say nothing, so they start anew. The buckets of a quota have one for each of its windows, in one of two banks: see quotaID.
-const idsPerName = crdt.Policies + 2*windowIDs
-
-func identity(index, i int) uint16 { return uint16(index*idsPerName + i) }
 
 // Reading is R as takes on this limit's buckets see it now: one load an operation, so that
 // all of it happens at one reading.

@@ -37,6 +37,7 @@ func (g *Registry) addLocks(l *Limit) (err error) {
 	if l.Locks, err = g.newLimit(d, nil, 0); err != nil {
 		return err
 	}
+	g.setSeries(l.Locks, l)
 	l.Locks.beside, l.Locks.keepsSteps = true, keepsSteps
 	if g.Customers != nil { // for erasures
 		l.Locks.plans = &byPlan{customers: g.Customers, limits: []*Limit{l.Locks}}

@@ -60,17 +60,10 @@ func (l *Limit) PlanChanges() uint32 {
 	return l.plans.customers.Changes()
 }
 
-// Of is the limit with the numbers that hold for a bucket, and tells whether its customer is blocked. A change of plans is applied to buckets once,
-// by the node that accepts it. Of changes a bucket only when it finds that an override has expired (see EndOverrides), or that the bucket is erased.
+// Of is the limit with the numbers that hold for a bucket, and tells whether its customer is blocked. It does not change the bucket.
 func (l *Limit) Of(key string, b *crdt.Bucket, c *Customer) (_ *Limit, blocked bool) {
 	if now := l.PlanChanges(); c.Asked != now {
 		*c = Customer{l.standing(key), now}
-		if c.Flags&plan.WasErased != 0 {
-			l.clearErased(key, b)
-		}
-		if c.Flags&plan.HadOverride != 0 {
-			l.EndOverrides(key, b, l.Reading())
-		}
 	}
 	var slots crdt.Milli
 	if l.Window != crdt.NoWindow && !l.Stale(b) {
@@ -261,7 +254,7 @@ func (l *Limit) Differs(was *Limit) bool {
 }
 
 func (l *Limit) differs(was *Limit) bool {
-	return l.Window == crdt.NoWindow && l.Policy == was.Policy && (l.Rate != was.Rate || l.Capacity < was.Capacity)
+	return l.Window == crdt.NoWindow && l.Policy == was.Policy && (l.Rate != was.Rate || l.Capacity < was.Capacity || l.Quota() != was.Quota())
 }
 
 // Adopt brings a bucket from the numbers of was to those of l. What has come back so far did so at the old rate. A key that used more
@@ -272,8 +265,14 @@ func (l *Limit) Adopt(b *crdt.Bucket, was *Limit) {
 		if was.Steps() { // its clock is ahead, and the step that it shows is owed. A mark at that step would stall the bucket
 			b.Forgive(was.Capacity - b.LevelAt(&was.Definition, was.Reading()))
 		}
-		b.Forgive(min(l.MostUsed(), l.Capacity+max(0, b.Used()-was.Capacity)))
+		CarryDebt(l, b, was.Capacity)
 	}
+}
+
+// CarryDebt forgives usage of a token bucket whose capacity has become that of l, so that it owes no more than it did with its former capacity.
+// It reports whether it has forgiven any. It is for use within this module.
+func CarryDebt(l *Limit, b *crdt.Bucket, former crdt.Milli) bool {
+	return b.Forgive(min(l.MostUsed(), l.Capacity+max(0, b.Used()-former)))
 }
 
 // InPlan is the limit with the numbers of a plan, or itself if that says nothing of it.

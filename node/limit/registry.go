@@ -23,8 +23,12 @@ type Registry struct {
 	Customers *plan.Customers // who has which plan; nil: there are no plans
 	NewSlots  func()          // makes buckets open new slots: generations may come again, and this node has forgotten what it took in them
 
+	// SeriesOf returns the Series and the Counts of a new limit. owner is the limit whose lockouts it holds, or nil. It may be nil, and is for use
+	// within this module.
+	SeriesOf func(l, owner *Limit) (uint32, *Counts)
+
+	now     time.Time      // read once for each set, so that all plans of a limit are in one window
 	indices map[string]int // by name
-	counts  []*Counts      // by ID
 	steps   map[stepKey]*stepClock
 
 	fullSpeedAt [crdt.Policies]atomic.Int64 // when each refill clock last ran in real time, in Unix nanoseconds; 0: not since the start
@@ -32,7 +36,7 @@ type Registry struct {
 
 // maxNames bounds how many names of limits a process ever gives an index: each costs 4 kB of
 // counters.
-const maxNames = 1 << 16 / idsPerName
+const maxNames = 7281
 
 // errNames refuses limits with one name too many.
 var errNames = fmt.Errorf("node: more than %d distinct limit names have been used since this node started; restart it", maxNames)
@@ -48,9 +52,6 @@ func (g *Registry) indexOf(name string) (int, error) {
 			g.indices = make(map[string]int)
 		}
 		g.indices[name] = i
-		for range idsPerName {
-			g.counts = append(g.counts, new(Counts))
-		}
 	}
 	return i, nil
 }
@@ -74,6 +75,7 @@ func (g *Registry) Roll(f *InForce, all bool) (*InForce, error) {
 // renew makes the limits of a set, but for those of old that are not due.
 func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool) (_ *InForce, err error) {
 	var limits []*Limit
+	g.now = g.Time.Now()
 	tick := tickOf(set)
 	for _, d := range set.Limits {
 		if _, _, ofPlan := d.OfPlan(); ofPlan {
@@ -84,17 +86,18 @@ func (g *Registry) renew(set *crdt.Set, old *InForce, isDue func(l *Limit) bool)
 			if l, err = g.newLimit(d, l, tick); err != nil {
 				return nil, err
 			}
+			g.setSeries(l, nil)
 			if g.Customers != nil {
 				l.plans = &byPlan{customers: g.Customers, limits: []*Limit{l}, tick: tick, withheld: g.withheldFrom}
 			}
 			if err := g.addLocks(l); err != nil {
 				return nil, err
 			}
-			l.addWindows(g.counts)
+			g.addWindows(l)
 		}
 		limits = append(limits, l)
 	}
-	next := newInForce(set, limits, old, g.counts)
+	next := newInForce(set, limits, old, len(g.indices))
 	return next, g.addPlans(next, old)
 }
 
@@ -115,7 +118,7 @@ func (g *Registry) addPlans(next, old *InForce) error {
 		if err != nil {
 			return err
 		}
-		l.plan, l.Count, l.Locks = planName, base.Count, base.Locks
+		l.plan, l.Count, l.Locks, l.Series, l.Counts = planName, base.Count, base.Locks, base.Series, base.Counts
 		base.plans.add(g.Customers.ID(planName), l)
 	}
 	return nil
@@ -128,7 +131,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		return nil, err
 	}
 	l := &Limit{
-		Definition: d, Index: index, ID: identity(index, int(d.Policy)), hash: xxhash.Sum64String(d.Name),
+		Definition: d, Index: index, ID: uint16(index), hash: xxhash.Sum64String(d.Name),
 		shown: &g.Refill.Shown[d.Policy],
 	}
 	if l.Strict = d.Strict && !d.Shadow; l.Strict { // a limit in shadow mode denies nothing, so it must not fail closed
@@ -150,7 +153,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		l.plainUpTo = l.Capacity.Whole()
 	}
 	l.Since, l.derived = l.Reading(), new(derivedValues)
-	now := g.Time.Now()
+	now := g.now
 	if was != nil && was.Zone == l.Zone {
 		l.zone, l.Offered = was.zone, was.Offered
 	} else if l.zone, err = time.LoadLocation(d.Zone); err != nil {
@@ -164,12 +167,14 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		l.start, l.spendable = was.start, was.spendable
 	}
 	l.setWindow(now, g.authority())
-	if l.Window != crdt.NoWindow {
-		l.ID = l.quotaID(was)
-	}
-	l.Counts = g.counts[l.ID]
 	l.Early = l.early(tick)
 	return l, nil
+}
+
+func (g *Registry) setSeries(l, owner *Limit) {
+	if l.Counts = new(Counts); g.SeriesOf != nil {
+		l.Series, l.Counts = g.SeriesOf(l, owner)
+	}
 }
 
 // authority is what quotas go by.

@@ -20,16 +20,11 @@ type span struct {
 	until      time.Time // when to look again
 	spendable  float64   // the part of the quota that this side of a partition may spend
 
-	previous, next *Limit // see Previous and Holding; nil for short windows
-	nextIsNear     bool   // another node may have begun the next window
+	previous, next *Limit // see addWindows
 	beside         bool   // this is the previous or the next window of a quota, or holds lockouts
 }
 
-// A quota with a window of a day or longer keeps its previous window, for billing. Its buckets stay where they are: the previous, the present
-// and the next window have an ID each, and these rotate. IDs are local, as a bucket's generation says which window it is of.
-const windowIDs = 3
-
-// keepsPrevious tells whether the limit is such a quota.
+// keepsPrevious reports whether a quota keeps its previous window, for billing: it does if the window is a day or longer.
 func (l *Limit) keepsPrevious() bool {
 	switch length := l.Interval().Length(); {
 	case length > 0:
@@ -40,48 +35,30 @@ func (l *Limit) keepsPrevious() bool {
 	return l.Window >= crdt.Day
 }
 
-// windowID returns the ID of the window that is so many steps after a quota's.
-func windowID(id uint16, steps int) uint16 {
-	index, i := int(id)/idsPerName, int(id)%idsPerName-crdt.Policies
-	return identity(index, crdt.Policies+i/windowIDs*windowIDs+(i+steps+windowIDs)%windowIDs)
-}
-
-// quotaID returns the ID for a quota whose window is set. was is the limit of its name before, or nil.
-//
-// An edit that starts another window moves the quota to the other bank of IDs. A request that is under way still has the old limit, and would
-// reset any bucket of the new window that it found.
-func (l *Limit) quotaID(was *Limit) uint16 {
-	switch {
-	case was == nil || was.Window == crdt.NoWindow:
-		return identity(l.Index, crdt.Policies)
-	case (l.Interval() != was.Interval() || l.Zone != was.Zone) && l.First != was.First:
-		return identity(l.Index, crdt.Policies+(int(was.ID)%idsPerName-crdt.Policies+windowIDs)%(2*windowIDs))
-	case l.keepsPrevious() && l.start.Equal(was.end):
-		return windowID(was.ID, 1)
-	case l.keepsPrevious() && l.end.Equal(was.start):
-		return windowID(was.ID, -1)
-	}
-	return was.ID
-}
-
-// addWindows gives a quota its previous and its next window. counts is by ID.
-func (l *Limit) addWindows(counts []*Counts) {
-	if !l.keepsPrevious() {
+// addWindows gives a quota its previous window if it keeps that, and its next one if another node may have begun it.
+func (g *Registry) addWindows(l *Limit) {
+	if l.Window == crdt.NoWindow {
 		return
 	}
-	l.nextIsNear, l.Count = l.Count > crdt.Generations, crdt.Generations
-	beside := func(steps int, at time.Time) *Limit {
+	nextIsNear := l.Count > crdt.Generations
+	l.Count = crdt.Generations
+	beside := func(at time.Time) *Limit {
 		other := *l
-		other.ID, other.span, other.derived = windowID(l.ID, steps), span{zone: l.zone, beside: true, spendable: 1}, new(derivedValues)
-		other.Counts, other.Withheld = counts[other.ID], 0
+		other.span, other.derived, other.Withheld = span{zone: l.zone, beside: true, spendable: 1}, new(derivedValues), 0
 		other.start, other.end = l.Interval().Around(at, l.zone)
 		other.First = crdt.Generation(other.start)
+		g.setSeries(&other, nil)
 		if l.plans != nil { // it has the grants of its own window
 			other.plans = &byPlan{customers: l.plans.customers, limits: []*Limit{&other}}
 		}
 		return &other
 	}
-	l.previous, l.next = beside(-1, l.start.Add(-time.Second)), beside(1, l.end)
+	if l.keepsPrevious() {
+		l.previous = beside(l.start.Add(-time.Second))
+	}
+	if nextIsNear {
+		l.next = beside(l.end)
+	}
 }
 
 // Previous returns the limit of a quota's previous window, or nil if it keeps none. It knows that window's grants, but no plans.
@@ -95,20 +72,14 @@ func (l *Limit) Holding(gen uint32) *Limit {
 	b := &crdt.Bucket{Gen: gen}
 	switch base := l.Default(); {
 	case l.Window == crdt.NoWindow && b.IsQuota():
-	case !l.Stale(b) && !l.isBetweenWindows(gen):
+	case !l.Stale(b):
 		return l
 	case base.previous != nil && !base.previous.Stale(b):
 		return base.previous
-	case base.nextIsNear && !base.next.Stale(b):
+	case base.next != nil && !base.next.Stale(b):
 		return base.next
 	}
 	return nil
-}
-
-// isBetweenWindows reports whether a generation that is not stale is that of another definition's window. Near its end, a quota accepts the whole
-// range from its present window to the next one.
-func (l *Limit) isBetweenWindows(gen uint32) bool {
-	return l.Window != crdt.NoWindow && gen-l.First >= crdt.Generations && gen-l.First < l.Count-crdt.Generations
 }
 
 // HeldAt reports whether a quota kept the buckets of a generation around a time. If Holding finds no limit for them now, their window has ended.

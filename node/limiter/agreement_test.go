@@ -28,7 +28,7 @@ func setOf(t *testing.T, forced, version uint64, capacity int64) *crdt.Set {
 func TestAnOldOfferIsNotTakenUpAgain(t *testing.T) {
 	n := quietNode(t, 1, "1", 10)
 	n.limits.View = func() *gossip.View { return &gossip.View{Self: "edge-1"} }
-	n.caughtUp.Store(true)
+	n.Begin()
 	go n.Run(t.Context())
 	await := func(version uint64) {
 		t.Helper()
@@ -80,7 +80,7 @@ func TestAFileThatIsNotCopiedIsWarnedOf(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n, log := quietNode(t, 1, "1", 10), new(drift)
 			n.limits.Log = slog.New(slog.NewTextHandler(log, nil))
-			n.caughtUp.Store(true)
+			n.Begin()
 			ctx, stop := context.WithCancel(t.Context())
 			go n.Run(ctx)
 			n.hear(setOf(t, 0, 9, 9))

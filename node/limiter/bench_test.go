@@ -76,3 +76,29 @@ func BenchmarkTakeWithPlans(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkFirstTakeOfAWindow lets each of 100,000 keys take once in each window, in another order.
+func BenchmarkFirstTakeOfAWindow(b *testing.B) {
+	for _, w := range []crdt.Window{crdt.Minute, crdt.Day} {
+		q, keys := newQuotas(b, crdt.Quorum), benchKeys(100_000)
+		if err := q.Force([]crdt.Definition{{Name: "bench", Capacity: 100 * crdt.Token, Window: w, MaxBuckets: 1_000_000}}, 3); err != nil {
+			b.Fatal(err)
+		}
+		b.Run(w.String(), func(b *testing.B) {
+			b.ReportAllocs()
+			for i := range b.N {
+				if i%len(keys) == 0 {
+					b.StopTimer()
+					q.Buckets().Drain(nil, false)
+					sweepAll(q.Limiter)
+					q.pass(q.Find("bench").Period())
+					rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+					b.StartTimer()
+				}
+				if d, _ := q.Take("bench", keys[i%len(keys)], 1); d.Level != 99*crdt.Token {
+					b.Fatal(d)
+				}
+			}
+		})
+	}
+}

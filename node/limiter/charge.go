@@ -7,6 +7,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -38,23 +39,6 @@ func (n *Limiter) MayCharge(l *Limit) error {
 	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "this node has not learned the cluster time yet, so it cannot determine the current window or refill of " + l.Name + "; nothing was counted; retry in a second or on another node"}
 }
 
-// ChargeTogether charges all that asks names, or on an error nothing. The asks may be as old as the work that is charged, so it charges the limits
-// that have their names now.
-func (n *Limiter) ChargeTogether(asks []Ask) error {
-	for i := range asks {
-		if err := n.MayCharge(asks[i].Limit); err != nil {
-			return err
-		}
-	}
-	set := n.InForce()
-	for i := range asks {
-		a := &asks[i]
-		n.AdjustAt(set.Find(a.Limit.Name), a.Key, a.Cost)
-	}
-	n.Share(asks, nil)
-	return nil
-}
-
 // Credit gives up to tokens back to the bucket, and no more than was used. The answer's Cost is what it gave.
 func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 	a, err := n.askBucket(limit, key, tokens)
@@ -68,25 +52,15 @@ func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 	return asks[0].Decision, err
 }
 
-// CreditTo answers d, which names a limit and a cost, as Credit does. If a strict limit has no coordinator, d is not Allowed.
-func (n *Limiter) CreditTo(d *Decision, key string) {
-	asks := []Ask{{Key: key, Decision: *d}}
-	err := n.GiveBack(OpCredit, asks)
-	*d = asks[0].Decision
-	d.Allowed = err == nil
-}
-
 func (n *Limiter) creditHere(d *Decision, key string) {
 	l, given := d.Limit, crdt.Milli(0)
 	r := l.Reading()
-	b := n.table.find(l, key)
-	defer b.unlock()
+	b := n.store.Open(l, key, store.Find)
+	defer b.Close()
 	d.pass()
-	if b.entry != nil { // otherwise nothing is used, or in a bucket that is not the key's own to credit
-		l, _ = b.of(l)
-		if given = b.Refund(&l.Definition, r, crdt.Milli(d.Cost)*crdt.Token, n.table.slot()); given > 0 {
-			b.touch(dirtyBucket)
-		}
+	if b.Bucket != nil { // otherwise nothing is used, or in a bucket that is not the key's own to credit
+		l = b.Limit
+		given = b.Refund(&l.Definition, r, crdt.Milli(d.Cost)*crdt.Token, b.OwnSlot())
 		d.Limit, d.Level = l, b.LevelAt(&l.Definition, r)
 	}
 	d.Cost = int64((given + crdt.Token - 1) / crdt.Token)
@@ -126,26 +100,24 @@ func (n *Limiter) AdjustPrevious(name, key string, more int64, at time.Time) {
 
 // adjust charges a bucket up to the most that may be used of it, or credits it. false: there is no memory for it.
 func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool {
-	r, amount := l.Reading(), crdt.Milli(more)*crdt.Token
-	b := n.table.getOrCreate(l, r, key)
-	defer b.unlock()
-	if b.entry == nil && l.Strict { // it has no overflow buckets
-		b = n.table.admit(b.shard, l, r, key)
+	r, amount, mode := l.Reading(), crdt.Milli(more)*crdt.Token, store.Create
+	if l.Strict { // it has no overflow buckets
+		mode = store.Admit
 	}
-	if b.entry == nil {
+	b := n.store.Open(l, key, mode)
+	defer b.Close()
+	if b.Bucket == nil {
 		return false
 	}
-	b.noticeExpiry(l)
 	if more < 0 {
-		b.refund(l, r, -amount, n.table.slot())
+		refund(&b, -amount)
 	} else {
 		b.Advance(&l.Definition, r)
 		if l.IsPresent() { // only then can a surplus pay for takes
 			b.Discard()
 		}
-		b.Charge(&l.Definition, r, min(amount, max(0, most-b.Used())), n.table.slot())
+		b.Charge(&l.Definition, r, min(amount, max(0, most-b.Used())), b.OwnSlot())
 	}
-	b.touch(dirtyBucket)
 	return true
 }
 
@@ -183,15 +155,11 @@ func StoreTopUp(n *Limiter, l *Limit, key string, tokens int64) error {
 		return err
 	}
 	r := l.Reading()
-	b := n.table.find(l, key)
-	defer b.unlock()
-	if b.entry == nil {
-		b = n.table.admit(b.shard, l, r, key)
-	}
-	if b.entry == nil {
+	b := n.store.Open(l, key, store.Admit)
+	defer b.Close()
+	if b.Bucket == nil {
 		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: l.Name + " has reached its maximum number of buckets; increase its max_buckets"}
 	}
-	b.TopUp(&l.Definition, r, crdt.Milli(tokens)*crdt.Token, n.table.slot())
-	b.touch(dirtyBucket)
+	b.TopUp(&l.Definition, r, crdt.Milli(tokens)*crdt.Token, b.OwnSlot())
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/refill"
 )
 
@@ -148,14 +149,14 @@ func TestOnlyDebtsOfAPartitionAreForgiven(t *testing.T) {
 		n.Begin()
 		reach := func(members int, ago time.Duration) {
 			n.refill.Local.Store(int64(time.Hour - ago))
-			n.noteAllReached(&gossip.View{Phase: gossip.Synced, Members: make([]gossip.Member, 2)}, &refill.Authority{Reachable: members}, true)
+			n.store.NoteReach(&gossip.View{Phase: gossip.Synced, Members: make([]gossip.Member, 2)}, &refill.Authority{Reachable: members}, true)
 		}
 		reach(1, c.whole+c.apart)
 		reach(1, c.whole)
 		reach(2, c.whole)
 		reach(2, 0)
-		for i := range shards {
-			n.sweep(i)
+		for i := range store.Shards {
+			n.store.Sweep(i, false)
 		}
 		if b, _ := n.Look("bench", "alice"); b.Used != c.used*crdt.Token {
 			t.Errorf("%v, apart for %v, whole for %v: %v are used, want %d", c.policy, c.apart, c.whole, b.Used.Tokens(), c.used)

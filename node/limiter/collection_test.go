@@ -34,8 +34,8 @@ func TestAChangeIsDrainedOnce(t *testing.T) {
 // was full in its own eyes for a while: the one that has more tells the other, and then it is quiet.
 func TestTwoNodesThatMetLateBecomeEqual(t *testing.T) {
 	a, b := quietNode(t, 100, "10", 10), quietNode(t, 100, "10", 10)
-	a.caughtUp.Store(true)
-	b.caughtUp.Store(true)
+	a.Begin()
+	b.Begin()
 	toA, toB := a.Buckets(), b.Buckets()
 	send := func(from, to *Buckets) (sent int) {
 		ids := from.Drain(nil, false)
@@ -75,8 +75,8 @@ func TestTwoNodesThatMetLateBecomeEqual(t *testing.T) {
 // A new rate may reach a node before the bucket that was brought up to it.
 func TestAnIdleCopyIsNotRefilledAtANewRate(t *testing.T) {
 	a, b := quietNode(t, 100, "1/d", 10), quietNode(t, 100, "1/d", 10)
-	a.caughtUp.Store(true)
-	b.caughtUp.Store(true)
+	a.Begin()
+	b.Begin()
 	a.Take("bench", "alice", 100)
 	deliver(t, b, a, "alice")
 	def := a.Find("bench").Definition

@@ -93,3 +93,32 @@ func Impossible(asks []Ask) error {
 	}
 	return nil
 }
+
+// ChargeTogether charges all that asks names, or on an error nothing. The asks may be as old as the work that is charged, so it charges the limits
+// that have their names now.
+//
+// Deprecated: Use Charge for each limit.
+func (n *Limiter) ChargeTogether(asks []Ask) error {
+	for i := range asks {
+		if err := n.MayCharge(asks[i].Limit); err != nil {
+			return err
+		}
+	}
+	set := n.InForce()
+	for i := range asks {
+		a := &asks[i]
+		n.AdjustAt(set.Find(a.Limit.Name), a.Key, a.Cost)
+	}
+	n.Share(asks, nil)
+	return nil
+}
+
+// CreditTo answers d, which names a limit and a cost, as Credit does. If a strict limit has no coordinator, d is not Allowed.
+//
+// Deprecated: Use Credit.
+func (n *Limiter) CreditTo(d *Decision, key string) {
+	asks := []Ask{{Key: key, Decision: *d}}
+	err := n.GiveBack(OpCredit, asks)
+	*d = asks[0].Decision
+	d.Allowed = err == nil
+}

@@ -19,7 +19,7 @@ import (
 //
 // The parts of a composite key are joined by |. A key with another number of parts is blocked and exempted as its first part.
 func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
-	set := n.force.Load() // InForce is not inlined
+	set := n.store.InForce() // InForce is not inlined
 	d.Limit, d.Cost = set.Find(name), cost
 	if d.Limit == nil || !key.IsBucket(&d.Limit.KeySpec, text) || !n.TryTake(&d, text) {
 		return n.takeSlowly(set, name, text, cost)
@@ -147,4 +147,10 @@ func notOne(name string, group []*Limit) error {
 
 func unknown(name string) error {
 	return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", ErrUnknownLimit, name)
+}
+
+// skipsShadow makes an ask exempt if err, from newAsk, says that a limit in shadow mode cannot judge it.
+func skipsShadow(a *Ask, err error) bool {
+	a.Exempt = err != nil && a.Limit != nil && a.Limit.Shadow
+	return a.Exempt
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/refill"
 )
 
@@ -61,11 +63,44 @@ func learn(t testing.TB, b *Buckets, batch []byte) (ids []uint32) {
 	return ids
 }
 
-// each calls f for every live bucket of the shard; f may remove it.
-func (s *shard) each(f func(b row)) {
-	for place := uint32(1); place < s.next; place++ {
-		if b := s.row(place); b.live() {
-			f(b)
+// deliver sends a node what another one has of a key, as a frame would.
+func deliver(t *testing.T, to, from *Limiter, key string) {
+	t.Helper()
+	if err := carry(to, from, key); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func carry(to, from *Limiter, key string) error {
+	var ids []uint32
+	for _, l := range from.InForce().All {
+		if id := from.store.Keys(l, 0, func(other string) bool { return other != key }); id != 0 {
+			ids = append(ids, id)
 		}
 	}
+	batch, _ := from.Buckets().Pack(nil, ids, 1<<20)
+	return to.Buckets().Join(batch, func(uint32) {})
+}
+
+// The bits in an ID that ask for this node's slot alone, and that mark it as new.
+const slotItem, openedItem = 1 << 23, 1 << 22
+
+// sameShard reports whether the buckets of two keys have one lock. It creates both, in a series of their own.
+func sameShard(n *Limiter, a, b string) bool {
+	l := &Limit{}
+	*l = *n.InForce().All[0]
+	l.Series, l.Counts = 1<<31, new(limit.Counts)
+	shardOf := func(key string) uint32 {
+		h := n.store.Open(l, key, store.Admit)
+		h.Close()
+		return n.store.Keys(l, 0, func(other string) bool { return other != key }) >> 24
+	}
+	return shardOf(a) == shardOf(b)
+}
+
+// serialOf returns the serial of the next slot that a node opens.
+func serialOf(n *Limiter) uint32 {
+	b := n.store.Open(n.Find("bench"), "serial", store.Create)
+	defer b.Close()
+	return b.OwnSlot().Serial
 }

@@ -20,7 +20,7 @@ func redefine(t testing.TB, n *Limiter, version uint64, defs ...crdt.Definition)
 		t.Fatal(err)
 	}
 	n.limits.Follow(set)
-	if n.force.Load().Set != set {
+	if n.InForce().Set != set {
 		t.Fatalf("version %d is not in force", version)
 	}
 }
@@ -95,8 +95,8 @@ func TestLimitsThatCannotBeObeyed(t *testing.T) {
 // cannot be explained by a newer set is refused.
 func TestABucketThatComesTooEarlyComesAgain(t *testing.T) {
 	newer, older := quietNode(t, 100, "10", 1000), quietNode(t, 100, "10", 1000)
-	newer.caughtUp.Store(true)
-	older.caughtUp.Store(true)
+	newer.Begin()
+	older.Begin()
 	def := newer.Find("bench").Definition
 	fresh := def
 	fresh.Name = "fresh"

@@ -6,40 +6,30 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
 
-// lockedFor returns how long a key is still locked out of a limit. A lockout ends two ticks early, so that a client that has waited as long as
-// Retry-After says is not denied by a clock that has yet to tick.
-func (n *Limiter) lockedFor(l *Limit, key string) time.Duration {
+// lockout returns how long a key is still locked out of a limit, and the position of its last lockout in the limit's list, counted from 1.
+// That is 0 if none is remembered, or there is no list.
+func (n *Limiter) lockout(l *Limit, key string) (left time.Duration, step int) {
 	if l.Locks == nil || l.Shadow || l.Unlimited {
-		return 0
+		return 0, 0
 	}
-	b := n.table.find(l.Locks, l.Shown(key))
-	defer b.unlock()
-	if b.entry == nil {
-		return 0
+	b := n.store.Open(l.Locks, l.Shown(key), store.Find)
+	defer b.Close()
+	if b.Bucket == nil {
+		return 0, 0
+	} else if len(l.LockoutMore) > 0 {
+		step, _ = b.Steps(l.Locks.Reading())
 	}
-	return lockoutLeft(l, b.entry)
+	return lockoutLeft(&b), min(step, 1+len(l.LockoutMore))
 }
 
-// lockoutStep returns the position of a key's last lockout in the limit's list, counted from 1. It is 0 if none is remembered, or there is no list.
-func (n *Limiter) lockoutStep(l *Limit, key string) int {
-	if l.Locks == nil || len(l.LockoutMore) == 0 || l.Shadow || l.Unlimited {
-		return 0
-	}
-	b := n.table.find(l.Locks, l.Shown(key))
-	defer b.unlock()
-	if b.entry == nil {
-		return 0
-	}
-	steps, _ := b.Steps(l.Locks.Reading())
-	return min(steps, 1+len(l.LockoutMore))
-}
-
-// lockoutLeft reads a bucket of l.Locks.
-func lockoutLeft(l *Limit, e *entry) time.Duration {
-	if left := e.LockedFor(&l.Locks.Definition, l.Locks.Reading()); left > limit.TwoTicks {
+// lockoutLeft reads the bucket of a lockout. That ends two ticks early, so that a client that has waited as long as Retry-After says is not denied
+// by a clock that has yet to tick.
+func lockoutLeft(b *store.Handle) time.Duration {
+	if left := b.LockedFor(&b.Limit.Definition, b.Limit.Reading()); left > limit.TwoTicks {
 		return left
 	}
 	return 0
@@ -55,7 +45,7 @@ const retrySlack = time.Second
 // locks tells whether the outcome of an ask can start a lockout.
 func (a *Ask) locks() bool {
 	l := a.Limit
-	return l.Locks != nil && !l.Shadow && !l.Unlimited && !a.Report && a.usesBucket() && !a.Shared && a.at.entry != nil
+	return l.Locks != nil && !l.Shadow && !l.Unlimited && !a.Report && a.usesBucket() && !a.Shared && a.hasBucket
 }
 
 // isExhausted tells whether an ask was denied for lack of tokens. In a partition, the rest of a quota may only be withheld.
@@ -112,9 +102,9 @@ func longestWait(asks []Ask) (wait time.Duration) {
 func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 	l := a.Limit
 	r := l.Locks.Reading()
-	b := n.table.getOrCreate(l.Locks, r, l.Shown(a.Key))
-	defer b.unlock()
-	if b.entry == nil {
+	b := n.store.Open(l.Locks, l.Shown(a.Key), store.Create)
+	defer b.Close()
+	if b.Bucket == nil {
 		n.cfg.Dropped.Record(dropped.BucketNoMemory, "limit", l.Name)
 		return
 	}
@@ -135,7 +125,6 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 		if len(l.LockoutMore) > 0 {
 			b.AddStep(r, a.LockedFor)
 		}
-		b.touch(dirtyBucket)
 	}
 	a.waitForLockout()
 }
@@ -144,36 +133,21 @@ func (n *Limiter) startLockout(a *Ask, wait time.Duration) {
 func (n *Limiter) noteRetry(a *Ask, wait time.Duration) {
 	locks := a.Limit.Locks
 	r := locks.Reading()
-	b := n.table.getOrCreate(locks, r, a.Limit.Shown(a.Key))
-	defer b.unlock()
-	if b.entry == nil {
+	b := n.store.Open(locks, a.Limit.Shown(a.Key), store.Create)
+	defer b.Close()
+	if b.Bucket == nil {
 		return
 	}
 	if retry, waiting := b.Retry(); !waiting || wait > time.Duration(retry-r)+limit.TwoTicks {
 		b.NoteRetry(&locks.Definition, r, wait)
-		b.touch(dirtyBucket)
 	}
 }
 
 // endWait lets the next denial of a key start a lockout.
 func (n *Limiter) endWait(l *Limit, key string) {
-	b := n.table.find(l.Locks, l.Shown(key))
-	defer b.unlock()
-	if b.entry != nil && b.EndWait() {
-		b.touch(dirtyBucket)
+	b := n.store.Open(l.Locks, l.Shown(key), store.Find)
+	defer b.Close()
+	if b.Bucket != nil {
+		b.EndWait()
 	}
-}
-
-// movedLock returns a lockout and its steps on the clock of other Locks. left is the time until both are over.
-func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
-	r := to.Reading()
-	moved := crdt.NewBucket(r)
-	steps, remembered := old.Steps(old.Mark)
-	if locked := left - max(0, remembered-old.LockedFor(&to.Definition, old.Mark)); locked > 0 {
-		moved.Lock(&to.Definition, r, locked)
-	}
-	if steps > 0 {
-		moved.SetSteps(r, steps, left)
-	}
-	return moved
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/store"
 )
 
 // SlotInfo is one writer's part of a bucket.
@@ -38,19 +39,20 @@ func (n *Limiter) Look(limit, key string) (Bucket, error) {
 func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 	r := l.Reading()
 	b := crdt.NewBucket(r)
-	here := n.table.find(l, key)
-	if here.entry != nil {
-		l, _ = here.of(l)
+	here := n.store.Open(l, key, store.Find)
+	if here.Bucket != nil {
+		l = here.Limit
 		b = here.Clone()
 		b.Advance(&l.Definition, r)
 	}
-	here.unlock()
-	if here.entry == nil && !l.Sized() {
+	here.Close()
+	if here.Bucket == nil && !l.Sized() {
 		l = l.For(key)
 	}
+	lockedFor, step := n.lockout(l, key)
 	now := l.BalanceOf(&b, r)
 	return Bucket{Limit: l, Level: now.Level, Used: now.Used, Debt: now.Debt, ToppedUp: max(l.ToppedUp(), b.ToppedUp()),
-		Slots: slotInfo(n.cfg.View(), b.Slots()), LockedFor: n.lockedFor(l, key), LockoutStep: n.lockoutStep(l, key)}
+		Slots: slotInfo(n.cfg.View(), b.Slots()), LockedFor: lockedFor, LockoutStep: step}
 }
 
 // Predict returns the answer that a take of one token would get from a bucket that was just read. It takes nothing, counts nothing, and starts
@@ -70,7 +72,7 @@ func (n *Limiter) Predict(b *Bucket, key string) Ask {
 	case b.LockedFor > 0:
 		a.LockedFor = b.LockedFor
 	default:
-		a.Allowed = a.Level+l.Early >= crdt.Token || n.backupHasToken(l, key)
+		a.Allowed = a.Level+l.Early >= crdt.Token || n.backupActive(l) && n.store.BackupLevel(l, key) >= crdt.Token
 	}
 	if !a.Allowed {
 		if n.waitFor(&a.Decision, key); a.LockedFor > 0 {
@@ -91,6 +93,8 @@ func slotInfo(v *gossip.View, slots []crdt.Slot) []SlotInfo {
 		info := SlotInfo{Node: "?", Writer: fmt.Sprintf("%016x", uint64(s.Writer)), Taken: crdt.Milli(s.N), Credited: crdt.Milli(s.P)}
 		if s.SlotID == crdt.Discarded {
 			info.Writer = "discarded"
+		} else if s.Writer == 0 && s.Opener() == s.SlotID {
+			info.Writer = "compacted"
 		} else if serial := s.Opener().Serial; serial != s.Serial {
 			info.Writer += ".topup"
 		} else if serial > 1 {

@@ -170,7 +170,7 @@ func TestAReloadChangesPlans(t *testing.T) {
 	n := withPlans(t)
 	n.give(t, "org", "acme", "scale", "")
 	wantTake(t, n, "requests", "acme|ann", 1, 600, 599)
-	set := n.force.Load().Set.Limits
+	set := n.InForce().Set.Limits
 	larger := append([]crdt.Definition(nil), set...)
 	for i := range larger {
 		if larger[i].Name == "requests@scale" {
@@ -181,7 +181,7 @@ func TestAReloadChangesPlans(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantTake(t, n, "requests", "acme|ann", 1, 700, 698)
-	if err := n.Force([]crdt.Definition{*n.force.Load().Set.Find("requests")}, 5); err != nil {
+	if err := n.Force([]crdt.Definition{*n.InForce().Set.Find("requests")}, 5); err != nil {
 		t.Fatal(err)
 	}
 	wantTake(t, n, "requests", "acme|ann", 1, 60, 57)
@@ -193,7 +193,7 @@ func TestANewRateOfAPlanDoesNotPayForTheTimeBefore(t *testing.T) {
 	n.give(t, "org", "acme", "scale", "")
 	wantTake(t, n, "requests", "acme|ann", 600, 600, 0)
 	n.refill.Shown[crdt.Quorum].Add(int64(time.Second))
-	set := slices.Clone(n.force.Load().Set.Limits)
+	set := slices.Clone(n.InForce().Set.Limits)
 	for i := range set {
 		if set[i].Name == "requests@scale" {
 			set[i].Rate = mustRate(t, "6000/m")

@@ -1,6 +1,9 @@
 package limiter
 
-import "github.com/openclaw/edge/crdt"
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/store"
+)
 
 // Refunds records what this process has refunded for one reservation, in case a node on the other side of a partition refunds it too.
 type Refunds struct {
@@ -12,41 +15,44 @@ type Refunds struct {
 
 // Refund credits a key's bucket with up to so many tokens of a reservation, and adds that to the record.
 func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
-	l = l.For(key)
-	r, amount := l.Reading(), crdt.Milli(min(tokens, crdt.MaxUsed))*crdt.Token
-	b := n.table.find(l, key)
-	defer b.unlock()
-	if b.entry != nil && (record.TakenAt == 0 || b.ResetAt() < record.TakenAt) {
-		b.noticeExpiry(l)
+	amount := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token
+	b := n.store.Open(l.For(key), key, store.Find)
+	defer b.Close()
+	if b.Bucket != nil && (record.TakenAt == 0 || b.ResetAt() < record.TakenAt) {
 		if record.asked == 0 {
 			record.before = b.Discards()
 		}
-		record.credited += b.refund(l, r, amount, n.table.slot())
-		b.touch(dirtyBucket)
+		record.credited += refund(&b, amount)
 	}
 	record.asked += amount
 }
 
+// refund credits a bucket for a reservation. That is no use of a quota: a reservation can expire on a node that has missed an erasure, which
+// must still cover the bucket. A token bucket has to count it as one, or peers would ignore the full bucket as idle.
+func refund(b *store.Handle, amount crdt.Milli) crdt.Milli {
+	touched := b.Touched
+	credited := b.Credit(&b.Limit.Definition, b.Limit.Reading(), amount, b.OwnSlot())
+	if b.IsQuota() {
+		b.Touched = touched
+	}
+	return credited
+}
+
 // AdjustAside is Adjust for an estimate in a quota's bucket that a config edit has set aside, so that a revert brings back the settled usage.
-// window is the first generation of that bucket, and takenAt is as in Refunds. Peers learn of the change when the bucket comes back.
+// window is the first generation of that bucket, and takenAt is as in Refunds.
 func AdjustAside(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64) {
-	if window == 0 || tokens == 0 {
+	b := n.store.OpenAside(e.Limit, window, e.Key)
+	defer b.Close()
+	if b.Bucket == nil || b.ResetAt() >= takenAt {
 		return
 	}
-	for policy := range crdt.Policy(crdt.Policies) {
-		a := n.aside.find(asideID{limit: e.Limit, key: e.Key, window: window, policy: policy})
-		if a == nil {
-			continue
-		}
-		if a.ResetAt() >= takenAt || holderOf(n.force.Load(), a) != nil { // the table has a later copy, which may have been reset
-			return
-		}
-		next, amount := *a, crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed)))*crdt.Token
-		next.Bucket = a.Clone()
-		next.Raise(n.table.slot(), int64(min(max(0, -amount), a.Used())), int64(max(0, amount)))
-		n.shelve(&next)
-		return
+	quota, touched := &crdt.Definition{Window: crdt.Lifetime}, b.Touched
+	if amount := crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed))) * crdt.Token; amount > 0 {
+		b.Charge(quota, b.Mark, amount, b.OwnSlot())
+	} else {
+		b.Credit(quota, b.Mark, -amount, b.OwnSlot())
 	}
+	b.Touched = touched // see refund
 }
 
 // TakeBack charges tokens that other nodes have refunded for the same reservation. How much of that their buckets were credited is not
@@ -56,11 +62,10 @@ func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
 	if record.credited < record.asked {
 		amount = crdt.Milli(float64(amount) / float64(record.asked) * float64(record.credited))
 	}
-	b := n.table.find(l, key)
-	defer b.unlock()
-	if b.entry != nil && amount > 0 { // without a bucket, the refunds went with it
-		l = b.own(l)
-		b.TakeBack(&l.Definition, l.Reading(), amount, n.table.slot(), record.before)
-		b.touch(dirtyBucket)
+	b := n.store.Open(l.For(key), key, store.Find)
+	defer b.Close()
+	if b.Bucket != nil && amount > 0 { // without a bucket, the refunds went with it
+		l = b.Limit
+		b.TakeBack(&l.Definition, l.Reading(), amount, b.OwnSlot(), record.before)
 	}
 }

@@ -12,6 +12,9 @@ import (
 
 const hammered = "acme|ann" // has one token left
 
+// rememberEvery is how many denials it takes until one is remembered.
+const rememberEvery = 32
+
 // hammer asks for two tokens until the shard remembers the refusal.
 func hammer(t *testing.T, n *quotas) {
 	t.Helper()
@@ -47,7 +50,7 @@ func TestARefusalHoldsUntilSomethingChanges(t *testing.T) {
 		},
 		"another key": func(n *quotas) (string, int64) {
 			for i := 0; ; i++ {
-				if key := fmt.Sprint("acme|", i); n.table.shard(n.table.hash(key)) == n.table.shard(n.table.hash(hammered)) {
+				if key := fmt.Sprint("acme|", i); sameShard(n.Limiter, key, hammered) {
 					return key, 2
 				}
 			}
@@ -76,7 +79,7 @@ func TestARefusalEndsWhenItsBucketIsEvicted(t *testing.T) {
 		n.Take("bench", "alice", 60)
 	}
 	other := "0"
-	for i := 0; n.table.shard(n.table.hash(other)) != n.table.shard(n.table.hash("alice")); i++ {
+	for i := 0; !sameShard(n, other, "alice"); i++ {
 		other = fmt.Sprint(i)
 	}
 	d := Decision{Limit: n.Find("bench"), Cost: 61} // as /v1/check and CL.THROTTLE may ask
@@ -91,18 +94,17 @@ func TestARefusalEndsWhenItsBucketIsEvicted(t *testing.T) {
 // a take is under way whose refusal will be remembered.
 func TestARefusalDoesNotOutliveAPlan(t *testing.T) {
 	n := withPlans(t)
-	s := n.table.shard(n.table.hash(hammered))
 	n.Charge("requests", hammered, 60)
 	for i := range 10_000 {
 		n.give(t, "org", "acme", "", "")
-		n.Look("requests", hammered) // ends what is remembered
-		for s.recent.rejected%rememberEvery != rememberEvery-1 {
+		n.store.Tallies(n.InForce()) // ends what is remembered, and the count of denials starts again
+		for range rememberEvery - 1 {
 			n.Take("requests", hammered, 2)
 		}
 		var g sync.WaitGroup
 		g.Go(func() { n.Take("requests", hammered, 2) })
 		for range i % 1000 { // so that the change comes at any moment of the take
-			_ = s.refused.Is(0)
+			_ = n.CaughtUp()
 		}
 		n.give(t, "org", "acme", "scale", "")
 		g.Wait()
@@ -157,8 +159,9 @@ func TestRepeatedRefusalsAreCounted(t *testing.T) {
 		})
 	}
 	g.Wait()
+	repeated := n.Find("bench").Repeated.Load()
 	got := n.Stats().Limits[0]
-	if got.Allowed != allowed.Load() || got.Allowed+got.Rejected != uint64(callers*each) || n.Find("bench").Repeated.Load() == 0 {
-		t.Errorf("%d allowed and %d rejected, %d of them repeated; want %d and %d", got.Allowed, got.Rejected, n.Find("bench").Repeated.Load(), allowed.Load(), uint64(callers*each)-allowed.Load())
+	if got.Allowed != allowed.Load() || got.Allowed+got.Rejected != uint64(callers*each) || repeated == 0 {
+		t.Errorf("%d allowed and %d rejected, %d of them repeated; want %d and %d", got.Allowed, got.Rejected, repeated, allowed.Load(), uint64(callers*each)-allowed.Load())
 	}
 }

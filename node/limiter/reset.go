@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -16,11 +17,7 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 			n.reset(other, other.SizedKey(l.Shown(key)))
 		}
 	}
-	if l.Locks != nil {
-		n.endLockout(l, key)
-		n.endWait(l, key)
-		n.clearSteps(l, key)
-	}
+	n.endLockout(l, key, true)
 }
 
 // EndLockouts ends the lockouts of asks, and keeps their usage and their steps. The error is that of GiveBack.
@@ -32,9 +29,7 @@ func (n *Limiter) EndLockouts(asks []Ask) error {
 		return errUndecided
 	}
 	for i := range asks {
-		if l := asks[i].Limit; l.Locks != nil {
-			n.endLockout(l, asks[i].Key)
-		}
+		n.endLockout(asks[i].Limit, asks[i].Key, false)
 	}
 	if !n.Share(asks, nil) {
 		return errUndecided
@@ -42,19 +37,19 @@ func (n *Limiter) EndLockouts(asks []Ask) error {
 	return nil
 }
 
-func (n *Limiter) endLockout(l *Limit, key string) {
-	b := n.table.find(l.Locks, l.Shown(key))
-	defer b.unlock()
-	if b.entry != nil && b.Unlock(&l.Locks.Definition, l.Locks.Reading()) {
-		b.touch(dirtyBucket)
+// endLockout ends a key's lockout, if it has one. With forget, its next one is the first, and can start at once.
+func (n *Limiter) endLockout(l *Limit, key string, forget bool) {
+	if l.Locks == nil {
+		return
 	}
-}
-
-func (n *Limiter) clearSteps(l *Limit, key string) {
-	b := n.table.find(l.Locks, l.Shown(key))
-	defer b.unlock()
-	if b.entry != nil && b.ClearSteps(&l.Locks.Definition, l.Locks.Reading()) {
-		b.touch(dirtyBucket)
+	b := n.store.Open(l.Locks, l.Shown(key), store.Find)
+	defer b.Close()
+	if b.Bucket == nil {
+		return
+	}
+	if b.Unlock(&l.Locks.Definition, l.Locks.Reading()); forget {
+		b.EndWait()
+		b.ClearSteps(&l.Locks.Definition, l.Locks.Reading())
 	}
 }
 
@@ -63,10 +58,11 @@ func (n *Limiter) ratesOf(l *Limit, key string) (rates []crdt.Rate) {
 	if l.KnowsAllRates() {
 		return l.Rates()
 	}
-	n.table.walk(false, func(b row) {
-		if b.limit == l.ID && l.Shown(b.key) == l.Shown(key) {
-			rates = append(rates, l.For(b.key).Rate)
+	n.store.Keys(l, 0, func(other string) bool {
+		if l.Shown(other) == l.Shown(key) {
+			rates = append(rates, l.For(other).Rate)
 		}
+		return true
 	})
 	return rates
 }
@@ -76,26 +72,23 @@ const reservedAtMost = time.Hour + time.Minute
 
 // reset clears a bucket, and records when. It does that even if nothing is used, as an open reservation could still refund later usage.
 func (n *Limiter) reset(l *Limit, key string) {
-	now, reserved := n.ChangeTime().UnixMilli(), false
-	if n.cfg.FreedBy != nil && l.Window == crdt.NoWindow && !l.InFlight {
-		_, reserved = n.cfg.FreedBy(l, key, 1)
+	now, mode := n.ChangeTime().UnixMilli(), store.Find
+	if n.cfg.FreedBy != nil && !l.InFlight {
+		if _, reserved := n.cfg.FreedBy(l, key, 1); reserved { // its bucket may have been evicted
+			mode = store.Admit
+		}
 	}
-	b := n.table.find(l, key)
-	defer b.unlock()
-	if b.entry == nil && reserved { // it has refilled, and was evicted
-		b = n.table.create(b.shard, l, l.Reading(), key)
-	}
-	if b.entry == nil {
+	b := n.store.Open(l, key, mode)
+	defer b.Close()
+	if l = b.Limit; b.Bucket == nil {
 		return
 	}
-	delete(b.shard.backup, b.place)
-	if l, _ = b.of(l); !l.Stale(&b.Bucket) {
-		b.Reset(&l.Definition, l.Reading())
-		b.Discard() // a peer may have evicted an idle bucket, and the surplus would pay for its takes from a new one
-		if b.NoteReset(now); reserved {
-			b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // or the bucket would expire with its record of the reset
-		}
-		b.touch(dirtyBucket)
+	b.ResetBackup()
+	b.Advance(&l.Definition, l.Reading())
+	b.Reset(&l.Definition, l.Reading())
+	b.Discard() // a peer may have evicted an idle bucket, and the surplus would pay for its takes from a new one
+	if b.NoteReset(now); mode == store.Admit && l.Window == crdt.NoWindow {
+		b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // or older peers would let the bucket expire with its record of the reset
 	}
 }
 
@@ -122,9 +115,9 @@ func (n *Limiter) ChangeTime() time.Time {
 
 // ResetAt returns when a bucket was last reset in the limit's window, in Unix milliseconds, or 0.
 func (n *Limiter) ResetAt(l *Limit, key string) int64 {
-	b := n.table.find(l, key)
-	defer b.unlock()
-	if b.entry == nil || l.Stale(&b.Bucket) {
+	b := n.store.Open(l, key, store.Find)
+	defer b.Close()
+	if b.Bucket == nil {
 		return 0
 	}
 	return b.ResetAt()

@@ -1,55 +1,13 @@
 package limiter
 
 import (
-	"math"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/hotkeys"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
-
-// tally counts one limit's events in one shard, under the shard's lock: counting costs the
-// hot path no shared cache line.
-type tally struct {
-	allowed, rejected, backup, overflow uint64
-	shadow                              uint64 // refused in shadow mode, and so allowed
-	noRoom                              uint64 // of the rejected: by a strict limit at max_buckets
-	evictedFull, evictedMemory          uint64
-	hand                                uint32 // place where the search for a bucket that may go goes on
-}
-
-// tallyOf is that of a limit.
-func (s *shard) tallyOf(limit int) *tally {
-	if limit >= len(s.tally) {
-		s.tally = append(s.tally, make([]tally, limit+1-len(s.tally))...)
-	}
-	return &s.tally[limit]
-}
-
-// recent holds what is not in the tally yet: takes of the limit last taken from. It lies in the
-// lock's cache line, where counting costs next to nothing.
-type recent struct {
-	limit             uint16
-	allowed, rejected uint8
-}
-
-// counting is where the next take of a limit is counted.
-func (s *shard) counting(limit int) *recent {
-	if int(s.recent.limit) != limit || s.recent.allowed|s.recent.rejected == math.MaxUint8 {
-		s.flush(limit)
-	}
-	return &s.recent
-}
-
-// flush brings the tally up to date; recent is a limit's from now on.
-func (s *shard) flush(limit int) {
-	if t := &s.recent; t.allowed|t.rejected != 0 {
-		all := s.tallyOf(int(t.limit))
-		all.allowed += uint64(t.allowed)
-		all.rejected += uint64(t.rejected)
-	}
-	s.recent = recent{limit: uint16(limit)}
-}
 
 // LimitStats is one limit on this node.
 type LimitStats struct {
@@ -79,14 +37,10 @@ type Stats struct {
 
 // Stats walks the table in strides: takes hardly wait.
 func (n *Limiter) Stats() Stats {
-	out := Stats{Impossible: n.impossible.Load(), NotKept: n.noMemory.Load()}
-	speeds := n.refill.Speeds()
-	force := n.force.Load()
-	of := make([]LimitStats, force.Names())
-	for i := range n.table.shards {
-		n.table.shards[i].addTo(of)
-	}
-	n.survey(force, func(l *Limit, _ row, now limit.Balance) { of[l.Index].add(now) }, func(l *Limit, _ string, _ time.Duration) { of[l.Index].Locked++ })
+	speeds, force := n.refill.Speeds(), n.store.InForce()
+	tallies, invalid, noMemory := n.store.Tallies(force)
+	out, of := Stats{Impossible: invalid, NotKept: noMemory}, make([]LimitStats, force.Names())
+	n.survey(force, func(b *store.Handle, now limit.Balance) { of[b.Limit.Index].add(now) }, func(l *Limit, _ string, _ time.Duration) { of[l.Index].Locked++ })
 	addRunning := func(name, key string, calls int64) {
 		if l := force.Find(name); l != nil && l.InFlight {
 			running := crdt.Milli(calls) * crdt.Token
@@ -108,30 +62,32 @@ func (n *Limiter) Stats() Stats {
 		if st.Live == 0 {
 			st.CurrentTokens = int64(l.Capacity / crdt.Token)
 		}
-		for _, counts := range force.CountsOf(l) {
-			st.Rejected += counts.Repeated.Load()
-		}
+		t := &tallies[l.Index]
+		st.Allowed, st.Backup, st.Overflow, st.Shadow = t[store.Allowed], t[store.Backup], t[store.Overflow], t[store.Shadow]
+		st.Rejected, st.NoRoom = t[store.Denied]+t[store.Blocked]+t[store.NoRoom], t[store.NoRoom]
+		st.EvictedFull, st.EvictedMemory = t[store.EvictedFull], t[store.EvictedMemory]
 		out.Limits = append(out.Limits, *st)
 	}
 	return out
 }
 
-// addTo adds one shard's events.
-func (s *shard) addTo(of []LimitStats) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.flush(int(s.recent.limit))
-	for i := range min(len(s.tally), len(of)) {
-		t, st := &s.tally[i], &of[i]
-		st.Allowed += t.allowed
-		st.Rejected += t.rejected
-		st.Backup += t.backup
-		st.Overflow += t.overflow
-		st.Shadow += t.shadow
-		st.NoRoom += t.noRoom
-		st.EvictedFull += t.evictedFull
-		st.EvictedMemory += t.evictedMemory
+// survey visits the buckets of the current windows, and the keys that are locked out. Both functions run under the lock of a shard.
+func (n *Limiter) survey(force *limit.InForce, bucket func(*store.Handle, limit.Balance), locked func(l *Limit, key string, left time.Duration)) {
+	owners := map[uint32]*Limit{} // by their series, and by that of their Locks
+	for _, l := range force.All {
+		if owners[l.Series] = l; l.Locks != nil && !l.Shadow {
+			owners[l.Locks.Series] = l
+		}
 	}
+	n.store.Each(false, func(b *store.Handle) {
+		switch l := owners[b.Limit.Series]; {
+		case l == nil:
+		case l.Series == b.Limit.Series:
+			bucket(b, b.Limit.BalanceOf(b.Bucket, l.Reading()))
+		case lockoutLeft(b) > 0 && (l.Sized() || !l.For(b.Key()).Unlimited):
+			locked(l, b.Key(), lockoutLeft(b))
+		}
+	})
 }
 
 // add adds one bucket.
@@ -146,4 +102,24 @@ func (st *LimitStats) add(b limit.Balance) {
 	st.CurrentTokens += b.Level.Whole()
 	st.Used += b.Used.Tokens()
 	st.Debt += b.Debt
+}
+
+// TopWindow is how long GET /v1/top counts. Less would make a key with a few takes a second a
+// matter of luck.
+const TopWindow = time.Second
+
+// Top looks at all buckets, waits for a window, looks again and ranks. It holds 16 bytes
+// a bucket meanwhile, and each lock for a stride, as a scrape does.
+//
+// Why not count on the hot path: a counter a bucket would be a third cache line of each, and a
+// Space-Saving sketch a second lock, though the slots already say what was taken, and say it for
+// the whole cluster. The price: takes that were refused leave no trace in a bucket, so a client
+// that hammers a dry bucket shows with what refill lets it have. A key met within the window, or
+// whose slots a new generation emptied, is ranked as hot from the next window on.
+func (n *Limiter) Top(wait func()) *Top {
+	began, takenSince := time.Now(), n.store.Census()
+	wait()
+	t := hotkeys.New(time.Since(began))
+	n.survey(n.store.InForce(), func(b *store.Handle, now limit.Balance) { t.Rank(b.Limit, b.Key(), now, takenSince(b)) }, t.AddLocked)
+	return t
 }

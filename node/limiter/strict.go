@@ -1,16 +1,13 @@
 package limiter
 
 import (
-	"errors"
-	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"time"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limit"
 )
 
 // Operations on strict limits are carried out by one node of the cluster: see node/internal/strict. Methods that end in Here are for that node.
@@ -55,7 +52,7 @@ type Coordinator interface {
 }
 
 // HasStrict tells whether a strict limit is in force.
-func (n *Limiter) HasStrict() bool { return n.force.Load().HasStrict }
+func (n *Limiter) HasStrict() bool { return n.store.InForce().HasStrict }
 
 // NeedsCoordinator tells whether an ask is for a strict limit that could deny it.
 func NeedsCoordinator(asks []Ask) bool {
@@ -173,140 +170,22 @@ func (n *Limiter) AfterStored(id reservations.ID, refund func()) {
 
 // PackAsks returns the buckets and lockouts of asks as one batch.
 func (n *Limiter) PackAsks(asks []Ask) []byte {
-	var packer crdt.Packer
-	packer.Reset(n.Edition())
-	add := func(l *Limit, key string) {
-		b := n.table.find(l, key)
-		defer b.unlock()
-		if b.entry != nil && !l.Stale(&b.Bucket) {
-			n.noteErasure(b.entry)
-			packer.Add(&l.Definition, key, &b.Bucket, l.Reading(), 1<<30)
-		}
-	}
+	all := make([]bucketOf, 0, len(asks))
 	for i := range asks {
-		a := &asks[i]
-		if slices.ContainsFunc(asks[max(0, i-16):i], func(o Ask) bool { return o.Limit.ID == a.Limit.ID && o.Key == a.Key }) {
-			continue // a hot key
-		}
-		add(a.Limit, a.Key)
-		if a.Limit.Locks != nil {
-			add(a.Limit.Locks, a.Limit.Shown(a.Key))
+		if a := &asks[i]; !slices.Contains(all[max(0, len(all)-32):], bucketOf{a.Limit, a.Key}) { // otherwise it is a hot key
+			if all = append(all, bucketOf{a.Limit, a.Key}); a.Limit.Locks != nil {
+				all = append(all, bucketOf{a.Limit.Locks, a.Limit.Shown(a.Key)})
+			}
 		}
 	}
-	return packer.Take(nil)
+	return append(n.pack(math.MaxInt32, all...), nil)[0]
 }
 
 // PackStrict returns a batch of at most size bytes with strict buckets from one of so many parts of the table, from a cursor on. next is the
 // cursor for the rest, or 0.
 func (n *Limiter) PackStrict(part, parts int, cursor uint32, size int) (batch []byte, next uint32) {
-	var packer crdt.Packer
-	force := n.force.Load()
-	packer.Reset(force.Set.Edition)
-	add := func(b row) {
-		l := knownLimitOf(force, b.entry)
-		if next != 0 || l == nil || l.Removed || !l.Strict || l.Stale(&b.Bucket) || b.id() < cursor {
-			return
-		}
-		if n.noteErasure(b.entry); !packer.Add(&l.Definition, b.key, &b.Bucket, l.Reading(), size) {
-			next = b.id()
-		}
-	}
-	for i := max(part*shards/parts, int(cursor>>localBits)); i < (part+1)*shards/parts && next == 0; i++ {
-		for from, more := uint32(0), true; more && next == 0; from += stride {
-			more = n.table.shards[i].walk(from, add)
-		}
-	}
-	return packer.Take(nil), next
+	return n.store.PackStrict(part, parts, cursor, size)
 }
-
-// StrictSums hashes the name and the state of each strict bucket. Unlike Sums, it includes recent changes and all that a merge could add, so a
-// copy with the same hashes need not be merged.
-func (b *Buckets) StrictSums(each func(id uint32, name, state uint64)) {
-	force := b.n.force.Load()
-	b.n.table.walk(false, func(here row) {
-		l := knownLimitOf(force, here.entry)
-		if l == nil || l.Removed || !l.Strict || l.Stale(&here.Bucket) {
-			return
-		}
-		name := crdt.HashKey(l.Name, here.key)
-		state := crdt.Mix(crdt.Mix(sumOf(&here.Bucket, name), uint64(here.Filled)), uint64(here.Touched))
-		if l.Window == crdt.NoWindow { // the mark of a quota has no effect, and differs between nodes
-			state = crdt.Mix(state, uint64(here.Mark))
-		}
-		each(here.id(), name, state)
-	})
-}
-
-// followMark moves the clock of strict limits up to the mark of a bucket that this node receives, which would not refill before that.
-func (n *Limiter) followMark(l *Limit, mark crdt.Instant) {
-	if !l.Strict || l.Window != crdt.NoWindow {
-		return
-	}
-	if l.Steps() { // its marks are rounded up
-		mark -= 2 * crdt.Instant(l.Quota().Length())
-	}
-	n.refill.SetSteady(mark)
-}
-
-// refillTo returns the reading at which to merge a copy with this mark into mine, which may be nil. That is at, except for a strict limit: a node
-// that only stores its buckets must not refill them, as its clock may be ahead of the coordinator's, by a whole step for a short window.
-func refillTo(l *Limit, mine *crdt.Bucket, mark, at crdt.Instant) crdt.Instant {
-	switch {
-	case !l.Strict || l.Window != crdt.NoWindow:
-		return at
-	case mine == nil:
-		return mark
-	}
-	return max(mine.Mark, mark)
-}
-
-var errNotKept = errors.New("limiter: a bucket of a strict limit was not kept")
 
 // StoreStrict merges a batch. Unlike a merge from gossip, it returns an error if it drops a bucket that a strict limit needs.
-func (n *Limiter) StoreStrict(batch []byte) error {
-	if len(batch) == 0 {
-		return nil
-	}
-	var reader crdt.Unpacker
-	if err := reader.Open(batch); err != nil {
-		return fmt.Errorf("limiter: %w", err)
-	}
-	for force := n.force.Load(); ; {
-		in, err := reader.Next()
-		if err != nil || in == nil {
-			return err
-		}
-		if why := n.storeStrict(force, in, reader.Edition); why != "" {
-			return fmt.Errorf("%w: %s: %s", errNotKept, in.Limit, why)
-		}
-	}
-}
-
-// storeStrict merges one bucket, and returns why it could not.
-func (n *Limiter) storeStrict(force *limit.InForce, in *crdt.Entry, of crdt.Edition) (why string) {
-	l := force.Of(in.Limit, in.Policy)
-	switch {
-	case in.Taken != nil:
-		return "not a whole bucket"
-	case l == nil && of.Compare(force.Set.Edition) > 0:
-		return "the limit is not known yet"
-	case l == nil:
-		return "" // it has been removed
-	}
-	holding := l.Holding(in.Bucket.Gen)
-	switch {
-	case holding == nil && in.Bucket.Gen < l.First && of == force.Set.Edition:
-		return "" // its window is over
-	case holding == nil && (l.Strict || of != force.Set.Edition):
-		return "it is of another window"
-	case holding == nil:
-		return ""
-	case !in.Bucket.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading):
-		return "it is invalid"
-	}
-	l = holding.For(string(in.Key))
-	if id, _ := n.keep(l, in, false); id == 0 && l.Strict && !hasAccountRoom(l) {
-		return "there is no memory for it"
-	}
-	return ""
-}
+func (n *Limiter) StoreStrict(batch []byte) error { return n.store.MergeStrict(batch) }

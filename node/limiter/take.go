@@ -6,7 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/internal/store"
 )
 
 // Decision is the answer to a take or a credit.
@@ -50,9 +50,6 @@ var ErrUnknownLimit = errors.New("unknown limit")
 // pass allows a take that takes nothing.
 func (d *Decision) pass() { d.Allowed, d.Level = true, d.Limit.Capacity-d.Limit.Withheld }
 
-// rememberEvery: a shard remembers one refusal of so many, as it costs a third of a take. A client that hammers an empty bucket soon has its own.
-const rememberEvery = 32
-
 // TryTake is the fast path of Draw for one bucket. It reads the customer's plan and block from the bucket, where they are cached, and does no
 // I/O, reads no system clock, and allocates nothing for a known key. It returns false, having done nothing, if the take is not plain
 // (Limit.Plain), its cost exceeds the customer's own capacity, or there is no memory for its bucket.
@@ -62,41 +59,15 @@ func (n *Limiter) TryTake(d *Decision, key string) bool {
 	if !d.Limit.Plain(d.Cost) {
 		return false
 	}
-	l, r, hash := d.Limit, d.Limit.Reading(), n.table.hash(key)
-	s := n.table.shard(hash)
-	if s.refused.Is(hash) {
-		if left, known := s.refused.Left(&s.mu, l, hash, r); known && left+l.Early < d.want() {
-			d.Level = left
-			l.Repeated.Add(1)
-			n.waitFor(d, key)
-			return true
+	l, left, outcome := n.store.TryTake(d.Limit, key, d.want())
+	if outcome == store.NoRoom {
+		return false
+	}
+	if d.Limit, d.Level, d.Allowed = l, left, true; outcome != store.Allowed {
+		if d.setOutcome(outcome); outcome == store.Shadow {
+			d.Allowed, d.Untaken = true, true
+			n.countExcess(d, key)
 		}
-	}
-	s.mu.LockToLook()
-	b := s.find(hash, l.ID, key)
-	if b.entry == nil {
-		if b = n.table.create(s, l, r, key); b.entry == nil {
-			b.unlock()
-			return false
-		}
-	}
-	if l.Varies() {
-		own, blocked := b.of(l)
-		if own != l && !blocked && d.want() > own.Capacity {
-			b.unlock()
-			return false
-		}
-		d.Limit, d.Blocked = own, blocked
-	}
-	n.note(d, b, n.draw(d, b, r))
-	if d.Allowed {
-		s.mu.Forget()
-	} else if s.recent.rejected%rememberEvery == 0 && !d.Blocked && d.Limit == l && l.Backup == nil {
-		s.refused.Remember(&s.mu, l, hash, r, b.customer.Asked, d.Level)
-	}
-	b.unlock()
-	if d.Untaken {
-		n.countExcess(d, key)
 	}
 	if d.mayWait() {
 		n.waitFor(d, key)
@@ -104,56 +75,15 @@ func (n *Limiter) TryTake(d *Decision, key string) bool {
 	return true
 }
 
-// draw takes from a bucket at reading r, or from its backup bucket if that is empty, and returns what has to be sent to peers. Caller holds the
-// shard's lock, here and for note.
-func (n *Limiter) draw(d *Decision, b row, r crdt.Instant) dirty {
-	l := d.Limit
-	if d.Blocked {
-		return clean
-	}
-	if b.Discard() {
-		b.touch(dirtyBucket)
-	}
-	want := d.want()
-	slots, rested := len(b.Slots()), r-b.Touched > l.Idle/2 // peers may have evicted a bucket that nobody used for so long
-	if d.Level, d.Allowed = b.Take(&l.Definition, r, want, n.table.slot()); !d.Allowed {
-		if l.Unlimited { // it has counted all that it can
-			d.Allowed, d.Exempt = true, true
-		} else if l.Backup != nil {
-			n.takeBackup(d, b)
-		}
-		return clean
-	}
-	switch {
-	case rested:
-		return dirtyBucket
-	case len(b.Slots()) != slots:
-		return dirtyNewSlot
-	}
-	return dirtySlot
+func (d *Decision) setOutcome(o store.Outcome) {
+	d.Allowed, d.Backup, d.Exempt, d.Blocked = o <= store.Uncounted, o == store.Backup, o == store.Uncounted, o == store.Blocked
 }
 
-// note counts an answer, and sees to it that the next round of gossip tells what is new. A limit in shadow mode
-// allows everything in the end.
-func (n *Limiter) note(d *Decision, b row, what dirty) {
-	switch i, s := d.Limit.Index, b.shard; {
-	case what != clean:
-		b.touch(what)
-		if limit.IsOverflow(b.key) {
-			s.tallyOf(i).overflow++
-		} else {
-			s.counting(i).allowed++
-		}
-	case d.Exempt:
-	case d.Backup:
-		s.tallyOf(i).backup++
-	case d.Limit.Shadow && !d.Blocked:
-		s.tallyOf(i).shadow++
-		d.Allowed, d.Untaken = true, true
-	default:
-		s.counting(i).rejected++
-		if d.Undecided {
-			s.tallyOf(i).noRoom++
-		}
+// countExcess charges a quota in shadow mode for an allowed request that it would have denied. A limit that refills is not charged: a debt would
+// make it report denials that it would not make if it were enforced. Caller holds no shard's lock.
+func (n *Limiter) countExcess(d *Decision, key string) {
+	if d.Limit.Window != crdt.NoWindow && !d.Shared && n.KnowsTime() {
+		n.AdjustAt(d.Limit, key, d.Cost)
+		d.Level -= crdt.Milli(d.Cost) * crdt.Token
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/refill"
 )
@@ -113,9 +114,7 @@ func TestAnAtomicBatchBeyondMemory(t *testing.T) {
 		}
 	}
 	have := crdt.Milli(0)
-	for i := range n.table.shards {
-		n.table.shards[i].each(func(b row) { have -= crdt.Milli(b.Value()) })
-	}
+	n.store.Each(false, func(b *store.Handle) { have -= crdt.Milli(b.Value()) })
 	if have != taken {
 		t.Errorf("allowed %d, taken %d", taken, have)
 	}

@@ -1,10 +1,9 @@
 package limiter
 
 import (
-	"math/bits"
-
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -13,7 +12,7 @@ type Ask struct {
 	Key    string
 	Report bool // it accompanies a report of usage, and starts no lockout
 	Decision
-	at spot // while it is answered
+	hasBucket bool // DrawHere has opened one
 }
 
 // Prepare applies what is known about the customer k to an ask that has its Key, Limit and Cost. It gives Limit the customer's numbers, and
@@ -50,50 +49,35 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 
 // DrawHere is Draw from this node's buckets.
 func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
-	for i := range asks {
-		if a := &asks[i]; a.Limit.Locks != nil && a.usesBucket() {
-			a.LockedFor = n.lockedFor(a.Limit, a.Key)
-		}
+	draws := make([]store.Draw, 0, 4)
+	if len(asks) > cap(draws) {
+		draws = make([]store.Draw, 0, crdt.MaxGroupSize) // also on the stack, but slower to clear
 	}
-	shards := n.lockTogether(asks)
+	for i := range asks {
+		a := &asks[i]
+		if a.Limit.Locks != nil && a.usesBucket() {
+			a.LockedFor, _ = n.lockout(a.Limit, a.Key)
+		}
+		draws = append(draws, store.Draw{Limit: a.Limit, Key: a.Key, Wanted: a.usesBucket(), Outcome: store.Denied})
+	}
+	n.store.OpenAll(draws)
 	ok = true
 	for i := range asks {
 		a := &asks[i]
-		a.capCost()
-		switch {
-		case a.Blocked || a.TooLarge:
-		case a.Exempt:
-			a.pass()
-		case a.Limit.InFlight:
-			if a.Level >= crdt.Token {
-				a.Allowed, a.Level = true, a.Level-crdt.Token
-			}
-		case a.LockedFor > 0 && a.at.entry != nil:
-			a.Level = a.at.LevelAt(&a.Limit.Definition, a.Limit.Reading())
-		case a.at.entry != nil:
-			if a.Limit.Varies() { // an overflow bucket has the limit's own numbers
-				a.Limit, a.Blocked = a.at.of(a.Limit)
-			}
-			a.at.touched = a.at.Touched
-			a.at.changed = n.draw(&a.Decision, a.at.row, n.readingFor(a.Limit))
-			if a.Allowed && a.Cost == 0 && !a.Exempt { // at once, or a later take from the same bucket would lack this token
-				n.undo(a)
-			}
-		}
+		n.draw(a, &draws[i])
 		ok = ok && (a.Allowed || a.Limit.Shadow && !a.Blocked)
 	}
 	for i := len(asks) - 1; i >= 0; i-- { // backwards, as one bucket may have been asked twice
-		switch a := &asks[i]; {
+		switch a, d := &asks[i], &draws[i]; {
 		case a.Exempt, a.Allowed && a.Cost == 0:
+			d.Outcome = store.Uncounted
 		case a.Allowed && !ok:
-			n.undo(a)
-		case a.Allowed && a.Limit.InFlight:
-			a.at.shard.counting(a.Limit.Index).allowed++
-		default:
-			n.note(&a.Decision, a.at.row, a.at.changed)
+			n.undo(a, d)
+		case !a.Allowed && a.Limit.Shadow && !a.Blocked:
+			a.Allowed, a.Untaken, d.Outcome = true, true, store.Shadow
 		}
 	}
-	n.table.unlock(shards)
+	n.store.CloseAll(draws)
 	locks := false
 	for i := range asks {
 		a := &asks[i]
@@ -127,97 +111,32 @@ func (a *Ask) usesBucket() bool {
 	return !a.Blocked && !a.Exempt && !a.TooLarge && !a.Undecided && !a.Limit.InFlight && a.Limit.Effective() > 0
 }
 
-// spot is where a question's bucket is, and what its take did there.
-type spot struct {
-	hash uint64
-	row
-	changed dirty
-	touched crdt.Instant // before the take
-}
-
-// lockTogether locks the shards of all buckets, and finds or makes these. For a new one another may have to go, which may be one of
-// them. A key that has none after all shares an overflow bucket, as all keys without memory do, and other shards have to be locked.
-func (n *Limiter) lockTogether(asks []Ask) (shards uint64) {
-	for {
-		shards = 0
-		var hash uint64
-		for i := range asks {
-			a := &asks[i]
-			if i == 0 || a.bucket() != asks[i-1].bucket() {
-				hash = n.table.hash(a.bucket())
-			}
-			a.at.hash = hash
-			shards |= 1 << shardNumber(hash)
-		}
-		n.table.lock(shards)
-		created := false
-		for i := range asks {
-			a := &asks[i]
-			s := n.table.shard(a.at.hash)
-			if !a.usesBucket() {
-				a.at.row = row{shard: s} // where it is counted
-			} else if a.at.row = s.find(a.at.hash, a.Limit.ID, a.bucket()); a.at.entry == nil {
-				a.at.row, created = n.table.create(s, a.Limit, a.Limit.Reading(), a.bucket()), true
-			}
-		}
-		if !created {
-			return shards
-		}
-		missing := false
-		for i := range asks {
-			a := &asks[i]
-			switch {
-			case !a.usesBucket() || a.Shared || a.at.entry != nil && a.at.key == a.Key && a.at.limit == a.Limit.ID:
-			case hasAccountRoom(a.Limit) && a.Limit.HasAccount(a.Key): // it keeps a bucket of its own
-				s := n.table.shard(a.at.hash)
-				if a.at.row = s.find(a.at.hash, a.Limit.ID, a.Key); a.at.entry == nil {
-					a.at.row = n.table.admit(s, a.Limit, a.Limit.Reading(), a.Key)
-				}
-			case a.Limit.Strict && !a.Limit.Unlimited:
-				a.Undecided, a.at.row = true, row{shard: n.table.shard(a.at.hash)}
-			default:
-				a.Shared, missing = true, true
-			}
-		}
-		if !missing {
-			return shards
-		}
-		n.table.unlock(shards)
-	}
-}
-
-// bucket is the key of the bucket that serves a question.
-func (a *Ask) bucket() string {
-	if a.Shared {
-		return limit.OverflowKey(a.Key)
-	}
-	return a.Key
-}
-
-// lock locks a set of shards. The order is that of the bits, for everybody: so nobody waits in a circle.
-func (t *table) lock(shards uint64) {
-	for ; shards != 0; shards &= shards - 1 {
-		t.shards[bits.TrailingZeros64(shards)].mu.Lock()
-	}
-}
-
-func (t *table) unlock(shards uint64) {
-	for ; shards != 0; shards &= shards - 1 {
-		t.shards[bits.TrailingZeros64(shards)].mu.Unlock()
-	}
-}
-
-// undo gives back what a take has taken. Nobody has heard of it, as the shard has been locked since.
-func (n *Limiter) undo(a *Ask) {
-	switch {
+// draw decides one ask, whose bucket is open if it has one.
+func (n *Limiter) draw(a *Ask, d *store.Draw) {
+	a.capCost()
+	noRoom := !d.Wanted && a.usesBucket()
+	switch a.Limit, a.Shared, a.hasBucket = d.Limit, d.Shared, d.IsOpen(); {
+	case a.Blocked || a.TooLarge:
+	case a.Exempt:
+		a.pass()
 	case a.Limit.InFlight:
-	case a.Backup:
-		b := a.at.shard.backup[a.at.place]
-		b.level += a.want()
-		a.at.shard.backup[a.at.place] = b
-	default:
-		a.at.Undo(a.want(), a.at.touched)
+		if a.Level >= crdt.Token {
+			a.Allowed, a.Level, d.Outcome = true, a.Level-crdt.Token, store.Allowed
+		}
+	case noRoom || a.Undecided:
+		a.Undecided, d.Outcome = true, store.NoRoom
+	case a.LockedFor > 0 && a.hasBucket:
+		a.Level = d.Level()
+	case a.hasBucket:
+		a.Level = n.store.Take(d, n.readingFor(a.Limit), a.want())
+		if a.setOutcome(d.Outcome); a.Allowed && a.Cost == 0 && !a.Exempt { // at once, or a later take from the same bucket would lack this token
+			n.undo(a, d)
+		}
 	}
+}
+
+func (n *Limiter) undo(a *Ask, d *store.Draw) {
+	n.store.Undo(d, a.want())
 	a.Level += a.want()
 }
 

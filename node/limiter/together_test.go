@@ -18,7 +18,7 @@ func groupOf(t testing.TB, change func(*crdt.Definition), capacities ...int64) *
 	n := quietNode(t, 1000, "1/d", 2_000_000)
 	var defs []crdt.Definition
 	for i, c := range capacities {
-		d := n.force.Load().Set.Limits[0]
+		d := n.InForce().Set.Limits[0]
 		d.Name, d.Capacity, d.Groups = string(rune('a'+i)), crdt.Milli(c)*crdt.Token, []string{"api"}
 		if change != nil {
 			change(&d)
@@ -192,5 +192,26 @@ func TestNoCostIsSoLargeThatItIsSmall(t *testing.T) {
 		if b, _ := n.Look("a", "alice"); b.Level != 5000 || len(b.Slots) != 0 {
 			t.Errorf("after a cost of %d, refused: %d left, %v", cost, b.Level, b.Slots)
 		}
+	}
+}
+
+// Strangers fill a small limit, beside a large one. A user that comes then has a bucket of its own.
+func TestAFullLimitBesideALargeOneHasRoomForUsers(t *testing.T) {
+	n := groupOf(t, nil, 1e9, 5)
+	n.Find("b").MaxBuckets = 5000
+	for i := range 100_000 {
+		n.Take("a", fmt.Sprint("customer-", i), 1)
+	}
+	for i := range 10_000 {
+		n.Take("b", fmt.Sprint("invented-", i), 1)
+	}
+	shared := 0
+	for i := range 100 {
+		if d, err := n.Take("b", fmt.Sprint("user-", i), 1); err != nil || d.Shared {
+			shared++
+		}
+	}
+	if shared > 20 { // as the search does not get around the shard at once
+		t.Errorf("%d of 100 users share a bucket with strangers", shared)
 	}
 }

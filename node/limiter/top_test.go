@@ -11,6 +11,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/hotkeys"
+	"github.com/openclaw/edge/node/internal/store"
 )
 
 func TestTopRanksWhatWasTakenMeanwhile(t *testing.T) {
@@ -61,8 +62,8 @@ func TestTopRanksWhatWasTakenMeanwhile(t *testing.T) {
 // key that is still asked for comes before one that is not.
 func TestTopSeesTheWholeCluster(t *testing.T) {
 	here, there := quietNode(t, 100, "10", 1000), quietNode(t, 100, "10", 1000)
-	here.caughtUp.Store(true)
-	there.caughtUp.Store(true)
+	here.Begin()
+	there.Begin()
 	for key, cost := range map[string]int64{"dry": 100, "deep": 90, "shallow": 60, "old": 90, "idle": 1} {
 		here.Take("bench", key, cost)
 	}
@@ -89,24 +90,6 @@ func TestTopSeesTheWholeCluster(t *testing.T) {
 	}
 }
 
-// A bucket that took the place of another is not hot by what the other had not taken.
-func TestTopKnowsAPlaceTakenOver(t *testing.T) {
-	n := quietNode(t, 100, "10", 1000)
-	n.Take("bench", "alice", 1)
-	l := n.Find("bench")
-	top := n.Top(func() {
-		for i := range n.table.shards {
-			n.table.shards[i].each(func(b row) { n.table.evict(b, l) })
-		}
-		for i := range 1000 { // some of them in alice's shard, and one in her place
-			n.Take("bench", fmt.Sprint("bob-", i), 50)
-		}
-	})
-	if len(top.Hot.First(1)) > 0 {
-		t.Errorf("hot: %+v", top.Hot.First(1))
-	}
-}
-
 // However many buckets there are, ranking them allocates for the shards and the lists only: it
 // happens under the locks that takes wait for.
 func TestTopAllocatesNothingForABucket(t *testing.T) {
@@ -114,7 +97,7 @@ func TestTopAllocatesNothingForABucket(t *testing.T) {
 	for _, k := range benchKeys(10_000) {
 		n.Take("bench", k, 100)
 	}
-	if got := testing.AllocsPerRun(3, func() { n.Top(func() {}) }); got > 10*shards {
+	if got := testing.AllocsPerRun(3, func() { n.Top(func() {}) }); got > 10*store.Shards {
 		t.Errorf("%v allocations", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -42,7 +43,7 @@ func (n *Limiter) Waits(d *Decision) {
 		d.ResetAfter = n.RetryAfter(l, d.want()-d.Level)
 	case !d.Allowed && d.want() <= d.Level+l.Withheld: // the partition may end long before the window
 		d.ResetAfter = min(n.cfg.Lease, n.untilReset(l))
-	case l.Window == crdt.Lifetime || l.Base() == 0: // top-ups end with their window
+	case l.Window == crdt.Lifetime || l.Base() == 0 || !d.Allowed && d.want() > l.Base(): // top-ups end with their window
 		d.ResetAfter = api.Never
 	default:
 		d.ResetAfter = n.untilReset(l)
@@ -111,4 +112,58 @@ func (n *Limiter) untilSettled(d *Decision, key string) {
 	if wait := max(0, at.Sub(n.Now())) + limit.TwoTicks; wait < d.RetryAfter {
 		d.RetryAfter, d.ResetAfter = wait, wait
 	}
+}
+
+// waitPastOverride corrects the wait of a denial, if the customer's override ends before the wait does. The caller holds no lock.
+func (n *Limiter) waitPastOverride(d *Decision, key string) {
+	l := d.Limit
+	end, next := l.AfterOverride(key)
+	if next == nil {
+		return
+	}
+	left := max(0, n.clock.Until(end))
+	if d.ResetAfter <= left {
+		return
+	}
+	b := crdt.Bucket{Filled: -n.usedAt(d, key, left)}
+	if l.Window == crdt.NoWindow { // the expiry makes no debt
+		limit.CarryDebt(next, &b, l.Capacity)
+	}
+	then := Decision{Limit: next, Cost: d.Cost, Level: next.Effective() - next.Withheld - b.Used()}
+	left += limit.TwoTicks
+	if next.Unlimited || then.Level >= d.want() {
+		d.ResetAfter, d.RetryAfter = left, left
+		return
+	}
+	switch n.Waits(&then); {
+	case then.ResetAfter == api.Never:
+		d.ResetAfter, d.RetryAfter = api.Never, api.Never
+	case next.RefillRate() != crdt.Rate{}: // it refills from the expiry on
+		d.ResetAfter = left + min(then.ResetAfter, api.Never-left)
+		d.RetryAfter = d.ResetAfter
+	default:
+		d.ResetAfter, d.RetryAfter = max(left, then.ResetAfter), max(left, then.RetryAfter)
+	}
+}
+
+// usedAt returns what will be used of a denied request's bucket after a while, if nothing is taken meanwhile. It reads the bucket, because a
+// denial by a capacity of 0 has not.
+func (n *Limiter) usedAt(d *Decision, key string, after time.Duration) crdt.Milli {
+	l := d.Limit
+	switch resets := after >= n.clock.Until(l.End()); {
+	case l.InFlight:
+		return l.Capacity - d.Level
+	case l.Window != crdt.NoWindow && resets:
+		return 0
+	case l.Steps() && !resets:
+		after = 0
+	case l.Steps():
+		after = max(after, l.Period())
+	}
+	b := n.store.Open(l, key, store.Find)
+	defer b.Close()
+	if b.Bucket == nil {
+		return 0
+	}
+	return b.UsedAt(&l.Definition, l.Reading()+crdt.Instant(after))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/refill"
 )
 
@@ -106,9 +107,9 @@ func TestALoweredQuotaGivesNothingBack(t *testing.T) {
 		if err := q.Force([]crdt.Definition{{Name: "bench", Capacity: capacity * crdt.Token, Window: crdt.Day, MaxBuckets: 1000}}, uint64(3+i)); err != nil {
 			t.Fatal(err)
 		}
-		for shard := range shards {
+		for shard := range store.Shards {
 			q.Begin()
-			q.sweep(shard)
+			q.store.Sweep(shard, false)
 		}
 	}
 	q.take(31, false, 30)
@@ -158,12 +159,12 @@ func TestAWrongClockMovesNobodysMidnight(t *testing.T) {
 	if q.Now().Year() != 2028 {
 		t.Errorf("alone, it goes by its own clock: not %v", q.Now())
 	}
-	serial := q.table.serial.Load()
+	serial := serialOf(q.Limiter)
 	q.view.Members[0].RTT = 1
 	q.reach(3)
 	q.pass(time.Second)
 	q.take(1, true, 98)
-	if got := q.table.serial.Load(); got != serial+1 {
+	if got := serialOf(q.Limiter); got != serial+1 {
 		t.Errorf("back on a day it has been in before, its new slots have serial %d, not %d", got, serial+1)
 	}
 }
@@ -216,8 +217,8 @@ func TestBucketsBeforeThePreviousWindowAreNotTold(t *testing.T) {
 	if learnt := learn(t, peer.Buckets(), batch); len(learnt) > 0 {
 		t.Errorf("a peer keeps %d buckets", len(learnt))
 	}
-	for shard := range shards {
-		q.sweep(shard)
+	for shard := range store.Shards {
+		q.store.Sweep(shard, false)
 	}
 	if n := held.Load(); n != 0 {
 		t.Errorf("%d buckets live on", n)
@@ -228,7 +229,7 @@ func TestBucketsBeforeThePreviousWindowAreNotTold(t *testing.T) {
 func TestAGroupKeepsItsOrder(t *testing.T) {
 	n := groupOf(t, nil, 5)
 	quota := crdt.Definition{Name: "0", Capacity: crdt.Token, Window: crdt.Day, Groups: []string{"api"}, MaxBuckets: 1000} // younger than a
-	if err := n.Force(append(n.force.Load().Set.Limits, quota), 3); err != nil {
+	if err := n.Force(append(n.InForce().Set.Limits, quota), 3); err != nil {
 		t.Fatal(err)
 	}
 	n.clock.Wall = func() time.Time { return time.Now().Add(24 * time.Hour) }

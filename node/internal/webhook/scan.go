@@ -41,9 +41,9 @@ func (s *Sender) scan(size int) (found scanResult) {
 	s.cfg.Limiter.EachQuotaBucket(func(l *limit.Limit, key string, b *crdt.Bucket) {
 		class := &thresholds
 		switch {
-		case present[l.ID]:
+		case present[l.Series]:
 			events = appendThresholds(events[:0], l, b, b.Used())
-		case closed[l.ID] && !l.IsPresent():
+		case closed[l.Series] && !l.IsPresent():
 			events, class = appendClosed(events[:0], l, b), &closings
 		default:
 			return
@@ -67,16 +67,16 @@ func (s *Sender) scan(size int) (found scanResult) {
 	return found
 }
 
-// windows returns the limit IDs of the present windows that have events, and of the previous windows that may be closed now.
-func (s *Sender) windows() (present, closed map[uint16]bool) {
-	present, closed = map[uint16]bool{}, map[uint16]bool{}
+// windows returns the series of the present windows that have events, and of the previous windows that may be closed now.
+func (s *Sender) windows() (present, closed map[uint32]bool) {
+	present, closed = map[uint32]bool{}, map[uint32]bool{}
 	for _, l := range s.cfg.Limiter.InForce().All {
 		if !hasEvents(l) {
 			continue
 		}
-		present[l.ID] = true
+		present[l.Series] = true
 		if previous := l.Previous(); previous != nil && s.mayClose(previous.End()) {
-			closed[previous.ID] = true
+			closed[previous.Series] = true
 		}
 	}
 	return present, closed

@@ -182,7 +182,7 @@ func TestAReservationIsRefundedInAWindowThatStartsInTheSameMinute(t *testing.T) 
 	})
 }
 
-// A node that has just started has not swept its shelf yet.
+// A node that has just started has not swept its buckets yet.
 func TestABackupOmitsUsageThatWasSetAsideTooLongAgo(t *testing.T) {
 	const settings = "capacity: 100, window: lifetime"
 	harness.Story(t, 1, limitA(settings), func(_ *memnet.Network, nodes []*harness.Operator) {

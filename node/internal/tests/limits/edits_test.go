@@ -66,13 +66,16 @@ func (e *editor) edit(settings string) {
 	}
 }
 
-// idle stops all nodes for a time, and lets them sweep afterwards.
-func (e *editor) idle(d time.Duration) {
-	var machines []*harness.Machine
+func (e *editor) machines() (machines []*harness.Machine) {
 	for _, n := range e.nodes {
 		machines = append(machines, n.Machine)
 	}
-	harness.RestartAfter(d, machines...)
+	return machines
+}
+
+// idle stops all nodes for a time, and lets them sweep afterwards.
+func (e *editor) idle(d time.Duration) {
+	harness.RestartAfter(d, e.machines()...)
 	time.Sleep(min(d, 15*time.Second))
 }
 

@@ -19,7 +19,9 @@ const (
 	keyFile     = "internal/key/key.go"
 	costFile    = "internal/decision/cost.go"
 	drawFile    = "limiter/together.go"
-	takeFile    = "limiter/take.go"
+	takeFile    = "internal/store/take.go"
+	editsFile   = "internal/store/edits.go"
+	asideFile   = "internal/store/aside.go"
 	plansFile   = "limit/plans.go"
 	stepFile    = "limit/step.go"
 	lockoutFile = "limiter/lockout.go"
@@ -33,30 +35,30 @@ var mutations = []mutation{
 	{"normalize a single key", keyFile, "k := fromText(s, text, (*Part).fromPath)", "k := OfBucket(s, text)"},
 	{"normalize named keys", keyFile, "Value(s, i, values[i], buf)", "values[i], nil"},
 	{"block", drawFile, forCustomer, "a.Limit, _ = a.Limit.ForCustomer("},
-	{"block on the fast path", takeFile, "d.Limit, d.Blocked = own, blocked", "d.Limit = own"},
+	{"block on the fast path", takeFile, "if b.customer.Blocked {", "if false {"},
 	{"exempt", drawFile, "a.Limit.ExemptsCustomer(k.Parts())", "false"},
 	{"capacity of the plan", drawFile, forCustomer, "_, a.Blocked = a.Limit.ForCustomer("},
 	{"capacity of the caller", costFile, "case req.HasSize:", "case false:"},
 	{"cost of amounts", costFile, "return req.Amounts[at].Value, nil", "return req.cost(), nil"},
 	{"cost above the capacity", drawFile, "a.TooLarge = cost >", "a.TooLarge = false && cost >"},
-	{"take", takeFile, "b.Take(&l.Definition, r, want, n.table.slot())", "b.LevelAt(&l.Definition, r)-want, b.LevelAt(&l.Definition, r) >= want"},
-	{"take all or nothing", drawFile, "a.at.Undo(a.want(), a.at.touched)", ""},
-	{"count allowed", takeFile, "s.counting(i).allowed++", ""},
-	{"count rejected", takeFile, "s.counting(i).rejected++", ""},
+	{"take", takeFile, "b.Take(&l.Definition, r, want, s.slot())", "b.LevelAt(&l.Definition, r)-want, b.LevelAt(&l.Definition, r) >= want"},
+	{"take all or nothing", takeFile, "d.row.Undo(want, d.touched)", ""},
+	{"count allowed", takeFile, "sh.counting(l.Index).allowed++", ""},
+	{"count rejected", "internal/store/tally.go", "s.counting(l.Index).denied++", ""},
 
 	{"capacity of the override", plansFile, ".with(override, bought)", ".with(ledger.Override{}, bought)"},
 	{"add grants", plansFile, "bought.granted = l.plans", "_ = l.plans"},
 	{"count a grant once", "internal/account/topup.go", "s.Customers.Grant(name); known {", "s.Customers.Grant(name); known && false {"},
-	{"forgive on a downgrade", "limiter/replan.go", "l.Adopt(&b.Bucket, r.was)", ""},
-	{"admit accounts at max_buckets", "limiter/room.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
+	{"forgive on a downgrade", "limiter/replan.go", "b.Limit.Adopt(b.Bucket, was)", ""},
+	{"admit accounts at max_buckets", "internal/store/room.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
 	{"settle in the previous window", "reserve/apply.go", "more-excess, time.Unix", "0, time.Unix"},
-	{"erase usage", "limiter/erase.go", "return e.At > 0 &&", "return false &&"},
+	{"erase usage", "internal/store/erase.go", "return e.At > 0 &&", "return false &&"},
 	{"erase reservations", "reserve/erase.go", "rec != nil && (r.isErased", "false && (r.isErased"},
 
 	{"end a short window", stepFile, "c.shown.Store(due.Step)", "_ = due"},
 	{"carry into the next short window", "limit/limit.go", "min(l.Capacity, w.MaxCapacity()).Whole()", "w.MaxCapacity().Whole()"},
 	{"count after an erasure in a short window", stepFile, " - crdt.Instant(l.step.window.Length())", ""},
-	{"restore no short window", "limiter/restore.go", "if l.Steps() {", "if false {"},
+	{"restore no short window", "internal/store/restore.go", "if l.Steps() {", "if false {"},
 	{"period of a rate", "../crdt/rate.go", "per = ratePeriod(part[3])", "per = min(ratePeriod(part[3]), 5*time.Minute)"},
 	{"capacity of 0", drawFile, "prepaid := b.Limit.Base() == 0 &&", "prepaid := false &&"},
 	{"unlimited", "limit/limit.go", "capacity == crdt.Unlimited\n", "false\n"},
@@ -76,18 +78,31 @@ var mutations = []mutation{
 	{"end an override", plansFile, "stored.AsOf(cmp.Or(at, now))", "stored.AsOf(cmp.Or(at, now-now))"},
 	{"reset usage", resetFile, "\tn.reset(l, key)\n", ""},
 	{"reset all rates", resetFile, "if l.Sized() {", "if false {"},
-	{"reset the lockout", resetFile, "n.endLockout(l, key)", ""},
+	{"reset the lockout", resetFile, "n.endLockout(l, key, true)", ""},
 	{"reset no global limit of a group", "internal/decision/reset.go", "return len(l.Keys) == 0", "return false"},
 	{"reset estimates", resetFile, "b.NoteReset(now)", "_ = now"},
 	{"reset only the lockout", "internal/decision/reset.go", "if req.LockoutOnly {", "if false {"},
 	{"lock", lockoutFile, "b.Lock(&l.Locks.Definition, r, a.LockedFor)", ""},
 	{"count a lockout", lockoutFile, "b.AddStep(r, a.LockedFor)", ""},
 	{"lengthen a lockout", lockoutFile, "l.LockoutAfter(steps)", "l.LockoutAfter(0 * steps)"},
-	{"reset the steps", resetFile, "n.clearSteps(l, key)", ""},
+	{"reset the steps", resetFile, "b.ClearSteps(&l.Locks.Definition, l.Locks.Reading())", ""},
 	{"extend no lockout", lockoutFile, "a.LockedFor == 0 && a.isExhausted() {", "a.isExhausted() {\nn.reset(a.Limit.Locks, a.Limit.Shown(a.Key))\nn.endWait(a.Limit, a.Key)"},
 	{"lock no unlimited customer", lockoutFile, "nil || l.Shadow || l.Unlimited {", "nil || l.Shadow {"},
 	{"read a locked key", "redis/decide.go", "t.res.Buckets[0].LockedFor > 0 {", "false {"},
 	{"Retry-After of a lockout", lockoutFile, "max(a.RetryAfter, a.LockedFor)", "a.RetryAfter"},
+
+	{"mark a change", "internal/store/handle.go", "h.row.touch(dirtyBucket)", ""},
+	{"end an override in Open", "internal/store/handle.go", "b.customer.Flags&plan.HadOverride != 0 &&", "false &&"},
+	{"evict no reset", "internal/store/room.go", "!b.HasSurplus() && !b.RetainedAt(s.now())", "!b.HasSurplus()"},
+	{"adapt buckets to an edit", editsFile, "if adapt && was != nil", "if false && was != nil"},
+	{"adapt no lockout", editsFile, "!isLocks(l) && ", ""},
+	{"bring back what a revert claims", editsFile, "\tcase b.aside:", "\tcase false:"},
+	{"rewind after a short window", editsFile, "b.Mark, b.Touched = r, min(b.Touched, r)", ""},
+	{"keep what is set aside", asideFile, "asideFor = 30 * 24 * time.Hour", "asideFor = -time.Hour"},
+	{"give no usage to a later window", asideFile, " < l.Start().UnixMilli():", " < 0:"},
+	{"set lockouts aside with the usage", asideFile, "r.variant == meaningOf(owner):", "r.variant != 0:"},
+	{"save what is set aside", "internal/store/saved.go", "\t\t\tadd(r)\n", ""},
+	{"apply an edit at a restart", "internal/store/restart.go", "if s.CaughtUp() || s.cfg.Previous == nil {", "if true {"},
 }
 
 func TestMutationsAreUpToDate(t *testing.T) {

@@ -1,7 +1,7 @@
-package limiter
+package store
 
 import (
-	"fmt"
+	"cmp"
 	"math"
 	"time"
 
@@ -12,15 +12,15 @@ import (
 
 // Restore merges a batch that Save made at a time, maybe in another cluster. theirs is what the refill clock of that cluster would read now, had it
 // run on since. That clock is not imported: a jump would refill every bucket here.
-func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) error {
-	ours := b.n.refill.Readings()
+func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings) error {
+	ours := c.store.cfg.Refill.Readings()
 	// An erasure may be older than this cluster's clock, and then load cannot tell what preceded it.
 	erasedSince := func(e ledger.Erasure) bool { return e.At > 0 && !made.After(e.At.Time()) }
-	return b.eachSaved(batch, func(in *crdt.Entry) {
+	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
 		then, now := theirs[in.Policy], ours[in.Policy]
-		l := b.n.force.Load().Of(in.Limit, in.Policy)
+		l := c.store.InForce().Of(in.Limit, in.Policy)
 		if l != nil && l.Window == crdt.NoWindow && (l.InFlight || in.Bucket.IsQuota()) {
-			l = nil // the bucket goes on the shelf, and must not be refilled
+			l = nil // the bucket is set aside, and must not be refilled
 		}
 		if l != nil {
 			if l.Steps() {
@@ -31,34 +31,35 @@ func (b *Buckets) Restore(batch []byte, made time.Time, theirs crdt.Readings) er
 			}
 			// A strict limit has a clock of its own, up to which Save has refilled it. A quota that follows an erasure is converted like its tombstone.
 			if now = ours[l.Policy]; l.Strict && (l.Window == crdt.NoWindow || in.Bucket.ErasedBefore() == 0) {
-				then, now = in.Bucket.Mark+crdt.Instant(max(0, b.n.Now().Sub(made))), l.Reading()
+				then, now = in.Bucket.Mark+crdt.Instant(max(0, c.store.now().Sub(made))), l.Reading()
 			}
 			if !catchUp(l, in, then) {
 				return
 			}
-		} else if erasedSince(b.n.Erasure(in.Limit, string(in.Key))) {
+		} else if erasedSince(c.store.Erasure(in.Limit, string(in.Key))) {
 			return
 		}
-		in.Bucket.Mark, in.Bucket.Touched = in.Bucket.Mark.Rebase(then, now), in.Bucket.Touched.Rebase(then, now)
-		if !b.n.placeAfterErasure(l, in) {
+		noted := in.Bucket.ErasedBefore()
+		if in.Bucket.Rebase(then, now); in.Taken != nil || !c.store.placeAfterErasure(l, in, noted) {
 			return
 		}
-		in.Bucket.RebaseSteps(then, now)
-		outdated := l != nil && isOutdated(l, in.Key) // a backup is never from the first release, so the key setting was edited
+		outdated := l != nil && isOutdated(l, keyOf(in)) // a backup is never from the first release, so the key setting was edited
 		if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
-			b.n.reconcile(l, in, made)
-		} else if aside := b.n.aside.find(asideID{limit: in.Limit, key: string(in.Key), window: windowOf(&in.Bucket), policy: in.Policy}); aside != nil && aside.window != 0 {
-			in.Bucket = aside.Restored(&in.Bucket, made)
+			c.store.reconcile(l.Holding(in.Bucket.Gen), in, made)
+		} else {
+			live := c.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in))
+			if live.Bucket != nil {
+				in.Bucket = live.Restored(&in.Bucket, made)
+			}
+			live.Close()
 		}
-		if !outdated || in.Taken != nil {
-			b.load(in, made, ours)
+		if !outdated {
+			c.load(in, made, ours)
 			return
 		}
-		a := readAside(in)
-		if a.since == 0 {
-			b.n.writeNote(a, nil, nil)
-		}
-		b.n.shelve(a)
+		r := unpack(in)
+		r.since = cmp.Or(r.since, c.store.now().UnixMilli())
+		c.store.receive(r, fromStore)
 	})
 }
 
@@ -73,10 +74,11 @@ const beforeOurClock = crdt.Instant(100 * time.Millisecond)
 
 // placeAfterErasure tells whether a bucket counts, whose backup is later than any erasure of its customer: the backup's node may have missed
 // that. The bucket's converted readings are estimates, so they are corrected if it is known to be later. l may be nil.
-func (n *Limiter) placeAfterErasure(l *Limit, in *crdt.Entry) bool {
+// noted is its ErasedBefore in the backup.
+func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) bool {
 	const ms = crdt.Instant(time.Millisecond)
-	b, noted := &in.Bucket, in.Bucket.ErasedBefore()
-	e := n.Erasure(in.Limit, string(in.Key))
+	b := &in.Bucket
+	e := s.Erasure(in.Limit, string(in.Key))
 	erased := e.Clock[in.Policy]
 	if l != nil {
 		e = l.Erasure(string(in.Key))
@@ -87,10 +89,9 @@ func (n *Limiter) placeAfterErasure(l *Limit, in *crdt.Entry) bool {
 	if erased < beforeOurClock || noted/ms == erased/ms || noted > 0 && noted/ms == e.Steady/ms {
 		b.Mark, b.Touched = max(b.Mark, erased), max(b.Touched, erased)
 	}
-	b.ForgetErasure()
 	switch {
 	case b.Touched < erased:
-		return l == nil // without the limit, the shelf decides
+		return l == nil // without the limit, place decides
 	case l != nil && l.Strict:
 		b.Mark, b.Touched = max(b.Mark, e.Steady), max(b.Touched, e.Steady)
 	case l == nil && noted > 0:
@@ -101,38 +102,24 @@ func (n *Limiter) placeAfterErasure(l *Limit, in *crdt.Entry) bool {
 
 // reconcile replaces a bucket from a backup by the one that has to be merged, as the live bucket may have another history. The result only
 // adds to the live bucket, so takes that come meanwhile still count.
-func (n *Limiter) reconcile(l *Limit, in *crdt.Entry, made time.Time) {
-	backup, isLock := &in.Bucket, limit.IsLocksName(in.Limit)
-	if l = l.Holding(backup.Gen); l == nil || in.Taken != nil || !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading) {
-		return // load deals with these
+func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time) {
+	backup, b := &in.Bucket, s.Open(l.For(keyOf(in)), keyOf(in), Find)
+	defer b.Close()
+	l, live := b.Limit, crdt.Bucket{Gen: windowOf(backup)}
+	found := b.Bucket != nil && !l.Expired(b.Bucket, l.Reading()) && !b.IsErased()
+	if found {
+		live = b.Clone()
+		live.Advance(&l.Definition, l.Reading())
 	}
-	l = l.For(string(in.Key))
-	live, found := n.liveCopy(l, string(in.Key))
-	switch first := backup.Gen - backup.Gen%crdt.Generations; {
+	switch {
+	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // load drops it
 	case l.Window != crdt.NoWindow:
-		if !found || live.Gen/crdt.Generations != backup.Gen/crdt.Generations {
-			live = crdt.Bucket{Gen: first}
-		}
 		*backup = live.Restored(backup, made)
-	case !found:
-	case isLock:
+	case found && isLocks(l):
 		*backup = restoredLock(l, live, backup)
-	default:
+	case found:
 		*backup = restoredTokens(l, live, backup)
 	}
-}
-
-// liveCopy returns a copy of a key's bucket, refilled up to now, unless it has none that counts.
-func (n *Limiter) liveCopy(l *Limit, key string) (live crdt.Bucket, found bool) {
-	b := n.table.find(l, key)
-	defer b.unlock()
-	if b.entry == nil || l.Expired(&b.Bucket, l.Reading()) || n.isErased(l.Erasure(key), l, &b.Bucket) {
-		return live, false
-	}
-	live = b.Clone()
-	n.endOverrides(l, key, &live)
-	live.Advance(&l.Definition, l.Reading())
-	return live, true
 }
 
 // restoredTokens is crdt.Bucket.Restored for a token bucket. If each copy has takes that the other lacks, each has refilled for its own, and a
@@ -183,26 +170,10 @@ func catchUp(l *Limit, in *crdt.Entry, r crdt.Instant) bool {
 }
 
 // Count decodes a batch that Save made, and adds its buckets to a count by the name of their limit.
-func (b *Buckets) Count(batch []byte, byLimit map[string]int) error {
-	return b.eachSaved(batch, func(in *crdt.Entry) {
+func (c *Collection) Count(batch []byte, byLimit map[string]int) error {
+	return eachEntry(&c.loader, batch, func(in *crdt.Entry) {
 		if !limit.IsLocksName(in.Limit) {
 			byLimit[in.Limit]++
 		}
 	})
-}
-
-func (b *Buckets) eachSaved(batch []byte, visit func(*crdt.Entry)) error {
-	if err := b.loader.Open(batch); err != nil {
-		return fmt.Errorf("limiter: %w", err)
-	}
-	for {
-		e, err := b.loader.Next()
-		if err != nil {
-			return fmt.Errorf("limiter: %w", err)
-		}
-		if e == nil {
-			return nil
-		}
-		visit(e)
-	}
 }

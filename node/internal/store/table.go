@@ -1,9 +1,9 @@
-package limiter
+package store
 
 import (
 	"hash/maphash"
+	"math/bits"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -13,25 +13,18 @@ import (
 
 const (
 	shardBits = 6 // more would push each other out of the caches: five lines are read of each
-	shards    = 1 << shardBits
+	Shards    = 1 << shardBits
 	localBits = 30 - shardBits // of an id: the place within its shard
 	chunkSize = 256            // entries allocated at once
 	evictTry  = 16             // buckets of a limit looked at for one that may go, when it is full
 	evictWalk = 512            // and of all limits, to find those
 )
 
-// table holds the buckets. An id names a place in it: shard in the upper bits, place in the
-// shard (from 1) in the lower; 0 is no bucket's id. Ids are reused after an eviction, which
-// harms nobody: an id noted earlier then merely sends another bucket along.
+// An ID names a place in the table: the shard in the upper bits, and the place in the shard, from 1, in the lower. IDs are reused after an
+// eviction, which harms nobody: an ID noted earlier then merely sends another bucket along.
 //
-// A shard's index is open addressing over words of (tag, place), the entries lie in chunks
-// that never move. A bucket with a 16-byte key and one writer costs some 160 bytes.
-type table struct {
-	shards [shards]shard // first, so that each begins a cache line
-	seed   maphash.Seed
-	writer crdt.Writer   // of this process's slots
-	serial atomic.Uint32 // of new ones; see retireSlot
-}
+// A shard's index is open addressing over words of (tag, place), and its entries lie in chunks that never move. A bucket with a 16-byte key and
+// one writer costs some 160 bytes.
 
 // A shard is four cache lines. A take of a known key needs the first only, and the second
 // when it is the first since the last round to change the bucket.
@@ -41,16 +34,16 @@ type shard struct {
 	index  []uint64 // tag<<32 | place; 0: free
 	chunks []*[chunkSize]entry
 
-	dirty  []uint32 // places changed here since the last drain, each once
-	tally  []tally  // by limit
-	next   uint32   // places below were used before
-	number uint32   // in the table
+	dirty  []uint32   // places changed here since the last drain, each once
+	limits []perLimit // by Limit.Index
+	next   uint32     // places below were used before
+	number uint32     // in the table
 	live   int
 
 	backup map[uint32]allowance
-	free   []uint32            // places to reuse
-	echoes map[uint32]struct{} // places that some peer lacks something of, to be told in time
-	_      [24]byte
+	free   []uint32        // places to reuse
+	echoes []uint32        // places that some peer lacks something of, to be told in time
+	notes  map[uint32]note // of the places that are set aside
 
 	refused refusal.Last
 	_       [24]byte
@@ -59,25 +52,15 @@ type shard struct {
 // An entry has 128 bytes. A take that is refused needs the first 64 only.
 type entry struct {
 	key     string
-	limit   uint16 // identity: of the limit and its policy
-	segment uint8  // that it is kept in, plus 1; 0: nobody lives here
+	series  uint32
+	segment uint8 // that it is kept in, plus 1; 0: nobody lives here
 	dirty   dirty
-	tag     uint32
+	aside   bool // it has a note
+	echoed  bool // it is in echoes
 	crdt.Bucket
 	room [1]crdt.Slot // of the bucket, while it knows one writer only: most never know another
 
 	customer limit.Customer
-}
-
-// of is a limit with the numbers that hold for the entry, and tells whether its customer is blocked. Caller holds the shard's lock.
-func (e *entry) of(l *Limit) (_ *Limit, blocked bool) { return l.Of(e.key, &e.Bucket, &e.customer) }
-
-// own is of, for a limit that may have the plan or the size of another key.
-func (e *entry) own(l *Limit) *Limit {
-	if l, _ = e.of(l); l.Sized() {
-		return l.For(e.key)
-	}
-	return l
 }
 
 func (e *entry) live() bool { return e.segment != 0 }
@@ -89,7 +72,12 @@ type row struct {
 	place uint32
 }
 
-func (b row) id() uint32 { return b.shard.number<<localBits | b.place }
+func (b row) id() uint32 {
+	if b.entry == nil {
+		return 0
+	}
+	return b.shard.number<<localBits | b.place
+}
 
 func (b row) unlock() { b.shard.mu.Unlock() }
 
@@ -101,25 +89,14 @@ func (b row) touch(what dirty) {
 	b.dirty = max(b.dirty, what)
 }
 
-func newTable(writer crdt.Writer) *table {
-	t := &table{seed: maphash.MakeSeed(), writer: writer}
-	t.serial.Store(1)
-	for i := range t.shards {
-		s := &t.shards[i]
-		s.index = make([]uint64, 16)
-		s.next, s.number = 1, uint32(i)
-	}
-	return t
-}
-
 // hash is seeded: a stranger cannot aim at one shard. It is the same for all limits: one lock does for those of a request
 // that have one key.
-func (t *table) hash(key string) uint64 { return maphash.String(t.seed, key) }
+func (s *Store) hash(key string) uint64 { return maphash.String(s.seed, key) }
 
 // tag is what a shard's index knows of a bucket. Upper bits of the hash choose the shard.
-func tag(hash uint64, limit uint16) uint32 { return uint32(hash) ^ uint32(limit)*0x9e3779b9 }
+func tag(hash uint64, series uint32) uint32 { return uint32(hash) ^ series*0x9e3779b9 }
 
-func (t *table) shard(hash uint64) *shard { return &t.shards[hash>>(64-shardBits)] }
+func (s *Store) shard(hash uint64) *shard { return &s.shards[hash>>(64-shardBits)] }
 
 func shardNumber(hash uint64) int { return int(hash >> (64 - shardBits)) }
 
@@ -130,8 +107,8 @@ func (s *shard) at(place uint32) *entry { return &s.chunks[place/chunkSize][plac
 func (s *shard) row(place uint32) row { return row{s.at(place), s, place} }
 
 // find looks a key up. Caller holds the lock.
-func (s *shard) find(hash uint64, limit uint16, key string) row {
-	tag, index := tag(hash, limit), s.index
+func (s *shard) find(hash uint64, series uint32, key string) row {
+	tag, index := tag(hash, series), s.index
 	for i := int(tag); ; i++ {
 		word := index[i&(len(index)-1)]
 		if word == 0 {
@@ -140,7 +117,7 @@ func (s *shard) find(hash uint64, limit uint16, key string) row {
 		if uint32(word>>32) != tag {
 			continue
 		}
-		if e := s.at(uint32(word)); e.limit == limit && e.key == key {
+		if e := s.at(uint32(word)); e.series == series && e.key == key {
 			return row{e, s, uint32(word)}
 		}
 	}
@@ -148,7 +125,7 @@ func (s *shard) find(hash uint64, limit uint16, key string) row {
 
 // insert adds a key that is not there, with a copy of the key. There is no entry when the
 // shard is full, at 4 million buckets.
-func (s *shard) insert(hash uint64, l *Limit, key string, b crdt.Bucket) row {
+func (s *shard) insert(hash uint64, counts *limit.Counts, from *entry) row {
 	var place uint32
 	if n := len(s.free); n > 0 {
 		place = s.free[n-1]
@@ -167,11 +144,11 @@ func (s *shard) insert(hash uint64, l *Limit, key string, b crdt.Bucket) row {
 		s.grow()
 	}
 	e := s.at(place)
-	*e = entry{key: strings.Clone(key), limit: l.ID, segment: uint8(1 + l.Segment(key)), dirty: e.dirty, tag: tag(hash, l.ID), Bucket: b}
-	e.Bucket.MoveInto(e.room[:])
-	s.link(e.tag, place)
+	e.key, e.series, e.segment, e.Bucket = strings.Clone(from.key), from.series, from.segment, from.Bucket
+	e.MoveInto(e.room[:])
+	s.link(tag(hash, e.series), place)
+	counts.Held.Add(1)
 	s.live++
-	l.Held.Add(1)
 	return row{e, s, place}
 }
 
@@ -195,10 +172,10 @@ func (s *shard) grow() {
 }
 
 // remove forgets the bucket at a place. Its dirty mark stays with the place.
-func (s *shard) remove(place uint32) {
+func (s *shard) remove(hash uint64, place uint32) {
 	e := s.at(place)
 	mask := uint32(len(s.index) - 1)
-	i := e.tag & mask
+	i := tag(hash, e.series) & mask
 	for uint32(s.index[i]) != place {
 		i = (i + 1) & mask
 	}
@@ -213,6 +190,9 @@ func (s *shard) remove(place uint32) {
 	s.index[i] = 0
 	*e = entry{dirty: e.dirty}
 	delete(s.backup, place)
+	if delete(s.notes, place); len(s.notes) == 0 {
+		s.notes = nil
+	}
 	s.free = append(s.free, place)
 	s.live--
 }
@@ -226,15 +206,25 @@ const stride = 64
 // or goes meanwhile f may miss.
 //
 // One of the 64 locks is always held during a walk, so one take in 64 would have to wait. One that has time rests half of it.
-func (t *table) walk(rests bool, f func(b row)) {
-	for from, more := uint32(0), true; more; from += stride {
-		began := time.Now()
-		more = false
-		for i := range t.shards {
-			more = t.shards[i].walk(from, f) || more
-		}
-		if rests && more {
+func (s *Store) walk(rests bool, f func(b row)) {
+	began, strides := time.Now(), 0
+	s.walkStrides(f, func() bool {
+		if strides++; rests && strides%Shards == 0 {
 			time.Sleep(time.Since(began))
+			began = time.Now()
+		}
+		return true
+	})
+}
+
+// walkStrides is walk, with a call of goOn after each stride, when no lock is held.
+func (s *Store) walkStrides(f func(b row), goOn func() bool) {
+	for from, more := uint32(0), true; more; from += stride {
+		more = false
+		for i := range s.shards {
+			if more = s.shards[i].walk(from, f) || more; !goOn() {
+				return
+			}
 		}
 	}
 }
@@ -249,4 +239,42 @@ func (s *shard) walk(from uint32, f func(b row)) (more bool) {
 		}
 	}
 	return from+stride < s.next
+}
+
+// scan visits the buckets in the order of their IDs, from one on and below a shard, until visit returns false. It returns that bucket's ID, or 0.
+func (s *Store) scan(from, endShard uint32, visit func(b row) bool) (next uint32) {
+	for i, place := from>>localBits, from&placeMask; i < endShard && next == 0; i, place = i+1, 0 {
+		for more := true; more && next == 0; place += stride {
+			more = s.shards[i].walk(place, func(b row) {
+				if next == 0 && !visit(b) {
+					next = b.id()
+				}
+			})
+		}
+	}
+	return next
+}
+
+func (s *Store) lockShard(key string) *shard {
+	sh := s.shard(s.hash(key))
+	sh.mu.Lock()
+	return sh
+}
+
+// lockRow locks a key's shard, and looks for its bucket.
+func (s *Store) lockRow(l *Limit, key string) row {
+	return s.lockShard(key).find(s.hash(key), l.Series, key)
+}
+
+// lock locks a set of shards. The order is that of the bits, for everybody: so nobody waits in a circle.
+func (s *Store) lock(shards uint64) {
+	for ; shards != 0; shards &= shards - 1 {
+		s.shards[bits.TrailingZeros64(shards)].mu.Lock()
+	}
+}
+
+func (s *Store) unlock(shards uint64) {
+	for ; shards != 0; shards &= shards - 1 {
+		s.shards[bits.TrailingZeros64(shards)].mu.Unlock()
+	}
 }

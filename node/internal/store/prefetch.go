@@ -1,4 +1,4 @@
-package limiter
+package store
 
 import (
 	"unsafe"
@@ -13,21 +13,21 @@ import (
 const aheadEntries = 16
 
 // readAhead returns the next entries of the batch, also if an error follows them. Their slots are valid until the next call.
-func (b *Buckets) readAhead() ([]crdt.Entry, error) {
-	for i := range b.ahead {
-		if ok, err := b.reader.NextInto(&b.ahead[i]); !ok {
-			return b.ahead[:i], err
+func (c *Collection) readAhead() ([]crdt.Entry, error) {
+	for i := range c.ahead {
+		if ok, err := c.reader.NextInto(&c.ahead[i]); !ok {
+			return c.ahead[:i], err
 		}
 	}
-	return b.ahead[:], nil
+	return c.ahead[:], nil
 }
 
 // prefetch loads the buckets of entries into the CPU's cache.
-func (b *Buckets) prefetch(entries []crdt.Entry) {
+func (c *Collection) prefetch(entries []crdt.Entry) {
 	if len(entries) < 2 {
 		return
 	}
-	t, force := b.n.table, b.n.force.Load()
+	t, force := c.store, c.store.InForce()
 	var in [aheadEntries]*shard
 	var tags [aheadEntries]uint32
 	var locked uint64
@@ -35,15 +35,15 @@ func (b *Buckets) prefetch(entries []crdt.Entry) {
 		e := &entries[i]
 		hash := t.hash(keyOf(e))
 		in[i] = t.shard(hash)
-		if l := b.last.of(force, e); l != nil {
-			tags[i] = tag(hash, l.ID)
+		if l := c.last.of(force, e); l != nil {
+			tags[i] = tag(hash, l.Series)
 		}
 		locked |= 1 << shardNumber(hash)
 	}
 	t.lock(locked)
 	defer t.unlock(locked)
 	for i, s := range in[:len(entries)] {
-		b.loaded += s.index[int(tags[i])&(len(s.index)-1)]
+		c.loaded += s.index[int(tags[i])&(len(s.index)-1)]
 	}
 	found := make([]*entry, 0, aheadEntries)
 	for i, s := range in[:len(entries)] {
@@ -51,7 +51,7 @@ func (b *Buckets) prefetch(entries []crdt.Entry) {
 			found = append(found, s.at(place))
 		}
 	}
-	b.prefetchEntries(found)
+	c.prefetchEntries(found)
 }
 
 // firstWithTag returns the place that find most likely returns, or 0. It reads only the index.
@@ -64,17 +64,17 @@ func (s *shard) firstWithTag(tag uint32) (place uint32) {
 }
 
 // prefetchEntries reads both cache lines of each entry, and then the keys. The caller holds the locks of their shards.
-func (b *Buckets) prefetchEntries(entries []*entry) {
+func (c *Collection) prefetchEntries(entries []*entry) {
 	var sum uint64
 	for _, e := range entries {
-		sum += uint64(e.tag) + uint64(e.customer.Asked)
+		sum += uint64(e.series) + uint64(e.customer.Asked)
 	}
 	for _, e := range entries {
 		if e.key != "" {
 			sum += uint64(e.key[0])
 		}
 	}
-	b.loaded += sum
+	c.loaded += sum
 }
 
 // lastLimit caches the result of InForce.Of, as most entries have the same limit as the one before.

@@ -1,4 +1,4 @@
-package limiter
+package store_test
 
 import (
 	"errors"
@@ -6,16 +6,24 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/limiter"
 )
 
 // neighbours are some nodes that have all taken from alice's bucket, and hold the same.
-type neighbours []*Buckets
+type neighbours []neighbour
+
+type neighbour struct {
+	*limiter.Buckets
+	n *node
+}
+
+func asNeighbour(n *node) neighbour { return neighbour{n.Buckets(), n} }
 
 func newNeighbours(t *testing.T, nodes int) (c neighbours) {
 	for range nodes {
 		n := quietNode(t, 1000, "10", 1000)
-		n.caughtUp.Store(true)
-		c = append(c, n.Buckets())
+		n.store.SetCaughtUp(true)
+		c = append(c, asNeighbour(n))
 		n.Take("bench", "alice", 10)
 	}
 	c.exchange(t)
@@ -29,7 +37,7 @@ func (c neighbours) send(t *testing.T, from, to int, ids []uint32) (size int, le
 	if len(payload) == 0 {
 		return 0, nil
 	}
-	return len(payload), learn(t, c[to], payload)
+	return len(payload), learn(t, c[to].Buckets, payload)
 }
 
 // exchange lets all nodes tell each other what is dirty, until nothing is. It returns the largest payload.
@@ -90,10 +98,7 @@ func TestWhoPassesATakeOnTellsWhoseItIs(t *testing.T) {
 func TestWhoForgotABucketHearsOfItWithItsNextTake(t *testing.T) {
 	c := newNeighbours(t, 12)
 	n := c[3].n
-	l := n.Find("bench")
-	b := n.table.find(l, "alice")
-	n.table.evict(b, l)
-	b.unlock()
+	n.store.ForgetAll()
 	c[0].n.Take("bench", "alice", 5)
 	c.exchange(t)
 	if got := c.level(3); got != 1000 {
@@ -113,7 +118,7 @@ func TestASlotWaitsForTheFirstSync(t *testing.T) {
 	c := newNeighbours(t, 12)
 	c[0].n.Take("bench", "alice", 5)
 	payload, _ := c[0].Pack(nil, c[0].Drain(nil, false), 1<<16)
-	fresh := quietNode(t, 1000, "10", 1000).Buckets()
+	fresh := asNeighbour(quietNode(t, 1000, "10", 1000))
 	if err := fresh.Join(payload, func(uint32) {}); !errors.Is(err, gossip.ErrNotYet) {
 		t.Errorf("a slot of an unknown bucket: %v", err)
 	}
@@ -133,7 +138,7 @@ func TestASlotWaitsForTheFirstSync(t *testing.T) {
 // A new slot that is told late, after a cut, is not new any more: some of it has come back.
 func TestALateNewSlotComesWithItsBucket(t *testing.T) {
 	c := newNeighbours(t, 12)
-	late := quietNode(t, 1000, "10", 1000).Buckets()
+	late := asNeighbour(quietNode(t, 1000, "10", 1000))
 	ids, _ := c[0].Scan(0, nil, 100)
 	whole, _ := c[0].Pack(nil, ids, 1<<16)
 	if err := late.Join(whole, func(uint32) {}); err != nil {

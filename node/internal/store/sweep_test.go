@@ -1,4 +1,4 @@
-package limiter
+package store_test
 
 import (
 	"fmt"
@@ -7,36 +7,16 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/refill"
 )
-
-// deliver sends a node what another one has of a key, as a frame would.
-func deliver(t *testing.T, to, from *Limiter, key string) {
-	t.Helper()
-	if err := carry(to, from, key); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func carry(to, from *Limiter, key string) error {
-	var ids []uint32
-	for i := range from.table.shards {
-		from.table.shards[i].each(func(b row) {
-			if b.key == key {
-				ids = append(ids, b.id())
-			}
-		})
-	}
-	batch, _ := from.Buckets().Pack(nil, ids, 1<<20)
-	return to.Buckets().Join(batch, func(uint32) {})
-}
 
 // A flood makes a node forget a key again and again, whose bucket its peer keeps: each time
 // it opens another slot. Slots that it has left behind are dead, though it lives.
 func TestSlotsLeftBehindByAFloodStartANewGeneration(t *testing.T) {
 	flooded, peer := quietNode(t, 100, "10", 1000), quietNode(t, 100, "10", 1000)
-	flooded.caughtUp.Store(true)
-	peer.caughtUp.Store(true)
+	flooded.store.SetCaughtUp(true)
+	peer.store.SetCaughtUp(true)
 	taken := 0
 	for range 40 {
 		d, err := flooded.Take("bench", "alice", 1)
@@ -45,20 +25,20 @@ func TestSlotsLeftBehindByAFloodStartANewGeneration(t *testing.T) {
 		}
 		taken++
 		deliver(t, peer, flooded, "alice")
-		flooded.forgetAll()
+		flooded.store.ForgetAll()
 	}
 	b, _ := peer.Look("bench", "alice")
 	if len(b.Slots) != taken || b.Level != crdt.Milli(100-taken)*crdt.Token {
 		t.Fatalf("%d slots, level %d: a slot was written to twice", len(b.Slots), b.Level)
 	}
 	deliver(t, flooded, peer, "alice")
-	v := &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-1", Writer: uint64(flooded.table.writer)}}}
+	v := &gossip.View{Self: "edge-1", Members: []gossip.Member{{Node: "edge-1", Writer: uint64(flooded.cfg.Writer)}}}
 	v.Phase = gossip.Synced
 	flooded.refill.Local.Store(1)
-	flooded.noteAllReached(v, &refill.Authority{Reachable: 1}, true)
+	flooded.store.NoteReach(v, &refill.Authority{Reachable: 1}, true)
 	flooded.refill.Local.Add(2 * int64(flooded.cfg.Lease))
-	e := flooded.entryOf("alice")
-	if !flooded.mayRegenerate(v, e) {
+	e := flooded.store.EntryOf("alice")
+	if !flooded.store.MayRegenerate(v, e) {
 		t.Errorf("%d slots, one of them in use, and no new generation", len(e.Slots()))
 	}
 	theNextWaits(t, flooded, v, e)
@@ -66,7 +46,7 @@ func TestSlotsLeftBehindByAFloodStartANewGeneration(t *testing.T) {
 
 // A generation hides what its node has not heard of. So none starts before the node has finished
 // its start and has reached every member for two leases; and again after each cut.
-func theNextWaits(t *testing.T, n *Limiter, v *gossip.View, e *entry) {
+func theNextWaits(t *testing.T, n *node, v *gossip.View, e *store.Entry) {
 	t.Helper()
 	all, lease := &refill.Authority{Reachable: 1}, int64(n.cfg.Lease)
 	for _, c := range []struct {
@@ -76,23 +56,23 @@ func theNextWaits(t *testing.T, n *Limiter, v *gossip.View, e *entry) {
 	}{
 		{"a member is not reached", func() { all.Reachable = 0 }, func() { all.Reachable = 1 }},
 		{"the first sync is not done", func() { v.Phase = gossip.Syncing }, func() { v.Phase = gossip.Synced }},
-		{"the node has not caught up", func() { n.caughtUp.Store(false) }, func() { n.caughtUp.Store(true) }},
+		{"the node has not caught up", func() { n.store.SetCaughtUp(false) }, func() { n.store.SetCaughtUp(true) }},
 	} {
 		c.wrong()
-		n.noteAllReached(v, all, n.caughtUp.Load())
+		n.store.NoteReach(v, all, n.CaughtUp())
 		n.refill.Local.Add(10 * lease)
-		if n.mayRegenerate(v, e) {
+		if n.store.MayRegenerate(v, e) {
 			t.Errorf("%s, and a generation may start", c.why)
 		}
 		c.mend()
-		n.noteAllReached(v, all, n.caughtUp.Load())
+		n.store.NoteReach(v, all, n.CaughtUp())
 		n.refill.Local.Add(2*lease - 1)
-		n.noteAllReached(v, all, n.caughtUp.Load())
-		if n.mayRegenerate(v, e) {
+		n.store.NoteReach(v, all, n.CaughtUp())
+		if n.store.MayRegenerate(v, e) {
 			t.Errorf("%s until just now, and a generation may start", c.why)
 		}
 		n.refill.Local.Add(1)
-		if !n.mayRegenerate(v, e) {
+		if !n.store.MayRegenerate(v, e) {
 			t.Errorf("two leases after %s no generation may start", c.why)
 		}
 	}
@@ -107,23 +87,10 @@ func TestAFloodDoesNotUseUpTheSerials(t *testing.T) {
 		n.refill.Shown[crdt.Quorum].Add(1e6)
 	}
 	evicted := n.Stats().Limits[0].EvictedMemory
-	t.Logf("%d evictions, serial %d", evicted, n.table.serial.Load())
-	if evicted < strangers/2 || uint64(n.table.serial.Load()) > evicted/16 {
-		t.Errorf("%d evictions raised the serial to %d", evicted, n.table.serial.Load())
+	t.Logf("%d evictions, serial %d", evicted, n.store.Serial())
+	if evicted < strangers/2 || uint64(n.store.Serial()) > evicted/16 {
+		t.Errorf("%d evictions raised the serial to %d", evicted, n.store.Serial())
 	}
-}
-
-// forgetAll evicts every bucket.
-func (n *Limiter) forgetAll() {
-	for i := range n.table.shards {
-		n.table.shards[i].each(func(b row) { n.table.evict(b, limitOf(n.force.Load(), b.entry)) })
-	}
-}
-
-func (n *Limiter) entryOf(key string) *entry {
-	b := n.table.find(n.Find("bench"), key)
-	b.unlock()
-	return b.entry
 }
 
 // A limit that is nearly full of buckets makes room of the full ones, wherever they lie: the
@@ -135,8 +102,8 @@ func TestTheSweepMakesRoom(t *testing.T) {
 	}
 	n.Begin()
 	n.refill.Shown[crdt.Quorum].Store(int64(time.Minute)) // all are full again
-	for i := range shards {
-		n.sweep(i)
+	for i := range store.Shards {
+		n.store.Sweep(i, false)
 	}
 	for i := range 10 {
 		n.Take("bench", fmt.Sprint("new-", i), 100)
@@ -150,7 +117,7 @@ func TestTheSweepMakesRoom(t *testing.T) {
 func TestTheOwnerIsThatOfTheFirstRelease(t *testing.T) {
 	v, owners := &gossip.View{Members: []gossip.Member{{Node: "ap-1"}, {Node: "eu-1"}, {Node: "us-1"}}}, ""
 	for _, key := range []string{"alice", "bob", "kim", "203.0.113.7", "tenant-7", "a", "b", "c"} {
-		owners += owner(v, key)[:2] + " "
+		owners += store.Owner(v.Members, key)[:2] + " "
 	}
 	if want := "us ap us ap ap ap us ap "; owners != want {
 		t.Errorf("%s, want %s", owners, want)

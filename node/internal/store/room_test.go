@@ -1,4 +1,4 @@
-package limiter
+package store_test
 
 import (
 	"fmt"
@@ -7,7 +7,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 )
 
-func flood(t *testing.T, n *Limiter, keys int, cost int64) {
+func flood(t *testing.T, n *node, keys int, cost int64) {
 	t.Helper()
 	for i := range keys {
 		if _, err := n.Take("bench", fmt.Sprint("invented-", i), cost); err != nil {
@@ -17,7 +17,7 @@ func flood(t *testing.T, n *Limiter, keys int, cost int64) {
 }
 
 // takeWhatIsThere takes token by token, and tells how many there were.
-func takeWhatIsThere(t *testing.T, n *Limiter, key string) (taken int) {
+func takeWhatIsThere(t *testing.T, n *node, key string) (taken int) {
 	t.Helper()
 	for {
 		d, err := n.Take("bench", key, 1)
@@ -64,7 +64,7 @@ func TestAForgottenBucketGivesAtMostOneTokenMore(t *testing.T) {
 func TestAFloodDoesNotHideTakesBehindAGeneration(t *testing.T) {
 	flooded, peer := quietNode(t, 5, "5/h", 1000), quietNode(t, 5, "5/h", 1000)
 	flooded.Take("bench", "alice", 1)
-	e := flooded.entryOf("alice")
+	e := flooded.store.EntryOf("alice")
 	e.Regenerate(&flooded.Find("bench").Definition, 0)
 	deliver(t, peer, flooded, "alice")
 	flood(t, flooded, 10_000, 1)
@@ -83,13 +83,13 @@ func TestAFullNodeKeepsOnlyPeersBucketsThatMayNotGo(t *testing.T) {
 	flood(t, full, 5000, 1) // so that each shard has some
 	peer.Take("bench", "one-token", 1)
 	two := "two-tokens" // in a shard that has a bucket to give away
-	for i := 0; full.table.shard(full.table.hash(two)).live == 0; i++ {
+	for i := 0; full.store.BucketsBeside(two) == 0; i++ {
 		two = fmt.Sprint("two-tokens-", i)
 	}
 	peer.Take("bench", two, 2)
 	before := full.Stats().Limits[0].EvictedMemory
 	deliver(t, full, peer, "one-token")
-	if full.entryOf("one-token") != nil || full.Stats().Limits[0].EvictedMemory != before {
+	if full.store.EntryOf("one-token") != nil || full.Stats().Limits[0].EvictedMemory != before {
 		t.Error("a bucket that may go took another's place")
 	}
 	deliver(t, full, peer, two)
@@ -98,23 +98,17 @@ func TestAFullNodeKeepsOnlyPeersBucketsThatMayNotGo(t *testing.T) {
 	}
 }
 
-// Strangers fill a small limit, beside a large one. A user that comes then has a bucket of its own.
-func TestAFullLimitBesideALargeOneHasRoomForUsers(t *testing.T) {
-	n := groupOf(t, nil, 1e9, 5)
-	n.Find("b").MaxBuckets = 5000
-	for i := range 100_000 {
-		n.Take("a", fmt.Sprint("customer-", i), 1)
-	}
-	for i := range 10_000 {
-		n.Take("b", fmt.Sprint("invented-", i), 1)
-	}
-	shared := 0
-	for i := range 100 {
-		if d, err := n.Take("b", fmt.Sprint("user-", i), 1); err != nil || d.Shared {
-			shared++
+// A bucket that took the place of another is not hot by what the other had not taken.
+func TestTopKnowsAPlaceTakenOver(t *testing.T) {
+	n := quietNode(t, 100, "10", 1000)
+	n.Take("bench", "alice", 1)
+	top := n.Top(func() {
+		n.store.ForgetAll()
+		for i := range 1000 { // some of them in alice's shard, and one in her place
+			n.Take("bench", fmt.Sprint("bob-", i), 50)
 		}
-	}
-	if shared > 20 { // as the search does not get around the shard at once
-		t.Errorf("%d of 100 users share a bucket with strangers", shared)
+	})
+	if len(top.Hot.First(1)) > 0 {
+		t.Errorf("hot: %+v", top.Hot.First(1))
 	}
 }

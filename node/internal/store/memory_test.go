@@ -1,57 +1,15 @@
-package limiter
+package store_test
 
 import (
 	"fmt"
 	"runtime"
 	"testing"
 	"time"
-	"unsafe"
-
-	"pgregory.net/rapid"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/testnet/seeds"
 )
-
-// The table against a map: inserts, removals and look-ups in any order.
-func TestTableIsAMap(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		tab := newTable(1)
-		model := map[string]crdt.Milli{}
-		for range rapid.IntRange(1, 300).Draw(t, "steps") {
-			key := fmt.Sprint(rapid.IntRange(0, 80).Draw(t, "key"))
-			h := tab.hash(key) >> shardBits // everything in one shard, so that runs collide
-			h &= 0xffff0000000000ff
-			s := tab.shard(h)
-			e := s.find(h, 3, key)
-			want, ok := model[key]
-			if (e.entry != nil) != ok || ok && e.Filled != want {
-				t.Fatalf("key %s: found %v, want %v", key, e, ok)
-			}
-			if ok && rapid.Bool().Draw(t, "remove") {
-				s.remove(e.place)
-				delete(model, key)
-			} else if !ok {
-				v := crdt.Milli(rapid.Int32().Draw(t, "value"))
-				s.insert(h, &Limit{ID: 3, Counts: new(limit.Counts)}, key, crdt.Bucket{Filled: v})
-				model[key] = v
-			}
-		}
-		live := 0
-		for i := range tab.shards {
-			tab.shards[i].each(func(e row) {
-				live++
-				if model[e.key] != e.Filled {
-					t.Fatalf("key %s holds %v", e.key, e.Filled)
-				}
-			})
-		}
-		if live != len(model) {
-			t.Fatalf("%d live entries, want %d", live, len(model))
-		}
-	})
-}
 
 func heap() uint64 {
 	runtime.GC()
@@ -136,13 +94,5 @@ func TestAFloodOfEmptiedKeysSharesTheOverflowBuckets(t *testing.T) {
 	st := n.Stats().Limits[0]
 	if st.Overflow != limit.OverflowBuckets || st.Rejected == 0 {
 		t.Errorf("overflow %d, rejected %d", st.Overflow, st.Rejected)
-	}
-}
-
-// A take of a known key needs one cache line of its shard.
-func TestAShardKeepsToItsCacheLines(t *testing.T) {
-	var s shard
-	if unsafe.Offsetof(s.dirty) != 64 || unsafe.Offsetof(s.refused) != 3*64 || unsafe.Sizeof(s) != 4*64 {
-		t.Errorf("the second line begins at %d, the last one at %d, and the shard has %d bytes", unsafe.Offsetof(s.dirty), unsafe.Offsetof(s.refused), unsafe.Sizeof(s))
 	}
 }

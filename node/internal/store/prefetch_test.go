@@ -1,10 +1,11 @@
-package limiter
+package store_test
 
 import (
 	"slices"
 	"testing"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/store"
 )
 
 // Buckets are packed and merged in groups, which reuse their memory. No bucket may be skipped or get the slots of another one, wherever a batch ends.
@@ -12,19 +13,19 @@ func TestSmallBatchesCarryEveryBucket(t *testing.T) {
 	var nodes neighbours
 	for range 3 {
 		n := quietNode(t, 10_000, "10", 10_000)
-		n.caughtUp.Store(true)
-		nodes = append(nodes, n.Buckets())
+		n.store.SetCaughtUp(true)
+		nodes = append(nodes, neighbour{n.Buckets(), n})
 	}
-	keys := benchKeys(2 * shards * aheadEntries)
+	keys := benchKeys(2 * store.Shards * store.AheadEntries)
 	for from, sender := range nodes[:2] { // the last node first hears of buckets with two slots
 		for i, key := range keys {
 			sender.n.Take("bench", key, int64(1+i))
 		}
-		ids := slices.Insert(sender.Drain(nil, false), 5, placeMask, setItem) // placeMask was never used
+		ids := slices.Insert(sender.Drain(nil, false), 5, store.PlaceMask, store.SetItem) // placeMask was never used
 		for size := 0; len(ids) > 0; size = (size + 97) % 2000 {
 			batch, covered := sender.Pack(nil, ids, size)
 			if ids = ids[covered:]; len(batch) > 0 {
-				learn(t, nodes[from+1], batch)
+				learn(t, nodes[from+1].Buckets, batch)
 			}
 		}
 	}
@@ -32,7 +33,7 @@ func TestSmallBatchesCarryEveryBucket(t *testing.T) {
 		if wantLevel(t, nodes[2].n, key, crdt.Milli(10_000-2*(1+i))); t.Failed() {
 			return
 		}
-		if slots := nodes[2].n.entryOf(key).Slots(); len(slots) != 2 || slots[0].N != int64(1+i)*int64(crdt.Token) {
+		if slots := nodes[2].n.store.EntryOf(key).Slots(); len(slots) != 2 || slots[0].N != int64(1+i)*int64(crdt.Token) {
 			t.Fatalf("%s has the slots %v", key, slots)
 		}
 	}

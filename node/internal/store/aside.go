@@ -1,0 +1,223 @@
+package store
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// A bucket that no active limit holds is set aside: it stays in the table and in the stores, so that a revert finds it again. place decides its
+// fate, whether it comes from an edit, a sweep, a store or a peer. The functions of this file need the lock of the key's shard.
+
+const (
+	asideFor = 30 * 24 * time.Hour // after the edit
+	maxAside = 1 << 20             // buckets of quotas, and as many others. Keys with a top-up are kept beyond it
+)
+
+// recordOf returns an inactive bucket with its note, or else with that of its series.
+func (s *Store) recordOf(b row) record {
+	in := s.catalog.get(b.series)
+	r := record{in.seriesKey, b.key, &b.Bucket, note{since: ended, until: ended}}
+	if b.aside {
+		r.note = b.shard.notes[b.place]
+	}
+	if r.since == ended && s.isRecent(&in.note) {
+		r.note = in.note
+	} else if l := s.InForce().Find(r.name); l != nil && !b.aside {
+		r.policy = l.Policy
+	}
+	return r
+}
+
+// isOver reports whether the limit that held a bucket would have forgotten it by now.
+func (s *Store) isOver(n *note) bool { return n.until != 0 && s.now().UnixMilli() >= n.until }
+
+// isRecent reports whether a note keeps its bucket.
+func (s *Store) isRecent(n *note) bool {
+	return n.since != 0 && !s.isOver(n) && s.now().UnixMilli()-n.since <= asideFor.Milliseconds()
+}
+
+// hasLapsed reports whether a bucket can no longer come back. Usage stays for as long as its top-up, which would otherwise be spent twice: even
+// after its window has ended, a longer one with the same start brings the top-up back. A starting node may not know the top-ups yet.
+func (s *Store) hasLapsed(r *record) bool {
+	return r.first != windowOf(r.Bucket) || r.since != 0 && !s.isRecent(&r.note) && (r.first == 0 || s.CaughtUp() && !s.hasGrant(r))
+}
+
+func (s *Store) hasGrant(r *record) bool {
+	return r.first != 0 && s.cfg.Customers != nil && s.cfg.Customers.Granted(r.name, r.key, r.first) > 0
+}
+
+// claimant returns the limit in which an inactive bucket counts, or nil. Its key must be one that the limit can build: with hash: true, raw keys
+// stay aside.
+func (s *Store) claimant(h *holders, r *record) *Limit {
+	l := h.holding(r.name, r.clock, r.first)
+	switch owner := h.owners[r.name]; {
+	case owner != nil && r.variant == meaningOf(owner): // also with another on_partition, which a quota's usage survives
+		l = owner.Locks
+	case owner != nil && r.variant != 0:
+		return nil
+	case l != nil && r.first != 0 && r.variant != keyOfLimit(l, nil).variant && !s.hasGrant(r) && cmp.Or(r.since, s.now().UnixMilli()) < l.Start().UnixMilli():
+		return nil // that window has the same generation, but starts after the edit
+	}
+	if l == nil || isOutdated(l, r.key) {
+		return nil
+	}
+	return l
+}
+
+// isOutdated reports whether a limit would count a key under another one.
+func isOutdated(l *Limit, key string) bool { return !l.AsGiven && l.Stored(key) != key }
+
+// place drops an inactive bucket, returns it to the limit that claims it, or keeps it aside. b is its row, or has only the shard if it is a copy.
+// It returns the row that has learnt something, if any.
+func (s *Store) place(h *holders, b row, r record) (learnt row) {
+	to, starting := s.claimant(h, &r), !s.CaughtUp()
+	lapsed := s.hasLapsed(&r)
+	gone := lapsed || s.isRecordErased(h, &r)
+	if b.entry != nil {
+		if !gone && to == nil && h.bySeries[b.series] == nil && s.annotate(b, &r) {
+			return row{}
+		}
+		r.Bucket = new(b.Clone())
+		s.erase(b)
+	}
+	if gone {
+		if l := h.Find(r.name); l != nil && b.entry != nil && r.since == ended {
+			b.shard.count(l, EvictedFull)
+		}
+		if s.unsaved.Or(1 << segmentOf(r.name, r.key)); lapsed && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
+			s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name)
+		}
+		return row{}
+	}
+	// A starting node has yet to hear of resets, plans and top-ups. It serves what it can, and keeps a copy for FinishStart.
+	if to != nil && (!starting || r.since == 0 && to.Policy == r.policy || !isLocks(to) && (r.since == 0 || s.isRecent(&r.note))) {
+		if learnt = s.revive(h, b.shard, to, r); !starting || r.first != 0 && r.since != 0 {
+			return learnt
+		}
+	}
+	return s.setAside(h, b.shard, r)
+}
+
+// revive merges a copy of an inactive bucket into the series of its claimant.
+func (s *Store) revive(h *holders, sh *shard, to *Limit, r record) (learnt row) {
+	b, own := r.Clone(), to.For(r.key)
+	switch owner := h.owners[r.name]; {
+	case r.first != 0:
+		if r.until > keptUntil(to) {
+			s.noteSeries(keyOfLimit(to, nil), r.note)
+		}
+	case owner != nil:
+		if usage := sh.find(s.hash(r.key), owner.Series, r.key); usage.entry != nil && r.since != 0 && usage.ResetAt() > r.since {
+			return row{} // the key was reset while the limit had no lockout
+		} else if to.Policy != r.clock {
+			b = movedLock(to, r.Bucket, time.UnixMilli(r.until).Sub(s.now()))
+		}
+	case s.CaughtUp():
+		limit.CarryDebt(own, &b, crdt.Milli(cmp.Or(r.capacity, int64(b.Used())+1)-1))
+		b.Mark, b.Touched = min(b.Mark, to.Reading()), min(b.Touched, to.Reading()) // the clock of a short window is ahead
+	}
+	if b, changed := s.mergeLocked(sh, own, r.key, &b, fromStore); changed {
+		return b
+	}
+	return row{}
+}
+
+// movedLock returns a lockout and its steps on the clock of other Locks. left is the time until both are over.
+func movedLock(to *Limit, old *crdt.Bucket, left time.Duration) crdt.Bucket {
+	r := to.Reading()
+	moved := crdt.NewBucket(r)
+	steps, remembered := old.Steps(old.Mark)
+	if locked := left - max(0, remembered-old.LockedFor(&to.Definition, old.Mark)); locked > 0 {
+		moved.Lock(&to.Definition, r, locked)
+	}
+	if steps > 0 {
+		moved.SetSteps(r, steps, left)
+	}
+	return moved
+}
+
+// setAside merges a copy of a bucket into an inactive series.
+func (s *Store) setAside(h *holders, sh *shard, r record) (learnt row) {
+	b := s.findAside(h, sh, r.window, r.key, func(in *series) bool { return in.clock == r.clock && in.variant == r.variant })
+	if b.entry != nil && r.Touched < b.ErasedBefore() {
+		return row{}
+	}
+	if b.entry != nil && b.Touched < r.ErasedBefore() {
+		b = s.erase(b)
+	}
+	changed := true
+	if b.entry == nil {
+		r.parked = r.parked || s.active.Load().bySeries[s.update(r.seriesKey, nil).id] != nil
+		in := s.update(r.seriesKey, nil)
+		b = sh.insert(s.hash(r.key), in.counts, &entry{key: r.key, series: in.id, segment: uint8(1 + segmentOf(r.name, r.key)), Bucket: r.Clone()})
+	} else {
+		known := s.recordOf(b).note
+		changed, _ = b.Join(r.Bucket)
+		r.until, r.capacity, r.keyNames, r.was = max(r.until, known.until), max(r.capacity, known.capacity), cmp.Or(r.keyNames, known.keyNames), cmp.Or(r.was, known.was)
+		if r.since != 0 && (known.since == 0 || known.since > r.since) { // a copy without a note was in use most recently
+			r.since, r.stoppedAt = known.since, known.stoppedAt
+		}
+	}
+	if b.entry == nil || !s.annotate(b, &r) {
+		if s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name); b.entry != nil {
+			s.erase(b)
+		}
+	} else if changed {
+		s.resave(b)
+		return b
+	}
+	return row{}
+}
+
+// findAside returns a key's bucket in the first inactive series of a window that matches. match may be nil.
+func (s *Store) findAside(h *holders, sh *shard, w window, key string, match func(*series) bool) (b row) {
+	b.shard = sh
+	s.catalog.has(w, func(in *series) bool {
+		if h.bySeries[in.id] == nil && (match == nil || match(in)) {
+			b = sh.find(s.hash(key), in.id, key)
+		}
+		return b.entry != nil
+	})
+	return b
+}
+
+// annotate gives a row the note of a record. It returns false if too many buckets are set aside.
+func (s *Store) annotate(b row, r *record) bool {
+	if !b.aside {
+		if s.asideCount(b).Load() >= maxAside && !s.hasGrant(r) && (r.first == 0 || s.CaughtUp()) {
+			return false
+		}
+		if s.asideCount(b).Add(1); b.shard.notes == nil {
+			b.shard.notes = map[uint32]note{}
+		}
+	}
+	if !b.aside || b.shard.notes[b.place] != r.note {
+		b.aside, b.shard.notes[b.place] = true, r.note
+		if s.resave(b); r.first != 0 {
+			s.noteSeries(r.seriesKey, r.note)
+		}
+	}
+	return true
+}
+
+// noteSeries makes a note that of a series, unless its own keeps buckets for longer.
+func (s *Store) noteSeries(key seriesKey, n note) {
+	s.update(key, func(in *series) {
+		if n.until > in.note.until || n.until == in.note.until && n.since > in.note.since {
+			in.note = n
+		}
+	})
+}
+
+// OpenAside is Open for a quota's bucket that is set aside. first is the first generation of its window. The handle has no Limit.
+func (s *Store) OpenAside(name string, first uint32, key string) Handle {
+	b := s.findAside(s.active.Load(), s.lockShard(key), window{name, first}, key, nil)
+	if b.entry == nil || first == 0 {
+		return Handle{row: b}
+	}
+	return Handle{Bucket: &b.Bucket, store: s, row: b, opened: stateOf(&b.Bucket)}
+}

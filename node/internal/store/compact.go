@@ -1,0 +1,50 @@
+package store
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+)
+
+// How many slots that nobody writes to any more a bucket may keep before it is compacted.
+const (
+	maxDeadSlots   = 32
+	maxStrictSlots = 1024 // a coordinator that compacts just as it is replaced would discard the takes of its successor
+	maxSlotsApart  = 3072 // while a member is unreachable, whose takes may then be lost. Every release decodes 4,096
+)
+
+// foldsSince is the gossip version from which nodes merge folded buckets correctly.
+const foldsSince = 5
+
+// regenerates reports whether this node compacts a bucket. That discards the takes that it has not heard of, so it waits until every member has
+// been reachable for two leases.
+func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool) bool {
+	a := s.cfg.Refill.State.Load()
+	var live []crdt.Writer
+	for _, m := range a.Expected(v) {
+		if live = append(live, crdt.Writer(m.Writer)); e.Folds() && m.Version < foldsSince {
+			return false
+		}
+	}
+	switch {
+	case l.Strict:
+		return coordinates && e.DeadSlots(nil) > maxStrictSlots
+	case s.ReachedAllFor() >= 2*s.cfg.Lease:
+		return owner(a.Expected(v), e.key) == s.cfg.Node && e.DeadSlots(live) > maxDeadSlots
+	}
+	reached := slices.DeleteFunc(slices.Clone(v.Members), func(m gossip.Member) bool { return !a.Reaches(m.Node) })
+	return a.Majority && owner(reached, e.key) == s.cfg.Node && e.DeadSlots(live) > maxSlotsApart
+}
+
+// owner returns the member that compacts a key's buckets. It does not use crdt.Rendezvous, because nodes of the first release choose by this hash.
+// With two owners, each would begin a generation, and takes between the two would be lost.
+func owner(members []gossip.Member, key string) (name string) {
+	best := uint64(0)
+	for _, m := range members {
+		if score := crdt.HashKey(m.Node, key); name == "" || score > best {
+			best, name = score, m.Node
+		}
+	}
+	return name
+}

@@ -1,0 +1,29 @@
+package store
+
+import (
+	"testing"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/refill"
+)
+
+func TestFoldingWaitsForOlderMembers(t *testing.T) {
+	n, e := New(Config{Registry: &limit.Registry{Refill: refill.New(refill.Config{})}}), new(entry)
+	for w := range crdt.Writer(maxStrictSlots + 1) {
+		e.Raise(crdt.SlotID{Writer: w + 1, Serial: 1}, 0, 1)
+	}
+	strict := &Limit{Definition: crdt.Definition{Strict: true}}
+	for _, c := range []struct {
+		gen     uint32
+		version int
+		want    bool
+	}{{126, 4, true}, {127, 4, false}, {127, 5, true}} {
+		e.Gen = c.gen
+		v := &gossip.View{Members: []gossip.Member{{Node: "edge-2", Version: c.version}}}
+		if got := n.regenerates(v, strict, e, true); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}

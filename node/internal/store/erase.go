@@ -1,0 +1,90 @@
+package store
+
+import (
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/plan"
+)
+
+// isErased tells whether an erasure covers a bucket: while it is in progress, all of the customer's buckets, and then those last used before it.
+// That goes by the refill clock. Its readings cannot be converted to a time of day, as it stalls and jumps in partitions.
+func (s *Store) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
+	return e.At > 0 && (b.Touched < l.ErasedBefore(ledger.ErasureFor(e, b)) || !s.now().After(e.At.Time()))
+}
+
+// prepare is called before a bucket is sent or saved. It copies an erasure of the bucket's customer into it.
+func (s *Store) prepare(b row, l *Limit) {
+	if s.rewind(l, &b.Bucket); b.customer.Flags&plan.WasErased != 0 || b.customer.Asked != l.PlanChanges() { // or the flags are out of date
+		b.NoteErasure(b.erasedBefore(l))
+	}
+}
+
+// erasedBefore returns the reading of l's clock before which an erasure covers the bucket.
+func (e *entry) erasedBefore(l *Limit) crdt.Instant {
+	return l.ErasedBefore(ledger.ErasureFor(l.Erasure(e.key), &e.Bucket))
+}
+
+// clearErased empties a bucket that an erasure covers. Otherwise a use before the purge would make all of its usage look recent.
+func (e *entry) clearErased(l *Limit) {
+	if before := e.erasedBefore(l); e.Touched < before && l.Reading() >= before {
+		e.Bucket = crdt.Bucket{Gen: windowOf(&e.Bucket), Mark: e.Mark, Touched: e.Touched}
+	}
+}
+
+// IsErased reports whether an erasure covers the bucket, which is then about to be purged.
+func (h *Handle) IsErased() bool {
+	return h.store.isErased(h.Limit.Erasure(h.row.key), h.Limit, h.Bucket)
+}
+
+func (s *Store) hasErased() bool { return s.cfg.Customers != nil && s.cfg.Customers.HasErased() }
+
+// PurgeErased removes the buckets that erased customers have not used since their erasure, in all series.
+func (s *Store) PurgeErased() {
+	if !s.hasErased() {
+		return
+	}
+	s.walk(false, func(b row) {
+		if l := s.holder(b); l != nil && s.isErased(l.Erasure(b.key), l, &b.Bucket) || l == nil && s.isRecordErased(s.active.Load(), new(s.recordOf(b))) {
+			s.erase(b)
+		}
+	})
+}
+
+// isRecordErased is isErased for a bucket that is not active.
+func (s *Store) isRecordErased(h *holders, r *record) bool {
+	if !s.hasErased() {
+		return false
+	}
+	clock := &Limit{Definition: crdt.Definition{Policy: r.policy}}
+	switch named := h.Find(r.name); {
+	case r.was != nil:
+		return s.isErased(r.was.Erasure(r.key), r.was, r.Bucket)
+	case named != nil && (r.keyNames == 0 || r.keyNames == hashOfKeyNames(named)):
+		clock.Strict = named.Strict
+		return s.isErased(named.Erasure(r.key), clock, r.Bucket)
+	}
+	return s.isErased(s.erasureUnderAnyName(r.key), clock, r.Bucket)
+}
+
+// Erasure returns the latest erasure of a key's customers. The limit need not be in force.
+func (s *Store) Erasure(limit, key string) ledger.Erasure {
+	if l := s.InForce().Find(limit); l != nil {
+		return l.Erasure(key)
+	} else if !s.hasErased() {
+		return ledger.Erasure{}
+	}
+	return s.erasureUnderAnyName(key)
+}
+
+// erasureUnderAnyName is Erasure for a limit whose key names are not known.
+func (s *Store) erasureUnderAnyName(key string) (all ledger.Erasure) {
+	key, _, _ = strings.Cut(key, "\x00")
+	for part := range strings.SplitSeq(key, "|") {
+		for name := range s.active.Load().keyNames {
+			all.Merge(new(s.cfg.Customers.Erasure(name, part)))
+		}
+	}
+	return all
+}

@@ -1,0 +1,42 @@
+package store
+
+import "github.com/openclaw/edge/gossip"
+
+// The tests of package store_test reach the store through a limiter.
+
+const (
+	AheadEntries = aheadEntries
+	PlaceMask    = placeMask
+	SetItem      = setItem
+	SlotItem     = slotItem
+	OpenedItem   = openedItem
+)
+
+var Owner = owner
+
+func (c *Collection) Store() *Store { return c.store }
+
+func (s *Store) ForgetAll() { s.walk(false, func(b row) { s.erase(b) }) }
+
+func (s *Store) Serial() uint32 { return s.serial.Load() }
+
+func (s *Store) SetCaughtUp(is bool) { s.caughtUp.Store(is) }
+
+func (s *Store) BucketsBeside(key string) int { return s.shard(s.hash(key)).live }
+
+func (s *Store) SeriesCount() int { return len(s.catalog.byID) }
+
+// LeaveRoomAside pretends that all but so many buckets of quotas are set aside.
+func (s *Store) LeaveRoomAside(n int64) { s.aside[1].Store(maxAside - n) }
+
+type Entry = entry
+
+func (s *Store) EntryOf(key string) *Entry {
+	b := s.lockRow(s.InForce().Find("bench"), key)
+	b.unlock()
+	return b.entry
+}
+
+func (s *Store) MayRegenerate(v *gossip.View, e *Entry) bool {
+	return s.regenerates(v, new(Limit), e, false)
+}

@@ -1,0 +1,129 @@
+package store
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// note is what the last limit of an inactive bucket knew about it. A field is zero if it is unknown.
+type note struct {
+	since    int64 // the time of the edit, in Unix milliseconds; 0: FinishStart has yet to write the note
+	until    int64 // when that limit would have forgotten the bucket, in Unix milliseconds
+	capacity int64 // of a token bucket, plus 1: usage above it was a debt
+	keyNames int64 // see hashOfKeyNames
+
+	policy    crdt.Policy  // whose refill clock has marked the bucket
+	was       *Limit       // not stored
+	stoppedAt crdt.Instant // the refill clock when a starting node loaded the bucket; not stored
+}
+
+// ended stands for both times in the note of a bucket whose window has ended without an edit.
+const ended = 1
+
+// record is an inactive bucket, in the table or on its way there.
+type record struct {
+	seriesKey
+	key string
+	*crdt.Bucket
+	note
+}
+
+// describe writes the note of a bucket that is set aside now. was is its limit, or nil. A token bucket is first refilled up to a reading.
+func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
+	now := s.now()
+	if r.since = now.UnixMilli(); was == nil {
+		return
+	}
+	r.was, r.policy, r.keyNames = was, was.Policy, hashOfKeyNames(was)
+	if r.first != 0 {
+		r.until = max(r.until, keptUntil(was))
+		return
+	}
+	own := was.For(r.key)
+	if r.Advance(&own.Definition, at); isLocks(was) {
+		_, remembered := r.Steps(was.Reading())
+		r.until = now.Add(max(remembered, r.LockedFor(&was.Definition, was.Reading()))).UnixMilli()
+	} else {
+		r.capacity, r.until = int64(own.Capacity)+1, now.Add(min(asideFor, own.Rate.Time(r.Used()))+time.Minute).UnixMilli()
+	}
+}
+
+// isLocks reports whether a limit holds the lockouts of another one.
+func isLocks(l *Limit) bool { return l.Window == crdt.NoWindow && !l.IsPresent() }
+
+// keptUntil returns a time, in Unix milliseconds, after which a quota has forgotten the buckets of the window that l stands for.
+func keptUntil(l *Limit) int64 {
+	until := l.End()
+	if !l.IsPresent() || l.Previous() != nil { // they are reported during the next window, which may be a longer month
+		until = until.Add(l.Period() + l.Period()/7)
+	}
+	return until.UnixMilli()
+}
+
+// hashOfKeyNames is stored, and is never 0.
+func hashOfKeyNames(l *Limit) int64 {
+	return int64(uint32(xxhash.Sum64String(strings.ToLower(strings.Join(l.Keys, "|")))) | 1)
+}
+
+// In a batch, a note is in reserved slots. So an older node that is rolled back still finds the buckets of a removed limit. That node keeps the
+// slots, so the last one is a checksum of the takes at the time when they were written.
+var noteSlots = crdt.AsideSlots()
+
+func isNote(s crdt.Slot) bool {
+	return s.Writer == 0 && s.P == s.N && slices.Contains(noteSlots[:], s.SlotID)
+}
+
+func hasNote(in *crdt.Entry) bool {
+	return in.Taken == nil && slices.ContainsFunc(in.Bucket.Slots(), isNote)
+}
+
+func checksumOfTakes(b *crdt.Bucket) (sum int64) {
+	for _, s := range b.Slots() {
+		if s.Writer != 0 {
+			sum = (sum + s.N) % (1 << 54)
+		}
+	}
+	return sum + 1
+}
+
+// pack adds the bucket and its note to a batch of at most size bytes, and reports whether it fits.
+func (r *record) pack(p *crdt.Packer, size int) bool {
+	b := *r.Bucket
+	if r.since != 0 {
+		b = r.Clone()
+		for i, value := range [...]int64{r.since, r.until, r.capacity, int64(r.variant), r.keyNames, checksumOfTakes(r.Bucket)} {
+			if value > 0 {
+				b.Raise(noteSlots[i], value, value)
+			}
+		}
+	}
+	return p.Add(&crdt.Definition{Name: r.name, Policy: r.policy}, r.key, &b, b.Mark, size)
+}
+
+// unpack removes the note from a bucket of a batch. The record's is zero if there was none, or if the bucket has been in use since.
+func unpack(in *crdt.Entry) record {
+	var v [len(noteSlots)]int64
+	slots := in.Bucket.Slots()
+	in.Bucket.PNCounter = crdt.PNCounter{}
+	for _, s := range slots {
+		if isNote(s) {
+			v[slices.Index(noteSlots[:], s.SlotID)] = s.P
+		} else {
+			in.Bucket.Raise(s.SlotID, s.P, s.N)
+		}
+	}
+	if v[5] != checksumOfTakes(&in.Bucket) {
+		clear(v[:])
+	}
+	r := record{seriesKey{window: window{in.Limit, windowOf(&in.Bucket)}, variant: uint32(v[3])}, string(in.Key), &in.Bucket,
+		note{since: v[0], until: v[1], capacity: v[2], keyNames: v[4], policy: in.Policy}}
+	if r.first == 0 {
+		r.clock = in.Policy
+	}
+	return r
+}

@@ -1,0 +1,123 @@
+package store
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// A restart with an edited file must give the same result as a reload followed by a restart. So a starting node compares the limits of its previous
+// run with the active ones, and sets aside what a reload would have set aside or adapted. FinishStart, which knows the customers' plans, does the rest.
+
+// previousRun returns the edit since the previous run, or else the last edit of that run. It returns nil if that is unknown or the node has caught up.
+func (s *Store) previousRun(h *holders) *edit {
+	if s.CaughtUp() || s.cfg.Previous == nil {
+		return nil
+	}
+	if known := s.restart.Load(); known != nil && known.next == h {
+		return known
+	}
+	e := &edit{next: h}
+	set, before := s.cfg.Previous()
+	if set == nil {
+		return nil
+	} else if before != nil && before.Edition.Number < set.Edition.Number && set.Same(h.Set) {
+		set, e.appliedAs = before, set.Edition.Number
+	}
+	scratch := limit.Registry{Refill: s.cfg.Refill, Time: s.cfg.Time, Customers: s.cfg.Customers, SeriesOf: s.seriesOf}
+	old, err := scratch.Apply(set, new(limit.InForce))
+	if err != nil {
+		return nil
+	}
+	e.old = holdersOf(old)
+	s.restart.Store(e)
+	return e
+}
+
+// sortStored returns the limit that holds a stored bucket without a note, or else the record to place. made and of are the time and the edition
+// of its batch.
+func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.Edition) (*Limit, record) {
+	to, e := h.holding(in.Limit, in.Policy, in.Bucket.Gen), s.previousRun(h)
+	if e != nil && e.appliedAs != 0 && of.Number >= e.appliedAs {
+		e = nil // the batch was saved after the edit
+	}
+	if e != nil && (of != h.Set.Edition || to == nil) {
+		if was := e.old.holding(in.Limit, in.Policy, in.Bucket.Gen); was != nil && !isOutdated(was, keyOf(in)) { // otherwise recount moves it
+			return s.sortEdited(e, was, e.recordOf(was, string(in.Key), &in.Bucket))
+		}
+	}
+	if to != nil {
+		return to, record{}
+	}
+	hasEnded := func(h *holders) bool { return h.Find(in.Limit) != nil && h.Find(in.Limit).HeldAt(in.Bucket.Gen, made) }
+	r := unpack(in)
+	if hasEnded(h) || e != nil && hasEnded(e.old) {
+		if r.note = s.update(r.seriesKey, nil).note; !s.isRecent(&r.note) {
+			r.note = note{since: ended, until: ended, policy: in.Policy}
+		}
+	} else if s.CaughtUp() {
+		s.describe(&r, nil, 0)
+	}
+	return nil, r
+}
+
+// sortEdited is sortStored for a bucket that the limits of the previous run held.
+func (s *Store) sortEdited(e *edit, was *Limit, r record) (*Limit, record) {
+	to := s.claimant(e.next, &r)
+	switch {
+	case to == nil:
+	case r.first != 0 && keptUntil(was) <= keptUntil(to), r.first == 0 && to.Policy == was.Policy && (isLocks(to) || !to.Differs(was)):
+		return to, record{}
+	case was.Steps() && was.Quota() != to.Quota():
+		s.ahead.Store(aheadMark{to.Series, r.Mark}, true)
+	}
+	if e.appliedAs == 0 {
+		r.stoppedAt = was.Reading() // the stored copy lacks the refill since its last change
+	}
+	return nil, r
+}
+
+// isFromBeforeEdit reports whether a starting node must ignore a bucket from a peer with older limits, because its own edit sets that aside.
+func (s *Store) isFromBeforeEdit(in *crdt.Entry, gen uint32) bool {
+	e := s.previousRun(s.active.Load())
+	if e == nil {
+		return false
+	}
+	was := e.old.holding(in.Limit, in.Policy, gen)
+	return was != nil && s.claimant(e.next, new(e.recordOf(was, keyOf(in), nil))) == nil
+}
+
+// Begin records that the node has what peers and stores had at its start, and knows the cluster's clocks. FinishStart must follow. Begin reports
+// whether that is quick.
+func (s *Store) Begin() (quick bool) {
+	s.previousRun(s.active.Load())
+	s.caughtUp.Store(true)
+	return s.aside[0].Load()+s.aside[1].Load() <= 10_000
+}
+
+// FinishStart places all buckets that are set aside again. Once the node has caught up, it writes the notes that are missing.
+func (s *Store) FinishStart() {
+	s.editing.Lock()
+	defer s.editing.Unlock()
+	if s.aside[0].Load()+s.aside[1].Load() > 0 {
+		s.walk(false, func(b row) {
+			if b.aside {
+				s.review(b)
+			}
+		})
+	}
+}
+
+// review places a bucket that is not active.
+func (s *Store) review(b row) {
+	r := s.recordOf(b)
+	if e := s.restart.Load(); r.since == 0 && s.CaughtUp() {
+		var was *Limit
+		if e != nil {
+			was = e.old.holding(r.name, r.policy, r.first)
+		}
+		s.describe(&r, was, r.stoppedAt)
+	}
+	s.place(s.active.Load(), b, r)
+}

@@ -1,0 +1,184 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// segmentOf is limit.Limit.Segment, for a limit that may not exist.
+func segmentOf(name, key string) int {
+	return int(crdt.Mix(xxhash.Sum64String(name), xxhash.Sum64String(key)) / (1 << 64 / limit.Segments))
+}
+
+// resave has a bucket's segment saved again, without telling peers. Whatever takes a place off a dirty list does the same under the shard's lock.
+// So a change is always either on such a list or in unsaved, and takes know nothing of segments.
+func (s *Store) resave(b row) { s.unsaved.Or(b.segmentBit()) }
+
+// Changed is the noted segments, and those of places that gossip has not drained yet:
+// they are on the lists of the shards, which are looked at first.
+func (c *Collection) Changed() (set uint64) {
+	for i := range c.store.shards {
+		s := &c.store.shards[i]
+		s.mu.Lock()
+		for _, place := range s.dirty {
+			set |= s.at(place).segmentBit()
+		}
+		s.mu.Unlock()
+	}
+	return set | c.store.unsaved.Swap(0)
+}
+
+// segmentBit is an entry's segment as a set; empty for one that is gone.
+func (e *entry) segmentBit() uint64 { return 1 << (e.segment - 1) }
+
+const (
+	packAtOnce = 16 // segments of one walk over the table: memory for as many batches
+
+	// workAtOnce is how long a snapshot works until it rests for twice as long. On a machine with few processors, requests wait for it.
+	workAtOnce = 100 * time.Microsecond
+)
+
+// saver is what Save and Load need. They run on another goroutine than gossip.
+type saver struct {
+	packers [packAtOnce]crdt.Packer
+	copies  []rowCopy // made under a shard's lock, and encoded outside it
+	buf     []byte
+	loader  crdt.Unpacker
+}
+
+type rowCopy struct {
+	record
+	packer int
+	bucket crdt.Bucket
+	room   [4]crdt.Slot // so that most need no allocation
+}
+
+// Save packs the buckets of some segments. That includes full ones: otherwise an older snapshot, from before a credit, would be all that is known.
+func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) (err error) {
+	for some := range slices.Chunk(which, packAtOnce) {
+		finish := func(k int) {
+			if c.buf = c.packers[k].Take(c.buf[:0]); len(c.buf) > 0 && err == nil {
+				err = emit(some[k], c.buf)
+			}
+			c.packers[k].Reset(c.store.InForce().Set.Edition)
+		}
+		var packerOf [1 + limit.Segments]int // by entry.segment, plus 1; 0: not wanted
+		for k, segment := range some {
+			packerOf[1+segment] = 1 + k
+			finish(k)
+		}
+		began := time.Now()
+		c.store.walkStrides(func(b row) { c.copyRow(b, packerOf[b.segment]-1) }, func() bool {
+			for i := range c.copies {
+				for one := &c.copies[i]; !one.pack(&c.packers[one.packer], max); { // alone, it fits
+					finish(one.packer)
+				}
+			}
+			if worked := time.Since(began); worked > workAtOnce && !c.store.cfg.Refill.Stopping() { // the last snapshot is in a hurry
+				time.Sleep(2 * worked)
+				began = time.Now()
+			}
+			c.copies, err = c.copies[:0], cmp.Or(err, ctx.Err())
+			return err == nil
+		})
+		for k := range some {
+			finish(k)
+		}
+	}
+	return err
+}
+
+// copyRow copies a bucket for a packer, unless that is -1. An active one that must outlast its window is saved twice: once with a note.
+func (c *Collection) copyRow(b row, packer int) {
+	if packer < 0 {
+		return
+	}
+	add := func(r record) *rowCopy {
+		c.copies = append(slices.Grow(c.copies, 2*stride-len(c.copies)), rowCopy{record: r, packer: packer, bucket: b.Bucket})
+		one := &c.copies[len(c.copies)-1]
+		if one.Bucket = &one.bucket; len(b.Slots()) > len(one.room) {
+			one.bucket = b.Clone()
+		}
+		one.MoveInto(one.room[:])
+		return one
+	}
+	s, l := c.store, c.store.holder(b)
+	if l != nil {
+		if l = s.resolve(b, l); s.hasExpired(l, &b.Bucket) {
+			return
+		}
+		s.prepare(b, l)
+		add(record{seriesKey{window: window{name: l.Name}}, b.key, nil, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading()) // equal marks take a byte
+	}
+	if l == nil || l.Window != crdt.NoWindow {
+		if r := s.recordOf(b); (l == nil || r.since != ended) && !s.hasLapsed(&r) { // a restore would add lapsed usage to a live bucket
+			add(r)
+		}
+	}
+}
+
+// storedMargin is how far a mark may lie beyond the clock of its segment.
+const storedMargin = crdt.Instant(time.Hour)
+
+// Load takes in a batch that Save made.
+func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) error {
+	return eachEntry(&c.loader, batch, func(in *crdt.Entry) { c.load(in, made, clock) })
+}
+
+func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) error {
+	err := reader.Open(batch)
+	for err == nil {
+		var in *crdt.Entry
+		if in, err = reader.Next(); in != nil && err == nil {
+			visit(in)
+		} else if err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("limiter: %w", err)
+}
+
+// load takes in one bucket of the batch that c.loader has open. made is when that was saved.
+func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
+	s := c.store
+	if in.Taken != nil || !s.check(in, in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading)) { // nobody stores a slot alone
+		return
+	}
+	var l *Limit
+	var r record
+	if hasNote(in) {
+		r = unpack(in)
+	}
+	if r.since == 0 {
+		l, r = s.sortStored(s.active.Load(), in, made, c.loader.Edition)
+	}
+	if l == nil {
+		s.receive(r, fromStore)
+		return
+	}
+	if isOutdated(l, keyOf(in)) {
+		s.unsaved.Or(1 << l.Segment(string(in.Key))) // to be stored again without it
+		recount(l, in)
+	}
+	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return max(clock[p], s.cfg.Refill.Reading(p)) + storedMargin })
+	if l = l.For(string(in.Key)); s.check(in, in.Bucket.WithinBounds(l.Window != crdt.NoWindow, horizon)) {
+		limit.InferStep(l, in.Bucket.Mark, made, clock)
+		s.merge(l, in, fromStore)
+	}
+}
+
+// recount moves the usage of a key as a caller wrote it, which the first release let in, to the key that it counts under now.
+func recount(l *Limit, in *crdt.Entry) {
+	old := string(in.Key)
+	in.Key = []byte(l.Stored(old))
+	in.Bucket.Advance(&l.For(string(in.Key)).Definition, l.Reading())
+	in.Bucket = in.Bucket.Moved(crdt.SlotID{Writer: crdt.Writer(crdt.HashKey(l.Name, old)), Serial: 1})
+}

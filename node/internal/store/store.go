@@ -1,0 +1,75 @@
+// Package store holds all buckets of a node. A bucket belongs to a series: one limit in one window, or on one refill clock. A config edit or a new
+// window only changes which series are active.
+//
+// Other packages reach a bucket between Open and Close, or through Each and the takes. Open applies erasures and expired overrides, and resolves
+// the customer's numbers. Close finds out whether the bucket has changed, and then has it sent to peers and saved.
+package store
+
+import (
+	"hash/maphash"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// Limit selects a series, and has the numbers that its buckets are compared with.
+type Limit = limit.Limit
+
+// Config is what a Store needs to know. limiter.Config describes the fields that both have.
+type Config struct {
+	Node                           string
+	Writer                         crdt.Writer
+	Lease, MaxExtrapolation, Quiet time.Duration
+	Dropped                        *dropped.Recorder
+	View                           func() *gossip.View
+	Previous                       func() (last, before *crdt.Set)
+	UsesBackup                     func(*Limit) bool // whether an empty bucket is served from its backup bucket now
+
+	*limit.Registry // for its clocks and customers. New makes it ask the store for series
+}
+
+// Store is safe for concurrent use, except that calls of Activate and Roll must not overlap.
+type Store struct {
+	shards [Shards]shard // first, so that each begins a cache line
+	seed   maphash.Seed
+	serial atomic.Uint32 // of this process's new slots; see retireSlot
+	force  atomic.Pointer[limit.InForce]
+	active atomic.Pointer[holders]
+	cfg    Config
+
+	catalog  catalog
+	reach    reach
+	editing  sync.Mutex           // held during an edit, which a sweep must not see half done
+	restart  atomic.Pointer[edit] // see previousRun
+	ahead    sync.Map             // of aheadMark; see rewind
+	caughtUp atomic.Bool
+	unsaved  atomic.Uint64   // the segments with a change that is no longer on a dirty list
+	aside    [2]atomic.Int64 // how many buckets have a note: token buckets and lockouts, and quotas
+
+	invalid, noMemory atomic.Uint64 // buckets from peers and stores that were dropped
+}
+
+// New returns a Store without limits or buckets.
+func New(cfg Config) *Store {
+	s := &Store{cfg: cfg, seed: maphash.MakeSeed(), catalog: catalog{byID: map[uint32]*series{}, byWindow: map[window][]*series{}}}
+	cfg.NewSlots, cfg.SeriesOf = func() { s.serial.Add(1) }, s.seriesOf
+	s.serial.Store(1)
+	s.publish(holdersOf(new(limit.InForce)))
+	for i := range s.shards {
+		s.shards[i] = shard{index: make([]uint64, 16), next: 1, number: uint32(i)}
+	}
+	return s
+}
+
+// InForce returns the active limits.
+func (s *Store) InForce() *limit.InForce { return s.force.Load() }
+
+// CaughtUp reports whether Begin has been called.
+func (s *Store) CaughtUp() bool { return s.caughtUp.Load() }
+
+func (s *Store) now() time.Time { return s.cfg.Time.Now() }
