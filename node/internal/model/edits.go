@@ -223,7 +223,6 @@ func (m *Model) bringBack(l Limit) {
 		}
 		b.Unknown, b.written, b.credited = b.Unknown || a.Unknown, b.written || a.written, b.credited || a.credited
 		b.requested, b.evicted, b.charged = b.requested || a.requested, b.evicted || a.evicted, max(b.charged, a.charged)
-		b.wasReset = b.wasReset || a.wasReset
 		if !slices.Equal(l.Key, a.limit.Key) && m.WasErased(b) {
 			m.Forget(b, RekeyedErasure) // the erasure applies under the new key name, unless the bucket was used since
 		}

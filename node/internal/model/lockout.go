@@ -27,7 +27,7 @@ func (m *Model) Reset(r Request) {
 		m.clearParts(id)
 		for _, b := range m.buckets {
 			if b.anyRate() == id && !b.Overflow {
-				if b.Used, b.Margin, b.wasReset = 0, 0, true; !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
+				if b.Used, b.Margin = 0, 0; !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
 					b.resetAt = m.Now
 				}
 			}

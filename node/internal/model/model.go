@@ -63,7 +63,6 @@ type Bucket struct {
 	charged   int64 // all that was ever taken or charged, which bounds an Unknown usage
 	written   bool  // something was taken or charged
 	credited  bool  // something was given back
-	wasReset  bool
 	mayReturn int64 // usage that was cleared during the current short window: see Disturb
 
 	pausedUntil time.Time // see RefillPause
@@ -208,9 +207,6 @@ func (m *Model) Crash() {
 		}
 		if b.credited {
 			m.Forget(b, EvictedCredit)
-		}
-		if b.wasReset {
-			m.Forget(b, EvictedReset)
 		}
 	}
 }

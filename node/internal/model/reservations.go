@@ -79,9 +79,6 @@ func (m *Model) Settle(i int, used map[string]int64) {
 	res := m.Reservations[i]
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
 	for _, p := range res.Parts {
-		if p.unsure == EvictedReset && !m.Unplaced(p) {
-			m.Forget(m.bucketOf(p), EvictedReset)
-		}
 		switch n := p.usage(used); {
 		case p.cleared:
 			m.adjustPart(p, max(0, n-p.Estimate))
@@ -153,9 +150,6 @@ func (m *Model) clearParts(id BucketID) {
 		parts := slices.Clone(res.Parts)
 		for j, p := range parts {
 			parts[j].cleared = p.cleared || p.Bucket.anyRate() == id && !m.WindowEnded(p)
-			if b := m.buckets[p.Bucket]; b != nil && parts[j].cleared && m.Config.Limit(b.Limit).MaxBuckets > 0 && m.Tolerates(EvictedReset) {
-				b.Unknown, parts[j].unsure = true, EvictedReset
-			}
 		}
 		m.Reservations[i].Parts = parts
 	}
