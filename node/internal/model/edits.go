@@ -104,9 +104,6 @@ func (m *Model) Reload(cfg Config) {
 		if was != nil && was.Carries() && l.Carries() && l.Length() < was.Length() && m.Tolerates(RefillPause) {
 			m.maySkipResetsFor(l, was.Length()) // its buckets are refilled up to the end of the former window
 		}
-		if was != nil && l.longestLockout() < was.longestLockout() && m.Tolerates(ShorterLockout) {
-			m.mayLoseLocks(l)
-		}
 		if l.MaxBuckets > 0 {
 			m.mayLoseSteps(l, StepRoom)
 		} else if was != nil && slices.Contains(edited, l.Name) {
@@ -290,21 +287,10 @@ func (m *Model) bringLocksBack(l Limit) {
 		}
 		lock.Steps = lock.Steps.join(a.Steps, m.Now)
 		if id.counting == l.counting() {
-			if delete(m.asideLocks, id); l.longestLockout() >= a.limit.longestLockout() || !m.Tolerates(ShorterLockout) {
-				lock.AtLeast = latest(lock.AtLeast, a.AtLeast)
-			}
+			delete(m.asideLocks, id)
+			lock.AtLeast = latest(lock.AtLeast, a.AtLeast)
 		}
 		m.locks[id.BucketID] = lock
-	}
-}
-
-// mayLoseLocks records that a limit's locks may end early, because its lockout has become shorter.
-func (m *Model) mayLoseLocks(l Limit) {
-	for id, lock := range m.locks {
-		if id.Limit == l.Name {
-			lock.AtLeast, lock.RetryFrom = time.Time{}, time.Time{}
-			m.locks[id] = lock
-		}
 	}
 }
 
