@@ -79,8 +79,8 @@ func outliveOverride(w *world, g *generator) {
 func outliveOverrideLocked(w *world, g *generator) {
 	s := w.newScenario(g, model.Limit{Lockout: time.Minute}, "", "", "", "hour")
 	s.exhaustOverride()
-	w.audit()
 	s.take(1)
+	w.audit()
 }
 
 // resetAtMaxBuckets leaves a reset bucket idle until a sweep could evict it. The settlement must not refund what is taken afterwards.
