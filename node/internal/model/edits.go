@@ -101,9 +101,6 @@ func (m *Model) Reload(cfg Config) {
 			m.applyDeferred(l)
 		}
 		was := before.Limit(l.Name)
-		if was != nil && was.Carries() && l.Carries() && l.Length() < was.Length() && m.Tolerates(RefillPause) {
-			m.maySkipResetsFor(l, was.Length()) // its buckets are refilled up to the end of the former window
-		}
 		if l.MaxBuckets > 0 {
 			m.mayLoseSteps(l, StepRoom)
 		} else if was != nil && slices.Contains(edited, l.Name) {
@@ -247,18 +244,10 @@ func (m *Model) refillReturned(b *Bucket, a aside) {
 	if size.Capacity < a.size.Capacity {
 		b.Used = min(b.Used, size.Capacity*Token+max(0, b.Used-a.size.Capacity*Token), m.maxUsed(b))
 	}
-	if l.Carries() && b.written && l.Window != a.limit.Window && m.Tolerates(RefillPause) {
-		b.Margin += a.size.Rate.Over(l.Length()) // the clock of a short window stands at its start, before the latest refill
-		b.pausedUntil = m.Now.Add(l.Length())
-	}
 	switch {
 	case b.Used+b.Margin == 0:
 	case l.Carries() || a.limit.Carries():
 		if (away > 0 || l.Window != a.limit.Window) && m.Tolerates(EditedBucket) {
-			if m.Tolerates(RefillPause) {
-				b.Margin += size.Rate.Over(a.limit.Length()) // the clock of a short window is ahead by up to its length
-				b.pausedUntil = m.Now.Add(a.limit.Length() + l.Length())
-			}
 			b.mayHaveRefilled(size.Rate)
 		}
 	case away > 0 && (size != a.size || a.expires.IsZero()) && m.Tolerates(EditedBucket):

@@ -26,7 +26,6 @@ type Model struct {
 	grants   map[GrantID]Grant
 	counts   map[counter]Counts
 	locks    map[BucketID]Lock // by BucketID.anyRate
-	unsteady []window          // short windows whose reset may be skipped
 	erased   []Customer
 	behind   time.Duration   // what restarts may have withheld from the refill clock
 	crowded  map[string]bool // limits that have reached max_buckets
@@ -65,9 +64,8 @@ type Bucket struct {
 	credited  bool  // something was given back
 	mayReturn int64 // usage that was cleared during the current short window: see Disturb
 
-	pausedUntil time.Time // see RefillPause
-	chargedAt   time.Time
-	resetAt     time.Time // a reset in a window without a charge leaves no record
+	chargedAt time.Time
+	resetAt   time.Time // a reset in a window without a charge leaves no record
 }
 
 // New returns a cluster in which nothing has been used.
@@ -81,7 +79,7 @@ func New(cfg Config, now time.Time) *Model {
 func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
-		unsteady: m.unsteady, erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
+		erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
 		unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)

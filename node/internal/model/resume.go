@@ -19,7 +19,7 @@ func (m *Model) hasUnsureEstimate(b *Bucket) bool {
 // It reports false if the tolerance still applies.
 func (m *Model) Resume(b *Bucket, used, previous int64) bool {
 	tolerance := m.SizeOf(b).Rate.Tolerance()
-	if m.hasShadowDebt(b, used) || m.Holds == nil && m.mayBeAbsent(b) && used <= Token+tolerance || m.Now.Before(b.pausedUntil) {
+	if m.hasShadowDebt(b, used) || m.Holds == nil && m.mayBeAbsent(b) && used <= Token+tolerance {
 		return false
 	}
 	if b.Unknown {

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -76,12 +75,6 @@ func (l Limit) windowAt(t time.Time) int64 {
 // ResetsBetween reports whether a window of the limit ends between two moments.
 func (l Limit) ResetsBetween(from, to time.Time) bool { return l.windowAt(from) != l.windowAt(to) }
 
-// window identifies a fixed-duration window.
-type window struct {
-	length time.Duration
-	start  int64 // in Unix seconds
-}
-
 // endWindows applies the ends of all windows up to now to a bucket.
 func (m *Model) endWindows(b *Bucket, now time.Time) {
 	switch l := m.Config.Limit(b.Limit); {
@@ -90,9 +83,7 @@ func (m *Model) endWindows(b *Bucket, now time.Time) {
 		for start := l.windowAt(m.Now); start < l.windowAt(now) && b.Used+b.Margin+b.mayReturn > 0; start += length {
 			cleared, most := m.perWindow(b), b.Used+b.Margin
 			b.mayReturn = max(b.mayReturn-cleared, min(most, cleared))
-			if !slices.Contains(m.unsteady, window{l.Length(), start}) {
-				most = max(0, most-cleared)
-			}
+			most = max(0, most-cleared)
 			b.Used = max(0, b.Used-cleared)
 			b.Margin = most - b.Used
 		}
@@ -123,13 +114,6 @@ func (m *Model) Disturb() {
 			b.Margin += m.perWindow(b)
 		}
 		b.Margin += b.mayReturn
-	}
-}
-
-// maySkipResetsFor records that a limit's short windows of the next d may end without a reset.
-func (m *Model) maySkipResetsFor(l Limit, d time.Duration) {
-	for at := m.Now; at.Sub(m.Now) <= d; at = at.Add(l.Length()) {
-		m.unsteady = append(slices.Clip(m.unsteady), window{l.Length(), l.windowAt(at)})
 	}
 }
 

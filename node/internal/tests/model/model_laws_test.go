@@ -47,7 +47,6 @@ type balance struct {
 	hidden bool // a later reading has not shown it
 	line   int  // the length of the history at that time
 
-	ahead time.Duration // for which it may not refill, because it had a short window that has not ended
 }
 
 // left returns what the key may still take. It is negative for a debt.
@@ -61,12 +60,6 @@ func (b balance) String() string {
 func (w *world) readBalances(accept func(model.Limit) bool) map[balanceID]balance {
 	all := map[balanceID]balance{}
 	for _, l := range w.model.Config.Limits {
-		if until := time.Now().Add(l.Length()); l.Carries() && until.After(w.refilledUntil[l.Name]) {
-			if w.refilledUntil == nil {
-				w.refilledUntil = map[string]time.Time{}
-			}
-			w.refilledUntil[l.Name] = until
-		}
 		if l.MaxBuckets > 0 || !accept(l) {
 			continue
 		}
@@ -87,7 +80,6 @@ func (w *world) readBalances(accept func(model.Limit) bool) map[balanceID]balanc
 		slices.Sort(paths)
 		for _, path := range slices.Compact(paths) {
 			b := balance{limit: l, groups: groups, at: time.Now(), line: len(w.history)}
-			b.ahead = max(0, w.refilledUntil[l.Name].Sub(b.at))
 			w.decodeOK(w.serve(newRequest("GET", path, "")), &b.Bucket)
 			id := balanceID{limit: l.Name, key: b.Key, window: b.Window}
 			if l.Sized {
@@ -131,7 +123,7 @@ func isExplainedByTime(was, now balance) bool {
 	case l.Rate > 0:
 		tolerance := inTokens(model.Rate(was.RefillRate * float64(model.Per(1, time.Second))).Tolerance())
 		least = was.Used - was.Reserved - was.RefillRate*passed.Seconds() - tolerance
-		most = max(0, was.Used-was.RefillRate*max(-clock, passed-clock-was.ahead).Seconds()) + tolerance
+		most = max(0, was.Used-was.RefillRate*max(-clock, passed-clock).Seconds()) + tolerance
 	}
 	if was.limit.Shadow && was.limit.UsesRefillClock() && was.Used > was.Capacity {
 		least = 0 // its debt may be forgiven at any time

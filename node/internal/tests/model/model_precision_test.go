@@ -24,6 +24,7 @@ var leastReached = map[model.Feature]int{
 	model.SweepAfterReset:    10,
 	model.EditDuringLockout:  30,
 	model.LockoutShortened:   10,
+	model.WindowShortened:    10,
 	model.WindowEdited:       20,
 	model.ShortWindowStopped: 15,
 }

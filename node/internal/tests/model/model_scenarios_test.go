@@ -9,7 +9,7 @@ import (
 )
 
 // scenarios are sequences that random steps rarely produce. Each history ends with two of them.
-var scenarios = []operation{outliveOverride, outliveOverrideLocked, resetAtMaxBuckets, editDuringLockout, editWindow, restartInShortWindow}
+var scenarios = []operation{outliveOverride, outliveOverrideLocked, resetAtMaxBuckets, editDuringLockout, editWindow, shortenWindow, restartInShortWindow}
 
 // scenario is a limit that was added for one scenario, and a new customer of it.
 type scenario struct {
@@ -146,5 +146,12 @@ func restartInShortWindow(w *world, g *generator) {
 	w.stopAll()
 	w.startAllAfter(time.Duration(g.IntN(12_000)) * time.Millisecond)
 	w.settleDown()
+	s.takeInNextWindows()
+}
+
+func shortenWindow(w *world, g *generator) {
+	s := w.newScenario(g, model.Limit{}, "45s", "10s")
+	s.take(5)
+	s.setWindow(pick(g, "second", "3s"))
 	s.takeInNextWindows()
 }

@@ -208,8 +208,6 @@ type world struct {
 	earlier  []model.Config        // what each revert brings back, the last one first
 	balances map[balanceID]balance // the latest of each quota
 
-	refilledUntil map[string]time.Time // by limit: the latest end of a window shorter than a minute that it has had
-
 	precision        precision
 	history          []string
 	reservationNames []string // pairs of an id and its short name in reports
