@@ -2,8 +2,7 @@ package model
 
 // Open faults of the product. Delete each with its fix, and this file with the last.
 const (
-	FutileWait  Limitation = "FutileWait"  // Retry-After names a time at which the cost exceeds the capacity
 	SharedStart Limitation = "SharedStart" // a revert loses what a shorter window with the same start has counted
 )
 
-var faults = []Limitation{FutileWait, SharedStart}
+var faults = []Limitation{SharedStart}

@@ -61,9 +61,9 @@ func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
 		low = max(low, room+1)
 	}
 	least, most = m.untilFits(v, low), m.untilFits(v, max(low, high))
-	if !v.Limit.InFlight && (room >= 0 || m.Reserved(&v.Bucket)*Token >= low-room && m.Tolerates(FutileWait)) {
+	if !v.Limit.InFlight && room >= 0 {
 		least = min(least, m.untilRefunded(v, low-room, func(r Reservation) time.Time { return r.ExpiresFrom }))
-		if !v.Bucket.Unknown && room >= 0 {
+		if !v.Bucket.Unknown {
 			most = min(most, m.untilRefunded(v, high-room, func(r Reservation) time.Time { return r.ExpiredBy }))
 		}
 	}
@@ -100,7 +100,7 @@ func (m *Model) untilFitsAtSize(v Verdict, used int64) time.Duration {
 	switch lacking := used + (need-v.Effective())*Token; {
 	case lacking <= 0:
 		return 0
-	case need > v.Capacity && (v.Capacity == 0 || need > v.Effective() || !m.Tolerates(FutileWait)), l.Window == "lifetime": // top-ups end with their window
+	case need > v.Capacity, l.Window == "lifetime": // top-ups end with their window
 		return Never
 	case l.InFlight:
 		return time.Second
