@@ -289,7 +289,7 @@ func (m *Model) outlast(b *Bucket, used int64, at, now time.Time) {
 	l := m.Config.Limit(b.Limit)
 	id := asideID{b.BucketID, l.placeAt(at)}
 	if a, known := m.aside[id]; known { // the longer window that this one has continued
-		a.Used, a.Unknown = used, b.Unknown || a.Used != used && m.Tolerates(SharedStart)
+		a.Used, a.Unknown = used, b.Unknown
 		m.aside[id] = a
 		return
 	}

@@ -83,7 +83,7 @@ var Citations = map[Limitation]Citation{
 
 // Tolerates counts the use of a tolerance, and reports true unless it is in m.Without.
 func (m *Model) Tolerates(l Limitation) bool {
-	if _, cited := Citations[l]; !cited && !slices.Contains(faults, l) {
+	if _, cited := Citations[l]; !cited {
 		panic("no citation for the tolerance " + l)
 	}
 	m.Tally.Tolerated[l]++
