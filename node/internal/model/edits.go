@@ -58,7 +58,6 @@ type aside struct {
 	limit   Limit // under which it was counted last
 	size    Size
 	since   time.Time
-	settled bool      // a reservation has changed it since, which only one node knows
 	ends    time.Time // of the longest window that it was counted in
 	expires time.Time // zero: only the key setting has changed, so it lasts as long as its place
 }

@@ -30,7 +30,6 @@ const (
 	EditedBucket       Limitation = "EditedBucket"       // a token bucket that returns with another size or clock may have refilled
 	EditedLock         Limitation = "EditedLock"         // a lockout and its steps may or may not follow usage to another definition
 	Lapsed             Limitation = "Lapsed"             // usage that need not be kept any more may still return
-	AsideSettled       Limitation = "AsideSettled"       // one node's backup may lack a settlement of usage that is set aside
 	RekeyedErasure     Limitation = "RekeyedErasure"     // an erasure may cover a bucket that an edit gives to the customer
 	RekeyedPart        Limitation = "RekeyedPart"        // such a customer is not erased
 	RestoreFull        Limitation = "RestoreFull"        // a restore may drop buckets beyond max_buckets
@@ -74,7 +73,6 @@ var Citations = map[Limitation]Citation{
 	EditedBucket:       {limitationsPage, "can give each key one additional capacity, once"},
 	EditedLock:         {limitsPage, "Some [config changes](../operations/cluster.md#changes-that-affect-customer-data) end it."},
 	Lapsed:             {clusterPage, "Usage is *set aside* for 30 days"},
-	AsideSettled:       {clusterPage, "Set-aside usage stays on the nodes that had it at the edit."},
 	RekeyedErasure:     {designPage, "A bucket records only when it was last used."},
 	RekeyedPart:        {designPage, "A reservation of a limit whose `key` has been edited since is not erased."},
 	RestoreFull:        {storagePage, "exits with code 1 if the node [dropped data]"},

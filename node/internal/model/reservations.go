@@ -180,7 +180,7 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 	}
 	if !l.KeepsPrevious() || !l.shows(p.counted, m.Now) {
 		if a, ok := m.aside[id]; ok && !p.counted.refills {
-			a.Used, a.settled = max(0, a.Used+tokens*Token), a.settled || tokens != 0
+			a.Used = max(0, a.Used+tokens*Token)
 			m.aside[id] = a
 		}
 		return

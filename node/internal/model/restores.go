@@ -38,16 +38,10 @@ func (m *Model) clearPartsBefore(id BucketID, resetAt time.Time) {
 }
 
 // RestoreIntoEmpty records that a new cluster continues from a backup, which lacks the windows that are shorter than a minute.
-// Buckets beyond max_buckets may be dropped. ofSeveral says that the backup is from one of several nodes.
-func (m *Model) RestoreIntoEmpty(ofSeveral bool) {
+// Buckets beyond max_buckets may be dropped.
+func (m *Model) RestoreIntoEmpty() {
 	for i, res := range m.Reservations {
 		m.Reservations[i].Parts = m.withPresentAmounts(res)
-	}
-	for id, a := range m.aside {
-		if a.settled && ofSeveral {
-			m.Forget(&a.Bucket, AsideSettled)
-		}
-		m.aside[id] = a
 	}
 	m.deferred = slices.Clone(m.deferred)
 	for i := range m.deferred {

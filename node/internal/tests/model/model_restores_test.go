@@ -59,7 +59,7 @@ func restoreIntoEmptyCluster(w *world, g *generator) {
 	w.model.StopAll()
 	w.check(w.cluster.found())
 	w.sleep(0)
-	w.model.RestoreIntoEmpty(len(w.cluster.members) > 1)
+	w.model.RestoreIntoEmpty()
 	for range 1 + g.IntN(2) {
 		w.restore(g, b)
 	}
