@@ -37,7 +37,7 @@ var layers = map[string][]string{
 	"node/agreement": {"crdt/...", "gossip", "node/api"},
 	"node/timeofday": {"gossip", "node/refill"},
 	"node/items":     {"node/internal/bitset"},
-	"node/plan":      {"crdt/...", "node/api", "node/internal/bitset", "node/internal/dropped", "node/internal/ledger", "node/internal/plancsv", "node/items"},
+	"node/plan":      {"node/internal/key", "crdt/...", "node/api", "node/internal/bitset", "node/internal/dropped", "node/internal/ledger", "node/internal/plancsv", "node/items"},
 	"node/limit":     {"node/internal/key", "crdt/...", "node/api", "node/internal/ledger", "node/plan", "node/refill", "node/timeofday", "node/internal/match"},
 	"node/hotkeys":   {"crdt", "node/limit"},
 	"node/refusal":   {"crdt", "node/limit"},
@@ -53,7 +53,7 @@ var layers = map[string][]string{
 	"node/listen":    {},
 	"node/redis":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/httpapi", "node/limit", "node/limiter", "node/reserve"},
 	"node/client":    {"node/api", "node/middleware", "node/internal/forwarded"},
-	"node": {"crdt/...", "node/internal/...", "gossip", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
+	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
 		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller"},
 
 	"node/middleware": {"node/api", "node/internal/forwarded"},
