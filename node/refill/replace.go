@@ -131,6 +131,7 @@ func (r *Clock) isBacked(a *Authority) bool {
 		}
 	}
 	e := a.electorate()
+	e.members = e.members.without(&a.voteless)
 	return e.hasMembers(backers) && majority(e.votes, backers)
 }
 

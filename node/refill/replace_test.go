@@ -66,6 +66,47 @@ func TestANewMemberThatDiesBlocksNoOther(t *testing.T) {
 	w.wantVoters("later", w.nodes[0], "n0", "n1", "n2", "n4")
 }
 
+// n0 is missing, so n3 cannot have got a vote. Together they would be half of the members, with the first name.
+func TestAMemberThatJoinsInAnOutageCannotCostTheMajority(t *testing.T) {
+	for _, reached := range []time.Duration{0, testLease} {
+		w := replacingWorld(t, 3)
+		w.cut([]int{1, 2}, []int{0})
+		w.pass(2 * testLease)
+		w.join()
+		w.pass(reached)
+		w.cut([]int{1, 2}, []int{0, 3})
+		w.pass(2 * testLease)
+		w.want(fmt.Sprint("reached for ", reached), w.grows(crdt.Quorum, 10*time.Second), 0, 10, 10, 0)
+		w.start(w.nodes[1], w.nodes[1].Save(w.now))
+		w.meet()
+		w.pass(2 * testLease)
+		w.want("restarted", w.grows(crdt.Quorum, 10*time.Second), 0, 10, 10, 0)
+		w.heal()
+		w.pass(15 * time.Second)
+		w.wantVoters("healed", w.nodes[0], "n0", "n1", "n2", "n3")
+	}
+}
+
+// The outage ends for a moment, in which n0 may give n3 a vote without the others hearing of it.
+func TestAShortHealGivesNoTwoMajorities(t *testing.T) {
+	for rounds := range 8 {
+		w := replacingWorld(t, 3)
+		w.cut([]int{0}, []int{1, 2})
+		w.pass(2 * testLease)
+		w.join()
+		w.pass(testLease)
+		w.heal()
+		w.pass(time.Duration(rounds) * round)
+		w.link = func(from, to string) bool { return from != "n3" || to == "n0" }
+		w.pass(round)
+		w.cut([]int{0, 3}, []int{1, 2})
+		w.pass(2 * testLease)
+		if by := w.grows(crdt.Quorum, 10*time.Second); by[0]+by[1] > 10*time.Second+round {
+			t.Errorf("healed for %d rounds: the sides refill %v in 10 s", rounds, by)
+		}
+	}
+}
+
 func TestReplacementsWaitForOlderNodesAndForDisks(t *testing.T) {
 	for what, hinder := range map[string]func(n *node, on bool){
 		"older release": func(n *node, on bool) { n.version = map[bool]int{true: replacesSince - 1, false: replacesSince}[on] },

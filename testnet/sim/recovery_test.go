@@ -246,3 +246,22 @@ func TestATopUpReachesTheCoordinatorAroundABrokenLink(t *testing.T) {
 		}
 	})
 }
+
+// The majority hears of the new member through a link that works one way, and never reaches it.
+func TestANodeThatJoinsTheMinorityDoesNotStopTheMajority(t *testing.T) {
+	playStrictWith(t, &strictCluster{}, 1, 4, startsYAML, func(c *strictCluster) {
+		m := c.Machines
+		c.Net.Default(betweenRegions)
+		c.stop(m[3])
+		c.watchPromise()
+		c.loaded = true
+		c.CutOneWay(m[1:3], []*sim.Machine{m[0], m[3]})
+		c.sleep(7 * time.Second)
+		c.start(m[3])
+		c.sleep(20 * time.Second)
+		c.mustRedeem(m[1], "ann")
+		c.recover()
+		c.loaded = false
+		c.clients.Wait()
+	})
+}
