@@ -200,6 +200,9 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		}
 	}
 	sets := new(ledger.Account).Write(&u, 0)
+	if s.hasBothReadings(c, values) {
+		values = append(values, c.Value)
+	}
 	if err := s.checkUnambiguous(c, values); err != nil {
 		return nil, err
 	}

@@ -49,6 +49,12 @@ func (s *Service) mayBeHash(name, value string, values []string) bool {
 	return key.IsHash(value) && !slices.Contains(values, value) && s.isHashed(name)
 }
 
+// hasBothReadings reports whether a change names an account that was created under these 32 hex digits before the key was hashed. It applies to
+// the customer with that secret and to the one with that hash, so the change need not tell them apart.
+func (s *Service) hasBothReadings(c *Change, values []string) bool {
+	return s.mayBeHash(c.Key, c.Value, values) && strings.HasSuffix(s.Customers.Account(c.Key, c.Value).Name, "="+string(key.AppendHash(nil, c.Value)))
+}
+
 // checkUnambiguous rejects a change for a value that is both the secret of a known customer and the hash of another.
 func (s *Service) checkUnambiguous(c *Change, values []string) error {
 	if s.mayBeHash(c.Key, c.Value, values) && s.Limiter.KnowsCustomer(c.Key, c.Value) {

@@ -248,3 +248,22 @@ func TestAnImportedUsageExportNamesCustomersByHash(t *testing.T) {
 		}
 	})
 }
+
+func TestAPlanCanBeLoadedUnderAHashBeforeHashing(t *testing.T) {
+	harness.Story(t, 1, strings.ReplaceAll(hashedLimits, ", hash: true", ""), func(_ *memnet.Network, nodes []*harness.Operator) {
+		a, hash, secret := nodes[0], "x-key="+hashOf("ann"), "x-key="+hexSecret
+		a.OK("PUT /-/plans/"+hash+"?plan=pro", "PUT /-/plans/"+secret+"?plan=pro", "POST /v1/take/quota?"+secret)
+		a.Reload(2, hashedLimits)
+		a.OK("POST /v1/take/quota?cost=3000&x-key=ann", "POST /v1/topup/quota?tokens=50&"+hash)
+		a.WantUsage(hash, 3000, 50)
+		for _, call := range []string{"PUT /-/plans/" + secret + "?plan=pro", "GET /-/plans"} {
+			if got := a.Want(call, "^200"); strings.Contains(got, hexSecret) {
+				t.Errorf("%s shows the secret: %s", call, got)
+			}
+		}
+		a.OK("PUT /-/plans/" + hash + ` {"overrides":{"quota":7000}}`)
+		a.Want("GET /v1/buckets/quota?x-key=ann", `"capacity":7000`)
+		a.OK("POST /-/erase/" + hash)
+		a.Want("GET /v1/buckets/quota?x-key=ann", `"used":0,.*"capacity":1000`)
+	})
+}
