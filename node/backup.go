@@ -26,7 +26,7 @@ const (
 )
 
 // restoreOrder has plans before the buckets whose refill they decide, and buckets before the reservations that give tokens back to them.
-var restoreOrder = []uint8{recordsKind, bucketsKind, ratingsKind, reservationsKind}
+var restoreOrder = []uint8{recordsKind, bucketsKind, ratingsKind, reservationsKind, account.KeysKind}
 
 const backupBatchSize = 256 << 10
 
@@ -147,7 +147,7 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 				err = n.customers.Records().Restore(b.Data, h.ReadingsAt(n.Now()), n.refill.Readings())
 			case id == bucketsKind:
 				err = buckets.Restore(b.Data, h.Time, h.ReadingsAt(n.Now()))
-			case id == reservationsKind:
+			case id == reservationsKind || id == account.KeysKind:
 				err = n.Reservations.Items().Restore(b.Data)
 			default:
 				err = kind.Load(b.Data, h.Time, crdt.Readings{})

@@ -34,7 +34,7 @@ func (r *Reservation) SetCounter(counter uint32) {
 func (r *Reservation) RefundedTwice() int64 {
 	var all, largest int64
 	for _, s := range r.Account() {
-		if s.SlotID != takenSlot && s.Writer != zeroMark && !isCounter(s) {
+		if s.SlotID != takenSlot && s.SlotID != confirmedSlot && s.Writer != zeroMark && !isCounter(s) {
 			all, largest = all+s.P, max(largest, s.P)
 		}
 	}

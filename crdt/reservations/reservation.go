@@ -72,6 +72,8 @@ const (
 type Reservation struct {
 	ID ID
 	crdt.Estimate
+	Request Request
+	Void    bool  // another attempt of the request counts instead, or it was refunded
 	used    int64 // and 1; 0: not settled
 	account crdt.PNCounter
 }
@@ -94,6 +96,10 @@ func (r *Reservation) Target(now int64) int64 {
 	switch {
 	case r.Apart || !r.Known():
 		return r.Net()
+	case r.Void:
+		return 0
+	case r.Request == Credit || r.Request == QuotaReset:
+		return 1 - r.used
 	case r.used > 0:
 		return r.used - 1
 	case now > r.ID.Deadline():
@@ -154,8 +160,8 @@ func (r *Reservation) Account() []crdt.Slot { return r.account.Slots() }
 
 // Join adds to r what another copy of the reservation knows.
 func (r *Reservation) Join(o *Reservation) (learnt bool) {
-	learnt = o.used > r.used
-	r.used = max(r.used, o.used)
+	learnt = o.used > r.used || o.Request > r.Request || o.Void && !r.Void
+	r.used, r.Request, r.Void = max(r.used, o.used), max(r.Request, o.Request), r.Void || o.Void
 	if !o.Known() {
 		return learnt
 	}

@@ -1,6 +1,8 @@
 package reservations
 
 import (
+	"math"
+
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/openclaw/edge/crdt"
@@ -19,9 +21,15 @@ import (
 //	slot: writer#  P  N, in tokens
 //
 // An estimate of 0 is written as described in zero.go.
+//
+// A batch with the record of an idempotency key has format 9, which older nodes never get. Such an entry ends with one more element: an array of
+// tag, value, tag, value…, in ascending order. Unknown tags are skipped.
 const (
-	format   = 5
-	headSize = 1 + 5 + 5 // without names and writers, at most
+	format              = 5
+	taggedFormat        = 9
+	tagRequest, tagVoid = 1, 2
+	maxTags             = 16
+	headSize            = 1 + 5 + 5 // without names and writers, at most
 
 	bareEntry  = 2 // only what was used
 	wholeEntry = 7 // and slots
@@ -29,7 +37,8 @@ const (
 
 // Packer builds batches of reservations. The zero value is ready.
 type Packer struct {
-	batch wire.Packer[string, crdt.Writer]
+	batch  wire.Packer[string, crdt.Writer]
+	tagged bool
 }
 
 // Add appends a reservation, and returns false if the batch has more than max bytes then. Only the first one may be larger. A reservation of
@@ -38,13 +47,15 @@ func (p *Packer) Add(r *Reservation, max int) bool {
 	if !r.Known() && r.used == 0 {
 		return true
 	}
-	return p.batch.Add(max-headSize, func(e *msgpack.Encoder) { p.encode(e, r) })
+	fits := p.batch.Add(max-headSize, func(e *msgpack.Encoder) { p.encode(e, r) })
+	p.tagged = p.tagged || fits && r.Request != Reserve
+	return fits
 }
 
 func (p *Packer) encode(e *msgpack.Encoder, r *Reservation) {
 	n := bareEntry
 	if r.Known() {
-		n = wholeEntry + 3*len(r.Account())
+		n = wholeEntry + 3*len(r.Account()) + int(wire.Bit(r.Request != Reserve))
 	}
 	e.EncodeArrayLen(n)
 	e.EncodeBytes(r.ID[:])
@@ -67,12 +78,22 @@ func (p *Packer) encode(e *msgpack.Encoder, r *Reservation) {
 		e.EncodeUint(uint64(s.P))
 		e.EncodeUint(uint64(s.N))
 	}
+	if r.Request != Reserve {
+		e.EncodeArrayLen(4)
+		for _, v := range [...]uint64{tagRequest, uint64(r.Request), tagVoid, wire.Bit(r.Void)} {
+			e.EncodeUint(v)
+		}
+	}
 }
 
 // Take appends the batch to dst, if it is not empty, and begins a new one.
 func (p *Packer) Take(dst []byte) []byte {
+	number := uint64(format)
+	if p.tagged {
+		number, p.tagged = taggedFormat, false
+	}
 	return p.batch.Take(dst, func(e *msgpack.Encoder) {
-		e.EncodeUint(format)
+		e.EncodeUint(number)
 		e.EncodeArrayLen(len(p.batch.Names.Values))
 		for _, name := range p.batch.Names.Values {
 			e.EncodeString(name)
@@ -81,10 +102,16 @@ func (p *Packer) Take(dst []byte) []byte {
 	})
 }
 
+// HasKeys reports whether a batch has records of idempotency keys.
+func HasKeys(batch []byte) bool { return len(batch) > 0 && batch[0] == taggedFormat }
+
 // Each calls each for the reservations of a batch, up to the first one that is invalid.
 func Each(batch []byte, each func(*Reservation)) error {
-	var r reader
-	r.Open(batch, format)
+	r, number := reader{tagged: HasKeys(batch)}, uint64(format)
+	if r.tagged {
+		number = taggedFormat
+	}
+	r.Open(batch, number)
 	r.Names.Load(&r.Reader, 2*crdt.MaxLimits, func() string { return string(r.String(1, crdt.MaxName)) })
 	r.LoadWriters()
 	for r.More() {
@@ -97,11 +124,12 @@ func Each(batch []byte, each func(*Reservation)) error {
 
 type reader struct {
 	wire.Unpacker[string, crdt.Writer]
+	tagged bool
 }
 
 func (r *reader) reservation() *Reservation {
 	out := &Reservation{}
-	n := r.Array(wholeEntry + 3*maxWriters)
+	n := r.Array(wholeEntry + 3*maxWriters + 1)
 	if id := r.Bytes(len(out.ID)); len(id) == len(out.ID) {
 		out.ID = ID(id)
 	} else {
@@ -114,8 +142,8 @@ func (r *reader) reservation() *Reservation {
 		}
 		return out
 	}
-	slots := (n - wholeEntry) / 3
-	if r.Err() == nil && (n < wholeEntry || (n-wholeEntry)%3 != 0) {
+	slots, hasTags := (n-wholeEntry)/3, r.tagged && (n-wholeEntry)%3 == 1
+	if r.Err() == nil && (n < wholeEntry || (n-wholeEntry)%3 != 0 && !hasTags) {
 		r.Fail("wrong entry length")
 	}
 	out.Limit, out.Node = r.Name(), r.Name()
@@ -133,6 +161,25 @@ func (r *reader) reservation() *Reservation {
 		}
 		out.account.Raise(crdt.SlotID{Writer: w}, p, n)
 	}
-	out.readZero()
+	if out.readZero(); hasTags {
+		r.tags(out)
+	}
 	return out
+}
+
+func (r *reader) tags(out *Reservation) {
+	n := r.Array(2 * maxTags)
+	for range n / 2 {
+		switch r.Uint(math.MaxUint8) {
+		case tagRequest:
+			out.Request = Request(r.Uint(uint64(Refund)))
+		case tagVoid:
+			out.Void = r.Uint(1) == 1
+		default:
+			r.Uint(math.MaxUint64)
+		}
+	}
+	if n%2 != 0 || out.Request == Reserve || out.used == 0 {
+		r.Fail("invalid request")
+	}
 }

@@ -13,7 +13,7 @@ func wireCost(e *crdt.Estimate) int64 { return max(1, e.Cost) }
 
 // markZero adds the mark to a new reservation whose estimate is 0.
 func (r *Reservation) markZero() {
-	if r.Cost == 0 && len(r.Account()) == 0 {
+	if r.Cost == 0 && !r.AppliedBy(zeroMark) && r.moved() == 1 {
 		r.account.Raise(crdt.SlotID{Writer: zeroMark}, 1, 1)
 	}
 }

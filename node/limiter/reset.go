@@ -17,8 +17,11 @@ func (n *Limiter) ResetKey(l *Limit, key string) {
 			n.reset(other, other.SizedKey(l.Shown(key)))
 		}
 	}
-	n.endLockout(l, key, true)
+	ResetLockout(n, l, key)
 }
+
+// ResetLockout is ResetKey without the usage. It is for use within this module.
+func ResetLockout(n *Limiter, l *Limit, key string) { n.endLockout(l, key, true) }
 
 // EndLockouts ends the lockouts of asks, and keeps their usage and their steps. The error is that of GiveBack.
 //

@@ -21,7 +21,20 @@ const (
 	OpReserve
 	OpCredit
 	OpReset
-	OpShare // merge a charge or a settlement that the sender has applied to its own state
+	OpShare  // merge a charge or a settlement that the sender has applied to its own state
+	OpCharge // only with a Key
+	OpRefund // of the take with a Key
+)
+
+// Repeat says whether an operation with a Key was known. It is for use within this module.
+type Repeat uint8
+
+// The numbers are part of the wire format.
+const (
+	First Repeat = iota
+	Again
+	Unknown // a refund has found no take
+	Ended   // the take was refunded, or the reservation has ended
 )
 
 // Takes tells whether an operation can be denied.
@@ -34,7 +47,9 @@ type Operation struct {
 	Group        string            // of a reservation
 	TTL          time.Duration     // of a reservation
 	Reservations []reservations.ID // to share
+	Key          [12]byte          // a hash of the request, if it has an idempotency key
 
+	Repeat  Repeat
 	Allowed bool
 	ID      string // of a reservation
 	Expires time.Time
@@ -73,6 +88,9 @@ func (n *Limiter) forward(op *Operation, asks []Ask) bool {
 	copy(asks, op.Asks)
 	return true
 }
+
+// Forward has the coordinator carry out an operation, and reports whether it was decided. It is for use within this module.
+func Forward(n *Limiter, op *Operation) bool { return n.forward(op, op.Asks) }
 
 // Coordinate has the coordinator decide a take or a reservation, and sets the result in op and asks. Without a decision, it is denied.
 func (n *Limiter) Coordinate(op *Operation, asks []Ask) {

@@ -85,12 +85,12 @@ func (r *Reservations) review(rec *reservation, now int64) {
 		r.later = append(r.later, rec)
 		return
 	}
-	if !rec.Apply(r.Writer, more) {
+	if !r.apply(rec, more) {
 		return
 	}
 	delete(r.unapplied, rec)
 	rec.listUnsettled(!rec.isFinal())
-	if l != nil && l.Strict && more < 0 {
+	if l != nil && l.Strict && more < 0 && !rec.Unconfirmed() {
 		r.refundStrict(rec, more)
 	} else {
 		r.adjust(l, rec, rec.Net(), more)
@@ -100,7 +100,15 @@ func (r *Reservations) review(rec *reservation, now int64) {
 	}
 	r.touch(rec, more > 0)
 	rec.changed = r.local()
-	r.changed.Or(1 << segmentOf(rec.ID))
+	r.resave(&rec.Reservation)
+}
+
+// apply records in the account that this node charges the bucket with so many more tokens, unless the account is full. Caller holds mu.
+func (r *Reservations) apply(rec *reservation, more int64) bool {
+	r.track(rec)
+	applied := rec.Apply(r.Writer, more)
+	r.listUnconfirmed(rec, rec.Unconfirmed())
+	return applied
 }
 
 // adjust charges the bucket with so many more tokens, which have brought the reservation's account to net. l may be nil. Caller holds mu.
@@ -128,6 +136,9 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		return
 	}
 	twice := min(more, rec.RefundedTwice())
+	if rec.Request != reservations.Reserve { // its amount was counted at once, so this undoes a duplicate
+		twice = more
+	}
 	if twice > 0 {
 		r.Takes.TakeBack(l, l.Stored(rec.Key), twice, rec.refunds)
 	}
@@ -149,7 +160,12 @@ func (r *Reservations) canAdjust(l *limiter.Limit, rec *reservation, now int64) 
 }
 
 // beyond is how much of what was used counts now, if the estimate is gone or was taken from a quota that is over: what exceeds it.
-func beyond(rec *reservation, used int64) int64 { return max(0, used-rec.Cost) }
+func beyond(rec *reservation, used int64) int64 {
+	if rec.Request != reservations.Reserve {
+		return 0
+	}
+	return max(0, used-rec.Cost)
+}
 
 // answersFor tells whether this node is the owner of a reservation. It knows all about those that it made in this run. About others it
 // does not know enough until it has caught up.

@@ -18,6 +18,7 @@ func (r *Reservations) PurgeErased() {
 		for place := from; place < min(from+lookedAtOnce, len(r.places)); place++ {
 			if rec := r.places[place]; rec != nil && (r.isErased(&rec.Reservation) || r.isErasedAsMade(rec)) {
 				r.remove(rec)
+				r.listUnconfirmed(rec, false)
 			}
 		}
 		more = from+lookedAtOnce < len(r.places)
@@ -42,7 +43,7 @@ func (r *Reservations) isErasedAt(rec *reservations.Reservation, at crdt.Stamp) 
 	if at == 0 || known && time.Unix(made, 0).After(at.Time()) {
 		return false
 	}
-	r.changed.Or(1 << segmentOf(rec.ID))
+	r.resave(rec)
 	return true
 }
 

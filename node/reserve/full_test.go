@@ -45,7 +45,7 @@ func TestFullTableSettlesAllPartsOrNone(t *testing.T) {
 	now := time.Now().Unix()
 	_, err := n.SettleTogether(n.clientID(n.newID(now, now+60), "chat"), used(5))
 	wantRefusal(t, err, 503, "maximum number of reservations")
-	if held := len(n.byID); held != 0 {
+	if held := n.count(); held != 0 {
 		t.Errorf("%d parts were recorded", held)
 	}
 }

@@ -111,13 +111,19 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	base := r.newID(now.Unix(), now.Add(ttl+time.Second-1).Unix())
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.reserveAs(base, group, asks)
+}
+
+// reserveAs makes a reservation with an ID. Caller holds mu.
+func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limiter.Ask) (out Reserved, parts []Part, err error) {
+	now, _ := base.Made()
 	if err := r.hasRoom(asks, r.bounds); err != nil && !slices.ContainsFunc(asks, isDenied) {
 		return out, nil, err
 	}
 	sources := make([]source, 0, 8)
 	for i := range asks {
 		a := &asks[i]
-		sources = append(sources, r.sourceOf(a.Limit, a.Key, now.Unix())) // before the take, so that a reset in between counts as later
+		sources = append(sources, r.sourceOf(a.Limit, a.Key, now)) // before the take, so that a reset in between counts as later
 		if a.Limit.InFlight && !a.Blocked {
 			a.Cost, a.Level = max(1, a.Cost), crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key))*crdt.Token
 		}
@@ -128,7 +134,7 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	}
 	for i := range asks {
 		if a := &asks[i]; hasPart(group, a.Limit) {
-			rec := r.begin(r.partID(base, group, a.Limit.Name), now.Unix(), sources[i], r.bounds, crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node,
+			rec := r.begin(r.partID(base, group, a.Limit.Name), now, sources[i], crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node,
 				Cost: a.Cost, Apart: r.isApart(a)})
 			rec.limit = a.Limit // another may be in force by now
 			if r.Takes.HasStrict() {
@@ -171,7 +177,7 @@ func isDenied(a limiter.Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.S
 
 // hasRoom refuses what there is no memory for. The key of a limit in shadow mode is no reason, if the request has an enforced one.
 func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
-	if len(r.byID)+len(asks) > most.all {
+	if r.count()+len(asks) > most.all {
 		r.counts.full.Add(1)
 		return errFull
 	}
@@ -189,17 +195,22 @@ func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 }
 
 // begin makes a reservation whose estimate has been taken.
-func (r *Reservations) begin(id reservations.ID, now int64, from source, most bounds, e crdt.Estimate) *reservation {
-	rec := r.getOrCreate(id, now, true, most)
+func (r *Reservations) begin(id reservations.ID, now int64, from source, e crdt.Estimate) *reservation {
+	rec := r.getOrCreate(id, reservations.Reserve, now)
 	if rec.Estimate = e; e.Apart {
 		rec.Cost = max(1, e.Cost) // a running call keeps its slot, and the format has no 0 without an account
-	} else {
-		rec.Apply(r.Writer, e.Cost)
+	}
+	r.open(rec, from, e.Cost, now)
+	return rec
+}
+
+// open publishes a new record, whose bucket has been charged so many tokens.
+func (r *Reservations) open(rec *reservation, from source, tokens, now int64) {
+	if isNew := len(rec.Account()) == 0; !rec.Apart && r.apply(rec, tokens) && isNew {
 		rec.SetTakenAt(from.takenAt)
 		rec.SetCounter(from.counter)
 	}
 	r.restate(rec, now)
 	r.touch(rec, true)
 	r.note(rec, r.local())
-	return rec
 }

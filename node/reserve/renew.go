@@ -53,11 +53,11 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	most := r.bounds.ofPeers() // a running call is no reason to refuse new ones
 	missing := 0
 	for i := range parts {
-		if r.byID[r.partID(next, group, parts[i].limit)] == nil {
+		if r.find(r.partID(next, group, parts[i].limit)) == nil {
 			missing++
 		}
 	}
-	if len(r.byID)+missing > most.all {
+	if r.count()+missing > most.all {
 		r.counts.full.Add(1)
 		return out, errFull
 	}
@@ -68,7 +68,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	}
 	for i := range parts {
 		p := &parts[i]
-		if to := r.partID(next, group, p.limit); r.byID[to] == nil || !r.byID[to].Known() {
+		if to := r.partID(next, group, p.limit); r.find(to) == nil || !r.find(to).Known() {
 			e := p.rec.Estimate
 			e.Node, e.Cost = r.Node, max(0, e.Cost-p.used)
 			l := r.Takes.Find(e.Limit)
@@ -79,7 +79,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 			if l == nil {
 				from = p.rec.source() // the estimate stays where it is: see carryOver
 			}
-			rec := r.begin(to, now, from, most, e)
+			rec := r.begin(to, now, from, e)
 			rec.limit, rec.fresh, rec.charged = p.reservedOn, true, !e.Apart
 			if !e.Apart {
 				r.Takes.Adjust(e.Limit, e.Key, e.Cost-r.carryOver(p, e.Cost))
@@ -100,7 +100,7 @@ func (r *Reservations) carryOver(p *part, tokens int64) int64 {
 	if l != nil && (!l.Shadow || l.Window != crdt.NoWindow || p.rec.made() < l.Start().Unix() || !r.isCounted(l, p.rec.Key, p.rec.source())) {
 		return 0
 	}
-	if tokens = min(tokens, p.rec.Net()-p.used); tokens <= 0 || !p.rec.Apply(r.Writer, -tokens) {
+	if tokens = min(tokens, p.rec.Net()-p.used); tokens <= 0 || !r.apply(p.rec, -tokens) {
 		return 0
 	}
 	return tokens
@@ -112,7 +112,7 @@ func (r *Reservations) renewable(p *part, next reservations.ID) error {
 	heard := p.rec != nil && p.rec.Known()
 	if heard {
 		_, settled := p.rec.Used()
-		heard = !settled || r.byID[next] != nil
+		heard = !settled || r.find(next) != nil
 	}
 	if heard {
 		return nil
@@ -124,7 +124,7 @@ func (r *Reservations) renewable(p *part, next reservations.ID) error {
 // finds the id of its first try, also if a window has ended since.
 func (r *Reservations) renewalID(old reservations.ID, group string, parts []part, now, ttl int64) reservations.ID {
 	next := r.nextID(old, now, ttl)
-	if r.byID[r.partID(next, group, parts[0].limit)] != nil {
+	if r.find(r.partID(next, group, parts[0].limit)) != nil {
 		return next
 	}
 	made, _ := next.Made()

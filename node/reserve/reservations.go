@@ -32,13 +32,15 @@ type Reservations struct {
 	shares shares
 	bounds bounds
 
-	mu       sync.Mutex // guards what follows, and that bucket and account change as one; taken before a shard's lock, never held across I/O
-	byID     map[reservations.ID]*reservation
-	families map[family]*reservation // those whose limit is known, linked by sibling
-	places   []*reservation          // by place; 0 is not used
-	free     []uint32                // places to reuse
-	states   [reservationStates]int
-	dirty    []*reservation // changed here since the last drain, each once
+	mu          sync.Mutex                           // guards what follows, and that bucket and account change as one; taken before a shard's lock, never held across I/O
+	byHash      map[[12]byte]*reservation            // by the start of their ID, linked by attempt
+	keyed       [budgets]int                         // records of idempotency keys
+	unconfirmed map[bucketName]map[Part]*reservation // see confirm.go
+	families    map[family]*reservation              // those whose limit is known, linked by sibling
+	places      []*reservation                       // by place; 0 is not used
+	free        []uint32                             // places to reuse
+	states      [reservationStates]int
+	dirty       []*reservation // changed here since the last drain, each once
 
 	due       map[int64][]*reservation  // by the second in which something is to be done about them
 	second    int64                     // all before it is done
@@ -53,7 +55,7 @@ type Reservations struct {
 	limitsChanged int64        // when, in Unix seconds
 	erased        int64        // the latest erasure covers nothing that was made after this Unix second; 0: there was none
 
-	changed atomic.Uint64 // segments, as a set
+	changed [2]atomic.Uint64 // segments, as a set: of reservations, and of keys
 	counts  counters
 }
 
@@ -62,18 +64,19 @@ type bounds struct {
 	all     int // some 500 bytes each
 	waiting int // of them settlements whose estimate is not known
 	share   int // of them on one key: checked when one is made here, not for those of peers
+	keys    int // records of idempotency keys, in each budget
 }
 
-var defaultBounds = bounds{all: 1_000_000, waiting: 1_000_000 / 4, share: 1_000_000 / 4}
+var defaultBounds = bounds{all: 1_000_000, waiting: 1_000_000 / 4, share: 1_000_000 / 4, keys: 500_000}
 
 func (b bounds) ofPeers() bounds {
-	return bounds{all: b.all + b.all/4, waiting: b.waiting + b.waiting/4}
+	return bounds{all: b.all + b.all/4, waiting: b.waiting + b.waiting/4, keys: b.keys + b.keys/4}
 }
 
 // counters is for the metrics.
 type counters struct {
 	reserved, refused, settled, repeated, contradicted, full atomic.Uint64 // requests
-	renewed                                                  atomic.Uint64
+	renewed, keysIgnored                                     atomic.Uint64
 	freed                                                    atomic.Uint64 // by this node: not settled in time
 	early, noMemory                                          atomic.Uint64 // of peers and stores
 }
@@ -104,6 +107,8 @@ type reservation struct {
 
 	refunds limiter.Refunds
 
+	attempt *reservation   // the next one whose ID has the same start
+	term    uint64         // in which this node, as the coordinator, has last allowed the request
 	sibling *reservation   // the next one of its family
 	limit   *limiter.Limit // as it was when this node learned of the reservation; nil: it was not in force
 
@@ -148,6 +153,9 @@ type Config struct {
 	IsSetAside func(limit string, at int64, start time.Time) bool
 	EditedAt   func() int64
 
+	// Upgraded reports whether no member is known to lack idempotency keys and confirmations; nil: one does.
+	Upgraded func() bool
+
 	// WindowAt returns the first generation of the window in which a limit counted at such a time, or 0 if it was not a quota. It may be nil.
 	WindowAt func(limit string, at int64) uint32
 }
@@ -156,7 +164,8 @@ type Config struct {
 func New(cfg Config) *Reservations {
 	return &Reservations{
 		Config: cfg, bounds: defaultBounds,
-		byID: make(map[reservations.ID]*reservation), families: make(map[family]*reservation), shares: shares{of: make(map[bucketName]*keyShare), by: make(map[string]int64)},
+		byHash: map[[12]byte]*reservation{}, unconfirmed: map[bucketName]map[Part]*reservation{},
+		families: make(map[family]*reservation), shares: shares{of: make(map[bucketName]*keyShare), by: make(map[string]int64)},
 		due: make(map[int64][]*reservation), unapplied: make(map[*reservation]struct{}), places: []*reservation{nil},
 	}
 }
@@ -167,21 +176,51 @@ func (r *Reservations) caughtUp() bool { return r.Settled() }
 // local is a monotonic time.
 func (r *Reservations) local() int64 { return r.Refill.Local.Load() }
 
-// getOrCreate finds a reservation or makes an empty one; nil: there are too many. Caller holds mu, and
-// has asked whether the ID is absent.
-func (r *Reservations) getOrCreate(id reservations.ID, now int64, known bool, most bounds) *reservation {
-	rec := r.byID[id]
+// find returns a record, or nil. Caller holds mu.
+func (r *Reservations) find(id reservations.ID) *reservation {
+	rec := r.byHash[[12]byte(id[:])]
+	for rec != nil && rec.ID != id {
+		rec = rec.attempt
+	}
+	return rec
+}
+
+// attempts returns the records whose IDs differ from id only in their times. Caller holds mu.
+func (r *Reservations) attempts(id reservations.ID) (all []*reservation) {
+	for rec := r.byHash[[12]byte(id[:])]; rec != nil; rec = rec.attempt {
+		all = append(all, rec)
+	}
+	return all
+}
+
+// count returns the number of reservations. Caller holds mu.
+func (r *Reservations) count() int {
+	return int(r.held.Load()) - r.keyed[keysBudget] - r.keyed[resetsBudget]
+}
+
+// admits reports whether there is room for a record from a peer or a store. Caller holds mu.
+func (r *Reservations) admits(in *reservations.Reservation) bool {
+	most := r.bounds.ofPeers()
+	switch rec := r.find(in.ID); {
+	case rec != nil:
+		return rec.Request == in.Request // otherwise the ID was forged
+	case in.Request != reservations.Reserve:
+		return r.keyed[budgetOf(in.Request)] < most.keys
+	}
+	return r.count() < most.all && (in.Known() || r.states[reservationWaiting] < most.waiting)
+}
+
+// getOrCreate finds a record or makes an empty one. Caller holds mu, and has checked that there is room.
+func (r *Reservations) getOrCreate(id reservations.ID, request reservations.Request, now int64) *reservation {
+	rec := r.find(id)
 	if rec != nil {
 		return rec
 	}
-	if len(r.byID) >= most.all || !known && r.states[reservationWaiting] >= most.waiting {
-		return nil
-	}
-	if len(r.byID) == 0 {
+	if len(r.byHash) == 0 {
 		r.second = now
 	}
-	rec = &reservation{Reservation: reservations.Reservation{ID: id}, state: reservationWaiting}
-	if id.Absent(now) {
+	rec = &reservation{Reservation: reservations.Reservation{ID: id, Request: request}, state: reservationWaiting}
+	if now > rec.KeptUntil() {
 		rec.keptUntil = now + int64(lateFor/time.Second)
 	}
 	if n := len(r.free); n > 0 {
@@ -192,7 +231,10 @@ func (r *Reservations) getOrCreate(id reservations.ID, now int64, known bool, mo
 		r.places = append(r.places, nil)
 	}
 	r.places[rec.place] = rec
-	r.byID[id] = rec
+	rec.attempt, r.byHash[[12]byte(id[:])] = r.byHash[[12]byte(id[:])], rec
+	if request != reservations.Reserve {
+		r.keyed[budgetOf(request)]++
+	}
 	r.states[rec.state]++
 	r.held.Add(1)
 	r.schedule(rec, now)
@@ -206,7 +248,7 @@ func (r *Reservations) schedule(rec *reservation, now int64) {
 		at = rec.lastChance()
 	}
 	if at <= now {
-		at = max(rec.ID.Deadline()+1+int64(reservations.Kept/time.Second), rec.keptUntil+1)
+		at = max(rec.KeptUntil()+1, rec.keptUntil+1)
 	}
 	at = max(at, r.second) // the wall clock was set back
 	r.due[at] = append(r.due[at], rec)
@@ -233,7 +275,7 @@ func (r *Reservations) age(now int64, most int) {
 			if rec.place == 0 { // it was erased
 				continue
 			}
-			if rec.ID.Absent(now) && now > rec.keptUntil {
+			if now > rec.KeptUntil() && now > rec.keptUntil {
 				r.remove(rec)
 				continue
 			}
@@ -254,7 +296,19 @@ func (r *Reservations) remove(rec *reservation) {
 	if used, settled := rec.Used(); settled && !rec.Known() {
 		r.Dropped.Record(dropped.SettlementUnmatched, "id", idText(rec.ID), "used", used)
 	}
-	delete(r.byID, rec.ID)
+	first := r.byHash[[12]byte(rec.ID[:])]
+	at := &first
+	for *at != rec {
+		at = &(*at).attempt
+	}
+	if *at = rec.attempt; first == nil {
+		delete(r.byHash, [12]byte(rec.ID[:]))
+	} else {
+		r.byHash[[12]byte(rec.ID[:])] = first
+	}
+	if rec.Request != reservations.Reserve {
+		r.keyed[budgetOf(rec.Request)]--
+	}
 	delete(r.unapplied, rec)
 	if rec.linked {
 		r.unlink(rec)
@@ -268,11 +322,11 @@ func (r *Reservations) remove(rec *reservation) {
 	r.free = append(r.free, rec.place)
 	rec.place = 0
 	r.held.Add(-1)
-	if len(r.byID) == 0 { // a flood is over: do not keep its memory
+	if len(r.byHash) == 0 { // a flood is over: do not keep its memory
 		places, states := r.places[:1:1], r.states
 		r.places, r.free, r.states = places, nil, states
 		r.dirty, r.queue, r.families = nil, nil, make(map[family]*reservation)
-		r.byID, r.unapplied = make(map[reservations.ID]*reservation), make(map[*reservation]struct{})
+		r.byHash, r.unapplied = map[[12]byte]*reservation{}, make(map[*reservation]struct{})
 	}
 }
 
@@ -296,7 +350,7 @@ func (r *Reservations) touch(rec *reservation, charged bool) {
 // note follows a change of any origin.
 func (r *Reservations) note(rec *reservation, local int64) {
 	rec.changed = local
-	r.changed.Or(1 << segmentOf(rec.ID))
+	r.resave(&rec.Reservation)
 	r.enqueue(rec)
 }
 
@@ -316,7 +370,7 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 		r.shares.count(rec, state == reservationOpen && rec.Cost > 0 && !r.isSkipped(rec))
 		rec.listUnsettled(!rec.isFinal())
 	}
-	if rec.Known() && !rec.linked {
+	if r.listUnconfirmed(rec, rec.Unconfirmed()); rec.Known() && !rec.linked {
 		r.link(rec, now)
 	}
 	r.states[rec.state]--
@@ -328,5 +382,7 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 func (r *Reservations) inStates() [reservationStates]int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.states
+	states := r.states
+	states[reservationSettled] -= r.keyed[keysBudget] + r.keyed[resetsBudget]
+	return states
 }

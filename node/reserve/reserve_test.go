@@ -178,7 +178,7 @@ func TestAnAbandonedReservationFreesItself(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		n.Reservations.Tick()
 		r := n.Reservations
-		if r.held.Load() != 0 || len(r.byID)+len(r.due)+len(r.queue)+len(r.unapplied) > 0 || r.states != [reservationStates]int{} {
+		if r.held.Load() != 0 || r.count()+len(r.due)+len(r.queue)+len(r.unapplied) > 0 || r.states != [reservationStates]int{} {
 			t.Errorf("at the end: %+v", r)
 		}
 		wantLevel(t, n, "bob", 960)
@@ -230,7 +230,7 @@ func TestIDsThatAreNoneAreRefused(t *testing.T) {
 		t.Error(err)
 	}
 	wantLevel(t, n, "alice", 900)
-	if held := len(n.Reservations.byID); held != 1 {
+	if held := n.Reservations.count(); held != 1 {
 		t.Errorf("%d reservations: what was refused is remembered", held)
 	}
 }
@@ -260,7 +260,7 @@ func TestReservationsAreBounded(t *testing.T) {
 		mustReserve(t, peer, "alice", 10, time.Minute)
 	}
 	replicatest.Exchange(t, newReplica(peer), newReplica(n), 1200)
-	if held, c := len(n.Reservations.byID), &n.Reservations.counts; held != 10 || c.noMemory.Load() != 3 || c.full.Load() != 2 {
+	if held, c := n.Reservations.count(), &n.Reservations.counts; held != 10 || c.noMemory.Load() != 3 || c.full.Load() != 2 {
 		t.Errorf("%d held, %d not kept, %d times full", held, c.noMemory.Load(), c.full.Load())
 	}
 	wantLevel(t, n, "alice", 890) // its bucket came all the same
@@ -299,7 +299,7 @@ func TestWhatEndsTooLateIsNotKept(t *testing.T) {
 		peer.Reservations.touch(rec, false)
 	}
 	replicatest.Exchange(t, newReplica(peer), newReplica(n), 1200)
-	if held, early := len(n.Reservations.byID), n.Reservations.counts.early.Load(); held != 1 || early != 1 {
+	if held, early := n.Reservations.count(), n.Reservations.counts.early.Load(); held != 1 || early != 1 {
 		t.Errorf("%d held, %d refused as too late; want one of each", held, early)
 	}
 }

@@ -7,7 +7,7 @@ import "github.com/openclaw/edge/crdt/reservations"
 func (c *Items) Restore(batch []byte) error {
 	now := c.r.Wall().Unix()
 	return reservations.Each(batch, func(in *reservations.Reservation) {
-		if !in.ID.Absent(now) {
+		if now <= in.KeptUntil() {
 			c.r.join(in, now, true, func(uint32) {})
 		}
 	})

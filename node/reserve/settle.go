@@ -58,13 +58,13 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 		}
 	}
 	most := r.bounds.ofPeers() // a peer has admitted the parts that are missing
-	if missing > 0 && (len(r.byID)+missing > most.all || r.states[reservationWaiting]+missing > r.bounds.waiting) {
+	if missing > 0 && (r.count()+missing > most.all || r.states[reservationWaiting]+missing > r.bounds.waiting) {
 		r.counts.full.Add(1)
 		return nil, errFull
 	}
 	out := make([]Settled, len(parts))
 	for i, p := range parts {
-		rec := r.getOrCreate(p.id, now, false, most)
+		rec := r.getOrCreate(p.id, reservations.Reserve, now)
 		*ids = append(*ids, p.id)
 		_, again := rec.Used()
 		if again {
@@ -186,7 +186,7 @@ func (p *part) readUsed(candidates []*limiter.Limit, used func(l *limiter.Limit)
 
 // partAt returns the part with this id. current is its limit in force, if the caller knows it.
 func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter.Limit) part {
-	p := part{limit: limit, id: id, rec: r.byID[id], reservedOn: current}
+	p := part{limit: limit, id: id, rec: r.find(id), reservedOn: current}
 	if p.rec != nil && p.rec.Known() {
 		p.reservedOn = cmp.Or(p.rec.limit, r.Takes.Find(p.rec.Limit))
 	}

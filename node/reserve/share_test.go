@@ -75,7 +75,7 @@ func TestAStoredReservationCountsUnderTheNewKey(t *testing.T) {
 			first.ID[12]++ // the first release's IDs do not say when they were made
 			first.Apply(older.Writer, first.Cost)
 			n.join(&first, n.Wall().Unix(), true, func(uint32) {})
-			if got := n.byID[first.ID]; got == nil || got.Key == "sk-123" {
+			if got := n.find(first.ID); got == nil || got.Key == "sk-123" {
 				t.Errorf("of the first release: %+v", got)
 			}
 		}

@@ -22,7 +22,7 @@ func (r *Reservations) share(parts []Part) (tried, confirmed bool) {
 		return false, false
 	}
 	r.mu.Lock()
-	strict := slices.ContainsFunc(parts, func(id Part) bool { rec := r.byID[id]; return rec != nil && r.mayBeStrict(rec) })
+	strict := slices.ContainsFunc(parts, func(id Part) bool { rec := r.find(id); return rec != nil && r.mayBeStrict(rec) })
 	r.mu.Unlock()
 	return strict, strict && r.Takes.Share(nil, parts)
 }
@@ -41,7 +41,7 @@ func (r *Reservations) shareSettled(parts []Part, out []Settled) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, id := range parts {
-		if rec := r.byID[id]; rec != nil {
+		if rec := r.find(id); rec != nil {
 			out[i].Known, out[i].Estimate, out[i].Applied = rec.Known(), rec.Estimate, confirmed && rec.Known() && rec.Target(now) == rec.Net()
 		}
 	}
@@ -65,7 +65,8 @@ func (r *Reservations) mayApply(rec *reservation, more int64) bool {
 	return here || !available && more > 0 && r.answersFor(rec)
 }
 
-// refundStrict credits the bucket once a majority has stored the reservation, whose account already shows the refund. Caller holds mu.
+// refundStrict serves clusters with older members, whose gossip does not withhold buckets. It credits the bucket once
+// a majority has stored the reservation, whose account already shows the refund. Caller holds mu.
 func (r *Reservations) refundStrict(rec *reservation, more int64) {
 	net := rec.Net()
 	r.Takes.AfterStored(rec.ID, func() {
@@ -86,7 +87,7 @@ func (r *Reservations) PackParts(parts []Part) (batch []byte, buckets []limiter.
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range parts {
-		rec := r.byID[id]
+		rec := r.find(id)
 		if rec == nil {
 			continue
 		}
@@ -105,7 +106,7 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 		r.mu.Lock()
 		end := min(from+lookedAtOnce, len(r.places))
 		for place := from; place < end && next == 0; place++ {
-			if rec := r.places[place]; rec != nil && r.mayBeStrict(rec) && !packer.Add(&rec.Reservation, size) {
+			if rec := r.places[place]; rec != nil && r.mayBeStrict(rec) && (rec.Request == reservations.Reserve || r.isUpgraded()) && !packer.Add(&rec.Reservation, size) {
 				next = uint32(place)
 			}
 		}
@@ -124,28 +125,12 @@ var errNotKept = errors.New("reserve: a reservation of a strict limit was not ke
 
 // StoreStrict merges a batch, and returns the reservations in it. Unlike a merge from gossip, it returns an error if it drops one.
 func (r *Reservations) StoreStrict(batch []byte) (parts []Part, err error) {
-	if len(batch) == 0 {
-		return nil, nil
-	}
-	now, dropped := r.Wall().Unix(), r.counts.early.Load()+r.counts.noMemory.Load()
-	err = reservations.Each(batch, func(in *reservations.Reservation) {
-		parts = append(parts, in.ID)
-		r.join(in, now, false, func(uint32) {})
-	})
-	if err == nil && r.counts.early.Load()+r.counts.noMemory.Load() != dropped {
-		err = errNotKept
-	}
-	return parts, err
+	return Strict{r}.Merge(nil, batch)
 }
 
 // Review applies the settlements of reservations at once, instead of with the next tick.
 func (r *Reservations) Review(parts []Part) {
-	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, id := range parts {
-		if rec := r.byID[id]; rec != nil {
-			r.review(rec, now)
-		}
-	}
+	r.correct(parts, r.Wall().Unix())
 }

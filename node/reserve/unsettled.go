@@ -1,6 +1,8 @@
 package reserve
 
 import (
+	"math"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -10,6 +12,10 @@ import (
 func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli, final bool) {
 	r.mu.Lock() // a bucket and an account change as one
 	defer r.mu.Unlock()
+	return r.confirmedUsage(l, key)
+}
+
+func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.Milli, final bool) {
 	_, b := r.Takes.CopyBucket(l, key)
 	used, final = b.Used(), true
 	for rec := r.shares.firstUnsettled(l.Name, key); rec != nil; rec = rec.nextUnsettled {
@@ -18,8 +24,7 @@ func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli,
 		if !inWindow || rec.isFinal() || takenAt <= b.ResetAt() || r.isSetAside(l, rec.source()) {
 			continue
 		}
-		settledWith, _ := rec.Used()
-		used -= min(used, crdt.Milli(max(0, rec.Net()-max(0, settledWith)))*crdt.Token)
+		used -= min(used, crdt.Milli(max(0, rec.Net()-rec.Target(math.MaxInt64)))*crdt.Token)
 		final = false
 	}
 	return used, final
@@ -27,8 +32,8 @@ func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli,
 
 // isFinal reports whether a reservation will not change its bucket again. One that has expired can still be settled.
 func (rec *reservation) isFinal() bool {
-	used, settled := rec.Used()
-	return rec.Apart || settled && rec.Net() == used
+	_, settled := rec.Used()
+	return rec.Apart || settled && rec.Net() == rec.Target(0)
 }
 
 func (s *shares) firstUnsettled(limit, key string) *reservation {

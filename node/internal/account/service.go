@@ -32,6 +32,7 @@ const (
 	ReservationsKind = 0
 	BucketsKind      = 1
 	RecordsKind      = 4
+	KeysKind         = 5
 )
 
 // Service is safe for concurrent use.

@@ -13,6 +13,9 @@ func (s *Service) Refund(req *Request, res *Result) error {
 	if err := s.Prepare(req, res); err != nil {
 		return err
 	}
+	if done, err := s.once(limiter.OpRefund, req, res); done {
+		return err
+	}
 	taken := slices.DeleteFunc(res.Asks(), func(a limiter.Ask) bool { return a.Exempt || a.Cost == 0 })
 	return s.credit(audit.Refund, req, taken)
 }

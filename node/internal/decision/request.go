@@ -63,7 +63,10 @@ type Request struct {
 
 	Caller *audit.Caller // of a credit, a refund or a reset; nil: it is not logged
 
-	TTL time.Duration // of a reservation; 0: reserve.DefaultTTL
+	IdempotencyKey string // makes a retry count once; "": there is none
+	Anonymous      bool   // the caller has no token
+
+	TTL time.Duration // of a reservation or an idempotency key; 0: reserve.DefaultTTL
 
 	// Example shows, in the syntax of the front end, how to name these keys. It is used in errors, and may be nil.
 	Example func(op Op, name string, keys []string) string

@@ -20,6 +20,8 @@ type Result struct {
 	ID      string // of a reservation that was allowed
 	Expires time.Time
 
+	Key KeyStatus // with an idempotency key, each Cost of a credit, a refund or a reset is what that has given back
+
 	Buckets []limiter.Bucket // for each of Asks, after a charge, a top-up or a read
 
 	one     [1]limiter.Ask // most requests have one limit

@@ -57,7 +57,7 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
-	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && l.Plain(req.cost()) {
+	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && req.IdempotencyKey == "" && l.Plain(req.cost()) {
 		if req.hasConditions(l) && !l.Rule.Applies(&match.Request{Attributes: req.Attributes}) {
 			res.reset(0)
 			res.skipped = 1
@@ -185,21 +185,30 @@ func (s *Service) notALimit(req *Request) error {
 // Execute carries out a request that Prepare has accepted.
 func (s *Service) Execute(req *Request, res *Result) error {
 	asks := res.Asks()
-	switch req.Op {
-	case Take:
+	done := false
+	if req.IdempotencyKey != "" && req.Op != TopUp && req.Op != Read {
+		var err error
+		kind := [...]limiter.OpKind{Take: limiter.OpTake, Reserve: limiter.OpReserve, Charge: limiter.OpCharge, Credit: limiter.OpCredit, Reset: limiter.OpReset}[req.Op]
+		if done, err = s.once(kind, req, res); err != nil || done && req.Op.takes() {
+			return err
+		}
+	}
+	switch op := req.Op; {
+	case done:
+	case op == Take:
 		res.conclude(s.Limiter.Draw(asks))
 		return nil
-	case Reserve:
+	case op == Reserve:
 		return s.reserve(req, res)
-	case Credit:
+	case op == Credit:
 		if err := s.credit(audit.Credit, req, asks); err != nil {
 			return err
 		}
-	case Reset:
+	case op == Reset:
 		if err := s.reset(req, asks); err != nil {
 			return err
 		}
-	case Charge:
+	case op == Charge:
 		s.ChargeHere(req, res)
 		s.Limiter.Share(asks, nil)
 	}

@@ -12,6 +12,9 @@ import (
 // Collection is all buckets (see node/replica), as gossip and the stores see them. Item 0 is the set of limits, every
 // other one a bucket, by its place in the table. Buckets are reached under their shard's lock.
 type Collection struct {
+	// Withholds reports whether a strict bucket has to wait for a later round. It may be nil, and is for use within this module.
+	Withholds func(limit, key string) bool
+
 	store  *Store
 	limits *agreement.Agreement
 	hear   func(*crdt.Set)
@@ -160,6 +163,10 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 		r := c.store.recordOf(e)
 		return version < asideSince || !c.store.isReplicated(&r) || r.pack(&c.packer, max)
 	} else if l.Stale(&e.Bucket) { // it has never been used
+		return true
+	}
+	if l.Strict && c.Withholds != nil && c.Withholds(l.Name, e.key) {
+		e.touch(dirtyBucket)
 		return true
 	}
 	l = c.store.resolve(e, l)

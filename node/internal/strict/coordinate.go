@@ -136,7 +136,20 @@ func (s *Service) decide(ctx context.Context, b *batch) verdict {
 		return verdict{}
 	}
 	s.confirmRefunds(ctx, d.term, d.changes.reservations)
-	v := verdict{outcome: outcomeUnconfirmed, term: d.term, results: d.results, changed: s.pack(d.changes)}
+	v := verdict{outcome: outcomeUnconfirmed, term: d.term, results: d.results}
+	if !d.confirmed.Load() && s.records().Companions(d.changes.buckets, d.changes.reservations) > maxOwnCompanions {
+		f := s.flushWith(d.term, d.changes)
+		select {
+		case <-f.done:
+			if f.confirmed {
+				d.confirmed.Store(true)
+				v.outcome, v.changed = outcomeConfirmed, state{f.buckets, s.records().PackConfirmed(d.changes.reservations)}
+			}
+		case <-ctx.Done():
+		}
+		return v
+	}
+	v.changed = s.pack(d.changes)
 	if v.changed.isEmpty() || d.confirmed.Load() {
 		v.outcome = outcomeConfirmed
 		return v
@@ -144,7 +157,7 @@ func (s *Service) decide(ctx context.Context, b *batch) verdict {
 	switch journaled := s.journal(v.changed); {
 	case b.canStore && s.confirms(d.term, []election.ID{s.self.ID, b.origin.ID}) && briefly(ctx, journaled) == nil:
 		v.outcome = outcomeStoreToConfirm
-	case s.replicate(ctx, d.term, v.changed, journaled):
+	case s.confirm(ctx, d.term, v.changed, journaled):
 		d.confirmed.Store(true)
 		v.outcome = outcomeConfirmed
 	}

@@ -179,6 +179,9 @@ func (c *copier) fetchPart(ctx context.Context, next comparison) (reservations [
 			next.size = min(2*next.size, pageSize)
 		}
 		page, err := decodeDifferences(response)
+		if err == nil && !page.pending.isEmpty() {
+			err = c.keep(ctx, page.pending)
+		}
 		if err == nil {
 			err = c.keep(ctx, state{buckets: page.state.buckets})
 		}
@@ -218,12 +221,14 @@ func (s *Service) answerDifferences(request []byte) ([]byte, error) {
 	}
 	var page differences
 	var packed, more int
+	s.Reservations.Lock()
+	defer s.Reservations.Unlock()
+	page.pending.buckets, page.pending.reservations = s.records().PackPending()
+	c.size = min(c.size, uint64(max(minPageSize, pageSize-len(page.pending.buckets)-len(page.pending.reservations))))
 	page.state.buckets, packed = s.Limiter.Buckets().Pack(nil, buckets, int(c.size))
 	// A batch has at least one item, whatever its size, so it needs room for the largest one.
 	if room := int(c.size) - len(page.state.buckets); packed == len(buckets) && (packed == 0 || room >= minPageSize) {
-		s.Reservations.Lock()
 		page.state.reservations, more = s.Reservations.Items().Pack(nil, reservations, room)
-		s.Reservations.Unlock()
 	}
 	if packed += more; packed < len(items) {
 		page.cursor = items[packed].name

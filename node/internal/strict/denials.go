@@ -41,7 +41,10 @@ func (d *denials) clear() {
 
 // repeatOrSubmit is submit for a take. If it has repeated a denial instead, it has set the result in op.
 func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began time.Time) (result []byte, repeated bool) {
-	version := s.versionOf(op)
+	version, request := s.versionOf(op), encoded
+	if hasKey(op) { // each request has another one
+		encoded = encoded[:len(encoded)-len(op.Key)]
+	}
 	last, asksAgain := s.denials.find(encoded, version, s.Round)
 	if last != nil && !asksAgain && last.refreshed != nil {
 		<-last.refreshed
@@ -52,7 +55,7 @@ func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began ti
 		return nil, true
 	}
 	sent := time.Now()
-	result = s.submit(op, encoded, began)
+	result = s.submit(op, request, began)
 	s.remember(op, encoded, &denial{result: result, limits: version}, sent)
 	if asksAgain {
 		close(last.refreshed)
@@ -66,7 +69,7 @@ func (s *Service) versionOf(op *limiter.Operation) limitsVersion {
 
 // remember completes and keeps d if its result is a denial, and otherwise forgets the last denial of the operation.
 func (s *Service) remember(op *limiter.Operation, encoded []byte, d *denial, sent time.Time) {
-	if !decodeResult(d.result, op) || op.Allowed {
+	if !decodeResult(d.result, op) || op.Allowed || op.Repeat != limiter.First {
 		s.denials.replace(encoded, nil)
 		return
 	}

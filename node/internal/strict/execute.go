@@ -13,13 +13,13 @@ type state struct{ buckets, reservations []byte }
 
 func (st state) isEmpty() bool { return len(st.buckets)+len(st.reservations) == 0 }
 
-// store merges state. It returns an error if any of it that belongs to a strict limit was not kept. Buckets come first, so that
-// no reservation is refunded from a bucket that lacks its estimate.
+func (s *Service) records() reserve.Strict { return reserve.Strict{R: s.Reservations} }
+
+// store merges state. It returns an error if any of it that belongs to a strict limit was not kept.
 func (s *Service) store(st state) error {
-	if err := s.Limiter.StoreStrict(st.buckets); err != nil {
-		return err
-	}
-	_, err := s.Reservations.StoreStrict(st.reservations)
+	s.deciding.Lock()
+	defer s.deciding.Unlock()
+	_, err := s.records().Merge(st.buckets, st.reservations)
 	return err
 }
 
@@ -29,9 +29,9 @@ type changes struct {
 	reservations []reserve.Part
 }
 
-func (s *Service) pack(c changes) state {
-	reservations, buckets := s.Reservations.PackParts(c.reservations)
-	return state{s.Limiter.PackAsks(append(slices.Clip(c.buckets), buckets...)), reservations}
+func (s *Service) pack(c changes) (st state) {
+	st.buckets, st.reservations = s.records().Pack(c.buckets, c.reservations)
+	return st
 }
 
 // execute carries out the operations of a batch on this node's limiter. The results are nil if it cannot do that yet.
@@ -46,6 +46,12 @@ func (s *Service) execute(b *batch) (results [][]byte, c changes) {
 		}
 	}
 	s.Refill.SteadyNow()
+	s.deciding.Lock()
+	defer s.deciding.Unlock()
+	if s.corrected != b.term {
+		s.corrected = b.term
+		s.records().Correct()
+	}
 	results = make([][]byte, len(operations))
 	for i, op := range operations {
 		if op != nil && s.apply(op, &c) {
@@ -70,26 +76,33 @@ func resolve(set *limit.InForce, op *operation) bool {
 	return true
 }
 
+func hasKey(op *limiter.Operation) bool { return op.Key != [12]byte{} }
+
 // apply carries out one operation, and adds what it has changed to c. It returns false if it has no result.
 func (s *Service) apply(op *operation, c *changes) bool {
-	switch op.Kind {
-	case limiter.OpTake:
+	switch kind := op.Kind; {
+	case hasKey(&op.Operation):
+		parts, err := reserve.Keyed{R: s.Reservations}.DoHere(&op.Operation, s.corrected.Number)
+		if err != nil {
+			return false
+		}
+		c.reservations = append(c.reservations, parts...)
+	case kind == limiter.OpTake:
 		op.Allowed = s.Limiter.DrawHere(op.Asks)
-	case limiter.OpReserve:
+	case kind == limiter.OpReserve:
 		out, parts, err := s.Reservations.ReserveHere(op.Group, op.Asks, op.TTL)
 		if err != nil {
 			return false
 		}
 		op.Allowed, op.ID, op.Expires, c.reservations = out.ID != "", out.ID, out.Expires, append(c.reservations, parts...)
-	case limiter.OpCredit, limiter.OpReset:
+	case kind == limiter.OpCredit, kind == limiter.OpReset:
 		s.Limiter.GiveBackHere(op.Kind, op.Asks)
 		op.Allowed = true
-	case limiter.OpShare:
-		if s.Limiter.StoreStrict(op.shared.buckets) != nil {
+	case kind == limiter.OpShare:
+		parts, err := s.records().Merge(op.shared.buckets, op.shared.reservations)
+		if err != nil && parts == nil {
 			return false
 		}
-		parts, err := s.Reservations.StoreStrict(op.shared.reservations)
-		s.Reservations.Review(parts)
 		op.Allowed, c.reservations = err == nil, append(c.reservations, parts...)
 	}
 	if op.Allowed || slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.LockedFor > 0 }) {

@@ -3,6 +3,7 @@ package strict
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -23,8 +24,16 @@ func (s *Service) journal(st state) (wait func(context.Context) error) {
 	for _, b := range split(st.buckets, splitBuckets) {
 		batches = append(batches, durable.Batch{Kind: account.BucketsKind, Data: b})
 	}
-	for _, b := range split(st.reservations, splitReservations) {
-		batches = append(batches, durable.Batch{Kind: account.ReservationsKind, Data: b})
+	records := split(st.reservations, splitReservations)
+	if reservations.HasKeys(st.reservations) { // a node that is rolled back must still read the reservations
+		records = splitReservations(st.reservations)
+	}
+	for _, b := range records {
+		kind := uint8(account.ReservationsKind)
+		if reservations.HasKeys(b) {
+			kind = account.KeysKind
+		}
+		batches = append(batches, durable.Batch{Kind: kind, Data: b})
 	}
 	written := s.Journal.Record(batches)
 	return func(ctx context.Context) error {
@@ -99,11 +108,15 @@ func splitBuckets(batch []byte) (parts [][]byte) {
 }
 
 func splitReservations(batch []byte) (parts [][]byte) {
-	var to reservations.Packer
+	var plain, keys reservations.Packer
 	_ = reservations.Each(batch, func(r *reservations.Reservation) { // it has been merged, so it is valid
+		to := &plain
+		if r.Request != reservations.Reserve {
+			to = &keys
+		}
 		for !to.Add(r, durable.MaxBatch) {
 			parts = append(parts, to.Take(nil))
 		}
 	})
-	return append(parts, to.Take(nil))
+	return slices.DeleteFunc(append(parts, plain.Take(nil), keys.Take(nil)), func(b []byte) bool { return len(b) == 0 })
 }

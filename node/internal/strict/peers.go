@@ -40,6 +40,7 @@ func (s *Service) Run(ctx context.Context) {
 		s.noteOutage(time.Now(), cmp.Or(s.establish(ctx), s.awaitedVoters()))
 		s.followMark(ctx)
 		s.indexes.expire()
+		s.confirmPending()
 		if !s.Limiter.HasStrict() {
 			if s.Limiter.CaughtUp() {
 				members := s.cluster().Members

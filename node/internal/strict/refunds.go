@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// A bucket and a reservation can reach a peer separately. If the next coordinator had a refund in the bucket but not in the reservation, it
+// Older members gossip a bucket and a reservation separately. If the next coordinator had a refund in the bucket but not in the reservation, it
 // would refund again. So a refund is recorded in the reservation first, and credited only when a majority has stored that. A failure in between
 // loses the refund.
 

@@ -17,7 +17,8 @@
 //	denials.go     denials that this node may repeat
 //	coordinate.go  a batch on the coordinator: deciding it once, and confirming it
 //	execute.go     the operations, and the state that they change
-//	refunds.go     refunds, which wait until a majority has stored their reservation
+//	flush.go       confirmations that several batches share
+//	refunds.go     refunds while a member is older
 //	journal.go     writing decisions to the disk
 //	mark.go        counting as a voter after a restart
 //	termfile.go    the file with the term
@@ -116,8 +117,17 @@ type Service struct {
 	queue     queue
 	origins   map[uint64]*origin // by writer
 
+	flushes struct {
+		last *flush
+		open bool // it has not started
+	}
 	refunds   map[reserve.Part]*refund // of this term, not credited yet
 	refunding bool                     // confirmPendingRefunds is under way
+
+	pushing atomic.Bool // confirmPending is under way
+
+	deciding  sync.Mutex    // keeps decisions out of a merge, and guards corrected. It comes before the lock of the reservations, and that before mu
+	corrected election.Term // in which this node has corrected the records that it had copied
 
 	establishment establishment
 	marker        marker

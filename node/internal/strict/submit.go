@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/strict/election"
 	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
 )
 
 const (
@@ -55,7 +56,7 @@ func (s *Service) Forward(op *limiter.Operation) bool {
 	began := time.Now()
 	encoded := s.encodeOperation(op)
 	var result []byte
-	if op.Kind.Takes() && !s.Coordinates() {
+	if op.Kind.Takes() && !s.Coordinates() && (!hasKey(op) || !(reserve.Keyed{R: s.Reservations}).Knows(op)) {
 		var repeated bool
 		if result, repeated = s.repeatOrSubmit(op, encoded, began); repeated {
 			s.metrics.count("repeated", began)
@@ -66,7 +67,11 @@ func (s *Service) Forward(op *limiter.Operation) bool {
 		result = s.submit(op, encoded, began)
 	}
 	decided := decodeResult(result, op)
-	s.countResult(decided, began)
+	if s.countResult(decided, began); decided && op.Allowed && op.Kind == limiter.OpShare {
+		if sent, err := decodeOperation(encoded); err == nil {
+			s.records().Confirm(sent.shared.reservations)
+		}
+	}
 	return decided
 }
 
@@ -81,7 +86,7 @@ func (s *Service) countResult(decided bool, began time.Time) {
 // submit returns the encoded result of an operation, or nil.
 func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time) []byte {
 	r := &request{operations: [][]byte{encoded}, weight: weightOf(op, encoded),
-		once: op.Kind == limiter.OpCredit || op.Kind == limiter.OpReset, applied: op.Kind == limiter.OpShare}
+		once: !hasKey(op) && (op.Kind == limiter.OpCredit || op.Kind == limiter.OpReset), applied: op.Kind == limiter.OpShare || op.Kind == limiter.OpCharge}
 	if results := s.enqueue(r, began); results != nil {
 		return results[0]
 	}
@@ -91,7 +96,7 @@ func (s *Service) submit(op *limiter.Operation, encoded []byte, began time.Time)
 // weightOf estimates the bytes that an operation adds to a response.
 func weightOf(op *limiter.Operation, encoded []byte) int {
 	weight := 2*len(encoded) + 40*len(op.Asks)
-	if op.Kind == limiter.OpReserve {
+	if op.Kind == limiter.OpReserve || hasKey(op) {
 		weight += 100 * len(op.Asks)
 	}
 	return weight
@@ -243,5 +248,6 @@ func (s *Service) attempt(ctx context.Context, route election.Route, b *batch) (
 		b.storeFailed = true
 		return nil, false
 	}
+	s.records().Confirm(v.changed.reservations)
 	return v.results, false
 }

@@ -2,7 +2,6 @@ package strict
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -21,11 +20,11 @@ import (
 //	status     member, saved, serial, synced, flags, clock, floor, more
 //	copy       part, cursor, state                   store  term, state
 //	summary    8 × (count, sum)
-//	compare    part, cursor, size, sums (8 bytes each)     differences  cursor, state
+//	compare    part, cursor, size, sums (8 bytes each)     differences  cursor, state, pending state
 //	batch      origin, id, floor, coordinator, term, edition, flags, [operation…]
 //	verdict    outcome, term, [result…], state
-//	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], state
-//	result     flags, id, expires, [flags, cost, level, retry, reset, locked …]
+//	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], state, hash of the idempotency key if any
+//	result     flags, id, expires, [flags, cost, level, retry, reset, locked …], repeat unless 0
 //
 // Nodes before version 4 neither write nor read more, and ignore the flag of a usage report in an operation.
 const savedFormat = 1
@@ -206,15 +205,16 @@ func decodeComparison(b []byte) (comparison, error) {
 
 // differences is the response to a comparison.
 type differences struct {
-	cursor uint64 // for the next request; 0: there is no more
-	state  state
+	cursor  uint64 // for the next request; 0: there is no more
+	state   state
+	pending state // what is unconfirmed, which is merged first
 }
 
-func (d *differences) encode() []byte { return writer{}.uint(d.cursor).state(d.state) }
+func (d *differences) encode() []byte { return writer{}.uint(d.cursor).state(d.state).state(d.pending) }
 
 func decodeDifferences(b []byte) (differences, error) {
 	r := reader{b: b}
-	d := differences{r.uint(), r.state()}
+	d := differences{r.uint(), r.state(), r.state()}
 	return d, r.err
 }
 
@@ -270,9 +270,13 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 		w = w.string(a.Limit.Name).string(a.Key).uint(uint64(a.Cost), capacity).flags(&a.Exempt, &a.TooLarge, &a.Report)
 	}
 	if op.Kind == limiter.OpShare {
-		return w.state(s.pack(changes{slices.Clone(op.Asks), op.Reservations}))
+		buckets, records := s.records().PackShared(op.Asks, op.Reservations)
+		return w.state(state{buckets, records})
 	}
-	return w.state(state{})
+	if w = w.state(state{}); hasKey(op) {
+		w = w.bytes(op.Key[:])
+	}
+	return w
 }
 
 // encodeShare returns an operation that only merges state. It has no asks, so the response does not include that state.
@@ -282,7 +286,7 @@ func encodeShare(st state) []byte {
 
 func decodeOperation(b []byte) (*operation, error) {
 	r, op := reader{b: b}, new(operation)
-	op.Kind, op.Group, op.TTL = limiter.OpKind(r.upTo(uint64(limiter.OpShare))), string(r.bytes()), time.Duration(r.upTo(uint64(reserve.MaxTTL)))
+	op.Kind, op.Group, op.TTL = limiter.OpKind(r.upTo(uint64(limiter.OpRefund))), string(r.bytes()), time.Duration(r.upTo(uint64(reserve.MaxTTL)))
 	for n := r.count(); n > 0 && r.err == nil; n-- {
 		name, a := askName{limit: string(r.bytes())}, limiter.Ask{Key: string(r.bytes())}
 		a.Cost, name.capacity = int64(r.upTo(uint64(crdt.MaxUsed)+1)), crdt.Milli(r.upTo(uint64(crdt.MaxCapacity)))
@@ -291,7 +295,9 @@ func decodeOperation(b []byte) (*operation, error) {
 		}
 		op.names, op.Asks = append(op.names, name), append(op.Asks, a)
 	}
-	op.shared = r.state()
+	if op.shared = r.state(); len(r.b) > 0 && op.Kind != limiter.OpShare && len(op.Asks) > 0 {
+		copy(op.Key[:], r.bytes())
+	}
 	return op, r.err
 }
 
@@ -308,6 +314,9 @@ func encodeResult(op *limiter.Operation) []byte {
 		d := &op.Asks[i].Decision
 		flags := resultFlags(d)
 		w = w.flags(flags[:]...).int(d.Cost).int(int64(d.Level)).int(int64(d.RetryAfter)).int(int64(d.ResetAfter)).int(int64(d.LockedFor))
+	}
+	if op.Repeat != limiter.First {
+		w = w.uint(uint64(op.Repeat))
 	}
 	return w
 }
@@ -328,6 +337,9 @@ func decodeResult(b []byte, op *limiter.Operation) bool {
 		r.flags(flags[:]...)
 		d.Cost, d.Level = r.int(), crdt.Milli(r.int())
 		d.RetryAfter, d.ResetAfter, d.LockedFor = time.Duration(r.int()), time.Duration(r.int()), time.Duration(r.int())
+	}
+	if hasKey(op) && len(r.b) > 0 {
+		op.Repeat = limiter.Repeat(r.upTo(uint64(limiter.Ended)))
 	}
 	return r.err == nil
 }

@@ -1,0 +1,71 @@
+package reservations
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// Request is the operation that a record stands for. A request with an idempotency key is recorded like a reservation that is settled at once,
+// and the first 12 bytes of its ID are a hash of the request. So its attempts on several nodes find each other.
+type Request uint8
+
+// The requests. The numbers are stored.
+const (
+	Reserve Request = iota
+	Take
+	Charge
+	Credit
+	Reset      // of anything but a quota
+	QuotaReset // a credit of the confirmed usage
+	Refund     // moves nothing itself, and voids the takes with its hash
+)
+
+// quotaResetKept is long enough for the retries of an invoice.
+const quotaResetKept = 8 * 24 * time.Hour
+
+// KeptUntil returns the last Unix second in which the record is remembered.
+func (r *Reservation) KeptUntil() int64 {
+	if r.Request == QuotaReset {
+		return r.ID.Deadline() + int64(quotaResetKept/time.Second)
+	}
+	return r.ID.Deadline() + int64(Kept/time.Second)
+}
+
+// confirmedSlot records how much of the account a majority has stored: P and N are both the result of moved for that copy. Only records of
+// strict limits have it. Its writer is "confirmd" in ASCII, so a release that a node is rolled back to still reads the reservation.
+var confirmedSlot = crdt.SlotID{Writer: 0x636f6e6669726d64}
+
+// moved returns a number above 0 that grows with each change of the account. Equal numbers mean equal accounts if one copy includes the other.
+func (r *Reservation) moved() int64 {
+	sum := int64(1)
+	for _, s := range r.Account() {
+		if s.SlotID != confirmedSlot && s.SlotID != takenSlot {
+			sum += s.P + s.N
+		}
+	}
+	return min(sum, maxMoved)
+}
+
+// Track makes later changes of the account count as unconfirmed.
+func (r *Reservation) Track() {
+	if !r.AppliedBy(confirmedSlot.Writer) && len(r.Account()) < maxWriters {
+		r.account.Raise(confirmedSlot, r.moved(), r.moved())
+	}
+}
+
+// Unconfirmed reports whether the account has a change that a majority is not known to have.
+func (r *Reservation) Unconfirmed() bool {
+	s, tracked := r.account.Slot(confirmedSlot)
+	return tracked && s.P < r.moved()
+}
+
+// Confirm records that a majority has stored a copy that r includes, and reports whether that is news.
+func (r *Reservation) Confirm(stored *Reservation) bool {
+	s, tracked := r.account.Slot(confirmedSlot)
+	more := min(stored.moved(), r.moved()) - s.P
+	if tracked && more > 0 {
+		r.account.Raise(confirmedSlot, more, more)
+	}
+	return tracked && more > 0
+}

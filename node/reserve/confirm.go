@@ -1,0 +1,301 @@
+package reserve
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// A coordinator that had a change in a strict bucket without the record that explains it, or the reverse, would lose or repeat that change. So
+// until a majority has stored both, they travel only together, in the calls and the journal of node/internal/strict. Gossip withholds them.
+
+// maxCompanions bounds the unconfirmed records that are added to one message. The others follow in the next one.
+const maxCompanions = 2000
+
+// Strict is the access of node/internal/strict to the records. It is for use within this module.
+type Strict struct{ R *Reservations }
+
+// track is called before this node changes the account of a record. Caller holds mu.
+func (r *Reservations) track(rec *reservation) {
+	if r.isStrict(rec) && r.isUpgraded() {
+		rec.Track()
+	}
+}
+
+func (r *Reservations) isUpgraded() bool { return r.Upgraded != nil && r.Upgraded() }
+
+// listUnconfirmed follows a change of an account. A record stays listed after it has been forgotten. Caller holds mu.
+func (r *Reservations) listUnconfirmed(rec *reservation, listed bool) {
+	of := bucketName{rec.Limit, rec.Key}
+	switch {
+	case listed && r.unconfirmed[of] == nil:
+		r.unconfirmed[of] = map[Part]*reservation{rec.ID: rec}
+	case listed:
+		r.unconfirmed[of][rec.ID] = rec
+	case len(r.unconfirmed) > 0:
+		if delete(r.unconfirmed[of], rec.ID); len(r.unconfirmed[of]) == 0 {
+			delete(r.unconfirmed, of)
+		}
+	}
+}
+
+// Withholds reports whether gossip must not send a bucket yet. The caller holds the lock of the Reservations.
+func (s Strict) Withholds(limit, key string) bool {
+	return len(s.R.unconfirmed) > 0 && s.R.unconfirmed[bucketName{limit, key}] != nil
+}
+
+// Pending returns some records that have been unconfirmed for so many nanoseconds, as asks for their buckets. It releases those that no
+// coordinator will confirm, because their limit is no longer strict or an older node has joined.
+func (s Strict) Pending(age int64) (buckets []limiter.Ask) {
+	r, count := s.R, 0
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for of, records := range r.unconfirmed {
+		l, due := r.Takes.Find(of.limit), false
+		for _, rec := range records {
+			if l == nil || !l.Strict || !r.isUpgraded() {
+				r.confirm(rec, &rec.Reservation)
+			} else if due = r.local()-rec.changed >= age; due {
+				break
+			}
+		}
+		if due {
+			buckets = append(buckets, limiter.Ask{Key: of.key, Decision: limiter.Decision{Limit: l}})
+			if count += 1 + len(records); count >= maxCompanions {
+				break
+			}
+		}
+	}
+	return buckets
+}
+
+// Companions returns how many unconfirmed records Pack would add.
+func (s Strict) Companions(asks []limiter.Ask, parts []Part) (most int) {
+	s.R.mu.Lock()
+	defer s.R.mu.Unlock()
+	for _, a := range s.R.appendBuckets(slices.Clip(asks), parts) {
+		most = max(most, len(s.R.unconfirmed[bucketName{a.Limit.Name, a.Key}]))
+	}
+	return max(0, most-len(parts))
+}
+
+// appendBuckets appends the buckets that records have changed. Caller holds mu.
+func (r *Reservations) appendBuckets(asks []limiter.Ask, parts []Part) []limiter.Ask {
+	for _, id := range parts {
+		if rec := r.find(id); rec != nil {
+			asks = r.appendBucket(asks, rec)
+		}
+	}
+	return asks
+}
+
+func (r *Reservations) appendBucket(asks []limiter.Ask, rec *reservation) []limiter.Ask {
+	l := r.Takes.Find(rec.Limit)
+	if l == nil || rec.Apart {
+		return asks
+	}
+	if l.Previous() != nil && rec.made() < l.Start().Unix() {
+		asks = append(asks, limiter.Ask{Key: rec.Key, Decision: limiter.Decision{Limit: l.Previous()}})
+	}
+	return append(asks, limiter.Ask{Key: rec.Key, Decision: limiter.Decision{Limit: l}})
+}
+
+// Pack returns buckets and records as of one moment. Each record brings its bucket, and each bucket its unconfirmed records.
+func (s Strict) Pack(asks []limiter.Ask, parts []Part) (buckets, records []byte) {
+	s.R.mu.Lock()
+	defer s.R.mu.Unlock()
+	return s.R.packTogether(new(reservations.Packer), asks, parts)
+}
+
+// PackShared is Pack for a message to the coordinator. If this node has only settled a strict reservation, that is all that it sends.
+func (s Strict) PackShared(asks []limiter.Ask, parts []Part) (buckets, records []byte) {
+	r, packer := s.R, new(reservations.Packer)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	parts = slices.DeleteFunc(slices.Clone(parts), func(id Part) bool {
+		rec := r.find(id)
+		if rec == nil || rec.Apart || !r.isStrict(rec) || rec.AppliedBy(r.Writer) || !r.isUpgraded() {
+			return false
+		}
+		used, settled := rec.Used()
+		bare := reservations.Reservation{ID: id}
+		return settled && bare.Settle(used) && packer.Add(&bare, 1<<30)
+	})
+	return r.packTogether(packer, asks, parts)
+}
+
+// PackPending is Pack for all that is unconfirmed. The caller holds the lock of the Reservations.
+func (s Strict) PackPending() (buckets, records []byte) {
+	var asks []limiter.Ask
+	for of := range s.R.unconfirmed {
+		if l := s.R.Takes.Find(of.limit); l != nil && len(asks) < maxCompanions {
+			asks = append(asks, limiter.Ask{Key: of.key, Decision: limiter.Decision{Limit: l}})
+		}
+	}
+	return s.R.packTogether(new(reservations.Packer), asks, nil)
+}
+
+func (r *Reservations) packTogether(packer *reservations.Packer, asks []limiter.Ask, parts []Part) (buckets, records []byte) {
+	if len(parts)+len(r.unconfirmed) == 0 {
+		return r.Takes.PackAsks(asks), packer.Take(nil)
+	}
+	asks, packed, seen := r.appendBuckets(slices.Clip(asks), parts), map[Part]bool{}, map[bucketName]bool{}
+	for _, id := range parts {
+		if rec := r.find(id); rec != nil && !packed[id] {
+			packed[id] = packer.Add(&rec.Reservation, 1<<30)
+		}
+	}
+	for _, a := range asks {
+		of := bucketName{a.Limit.Name, a.Key}
+		if seen[of] {
+			continue
+		}
+		seen[of] = true
+		for id, rec := range r.unconfirmed[of] {
+			if len(packed) >= len(parts)+maxCompanions {
+				break
+			}
+			if !packed[id] {
+				packed[id], asks = packer.Add(&rec.Reservation, 1<<30), r.appendBucket(asks, rec)
+			}
+		}
+	}
+	return r.Takes.PackAsks(asks), packer.Take(nil)
+}
+
+// PackConfirmed returns those of some records that may travel alone.
+func (s Strict) PackConfirmed(parts []Part) []byte {
+	var packer reservations.Packer
+	s.R.mu.Lock()
+	defer s.R.mu.Unlock()
+	for _, id := range parts {
+		if rec := s.R.find(id); rec != nil && !rec.Unconfirmed() {
+			packer.Add(&rec.Reservation, 1<<30)
+		}
+	}
+	return packer.Take(nil)
+}
+
+// Confirm records that a majority has stored a batch that this node has packed or merged.
+func (s Strict) Confirm(records []byte) {
+	if len(records) == 0 {
+		return
+	}
+	s.R.mu.Lock()
+	defer s.R.mu.Unlock()
+	_ = reservations.Each(records, func(stored *reservations.Reservation) { // it is valid
+		if rec := s.R.unconfirmed[bucketName{stored.Limit, stored.Key}][stored.ID]; rec != nil {
+			s.R.confirm(rec, stored)
+		}
+	})
+}
+
+func (r *Reservations) confirm(rec *reservation, stored *reservations.Reservation) {
+	if rec.Confirm(stored) && rec.place != 0 {
+		r.touch(rec, true)
+		r.note(rec, r.local())
+	}
+	r.listUnconfirmed(rec, rec.Unconfirmed())
+}
+
+// Merge merges the result of Pack in one step, and returns the records in it. The coordinator corrects their buckets in the same step. It returns
+// an error if anything that belongs to a strict limit was not kept.
+func (s Strict) Merge(buckets, records []byte) (parts []Part, err error) {
+	r, now := s.R, s.R.Wall().Unix()
+	var all []*reservations.Reservation
+	if len(records) == 0 {
+		return nil, r.Takes.StoreStrict(buckets)
+	} else if err := reservations.Each(records, func(in *reservations.Reservation) { all = append(all, in) }); err != nil {
+		return nil, err
+	}
+	coordinates, _ := r.Takes.Coordinates()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if coordinates {
+		defer r.cancelForgotten(all, now)()
+	}
+	if err := r.Takes.StoreStrict(buckets); err != nil {
+		return nil, err
+	}
+	for _, in := range all {
+		if parts = append(parts, in.ID); !r.joinLocked(in, now, false, func(uint32) {}) {
+			err = errNotKept
+		}
+	}
+	if coordinates {
+		r.correct(parts, now)
+	}
+	return parts, err
+}
+
+// Correct applies all that the records of strict limits owe. A new coordinator calls it before its first decision.
+func (s Strict) Correct() {
+	r := s.R
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var parts []Part
+	for rec := range r.unapplied {
+		parts = append(parts, rec.ID)
+	}
+	for _, rec := range r.queue {
+		parts = append(parts, rec.ID)
+	}
+	r.correct(parts, r.Wall().Unix())
+}
+
+// correct reviews records and their other attempts. Charges come first, because a credit stops at a usage of zero. Caller holds mu.
+func (r *Reservations) correct(parts []Part, now int64) {
+	for _, credits := range []bool{false, true} {
+		for _, id := range parts {
+			for _, rec := range r.attempts(id) {
+				if more := rec.Target(now) - rec.Net(); more != 0 && more < 0 == credits {
+					r.review(rec, now)
+				}
+			}
+		}
+	}
+}
+
+// cancelForgotten handles unconfirmed records that arrive after the cluster has forgotten them, from a coordinator that was cut off for that long.
+// The cluster has finished those calls without it. So the result, which is called after the merge of the buckets, undoes what that has added to the
+// slots of their writers, up to the amounts in the records. Caller holds mu.
+func (r *Reservations) cancelForgotten(all []*reservations.Reservation, now int64) (afterMerge func()) {
+	type slotName struct {
+		limit  *limiter.Limit
+		key    string
+		writer crdt.Writer
+	}
+	type amounts struct{ recorded, before crdt.Slot }
+	read := func(of slotName) (sum crdt.Slot) {
+		_, b := r.Takes.CopyBucket(of.limit, of.key)
+		for _, s := range b.Slots() {
+			if s.Writer == of.writer && s.Opener() == s.SlotID && !s.IsNote() {
+				sum.P, sum.N = sum.P+s.P/int64(crdt.Token), sum.N+s.N/int64(crdt.Token)
+			}
+		}
+		return sum
+	}
+	slots := map[slotName]amounts{}
+	for _, in := range all {
+		l := r.Takes.Find(in.Limit)
+		if now <= in.KeptUntil() || !in.Unconfirmed() || r.find(in.ID) != nil || in.Request == reservations.Charge || l == nil || l.Holding(in.Counter()) == nil {
+			continue
+		}
+		for _, s := range in.Account() {
+			of := slotName{l.Holding(in.Counter()), in.Key, s.Writer}
+			slots[of] = amounts{crdt.Slot{P: slots[of].recorded.P + s.P, N: slots[of].recorded.N + s.N}, read(of)}
+		}
+	}
+	return func() {
+		for of, a := range slots {
+			after := read(of)
+			if more := min(a.recorded.P, max(0, after.P-a.before.P)) - min(a.recorded.N, max(0, after.N-a.before.N)); more > 0 {
+				r.Takes.TakeBack(of.limit, of.key, more, limiter.Refunds{})
+			} else if more < 0 {
+				r.Takes.Refund(of.limit, of.key, -more, new(limiter.Refunds))
+			}
+		}
+	}
+}

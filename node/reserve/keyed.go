@@ -1,0 +1,304 @@
+package reserve
+
+import (
+	"bytes"
+	"cmp"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// A request with an idempotency key leaves a record for each of its limits. A retry that finds them repeats the response. One that does not
+// is another attempt: when the two meet, the earlier one becomes void, and its owner undoes it. Duplicate reservations simply expire.
+
+// Keyed carries out requests with an idempotency key. It is for use within this module.
+type Keyed struct{ R *Reservations }
+
+// The budgets of records, apart from that of reservations.
+const (
+	keysBudget = iota
+	resetsBudget
+	budgets
+)
+
+func budgetOf(request reservations.Request) int {
+	if request == reservations.QuotaReset {
+		return resetsBudget
+	}
+	return keysBudget
+}
+
+var (
+	errTooManyResets = &api.Refusal{Status: http.StatusServiceUnavailable,
+		Detail: "this node remembers its maximum number of quota resets with an idempotency key, each for eight days; nothing was reset"}
+	errKeyUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+		Detail: "the coordinator of strict limits did not confirm this request; retry it with the same idempotency key"}
+)
+
+// requestOf returns what is recorded for one limit of an operation.
+func requestOf(kind limiter.OpKind, l *limiter.Limit) reservations.Request {
+	if kind == limiter.OpReset && l.Window != crdt.NoWindow {
+		return reservations.QuotaReset
+	}
+	return [...]reservations.Request{limiter.OpTake: reservations.Take, limiter.OpCredit: reservations.Credit, limiter.OpReset: reservations.Reset,
+		limiter.OpCharge: reservations.Charge, limiter.OpRefund: reservations.Refund}[kind]
+}
+
+// Accepts reports whether an operation's key can be honored. If not, the caller carries it out without the key. A caller without a token may fill
+// only half of the budget.
+func (k Keyed) Accepts(op *limiter.Operation, hasToken bool) (bool, error) {
+	r := k.R
+	if !r.isUpgraded() || op.Kind == limiter.OpReserve {
+		return r.isUpgraded(), nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	most := r.bounds.keys
+	if !hasToken && op.Kind == limiter.OpTake {
+		most /= 2
+	}
+	for i := range op.Asks {
+		switch budget := budgetOf(requestOf(op.Kind, op.Asks[i].Limit)); {
+		case r.keyed[budget]+len(op.Asks) <= most || r.recordOf(op, &op.Asks[i]) != nil:
+		case budget == resetsBudget:
+			return false, errTooManyResets
+		default:
+			r.counts.keysIgnored.Add(1)
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// Knows reports whether this node has a record of an operation's key.
+func (k Keyed) Knows(op *limiter.Operation) bool {
+	k.R.mu.Lock()
+	defer k.R.mu.Unlock()
+	return slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return k.R.recordOf(op, &a) != nil })
+}
+
+// Do carries an operation out, on the coordinator if a limit is strict, and sets its result. Without a coordinator, a charge is counted here.
+func (k Keyed) Do(op *limiter.Operation) error {
+	r, asks := k.R, op.Asks
+	switch isStrict := slices.ContainsFunc(asks, func(a limiter.Ask) bool { return a.Limit.Strict && !a.Exempt }); {
+	case isStrict && op.Kind.Takes() && limiter.NeedsCoordinator(asks):
+		r.Takes.Coordinate(op, asks)
+		return nil
+	case isStrict && limiter.Forward(r.Takes, op):
+		return nil
+	case isStrict && op.Kind != limiter.OpCharge && !op.Kind.Takes():
+		return errKeyUndecided
+	}
+	op.Asks = asks
+	_, err := k.DoHere(op, 0)
+	return err
+}
+
+// DoHere is Do on this node. It returns the records that the response relies on. term is the number of the coordinator's term, or 0.
+func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err error) {
+	r, now := k.R, k.R.Wall()
+	base := reservations.NewID(op.Key, now.Unix(), now.Add(op.TTL+time.Second-1).Unix())
+	r.checkID(&base, "")
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var known []*reservation
+	complete := true
+	for i := range op.Asks {
+		if a := &op.Asks[i]; op.Kind != limiter.OpReserve || hasPart(op.Group, a.Limit) {
+			rec := r.recordOf(op, a)
+			if complete = complete && rec != nil; rec != nil {
+				known, parts = append(known, rec), append(parts, rec.ID)
+				complete = complete && (op.Kind != limiter.OpReserve || bytes.Equal(rec.ID[12:20], known[0].ID[12:20]))
+			}
+		}
+	}
+	hasEnded := func(rec *reservation) bool {
+		_, settled := rec.Used()
+		return rec.Request == reservations.Refund || rec.Void || op.Kind == limiter.OpReserve && (settled || now.Unix() > rec.ID.Deadline())
+	}
+	switch {
+	case op.Kind == limiter.OpRefund:
+		return r.refundKey(op, base, now.Unix()), nil
+	case slices.ContainsFunc(known, hasEnded):
+		op.Repeat = limiter.Ended
+		return parts, nil
+	case complete && !slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.Blocked && op.Kind.Takes() }):
+		r.replay(op, known, term)
+		return parts, nil
+	case op.Kind == limiter.OpReserve:
+		var out Reserved
+		out, parts, err = r.reserveAs(base, op.Group, op.Asks)
+		op.Allowed, op.ID, op.Expires = out.ID != "", out.ID, out.Expires
+	default:
+		parts = r.attempt(op, base, now.Unix())
+	}
+	for _, id := range parts {
+		r.find(id).term = term
+	}
+	return parts, err
+}
+
+// recordOf returns the attempt that counts for one limit of an operation, or nil. Caller holds mu.
+func (r *Reservations) recordOf(op *limiter.Operation, a *limiter.Ask) *reservation {
+	id := reservations.NewID(op.Key, 0, 0)
+	if op.Group != "" {
+		id = xorLimit(id, a.Limit.Name)
+	}
+	if all := slices.DeleteFunc(r.attempts(id), func(rec *reservation) bool { return !rec.Known() }); len(all) > 0 {
+		return slices.MaxFunc(all, compareAttempts)
+	}
+	return nil
+}
+
+// compareAttempts puts the attempt that counts last: a refund or a settled reservation, or else the latest, whose response the caller has.
+func compareAttempts(a, b *reservation) int {
+	usedA, _ := a.Used()
+	usedB, _ := b.Used()
+	return cmp.Or(cmp.Compare(a.Request, b.Request), cmp.Compare(min(0, usedA), min(0, usedB)), cmp.Compare(a.made(), b.made()), bytes.Compare(a.ID[:], b.ID[:]))
+}
+
+// voidDuplicates leaves one attempt of a request in force. A key that is used again after its record has expired is a new request. Caller holds mu.
+func (r *Reservations) voidDuplicates(of *reservation) {
+	if of.Request == reservations.Reserve {
+		return
+	}
+	all := r.attempts(of.ID)
+	last := slices.MaxFunc(all, compareAttempts)
+	for _, rec := range all {
+		if rec != last && !rec.Void && rec.Request != reservations.Reserve && last.made() <= rec.KeptUntil() && rec.made() <= last.KeptUntil() {
+			rec.Void = true
+			r.touch(rec, false)
+			r.note(rec, r.local())
+		}
+	}
+}
+
+// replay sets the result of a request that has been carried out. The coordinator of an earlier term may have allowed a take after it was replaced,
+// with tokens that its successor has given to others. Its bucket is then in debt, and the take is denied.
+func (r *Reservations) replay(op *limiter.Operation, known []*reservation, term uint64) {
+	isEarlier := op.Kind.Takes() && term != 0 && slices.ContainsFunc(known, func(rec *reservation) bool { return rec.term != term })
+	op.Allowed = true
+	for i := range op.Asks {
+		a := &op.Asks[i]
+		if r.read(a); !op.Kind.Takes() {
+			a.Cost, _ = known[i].Used()
+		}
+		a.Allowed, a.TooLarge = !isEarlier || !a.Limit.Strict || a.Exempt || a.Level >= 0, false
+		op.Allowed = op.Allowed && a.Allowed
+		r.Takes.Waits(&a.Decision)
+	}
+	if !op.Allowed {
+		return
+	}
+	for _, rec := range known {
+		rec.term = term
+	}
+	if op.Repeat = limiter.Again; op.Kind == limiter.OpReserve {
+		base := known[0].ID
+		copy(base[:], op.Key[:])
+		op.ID, op.Expires = r.clientID(base, op.Group), time.Unix(base.Deadline(), 0).UTC()
+	}
+}
+
+// read sets the current balance of an ask.
+func (r *Reservations) read(a *limiter.Ask) {
+	if a.Allowed = true; a.Limit.InFlight {
+		a.Level = crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key)) * crdt.Token
+	} else {
+		b := r.Takes.LookAt(a.Limit, a.Key)
+		a.Limit, a.Level = b.Limit, b.Level
+	}
+}
+
+// attempt carries out a take, a charge, a credit or a reset, and records it. A denial is not recorded. Caller holds mu.
+func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID, now int64) (parts []Part) {
+	sources := make([]source, len(op.Asks))
+	for i := range op.Asks {
+		sources[i] = r.sourceOf(op.Asks[i].Limit, op.Asks[i].Key, now)
+	}
+	if op.Allowed = op.Kind != limiter.OpTake || r.Takes.DrawHere(op.Asks); !op.Allowed {
+		return nil
+	}
+	for i := range op.Asks {
+		a := &op.Asks[i]
+		rec := r.recordOf(op, a)
+		if rec != nil && op.Kind != limiter.OpTake { // only some parts of an earlier attempt have arrived
+			a.Cost, _ = rec.Used()
+		} else {
+			rec = r.getOrCreate(r.partID(base, op.Group, a.Limit.Name), requestOf(op.Kind, a.Limit), now)
+			r.record(rec, a, sources[i], r.move(rec, a))
+		}
+		if parts = append(parts, rec.ID); op.Kind != limiter.OpTake {
+			r.read(a)
+		}
+	}
+	r.correct(parts, now)
+	return parts
+}
+
+// move changes the bucket of an ask, unless a take has done that, and returns by how many tokens. It sets the Cost of a credit or a reset to
+// what that gives back.
+func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
+	whole := func(m crdt.Milli) int64 { return int64((m + crdt.Token - 1) / crdt.Token) }
+	switch rec.Request {
+	case reservations.Credit:
+		a.Cost = min(a.Cost, whole(r.Takes.LookAt(a.Limit, a.Key).Used))
+	case reservations.QuotaReset:
+		used, _ := r.confirmedUsage(a.Limit, a.Key)
+		a.Cost = min(whole(used), crdt.MaxUsed)
+		limiter.ResetLockout(r.Takes, a.Limit, a.Key)
+	case reservations.Reset:
+		a.Cost = min(whole(r.Takes.LookAt(a.Limit, a.Key).Used), crdt.MaxUsed)
+		r.Takes.ResetKey(a.Limit, a.Key)
+		return 0
+	default:
+		if r.isApart(a) {
+			return 0
+		} else if rec.Request == reservations.Charge {
+			r.Takes.AdjustAt(a.Limit, a.Key, a.Cost)
+		}
+		return a.Cost
+	}
+	r.Takes.Refund(a.Limit, a.Key, a.Cost, &rec.refunds)
+	return -a.Cost
+}
+
+// record completes the record of an ask whose bucket has been charged so many tokens.
+func (r *Reservations) record(rec *reservation, a *limiter.Ask, from source, moved int64) {
+	rec.Estimate = crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: max(1, min(a.Cost, crdt.MaxUsed)), Apart: moved == 0 && len(rec.Account()) == 0}
+	rec.Settle(min(a.Cost, crdt.MaxUsed))
+	r.open(rec, from, moved, rec.made())
+	r.voidDuplicates(rec)
+}
+
+// refundKey voids the takes with a key, including those that appear later. It sets each Cost to what is given back. Caller holds mu.
+func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, now int64) (parts []Part) {
+	op.Allowed, op.Repeat = true, limiter.Unknown
+	for i := range op.Asks {
+		a := &op.Asks[i]
+		last, id := r.recordOf(op, a), r.partID(base, op.Group, a.Limit.Name)
+		repeat := limiter.Again
+		if a.Cost = 0; last == nil || last.Request != reservations.Refund {
+			id[20] ^= 0xff // a take in the same second has the right check
+			r.record(r.getOrCreate(id, reservations.Refund, now), a, source{}, 0)
+			repeat = limiter.First
+		}
+		for _, rec := range r.attempts(id) {
+			if parts = append(parts, rec.ID); rec.Request == reservations.Take {
+				if op.Repeat = min(op.Repeat, repeat); !rec.Apart {
+					a.Cost, _ = rec.Used()
+				}
+			}
+		}
+	}
+	r.correct(parts, now)
+	for i := range op.Asks {
+		r.read(&op.Asks[i])
+	}
+	return parts
+}
