@@ -294,7 +294,7 @@ func TestWhatEndsTooLateIsNotKept(t *testing.T) {
 	now := time.Now()
 	for _, ends := range []time.Duration{time.Minute, 2 * time.Hour} {
 		id := peer.newID(now.Unix(), now.Add(ends).Unix())
-		rec := peer.Reservations.getOrCreate(id, now.Unix(), false, peer.Reservations.bounds)
+		rec := peer.Reservations.getOrCreate(id, reservations.Reserve, now.Unix())
 		rec.Settle(5)
 		peer.Reservations.touch(rec, false)
 	}

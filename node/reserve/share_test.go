@@ -70,7 +70,7 @@ func TestAStoredReservationCountsUnderTheNewKey(t *testing.T) {
 		mustSettle(t, n, out.ID, 80)
 		wantLevel(t, n, "sk-123", 950) // the estimate's 30 are in a bucket that was not loaded here
 
-		for _, rec := range older.byID {
+		for _, rec := range older.byHash {
 			first := reservations.Reservation{ID: rec.ID, Estimate: rec.Estimate}
 			first.ID[12]++ // the first release's IDs do not say when they were made
 			first.Apply(older.Writer, first.Cost)

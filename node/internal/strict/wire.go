@@ -295,7 +295,7 @@ func decodeOperation(b []byte) (*operation, error) {
 		}
 		op.names, op.Asks = append(op.names, name), append(op.Asks, a)
 	}
-	if op.shared = r.state(); len(r.b) > 0 && op.Kind != limiter.OpShare && len(op.Asks) > 0 {
+	if op.shared = r.state(); len(r.b) > 0 && int(r.b[0]) == len(op.Key) && op.Kind != limiter.OpShare && len(op.Asks) > 0 {
 		copy(op.Key[:], r.bytes())
 	}
 	return op, r.err

@@ -69,7 +69,7 @@ var messages = []message{
 	format("copy", "03f4030162027273", copyPage{3, 500, aState}, (*copyPage).encode, decodeCopyPage),
 	format("summary", "0209000000000000000000000000"+"01ac02", summary{0: {2, 9}, 7: {1, 300}}, (*summary).encode, decodeSummary),
 	format("comparison", "03f4034010"+"0000000000000001"+"0000000000000102", comparison{3, 500, 64, []uint64{1, 258}}, (*comparison).encode, decodeComparison),
-	format("differences", "f4030162027273", differences{500, aState}, (*differences).encode, decodeDifferences),
+	format("differences", "f40301620272730162027273", differences{500, aState, aState}, (*differences).encode, decodeDifferences),
 	format("store", "07ac02020162027273", storeMessage{aTerm, aState}, func(m *storeMessage) []byte { return encodeStore(m.term, m.state) },
 		func(b []byte) (m storeMessage, err error) { m.term, m.state, err = decodeStore(b); return m, err }),
 	format("batch", "03ad02050402ac0207ac0202080102010100",
