@@ -158,6 +158,12 @@ func (r *Reservation) AppliedBy(w crdt.Writer) bool {
 // Account returns the reservation's own memory, which must not be changed.
 func (r *Reservation) Account() []crdt.Slot { return r.account.Slots() }
 
+// AddSlot adds a slot of another copy's Account.
+func (r *Reservation) AddSlot(s crdt.Slot) { r.account.Raise(s.SlotID, s.P, s.N) }
+
+// MoveInto is crdt.PNCounter.MoveInto for the account.
+func (r *Reservation) MoveInto(room []crdt.Slot) { r.account.MoveInto(room) }
+
 // Join adds to r what another copy of the reservation knows.
 func (r *Reservation) Join(o *Reservation) (learnt bool) {
 	learnt = o.used > r.used || o.Request > r.Request || o.Void && !r.Void

@@ -13,6 +13,12 @@ type Refunds struct {
 	asked, credited crdt.Milli    // a bucket that has refilled or was reset is credited less than the refund
 }
 
+// Fields lets a caller keep all but TakenAt in a compact form.
+func (r *Refunds) Fields() [4]*int64 {
+	gen, total := r.before.Fields()
+	return [...]*int64{gen, total, (*int64)(&r.asked), (*int64)(&r.credited)}
+}
+
 // Refund credits a key's bucket with up to so many tokens of a reservation, and adds that to the record.
 func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 	amount := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token

@@ -27,8 +27,8 @@ import (
 // The correction of a double refund uses what the owner saw in its own copy of the bucket (limiter.Refunds), which is neither stored nor
 // replicated. After a restart of the owner, or if the other side discarded an unrelated surplus, it can be wrong by up to one refund.
 
-// reviewMost is how many reservations one tick of the refill daemon may look at: some 100 µs.
-const reviewMost = 256
+// reviewMost is how many reservations are reviewed under one lock, in some 200 µs. One tick does that up to reviewRounds times.
+const reviewMost, reviewRounds = 256, 8
 
 // lookedAtOnce is how many are read under one lock by whatever reads them all.
 const lookedAtOnce = 64
@@ -41,7 +41,15 @@ func (r *Reservations) Tick() {
 	if r.held.Load() == 0 || r.Refill.Stopping() { // nothing more is sent to peers: the rest is left to the fallback owner
 		return
 	}
-	now := r.Wall().Unix()
+	for range reviewRounds {
+		if !r.reviewSome(r.Wall().Unix()) {
+			return
+		}
+	}
+}
+
+// reviewSome reports whether more is due.
+func (r *Reservations) reviewSome(now int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.noteLimits(r.Takes.Edition())
@@ -54,13 +62,17 @@ func (r *Reservations) Tick() {
 	}
 	k := min(reviewMost, len(r.queue))
 	for _, rec := range r.queue[:k] {
-		if rec.queued = false; rec.place != 0 {
+		if rec.place != 0 {
 			r.review(rec, now)
+			rec.queued = false
+			r.freeze(rec)
 		}
 	}
+	clear(r.queue[:k])
 	if r.queue = r.queue[k:]; len(r.queue) == 0 {
 		r.queue = nil
 	}
+	return len(r.queue) > 0 || r.second <= now
 }
 
 func (r *Reservations) ownership() ownership {
@@ -89,7 +101,7 @@ func (r *Reservations) review(rec *reservation, now int64) {
 		return
 	}
 	delete(r.unapplied, rec)
-	rec.listUnsettled(!rec.isFinal())
+	r.restate(rec, now)
 	if l != nil && l.Strict && more < 0 && !rec.Unconfirmed() {
 		r.refundStrict(rec, more)
 	} else {
@@ -99,8 +111,7 @@ func (r *Reservations) review(rec *reservation, now int64) {
 		r.counts.freed.Add(1)
 	}
 	r.touch(rec, more > 0)
-	rec.changed = r.local()
-	r.resave(&rec.Reservation)
+	r.note(rec, r.local())
 }
 
 // apply records in the account that this node charges the bucket with so many more tokens, unless the account is full. Caller holds mu.

@@ -84,7 +84,7 @@ func (s Strict) Companions(asks []limiter.Ask, parts []Part) (most int) {
 // appendBuckets appends the buckets that records have changed. Caller holds mu.
 func (r *Reservations) appendBuckets(asks []limiter.Ask, parts []Part) []limiter.Ask {
 	for _, id := range parts {
-		if rec := r.find(id); rec != nil {
+		if rec := r.peek(id); rec != nil {
 			asks = r.appendBucket(asks, rec)
 		}
 	}
@@ -115,7 +115,7 @@ func (s Strict) PackShared(asks []limiter.Ask, parts []Part) (buckets, records [
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	parts = slices.DeleteFunc(slices.Clone(parts), func(id Part) bool {
-		rec := r.find(id)
+		rec := r.peek(id)
 		if rec == nil || rec.Apart || !r.isStrict(rec) || rec.AppliedBy(r.Writer) || !r.isUpgraded() {
 			return false
 		}
@@ -143,7 +143,7 @@ func (r *Reservations) packTogether(packer *reservations.Packer, asks []limiter.
 	}
 	asks, packed, seen := r.appendBuckets(slices.Clip(asks), parts), map[Part]bool{}, map[bucketName]bool{}
 	for _, id := range parts {
-		if rec := r.find(id); rec != nil && !packed[id] {
+		if rec := r.peek(id); rec != nil && !packed[id] {
 			packed[id] = packer.Add(&rec.Reservation, 1<<30)
 		}
 	}
@@ -171,7 +171,7 @@ func (s Strict) PackConfirmed(parts []Part) []byte {
 	s.R.mu.Lock()
 	defer s.R.mu.Unlock()
 	for _, id := range parts {
-		if rec := s.R.find(id); rec != nil && !rec.Unconfirmed() {
+		if rec := s.R.peek(id); rec != nil && !rec.Unconfirmed() {
 			packer.Add(&rec.Reservation, 1<<30)
 		}
 	}
@@ -249,7 +249,7 @@ func (s Strict) Correct() {
 func (r *Reservations) correct(parts []Part, now int64) {
 	for _, credits := range []bool{false, true} {
 		for _, id := range parts {
-			for _, rec := range r.attempts(id) {
+			for _, rec := range r.activeAttempts(id) {
 				if more := rec.Target(now) - rec.Net(); more != 0 && more < 0 == credits {
 					r.review(rec, now)
 				}
@@ -280,7 +280,7 @@ func (r *Reservations) cancelForgotten(all []*reservations.Reservation, now int6
 	slots := map[slotName]amounts{}
 	for _, in := range all {
 		l := r.Takes.Find(in.Limit)
-		if now <= in.KeptUntil() || !in.Unconfirmed() || r.find(in.ID) != nil || in.Request == reservations.Charge || l == nil || l.Holding(in.Counter()) == nil {
+		if now <= in.KeptUntil() || !in.Unconfirmed() || r.peek(in.ID) != nil || in.Request == reservations.Charge || l == nil || l.Holding(in.Counter()) == nil {
 			continue
 		}
 		for _, s := range in.Account() {

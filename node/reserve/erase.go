@@ -16,9 +16,9 @@ func (r *Reservations) PurgeErased() {
 		r.mu.Lock()
 		r.erased = r.Wall().Unix() + erasureAhead
 		for place := from; place < min(from+lookedAtOnce, len(r.places)); place++ {
-			if rec := r.places[place]; rec != nil && (r.isErased(&rec.Reservation) || r.isErasedAsMade(rec)) {
-				r.remove(rec)
+			if rec := r.at(uint32(place)); rec != nil && (r.isErased(&rec.Reservation) || r.isErasedAsMade(rec)) {
 				r.listUnconfirmed(rec, false)
+				r.remove(rec.place)
 			}
 		}
 		more = from+lookedAtOnce < len(r.places)

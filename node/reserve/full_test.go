@@ -44,7 +44,7 @@ func TestFullTableSettlesAllPartsOrNone(t *testing.T) {
 	n.Reservations.bounds.waiting = 1
 	now := time.Now().Unix()
 	_, err := n.SettleTogether(n.clientID(n.newID(now, now+60), "chat"), used(5))
-	wantRefusal(t, err, 503, "maximum number of reservations")
+	wantRefusal(t, err, 503, "no record of the reservation")
 	if held := n.count(); held != 0 {
 		t.Errorf("%d parts were recorded", held)
 	}

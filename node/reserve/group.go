@@ -45,22 +45,18 @@ func xorLimit(id reservations.ID, limit string) reservations.ID {
 	return id
 }
 
-func (rec *reservation) family() family {
-	base := xorLimit(rec.ID, rec.Limit)
-	return family(base[:len(family{})])
-}
-
 // link adds a reservation to its family once its limit is known. Caller holds mu.
 func (r *Reservations) link(rec *reservation, now int64) {
-	f := rec.family()
-	rec.linked, rec.linkedAt, rec.limit = true, r.local(), r.Takes.Find(rec.Limit)
+	base := xorLimit(rec.ID, rec.Limit)
+	f := family(base[:])
+	rec.linked, rec.family, rec.linkedAt, rec.limit = true, f, r.local(), r.Takes.Find(rec.Limit)
 	rec.fresh = rec.made() >= now-1 && r.Takes.CaughtUp()
 	rec.sibling, r.families[f] = r.families[f], rec
 }
 
 // unlink undoes link. Caller holds mu.
 func (r *Reservations) unlink(rec *reservation) {
-	f := rec.family()
+	f := rec.family
 	first := r.families[f]
 	for at := &first; *at != nil; at = &(*at).sibling {
 		if *at == rec {
@@ -136,7 +132,9 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 		if a := &asks[i]; hasPart(group, a.Limit) {
 			rec := r.begin(r.partID(base, group, a.Limit.Name), now, sources[i], crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node,
 				Cost: a.Cost, Apart: r.isApart(a)})
-			rec.limit = a.Limit // another may be in force by now
+			if rec.limit == nil || !a.Limit.Sized() { // keep no copy that was made for one customer
+				rec.limit = a.Limit.Default() // another may be in force by now
+			}
 			if r.Takes.HasStrict() {
 				parts = append(parts, rec.ID)
 			}
@@ -177,7 +175,7 @@ func isDenied(a limiter.Ask) bool { return a.Blocked || a.TooLarge && !a.Limit.S
 
 // hasRoom refuses what there is no memory for. The key of a limit in shadow mode is no reason, if the request has an enforced one.
 func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
-	if r.count()+len(asks) > most.all {
+	if r.size()+len(asks) > most.all {
 		r.counts.full.Add(1)
 		return errFull
 	}

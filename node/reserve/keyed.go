@@ -19,20 +19,6 @@ import (
 // Keyed carries out requests with an idempotency key. It is for use within this module.
 type Keyed struct{ R *Reservations }
 
-// The budgets of records, apart from that of reservations.
-const (
-	keysBudget = iota
-	resetsBudget
-	budgets
-)
-
-func budgetOf(request reservations.Request) int {
-	if request == reservations.QuotaReset {
-		return resetsBudget
-	}
-	return keysBudget
-}
-
 var (
 	errTooManyResets = &api.Refusal{Status: http.StatusServiceUnavailable,
 		Detail: "this node remembers its maximum number of quota resets with an idempotency key, each for eight days; nothing was reset"}
@@ -64,7 +50,7 @@ func (k Keyed) Accepts(op *limiter.Operation, hasToken bool) (bool, error) {
 	}
 	for i := range op.Asks {
 		switch budget := budgetOf(requestOf(op.Kind, op.Asks[i].Limit)); {
-		case r.keyed[budget]+len(op.Asks) <= most || r.recordOf(op, &op.Asks[i]) != nil:
+		case r.requests(budget) < most || r.recordOf(op, &op.Asks[i]) != nil:
 		case budget == resetsBudget:
 			return false, errTooManyResets
 		default:

@@ -57,7 +57,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 			missing++
 		}
 	}
-	if r.count()+missing > most.all {
+	if r.size()+missing > most.all {
 		r.counts.full.Add(1)
 		return out, errFull
 	}
@@ -80,7 +80,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 				from = p.rec.source() // the estimate stays where it is: see carryOver
 			}
 			rec := r.begin(to, now, from, e)
-			rec.limit, rec.fresh, rec.charged = p.reservedOn, true, !e.Apart
+			rec.limit, rec.fresh, r.places[rec.place].charged = p.reservedOn, true, !e.Apart
 			if !e.Apart {
 				r.Takes.Adjust(e.Limit, e.Key, e.Cost-r.carryOver(p, e.Cost))
 			}

@@ -33,16 +33,18 @@ type Reservations struct {
 	bounds bounds
 
 	mu          sync.Mutex                           // guards what follows, and that bucket and account change as one; taken before a shard's lock, never held across I/O
-	byHash      map[[12]byte]*reservation            // by the start of their ID, linked by attempt
+	byHash      map[hash]*reservation                // those that are not frozen, linked by attempt
 	keyed       [budgets]int                         // records of idempotency keys
 	unconfirmed map[bucketName]map[Part]*reservation // see confirm.go
 	families    map[family]*reservation              // those whose limit is known, linked by sibling
-	places      []*reservation                       // by place; 0 is not used
-	free        []uint32                             // places to reuse
+	frozen      compact                              // see finished.go
+	scratch     scratch
+	places      []place  // 0 is not used
+	free        []uint32 // places to reuse
 	states      [reservationStates]int
-	dirty       []*reservation // changed here since the last drain, each once
+	dirty       []uint32 // places that were changed here since the last drain
 
-	due       map[int64][]*reservation  // by the second in which something is to be done about them
+	due       map[int64][]uint32        // places, by the second in which something is to be done about them
 	second    int64                     // all before it is done
 	queue     []*reservation            // to be reviewed, each once
 	unapplied map[*reservation]struct{} // the bucket has yet to be charged or credited
@@ -57,20 +59,6 @@ type Reservations struct {
 
 	changed [2]atomic.Uint64 // segments, as a set: of reservations, and of keys
 	counts  counters
-}
-
-// bounds are how many there may be. Of those that peers admitted, a quarter more is kept.
-type bounds struct {
-	all     int // some 500 bytes each
-	waiting int // of them settlements whose estimate is not known
-	share   int // of them on one key: checked when one is made here, not for those of peers
-	keys    int // records of idempotency keys, in each budget
-}
-
-var defaultBounds = bounds{all: 1_000_000, waiting: 1_000_000 / 4, share: 1_000_000 / 4, keys: 500_000}
-
-func (b bounds) ofPeers() bounds {
-	return bounds{all: b.all + b.all/4, waiting: b.waiting + b.waiting/4, keys: b.keys + b.keys/4}
 }
 
 // counters is for the metrics.
@@ -95,16 +83,15 @@ const (
 // reservation is one item of gossip.
 type reservation struct {
 	reservations.Reservation
-	share   *keyShare // that it is counted in; nil while the key is not known
-	open    hold      // that it has there
-	place   uint32    // 0: gone
-	state   reservationState
-	dirty   bool
-	charged bool // of what is dirty, the bucket bears more
-	queued  bool
-	linked  bool // into its family
-	fresh   bool // this node learned of it when it was made, so limit is the one that it was made on
+	share  *keyShare // that it is counted in; nil while the key is not known, and once it is finished
+	open   hold      // that it has there
+	place  uint32    // 0: gone or frozen
+	state  reservationState
+	queued bool
+	linked bool // into its family
+	fresh  bool // this node learned of it when it was made, so limit is the one that it was made on
 
+	family  family // if it is linked
 	refunds limiter.Refunds
 
 	attempt *reservation   // the next one whose ID has the same start
@@ -164,9 +151,9 @@ type Config struct {
 func New(cfg Config) *Reservations {
 	return &Reservations{
 		Config: cfg, bounds: defaultBounds,
-		byHash: map[[12]byte]*reservation{}, unconfirmed: map[bucketName]map[Part]*reservation{},
+		byHash: map[hash]*reservation{}, unconfirmed: map[bucketName]map[Part]*reservation{},
 		families: make(map[family]*reservation), shares: shares{of: make(map[bucketName]*keyShare), by: make(map[string]int64)},
-		due: make(map[int64][]*reservation), unapplied: make(map[*reservation]struct{}), places: []*reservation{nil},
+		due: make(map[int64][]uint32), unapplied: make(map[*reservation]struct{}), places: make([]place, 1),
 	}
 }
 
@@ -176,47 +163,13 @@ func (r *Reservations) caughtUp() bool { return r.Settled() }
 // local is a monotonic time.
 func (r *Reservations) local() int64 { return r.Refill.Local.Load() }
 
-// find returns a record, or nil. Caller holds mu.
-func (r *Reservations) find(id reservations.ID) *reservation {
-	rec := r.byHash[[12]byte(id[:])]
-	for rec != nil && rec.ID != id {
-		rec = rec.attempt
-	}
-	return rec
-}
-
-// attempts returns the records whose IDs differ from id only in their times. Caller holds mu.
-func (r *Reservations) attempts(id reservations.ID) (all []*reservation) {
-	for rec := r.byHash[[12]byte(id[:])]; rec != nil; rec = rec.attempt {
-		all = append(all, rec)
-	}
-	return all
-}
-
-// count returns the number of reservations. Caller holds mu.
-func (r *Reservations) count() int {
-	return int(r.held.Load()) - r.keyed[keysBudget] - r.keyed[resetsBudget]
-}
-
-// admits reports whether there is room for a record from a peer or a store. Caller holds mu.
-func (r *Reservations) admits(in *reservations.Reservation) bool {
-	most := r.bounds.ofPeers()
-	switch rec := r.find(in.ID); {
-	case rec != nil:
-		return rec.Request == in.Request // otherwise the ID was forged
-	case in.Request != reservations.Reserve:
-		return r.keyed[budgetOf(in.Request)] < most.keys
-	}
-	return r.count() < most.all && (in.Known() || r.states[reservationWaiting] < most.waiting)
-}
-
 // getOrCreate finds a record or makes an empty one. Caller holds mu, and has checked that there is room.
 func (r *Reservations) getOrCreate(id reservations.ID, request reservations.Request, now int64) *reservation {
 	rec := r.find(id)
 	if rec != nil {
 		return rec
 	}
-	if len(r.byHash) == 0 {
+	if r.held.Load() == 0 {
 		r.second = now
 	}
 	rec = &reservation{Reservation: reservations.Reservation{ID: id, Request: request}, state: reservationWaiting}
@@ -228,10 +181,10 @@ func (r *Reservations) getOrCreate(id reservations.ID, request reservations.Requ
 		r.free = r.free[:n-1]
 	} else {
 		rec.place = uint32(len(r.places))
-		r.places = append(r.places, nil)
+		r.places = append(r.places, place{})
 	}
-	r.places[rec.place] = rec
-	rec.attempt, r.byHash[[12]byte(id[:])] = r.byHash[[12]byte(id[:])], rec
+	r.places[rec.place] = place{rec: rec, segment: uint8(segmentOf(id)), keyed: request != reservations.Reserve}
+	r.attach(rec)
 	if request != reservations.Reserve {
 		r.keyed[budgetOf(request)]++
 	}
@@ -251,7 +204,7 @@ func (r *Reservations) schedule(rec *reservation, now int64) {
 		at = max(rec.KeptUntil()+1, rec.keptUntil+1)
 	}
 	at = max(at, r.second) // the wall clock was set back
-	r.due[at] = append(r.due[at], rec)
+	r.due[at] = append(r.due[at], rec.place)
 }
 
 // farBehind is when age looks for the next second with something to do, rather than at each: the wall clock
@@ -271,16 +224,18 @@ func (r *Reservations) age(now int64, most int) {
 		}
 		n := min(most, len(due))
 		most -= n
-		for _, rec := range due[:n] {
-			if rec.place == 0 { // it was erased
+		for _, at := range due[:n] {
+			rec := r.at(at)
+			if rec == nil { // it was erased. If its place was reused, another record is looked at once more
 				continue
 			}
 			if now > rec.KeptUntil() && now > rec.keptUntil {
-				r.remove(rec)
+				r.remove(at)
 				continue
 			}
-			r.schedule(rec, now)
-			r.enqueue(rec)
+			if r.schedule(rec, now); r.places[at].rec != nil {
+				r.enqueue(rec)
+			}
 		}
 		if n == len(due) {
 			delete(r.due, r.second)
@@ -292,41 +247,27 @@ func (r *Reservations) age(now int64, most int) {
 }
 
 // remove forgets a reservation whose end has come, or whose customer was erased.
-func (r *Reservations) remove(rec *reservation) {
+func (r *Reservations) remove(at uint32) {
+	rec := r.places[at].rec
+	if rec != nil {
+		r.detach(rec)
+	} else {
+		rec = r.scratch.empty()
+		r.frozen.take(r.places[at].call, at, rec)
+	}
 	if used, settled := rec.Used(); settled && !rec.Known() {
 		r.Dropped.Record(dropped.SettlementUnmatched, "id", idText(rec.ID), "used", used)
-	}
-	first := r.byHash[[12]byte(rec.ID[:])]
-	at := &first
-	for *at != rec {
-		at = &(*at).attempt
-	}
-	if *at = rec.attempt; first == nil {
-		delete(r.byHash, [12]byte(rec.ID[:]))
-	} else {
-		r.byHash[[12]byte(rec.ID[:])] = first
 	}
 	if rec.Request != reservations.Reserve {
 		r.keyed[budgetOf(rec.Request)]--
 	}
-	delete(r.unapplied, rec)
-	if rec.linked {
-		r.unlink(rec)
-	}
-	if rec.share != nil {
-		rec.listUnsettled(false)
-		r.shares.forget(rec)
-	}
 	r.states[rec.state]--
-	r.places[rec.place] = nil
-	r.free = append(r.free, rec.place)
-	rec.place = 0
+	r.places[at], r.free = place{}, append(r.free, at)
 	r.held.Add(-1)
-	if len(r.byHash) == 0 { // a flood is over: do not keep its memory
-		places, states := r.places[:1:1], r.states
-		r.places, r.free, r.states = places, nil, states
+	if r.held.Load() == 0 { // a flood is over: do not keep its memory
+		r.places, r.free, r.frozen, r.scratch = make([]place, 1), nil, compact{}, scratch{}
 		r.dirty, r.queue, r.families = nil, nil, make(map[family]*reservation)
-		r.byHash, r.unapplied = map[[12]byte]*reservation{}, make(map[*reservation]struct{})
+		r.byHash, r.unapplied = map[hash]*reservation{}, make(map[*reservation]struct{})
 	}
 }
 
@@ -340,10 +281,11 @@ func (r *Reservations) enqueue(rec *reservation) {
 
 // touch notes that the next round is to send a reservation. charged: the bucket bears more for it.
 func (r *Reservations) touch(rec *reservation, charged bool) {
-	rec.charged = rec.charged || charged
-	if !rec.dirty {
-		rec.dirty = true
-		r.dirty = append(r.dirty, rec)
+	p := &r.places[rec.place]
+	p.charged = p.charged || charged
+	if !p.dirty {
+		p.dirty = true
+		r.dirty = append(r.dirty, rec.place)
 	}
 }
 
@@ -366,7 +308,9 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 	case now > rec.ID.Deadline():
 		state = reservationFreed
 	}
-	if rec.Known() {
+	if rec.isFinished() {
+		r.shares.forget(rec)
+	} else if rec.Known() {
 		r.shares.count(rec, state == reservationOpen && rec.Cost > 0 && !r.isSkipped(rec))
 		rec.listUnsettled(!rec.isFinal())
 	}

@@ -249,31 +249,34 @@ func TestReservationsAreBounded(t *testing.T) {
 	}
 	mustSettle(t, n, unknown(), 5)
 	_, err := n.Settle(unknown(), 5)
-	wantRefusal(t, err, 503, "use a shorter ttl")
-	for range 6 {
+	wantRefusal(t, err, 503, "no record of the reservation")
+	for range 8 {
 		mustReserve(t, n, "alice", 10, time.Minute)
 	}
 	_, err = n.Reserve("bench", "alice", 10, time.Minute)
 	wantRefusal(t, err, 503, "shorter ttl")
-	wantLevel(t, n, "alice", 940)
+	wantLevel(t, n, "alice", 920)
 	for range 5 {
 		mustReserve(t, peer, "alice", 10, time.Minute)
 	}
 	replicatest.Exchange(t, newReplica(peer), newReplica(n), 1200)
-	if held, c := n.Reservations.count(), &n.Reservations.counts; held != 10 || c.noMemory.Load() != 3 || c.full.Load() != 2 {
+	if held, c := n.Reservations.count(), &n.Reservations.counts; held != 12 || c.noMemory.Load() != 3 || c.full.Load() != 2 {
 		t.Errorf("%d held, %d not kept, %d times full", held, c.noMemory.Load(), c.full.Load())
 	}
-	wantLevel(t, n, "alice", 890) // its bucket came all the same
+	wantLevel(t, n, "alice", 870) // its bucket came all the same
 }
 
-// Settled ones count as open ones do: a client that settles at once would else fill the node as well.
+// Settled ones do not count.
 func TestOneKeyCannotUseUpTheReservations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, peer := reserver(t), reserver(t)
 		n.Reservations.bounds = bounds{all: 100, waiting: 25, share: 4}
 		for range 2 {
 			mustReserve(t, peer, "alice", 1, time.Second)
-			mustSettle(t, n, mustReserve(t, n, "alice", 1, time.Second).ID, 0)
+			mustReserve(t, n, "alice", 1, time.Second)
+			for range 5 {
+				mustSettle(t, n, mustReserve(t, n, "alice", 1, time.Second).ID, 0)
+			}
 		}
 		replicatest.Exchange(t, newReplica(peer), newReplica(n), 1200)
 		_, err := n.Reserve("bench", "alice", 1, time.Second)

@@ -57,10 +57,9 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 			return nil, r.settledBefore(p.rec, before, p.used)
 		}
 	}
-	most := r.bounds.ofPeers() // a peer has admitted the parts that are missing
-	if missing > 0 && (r.count()+missing > most.all || r.states[reservationWaiting]+missing > r.bounds.waiting) {
+	if missing == len(parts) && r.states[reservationWaiting]+missing > r.bounds.waiting { // more than a peer can have issued
 		r.counts.full.Add(1)
-		return nil, errFull
+		return nil, errTooManyUnknown
 	}
 	out := make([]Settled, len(parts))
 	for i, p := range parts {
@@ -200,7 +199,7 @@ func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter
 func (r *Reservations) groupParts(base reservations.ID, group string) (parts []part) {
 	set := r.Takes.InForce()
 	r.noteLimits(set.Set.Edition)
-	for rec := r.families[family(base[:len(family{})])]; rec != nil; rec = rec.sibling {
+	for rec := r.partsOf(family(base[:])); rec != nil; rec = rec.sibling {
 		parts = append(parts, r.partAt(rec.ID, rec.Limit, nil))
 	}
 	if len(parts) == 0 || parts[0].rec.made() > r.limitsChanged && !r.mayHaveLostParts(parts[0].rec) {

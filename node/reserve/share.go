@@ -22,7 +22,7 @@ type bucketName struct{ limit, key string }
 // keyShare counts the reservations on one key.
 type keyShare struct {
 	of   bucketName
-	held int    // settled ones included: they are remembered as long, and take as much room
+	held int    // those that are not finished
 	open []hold // the first to end comes first
 
 	unsettled *reservation // the first of those that are not final; guarded by Reservations.mu
@@ -101,17 +101,22 @@ func (s *shares) hold(rec *reservation, open bool) {
 	}
 }
 
-// forget takes out a reservation that is counted.
+// forget takes out a reservation if it is counted. Caller holds Reservations.mu.
 func (s *shares) forget(rec *reservation) {
+	if rec.share == nil {
+		return
+	}
+	rec.listUnsettled(false)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hold(rec, false)
 	if rec.share.held--; rec.share.held == 0 {
 		delete(s.of, rec.share.of)
 	}
+	rec.share = nil
 }
 
-// held is how many reservations there are on a key.
+// held is how many unfinished reservations there are on a key.
 func (s *shares) held(limit, key string) int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -22,7 +22,7 @@ func (r *Reservations) share(parts []Part) (tried, confirmed bool) {
 		return false, false
 	}
 	r.mu.Lock()
-	strict := slices.ContainsFunc(parts, func(id Part) bool { rec := r.find(id); return rec != nil && r.mayBeStrict(rec) })
+	strict := slices.ContainsFunc(parts, func(id Part) bool { rec := r.peek(id); return rec != nil && r.mayBeStrict(rec) })
 	r.mu.Unlock()
 	return strict, strict && r.Takes.Share(nil, parts)
 }
@@ -41,7 +41,7 @@ func (r *Reservations) shareSettled(parts []Part, out []Settled) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, id := range parts {
-		if rec := r.find(id); rec != nil {
+		if rec := r.peek(id); rec != nil {
 			out[i].Known, out[i].Estimate, out[i].Applied = rec.Known(), rec.Estimate, confirmed && rec.Known() && rec.Target(now) == rec.Net()
 		}
 	}
@@ -72,7 +72,7 @@ func (r *Reservations) refundStrict(rec *reservation, more int64) {
 	r.Takes.AfterStored(rec.ID, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if rec.place != 0 {
+		if rec := r.find(rec.ID); rec != nil {
 			r.adjust(r.Takes.Find(rec.Limit), rec, net, more)
 		}
 	})
@@ -87,7 +87,7 @@ func (r *Reservations) PackParts(parts []Part) (batch []byte, buckets []limiter.
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range parts {
-		rec := r.find(id)
+		rec := r.peek(id)
 		if rec == nil {
 			continue
 		}
@@ -106,7 +106,7 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 		r.mu.Lock()
 		end := min(from+lookedAtOnce, len(r.places))
 		for place := from; place < end && next == 0; place++ {
-			if rec := r.places[place]; rec != nil && r.mayBeStrict(rec) && (rec.Request == reservations.Reserve || r.isUpgraded()) && !packer.Add(&rec.Reservation, size) {
+			if rec := r.at(uint32(place)); rec != nil && r.mayBeStrict(rec) && (rec.Request == reservations.Reserve || r.isUpgraded()) && !packer.Add(&rec.Reservation, size) {
 				next = uint32(place)
 			}
 		}
@@ -118,7 +118,7 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 
 // StrictSums hashes the ID and the state of each reservation that PackStrict would return.
 func (c *Items) StrictSums(each func(id uint32, name, state uint64)) {
-	c.r.sums(c.r.mayBeStrict, each)
+	c.r.sums(place.isUsed, c.r.mayBeStrict, each)
 }
 
 var errNotKept = errors.New("reserve: a reservation of a strict limit was not kept")

@@ -1,0 +1,253 @@
+package reserve
+
+import (
+	"crypto/subtle"
+	"encoding/binary"
+	"iter"
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// compact holds the frozen records of each call in one string, which never leaves this process. Numbers are signed varints, and a text is
+// a length and its bytes:
+//
+//	call: ┌ family 20 │ budget 1 │ time │ key: text │ parts… ┐
+//	part: ┌ place │ shape# │ body: text ┐
+//	body: ┌ check 4 │ bytes shared with the call's key │ rest of the key: text │ used │ numbers… │ P and N of each slot ┐
+//
+// The zero value is empty.
+type compact struct {
+	calls  numbered[string]
+	index  index // of calls, by the hashes of their family and of each part
+	shapes dictionary[shape]
+	counts [budgets]struct{ calls, parts int }
+
+	call, body []byte // reused by add
+}
+
+// hash is the start of an ID, which the attempts of a request share.
+type hash = [12]byte
+
+// shape is what many records have in common.
+type shape struct {
+	limitName, node    string
+	writers            string // of the account, 8 bytes each
+	limit              *limiter.Limit
+	term               uint64
+	mask               hash // the ID xor the family
+	request            reservations.Request
+	apart, void, fresh bool
+}
+
+// numbers lists the fields that a body stores as they are.
+func (rec *reservation) numbers() [6]*int64 {
+	refunds := rec.refunds.Fields()
+	return [...]*int64{&rec.Cost, &rec.keptUntil, refunds[0], refunds[1], refunds[2], refunds[3]}
+}
+
+// add stores a settled record, and returns the number of its call.
+func (c *compact) add(rec *reservation) uint32 {
+	f, budget := rec.family, rec.budget()
+	if !rec.linked {
+		f = family(rec.ID[:])
+	}
+	number := c.findCall(f, budget)
+	h := header{time: rec.changed, key: rec.Key}
+	if number == 0 {
+		number = c.calls.add("")
+		c.index.add(hash(f[:]), number)
+		c.counts[budget].calls++
+		c.call = append(append(c.call[:0], f[:]...), byte(budget))
+		c.call = appendText(binary.AppendVarint(c.call, h.time), h.key)
+	} else {
+		h, c.call = c.header(number), append(c.call[:0], c.calls.values[number]...)
+	}
+	if rec.linked { // otherwise it has the hash of its family
+		c.index.add(hash(rec.ID[:]), number)
+	}
+	c.counts[budget].parts++
+	c.body = appendBody(c.body[:0], rec, &h)
+	c.call = binary.AppendVarint(binary.AppendVarint(c.call, int64(rec.place)), int64(c.shapes.add(shapeOf(rec, f))))
+	c.call = appendText(c.call, c.body)
+	c.calls.values[number] = string(c.call)
+	return number
+}
+
+func shapeOf(rec *reservation, f family) shape {
+	writers := make([]byte, 0, 64)
+	for _, slot := range rec.Account() {
+		writers = binary.LittleEndian.AppendUint64(writers, uint64(slot.Writer))
+	}
+	return shape{limitName: rec.Limit, node: rec.Node, writers: string(writers), limit: rec.limit, term: rec.term,
+		mask: xor(hash(rec.ID[:]), hash(f[:])), request: rec.Request, apart: rec.Apart, void: rec.Void, fresh: rec.fresh}
+}
+
+func appendBody(b []byte, rec *reservation, h *header) []byte {
+	shared := 0
+	for shared < min(len(rec.Key), len(h.key)) && rec.Key[shared] == h.key[shared] {
+		shared++
+	}
+	b = append(b, rec.ID[len(family{}):]...)
+	b = appendText(binary.AppendVarint(b, int64(shared)), rec.Key[shared:])
+	used, _ := rec.Used()
+	for _, v := range [...]int64{used, rec.changed - h.time, rec.linkedAt - h.time} {
+		b = binary.AppendVarint(b, v)
+	}
+	for _, v := range rec.numbers() {
+		b = binary.AppendVarint(b, *v)
+	}
+	for _, slot := range rec.Account() {
+		b = binary.AppendVarint(binary.AppendVarint(b, slot.P), slot.N-slot.P)
+	}
+	return b
+}
+
+// read decodes the part of a call that has a place into an empty record.
+func (c *compact) read(number, place uint32, rec *reservation) (header, frozenPart) {
+	h := c.header(number)
+	for p := range h.each() {
+		if p.place == place {
+			rec.decode(&h, c.shapes.at(p.shape), p.body)
+			rec.place = place
+			return h, p
+		}
+	}
+	panic("reserve: a call lacks one of its parts")
+}
+
+func (rec *reservation) decode(h *header, s *shape, body cursor) {
+	rec.Limit, rec.Node, rec.Apart, rec.Request, rec.Void = s.limitName, s.node, s.apart, s.request, s.void
+	rec.limit, rec.term, rec.fresh, rec.state = s.limit, s.term, s.fresh, reservationWaiting
+	if rec.Known() {
+		rec.linked, rec.family, rec.state = true, h.family, reservationSettled
+	}
+	copy(rec.ID[copy(rec.ID[:], h.family[:]):], body.next(4))
+	*(*hash)(rec.ID[:]) = xor(hash(h.family[:]), s.mask)
+	rec.Key = h.key[:body.number()] + body.text()
+	rec.Settle(body.number())
+	rec.changed, rec.linkedAt = h.time+body.number(), h.time+body.number()
+	for _, v := range rec.numbers() {
+		*v = body.number()
+	}
+	for writers := cursor(s.writers); writers != ""; {
+		w, p := crdt.Writer(binary.LittleEndian.Uint64([]byte(writers.next(8)))), body.number()
+		rec.AddSlot(crdt.Slot{SlotID: crdt.SlotID{Writer: w}, P: p, N: p + body.number()})
+	}
+}
+
+// take is read, and removes the part.
+func (c *compact) take(number, place uint32, rec *reservation) {
+	h, p := c.read(number, place, rec)
+	c.shapes.remove(p.shape)
+	c.counts[h.budget].parts--
+	if rec.linked {
+		c.index.remove(hash(rec.ID[:]), number)
+	}
+	if call := c.calls.values[number]; p.size < len(h.parts) {
+		end := len(call) - p.after
+		c.calls.values[number] = call[:end-p.size] + call[end:]
+		return
+	}
+	c.calls.remove(number)
+	c.index.remove(hash(h.family[:]), number)
+	c.counts[h.budget].calls--
+}
+
+// findCall returns the number of a call, or 0.
+func (c *compact) findCall(f family, budget int) uint32 {
+	for number := range c.index.candidates(hash(f[:])) {
+		if h := c.header(number); h.family == f && h.budget == budget {
+			return number
+		}
+	}
+	return 0
+}
+
+// partsOf returns the places of a reservation's parts.
+func (c *compact) partsOf(f family) (places []uint32) {
+	if number := c.findCall(f, reservationsBudget); number != 0 {
+		h := c.header(number)
+		for p := range h.each() {
+			places = append(places, p.place)
+		}
+	}
+	return places
+}
+
+// attempts returns the places of the records with a hash.
+func (c *compact) attempts(of hash) (places []uint32) {
+	for number := range c.index.candidates(of) {
+		h := c.header(number)
+		mask := xor(hash(h.family[:]), of)
+		for p := range h.each() {
+			if c.shapes.at(p.shape).mask == mask && !slices.Contains(places, p.place) {
+				places = append(places, p.place)
+			}
+		}
+	}
+	return places
+}
+
+// header is a call whose parts are still encoded.
+type header struct {
+	family family
+	budget int
+	time   int64 // the times of the parts are relative to it
+	key    string
+	parts  cursor
+}
+
+func (c *compact) header(number uint32) (h header) {
+	call := cursor(c.calls.values[number])
+	copy(h.family[:], call.next(len(h.family)))
+	h.budget, h.time, h.key = int(call.next(1)[0]), call.number(), call.text()
+	h.parts = call
+	return h
+}
+
+type frozenPart struct {
+	place, shape uint32
+	body         cursor
+	size, after  int // bytes of the part, and of those that follow it
+}
+
+func (h *header) each() iter.Seq[frozenPart] {
+	return func(yield func(frozenPart) bool) {
+		for rest := h.parts; rest != ""; {
+			before := len(rest)
+			p := frozenPart{place: uint32(rest.number()), shape: uint32(rest.number()), body: cursor(rest.text())}
+			if p.size, p.after = before-len(rest), len(rest); !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+func xor(a, b hash) hash {
+	subtle.XORBytes(a[:], a[:], b[:])
+	return a
+}
+
+func appendText[T string | []byte](b []byte, text T) []byte {
+	return append(binary.AppendVarint(b, int64(len(text))), text...)
+}
+
+// cursor is the unread rest of what add has written.
+type cursor string
+
+func (c *cursor) next(n int) string {
+	s := string(*c)
+	*c = cursor(s[n:])
+	return s[:n]
+}
+
+func (c *cursor) number() int64 {
+	v, n := binary.Varint([]byte((*c)[:min(len(*c), binary.MaxVarintLen64)]))
+	*c = (*c)[n:]
+	return v
+}
+
+func (c *cursor) text() string { return c.next(int(c.number())) }

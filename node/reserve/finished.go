@@ -1,0 +1,161 @@
+package reserve
+
+import (
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
+)
+
+// Most records only wait to be forgotten. Those are frozen: they keep their place, and move into the compact record of their call (compact.go).
+// find, attempts and partsOf thaw what they return, and the next tick freezes it again. So a *reservation is valid only until mu is released.
+// Code that only reads uses at or peek.
+
+// place is an item of gossip. It holds a full record, a frozen one, or nothing.
+type place struct {
+	rec     *reservation
+	call    uint32 // of a frozen record; otherwise 0
+	segment uint8
+	keyed   bool // it is the record of an idempotency key
+	dirty   bool
+	charged bool // of what is dirty, the bucket bears more
+}
+
+func (p place) isUsed() bool { return p.rec != nil || p.call != 0 }
+
+// scratch is the memory into which at decodes.
+type scratch struct {
+	reservation
+	slots [8]crdt.Slot
+}
+
+func (s *scratch) empty() *reservation {
+	s.reservation = reservation{}
+	s.MoveInto(s.slots[:])
+	return &s.reservation
+}
+
+// isFinished reports whether a record is settled, and owes its bucket nothing.
+func (rec *reservation) isFinished() bool {
+	_, settled := rec.Used()
+	return settled && rec.isFinal()
+}
+
+// freeze compacts a record if nothing is left to do for it, and reports whether it did. Caller holds mu, and has called restate.
+func (r *Reservations) freeze(rec *reservation) bool {
+	if rec.queued || !rec.isFinished() || rec.Unconfirmed() {
+		return false
+	}
+	p := &r.places[rec.place]
+	p.rec, p.call = nil, r.frozen.add(rec)
+	r.detach(rec)
+	return true
+}
+
+// thaw returns the full record of a used place. Caller holds mu.
+func (r *Reservations) thaw(at uint32) *reservation {
+	p := &r.places[at]
+	if p.rec != nil {
+		return p.rec
+	}
+	rec := new(reservation)
+	r.frozen.take(p.call, at, rec)
+	p.rec, p.call, rec.Key = rec, 0, strings.Clone(rec.Key)
+	r.attach(rec)
+	r.enqueue(rec)
+	return rec
+}
+
+// at returns the record in a place, or nil. It must not be changed, and is valid until the next call. Caller holds mu.
+func (r *Reservations) at(at uint32) *reservation {
+	if int(at) >= len(r.places) {
+		return nil
+	}
+	p := r.places[at]
+	if p.call == 0 {
+		return p.rec
+	}
+	rec := r.scratch.empty()
+	r.frozen.read(p.call, at, rec)
+	return rec
+}
+
+// placeOf returns the place of a record, or 0. Caller holds mu.
+func (r *Reservations) placeOf(id reservations.ID) uint32 {
+	for rec := r.byHash[hash(id[:])]; rec != nil; rec = rec.attempt {
+		if rec.ID == id {
+			return rec.place
+		}
+	}
+	for _, at := range r.frozen.attempts(hash(id[:])) {
+		if r.at(at).ID == id {
+			return at
+		}
+	}
+	return 0
+}
+
+// peek is at for an ID.
+func (r *Reservations) peek(id reservations.ID) *reservation { return r.at(r.placeOf(id)) }
+
+// find returns a record, or nil. Caller holds mu.
+func (r *Reservations) find(id reservations.ID) *reservation {
+	if at := r.placeOf(id); at != 0 {
+		return r.thaw(at)
+	}
+	return nil
+}
+
+// attempts returns the records whose IDs differ from id only in their times. Caller holds mu.
+func (r *Reservations) attempts(id reservations.ID) []*reservation {
+	for _, at := range r.frozen.attempts(hash(id[:])) {
+		r.thaw(at)
+	}
+	return r.activeAttempts(id)
+}
+
+// activeAttempts is attempts without those that are frozen.
+func (r *Reservations) activeAttempts(id reservations.ID) (all []*reservation) {
+	for rec := r.byHash[hash(id[:])]; rec != nil; rec = rec.attempt {
+		all = append(all, rec)
+	}
+	return all
+}
+
+// partsOf returns the first record of a family, or nil. Caller holds mu.
+func (r *Reservations) partsOf(f family) *reservation {
+	for _, at := range r.frozen.partsOf(f) {
+		r.thaw(at)
+	}
+	return r.families[f]
+}
+
+// attach adds a full record to the indexes.
+func (r *Reservations) attach(rec *reservation) {
+	h := hash(rec.ID[:])
+	rec.attempt, r.byHash[h] = r.byHash[h], rec
+	if rec.linked {
+		rec.sibling, r.families[rec.family] = r.families[rec.family], rec
+	}
+}
+
+// detach drops a full record. Lists that still have it skip it.
+func (r *Reservations) detach(rec *reservation) {
+	h := hash(rec.ID[:])
+	first := r.byHash[h]
+	at := &first
+	for *at != rec {
+		at = &(*at).attempt
+	}
+	if *at = rec.attempt; first == nil {
+		delete(r.byHash, h)
+	} else {
+		r.byHash[h] = first
+	}
+	delete(r.unapplied, rec)
+	if rec.linked {
+		r.unlink(rec)
+	}
+	r.shares.forget(rec)
+	rec.place = 0
+}
