@@ -30,6 +30,10 @@ var reservedSlots = []reservedSlot{
 	{retrySlot.Serial, shared, retryClock, untilItsTime, copied, ifKeyIsNew},
 	{stepSlot.Serial, shared, stepClock, untilIdleAfter, copied, ifKeyIsNew},
 
+	{lastCredit.Serial, shared, wallClock, notRetained, copied, ifUnsettled},
+	{surplusSince.Serial, shared, wallClock, notRetained, copied, ifKeyIsNew},
+	{surplusUntil.Serial, shared, wallClock, notRetained, copied, ifKeyIsNew},
+
 	{uint32(markedReset), shared, wallClock, notRetained, copied, ifKeyIsNew},
 	{uint32(MarkWarned), shared, noClock, notRetained, copied, ifKeyIsNew},
 	{uint32(MarkExhausted), shared, noClock, notRetained, copied, ifKeyIsNew},

@@ -26,18 +26,29 @@ const maxAncestors = 3
 //
 // A backup with the history of b is returned as it is. Any other adds its usage and top-ups, less what earlier backups of its origin have added.
 func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
+	return b.RestoredLess(backup, made, 0)
+}
+
+// RestoredLess is Restored for a backup whose usage includes estimates that nobody is going to refund. They are left out of what it adds.
+func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Milli) Bucket {
 	origin, again := b.originOf(backup)
 	if !again && (b.sharesWriter(backup) || b.untraced() && b.Gen >= backup.Gen) {
-		return *backup
+		next := b.Clone()
+		if next.Join(backup); owed == 0 || next.Used() <= b.Used() {
+			return *backup
+		}
+		owed = min(owed, next.Used()-b.Used())
+		next.Raise(SlotID{origin, correctionSerial}, int64(max(0, owed)), int64(max(0, -owed)))
+		return next
 	}
 	note := func(serial uint32) Milli {
 		s, _ := b.Slot(SlotID{origin, serial})
 		return Milli(s.N)
 	}
 	later := Milli(made.UnixMilli()) - note(madeSerial)
-	used, toppedUp := backup.Used()-note(addedSerial)+note(removedSerial), backup.ToppedUp()-note(toppedUpSerial)
+	used, toppedUp := backup.Used()-owed-note(addedSerial)+note(removedSerial), backup.ToppedUp()-note(toppedUpSerial)
 	next := b.Clone()
-	if later < 0 || later == 0 && used <= 0 {
+	if later < 0 || later == 0 && used+min(0, owed) <= 0 {
 		return next
 	}
 	next.Mark, next.Touched = max(b.Mark, backup.Mark), max(b.Touched, backup.Touched)
@@ -53,7 +64,7 @@ func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
 			theirs.PNCounter = backup.filter(func(s Slot) bool { return s.rules().restore == withTakes })
 		}
 		next.Join(&theirs)
-		used, toppedUp = min(used, next.taken()-b.taken()), 0
+		used, toppedUp = min(used, next.taken()-b.taken()+max(0, -owed)), 0
 	}
 	next.joinSlots(backup, func(s Slot) bool {
 		fate := s.rules().restore

@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/backup"
 	"github.com/openclaw/edge/node/replica"
+	"github.com/openclaw/edge/node/reserve"
 )
 
 // The replica.Kind.ID of what a backup holds. Kind 3 is only a view of the customers' records for older nodes.
@@ -137,18 +138,26 @@ func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
 
 func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 	kinds, buckets := n.replicated().Kinds, n.Limiter.Buckets()
+	var recorded [][]byte
+	for _, b := range batches {
+		if isRecorded(b.Kind) {
+			recorded = append(recorded, b.Data)
+		}
+	}
+	records, err := reserve.ReadBackup(n.Reservations, recorded)
+	if err != nil {
+		return err
+	}
+	buckets.Owed = records.Owed
 	for _, id := range restoreOrder {
 		kind := kinds[slices.IndexFunc(kinds, func(k replica.Kind) bool { return k.ID == id })]
 		for _, b := range batches {
-			var err error
 			switch {
-			case b.Kind != id:
+			case b.Kind != id || isRecorded(id):
 			case id == recordsKind:
 				err = n.customers.Records().Restore(b.Data, h.ReadingsAt(n.Now()), n.refill.Readings())
 			case id == bucketsKind:
 				err = buckets.Restore(b.Data, h.Time, h.ReadingsAt(n.Now()))
-			case id == reservationsKind || id == account.KeysKind:
-				err = n.Reservations.Items().Restore(b.Data)
 			default:
 				err = kind.Load(b.Data, h.Time, crdt.Readings{})
 			}
@@ -157,5 +166,9 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 			}
 		}
 	}
+	records.Merge()
 	return nil
 }
+
+// isRecorded reports whether a kind belongs to node/reserve.
+func isRecorded(kind uint8) bool { return kind == reservationsKind || kind == account.KeysKind }

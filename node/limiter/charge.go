@@ -61,6 +61,9 @@ func (n *Limiter) creditHere(d *Decision, key string) {
 	if b.Bucket != nil { // otherwise nothing is used, or in a bucket that is not the key's own to credit
 		l = b.Limit
 		given = b.Refund(&l.Definition, r, crdt.Milli(d.Cost)*crdt.Token, b.OwnSlot())
+		if given > 0 {
+			n.noteCredit(&b)
+		}
 		d.Limit, d.Level = l, b.LevelAt(&l.Definition, r)
 	}
 	d.Cost = int64((given + crdt.Token - 1) / crdt.Token)
@@ -113,7 +116,7 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 		refund(&b, -amount)
 	} else {
 		b.Advance(&l.Definition, r)
-		if l.IsPresent() { // only then can a surplus pay for takes
+		if l.IsPresent() && !b.KeepsSurplus(n.Now().UnixMilli()) { // only then can a surplus pay for takes
 			b.Discard()
 		}
 		b.Charge(&l.Definition, r, min(amount, max(0, most-b.Used())), b.OwnSlot())

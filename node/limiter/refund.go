@@ -44,6 +44,62 @@ func refund(b *store.Handle, amount crdt.Milli) crdt.Milli {
 	return credited
 }
 
+// Exact is a change of a quota for a record. It is for use within this module, and its times are Unix milliseconds.
+type Exact struct {
+	Limit   *Limit
+	Key     string
+	Tokens  int64 // negative for a refund
+	TakenAt int64 // as in Refunds
+	Until   int64 // when the record is forgotten, if another node may make the same change; otherwise 0
+}
+
+// Apply makes the change in full, even below zero or before the bucket has arrived, so that the order of changes does not matter. It returns false
+// and does nothing if no duplicate can be in the bucket, or if a credit may have given the estimate back already.
+func (e Exact) Apply(n *Limiter) bool {
+	l, mode := e.Limit, store.Find
+	if l.Window == crdt.NoWindow || e.Tokens > 0 && l.Exempts(e.Key) {
+		return false
+	}
+	if e.Until != 0 {
+		mode = store.Create
+	}
+	b := n.store.Open(l.For(e.Key), e.Key, mode)
+	defer b.Close()
+	if b.Bucket == nil {
+		return false
+	}
+	kept := b.KeepsSurplus(n.Now().UnixMilli())
+	if !kept && e.Until == 0 || b.CreditedAt() >= e.TakenAt {
+		return false
+	}
+	d, r := &b.Limit.Definition, l.Reading()
+	if b.Advance(d, r); !kept && l.IsPresent() {
+		b.Discard()
+	}
+	if e.Until != 0 {
+		b.KeepSurplus(e.TakenAt, e.Until)
+	}
+	if amount := crdt.Milli(max(-crdt.MaxUsed, min(e.Tokens, crdt.MaxUsed))) * crdt.Token; amount < 0 {
+		b.CreditInFull(d, -amount, b.OwnSlot())
+	} else {
+		b.Charge(d, r, min(amount, max(0, d.MostUsed()-b.Used())), b.OwnSlot())
+	}
+	return true
+}
+
+// NoteCredit makes the refunds of all that a key has taken so far stop at zero. It is for use within this module.
+func NoteCredit(n *Limiter, l *Limit, key string) {
+	b := n.store.Open(l, key, store.Find)
+	defer b.Close()
+	n.noteCredit(&b)
+}
+
+func (n *Limiter) noteCredit(b *store.Handle) {
+	if b.Bucket != nil && b.IsQuota() {
+		b.NoteCredit(n.ChangeTime().UnixMilli())
+	}
+}
+
 // AdjustAside is Adjust for an estimate in a quota's bucket that a config edit has set aside, so that a revert brings back the settled usage.
 // window is the first generation of that bucket, and takenAt is as in Refunds.
 func AdjustAside(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64) {

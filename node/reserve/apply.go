@@ -1,6 +1,8 @@
 package reserve
 
 import (
+	"math"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -24,7 +26,8 @@ import (
 // Not covered: a settlement that stays behind a partition until its reservation is forgotten. The other side has given the estimate
 // back, and the use is not counted.
 //
-// The correction of a double refund uses what the owner saw in its own copy of the bucket (limiter.Refunds), which is neither stored nor
+// The correction of a double refund is exact for a quota (limiter.Exact), unless it was credited meanwhile. Otherwise refunds stop at zero,
+// and the correction uses what the owner saw in its own copy of the bucket (limiter.Refunds), which is neither stored nor
 // replicated. After a restart of the owner, or if the other side discarded an unrelated surplus, it can be wrong by up to one refund.
 
 // reviewMost is how many reservations are reviewed under one lock, in some 200 µs. One tick does that up to reviewRounds times.
@@ -134,11 +137,16 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 	if ended := rec.made() < l.Start().Unix(); ended || !r.isCounted(l, rec.Key, rec.source()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
 		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.source()) {
-			r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
+			if rec.made() < l.Previous().Start().Unix() || !r.adjustExactly(l.Previous(), rec, more-excess) {
+				r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
+			}
 		} else {
 			limiter.AdjustAside(r.Takes, &rec.Estimate, r.windowOf(rec), rec.TakenAt(), more-excess)
 		}
 		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)
+		return
+	}
+	if r.adjustExactly(l, rec, more) {
 		return
 	}
 	if more < 0 {
@@ -154,6 +162,26 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.Takes.TakeBack(l, l.Stored(rec.Key), twice, rec.refunds)
 	}
 	r.Takes.AdjustAt(l, l.Stored(rec.Key), more-twice)
+}
+
+// adjustExactly tries limiter.Exact. Of two nodes that make the same change, at least one finds another writer's tokens in the account.
+func (r *Reservations) adjustExactly(l *limiter.Limit, rec *reservation, more int64) bool {
+	change := limiter.Exact{Limit: l, Key: rec.Key, Tokens: more, TakenAt: rec.TakenAt()}
+	isShared := slices.ContainsFunc(rec.Account(), func(s crdt.Slot) bool { return s.Writer != r.Writer && s.P != s.N })
+	if isShared && r.isUpgraded() { // an older node would discard the surplus
+		change.Until = rec.KeptUntil() * 1000
+	}
+	return more != 0 && change.TakenAt != math.MaxInt64 && change.Apply(r.Takes)
+}
+
+// credit gives back the Cost of a credit or a reset with an idempotency key, which another node may be doing too. Caller holds mu.
+func (r *Reservations) credit(rec *reservation, a *limiter.Ask) {
+	confirmed, _ := r.confirmedUsage(a.Limit, a.Key)
+	change := limiter.Exact{Limit: a.Limit, Key: a.Key, Tokens: -a.Cost, TakenAt: r.takenAt(a.Limit, a.Key, rec.made()), Until: rec.KeptUntil() * 1000}
+	if a.Cost > 0 && (a.Limit.Strict || a.Cost > confirmed.Whole() || !change.Apply(r.Takes)) {
+		r.Takes.Refund(a.Limit, a.Key, a.Cost, &rec.refunds)
+		limiter.NoteCredit(r.Takes, a.Limit, a.Key)
+	}
 }
 
 // lastChance is the Unix second until which a reservation waits for a missing limit, which this node may be yet to learn of. It leaves time to

@@ -105,6 +105,10 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Duration) (out Reserved, parts []Part, err error) {
 	now := r.Wall()
 	base := r.newID(now.Unix(), now.Add(ttl+time.Second-1).Unix())
+	if marked := markSlot([12]byte(base[:]), group, asks); marked != [12]byte(base[:]) && r.isUpgraded() { // an older node's renewal has no mark
+		copy(base[:], marked[:])
+		r.checkID(&base, "")
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.reserveAs(base, group, asks)

@@ -14,7 +14,7 @@ import (
 )
 
 // A request with an idempotency key leaves a record for each of its limits. A retry that finds them repeats the response. One that does not
-// is another attempt: when the two meet, the earlier one becomes void, and its owner undoes it. Duplicate reservations simply expire.
+// is another attempt: when the two meet, the earlier one becomes void, and its owner undoes it. For reservations, see duplicates.go.
 
 // Keyed carries out requests with an idempotency key. It is for use within this module.
 type Keyed struct{ R *Reservations }
@@ -88,6 +88,7 @@ func (k Keyed) Do(op *limiter.Operation) error {
 // DoHere is Do on this node. It returns the records that the response relies on. term is the number of the coordinator's term, or 0.
 func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err error) {
 	r, now := k.R, k.R.Wall()
+	op.Key = markSlot(op.Key, op.Group, op.Asks)
 	base := reservations.NewID(op.Key, now.Unix(), now.Add(op.TTL+time.Second-1).Unix())
 	r.checkID(&base, "")
 	r.mu.Lock()
@@ -131,7 +132,7 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 
 // recordOf returns the attempt that counts for one limit of an operation, or nil. Caller holds mu.
 func (r *Reservations) recordOf(op *limiter.Operation, a *limiter.Ask) *reservation {
-	id := reservations.NewID(op.Key, 0, 0)
+	id := reservations.NewID(markSlot(op.Key, op.Group, op.Asks), 0, 0)
 	if op.Group != "" {
 		id = xorLimit(id, a.Limit.Name)
 	}
@@ -250,7 +251,7 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 		}
 		return a.Cost
 	}
-	r.Takes.Refund(a.Limit, a.Key, a.Cost, &rec.refunds)
+	r.credit(rec, a)
 	return -a.Cost
 }
 

@@ -2,7 +2,9 @@ package reserve
 
 import (
 	"crypto/sha256"
+	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +19,7 @@ const MaxRenewal = 30 * time.Minute
 
 // Renew ends a reservation with what has been used so far, and reserves the rest of its estimate under a new id, in one step. So a long call
 // can have a short ttl: if its client dies, what it reported stays counted, and the rest comes back soon. A running call is
-// never refused for want of tokens. Sent again, with the same ttl, it finds the same new id on every node.
+// never refused for want of tokens. Sent again, it returns the same new id on every node that has heard of it.
 func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error)) (out Reserved, err error) {
 	var ids []Part
 	if out, err = r.renewHere(id, ttl, used, &ids); err != nil {
@@ -39,12 +41,18 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	now := wall.Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	parts, err := r.parts(id, now, used)
-	if err != nil {
-		return out, err
-	}
 	_, group, _ := strings.Cut(id, ".")
 	base, err := r.parseID(id, now)
+	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && refusal.Status == http.StatusGone { // its renewal may outlast it
+		parts := []part{{}}
+		if group != "" {
+			parts = r.groupParts(base, group)
+		}
+		if next, found := r.earlierRenewal(base, group, parts); found {
+			return Reserved{ID: r.clientID(next, group), Expires: time.Unix(next.Deadline(), 0).UTC()}, nil
+		}
+	}
+	parts, err := r.parts(id, now, used)
 	if err != nil {
 		return out, err
 	}
@@ -117,16 +125,16 @@ func (r *Reservations) renewable(p *part, next reservations.ID) error {
 	if heard {
 		return nil
 	}
-	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "the reservation has not reached this node yet, was already settled, or was renewed with a different ttl; nothing was changed; retry up to three times, a second apart, then make a new reservation"}
+	return &api.Refusal{Status: http.StatusServiceUnavailable, Again: true, Detail: "the reservation has not reached this node yet, or was already settled; nothing was changed; retry up to three times, a second apart, then make a new reservation"}
 }
 
 // renewalID is nextID, made in the present window of all quotas: the rest of the estimate is taken there, and has to be settled there. A retry
 // finds the id of its first try, also if a window has ended since.
 func (r *Reservations) renewalID(old reservations.ID, group string, parts []part, now, ttl int64) reservations.ID {
-	next := r.nextID(old, now, ttl)
-	if r.find(r.partID(next, group, parts[0].limit)) != nil {
+	if next, found := r.earlierRenewal(old, group, parts); found {
 		return next
 	}
+	next := r.nextID(old, now, ttl)
 	made, _ := next.Made()
 	for _, p := range parts {
 		if p.rec == nil {
@@ -152,9 +160,35 @@ func (r *Reservations) nextID(old reservations.ID, now, ttl int64) reservations.
 	if !known {
 		made = r.Wall().Unix()
 	}
-	sum := sha256.Sum256(old[:12])
-	sum[0] &^= 8 // as newID has it
-	id := reservations.NewID([12]byte(sum[:12]), made, old.Deadline()+steps*ttl)
+	id := reservations.NewID(successor(old), made, old.Deadline()+steps*ttl)
 	r.checkID(&id, "")
 	return id
+}
+
+// successor returns the random part of the IDs of a reservation's renewals.
+func successor(old reservations.ID) [12]byte {
+	sum := sha256.Sum256(old[:12])
+	sum[0] &^= 8 // as newID has it
+	if isSlot(old) {
+		copy(sum[10:], slotMark)
+	}
+	return [12]byte(sum[:])
+}
+
+// earlierRenewal returns the ID under which a reservation has been renewed, whatever its deadline. Caller holds mu.
+func (r *Reservations) earlierRenewal(old reservations.ID, group string, parts []part) (next reservations.ID, found bool) {
+	next = reservations.NewID(successor(old), 0, 0)
+	var tries []*reservation
+	for i := range parts {
+		tries = append(tries, r.attempts(r.partID(next, group, parts[i].limit))...)
+	}
+	if made, known := old.Made(); known { // an earlier call may have had the same idempotency key
+		tries = slices.DeleteFunc(tries, func(rec *reservation) bool { return rec.made() < made })
+	}
+	if len(tries) == 0 {
+		return next, false
+	}
+	copy(next[12:], slices.MaxFunc(tries, compareHolders).ID[12:])
+	r.checkID(&next, "")
+	return next, true
 }

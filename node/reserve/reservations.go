@@ -91,6 +91,8 @@ type reservation struct {
 	linked bool // into its family
 	fresh  bool // this node learned of it when it was made, so limit is the one that it was made on
 
+	duplicate bool // see expireDuplicates
+
 	family  family // if it is linked
 	refunds limiter.Refunds
 
@@ -305,7 +307,7 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 		state = reservationWaiting
 	case settled:
 		state = reservationSettled
-	case now > rec.ID.Deadline():
+	case now > rec.ID.Deadline() || rec.duplicate:
 		state = reservationFreed
 	}
 	if rec.isFinished() {

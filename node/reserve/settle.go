@@ -94,6 +94,9 @@ func (r *Reservations) ReservedOn(id string) (limits []*limiter.Limit) {
 // end records what a reservation has used, and brings its bucket to that.
 func (r *Reservations) end(rec *reservation, used, now int64) {
 	if rec.Settle(used) {
+		if rec.duplicate {
+			r.expireDuplicates(rec)
+		}
 		r.touch(rec, false)
 		r.note(rec, r.local())
 		r.review(rec, now)
@@ -135,6 +138,9 @@ func (r *Reservations) parts(id string, now int64, used func(l *limiter.Limit) (
 	for i := range parts {
 		p := &parts[i]
 		if err := p.readUsed(r.candidates(p, group), used); err != nil {
+			if group == "" && p.reservedOn == nil && isSlot(base) {
+				continue
+			}
 			if group == "" || !r.isShadow(p) {
 				return nil, err
 			}
@@ -145,6 +151,20 @@ func (r *Reservations) parts(id string, now int64, used func(l *limiter.Limit) (
 		}
 	}
 	return parts, nil
+}
+
+// slotMark ends the random part of an ID that is for a concurrency limit alone. So a node that has not heard of the reservation knows that
+// it needs no amount. Another ID has the mark by chance at most, and an amount that is given for it still counts.
+const slotMark = "\x51\x07"
+
+func isSlot(id reservations.ID) bool { return string(id[10:12]) == slotMark }
+
+// markSlot returns the random part of the ID for a request.
+func markSlot(random [12]byte, group string, asks []limiter.Ask) [12]byte {
+	if group == "" && len(asks) == 1 && asks[0].Limit.InFlight {
+		copy(random[10:], slotMark)
+	}
+	return random
 }
 
 // isShadow tells whether a part of a group's reservation is for a limit that is in shadow mode, or was when the call began.

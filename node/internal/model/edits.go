@@ -338,8 +338,7 @@ func (m *Model) HasRekeyedPart(c Customer) bool {
 // deferred is a charge or a refund for a reservation whose limit is missing.
 type deferred struct {
 	Part
-	tokens    int64
-	mayBeLost bool // a restore skips a reservation that has ended long ago
+	tokens int64
 }
 
 func (m *Model) applyDeferred(l Limit) {
@@ -349,8 +348,6 @@ func (m *Model) applyDeferred(l Limit) {
 		switch {
 		case d.Bucket.Limit != l.Name:
 			m.deferred = append(m.deferred, d)
-		case d.mayBeLost && !m.Unplaced(d.Part):
-			m.Forget(m.bucketOf(d.Part), LostDeferred)
 		case m.WindowEnded(d.Part) && d.tokens < 0:
 			m.adjustPrevious(d.Part, d.tokens)
 		case m.WindowEnded(d.Part) && d.late:

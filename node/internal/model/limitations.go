@@ -33,7 +33,6 @@ const (
 	RekeyedErasure     Limitation = "RekeyedErasure"     // an erasure may cover a bucket that an edit gives to the customer
 	RekeyedPart        Limitation = "RekeyedPart"        // such a customer is not erased
 	RestoreFull        Limitation = "RestoreFull"        // a restore may drop buckets beyond max_buckets
-	LostDeferred       Limitation = "LostDeferred"       // a restore may skip the refund for a missing limit
 )
 
 // Citation is text on a page, whose path is relative to the manual.
@@ -76,7 +75,6 @@ var Citations = map[Limitation]Citation{
 	RekeyedErasure:     {designPage, "A bucket records only when it was last used."},
 	RekeyedPart:        {designPage, "A reservation of a limit whose `key` has been edited since is not erased."},
 	RestoreFull:        {storagePage, "exits with code 1 if the node [dropped data]"},
-	LostDeferred:       {designPage, "A reservation that was open during the backup and ended long ago keeps its estimate as usage."},
 }
 
 // Tolerates counts the use of a tolerance, and reports true unless it is in m.Without.

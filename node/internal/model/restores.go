@@ -43,10 +43,6 @@ func (m *Model) RestoreIntoEmpty() {
 	for i, res := range m.Reservations {
 		m.Reservations[i].Parts = m.withPresentAmounts(res)
 	}
-	m.deferred = slices.Clone(m.deferred)
-	for i := range m.deferred {
-		m.deferred[i].mayBeLost = true
-	}
 	for _, b := range m.buckets {
 		l := m.Config.Limit(b.Limit)
 		if l.Carries() {

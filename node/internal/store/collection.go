@@ -15,6 +15,9 @@ type Collection struct {
 	// Withholds reports whether a strict bucket has to wait for a later round. It may be nil, and is for use within this module.
 	Withholds func(limit, key string) bool
 
+	// Owed returns the estimates that Restore leaves out of a bucket. The same applies.
+	Owed func(limit, key string, b *crdt.Bucket) crdt.Milli
+
 	store  *Store
 	limits *agreement.Agreement
 	hear   func(*crdt.Set)

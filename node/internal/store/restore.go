@@ -43,13 +43,19 @@ func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings)
 		if in.Bucket.Rebase(then, now); in.Taken != nil || !c.store.placeAfterErasure(l, in, noted) {
 			return
 		}
+		var owed crdt.Milli
+		if c.Owed != nil {
+			owed = c.Owed(in.Limit, keyOf(in), &in.Bucket)
+		}
 		outdated := l != nil && isOutdated(l, keyOf(in)) // a backup is never from the first release, so the key setting was edited
 		if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
-			c.store.reconcile(l.Holding(in.Bucket.Gen), in, made)
+			c.store.reconcile(l.Holding(in.Bucket.Gen), in, made, owed)
 		} else {
 			live := c.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in))
 			if live.Bucket != nil {
-				in.Bucket = live.Restored(&in.Bucket, made)
+				in.Bucket = live.RestoredLess(&in.Bucket, made, owed)
+			} else if owed != 0 {
+				in.Bucket = (&crdt.Bucket{Gen: windowOf(&in.Bucket)}).RestoredLess(&in.Bucket, made, owed)
 			}
 			live.Close()
 		}
@@ -102,7 +108,7 @@ func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) 
 
 // reconcile replaces a bucket from a backup by the one that has to be merged, as the live bucket may have another history. The result only
 // adds to the live bucket, so takes that come meanwhile still count.
-func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time) {
+func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Milli) {
 	backup, b := &in.Bucket, s.Open(l.For(keyOf(in)), keyOf(in), Find)
 	defer b.Close()
 	l, live := b.Limit, crdt.Bucket{Gen: windowOf(backup)}
@@ -114,11 +120,14 @@ func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time) {
 	switch {
 	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // load drops it
 	case l.Window != crdt.NoWindow:
-		*backup = live.Restored(backup, made)
+		*backup = live.RestoredLess(backup, made, owed)
 	case found && isLocks(l):
 		*backup = restoredLock(l, live, backup)
 	case found:
 		*backup = restoredTokens(l, live, backup)
+		fallthrough
+	default:
+		backup.Forgive(max(live.Used(), backup.Used()-owed))
 	}
 }
 

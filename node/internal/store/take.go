@@ -52,7 +52,7 @@ func (s *Store) take(b row, l *Limit, r crdt.Instant, want crdt.Milli) (crdt.Mil
 	if b.customer.Blocked {
 		return 0, Blocked, clean
 	}
-	if b.Discard() {
+	if b.HasSurplus() && !b.KeepsSurplus(s.now().UnixMilli()) && b.Discard() {
 		b.touch(dirtyBucket)
 	}
 	slots, rested := len(b.Slots()), r-b.Touched > l.Idle/2 // peers may have evicted a bucket that nobody used for so long
