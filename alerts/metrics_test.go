@@ -27,7 +27,7 @@ type family struct {
 // metricSections orders the page. A family belongs to the first section that has a prefix of its name.
 var metricSections = []struct{ title, prefixes, intro string }{
 	{"Limits and buckets", "token_bucket_", ""},
-	{"Reservations", "reservations_", ""},
+	{"Reservations", "reservations_ idempotency_", ""},
 	{"Strict limits", "strict_", "These metrics exist only while the cluster has a [strict limit](../guides/strict-limits.md)."},
 	{"Ratings", "ratings_", ""},
 	{"Customer data", "customer_ data_", ""},
@@ -48,6 +48,9 @@ var labelValues = map[string]string{
 	"token_bucket_takes_total result":   "`allowed`; `rejected` (denied); `backup` (allowed by a backup bucket); `overflow` (allowed by a shared overflow bucket); `shadow` (would have been denied, but the limit is in shadow mode)",
 	"token_bucket_evicted_total reason": "`full` (full and idle for its `ttl`); `memory` (evicted early to stay within `max_buckets`)",
 	"reservations_held state":           "`open`; `settled`; `freed` (expired without a settlement); `waiting` (settled on this node before the reservation arrived)",
+	"reservations_fill_ratio bound":     "`node` (all reservations); `key` (unsettled ones of the key that has the most); `waiting` (settlements whose reservation has not arrived)",
+	"idempotency_keys_held table":       "`requests`; `quota_resets`",
+	"idempotency_keys_limit table":      "`requests`; `quota_resets`",
 	"reservations_total result": "`reserved`; `refused` (denied); `renewed`; `settled`; `repeated` (settled again with the same amount); `contradicted` (settled again with a different amount); " +
 		"`full` (too many reservations); `freed` (expired, and the estimate was refunded)",
 	"reservations_refused_total reason":       "`clock` (expires implausibly late); `memory` (too many reservations)",

@@ -161,6 +161,7 @@ func TestWindowAndForAreThePromise(t *testing.T) {
 		"OpenClawTokenBucketOverflowInUse":   0,               // any overflow begins it; the window only says when it ends
 		"OpenClawStrictLimitFull":            0,               // the same
 		"OpenClawReservationTableNearlyFull": 0,               // the same
+		"OpenClawIdempotencyKeysNearlyFull":  0,               // the same
 		"OpenClawDataDropped":                0,               // the same
 		"OpenClawHandlerPanics":              0,               // the same
 		"OpenClawTokenBucketEmpty":           30 * time.Second,

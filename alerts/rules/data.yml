@@ -35,23 +35,39 @@ groups:
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcustomertablenearlyfull
 
-      # The second condition also catches the lower maximum of a single key.
-      # "for" is longer than the window, so a single rejection does not fire the alert.
+      # A table can fill within minutes, so the rule looks ahead. Older nodes only report their rejections.
       - alert: OpenClawReservationTableNearlyFull
         expr: |
           (
-            sum without (state) (last_over_time(openclaw_reservations_held[3m])) / last_over_time(openclaw_reservations_limit[3m]) > 0.9
+            max without (bound) (predict_linear(openclaw_reservations_fill_ratio[1m], 120)) > 0.9
               or
             sum without (result) (rate(openclaw_reservations_total{result="full"}[3m])) > 0
           ) * on (job, instance) group_left (node, region) openclaw:node:info
-        for: 4m
+        for: 30s
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} is running out of room for reservations"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) holds more than 90% of its maximum number of reservations, or already rejects some with 503 because the table or one key is at its maximum."
-          promised: 4m
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is within two minutes of using 90% of its room for reservations, or of the room of one key, or already rejects some with 503."
+          promised: 30s
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawreservationtablenearlyfull
+
+      # The second condition also catches takes without a token, which may fill only half of the table.
+      - alert: OpenClawIdempotencyKeysNearlyFull
+        expr: |
+          (
+            max without (table) (predict_linear(openclaw_idempotency_keys_held[1m], 120) / last_over_time(openclaw_idempotency_keys_limit[1m])) > 0.9
+              or
+            rate(openclaw_idempotency_keys_ignored_total[3m]) > 0
+          ) * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} is running out of room for idempotency keys"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is within two minutes of using 90% of its room for idempotency keys, or already ignores some. A retry whose key was ignored counts twice."
+          promised: 30s
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawidempotencykeysnearlyfull
 
       # The threshold is below 90% of a container's limit, where the garbage collector holds the usage for as long as it can.
       - alert: OpenClawMemoryNearlyFull

@@ -87,32 +87,29 @@ tests:
               promised: 5m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawcustomertablenearlyfull
 
-  - name: the reservation table is nearly full
+  - name: the table of reservations is nearly full
     interval: 15s
     input_series:
       - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
       - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
       - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",version="1"}', values: '1x120'}
       - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
-      # n1 reaches 91 %, with a failed scrape on the way, and falls back at 20m.
-      - {series: 'openclaw_reservations_held{job="edge",instance="n1",state="open"}', values: '100x33 stale 100x85'}
-      - {series: 'openclaw_reservations_held{job="edge",instance="n1",state="settled"}', values: '400x19 810x13 stale 810x44 400x40'}
-      - {series: 'openclaw_reservations_limit{job="edge",instance="n1"}', values: '1000x33 stale 1000x85'}
-      # n2 stays at 89 %, and rejects once. n3 rejects from 5m to 15m.
-      - {series: 'openclaw_reservations_held{job="edge",instance="n2",state="open"}', values: '890x120'}
-      - {series: 'openclaw_reservations_limit{job="edge",instance="n2"}', values: '1000x120'}
-      - {series: 'openclaw_reservations_total{job="edge",instance="n2",result="full"}', values: '0x19 1x100'}
+      # n1 grows from 5m, and is full at 8m45s. Two scrapes fail at 10m, and it falls back at 20m.
+      - {series: 'openclaw_reservations_fill_ratio{job="edge",instance="n1",bound="key"}', values: '0.4x19 0.4+0.04x15 1x3 stale _ 1x37 0.4x40'}
+      # n2 stays at 89 %. n3 has no room from 6m15s to 15m.
+      - {series: 'openclaw_reservations_fill_ratio{job="edge",instance="n2",bound="key"}', values: '0.89x120'}
+      - {series: 'openclaw_reservations_total{job="edge",instance="n3",result="full"}', values: '0x24 1+1x35 36x59'}
       - {series: 'openclaw_reservations_total{job="edge",instance="n2",result="reserved"}', values: '0+9x120'}
-      - {series: 'openclaw_reservations_total{job="edge",instance="n3",result="full"}', values: '0x19 1+1x40 41x59'}
     promql_expr_test:
-      - {expr: &reservations 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawReservationTableNearlyFull",alertstate="firing"})', eval_time: 8m35s}
-      - &noRoom
+      - {expr: &reservations 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawReservationTableNearlyFull",alertstate="firing"})', eval_time: 6m35s}
+      - &reservationsFiring
         expr: *reservations
-        eval_time: 9m20s
+        eval_time: 6m50s
         exp_samples:
           - {labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}
           - {labels: '{job="edge",instance="n3",node="edge-3",region="ap",severity="warning"}', value: 1}
-      - {<<: *noRoom, eval_time: 17m20s}
+      - {<<: *reservationsFiring, eval_time: 10m20s}
+      - {<<: *reservationsFiring, eval_time: 17m20s}
       - {expr: *reservations, eval_time: 20m30s}
     alert_rule_test:
       - eval_time: 19m
@@ -121,9 +118,45 @@ tests:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
               summary: "edge-1 is running out of room for reservations"
-              description: "Node edge-1 (n1) holds more than 90% of its maximum number of reservations, or already rejects some with 503 because the table or one key is at its maximum."
-              promised: 4m
+              description: "Node edge-1 (n1) is within two minutes of using 90% of its room for reservations, or of the room of one key, or already rejects some with 503."
+              promised: 30s
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawreservationtablenearlyfull
+
+  - name: the table of idempotency keys is nearly full
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n3",node="edge-3",region="ap",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1 grows from 5m, and is full at 8m45s. Two scrapes fail at 10m, and it falls back at 20m.
+      - {series: 'openclaw_idempotency_keys_held{job="edge",instance="n1",table="requests"}', values: '400x19 400+40x15 1000x3 stale _ 1000x37 400x40'}
+      # n2 stays at 89 %. n3 has no room from 6m15s to 15m.
+      - {series: 'openclaw_idempotency_keys_held{job="edge",instance="n2",table="requests"}', values: '890x120'}
+      - {series: 'openclaw_idempotency_keys_ignored_total{job="edge",instance="n3"}', values: '0x24 1+1x35 36x59'}
+      - {series: 'openclaw_idempotency_keys_limit{job="edge",instance="n1",table="requests"}', values: '1000x39 stale 1000x79'}
+      - {series: 'openclaw_idempotency_keys_limit{job="edge",instance="n2",table="requests"}', values: '1000x120'}
+    promql_expr_test:
+      - {expr: &keys 'group without (alertname, alertstate) (ALERTS{alertname="OpenClawIdempotencyKeysNearlyFull",alertstate="firing"})', eval_time: 6m35s}
+      - &keysFiring
+        expr: *keys
+        eval_time: 6m50s
+        exp_samples:
+          - {labels: '{job="edge",instance="n1",node="edge-1",region="eu",severity="warning"}', value: 1}
+          - {labels: '{job="edge",instance="n3",node="edge-3",region="ap",severity="warning"}', value: 1}
+      - {<<: *keysFiring, eval_time: 10m20s}
+      - {<<: *keysFiring, eval_time: 17m20s}
+      - {expr: *keys, eval_time: 20m30s}
+    alert_rule_test:
+      - eval_time: 19m
+        alertname: OpenClawIdempotencyKeysNearlyFull
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
+            exp_annotations:
+              summary: "edge-1 is running out of room for idempotency keys"
+              description: "Node edge-1 (n1) is within two minutes of using 90% of its room for idempotency keys, or already ignores some. A retry whose key was ignored counts twice."
+              promised: 30s
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawidempotencykeysnearlyfull
 
   - name: a handler panics once
     interval: 15s

@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -20,6 +22,23 @@ func TestFullTableAcceptsSettlements(t *testing.T) {
 		mustSettle(t, n, id, 700)
 		wantLevel(t, n, "alice", 300)
 	}
+}
+
+func TestSettlementsNeedNoRoomAmongReservations(t *testing.T) {
+	n, peer := reserver(t), reserver(t)
+	n.bounds = bounds{all: 2, waiting: 20, share: 8}
+	for range 2 {
+		mustReserve(t, n, "bob", 1, time.Minute)
+	}
+	for range 10 {
+		mustSettle(t, n, mustReserve(t, peer, "carol", 1, time.Minute).ID, 1)
+	}
+	want := map[string]float64{"node": 1, "key": 0.25, "waiting": 0.5}
+	n.collectBounds(func(d *prometheus.Desc, v float64, labels ...string) {
+		if d == descReservationsFill && v != want[labels[0]] {
+			t.Errorf("%s is filled to %v, want %v", labels[0], v, want[labels[0]])
+		}
+	})
 }
 
 func TestFullTableAcceptsRepeatedRenewal(t *testing.T) {

@@ -104,7 +104,7 @@ func correction(rec *reservation, more int64) string {
 	return fmt.Sprintf("refund the difference with POST /v1/credit/%s?tokens=%d", bucket, -more)
 }
 
-var errFull = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "this node has reached its maximum number of reservations (see openclaw_reservations_held); use a shorter ttl, " +
+var errFull = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: "this node has reached its maximum number of reservations (see openclaw_reservations_fill_ratio); use a shorter ttl, " +
 	"because each is kept until five minutes after it expires; meanwhile, use POST /v1/take before the work and POST /v1/charge after it"}
 
 var errTooManyUnknown = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,

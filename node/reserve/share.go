@@ -126,6 +126,16 @@ func (s *shares) held(limit, key string) int {
 	return 0
 }
 
+// largest returns the maximum of held over all keys.
+func (s *shares) largest() (held int) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, k := range s.of {
+		held = max(held, k.held)
+	}
+	return held
+}
+
 // Reserved is how many tokens of a bucket are taken for reservations that are open, or how many calls run at once. Those of a quota that
 // is over do not count, nor those that were reset or set aside.
 func (r *Reservations) Reserved(l *limiter.Limit, key string) (tokens int64) {
