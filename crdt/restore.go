@@ -14,7 +14,7 @@ const (
 	ancestorSerial
 	madeSerial     // the time of the latest backup, in Unix milliseconds
 	addedSerial    // all increases of its usage
-	removedSerial  // all decreases
+	removedSerial  // all decreases, and all estimates
 	toppedUpSerial // its top-ups
 )
 
@@ -26,19 +26,27 @@ const maxAncestors = 3
 //
 // A backup with the history of b is returned as it is. Any other adds its usage and top-ups, less what earlier backups of its origin have added.
 func (b *Bucket) Restored(backup *Bucket, made time.Time) Bucket {
-	return b.RestoredLess(backup, made, 0)
+	return b.RestoredLess(backup, made, Owed{})
 }
 
-// RestoredLess is Restored for a backup whose usage includes estimates that nobody is going to refund. They are left out of what it adds.
-func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Milli) Bucket {
+// Owed is what the reservations in a backup have yet to refund to a bucket. A charge is negative.
+type Owed struct {
+	Ended Milli // by those that are not restored
+	Open  Milli // by those that are
+	Known Milli // what the latter owed in an earlier backup that was restored
+}
+
+// RestoredLess is Restored for a backup with estimates. Those that have ended are not added. Open ones are added but not noted: this cluster
+// refunds them, so a later backup must not do that too.
+func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket {
 	origin, again := b.originOf(backup)
 	if !again && (b.sharesWriter(backup) || b.untraced() && b.Gen >= backup.Gen) {
 		next := b.Clone()
-		if next.Join(backup); owed == 0 || next.Used() <= b.Used() {
+		if next.Join(backup); owed.Ended == 0 || next.Used() <= b.Used() {
 			return *backup
 		}
-		owed = min(owed, next.Used()-b.Used())
-		next.Raise(SlotID{origin, correctionSerial}, int64(max(0, owed)), int64(max(0, -owed)))
+		less := min(owed.Ended, next.Used()-b.Used())
+		next.Raise(SlotID{origin, correctionSerial}, int64(max(0, less)), int64(max(0, -less)))
 		return next
 	}
 	note := func(serial uint32) Milli {
@@ -46,16 +54,20 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Milli) Bucket
 		return Milli(s.N)
 	}
 	later := Milli(made.UnixMilli()) - note(madeSerial)
-	used, toppedUp := backup.Used()-owed-note(addedSerial)+note(removedSerial), backup.ToppedUp()-note(toppedUpSerial)
+	estimates := owed.Ended + owed.Open
+	used, toppedUp := backup.Used()-estimates-note(addedSerial)+note(removedSerial), backup.ToppedUp()-note(toppedUpSerial)
 	next := b.Clone()
-	if later < 0 || later == 0 && used+min(0, owed) <= 0 {
+	if later < 0 || later == 0 && used <= 0 {
 		return next
 	}
 	next.Mark, next.Touched = max(b.Mark, backup.Mark), max(b.Touched, backup.Touched)
 	next.raiseNote(origin, madeSerial, later)
-	next.raiseNote(origin, addedSerial, used)
-	next.raiseNote(origin, removedSerial, -used)
+	next.raiseNote(origin, addedSerial, max(0, used)+max(0, estimates))
+	next.raiseNote(origin, removedSerial, max(0, -used)+max(0, estimates))
 	next.raiseNote(origin, toppedUpSerial, toppedUp)
+	if used += owed.Open; again {
+		used -= owed.Known
+	}
 
 	// The slots are copied where they can be, so that they count once if the origin's data arrives in another way, as from a store that is back.
 	if b.Gen == backup.Gen && b.Gen%Generations == 0 {
@@ -64,7 +76,7 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Milli) Bucket
 			theirs.PNCounter = backup.filter(func(s Slot) bool { return s.rules().restore == withTakes })
 		}
 		next.Join(&theirs)
-		used, toppedUp = min(used, next.taken()-b.taken()+max(0, -owed)), 0
+		used, toppedUp = min(used, next.taken()-b.taken()+max(0, -owed.Ended)+note(removedSerial)), 0 // an estimate may have become usage
 	}
 	next.joinSlots(backup, func(s Slot) bool {
 		fate := s.rules().restore

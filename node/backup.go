@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/backup"
+	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
 )
@@ -31,7 +32,7 @@ var restoreOrder = []uint8{recordsKind, bucketsKind, ratingsKind, reservationsKi
 
 const backupBatchSize = 256 << 10
 
-// writeBackup writes all that this node holds. Refunds of reservations wait while it is packed, so packing must not wait for a slow reader: batches
+// writeBackup writes all that this node holds. Changes of reservations are tracked while it is packed, so packing must not wait for a slow reader: batches
 // queue up in memory instead.
 func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 	w, err := backup.NewWriter(out, backup.Header{Cluster: n.cfg.Cluster, Node: n.cfg.Node, Time: n.Now().UTC(), Readings: n.refill.Readings()})
@@ -58,12 +59,20 @@ func (n *Node) writeBackup(ctx context.Context, out io.Writer) error {
 	return w.Finish()
 }
 
-// packBackup packs in the order of snapshots, and with their guarantee: a bucket is charged at least what its reservations say.
+// packBackup packs in the order of snapshots, and then the records that have changed meanwhile: see reserve.Cut.
 func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error {
 	n.accounts.FinishErasures() // so that no erased name is in the file
 	all := n.replicated()       // collections of its own, which share no buffers with gossip and snapshots
-	all.Together.Hold(true)
-	defer all.Together.Hold(false)
+	cut := reserve.BeginCut(n.Reservations, backupBatchSize)
+	defer cut.End()
+	add := func(kind uint8, batch []byte) error {
+		select {
+		case queue <- backup.Batch{Kind: kind, Data: slices.Clone(batch)}:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	for _, kind := range all.Kinds {
 		if !slices.Contains(restoreOrder, kind.ID) {
 			continue
@@ -72,15 +81,15 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 		for i := range segments {
 			segments[i] = i
 		}
-		err := kind.Save(ctx, segments, backupBatchSize, func(_ int, batch []byte) error {
-			select {
-			case queue <- backup.Batch{Kind: kind.ID, Data: slices.Clone(batch)}:
-				return nil
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		})
-		if err != nil {
+		if buckets, ok := kind.Collection.(*limiter.Buckets); ok {
+			buckets.Cut = cut
+		}
+		if err := kind.Save(ctx, segments, backupBatchSize, func(_ int, batch []byte) error { return add(kind.ID, batch) }); err != nil {
+			return err
+		}
+	}
+	for _, batch := range cut.End() {
+		if err := add(reservationsKind, batch); err != nil {
 			return err
 		}
 	}

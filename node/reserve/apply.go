@@ -27,8 +27,8 @@ import (
 // back, and the use is not counted.
 //
 // The correction of a double refund is exact for a quota (limiter.Exact), unless it was credited meanwhile. Otherwise refunds stop at zero,
-// and the correction uses what the owner saw in its own copy of the bucket (limiter.Refunds), which is neither stored nor
-// replicated. After a restart of the owner, or if the other side discarded an unrelated surplus, it can be wrong by up to one refund.
+// and the correction uses what the owner saw in its own copy of the bucket (limiter.Refunds), which is neither stored nor replicated.
+// After a restart of the owner, or if the other side discarded an unrelated surplus, it can be wrong by up to one refund.
 
 // reviewMost is how many reservations are reviewed under one lock, in some 200 µs. One tick does that up to reviewRounds times.
 const reviewMost, reviewRounds = 256, 8

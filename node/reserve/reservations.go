@@ -49,7 +49,8 @@ type Reservations struct {
 	queue     []*reservation            // to be reviewed, each once
 	unapplied map[*reservation]struct{} // the bucket has yet to be charged or credited
 	seen      ownership                 // at the last review of all that is unapplied
-	holds     int                       // above 0, credits wait: a snapshot or a backup is being packed
+	holds     int                       // above 0, credits wait: a snapshot is being packed
+	cuts      []*Cut                    // of the backups that are being packed
 	later     []*reservation
 	aside     []*reservations.Reservation // from stores, see takesLate
 

@@ -17,7 +17,14 @@ const restoreMargin = 10
 type Backup struct {
 	r     *Reservations
 	live  []*reservation
-	ended map[bucketName][]*reservation
+	owing map[bucketName][]debt
+}
+
+// debt is a record's part of a crdt.Owed, in tokens.
+type debt struct {
+	rec                *reservation
+	ended, open, known int64
+	pending            int64 // what this node's copy owes
 }
 
 // ReadBackup decodes batches that Save made. A record may occur in several.
@@ -36,29 +43,58 @@ func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 			return nil, err
 		}
 	}
-	b, now := &Backup{r: r, ended: map[bucketName][]*reservation{}}, r.Wall().Unix()
+	b, now := &Backup{r: r, owing: map[bucketName][]debt{}}, r.Wall().Unix()
 	for _, rec := range all {
-		if of := (bucketName{rec.Limit, rec.Key}); now+restoreMargin > rec.KeptUntil() && rec.Net() != rec.Target(now) {
-			b.ended[of] = append(b.ended[of], rec)
-		} else if now <= rec.KeptUntil() {
-			b.live = append(b.live, rec)
+		d, owed := debt{rec: rec}, rec.Net()-rec.Target(math.MaxInt64)
+		if now > rec.KeptUntil() || now+restoreMargin > rec.KeptUntil() && owed != 0 {
+			d.ended = owed
+		} else {
+			b.live, d.open = append(b.live, rec), owed
+			d.known, d.pending = r.owedBefore(rec)
+		}
+		if of := (bucketName{rec.Limit, rec.Key}); d != (debt{rec: rec}) {
+			b.owing[of] = append(b.owing[of], d)
 		}
 	}
 	return b, nil
 }
 
-// Owed returns what the records that have ended would refund to a bucket of the backup. It is negative if they would charge it.
-func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Milli {
-	window, tokens := uint32(0), int64(0)
-	if bucket.IsQuota() {
-		window = bucket.Gen / crdt.Generations * crdt.Generations
+// owedBefore returns what this node's copy of a record would owe without the changes that this cluster has made to it, and with them.
+func (r *Reservations) owedBefore(theirs *reservation) (tokens, pending int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ours := r.peek(theirs.ID)
+	if ours == nil {
+		return 0, 0
 	}
-	for _, rec := range b.ended[bucketName{limit, key}] {
-		if b.r.windowOf(rec) == window && bucket.ResetAt() < rec.TakenAt() {
-			tokens += rec.Net() - rec.Target(math.MaxInt64)
+	for _, s := range ours.Account() {
+		if theirs.AppliedBy(s.Writer) {
+			tokens += s.N - s.P
 		}
 	}
-	return min(bucket.Used(), crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed)))*crdt.Token)
+	if _, settled := theirs.Used(); settled {
+		tokens -= ours.Target(math.MaxInt64)
+	}
+	return tokens, ours.Net() - ours.Target(math.MaxInt64)
+}
+
+// Owed returns what the records owe a bucket of the backup.
+func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
+	var sum debt
+	for _, d := range b.owing[bucketName{limit, key}] {
+		switch l := b.r.Takes.Find(limit); {
+		case !b.r.belongsTo(d.rec, bucket):
+		case bucket.ResetAt() < d.rec.TakenAt():
+			sum.ended, sum.open, sum.known = sum.ended+d.ended, sum.open+d.open, sum.known+d.known
+		case l != nil && b.r.isCounted(l, key, d.rec.source()): // the backup brings a reset, which cancels the refund here
+			sum.known += d.pending
+		}
+	}
+	milli := func(tokens int64) crdt.Milli {
+		return crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed))) * crdt.Token
+	}
+	ended := min(bucket.Used(), milli(sum.ended))
+	return crdt.Owed{Ended: ended, Open: min(bucket.Used()-ended, milli(sum.open)), Known: milli(sum.known)}
 }
 
 // Merge merges the records that have not ended. Their buckets must have been restored.

@@ -15,8 +15,15 @@ type Collection struct {
 	// Withholds reports whether a strict bucket has to wait for a later round. It may be nil, and is for use within this module.
 	Withholds func(limit, key string) bool
 
-	// Owed returns the estimates that Restore leaves out of a bucket. The same applies.
-	Owed func(limit, key string, b *crdt.Bucket) crdt.Milli
+	// Owed returns the estimates in a bucket that is being restored. The same applies.
+	Owed func(limit, key string, b *crdt.Bucket) crdt.Owed
+
+	// Cut is locked while Save copies buckets, and is told of each. The same applies.
+	Cut interface {
+		Lock()
+		Unlock()
+		Copied(limit, key string, b *crdt.Bucket)
+	}
 
 	store  *Store
 	limits *agreement.Agreement

@@ -43,7 +43,7 @@ func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings)
 		if in.Bucket.Rebase(then, now); in.Taken != nil || !c.store.placeAfterErasure(l, in, noted) {
 			return
 		}
-		var owed crdt.Milli
+		var owed crdt.Owed
 		if c.Owed != nil {
 			owed = c.Owed(in.Limit, keyOf(in), &in.Bucket)
 		}
@@ -54,7 +54,7 @@ func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings)
 			live := c.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in))
 			if live.Bucket != nil {
 				in.Bucket = live.RestoredLess(&in.Bucket, made, owed)
-			} else if owed != 0 {
+			} else if owed != (crdt.Owed{}) {
 				in.Bucket = (&crdt.Bucket{Gen: windowOf(&in.Bucket)}).RestoredLess(&in.Bucket, made, owed)
 			}
 			live.Close()
@@ -108,7 +108,7 @@ func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) 
 
 // reconcile replaces a bucket from a backup by the one that has to be merged, as the live bucket may have another history. The result only
 // adds to the live bucket, so takes that come meanwhile still count.
-func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Milli) {
+func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Owed) {
 	backup, b := &in.Bucket, s.Open(l.For(keyOf(in)), keyOf(in), Find)
 	defer b.Close()
 	l, live := b.Limit, crdt.Bucket{Gen: windowOf(backup)}
@@ -127,7 +127,7 @@ func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Mi
 		*backup = restoredTokens(l, live, backup)
 		fallthrough
 	default:
-		backup.Forgive(max(live.Used(), backup.Used()-owed))
+		backup.Forgive(max(live.Used(), backup.Used()-owed.Ended))
 	}
 }
 

@@ -76,7 +76,7 @@ func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(s
 			finish(k)
 		}
 		began := time.Now()
-		c.store.walkStrides(func(b row) { c.copyRow(b, packerOf[b.segment]-1) }, func() bool {
+		c.copyStrides(func(b row) { c.copyRow(b, packerOf[b.segment]-1) }, func() bool {
 			for i := range c.copies {
 				for one := &c.copies[i]; !one.pack(&c.packers[one.packer], max); { // alone, it fits
 					finish(one.packer)
@@ -94,6 +94,24 @@ func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(s
 		}
 	}
 	return err
+}
+
+// copyStrides is walkStrides, with the Cut locked during each stride.
+func (c *Collection) copyStrides(visit func(b row), goOn func() bool) {
+	if c.Cut == nil {
+		c.store.walkStrides(visit, goOn)
+		return
+	}
+	c.Cut.Lock()
+	defer c.Cut.Unlock()
+	c.store.walkStrides(visit, func() bool {
+		for i := range c.copies {
+			c.Cut.Copied(c.copies[i].name, c.copies[i].key, &c.copies[i].bucket)
+		}
+		c.Cut.Unlock()
+		defer c.Cut.Lock()
+		return goOn()
+	})
 }
 
 // copyRow copies a bucket for a packer, unless that is -1. An active one that must outlast its window is saved twice: once with a note.

@@ -132,7 +132,6 @@ func TestRestoreKeepsWhatHappenedSinceTheBackup(t *testing.T) {
 	})
 }
 
-// The end of a snapshot must not release the refunds that a backup is still holding.
 func TestRefundsWaitForOverlappingHolds(t *testing.T) {
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		m := harness.StartCluster(t, net, 1, func(c *config.Config) { fixture.WithBillingLimits(t, c) })[0]

@@ -5,7 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -101,7 +104,8 @@ func TestASlotIsReleasedOnANodeThatHasNotHeardOfIt(t *testing.T) {
 		harness.Partition(net, true, a.Machine, b.Machine)
 		slot, tokens := newID(a, "POST /v1/reserve/pool/bob"), newID(a, "POST /v1/reserve/quota/ann?cost=5")
 		renewed := newID(a, "POST /v1/renew/"+newID(a, "POST /v1/reserve/pool/bob"))
-		for id, want := range map[string]int{slot: 202, renewed: 202, tokens: 400} {
+		keyed := doKeyed(a, limiter.OpReserve, "pool", "bob", 1).ID
+		for id, want := range map[string]int{keyed: 202, slot: 202, renewed: 202, tokens: 400} {
 			if status, body := b.Try("POST /v1/settle/"+id, ""); status != want {
 				t.Errorf("got %d %s, want %d", status, body, want)
 			}
@@ -109,5 +113,58 @@ func TestASlotIsReleasedOnANodeThatHasNotHeardOfIt(t *testing.T) {
 		harness.Partition(net, false, a.Machine, b.Machine)
 		time.Sleep(10 * time.Second)
 		a.WantUsage("user=bob", 0, 0)
+	})
+}
+
+// doKeyed carries out an operation, with one idempotency key for each kind.
+func doKeyed(o *harness.Operator, kind limiter.OpKind, limit, key string, cost int64) *limiter.Operation {
+	o.T.Helper()
+	ask, err := o.AskOne(limit, key, cost)
+	op := &limiter.Operation{Kind: kind, Asks: []limiter.Ask{ask}, TTL: time.Minute, Key: [12]byte{1, byte(kind)}}
+	if err == nil {
+		err = reserve.Keyed{R: o.Reservations}.Do(op)
+	}
+	if err != nil {
+		o.T.Fatal(err)
+	}
+	return op
+}
+
+func TestDuplicateKeyedRequestsCountOnceDespiteTraffic(t *testing.T) {
+	for kind, want := range map[limiter.OpKind]float64{limiter.OpCredit: 0, limiter.OpReset: 0, limiter.OpCharge: 10_000, limiter.OpTake: 10_000} {
+		for _, apart := range []time.Duration{0, time.Second} { // the same ID, or another
+			harness.Story(t, 3, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {
+				a, b, c := nodes[0], nodes[1], nodes[2]
+				a.OK("POST /v1/take/quota/ann?cost=5000")
+				time.Sleep(2 * time.Second)
+				harness.Partition(net, true, a.Machine, b.Machine, c.Machine)
+				doKeyed(a, kind, "quota", "ann", 5000)
+				time.Sleep(apart)
+				doKeyed(b, kind, "quota", "ann", 5000)
+				harness.Partition(net, false, a.Machine, b.Machine, c.Machine)
+				for i := range 300 {
+					nodes[i%3].MustTake("quota", "ann", 1)
+					time.Sleep(10 * time.Millisecond)
+				}
+				time.Sleep(5 * time.Second)
+				c.WantUsage("org=ann", want+300, 0)
+			})
+		}
+	}
+}
+
+func TestARefundCountsBeforeItsBucketArrives(t *testing.T) {
+	harness.Story(t, 2, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {
+		a, b := nodes[0], nodes[1]
+		harness.Partition(net, true, a.Machine, b.Machine)
+		id := newID(a, "POST /v1/reserve/quota/ann?cost=4000")
+		if err := b.Items().Load(a.BatchesOf(map[string]bool{"ann": true}, 1<<20)[0], time.Now(), crdt.Readings{}); err != nil {
+			a.T.Error(err)
+		}
+		time.Sleep(10 * time.Second)
+		b.OK("POST /v1/settle/"+id+"?used=50", "POST /v1/charge/quota/ann?cost=7")
+		harness.Partition(net, false, a.Machine, b.Machine)
+		time.Sleep(20 * time.Second)
+		a.WantUsage("org=ann", 57, 0)
 	})
 }

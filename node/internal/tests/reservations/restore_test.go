@@ -1,6 +1,11 @@
 package reservations
 
 import (
+	"fmt"
+	"runtime"
+	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,7 +24,10 @@ groups: {chat: [quota, strict, slow]}`
 	for _, age := range []time.Duration{0, 3 * time.Hour} {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 			start := func(ahead time.Duration) *harness.Machine {
-				m := harness.StartCluster(t, net, 1, func(c *config.Config) { *c = fixture.WithFile(t, *c, harness.AccountsFile(1, limits)); c.WallAhead = ahead })[0]
+				m := harness.StartCluster(t, net, 1, func(c *config.Config) {
+					*c = fixture.WithFile(t, *c, harness.AccountsFile(1, limits))
+					c.WallAhead = ahead
+				})[0]
 				time.Sleep(5 * time.Second)
 				return m
 			}
@@ -49,4 +57,64 @@ groups: {chat: [quota, strict, slow]}`
 			empty.Stop()
 		})
 	}
+}
+
+// A migration restores one backup before it moves the traffic, and another afterwards.
+func TestALaterBackupReplacesAnEstimateByItsSettlement(t *testing.T) {
+	for _, ages := range [][2]time.Duration{{0, 0}, {0, time.Hour}, {time.Hour, 0}} {
+		t.Run(fmt.Sprint(ages), func(t *testing.T) {
+			harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+				nodes, _ := harness.Operators(t, net, 1, exactLimits)
+				o := nodes[0]
+				o.OK("POST /v1/take/quota/ann?cost=3000")
+				id := newID(o, "POST /v1/reserve/quota/ann?cost=1500&ttl=10s")
+				files := []string{o.Do("GET /-/backup", "")}
+				time.Sleep(time.Second)
+				o.OK("POST /v1/settle/"+id+"?used=20", "POST /v1/reserve/quota/ann?cost=700&ttl=10s")
+				files = append(files, o.Do("GET /-/backup", ""))
+				o.Stop()
+				_, target := harness.Operators(t, net, 1, exactLimits)
+				for i, want := range []float64{3000, 3020} {
+					harness.RestartAfter(ages[i], target...)
+					o = harness.NewOperator(target[0])
+					for range 2 {
+						o.Do("POST /-/restore", files[i])
+						time.Sleep(15 * time.Second)
+						o.WantUsage("org=ann", want, 0)
+					}
+				}
+				o.Stop()
+			})
+		})
+	}
+}
+
+func TestABackupUnderLoadHasARecordForEachEstimate(t *testing.T) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		nodes, _ := harness.Operators(t, net, 1, exactLimits)
+		o := nodes[0]
+		for i := range 90_000 { // so that the backup takes a while to reach ann
+			o.MustTake("quota", strconv.Itoa(i), 1)
+		}
+		o.OK("POST /v1/take/quota/ann?cost=3000")
+		var done atomic.Bool
+		var caller sync.WaitGroup
+		caller.Go(func() {
+			for i := 0; i < 20_000 && !done.Load(); i++ {
+				if out, _ := o.Reserve("quota", "ann", 1, time.Second); i%2 == 0 {
+					o.Settle(out.ID, 0)
+				}
+				runtime.Gosched()
+			}
+		})
+		file := o.Do("GET /-/backup", "")
+		done.Store(true)
+		caller.Wait()
+		o.Stop()
+		nodes, _ = harness.Operators(t, net, 1, exactLimits)
+		nodes[0].Do("POST /-/restore", file)
+		time.Sleep(15 * time.Second)
+		nodes[0].WantUsage("org=ann", 3000, 0)
+		nodes[0].Stop()
+	})
 }

@@ -1,0 +1,70 @@
+package reserve
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
+)
+
+// Cut keeps the records and the buckets of a backup consistent while requests go on. All records are saved first. Then each bucket is copied
+// under the lock of the Reservations, together with those of its records that have changed since. It is for use within this module.
+type Cut struct {
+	r       *Reservations
+	size    int
+	changed map[bucketName]map[Part]bool
+	packer  reservations.Packer
+	batches [][]byte
+}
+
+// BeginCut starts to track changes. size is the most bytes in a batch. The caller must call End.
+func BeginCut(r *Reservations, size int) *Cut {
+	c := &Cut{r: r, size: size, changed: map[bucketName]map[Part]bool{}}
+	c.Lock()
+	defer c.Unlock()
+	r.cuts = append(r.cuts, c)
+	return c
+}
+
+// Lock keeps all records, and their tokens in the buckets, from changing.
+func (c *Cut) Lock() { c.r.mu.Lock() }
+
+// Unlock undoes Lock.
+func (c *Cut) Unlock() { c.r.mu.Unlock() }
+
+func (c *Cut) note(rec *reservations.Reservation) {
+	of := bucketName{rec.Limit, rec.Key}
+	if c.changed[of] == nil {
+		c.changed[of] = map[Part]bool{}
+	}
+	c.changed[of][rec.ID] = true
+}
+
+// Copied packs the changed records of a bucket that is being copied. The caller holds the lock.
+func (c *Cut) Copied(limit, key string, bucket *crdt.Bucket) {
+	for id := range c.changed[bucketName{limit, key}] {
+		rec := c.r.peek(id)
+		for rec != nil && (rec.Apart || c.r.belongsTo(rec, bucket)) && !c.packer.Add(&rec.Reservation, c.size) {
+			c.batches = append(c.batches, c.packer.Take(nil))
+		}
+	}
+}
+
+// End stops the tracking, and returns what Copied has packed. It may be called again.
+func (c *Cut) End() [][]byte {
+	c.Lock()
+	defer c.Unlock()
+	c.r.cuts = slices.DeleteFunc(c.r.cuts, func(other *Cut) bool { return other == c })
+	if last := c.packer.Take(nil); len(last) > 0 {
+		c.batches = append(c.batches, last)
+	}
+	return c.batches
+}
+
+// belongsTo reports whether a bucket of a record's limit and key is that of its window.
+func (r *Reservations) belongsTo(rec *reservation, bucket *crdt.Bucket) bool {
+	if !bucket.IsQuota() {
+		return r.windowOf(rec) == 0
+	}
+	return r.windowOf(rec) == bucket.Gen/crdt.Generations*crdt.Generations
+}
