@@ -2,7 +2,6 @@
 package reservations
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"math"
@@ -31,17 +30,15 @@ func NewID(random [12]byte, now, deadline int64) (id ID) {
 	copy(id[:], random[:])
 	binary.BigEndian.PutUint16(id[14:], uint16(min(deadline-now, math.MaxUint16)))
 	binary.BigEndian.PutUint32(id[16:], uint32(deadline))
-	copy(id[12:], id.termHash())
+	binary.BigEndian.PutUint16(id[12:], id.termHash())
 	return id
 }
 
-func (id *ID) termHash() []byte {
-	return binary.BigEndian.AppendUint16(nil, uint16(xxhash.Sum64(id[14:20])))
-}
+func (id *ID) termHash() uint16 { return uint16(xxhash.Sum64(id[14:20])) }
 
 // Made returns when the reservation was made, in Unix seconds, if the ID says so.
 func (id *ID) Made() (at int64, known bool) {
-	return id.Deadline() - int64(binary.BigEndian.Uint16(id[14:])), bytes.Equal(id[12:14], id.termHash())
+	return id.Deadline() - int64(binary.BigEndian.Uint16(id[14:])), binary.BigEndian.Uint16(id[12:]) == id.termHash()
 }
 
 // Deadline returns the Unix second until which the estimate stays taken.

@@ -2,14 +2,15 @@ package httpapi
 
 import (
 	"cmp"
-	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/reserve"
 )
 
@@ -18,7 +19,7 @@ import (
 func (s *API) reserve(w http.ResponseWriter, c *call) (int, error) {
 	first := ""
 	if c.res.Allowed {
-		first = fmt.Sprintf(`"id":"%s","expires_at":"%s",`, c.res.ID, c.res.Expires.Format(time.RFC3339))
+		first = `"id":"` + c.res.ID + `","expires_at":"` + c.res.Expires.Format(time.RFC3339) + `",`
 	}
 	return s.writeTake(w, first, &c.res), nil
 }
@@ -41,23 +42,52 @@ func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, 
 			Known bool   `json:"known"`
 		}{id, parts[i].Used, false}), nil
 	}
-	set, all := s.Limiter.InForce(), api.SettledGroup{ID: id, Applied: true, Again: true}
-	for _, p := range parts {
-		one := api.Settled{ID: id, Limit: p.Estimate.Limit, Key: p.Estimate.Key, Reserved: p.Estimate.Cost,
-			Used: p.Used, Applied: p.Applied, Again: p.Again}
-		if l := set.Find(one.Limit); l != nil {
-			one.Key = l.Shown(one.Key)
-		}
-		if p.Estimate.Apart && p.Estimate.Key == api.NoValue { // a limit in shadow mode, whose key was missing
-			one.Key, one.Reserved = "", 0
-		}
-		if id == p.ID {
-			return reply(w, one)
-		}
-		all.Applied, all.Again = all.Applied && p.Applied, all.Again && p.Again
-		all.Limits = append(all.Limits, api.SettledPart{Limit: one.Limit, Key: one.Key, Reserved: one.Reserved, Used: one.Used})
+	if direct, ok := w.(headers.Adder); ok {
+		direct.AddHeader(jsonField.name, jsonField.text)
+	} else {
+		w.Header()[jsonField.name] = jsonField.values
 	}
-	return reply(w, all)
+	w.WriteHeader(http.StatusOK)
+	b := buffers.Get().(*[]byte)
+	defer buffers.Put(b)
+	*b = append(s.appendSettled((*b)[:0], id, parts), '\n')
+	w.Write(*b)
+	return http.StatusOK, nil
+}
+
+// appendSettled appends an api.Settled, or an api.SettledGroup.
+func (s *API) appendSettled(b []byte, id string, parts []reserve.Settled) []byte {
+	b = appendString(append(b, `{"id":`...), id)
+	isGroup, applied, again := id != parts[0].ID, true, true
+	if !isGroup {
+		b = s.appendSettledPart(append(b, ','), &parts[0])
+	}
+	for i := range parts {
+		applied, again = applied && parts[i].Applied, again && parts[i].Again
+	}
+	b = strconv.AppendBool(append(b, `,"applied":`...), applied)
+	b = strconv.AppendBool(append(b, `,"again":`...), again)
+	if isGroup {
+		b = append(b, `,"limits":[`...)
+		for i := range parts {
+			b = append(s.appendSettledPart(append(b, '{'), &parts[i]), "},"...)
+		}
+		b[len(b)-1] = ']'
+	}
+	return append(b, '}')
+}
+
+func (s *API) appendSettledPart(b []byte, p *reserve.Settled) []byte {
+	e := p.Estimate
+	if e.Apart && e.Key == api.NoValue { // a limit in shadow mode, whose key was missing
+		e.Key, e.Cost = "", 0
+	} else if l := s.Limiter.Find(e.Limit); l != nil {
+		e.Key = l.Shown(e.Key)
+	}
+	b = appendString(append(b, `"limit":`...), e.Limit)
+	b = appendString(append(b, `,"key":`...), e.Key)
+	b = strconv.AppendInt(append(b, `,"reserved":`...), e.Cost, 10)
+	return strconv.AppendInt(append(b, `,"used":`...), p.Used, 10)
 }
 
 // renew is POST /v1/renew/{id}?used=N&ttl=60s: settles what was used so far, and reserves the rest of the estimate under a new id.

@@ -1,7 +1,6 @@
 package reserve
 
 import (
-	"crypto/subtle"
 	"encoding/binary"
 	"iter"
 	"slices"
@@ -227,7 +226,9 @@ func (h *header) each() iter.Seq[frozenPart] {
 }
 
 func xor(a, b hash) hash {
-	subtle.XORBytes(a[:], a[:], b[:])
+	e := binary.LittleEndian
+	e.PutUint64(a[:], e.Uint64(a[:])^e.Uint64(b[:]))
+	e.PutUint32(a[8:], e.Uint32(a[8:])^e.Uint32(b[8:]))
 	return a
 }
 
@@ -245,9 +246,13 @@ func (c *cursor) next(n int) string {
 }
 
 func (c *cursor) number() int64 {
-	v, n := binary.Varint([]byte((*c)[:min(len(*c), binary.MaxVarintLen64)]))
-	*c = (*c)[n:]
-	return v
+	s, zigzag := *c, uint64(0)
+	for i := 0; ; i++ {
+		if zigzag |= uint64(s[i]&0x7f) << (7 * i & 63); s[i] < 0x80 {
+			*c = (*c)[i+1:]
+			return int64(zigzag>>1) ^ -int64(zigzag&1)
+		}
+	}
 }
 
 func (c *cursor) text() string { return c.next(int(c.number())) }

@@ -26,12 +26,12 @@ func (p place) isUsed() bool { return p.rec != nil || p.call != 0 }
 // scratch is the memory into which at decodes.
 type scratch struct {
 	reservation
-	slots [8]crdt.Slot
+	room [8]crdt.Slot
 }
 
 func (s *scratch) empty() *reservation {
 	s.reservation = reservation{}
-	s.MoveInto(s.slots[:])
+	s.MoveInto(s.room[:])
 	return &s.reservation
 }
 

@@ -4,7 +4,10 @@ import (
 	"crypto/sha256"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
@@ -38,11 +41,23 @@ func (r *Reservations) partID(base reservations.ID, group, limit string) reserva
 
 // xorLimit turns a client's id into that of a limit's part, and back.
 func xorLimit(id reservations.ID, limit string) reservations.ID {
-	sum := sha256.Sum256([]byte(limit))
-	for i := range 12 {
-		id[i] ^= sum[i]
+	slot := &masks[xxhash.Sum64String(limit)%uint64(len(masks))]
+	m := slot.Load()
+	if m == nil || m.limit != limit {
+		sum := sha256.Sum256([]byte(limit))
+		m = &mask{strings.Clone(limit), hash(sum[:])}
+		slot.Store(m)
 	}
+	*(*hash)(id[:]) = xor(hash(id[:]), m.hash)
 	return id
+}
+
+// masks caches the hashes of limits' names.
+var masks [1024]atomic.Pointer[mask]
+
+type mask struct {
+	limit string
+	hash  hash
 }
 
 // link adds a reservation to its family once its limit is known. Caller holds mu.

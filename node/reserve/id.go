@@ -27,14 +27,17 @@ func (r *Reservations) newID(now, deadline int64) reservations.ID {
 // reservation that has not come here yet, and one cluster's from another's; a secret it is not. What a client gets of a group's is
 // checked together with the group's name.
 func (r *Reservations) checkID(id *reservations.ID, group string) bool {
-	sum := sha256.Sum256(append(append(id[:20:20], r.Cluster...), group...))
+	var room [128]byte
+	sum := sha256.Sum256(append(append(append(room[:0], id[:20]...), r.Cluster...), group...))
 	right := [4]byte(sum[:4]) == [4]byte(id[20:])
 	copy(id[20:], sum[:4])
 	return right
 }
 
 func idText(id reservations.ID) string {
-	return base64.RawURLEncoding.EncodeToString(id[:])
+	var text [32]byte
+	base64.RawURLEncoding.Encode(text[:], id[:])
+	return string(text[:])
 }
 
 // clientID is what a client gets: ID, or ID.chat of a group.
@@ -46,22 +49,28 @@ func (r *Reservations) clientID(id reservations.ID, group string) string {
 	return idText(id) + "." + group
 }
 
-// parseID reads what a client got, if that may still be settled.
+// parseID reads what a client got, if that may still be settled. Caller holds mu.
 func (r *Reservations) parseID(client string, now int64) (id reservations.ID, err error) {
 	text, group, _ := strings.Cut(client, ".")
-	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
+	b, err := base64.RawURLEncoding.AppendDecode(id[:0], []byte(text))
 	if err != nil || len(b) != len(id) {
 		return id, api.Refuse("invalid reservation id %.64q; expected %d letters, digits, '-' or '_', as returned by POST /v1/reserve", text, base64.RawURLEncoding.EncodedLen(len(id)))
 	}
 	id = reservations.ID(b)
 	switch {
-	case !r.checkID(&id, group) || early(&id, now):
+	case (group != "" || !r.isRunning(id)) && !r.checkID(&id, group) || early(&id, now):
 		return id, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: this cluster did not issue that id; send the complete id returned by POST /v1/reserve"}
 	case id.Absent(now):
 		return id, &api.Refusal{Status: http.StatusGone, Detail: fmt.Sprintf("this reservation expired at %s and its estimate was refunded; if it was not already settled, record the usage with POST /v1/charge/LIMIT/KEY, and use a longer ttl next time",
 			time.Unix(id.Deadline(), 0).UTC().Format(time.RFC3339))}
 	}
 	return id, nil
+}
+
+// isRunning reports whether an ID is that of an open reservation, which is quicker than its check. Caller holds mu.
+func (r *Reservations) isRunning(id reservations.ID) bool {
+	rec := r.byHash[hash(id[:])]
+	return rec != nil && rec.ID == id && rec.state == reservationOpen
 }
 
 // early tells whether an ID ends later than any clock would have it: it would be kept too long.

@@ -96,6 +96,7 @@ type reservation struct {
 
 	family  family // if it is linked
 	refunds limiter.Refunds
+	slots   [2]crdt.Slot // memory for the usual account
 
 	attempt *reservation   // the next one whose ID has the same start
 	term    uint64         // in which this node, as the coordinator, has last allowed the request
@@ -176,6 +177,7 @@ func (r *Reservations) getOrCreate(id reservations.ID, request reservations.Requ
 		r.second = now
 	}
 	rec = &reservation{Reservation: reservations.Reservation{ID: id, Request: request}, state: reservationWaiting}
+	rec.MoveInto(rec.slots[:])
 	if now > rec.KeptUntil() {
 		rec.keptUntil = now + int64(lateFor/time.Second)
 	}

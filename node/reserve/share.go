@@ -28,6 +28,9 @@ type keyShare struct {
 	unsettled *reservation // the first of those that are not final; guarded by Reservations.mu
 }
 
+// spareShares has empty shares. Most keys have one only for the length of a call.
+var spareShares = sync.Pool{New: func() any { return new(keyShare) }}
+
 // hold is what open reservations take that were made in one second, and end in one. Both are Unix seconds.
 type hold struct {
 	until, made, tokens int64
@@ -77,7 +80,8 @@ func (s *shares) count(rec *reservation, open bool) {
 	if rec.share == nil {
 		of := bucketName{rec.Limit, rec.Key}
 		if rec.share = s.of[of]; rec.share == nil {
-			rec.share = &keyShare{of: of}
+			rec.share = spareShares.Get().(*keyShare)
+			rec.share.of = of
 			s.of[of] = rec.share
 		}
 		rec.share.held++
@@ -112,6 +116,8 @@ func (s *shares) forget(rec *reservation) {
 	s.hold(rec, false)
 	if rec.share.held--; rec.share.held == 0 {
 		delete(s.of, rec.share.of)
+		rec.share.of = bucketName{}
+		spareShares.Put(rec.share)
 	}
 	rec.share = nil
 }
