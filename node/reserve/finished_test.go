@@ -175,6 +175,27 @@ func TestSyncAndLoadLeaveCallsFrozen(t *testing.T) {
 	}
 }
 
+func TestRestoreKeepsFinishedCallsSmall(t *testing.T) {
+	const calls = 2000
+	g, restored := newGateway(t, 5), newGateway(t, 5)
+	for i := range calls {
+		g.call(i, false)
+	}
+	ids, _ := g.Items().Scan(0, nil, 3*calls)
+	batch, _ := g.Items().Pack(nil, ids, 1<<20)
+	var backup *Backup
+	heap := restored.heapOf(func() {
+		var err error
+		if backup, err = ReadBackup(restored.Reservations, [][]byte{batch}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if backup.Merge(); heap > 50*calls {
+		t.Errorf("reading the backup took %d bytes per call", heap/calls)
+	}
+	wantSame(t, g.node, restored.node)
+}
+
 func TestFloodOfKeysStaysWithinItsMemory(t *testing.T) {
 	const most = 5000
 	g := newGateway(t, 50)

@@ -18,6 +18,10 @@ type Backup struct {
 	r     *Reservations
 	live  []*reservation
 	owing map[bucketName][]debt
+
+	// Records that owe nothing, here or in the backup, stay in their batches. There can be millions.
+	batches [][]byte
+	decoded map[Part]*reservation
 }
 
 // debt is a record's part of a crdt.Owed, in tokens.
@@ -33,17 +37,22 @@ func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 	byID := map[Part]*reservation{}
 	for _, batch := range batches {
 		err := reservations.Each(batch, func(in *reservations.Reservation) {
-			if byID[in.ID] == nil {
+			rec := reservation{Reservation: *in}
+			if known, pending := r.owedBefore(&rec); byID[in.ID] == nil && (!rec.Known() || !rec.isFinished() || known != 0 || pending != 0) {
 				byID[in.ID] = &reservation{Reservation: reservations.Reservation{ID: in.ID}}
 				all = append(all, byID[in.ID])
 			}
-			byID[in.ID].Join(in)
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	b, now := &Backup{r: r, owing: map[bucketName][]debt{}}, r.Wall().Unix()
+	b, now := &Backup{r: r, owing: map[bucketName][]debt{}, batches: batches, decoded: byID}, r.Wall().Unix()
+	b.each(func(in *reservations.Reservation) {
+		if rec := byID[in.ID]; rec != nil {
+			rec.Join(in)
+		}
+	})
 	for _, rec := range all {
 		d, owed := debt{rec: rec}, rec.Net()-rec.Target(math.MaxInt64)
 		if now > rec.KeptUntil() || now+restoreMargin > rec.KeptUntil() && owed != 0 {
@@ -57,6 +66,12 @@ func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 		}
 	}
 	return b, nil
+}
+
+func (b *Backup) each(visit func(*reservations.Reservation)) {
+	for _, batch := range b.batches {
+		_ = reservations.Each(batch, visit) // ReadBackup has checked it
+	}
 }
 
 // owedBefore returns what this node's copy of a record would owe without the changes that this cluster has made to it, and with them.
@@ -102,6 +117,11 @@ func (b *Backup) Merge() {
 	for _, rec := range b.live {
 		b.r.join(&rec.Reservation, b.r.Wall().Unix(), true, func(uint32) {})
 	}
+	b.each(func(in *reservations.Reservation) {
+		if now := b.r.Wall().Unix(); b.decoded[in.ID] == nil && now <= in.KeptUntil() {
+			b.r.join(in, now, true, func(uint32) {})
+		}
+	})
 }
 
 // Restore merges a batch that Save made for a backup. Unlike Load, it skips reservations that have ended.
