@@ -198,6 +198,9 @@ func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 		r.counts.full.Add(1)
 		return errFull
 	}
+	if int(r.held.Load())-r.frozen.counts[reservationsBudget].parts < most.share { // no key can be full
+		return nil
+	}
 	enforced := limiter.Tightest(asks) != nil
 	for i := range asks {
 		if asks[i].Limit.Shadow && enforced {
