@@ -22,6 +22,9 @@ type Take struct {
 	Reason       Reason  `json:"reason,omitempty"` // why it was not allowed
 	Locked       bool    `json:"locked,omitempty"` // the key is locked out
 
+	// Again reports whether the request had been carried out before. It is nil without an idempotency key, or if the key was ignored.
+	Again *bool `json:"again,omitempty"`
+
 	// UnusedKey is set for a described take that was counted by the client's address, although the config gives a limit another key. It says which.
 	UnusedKey string `json:"unused_key,omitempty"`
 
@@ -101,12 +104,14 @@ type Credited struct {
 	RefillRate float64 `json:"refill_rate"`
 	Quota
 	Limits []Credited `json:"limits,omitempty"`
+	Again  *bool      `json:"again,omitempty"` // see Take.Again
 }
 
 // Charged is the answer to a charge. Of a group it is about the limit that has the least left, and Limits has all.
 type Charged struct {
 	ChargedPart
 	Limits []ChargedPart `json:"limits,omitempty"`
+	Again  *bool         `json:"again,omitempty"` // see Take.Again
 }
 
 // ChargedPart is what one limit says to a charge.
@@ -148,11 +153,14 @@ type Bucket struct {
 	OverrideUntil *time.Time `json:"override_until,omitempty"` // when the override of the capacity or the refill rate ends
 
 	ReadAs string `json:"read_as,omitempty"` // see Customer.ReadAs
+
+	Cleared *int64 `json:"cleared,omitempty"` // the usage that a reset with an idempotency key has removed
 }
 
 // Buckets is what a look at a group sees.
 type Buckets struct {
 	Limits []Bucket `json:"limits"`
+	Again  *bool    `json:"again,omitempty"` // of a reset; see Take.Again
 }
 
 // Slot is one writer's part of a bucket.

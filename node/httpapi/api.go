@@ -109,7 +109,7 @@ func New(cfg Config) *API {
 		}),
 	}
 	cfg.Metrics.MustRegister(s.requests, s.ignored, s.took, s.untrusted)
-	for _, operation := range []string{"take", "credit", "reserve", "settle", "renew"} {
+	for _, operation := range []string{"take", "charge", "credit", "reset", "reserve", "settle", "renew"} {
 		s.ignored.WithLabelValues(operation)
 	}
 	s.buildRoutes()

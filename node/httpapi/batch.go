@@ -48,6 +48,9 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 			return 0, api.Refuse("the batch uses more than %d limits, counting each limit of a group; split it into smaller batches", maxTakes)
 		}
 	}
+	if headerKey(r) != "" {
+		s.reportIgnored(w, "take", []string{idempotencyHeader})
+	}
 	if in.Atomic {
 		all := s.decisions.TakeAll(results)
 		if all.Err() != nil {

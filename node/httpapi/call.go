@@ -80,6 +80,10 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 			return err
 		}
 	}
+	header := headerKey(r)
+	if c.req.Op == decision.Charge || c.req.Op == decision.Credit {
+		c.req.IdempotencyKey = header
+	}
 	if r.URL.RawQuery != "" || r.ContentLength != 0 {
 		if err := s.parse(w, c, body); err != nil {
 			return err
@@ -88,8 +92,12 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 	if takes && slices.Contains(r.Header[amountsHeader], "optional") {
 		c.req.Missing = decision.MissingIsZero
 	}
+	c.req.Anonymous = takes && c.req.IdempotencyKey != "" && s.Gate.Credential(r.Header.Get("Authorization")) == "none"
 	err := do(&s.decisions, &c.req, &c.res)
 	if err == nil {
+		if header != "" || c.res.Key == decision.KeyIgnored {
+			s.reportIgnoredKeys(w, c, header)
+		}
 		return c.res.Err() // 403 for a block, 400 for a cost above the capacity
 	}
 	if c.req.Attributes != nil {
@@ -114,18 +122,19 @@ func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 	case req.Op == decision.Take || req.Op == decision.Reserve || req.Op == decision.Credit:
 		args, err = s.addBody(w, body, args, bodyRules{
 			route: req.Op.String(), known: s.decisions.ArgNames(req), amounts: s.amountArgs(req),
+			idempotent: req,
 			check: func(args decision.Args) error {
 				trial := *req
-				return s.decisions.Parse(&trial, args)
+				return s.decisions.Parse(&trial, slices.DeleteFunc(slices.Clone(args), func(a decision.Arg) bool { return s.decisions.IsIdempotencyArg(req, a.Name) }))
 			},
 		})
-		return cmp.Or(err, s.decisions.Parse(req, args))
+		return cmp.Or(err, s.decisions.ParseKeyed(req, args))
 	default:
 		if args, err = paramsOf(r, body, ""); err != nil {
 			return err
 		}
 	}
-	return s.decisions.Parse(req, args)
+	return s.decisions.ParseKeyed(req, args)
 }
 
 // amountArgs returns bodyRules.amounts for a request.

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/view"
 )
 
@@ -17,14 +18,14 @@ func (s *API) charge(w http.ResponseWriter, c *call) (int, error) {
 			Debt: b.Debt.Tokens(), Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: view.Quota(a.Limit)}
 	}
 	s.setRateLimit(w.Header(), &c.res)
-	out := api.Charged{ChargedPart: parts[c.res.TightestIndex()]}
+	out := api.Charged{ChargedPart: parts[c.res.TightestIndex()], Again: c.res.Key.Again()}
 	if len(parts) > 1 {
 		out.Limits = parts
 	}
 	return reply(w, out)
 }
 
-// credit is POST /v1/credit/{limit}/{key}?tokens=1.
+// credit is POST /v1/credit/{limit}/{key}?tokens=1. A refund with an idempotency key has the same response.
 func (s *API) credit(w http.ResponseWriter, c *call) (int, error) {
 	asks := c.res.Asks()
 	parts := make([]api.Credited, len(asks))
@@ -35,8 +36,11 @@ func (s *API) credit(w http.ResponseWriter, c *call) (int, error) {
 	}
 	s.setRateLimit(w.Header(), &c.res)
 	out := parts[c.res.TightestIndex()]
-	if len(parts) > 1 {
+	if out.Again = c.res.Key.Again(); len(parts) > 1 {
 		out.Limits = parts
+	}
+	if c.res.Key == decision.KeyUnknown {
+		return writeJSON(w, http.StatusAccepted, out), nil
 	}
 	return reply(w, out)
 }

@@ -21,6 +21,8 @@ type bodyRules struct {
 	amounts [][]string // the query gives the amount if it has one name of each list
 	check   func(decision.Args) error
 	ignored ignoredNames // parameters of the query that have no effect
+
+	idempotent *decision.Request // the request, if the route accepts an idempotency key
 }
 
 // wholeBody stands for content without a name in X-RateLimit-Ignored.
@@ -44,11 +46,16 @@ func (s *API) addBody(w http.ResponseWriter, body received, query decision.Args,
 	args, ignored := slices.Clone(query), rules.ignored
 	ignore := ignored.add
 	var invalid error
+	var keyed decision.Args // apart, so that an invalid field does not cost the request its idempotency key
 	malformed := eachBodyField(body.contentType, body.data, func(f field) error {
 		_, inQuery := query.Get(f.name)
 		switch known := decision.HasName(rules.known, f.name); {
 		case !known && f.bare:
 			ignore(wholeBody)
+		case !known && !inQuery && rules.idempotent != nil && s.decisions.IsIdempotencyArg(rules.idempotent, f.name):
+			if f.invalid != nil || f.value == "" || keyed.Add(f.name, f.value) != nil {
+				ignore(f.name)
+			}
 		case !known || inQuery:
 			ignore(f.name)
 		default:
@@ -76,6 +83,13 @@ func (s *API) addBody(w http.ResponseWriter, body received, query decision.Args,
 	if err := cmp.Or(malformed, invalid); err != nil && !givesAmounts(query, rules.amounts) {
 		return nil, err
 	}
+	if keyed != nil {
+		if all := slices.Concat(args, keyed); s.hasKey(rules.idempotent, all) {
+			args = all
+		} else {
+			ignore(keyed[0].Name) // ttl
+		}
+	}
 	s.reportIgnored(w, rules.route, ignored)
 	return args, nil
 }
@@ -89,7 +103,7 @@ func givesAmounts(query decision.Args, amounts [][]string) bool {
 	return true
 }
 
-// reportIgnored names parameters that had no effect in a response header, and counts the request.
+// reportIgnored adds parameters that had no effect to a response header, and counts the request once.
 func (s *API) reportIgnored(w http.ResponseWriter, route string, names []string) {
 	if len(names) == 0 {
 		return
@@ -100,6 +114,9 @@ func (s *API) reportIgnored(w http.ResponseWriter, route string, names []string)
 			shown[i] = url.QueryEscape(shown[i][:min(len(shown[i]), 64)])
 		}
 	}
-	w.Header()[api.HeaderIgnored] = []string{strings.Join(shown, ", ")}
-	s.ignored.WithLabelValues(route).Inc()
+	earlier := w.Header()[api.HeaderIgnored]
+	w.Header()[api.HeaderIgnored] = []string{strings.Join(slices.Concat(earlier, shown), ", ")}
+	if earlier == nil {
+		s.ignored.WithLabelValues(route).Inc()
+	}
 }

@@ -28,7 +28,10 @@ func (s *API) take(w http.ResponseWriter, c *call) (int, error) {
 }
 
 // refund answers POST /v1/refund/{limit}/{key}, which has the URL parameters and headers of the take that it undoes.
-func (s *API) refund(w http.ResponseWriter, _ *call) (int, error) {
+func (s *API) refund(w http.ResponseWriter, c *call) (int, error) {
+	if c.res.Key.Again() != nil && !c.res.Skipped() {
+		return s.credit(w, c)
+	}
 	w.WriteHeader(http.StatusNoContent)
 	return http.StatusNoContent, nil
 }
@@ -60,6 +63,9 @@ func (s *API) appendTake(b []byte, res *decision.Result) []byte {
 	b = strconv.AppendBool(b, d.Backup)
 	if !res.Allowed {
 		b = append(append(append(b, `,"reason":"`...), res.Reason...), '"')
+	}
+	if again := res.Key.Again(); again != nil {
+		b = strconv.AppendBool(append(b, `,"again":`...), *again)
 	}
 	if d.LockedFor > 0 {
 		b = append(b, `,"locked":true`...)

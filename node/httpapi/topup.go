@@ -18,7 +18,7 @@ func (s *API) topUp(w http.ResponseWriter, c *call) (int, error) {
 		return 0, err
 	}
 	a := c.res.Tightest()
-	id := strings.Trim(c.request.Header.Get("Idempotency-Key"), `"`) // the draft has it in quotes
+	id := headerKey(c.request)
 	event := s.decisions.Event(audit.TopUp, a, c.req.Key)
 	out, err := s.accounts.TopUp(c.request.Context(), account.TopUp{Limit: a.Limit.Name, Key: a.Key, ID: id, Tokens: a.Cost, Set: c.req.Set})
 	s.recordGrant(c.request, event, &out, err)

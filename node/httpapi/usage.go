@@ -31,9 +31,11 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 
 // reset is POST /v1/reset/{limit}/{key}. It returns the buckets that it has reset, as they are afterwards.
 func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
-	all := api.Buckets{Limits: []api.Bucket{}} // clients reject null
-	for i := range c.res.Asks() {
-		all.Limits = append(all.Limits, s.bucketBody(&c.res, i))
+	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again()} // clients reject null
+	for i, a := range c.res.Asks() {
+		if all.Limits = append(all.Limits, s.bucketBody(&c.res, i)); all.Again != nil {
+			all.Limits[i].Cleared = new(a.Cost)
+		}
 	}
 	return reply(w, all)
 }

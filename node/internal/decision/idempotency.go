@@ -6,8 +6,10 @@ import (
 	"encoding/binary"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
 )
@@ -23,6 +25,55 @@ const (
 	KeyUnknown           // a refund has found no take, and cancels it if it appears
 	KeyIgnored           // it was carried out as if it had no key: a member is too old, or there is no room for the record
 )
+
+// Again returns the field again of a response, which is nil unless a key was honored.
+func (k KeyStatus) Again() *bool {
+	if k == NoKey || k == KeyIgnored {
+		return nil
+	}
+	return new(k == KeyAgain)
+}
+
+// IdempotencyArg is the name of the argument that gives Request.IdempotencyKey.
+const IdempotencyArg = "idempotency_key"
+
+const maxIdempotencyKey = 255
+
+// SetIdempotencyKey validates and sets the key.
+func (req *Request) SetIdempotencyKey(key string) error {
+	if key == "" || len(key) > maxIdempotencyKey {
+		return api.Refuse("%s must have 1 to %d bytes, not %d", IdempotencyArg, maxIdempotencyKey, len(key))
+	}
+	req.IdempotencyKey = key
+	return nil
+}
+
+// IsIdempotencyArg reports whether a name stands for a request's idempotency key or its ttl. A configured key or amount keeps its name.
+func (s *Service) IsIdempotencyArg(req *Request, name string) bool {
+	if !strings.EqualFold(name, IdempotencyArg) && (req.Op == Reserve || !strings.EqualFold(name, "ttl")) {
+		return false
+	}
+	return req.Op != TopUp && !slices.ContainsFunc(s.Limits(req), func(l *limiter.Limit) bool { return HasName(l.Keys, name) || strings.EqualFold(l.Amount, name) })
+}
+
+// ParseKeyed is Parse that also accepts an idempotency key and, with a key, its ttl. It overwrites args. Front ends whose arguments may come
+// from the limited client must use Parse, as a replay is free.
+func (s *Service) ParseKeyed(req *Request, args Args) (err error) {
+	if key, given := args.Get(IdempotencyArg); given && s.IsIdempotencyArg(req, IdempotencyArg) {
+		err = req.SetIdempotencyKey(key)
+	}
+	if req.IdempotencyKey != "" && err == nil {
+		if s.IsIdempotencyArg(req, "ttl") {
+			req.TTL, err = args.TTL()
+			err = cmp.Or(err, reserve.CheckTTL(req.TTL))
+		}
+		args = slices.DeleteFunc(args, func(a Arg) bool { return s.IsIdempotencyArg(req, a.Name) })
+	}
+	if err != nil {
+		return err
+	}
+	return s.Parse(req, args)
+}
 
 var errEnded = &api.Refusal{Status: http.StatusConflict,
 	Detail: "the take with this idempotency key was refunded, or its reservation has ended; nothing was taken; use a new key"}
@@ -50,8 +101,20 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 	if accepted, err := keyed.Accepts(op, !req.Anonymous); !accepted {
 		return err != nil, err
 	}
-	decided := op.Asks
-	if err := keyed.Do(op); err != nil {
+	decided, events := op.Asks, s.keyedEvents(kind, req, asks)
+	if err = keyed.Do(op); op.Repeat == limiter.First {
+		for i, e := range events {
+			if e.Err = err; kind != limiter.OpReset {
+				e = Credited(e, asks[i].Cost, decided[i].Cost)
+			} else if err == nil {
+				e.Amount = &decided[i].Cost
+			}
+			if kind == limiter.OpReset || asks[i].Cost > 0 && (kind == limiter.OpCredit || !asks[i].Exempt) {
+				req.Caller.Record(e)
+			}
+		}
+	}
+	if err != nil {
 		return true, err
 	} else if op.Repeat == limiter.Ended {
 		return true, errEnded
@@ -60,6 +123,23 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 	res.Key, res.ID, res.Expires = [...]KeyStatus{limiter.First: KeyFirst, limiter.Again: KeyAgain, limiter.Unknown: KeyUnknown}[op.Repeat], op.ID, op.Expires
 	res.conclude(op.Allowed)
 	return true, nil
+}
+
+// keyedEvents returns the audit event for each limit of a credit, a refund or a reset that is about to happen.
+func (s *Service) keyedEvents(kind limiter.OpKind, req *Request, asks []limiter.Ask) (events []audit.Event) {
+	for i := range asks {
+		switch kind {
+		case limiter.OpCredit:
+			events = append(events, s.Event(audit.Credit, &asks[i], req.Key))
+		case limiter.OpRefund:
+			events = append(events, s.Event(audit.Refund, &asks[i], req.Key))
+		case limiter.OpReset:
+			events = append(events, s.resetEvent(req, &asks[i]))
+		default:
+			return nil
+		}
+	}
+	return events
 }
 
 // hash identifies a request by its key, operation, limit or group, customer and amounts. A refund has that of its take.

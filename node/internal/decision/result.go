@@ -91,6 +91,15 @@ func (r *Result) conclude(allowed bool) {
 	}
 }
 
+// allow sets the outcome of an operation that nothing denies, not even a block.
+func (r *Result) allow() {
+	r.conclude(true)
+	asks := r.Asks()
+	for i := range asks {
+		asks[i].Allowed, asks[i].Blocked = true, false
+	}
+}
+
 // ReasonOf returns why one limit denies, or "" if it does not.
 func ReasonOf(a *limiter.Ask) api.Reason {
 	switch {

@@ -16,7 +16,7 @@
 //
 // args.go parses the named arguments that HTTP and Redis share, reservation.go settles and renews, reset.go resets, and refund.go undoes a take.
 // shadow.go has the exceptions for limits in shadow mode, and audit.go describes credits and resets for the audit log.
-// sequence.go executes several requests with one call to the coordinator of strict limits.
+// idempotency.go makes a retry count once. sequence.go executes several requests with one call to the coordinator of strict limits.
 package decision
 
 import (
@@ -212,10 +212,7 @@ func (s *Service) Execute(req *Request, res *Result) error {
 		s.ChargeHere(req, res)
 		s.Limiter.Share(asks, nil)
 	}
-	res.Allowed = true
-	for i := range asks { // a block does not stop these operations
-		asks[i].Allowed, asks[i].Blocked = true, false
-	}
+	res.allow()
 	if req.Op != Credit {
 		s.Refresh(res)
 	}

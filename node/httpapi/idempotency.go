@@ -1,0 +1,40 @@
+package httpapi
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/openclaw/edge/node/internal/decision"
+)
+
+// idempotencyHeader is read only by charges, credits and top-ups. Gateways forward their users' headers, and a replayed take would be free.
+const idempotencyHeader = "Idempotency-Key"
+
+// headerKey returns the value of idempotencyHeader, which the IETF draft has in quotes.
+func headerKey(r *http.Request) string {
+	if values := r.Header[idempotencyHeader]; len(values) > 0 {
+		return strings.Trim(values[0], `"`)
+	}
+	return ""
+}
+
+// hasKey reports whether a request has an idempotency key, from its header or in args.
+func (s *API) hasKey(req *decision.Request, args decision.Args) bool {
+	return req.IdempotencyKey != "" || args.Value(decision.IdempotencyArg) != "" && s.decisions.IsIdempotencyArg(req, decision.IdempotencyArg)
+}
+
+// reportIgnoredKeys reports the idempotency keys of a decided call that had no effect.
+func (s *API) reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {
+	op, ignored := c.req.Op, c.res.Key == decision.KeyIgnored
+	if op == decision.TopUp || op == decision.Read {
+		return
+	}
+	var names []string
+	if ignored {
+		names = append(names, decision.IdempotencyArg)
+	}
+	if header != "" && (ignored || header != c.req.IdempotencyKey) {
+		names = append(names, idempotencyHeader)
+	}
+	s.reportIgnored(w, op.String(), names)
+}
