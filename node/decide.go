@@ -14,7 +14,23 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Request is a take from a limit, or from all limits of a group. Its fields are the parameters of POST /v1/take.
+// Op is what a Request does.
+type Op uint8
+
+// The operations are those of the HTTP API. A refund has the other fields of the take that it undoes.
+const (
+	OpTake Op = iota
+	OpReserve
+	OpCharge
+	OpCredit
+	OpRefund
+	OpReset
+)
+
+var decisionOps = [...]decision.Op{OpTake: decision.Take, OpReserve: decision.Reserve, OpCharge: decision.Charge, OpCredit: decision.Credit,
+	OpRefund: decision.Take, OpReset: decision.Reset}
+
+// Request is an operation on a limit, or on all limits of a group. Its fields are the parameters of the HTTP API.
 type Request struct {
 	Limit   string            // or a group
 	Key     string            // who is limited; the parts of a composite key are joined as for Take
@@ -29,6 +45,12 @@ type Request struct {
 	// For limits with sized_by: caller. Without both, they have their configured maximum.
 	Capacity   int64
 	RefillRate string // such as "10" or "600/m"
+
+	Op Op // the default is a take
+
+	// IdempotencyKey, of up to 255 bytes, makes a retry count once. Never copy it from the request that is being limited: a replay is free.
+	IdempotencyKey string
+	TTL            time.Duration // of a reservation or an idempotency key; 0: one minute
 }
 
 // Result is the decision on a Request. Of a group, it describes the limit that denies, or else the one that has the least left. If all
@@ -43,6 +65,14 @@ type Result struct {
 	Locked     bool          // the key is locked out
 	RetryAfter time.Duration // 0 if allowed; api.Never if waiting does not help
 	Warnings   []Warning
+
+	ID      string // of a reservation
+	Expires time.Time
+
+	// With an idempotency key:
+	Again      bool             // the request had been carried out before
+	KeyIgnored bool             // it was carried out as if it had no key
+	Returned   map[string]int64 // by limit, what a credit, a refund or a reset has given back
 }
 
 // Warning is a limit whose usage has passed a warn_at threshold.
@@ -53,8 +83,16 @@ type Warning struct {
 
 // Decide takes from all limits of a request, or from none. Every denial is a Result, also that of a blocked customer. An error means that
 // the request is invalid: it is limiter.ErrUnknownLimit or an *api.Refusal, and nothing was taken.
+//
+// With Request.Op, it carries out another operation. A Refusal with the status 503 may then have had an effect: retry with an idempotency key.
 func (n *Node) Decide(r Request) (Result, error) {
-	req := decision.Request{Name: r.Limit, Key: r.Key, AnyParts: true, Cost: r.Cost, HasCost: r.Cost != 0}
+	if int(r.Op) >= len(decisionOps) {
+		return Result{}, api.Refuse("unknown Op %d", r.Op)
+	}
+	req := decision.Request{Op: decisionOps[r.Op], Name: r.Limit, Key: r.Key, AnyParts: true, Cost: r.Cost, HasCost: r.Cost != 0, TTL: r.TTL, Caller: n.program}
+	if r.HTTP != nil && r.Op == OpReserve {
+		return Result{}, api.Refuse("a reservation applies to all limits of its group; omit HTTP, and set Key or Keys")
+	}
 	if r.Cost < 0 || r.Cost > crdt.MaxUsed {
 		return Result{}, api.Refuse("Cost must be from 0 to %d, not %d", crdt.MaxUsed, r.Cost)
 	}
@@ -76,15 +114,24 @@ func (n *Node) Decide(r Request) (Result, error) {
 	if req.HasSize = r.Capacity != 0 || r.RefillRate != ""; req.HasSize && err == nil {
 		req.Size, err = decision.ParseSize(r.Limit, strconv.FormatInt(r.Capacity, 10), r.RefillRate)
 	}
+	if r.IdempotencyKey != "" && err == nil {
+		err = req.SetIdempotencyKey(r.IdempotencyKey)
+	}
 	var res decision.Result
-	if err == nil {
+	if err == nil && r.Op == OpRefund {
+		err = n.decisions.Refund(&req, &res)
+	} else if err == nil {
 		err = n.decisions.Do(&req, &res)
 	}
 	if err != nil {
 		return Result{}, err
 	}
-	if res.Skipped() {
-		return Result{Allowed: true}, nil
+	return resultOf(r.Op, &res), nil
+}
+
+func resultOf(op Op, res *decision.Result) Result {
+	if res.Skipped() || op == OpRefund && res.Key.Again() == nil { // a refund without a key reports no balances
+		return Result{Allowed: true, KeyIgnored: res.Key == decision.KeyIgnored}
 	}
 	t := res.Tightest()
 	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: t.Limit.Effective().Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter,
@@ -92,7 +139,14 @@ func (n *Node) Decide(r Request) (Result, error) {
 	for _, w := range res.Warnings() {
 		out.Warnings = append(out.Warnings, Warning(w))
 	}
-	return out, nil
+	out.ID, out.Expires, out.Again, out.KeyIgnored = res.ID, res.Expires, res.Key == decision.KeyAgain, res.Key == decision.KeyIgnored
+	if (op == OpCredit || op == OpRefund || op == OpReset) && res.Key.Again() != nil {
+		out.Returned = map[string]int64{}
+		for _, a := range res.Asks() {
+			out.Returned[a.Limit.Name] = a.Cost
+		}
+	}
+	return out
 }
 
 // Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay, and so do a group's limits with a global key.

@@ -3,9 +3,11 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -38,12 +40,18 @@ type embeddedMiddleware struct {
 	node *Node
 }
 
+// refundByKeyWithin is a little less than the record of a take lasts. A slower response is refunded without its key.
+const refundByKeyWithin = 5*time.Minute + 30*time.Second
+
 // take implements middleware.RefundableTake.
 func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key string, keys map[string]string) (_ string, refund func() error, _ error) {
 	params := m.Params(r) // before the limits are looked up, as the callbacks may read the body
 	source := sources.Get().(*inbound.Source)
 	defer sources.Put(source)
 	req := decision.Request{Key: key}
+	if m.Count != nil {
+		req.IdempotencyKey, req.Anonymous = rand.Text(), true // a flood of requests must not displace the keys of charges
+	}
 	if err := m.complete(&req, r, source, keys, params); err != nil {
 		return "", nil, err
 	}
@@ -59,8 +67,13 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	}
 	if m.Count != nil && !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }) {
 		taken := r.Clone(r.Context()) // the handler may change its headers
+		idempotencyKey, takenAt := req.IdempotencyKey, time.Now()
+		honored := res.Key != decision.KeyIgnored
 		refund = func() error {
 			again := decision.Request{Key: key, Caller: m.node.program}
+			if honored && time.Since(takenAt) < refundByKeyWithin {
+				again.IdempotencyKey = idempotencyKey
+			}
 			if err := m.complete(&again, taken, new(inbound.Source), keys, params); err != nil {
 				return err
 			}

@@ -34,6 +34,7 @@ var decisionCommands = []decisionCommand{
 	{"SETTLE", access.Authorized, (*session).settle},
 	{"RENEW", access.Authorized, (*session).renew},
 	{"CHARGE", access.Authorized, (*session).charge},
+	{"REFUND", access.Authorized, (*session).refund},
 	{"RESET", access.Authorized, (*session).resetKey},
 }
 
@@ -69,7 +70,7 @@ func (t *session) take(words [][]byte) {
 	if len(words) < 2 {
 		t.fail("usage: TAKE LIMIT KEY [COST], or TAKE GROUP org=acme user=ann tokens=900")
 	} else if t.decideWords(decision.Take, words) {
-		t.head('*', 5)
+		t.head('*', t.withAgain(5))
 		t.numbers()
 	}
 }
@@ -89,7 +90,7 @@ func (t *session) describe(words [][]byte) {
 			wait = api.Millis(a.RetryAfter)
 		}
 	}
-	t.mapHead(7)
+	t.mapHead(t.withAgain(7))
 	number := func(name string, n int64) { t.text(name); t.number(n) }
 	text := func(name, value string) { t.text(name); t.text(value) }
 	number("allowed", allowed)
@@ -99,6 +100,9 @@ func (t *session) describe(words [][]byte) {
 	number("remaining", a.Level.Whole())
 	number("retry_after_ms", wait)
 	text("warning", headers.WarnedAt(t.res.Warnings()))
+	if t.res.Key != decision.NoKey {
+		number("again", t.again())
+	}
 }
 
 // reserve is RESERVE chat org=acme user=ann tokens=4000 ttl=2m.
@@ -106,7 +110,7 @@ func (t *session) reserve(words [][]byte) {
 	if len(words) == 0 {
 		t.fail("usage: RESERVE GROUP org=acme tokens=4000 ttl=2m")
 	} else if t.decideWords(decision.Reserve, words) {
-		t.head('*', 6)
+		t.head('*', t.withAgain(6))
 		t.text(t.res.ID)
 		t.numbers()
 	}
@@ -117,9 +121,65 @@ func (t *session) charge(words [][]byte) {
 	if len(words) == 0 {
 		t.fail("usage: CHARGE LIMIT org=acme tokens=900")
 	} else if t.decideWords(decision.Charge, words) {
-		t.head('*', 5)
+		t.head('*', t.withAgain(5))
 		t.numbers()
 	}
+}
+
+// refund is REFUND with the words of the TAKE that it undoes.
+func (t *session) refund(words [][]byte) {
+	if len(words) < 2 {
+		t.fail("usage: REFUND LIMIT KEY cost=5 idempotency_key=ID, with the arguments of the take")
+		return
+	}
+	if !t.parseWords(decision.Take, words) {
+		return
+	}
+	service := t.decisions()
+	t.req.Caller = t.caller()
+	if err := service.Refund(&t.req, &t.res); err != nil {
+		t.refuse(err)
+		return
+	}
+	t.givenBack("tokens")
+}
+
+// givenBack replies to a reset or a refund: OK, or with an idempotency key, the amount for each limit under the given name.
+func (t *session) givenBack(name string) {
+	if t.res.Key == decision.NoKey {
+		t.say("OK")
+		return
+	}
+	asks := t.res.Asks()
+	if t.res.Key == decision.KeyIgnored {
+		asks = nil
+	}
+	t.mapHead(2)
+	t.text("again")
+	t.number(t.again())
+	t.text(name)
+	t.mapHead(len(asks))
+	for i := range asks {
+		t.text(asks[i].Limit.Name)
+		t.number(asks[i].Cost)
+	}
+}
+
+// withAgain returns the length of a reply, which has one more element if the command has an idempotency key.
+func (t *session) withAgain(length int) int {
+	if t.res.Key != decision.NoKey {
+		length++
+	}
+	return length
+}
+
+// again is 1 for a repeated command, -1 if its idempotency key was ignored, and otherwise 0.
+func (t *session) again() int64 {
+	return [...]int64{decision.KeyAgain: 1, decision.KeyIgnored: -1}[t.res.Key]
+}
+
+func (t *session) caller() *audit.Caller {
+	return &audit.Caller{Log: t.Audit, Via: "redis", Credential: t.Gate.Credential(t.token), Peer: t.peer, Actor: t.clientName}
 }
 
 // resetKey is RESET login alice, or RESET login alice only=lockout.
@@ -127,15 +187,20 @@ func (t *session) resetKey(words [][]byte) {
 	if len(words) == 0 {
 		t.fail("usage: RESET LIMIT KEY, or RESET GROUP org=acme user=ann; add only=lockout to keep the usage")
 	} else if t.decideWords(decision.Reset, words) {
-		t.say("OK")
+		t.givenBack("cleared")
 	}
 }
 
 // decideWords decides LIMIT KEY [COST] or LIMIT NAME=VALUE…. It returns false if it has replied with an error.
 func (t *session) decideWords(op decision.Op, words [][]byte) bool {
+	return t.parseWords(op, words) && t.decide()
+}
+
+// parseWords sets t.req. It returns false if it has replied with an error.
+func (t *session) parseWords(op decision.Op, words [][]byte) bool {
 	t.req = decision.Request{Op: op, Name: view(words[0]), Example: example}
 	if op == decision.Reset {
-		t.req.Caller = &audit.Caller{Log: t.Audit, Via: "redis", Credential: t.Gate.Credential(t.token), Peer: t.peer, Actor: t.clientName}
+		t.req.Caller = t.caller()
 	}
 	words = words[1:]
 	var err error
@@ -146,16 +211,17 @@ func (t *session) decideWords(op decision.Op, words [][]byte) bool {
 		}
 	default:
 		args, service := texts(words), t.decisions()
-		if hasCost {
+		if hasCost || len(words) > 2 && isNumber(words[1]) && !strings.Contains(args[0], "=") {
 			args[1] = "cost=" + args[1]
 		}
 		err = service.ParseWords(&t.req, args)
+		t.req.Anonymous = t.req.IdempotencyKey != "" && t.Gate.Credential(t.token) == "none"
 	}
 	if err != nil {
 		t.refuse(err)
 		return false
 	}
-	return t.decide()
+	return true
 }
 
 // isNumber also accepts negative numbers and fractions, so that the error is about the cost.
@@ -277,6 +343,9 @@ func (t *session) numbers() {
 	t.number(d.Level.Whole())
 	t.number(wait)
 	t.number(seconds(d.FullAfter()))
+	if t.res.Key != decision.NoKey {
+		t.number(t.again())
+	}
 }
 
 func seconds(d time.Duration) int64 {

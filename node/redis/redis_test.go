@@ -59,7 +59,7 @@ func TestCommandsOfTheRedisPort(t *testing.T) {
 		{"SETTLE x used=1", "-ERR "},
 		{"SELECT 0\r\nSELECT 1", "+OK -ERR only database 0 is supported "},
 		{"PING\r\nPING hi\r\nCLIENT ID", "+PONG $2 hi :"},
-		{"SET a b", "-ERR unknown command 'SET'; the rate limiting commands are TAKE, CL.THROTTLE, DECIDE, RESERVE, SETTLE, RENEW, CHARGE and RESET "},
+		{"SET a b", "-ERR unknown command 'SET'; the rate limiting commands are TAKE, CL.THROTTLE, DECIDE, RESERVE, SETTLE, RENEW, CHARGE, REFUND and RESET "},
 	} {
 		if got := fixture.RedisReplies(t, address, c[0]+"\r\nQUIT\r\n"); !strings.HasPrefix(got, c[1]) || !strings.HasSuffix(got, "+OK ") {
 			t.Errorf("%s: %s\nwant %s", c[0], got, c[1])

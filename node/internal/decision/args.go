@@ -215,7 +215,7 @@ func (req *Request) leastCost(limits []*limiter.Limit) int64 {
 	return 1
 }
 
-// ParseWords is Parse for the words of a command, such as org=acme tokens=900. A word is NAME=VALUE only if the name is known. Otherwise it is
+// ParseWords is ParseKeyed for the words of a command, such as org=acme tokens=900. A word is NAME=VALUE only if the name is known. Otherwise it is
 // the key.
 func (s *Service) ParseWords(req *Request, words []string) error {
 	if s.Limits(req) == nil {
@@ -223,9 +223,10 @@ func (s *Service) ParseWords(req *Request, words []string) error {
 	}
 	var args Args
 	names := s.ArgNames(req)
+	keyed := s.hasIdempotencyWord(req, words, names)
 	for _, word := range words {
 		switch name, value, named := strings.Cut(word, "="); {
-		case named && HasName(names, name):
+		case named && (HasName(names, name) || keyed && s.IsIdempotencyArg(req, name)):
 			if err := args.Add(name, value); err != nil {
 				return err
 			}
@@ -235,7 +236,7 @@ func (s *Service) ParseWords(req *Request, words []string) error {
 			return api.Refuse("unexpected argument %.64q: the key for %s was already given (accepted parameters: %s)", word, req.Name, strings.Join(names, ", "))
 		}
 	}
-	return s.Parse(req, args)
+	return s.ParseKeyed(req, args)
 }
 
 // Pairs reads words that are all NAME=VALUE.

@@ -75,6 +75,22 @@ func (s *Service) ParseKeyed(req *Request, args Args) (err error) {
 	return s.Parse(req, args)
 }
 
+// hasIdempotencyWord reports whether the words of a command give an idempotency key. If no other word names the customer, it is the customer's
+// key that begins with "idempotency_key=". names is ArgNames.
+func (s *Service) hasIdempotencyWord(req *Request, words, names []string) bool {
+	var room [8]string
+	keys := appendKeyNames(room[:0], s.Limits(req))
+	given, hasCustomer := false, len(keys) == 0
+	for _, word := range words {
+		if name, _, named := strings.Cut(word, "="); named && s.IsIdempotencyArg(req, name) {
+			given = given || strings.EqualFold(name, IdempotencyArg)
+		} else if !named || HasName(keys, name) || !HasName(names, name) {
+			hasCustomer = true
+		}
+	}
+	return given && hasCustomer
+}
+
 var errEnded = &api.Refusal{Status: http.StatusConflict,
 	Detail: "the take with this idempotency key was refunded, or its reservation has ended; nothing was taken; use a new key"}
 
