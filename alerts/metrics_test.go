@@ -58,7 +58,7 @@ var labelValues = map[string]string{
 	"ratings_refused_votes_total reason":      "`clock` (dated more than a day ahead); `memory` (too many subjects or votes)",
 	"customer_entries table":                  "`customers` (plans, blocks and overrides); `grants` (top-ups); `tombstones` (removals and erasures)",
 	"webhook_requests_total result":           "`ok` (a 2xx response); `failed`",
-	"http_ignored_parameters_total operation": "`take`; `credit`; `reserve`; `settle`; `renew`",
+	"http_ignored_parameters_total operation": "`take`; `charge`; `credit`; `reset`; `reserve`; `settle`; `renew`",
 	"envoy_descriptors_total result":          "`ok`; `over_limit`; `credited`; `charged`",
 	"envoy_requests_total result":             "`ok`; `over_limit`",
 	"envoy_unmatched_total missing":           "`domain`; `descriptor` (no rule matches); `limit`",

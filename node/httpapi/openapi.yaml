@@ -61,7 +61,12 @@ components:
     cost: {name: cost, in: query, description: Tokens to consume from each limit that counts requests. The default is 1., schema: {type: integer, minimum: 0}}
     tokens: {name: tokens, in: query, description: Tokens to add., schema: {type: integer, minimum: 0}}
     used: {x-go-name: UsedTokens, name: used, in: query, description: "Tokens that were used. For a group, name each amount instead.", schema: {type: integer, minimum: 0}}
-    ttl: {name: ttl, in: query, description: "How long the reservation lasts, from 1s to 1h. The default is 1m.", schema: {type: string}}
+    idempotency_key:
+      name: idempotency_key
+      in: query
+      description: Makes a retry with the same arguments count once, for ttl plus five minutes. Repeating a refunded take or an ended reservation returns 409. Charge and credit also read it from the header Idempotency-Key.
+      schema: {type: string, minLength: 1, maxLength: 255}
+    ttl: {name: ttl, in: query, description: "How long the reservation or the idempotency key lasts, from 1s to 1h. The default is 1m.", schema: {type: string}}
     capacity: {name: capacity, in: query, description: "The bucket's capacity, for a limit with sized_by: caller.", schema: {type: integer, minimum: 1}}
     refill_rate: {name: refill_rate, in: query, description: "The refill rate, such as 10, 600/m or 5/15m, for a limit with sized_by: caller.", schema: {type: string}}
     named:
@@ -197,6 +202,7 @@ components:
         allowed: &boolean {type: boolean}
         reason: {$ref: "#/components/schemas/Reason"}
         locked: {type: boolean, description: The key is locked out.}
+        again: &repeated {type: boolean, description: "The request had been carried out before. Absent without an idempotency key, or if it was ignored."}
         retry_after_ms: {type: integer, maximum: 2147483647, description: The maximum also means never.}
         backup: {type: boolean, description: The backup bucket served the request.}
         unused_key: {type: string, description: "For a described take that was counted by address: which limit has another key in the config."}
@@ -240,6 +246,7 @@ components:
       properties:
         <<: *charged
         limits: {type: array, items: {$ref: "#/components/schemas/ChargedLimit"}}
+        again: *repeated
     CreditedLimit:
       type: object
       required: [limit, key, tokens, remaining]
@@ -253,6 +260,7 @@ components:
       properties:
         <<: *credited
         limits: {type: array, items: {$ref: "#/components/schemas/CreditedLimit"}}
+        again: *repeated
     Reserved:
       type: object
       required: [id, expires_at, allowed, limit, key, cost, remaining]
@@ -296,6 +304,7 @@ components:
         reserved: &reserved {type: number, format: double, description: The part of used that is not settled yet.}
         debt: *debt
         read_as: *readAs
+        cleared: {type: integer, description: The usage that a reset with an idempotency key has removed.}
         locked_for_ms: &lockedFor {type: integer, description: What is left of a lockout.}
         lockout_step: &lockoutStep {type: integer, description: "With a list of lockouts: the position of the key's last one, counted from 1. Absent if none is remembered."}
         next_lockout_ms: &nextLockout {type: integer, description: "With lockout_step: how long the next lockout would last."}
@@ -320,6 +329,7 @@ components:
       required: [limits]
       properties:
         limits: {type: array, items: {$ref: "#/components/schemas/Bucket"}}
+        again: *repeated
     Used:
       type: object
       required: [limit, key, used, reserved, remaining, capacity]
@@ -539,6 +549,8 @@ paths:
           - {$ref: "#/components/parameters/amounts"}
           - {$ref: "#/components/parameters/request"}
           - {$ref: "#/components/parameters/timeout"}
+          - &once {$ref: "#/components/parameters/idempotency_key"}
+          - &ttl {$ref: "#/components/parameters/ttl"}
         responses:
           "200": {$ref: "#/components/responses/Allowed"}
           "204": {description: "The described request is allowed, because no limit applies to it."}
@@ -588,10 +600,10 @@ paths:
     parameters: *byKey
     post:
       <<: &chargeOp
-        description: Never denied. Usage above the capacity becomes debt. A repeated request counts again.
+        description: Never denied. Usage above the capacity becomes debt. Without an idempotency key, a repeated request counts again.
         tags: [decisions]
         security: &write [{apiToken: []}, {operatorToken: []}]
-        parameters: [*cost, *named, *capacity, *rate]
+        parameters: [*cost, *named, *capacity, *rate, *once, *ttl]
         responses: {"200": {description: The usage is recorded., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Charged"}}}}, default: *error}
       operationId: charge
       summary: Record usage that has already happened
@@ -604,7 +616,7 @@ paths:
       <<: &creditOp
         tags: [decisions]
         security: *write
-        parameters: [&tokens {$ref: "#/components/parameters/tokens"}, *named, *capacity, *rate]
+        parameters: [&tokens {$ref: "#/components/parameters/tokens"}, *named, *capacity, *rate, *once, *ttl]
         responses: {"200": {description: The tokens are refunded., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Credited"}}}}, default: *error}
       operationId: credit
       summary: Refund tokens
@@ -616,12 +628,17 @@ paths:
     post:
       <<: &refundOp
         description: >-
-          Send the parameters and headers of a take that was allowed. Each call gives its tokens back again, also to a limit in shadow mode that was
-          empty. A refund after the end of a quota's window applies to the new window. Do not refund a take whose response has "backup":true.
+          Send the parameters and headers of a take that was allowed. With its idempotency key, the tokens return once, to the window of the take.
+          Without one, each call gives its tokens back again, also to a limit in shadow mode that was
+          empty, and a refund after the end of a quota's window applies to the new window. Do not refund a take whose response has "backup":true.
         tags: [decisions]
         security: *write
         parameters: *takeParameters
-        responses: {"204": {description: The tokens are given back.}, default: *error}
+        responses:
+          "200": {description: The take with this idempotency key is refunded., headers: *headers, content: &refunded {application/json: {schema: {$ref: "#/components/schemas/Credited"}}}}
+          "202": {description: "The take is unknown, and is canceled if it appears.", headers: *headers, content: *refunded}
+          "204": {description: The tokens are given back.}
+          default: *error
       operationId: refund
       summary: Undo a take
   /v1/refund/{limit}:
@@ -636,11 +653,12 @@ paths:
 
           A reset clears the usage that the node knows of. Usage on other nodes within the last gossip round stays. Simultaneous resets on several nodes count once.
 
-          A reset also clears the estimates of open reservations. They refund nothing when they are settled or expire, and only usage above the estimate is charged. A renewal reserves its rest anew.
+          With an idempotency key, the reset of a quota clears only its confirmed usage, and is remembered for eight days.
+          Any other reset also clears the estimates of open reservations. They refund nothing when they are settled or expire, and only usage above the estimate is charged. A renewal reserves its rest anew.
           A reservation on a node that had not yet heard of a reset in the same second counts as made before it. Near `max_buckets`, a node may evict a bucket that a reset has emptied, and then forgets the reset.
         tags: [decisions]
         security: *write
-        parameters: [*named, {name: only, in: query, description: End the lockout and keep the usage., schema: {type: string, enum: [lockout]}}]
+        parameters: [*named, {name: only, in: query, description: End the lockout and keep the usage., schema: {type: string, enum: [lockout]}}, *once, *ttl]
         responses: {"200": {description: The buckets that were reset., content: {application/json: {schema: {$ref: "#/components/schemas/Buckets"}}}}, default: *error}
       operationId: reset
       summary: Clear a key's usage and lockout
@@ -653,7 +671,7 @@ paths:
       <<: &reserveOp
         tags: [reservations]
         security: *write
-        parameters: [*cost, &ttl {$ref: "#/components/parameters/ttl"}, *named]
+        parameters: [*cost, *ttl, *named, *once]
         responses:
           "200": {description: The estimate is reserved., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Reserved"}}}}
           "429": *denied

@@ -8,7 +8,7 @@ import (
 )
 
 type chargeCmd struct {
-	bucketArgs
+	keyedArgs
 	Cost int64 `default:"1" placeholder:"N" help:"Number of tokens used (default ${default})."`
 }
 
@@ -23,7 +23,7 @@ func (*chargeCmd) Examples() string {
 
 func (c *chargeCmd) Run(s *session) error {
 	var t api.Charged
-	if _, err := c.ask(s, "POST", "/v1/charge/", &t, "cost", strconv.FormatInt(c.Cost, 10)); err != nil {
+	if _, err := c.post(s, "/v1/charge/", &t, "cost", strconv.FormatInt(c.Cost, 10)); err != nil {
 		return err
 	}
 	debt := ""
@@ -35,7 +35,7 @@ func (c *chargeCmd) Run(s *session) error {
 }
 
 type creditCmd struct {
-	bucketArgs
+	keyedArgs
 	Tokens int64 `default:"1" placeholder:"N" help:"Number of tokens to refund (default ${default})."`
 }
 
@@ -49,7 +49,7 @@ func (*creditCmd) Examples() string {
 
 func (c *creditCmd) Run(s *session) error {
 	var t api.Credited
-	if _, err := c.ask(s, "POST", "/v1/credit/", &t, "tokens", strconv.FormatInt(c.Tokens, 10)); err != nil {
+	if _, err := c.post(s, "/v1/credit/", &t, "tokens", strconv.FormatInt(c.Tokens, 10)); err != nil {
 		return err
 	}
 	given := ""

@@ -3,13 +3,14 @@ package ctl
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
 )
 
 type resetCmd struct {
-	bucketArgs
+	keyedArgs
 	LockoutOnly bool `help:"End the lockout and keep the usage."`
 }
 
@@ -32,11 +33,15 @@ func (c *resetCmd) Run(s *session) error {
 		params, done = []string{"only", "lockout"}, "unlocked"
 	}
 	var got api.Buckets
-	if _, err := c.ask(s, "POST", "/v1/reset/", &got, params...); err != nil {
+	if _, err := c.post(s, "/v1/reset/", &got, params...); err != nil {
 		return err
 	}
 	for _, b := range got.Limits {
-		s.say("%s: %s has %d of %s tokens left", done, bucketName(b.Limit, b.Key), b.Tokens, number(b.Capacity+b.ToppedUp))
+		cleared := ""
+		if b.Cleared != nil {
+			cleared = "; cleared " + strconv.FormatInt(*b.Cleared, 10)
+		}
+		s.say("%s: %s has %d of %s tokens left%s", done, bucketName(b.Limit, b.Key), b.Tokens, number(b.Capacity+b.ToppedUp), cleared)
 	}
 	if len(got.Limits) == 0 {
 		s.say("nothing was %s: the limits of %s have a global key; name one of them instead", done, c.Limit)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net/http"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -29,6 +30,9 @@ func (s *session) decode(status int, body []byte, err error, v any) (int, error)
 			s.raw(p.body)
 		}
 		return 0, err
+	}
+	if status == http.StatusNoContent {
+		return status, nil
 	}
 	if s.json {
 		s.raw(body)

@@ -64,7 +64,7 @@ func (b *bucketArgs) path(call string, byName bool, params []string) string {
 }
 
 type takeCmd struct {
-	bucketArgs
+	keyedArgs
 	Cost  int64         `default:"1" placeholder:"N" help:"Number of tokens to take (default ${default})."`
 	Watch bool          `help:"Repeat the take until Ctrl-C or --count is reached. The exit code is 0 even if takes are denied."`
 	Every time.Duration `default:"1s" placeholder:"1s" help:"With --watch, the interval between takes (default ${default})."`
@@ -125,7 +125,7 @@ func (c *takeCmd) Run(s *session) error {
 
 func (c *takeCmd) once(s *session) (t *api.Take, refused bool, err error) {
 	t = new(api.Take)
-	status, err := c.ask(s, "POST", "/v1/take/", t, "cost", strconv.FormatInt(c.Cost, 10))
+	status, err := c.post(s, "/v1/take/", t, "cost", strconv.FormatInt(c.Cost, 10))
 	return t, status == 429, err
 }
 

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/middleware"
+	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/testnet/memnet"
 )
 
@@ -97,15 +99,53 @@ func TestIdempotentEmbeddedCalls(t *testing.T) {
 	})
 }
 
-func TestIdempotentMiddlewareRefundsThePreviousWindow(t *testing.T) {
+func TestIdempotentMiddlewareRefundLeavesTheNextWindow(t *testing.T) {
 	keyedStories(t, func(a, _ *harness.Operator) {
-		limited := a.Middleware(middleware.Config{Limit: "quota", Cost: 20, Key: func(*http.Request) string { return "acme" }, Count: func(int) bool { return false }})
+		limited := a.Middleware(middleware.Config{Limit: "quota", Cost: 20, OnFailure: middleware.FailClosed,
+			Key: func(*http.Request) string { return "acme" }, Count: func(int) bool { return false }})
 		limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 			time.Sleep(time.Minute)
 			a.OK("POST /v1/take/quota/acme?cost=50")
 		})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(a.T.Context(), http.MethodGet, "/", nil))
 		time.Sleep(2 * time.Second)
 		a.WantUsage("org=acme", 50, 0)
-		a.WantUsage("org=acme&window=previous", 0, 0)
+	})
+}
+
+func TestIdempotentChargeAcrossPartition(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		harness.Story(t, 3, fmt.Sprintf(keyedLimits, strict), func(net *memnet.Network, nodes []*harness.Operator) {
+			harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+			for _, n := range nodes {
+				n.Want("POST /v1/charge/both/acme?cost=100", "^200 ", "k")
+			}
+			net.HealAll()
+			time.Sleep(25 * time.Second)
+			for _, n := range nodes {
+				n.Want("GET /v1/buckets/both/acme", `"used":100,.*"used":100,`)
+			}
+		})
+	}
+}
+
+func TestIdempotencyKeyIsIgnoredWithOlderMembers(t *testing.T) {
+	harness.Story(t, 1, fmt.Sprintf(keyedLimits, false), func(_ *memnet.Network, nodes []*harness.Operator) {
+		mixed := new(reserve.Reservations)
+		mixed.Upgraded = func() bool { return false }
+		s := decision.Service{Limiter: nodes[0].Limiter, Reservations: mixed}
+		for range 2 {
+			var res decision.Result
+			if err := s.Do(&decision.Request{Name: "quota", Key: "acme", IdempotencyKey: "k"}, &res); err != nil || res.Key != decision.KeyIgnored {
+				t.Errorf("status %d, %v", res.Key, err)
+			}
+		}
+		nodes[0].WantUsage("org=acme", 2, 0)
+	})
+}
+
+func TestIdempotencyArgumentsYieldToConfiguredNames(t *testing.T) {
+	harness.Story(t, 1, "limits: [{name: quota, key: org, counts: idempotency_key, capacity: 100, window: day}]", func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].OK("POST /v1/take/quota/acme?idempotency_key=7", "POST /v1/take/quota/acme idempotency_key=7")
+		nodes[0].WantUsage("org=acme", 14, 0)
 	})
 }
