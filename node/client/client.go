@@ -115,8 +115,12 @@ type Client struct {
 	nodes   []*node
 	http    *http.Client
 	breaker *gobreaker.CircuitBreaker[struct{}]
-	guard   *guard     // of Middleware
-	slow    *slowCalls // nil if Config.Timeout is set
+	guard   *guard // of Middleware
+	slow    slowCalls
+	backlog backlog
+	keys    atomic.Int32 // keysHonored or keysIgnored
+
+	adaptive bool // Config.Timeout is not set
 }
 
 // What the breaker goes by.
@@ -141,10 +145,7 @@ func New(cfg Config) (*Client, error) {
 	case cfg.Cost < 0 || cfg.Timeout < 0 || cfg.MaxConns < 0:
 		return nil, errors.New("client: Cost, Timeout and MaxConns must be positive, or 0 for the default")
 	}
-	var slow *slowCalls
-	if cfg.Timeout == 0 {
-		slow = &slowCalls{calls: map[string]slowCall{}}
-	}
+	adaptive := cfg.Timeout == 0
 	cfg.Cost, cfg.Timeout, cfg.MaxConns = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Timeout, defaultTimeout), cmp.Or(cfg.MaxConns, 128)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	if cfg.Token == "" { // the node's variable may hold the next one, too
@@ -162,20 +163,23 @@ func New(cfg Config) (*Client, error) {
 			MaxConnsPerHost: cfg.MaxConns, MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, TLSClientConfig: cfg.TLS,
 		}
 	}
-	c := &Client{cfg: cfg, nodes: nodes, slow: slow}
+	c := &Client{cfg: cfg, nodes: nodes, adaptive: adaptive, slow: slowCalls{calls: map[string]slowCall{}}, backlog: backlog{logger: cfg.Logger}}
 	c.guard = c.newGuard(middleware.Config{Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Cost: cfg.Cost, Amounts: cfg.Amounts, Size: cfg.Size})
 	c.http = &http.Client{Transport: cfg.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	c.breaker = gobreaker.NewCircuitBreaker[struct{}](gobreaker.Settings{
 		Timeout:      openFor,
 		ReadyToTrip:  func(n gobreaker.Counts) bool { return n.ConsecutiveFailures >= failuresToOpen },
-		IsSuccessful: func(err error) bool { return err == nil || errors.As(err, new(*CallError)) }, // it answered
+		IsSuccessful: responded,
 		IsExcluded:   func(err error) bool { return errors.Is(err, errAbandoned) },
 	})
 	return c, nil
 }
 
-// Close closes the connections that nobody uses.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+// Close waits up to five seconds for refunds and settlements that are being retried, and closes idle connections.
+func (c *Client) Close() {
+	c.backlog.wait()
+	c.http.CloseIdleConnections()
+}
 
 // Result is a node's decision.
 type Result struct {
@@ -233,7 +237,7 @@ func withKeys(call, limit string, keys map[string]string, query url.Values) stri
 }
 
 func (c *Client) take(ctx context.Context, path string) (*Result, error) {
-	return ask(ctx, c, call{path: path}, decided)
+	return c.decide(ctx, call{path: path, progress: new(progress)})
 }
 
 // decided adds what the header says to a decision, and tells whether it is one.
@@ -247,11 +251,13 @@ func decided(resp *http.Response, r *Result) bool {
 	return r.Limit != "" && resp.StatusCode == http.StatusTooManyRequests
 }
 
-// call is one request to the API. It has no body.
+// call is one request to the API.
 type call struct {
+	*progress // nil: ask creates it
+
 	method string // "": POST
 	path   string
-	once   bool // it is not repeated if it may have been applied
+	once   bool // it is not repeated if it may have been applied, unless the cluster honors its key
 
 	// failover is set by the methods that never use the breaker, even if Config.Addr is set.
 	failover bool
@@ -264,9 +270,12 @@ type call struct {
 // ask makes a call whose response is a T. valid tells whether a node can have given it.
 func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http.Response, out *T) bool) (*T, error) {
 	call.failover = call.failover || c.cfg.Addr == ""
-	var out *T
-	attempt := func(within context.Context, base string) error {
-		resp, body, err := c.sendInTime(within, base, call)
+	if call.progress == nil {
+		call.progress = new(progress)
+	}
+	var out *T // the latest valid response
+	attempt := func(base string) error {
+		resp, body, err := c.sendInTime(ctx, base, call)
 		if err == nil {
 			call.noteNeeds(resp)
 			err = refusal(resp, body)
@@ -274,34 +283,43 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 		if err == nil && call.failover {
 			err = gatewayRefusal(resp)
 		}
-		if err == nil && resp.StatusCode == http.StatusNoContent && call.description != "" {
+		if err == nil && resp.StatusCode == http.StatusNoContent && (call.description != "" || call.operation() == "refund") {
 			body = []byte(`{"allowed":true}`) // no limit applies
 		}
-		if out = new(T); err == nil && (json.Unmarshal(body, out) != nil || !valid(resp, out)) {
+		got := new(T)
+		if err == nil && (json.Unmarshal(body, got) != nil || !valid(resp, got)) {
 			err = fmt.Errorf("client: unexpected response from %s: %s; check that the node is healthy and that Addr is its HTTP API", base, resp.Status)
 		}
-		if err != nil && ctx.Err() != nil && !errors.As(err, new(*CallError)) {
+		if err == nil {
+			out, err = got, c.review(call, resp, body)
+		}
+		call.inDoubt = call.inDoubt || err != nil && !call.unsent && !hadNoEffect(err)
+		if ctx.Err() != nil && !responded(err) {
 			err = fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
 		}
 		return err
 	}
-	var err error
+	try := c.tryAddr
 	if call.failover {
-		err = c.tryNodes(ctx, call.once, attempt)
-	} else {
-		_, err = c.breaker.Execute(func() (struct{}, error) { return struct{}{}, attempt(ctx, c.nodes[0].base) })
+		try = c.tryNodes
 	}
-	if err != nil {
+	// An unconfirmed response stands if no better one follows: undecided must not fail open.
+	if err := try(ctx, call, attempt); err != nil && (out == nil || errors.Is(err, errAbandoned) || isRejection(err)) {
 		return nil, err
 	}
 	return out, nil
 }
 
-// send makes a call to one node. The response's body is read and closed.
-func (c *Client) send(ctx context.Context, base string, call call, timeout time.Duration) (*http.Response, []byte, error) {
+// send makes a call to one node. The response's body is read and closed. announced is the value of api.HeaderTimeout, or 0.
+func (c *Client) send(ctx context.Context, base string, call call, timeout, announced time.Duration) (*http.Response, []byte, error) {
 	ctx, cancel := withRunningTimeout(ctx, timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, cmp.Or(call.method, http.MethodPost), base+call.path, nil)
+	if call.once || call.key != "" || call.operation() == "renew" {
+		var finish func()
+		ctx, finish = call.traceConnections(ctx)
+		defer finish()
+	}
+	req, err := call.newRequest(ctx, cmp.Or(call.method, http.MethodPost), base)
 	if err != nil {
 		return nil, nil, fmt.Errorf("client: %w", err)
 	}
@@ -311,8 +329,8 @@ func (c *Client) send(ctx context.Context, base string, call call, timeout time.
 	if c.cfg.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
 	}
-	if c.slow != nil {
-		req.Header.Set(api.HeaderTimeout, strconv.FormatInt(timeout.Milliseconds(), 10))
+	if announced > 0 {
+		req.Header.Set(api.HeaderTimeout, strconv.FormatInt(announced.Milliseconds(), 10))
 	}
 	if call.description != "" {
 		req.Header.Set(api.HeaderRequest, call.description)

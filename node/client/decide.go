@@ -24,6 +24,19 @@ type Request struct {
 	// For limits with sized_by: caller. Without both, they have their configured maximum.
 	Capacity   int64
 	RefillRate string // such as "10" or "600/m"
+
+	// IdempotencyKey makes your own retries of a request count once. It has up to 255 printable ASCII characters. Without it, the client generates
+	// a key for its retries of charges and of strict limits.
+	IdempotencyKey string
+}
+
+// call returns the call of an endpoint.
+func (r Request) call(endpoint string) (call, error) {
+	path, err := r.path(endpoint)
+	if !validKey(r.IdempotencyKey) {
+		err = &CallError{Status: http.StatusBadRequest, Detail: "an IdempotencyKey has up to 255 printable ASCII characters, and no space at either end"}
+	}
+	return call{path: path, failover: true, progress: &progress{key: r.IdempotencyKey}}, err
 }
 
 // path returns the URL path of an endpoint, with a query that can be extended with "&".
@@ -62,11 +75,11 @@ const never = math.MaxInt32
 // Decide takes tokens for a request. Every denial is a Decision, including a block and a cost above the capacity, and so is an outage.
 // The error is a *CallError for an invalid request, such as a wrong token or an unknown limit, or wraps that of ctx. Do not fail open on it.
 func (c *Client) Decide(ctx context.Context, r Request) (*Decision, error) {
-	path, err := r.path("take")
+	take, err := r.call("take")
 	if err != nil {
 		return nil, err
 	}
-	res, err := ask(ctx, c, call{path: path, failover: true}, decided)
+	res, err := c.decide(ctx, take)
 	if err != nil {
 		return c.decisionFor(r, err)
 	}

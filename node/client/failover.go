@@ -17,8 +17,8 @@ var (
 	// ErrUnavailable means that no node could serve a call. A charge or reset was not applied.
 	ErrUnavailable = errors.New("client: no node is available")
 
-	// ErrOutcomeUnknown means that a charge or reset may have been applied. It was not repeated on another node.
-	ErrOutcomeUnknown = errors.New("client: the outcome is unknown, so the call was not repeated")
+	// ErrOutcomeUnknown means that a charge or reset may have been applied. Repeat it only if it has your own idempotency key.
+	ErrOutcomeUnknown = errors.New("client: the outcome is unknown")
 )
 
 // skipFor is how long a node gets no calls after a failure.
@@ -74,7 +74,7 @@ func (n *node) end(probe bool, err error) {
 	}
 	switch {
 	case errors.Is(err, errAbandoned):
-	case err == nil, errors.As(err, new(*CallError)):
+	case responded(err):
 		// This includes a 503 that the node explains. It may concern only one key, which must not end the limits for all others.
 		n.failure = nil
 	default:
@@ -82,46 +82,88 @@ func (n *node) end(probe bool, err error) {
 	}
 }
 
-// tryNodes calls attempt for each node that is not skipped, until one serves or rejects the call.
-// With once, it goes on only after an attempt that surely had no effect.
-func (c *Client) tryNodes(ctx context.Context, once bool, attempt func(ctx context.Context, base string) error) error {
+func responded(err error) bool {
+	return err == nil || errors.Is(err, errUnconfirmed) || errors.As(err, new(*CallError))
+}
+
+func isRejection(err error) bool {
+	refused, ok := errors.AsType[*CallError](err)
+	return ok && refused.Status < http.StatusInternalServerError
+}
+
+// tryAddr calls attempt through the circuit breaker, and once more if a key makes that safe.
+func (c *Client) tryAddr(ctx context.Context, call call, attempt func(base string) error) error {
+	_, err := c.breaker.Execute(func() (struct{}, error) {
+		err := attempt(c.nodes[0].base)
+		if err != nil && call.inDoubt && c.mayRetry(call) && ctx.Err() == nil {
+			if second := attempt(c.nodes[0].base); !call.once || !hadNoEffect(second) {
+				err = second
+			}
+		}
+		return struct{}{}, err
+	})
+	return err
+}
+
+// tryNodes calls attempt for each node that is not skipped, until one serves or rejects the call, or two leave it unconfirmed. A call with a key
+// gets a second attempt even if it reaches only one node.
+func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base string) error) error {
 	var failures []error
-	for _, n := range c.nodes {
-		if ctx.Err() != nil {
-			return fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
+	var reached []*node // that may have applied the call
+	unconfirmed := 0
+	for i := 0; i <= len(c.nodes) && unconfirmed < 2 && ctx.Err() == nil; i++ {
+		extra := i == len(c.nodes)
+		if extra && len(reached) != 1 || (extra || call.once && call.inDoubt) && !c.mayRetry(call) {
+			break
 		}
-		probe, err := n.begin()
-		if err != nil {
-			failures = append(failures, err)
-			continue
+		var n *node
+		var probe bool
+		var err error
+		if extra {
+			n = reached[0]
+		} else {
+			n = c.nodes[i]
+			probe, err = n.begin()
 		}
-		traced, unsent := ctx, new(atomic.Bool) // stays false with a Transport that does not report connections
-		if once {
-			var connected atomic.Bool
-			traced = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-				GetConn: func(string) { unsent.Store(!connected.Load()) },
-				GotConn: func(httptrace.GotConnInfo) { connected.Store(true); unsent.Store(false) },
-			})
+		if err == nil {
+			err = attempt(n.base)
+			if n.end(probe, err); err == nil || isRejection(err) {
+				return err
+			}
+			if !call.unsent && !hadNoEffect(err) {
+				reached = append(reached, n)
+			}
 		}
-		err = attempt(traced, n.base)
-		n.end(probe, err)
-		var refused *CallError
-		switch {
-		case err == nil, errors.As(err, &refused) && refused.Status < http.StatusInternalServerError:
-			return err
-		case once && !unsent.Load() && !hadNoEffect(refused):
-			return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
-		case errors.Is(err, errAbandoned):
-			return err
+		if failures = append(failures, err); errors.Is(err, errUnconfirmed) {
+			unconfirmed++
 		}
-		failures = append(failures, err)
+	}
+	switch {
+	case call.once && call.inDoubt:
+		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, errors.Join(failures...))
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
 }
 
-// hadNoEffect tells whether a node says that it did not apply a call. The status alone does not: a reset of a strict limit may have been.
-func hadNoEffect(e *CallError) bool {
-	return e != nil && (e.Status == http.StatusNotImplemented || e.Status == http.StatusServiceUnavailable && strings.Contains(e.Detail, "nothing was "))
+// traceConnections watches one request, until finish is called. With a Transport that does not report connections, it counts as sent.
+func (p *progress) traceConnections(ctx context.Context) (_ context.Context, finish func()) {
+	var wanted, got atomic.Int32
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { wanted.Add(1) },
+		GotConn: func(httptrace.GotConnInfo) { got.Add(1) },
+	})
+	return ctx, func() {
+		p.unsent = wanted.Load() > 0 && got.Load() == 0
+		p.inDoubt = p.inDoubt || got.Load() > 1 // net/http has repeated it
+	}
+}
+
+// hadNoEffect tells whether a node says that it did not apply a call. A 503 alone does not: a reset of a strict limit may have been.
+func hadNoEffect(err error) bool {
+	e, ok := errors.AsType[*CallError](err)
+	return isRejection(err) || ok && (e.Status == http.StatusNotImplemented || e.Status == http.StatusServiceUnavailable && strings.Contains(e.Detail, "nothing was "))
 }
 
 // gatewayRefusal returns an error for a 4xx that is not a node's, such as a proxy's 401. It is not an outage, so it must not fail open.

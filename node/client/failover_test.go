@@ -137,7 +137,7 @@ func TestScopeRecoversFromFailures(t *testing.T) {
 		last, err     string
 	}{
 		"the reservation was lost":         {renew: 503, settle: 410, last: "/v1/charge/uploads/alice?cost=25"},
-		"an unconfirmed renewal had begun": {renew: 503, settle: 409, last: "/v1/charge/uploads/alice?cost=15"},
+		"an unconfirmed renewal had begun": {renew: 503, settle: 200, last: "/v1/charge/uploads/alice?cost=15"},
 		"the renewal was rejected":         {renew: 400, settle: 200, last: "/v1/settle/first?used=25"},
 		"no node responds":                 {err: "was not settled"},
 	} {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -24,6 +25,7 @@ type Fake struct {
 	wait    time.Duration
 	failing bool
 	calls   []FakeCall
+	served  map[string]bool // the calls with an idempotency key
 }
 
 // FakeCall is a call that a Fake has received.
@@ -31,7 +33,7 @@ type FakeCall struct {
 	Operation string     // as in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets
 	Limit     string     // of a renewal or settlement, that of its reservation
 	Key       string     // "" with named keys
-	Params    url.Values // such as cost, amounts and named keys
+	Params    url.Values // such as cost, amounts, named keys and the application's own idempotency_key
 }
 
 // Allow makes later takes and reservations succeed.
@@ -63,6 +65,11 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	_, path, _ := strings.Cut(r.URL.EscapedPath(), "/v1/")
 	parts := append(strings.SplitN(path, "/", 3), "", "")
 	call := FakeCall{Operation: parts[0], Limit: api.Unescape(parts[1]), Key: api.Unescape(parts[2]), Params: r.URL.Query()}
+	//lint:ignore SA1008 see keyHeader
+	key := cmp.Or(strings.Join(r.Header[keyHeader], ""), r.Clone(r.Context()).PostFormValue(keyParam)) //nolint:staticcheck // as above
+	if key != "" && !strings.HasPrefix(key, generatedPrefix) {
+		call.Params.Set(keyParam, key)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls = append(f.calls, call)
@@ -110,6 +117,13 @@ func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
 		w.Header().Set(api.HeaderRetryAfter, api.RetryAfter(0, f.wait))
 		w.Header().Set(api.HeaderReason, string(f.denial))
 		w.WriteHeader(http.StatusTooManyRequests)
+	}
+	if call.Params.Has(keyParam) && body["allowed"] == true {
+		if f.served == nil {
+			f.served = map[string]bool{}
+		}
+		request := fmt.Sprint(call)
+		body["again"], f.served[request] = f.served[request], true
 	}
 	_ = json.NewEncoder(w).Encode(body) // a recorder does not fail
 }

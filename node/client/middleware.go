@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/forwarded"
@@ -53,7 +54,7 @@ func (c *Client) newGuard(cfg middleware.Config) *guard {
 
 // take implements middleware.RefundableTake.
 func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, refund func() error, err error) {
-	take := call{path: onKey("take", g.Limit, key, g.Cost), needs: &g.needs}
+	take := call{path: onKey("take", g.Limit, key, g.Cost), needs: &g.needs, progress: new(progress)}
 	if key == "" || g.ConfiguredKeys {
 		take.path = onKeys("take", g.Limit, keys, g.Cost)
 	}
@@ -79,7 +80,8 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 		return res.Limit, nil, nil
 	}
 	if g.Count != nil && res.Limit != "" && !res.Backup {
-		refund = func() error { return g.client.refund(context.WithoutCancel(r.Context()), take) }
+		taken := time.Now()
+		refund = func() error { return g.refund(context.WithoutCancel(r.Context()), take, taken) }
 	}
 	return "", refund, nil
 }
@@ -94,7 +96,10 @@ func (g *guard) takeDescribed(r *http.Request, take *call) (*Result, error) {
 		if take.description = g.describe(r); len(take.description) > api.MaxDescription {
 			return nil, &CallError{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: "the request is too large to describe"}
 		}
-		res, err := ask(r.Context(), g.client, *take, decided)
+		if *take.progress = (progress{}); g.Count != nil {
+			take.key = generateKey()
+		}
+		res, err := g.client.decide(r.Context(), *take)
 		if no := (*CallError)(nil); attempt == maxAttempts || !errors.As(err, &no) || no.Status != http.StatusPreconditionRequired {
 			return res, err
 		}
@@ -114,11 +119,16 @@ func (g *guard) describe(r *http.Request) string {
 	return description
 }
 
-// refund undoes a take that was allowed.
-func (c *Client) refund(ctx context.Context, take call) error {
-	take.path, take.once = "/v1/refund/"+strings.TrimPrefix(take.path, "/v1/take/"), true
-	_, err := ask(ctx, c, take, func(resp *http.Response, _ *struct{}) bool { return resp.StatusCode == http.StatusNoContent })
-	return err
+// refund undoes a take that was allowed, by its key if the nodes have a record of it.
+func (g *guard) refund(ctx context.Context, take call, taken time.Time) error {
+	if !take.honored || time.Since(taken) > rememberedFor {
+		return g.client.refund(ctx, take, "")
+	}
+	if err := g.client.refund(ctx, take, take.key); !isTemporary(err) {
+		return err
+	}
+	g.client.refundLater(ctx, take)
+	return nil
 }
 
 // noteNeeds remembers the attributes that a response to a described call asks for.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -38,7 +39,22 @@ func (c *Client) reserve(ctx context.Context, to string, ttl time.Duration) (*Re
 	if ttl > 0 {
 		to += "&ttl=" + ttl.String()
 	}
-	return ask(ctx, c, call{path: to}, reserved)
+	return c.open(ctx, call{path: to, progress: new(progress)})
+}
+
+// open makes a reservation. If a retry finds that the first attempt's has already expired, it makes another.
+func (c *Client) open(ctx context.Context, call call) (*Reservation, error) {
+	res, err := ask(ctx, c, call, reserved)
+	if hasStatus(err, http.StatusConflict) && call.hasGeneratedKey() {
+		call.key = generateKey()
+		return ask(ctx, c, call, reserved)
+	}
+	return res, err
+}
+
+func hasStatus(err error, status int) bool {
+	refused, ok := errors.AsType[*CallError](err)
+	return ok && refused.Status == status
 }
 
 // reserved is decided for a reservation.
@@ -66,7 +82,7 @@ func (c *Client) SettleAmounts(ctx context.Context, id string, used map[string]i
 }
 
 // Renew counts what a long call has used since the last id, and keeps the rest of its estimate for ttl, under a new id. Without an answer, it
-// is to be sent again, with the same ttl and what has been used by then.
+// is to be sent again, with the same ttl and usage.
 func (c *Client) Renew(ctx context.Context, id string, used map[string]int64, ttl time.Duration) (*api.Renewed, error) {
 	return ask(ctx, c, call{path: renewPath(id, used, ttl)}, renewed)
 }
@@ -103,7 +119,18 @@ func (c *Client) ChargeAmounts(ctx context.Context, limit string, keys map[strin
 	return c.charge(ctx, call{path: onKeys("charge", limit, keys, cost) + "&" + query(amounts), failover: true})
 }
 
+// ChargeRequest is Charge for a Request. With an IdempotencyKey, it can be repeated after any error.
+func (c *Client) ChargeRequest(ctx context.Context, r Request) (*api.Charged, error) {
+	call, err := r.call("charge")
+	if err != nil {
+		return nil, err
+	}
+	return c.charge(ctx, call)
+}
+
 func (c *Client) charge(ctx context.Context, call call) (*api.Charged, error) {
-	call.once = true
+	if call.once = true; call.progress == nil || call.key == "" {
+		call.progress = &progress{key: generateKey()}
+	}
 	return ask(ctx, c, call, func(_ *http.Response, charged *api.Charged) bool { return charged.Limit != "" })
 }

@@ -19,7 +19,21 @@ func (c *Client) ResetNamed(ctx context.Context, limit string, keys map[string]s
 	return c.reset(ctx, withKeys("reset", limit, keys, url.Values{}))
 }
 
+// ResetRequest is Reset for a Request, whose Cost and Amounts it ignores. With an IdempotencyKey, it can be repeated after any error, and a
+// quota keeps its open reservations.
+func (c *Client) ResetRequest(ctx context.Context, r Request) (*api.Buckets, error) {
+	r.Cost, r.Amounts = 0, nil
+	call, err := r.call("reset")
+	if err != nil {
+		return nil, err
+	}
+	call.once = true
+	return ask(ctx, c, call, wasReset)
+}
+
 func (c *Client) reset(ctx context.Context, path string) error {
-	_, err := ask(ctx, c, call{path: path, once: true}, func(_ *http.Response, got *api.Buckets) bool { return got.Limits != nil })
+	_, err := ask(ctx, c, call{path: path, once: true}, wasReset)
 	return err
 }
+
+func wasReset(_ *http.Response, got *api.Buckets) bool { return got.Limits != nil }

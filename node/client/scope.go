@@ -28,17 +28,19 @@ const (
 
 // WithReservation reserves the estimate in r, and calls work if that is allowed. While work runs, the reservation is renewed at a third of ttl
 // (0: one minute). It is settled when work returns or panics, even if ctx has ended: with the usage that work has reported, or else with the
-// estimate. If no node responds, settling takes up to three seconds plus the timeouts.
+// estimate. If no node responds, settling takes up to three seconds plus the timeouts. For a strict limit, it then continues in the
+// background, so do not charge the usage yourself.
 //
 // The Decision and the errors of reserving are those of [Client.Decide]. If work was called, the error joins its error and that of settling.
 // A degraded reservation that is allowed calls work, but counts nothing.
 func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Duration, work func(s *Scope) error) (d *Decision, err error) {
-	path, err := r.path("reserve")
+	reserve, err := r.call("reserve")
 	if err != nil {
 		return nil, err
 	}
 	ttl = cmp.Or(ttl, defaultTTL)
-	res, err := ask(ctx, c, call{path: path + "&ttl=" + url.QueryEscape(ttl.String()), failover: true}, reserved)
+	reserve.path += "&ttl=" + url.QueryEscape(ttl.String())
+	res, err := c.open(ctx, reserve)
 	if err != nil {
 		if d, err = c.decisionFor(r, err); err != nil || !d.Allowed {
 			return d, err
@@ -50,7 +52,7 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 	}
 
 	s := newScope(*d, r)
-	l := &lease{client: c, scope: s, request: r, id: res.ID, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
+	l := &lease{client: c, scope: s, request: r, strict: reserve.strict, id: res.ID, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
 	ctx = context.WithoutCancel(ctx)
 	working, stop := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
@@ -141,70 +143,57 @@ type lease struct {
 	client  *Client
 	scope   *Scope
 	request Request
+	strict  bool
 	ttl     time.Duration
 
 	id      string
 	counted map[string]int64 // by confirmed renewals
 	pending map[string]int64 // of a renewal that may have been applied, and must be repeated unchanged; nil: none
 	ended   bool             // a node has rejected a renewal
+
+	// From the first attempt to settle on, nothing is renewed, and each call is repeated unchanged.
+	rest      map[string]int64 // the usage that is not recorded yet
+	settling  map[string]int64 // the part of it that the settlement reports; nil once that is done
+	chargeKey string
 }
 
 func (l *lease) renew(ctx context.Context) {
 	if l.ended {
 		return
 	}
+	renewal := &progress{inDoubt: l.pending != nil}
 	if l.pending == nil {
 		l.pending = l.scope.beyond(l.counted, false)
 	}
-	next, err := ask(ctx, l.client, call{path: renewPath(l.id, l.pending, l.ttl), failover: true}, renewed)
+	next, err := ask(ctx, l.client, call{path: renewPath(l.id, l.pending, l.ttl), failover: true, progress: renewal}, renewed)
 	switch {
 	case err == nil:
 		l.id = next.ID
-		l.confirm()
+		for name, n := range l.pending {
+			l.counted[name] += n
+		}
 	case !errors.Is(err, ErrUnavailable):
 		l.ended = true
 		l.client.cfg.Logger.Warn("a reservation could not be renewed; its usage is recorded when the work ends", "limit", l.request.Limit, "err", err)
 	}
-}
-
-// confirm notes that the pending renewal was applied.
-func (l *lease) confirm() {
-	for name, n := range l.pending {
-		l.counted[name] += n
+	if err == nil || !renewal.inDoubt {
+		l.pending = nil
 	}
-	l.pending = nil
 }
 
 // settle records the rest of the usage, and releases the reservation.
 func (l *lease) settle(ctx context.Context) error {
-	var err error
-	var rest map[string]int64 // fixed at the first attempt, because a repeated settlement must be the same
-	for attempt := range settleAttempts {
-		if attempt > 0 {
-			time.Sleep(time.Second)
-		}
-		if l.pending != nil { // only its response has the ID to settle
-			if l.renew(ctx); l.pending != nil && !l.ended && attempt < settleAttempts-1 {
-				continue
-			}
-		}
-		if rest == nil {
-			rest = l.scope.beyond(l.counted, true)
-		}
-		_, err = ask(ctx, l.client, call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(rest), failover: true},
-			func(_ *http.Response, s *api.Settled) bool { return s.ID == l.id })
-		if !errors.Is(err, ErrUnavailable) {
-			break
-		}
+	err := l.settleOnce(ctx, false)
+	for attempt := 2; attempt <= settleAttempts && isTemporary(err); attempt++ {
+		time.Sleep(time.Second)
+		err = l.settleOnce(ctx, attempt == settleAttempts)
 	}
-	var refused *CallError
-	switch {
-	case !errors.As(err, &refused):
-	case refused.Status == http.StatusConflict && l.pending != nil: // the renewal was applied, and its reservation will expire
-		l.confirm()
-		err = l.charge(ctx)
-	case refused.Status == http.StatusGone:
-		err = l.charge(ctx)
+	if l.strict && isTemporary(err) {
+		l.client.backlog.add(func() error { return l.settleOnce(ctx, true) })
+		if errors.Is(err, errUnconfirmed) { // a node has accepted it
+			return nil
+		}
+		return fmt.Errorf("client: the settlement continues in the background: %w", err)
 	}
 	if err != nil {
 		return fmt.Errorf("client: the reservation was not settled: %w", err)
@@ -212,9 +201,41 @@ func (l *lease) settle(ctx context.Context) error {
 	return nil
 }
 
+// settleOnce continues where the previous attempt has failed. Only the response to a pending renewal has the current ID. If the last attempt
+// gets none, it settles the old ID with that renewal's usage, which counts once whether or not that was applied, and charges the rest.
+func (l *lease) settleOnce(ctx context.Context, last bool) error {
+	if l.rest == nil {
+		if l.pending != nil {
+			if l.renew(ctx); l.pending != nil && !l.ended && !last {
+				return ErrUnavailable
+			}
+		}
+		l.rest, l.settling, l.chargeKey = l.scope.beyond(l.counted, true), l.pending, generateKey()
+		if l.pending == nil {
+			l.settling = maps.Clone(l.rest)
+		}
+	}
+	if l.settling != nil {
+		settlement := call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(l.settling), failover: true, progress: &progress{strict: l.strict}}
+		switch got, err := ask(ctx, l.client, settlement, func(_ *http.Response, s *api.Settled) bool { return s.ID == l.id }); {
+		case hasStatus(err, http.StatusGone):
+		case err != nil:
+			return err
+		case l.strict && !got.Applied:
+			return errUnconfirmed
+		default:
+			for name, n := range l.settling {
+				l.rest[name] = max(l.rest[name]-n, 0)
+			}
+		}
+		l.settling = nil
+	}
+	return l.charge(ctx)
+}
+
 // charge records the rest of the usage without the reservation.
 func (l *lease) charge(ctx context.Context) error {
-	rest := l.scope.beyond(l.counted, true)
+	rest := l.rest
 	if !slices.ContainsFunc(slices.Collect(maps.Values(rest)), func(n int64) bool { return n > 0 }) {
 		return nil
 	}
@@ -225,7 +246,10 @@ func (l *lease) charge(ctx context.Context) error {
 	}
 	path, err := r.path("charge")
 	if err == nil {
-		_, err = l.client.charge(ctx, call{path: path + suffix, failover: true})
+		_, err = l.client.charge(ctx, call{path: path + suffix, failover: true, progress: &progress{key: l.chargeKey}})
+	}
+	if errors.Is(err, ErrOutcomeUnknown) && l.client.keys.Load() == keysHonored {
+		return errors.Join(err, ErrUnavailable) // it can be repeated
 	}
 	return err
 }

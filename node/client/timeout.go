@@ -15,6 +15,8 @@ import (
 const (
 	slowFor    = time.Minute // then the client asks again, as the limit may no longer be strict
 	maxTimeout = time.Minute // that a node can ask for
+
+	probeTimeout = 250 * time.Millisecond // too short for a strict limit
 )
 
 // slowCalls remembers the calls for which a node has asked for a longer timeout. See api.HeaderTimeout.
@@ -37,18 +39,29 @@ func (c call) subject() string {
 	return rest[:strings.IndexAny(rest+"?", "/?")]
 }
 
+// operation returns the endpoint, such as "take".
+func (c call) operation() string {
+	operation, _, _ := strings.Cut(strings.TrimPrefix(c.path, "/v1/"), "/")
+	return operation
+}
+
+func (c call) takes() bool { return c.operation() == "take" || c.operation() == "reserve" }
+
 // sendInTime is send with the timeout that the call needs. If the node asks for a longer one, it has done nothing, and the call is repeated.
+// That also reveals a strict limit, so a take announces a short timeout even if Config.Timeout is set.
 func (c *Client) sendInTime(ctx context.Context, base string, call call) (*http.Response, []byte, error) {
-	if c.slow == nil {
-		return c.send(ctx, base, call, c.cfg.Timeout)
+	if !c.adaptive && !call.takes() {
+		return c.send(ctx, base, call, c.cfg.Timeout, 0)
 	}
-	timeout, subject := c.cfg.Timeout, call.subject()
+	subject := call.subject()
 	c.slow.mu.RLock()
-	if known, ok := c.slow.calls[subject]; ok && time.Now().Before(known.until) {
+	known, ok := c.slow.calls[subject]
+	c.slow.mu.RUnlock()
+	var timeout time.Duration
+	if ok && time.Now().Before(known.until) {
 		timeout = known.timeout
 	}
-	c.slow.mu.RUnlock()
-	resp, body, err := c.send(ctx, base, call, timeout)
+	resp, body, err := c.sendAsAsked(ctx, base, call, timeout)
 	if err != nil || resp.StatusCode != http.StatusPreconditionRequired {
 		return resp, body, err
 	}
@@ -59,7 +72,25 @@ func (c *Client) sendInTime(ctx context.Context, base string, call call) (*http.
 	c.slow.mu.Lock()
 	c.slow.calls[subject] = slowCall{timeout, time.Now().Add(slowFor)}
 	c.slow.mu.Unlock()
-	return c.send(ctx, base, call, timeout)
+	return c.sendAsAsked(ctx, base, call, timeout)
+}
+
+// sendAsAsked sends a call for which a node has asked for a timeout, or 0 if none has.
+func (c *Client) sendAsAsked(ctx context.Context, base string, call call, asked time.Duration) (*http.Response, []byte, error) {
+	if asked == 0 && c.adaptive {
+		return c.send(ctx, base, call, c.cfg.Timeout, c.cfg.Timeout)
+	} else if asked == 0 {
+		return c.send(ctx, base, call, c.cfg.Timeout, probeTimeout)
+	}
+	if call.takes() {
+		if call.strict = true; call.key == "" {
+			call.key = generateKey()
+		}
+	}
+	if !c.adaptive {
+		return c.send(ctx, base, call, c.cfg.Timeout, 0)
+	}
+	return c.send(ctx, base, call, asked, asked)
 }
 
 // timeoutSlices is into how many consecutive timers a timeout is divided.

@@ -17,6 +17,7 @@
 //	take     REQUEST                                       DECISION
 //	wait     REQUEST, deadline_ms, cancel_ms               DECISION
 //	charge   REQUEST                                       {}
+//	refund   REQUEST                                       {}
 //	reset    limit, key or keys                            {}
 //	usage    limit, key or keys                            {"used": {"LIMIT": 3}}, for each limit of GET /v1/buckets
 //	load     REQUEST, count, concurrency                   {"allowed": 9, "denied": 1, "degraded": 0, "errors": 0}
@@ -24,8 +25,8 @@
 //	report   cost or amounts                               {}
 //	exit     how                                           {}
 //
-//	REQUEST   limit, key or keys (an object), and optionally cost and amounts (an object)
-//	DECISION  {"allowed": false, "reason": "rate_limited", "degraded": false, "remaining": 0, "retry_after_ms": 900}
+//	REQUEST   limit, key or keys (an object), and optionally cost, amounts (an object) and idempotency_key
+//	DECISION  {"allowed": false, "reason": "rate_limited", "degraded": false, "remaining": 0, "retry_after_ms": 900, "again": false}
 //
 // A reply may have more fields. A field that is missing or null equals false, 0 and "".
 //

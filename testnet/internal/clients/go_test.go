@@ -28,6 +28,7 @@ type goLine struct {
 	Op, How, Token     string
 	Nodes              []string
 	Count, Concurrency int
+	OwnKey             string       `json:"idempotency_key"`
 	OnFailure          string       `json:"on_failure"`
 	Timeout            milliseconds `json:"timeout_ms"`
 	Deadline           milliseconds `json:"deadline_ms"`
@@ -50,6 +51,7 @@ func (d *goDriver) read() (l goLine) {
 	if d.in.Decode(&l) != nil {
 		os.Exit(0)
 	}
+	l.IdempotencyKey = l.OwnKey
 	return l
 }
 
@@ -68,7 +70,7 @@ func (d *goDriver) reply(result any, err error) {
 		}
 		result = object{"error": kind, "message": err.Error()}
 	} else if v, ok := result.(*client.Decision); ok {
-		result = object{"allowed": v.Allowed, "reason": v.Reason, "degraded": v.Degraded, "remaining": v.Remaining, "retry_after_ms": v.RetryAfterMS}
+		result = object{"allowed": v.Allowed, "reason": v.Reason, "degraded": v.Degraded, "remaining": v.Remaining, "retry_after_ms": v.RetryAfterMS, "again": v.Again}
 	}
 	d.out.Encode(result)
 }
@@ -89,12 +91,20 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 		ctx, stop := context.WithTimeout(ctx, l.Deadline.duration())
 		defer stop()
 		return d.client.Wait(ctx, l.Request)
+	case "refund":
+		err = d.client.Refund(ctx, l.Request)
 	case "charge":
+		if l.OwnKey != "" {
+			return d.client.ChargeRequest(ctx, l.Request)
+		}
 		if l.Keys != nil {
 			return d.client.ChargeAmounts(ctx, l.Limit, l.Keys, l.Amounts, cmp.Or(l.Cost, 1))
 		}
 		return d.client.Charge(ctx, l.Limit, l.Key, l.Cost)
 	case "reset":
+		if l.OwnKey != "" {
+			return d.client.ResetRequest(ctx, l.Request)
+		}
 		if l.Keys != nil {
 			return object{}, d.client.ResetNamed(ctx, l.Limit, l.Keys)
 		}

@@ -34,6 +34,11 @@ const (
 	gone     fault = "gone"      // respond with a node's 410
 	noReason fault = "released"  // remove the reason, like a node of the first release
 	noQuorum fault = "undecided" // respond like a strict limit without a coordinator
+
+	lost      fault = "lost"      // like drop, but a 428 is passed on
+	muddled   fault = "muddled"   // forward, then respond with a node's 503 that leaves the outcome open
+	deposed   fault = "deposed"   // forward, then respond with undecided instead of 200
+	unapplied fault = "unapplied" // accept a settlement, and lose it
 )
 
 // proxy stands between one client and one node.
@@ -136,6 +141,8 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		api.Problem{Status: 503, Detail: "this key has reached its maximum of 10000 reservations; use a shorter ttl"}.Write(w)
 	case gone:
 		api.Problem{Status: 410, Detail: "no node has this reservation"}.Write(w)
+	case unapplied:
+		json.NewEncoder(w).Encode(api.Settled{ID: strings.TrimPrefix(r.URL.Path, "/v1/settle/")})
 	case website:
 		io.WriteString(w, "<html>Welcome</html>")
 	case noQuorum:
@@ -162,13 +169,20 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request, sent string, f f
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	switch {
-	case err != nil, f == drop:
+	case err != nil, f == drop, f == lost && resp.StatusCode != http.StatusPreconditionRequired:
 		panic(http.ErrAbortHandler)
 	case f == late:
 		<-r.Context().Done()
 		return
 	case f == slow && resp.StatusCode == http.StatusOK:
 		time.Sleep(1500 * time.Millisecond)
+	case f == deposed && resp.StatusCode == http.StatusOK:
+		w.WriteHeader(http.StatusTooManyRequests)
+		io.WriteString(w, `{"allowed":false,"limit":"exact","reason":"undecided","retry_after_ms":1000,"again":false}`)
+		return
+	case f == muddled:
+		api.Problem{Status: 503, Detail: "the coordinator did not confirm this request"}.Write(w)
+		return
 	case f == gateway:
 		http.Error(w, "<html>Bad Gateway</html>", http.StatusBadGateway)
 		return

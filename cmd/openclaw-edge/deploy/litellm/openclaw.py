@@ -23,6 +23,7 @@ import logging
 import math
 import os
 import re
+import secrets
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -35,6 +36,7 @@ from litellm.integrations.custom_logger import CustomLogger
 log = logging.getLogger("openclaw")
 
 MARK = "openclaw_call"  # metadata field that identifies a call; litellm_call_id is client-controlled
+KEY = "idempotency_key"
 PAUSE = 2.0  # seconds to skip a node after it fails
 LONGEST = 3600.0  # seconds after which a call is settled even if LiteLLM never reports its end
 PATIENCE = 5.0  # seconds to wait for LiteLLM's report after a request has ended
@@ -69,6 +71,12 @@ class Answer(NamedTuple):
     status: int
     headers: dict[str, str]
     body: dict[str, Any]
+
+    @property
+    def unconfirmed(self) -> bool:
+        """Whether a further attempt may improve this: a settlement that is not applied yet, or an undecided reservation."""
+        undecided = self.body.get("reason") == "undecided" and "again" in self.body
+        return undecided or self.status == 202 or self.body.get("applied") is False
 
 
 class NotSent(OSError):
@@ -147,6 +155,7 @@ class Limiter(CustomLogger):
         self.on_failure, self.token, self.timeout, self.ttl, self.answer = on_failure, token, timeout, ttl, answer
         self._default_price = usd_per_million_tokens  # equal to micro-dollars per token
         self._down: dict[str, float] = {}  # failed nodes, and when to retry each
+        self._honors_keys = False  # whether the cluster has used the latest idempotency key
         self._tasks: set[asyncio.Task[None]] = set()  # asyncio holds only weak references to tasks
         self._threads = ThreadPoolExecutor(32, "openclaw-edge")
 
@@ -283,7 +292,7 @@ class Limiter(CustomLogger):
 
     async def _reserve(self, call: Call, estimate: Amounts) -> str | None:
         """Returns the reservation ID, or None if the call is allowed without one. Raises if it is denied."""
-        query = {**call.who, **self._named(estimate), "ttl": f"{self.ttl}s"}
+        query = {**call.who, **self._named(estimate), "ttl": f"{self.ttl}s", KEY: secrets.token_hex(16)}
         answer = await self._ask(f"/v1/reserve/{quote(self.limit, safe='')}", query)
         if answer is None:
             if self.on_failure == "open":
@@ -316,23 +325,25 @@ class Limiter(CustomLogger):
                     renewed = await self._renew(call)
                     due = time.monotonic() + self.ttl / (2 if renewed else 10)
             call.task = None
-            if not renewed:
-                await self._renew(call)  # a lost response may have carried a new ID
-            await self._settle(call)
+            if not renewed:  # a lost response may have carried a new ID
+                renewed = await self._renew(call, patiently=True)
+            await self._settle(call, renewed)
 
-    async def _renew(self, call: Call) -> bool:
+    async def _renew(self, call: Call, patiently: bool = False) -> bool:
         """Continues the reservation with a new ID. A retry returns the same ID."""
-        answer = await self._ask(f"/v1/renew/{call.id}", {**self._named(Amounts(0, 0)), "ttl": f"{self.ttl}s"})
+        ask = self._retry if patiently else self._ask
+        answer = await ask(f"/v1/renew/{call.id}", {**self._named(Amounts(0, 0)), "ttl": f"{self.ttl}s"})
         if not answer or answer.status != 200:
             return False
         call.id = answer.body["id"]
         return True
 
-    async def _settle(self, call: Call) -> None:
+    async def _settle(self, call: Call, renewed: bool) -> None:
+        """After a renewal with an unknown outcome, the old ID can only be settled with that renewal's usage: none."""
         call.counted = used = self._used(call)
         if call.id:
-            answer = await self._record(call, f"/v1/settle/{call.id}", self._named(used))
-            if answer and answer.status == 410:  # the reservation expired; the request itself was already counted
+            answer = await self._record(call, f"/v1/settle/{call.id}", self._named(used if renewed else Amounts(0, 0)))
+            if not renewed or answer and answer.status == 410:  # the request itself was already counted
                 await self._adjust(call, "charge", used, cost=0)
         elif any(used):
             await self._adjust(call, "charge", used)
@@ -351,15 +362,21 @@ class Limiter(CustomLogger):
 
     async def _adjust(self, call: Call, operation: str, amounts: Amounts, **query: int) -> None:
         path = f"/v1/{operation}/{quote(self.limit, safe='')}"
-        await self._record(call, path, {**call.who, **self._named(amounts), **query})
+        await self._record(call, path, {**call.who, **self._named(amounts), **query, KEY: secrets.token_hex(16)})
 
-    async def _record(self, call: Call, path: str, query: Mapping[str, Any]) -> Answer | None:
-        """Sends usage to the nodes, retrying for half a minute if none responds."""
+    async def _retry(self, path: str, query: Mapping[str, Any]) -> Answer | None:
+        """Repeats a request for half a minute, until a node confirms it."""
+        answer = None
         for pause in (1, 2, 4, 8, 16, 0):
-            answer = await self._ask(path, query)
-            if answer:
+            answer = await self._ask(path, query) or answer
+            if answer and not answer.unconfirmed:
                 break
             await asyncio.sleep(pause)
+        return answer
+
+    async def _record(self, call: Call, path: str, query: Mapping[str, Any]) -> Answer | None:
+        """Sends usage to the nodes, and logs a failure."""
+        answer = await self._retry(path, query)
         if not answer or answer.status >= 300 and answer.status != 410:
             reason = answer.body.get("detail") if answer else "no node responded"
             usage = {name: n for name, n in query.items() if name in self.amounts}
@@ -420,21 +437,32 @@ class Limiter(CustomLogger):
     # The nodes.
 
     async def _ask(self, path: str, query: Mapping[str, Any]) -> Answer | None:
-        """Returns the first response from a node, or None."""
-        loop, url = asyncio.get_running_loop(), f"{path}?{urlencode(query)}"
+        """Returns the first confirmed response from a node, or else any response, or None."""
+        params, answer = dict(query), None
+        key = params.pop(KEY, None)
+        loop, url = asyncio.get_running_loop(), f"{path}?{urlencode(params)}"
         up = [node for node in self.nodes if self._down.get(node, 0) <= time.monotonic()]
-        repeatable = not path.startswith(("/v1/charge/", "/v1/credit/"))
+        repeatable = self._honors_keys or not path.startswith(("/v1/charge/", "/v1/credit/"))
         for node in up:
             try:
-                return await loop.run_in_executor(self._threads, self._post, node, url, self.timeout / len(up))
+                answer = await loop.run_in_executor(self._threads, self._post, node, url, key, self.timeout / len(up))
+                if key and answer.status == 200:
+                    self._honors_keys = "again" in answer.body
+                if not answer.unconfirmed:
+                    break
             except (OSError, http.client.HTTPException, ValueError) as reason:
                 log.warning("request to %s failed: %s", node, reason)
                 self._down[node] = time.monotonic() + PAUSE
                 if not repeatable and not isinstance(reason, NotSent):
                     return Answer(504, {}, {"detail": f"it is unknown whether {node} counted it: {reason}"})
-        return None
+        return answer
 
-    def _post(self, node: str, url: str, timeout: float) -> Answer:
+    def _post(self, node: str, url: str, key: str | None, timeout: float) -> Answer:
+        headers, form = {"Authorization": f"Bearer {self.token}"} if self.token else {}, None
+        if key and url.startswith("/v1/reserve/"):  # the key goes where older nodes ignore it
+            headers["Content-Type"], form = "application/x-www-form-urlencoded", f"{KEY}={key}".encode()
+        elif key:
+            headers["Idempotency-Key"] = key
         to = urlsplit(node)
         secure = to.scheme == "https"
         connection = (http.client.HTTPSConnection if secure else http.client.HTTPConnection)(to.netloc, timeout=timeout)
@@ -443,7 +471,7 @@ class Limiter(CustomLogger):
                 connection.connect()
             except OSError as reason:
                 raise NotSent(reason) from reason
-            connection.request("POST", url, headers={"Authorization": f"Bearer {self.token}"} if self.token else {})
+            connection.request("POST", url, form, headers)
             response = connection.getresponse()
             body = json.loads(response.read())
         finally:

@@ -148,6 +148,36 @@ class Calls(unittest.IsolatedAsyncioTestCase):
         await proxy.succeed(data, 800, 0.002)
         await proxy.uses(800, 2000)
 
+    async def test_a_settlement_is_repeated_until_it_is_applied(self) -> None:
+        proxy = Proxy("unapplied")
+        data = await proxy.begin()
+        ask = proxy.limiter._ask
+
+        async def accept_and_lose(*request: Any) -> Any:
+            proxy.limiter._ask = ask
+            return edge.Answer(200, {}, {"applied": False})
+
+        proxy.limiter._ask = accept_and_lose
+        await proxy.succeed(data, 800, 0.002)
+        await proxy.uses(800, 2000)
+
+    async def test_a_charge_whose_response_is_lost_counts_once(self) -> None:
+        proxy = Proxy("twice", nodes=[NODE, NODE], timeout=20)
+        data = await proxy.begin()
+        await proxy.succeed(data, 800, 0.002)
+        await proxy.uses(800, 2000)
+        post = proxy.limiter._post
+
+        def lose(*request: Any) -> None:
+            proxy.limiter._post = post
+            post(*request)
+            raise TimeoutError
+
+        proxy.limiter._post = lose
+        with self.assertNoLogs("openclaw", "ERROR"):
+            await proxy.limiter._adjust(proxy.limiter._call(data), "charge", edge.Amounts(1, 1), cost=0)
+        await proxy.uses(801, 2001)
+
     async def test_what_is_settled_too_late_is_charged(self) -> None:
         proxy = Proxy("late")
         data = await proxy.begin()

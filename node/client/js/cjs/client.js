@@ -1,21 +1,24 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Client = exports.isFake = exports.connectWith = exports.refundDescribed = exports.takeDescribed = void 0;
+exports.Client = exports.isFake = exports.connectWith = exports.takeDescribed = void 0;
+const backlog_js_1 = require("./backlog.js");
 const cluster_js_1 = require("./cluster.js");
 const errors_js_1 = require("./errors.js");
+const idempotency_js_1 = require("./idempotency.js");
 const lease_js_1 = require("./lease.js");
 const options_js_1 = require("./options.js");
 const request_js_1 = require("./request.js");
 const result_js_1 = require("./result.js");
 const sleep_js_1 = require("./sleep.js");
 exports.takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
-exports.refundDescribed = Symbol.for("openclaw-edge.refundDescribed");
 exports.connectWith = Symbol.for("openclaw-edge.connectWith");
 exports.isFake = Symbol.for("openclaw-edge.isFake");
 class Client {
     #cluster;
+    #undo = new WeakMap();
     #open;
     #onError;
+    #backlog = new backlog_js_1.Backlog((error) => this.#onError(error));
     constructor(config) {
         const { nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning() } = config;
         if (!Array.isArray(nodes) || nodes.length === 0)
@@ -40,7 +43,12 @@ class Client {
         };
     }
     async take(limit, key, options = {}) {
-        return this.#decide(limit, { method: "POST", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("take", limit), key, (0, request_js_1.costParams)(options)) }, result_js_1.isDecision);
+        return this.#take(limit, await callOf("take", limit, key, options), result_js_1.isDecision);
+    }
+    async refund(limit, key, options) {
+        if (!options?.idempotencyKey)
+            throw new errors_js_1.RequestError(400, "a refund needs the idempotencyKey of its take");
+        await this.#refund(await callOf("take", limit, key, options));
     }
     async wait(limit, key, options) {
         if (typeof options?.maxWait !== "number" || Number.isNaN(options.maxWait))
@@ -48,7 +56,11 @@ class Client {
         const deadline = performance.now() + options.maxWait;
         for (;;) {
             options.signal?.throwIfAborted();
-            const result = await (0, sleep_js_1.abortable)(this.take(limit, key, options), options.signal);
+            const taking = this.take(limit, key, options);
+            const result = await (0, sleep_js_1.abortable)(taking, options.signal).catch((error) => {
+                taking.then((late) => this.#undo.get(late)?.(), () => { });
+                throw error;
+            });
             const left = deadline - performance.now();
             if (result.allowed || result.retryAfterMs === Infinity || result.retryAfterMs >= left)
                 return result;
@@ -61,12 +73,18 @@ class Client {
             throw new TypeError("openclaw-edge: the last argument of reserve must be a function");
         const ttl = (0, request_js_1.whole)("ttl", options.ttl ?? 60_000);
         const path = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key, [...(0, request_js_1.costParams)(options), `ttl=${ttl}ms`]);
-        const result = await this.#decide(limit, { method: "POST", path }, result_js_1.isDecision);
+        const call = { method: "POST", path, key: (0, idempotency_js_1.ownKey)(options) };
+        const result = await this.#decide(limit, call, result_js_1.isDecision).catch((error) => {
+            if (error.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
+                throw error;
+            return this.#decide(limit, { ...call, key: (0, idempotency_js_1.generateKey)() }, result_js_1.isDecision);
+        });
         const meter = new lease_js_1.Meter(options);
         const reservation = { ...result, report: (used) => meter.report(used) };
         if (!result.allowed || !result.body.id)
             return work(reservation);
-        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, meter, ttl, charge: (cost) => this.charge(limit, key, cost) });
+        const backlog = call.strict ? this.#backlog : undefined;
+        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog, meter, ttl, charge: (cost) => this.charge(limit, key, cost) });
         const done = new AbortController();
         const renewals = lease.keepAlive(done.signal, this.#onError);
         try {
@@ -79,11 +97,13 @@ class Client {
         }
     }
     async charge(limit, key, options) {
-        const path = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("charge", limit), key, (0, request_js_1.costParams)(options));
-        return this.#fetch({ method: "POST", path, once: true });
+        const call = await callOf("charge", limit, key, options);
+        return this.#fetch({ ...call, key: call.key ?? (0, idempotency_js_1.generateKey)(), once: true });
     }
-    async reset(limit, key) {
-        await this.#fetch({ method: "POST", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reset", limit), key), once: true });
+    async reset(limit, key, options = {}) {
+        const body = await this.#fetch({ method: "POST", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reset", limit), key), key: (0, idempotency_js_1.ownKey)(options), once: true });
+        if (options.idempotencyKey)
+            return body;
     }
     async usage(limit, key) {
         const body = await this.#fetch({ method: "GET", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("buckets", limit), key) });
@@ -92,16 +112,42 @@ class Client {
     close() {
         this.#cluster.close();
     }
-    [exports.takeDescribed](limit, path, description) {
-        return this.#decide(limit, { method: "POST", path, description }, (body, status) => status === 204 || (0, result_js_1.isDecision)(body, status));
+    async [exports.takeDescribed](limit, { path, description }, refundable) {
+        const call = { method: "POST", path, description, key: refundable ? (0, idempotency_js_1.generateKey)() : undefined };
+        const result = await this.#take(limit, call, (body, status) => status === 204 || (0, result_js_1.isDecision)(body, status));
+        const taken = Date.now();
+        const refund = async () => {
+            if (result.again === undefined || Date.now() > taken + idempotency_js_1.rememberedFor)
+                call.key = undefined;
+            await this.#refund(call).catch((cause) => {
+                if (call.key && cause instanceof errors_js_1.UnavailableError)
+                    this.#refundLater(call);
+                else
+                    this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${cause.message}`, { cause }));
+            });
+        };
+        return { result, refund };
     }
-    async [exports.refundDescribed](path, description) {
+    async #take(limit, call, valid) {
+        let result;
         try {
-            await this.#cluster.ask({ method: "POST", path: path.replace("/v1/take/", "/v1/refund/"), description, once: true }, (_, status) => status === 204);
+            return (result = await this.#decide(limit, call, valid));
         }
-        catch (cause) {
-            this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${(cause).message}`, { cause }));
+        finally {
+            if ((0, idempotency_js_1.isGenerated)(call.key)) {
+                if (result?.allowed && !result.degraded)
+                    this.#undo.set(result, () => this.#refundLater(call));
+                else if (call.inDoubt)
+                    this.#refundLater(call);
+            }
         }
+    }
+    #refundLater(take) {
+        this.#backlog.add(async () => this.#cluster.honorsKeys !== false && this.#refund(take));
+    }
+    async #refund({ method, path, description, key }) {
+        const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, once: !key };
+        await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
     }
     async #decide(limit, call, valid) {
         try {
@@ -122,6 +168,9 @@ class Client {
     }
 }
 exports.Client = Client;
+async function callOf(operation, limit, key, options) {
+    return { method: "POST", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)(operation, limit), key, (0, request_js_1.costParams)(options)), key: (0, idempotency_js_1.ownKey)(options) };
+}
 const defaultToken = () => globalThis.process?.env?.OPENCLAW_API_TOKEN?.split(",").map((token) => token.trim()).find(Boolean) ?? "";
 function nodeURL(node) {
     const url = URL.canParse(node) ? new URL(node) : undefined;

@@ -3,36 +3,70 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Cluster = void 0;
 const _transport_1 = require("./pool.js");
 const errors_js_1 = require("./errors.js");
+const idempotency_js_1 = require("./idempotency.js");
 const protocol_js_1 = require("./protocol.js");
 const slowFor = 60_000;
 const maxTimeout = 60_000;
+const probeTimeout = 250;
 class Cluster {
+    honorsKeys;
+    #adaptive;
     #health = new protocol_js_1.Health();
     #nodes;
     #timeout;
-    #slow;
+    #slow = new Map();
     constructor(urls, options, connectTo = _transport_1.connect) {
         this.#nodes = urls.map((url) => ({ name: url.href, transport: connectTo(url, options) }));
         this.#timeout = options.timeout;
-        if (options.adaptive)
-            this.#slow = new Map();
+        this.#adaptive = options.adaptive;
     }
     async #send(transport, call) {
-        const known = this.#slow?.size ? this.#slow.get(subjectOf(call)) : undefined;
-        const reply = await transport.send(known && Date.now() < known.until ? { ...call, timeout: known.timeout } : call);
+        const known = this.#slow.size ? this.#slow.get(subjectOf(call)) : undefined;
+        const reply = await this.#sendAsAsked(transport, call, known && Date.now() < known.until ? known.timeout : undefined);
         const timeout = reply.status === 428 && Math.min(Number(reply.headers["x-ratelimit-timeout"]), maxTimeout);
-        if (!timeout || timeout < 0 || !this.#slow)
+        if (!timeout || timeout < 0)
             return reply;
         this.#slow.set(subjectOf(call), { timeout, until: Date.now() + slowFor });
-        return transport.send({ ...call, timeout });
+        return this.#sendAsAsked(transport, call, timeout);
+    }
+    #sendAsAsked(transport, call, asked) {
+        if (asked && (0, idempotency_js_1.takes)(call)) {
+            call.strict = true;
+            call.key ??= (0, idempotency_js_1.generateKey)();
+        }
+        call.timeout = this.#adaptive ? asked : undefined;
+        call.announced = !asked && (0, idempotency_js_1.takes)(call) ? probeTimeout : undefined;
+        if (!call.key)
+            return transport.send(call);
+        const keyed = { ...call, ...(0, idempotency_js_1.placeKey)(call) };
+        return transport.send(keyed).finally(() => (call.inDoubt ||= keyed.inDoubt));
+    }
+    *#candidates(nodes, call, { reached, failures }) {
+        const mayRetry = () => call.key && (this.honorsKeys ?? !call.once);
+        for (const node of nodes) {
+            if (call.once && call.inDoubt && !mayRetry())
+                return;
+            if (this.#health.available(node.name))
+                yield node;
+            else
+                failures.push(`${node.name} failed recently`);
+        }
+        if (reached.length === 1 && mayRetry())
+            yield reached[0];
     }
     async ask(call, valid) {
         const failures = [];
-        for (const { name, transport } of this.#nodes) {
-            if (!this.#health.available(name)) {
-                failures.push(`${name} failed recently`);
-                continue;
-            }
+        const reached = [];
+        let unconfirmed;
+        for (const node of this.#candidates(this.#nodes, call, { reached, failures })) {
+            const { name, transport } = node;
+            const fail = (message, uncounted = false) => {
+                failures.push(`${name}: ${message}`);
+                if (uncounted)
+                    return;
+                call.inDoubt = true;
+                reached.push(node);
+            };
             this.#health.begin(name, this.#timeout);
             let reply;
             try {
@@ -41,7 +75,7 @@ class Cluster {
             catch (cause) {
                 const { message, unsent } = (cause);
                 this.#health.end(name, false);
-                failures.push(failure(call, `${name}: ${message}`, unsent));
+                fail(message, unsent);
                 continue;
             }
             const { status, headers } = reply;
@@ -52,12 +86,25 @@ class Cluster {
             const declined = status === 503 && /\bnothing was \w+/.test(detail);
             const explained = (status === 501 || status === 503) && typeof body.detail === "string";
             this.#health.end(name, served || rejected || explained);
+            if (served && call.key && ("again" in body || status === 200 || headers["x-ratelimit-ignored"]))
+                this.honorsKeys = "again" in body;
+            if (served && isUnconfirmed(call, body)) {
+                if (unconfirmed)
+                    break;
+                unconfirmed = { status, headers, body };
+                fail("not confirmed");
+                continue;
+            }
             if (served || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, status, detail })))
                 return { status, headers, body };
             if (rejected)
                 throw new errors_js_1.RequestError(status, detail, headers);
-            failures.push(failure(call, `${name}: ${status}: ${detail}`, declined));
+            fail(`${status}: ${detail}`, declined);
         }
+        if (unconfirmed)
+            return unconfirmed;
+        if (call.once && call.inDoubt)
+            throw new errors_js_1.OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
         throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
     }
     close() {
@@ -70,11 +117,7 @@ function subjectOf({ path }) {
     const [, , operation, name] = path.split(/[/?]/, 4);
     return operation === "settle" || operation === "renew" ? "" : name;
 }
-function failure(call, message, uncounted) {
-    if (call.once && !uncounted)
-        throw new errors_js_1.OutcomeUnknownError(`openclaw-edge: the outcome is unknown, so the call was not repeated: ${message}`);
-    return message;
-}
+const isUnconfirmed = (call, body) => (call.path.startsWith("/v1/settle/") ? call.strict && !body.applied : body.reason === "undecided" && "again" in body);
 function parseObject(text) {
     try {
         return Object(JSON.parse(text));

@@ -35,7 +35,7 @@ function guard(options, framework) {
             if (description.length > describe_js_1.maxDescription)
                 throw new errors_js_1.RequestError(431, "the request is too large to describe");
             try {
-                return { description, result: await client[client_js_1.takeDescribed](limit, path, description) };
+                return await client[client_js_1.takeDescribed](limit, { path, description }, Boolean(counts));
             }
             catch (error) {
                 if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts)
@@ -70,14 +70,14 @@ function guard(options, framework) {
         const size = sized && { capacity: await read(capacity), refillRate: await read(refillRate) };
         const path = await (0, request_js_1.pathOf)(prefix, who, (0, request_js_1.costParams)({ cost: read(cost), amounts: read(amounts), ...size }));
         try {
-            const { result, description } = await take(path, incoming);
+            const { result, refund } = await take(path, incoming);
             if (incomplete && !needs && !Reflect.get(client, client_js_1.isFake))
                 return unidentified();
             if (!custom && !configured && !needs)
                 checkAddressKey(incoming, result);
             const verdict = verdictOf(result);
             if (counts && result.allowed && result.body.limit && !result.body.backup) {
-                verdict.finish = async (status) => ((await countsSafely(() => counts(status, request, response))) ? undefined : client[client_js_1.refundDescribed](path, description));
+                verdict.finish = async (status) => ((await countsSafely(() => counts(status, request, response))) ? undefined : refund());
             }
             return verdict;
         }

@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Lease = exports.Meter = void 0;
 const errors_js_1 = require("./errors.js");
+const idempotency_js_1 = require("./idempotency.js");
 const protocol_js_1 = require("./protocol.js");
 const request_js_1 = require("./request.js");
 const sleep_js_1 = require("./sleep.js");
@@ -33,7 +34,9 @@ exports.Meter = Meter;
 class Lease {
     #counted = {};
     #unconfirmed;
+    #overdue = false;
     #lost = false;
+    #final;
     #id;
     #config;
     constructor(id, config) {
@@ -43,15 +46,19 @@ class Lease {
     async keepAlive(signal, onError) {
         const interval = Math.min(this.#config.ttl, maxRenewal) / 3;
         while (!this.#lost) {
-            await (0, sleep_js_1.sleep)(this.#unconfirmed ? Math.min(interval, settlePause) : interval, signal).catch(() => { });
+            await (0, sleep_js_1.sleep)(this.#overdue ? Math.min(interval, settlePause) : interval, signal).catch(() => { });
             if (signal.aborted)
                 return;
             await this.#renew().catch(onError);
         }
     }
     async #renew() {
-        const used = (this.#unconfirmed ??= this.#config.meter.since(this.#counted, false));
-        const id = await this.#send("renew", [...(0, request_js_1.amountParams)(used), `ttl=${Math.min(this.#config.ttl, maxRenewal)}ms`]);
+        const inDoubt = this.#unconfirmed !== undefined;
+        const used = this.#unconfirmed ?? this.#config.meter.since(this.#counted, false);
+        const call = { ...this.#call("renew", [...(0, request_js_1.amountParams)(used), `ttl=${Math.min(this.#config.ttl, maxRenewal)}ms`]), inDoubt };
+        this.#overdue = true;
+        const id = await this.#send(call).finally(() => (this.#unconfirmed = call.inDoubt ? used : undefined));
+        this.#overdue = false;
         this.#unconfirmed = undefined;
         if (!id)
             return;
@@ -65,30 +72,50 @@ class Lease {
                 return await this.#settleOnce(attempt === settleAttempts);
             }
             catch (error) {
-                if (!(error instanceof errors_js_1.UnavailableError) || attempt === settleAttempts)
+                if (!(error instanceof errors_js_1.UnavailableError))
                     throw error;
+                if (attempt === settleAttempts) {
+                    if (!this.#config.backlog)
+                        throw error;
+                    return this.#config.backlog.add(() => this.#settleOnce(true));
+                }
             }
             await (0, sleep_js_1.sleep)(settlePause);
         }
     }
     async #settleOnce(last) {
-        if (this.#unconfirmed) {
-            await this.#renew().catch((error) => {
-                if (error instanceof errors_js_1.UnavailableError && !last)
-                    throw error;
-            });
+        const { meter, charge, cluster } = this.#config;
+        if (!this.#final) {
+            if (this.#unconfirmed) {
+                await this.#renew().catch((error) => {
+                    if (error instanceof errors_js_1.UnavailableError && !last)
+                        throw error;
+                });
+            }
+            const rest = meter.since(this.#counted, true);
+            this.#final = { rest, settling: this.#unconfirmed ?? { ...rest }, chargeKey: (0, idempotency_js_1.generateKey)() };
         }
-        const { meter, charge } = this.#config;
-        const used = meter.since(this.#counted, true);
-        if (!this.#lost)
-            await this.#send("settle", (0, request_js_1.amountParams)(used));
-        if (this.#lost && Object.values(used).some(Boolean))
-            await charge(meter.named ? { cost: 0, amounts: used } : { cost: used.used });
+        const { rest, settling, chargeKey } = this.#final;
+        if (settling && !this.#lost && (await this.#send(this.#call("settle", (0, request_js_1.amountParams)(settling))))) {
+            for (const name in settling)
+                rest[name] = Math.max(0, rest[name] - settling[name]);
+        }
+        this.#final.settling = undefined;
+        if (!Object.values(rest).some(Boolean) || (!meter.named && this.#id.includes(".")))
+            return;
+        await charge({ ...(meter.named ? { cost: 0, amounts: rest } : { cost: rest.used }), idempotencyKey: chargeKey }).catch((error) => {
+            throw error instanceof errors_js_1.OutcomeUnknownError && cluster.honorsKeys ? new errors_js_1.UnavailableError(error.message) : error;
+        });
     }
-    async #send(operation, params) {
-        const path = `/v1/${operation}/${(0, protocol_js_1.encode)(this.#id)}?${params.join("&")}`;
+    #call(operation, params) {
+        const strict = operation === "settle" && this.#config.backlog !== undefined;
+        return { method: "POST", path: `/v1/${operation}/${(0, protocol_js_1.encode)(this.#id)}?${params.join("&")}`, strict };
+    }
+    async #send(call) {
         try {
-            const { body } = await this.#config.cluster.ask({ method: "POST", path }, (body, status) => status < 300 && typeof body.id === "string");
+            const { body } = await this.#config.cluster.ask(call, (body, status) => status < 300 && typeof body.id === "string");
+            if (call.strict && !body.applied)
+                throw new errors_js_1.UnavailableError("openclaw-edge: the coordinator of strict limits has not confirmed the settlement");
             return (body.id);
         }
         catch (error) {

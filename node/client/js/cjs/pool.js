@@ -28,7 +28,7 @@ class Pool {
         this.timeout = timeout;
         this.closed = false;
         this.#prefix = url.pathname.replace(/\/$/, "");
-        this.#head = ` HTTP/1.1\r\nHost: ${url.host}\r\nContent-Length: 0\r\n${token ? `Authorization: Bearer ${token}\r\n` : ""}`;
+        this.#head = ` HTTP/1.1\r\nHost: ${url.host}\r\n${token ? `Authorization: Bearer ${token}\r\n` : ""}`;
     }
     send(call) {
         return new Promise((resolve, reject) => {
@@ -52,9 +52,11 @@ class Pool {
             this.idle.pop();
         (reuse ? last : new Connection(this)).start(jobs);
     }
-    format({ method, path, description, timeout = this.timeout }) {
+    format({ method, path, description, announced, header, body = "", timeout = this.timeout }) {
         const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
-        return `${method} ${this.#prefix}${path}${this.#head}${this.#adaptive ? `X-RateLimit-Timeout: ${timeout}\r\n` : ""}${described}\r\n`;
+        const waits = this.#adaptive || announced ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
+        const extra = header ? `${header.join(": ")}\r\n` : "";
+        return `${method} ${this.#prefix}${path}${this.#head}Content-Length: ${body.length}\r\n${waits}${described}${extra}\r\n${body}`;
     }
     close() {
         this.closed = true;
@@ -152,6 +154,8 @@ class Connection {
     }
     #fail(cause, stale) {
         for (const job of this.drop()) {
+            if (this.#connected)
+                job.call.inDoubt = true;
             if (stale && !job.call.once)
                 new _a(this.#pool).start([job]);
             else

@@ -10,8 +10,11 @@ exports.isDecision = isDecision;
 function resultOf(limit, { status, headers, body }) {
     const allowed = status < 300;
     const wait = body.retry_after_ms < never ? body.retry_after_ms : Infinity;
+    if (headers["x-ratelimit-ignored"] === "idempotency_key")
+        delete headers["x-ratelimit-ignored"];
     return {
         allowed,
+        ...(body.again !== undefined && { again: body.again }),
         reason: allowed ? undefined : (body.reason ?? (0, protocol_js_1.denialOf)({ status, detail: body.detail }) ?? "rate_limited"),
         degraded: false,
         retryAfterMs: allowed ? 0 : wait,

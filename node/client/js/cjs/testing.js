@@ -2,12 +2,14 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.FakeClient = void 0;
 const client_js_1 = require("./client.js");
+const idempotency_js_1 = require("./idempotency.js");
 class FakeClient extends client_js_1.Client {
     calls = [];
     #denial;
     #failing = false;
+    #served = new Set();
     constructor({ onFailure = "open" } = {}) {
-        const connect = () => ({ send: async ({ path }) => this.#respond(path), close() { } });
+        const connect = () => ({ send: async (call) => this.#respond(call), close() { } });
         super(Object.assign({ nodes: ["http://fake.invalid"], onFailure, token: "", onError() { } }, { [client_js_1.connectWith]: connect }));
         Reflect.set(this, client_js_1.isFake, true);
     }
@@ -20,17 +22,26 @@ class FakeClient extends client_js_1.Client {
     fail() {
         this.#failing = true;
     }
-    #respond(target) {
-        const [path, query] = target.split("?");
+    #respond(call) {
+        const [path, query] = call.path.split("?");
         const [operation, limit, key = ""] = path.split("/").slice(2).map(decodeURIComponent);
-        this.calls.push({ operation, limit, key, params: Object.fromEntries(new URLSearchParams(query)) });
+        const params = Object.fromEntries(new URLSearchParams(query));
+        if (call.key && !(0, idempotency_js_1.isGenerated)(call.key))
+            params.idempotency_key = call.key;
+        this.calls.push({ operation, limit, key, params });
         if (this.#failing)
             return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
         if (operation === "refund")
             return reply(204, {});
         const body = { allowed: true, id: limit, limit, key, remaining: 1, tokens: 1, used: 0, reserved: 0, capacity: 1, debt: 0 };
-        if (!this.#denial || (operation !== "take" && operation !== "reserve"))
-            return reply(200, body);
+        if (!this.#denial || (operation !== "take" && operation !== "reserve")) {
+            if (!params.idempotency_key)
+                return reply(200, body);
+            const request = `${call.path} ${call.key}`;
+            const again = this.#served.has(request);
+            this.#served.add(request);
+            return reply(200, { ...body, again });
+        }
         const { reason, retryAfterMs } = this.#denial;
         if (reason === "blocked" || reason === "exceeds_capacity")
             return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });

@@ -5,15 +5,17 @@ const protocol_js_1 = require("./protocol.js");
 function connect(url, { token, timeout: usual, adaptive }) {
     const base = url.origin + url.pathname.replace(/\/$/, "");
     return {
-        async send({ method, path, description, timeout = usual }) {
+        async send({ method, path, description, announced, header, body, timeout = usual }) {
             const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
-            if (adaptive)
-                headers.set("X-RateLimit-Timeout", `${timeout}`);
+            if (adaptive || announced)
+                headers.set("X-RateLimit-Timeout", `${announced ?? timeout}`);
+            if (header)
+                headers.set(...header);
             if (description) {
                 headers.set("X-RateLimit-Request", description);
                 headers.set("X-RateLimit-Amounts", "optional");
             }
-            const response = await fetch(base + path, { method, headers, redirect: "manual", signal: AbortSignal.timeout(timeout) });
+            const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: AbortSignal.timeout(timeout) });
             const fields = [...response.headers].filter(([name]) => (0, protocol_js_1.isRateLimitHeader)(name));
             return { status: response.status, headers: Object.fromEntries(fields), text: await response.text() };
         },

@@ -1,5 +1,7 @@
+import { Backlog } from "./backlog.js";
 import { Cluster } from "./cluster.js";
 import { RequestError, UnavailableError } from "./errors.js";
+import { generateKey, isGenerated, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
 import { clientOptions, warnOfUnknown } from "./options.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
@@ -29,8 +31,6 @@ import { abortable, sleep } from "./sleep.js";
 
 /** The key of the method that middleware uses to take. */
 export const takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
-/** The key of the method that middleware uses to undo a take. */
-export const refundDescribed = Symbol.for("openclaw-edge.refundDescribed");
 /** The key of the option with which a fake replaces the transport. */
 export const connectWith = Symbol.for("openclaw-edge.connectWith");
 /** The key of a property that is true for a fake. It does not know which keys the limits need. */
@@ -39,8 +39,11 @@ export const isFake = Symbol.for("openclaw-edge.isFake");
 /** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
 export class Client {
   #cluster;
+  /** @type {WeakMap<Result, () => void>} Refunds an allowed take that has a generated key. */
+  #undo = new WeakMap();
   #open;
   #onError;
+  #backlog = new Backlog((error) => this.#onError(error));
 
   /** @param {Config} config */
   constructor(config) {
@@ -64,7 +67,16 @@ export class Client {
 
   /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
   async take(limit, key, options = {}) {
-    return this.#decide(limit, { method: "POST", path: await pathOf(prefixOf("take", limit), key, costParams(options)) }, isDecision);
+    return this.#take(limit, await callOf("take", limit, key, options), isDecision);
+  }
+
+  /**
+   * Undoes the take with the same arguments. Call it if you give up on a take that may have counted. It can be repeated.
+   * @param {string} limit @param {Key} key @param {Cost & {idempotencyKey: string}} options
+   */
+  async refund(limit, key, options) {
+    if (!options?.idempotencyKey) throw new RequestError(400, "a refund needs the idempotencyKey of its take");
+    await this.#refund(await callOf("take", limit, key, options));
   }
 
   /**
@@ -78,7 +90,11 @@ export class Client {
     const deadline = performance.now() + options.maxWait;
     for (;;) {
       options.signal?.throwIfAborted();
-      const result = await abortable(this.take(limit, key, options), options.signal);
+      const taking = this.take(limit, key, options);
+      const result = await abortable(taking, options.signal).catch((error) => {
+        taking.then((late) => this.#undo.get(late)?.(), () => {});
+        throw error;
+      });
       const left = deadline - performance.now();
       if (result.allowed || result.retryAfterMs === Infinity || result.retryAfterMs >= left) return result;
       const jitter = Math.random() * Math.min(result.retryAfterMs / 5 + 10, 1000); // so that waiters do not return together
@@ -99,13 +115,19 @@ export class Client {
     if (typeof work !== "function") throw new TypeError("openclaw-edge: the last argument of reserve must be a function");
     const ttl = whole("ttl", options.ttl ?? 60_000);
     const path = await pathOf(prefixOf("reserve", limit), key, [...costParams(options), `ttl=${ttl}ms`]);
-    const result = await this.#decide(limit, { method: "POST", path }, isDecision);
+    /** @type {import("./transport.js").Call} */
+    const call = { method: "POST", path, key: ownKey(options) };
+    const result = await this.#decide(limit, call, isDecision).catch((error) => {
+      if (error.status !== 409 || !isGenerated(call.key)) throw error;
+      return this.#decide(limit, { ...call, key: generateKey() }, isDecision); // the first attempt's reservation has expired
+    });
     const meter = new Meter(options);
     /** @type {Reservation} */
     const reservation = { ...result, report: (used) => meter.report(used) };
     if (!result.allowed || !result.body.id) return work(reservation);
 
-    const lease = new Lease(result.body.id, { cluster: this.#cluster, meter, ttl, charge: (cost) => this.charge(limit, key, cost) });
+    const backlog = call.strict ? this.#backlog : undefined;
+    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog, meter, ttl, charge: (cost) => this.charge(limit, key, cost) });
     const done = new AbortController();
     const renewals = lease.keepAlive(done.signal, this.#onError);
     try {
@@ -119,13 +141,22 @@ export class Client {
 
   /** Records usage that has already happened. Returns the node's response. @param {string} limit @param {Key} key @param {Cost} options */
   async charge(limit, key, options) {
-    const path = await pathOf(prefixOf("charge", limit), key, costParams(options));
-    return this.#fetch({ method: "POST", path, once: true });
+    const call = await callOf("charge", limit, key, options);
+    return this.#fetch({ ...call, key: call.key ?? generateKey(), once: true });
   }
 
-  /** Clears a key's usage, and ends its lockout. @param {string} limit @param {Key} key */
-  async reset(limit, key) {
-    await this.#fetch({ method: "POST", path: await pathOf(prefixOf("reset", limit), key), once: true });
+  /**
+   * Clears a key's usage, and ends its lockout.
+   * @overload @param {string} limit @param {Key} key @returns {Promise<void>}
+   */
+  /**
+   * With an idempotency key, a reset can be repeated, a quota keeps its open reservations, and the node's response is returned.
+   * @overload @param {string} limit @param {Key} key @param {{idempotencyKey: string}} options @returns {Promise<Record<string, any>>}
+   */
+  /** @param {string} limit @param {Key} key @param {{idempotencyKey?: string}} [options] @returns {Promise<Record<string, any> | void>} */
+  async reset(limit, key, options = {}) {
+    const body = await this.#fetch({ method: "POST", path: await pathOf(prefixOf("reset", limit), key), key: ownKey(options), once: true });
+    if (options.idempotencyKey) return body;
   }
 
   /** Reads a key's bucket for a limit, or for each limit of a group. @param {string} limit @param {Key} key @returns {Promise<Bucket[]>} */
@@ -139,18 +170,51 @@ export class Client {
     this.#cluster.close();
   }
 
-  /** @param {string} limit @param {string} path @param {string} description */
-  [takeDescribed](limit, path, description) {
-    return this.#decide(limit, { method: "POST", path, description }, (body, status) => status === 204 || isDecision(body, status));
+  /**
+   * Returns a result, and how to undo it. That never throws.
+   * @param {string} limit @param {{path: string, description: string}} request @param {boolean} refundable
+   */
+  async [takeDescribed](limit, { path, description }, refundable) {
+    /** @type {import("./transport.js").Call} */
+    const call = { method: "POST", path, description, key: refundable ? generateKey() : undefined };
+    const result = await this.#take(limit, call, (body, status) => status === 204 || isDecision(body, status));
+    const taken = Date.now();
+    const refund = async () => {
+      if (result.again === undefined || Date.now() > taken + rememberedFor) call.key = undefined; // the nodes have no record
+      await this.#refund(call).catch((cause) => {
+        if (call.key && cause instanceof UnavailableError) this.#refundLater(call);
+        else this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${cause.message}`, { cause }));
+      });
+    };
+    return { result, refund };
   }
 
-  /** It never throws. @param {string} path  That of the take. @param {string} description */
-  async [refundDescribed](path, description) {
+  /**
+   * Refunds a take that no node has allowed, although an attempt may have counted. A caller's own key is left to the caller, who may have used it
+   * before, or may retry it.
+   * @param {string} limit @param {import("./transport.js").Call} call @param {typeof isDecision} valid
+   */
+  async #take(limit, call, valid) {
+    let result;
     try {
-      await this.#cluster.ask({ method: "POST", path: path.replace("/v1/take/", "/v1/refund/"), description, once: true }, (_, status) => status === 204);
-    } catch (cause) {
-      this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${/** @type {Error} */ (cause).message}`, { cause }));
+      return (result = await this.#decide(limit, call, valid));
+    } finally {
+      if (isGenerated(call.key)) {
+        if (result?.allowed && !result.degraded) this.#undo.set(result, () => this.#refundLater(call));
+        else if (call.inDoubt) this.#refundLater(call);
+      }
     }
+  }
+
+  /** A cluster that ignores the key would give back tokens that may not have been taken. @param {import("./transport.js").Call} take */
+  #refundLater(take) {
+    this.#backlog.add(async () => this.#cluster.honorsKeys !== false && this.#refund(take));
+  }
+
+  /** Without a key, the take must have been allowed. @param {import("./transport.js").Call} take */
+  async #refund({ method, path, description, key }) {
+    const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, once: !key };
+    await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
   }
 
   /** @param {string} limit @param {import("./transport.js").Call} call @param {typeof isDecision} valid */
@@ -170,6 +234,11 @@ export class Client {
     if (status !== 200) throw new RequestError(status, body.detail, headers);
     return body;
   }
+}
+
+/** @param {string} operation @param {string} limit @param {Key} key @param {Cost} options @returns {Promise<import("./transport.js").Call>} */
+async function callOf(operation, limit, key, options) {
+  return { method: "POST", path: await pathOf(prefixOf(operation, limit), key, costParams(options)), key: ownKey(options) };
 }
 
 const defaultToken = () => globalThis.process?.env?.OPENCLAW_API_TOKEN?.split(",").map((token) => token.trim()).find(Boolean) ?? "";

@@ -1,19 +1,24 @@
 import { connect } from "#transport";
 import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+import { generateKey, placeKey, takes } from "./idempotency.js";
 import { denialOf, Health } from "./protocol.js";
 
 /** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
 
 const slowFor = 60_000; // ms; then the client asks again, as the limit may no longer be strict
 const maxTimeout = 60_000; // ms that a node can ask for
+const probeTimeout = 250; // ms; too short for a strict limit
 
 /** Sends each call to the first node that serves it. */
 export class Cluster {
+  /** @type {boolean | undefined} Whether the cluster has used the latest idempotency key. */
+  honorsKeys;
+  #adaptive;
   #health = new Health();
   #nodes;
   #timeout;
-  /** @type {Map<string, {timeout: number, until: number}> | undefined} By subjectOf, the calls for which a node has asked for a longer timeout. */
-  #slow;
+  /** @type {Map<string, {timeout: number, until: number}>} By subjectOf, the calls for which a node has asked for a longer timeout. */
+  #slow = new Map();
 
   /**
    * @param {URL[]} urls
@@ -23,35 +28,71 @@ export class Cluster {
   constructor(urls, options, connectTo = connect) {
     this.#nodes = urls.map((url) => ({ name: url.href, transport: connectTo(url, options) }));
     this.#timeout = options.timeout;
-    if (options.adaptive) this.#slow = new Map();
+    this.#adaptive = options.adaptive;
   }
 
   /**
    * Sends a call with the timeout that it needs. If the node asks for a longer one, it has done nothing, and the call is repeated.
+   * That also reveals a strict limit, so a take announces a short timeout even if the client has its own.
    * @param {import("./transport.js").Transport} transport @param {import("./transport.js").Call} call
    */
   async #send(transport, call) {
-    const known = this.#slow?.size ? this.#slow.get(subjectOf(call)) : undefined;
-    const reply = await transport.send(known && Date.now() < known.until ? { ...call, timeout: known.timeout } : call);
+    const known = this.#slow.size ? this.#slow.get(subjectOf(call)) : undefined;
+    const reply = await this.#sendAsAsked(transport, call, known && Date.now() < known.until ? known.timeout : undefined);
     const timeout = reply.status === 428 && Math.min(Number(reply.headers["x-ratelimit-timeout"]), maxTimeout);
-    if (!timeout || timeout < 0 || !this.#slow) return reply;
+    if (!timeout || timeout < 0) return reply;
     this.#slow.set(subjectOf(call), { timeout, until: Date.now() + slowFor });
-    return transport.send({ ...call, timeout });
+    return this.#sendAsAsked(transport, call, timeout);
+  }
+
+  /** @param {import("./transport.js").Transport} transport @param {import("./transport.js").Call} call @param {number} [asked]  A node's timeout. */
+  #sendAsAsked(transport, call, asked) {
+    if (asked && takes(call)) {
+      call.strict = true;
+      call.key ??= generateKey();
+    }
+    call.timeout = this.#adaptive ? asked : undefined;
+    call.announced = !asked && takes(call) ? probeTimeout : undefined;
+    if (!call.key) return transport.send(call);
+    const keyed = { ...call, ...placeKey(call) };
+    return transport.send(keyed).finally(() => (call.inDoubt ||= keyed.inDoubt));
   }
 
   /**
-   * Returns a success or a denial, and throws for anything else.
+   * Yields the nodes to try. A call with a key gets a second attempt even if it reaches only one node.
+   * @template {{name: string}} Node
+   * @param {Node[]} nodes @param {import("./transport.js").Call} call @param {{reached: Node[], failures: string[]}} attempts
+   */
+  *#candidates(nodes, call, { reached, failures }) {
+    const mayRetry = () => call.key && (this.honorsKeys ?? !call.once); // a take needs a decision, so it does not wait for proof
+    for (const node of nodes) {
+      if (call.once && call.inDoubt && !mayRetry()) return;
+      if (this.#health.available(node.name)) yield node;
+      else failures.push(`${node.name} failed recently`);
+    }
+    if (reached.length === 1 && mayRetry()) yield reached[0];
+  }
+
+  /**
+   * Returns a success or a denial, and throws for anything else. It updates the call's `key`, `strict` and `inDoubt`.
    * @param {import("./transport.js").Call} call
    * @param {(body: any, status: number) => boolean} valid  Whether a node can have sent this result.
    * @returns {Promise<Answer>}
    */
   async ask(call, valid) {
+    /** @type {string[]} */
     const failures = [];
-    for (const { name, transport } of this.#nodes) {
-      if (!this.#health.available(name)) {
-        failures.push(`${name} failed recently`);
-        continue;
-      }
+    /** @type {{name: string, transport: import("./transport.js").Transport}[]} The nodes that may have applied the call. */
+    const reached = [];
+    let unconfirmed;
+    for (const node of this.#candidates(this.#nodes, call, { reached, failures })) {
+      const { name, transport } = node;
+      const fail = (/** @type {string} */ message, uncounted = false) => {
+        failures.push(`${name}: ${message}`);
+        if (uncounted) return;
+        call.inDoubt = true;
+        reached.push(node);
+      };
       this.#health.begin(name, this.#timeout);
       let reply;
       try {
@@ -59,7 +100,7 @@ export class Cluster {
       } catch (cause) {
         const { message, unsent } = /** @type {Error & {unsent?: boolean}} */ (cause);
         this.#health.end(name, false);
-        failures.push(failure(call, `${name}: ${message}`, unsent));
+        fail(message, unsent);
         continue;
       }
 
@@ -72,10 +113,19 @@ export class Cluster {
       // A node that refuses one call, such as a reservation for a key that has too many, still serves the others.
       const explained = (status === 501 || status === 503) && typeof body.detail === "string";
       this.#health.end(name, served || rejected || explained);
+      if (served && call.key && ("again" in body || status === 200 || headers["x-ratelimit-ignored"])) this.honorsKeys = "again" in body;
+      if (served && isUnconfirmed(call, body)) {
+        if (unconfirmed) break;
+        unconfirmed = { status, headers, body };
+        fail("not confirmed");
+        continue;
+      }
       if (served || (rejected && denialOf({ reason: body.reason, status, detail }))) return { status, headers, body };
       if (rejected) throw new RequestError(status, detail, headers);
-      failures.push(failure(call, `${name}: ${status}: ${detail}`, declined));
+      fail(`${status}: ${detail}`, declined);
     }
+    if (unconfirmed) return unconfirmed; // undecided must not fail open
+    if (call.once && call.inDoubt) throw new OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
     throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
   }
 
@@ -90,14 +140,8 @@ function subjectOf({ path }) {
   return operation === "settle" || operation === "renew" ? "" : name;
 }
 
-/**
- * Returns the message if the call may go on to the next node, and throws otherwise.
- * @param {import("./transport.js").Call} call @param {string} message @param {boolean} [uncounted]
- */
-function failure(call, message, uncounted) {
-  if (call.once && !uncounted) throw new OutcomeUnknownError(`openclaw-edge: the outcome is unknown, so the call was not repeated: ${message}`);
-  return message;
-}
+/** Reports whether a further attempt may improve a response. @param {import("./transport.js").Call} call @param {any} body */
+const isUnconfirmed = (call, body) => (call.path.startsWith("/v1/settle/") ? call.strict && !body.applied : body.reason === "undecided" && "again" in body);
 
 /** @param {string} text @returns {any} */
 function parseObject(text) {

@@ -24,7 +24,7 @@ export class UnavailableError extends EdgeError {
   name = "UnavailableError";
 }
 
-/** A charge or reset may have been applied, so it was not repeated. */
+/** A charge or reset may have been applied. Repeat it only if it has your own idempotency key. */
 export class OutcomeUnknownError extends EdgeError {
   name = "OutcomeUnknownError";
 }

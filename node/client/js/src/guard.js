@@ -1,7 +1,7 @@
 // The part of the middleware that does not depend on the framework.
 
 import { addressKey, isPrivate, withoutPort } from "./address.js";
-import { Client, isFake, refundDescribed, takeDescribed } from "./client.js";
+import { Client, isFake, takeDescribed } from "./client.js";
 import { describe, maxDescription } from "./describe.js";
 import { RequestError } from "./errors.js";
 import { clientOptions, warnOfUnknown, warnOnce } from "./options.js";
@@ -77,7 +77,7 @@ export function guard(options, framework) {
       const description = describe(incoming, needs ?? [], !custom);
       if (description.length > maxDescription) throw new RequestError(431, "the request is too large to describe");
       try {
-        return { description, result: await client[takeDescribed](limit, path, description) };
+        return await client[takeDescribed](limit, { path, description }, Boolean(counts));
       } catch (error) {
         if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts) throw error;
         needs = error.headers["x-ratelimit-needs"]?.split(/[, ]+/).filter(Boolean);
@@ -109,12 +109,12 @@ export function guard(options, framework) {
     const size = sized && { capacity: await read(capacity), refillRate: await read(refillRate) };
     const path = await pathOf(prefix, who, costParams({ cost: read(cost), amounts: read(amounts), ...size }));
     try {
-      const { result, description } = await take(path, incoming);
+      const { result, refund } = await take(path, incoming);
       if (incomplete && !needs && !Reflect.get(client, isFake)) return unidentified(); // unless a node has reported conditions, every key is required, even during an outage
       if (!custom && !configured && !needs) checkAddressKey(incoming, result);
       const verdict = verdictOf(result);
       if (counts && result.allowed && result.body.limit && !result.body.backup) {
-        verdict.finish = async (status) => ((await countsSafely(() => counts(status, request, response))) ? undefined : client[refundDescribed](path, description));
+        verdict.finish = async (status) => ((await countsSafely(() => counts(status, request, response))) ? undefined : refund());
       }
       return verdict;
     } catch (error) {

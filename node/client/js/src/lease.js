@@ -1,4 +1,5 @@
-import { RequestError, UnavailableError } from "./errors.js";
+import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+import { generateKey } from "./idempotency.js";
 import { encode } from "./protocol.js";
 import { amountParams, whole } from "./request.js";
 import { sleep } from "./sleep.js";
@@ -44,7 +45,10 @@ export class Lease {
   #counted = {};
   /** @type {Amounts | undefined} The usage of a renewal that may have been applied. It must be repeated unchanged. */
   #unconfirmed;
+  #overdue = false; // the latest renewal has failed
   #lost = false; // the nodes no longer have the reservation
+  /** @type {{rest: Amounts, settling?: Amounts, chargeKey: string} | undefined} Once this is set, nothing is renewed, and calls are repeated unchanged. */
+  #final;
   #id;
   #config;
 
@@ -52,6 +56,7 @@ export class Lease {
    * @param {string} id
    * @param {object} config
    * @param {import("./cluster.js").Cluster} config.cluster
+   * @param {import("./backlog.js").Backlog} [config.backlog]  Only for a strict limit.
    * @param {Meter} config.meter
    * @param {number} config.ttl
    * @param {(cost: import("./request.js").Cost) => Promise<unknown>} config.charge
@@ -65,15 +70,19 @@ export class Lease {
   async keepAlive(signal, onError) {
     const interval = Math.min(this.#config.ttl, maxRenewal) / 3;
     while (!this.#lost) {
-      await sleep(this.#unconfirmed ? Math.min(interval, settlePause) : interval, signal).catch(() => {});
+      await sleep(this.#overdue ? Math.min(interval, settlePause) : interval, signal).catch(() => {});
       if (signal.aborted) return;
       await this.#renew().catch(onError);
     }
   }
 
   async #renew() {
-    const used = (this.#unconfirmed ??= this.#config.meter.since(this.#counted, false));
-    const id = await this.#send("renew", [...amountParams(used), `ttl=${Math.min(this.#config.ttl, maxRenewal)}ms`]);
+    const inDoubt = this.#unconfirmed !== undefined;
+    const used = this.#unconfirmed ?? this.#config.meter.since(this.#counted, false);
+    const call = { ...this.#call("renew", [...amountParams(used), `ttl=${Math.min(this.#config.ttl, maxRenewal)}ms`]), inDoubt };
+    this.#overdue = true;
+    const id = await this.#send(call).finally(() => (this.#unconfirmed = call.inDoubt ? used : undefined));
+    this.#overdue = false;
     this.#unconfirmed = undefined;
     if (!id) return;
     this.#id = id;
@@ -86,31 +95,54 @@ export class Lease {
       try {
         return await this.#settleOnce(attempt === settleAttempts);
       } catch (error) {
-        if (!(error instanceof UnavailableError) || attempt === settleAttempts) throw error;
+        if (!(error instanceof UnavailableError)) throw error;
+        if (attempt === settleAttempts) {
+          if (!this.#config.backlog) throw error;
+          return this.#config.backlog.add(() => this.#settleOnce(true));
+        }
       }
       await sleep(settlePause);
     }
   }
 
-  /** @param {boolean} last */
+  /**
+   * Continues where the previous attempt has failed. Only the response to an unconfirmed renewal has the current ID. If the last attempt gets
+   * none, it settles the old ID with that renewal's usage, which counts once whether or not that was applied, and charges the rest.
+   * @param {boolean} last
+   */
   async #settleOnce(last) {
-    // Only the renewal's response has the current ID. If no node confirms it, the old ID is the best guess.
-    if (this.#unconfirmed) {
-      await this.#renew().catch((error) => {
-        if (error instanceof UnavailableError && !last) throw error;
-      });
+    const { meter, charge, cluster } = this.#config;
+    if (!this.#final) {
+      if (this.#unconfirmed) {
+        await this.#renew().catch((error) => {
+          if (error instanceof UnavailableError && !last) throw error;
+        });
+      }
+      const rest = meter.since(this.#counted, true);
+      this.#final = { rest, settling: this.#unconfirmed ?? { ...rest }, chargeKey: generateKey() };
     }
-    const { meter, charge } = this.#config;
-    const used = meter.since(this.#counted, true);
-    if (!this.#lost) await this.#send("settle", amountParams(used));
-    if (this.#lost && Object.values(used).some(Boolean)) await charge(meter.named ? { cost: 0, amounts: used } : { cost: used.used });
+    const { rest, settling, chargeKey } = this.#final;
+    if (settling && !this.#lost && (await this.#send(this.#call("settle", amountParams(settling))))) {
+      for (const name in settling) rest[name] = Math.max(0, rest[name] - settling[name]);
+    }
+    this.#final.settling = undefined;
+    if (!Object.values(rest).some(Boolean) || (!meter.named && this.#id.includes("."))) return; // a group has counted the request already
+    await charge({ ...(meter.named ? { cost: 0, amounts: rest } : { cost: rest.used }), idempotencyKey: chargeKey }).catch((error) => {
+      throw error instanceof OutcomeUnknownError && cluster.honorsKeys ? new UnavailableError(error.message) : error;
+    });
   }
 
-  /** Returns the ID in the response, or nothing if the reservation is lost. @param {string} operation @param {string[]} params */
-  async #send(operation, params) {
-    const path = `/v1/${operation}/${encode(this.#id)}?${params.join("&")}`;
+  /** @param {string} operation @param {string[]} params @returns {import("./transport.js").Call} */
+  #call(operation, params) {
+    const strict = operation === "settle" && this.#config.backlog !== undefined;
+    return { method: "POST", path: `/v1/${operation}/${encode(this.#id)}?${params.join("&")}`, strict };
+  }
+
+  /** Returns the ID in the response, or nothing if the reservation is lost. @param {import("./transport.js").Call} call */
+  async #send(call) {
     try {
-      const { body } = await this.#config.cluster.ask({ method: "POST", path }, (body, status) => status < 300 && typeof body.id === "string");
+      const { body } = await this.#config.cluster.ask(call, (body, status) => status < 300 && typeof body.id === "string");
+      if (call.strict && !body.applied) throw new UnavailableError("openclaw-edge: the coordinator of strict limits has not confirmed the settlement");
       return /** @type {string} */ (body.id);
     } catch (error) {
       if (!(error instanceof RequestError && error.status === 410)) throw error;

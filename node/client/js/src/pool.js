@@ -43,7 +43,7 @@ class Pool {
     this.timeout = timeout;
     this.closed = false;
     this.#prefix = url.pathname.replace(/\/$/, "");
-    this.#head = ` HTTP/1.1\r\nHost: ${url.host}\r\nContent-Length: 0\r\n${token ? `Authorization: Bearer ${token}\r\n` : ""}`;
+    this.#head = ` HTTP/1.1\r\nHost: ${url.host}\r\n${token ? `Authorization: Bearer ${token}\r\n` : ""}`;
   }
 
   /** @param {Call} call @returns {Promise<import("./transport.js").Reply>} */
@@ -70,9 +70,11 @@ class Pool {
   }
 
   /** @param {Call} call */
-  format({ method, path, description, timeout = this.timeout }) {
+  format({ method, path, description, announced, header, body = "", timeout = this.timeout }) {
     const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
-    return `${method} ${this.#prefix}${path}${this.#head}${this.#adaptive ? `X-RateLimit-Timeout: ${timeout}\r\n` : ""}${described}\r\n`;
+    const waits = this.#adaptive || announced ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
+    const extra = header ? `${header.join(": ")}\r\n` : "";
+    return `${method} ${this.#prefix}${path}${this.#head}Content-Length: ${body.length}\r\n${waits}${described}${extra}\r\n${body}`;
   }
 
   close() {
@@ -175,6 +177,7 @@ class Connection {
   /** @param {Error} cause @param {boolean} stale  The connection worked before, so a new one may work too. */
   #fail(cause, stale) {
     for (const job of this.drop()) {
+      if (this.#connected) job.call.inDoubt = true;
       if (stale && !job.call.once) new Connection(this.#pool).start([job]);
       else job.reject(Object.assign(new Error(cause.message || String(cause), { cause }), { unsent: !this.#connected }));
     }

@@ -10,6 +10,7 @@ import { digest, encode, needsHash } from "./protocol.js";
  * @property {Amounts} [amounts]  For limits with `counts`.
  * @property {number} [capacity]  With `refillRate`, for limits with `sized_by: caller`. Default: the configured maximum
  * @property {number | string} [refillRate]  Tokens per second, or a rate such as "600/m".
+ * @property {string} [idempotencyKey]  Makes your own retries of a request count once. Up to 255 printable ASCII characters.
  */
 
 const maxQuery = 16 << 10; // bytes that named keys may fill

@@ -5,6 +5,7 @@ import { denialOf } from "./protocol.js";
  * @property {boolean} allowed
  * @property {"rate_limited" | "undecided" | "blocked" | "exceeds_capacity" | undefined} reason  Why a node denied the request.
  * @property {boolean} degraded  No node answered, so `onFailure` decided.
+ * @property {boolean} [again]  An earlier request with the same idempotency key was allowed, so this one consumed nothing.
  * @property {number} retryAfterMs  0 if allowed, and Infinity if waiting does not help.
  * @property {string} limit  For a group, the limit that is closest to empty.
  * @property {number | undefined} remaining  Tokens left, if the node reported them.
@@ -22,8 +23,10 @@ export const isDecision = (body, status) => (status === 200 && body.allowed === 
 export function resultOf(limit, { status, headers, body }) {
   const allowed = status < 300;
   const wait = body.retry_after_ms < never ? body.retry_after_ms : Infinity;
+  if (headers["x-ratelimit-ignored"] === "idempotency_key") delete headers["x-ratelimit-ignored"]; // not for the application's own clients
   return {
     allowed,
+    ...(body.again !== undefined && { again: body.again }),
     reason: allowed ? undefined : (body.reason ?? denialOf({ status, detail: body.detail }) ?? "rate_limited"),
     degraded: false,
     retryAfterMs: allowed ? 0 : wait,

@@ -1,11 +1,12 @@
 import { Client, connectWith, isFake } from "./client.js";
+import { isGenerated } from "./idempotency.js";
 
 /**
  * @typedef {object} FakeCall
  * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets.
  * @property {string} limit  Of a renewal or settlement, that of its reservation.
  * @property {string} key  "" with named keys.
- * @property {Record<string, string>} params  Such as the cost, amounts and named keys.
+ * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key.
  */
 
 /** A client for an application's tests. It counts nothing: it allows every request until it is told to deny or to fail, and records the calls. */
@@ -15,10 +16,12 @@ export class FakeClient extends Client {
   /** @type {{reason: string, retryAfterMs: number} | undefined} */
   #denial;
   #failing = false;
+  /** @type {Set<string>} The calls with an idempotency key. */
+  #served = new Set();
 
   /** @param {{onFailure?: "open" | "closed"}} [options]  Default: "open" */
   constructor({ onFailure = "open" } = {}) {
-    const connect = () => ({ send: async (/** @type {{path: string}} */ { path }) => this.#respond(path), close() {} });
+    const connect = () => ({ send: async (/** @type {import("./transport.js").Call} */ call) => this.#respond(call), close() {} });
     super(Object.assign({ nodes: ["http://fake.invalid"], onFailure, token: "", onError() {} }, { [connectWith]: connect }));
     Reflect.set(this, isFake, true);
   }
@@ -41,15 +44,23 @@ export class FakeClient extends Client {
     this.#failing = true;
   }
 
-  /** Returns what a node would. A reservation's ID is the name of its limit. @param {string} target */
-  #respond(target) {
-    const [path, query] = target.split("?");
+  /** Returns what a node would. A reservation's ID is the name of its limit. @param {import("./transport.js").Call} call */
+  #respond(call) {
+    const [path, query] = call.path.split("?");
     const [operation, limit, key = ""] = path.split("/").slice(2).map(decodeURIComponent);
-    this.calls.push({ operation, limit, key, params: Object.fromEntries(new URLSearchParams(query)) });
+    const params = Object.fromEntries(new URLSearchParams(query));
+    if (call.key && !isGenerated(call.key)) params.idempotency_key = call.key;
+    this.calls.push({ operation, limit, key, params });
     if (this.#failing) return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
     if (operation === "refund") return reply(204, {});
     const body = { allowed: true, id: limit, limit, key, remaining: 1, tokens: 1, used: 0, reserved: 0, capacity: 1, debt: 0 };
-    if (!this.#denial || (operation !== "take" && operation !== "reserve")) return reply(200, body);
+    if (!this.#denial || (operation !== "take" && operation !== "reserve")) {
+      if (!params.idempotency_key) return reply(200, body);
+      const request = `${call.path} ${call.key}`;
+      const again = this.#served.has(request);
+      this.#served.add(request);
+      return reply(200, { ...body, again });
+    }
     const { reason, retryAfterMs } = this.#denial;
     if (reason === "blocked" || reason === "exceeds_capacity") return reply(reason === "blocked" ? 403 : 400, { reason, detail: "the fake was told to deny" });
     const headers = { "x-ratelimit-reason": reason, ...(retryAfterMs < Infinity && { "retry-after": `${Math.max(1, Math.ceil(retryAfterMs / 1000))}` }) };

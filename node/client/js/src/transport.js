@@ -7,8 +7,14 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {"GET" | "POST"} method
  * @property {string} path  Encoded, with the query.
  * @property {string} [description]  The value of X-RateLimit-Request.
- * @property {boolean} [once]  The call must not be repeated if it may have counted.
+ * @property {boolean} [once]  The call must not be repeated if it may have counted, unless the cluster honors its key.
  * @property {number} [timeout]  Replaces that of the transport.
+ * @property {string} [key]  The idempotency key.
+ * @property {boolean} [strict]  A node has said that the limit is strict.
+ * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
+ * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
+ * @property {[string, string]} [header]
+ * @property {string} [body]  In ASCII.
  *
  * @typedef {object} Reply
  * @property {number} status
@@ -24,15 +30,16 @@ import { isRateLimitHeader } from "./protocol.js";
 export function connect(url, { token, timeout: usual, adaptive }) {
   const base = url.origin + url.pathname.replace(/\/$/, "");
   return {
-    async send({ method, path, description, timeout = usual }) {
+    async send({ method, path, description, announced, header, body, timeout = usual }) {
       const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
-      if (adaptive) headers.set("X-RateLimit-Timeout", `${timeout}`);
+      if (adaptive || announced) headers.set("X-RateLimit-Timeout", `${announced ?? timeout}`);
+      if (header) headers.set(...header);
       if (description) {
         headers.set("X-RateLimit-Request", description);
         headers.set("X-RateLimit-Amounts", "optional");
       }
       // Redirects are not followed, so the token never goes to another host.
-      const response = await fetch(base + path, { method, headers, redirect: "manual", signal: AbortSignal.timeout(timeout) });
+      const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: AbortSignal.timeout(timeout) });
       const fields = [...response.headers].filter(([name]) => isRateLimitHeader(name));
       return { status: response.status, headers: Object.fromEntries(fields), text: await response.text() };
     },

@@ -6,9 +6,9 @@ import { Client, OutcomeUnknownError, RequestError, UnavailableError } from "ope
 const lines = readline.createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const print = (reply) => console.log(JSON.stringify(reply));
 const target = (call) => [call.limit, call.keys ?? call.key];
-const cost = ({ cost, amounts }) => ({ cost, amounts });
-const decision = ({ allowed, reason, degraded, remaining, retryAfterMs }) =>
-  ({ allowed, reason, degraded, remaining, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) });
+const cost = ({ cost, amounts, idempotency_key: idempotencyKey }) => ({ cost, amounts, idempotencyKey });
+const decision = ({ allowed, reason, degraded, remaining, again, retryAfterMs }) =>
+  ({ allowed, reason, degraded, remaining, again, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) });
 let client;
 
 async function read() {
@@ -23,7 +23,8 @@ const operations = {
   },
   take: async (call) => decision(await client.take(...target(call), cost(call))),
   charge: async (call) => void (await client.charge(...target(call), cost(call))),
-  reset: (call) => client.reset(...target(call)),
+  refund: (call) => client.refund(...target(call), cost(call)),
+  reset: (call) => client.reset(...target(call), cost(call)),
   usage: async (call) => ({ used: Object.fromEntries((await client.usage(...target(call))).map(({ limit, used }) => [limit, used])) }),
 
   async wait(call) {

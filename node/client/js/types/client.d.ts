@@ -56,8 +56,6 @@ export type Bucket = {
  */
 /** The key of the method that middleware uses to take. */
 export declare const takeDescribed: unique symbol;
-/** The key of the method that middleware uses to undo a take. */
-export declare const refundDescribed: unique symbol;
 /** The key of the option with which a fake replaces the transport. */
 export declare const connectWith: unique symbol;
 /** The key of a property that is true for a fake. It does not know which keys the limits need. */
@@ -68,6 +66,13 @@ export declare class Client {
     constructor(config: Config);
     /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
     take(limit: string, key: Key, options?: Cost): Promise<Result>;
+    /**
+     * Undoes the take with the same arguments. Call it if you give up on a take that may have counted. It can be repeated.
+     * @param {string} limit @param {Key} key @param {Cost & {idempotencyKey: string}} options
+     */
+    refund(limit: string, key: Key, options: Cost & {
+        idempotencyKey: string;
+    }): Promise<void>;
     /**
      * Repeats a take until it is allowed. Returns the denial at once if waiting cannot help, or would exceed `maxWait`.
      * @param {string} limit @param {Key} key
@@ -92,14 +97,23 @@ export declare class Client {
     }, work: (reservation: Reservation) => T | Promise<T>): Promise<T>;
     /** Records usage that has already happened. Returns the node's response. @param {string} limit @param {Key} key @param {Cost} options */
     charge(limit: string, key: Key, options: Cost): Promise<Record<string, any>>;
-    /** Clears a key's usage, and ends its lockout. @param {string} limit @param {Key} key */
     reset(limit: string, key: Key): Promise<void>;
+    reset(limit: string, key: Key, options: {
+        idempotencyKey: string;
+    }): Promise<Record<string, any>>;
     /** Reads a key's bucket for a limit, or for each limit of a group. @param {string} limit @param {Key} key @returns {Promise<Bucket[]>} */
     usage(limit: string, key: Key): Promise<Bucket[]>;
     /** Closes idle connections. They do not keep the process alive, so this is optional. */
     close(): void;
-    /** @param {string} limit @param {string} path @param {string} description */
-    [takeDescribed](limit: string, path: string, description: string): Promise<import("./result.js").Result>;
-    /** It never throws. @param {string} path  That of the take. @param {string} description */
-    [refundDescribed](path: string, description: string): Promise<void>;
+    /**
+     * Returns a result, and how to undo it. That never throws.
+     * @param {string} limit @param {{path: string, description: string}} request @param {boolean} refundable
+     */
+    [takeDescribed](limit: string, { path, description }: {
+        path: string;
+        description: string;
+    }, refundable: boolean): Promise<{
+        result: import("./result.js").Result;
+        refund: () => Promise<void>;
+    }>;
 }

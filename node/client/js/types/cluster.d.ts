@@ -5,6 +5,8 @@ export type Answer = {
 };
 /** Sends each call to the first node that serves it. */
 export declare class Cluster {
+    /** @type {boolean | undefined} Whether the cluster has used the latest idempotency key. */
+    honorsKeys: boolean | undefined;
     /**
      * @param {URL[]} urls
      * @param {{token?: string, timeout: number, adaptive?: boolean}} options  With `adaptive`, nodes may ask for a longer timeout.
@@ -19,7 +21,7 @@ export declare class Cluster {
         timeout: number;
     }) => import("./transport.js").Transport);
     /**
-     * Returns a success or a denial, and throws for anything else.
+     * Returns a success or a denial, and throws for anything else. It updates the call's `key`, `strict` and `inDoubt`.
      * @param {import("./transport.js").Call} call
      * @param {(body: any, status: number) => boolean} valid  Whether a node can have sent this result.
      * @returns {Promise<Answer>}

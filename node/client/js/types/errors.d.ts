@@ -18,7 +18,7 @@ export declare class RequestError extends EdgeError {
 export declare class UnavailableError extends EdgeError {
     name: string;
 }
-/** A charge or reset may have been applied, so it was not repeated. */
+/** A charge or reset may have been applied. Repeat it only if it has your own idempotency key. */
 export declare class OutcomeUnknownError extends EdgeError {
     name: string;
 }

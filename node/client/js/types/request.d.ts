@@ -17,6 +17,10 @@ export type Cost = {
      * Tokens per second, or a rate such as "600/m".
      */
     refillRate?: number | string;
+    /**
+     * Makes your own retries of a request count once. Up to 255 printable ASCII characters.
+     */
+    idempotencyKey?: string;
 };
 /**
  * Returns the path and query of a call.

@@ -9,6 +9,10 @@ export type Result = {
      */
     degraded: boolean;
     /**
+     * An earlier request with the same idempotency key was allowed, so this one consumed nothing.
+     */
+    again?: boolean;
+    /**
      * 0 if allowed, and Infinity if waiting does not help.
      */
     retryAfterMs: number;

@@ -13,7 +13,7 @@ export type FakeCall = {
      */
     key: string;
     /**
-     * Such as the cost, amounts and named keys.
+     * Such as the cost, amounts, named keys and the application's own idempotency_key.
      */
     params: Record<string, string>;
 };
@@ -22,7 +22,7 @@ export type FakeCall = {
  * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets.
  * @property {string} limit  Of a renewal or settlement, that of its reservation.
  * @property {string} key  "" with named keys.
- * @property {Record<string, string>} params  Such as the cost, amounts and named keys.
+ * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key.
  */
 /** A client for an application's tests. It counts nothing: it allows every request until it is told to deny or to fail, and records the calls. */
 export declare class FakeClient extends Client {

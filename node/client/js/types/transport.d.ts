@@ -9,13 +9,34 @@ export type Call = {
      */
     description?: string;
     /**
-     * The call must not be repeated if it may have counted.
+     * The call must not be repeated if it may have counted, unless the cluster honors its key.
      */
     once?: boolean;
     /**
      * Replaces that of the transport.
      */
     timeout?: number;
+    /**
+     * The idempotency key.
+     */
+    key?: string;
+    /**
+     * A node has said that the limit is strict.
+     */
+    strict?: boolean;
+    /**
+     * An attempt may have had an effect that no response has confirmed.
+     */
+    inDoubt?: boolean;
+    /**
+     * The value of X-RateLimit-Timeout, if the transport is not adaptive.
+     */
+    announced?: number;
+    header?: [string, string];
+    /**
+     * In ASCII.
+     */
+    body?: string;
 };
 export type Reply = {
     status: number;
@@ -37,8 +58,14 @@ export type Transport = {
  * @property {"GET" | "POST"} method
  * @property {string} path  Encoded, with the query.
  * @property {string} [description]  The value of X-RateLimit-Request.
- * @property {boolean} [once]  The call must not be repeated if it may have counted.
+ * @property {boolean} [once]  The call must not be repeated if it may have counted, unless the cluster honors its key.
  * @property {number} [timeout]  Replaces that of the transport.
+ * @property {string} [key]  The idempotency key.
+ * @property {boolean} [strict]  A node has said that the limit is strict.
+ * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
+ * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
+ * @property {[string, string]} [header]
+ * @property {string} [body]  In ASCII.
  *
  * @typedef {object} Reply
  * @property {number} status

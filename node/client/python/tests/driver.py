@@ -28,7 +28,7 @@ class Thrown(Exception):
 
 def decision(result):
     wait = round((result.retry_after or 0) * 1000)
-    return {name: getattr(result, name) for name in ("allowed", "reason", "degraded", "remaining")} | {"retry_after_ms": wait}
+    return {name: getattr(result, name) for name in ("allowed", "reason", "degraded", "remaining", "again")} | {"retry_after_ms": wait}
 
 
 def reply(fields):
@@ -45,7 +45,7 @@ class Driver:
         self.client = None
 
     async def call(self, method, line, **options):
-        options |= {name: line[name] for name in ("cost", "amounts") if name in line}
+        options |= {name: line[name] for name in ("cost", "amounts", "idempotency_key") if name in line}
         arguments = (line["limit"], line.get("keys") or line.get("key", ""))
         if method == "reserve":
             return self.client.reserve(*arguments, **options)
@@ -63,6 +63,9 @@ class Driver:
 
     async def charge(self, line):
         await self.call("charge", line)
+
+    async def refund(self, line):
+        await self.call("refund", line)
 
     async def reset(self, line):
         await self.call("reset", line)

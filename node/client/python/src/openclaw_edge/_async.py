@@ -6,6 +6,7 @@ import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
+from functools import partial
 from types import SimpleNamespace
 from typing import Any, Literal, Self
 
@@ -15,6 +16,7 @@ from yarl import URL
 from . import _calls
 from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T
 from ._ledger import BaseReservation, Ledger
+from ._sync import run_unpooled
 from ._types import Amounts, Key, Result, Usage
 
 TIMEOUT_SLICES = 25  # more than the turns of the event loop that a request needs, with a new TLS connection
@@ -87,7 +89,7 @@ class LoopPool:
 
     async def send(self, send: Send) -> Response | Failure:
         progress = Progress()
-        options: dict[str, Any] = {"headers": send.headers, "allow_redirects": False, "trace_request_ctx": progress}
+        options: dict[str, Any] = {"headers": send.headers, "data": send.body, "allow_redirects": False, "trace_request_ctx": progress}
         session, url = self._fresh if send.fresh else self._pooled, URL(send.origin + send.target, encoded=True)
         try:
             async with _running_timeout(send.timeout), session.request(send.method, url, **options) as response:
@@ -114,7 +116,7 @@ class AsyncClient:
         timeout: float = 0.25,
         tls: ssl.SSLContext | None = None,
     ) -> None:
-        self._cluster = Cluster(nodes, on_failure, token, timeout)
+        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls))
         self._tls = tls
         # By process and loop. A forked child keeps its parent's pools untouched: closing them would change the parent's epoll set.
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], LoopPool] = {}
@@ -128,9 +130,26 @@ class AsyncClient:
         amounts: Amounts | None = None,
         capacity: int | None = None,
         refill_rate: float | str | None = None,
+        idempotency_key: str | None = None,
     ) -> Result:
         """Consumes tokens of a limit or group, one by default. A denial and an outage are results; an invalid request raises."""
-        return await self._run(_calls.take(self._cluster, limit, key, cost, _calls.sized(amounts, capacity, refill_rate)))
+        call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key)
+        return await self._run(_calls.decide(self._cluster, limit, call))
+
+    async def refund(
+        self,
+        limit: str,
+        key: Key,
+        *,
+        idempotency_key: str,
+        cost: int | None = None,
+        amounts: Amounts | None = None,
+        capacity: int | None = None,
+        refill_rate: float | str | None = None,
+    ) -> None:
+        """Undoes the take with the same arguments. Call it if you give up on a take that may have counted. It can be repeated."""
+        call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key or "")
+        await self._run(_calls.refund(self._cluster, call))
 
     async def wait(
         self,
@@ -142,23 +161,34 @@ class AsyncClient:
         amounts: Amounts | None = None,
         capacity: int | None = None,
         refill_rate: float | str | None = None,
+        idempotency_key: str | None = None,
     ) -> Result:
         """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds."""
-        return await self._run(_calls.wait(self._cluster, limit, key, cost, _calls.sized(amounts, capacity, refill_rate), timeout))
+        call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key)
+        return await self._run(_calls.wait(self._cluster, limit, call, timeout))
 
     def reserve(
-        self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, ttl: float = 60
+        self,
+        limit: str,
+        key: Key,
+        *,
+        cost: int | None = None,
+        amounts: Amounts | None = None,
+        ttl: float = 60,
+        idempotency_key: str | None = None,
     ) -> "AsyncReservation":
         """Returns an async context manager that reserves an estimate, renews it in the background, and settles it on exit."""
-        return AsyncReservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl))
+        return AsyncReservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl, idempotency_key))
 
-    async def charge(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None) -> list[Usage]:
+    async def charge(
+        self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, idempotency_key: str | None = None
+    ) -> list[Usage]:
         """Records usage that has already happened. Raises OutcomeUnknownError if it may or may not have counted."""
-        return await self._run(_calls.charge(self._cluster, limit, key, cost, amounts))
+        return await self._run(_calls.charge(self._cluster, limit, key, cost, amounts, idempotency_key))
 
-    async def reset(self, limit: str, key: Key) -> list[Usage]:
+    async def reset(self, limit: str, key: Key, *, idempotency_key: str | None = None) -> list[Usage]:
         """Clears a key's usage and ends its lockout. Raises OutcomeUnknownError if it may or may not have been applied."""
-        return await self._run(_calls.reset(self._cluster, limit, key))
+        return await self._run(_calls.reset(self._cluster, limit, key, idempotency_key))
 
     async def usage(self, limit: str, key: Key) -> list[Usage]:
         """Reads the bucket of a limit, or of each limit in a group, without consuming tokens."""
@@ -171,6 +201,8 @@ class AsyncClient:
             await asyncio.gather(*pool.settling, return_exceptions=True)
             self._pools.pop(owner, None)
             await pool.lifetime.aclose()
+        if self._cluster.backlog.busy:
+            await asyncio.to_thread(self._cluster.backlog.wait)
 
     async def __aenter__(self) -> Self:
         return self

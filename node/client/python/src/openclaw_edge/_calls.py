@@ -4,10 +4,11 @@ import hashlib
 import random
 import time
 from collections.abc import Mapping
+from dataclasses import replace
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
-from ._failover import Call, Cluster, Response, Steps
+from ._failover import Call, Cluster, Response, Steps, generate_key
 from ._types import Amounts, Key, RequestError, Result, UnavailableError, Usage
 
 MAX_KEY = 255
@@ -112,21 +113,55 @@ def degraded(cluster: Cluster, limit: str, error: UnavailableError) -> Result:
     return Result(cluster.fail_open, degraded=True, limit=limit, retry_after=None if cluster.fail_open else 1.0)
 
 
-def decide(cluster: Cluster, operation: str, limit: str, path: str) -> Steps[Result]:
+def send_take(cluster: Cluster, call: Call) -> Steps[Response]:
+    """Refunds a take that no node has allowed, although an attempt may have counted.
+
+    A caller's own key is left to the caller, who may have used it before, or may retry it.
+    """
+    allowed = False
     try:
-        return decision(limit, (yield from cluster.send(Call(operation, path, ("id",) if operation == "reserve" else ("allowed",)))))
+        response = yield from cluster.send(call)
+        allowed = response.status < 300
+        return response
+    finally:
+        if not allowed and call.in_doubt and call.has_generated_key:
+            refund_later(cluster, call)
+
+
+def refund_later(cluster: Cluster, call: Call) -> None:
+    def attempt() -> Steps[None]:
+        if cluster.honors_keys is not False:  # or it would give back tokens that may not have been taken
+            yield from refund(cluster, call)
+
+    cluster.later(attempt)
+
+
+def refund(cluster: Cluster, call: Call) -> Steps[None]:
+    """Undoes a take. Without a key, it must have been allowed."""
+    response = yield from cluster.send(Call("refund", call.path, ("again",), call.headers, call.key))
+    if response.status >= 400:
+        raise response.error()
+
+
+def decide(cluster: Cluster, limit: str, call: Call) -> Steps[Result]:
+    try:
+        response = yield from (send_take(cluster, call) if call.operation == "take" else cluster.send(call))
+        if response.status == 409 and call.has_generated_key and call.operation == "reserve":  # the first attempt's has expired
+            call.key = generate_key()
+            response = yield from cluster.send(call)
+        return decision(limit, response)
     except UnavailableError as error:
         return degraded(cluster, limit, error)
 
 
-def take(cluster: Cluster, limit: str, key: Key, cost: int | None, params: Mapping[str, object]) -> Steps[Result]:
-    return decide(cluster, "take", limit, bucket_path(limit, key, cost, params))
+def take_call(limit: str, key: Key, cost: int | None, params: Mapping[str, object], idempotency_key: str | None) -> Call:
+    return Call("take", bucket_path(limit, key, cost, params), ("allowed",), key=idempotency_key)
 
 
-def wait(cluster: Cluster, limit: str, key: Key, cost: int | None, params: Mapping[str, object], timeout: float) -> Steps[Result]:
+def wait(cluster: Cluster, limit: str, call: Call, timeout: float) -> Steps[Result]:
     deadline = time.monotonic() + timeout
     while True:
-        result = yield from take(cluster, limit, key, cost, params)
+        result = yield from decide(cluster, limit, replace(call))
         if result.retry_after is None:
             return result
         spare = deadline - time.monotonic() - result.retry_after
@@ -135,22 +170,23 @@ def wait(cluster: Cluster, limit: str, key: Key, cost: int | None, params: Mappi
         yield result.retry_after + random.uniform(0, min(spare / 2, 1, 0.02 + result.retry_after / 5))
 
 
-def _buckets(cluster: Cluster, operation: str, path: str) -> Steps[list[Usage]]:
-    response = yield from cluster.send(Call(operation, path, ("limit", "limits")))
+def _buckets(cluster: Cluster, operation: str, path: str, idempotency_key: str | None = None) -> Steps[list[Usage]]:
+    response = yield from cluster.send(Call(operation, path, ("limit", "limits"), key=idempotency_key))
     if response.status >= 400:
         raise response.error()
+    again = response.body.get("again") is True
     return [
-        Usage(part["limit"], part["used"], part.get("remaining", part.get("tokens")), part["capacity"], part.get("debt", 0), part)
+        Usage(part["limit"], part["used"], part.get("remaining", part.get("tokens")), part["capacity"], part.get("debt", 0), part, again)
         for part in response.body.get("limits", [response.body])
     ]
 
 
-def charge(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None) -> Steps[list[Usage]]:
-    return _buckets(cluster, "charge", bucket_path(limit, key, cost, amounts))
+def charge(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, own_key: str | None) -> Steps[list[Usage]]:
+    return _buckets(cluster, "charge", bucket_path(limit, key, cost, amounts), generate_key() if own_key is None else own_key)
 
 
-def reset(cluster: Cluster, limit: str, key: Key) -> Steps[list[Usage]]:
-    return _buckets(cluster, "reset", bucket_path(limit, key))
+def reset(cluster: Cluster, limit: str, key: Key, own_key: str | None) -> Steps[list[Usage]]:
+    return _buckets(cluster, "reset", bucket_path(limit, key), own_key)
 
 
 def usage(cluster: Cluster, limit: str, key: Key) -> Steps[list[Usage]]:

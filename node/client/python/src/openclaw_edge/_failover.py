@@ -4,12 +4,15 @@ import json
 import logging
 import math
 import os
+import re
+import secrets
 import time
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
-from urllib.parse import urlsplit
+from urllib.parse import urlencode, urlsplit
 
+from ._backlog import Backlog
 from ._types import OutcomeUnknownError, RequestError, UnavailableError
 
 log = logging.getLogger("openclaw_edge")
@@ -20,16 +23,56 @@ SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be
 SKIP_SECONDS = 2.0
 MAX_BODY = 1 << 20
 MAX_IDLE_SECONDS = 30.0  # of a pooled connection; less than the idle timeout of nodes and of common load balancers
+GENERATED = "openclaw-generated-"
 
 
-@dataclass(frozen=True)
+def generate_key() -> str:
+    return GENERATED + secrets.token_hex(16)
+
+
+@dataclass
 class Call:
-    """A request that any node can serve."""
+    """A request that any node can serve. Sending it updates `key`, `strict` and `in_doubt`."""
 
     operation: str
     path: str  # after /v1/OPERATION/, with the query
     expect: tuple[str, ...]  # a successful response has one of these fields
     headers: Mapping[str, str] = field(default_factory=dict)
+    key: str | None = None  # the idempotency key
+    strict: bool = False  # a node has said that the limit is strict
+    in_doubt: bool = False  # an attempt may have had an effect that no response has confirmed
+
+    def __post_init__(self) -> None:
+        key = self.key  # it must be the same in a header as in a parameter
+        if key is not None and not (isinstance(key, str) and re.fullmatch("[ -~]{1,255}", key) and key == key.strip()):
+            raise RequestError(400, "idempotency_key must have 1 to 255 printable ASCII characters, and no space at either end")
+
+    @property
+    def takes(self) -> bool:
+        return self.operation in ("take", "reserve")
+
+    @property
+    def once(self) -> bool:
+        """Whether the call must not be repeated if it may have counted, unless the cluster honors its key."""
+        return self.operation in ("charge", "reset") or (self.operation == "refund" and not self.key)
+
+    @property
+    def has_generated_key(self) -> bool:
+        return self.key is not None and self.key.startswith(GENERATED)
+
+    def encode(self) -> tuple[str, Mapping[str, str], bytes | None]:
+        """Returns the path, the headers and the body.
+
+        The key goes where older nodes ignore it. A refund or a reset does something else without it, so theirs goes where they reject it.
+        """
+        if not self.key:
+            return self.path, self.headers, None
+        if self.operation == "charge":
+            return self.path, {**self.headers, "Idempotency-Key": self.key}, None
+        param = urlencode({"idempotency_key": self.key})
+        if self.takes:
+            return self.path, {**self.headers, "Content-Type": "application/x-www-form-urlencoded"}, param.encode()
+        return self.path + ("&" if "?" in self.path else "?") + param, self.headers, None
 
     @property
     def subject(self) -> str:
@@ -47,6 +90,7 @@ class Send:
     headers: Mapping[str, str]
     timeout: float
     fresh: bool  # do not use a pooled connection
+    body: bytes | None = None
 
 
 @dataclass(frozen=True)
@@ -133,7 +177,9 @@ class Node:
 class Cluster:
     """A client's options, and the health of its nodes. Threads may share it."""
 
-    def __init__(self, nodes: str | Sequence[str], on_failure: str, token: str | None, timeout: float) -> None:
+    def __init__(
+        self, nodes: str | Sequence[str], on_failure: str, token: str | None, timeout: float, run_blocking: Callable[[Steps[None]], None]
+    ) -> None:
         self.nodes = [Node(url.strip()) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
         if not self.nodes:
             raise ValueError("nodes is empty; specify the URL of at least one node")
@@ -149,12 +195,26 @@ class Cluster:
         self._next_warning = 0.0
         self._timeout = None if timeout == DEFAULT_TIMEOUT else timeout  # None: nodes may ask for more
         self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
+        self._run_blocking = run_blocking
+        self.backlog = Backlog(self.complain)
+        self.honors_keys: bool | None = None  # whether the cluster has used the latest idempotency key
+
+    def later(self, operation: Callable[[], Steps[None]]) -> None:
+        """Repeats an operation in the background while it raises UnavailableError."""
+        self.backlog.add(lambda: self._run_blocking(operation()))
 
     def send(self, call: Call) -> Steps[Response]:
-        """Returns the first response that is not a failure of its node."""
+        """Returns the first response that is not a failure of its node. A call with a key gets a second attempt, even on the same node."""
         causes = []
-        for node in self.nodes:
-            probing = node.down
+        reached: list[Node] = []  # that may have applied the call
+        unconfirmed = None
+        for listed in (*self.nodes, None):
+            # A take needs a decision, so it does not wait for proof.
+            may_retry = call.key and (not call.once if self.honors_keys is None else self.honors_keys)
+            if (call.once and call.in_doubt and not may_retry) or not (listed or (may_retry and len(reached) == 1)):
+                break
+            node = listed or reached[0]
+            probing = listed and node.down
             if probing and not node.claim_probe():
                 causes.append(f"{node.origin}: skipped after a failure")
                 continue
@@ -164,29 +224,43 @@ class Cluster:
                 if probing:
                     node.release_probe()
             if isinstance(outcome, Response):
-                return outcome
+                if unconfirmed or not _is_unconfirmed(call, outcome.body, outcome.status):
+                    return outcome
+                unconfirmed, outcome = outcome, Failure("not confirmed", sent=True)
             causes.append(f"{node.origin}: {outcome.cause}")
-            if outcome.sent and not _repeatable(call):
-                raise OutcomeUnknownError(f"the outcome of the {call.operation} is unknown, so it was not repeated: {causes[-1]}")
+            if outcome.sent:
+                call.in_doubt = True
+                reached.append(node)
+        if unconfirmed:  # undecided must not fail open
+            return unconfirmed
+        if call.once and call.in_doubt:
+            raise OutcomeUnknownError(f"the outcome of the {call.operation} is unknown: " + "; ".join(causes))
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
 
-    def _exchange(self, node: Node, call: Call, timeout: float) -> Steps[Response | Failure]:
-        headers = {**self._headers, **call.headers}
-        if self._timeout is None:
+    def _exchange(self, node: Node, call: Call, asked: float | None) -> Steps[Response | Failure]:
+        """`asked` is the timeout that a node has asked for. It reveals a strict limit, so a take always announces a short one first."""
+        if asked and call.takes:
+            call.strict, call.key = True, call.key or generate_key()
+        path, own_headers, body = call.encode()
+        headers, timeout = {**self._headers, **own_headers}, asked or DEFAULT_TIMEOUT
+        if self._timeout is None or (call.takes and not asked):
             headers["X-RateLimit-Timeout"] = str(round(timeout * 1000))
         method = "GET" if call.operation == "buckets" else "POST"
-        request = (node.origin, method, f"{node.prefix}/v1/{call.operation}/{call.path}", headers, timeout)
-        outcome: Response | Failure = yield Send(*request, fresh=False)
-        if isinstance(outcome, Failure) and outcome.stale and _repeatable(call):
-            outcome = yield Send(*request, fresh=True)
+        request = (node.origin, method, f"{node.prefix}/v1/{call.operation}/{path}", headers, self._timeout or timeout)
+        before, call.in_doubt = call.in_doubt, True  # in case the caller is canceled
+        outcome: Response | Failure = yield Send(*request, fresh=False, body=body)
+        if isinstance(outcome, Failure) and outcome.stale and not call.once:
+            outcome = yield Send(*request, fresh=True, body=body)
+        else:
+            call.in_doubt = before
         return outcome
 
     def _exchange_in_time(self, node: Node, call: Call) -> Steps[Response | Failure]:
         """Uses the timeout that the call needs. If the node asks for a longer one, it has done nothing, and the call is repeated."""
         known, expiry = self._slow.get(call.subject, (0.0, -math.inf))
-        outcome = yield from self._exchange(node, call, self._timeout or (known if time.monotonic() < expiry else DEFAULT_TIMEOUT))
+        outcome = yield from self._exchange(node, call, known if time.monotonic() < expiry else None)
         needed = outcome.headers.get("x-ratelimit-timeout", "") if isinstance(outcome, Response) and outcome.status == 428 else ""
-        if self._timeout is not None or not needed.isdecimal():
+        if not needed.isdecimal():
             return outcome
         timeout = min(max(float(needed) / 1000, DEFAULT_TIMEOUT), MAX_TIMEOUT)
         self._slow[call.subject] = (timeout, time.monotonic() + SLOW_SECONDS)
@@ -200,8 +274,11 @@ class Cluster:
             return outcome
 
         status = outcome.status
-        if 400 <= status < 500 or (status == 204 and call.headers) or (status < 300 and any(name in outcome.body for name in call.expect)):
+        empty = status in (202, 204) if call.operation == "refund" else status == 204 and call.headers
+        if 400 <= status < 500 or empty or (status < 300 and any(name in outcome.body for name in call.expect)):
             node.responded()
+            if call.key and ("again" in outcome.body or status == 200 or "x-ratelimit-ignored" in outcome.headers):
+                self.honors_keys = "again" in outcome.body
             return outcome
         cause = f"status {status}: {outcome.detail or 'unexpected response'}"
         # These may concern only one limit, key or reservation, and must not take the node away from other calls.
@@ -221,5 +298,8 @@ class Cluster:
             log.error("%s", message)
 
 
-def _repeatable(call: Call) -> bool:
-    return call.operation not in ("charge", "reset", "refund")
+def _is_unconfirmed(call: Call, body: Mapping[str, Any], status: int) -> bool:
+    """Reports whether a further attempt may improve a response."""
+    if call.operation == "settle":
+        return call.strict and status < 300 and not body.get("applied")
+    return body.get("reason") == "undecided" and "again" in body

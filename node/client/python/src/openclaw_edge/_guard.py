@@ -1,14 +1,16 @@
 """Decides an HTTP request for any middleware, by the X-RateLimit-Request protocol."""
 
 import inspect
+import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Literal, cast
 from urllib.parse import urlencode
 from uuid import UUID
 
 from . import _address, _calls
-from ._failover import Call, Cluster, Steps, log
+from ._backlog import REMEMBERED_SECONDS
+from ._failover import Call, Cluster, Steps, generate_key, log
 from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
 from ._request import Request
 from ._types import Amounts, Error, Key, Result, UnavailableError
@@ -43,7 +45,8 @@ class Pass:
     """A request that may go on to the application."""
 
     result: Result
-    refund: Call | None = None  # gives its tokens back, if some responses do not count
+    refund: Call | None = None  # the take to undo, if some responses do not count
+    taken: float = 0
 
 
 class Guard:
@@ -91,8 +94,9 @@ class Guard:
             if len(description) > MAX_DESCRIPTION:
                 return TOO_LARGE
             headers = {"X-RateLimit-Request": description, "X-RateLimit-Amounts": "optional"}
+            call = Call("take", path, ("allowed",), headers, generate_key() if self._counts else None)
             try:
-                response = yield from self._cluster.send(Call("take", path, ("allowed",), headers))
+                response = yield from _calls.send_take(self._cluster, call)
             except UnavailableError as error:
                 if incomplete and not self._needs:  # no node has reported conditions, so every key is required
                     return UNIDENTIFIED
@@ -112,18 +116,20 @@ class Guard:
         if not result.allowed:
             return denial(result)
         refundable = self._counts and response.status == 200 and not result.body.get("backup")
-        return Pass(result, Call("refund", path, (), headers) if refundable else None)
+        return Pass(result, call if refundable else None, time.monotonic())
 
     def finish(self, passed: Pass, status: int) -> Steps[None]:
         """Refunds a request unless the status of its response counts. A failure is only logged."""
         if passed.refund is None or _read(self._counts, status):
             return
+        recorded = "again" in passed.result.body and time.monotonic() < passed.taken + REMEMBERED_SECONDS
         try:
-            response = yield from self._cluster.send(passed.refund)
-            if response.status != 204:
-                raise response.error()
+            yield from _calls.refund(self._cluster, passed.refund if recorded else replace(passed.refund, key=None))
         except Error as error:
-            self._cluster.complain(f"could not refund a request that does not count: {error}")
+            if recorded and isinstance(error, UnavailableError):
+                _calls.refund_later(self._cluster, passed.refund)
+            else:
+                self._cluster.complain(f"could not refund a request that does not count: {error}")
 
     def _client_of(self, request: Request, peer: _address.Address | None) -> _address.Address | None:
         """Returns the client's address if the application has proxy settings of its own, here or in earlier middleware."""

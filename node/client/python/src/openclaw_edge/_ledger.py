@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from urllib.parse import quote, urlencode
 
 from . import _calls
-from ._failover import Call, Cluster, Response, Steps, log
+from ._failover import Call, Cluster, Steps, generate_key, log
 from ._types import Amounts, Error, Key, OutcomeUnknownError, RequestError, Result, UnavailableError
 
 MAX_RENEWAL_TTL = 1800.0
@@ -15,9 +15,12 @@ SETTLE_PAUSES = (0.1, 1.0, 1.0)  # together longer than a failed node is skipped
 class Ledger:
     """Tracks what was reported and what the nodes have counted. Only `report` may be called while an operation is running."""
 
-    def __init__(self, cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, ttl: float) -> None:
+    def __init__(
+        self, cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, ttl: float, idempotency_key: str | None
+    ) -> None:
         self._cluster, self._limit = cluster, limit
-        self._path = _calls.bucket_path(limit, key, cost, {**(amounts or {}), "ttl": f"{ttl:.3f}s"})
+        path = _calls.bucket_path(limit, key, cost, {**(amounts or {}), "ttl": f"{ttl:.3f}s"})
+        self._reserve = Call("reserve", path, ("id",), key=idempotency_key)
         self._key: Key = dict(key) if isinstance(key, Mapping) else key
         self._estimate = dict(amounts or {"used": 1 if cost is None else cost})
         self._renewal_ttl = min(ttl, MAX_RENEWAL_TTL)
@@ -26,6 +29,10 @@ class Ledger:
         self._counted: dict[str, int] = {}  # totals of the confirmed renewals
         self._unconfirmed: dict[str, int] | None = None  # a renewal that may have been applied, and must be repeated unchanged
         self._lost = False  # no node has the reservation
+        # From the first attempt to settle on, nothing is renewed, and each call is repeated unchanged.
+        self._rest: dict[str, int] = {}  # the usage that is not recorded yet
+        self._settling: dict[str, int] = {}  # the part of it that the settlement reports, until that is done
+        self._charge_key = generate_key()
         self.renew_every = self._renewal_ttl / 3
         self.result: Result | None = None
         self.settled = False
@@ -37,7 +44,7 @@ class Ledger:
     def reserve(self) -> Steps[None]:
         if self.result is not None:
             raise RuntimeError("a reservation can be entered only once")
-        self.result = yield from _calls.decide(self._cluster, "reserve", self._limit, self._path)
+        self.result = yield from _calls.decide(self._cluster, self._limit, self._reserve)
         if self.result.allowed:
             self._id = self.result.body.get("id", "")
 
@@ -53,18 +60,21 @@ class Ledger:
         """Renews once. A failure is logged, and left to the next renewal or the settlement."""
         if self._lost:
             return
-        if self._unconfirmed is None:
-            self._unconfirmed = self._uncounted(self._reported)
+        used = self._unconfirmed or self._uncounted(self._reported)
+        call = self._call("renew", {**used, "ttl": f"{self._renewal_ttl:.3f}s"})
         try:
-            response = yield from self._send("renew", {**self._unconfirmed, "ttl": f"{self._renewal_ttl:.3f}s"})
+            response = yield from self._cluster.send(call)
         except UnavailableError as error:
             log.warning("could not renew a reservation of %s: %s", self._limit, error)
             return
+        finally:
+            if call.in_doubt:
+                self._unconfirmed = used
         if response.status < 300:
-            self._id = response.body["id"]
-            self._confirm()
+            self._id, self._unconfirmed = response.body["id"], None
+            self._counted = {name: self._counted.get(name, 0) + amount for name, amount in used.items()}
         elif response.status == 410:
-            self._lost = True
+            self._lost, self._unconfirmed = True, None
         else:
             log.warning("could not renew a reservation of %s: %s", self._limit, response.error())
 
@@ -73,48 +83,60 @@ class Ledger:
         try:
             for pause in SETTLE_PAUSES:
                 try:
-                    return (yield from self._settle_once())
+                    return (yield from self._settle_once(last=False))
                 except UnavailableError:
                     yield pause
             yield from self._settle_once()
         except Error as error:
             if isinstance(error, RequestError) and not failing:
                 raise
-            fate = "may be" if isinstance(error, OutcomeUnknownError) else "is probably"
-            log.error("usage of %s %s lost: %s: %s", self._limit, fate, self._uncounted(self._estimate | self._reported), error)
+            if isinstance(error, UnavailableError) and self._reserve.strict:
+                self._cluster.later(self._settle_once)
+            else:
+                fate = "may be" if isinstance(error, OutcomeUnknownError) else "is probably"
+                log.error("usage of %s %s lost: %s: %s", self._limit, fate, self._rest, error)
 
-    def _settle_once(self) -> Steps[None]:
-        totals = self._estimate | self._reported
-        if self._unconfirmed is not None:
-            yield from self.renew()
-        if not self._lost:
-            response = yield from self._send("settle", self._uncounted(totals))
+    def _settle_once(self, last: bool = True) -> Steps[None]:
+        """Continues where the previous attempt has failed.
+
+        Only the response to an unconfirmed renewal has the current ID. If the last attempt gets none, it settles the old ID with that
+        renewal's usage, which counts once whether or not that was applied, and charges the rest.
+        """
+        if not self._rest:
+            if self._unconfirmed:
+                yield from self.renew()
+            if self._unconfirmed and not last:
+                raise UnavailableError("no node has confirmed the renewal")
+            self._rest = self._uncounted(self._estimate | self._reported)
+            self._settling = self._unconfirmed or self._rest
+        if self._settling and not self._lost:
+            response = yield from self._cluster.send(self._call("settle", self._settling))
             if response.status < 300:
-                self.settled = True
-                return
-            if response.status == 409 and self._unconfirmed is not None:  # that renewal was applied, but its ID never arrived
-                self._confirm()
+                if self._reserve.strict and not response.body.get("applied"):
+                    self.settled = self._settling == self._rest
+                    raise UnavailableError("the coordinator of strict limits has not confirmed the settlement")
+                self._rest = {name: max(0, amount - self._settling[name]) for name, amount in self._rest.items()}
             elif response.status != 410:
                 raise response.error()
-            self._lost = True
-        rest = self._uncounted(totals)
+            self._settling = {}
+        rest = dict(self._rest)
         cost = rest.pop("used", 0)
         if "." in self._id:  # a group has counted the request already
             cost = 0
         if cost or any(rest.values()):
-            yield from _calls.charge(self._cluster, self._limit, self._key, cost, rest)
+            try:
+                yield from _calls.charge(self._cluster, self._limit, self._key, cost, rest, self._charge_key)
+            except OutcomeUnknownError as error:
+                if self._cluster.honors_keys:
+                    raise UnavailableError(str(error)) from error
+                raise
         self.settled = True
 
     def _uncounted(self, totals: Amounts) -> dict[str, int]:
         return {name: max(0, totals.get(name, 0) - self._counted.get(name, 0)) for name in self._estimate}
 
-    def _confirm(self) -> None:
-        for name, amount in (self._unconfirmed or {}).items():
-            self._counted[name] = self._counted.get(name, 0) + amount
-        self._unconfirmed = None
-
-    def _send(self, operation: str, params: Mapping[str, object]) -> Steps[Response]:
-        return self._cluster.send(Call(operation, f"{quote(self._id, safe='')}?{urlencode(params)}", ("id",)))
+    def _call(self, operation: str, params: Mapping[str, object]) -> Call:
+        return Call(operation, f"{quote(self._id, safe='')}?{urlencode(params)}", ("id",), strict=self._reserve.strict)
 
 
 class BaseReservation:

@@ -8,9 +8,10 @@ import threading
 import time
 import weakref
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import CancelledError
 from contextlib import closing
+from functools import partial
 from typing import Literal, Self
 from urllib.parse import urlsplit
 
@@ -43,7 +44,7 @@ class Pool:
                 connection.connect()
             connection.sock.settimeout(max(send.timeout / 2, deadline - time.monotonic()))  # other threads may have held this one up
             sent = True
-            connection.request(send.method, send.target, headers=dict(send.headers))
+            connection.request(send.method, send.target, send.body, headers=dict(send.headers))
             with connection.getresponse() as response:
                 content = response.read(MAX_BODY)
                 if response.length:
@@ -82,6 +83,31 @@ class Pool:
             connection.close()
 
 
+def run(steps: Steps[T], send: Callable[[Send], Response | Failure], cancel: threading.Event | None = None) -> T:
+    outcome = None
+    with closing(steps):
+        while True:
+            try:
+                step = steps.send(outcome)
+            except StopIteration as done:
+                result: T = done.value
+                return result
+            if isinstance(step, Send):
+                outcome = send(step)
+            elif (cancel or threading.Event()).wait(step):
+                raise CancelledError
+
+
+def run_unpooled(tls: ssl.SSLContext | None, steps: Steps[None]) -> None:
+    """Runs an operation that may outlive its client."""
+
+    def send(step: Send) -> Response | Failure:
+        with closing(Pool(step.origin, tls)) as pool:
+            return pool.send(step)
+
+    run(steps, send)
+
+
 class Client:
     """A blocking client. Create one for the process: threads can share it, and it keeps working after a fork.
 
@@ -101,7 +127,7 @@ class Client:
         timeout: float = 0.25,
         tls: ssl.SSLContext | None = None,
     ) -> None:
-        self._cluster = Cluster(nodes, on_failure, token, timeout)
+        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls))
         self._pools = {node.origin: Pool(node.origin, tls) for node in self._cluster.nodes}
         for pool in self._pools.values():
             weakref.finalize(self, pool.close)
@@ -115,9 +141,26 @@ class Client:
         amounts: Amounts | None = None,
         capacity: int | None = None,
         refill_rate: float | str | None = None,
+        idempotency_key: str | None = None,
     ) -> Result:
         """Consumes tokens of a limit or group, one by default. A denial and an outage are results; an invalid request raises."""
-        return self._run(_calls.take(self._cluster, limit, key, cost, _calls.sized(amounts, capacity, refill_rate)))
+        call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key)
+        return self._run(_calls.decide(self._cluster, limit, call))
+
+    def refund(
+        self,
+        limit: str,
+        key: Key,
+        *,
+        idempotency_key: str,
+        cost: int | None = None,
+        amounts: Amounts | None = None,
+        capacity: int | None = None,
+        refill_rate: float | str | None = None,
+    ) -> None:
+        """Undoes the take with the same arguments. Call it if you give up on a take that may have counted. It can be repeated."""
+        call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key or "")
+        self._run(_calls.refund(self._cluster, call))
 
     def wait(
         self,
@@ -129,6 +172,7 @@ class Client:
         amounts: Amounts | None = None,
         capacity: int | None = None,
         refill_rate: float | str | None = None,
+        idempotency_key: str | None = None,
         cancel: threading.Event | None = None,
     ) -> Result:
         """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds.
@@ -137,26 +181,39 @@ class Client:
         """
         if cancel and cancel.is_set():
             raise CancelledError
-        return self._run(_calls.wait(self._cluster, limit, key, cost, _calls.sized(amounts, capacity, refill_rate), timeout), cancel)
+        call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key)
+        return self._run(_calls.wait(self._cluster, limit, call, timeout), cancel)
 
-    def reserve(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, ttl: float = 60) -> "Reservation":
+    def reserve(
+        self,
+        limit: str,
+        key: Key,
+        *,
+        cost: int | None = None,
+        amounts: Amounts | None = None,
+        ttl: float = 60,
+        idempotency_key: str | None = None,
+    ) -> "Reservation":
         """Returns a context manager that reserves an estimate, renews it in the background, and settles it on exit."""
-        return Reservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl))
+        return Reservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl, idempotency_key))
 
-    def charge(self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None) -> list[Usage]:
+    def charge(
+        self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, idempotency_key: str | None = None
+    ) -> list[Usage]:
         """Records usage that has already happened. Raises OutcomeUnknownError if it may or may not have counted."""
-        return self._run(_calls.charge(self._cluster, limit, key, cost, amounts))
+        return self._run(_calls.charge(self._cluster, limit, key, cost, amounts, idempotency_key))
 
-    def reset(self, limit: str, key: Key) -> list[Usage]:
+    def reset(self, limit: str, key: Key, *, idempotency_key: str | None = None) -> list[Usage]:
         """Clears a key's usage and ends its lockout. Raises OutcomeUnknownError if it may or may not have been applied."""
-        return self._run(_calls.reset(self._cluster, limit, key))
+        return self._run(_calls.reset(self._cluster, limit, key, idempotency_key))
 
     def usage(self, limit: str, key: Key) -> list[Usage]:
         """Reads the bucket of a limit, or of each limit in a group, without consuming tokens."""
         return self._run(_calls.usage(self._cluster, limit, key))
 
     def close(self) -> None:
-        """Closes the idle connections."""
+        """Waits up to five seconds for refunds and settlements that are being retried, and closes the idle connections."""
+        self._cluster.backlog.wait()
         for pool in self._pools.values():
             pool.close()
 
@@ -170,18 +227,7 @@ class Client:
         return self._pools[send.origin].send(send)
 
     def _run(self, steps: Steps[T], cancel: threading.Event | None = None) -> T:
-        outcome = None
-        with closing(steps):
-            while True:
-                try:
-                    step = steps.send(outcome)
-                except StopIteration as done:
-                    result: T = done.value
-                    return result
-                if isinstance(step, Send):
-                    outcome = self._send(step)
-                elif (cancel or threading.Event()).wait(step):
-                    raise CancelledError
+        return run(steps, self._send, cancel)
 
 
 class Reservation(BaseReservation):

@@ -30,6 +30,11 @@ class Result:
     body: Mapping[str, Any] = field(default_factory=dict, repr=False)
     """The node's complete response."""
 
+    @property
+    def again(self) -> bool:
+        """An earlier request with the same idempotency key was allowed, so this one consumed nothing."""
+        return self.body.get("again") is True
+
     def __bool__(self) -> bool:
         return self.allowed
 
@@ -45,6 +50,8 @@ class Usage:
     debt: float
     body: Mapping[str, Any] = field(repr=False)
     """All fields that the node returned for this bucket."""
+    again: bool = False
+    """An earlier charge or reset with the same idempotency key was applied, so this one changed nothing."""
 
 
 class Error(Exception):
@@ -68,4 +75,4 @@ class UnavailableError(Error):
 
 
 class OutcomeUnknownError(Error):
-    """A charge or reset was sent but not confirmed. It may have been applied, so it was not repeated."""
+    """A charge or reset was sent but not confirmed. It may have been applied, so repeat it only if it has your own idempotency key."""

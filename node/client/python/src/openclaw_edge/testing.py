@@ -6,7 +6,7 @@ from typing import Any, Literal
 from urllib.parse import parse_qsl, unquote
 
 from ._async import AsyncClient
-from ._failover import Failure, Response, Send
+from ._failover import GENERATED, Failure, Response, Send
 from ._sync import Client
 
 __all__ = ["FakeAsyncClient", "FakeCall", "FakeClient"]
@@ -25,7 +25,7 @@ class FakeCall:
     key: str
     """Empty with named keys."""
     params: dict[str, str]
-    """Such as the cost, amounts and named keys."""
+    """Such as the cost, amounts, named keys and the application's own idempotency_key."""
 
 
 class _Fake:
@@ -34,6 +34,7 @@ class _Fake:
     calls: list[FakeCall]
     _denial: tuple[str, float] | None = None
     _failing = False
+    _served: tuple[FakeCall, ...] = ()  # the calls with an idempotency key
 
     def allow(self) -> None:
         """Makes later takes and reservations succeed."""
@@ -53,13 +54,20 @@ class _Fake:
         """Returns what a node would. A reservation's ID is the name of its limit."""
         path, _, query = send.target.partition("?")
         operation, limit, key, *_ = *map(unquote, path.split("/")[2:]), ""
-        self.calls.append(FakeCall(operation, limit, key, dict(parse_qsl(query))))
+        call = FakeCall(operation, limit, key, dict(parse_qsl(query)))
+        own_key = dict(parse_qsl((send.body or b"").decode())).get("idempotency_key") or send.headers.get("Idempotency-Key")
+        if own_key and not own_key.startswith(GENERATED):
+            call.params["idempotency_key"] = own_key
+        self.calls.append(call)
         if self._failing:
             return Response(503, {}, {"detail": "the fake was told to fail, so nothing was counted"})
         if operation == "refund":
             return Response(204, {}, {})
         body: dict[str, Any] = {"allowed": True, "id": limit, "limit": limit, "key": key, "remaining": 1, "used": 0, "capacity": 1}
         if self._denial is None or operation not in ("take", "reserve"):
+            if "idempotency_key" in call.params:
+                body["again"] = call in self._served
+                self._served += (call,)
             return Response(200, {}, body)
         reason, wait = self._denial
         if reason in ("blocked", "exceeds_capacity"):

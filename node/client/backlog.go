@@ -1,0 +1,95 @@
+package client
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+)
+
+const (
+	maxBacklog    = 10_000
+	rememberedFor = 5 * time.Minute // the least time for which nodes keep the record of a call
+	closeWithin   = 5 * time.Second
+)
+
+// backlog retries refunds and settlements that their callers no longer wait for. One goroutine runs while it has any.
+type backlog struct {
+	logger *slog.Logger
+
+	mu      sync.Mutex // guards the rest
+	jobs    []job
+	drained chan struct{} // nil: there is no goroutine
+	lost    int
+	logged  time.Time
+}
+
+type job struct {
+	attempt func() error
+	until   time.Time
+}
+
+func isTemporary(err error) bool {
+	return errors.Is(err, ErrUnavailable) || errors.Is(err, errUnconfirmed)
+}
+
+func (b *backlog) add(attempt func() error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.jobs) >= maxBacklog {
+		b.giveUp(errors.New("too many are waiting"))
+		return
+	}
+	if b.jobs = append(b.jobs, job{attempt, time.Now().Add(rememberedFor)}); b.drained == nil {
+		b.drained = make(chan struct{})
+		go func() {
+			for b.round() {
+				time.Sleep(time.Second)
+			}
+		}()
+	}
+}
+
+// round attempts each job once, and reports whether any are left.
+func (b *backlog) round() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for range len(b.jobs) {
+		next, err := b.jobs[0], errors.New("no node has confirmed it in time")
+		if time.Now().Before(next.until) {
+			b.mu.Unlock()
+			err = next.attempt()
+			b.mu.Lock()
+		}
+		if b.jobs = b.jobs[1:]; isTemporary(err) {
+			b.jobs = append(b.jobs, next)
+		} else if err != nil {
+			b.giveUp(err)
+		}
+	}
+	if len(b.jobs) == 0 {
+		close(b.drained)
+		b.jobs, b.drained = nil, nil
+	}
+	return len(b.jobs) > 0
+}
+
+// giveUp logs at most every ten seconds. Caller holds mu.
+func (b *backlog) giveUp(err error) {
+	if b.lost++; time.Since(b.logged) >= 10*time.Second {
+		b.logged = time.Now()
+		b.logger.Error("gave up on a refund or settlement", "total", b.lost, "err", err)
+	}
+}
+
+func (b *backlog) wait() {
+	b.mu.Lock()
+	drained := b.drained
+	b.mu.Unlock()
+	if drained != nil {
+		select {
+		case <-drained:
+		case <-time.After(closeWithin):
+		}
+	}
+}

@@ -1,0 +1,47 @@
+import { UnavailableError } from "./errors.js";
+import { rememberedFor } from "./idempotency.js";
+
+const maxJobs = 10_000;
+const holdsProcess = 5_000; // ms after the latest job was added
+
+/** Retries refunds and settlements that their callers no longer wait for, one at a time. */
+export class Backlog {
+  /** @type {{attempt: () => Promise<unknown>, until: number}[]} The first one is in progress. */
+  #jobs = [];
+  #added = 0;
+  #onError;
+
+  /** @param {(error: unknown) => void} onError */
+  constructor(onError) {
+    this.#onError = onError;
+  }
+
+  /** @param {() => Promise<unknown>} attempt  It is repeated while it throws an UnavailableError. */
+  add(attempt) {
+    if (this.#jobs.length >= maxJobs) return this.#giveUp(new Error("too many are waiting"));
+    this.#added = Date.now();
+    if (this.#jobs.push({ attempt, until: this.#added + rememberedFor }) === 1) void this.#round();
+  }
+
+  async #round() {
+    for (let left = this.#jobs.length; left > 0; left--) {
+      const job = this.#jobs[0];
+      try {
+        if (Date.now() > job.until) throw new Error("no node has confirmed it in time");
+        await job.attempt();
+      } catch (error) {
+        if (error instanceof UnavailableError) this.#jobs.push(job);
+        else this.#giveUp(/** @type {Error} */ (error));
+      }
+      this.#jobs.shift();
+    }
+    if (this.#jobs.length === 0) return;
+    const timer = setTimeout(() => this.#round(), 1_000);
+    if (Date.now() > this.#added + holdsProcess) timer.unref?.();
+  }
+
+  /** @param {Error} cause */
+  #giveUp(cause) {
+    this.#onError(new Error(`openclaw-edge: gave up on a refund or settlement: ${cause.message}`, { cause }));
+  }
+}

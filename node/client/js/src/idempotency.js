@@ -1,0 +1,36 @@
+import { RequestError } from "./errors.js";
+import { encode } from "./protocol.js";
+
+/** @typedef {import("./transport.js").Call} Call */
+
+/** The least time for which nodes keep the record of a call, in milliseconds. */
+export const rememberedFor = 5 * 60_000;
+
+const prefix = "openclaw-generated-";
+
+export const generateKey = () => prefix + crypto.randomUUID();
+
+/** @param {string | undefined} key */
+export const isGenerated = (key) => key !== undefined && key.startsWith(prefix);
+
+/** Returns the caller's key, which must be the same in a header as in a parameter. @param {{idempotencyKey?: string}} options */
+export function ownKey({ idempotencyKey: key }) {
+  if (key === undefined || (typeof key === "string" && /^[ -~]{1,255}$/.test(key) && key === key.trim())) return key;
+  throw new RequestError(400, "idempotencyKey must have 1 to 255 printable ASCII characters, and no space at either end");
+}
+
+/** @param {Call} call */
+export const takes = ({ path }) => path.startsWith("/v1/take/") || path.startsWith("/v1/reserve/");
+
+/**
+ * Puts the key where older nodes ignore it. A refund or a reset does something else without its key, so that goes where they reject it.
+ * @param {Call} call @returns {Partial<Call> | undefined}
+ */
+export function placeKey(call) {
+  const { key, path } = call;
+  if (!key) return;
+  if (path.startsWith("/v1/charge/")) return { header: ["Idempotency-Key", key] };
+  const param = `idempotency_key=${encode(key)}`;
+  if (takes(call)) return { header: ["Content-Type", "application/x-www-form-urlencoded"], body: param };
+  return { path: `${path}${path.includes("?") ? "&" : "?"}${param}` };
+}
