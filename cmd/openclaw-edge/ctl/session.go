@@ -174,6 +174,9 @@ func (s *session) receive(r request, resp *http.Response) (status int, body []by
 	if strings.HasPrefix(string(body), "Client sent an HTTP request to an HTTPS server") { // net/http's own words
 		return 0, nil, fmt.Errorf("%s requires TLS\nUse --addr %s", s.base, strings.Replace(s.base, "http://", "https://", 1))
 	}
+	if resp.StatusCode == http.StatusNoContent && strings.HasPrefix(r.path, "/v1/refund/") {
+		return resp.StatusCode, nil, nil
+	}
 	if !json.Valid(body) {
 		return 0, nil, fmt.Errorf("%s returned %s with a body that is not JSON; check that --addr is a node's HTTP API", s.base, resp.Status)
 	}

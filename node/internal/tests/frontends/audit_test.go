@@ -181,3 +181,15 @@ func TestAFloodDoesNotHideTheResetOfAQuotaOrALockout(t *testing.T) {
 		a.want("reset"+annLogin+" amount=1 was_locked=true"+byAPI, "reset"+acmeQuota+" amount=0"+byAPI)
 	}
 }
+
+func TestAuditLogOmitsReplays(t *testing.T) {
+	a := startAudited(t)
+	a.send("POST /v1/take/quota/acme?cost=100")
+	a.send("POST /v1/take/quota/acme?cost=20&idempotency_key=k")
+	for _, step := range [][3]string{{"credit", "&tokens=10", "10"}, {"refund", "&cost=20", "20"}, {"reset", "", "90"}} {
+		for range 2 {
+			a.send("POST /v1/" + step[0] + "/quota/acme?idempotency_key=k" + step[1])
+		}
+		a.want(step[0] + acmeQuota + " amount=" + step[2] + byAPI)
+	}
+}
