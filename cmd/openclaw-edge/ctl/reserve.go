@@ -13,6 +13,8 @@ type reserveCmd struct {
 	bucketArgs
 	Cost int64         `default:"1" placeholder:"N" help:"Estimated number of tokens (default ${default})."`
 	TTL  time.Duration `default:"1m" placeholder:"1m" help:"Refund the reservation if it is not settled within this time (default ${default})."`
+
+	IdempotencyKey *string `placeholder:"ID" help:"Makes a retry with the same ID and arguments return the same reservation."`
 }
 
 func (*reserveCmd) Help() string {
@@ -27,7 +29,8 @@ openclaw-edge reserve chat org=acme user=ann tokens=4000`
 
 func (c *reserveCmd) Run(s *session) error {
 	var t api.Reserved
-	status, err := c.ask(s, "POST", "/v1/reserve/", &t, "cost", strconv.FormatInt(c.Cost, 10), "ttl", c.TTL.String())
+	keyed := keyedArgs{bucketArgs: c.bucketArgs, IdempotencyKey: c.IdempotencyKey}
+	status, err := keyed.post(s, "/v1/reserve/", &t, "cost", strconv.FormatInt(c.Cost, 10), "ttl", c.TTL.String())
 	if err != nil {
 		return err
 	}
