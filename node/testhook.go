@@ -57,3 +57,5 @@ func (p testParts) FrontEnds() (api *httpapi.API, rls *envoy.Service, metrics ht
 	}
 	return s.API, s.envoy, s.metrics.handler(), s.serveRedis, nil
 }
+
+func (p testParts) Handler() (http.Handler, error) { return newServer(p.n) }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"net/http"
 	"os"
 	"sync"
 	"testing"
@@ -49,6 +50,11 @@ func TopUp(n Node, limit, key, id string, tokens int64) (copies int, err error) 
 // SyncedJournal returns the size to which a power failure would cut each journal file that a node has written, by name.
 func SyncedJournal(n Node) map[string]int64 {
 	return testhook.Parts(n).(interface{ SyncedJournal() map[string]int64 }).SyncedJournal()
+}
+
+// Handler returns the HTTP API of a node that has no listeners.
+func Handler(n Node) (http.Handler, error) {
+	return testhook.Parts(n).(interface{ Handler() (http.Handler, error) }).Handler()
 }
 
 // Run starts the node that create makes, and returns when it listens. stop returns what the node's Run did.

@@ -1,0 +1,161 @@
+package sim_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/sim"
+)
+
+const ledgerYAML = strictYAML + `
+  - {name: credits, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
+  - {name: overage, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
+  - {name: plain, key: user, capacity: 1000000, window: lifetime, counts: tokens}
+groups:
+  both: [credits, overage]
+  mixed: [credits, plain]
+`
+
+var ledgerGroups = map[string][]string{"both": {"credits", "overage"}, "mixed": {"credits", "plain"}}
+
+// ledger is a cluster whose callers use the HTTP API, and record what they have really used.
+type ledger struct {
+	*strictCluster
+	running  atomic.Int64 // calls
+	underWay atomic.Int64 // requests
+	closed   atomic.Bool  // callers wait before their next request
+	invoices atomic.Bool  // a reset is under way
+	lossy    bool         // some responses are lost
+
+	// strictCluster.mu guards what follows.
+	handlers map[*node.Node]http.Handler
+	paused   map[*node.Node]time.Duration // until when
+	calls    []*call
+	unshared []period // a node has crashed, and may not have shared what it did in this time
+}
+
+type period struct{ from, to time.Duration }
+
+// playLedger runs a story, and then compares the usage on every node with the ledger.
+func playLedger(t *testing.T, seed uint64, nodes int, story func(l *ledger)) {
+	t.Helper()
+	playStrictWith(t, &strictCluster{snapshots: seed%2 == 0}, seed, nodes, ledgerYAML, func(c *strictCluster) {
+		l := &ledger{strictCluster: c, handlers: map[*node.Node]http.Handler{}, paused: map[*node.Node]time.Duration{}}
+		story(l)
+		l.finish()
+		l.audit()
+	})
+}
+
+// reply has the fields of all responses that callers read. Its status is 0 if there was no response.
+type reply struct {
+	status                int
+	ID, Reason, Detail    string
+	Applied, Again        bool
+	Used, Tokens, Cleared int64
+	Expires               time.Time `json:"expires_at"`
+	Limits                []reply
+}
+
+func (l *ledger) serve(n *node.Node, r *http.Request) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	r.Host, r.RemoteAddr = "127.0.0.1", "127.0.0.1:1"
+	l.handler(n).ServeHTTP(w, r)
+	return w
+}
+
+func (l *ledger) handler(n *node.Node) http.Handler {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.handlers[n] == nil {
+		h, err := nodetest.Handler(n)
+		must(l.t, err)
+		l.handlers[n] = h
+	}
+	return l.handlers[n]
+}
+
+func (l *ledger) ask(n *node.Node, method, path string) reply {
+	w := l.serve(n, httptest.NewRequest(method, path, nil))
+	r := reply{status: w.Code}
+	if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil {
+		l.t.Errorf("%s: %d %s: %v", path, w.Code, w.Body, err)
+	}
+	return r
+}
+
+// operate sends a request with the operator's token, and returns the response's body.
+func (l *ledger) operate(m *sim.Machine, method, path string, body []byte) []byte {
+	l.note("%s on %s", path, m.Name)
+	l.handler(m.Node) // which writes the token
+	token, err := os.ReadFile(filepath.Join(m.Dir(), "operator.token"))
+	must(l.t, err)
+	r := httptest.NewRequest(method, path, bytes.NewReader(body))
+	r.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	w := l.serve(m.Node, r)
+	if w.Code != http.StatusOK {
+		l.t.Errorf("%s: %d %s", path, w.Code, w.Body)
+	}
+	return w.Body.Bytes()
+}
+
+// finish ends all faults, and waits until all calls have ended and their reservations have expired.
+func (l *ledger) finish() {
+	for l.recover(); l.running.Load()+l.underWay.Load() > 0; {
+		l.sleep(100 * time.Millisecond)
+	}
+	for _, c := range l.calls {
+		l.sleep(c.active.to - l.Now())
+	}
+	l.sleep(2 * time.Second)
+}
+
+// audit is the oracle. Gossip may need its periodic repair to deliver what was lost in a fault.
+func (l *ledger) audit() {
+	wrong := l.differences()
+	for end := l.Now() + time.Minute; len(wrong) > 0 && l.Now() < end; wrong = l.differences() {
+		l.sleep(2 * time.Second)
+	}
+	for b, difference := range wrong {
+		l.t.Errorf("misbilled: %s/%s: %s", b.limit, b.key, difference)
+		for _, c := range l.calls {
+			if slices.Contains(c.buckets(), b) {
+				l.t.Logf("used %d:\n%s", c.used, strings.Join(c.trace, "\n"))
+			}
+		}
+	}
+}
+
+func (l *ledger) differences() map[strictBucket]string {
+	used, atRisk, wrong := map[strictBucket]int64{}, map[strictBucket]int64{}, map[strictBucket]string{}
+	for _, c := range l.calls {
+		crashed := slices.ContainsFunc(l.unshared, func(p period) bool { return p.from <= c.active.to && c.active.from <= p.to })
+		for _, b := range c.buckets() {
+			if used[b] += c.used; crashed && b.limit == "plain" {
+				atRisk[b] += max(c.cost, c.used)
+			}
+		}
+	}
+	for b, want := range used {
+		var got []int64
+		for _, m := range l.roles() {
+			got = append(got, l.ask(m.Node, "GET", "/v1/buckets/"+b.limit+"/"+b.key).Used)
+		}
+		if slices.Min(got) != slices.Max(got) || max(got[0]-want, want-got[0]) > atRisk[b] {
+			wrong[b] = fmt.Sprintf("the nodes count %v, the ledger %d, and crashes explain %d", got, want, atRisk[b])
+		}
+	}
+	return wrong
+}

@@ -1,0 +1,223 @@
+package sim_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"time"
+
+	"github.com/openclaw/edge/node"
+)
+
+const (
+	callerTimeout = 4 * time.Second
+	callTTL       = 2 * time.Second
+	manyTries     = 100 // which outlast every fault
+)
+
+// call is one entry of the ledger, and the caller that makes it. It retries as the guide to strict limits says.
+type call struct {
+	l              *ledger
+	random         *rand.Rand
+	name, customer string // name is a limit or a group
+	key            int
+	cost           int64
+	next           *node.Node // gets the next request; nil: any
+
+	used   int64  // negative for a credit or a reset
+	active period // in which it may change a bucket
+	trace  []string
+}
+
+func (l *ledger) newCall(name, customer string, cost int64) *call {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := &call{l: l, random: l.fork(), name: name, customer: customer, key: len(l.calls), cost: cost, active: period{from: l.Now()}}
+	l.calls = append(l.calls, c)
+	return c
+}
+
+// begin runs a caller in the background.
+func (l *ledger) begin(caller func()) {
+	l.running.Add(1)
+	l.clients.Go(func() {
+		defer l.running.Add(-1)
+		caller()
+	})
+}
+
+func (c *call) buckets() (all []strictBucket) {
+	for _, limit := range ledgerGroups[c.name] {
+		all = append(all, strictBucket{limit, c.customer})
+	}
+	if all == nil {
+		return []strictBucket{{c.name, c.customer}}
+	}
+	return all
+}
+
+// amount returns the parameter for so many tokens. single is its name outside a group.
+func (c *call) amount(single string, tokens int64) string {
+	if ledgerGroups[c.name] != nil {
+		single = "tokens"
+	}
+	return fmt.Sprintf("%s=%d", single, tokens)
+}
+
+func (c *call) path(operation string) string {
+	path := fmt.Sprintf("/v1/%s/%s/%s?idempotency_key=%d", operation, c.name, c.customer, c.key)
+	switch operation {
+	case "reset":
+		return path
+	case "credit":
+		return path + "&" + c.amount("tokens", c.cost)
+	case "reserve":
+		path += "&ttl=" + callTTL.String()
+	}
+	return path + "&" + c.amount("cost", c.cost)
+}
+
+// post sends one request. A paused node handles it when it resumes, even if the caller has given up.
+func (c *call) post(path string) (r reply) {
+	l, n, response := c.l, c.next, make(chan reply, 1)
+	for ; l.closed.Load(); n = nil {
+		time.Sleep(100 * time.Millisecond)
+	}
+	if c.next = nil; n == nil {
+		n = l.anyNode(c.random)
+	}
+	sent := l.Now()
+	l.underWay.Add(1)
+	l.clients.Go(func() {
+		defer l.underWay.Add(-1)
+		var r reply
+		if l.awaitResume(n); !l.isKilled(n) {
+			r = l.ask(n, "POST", path)
+		}
+		if l.awaitResume(n); l.isKilled(n) {
+			r = reply{}
+		}
+		c.activeUntil(l.Now() + max(0, time.Until(r.Expires)))
+		response <- r
+	})
+	select {
+	case r = <-response:
+	case <-time.After(callerTimeout):
+	}
+	lost := l.lossy && c.random.IntN(8) == 0
+	c.trace = append(c.trace, fmt.Sprintf("%8.3f to %.3f %s %s: %d %s%.40s applied=%v again=%v lost=%v",
+		sent.Seconds(), l.Now().Seconds(), n.Reservations.Node, path, r.status, r.Reason, r.Detail, r.Applied, r.Again, lost))
+	if lost {
+		return reply{}
+	}
+	if r.status == http.StatusBadRequest || r.status == http.StatusInternalServerError {
+		l.t.Errorf("rejected: %s: %s", path, r.Detail)
+	}
+	return r
+}
+
+func (c *call) activeUntil(at time.Duration) {
+	c.l.mu.Lock()
+	defer c.l.mu.Unlock()
+	c.active.to = max(c.active.to, at)
+}
+
+func (r reply) isDecided() bool {
+	return r.status != 0 && r.status != http.StatusServiceUnavailable && r.Reason != "undecided"
+}
+
+// retry repeats a request until the response is final, or so many times.
+func (c *call) retry(path string, tries int, isFinal func(reply) bool) reply {
+	for try := 1; ; try++ {
+		r := c.post(path)
+		if isFinal(r) {
+			return r
+		} else if try == tries {
+			if tries == manyTries && c.name != "plain" {
+				c.l.t.Errorf("stuck: %s: %+v", path, r)
+			}
+			return r
+		}
+		time.Sleep(time.Duration(c.random.IntN(100*min(try, 8))) * time.Millisecond)
+	}
+}
+
+func (c *call) insist(operation string) reply {
+	return c.retry(c.path(operation), manyTries, reply.isDecided)
+}
+
+func (c *call) take() { c.takeWithin(1 + c.random.IntN(4)) }
+
+// takeWithin refunds a take that does not get 200 in so many tries.
+func (c *call) takeWithin(tries int) {
+	if c.retry(c.path("take"), tries, reply.isDecided).status != http.StatusOK {
+		c.insist("refund")
+		return
+	}
+	c.used = c.cost
+	c.grant(&grant{start: c.active.from, end: c.l.Now(), tokens: c.cost})
+}
+
+// grant passes what was allowed to the oracle of strictCluster. Only budget is small enough to run out.
+func (c *call) grant(g *grant) {
+	if c.name == "budget" {
+		c.l.record(strictBucket{c.name, c.customer}, g)
+	}
+}
+
+func (c *call) charge() {
+	c.used = c.cost
+	c.insist("charge")
+}
+
+func (c *call) credit() {
+	c.used = -c.cost
+	c.insist("credit")
+}
+
+// reset invoices what the response says was cleared.
+func (c *call) reset() {
+	for _, limit := range c.insist("reset").Limits {
+		c.used -= limit.Cleared
+	}
+}
+
+// reserve makes a reservation, perhaps renews it, and then settles it or lets it expire.
+func (c *call) reserve() {
+	r := c.retry(c.path("reserve"), 1+c.random.IntN(4), reply.isDecided)
+	if r.status != http.StatusOK {
+		return
+	}
+	expires := c.l.Now() + time.Until(r.Expires)
+	g := &grant{start: c.active.from, end: c.l.Now(), tokens: c.cost, heldUntil: expires}
+	defer c.grant(g)
+	work := func() { time.Sleep(time.Duration(c.random.IntN(500)) * time.Millisecond) }
+	for work(); c.name != "budget" && c.random.IntN(4) == 0; work() {
+		used := c.random.Int64N(c.cost / 2)
+		c.used += used
+		r = c.retry(fmt.Sprintf("/v1/renew/%s?ttl=%v&%s", r.ID, callTTL, c.amount("used", used)), manyTries, reply.isDecided)
+		if r.status != http.StatusOK {
+			return
+		}
+	}
+	if c.random.IntN(8) == 0 {
+		return
+	}
+	used := c.random.Int64N(c.cost)
+	if c.name != "budget" && c.random.IntN(4) == 0 {
+		used += c.cost
+	}
+	g.heldUntil = min(expires, c.l.Now())
+	if c.settle(r.ID, used); c.l.Now() < expires {
+		g.kept = used // otherwise the estimate may have been refunded first, and the usage becomes debt
+	}
+}
+
+func (c *call) settlement(id string, used int64) string {
+	return "/v1/settle/" + id + "?" + c.amount("used", used)
+}
+
+func (c *call) settle(id string, used int64) {
+	c.used += used
+	c.retry(c.settlement(id, used), manyTries, func(r reply) bool { return r.Applied || c.name == "plain" && r.isDecided() })
+}

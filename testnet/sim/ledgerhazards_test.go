@@ -1,0 +1,127 @@
+package sim_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/testnet/sim"
+)
+
+// ledgerRoles is threeRoles with a ledger.
+func ledgerRoles(t *testing.T, story func(l *ledger, coordinator, successor, third *sim.Machine)) {
+	playLedger(t, 1, 3, func(l *ledger) {
+		all := l.roles()
+		story(l, all[0], all[1], all[2])
+	})
+}
+
+// on sends the next request to a machine.
+func (c *call) on(m *sim.Machine) *call {
+	c.next = m.Node
+	return c
+}
+
+// strand cuts the coordinator off, and has it carry out requests that it cannot confirm.
+func (l *ledger) strand(coordinator *sim.Machine, paths ...string) {
+	l.sleep(300 * time.Millisecond)
+	l.isolate(coordinator)
+	for _, path := range paths {
+		l.clients.Go(func() { l.ask(coordinator.Node, "POST", path) })
+	}
+	l.clients.Wait()
+	l.sleep(time.Second)
+}
+
+func TestARefundByTwoCoordinatorsIsNotSpent(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, coordinator, successor, _ *sim.Machine) {
+		c := l.newCall("budget", "ann", 40)
+		id := c.insist("reserve").ID
+		l.strand(coordinator, c.settlement(id, 0))
+		c.on(successor).settle(id, 0)
+		l.newCall("budget", "ann", 40).on(successor).take()
+		l.HealAll()
+		for range 2000 {
+			l.clients.Go(func() { l.take(successor.Node, "budget", "ann", 1) })
+			time.Sleep(2 * time.Millisecond)
+		}
+	})
+}
+
+func TestAStrandedTakeIsDeniedIfItsTokensAreGone(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, coordinator, successor, _ *sim.Machine) {
+		c := l.newCall("budget", "ann", 30)
+		l.strand(coordinator, c.path("take"))
+		l.newCall("budget", "ann", 30).on(successor).take()
+		l.finish()
+		c.take()
+	})
+}
+
+func TestTheResetThatWasReportedCounts(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, coordinator, successor, third *sim.Machine) {
+		l.newCall("credits", "ann", 100).charge()
+		c := l.newCall("credits", "ann", 0)
+		l.strand(coordinator, c.path("reset"))
+		l.newCall("credits", "ann", 20).on(successor).charge()
+		l.strand(successor, c.path("reset"))
+		l.connect(coordinator, third)
+		l.sleep(5 * time.Second)
+		c.on(third).reset()
+	})
+}
+
+func TestAChargeWithoutACoordinatorSurvivesACrash(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, _, _, third *sim.Machine) {
+		l.isolate(third)
+		l.newCall("credits", "ann", 100).on(third).charge()
+		l.kill(third)
+		l.start(third)
+	})
+}
+
+func TestACoordinatorReturnsAfterItsRecordsHaveExpired(t *testing.T) {
+	long(t)
+	for _, tc := range []struct {
+		name              string
+		crashes, isNeeded bool
+	}{{"from a partition", false, false}, {"from a crash", true, false}, {"for a takeover", false, true}} {
+		t.Run(tc.name, func(t *testing.T) {
+			ledgerRoles(t, func(l *ledger, coordinator, successor, _ *sim.Machine) {
+				l.newCall("credits", "ann", 5000).charge()
+				settled, taken, charged := l.newCall("credits", "ann", 1500), l.newCall("credits", "ann", 300), l.newCall("credits", "ann", 7)
+				id := settled.on(coordinator).insist("reserve").ID
+				l.strand(coordinator, settled.settlement(id, 20), taken.path("take"), l.newCall("credits", "ann", 50).path("reserve"))
+				if charged.on(coordinator).charge(); tc.crashes {
+					l.kill(coordinator)
+				}
+				settled.on(successor).settle(id, 20)
+				taken.on(successor).take()
+				if time.Sleep(reservations.Kept + 70*time.Second); tc.crashes {
+					l.start(coordinator)
+				}
+				if tc.isNeeded {
+					l.HealAll()
+					l.isolate(successor)
+					l.sleep(30 * time.Second)
+				}
+			})
+		})
+	}
+}
+
+func TestAllNodesReturnAfterTheirRecordsHaveExpired(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, _, _, _ *sim.Machine) {
+		l.newCall("credits", "ann", 5000).take()
+		l.newCall("credits", "ann", 50).insist("reserve")
+		c := l.newCall("credits", "ann", 1500)
+		c.settle(c.insist("reserve").ID, 20)
+		for _, m := range l.Machines {
+			l.kill(m)
+		}
+		time.Sleep(2 * reservations.Kept)
+		for _, m := range l.Machines {
+			l.start(m)
+		}
+	})
+}
