@@ -176,6 +176,7 @@ func (n *Node) newCollections() (err error) {
 		Cluster: cfg.Cluster, Node: cfg.Node, Writer: n.writer, Takes: n.Limiter, Refill: n.refill, Quiet: quiet, Wall: n.Limiter.Now,
 		Settled: n.restoredAll, View: n.gossip.View, Confirm: n.confirmLack, CountedAt: n.history.CountedAt, Dropped: n.dropped,
 		IsSetAside: n.history.IsSetAside, EditedAt: n.history.EditedAt, WindowAt: n.history.WindowAt, Upgraded: n.allKnowKeys,
+		Journal: n.strict.JournalParts,
 	})
 	return nil
 }

@@ -55,9 +55,14 @@ func (r *Reservation) Track() {
 }
 
 // Unconfirmed reports whether the account has a change that a majority is not known to have.
-func (r *Reservation) Unconfirmed() bool {
-	s, tracked := r.account.Slot(confirmedSlot)
-	return tracked && s.P < r.moved()
+func (r *Reservation) Unconfirmed() bool { return r.UnconfirmedTokens() > 0 }
+
+// UnconfirmedTokens returns the sum of those changes, in either direction.
+func (r *Reservation) UnconfirmedTokens() int64 {
+	if s, tracked := r.account.Slot(confirmedSlot); tracked {
+		return max(0, r.moved()-s.P)
+	}
+	return 0
 }
 
 // Confirm records that a majority has stored a copy that r includes, and reports whether that is news.

@@ -3,7 +3,6 @@ package reserve
 import (
 	"slices"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -253,48 +252,6 @@ func (r *Reservations) correct(parts []Part, now int64) {
 				if more := rec.Target(now) - rec.Net(); more != 0 && more < 0 == credits {
 					r.review(rec, now)
 				}
-			}
-		}
-	}
-}
-
-// cancelForgotten handles unconfirmed records that arrive after the cluster has forgotten them, from a coordinator that was cut off for that long.
-// The cluster has finished those calls without it. So the result, which is called after the merge of the buckets, undoes what that has added to the
-// slots of their writers, up to the amounts in the records. Caller holds mu.
-func (r *Reservations) cancelForgotten(all []*reservations.Reservation, now int64) (afterMerge func()) {
-	type slotName struct {
-		limit  *limiter.Limit
-		key    string
-		writer crdt.Writer
-	}
-	type amounts struct{ recorded, before crdt.Slot }
-	read := func(of slotName) (sum crdt.Slot) {
-		_, b := r.Takes.CopyBucket(of.limit, of.key)
-		for _, s := range b.Slots() {
-			if s.Writer == of.writer && s.Opener() == s.SlotID && !s.IsNote() {
-				sum.P, sum.N = sum.P+s.P/int64(crdt.Token), sum.N+s.N/int64(crdt.Token)
-			}
-		}
-		return sum
-	}
-	slots := map[slotName]amounts{}
-	for _, in := range all {
-		l := r.Takes.Find(in.Limit)
-		if now <= in.KeptUntil() || !in.Unconfirmed() || r.peek(in.ID) != nil || in.Request == reservations.Charge || l == nil || l.Holding(in.Counter()) == nil {
-			continue
-		}
-		for _, s := range in.Account() {
-			of := slotName{l.Holding(in.Counter()), in.Key, s.Writer}
-			slots[of] = amounts{crdt.Slot{P: slots[of].recorded.P + s.P, N: slots[of].recorded.N + s.N}, read(of)}
-		}
-	}
-	return func() {
-		for of, a := range slots {
-			after := read(of)
-			if more := min(a.recorded.P, max(0, after.P-a.before.P)) - min(a.recorded.N, max(0, after.N-a.before.N)); more > 0 {
-				r.Takes.TakeBack(of.limit, of.key, more, limiter.Refunds{})
-			} else if more < 0 {
-				r.Takes.Refund(of.limit, of.key, -more, new(limiter.Refunds))
 			}
 		}
 	}

@@ -3,6 +3,8 @@ package reserve
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
+	"math"
 	"net/http"
 	"slices"
 	"time"
@@ -71,7 +73,8 @@ func (k Keyed) Knows(op *limiter.Operation) bool {
 // Do carries an operation out, on the coordinator if a limit is strict, and sets its result. Without a coordinator, a charge is counted here.
 func (k Keyed) Do(op *limiter.Operation) error {
 	r, asks := k.R, op.Asks
-	switch isStrict := slices.ContainsFunc(asks, func(a limiter.Ask) bool { return a.Limit.Strict && !a.Exempt }); {
+	isStrict := slices.ContainsFunc(asks, func(a limiter.Ask) bool { return a.Limit.Strict && !a.Exempt })
+	switch {
 	case isStrict && op.Kind.Takes() && limiter.NeedsCoordinator(asks):
 		r.Takes.Coordinate(op, asks)
 		return nil
@@ -81,7 +84,10 @@ func (k Keyed) Do(op *limiter.Operation) error {
 		return errKeyUndecided
 	}
 	op.Asks = asks
-	_, err := k.DoHere(op, 0)
+	parts, err := k.DoHere(op, 0)
+	if err == nil && isStrict && op.Kind == limiter.OpCharge && r.Journal != nil { // gossip withholds it
+		r.Journal(parts)
+	}
 	return err
 }
 
@@ -115,14 +121,16 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 		op.Repeat = limiter.Ended
 		return parts, nil
 	case complete && !slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.Blocked && op.Kind.Takes() }):
-		r.replay(op, known, term)
+		if r.replay(op, known, term); op.Allowed && op.Kind != limiter.OpReserve {
+			parts = append(parts, r.restamp(known, term)...)
+		}
 		return parts, nil
 	case op.Kind == limiter.OpReserve:
 		var out Reserved
 		out, parts, err = r.reserveAs(base, op.Group, op.Asks)
 		op.Allowed, op.ID, op.Expires = out.ID != "", out.ID, out.Expires
 	default:
-		parts = r.attempt(op, base, now.Unix())
+		parts = r.attempt(op, base, term)
 	}
 	for _, id := range parts {
 		r.find(id).term = term
@@ -142,11 +150,46 @@ func (r *Reservations) recordOf(op *limiter.Operation, a *limiter.Ask) *reservat
 	return nil
 }
 
-// compareAttempts puts the attempt that counts last: a refund or a settled reservation, or else the latest, whose response the caller has.
+// compareAttempts puts the attempt that counts last: a refund or a settled reservation, or else the latest of the highest term,
+// whose response the caller has.
 func compareAttempts(a, b *reservation) int {
 	usedA, _ := a.Used()
 	usedB, _ := b.Used()
-	return cmp.Or(cmp.Compare(a.Request, b.Request), cmp.Compare(min(0, usedA), min(0, usedB)), cmp.Compare(a.made(), b.made()), bytes.Compare(a.ID[:], b.ID[:]))
+	return cmp.Or(cmp.Compare(a.Request, b.Request), cmp.Compare(min(0, usedA), min(0, usedB)), cmp.Compare(a.stamp(), b.stamp()),
+		cmp.Compare(a.made(), b.made()), bytes.Compare(a.ID[:], b.ID[:]))
+}
+
+// inTerm returns the ID of an attempt in a term. The term replaces the check, because no caller sees this ID.
+func inTerm(id Part, term uint64) Part {
+	binary.BigEndian.PutUint32(id[len(family{}):], uint32(term))
+	return id
+}
+
+// stamp returns the term in the ID of an attempt, or 0 if no coordinator has made it.
+func (rec *reservation) stamp() uint64 {
+	if rec.Request == reservations.Reserve {
+		return 0
+	}
+	return uint64(binary.BigEndian.Uint32(rec.ID[len(family{}):]))
+}
+
+// restamp replaces the strict attempts of earlier terms by equal ones in this term, and returns those. Otherwise an attempt of a term in between
+// could appear later, and void the one that the caller was told of. No bucket changes. Caller holds mu.
+func (r *Reservations) restamp(known []*reservation, term uint64) (parts []Part) {
+	for _, old := range known {
+		net := old.Net()
+		if old.stamp() >= term || !r.isStrict(old) || net != 0 && !r.apply(old, -net) {
+			continue
+		}
+		rec := r.getOrCreate(inTerm(old.ID, term), old.Request, r.Wall().Unix())
+		used, _ := old.Used()
+		rec.Estimate, rec.term = old.Estimate, term
+		rec.Settle(used)
+		r.open(rec, old.source(), net, rec.made())
+		r.voidDuplicates(rec)
+		parts = append(parts, rec.ID)
+	}
+	return parts
 }
 
 // voidDuplicates leaves one attempt of a request in force. A key that is used again after its record has expired is a new request. Caller holds mu.
@@ -203,7 +246,8 @@ func (r *Reservations) read(a *limiter.Ask) {
 }
 
 // attempt carries out a take, a charge, a credit or a reset, and records it. A denial is not recorded. Caller holds mu.
-func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID, now int64) (parts []Part) {
+func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID, term uint64) (parts []Part) {
+	now, _ := base.Made()
 	sources := make([]source, len(op.Asks))
 	for i := range op.Asks {
 		sources[i] = r.sourceOf(op.Asks[i].Limit, op.Asks[i].Key, now)
@@ -216,8 +260,9 @@ func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID, now 
 		rec := r.recordOf(op, a)
 		if rec != nil && op.Kind != limiter.OpTake { // only some parts of an earlier attempt have arrived
 			a.Cost, _ = rec.Used()
+			parts = append(parts, r.restamp([]*reservation{rec}, term)...)
 		} else {
-			rec = r.getOrCreate(r.partID(base, op.Group, a.Limit.Name), requestOf(op.Kind, a.Limit), now)
+			rec = r.getOrCreate(inTerm(r.partID(base, op.Group, a.Limit.Name), term), requestOf(op.Kind, a.Limit), now)
 			r.record(rec, a, sources[i], r.move(rec, a))
 		}
 		if parts = append(parts, rec.ID); op.Kind != limiter.OpTake {
@@ -271,8 +316,7 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 		last, id := r.recordOf(op, a), r.partID(base, op.Group, a.Limit.Name)
 		repeat := limiter.Again
 		if a.Cost = 0; last == nil || last.Request != reservations.Refund {
-			id[20] ^= 0xff // a take in the same second has the right check
-			r.record(r.getOrCreate(id, reservations.Refund, now), a, source{}, 0)
+			r.record(r.getOrCreate(inTerm(id, math.MaxUint32), reservations.Refund, now), a, source{}, 0)
 			repeat = limiter.First
 		}
 		for _, rec := range r.attempts(id) {

@@ -144,6 +144,9 @@ type Config struct {
 	IsSetAside func(limit string, at int64, start time.Time) bool
 	EditedAt   func() int64
 
+	// Journal writes records and their buckets to the journal of this node. It may be nil.
+	Journal func([]Part)
+
 	// Upgraded reports whether no member is known to lack idempotency keys and confirmations; nil: one does.
 	Upgraded func() bool
 

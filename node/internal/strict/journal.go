@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/reserve"
 )
 
 // diskPatience is how long a request waits for one disk before it turns to the other voters.
@@ -42,6 +43,11 @@ func (s *Service) journal(st state) (wait func(context.Context) error) {
 		}
 		return s.term.wait(ctx)
 	}
+}
+
+// JournalParts writes records that no coordinator has confirmed, with their buckets.
+func (s *Service) JournalParts(parts []reserve.Part) {
+	_ = briefly(context.Background(), s.journal(s.pack(changes{reservations: parts}))) // the journal logs a failure, and a charge is never denied
 }
 
 // journalAll journals all strict state in memory. Gossip journals nothing, so some of it may be on no disk of this node.
