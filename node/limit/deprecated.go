@@ -82,7 +82,7 @@ func (f *InForce) HeldOfRemoved() (n int64) {
 //
 // Deprecated: A limiter keeps such buckets without a Limit.
 func (g *Registry) AddRemoved(f *InForce, d crdt.Definition) (*InForce, *Limit) {
-	return g.AddRemovedWindow(f, d, 0)
+	return g.AddRemovedWindow(f, d, int(d.Policy))
 }
 
 // AddRemovedWindow is AddRemoved for buckets of a quota. It returns no limit if i is 3 or more.
@@ -90,15 +90,16 @@ func (g *Registry) AddRemoved(f *InForce, d crdt.Definition) (*InForce, *Limit) 
 // Deprecated: A limiter keeps such buckets without a Limit.
 func (g *Registry) AddRemovedWindow(f *InForce, d crdt.Definition, i int) (*InForce, *Limit) {
 	l, err := g.newLimit(d, nil, f.Tick)
-	if err != nil || i >= 3 {
+	if err != nil || i >= idsPerName {
 		return f, nil
 	}
+	l.ID += uint16(i)
 	if known := f.At(l.ID); known != nil {
 		return f, known
 	}
 	l.Present, l.Removed, l.Counts = d.Present, true, new(Counts)
 	next := *f
-	next.byID = append(slices.Clone(f.byID), make([]*Limit, len(g.indices)-len(f.byID))...)
+	next.byID = append(slices.Clone(f.byID), make([]*Limit, len(g.indices)*idsPerName-len(f.byID))...)
 	next.byID[l.ID] = l
 	return &next, l
 }

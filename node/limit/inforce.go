@@ -27,11 +27,12 @@ type InForce struct {
 func newInForce(set *crdt.Set, limits []*Limit, old *InForce, names int) *InForce {
 	f := &InForce{
 		Set: set, All: slices.Clone(limits), Tick: tickOf(set),
-		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, locks: map[string]*Limit{}, byID: make([]*Limit, names),
+		byName: make(map[string]*Limit, len(limits)), named: map[string][]*Limit{}, locks: map[string]*Limit{}, byID: make([]*Limit, names*idsPerName),
 	}
 	slices.SortFunc(f.All, func(a, b *Limit) int { return cmp.Compare(a.ID, b.ID) })
 	for _, l := range limits {
 		f.byID[l.ID], f.byName[l.Name] = l, l
+		f.byID[l.ID+1], f.byID[l.ID+2] = l.previous, l.next
 		f.HasStrict = f.HasStrict || l.Strict
 		if l.Locks != nil {
 			f.byID[l.Locks.ID], f.locks[l.Locks.Name] = l.Locks, l.Locks
@@ -96,7 +97,7 @@ func (f *InForce) At(id uint16) *Limit {
 }
 
 // Names is how many names of limits this node has met. Each Limit.Index is below.
-func (f *InForce) Names() int { return len(f.byID) }
+func (f *InForce) Names() int { return len(f.byID) / idsPerName }
 
 // The refill clock ticks no more often than some limit needs: it is what wakes an idle node.
 const (

@@ -34,6 +34,9 @@ type Registry struct {
 	fullSpeedAt [crdt.Policies]atomic.Int64 // when each refill clock last ran in real time, in Unix nanoseconds; 0: not since the start
 }
 
+// idsPerName: a limit has an ID, and so do the previous and the next window of a quota.
+const idsPerName = 3
+
 // maxNames bounds how many names of limits a process ever gives an index: each costs 4 kB of
 // counters.
 const maxNames = 7281
@@ -131,7 +134,7 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 		return nil, err
 	}
 	l := &Limit{
-		Definition: d, Index: index, ID: uint16(index), hash: xxhash.Sum64String(d.Name),
+		Definition: d, Index: index, ID: uint16(index * idsPerName), hash: xxhash.Sum64String(d.Name),
 		shown: &g.Refill.Shown[d.Policy],
 	}
 	if l.Strict = d.Strict && !d.Shadow; l.Strict { // a limit in shadow mode denies nothing, so it must not fail closed

@@ -42,8 +42,9 @@ func (g *Registry) addWindows(l *Limit) {
 	}
 	nextIsNear := l.Count > crdt.Generations
 	l.Count = crdt.Generations
-	beside := func(at time.Time) *Limit {
+	beside := func(id uint16, at time.Time) *Limit {
 		other := *l
+		other.ID += id
 		other.span, other.derived, other.Withheld = span{zone: l.zone, beside: true, spendable: 1}, new(derivedValues), 0
 		other.start, other.end = l.Interval().Around(at, l.zone)
 		other.First = crdt.Generation(other.start)
@@ -54,10 +55,10 @@ func (g *Registry) addWindows(l *Limit) {
 		return &other
 	}
 	if l.keepsPrevious() {
-		l.previous = beside(l.start.Add(-time.Second))
+		l.previous = beside(1, l.start.Add(-time.Second))
 	}
 	if nextIsNear {
-		l.next = beside(l.end)
+		l.next = beside(2, l.end)
 	}
 }
 

@@ -53,13 +53,11 @@ func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 }
 
 func (n *Limiter) creditHere(d *Decision, key string) {
-	l, given := d.Limit, crdt.Milli(0)
-	r := l.Reading()
-	b := n.store.Open(l, key, store.Find)
+	r, given := d.Limit.Reading(), crdt.Milli(0)
+	b := n.store.Open(d.Limit, key, store.Find)
 	defer b.Close()
 	d.pass()
-	if b.Bucket != nil { // otherwise nothing is used, or in a bucket that is not the key's own to credit
-		l = b.Limit
+	if l := b.Limit; b.Bucket != nil { // otherwise nothing is used, or in a bucket that is not the key's own to credit
 		given = b.Refund(&l.Definition, r, crdt.Milli(d.Cost)*crdt.Token, b.OwnSlot())
 		d.Limit, d.Level = l, b.LevelAt(&l.Definition, r)
 	}
@@ -154,12 +152,11 @@ func StoreTopUp(n *Limiter, l *Limit, key string, tokens int64) error {
 	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {
 		return err
 	}
-	r := l.Reading()
 	b := n.store.Open(l, key, store.Admit)
 	defer b.Close()
 	if b.Bucket == nil {
 		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: l.Name + " has reached its maximum number of buckets; increase its max_buckets"}
 	}
-	b.TopUp(&l.Definition, r, crdt.Milli(tokens)*crdt.Token, b.OwnSlot())
+	b.TopUp(&l.Definition, l.Reading(), crdt.Milli(tokens)*crdt.Token, b.OwnSlot())
 	return nil
 }

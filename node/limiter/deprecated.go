@@ -122,3 +122,8 @@ func (n *Limiter) CreditTo(d *Decision, key string) {
 	*d = asks[0].Decision
 	d.Allowed = err == nil
 }
+
+// Settled is CaughtUp, by the name that was released. It is not about reservations.
+//
+// Deprecated: Use CaughtUp.
+func (n *Limiter) Settled() bool { return n.CaughtUp() }

@@ -20,11 +20,8 @@ func (n *Limiter) BucketKeys(l *Limit, from uint32, most int) (keys []string, ne
 	return keys[:min(most, len(keys))], next
 }
 
-// has reports whether a key has a bucket in the window of l, which may be nil.
+// has reports whether a key has a bucket in the window of l.
 func (n *Limiter) has(l *Limit, key string) bool {
-	if l == nil {
-		return false
-	}
 	b := n.store.Open(l, key, store.Find)
 	defer b.Close()
 	return b.Bucket != nil
@@ -38,12 +35,16 @@ func (n *Limiter) IdleGrantees(l *Limit) []string {
 	return slices.DeleteFunc(n.registry.Customers.GrantedKeys(l.Name, l.First), func(key string) bool { return n.has(l, key) })
 }
 
-// HasBucket tells whether a limit that counts by this key alone has a bucket for a value, in the current or the previous window. The value is
-// one as responses show it.
-func (n *Limiter) HasBucket(key, value string) bool {
+// anyWindow reports whether the current or the previous window of a limit matches that counts by this key alone.
+func (n *Limiter) anyWindow(key string, match func(*Limit) bool) bool {
 	return slices.ContainsFunc(n.store.InForce().All, func(l *Limit) bool {
-		return len(l.Keys) == 1 && strings.EqualFold(l.Keys[0], key) && (n.has(l, value) || n.has(l.Previous(), value))
+		return len(l.Keys) == 1 && strings.EqualFold(l.Keys[0], key) && (match(l) || l.Previous() != nil && match(l.Previous()))
 	})
+}
+
+// HasBucket tells whether a limit that counts by this key alone has a bucket for a value as responses show it, in the current or the previous window.
+func (n *Limiter) HasBucket(key, value string) bool {
+	return n.anyWindow(key, func(l *Limit) bool { return n.has(l, value) })
 }
 
 // KnowsCustomer is like HasBucket, but also true for a customer that has or had an account, or has a top-up in such a limit.
@@ -52,11 +53,6 @@ func (n *Limiter) KnowsCustomer(key, value string) bool {
 	if found := n.HasBucket(key, value); found || customers == nil {
 		return found
 	}
-	if a := customers.Account(key, value); a.Changed() > 0 && strings.HasSuffix(a.Name, "="+value) { // an account is also found by the hash of its value
-		return true
-	}
-	granted := func(l *Limit) bool { return l != nil && customers.Granted(l.Name, value, l.First) > 0 }
-	return slices.ContainsFunc(n.store.InForce().All, func(l *Limit) bool {
-		return len(l.Keys) == 1 && strings.EqualFold(l.Keys[0], key) && (granted(l) || granted(l.Previous()))
-	})
+	a := customers.Account(key, value) // it is also found by the hash of its value
+	return a.Changed() > 0 && strings.HasSuffix(a.Name, "="+value) || n.anyWindow(key, func(l *Limit) bool { return customers.Granted(l.Name, value, l.First) > 0 })
 }

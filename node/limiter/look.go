@@ -41,14 +41,12 @@ func (n *Limiter) LookAt(l *Limit, key string) Bucket {
 	b := crdt.NewBucket(r)
 	here := n.store.Open(l, key, store.Find)
 	if here.Bucket != nil {
-		l = here.Limit
-		b = here.Clone()
+		l, b = here.Limit, here.Clone()
 		b.Advance(&l.Definition, r)
-	}
-	here.Close()
-	if here.Bucket == nil && !l.Sized() {
+	} else if !l.Sized() {
 		l = l.For(key)
 	}
+	here.Close()
 	lockedFor, step := n.lockout(l, key)
 	now := l.BalanceOf(&b, r)
 	return Bucket{Limit: l, Level: now.Level, Used: now.Used, Debt: now.Debt, ToppedUp: max(l.ToppedUp(), b.ToppedUp()),

@@ -65,7 +65,6 @@ func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
 	b := n.store.Open(l.For(key), key, store.Find)
 	defer b.Close()
 	if b.Bucket != nil && amount > 0 { // without a bucket, the refunds went with it
-		l = b.Limit
-		b.TakeBack(&l.Definition, l.Reading(), amount, b.OwnSlot(), record.before)
+		b.TakeBack(&b.Limit.Definition, l.Reading(), amount, b.OwnSlot(), record.before)
 	}
 }

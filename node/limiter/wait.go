@@ -20,7 +20,7 @@ func (n *Limiter) waitFor(d *Decision, key string) {
 	if d.Limit.Expires() && !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided {
 		n.waitPastOverride(d, key)
 	}
-	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided && !d.Limit.InFlight && n.cfg.FreedBy != nil {
+	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided && !d.Limit.InFlight && d.want() <= d.Limit.Effective() && n.cfg.FreedBy != nil {
 		n.untilSettled(d, key)
 	}
 }

@@ -43,7 +43,8 @@ func (s *Store) isRecent(n *note) bool {
 // hasLapsed reports whether a bucket can no longer come back. Usage stays for as long as its top-up, which would otherwise be spent twice: even
 // after its window has ended, a longer one with the same start brings the top-up back. A starting node may not know the top-ups yet.
 func (s *Store) hasLapsed(r *record) bool {
-	return r.first != windowOf(r.Bucket) || r.since != 0 && !s.isRecent(&r.note) && (r.first == 0 || s.CaughtUp() && !s.hasGrant(r))
+	isEmpty := r.first == 0 && r.Used() == 0 && !r.HasSteps() && !r.RetainedAt(s.now())
+	return isEmpty || r.first != windowOf(r.Bucket) || r.since != 0 && !s.isRecent(&r.note) && (r.first == 0 || s.CaughtUp() && !s.hasGrant(r))
 }
 
 func (s *Store) hasGrant(r *record) bool {
@@ -75,24 +76,23 @@ func isOutdated(l *Limit, key string) bool { return !l.AsGiven && l.Stored(key) 
 // It returns the row that has learnt something, if any.
 func (s *Store) place(h *holders, b row, r record) (learnt row) {
 	to, starting := s.claimant(h, &r), !s.CaughtUp()
-	lapsed := s.hasLapsed(&r)
-	gone := lapsed || s.isRecordErased(h, &r)
-	if b.entry != nil {
-		if !gone && to == nil && h.bySeries[b.series] == nil && s.annotate(b, &r) {
-			return row{}
-		}
-		r.Bucket = new(b.Clone())
-		s.erase(b)
-	}
-	if gone {
-		if l := h.Find(r.name); l != nil && b.entry != nil && r.since == ended {
-			b.shard.count(l, EvictedFull)
-		}
+	noRoom := to == nil && (b.entry == nil || !b.aside) && s.asideCount(r.Bucket).Load() >= maxAside && !s.hasGrant(&r) && (r.first == 0 || !starting) &&
+		(b.entry != nil || s.findAside(h, b.shard, r.window, r.key, nil).entry == nil)
+	if lapsed := s.hasLapsed(&r) || noRoom; lapsed || s.isRecordErased(h, &r) {
 		if s.unsaved.Or(1 << segmentOf(r.name, r.key)); lapsed && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
 			s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name)
 		}
+		if l := h.Find(r.name); l != nil && b.entry != nil && r.since == ended {
+			b.shard.count(l, EvictedFull)
+		}
+		return s.erase(b)
+	}
+	if b.entry != nil && to == nil && h.bySeries[b.series] == nil {
+		s.annotate(b, &r)
 		return row{}
 	}
+	r.Bucket = new(r.Clone())
+	s.erase(b)
 	// A starting node has yet to hear of resets, plans and top-ups. It serves what it can, and keeps a copy for FinishStart.
 	if to != nil && (!starting || r.since == 0 && to.Policy == r.policy || !isLocks(to) && (r.since == 0 || s.isRecent(&r.note))) {
 		if learnt = s.revive(h, b.shard, to, r); !starting || r.first != 0 && r.since != 0 {
@@ -153,22 +153,21 @@ func (s *Store) setAside(h *holders, sh *shard, r record) (learnt row) {
 	if b.entry == nil {
 		r.parked = r.parked || s.active.Load().bySeries[s.update(r.seriesKey, nil).id] != nil
 		in := s.update(r.seriesKey, nil)
-		b = sh.insert(s.hash(r.key), in.counts, &entry{key: r.key, series: in.id, segment: uint8(1 + segmentOf(r.name, r.key)), Bucket: r.Clone()})
+		b = sh.insert(s.hash(r.key), in.counts, &entry{key: r.key, series: in.id, segment: uint8(1 + segmentOf(r.name, r.key)), Bucket: *r.Bucket})
 	} else {
-		known := s.recordOf(b).note
+		known := s.recordOf(b)
+		r.parked = known.parked
 		changed, _ = b.Join(r.Bucket)
 		r.until, r.capacity, r.keyNames, r.was = max(r.until, known.until), max(r.capacity, known.capacity), cmp.Or(r.keyNames, known.keyNames), cmp.Or(r.was, known.was)
 		if r.since != 0 && (known.since == 0 || known.since > r.since) { // a copy without a note was in use most recently
 			r.since, r.stoppedAt = known.since, known.stoppedAt
 		}
 	}
-	if b.entry == nil || !s.annotate(b, &r) {
-		if s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name); b.entry != nil {
-			s.erase(b)
+	if b.entry != nil {
+		if s.annotate(b, &r); changed {
+			s.resave(b)
+			return b
 		}
-	} else if changed {
-		s.resave(b)
-		return b
 	}
 	return row{}
 }
@@ -185,13 +184,10 @@ func (s *Store) findAside(h *holders, sh *shard, w window, key string, match fun
 	return b
 }
 
-// annotate gives a row the note of a record. It returns false if too many buckets are set aside.
-func (s *Store) annotate(b row, r *record) bool {
+// annotate gives a row the note of a record.
+func (s *Store) annotate(b row, r *record) {
 	if !b.aside {
-		if s.asideCount(b).Load() >= maxAside && !s.hasGrant(r) && (r.first == 0 || s.CaughtUp()) {
-			return false
-		}
-		if s.asideCount(b).Add(1); b.shard.notes == nil {
+		if s.asideCount(r.Bucket).Add(1); b.shard.notes == nil {
 			b.shard.notes = map[uint32]note{}
 		}
 	}
@@ -201,7 +197,6 @@ func (s *Store) annotate(b row, r *record) bool {
 			s.noteSeries(r.seriesKey, r.note)
 		}
 	}
-	return true
 }
 
 // noteSeries makes a note that of a series, unless its own keeps buckets for longer.
@@ -215,7 +210,8 @@ func (s *Store) noteSeries(key seriesKey, n note) {
 
 // OpenAside is Open for a quota's bucket that is set aside. first is the first generation of its window. The handle has no Limit.
 func (s *Store) OpenAside(name string, first uint32, key string) Handle {
-	b := s.findAside(s.active.Load(), s.lockShard(key), window{name, first}, key, nil)
+	h := s.active.Load()
+	b := s.findAside(cmp.Or(h.before, h), s.lockShard(key), window{name, first}, key, nil)
 	if b.entry == nil || first == 0 {
 		return Handle{row: b}
 	}

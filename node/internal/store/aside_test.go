@@ -7,6 +7,8 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 )
 
@@ -113,4 +115,39 @@ func TestCloseMarksExactlyTheChanges(t *testing.T) {
 			t.Errorf("%s: sent %v, saved %v", what, sent, saved)
 		}
 	}
+}
+
+// A peer's copy of a bucket whose key the limit no longer builds must not make the other buckets look set aside.
+func TestEachBucketIsSavedOnceAfterAKeyEdit(t *testing.T) {
+	n, peer := quotaNode(t, crdt.Lifetime), quotaNode(t, crdt.Lifetime)
+	peer.pass(time.Second)
+	for _, one := range []*node{n, peer} {
+		one.Adjust("bench", "Ann", 1)
+		d := one.Find("bench").Definition
+		d.Key = "header=key,hash"
+		if err := one.Force([]crdt.Definition{d}, 9); err != nil {
+			t.Fatal(err)
+		}
+		one.Take("bench", "bob", 1)
+	}
+	ids, _ := peer.Buckets().Scan(1, nil, 10)
+	batch, _ := peer.Buckets().Pack(nil, ids, 1<<16)
+	learn(t, n.Buckets(), batch)
+	saved := map[string]int{}
+	for segment := range limit.Segments {
+		_ = n.Buckets().Save(t.Context(), []int{segment}, 1<<16, func(_ int, batch []byte) error { return n.Buckets().Count(batch, saved) })
+	}
+	if saved["bench"] != 2 || n.Stats().Limits[0].Live != 1 {
+		t.Errorf("%d buckets are saved and %d are live, want 2 and 1", saved["bench"], n.Stats().Limits[0].Live)
+	}
+}
+
+func TestASettlementDuringARevertCounts(t *testing.T) {
+	n := quotaNode(t, crdt.Lifetime)
+	n.Adjust("bench", "alice", 90)
+	n.define(t, "other", crdt.Lifetime)
+	n.store.DuringEdit("alice", func() { n.define(t, "bench", crdt.Lifetime) }, func() {
+		limiter.AdjustAside(n.Limiter, &crdt.Estimate{Limit: "bench", Key: "alice"}, crdt.Generations, 1, -80)
+	})
+	wantLevel(t, n, "alice", 90)
 }

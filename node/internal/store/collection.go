@@ -171,15 +171,12 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 	taken, ok := e.Taken()
 	taken.Opened = id&openedItem != 0
 	late := taken.Opened && taken.N > int64(l.Capacity) // some of it has come back, which only the whole bucket says
-	if ok && id&slotItem != 0 && !late && !c.store.tellsWhole(l) && e.ErasedBefore() == 0 {
+	// Nodes of the first release do not know each window. After a single slot of another one, they ask for the rest again and again.
+	if ok && id&slotItem != 0 && !late && (!l.Window.Own() || c.store.allKnow(1)) && e.ErasedBefore() == 0 {
 		return c.packer.AddTaken(&l.Definition, e.key, &taken, r, max)
 	}
 	return c.packer.Add(&l.Definition, e.key, &e.Bucket, r, max)
 }
-
-// tellsWhole tells whether peers have to get whole buckets of a limit. Nodes of the first release do not know each window. They ignore a
-// whole bucket of another one, and after a single slot they ask for the rest, again and again.
-func (s *Store) tellsWhole(l *Limit) bool { return l.Window.Own() && !s.allKnow(1) }
 
 // Scan appends buckets from a place on, shard by shard.
 func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32) {
@@ -200,7 +197,8 @@ func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32
 // applies it at a reading of its own: so only what was taken counts.)
 func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uint64)) {
 	s := c.store
-	withWindows, withAside := s.allKnow(plan.RecordsSince), s.allKnow(asideSince) // older nodes keep only the present window
+	withWindows := s.allKnow(plan.RecordsSince)                        // older nodes keep only the present window
+	withAside := s.allKnow(asideSince) && s.aside[1].Load() < maxAside // beyond it, each node keeps other buckets
 	s.walk(false, func(here row) {
 		var name uint64
 		if l := s.holder(here); l != nil {

@@ -38,7 +38,7 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.editing.Lock()
 	defer s.editing.Unlock()
 	e := &edit{old: s.active.Load(), next: holdersOf(next)}
-	both := &holders{e.old.InForce, maps.Clone(e.next.bySeries), e.old.owners, e.old.keyNames}
+	both := &holders{e.old.InForce, maps.Clone(e.next.bySeries), e.old.owners, e.old.keyNames, e.old}
 	maps.Copy(both.bySeries, e.old.bySeries)
 	changed, adapted := map[uint32]bool{}, map[uint32]bool{}
 	for id := range both.bySeries {
@@ -74,7 +74,9 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.publish(e.next)
 	if s.collectRepeated(e.old.InForce); len(changed) > 0 {
 		s.walk(false, func(b row) {
-			if changed[b.series] && !b.aside {
+			if b.aside { // it may have arrived since the last walk
+				s.prepareEdit(e, b)
+			} else if changed[b.series] {
 				s.finishEdit(e, b)
 			}
 		})
@@ -104,7 +106,7 @@ func (s *Store) noteEdit(e *edit, id uint32) {
 	was, l := e.old.bySeries[id], e.next.bySeries[id]
 	s.update(s.catalog.get(id).seriesKey, func(in *series) {
 		if was != nil && (l == nil || keptUntil(was) > keptUntil(l)) {
-			if in.note = (note{since: s.now().UnixMilli(), until: in.note.until, keyNames: hashOfKeyNames(was), policy: was.Policy, was: was}); in.first != 0 {
+			if in.note = (note{since: s.now().UnixMilli(), until: in.note.until, keyNames: hashOfKeyNames(was.Keys...), policy: was.Policy, was: was}); in.first != 0 {
 				in.note.until = max(in.note.until, keptUntil(was))
 			}
 		}
@@ -148,15 +150,8 @@ func (s *Store) rewind(l *Limit, b *crdt.Bucket) {
 	}
 }
 
-// Roll activates limits that differ only in their windows. A new window has buckets that are set aside only if the time was wrong.
+// Roll activates limits that differ only in their windows.
 func (s *Store) Roll(next *limit.InForce) {
-	old, h := s.active.Load(), holdersOf(next)
-	s.publish(h)
-	s.collectRepeated(old.InForce)
-	for id, l := range h.bySeries {
-		if old.bySeries[id] == nil && l.Held.Load() > 0 && s.catalog.get(id).note.since != 0 {
-			s.FinishStart()
-			return
-		}
-	}
+	defer s.collectRepeated(s.InForce())
+	s.publish(holdersOf(next))
 }

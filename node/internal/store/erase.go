@@ -26,13 +26,6 @@ func (e *entry) erasedBefore(l *Limit) crdt.Instant {
 	return l.ErasedBefore(ledger.ErasureFor(l.Erasure(e.key), &e.Bucket))
 }
 
-// clearErased empties a bucket that an erasure covers. Otherwise a use before the purge would make all of its usage look recent.
-func (e *entry) clearErased(l *Limit) {
-	if before := e.erasedBefore(l); e.Touched < before && l.Reading() >= before {
-		e.Bucket = crdt.Bucket{Gen: windowOf(&e.Bucket), Mark: e.Mark, Touched: e.Touched}
-	}
-}
-
 // IsErased reports whether an erasure covers the bucket, which is then about to be purged.
 func (h *Handle) IsErased() bool {
 	return h.store.isErased(h.Limit.Erasure(h.row.key), h.Limit, h.Bucket)
@@ -57,15 +50,14 @@ func (s *Store) isRecordErased(h *holders, r *record) bool {
 	if !s.hasErased() {
 		return false
 	}
-	clock := &Limit{Definition: crdt.Definition{Policy: r.policy}}
+	clock := &Limit{Definition: crdt.Definition{Policy: r.policy, Strict: r.policy == crdt.Quorum}} // it may have been: see ledger.ErasureFor
 	switch named := h.Find(r.name); {
 	case r.was != nil:
 		return s.isErased(r.was.Erasure(r.key), r.was, r.Bucket)
-	case named != nil && (r.keyNames == 0 || r.keyNames == hashOfKeyNames(named)):
-		clock.Strict = named.Strict
+	case named != nil && (r.keyNames == 0 || r.keyNames == hashOfKeyNames(named.Keys...)):
 		return s.isErased(named.Erasure(r.key), clock, r.Bucket)
 	}
-	return s.isErased(s.erasureUnderAnyName(r.key), clock, r.Bucket)
+	return s.isErased(s.erasureUnderAnyName(r.key, r.keyNames), clock, r.Bucket)
 }
 
 // Erasure returns the latest erasure of a key's customers. The limit need not be in force.
@@ -75,15 +67,17 @@ func (s *Store) Erasure(limit, key string) ledger.Erasure {
 	} else if !s.hasErased() {
 		return ledger.Erasure{}
 	}
-	return s.erasureUnderAnyName(key)
+	return s.erasureUnderAnyName(key, 0)
 }
 
-// erasureUnderAnyName is Erasure for a limit whose key names are not known.
-func (s *Store) erasureUnderAnyName(key string) (all ledger.Erasure) {
+// erasureUnderAnyName is Erasure for a limit whose key names are known only by their hash, or with 0 not at all.
+func (s *Store) erasureUnderAnyName(key string, hashOfNames int64) (all ledger.Erasure) {
 	key, _, _ = strings.Cut(key, "\x00")
 	for part := range strings.SplitSeq(key, "|") {
 		for name := range s.active.Load().keyNames {
-			all.Merge(new(s.cfg.Customers.Erasure(name, part)))
+			if hashOfNames == 0 || part != key || hashOfNames == hashOfKeyNames(name) {
+				all.Merge(new(s.cfg.Customers.Erasure(name, part)))
+			}
 		}
 	}
 	return all

@@ -1,6 +1,11 @@
 package store
 
-import "github.com/openclaw/edge/gossip"
+import (
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+)
 
 // The tests of package store_test reach the store through a limiter.
 
@@ -39,4 +44,27 @@ func (s *Store) EntryOf(key string) *Entry {
 
 func (s *Store) MayRegenerate(v *gossip.View, e *Entry) bool {
 	return s.regenerates(v, new(Limit), e, false)
+}
+
+// DuringEdit calls f after an edit has begun to fill its new series, and before it takes effect. f may use only the shard of key.
+func (s *Store) DuringEdit(key string, edit, f func()) {
+	other, before := &s.shards[(shardNumber(s.hash(key))+1)%Shards], s.active.Load()
+	last := &s.shards[(shardNumber(s.hash(key))+2)%Shards]
+	if last.number < other.number {
+		other, last = last, other
+	}
+	var g sync.WaitGroup
+	last.mu.Lock()
+	g.Go(edit)
+	for s.active.Load() == before { // lets the walks through one at a time
+		other.mu.Lock()
+		last.mu.Unlock()
+		time.Sleep(time.Millisecond)
+		last.mu.Lock()
+		other.mu.Unlock()
+		time.Sleep(time.Millisecond)
+	}
+	f()
+	last.mu.Unlock()
+	g.Wait()
 }

@@ -63,8 +63,8 @@ func (s *Store) handle(b row, l *Limit) Handle {
 func (s *Store) resolve(b row, l *Limit) *Limit {
 	if b.customer.Asked != l.PlanChanges() {
 		l.Of(b.key, &b.Bucket, &b.customer)
-		if b.customer.Flags&plan.WasErased != 0 {
-			b.clearErased(l)
+		if b.customer.Flags&plan.WasErased != 0 && b.Touched < b.erasedBefore(l) && l.Reading() >= b.erasedBefore(l) {
+			b.Bucket = crdt.Bucket{Gen: windowOf(&b.Bucket), Mark: b.Mark, Touched: b.Touched}
 		}
 		if b.customer.Flags&plan.HadOverride != 0 && l.EndOverrides(b.key, &b.Bucket, l.Reading()) {
 			s.resave(b) // after a restart, the reading at the expiry can only be estimated. Peers adapt their own copies

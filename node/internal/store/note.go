@@ -39,7 +39,7 @@ func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 	if r.since = now.UnixMilli(); was == nil {
 		return
 	}
-	r.was, r.policy, r.keyNames = was, was.Policy, hashOfKeyNames(was)
+	r.was, r.policy, r.keyNames = was, was.Policy, hashOfKeyNames(was.Keys...)
 	if r.first != 0 {
 		r.until = max(r.until, keptUntil(was))
 		return
@@ -66,8 +66,8 @@ func keptUntil(l *Limit) int64 {
 }
 
 // hashOfKeyNames is stored, and is never 0.
-func hashOfKeyNames(l *Limit) int64 {
-	return int64(uint32(xxhash.Sum64String(strings.ToLower(strings.Join(l.Keys, "|")))) | 1)
+func hashOfKeyNames(names ...string) int64 {
+	return int64(uint32(xxhash.Sum64String(strings.ToLower(strings.Join(names, "|")))) | 1)
 }
 
 // In a batch, a note is in reserved slots. So an older node that is rolled back still finds the buckets of a removed limit. That node keeps the

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -67,7 +69,7 @@ func (s *Store) sortEdited(e *edit, was *Limit, r record) (*Limit, record) {
 	to := s.claimant(e.next, &r)
 	switch {
 	case to == nil:
-	case r.first != 0 && keptUntil(was) <= keptUntil(to), r.first == 0 && to.Policy == was.Policy && (isLocks(to) || !to.Differs(was)):
+	case r.first != 0 && keptUntil(was) <= keptUntil(to), r.first == 0 && to.Policy == was.Policy && (isLocks(to) || !to.Differs(was) || r.Used() == 0 && !was.Steps()):
 		return to, record{}
 	case was.Steps() && was.Quota() != to.Quota():
 		s.ahead.Store(aheadMark{to.Series, r.Mark}, true)
@@ -96,23 +98,26 @@ func (s *Store) Begin() (quick bool) {
 	return s.aside[0].Load()+s.aside[1].Load() <= 10_000
 }
 
-// FinishStart places all buckets that are set aside again. Once the node has caught up, it writes the notes that are missing.
+// FinishStart places all buckets that are set aside again, and writes the notes that are missing.
 func (s *Store) FinishStart() {
 	s.editing.Lock()
 	defer s.editing.Unlock()
-	if s.aside[0].Load()+s.aside[1].Load() > 0 {
-		s.walk(false, func(b row) {
-			if b.aside {
-				s.review(b)
+	for i := range s.shards {
+		sh := &s.shards[i]
+		sh.mu.Lock()
+		for _, place := range slices.Collect(maps.Keys(sh.notes)) {
+			if sh.at(place).aside {
+				s.review(sh.row(place))
 			}
-		})
+		}
+		sh.mu.Unlock()
 	}
 }
 
 // review places a bucket that is not active.
 func (s *Store) review(b row) {
 	r := s.recordOf(b)
-	if e := s.restart.Load(); r.since == 0 && s.CaughtUp() {
+	if e := s.restart.Load(); r.since == 0 {
 		var was *Limit
 		if e != nil {
 			was = e.old.holding(r.name, r.policy, r.first)

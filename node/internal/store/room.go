@@ -26,7 +26,6 @@ const accountRoom = plan.Most
 // hasAccountRoom tells whether some of it is left.
 func hasAccountRoom(l *Limit) bool { return l.Held.Load() < int64(l.MaxBuckets)+accountRoom }
 
-// isFull tells whether the limit holds as many buckets as it may.
 func isFull(l *Limit) bool { return l.Held.Load() >= int64(l.MaxBuckets) }
 
 // mayDrop reports whether a bucket may be evicted if its key may gain so much by that. Peers that still hold the bucket add what is taken from
@@ -83,22 +82,24 @@ func (s *Store) slot() crdt.SlotID { return crdt.SlotID{Writer: s.cfg.Writer, Se
 // evict forgets a bucket, and with it the value of this node's slot in it. first and counts are those of its series.
 func (s *Store) evict(b row, first uint32, counts *limit.Counts) {
 	if counts.Held.Add(-1); b.aside {
-		s.asideCount(b).Add(-1)
+		s.asideCount(&b.Bucket).Add(-1)
 	}
 	s.retireSlot(b.entry, first)
 	b.shard.mu.Forget()
 	b.shard.remove(s.hash(b.key), b.place)
 }
 
-// erase removes a bucket from memory, and from the next snapshot. It returns a row without an entry.
+// erase removes a bucket, if there is one, from memory and from the next snapshot. It returns a row without an entry.
 func (s *Store) erase(b row) row {
-	in := s.catalog.get(b.series)
-	s.resave(b)
-	s.evict(b, in.first, in.counts)
+	if b.entry != nil {
+		in := s.catalog.get(b.series)
+		s.resave(b)
+		s.evict(b, in.first, in.counts)
+	}
 	return row{shard: b.shard}
 }
 
-func (s *Store) asideCount(b row) *atomic.Int64 { return &s.aside[min(1, windowOf(&b.Bucket))] }
+func (s *Store) asideCount(b *crdt.Bucket) *atomic.Int64 { return &s.aside[min(1, windowOf(b))] }
 
 // retireSlot makes sure that no slot of a bucket about to be forgotten is ever written to again:
 // the next one has another serial. It does not raise the serial for buckets that were opened

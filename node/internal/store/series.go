@@ -139,10 +139,11 @@ type holders struct {
 	bySeries map[uint32]*Limit
 	owners   map[string]*Limit // the limits with a lockout, by the name of their Locks
 	keyNames map[string]bool
+	before   *holders // during an edit, bySeries also has the new series, and this only the old ones
 }
 
 func holdersOf(f *limit.InForce) *holders {
-	h := &holders{f, map[uint32]*Limit{}, map[string]*Limit{}, map[string]bool{}}
+	h := &holders{f, map[uint32]*Limit{}, map[string]*Limit{}, map[string]bool{}, nil}
 	for _, l := range f.All {
 		for _, holder := range []*Limit{l, l.Previous(), l.Holding(crdt.Generation(l.End())), l.Locks} {
 			if holder != nil {

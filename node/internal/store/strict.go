@@ -2,7 +2,6 @@ package store
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 
 	"github.com/openclaw/edge/crdt"
@@ -65,8 +64,6 @@ func refillTo(l *Limit, mine *crdt.Bucket, mark, at crdt.Instant) crdt.Instant {
 	return max(mine.Mark, mark)
 }
 
-var errNotKept = errors.New("limiter: a bucket of a strict limit was not kept")
-
 // MergeStrict merges a batch. Unlike a merge from gossip, it returns an error if it drops a bucket that a strict limit needs.
 func (s *Store) MergeStrict(batch []byte) (err error) {
 	if len(batch) == 0 {
@@ -75,7 +72,7 @@ func (s *Store) MergeStrict(batch []byte) (err error) {
 	var reader crdt.Unpacker
 	invalid := eachEntry(&reader, batch, func(in *crdt.Entry) {
 		if why := s.mergeStrict(in, reader.Edition); why != "" && err == nil {
-			err = fmt.Errorf("%w: %s: %s", errNotKept, in.Limit, why)
+			err = fmt.Errorf("limiter: a bucket of a strict limit was not kept: %s: %s", in.Limit, why)
 		}
 	})
 	return cmp.Or(invalid, err)

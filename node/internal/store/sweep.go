@@ -45,8 +45,7 @@ func (s *Store) Sweep(i int, coordinates bool) {
 			}
 			return
 		}
-		l = s.resolve(b, l)
-		r := l.Reading()
+		l, r := s.resolve(b, l), l.Reading()
 		if b.customer.Flags&plan.WasErased != 0 && s.isErased(l.Erasure(b.key), l, &b.Bucket) {
 			s.erase(b)
 			return

@@ -96,7 +96,7 @@ func (s *Store) hash(key string) uint64 { return maphash.String(s.seed, key) }
 // tag is what a shard's index knows of a bucket. Upper bits of the hash choose the shard.
 func tag(hash uint64, series uint32) uint32 { return uint32(hash) ^ series*0x9e3779b9 }
 
-func (s *Store) shard(hash uint64) *shard { return &s.shards[hash>>(64-shardBits)] }
+func (s *Store) shard(hash uint64) *shard { return &s.shards[shardNumber(hash)] }
 
 func shardNumber(hash uint64) int { return int(hash >> (64 - shardBits)) }
 
