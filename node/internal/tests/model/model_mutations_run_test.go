@@ -4,23 +4,42 @@ package model_test
 
 import (
 	"encoding/json"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// The model test must notice the loss of any step.
+// The model test must notice the loss of any step. A build takes longer than most runs, so the mutations within functions share one binary,
+// and an environment variable selects among them.
 func TestModelDetectsMutations(t *testing.T) {
-	if out, err := playUntilFailure(t, ""); err != nil {
-		t.Fatalf("the histories fail without a mutation: %v\n%s", err, out)
+	sources, switched := withSwitches(t)
+	shared := buildWith(t, sources)
+	if !t.Run("none", func(t *testing.T) {
+		if out, err := playUntilFailure(t, shared, ""); err != nil {
+			t.Fatalf("the histories fail without a mutation: %v\n%s", err, out)
+		}
+	}) {
+		return
 	}
 	var run, caught int
 	for _, m := range mutations {
 		t.Run(m.step, func(t *testing.T) {
 			run++
-			out, _ := playUntilFailure(t, m.writeOverlay(t))
+			binary := shared
+			if !switched[m] {
+				source, err := m.apply()
+				noError(t, err)
+				binary = buildWith(t, map[string]string{m.file: source})
+			}
+			out, _ := playUntilFailure(t, binary, m.step)
 			_, report, found := strings.Cut(out, differsFromModel)
 			if !found {
 				t.Fatalf("the model test found no difference:\n%s", out)
@@ -33,30 +52,69 @@ func TestModelDetectsMutations(t *testing.T) {
 	t.Logf("caught %d of %d mutations", caught, run)
 }
 
-// playUntilFailure builds the model test with an overlay, if one is given, and stops it at the first history that fails.
-func playUntilFailure(t *testing.T, overlay string) (string, error) {
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay="+overlay, "-vet=off", "-ldflags=-s -w", "-count=1", "-failfast", "-run", "^TestNodesMatchModel$/nodes=1", ".")
-	cmd.Env = append(os.Environ(), "OPENCLAW_LONG=", "OPENCLAW_SEED=", "OPENCLAW_MODEL_SEEDS=100", "OPENCLAW_MODEL_SHRINK=0")
+// playUntilFailure runs a build of the model test with a mutation, and stops it at the first history that fails.
+func playUntilFailure(t *testing.T, binary, step string) (string, error) {
+	cmd := exec.CommandContext(t.Context(), binary, "-test.failfast", "-test.timeout=10m", "-test.run=^TestNodesMatchModel$/nodes=1")
+	cmd.Env = append(os.Environ(), "MODEL_MUTATION="+step, "OPENCLAW_LONG=", "OPENCLAW_SEED=", "OPENCLAW_MODEL_SEEDS=100", "OPENCLAW_MODEL_SHRINK=0")
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
 
-// writeOverlay writes the mutated source, and returns a file for the -overlay flag of the go command.
-func (m mutation) writeOverlay(t *testing.T) string {
-	must := func(err error) {
-		if err != nil {
-			t.Fatal(err)
+// withSwitches returns source files in which each mutated function begins with a branch to its mutated body, and the mutations that they contain.
+func withSwitches(t *testing.T) (sources map[string]string, switched map[mutation]bool) {
+	sources, switched = map[string]string{}, map[mutation]bool{}
+	for _, m := range mutations {
+		if sources[m.file] != "" {
+			continue
 		}
+		text, err := os.ReadFile(filepath.Join(nodeDir, m.file))
+		noError(t, err)
+		file, err := parser.ParseFile(token.NewFileSet(), m.file, text, 0)
+		noError(t, err)
+		source := string(text)
+		textOf := func(n ast.Node) string { return string(text[n.Pos()-file.FileStart : n.End()-file.FileStart]) }
+		for _, decl := range slices.Backward(file.Decls) { // so that insertions move nothing that is still to be found
+			f, ok := decl.(*ast.FuncDecl)
+			for _, o := range mutations {
+				if !ok || o.file != m.file || !strings.Contains(textOf(f.Body), o.from) {
+					continue
+				}
+				body, at := strings.Replace(textOf(f.Body), o.from, o.to, 1), f.Body.Lbrace-file.FileStart+1
+				call := "func() " + body + "(); return"
+				if f.Type.Results != nil {
+					call = "return func() " + textOf(f.Type.Results) + body + "()"
+				}
+				source, switched[o] = fmt.Sprintf("%s if activeMutation == %q { %s };%s", source[:at], o.step, call, source[at:]), true
+			}
+		}
+		sources[m.file] = source
+		sources[filepath.Join(filepath.Dir(m.file), "active_mutation.go")] = "package " + file.Name.Name + `; import "os"; var activeMutation = os.Getenv("MODEL_MUTATION")`
 	}
-	path, err := filepath.Abs(filepath.Join(nodeDir, m.file))
-	must(err)
-	source, err := m.apply()
-	must(err)
-	dir := t.TempDir()
-	mutated, overlay := filepath.Join(dir, "mutated.go"), filepath.Join(dir, "overlay.json")
-	must(os.WriteFile(mutated, []byte(source), 0o600))
-	text, err := json.Marshal(map[string]any{"Replace": map[string]string{path: mutated}})
-	must(err)
-	must(os.WriteFile(overlay, text, 0o600))
-	return overlay
+	return sources, switched
+}
+
+// buildWith builds the model test with some files replaced or added, and returns the binary.
+func buildWith(t *testing.T, sources map[string]string) string {
+	dir, replace := t.TempDir(), map[string]string{}
+	for i, file := range slices.Sorted(maps.Keys(sources)) {
+		path, err := filepath.Abs(filepath.Join(nodeDir, file))
+		noError(t, err)
+		replace[path] = filepath.Join(dir, fmt.Sprint(i, ".go"))
+		noError(t, os.WriteFile(replace[path], []byte(sources[file]), 0o600))
+	}
+	text, err := json.Marshal(map[string]any{"Replace": replace})
+	noError(t, err)
+	overlay, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "model.test")
+	noError(t, os.WriteFile(overlay, text, 0o600))
+	if out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay="+overlay, "-vet=off", "-ldflags=-s -w", "-o", binary, ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return binary
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

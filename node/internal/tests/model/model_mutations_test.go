@@ -46,7 +46,7 @@ var mutations = []mutation{
 	{"count allowed", takeFile, "sh.counting(l.Index).allowed++", ""},
 	{"count rejected", "internal/store/tally.go", "s.counting(l.Index).denied++", ""},
 
-	{"capacity of the override", plansFile, ".with(override, bought)", ".with(ledger.Override{}, bought)"},
+	{"capacity of the override", plansFile, ".with(override, bought)", ".with([]ledger.Override{override, {}}[1], bought)"},
 	{"add grants", plansFile, "bought.granted = l.plans", "_ = l.plans"},
 	{"count a grant once", "internal/account/topup.go", "s.Customers.Grant(name); known {", "s.Customers.Grant(name); known && false {"},
 	{"forgive on a downgrade", "limiter/replan.go", "b.Limit.Adopt(b.Bucket, was)", ""},
