@@ -81,7 +81,9 @@ func (n *Limiter) AdjustAt(l *Limit, key string, more int64) {
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))
 	if !n.adjust(l, key, more, l.MostUsed()) && more > 0 { // no memory: it uses up what is left in the bucket that the key shares
 		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", l.Name)
-		n.adjust(l.Default(), limit.OverflowKey(key), more, l.Default().Capacity-l.Default().Withheld)
+		key = limit.OverflowKey(key)
+		l = l.For(key)
+		n.adjust(l, key, more, l.Capacity-l.Withheld)
 	}
 }
 

@@ -106,7 +106,7 @@ func (n *Limiter) RetryAfter(l *Limit, m crdt.Milli) time.Duration {
 func (n *Limiter) untilSettled(d *Decision, key string) {
 	missing := d.want() - d.Level
 	at, ok := n.cfg.FreedBy(d.Limit, key, int64((missing+crdt.Token-1)/crdt.Token))
-	if !ok {
+	if !ok || d.want() > d.Limit.Effective() { // no refund raises a bucket above its capacity
 		return
 	}
 	if wait := max(0, at.Sub(n.Now())) + limit.TwoTicks; wait < d.RetryAfter {
