@@ -254,7 +254,7 @@ func (l *Limit) Differs(was *Limit) bool {
 }
 
 func (l *Limit) differs(was *Limit) bool {
-	return l.Window == crdt.NoWindow && l.Policy == was.Policy && (l.Rate != was.Rate || l.Capacity < was.Capacity || l.Quota() != was.Quota())
+	return l.Window == crdt.NoWindow && l.Policy == was.Policy && (l.Rate != was.Rate || l.Capacity < was.Capacity || l.Quota() != was.Quota() || l.Shadow && !was.Shadow)
 }
 
 // Adopt brings a bucket from the numbers of was to those of l. What has come back so far did so at the old rate. A key that used more

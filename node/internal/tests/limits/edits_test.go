@@ -358,3 +358,13 @@ func TestARestoreAddsToUsageThatIsSetAside(t *testing.T) {
 		nodes[0].ExpectLevel("after the revert", "a", "ann", 700, 0)
 	})
 }
+
+func TestAnEditToShadowModeCancelsDebts(t *testing.T) {
+	const enforced = "capacity: 10, refill_rate: 1/h"
+	withEdits(t, enforced, func(e *editor) {
+		e.OK("POST /v1/charge/a/ann?cost=18")
+		e.edit(enforced + ", shadow: true")
+		e.OK("POST /v1/credit/a/ann?tokens=4")
+		e.wantLeft("ann", 4)
+	})
+}
