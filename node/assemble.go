@@ -175,7 +175,7 @@ func (n *Node) newCollections() (err error) {
 	n.Reservations = reserve.New(reserve.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, Writer: n.writer, Takes: n.Limiter, Refill: n.refill, Quiet: quiet, Wall: n.Limiter.Now,
 		Settled: n.restoredAll, View: n.gossip.View, Confirm: n.confirmLack, CountedAt: n.history.CountedAt, Dropped: n.dropped,
-		IsSetAside: n.history.IsSetAside, EditedAt: n.history.EditedAt, WindowAt: n.history.WindowAt,
+		IsSetAside: n.history.IsSetAside, EditedAt: n.history.EditedAt, WindowAt: n.history.WindowAt, TookOver: n.history.TookOver,
 	})
 	return nil
 }

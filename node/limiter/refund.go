@@ -42,6 +42,12 @@ func refund(b *store.Handle, amount crdt.Milli) crdt.Milli {
 // window is the first generation of that bucket, and takenAt is as in Refunds.
 func AdjustAside(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64) {
 	b := n.store.OpenAside(e.Limit, window, e.Key)
+	if l := n.Find(e.Limit); b.Bucket == nil && l != nil && window != 0 {
+		if next := l.Holding(window); next != nil && next.First > l.First { // for a key with a top-up, it has taken the usage over in advance
+			b.Close()
+			b = n.store.Open(next, e.Key, store.Find)
+		}
+	}
 	defer b.Close()
 	if b.Bucket == nil || b.ResetAt() >= takenAt {
 		return

@@ -112,7 +112,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		limiter.AdjustAside(r.Takes, &rec.Estimate, r.windowOf(rec), rec.TakenAt(), more)
 		return
 	}
-	if ended := rec.made() < l.Start().Unix(); ended || !r.isCounted(l, rec.Key, rec.source()) {
+	if ended := !r.isInWindow(l.For(rec.Key), rec.made(), rec.source()); ended || !r.isCounted(l, rec.Key, rec.source()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
 		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.source()) {
 			r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))

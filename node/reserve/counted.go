@@ -66,6 +66,17 @@ func (r *Reservations) editedAt() int64 {
 	return r.EditedAt()
 }
 
+// isInWindow tells whether an estimate that was made in a Unix second is from the time of l's window, or from a window whose usage that has taken
+// over. l has the key's top-ups, with which it takes over any window that started in the same minute.
+func (r *Reservations) isInWindow(l *limiter.Limit, made int64, s source) bool {
+	if l.Window != crdt.NoWindow && r.TookOver != nil && s.takenAt <= r.editedAt() {
+		if merged, sibling := r.TookOver(l.Name, s.takenAt, l.Start()); sibling {
+			return merged || l.ToppedUp() > 0
+		}
+	}
+	return made >= l.Start().Unix() && (l.IsPresent() || made < l.End().Unix())
+}
+
 // isCounted tells whether a key's bucket in the window of l still holds an estimate that was taken in that window.
 func (r *Reservations) isCounted(l *limiter.Limit, key string, s source) bool {
 	if l.Stored(key) != key { // the key setting was edited, and the bucket is set aside

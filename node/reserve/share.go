@@ -178,10 +178,10 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 	if r.shares.held(l.Name, key) == 0 {
 		return
 	}
-	resetAt, editedAt := r.Takes.ResetAt(l, key), r.editedAt()
+	own, resetAt, editedAt := l.For(key), r.Takes.ResetAt(l, key), r.editedAt()
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
-	k, since := r.shares.of[bucketName{l.Name, key}], l.Start().Unix()
+	k := r.shares.of[bucketName{l.Name, key}]
 	if k == nil {
 		return
 	}
@@ -192,7 +192,7 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 		if h.apart && h.takenAt <= editedAt-1000 && r.isSetAside(l, source{takenAt: h.takenAt + 1000}) { // it has only the second in which it was made
 			continue
 		}
-		if h.made >= since && (l.IsPresent() || h.made < l.End().Unix()) && h.apart == l.InFlight && !visit(h) {
+		if r.isInWindow(own, h.made, h.source) && h.apart == l.InFlight && !visit(h) {
 			return
 		}
 	}

@@ -12,10 +12,9 @@ func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli,
 	defer r.mu.Unlock()
 	_, b := r.Takes.CopyBucket(l, key)
 	used, final = b.Used(), true
+	own := l.For(key)
 	for rec := r.shares.firstUnsettled(l.Name, key); rec != nil; rec = rec.nextUnsettled {
-		made, takenAt := rec.made(), rec.TakenAt()
-		inWindow := made >= l.Start().Unix() && (l.IsPresent() || made < l.End().Unix())
-		if !inWindow || rec.isFinal() || takenAt <= b.ResetAt() || r.isSetAside(l, rec.source()) {
+		if !r.isInWindow(own, rec.made(), rec.source()) || rec.isFinal() || rec.TakenAt() <= b.ResetAt() || r.isSetAside(l, rec.source()) {
 			continue
 		}
 		settledWith, _ := rec.Used()

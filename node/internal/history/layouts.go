@@ -75,26 +75,61 @@ func (h *History) IsSetAside(limit string, at int64, start time.Time) bool {
 func (h *History) WindowAt(limit string, at int64) uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	return h.windowOf(h.inForceAt(limit, at), at)
+}
+
+// inForceAt returns the layout that a limit had at a time. Caller holds mu.
+func (h *History) inForceAt(limit string, at int64) layout {
 	was, changed := h.layoutAt(limit, at)
 	if !changed && h.current != nil {
 		if d := h.current.Find(limit); d != nil {
 			was = layoutOf(d)
 		}
 	}
-	return h.windowOf(was, at)
+	return was
 }
 
-// windowOf is WindowAt for a layout. It also returns 0 if the time zone is unknown. Caller holds mu.
+// TookOver reports whether, at a time in Unix milliseconds, a limit counted in a window that is a sibling of the one with this start: it started in
+// another second of the same minute. If so, merged tells whether the two share their usage, because each was in force while both were running.
+func (h *History) TookOver(limit string, at int64, start time.Time) (merged, sibling bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	was, _ := h.layoutAt(limit, at)
+	began, end := h.around(was, at)
+	if began.IsZero() || began.Equal(start) || crdt.Generation(began) != crdt.Generation(start) {
+		return false, false
+	}
+	var hadOwn, hadOther bool
+	for _, e := range h.edits {
+		if e.Limit != limit || e.At < max(began.UnixMilli(), start.UnixMilli()) || e.At >= end.UnixMilli() {
+			continue
+		}
+		for _, l := range [...]layout{e.layout, h.inForceAt(limit, e.At+1)} {
+			from, _ := h.around(l, e.At)
+			hadOwn, hadOther = hadOwn || from.Equal(began), hadOther || from.Equal(start)
+		}
+	}
+	return hadOwn && hadOther, true
+}
+
+// windowOf is WindowAt for a layout. Caller holds mu.
 func (h *History) windowOf(l layout, at int64) uint32 {
+	if began, _ := h.around(l, at); !began.IsZero() {
+		return crdt.Generation(began)
+	}
+	return 0
+}
+
+// around returns the window of a layout at a time, or zero times if it is not a quota's or its time zone is unknown. Caller holds mu.
+func (h *History) around(l layout, at int64) (start, end time.Time) {
 	window, zone := crdt.Interval{Window: l.Window}, h.zone(l.Zone)
 	if l.Window == crdt.Custom {
 		window = crdt.IntervalOf(l.Length)
 	}
 	if l.Window == crdt.NoWindow || zone == nil {
-		return 0
+		return start, end
 	}
-	began, _ := window.Around(time.UnixMilli(at), zone)
-	return crdt.Generation(began)
+	return window.Around(time.UnixMilli(at), zone)
 }
 
 // layoutAt returns the layout that a limit had at a time, if it may have changed since. Caller holds mu.
