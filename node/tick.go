@@ -85,12 +85,12 @@ func (n *Node) tick(now time.Time) {
 	if restored && !n.CaughtUp() {
 		n.refill.StartSteady(n.Now())
 	}
+	if restored && n.HasStrict() {
+		n.refill.FollowSteady() // before Resume, or the rest of the downtime would refill takes after the start
+	}
 	if restored {
 		n.refill.Resume(n.Now())
 		limit.ResumeSteps(n.InForce(), n.Now())
-	}
-	if restored && n.HasStrict() {
-		n.refill.FollowSteady()
 	}
 	if restored && !n.CaughtUp() {
 		n.history.Begin()
