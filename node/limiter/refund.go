@@ -41,7 +41,12 @@ func refund(b *store.Handle, amount crdt.Milli) crdt.Milli {
 // AdjustAside is Adjust for an estimate in a quota's bucket that a config edit has set aside, so that a revert brings back the settled usage.
 // window is the first generation of that bucket, and takenAt is as in Refunds.
 func AdjustAside(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64) {
-	b := n.store.OpenAside(e.Limit, window, e.Key)
+	AdjustAsideIf(n, e, window, takenAt, tokens, nil)
+}
+
+// AdjustAsideIf is AdjustAside for the window of that generation whose starting second holds accepts. It is for use within this module.
+func AdjustAsideIf(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens int64, holds func(second int) bool) {
+	b := n.store.OpenAside(e.Limit, window, e.Key, holds)
 	if l := n.Find(e.Limit); b.Bucket == nil && l != nil && window != 0 {
 		if next := l.Holding(window); next != nil && next.First > l.First { // for a key with a top-up, it has taken the usage over in advance
 			b.Close()

@@ -109,7 +109,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		return
 	}
 	if l == nil {
-		limiter.AdjustAside(r.Takes, &rec.Estimate, r.windowOf(rec), rec.TakenAt(), more)
+		r.adjustAside(rec, more)
 		return
 	}
 	if ended := !r.isInWindow(l.For(rec.Key), rec.made(), rec.source()); ended || !r.isCounted(l, rec.Key, rec.source()) {
@@ -117,7 +117,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.source()) {
 			r.Takes.AdjustPrevious(rec.Limit, l.Stored(rec.Key), more-excess, time.Unix(rec.made(), 0))
 		} else {
-			limiter.AdjustAside(r.Takes, &rec.Estimate, r.windowOf(rec), rec.TakenAt(), more-excess)
+			r.adjustAside(rec, more-excess)
 		}
 		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)
 		return
@@ -132,6 +132,20 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.Takes.TakeBack(l, l.Stored(rec.Key), twice, rec.refunds)
 	}
 	r.Takes.AdjustAt(l, l.Stored(rec.Key), more-twice)
+}
+
+// adjustAside is adjust for an estimate in a window that is set aside, or in the one that has taken it over.
+func (r *Reservations) adjustAside(rec *reservation, more int64) {
+	window, takenAt := r.windowOf(rec), time.UnixMilli(rec.TakenAt())
+	minute := takenAt.Truncate(time.Minute).Add(time.Duration(int64(window)-int64(crdt.Generation(takenAt))) / crdt.Generations * time.Minute)
+	var elsewhere [60]bool // by starting second; looked up first, as the history must not be read under the store's locks
+	for second := range elsewhere {
+		if r.TookOver != nil && rec.TakenAt() <= r.editedAt() {
+			merged, sibling := r.TookOver(rec.Limit, rec.TakenAt(), minute.Add(time.Duration(second)*time.Second))
+			elsewhere[second] = sibling && !merged
+		}
+	}
+	limiter.AdjustAsideIf(r.Takes, &rec.Estimate, window, rec.TakenAt(), more, func(second int) bool { return !elsewhere[second%len(elsewhere)] })
 }
 
 // lastChance is the Unix second until which a reservation waits for a missing limit, which this node may be yet to learn of. It leaves time to

@@ -209,9 +209,11 @@ func (s *Store) noteSeries(key seriesKey, n note) {
 }
 
 // OpenAside is Open for a quota's bucket that is set aside. first is the first generation of its window. The handle has no Limit.
-func (s *Store) OpenAside(name string, first uint32, key string) Handle {
-	h := s.active.Load()
-	b := s.findAside(cmp.Or(h.before, h), s.lockShard(key), window{name, first}, key, nil)
+// holds selects among the windows of that minute by the second in which they start, unless it is nil or the key has a top-up.
+func (s *Store) OpenAside(name string, first uint32, key string, holds func(second int) bool) Handle {
+	w, h := window{name, first}, s.active.Load()
+	all := holds == nil || s.hasGrant(&record{seriesKey: seriesKey{window: w}, key: key})
+	b := s.findAside(cmp.Or(h.before, h), s.lockShard(key), w, key, func(in *series) bool { return all || holds(int(in.variant)) })
 	if b.entry == nil || first == 0 {
 		return Handle{row: b}
 	}

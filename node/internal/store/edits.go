@@ -50,9 +50,12 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 			adapted[id] = true
 		}
 	}
-	if len(changed) > 0 { // so that no bucket of an ended window comes back only because no sweep has seen it
+	if len(changed) > 0 { // so that it does not depend on the sweep whether a bucket of an ended window comes back
 		s.walk(false, func(b row) {
-			if changed[b.series] && !b.aside && s.holder(b) == nil {
+			if b.aside || s.holder(b) != nil {
+				return
+			}
+			if in := s.catalog.get(b.series); changed[b.series] || e.next.holding(in.name, in.clock, in.first) != nil {
 				s.review(b)
 			}
 		})

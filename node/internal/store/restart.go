@@ -49,12 +49,21 @@ func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.E
 			return s.sortEdited(e, was, e.recordOf(was, string(in.Key), &in.Bucket))
 		}
 	}
+	var second uint32 // in which the bucket's window started
+	if to != nil && e != nil && of != h.Set.Edition {
+		if was := e.old.Find(in.Limit); was != nil && was.HeldAt(in.Bucket.Gen, made) {
+			start, _ := was.Interval().Around(to.Start().Truncate(time.Minute).Add(time.Minute-time.Second), time.UTC)
+			if start.Second() != to.Start().Second() { // another window of that minute, which has ended during the downtime
+				to, second = nil, uint32(start.Second())
+			}
+		}
+	}
 	if to != nil {
 		return to, record{}
 	}
 	hasEnded := func(h *holders) bool { return h.Find(in.Limit) != nil && h.Find(in.Limit).HeldAt(in.Bucket.Gen, made) }
 	r := unpack(in)
-	if hasEnded(h) || e != nil && hasEnded(e.old) {
+	if r.variant = max(r.variant, second); hasEnded(h) || e != nil && hasEnded(e.old) {
 		if r.note = s.update(r.seriesKey, nil).note; !s.isRecent(&r.note) {
 			r.note = note{since: ended, until: ended, policy: in.Policy}
 		}

@@ -47,7 +47,7 @@ func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings)
 		if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
 			c.store.reconcile(l.Holding(in.Bucket.Gen), in, made)
 		} else {
-			live := c.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in))
+			live := c.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in), nil)
 			if live.Bucket != nil {
 				in.Bucket = live.Restored(&in.Bucket, made)
 			}

@@ -3,6 +3,10 @@ package limits
 import (
 	"testing"
 	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
 )
 
 const perMinute, per90s = "capacity: 100, window: minute", "capacity: 100, window: 90s"
@@ -51,4 +55,40 @@ func TestAWindowThatTakesNothingOverGetsNoRefund(t *testing.T) {
 			e.wantLeft("ann", 50)
 		})
 	}
+}
+
+func TestARevertJustAfterTheEndOfAMinuteBringsBackTheUsageOf90s(t *testing.T) {
+	withEdits(t, per90s, func(e *editor) {
+		untilSecond(91)
+		e.OK("POST /v1/take/a/ann?cost=40")
+		e.edit(perMinute)
+		untilSecond(120)
+		e.edit(per90s)
+		e.wantLeft("ann", 60)
+	})
+}
+
+func TestARefundFindsItsWindowAmongTwoThatAreSetAside(t *testing.T) {
+	withEdits(t, perMinute, func(e *editor) {
+		untilSecond(61)
+		e.OK("POST /v1/take/a/ann?cost=50")
+		e.edit(per90s)
+		untilSecond(91)
+		id := e.idOf("POST /v1/reserve/a/ann?cost=40&ttl=10m")
+		e.edit("capacity: 100, window: hour")
+		e.OK("POST /v1/settle/" + id + "?used=10")
+		e.edit(per90s)
+		e.wantLeft("ann", 90)
+	})
+}
+
+func TestAMinuteThatEndsDuringARestartIsNotTakenOver(t *testing.T) {
+	harness.Story(t, 1, limitA(perMinute), func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		untilSecond(70)
+		n.OK("POST /v1/take/a/ann?cost=40")
+		n.Config = fixture.WithFile(t, n.Config, harness.AccountsFile(2, limitA(per90s)))
+		harness.RestartAfter(time.Minute, n.Machine)
+		n.ExpectLevel("after the restart", "a", "ann", 100, 0.5)
+	})
 }
