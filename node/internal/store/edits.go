@@ -145,9 +145,10 @@ type aheadMark struct {
 
 // rewind lowers a mark that a former short window has left. The clock of such a window is ahead, so the bucket would not refill until the limit's
 // present clock had caught up. Marks merge by their maximum, so this applies to every copy that is sent, saved or merged.
+// Likewise, a mark between two steps of a short window is from an earlier definition, and would let that window end only in part.
 func (s *Store) rewind(l *Limit, b *crdt.Bucket) {
 	if r := l.Reading(); b.Mark > r && l.Window == crdt.NoWindow {
-		if _, isAhead := s.ahead.Load(aheadMark{l.Series, b.Mark}); isAhead {
+		if _, isAhead := s.ahead.Load(aheadMark{l.Series, b.Mark}); isAhead || l.Steps() && b.Mark%crdt.Instant(l.Quota().Length()) != 0 {
 			b.Mark, b.Touched = r, min(b.Touched, r)
 		}
 	}

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"slices"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/dropped"
 )
@@ -18,9 +20,21 @@ func mergeWithoutRefill(l *Limit, key string, mine, theirs *crdt.Bucket) (replac
 		return false, false, false
 	case l.Stale(mine) || mine.Mark < later && slowest.Expired(mine, later):
 		return true, true, false
+	case wasEvicted(mine, theirs):
+		mine.Advance(&l.Definition, later)
+	case wasEvicted(theirs, mine):
+		theirs.Advance(&l.Definition, later)
 	}
 	learnt, lacks = mine.Join(theirs)
 	return false, learnt, lacks
+}
+
+// wasEvicted reports whether a writer of an old copy has since evicted the bucket and begun b. It has then seen the old copy refill.
+func wasEvicted(old, b *crdt.Bucket) bool {
+	return old.Gen == b.Gen && old.Mark < b.Mark && slices.ContainsFunc(old.Slots(), func(was crdt.Slot) bool {
+		_, known := b.Slot(was.SlotID)
+		return !known && was.Writer != 0 && slices.ContainsFunc(b.Slots(), func(s crdt.Slot) bool { return s.Writer == was.Writer })
+	})
 }
 
 // supersedes tells whether b is a later state of a copy that was last refilled before a reading. A node that starts sends such old copies, and a
