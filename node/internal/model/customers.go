@@ -106,7 +106,7 @@ func (m *Model) belongsTo(b *Bucket, c Customer) bool {
 // resize makes a change that may lower capacities. That creates no new debt on a limit that refills, or whose window carries
 // debts over. Other quotas keep their usage.
 func (m *Model) resize(change func()) {
-	before := map[*Bucket]Size{}
+	before, config := map[*Bucket]Size{}, m.Config
 	for _, b := range m.buckets {
 		before[b] = m.SizeOf(b)
 	}
@@ -115,9 +115,21 @@ func (m *Model) resize(change func()) {
 		if rate := m.SizeOf(b).Rate; rate != was.Rate && b.Used+b.Margin > 0 && m.Tolerates(RefillTicks) {
 			b.Margin += max(rate, was.Rate).Tolerance()
 		}
-		if size := m.SizeOf(b); m.Config.Limit(b.Limit).UsesRefillClock() && size.Capacity < was.Capacity {
+		l, size := m.Config.Limit(b.Limit), m.SizeOf(b)
+		if l.UsesRefillClock() && (size.Capacity < was.Capacity || l.Shadow && !config.Limit(b.Limit).Shadow) {
 			debt := max(0, b.Used-was.Capacity*Token)
 			b.Used = min(b.Used, size.Capacity*Token+debt, m.maxUsed(b))
+		}
+	}
+}
+
+// MayHaveResizedApart records that the sides of a partition have changed a customer, and have refilled and forgiven by the sizes that each knew.
+// That adds no usage. before is a copy from before the partition.
+func (m *Model) MayHaveResizedApart(c Customer, before *Model) {
+	for id, was := range before.buckets {
+		if b := m.buckets[id]; m.Config.Limit(id.Limit).UsesRefillClock() && was.Used+was.Margin > 0 && m.belongsTo(b, c) && m.Tolerates(PartitionedAccount) {
+			b.Used, b.Margin = was.Used, max(b.Margin, was.Margin)
+			b.mayHaveRefilled(m.SizeOf(b).Rate)
 		}
 	}
 }
@@ -182,6 +194,9 @@ func (m *Model) hasAccount(b *Bucket) bool {
 func (m *Model) SizeOf(b *Bucket) Size {
 	l := m.Config.Limit(b.Limit)
 	size, override := Size{l.Capacity, cmp.Or(b.Rate, l.Rate)}, NoOverride
+	if b.Overflow {
+		return l.Size // callers with all rates share it
+	}
 	if l.Sized {
 		return size // overrides may be left from another kind of limit
 	}

@@ -9,6 +9,7 @@
 //	customers.go     plans, blocks, overrides and erasures
 //	expiry.go        overrides that end
 //	edits.go         reloads, and the data that they set aside
+//	takeover.go      windows that start in the same minute
 //	grants.go        top-ups
 //	decide.go        the decision order, and what a decision takes and counts
 //	adjust.go        charges, credits and the bound on debts

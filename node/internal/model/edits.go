@@ -11,7 +11,7 @@ const keptAsideFor = 30 * 24 * time.Hour
 
 // place is what usage belongs to, besides the limit's name and the key. Definitions that have the same place share that usage.
 type place struct {
-	window      int64 // of a quota: see Limit.windowID
+	window      int64 // of a quota: see Limit.windowAt
 	onPartition string
 	refills     bool
 	inFlight    bool
@@ -25,7 +25,7 @@ func (l Limit) placeAt(t time.Time) place {
 	case l.UsesRefillClock():
 		return place{refills: true, onPartition: l.OnPartition}
 	}
-	return place{window: l.windowID(t)}
+	return place{window: l.windowAt(t)}
 }
 
 // shows reports whether a place is the limit's present one, or the previous window that it keeps. l may be nil.
@@ -60,6 +60,8 @@ type aside struct {
 	since   time.Time
 	ends    time.Time // of the longest window that it was counted in
 	expires time.Time // zero: only the key setting has changed, so it lasts as long as its place
+
+	editedAt time.Time // when the nodes applied the edit: later than since if they were stopped
 }
 
 type asideLockID struct {
@@ -73,7 +75,10 @@ type asideLock struct {
 }
 
 // Reload replaces the config.
-func (m *Model) Reload(cfg Config) {
+func (m *Model) Reload(cfg Config) { m.ReloadAfter(cfg, 0) }
+
+// ReloadAfter is Reload for stopped nodes, which start after a downtime.
+func (m *Model) ReloadAfter(cfg Config, down time.Duration) {
 	m.tallyEdit(cfg)
 	holds := m.Holds
 	m.Holds = nil // the node may not have this config yet
@@ -83,7 +88,7 @@ func (m *Model) Reload(cfg Config) {
 		l := cfg.Limit(was.Name)
 		if l == nil || l.counting() != was.counting() || !slices.Equal(l.Key, was.Key) {
 			edited = append(edited, was.Name)
-			m.setAside(was, l)
+			m.setAside(was, l, m.Now.Add(down))
 		}
 	}
 	for _, l := range cfg.Limits {
@@ -96,6 +101,11 @@ func (m *Model) Reload(cfg Config) {
 	for _, l := range cfg.Limits {
 		if slices.Contains(edited, l.Name) {
 			m.bringBack(l)
+		}
+	}
+	m.takeOver()
+	for _, l := range cfg.Limits {
+		if slices.Contains(edited, l.Name) {
 			m.bringLocksBack(l)
 			m.applyDeferred(l)
 		}
@@ -141,18 +151,17 @@ func (m *Model) catchUp() {
 		lock.Steps.From = lock.Steps.From.Add(-m.behind)
 		m.locks[id] = lock
 	}
-	m.Disturb()
 	m.behind = 0
 }
 
 // setAside removes all buckets and locks of a limit. next is its new definition, or nil.
-func (m *Model) setAside(was Limit, next *Limit) {
+func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 	for id, b := range m.buckets {
 		if id.Limit != was.Name {
 			continue
 		}
 		keep := func(used int64, at time.Time) {
-			a := aside{Bucket: *b, limit: was, size: m.SizeOf(b), since: m.Now, ends: was.windowEnd(at)}
+			a := aside{Bucket: *b, limit: was, size: m.SizeOf(b), since: m.Now, ends: was.windowEnd(at), editedAt: editedAt}
 			a.Used, a.Previous = used, 0
 			if longer := m.aside[asideID{id, was.placeAt(at)}]; longer.ends.After(a.ends) {
 				a.ends, a.expires = longer.ends, longer.expires
@@ -170,7 +179,7 @@ func (m *Model) setAside(was Limit, next *Limit) {
 			m.aside[id] = a
 		}
 	}
-	if next != nil && next.placeAt(m.Now) == was.placeAt(m.Now) && next.Sized == was.Sized {
+	if next != nil && next.placeAt(m.Now).byMinute() == was.placeAt(m.Now).byMinute() && next.Sized == was.Sized {
 		return // locks follow the usage
 	}
 	for id, lock := range m.locks {
@@ -209,16 +218,7 @@ func (m *Model) bringBack(l Limit) {
 		if a.Used > 0 && m.mayHaveLapsed(id, a, l) {
 			m.Forget(&a.Bucket, Lapsed)
 		}
-		b := m.buckets[id.BucketID]
-		if b == nil {
-			b = &Bucket{BucketID: id.BucketID, Keys: keys}
-			m.buckets[id.BucketID] = b
-		}
-		b.Unknown, b.written, b.credited = b.Unknown || a.Unknown, b.written || a.written, b.credited || a.credited
-		b.requested, b.evicted, b.charged = b.requested || a.requested, b.evicted || a.evicted, max(b.charged, a.charged)
-		if !slices.Equal(l.Key, a.limit.Key) && m.WasErased(b) {
-			m.Forget(b, RekeyedErasure) // the erasure applies under the new key name, unless the bucket was used since
-		}
+		b := m.receive(l, a, keys)
 		if id.place != l.placeAt(m.Now) {
 			b.Previous = a.Used
 			continue
@@ -227,6 +227,21 @@ func (m *Model) bringBack(l Limit) {
 			m.refillReturned(b, a)
 		}
 	}
+}
+
+// receive returns the bucket to which usage returns, with all that is known about that usage except its amount.
+func (m *Model) receive(l Limit, a aside, keys Keys) *Bucket {
+	b := m.buckets[a.BucketID]
+	if b == nil {
+		b = &Bucket{BucketID: a.BucketID, Keys: keys}
+		m.buckets[a.BucketID] = b
+	}
+	b.Unknown, b.written, b.credited = b.Unknown || a.Unknown, b.written || a.written, b.credited || a.credited
+	b.requested, b.evicted, b.charged = b.requested || a.requested, b.evicted || a.evicted, max(b.charged, a.charged)
+	if a.Used+a.Margin > 0 && !slices.Equal(l.Key, a.limit.Key) && m.WasErased(b) {
+		m.Forget(b, RekeyedErasure) // the erasure applies under the new key name, unless the bucket was used since
+	}
+	return b
 }
 
 // mayHaveLapsed reports whether usage without a top-up may or may not return: it has waited for more than 30 days under another key setting, or
@@ -240,7 +255,7 @@ func (m *Model) mayHaveLapsed(id asideID, a aside, l Limit) bool {
 // meanwhile, it is only known not to have lost tokens.
 func (m *Model) refillReturned(b *Bucket, a aside) {
 	l, size, away := m.Config.Limit(b.Limit), m.SizeOf(b), m.Now.Sub(a.since)
-	if size.Capacity < a.size.Capacity {
+	if size.Capacity < a.size.Capacity || l.Shadow {
 		b.Used = min(b.Used, size.Capacity*Token+max(0, b.Used-a.size.Capacity*Token), m.maxUsed(b))
 	}
 	switch {
@@ -265,7 +280,7 @@ func (b *Bucket) mayHaveRefilled(r Rate) {
 // bringLocksBack gives a limit the locks that started under its kind and window. Those of other definitions may return with their usage.
 func (m *Model) bringLocksBack(l Limit) {
 	for id, a := range m.asideLocks {
-		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.placeAt(m.Now) != l.placeAt(m.Now) || !m.Tolerates(EditedLock)) {
+		if id.Limit != l.Name || id.counting != l.counting() && (a.limit.placeAt(m.Now).byMinute() != l.placeAt(m.Now).byMinute() || !m.Tolerates(EditedLock)) {
 			continue
 		}
 		lock := m.locks[id.BucketID]

@@ -75,7 +75,7 @@ func (m *Model) ToppedUpBefore(b *Bucket) int64 {
 
 func (m *Model) granted(b BucketID, p place) (tokens int64) {
 	for id, g := range m.grants {
-		if id.Bucket == b && !g.Revoked && g.limit.placeAt(g.Made) == p {
+		if id.Bucket == b && !g.Revoked && g.limit.placeAt(g.Made).byMinute() == p.byMinute() {
 			tokens += g.Tokens
 		}
 	}

@@ -1,6 +1,9 @@
 package model
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Limitation is a reason for which the model accepts more than one result.
 type Limitation string
@@ -11,11 +14,12 @@ const (
 	WholeSeconds       Limitation = "WholeSeconds"       // the end of a lockout has a margin
 	Downtime           Limitation = "Downtime"           // each restart of all nodes widens both margins
 	RetrySpread        Limitation = "RetrySpread"        // Retry-After has a random part
+	RetryRounding      Limitation = "RetryRounding"      // a wait in whole seconds is rounded up
 	RefundDelay        Limitation = "RefundDelay"        // a refund may come before or after the end of a short window
 	OverrideDebt       Limitation = "OverrideDebt"       // a debt from before the end of an override may be canceled, too
 	OldGrant           Limitation = "OldGrant"           // the id of an old top-up is not sent again
 	ShadowVerdict      Limitation = "ShadowVerdict"      // no response tells whether an unsure shadow limit has counted
-	ShadowDebt         Limitation = "ShadowDebt"         // a debt from an edit or a burst is dropped at any time
+	ShadowDebt         Limitation = "ShadowDebt"         // a debt from a burst is dropped at any time
 	Eviction           Limitation = "Eviction"           // see eviction.go
 	LockRoom           Limitation = "LockRoom"           // a denial at max_buckets may start no lockout
 	StepRoom           Limitation = "StepRoom"           // earlier lockouts may be forgotten at max_buckets
@@ -24,7 +28,7 @@ const (
 	ConcurrentCredits  Limitation = "ConcurrentCredits"  // simultaneous credits near the capacity add up or count once
 	CrashLoss          Limitation = "CrashLoss"          // the last take before a crash may be lost, with its lockout
 	OpenPartition      Limitation = "OpenPartition"      // other sides may have refilled a bucket, too
-	ShortWindow        Limitation = "ShortWindow"        // a short window may end once too few or too many times while a node is away
+	MissedErasure      Limitation = "MissedErasure"      // erased usage of a short window may return from a node that was away
 	PartitionedAccount Limitation = "PartitionedAccount" // the sides refill and forgive by different sizes
 	EditByRestart      Limitation = "EditByRestart"      // either rate may apply during the restart
 	EditedBucket       Limitation = "EditedBucket"       // a token bucket that returns with another size or clock may have refilled
@@ -54,11 +58,12 @@ var Citations = map[Limitation]Citation{
 	WholeSeconds:       {limitationsPage, "Lockouts, blocks and overrides end within about a second of their time."},
 	Downtime:           {limitationsPage, "about a second of the downtime does not count as refill"},
 	RetrySpread:        {limitsPage, "`Retry-After` adds up to 30 seconds"},
+	RetryRounding:      {"reference/http-api.md", "Seconds to wait after a 429, rounded up."},
 	RefundDelay:        {"reference/http-api.md", "The estimate is refunded within 2 s after `ttl`."},
 	OverrideDebt:       {plansPage, "its usage above the new capacity is canceled"},
 	OldGrant:           {plansPage, "across partitions, and for at least 7 days"},
 	ShadowVerdict:      {limitsPage, "counts only the requests that it would have allowed"},
-	ShadowDebt:         {limitsPage, "and records no debt"},
+	ShadowDebt:         {designPage, "can put a token bucket in shadow mode in debt, until the next sweep cancels that"},
 	Eviction:           {limitationsPage, "so that key gains up to one token. If no bucket qualifies, new keys share 4,096 overflow buckets."},
 	LockRoom:           {limitsPage, "At most `max_buckets` keys of a limit can be locked at a time"},
 	StepRoom:           {"guides/protect-a-login.md", "Beyond that, some keys return to the first step."},
@@ -67,13 +72,13 @@ var Citations = map[Limitation]Citation{
 	ConcurrentCredits:  {designPage, "counts once even if several nodes receive it"},
 	CrashLoss:          {limitationsPage, "A crash [loses recent usage]"},
 	OpenPartition:      {"concepts.md", "Each side refills at the full rate."},
-	ShortWindow:        {limitsPage, "behaves like a token bucket in a partition"},
-	PartitionedAccount: {plansPage, "A partitioned node accepts changes too."},
+	MissedErasure:      {designPage, "a node that misses the erasure keeps the usage of the last two windows"},
+	PartitionedAccount: {designPage, "Each side refills and forgives usage by the rates and capacities that it has seen"},
 	EditByRestart:      {limitationsPage, "refills the downtime at the new rate"},
 	EditedBucket:       {limitationsPage, "can give each key one additional capacity, once"},
 	EditedLock:         {limitsPage, "Some [config changes](../operations/cluster.md#changes-that-affect-customer-data) end it."},
 	Lapsed:             {clusterPage, "Usage is *set aside* for 30 days"},
-	RekeyedErasure:     {designPage, "A bucket records only when it was last used."},
+	RekeyedErasure:     {designPage, "an erasure also covers a bucket that an edit of `key` gives to the erased customer"},
 	RekeyedPart:        {designPage, "A reservation of a limit whose `key` has been edited since is not erased."},
 	RestoreFull:        {storagePage, "exits with code 1 if the node [dropped data]"},
 	LostDeferred:       {designPage, "A reservation that was open during the backup and ended long ago keeps its estimate as usage."},
@@ -86,6 +91,14 @@ func (m *Model) Tolerates(l Limitation) bool {
 	}
 	m.Tally.Tolerated[l]++
 	return !slices.Contains(m.Without, l)
+}
+
+// Slack returns d if a limitation is tolerated, and otherwise 0.
+func (m *Model) Slack(l Limitation, d time.Duration) time.Duration {
+	if !m.Tolerates(l) {
+		return 0
+	}
+	return d
 }
 
 // Forget makes a bucket Unknown because of a limitation, until Resume.

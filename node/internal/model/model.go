@@ -62,7 +62,7 @@ type Bucket struct {
 	charged   int64 // all that was ever taken or charged, which bounds an Unknown usage
 	written   bool  // something was taken or charged
 	credited  bool  // something was given back
-	mayReturn int64 // usage that was cleared during the current short window: see Disturb
+	mayReturn int64 // usage that was cleared during the current short window: see MayMissErasure
 
 	chargedAt time.Time
 	resetAt   time.Time // a reset in a window without a charge leaves no record
@@ -144,12 +144,13 @@ func (m *Model) advance(now time.Time) {
 		m.refill(b, now.Sub(m.Now))
 	}
 	m.Now = now
+	m.takeOver()
 	m.expire()
 	m.expireBlocks()
 	m.expireAside()
 }
 
-// hasShadowDebt reports whether a limit that records no debt has one from before it was put in shadow mode, or from several nodes.
+// hasShadowDebt reports whether a limit that records no debt has one from simultaneous requests to several nodes.
 func (m *Model) hasShadowDebt(b *Bucket, used int64) bool {
 	l := m.Config.Limit(b.Limit)
 	return l.Shadow && l.UsesRefillClock() && used > m.SizeOf(b).Capacity*Token
@@ -157,10 +158,6 @@ func (m *Model) hasShadowDebt(b *Bucket, used int64) bool {
 
 func (m *Model) refill(b *Bucket, d time.Duration) {
 	rate := m.SizeOf(b).Rate
-	if b.Overflow && b.Rate > 0 && b.Used > 0 && d > 0 && m.Tolerates(Eviction) { // callers with all rates share it
-		b.mayHaveRefilled(rate)
-		return
-	}
 	switch amount, margin := rate.Over(d), max(b.Margin, rate.Tolerance()); {
 	case amount == 0:
 	case amount >= b.Used+margin:

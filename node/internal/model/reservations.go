@@ -109,12 +109,20 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 			p.Estimate = max(0, p.Estimate-p.usage(used))
 		}
 		l := m.Config.Limit(p.Limit.Name)
-		if l.Shadow && l.UsesRefillClock() && !old.Expired && !p.cleared && !m.WindowEnded(p) {
-			old.Parts[j].Estimate -= p.Estimate // the rest stays in the bucket, which has no room for it twice
-		} else {
+		switch {
+		case l == nil && !old.Expired, l != nil && l.Shadow && l.UsesRefillClock() && !old.Expired && !p.cleared && !m.WindowEnded(p):
+			old.Parts[j].Estimate -= p.Estimate // the rest stays in the bucket, which is set aside or has no room for it twice
+		case l == nil:
+			if late := p; !p.cleared {
+				late.late = true
+				m.adjustPart(late, p.Estimate)
+			}
+		default:
 			m.adjustPart(p, p.Estimate)
 		}
-		p.Made, p.counted, p.cleared = m.Now, l.placeAt(m.Now), false
+		if l != nil {
+			p.Made, p.counted, p.cleared = m.Now, l.placeAt(m.Now), false
+		}
 		next.Parts = append(next.Parts, p)
 	}
 	m.Settle(i, used)

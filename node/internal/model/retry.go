@@ -67,9 +67,9 @@ func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
 			most = min(most, m.untilRefunded(v, high-room, func(r Reservation) time.Time { return r.ExpiredBy }))
 		}
 	}
-	slack := ticks
+	slack := m.Slack(RefillTicks, ticks)
 	if m.overrideEndsWithin(&v.Bucket, most) {
-		slack = lockTolerance
+		slack = m.Slack(WholeSeconds, lockTolerance)
 	}
 	if least != Never {
 		least -= slack

@@ -13,6 +13,7 @@ const (
 	LockoutShortened   Feature = "a lockout outlasts its edited setting"
 	WindowShortened    Feature = "a short window with usage is shortened"
 	WindowEdited       Feature = "a quota with usage gets another window"
+	WindowTakenOver    Feature = "a window takes over usage from another start"
 	ShortWindowStopped Feature = "all nodes stop with usage in a short window"
 )
 

@@ -31,9 +31,6 @@ func (l Limit) KeepsPrevious() bool {
 // lastOfPrevious returns the last second of the window before the one that contains t.
 func (l Limit) lastOfPrevious(t time.Time) time.Time { return time.Unix(l.windowAt(t)-1, 0) }
 
-// windowID identifies a quota's window by the minute in which it began.
-func (l Limit) windowID(t time.Time) int64 { return l.windowAt(t) / 60 }
-
 // windowEnd returns the end of a quota's window that contains t, or the zero time for limits whose usage never ends with a window.
 func (l Limit) windowEnd(t time.Time) time.Time {
 	start := time.Unix(l.windowAt(t), 0)
@@ -75,6 +72,11 @@ func (l Limit) windowAt(t time.Time) int64 {
 // ResetsBetween reports whether a window of the limit ends between two moments.
 func (l Limit) ResetsBetween(from, to time.Time) bool { return l.windowAt(from) != l.windowAt(to) }
 
+// WindowsBetween returns how many windows of a fixed length end between two moments.
+func (l Limit) WindowsBetween(from, to time.Time) int64 {
+	return (l.windowAt(to) - l.windowAt(from)) / int64(l.Length().Seconds())
+}
+
 // endWindows applies the ends of all windows up to now to a bucket.
 func (m *Model) endWindows(b *Bucket, now time.Time) {
 	switch l := m.Config.Limit(b.Limit); {
@@ -103,17 +105,12 @@ func (m *Model) perWindow(b *Bucket) int64 {
 	return min(max(1, m.SizeOf(b).Capacity), 1_000_000) * Token
 }
 
-// Disturb records that a node is away from its running peers. A window that is shorter than a minute may then end once too few or too many times,
-// and usage that was erased in that window may return.
-func (m *Model) Disturb() {
+// MayMissErasure records that a node is away from its running peers. It may keep the usage of a short window that they have erased.
+func (m *Model) MayMissErasure() {
 	for _, b := range m.buckets {
-		if !m.Config.Limit(b.Limit).Carries() || b.Used+b.Margin+b.mayReturn == 0 || !m.Tolerates(ShortWindow) {
-			continue
+		if m.Config.Limit(b.Limit).Carries() && b.mayReturn > 0 && m.WasErased(b) && m.Tolerates(MissedErasure) {
+			b.Margin += b.mayReturn
 		}
-		if b.Used+b.Margin > 0 {
-			b.Margin += m.perWindow(b)
-		}
-		b.Margin += b.mayReturn
 	}
 }
 

@@ -60,6 +60,7 @@ func (w *world) locate(m *member, b *model.Bucket) (l *limit.Limit, key string) 
 	}
 	if b.Overflow {
 		key = limit.OverflowKey(key)
+		l = l.For(key)
 	}
 	return l, key
 }

@@ -97,7 +97,11 @@ func (w *world) compareWait(source string, got time.Duration, want model.Wait, d
 	if slices.ContainsFunc(d.Verdicts, func(v model.Verdict) bool { return v.Limit.Window != "" && (v.Denies() || v.Unsure && !v.Limit.Shadow) }) {
 		w.precision.quotaWaits.add(want.Most == model.Never && want.Least != model.Never)
 	}
-	if got < want.Least && got != math.MaxInt32*time.Millisecond || got-time.Second-want.Spread > want.Most {
+	rounding := time.Millisecond
+	if got%time.Second == 0 && w.model.Tolerates(model.RetryRounding) {
+		rounding = time.Second
+	}
+	if got < want.Least && got != math.MaxInt32*time.Millisecond || got-rounding-want.Spread >= want.Most {
 		w.failf("%s says to retry after %v, want %v to %v\n%s", source, got, want.Least, want.Most, explain(d))
 	}
 }

@@ -21,7 +21,7 @@ func (w *world) startAgain() {
 	if w.model.ResetCounts(w.at); len(w.cluster.members) == 1 {
 		w.model.StopAll()
 	} else {
-		w.model.Disturb()
+		w.model.MayMissErasure()
 	}
 	w.check(w.cluster.start(w.node()))
 	w.sleep(0)
@@ -96,7 +96,7 @@ func crashNode(w *world, g *generator) {
 	w.settleDown()
 	lost.StopAll()
 	if len(w.cluster.members) > 1 {
-		lost.Disturb()
+		lost.MayMissErasure()
 	}
 	lost.Advance(w.model.Now)
 	for _, v := range d.Verdicts {

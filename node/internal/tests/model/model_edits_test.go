@@ -210,8 +210,9 @@ func (w *world) deliver(g *generator, cfg model.Config) {
 		w.stopAll()
 		w.logf("edit all files to have %s", change)
 		w.check(w.cluster.configure(file))
-		w.model.Reload(cfg)
-		w.startAllAfter(pick(g, 0, 0, time.Minute, 5*24*time.Hour))
+		down := pick(g, 0, 0, time.Minute, 5*24*time.Hour)
+		w.model.ReloadAfter(cfg, down)
+		w.startAllAfter(down)
 		w.model.MayHaveKeptRates(before)
 	}
 	if cfg.HasStrict() || changesKind { // the first strict limit needs an election
@@ -231,7 +232,6 @@ func (w *world) restartOneWith(change, file string, cfg model.Config) {
 	w.check(w.node().stop())
 	w.check(w.cluster.parse(file))
 	w.sleep(0)
-	w.model.Disturb()
 	before := w.model.Clone()
 	w.model.Reload(cfg)
 	w.startAgain()

@@ -1,7 +1,7 @@
 package model_test
 
-// Two laws hold in every history. They are checked on what the product reports, and use nothing of the model but the config. So they also
-// catch a wrong rule that the model shares with the product, and they apply to new operations as these are.
+// Two laws hold in every history. They are checked on what the product reports, and use nothing of the model but the config and the table of
+// tolerances. So they also catch a wrong rule that the model shares with the product, and they apply to new operations as these are.
 
 import (
 	"fmt"
@@ -101,16 +101,15 @@ func (w *world) expectNoChange(restart func()) {
 	restart()
 	w.settleDown()
 	for id, now := range w.readBalances(all) {
-		if was, sameWindow := before[id]; sameWindow && !isExplainedByTime(was, now) {
+		if was, sameWindow := before[id]; sameWindow && !w.isExplainedByTime(was, now) {
 			w.failf("%s: %s/%s\n%v\n%v", restartLaw, id.limit, id.key, was, now)
 		}
 	}
 }
 
-// isExplainedByTime allows for refill, for reservations and overrides that have expired, and for the tolerances of the refill clock: see model.StopAll and
-// model.Disturb.
-func isExplainedByTime(was, now balance) bool {
-	const clock = 1500 * time.Millisecond
+// isExplainedByTime allows for refill, for the ends of short windows, and for reservations and overrides that have expired.
+func (w *world) isExplainedByTime(was, now balance) bool {
+	clock := w.model.Slack(model.Downtime, 1500*time.Millisecond)
 	if was.OverrideUntil != nil && !was.OverrideUntil.After(now.at) {
 		return now.OverrideUntil == nil || now.OverrideUntil.After(now.at) // the model checks the rest
 	}
@@ -118,19 +117,22 @@ func isExplainedByTime(was, now balance) bool {
 	least, most := was.Used-(was.Reserved-now.Reserved), was.Used
 	switch l := was.limit; {
 	case l.Carries():
-		perWindow := max(1, was.Capacity)
-		least = was.Used - was.Reserved - perWindow*(2+math.Ceil(float64(passed)/float64(l.Length())))
+		cleared := max(1, was.Capacity) * float64(l.WindowsBetween(was.at, now.at))
+		least, most = was.Used-was.Reserved-cleared, max(0, was.Used-cleared)
 	case l.Rate > 0:
-		tolerance := inTokens(model.Rate(was.RefillRate * float64(model.Per(1, time.Second))).Tolerance())
+		var tolerance float64
+		if w.model.Tolerates(model.RefillTicks) {
+			tolerance = inTokens(model.Rate(was.RefillRate * float64(model.Per(1, time.Second))).Tolerance())
+		}
 		least = was.Used - was.Reserved - was.RefillRate*passed.Seconds() - tolerance
 		most = max(0, was.Used-was.RefillRate*max(-clock, passed-clock).Seconds()) + tolerance
 	}
-	if was.limit.Shadow && was.limit.UsesRefillClock() && was.Used > was.Capacity {
-		least = 0 // its debt may be forgiven at any time
+	if was.limit.Shadow && was.limit.UsesRefillClock() && was.Used > was.Capacity && w.model.Tolerates(model.ShadowDebt) {
+		least -= was.Used - was.Capacity
 	}
 	lock := max(0, time.Duration(was.LockedForMS)*time.Millisecond-passed) - time.Duration(now.LockedForMS)*time.Millisecond
 	return now.Capacity == was.Capacity && now.ToppedUp == was.ToppedUp && now.RefillRate == was.RefillRate &&
-		least <= now.Used && now.Used <= most && lock.Abs() <= 2*clock
+		least <= now.Used && now.Used <= most && lock.Abs() <= clock+w.model.Slack(model.WholeSeconds, time.Second)
 }
 
 // expectNoGift checks the second law. A window that was not seen before is new, or a fresh start after an edit. One that a revert brings back

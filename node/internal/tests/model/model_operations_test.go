@@ -202,7 +202,7 @@ func settle(w *world, g *generator) {
 	i, used, params := w.pickReservation(g)
 	id := w.model.Reservations[i].ID
 	if w.model.Reservations[i].Lost() {
-		w.expectStatus(w.send("POST", "/v1/settle/"+id+query(params), ""), w.statusOfLost(id))
+		w.expectStatus(w.send("POST", "/v1/settle/"+id+query(params), ""), w.statusOfLost(id, http.StatusGone))
 		w.model.Settle(i, used)
 		return
 	}
@@ -216,14 +216,14 @@ func settle(w *world, g *generator) {
 	w.model.Settle(i, used)
 }
 
-// statusOfLost returns the status for the settlement of a reservation that no node has. The id of a group's reservation names the
+// statusOfLost returns the status for the settlement or renewal of a reservation that no node has. The id of a group's reservation names the
 // group, and is invalid once that cannot be reserved any more.
-func (w *world) statusOfLost(id string) int {
+func (w *world) statusOfLost(id string, usual int) int {
 	hasPart := func(l model.Limit) bool { return l.InFlight || l.Counts != "" }
 	if _, group, ok := strings.Cut(id, "."); ok && !slices.ContainsFunc(w.model.Config.Resolve(group), hasPart) {
 		return http.StatusNotFound
 	}
-	return http.StatusGone
+	return usual
 }
 
 func renew(w *world, g *generator) {
@@ -233,8 +233,9 @@ func renew(w *world, g *generator) {
 	i, used, params := w.pickReservation(g)
 	old, ttl := w.model.Reservations[i], g.ttl()
 	params = append(params, "ttl="+ttl.String())
-	if old.Lost() || slices.ContainsFunc(old.Parts, w.model.Unplaced) {
-		return // not specified
+	if old.Lost() {
+		w.expectStatus(w.send("POST", "/v1/renew/"+old.ID+query(params), ""), w.statusOfLost(old.ID, http.StatusServiceUnavailable))
+		return
 	}
 	var renewed api.Renewed
 	if g.percent(50) {

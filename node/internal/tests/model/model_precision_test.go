@@ -26,6 +26,7 @@ var leastReached = map[model.Feature]int{
 	model.LockoutShortened:   10,
 	model.WindowShortened:    10,
 	model.WindowEdited:       20,
+	model.WindowTakenOver:    5,
 	model.ShortWindowStopped: 15,
 }
 

@@ -1,6 +1,7 @@
 package model_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -18,10 +19,10 @@ type scenario struct {
 	name string // of both
 }
 
-// newScenario adds a limit with a capacity of 5. It has one of the windows, of which "" stands for a refill rate.
+// newScenario adds a limit whose capacity is 5 by default. It has one of the windows, of which "" stands for a refill rate.
 func (w *world) newScenario(g *generator, l model.Limit, windows ...string) scenario {
 	s, cfg := scenario{w, g, fmt.Sprintf("s%c%c", 'a'+w.version/26, 'a'+w.version%26)}, w.model.Config.Clone()
-	l.Name, l.Key, l.Capacity = s.name, []string{"org"}, 5
+	l.Name, l.Key, l.Capacity = s.name, []string{"org"}, cmp.Or(l.Capacity, 5)
 	if l.Window = pick(g, windows...); l.Window == "" {
 		l.Rate = pick(g, perMinute(2), fivePer15m, threePer7m)
 	}
@@ -40,6 +41,36 @@ func (s scenario) take(costs ...int64) {
 	for _, cost := range costs {
 		s.decide(s.httpTake(s.call(cost)), s.call(cost).Request)
 	}
+	s.settleDown()
+}
+
+// hold reserves tokens, and returns the id, or "" if that is denied.
+func (s scenario) hold(cost int64) string {
+	c := s.call(cost)
+	c.Reserve = true
+	got := s.decodeTake(s.send("POST", c.url("reserve", "ttl=20m"), ""))
+	if d := s.decide(got, c.Request); d.Outcome == model.Allowed {
+		s.model.Reserve(got.id, c.Request, d, 20*time.Minute)
+		s.nameReservation(got.id)
+	}
+	s.settleDown()
+	return got.id
+}
+
+// refund settles a reservation without usage, if it can still be settled.
+func (s scenario) refund(id string) {
+	if i := slices.IndexFunc(s.model.Reservations, func(r model.Reservation) bool { return r.ID == id }); i >= 0 {
+		s.decodeOK(s.send("POST", "/v1/settle/"+id+"?used=0", ""), new(any))
+		s.model.Settle(i, nil)
+		s.settleDown()
+	}
+}
+
+func (s scenario) buy(tokens int64) {
+	c := s.call(0)
+	c.Amounts = nil
+	s.decodeOK(s.sendTopUp(c, s.name, tokens), new(any))
+	s.model.TopUp(model.GrantID{Bucket: s.model.Lookup(c.limits[0], c.Keys).BucketID, ID: s.name}, tokens)
 	s.settleDown()
 }
 
@@ -86,21 +117,14 @@ func outliveOverrideLocked(w *world, g *generator) {
 // resetAtMaxBuckets leaves a reset bucket idle until a sweep could evict it. The settlement must not refund what is taken afterwards.
 func resetAtMaxBuckets(w *world, g *generator) {
 	s := w.newScenario(g, model.Limit{MaxBuckets: 1}, "", "hour", "month", "lifetime")
-	c := s.call(4)
-	c.Reserve = true
-	got := w.decodeTake(w.send("POST", c.url("reserve", "ttl=20m"), ""))
-	w.model.Reserve(got.id, c.Request, w.decide(got, c.Request), 20*time.Minute)
-	w.nameReservation(got.id)
-	w.settleDown()
+	id, c := s.hold(4), s.call(0)
 	c.Amounts = nil
 	w.reset(g, c)
 	w.model.Reset(c.Request)
 	s.pause(25 * time.Second)
 	w.model.Tally.Reached[model.SweepAfterReset]++
 	s.take(3)
-	w.decodeOK(w.send("POST", "/v1/settle/"+got.id+"?used=0", ""), new(any))
-	w.model.Settle(slices.IndexFunc(w.model.Reservations, func(r model.Reservation) bool { return r.ID == got.id }), nil)
-	w.settleDown()
+	s.refund(id)
 	w.audit()
 }
 
@@ -120,15 +144,33 @@ func editDuringLockout(w *world, g *generator) {
 
 // editWindow switches back and forth between two windows that may begin at the same moment, or 30 seconds apart.
 func editWindow(w *world, g *generator) {
-	windows := pick(g, []string{"minute", "hour"}, []string{"hour", "minute"})
-	s := w.newScenario(g, model.Limit{}, windows[0])
+	windows := pick(g, []string{"minute", "90s"}, []string{"minute", "90s"}, []string{"90s", "minute"}, []string{"minute", "90s", "hour", "90s"},
+		[]string{"minute", "hour"}, []string{"hour", "minute"})
+	s := w.newScenario(g, model.Limit{Size: model.Size{Capacity: 20}}, windows[0])
+	if slices.Contains(windows, "90s") { // a minute starts 60 s into three minutes, and a window of 90s after 90 s
+		w.stopAll()
+		w.startAllAfter(untilNext(3*time.Minute) + pick[time.Duration](g, 40, 72, 72, 72, 92)*time.Second)
+		w.betweenOperations()
+	}
+	if g.percent(30) {
+		s.buy(3)
+	}
+	var ids []string
 	for i := range 3 {
-		s.take(2)
-		s.setWindow(windows[(i+1)%2])
+		ids = append(ids, s.hold(int64(2+i)))
+		s.pause(pick(g, 0, 20*time.Second))
 		s.take(1)
-		s.pause(pick(g, 0, 30*time.Second))
+		s.setWindow(windows[(i+1)%len(windows)])
+		s.take(1)
+		if s.pause(pick(g, 0, 0, 20*time.Second)); g.percent(50) {
+			s.refund(pick(g, ids...))
+		}
 		w.audit()
 	}
+	for _, id := range ids {
+		s.refund(id)
+	}
+	w.audit()
 }
 
 // takeInNextWindows takes the whole capacity in this window and the next two.

@@ -69,7 +69,7 @@ func writeInPartition(w *world, g *generator) {
 	w.logf("lose the connection to all other nodes")
 	w.cluster.isolate(w.node())
 	detected := time.Now().Add(w.cluster.config.Lease * 3 / 2)
-	w.model.Disturb()
+	before := w.model.Clone()
 	w.topUpOnBothSides(g, sides)
 	for range 3 {
 		w.at = pick(g, sides...)
@@ -79,6 +79,7 @@ func writeInPartition(w *world, g *generator) {
 	w.check(w.cluster.heal())
 	w.model.RefillOnOtherSides(time.Since(detected))
 	w.sleep(w.cluster.config.Lease)
+	w.model.MayHaveResizedApart(customer, before)
 }
 
 func (w *world) topUpOnBothSides(g *generator, sides []int) {
@@ -96,18 +97,12 @@ func (w *world) topUpOnBothSides(g *generator, sides []int) {
 	}
 }
 
-// changeInPartition changes or erases an account. The sides then refill and forgive by different numbers, so the customer's buckets
-// that refill are not predicted until it has healed.
+// changeInPartition changes or erases an account.
 func (w *world) changeInPartition(g *generator, c model.Customer) {
-	for _, b := range w.model.Buckets() {
-		if l := w.model.Config.Limit(b.Limit); l.UsesRefillClock() && b.Used+b.Margin > 0 && slices.Contains(l.Key, c.Name) {
-			w.model.Forget(b, model.PartitionedAccount)
-		}
-	}
 	// What one side counts after the partition has begun survives an erasure on the other, and an expiry counts.
 	if g.percent(15) && !w.expiresWithin(time.Minute) && !w.model.HasRekeyedPart(c) {
 		w.erase(c)
-		w.model.Disturb()
+		w.model.MayMissErasure()
 	} else {
 		w.change(c, w.newChange(g, c))
 	}

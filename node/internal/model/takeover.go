@@ -1,0 +1,63 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// Windows are distinct by the second in which they start. But a window takes over the usage of another one that started in the same minute if it
+// had begun when that one was set aside, or if the key has a top-up, because top-ups go by the minute.
+
+// byMinute returns the place without the second in which its window starts.
+func (p place) byMinute() place {
+	p.window -= p.window % 60
+	return p
+}
+
+// takeOver moves usage that is set aside, with its estimates, into the present windows that take it over.
+func (m *Model) takeOver() {
+	for id, a := range m.aside {
+		l := m.Config.Limit(id.Limit)
+		if l == nil || !m.takesOver(*l, id, a) {
+			continue
+		}
+		keys, reachable := l.keysFor(id.Key, a.Keys)
+		if !reachable {
+			continue
+		}
+		m.reach(WindowTakenOver, a.Used > 0)
+		m.receive(*l, a, keys).Used += a.Used
+		to := l.placeAt(m.Now)
+		if delete(m.aside, id); l.endsBefore(to, a, m.Now) {
+			m.aside[asideID{id.BucketID, to}] = a
+		}
+		m.moveParts(id, to)
+	}
+}
+
+func (m *Model) takesOver(l Limit, id asideID, a aside) bool {
+	to := l.placeAt(m.Now)
+	if to == id.place || to.byMinute() != id.place.byMinute() || m.Now.Before(a.editedAt) {
+		return false
+	}
+	return m.granted(id.BucketID, to) > 0 || m.Now.Before(a.ends) && !a.editedAt.Before(time.Unix(to.window, 0))
+}
+
+// moveParts records that the estimates in some usage are now in another place.
+func (m *Model) moveParts(from asideID, to place) {
+	move := func(p *Part) {
+		if (asideID{p.Bucket, p.counted}) == from {
+			p.counted = to
+		}
+	}
+	for i, res := range m.Reservations {
+		m.Reservations[i].Parts = slices.Clone(res.Parts)
+		for j := range res.Parts {
+			move(&m.Reservations[i].Parts[j])
+		}
+	}
+	m.deferred = slices.Clone(m.deferred)
+	for i := range m.deferred {
+		move(&m.deferred[i].Part)
+	}
+}
