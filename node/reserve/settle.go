@@ -164,6 +164,11 @@ func (r *Reservations) candidates(p *part, group string) (limits []*limiter.Limi
 			limits = append(limits, &former)
 		}
 	}
+	if l := p.reservedOn; l != nil && l.InFlight && p.rec != nil && p.rec.Known() && !p.rec.Apart { // it had buckets then
+		former := *l
+		former.InFlight = false
+		limits = append(limits, &former)
+	}
 	return slices.DeleteFunc(append(limits, p.reservedOn), func(l *limiter.Limit) bool { return group != "" && (l == nil || !hasPart(group, l)) })
 }
 

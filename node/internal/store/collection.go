@@ -159,7 +159,7 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 	if l == nil {
 		r := c.store.recordOf(e)
 		return version < asideSince || !c.store.isReplicated(&r) || r.pack(&c.packer, max)
-	} else if l.Stale(&e.Bucket) { // it has never been used
+	} else if before := c.store.active.Load().before; l.Stale(&e.Bucket) || before != nil && before.bySeries[e.series] == nil { // it is not in use yet
 		return true
 	}
 	l = c.store.resolve(e, l)

@@ -11,6 +11,7 @@ import (
 // edit is a change from one set of limits to another.
 type edit struct {
 	old, next *holders
+	isHearsay bool // see noteEarlier
 
 	// An earlier run has applied the edit with this version, and may have crashed before its next snapshot. 0: this run applies it.
 	appliedAs uint64
@@ -129,7 +130,9 @@ func (s *Store) finishEdit(e *edit, b row) {
 		r := e.recordOf(was, b.key, &b.Bucket)
 		r.until = s.catalog.get(b.series).note.until
 		s.describe(&r, was, was.Reading())
-		s.place(e.next, b, r)
+		if s.place(e.next, b, r); b.aside && b.IsQuota() { // a parked bucket gets the place that it has left
+			b.touch(dirtyBucket) // a node that has started with the new limits has ignored it
+		}
 	case s.isErased(l.Erasure(b.key), l, &b.Bucket): // its key may have other names now
 		s.erase(b)
 	default:

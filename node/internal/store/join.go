@@ -17,6 +17,7 @@ func (c *Collection) Join(batch []byte, learnt func(id uint32)) error {
 	}
 	switch {
 	case c.reader.Set != nil:
+		c.store.noteEarlier(c.reader.Set)
 		c.hear(c.reader.Set)
 	case c.reader.BadSet != nil:
 		c.limits.Reject(&agreement.Rejected{Edition: c.reader.Edition, Why: c.reader.BadSet})
@@ -64,7 +65,7 @@ func (c *Collection) join(in *crdt.Entry, of crdt.Edition) (id uint32, learnt bo
 	switch {
 	case l == nil && (order <= 0 || c.limits.Rejected() != nil):
 		return 0, false, nil // its limit was removed, or will never be known here
-	case l == nil:
+	case l == nil, order > 0 && isLocks(l) && c.limits.Rejected() == nil: // the newer limits may have other lockouts
 		return 0, false, gossip.ErrNotYet
 	case order < 0 && s.isFromBeforeEdit(in, gen):
 		return 0, false, nil

@@ -17,13 +17,15 @@ func (s *Store) previousRun(h *holders) *edit {
 	if s.CaughtUp() || s.cfg.Previous == nil {
 		return nil
 	}
-	if known := s.restart.Load(); known != nil && known.next == h {
+	if known := s.restart.Load(); known != nil && known.next == h && (!known.isHearsay || known.old.Set == s.earlier.Load()) {
 		return known
 	}
 	e := &edit{next: h}
 	set, before := s.cfg.Previous()
-	if set == nil {
-		return nil
+	if e.isHearsay = set == nil; e.isHearsay {
+		if set = s.earlier.Load(); set == nil {
+			return nil
+		}
 	} else if before != nil && before.Edition.Number < set.Edition.Number && set.Same(h.Set) {
 		set, e.appliedAs = before, set.Edition.Number
 	}
@@ -37,12 +39,19 @@ func (s *Store) previousRun(h *holders) *edit {
 	return e
 }
 
+// noteEarlier keeps the newest limits of a store or a peer that are older than the active ones. On a new disk, they stand for the previous run.
+func (s *Store) noteEarlier(set *crdt.Set) {
+	if known := s.earlier.Load(); set != nil && set.Edition.Number < s.InForce().Set.Edition.Number && (known == nil || known.Edition.Number < set.Edition.Number) {
+		s.earlier.Store(set)
+	}
+}
+
 // sortStored returns the limit that holds a stored bucket without a note, or else the record to place. made and of are the time and the edition
 // of its batch.
 func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.Edition) (*Limit, record) {
 	to, e := h.holding(in.Limit, in.Policy, in.Bucket.Gen), s.previousRun(h)
-	if e != nil && e.appliedAs != 0 && of.Number >= e.appliedAs {
-		e = nil // the batch was saved after the edit
+	if e != nil && (e.appliedAs != 0 && of.Number >= e.appliedAs || e.isHearsay && of != e.old.Set.Edition) {
+		e = nil // the batch was saved under other limits
 	}
 	if e != nil && (of != h.Set.Edition || to == nil) {
 		if was := e.old.holding(in.Limit, in.Policy, in.Bucket.Gen); was != nil && !isOutdated(was, keyOf(in)) { // otherwise recount moves it

@@ -83,8 +83,9 @@ func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) 
 	if l != nil {
 		e = l.Erasure(string(in.Key))
 		erased = e.Clock[l.Policy]
-	} else if erased == 0 && noted > 0 {
-		erased = beforeOurClock - 1 // the tombstone cannot be found without the names of the limit's keys
+	}
+	if erased == 0 && noted > 0 {
+		erased = beforeOurClock - 1 // the tombstone cannot be found without the names that the limit's keys had
 	}
 	if erased < beforeOurClock || noted/ms == erased/ms || noted > 0 && noted/ms == e.Steady/ms {
 		b.Mark, b.Touched = max(b.Mark, erased), max(b.Touched, erased)

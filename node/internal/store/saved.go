@@ -40,7 +40,8 @@ func (c *Collection) Changed() (set uint64) {
 func (e *entry) segmentBit() uint64 { return 1 << (e.segment - 1) }
 
 const (
-	packAtOnce = 16 // segments of one walk over the table: memory for as many batches
+	maxSavedSet = 32 << 10 // bytes of limits that each batch repeats: see noteEarlier
+	packAtOnce  = 16       // segments of one walk over the table: memory for as many batches
 
 	// workAtOnce is how long a snapshot works until it rests for twice as long. On a machine with few processors, requests wait for it.
 	workAtOnce = 100 * time.Microsecond
@@ -64,11 +65,13 @@ type rowCopy struct {
 // Save packs the buckets of some segments. That includes full ones: otherwise an older snapshot, from before a credit, would be all that is known.
 func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(segment int, batch []byte) error) (err error) {
 	for some := range slices.Chunk(which, packAtOnce) {
+		var sets [packAtOnce]*crdt.Set // that the batches have yet to get
 		finish := func(k int) {
 			if c.buf = c.packers[k].Take(c.buf[:0]); len(c.buf) > 0 && err == nil {
 				err = emit(some[k], c.buf)
 			}
-			c.packers[k].Reset(c.store.InForce().Set.Edition)
+			sets[k] = c.store.InForce().Set
+			c.packers[k].Reset(sets[k].Edition)
 		}
 		var packerOf [1 + limit.Segments]int // by entry.segment, plus 1; 0: not wanted
 		for k, segment := range some {
@@ -78,7 +81,11 @@ func (c *Collection) Save(ctx context.Context, which []int, max int, emit func(s
 		began := time.Now()
 		c.store.walkStrides(func(b row) { c.copyRow(b, packerOf[b.segment]-1) }, func() bool {
 			for i := range c.copies {
-				for one := &c.copies[i]; !one.pack(&c.packers[one.packer], max); { // alone, it fits
+				one := &c.copies[i]
+				if set := sets[one.packer]; set != nil && len(set.Bytes()) < min(maxSavedSet, max/4) {
+					c.packers[one.packer].Set(set)
+				}
+				for sets[one.packer] = nil; !one.pack(&c.packers[one.packer], max); { // alone, it fits
 					finish(one.packer)
 				}
 			}
@@ -149,7 +156,7 @@ func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) err
 // load takes in one bucket of the batch that c.loader has open. made is when that was saved.
 func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 	s := c.store
-	if in.Taken != nil || !s.check(in, in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading)) { // nobody stores a slot alone
+	if s.noteEarlier(c.loader.Set); in.Taken != nil || !s.check(in, in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading)) { // nobody stores a slot alone
 		return
 	}
 	var l *Limit

@@ -44,9 +44,10 @@ type Store struct {
 
 	catalog  catalog
 	reach    reach
-	editing  sync.Mutex           // held during an edit, which a sweep must not see half done
-	restart  atomic.Pointer[edit] // see previousRun
-	ahead    sync.Map             // of aheadMark; see rewind
+	editing  sync.Mutex               // held during an edit, which a sweep must not see half done
+	restart  atomic.Pointer[edit]     // see previousRun
+	earlier  atomic.Pointer[crdt.Set] // see noteEarlier
+	ahead    sync.Map                 // of aheadMark; see rewind
 	caughtUp atomic.Bool
 	unsaved  atomic.Uint64   // the segments with a change that is no longer on a dirty list
 	aside    [2]atomic.Int64 // how many buckets have a note: token buckets and lockouts, and quotas

@@ -103,6 +103,8 @@ func (s *Store) mergeStrict(in *crdt.Entry, of crdt.Edition) (why string) {
 		return ""
 	case !in.Bucket.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading):
 		return "it is invalid"
+	case isOutdated(l, keyOf(in)) || of.Compare(force.Set.Edition) < 0 && isLocks(l) && s.isFromBeforeEdit(in, in.Bucket.Gen):
+		return "" // its sender sets it aside with the same edit
 	}
 	l = holding.For(string(in.Key))
 	if id, _ := s.merge(l, in, fromPeer); id == 0 && l.Strict && !hasAccountRoom(l) {

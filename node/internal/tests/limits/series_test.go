@@ -2,6 +2,7 @@ package limits
 
 import (
 	"fmt"
+	"os"
 	"testing"
 	"time"
 
@@ -131,4 +132,68 @@ func TestUsageThatIsSetAsideOutlivesTheNodesThatHadIt(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestALockoutStaysWithItsDefinitionThroughRepeatedEdits(t *testing.T) {
+	withEdits(t, "capacity: 1, lockout: 1h, window: day", func(e *editor) {
+		e.OK("POST /v1/take/a/ann")
+		e.Want("POST /v1/take/a/ann", "^429 ")
+		for _, window := range []string{"lifetime", "day", "lifetime"} {
+			e.edit("capacity: 1, lockout: 1h, window: " + window)
+		}
+		e.OK("POST /v1/take/a/ann")
+	})
+}
+
+func TestARolloutOnEmptyDisksKeepsWhatItSetsAside(t *testing.T) {
+	harness.Story(t, 3, limitA("capacity: 0"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].OK("POST /v1/topup/a/ann?tokens=500", "POST /v1/take/a/ann?cost=300")
+		for i, settings := range []string{"capacity: 0, window: day", "capacity: 0"} {
+			for _, n := range nodes {
+				time.Sleep(time.Second)
+				n.Stop()
+				n.Config = fixture.WithFile(n.T, n.Config, harness.AccountsFile(2+i, limitA(settings)))
+				n.Config.DataDir = nodetest.Disk(n.T)
+				n.Start()
+			}
+		}
+		nodes[2].ExpectLevel("after the revert", "a", "ann", 200, 0)
+	})
+}
+
+// A node with a new disk has only the snapshots of a store.
+func TestSnapshotsTellAStartingNodeOfAnEdit(t *testing.T) {
+	for next, left := range map[string]float64{"capacity: 20, refill_rate: 1/d": 0, "capacity: 100, refill_rate: 1/d, key: {header: org, hash: true}": 100} {
+		harness.Story(t, 1, limitA("capacity: 100, refill_rate: 1/d"), func(_ *memnet.Network, nodes []*harness.Operator) {
+			n := nodes[0]
+			n.MustTake("a", "ann", 30)
+			n.Stop()
+			if err := os.Remove(n.Config.DataFile("limits")); err != nil {
+				t.Fatal(err)
+			}
+			n.Config = fixture.WithFile(n.T, n.Config, harness.AccountsFile(2, limitA(next)))
+			n.Start()
+			n.ExpectLevel(next, "a", "ann", left, 0.5)
+		})
+	}
+}
+
+func TestARestoreDuringAKeyEditKeepsUsageFromAfterAnErasure(t *testing.T) {
+	harness.Story(t, 1, limitA("capacity: 100, window: lifetime"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		n, edited := nodes[0], limitA("capacity: 100, window: lifetime, key: user")
+		n.OK("POST /v1/take/a/ann", "POST /-/erase/org=ann")
+		time.Sleep(3 * time.Second)
+		n.MustTake("a", "ann", 60)
+		n.Reload(2, edited)
+		time.Sleep(time.Minute)
+		backup := n.Do("GET /-/backup", "")
+		n.Stop()
+		n.Config = fixture.WithFile(n.T, n.Config, harness.AccountsFile(2, edited))
+		n.Config.DataDir = nodetest.Disk(n.T)
+		n.Start()
+		n.Do("POST /-/restore", backup)
+		time.Sleep(time.Second)
+		n.Reload(3, limitA("capacity: 100, window: lifetime"))
+		n.ExpectLevel("after the revert", "a", "ann", 40, 0)
+	})
 }
