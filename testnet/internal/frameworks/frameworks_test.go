@@ -106,7 +106,8 @@ func TestMiddleware(t *testing.T) {
 					t.Run(s.Name, func(t *testing.T) { play(t, a, s, flavor != "embedded", n) })
 				}
 			}
-			if log := a.log.String(); strings.Count(log, "\n") != 1 {
+			// checkClients forges X-Forwarded-For from a private address, which looks like a proxy that is not trusted.
+			if log := a.log.String(); strings.Count(log, "\n") != 1+min(1, strings.Count(log, "their proxy is not trusted")) {
 				t.Errorf("want one warning in the log:\n%s", log)
 			}
 		})

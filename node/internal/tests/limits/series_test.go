@@ -66,11 +66,11 @@ func TestRefillContinuesAfterAShortWindowIsShortened(t *testing.T) {
 			withEdits(t, c[0]+"capacity: 10, window: 50s", func(e *editor) {
 				harness.StopAll(e.machines()...)
 				for _, n := range e.nodes { // so that the refill clock is far from a multiple of the window when one starts
-					n.Config.WallAhead += 45 * time.Second
+					n.Config.WallAhead += 35 * time.Second
 					n.Config.DataDir = nodetest.Disk(e.T)
 				}
 				harness.StartAll(e.machines()...)
-				sleepUntilInto(50*time.Second, 6*time.Second)
+				sleepUntilInto(50*time.Second, 16*time.Second)
 				e.OK("POST /v1/take/a/ann?cost=10")
 				e.edit(c[0] + "capacity: 10, " + c[1])
 				for range 3 {
