@@ -6,7 +6,7 @@
 //
 //	OPENCLAW_UPDATE=1 go test ./node/internal/tests/keys -run TestKeysAreThoseOfTheRelease
 //
-// testdata/corrected.golden replaces the lines on which the release missed a block or an exemption, or guessed whom a top-up was for. No key
+// testdata/corrected.golden replaces the lines on which the release misapplied a block or an exemption, or guessed whom a top-up was for. No key
 // differs there.
 package keys
 
