@@ -96,7 +96,7 @@ func (h *History) TookOver(limit string, at int64, start time.Time) (merged, sib
 	defer h.mu.Unlock()
 	was, _ := h.layoutAt(limit, at)
 	began, end := h.around(was, at)
-	if began.IsZero() || began.Equal(start) || crdt.Generation(began) != crdt.Generation(start) {
+	if began.IsZero() || began.Equal(start) || began.Unix()/60 != start.Unix()/60 {
 		return false, false
 	}
 	var hadOwn, hadOther bool
