@@ -53,13 +53,11 @@ func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 }
 
 func (n *Limiter) creditHere(d *Decision, key string) {
-	l, given := d.Limit, crdt.Milli(0)
-	r := l.Reading()
-	b := n.store.Open(l, key, store.Find)
+	r, given := d.Limit.Reading(), crdt.Milli(0)
+	b := n.store.Open(d.Limit, key, store.Find)
 	defer b.Close()
 	d.pass()
-	if b.Bucket != nil { // otherwise nothing is used, or in a bucket that is not the key's own to credit
-		l = b.Limit
+	if l := b.Limit; b.Bucket != nil { // otherwise nothing is used, or in a bucket that is not the key's own to credit
 		given = b.Refund(&l.Definition, r, crdt.Milli(d.Cost)*crdt.Token, b.OwnSlot())
 		if given > 0 {
 			n.noteCredit(&b)
@@ -86,7 +84,9 @@ func (n *Limiter) AdjustAt(l *Limit, key string, more int64) {
 	more = max(-crdt.MaxUsed, min(more, crdt.MaxUsed))
 	if !n.adjust(l, key, more, l.MostUsed()) && more > 0 { // no memory: it uses up what is left in the bucket that the key shares
 		n.cfg.Dropped.Record(dropped.ChargeNoMemory, "limit", l.Name)
-		n.adjust(l.Default(), limit.OverflowKey(key), more, l.Default().Capacity-l.Default().Withheld)
+		key = limit.OverflowKey(key)
+		l = l.For(key)
+		n.adjust(l, key, more, l.Capacity-l.Withheld)
 	}
 }
 
@@ -157,12 +157,11 @@ func StoreTopUp(n *Limiter, l *Limit, key string, tokens int64) error {
 	if err := n.CheckTopUp(n.LookAt(l, key).Limit, tokens); err != nil {
 		return err
 	}
-	r := l.Reading()
 	b := n.store.Open(l, key, store.Admit)
 	defer b.Close()
 	if b.Bucket == nil {
 		return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: l.Name + " has reached its maximum number of buckets; increase its max_buckets"}
 	}
-	b.TopUp(&l.Definition, r, crdt.Milli(tokens)*crdt.Token, b.OwnSlot())
+	b.TopUp(&l.Definition, l.Reading(), crdt.Milli(tokens)*crdt.Token, b.OwnSlot())
 	return nil
 }

@@ -20,7 +20,7 @@ func (n *Limiter) waitFor(d *Decision, key string) {
 	if d.Limit.Expires() && !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided {
 		n.waitPastOverride(d, key)
 	}
-	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided && !d.Limit.InFlight && n.cfg.FreedBy != nil {
+	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided && !d.Limit.InFlight && d.want() <= d.Limit.Effective() && n.cfg.FreedBy != nil {
 		n.untilSettled(d, key)
 	}
 }
@@ -106,7 +106,7 @@ func (n *Limiter) RetryAfter(l *Limit, m crdt.Milli) time.Duration {
 func (n *Limiter) untilSettled(d *Decision, key string) {
 	missing := d.want() - d.Level
 	at, ok := n.cfg.FreedBy(d.Limit, key, int64((missing+crdt.Token-1)/crdt.Token))
-	if !ok {
+	if !ok || d.want() > d.Limit.Effective() { // no refund raises a bucket above its capacity
 		return
 	}
 	if wait := max(0, at.Sub(n.Now())) + limit.TwoTicks; wait < d.RetryAfter {

@@ -18,10 +18,9 @@ func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli,
 func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.Milli, final bool) {
 	_, b := r.Takes.CopyBucket(l, key)
 	used, final = b.Used(), true
+	own := l.For(key)
 	for rec := r.shares.firstUnsettled(l.Name, key); rec != nil; rec = rec.nextUnsettled {
-		made, takenAt := rec.made(), rec.TakenAt()
-		inWindow := made >= l.Start().Unix() && (l.IsPresent() || made < l.End().Unix())
-		if !inWindow || rec.isFinal() || takenAt <= b.ResetAt() || r.isSetAside(l, rec.source()) {
+		if !r.isInWindow(own, rec.made(), rec.source()) || rec.isFinal() || rec.TakenAt() <= b.ResetAt() || r.isSetAside(l, rec.source()) {
 			continue
 		}
 		used -= min(used, crdt.Milli(max(0, rec.Net()-rec.Target(math.MaxInt64)))*crdt.Token)

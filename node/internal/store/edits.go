@@ -11,6 +11,7 @@ import (
 // edit is a change from one set of limits to another.
 type edit struct {
 	old, next *holders
+	isHearsay bool // see noteEarlier
 
 	// An earlier run has applied the edit with this version, and may have crashed before its next snapshot. 0: this run applies it.
 	appliedAs uint64
@@ -38,7 +39,7 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.editing.Lock()
 	defer s.editing.Unlock()
 	e := &edit{old: s.active.Load(), next: holdersOf(next)}
-	both := &holders{e.old.InForce, maps.Clone(e.next.bySeries), e.old.owners, e.old.keyNames}
+	both := &holders{e.old.InForce, maps.Clone(e.next.bySeries), e.old.owners, e.old.keyNames, e.old}
 	maps.Copy(both.bySeries, e.old.bySeries)
 	changed, adapted := map[uint32]bool{}, map[uint32]bool{}
 	for id := range both.bySeries {
@@ -50,9 +51,12 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 			adapted[id] = true
 		}
 	}
-	if len(changed) > 0 { // so that no bucket of an ended window comes back only because no sweep has seen it
+	if len(changed) > 0 { // so that it does not depend on the sweep whether a bucket of an ended window comes back
 		s.walk(false, func(b row) {
-			if changed[b.series] && !b.aside && s.holder(b) == nil {
+			if b.aside || s.holder(b) != nil {
+				return
+			}
+			if in := s.catalog.get(b.series); changed[b.series] || e.next.holding(in.name, in.clock, in.first) != nil {
 				s.review(b)
 			}
 		})
@@ -74,7 +78,9 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	s.publish(e.next)
 	if s.collectRepeated(e.old.InForce); len(changed) > 0 {
 		s.walk(false, func(b row) {
-			if changed[b.series] && !b.aside {
+			if b.aside { // it may have arrived since the last walk
+				s.prepareEdit(e, b)
+			} else if changed[b.series] {
 				s.finishEdit(e, b)
 			}
 		})
@@ -104,7 +110,7 @@ func (s *Store) noteEdit(e *edit, id uint32) {
 	was, l := e.old.bySeries[id], e.next.bySeries[id]
 	s.update(s.catalog.get(id).seriesKey, func(in *series) {
 		if was != nil && (l == nil || keptUntil(was) > keptUntil(l)) {
-			if in.note = (note{since: s.now().UnixMilli(), until: in.note.until, keyNames: hashOfKeyNames(was), policy: was.Policy, was: was}); in.first != 0 {
+			if in.note = (note{since: s.now().UnixMilli(), until: in.note.until, keyNames: hashOfKeyNames(was.Keys...), policy: was.Policy, was: was}); in.first != 0 {
 				in.note.until = max(in.note.until, keptUntil(was))
 			}
 		}
@@ -124,7 +130,9 @@ func (s *Store) finishEdit(e *edit, b row) {
 		r := e.recordOf(was, b.key, &b.Bucket)
 		r.until = s.catalog.get(b.series).note.until
 		s.describe(&r, was, was.Reading())
-		s.place(e.next, b, r)
+		if s.place(e.next, b, r); b.aside && b.IsQuota() { // a parked bucket gets the place that it has left
+			b.touch(dirtyBucket) // a node that has started with the new limits has ignored it
+		}
 	case s.isErased(l.Erasure(b.key), l, &b.Bucket): // its key may have other names now
 		s.erase(b)
 	default:
@@ -140,23 +148,17 @@ type aheadMark struct {
 
 // rewind lowers a mark that a former short window has left. The clock of such a window is ahead, so the bucket would not refill until the limit's
 // present clock had caught up. Marks merge by their maximum, so this applies to every copy that is sent, saved or merged.
+// Likewise, a mark between two steps of a short window is from an earlier definition, and would let that window end only in part.
 func (s *Store) rewind(l *Limit, b *crdt.Bucket) {
 	if r := l.Reading(); b.Mark > r && l.Window == crdt.NoWindow {
-		if _, isAhead := s.ahead.Load(aheadMark{l.Series, b.Mark}); isAhead {
+		if _, isAhead := s.ahead.Load(aheadMark{l.Series, b.Mark}); isAhead || l.Steps() && b.Mark%crdt.Instant(l.Quota().Length()) != 0 {
 			b.Mark, b.Touched = r, min(b.Touched, r)
 		}
 	}
 }
 
-// Roll activates limits that differ only in their windows. A new window has buckets that are set aside only if the time was wrong.
+// Roll activates limits that differ only in their windows.
 func (s *Store) Roll(next *limit.InForce) {
-	old, h := s.active.Load(), holdersOf(next)
-	s.publish(h)
-	s.collectRepeated(old.InForce)
-	for id, l := range h.bySeries {
-		if old.bySeries[id] == nil && l.Held.Load() > 0 && s.catalog.get(id).note.since != 0 {
-			s.FinishStart()
-			return
-		}
-	}
+	defer s.collectRepeated(s.InForce())
+	s.publish(holdersOf(next))
 }

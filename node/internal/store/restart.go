@@ -1,6 +1,8 @@
 package store
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -15,13 +17,15 @@ func (s *Store) previousRun(h *holders) *edit {
 	if s.CaughtUp() || s.cfg.Previous == nil {
 		return nil
 	}
-	if known := s.restart.Load(); known != nil && known.next == h {
+	if known := s.restart.Load(); known != nil && known.next == h && (!known.isHearsay || known.old.Set == s.earlier.Load()) {
 		return known
 	}
 	e := &edit{next: h}
 	set, before := s.cfg.Previous()
-	if set == nil {
-		return nil
+	if e.isHearsay = set == nil; e.isHearsay {
+		if set = s.earlier.Load(); set == nil {
+			return nil
+		}
 	} else if before != nil && before.Edition.Number < set.Edition.Number && set.Same(h.Set) {
 		set, e.appliedAs = before, set.Edition.Number
 	}
@@ -35,16 +39,32 @@ func (s *Store) previousRun(h *holders) *edit {
 	return e
 }
 
+// noteEarlier keeps the newest limits of a store or a peer that are older than the active ones. On a new disk, they stand for the previous run.
+func (s *Store) noteEarlier(set *crdt.Set) {
+	if known := s.earlier.Load(); set != nil && set.Edition.Number < s.InForce().Set.Edition.Number && (known == nil || known.Edition.Number < set.Edition.Number) {
+		s.earlier.Store(set)
+	}
+}
+
 // sortStored returns the limit that holds a stored bucket without a note, or else the record to place. made and of are the time and the edition
 // of its batch.
 func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.Edition) (*Limit, record) {
 	to, e := h.holding(in.Limit, in.Policy, in.Bucket.Gen), s.previousRun(h)
-	if e != nil && e.appliedAs != 0 && of.Number >= e.appliedAs {
-		e = nil // the batch was saved after the edit
+	if e != nil && (e.appliedAs != 0 && of.Number >= e.appliedAs || e.isHearsay && of != e.old.Set.Edition) {
+		e = nil // the batch was saved under other limits
 	}
 	if e != nil && (of != h.Set.Edition || to == nil) {
 		if was := e.old.holding(in.Limit, in.Policy, in.Bucket.Gen); was != nil && !isOutdated(was, keyOf(in)) { // otherwise recount moves it
 			return s.sortEdited(e, was, e.recordOf(was, string(in.Key), &in.Bucket))
+		}
+	}
+	var second uint32 // in which the bucket's window started
+	if to != nil && e != nil && of != h.Set.Edition {
+		if was := e.old.Find(in.Limit); was != nil && was.HeldAt(in.Bucket.Gen, made) {
+			start, _ := was.Interval().Around(to.Start().Truncate(time.Minute).Add(time.Minute-time.Second), time.UTC)
+			if start.Second() != to.Start().Second() { // another window of that minute, which has ended during the downtime
+				to, second = nil, uint32(start.Second())
+			}
 		}
 	}
 	if to != nil {
@@ -52,7 +72,7 @@ func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.E
 	}
 	hasEnded := func(h *holders) bool { return h.Find(in.Limit) != nil && h.Find(in.Limit).HeldAt(in.Bucket.Gen, made) }
 	r := unpack(in)
-	if hasEnded(h) || e != nil && hasEnded(e.old) {
+	if r.variant = max(r.variant, second); hasEnded(h) || e != nil && hasEnded(e.old) {
 		if r.note = s.update(r.seriesKey, nil).note; !s.isRecent(&r.note) {
 			r.note = note{since: ended, until: ended, policy: in.Policy}
 		}
@@ -67,7 +87,7 @@ func (s *Store) sortEdited(e *edit, was *Limit, r record) (*Limit, record) {
 	to := s.claimant(e.next, &r)
 	switch {
 	case to == nil:
-	case r.first != 0 && keptUntil(was) <= keptUntil(to), r.first == 0 && to.Policy == was.Policy && (isLocks(to) || !to.Differs(was)):
+	case r.first != 0 && keptUntil(was) <= keptUntil(to), r.first == 0 && to.Policy == was.Policy && (isLocks(to) || !to.Differs(was) || r.Used() == 0 && !was.Steps()):
 		return to, record{}
 	case was.Steps() && was.Quota() != to.Quota():
 		s.ahead.Store(aheadMark{to.Series, r.Mark}, true)
@@ -96,23 +116,26 @@ func (s *Store) Begin() (quick bool) {
 	return s.aside[0].Load()+s.aside[1].Load() <= 10_000
 }
 
-// FinishStart places all buckets that are set aside again. Once the node has caught up, it writes the notes that are missing.
+// FinishStart places all buckets that are set aside again, and writes the notes that are missing.
 func (s *Store) FinishStart() {
 	s.editing.Lock()
 	defer s.editing.Unlock()
-	if s.aside[0].Load()+s.aside[1].Load() > 0 {
-		s.walk(false, func(b row) {
-			if b.aside {
-				s.review(b)
+	for i := range s.shards {
+		sh := &s.shards[i]
+		sh.mu.Lock()
+		for _, place := range slices.Collect(maps.Keys(sh.notes)) {
+			if sh.at(place).aside {
+				s.review(sh.row(place))
 			}
-		})
+		}
+		sh.mu.Unlock()
 	}
 }
 
 // review places a bucket that is not active.
 func (s *Store) review(b row) {
 	r := s.recordOf(b)
-	if e := s.restart.Load(); r.since == 0 && s.CaughtUp() {
+	if e := s.restart.Load(); r.since == 0 {
 		var was *Limit
 		if e != nil {
 			was = e.old.holding(r.name, r.policy, r.first)

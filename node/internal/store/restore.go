@@ -51,7 +51,7 @@ func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings)
 		if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
 			c.store.reconcile(l.Holding(in.Bucket.Gen), in, made, owed)
 		} else {
-			live := c.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in))
+			live := c.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in), nil)
 			if live.Bucket != nil {
 				in.Bucket = live.RestoredLess(&in.Bucket, made, owed)
 			} else if owed != (crdt.Owed{}) {
@@ -89,8 +89,9 @@ func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) 
 	if l != nil {
 		e = l.Erasure(string(in.Key))
 		erased = e.Clock[l.Policy]
-	} else if erased == 0 && noted > 0 {
-		erased = beforeOurClock - 1 // the tombstone cannot be found without the names of the limit's keys
+	}
+	if erased == 0 && noted > 0 {
+		erased = beforeOurClock - 1 // the tombstone cannot be found without the names that the limit's keys had
 	}
 	if erased < beforeOurClock || noted/ms == erased/ms || noted > 0 && noted/ms == e.Steady/ms {
 		b.Mark, b.Touched = max(b.Mark, erased), max(b.Touched, erased)

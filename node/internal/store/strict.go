@@ -2,7 +2,6 @@ package store
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 
 	"github.com/openclaw/edge/crdt"
@@ -65,8 +64,6 @@ func refillTo(l *Limit, mine *crdt.Bucket, mark, at crdt.Instant) crdt.Instant {
 	return max(mine.Mark, mark)
 }
 
-var errNotKept = errors.New("limiter: a bucket of a strict limit was not kept")
-
 // MergeStrict merges a batch. Unlike a merge from gossip, it returns an error if it drops a bucket that a strict limit needs.
 func (s *Store) MergeStrict(batch []byte) (err error) {
 	if len(batch) == 0 {
@@ -75,7 +72,7 @@ func (s *Store) MergeStrict(batch []byte) (err error) {
 	var reader crdt.Unpacker
 	invalid := eachEntry(&reader, batch, func(in *crdt.Entry) {
 		if why := s.mergeStrict(in, reader.Edition); why != "" && err == nil {
-			err = fmt.Errorf("%w: %s: %s", errNotKept, in.Limit, why)
+			err = fmt.Errorf("limiter: a bucket of a strict limit was not kept: %s: %s", in.Limit, why)
 		}
 	})
 	return cmp.Or(invalid, err)
@@ -106,6 +103,8 @@ func (s *Store) mergeStrict(in *crdt.Entry, of crdt.Edition) (why string) {
 		return ""
 	case !in.Bucket.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading):
 		return "it is invalid"
+	case isOutdated(l, keyOf(in)) || of.Compare(force.Set.Edition) < 0 && isLocks(l) && s.isFromBeforeEdit(in, in.Bucket.Gen):
+		return "" // its sender sets it aside with the same edit
 	}
 	l = holding.For(string(in.Key))
 	if id, _ := s.merge(l, in, fromPeer); id == 0 && l.Strict && !hasAccountRoom(l) {
