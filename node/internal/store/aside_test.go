@@ -151,3 +151,26 @@ func TestASettlementDuringARevertCounts(t *testing.T) {
 	})
 	wantLevel(t, n, "alice", 90)
 }
+
+func TestAStrictCopyBringsNoLockoutOfAnotherDefinition(t *testing.T) {
+	n := quotaNode(t, crdt.Lifetime)
+	define := func(w crdt.Window) {
+		d := crdt.Definition{Name: "bench", Capacity: crdt.Token, Window: w, Lockout: time.Hour, MaxBuckets: 10}
+		if err := n.Force([]crdt.Definition{d}, n.Edition().Version()+1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	define(crdt.Lifetime)
+	locks := n.Find("bench").Locks
+	b := n.store.Open(locks, "alice", store.Create)
+	b.Lock(&locks.Definition, locks.Reading(), time.Hour)
+	b.Close()
+	copied := n.Batch(locks, "alice")[0]
+	define(crdt.Day)
+	if err := n.StoreStrict(copied); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := n.Look("bench", "alice"); got.LockedFor != 0 {
+		t.Errorf("locked for %v", got.LockedFor)
+	}
+}

@@ -103,8 +103,10 @@ func (s *Store) mergeStrict(in *crdt.Entry, of crdt.Edition) (why string) {
 		return ""
 	case !in.Bucket.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading):
 		return "it is invalid"
-	case isOutdated(l, keyOf(in)) || of.Compare(force.Set.Edition) < 0 && isLocks(l) && s.isFromBeforeEdit(in, in.Bucket.Gen):
+	case isOutdated(l, keyOf(in)):
 		return "" // its sender sets it aside with the same edit
+	case of != force.Set.Edition && isLocks(l) && s.catalog.has(window{name: l.Name}, func(other *series) bool { return other.id != l.Series }):
+		return "" // it may be of another definition. Otherwise gossip delivers it, once both nodes have the same limits
 	}
 	l = holding.For(string(in.Key))
 	if id, _ := s.merge(l, in, fromPeer); id == 0 && l.Strict && !hasAccountRoom(l) {
