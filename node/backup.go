@@ -114,6 +114,9 @@ func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, er
 	if err := n.mergeBackup(h, batches); err != nil {
 		return done, api.Refuse("the backup was only partly restored because this node cannot read one of its batches: %v", err)
 	}
+	if n.HasStrict() {
+		n.strict.SendAll(ctx)
+	}
 	done.Dropped = int(n.dropped.Total() - before)
 	if done.Stored = n.keeper.Load() != nil; done.Stored {
 		if err := n.Snapshot(ctx); err != nil {

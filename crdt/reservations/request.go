@@ -49,10 +49,13 @@ func (r *Reservation) moved() int64 {
 
 // Track makes later changes of the account count as unconfirmed.
 func (r *Reservation) Track() {
-	if !r.AppliedBy(confirmedSlot.Writer) && len(r.Account()) < maxWriters {
+	if !r.Tracked() && len(r.Account()) < maxWriters {
 		r.account.Raise(confirmedSlot, r.moved(), r.moved())
 	}
 }
+
+// Tracked reports whether Track has been called for any copy that r includes.
+func (r *Reservation) Tracked() bool { return r.AppliedBy(confirmedSlot.Writer) }
 
 // Unconfirmed reports whether the account has a change that a majority is not known to have.
 func (r *Reservation) Unconfirmed() bool { return r.UnconfirmedTokens() > 0 }

@@ -41,11 +41,12 @@ func (r *Reservations) Tick() {
 	if r.caughtUp() {
 		r.takeAside()
 	}
-	if r.held.Load() == 0 || r.Refill.Stopping() { // nothing more is sent to peers: the rest is left to the fallback owner
+	now := r.Wall().Unix()
+	if r.followClock(now); r.held.Load() == 0 || r.Refill.Stopping() { // nothing more is sent to peers: the rest is left to the fallback owner
 		return
 	}
 	for range reviewRounds {
-		if !r.reviewSome(r.Wall().Unix()) {
+		if !r.reviewSome(now) {
 			return
 		}
 	}
@@ -55,7 +56,7 @@ func (r *Reservations) Tick() {
 func (r *Reservations) reviewSome(now int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.noteLimits(r.Takes.Edition())
+	r.noteLimits(r.Takes.InForce())
 	r.age(now, reviewMost)
 	if s := r.ownership(); s != r.seen {
 		r.seen = s
@@ -134,7 +135,8 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.adjustAside(rec, more)
 		return
 	}
-	if ended := !r.isInWindow(l.For(rec.Key), rec.made(), rec.source()); ended || !r.isCounted(l, rec.Key, rec.source()) {
+	ended := !r.isInWindow(l.For(rec.Key), rec.made(), rec.source()) || cancelsInPrevious(l, rec)
+	if ended || !r.isCounted(l, rec.Key, rec.source()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
 		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.source()) {
 			if rec.made() < l.Previous().Start().Unix() || !r.adjustExactly(l.Previous(), rec, more-excess) {

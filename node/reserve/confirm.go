@@ -212,9 +212,7 @@ func (s Strict) Merge(buckets, records []byte) (parts []Part, err error) {
 	coordinates, _ := r.Takes.Coordinates()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if coordinates {
-		defer r.cancelForgotten(all, now)()
-	}
+	cancel := r.cancelForgotten(all, now)
 	if err := r.Takes.StoreStrict(buckets); err != nil {
 		return nil, err
 	}
@@ -223,7 +221,7 @@ func (s Strict) Merge(buckets, records []byte) (parts []Part, err error) {
 			err = errNotKept
 		}
 	}
-	if coordinates {
+	if parts = append(parts, cancel()...); coordinates {
 		r.correct(parts, now)
 	}
 	return parts, err

@@ -1,6 +1,10 @@
 package reserve
 
 import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
@@ -19,18 +23,23 @@ type bucketWriter struct {
 	writer crdt.Writer
 }
 
-// cancelForgotten handles unconfirmed records that arrive after the cluster has forgotten them, from a coordinator that was cut off for that long.
-// The cluster has finished those calls without it, except for charges, which need no coordinator. So the result, which is called after the merge,
-// undoes what that has added to the slots of their writers, as far as no other record explains it. Caller holds mu.
-func (r *Reservations) cancelForgotten(all []*reservations.Reservation, now int64) (afterMerge func()) {
+// stranded is the unconfirmed changes of one writer in one bucket.
+type stranded struct {
+	forgotten []*reservations.Reservation
+	explained movement // what this node's bucket had, and what records that are still remembered add to that
+}
+
+// cancelForgotten handles unconfirmed records from before the horizon, which come from a coordinator that was cut off for that long. The cluster
+// has finished those calls without it. So the result, which is called after the merge, cancels what they have added to this node's buckets.
+// It returns the records of that. Caller holds mu.
+func (r *Reservations) cancelForgotten(all []*reservations.Reservation, now int64) (afterMerge func() []Part) {
 	isForgotten := func(in *reservations.Reservation) bool {
-		return now > in.KeptUntil() && in.Request != reservations.Charge && r.peek(in.ID) == nil
+		return in.KeptUntil() < r.horizon.at.Load() && r.peek(in.ID) == nil
 	}
 	if !slices.ContainsFunc(all, isForgotten) {
-		return func() {}
+		return func() []Part { return nil }
 	}
-	type amounts struct{ forgotten, explained movement }
-	writers := map[bucketWriter]amounts{}
+	writers := map[bucketWriter]*stranded{}
 	for _, in := range all {
 		l := r.Takes.Find(in.Limit)
 		if !in.Unconfirmed() || l == nil || l.Holding(in.Counter()) == nil {
@@ -38,30 +47,71 @@ func (r *Reservations) cancelForgotten(all []*reservations.Reservation, now int6
 		}
 		for _, s := range in.Account() {
 			of := bucketWriter{l.Holding(in.Counter()), in.Key, s.Writer}
-			a, seen := writers[of]
-			if !seen {
-				a.explained = r.movedInBucket(of)
+			if writers[of] == nil {
+				writers[of] = &stranded{explained: r.movedInBucket(of)}
 			}
-			if isForgotten(in) {
-				given := min(s.P, in.UnconfirmedTokens()) // a refund follows its estimate
-				a.forgotten.add(given, min(s.N, in.UnconfirmedTokens()-given))
+			if w := writers[of]; isForgotten(in) {
+				w.forgotten = append(w.forgotten, in)
 			} else {
-				known := r.movedForRecord(in.ID, s.Writer)
-				a.explained.add(max(0, s.P-known.given), max(0, s.N-known.taken))
-			}
-			writers[of] = a
-		}
-	}
-	return func() {
-		for of, a := range writers {
-			m := r.movedInBucket(of)
-			if more := min(a.forgotten.given, max(0, m.given-a.explained.given)) - min(a.forgotten.taken, max(0, m.taken-a.explained.taken)); more > 0 {
-				r.Takes.TakeBack(of.limit, of.key, more, limiter.Refunds{})
-			} else if more < 0 {
-				r.Takes.Refund(of.limit, of.key, -more, new(limiter.Refunds))
+				var known movement
+				if rec := r.peek(in.ID); rec != nil {
+					known = movedBy(&rec.Reservation, s.Writer)
+				}
+				w.explained.add(max(0, s.P-known.given), max(0, s.N-known.taken))
 			}
 		}
 	}
+	return func() (parts []Part) {
+		for of, w := range writers {
+			if more := w.toCancel(of.writer, r.movedInBucket(of)); more != 0 {
+				parts = append(parts, r.recordCancellation(of, w.forgotten[0], more, now))
+			}
+		}
+		return parts
+	}
+}
+
+// toCancel returns the tokens to charge, given the writer's slot after the merge. A journal does not say what was confirmed, but the changes that
+// the cluster lacked are the writer's latest ones. Charges stay, because they need no coordinator.
+func (w *stranded) toCancel(writer crdt.Writer, merged movement) (more int64) {
+	slices.SortFunc(w.forgotten, func(a, b *reservations.Reservation) int {
+		return cmp.Or(cmp.Compare(b.TakenAt(), a.TakenAt()), bytes.Compare(a.ID[:], b.ID[:]))
+	})
+	news := movement{max(0, merged.given-w.explained.given), merged.taken - w.explained.taken}
+	for _, in := range w.forgotten {
+		m := movedBy(in, writer)
+		given := min(m.given, in.UnconfirmedTokens()) // a refund follows its estimate
+		taken := min(m.taken, in.UnconfirmedTokens()-given)
+		if taken > news.taken { // the cluster had the estimate
+			taken = max(0, min(taken-in.Cost, news.taken))
+		}
+		given = min(given, news.given)
+		if news.add(-given, -taken); in.Request != reservations.Charge {
+			more += given - taken
+		}
+	}
+	return more
+}
+
+// recordCancellation leaves a charge or a credit for the coordinator to apply. Other nodes that notice the same changes make attempts of the same
+// request, so it counts once.
+func (r *Reservations) recordCancellation(of bucketWriter, latest *reservations.Reservation, more, now int64) Part {
+	request, tokens := reservations.Charge, min(max(more, -more), crdt.MaxUsed)
+	if more < 0 {
+		request = reservations.Credit
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "cancel %x %x", latest.ID, of.writer))
+	rec := r.getOrCreate(reservations.NewID([12]byte(sum[:]), now, now+1), request, now)
+	rec.Estimate = crdt.Estimate{Limit: latest.Limit, Key: of.key, Node: r.Node, Cost: tokens}
+	rec.Settle(tokens)
+	r.open(rec, source{takenAt: r.takenAt(of.limit, of.key, now), counter: latest.Counter()}, 0, now)
+	r.voidDuplicates(rec)
+	return rec.ID
+}
+
+// cancelsInPrevious reports whether a record is a cancellation for the window that ended before it was made.
+func cancelsInPrevious(l *limiter.Limit, rec *reservation) bool {
+	return l.Strict && rec.Request != reservations.Reserve && l.Previous() != nil && l.Holding(rec.Counter()) == l.Previous()
 }
 
 func (r *Reservations) movedInBucket(of bucketWriter) (m movement) {
@@ -74,12 +124,10 @@ func (r *Reservations) movedInBucket(of bucketWriter) (m movement) {
 	return m
 }
 
-func (r *Reservations) movedForRecord(id Part, writer crdt.Writer) (m movement) {
-	if rec := r.peek(id); rec != nil {
-		for _, s := range rec.Account() {
-			if s.Writer == writer {
-				m.add(s.P, s.N)
-			}
+func movedBy(rec *reservations.Reservation, writer crdt.Writer) (m movement) {
+	for _, s := range rec.Account() {
+		if s.Writer == writer {
+			m.add(s.P, s.N)
 		}
 	}
 	return m

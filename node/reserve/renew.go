@@ -56,6 +56,9 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	if err != nil {
 		return out, err
 	}
+	if doubtful := r.doubtfulParts(id, parts); doubtful != nil && r.local()-parts[0].rec.linkedAt < int64(r.Quiet) {
+		parts = append(parts, doubtful...) // renewable waits for them
+	}
 	// The clock is up to a tick old. Rounded down, it could end the reservation before its ttl.
 	next := r.renewalID(base, group, parts, wall.Round(time.Second).Unix(), int64((ttl+time.Second-1)/time.Second))
 	most := r.bounds.ofPeers() // a running call is no reason to refuse new ones

@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/dropped"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 )
@@ -24,8 +25,7 @@ import (
 //	its deadline has come ────────┘
 //
 // No reservation has a goroutine or a timer of its own: due lists them by the second in which something has to be done, and each tick of
-// the refill clock looks at the seconds that have passed. Without reservations, a tick loads one atomic integer, and a
-// take does nothing for them.
+// the refill clock looks at the seconds that have passed. A take does nothing for them.
 type Reservations struct {
 	Config
 	held   atomic.Int64 // how many
@@ -52,11 +52,13 @@ type Reservations struct {
 	holds     int                       // above 0, credits wait: a snapshot is being packed
 	cuts      []*Cut                    // of the backups that are being packed
 	later     []*reservation
-	aside     []*reservations.Reservation // from stores, see takesLate
+	aside     map[Part]*reservations.Reservation // from stores, see takesLate
+	horizon   horizon
 
-	limits        crdt.Edition // in force, see noteLimits
-	limitsChanged int64        // when, in Unix seconds
-	erased        int64        // the latest erasure covers nothing that was made after this Unix second; 0: there was none
+	limits        *limit.InForce // see noteLimits
+	limitsBefore  *limit.InForce // nil: there was no edit
+	limitsChanged int64          // when, in Unix seconds
+	erased        int64          // the latest erasure covers nothing that was made after this Unix second; 0: there was none
 
 	changed [2]atomic.Uint64 // segments, as a set: of reservations, and of keys
 	counts  counters
@@ -242,7 +244,7 @@ func (r *Reservations) age(now int64, most int) {
 				continue
 			}
 			if now > rec.KeptUntil() && now > rec.keptUntil {
-				r.remove(at)
+				r.expire(rec, at)
 				continue
 			}
 			if r.schedule(rec, now); r.places[at].rec != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -73,6 +74,12 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 			r.end(rec, p.used, now)
 		}
 		out[i] = Settled{ID: idText(p.id), Known: rec.Known(), Estimate: rec.Estimate, Used: p.used, Again: again, Applied: rec.Known() && rec.Target(now) == rec.Net()}
+	}
+	for _, p := range r.doubtfulParts(id, parts) {
+		if tokens, err := used(p.reservedOn); err == nil && tokens >= 0 && tokens <= crdt.MaxUsed {
+			*ids = append(*ids, p.id)
+			r.end(r.getOrCreate(p.id, reservations.Reserve, now), tokens, now)
+		}
 	}
 	return out, nil
 }
@@ -223,7 +230,7 @@ func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter
 // because the part's customer was erased. If other parts are here, and there was an edit or an erasure since, no more parts are expected.
 func (r *Reservations) groupParts(base reservations.ID, group string) (parts []part) {
 	set := r.Takes.InForce()
-	r.noteLimits(set.Set.Edition)
+	r.noteLimits(set)
 	for rec := r.partsOf(family(base[:])); rec != nil; rec = rec.sibling {
 		parts = append(parts, r.partAt(rec.ID, rec.Limit, nil))
 	}
@@ -238,9 +245,26 @@ func (r *Reservations) groupParts(base reservations.ID, group string) (parts []p
 	return parts
 }
 
+// doubtfulParts returns the members of a group that groupParts has left out, although this node has not seen an edit add them. Their parts may be on
+// their way, so they are settled too, if the caller has an amount for them.
+func (r *Reservations) doubtfulParts(id string, parts []part) (doubtful []part) {
+	_, group, _ := strings.Cut(id, ".")
+	first := parts[0]
+	if group == "" || first.rec == nil || first.rec.made() > r.limitsChanged || first.rec.Node == r.Node || r.mayHaveLostParts(first.rec) {
+		return nil
+	}
+	for _, l := range r.limits.Named(group) {
+		isAdded := r.limitsBefore != nil && !slices.ContainsFunc(r.limitsBefore.Named(group), func(o *limiter.Limit) bool { return o.Name == l.Name })
+		if hasPart(group, l) && !isAdded && !slices.ContainsFunc(parts, func(p part) bool { return p.limit == l.Name }) {
+			doubtful = append(doubtful, r.partAt(r.partID(xorLimit(first.id, first.limit), group, l.Name), l.Name, l))
+		}
+	}
+	return doubtful
+}
+
 // noteLimits records when other limits came into force. The start of the node counts as such a change. Caller holds mu.
-func (r *Reservations) noteLimits(edition crdt.Edition) {
-	if edition != r.limits {
-		r.limits, r.limitsChanged = edition, r.Wall().Unix()+1 // another node may have applied them a moment later
+func (r *Reservations) noteLimits(set *limit.InForce) {
+	if r.limits == nil || set.Set.Edition != r.limits.Set.Edition {
+		r.limitsBefore, r.limits, r.limitsChanged = r.limits, set, r.Wall().Unix()+1 // another node may have applied them a moment later
 	}
 }

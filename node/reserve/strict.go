@@ -37,10 +37,13 @@ func (r *Reservations) shareSettled(parts []Part, out []Settled) {
 	if !tried {
 		return
 	}
+	if !confirmed && r.Journal != nil { // the outage may outlast this node, and the caller's retries
+		r.Journal(parts)
+	}
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i, id := range parts {
+	for i, id := range parts[:len(out)] {
 		if rec := r.peek(id); rec != nil {
 			out[i].Known, out[i].Estimate, out[i].Applied = rec.Known(), rec.Estimate, confirmed && rec.Known() && rec.Target(now) == rec.Net()
 		}
@@ -62,7 +65,7 @@ func (r *Reservations) mayApply(rec *reservation, more int64) bool {
 		return r.answersFor(rec)
 	}
 	here, available := r.Takes.Coordinates()
-	return here || !available && more > 0 && r.answersFor(rec)
+	return here || !available && more > 0 && r.Wall().Unix() <= rec.KeptUntil() && r.answersFor(rec)
 }
 
 // refundStrict serves clusters with older members, whose gossip does not withhold buckets. It credits the bucket once

@@ -125,3 +125,74 @@ func TestAllNodesReturnAfterTheirRecordsHaveExpired(t *testing.T) {
 		}
 	})
 }
+
+func TestRecordsOutlastAnOutageOfTheMajority(t *testing.T) {
+	for name, restarts := range map[string]bool{"the last node stays": false, "the last node restarts": true} {
+		t.Run(name, func(t *testing.T) {
+			ledgerRoles(t, func(l *ledger, coordinator, successor, third *sim.Machine) {
+				l.newCall("credits", "ann", 5000).take()
+				l.newCall("credits", "ann", 50).insist("reserve")
+				c := l.newCall("credits", "ann", 1500)
+				id := c.insist("reserve").ID
+				l.sleep(300 * time.Millisecond)
+				l.kill(coordinator)
+				l.kill(successor)
+				c.used = 20
+				c.on(third).post(c.settlement(id, 20))
+				if time.Sleep(reservations.Kept + 70*time.Second); restarts {
+					l.kill(third)
+					l.start(third)
+				}
+				l.start(coordinator)
+				l.start(successor)
+			})
+		})
+	}
+}
+
+// The cluster has refunded and forgotten a reservation that the returning node still holds as open.
+func TestAReturningNodeDoesNotRepeatARefund(t *testing.T) {
+	long(t)
+	ledgerRoles(t, func(l *ledger, coordinator, successor, _ *sim.Machine) {
+		l.newCall("credits", "ann", 5000).take()
+		l.newCall("credits", "ann", 50).insist("reserve")
+		l.strand(successor)
+		time.Sleep(reservations.Kept + 70*time.Second)
+		l.HealAll()
+		l.isolate(coordinator)
+		l.sleep(30 * time.Second)
+	})
+}
+
+func TestARestoreCountsForTheNextStrictDecision(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, coordinator, _, _ *sim.Machine) {
+		l.newCall("budget", "ann", 30).take()
+		file := l.operate(coordinator, "GET", "/-/backup", nil)
+		for _, m := range l.Machines {
+			l.kill(m)
+			m.Wipe()
+		}
+		for _, m := range l.Machines {
+			l.start(m)
+		}
+		l.recover()
+		l.Net.Default(delay(100 * time.Millisecond))
+		all := l.roles()
+		l.operate(all[2], "POST", "/-/restore", file)
+		l.newCall("budget", "ann", 30).on(all[0]).take()
+	})
+}
+
+// A restarted node cannot tell a part that has not arrived from a member that was added to the group later.
+func TestASettlementCoversAPartThatHasNotArrived(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
+		l.isolate(third)
+		c := l.newCall("mixed", "ann", 100)
+		id := c.on(coordinator).insist("reserve").ID
+		strictPart, _ := coordinator.Node.Reservations.PackStrict(0, 1<<20)
+		_, err := third.Node.Reservations.StoreStrict(strictPart)
+		must(l.t, err)
+		c.used = 20
+		c.on(third).post(c.settlement(id, 20))
+	})
+}

@@ -296,3 +296,22 @@ func TestVotersRestartWhileDeadNonVotersAreListed(t *testing.T) {
 		})
 	}
 }
+
+// Each reservation is made before the one before it is confirmed, so gossip never sends the bucket.
+func TestANonVoterFollowsABusyStrictKey(t *testing.T) {
+	playFleet(t, 3, func(f *fleet) {
+		coordinator, app := f.roles()[0], f.startNonVoters(1)[0]
+		f.awaitReady(app)
+		f.Net.Default(delay(100 * time.Millisecond))
+		for range 40 {
+			f.clients.Go(func() {
+				_, err := coordinator.Node.Reserve("budget", "ann", 1, time.Minute)
+				must(f.t, err)
+			})
+			time.Sleep(75 * time.Millisecond)
+		}
+		if used := app.Node.LookAt(app.Node.Find("budget"), "ann").Used.Whole(); used < 10 {
+			f.t.Errorf("stale: the non-voter counts %d of 40", used)
+		}
+	})
+}

@@ -35,7 +35,8 @@ var errSameName = errors.New("strict: more keys have the same hash than fit into
 type copier struct {
 	*Service
 	election.Copy
-	steps int // Service.mu guards it
+	steps   int   // Service.mu guards it
+	horizon int64 // the peer's
 }
 
 func (s *Service) startCopies(ctx context.Context) {
@@ -56,6 +57,8 @@ func (s *Service) startCopy(ctx context.Context, c election.Copy, done func(*ele
 		if err != nil {
 			s.Log.Debug("cannot copy the state of strict limits", "err", err)
 			attempt.backOff(ctx)
+		} else {
+			s.records().RaiseHorizon(attempt.horizon)
 		}
 		s.update(func(e *election.Node) {
 			if delete(s.copying, c.From); err == nil {
@@ -71,6 +74,7 @@ func (c *copier) run(ctx context.Context) error {
 	case c.From == c.self:
 		return c.journalAll(ctx, c.advance)
 	case m.Version < comparesSince:
+		c.horizon = c.Limiter.Now().Unix()
 		return c.fetchAll(ctx)
 	}
 	if err := c.fetchDifferences(ctx); !errors.Is(err, errSameName) {
@@ -124,10 +128,12 @@ func (c *copier) fetchDifferences(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	theirs, err := decodeSummary(response)
+	o, err := decodeOverview(response)
 	if err != nil {
 		return err
 	}
+	theirs := o.summary
+	c.horizon = int64(o.horizon)
 	c.advance()
 	own := c.index(time.Second) // what an older one lacks is only fetched in vain
 	var reservations [copyParts][][]byte
@@ -202,7 +208,8 @@ func (s *Service) answerSummary([]byte) ([]byte, error) {
 	if !s.Limiter.CaughtUp() {
 		return nil, errStarting
 	}
-	return s.index(0).summary.encode(), nil
+	o := overview{s.index(0).summary, uint64(s.records().Horizon())}
+	return o.encode(), nil
 }
 
 func (s *Service) answerDifferences(request []byte) ([]byte, error) {

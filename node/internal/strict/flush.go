@@ -91,9 +91,32 @@ func (s *Service) confirmPending() {
 	s.spawn(func() {
 		defer s.pushing.Store(false)
 		if age == 0 {
-			<-s.flushWith(term, changes{buckets: buckets}).done
+			f := s.flushWith(term, changes{buckets: buckets})
+			if <-f.done; f.confirmed {
+				s.informNonVoters(term, f.buckets)
+			}
 		} else if s.Available() {
 			s.Forward(&limiter.Operation{Kind: limiter.OpShare, Asks: buckets})
 		}
 	})
+}
+
+// informNonVoters sends confirmed buckets to the non-voters, at most once in pushAfter. Gossip withholds a bucket for as long as its key stays busy.
+func (s *Service) informNonVoters(term election.Term, buckets []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.informed) < pushAfter {
+		return
+	}
+	s.informed = time.Now()
+	request := encodeStore(term, state{buckets: buckets})
+	for _, m := range s.Peers.View().Members {
+		if m.NonVoter {
+			s.spawn(func() {
+				ctx, cancel := s.whileRouteLasts()
+				defer cancel()
+				_, _ = s.Peers.Call(ctx, m, methodStore, request) // the next call or gossip repeats it
+			})
+		}
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -52,13 +53,46 @@ func (s *Service) JournalParts(parts []reserve.Part) {
 
 // journalAll journals all strict state in memory. Gossip journals nothing, so some of it may be on no disk of this node.
 func (s *Service) journalAll(ctx context.Context, advance func()) error {
-	write := func(st state) error {
+	return s.eachPage(func(st state) error {
 		ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 		defer cancel()
 		defer advance()
 		return s.journal(st)(ctx)
+	})
+}
+
+// SendAll sends all strict state in memory to the voters that this node reaches, and waits for them. After a restore, the coordinator would
+// otherwise decide without it until gossip arrives.
+func (s *Service) SendAll(ctx context.Context) {
+	s.mu.Lock()
+	term, voters := s.election.Status().Term, s.election.Replicas()
+	s.mu.Unlock()
+	var senders sync.WaitGroup
+	for _, m := range voters {
+		senders.Go(func() {
+			send := func(st state) error {
+				ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+				defer cancel()
+				_, err := s.call(ctx, m, methodStore, encodeStore(term, st))
+				return err
+			}
+			if err := s.eachPage(send); err != nil {
+				s.Log.Debug("gossip will deliver the restored state of strict limits", "err", err)
+			}
+		})
 	}
+	senders.Wait()
+}
+
+// eachPage packs all strict state in memory. Unconfirmed records come first, together with their buckets.
+func (s *Service) eachPage(write func(state) error) error {
 	for _, pack := range []func(*state, uint32) uint32{
+		func(st *state, _ uint32) uint32 {
+			s.Reservations.Lock()
+			defer s.Reservations.Unlock()
+			st.buckets, st.reservations = s.records().PackPending()
+			return 0
+		},
 		func(st *state, from uint32) (next uint32) {
 			st.buckets, next = s.Limiter.PackStrict(0, 1, from, durable.MaxBatch)
 			return next

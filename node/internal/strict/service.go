@@ -122,6 +122,7 @@ type Service struct {
 		open bool // it has not started
 	}
 	refunds   map[reserve.Part]*refund // of this term, not credited yet
+	informed  time.Time                // see informNonVoters
 	refunding bool                     // confirmPendingRefunds is under way
 
 	pushing atomic.Bool // confirmPending is under way

@@ -171,20 +171,27 @@ func decodeCopyPage(b []byte) (copyPage, error) {
 	return p, r.err
 }
 
-func (s *summary) encode() []byte {
-	var w writer
-	for _, part := range s {
-		w = w.uint(part.count, part.sum)
-	}
-	return w
+// overview is what a copy starts with.
+type overview struct {
+	summary summary
+	horizon uint64 // see node/reserve/horizon.go
 }
 
-func decodeSummary(b []byte) (s summary, err error) {
-	r := reader{b: b}
-	for i := range s {
-		s[i].count, s[i].sum = r.uint(), r.uint()
+func (o *overview) encode() []byte {
+	var w writer
+	for _, part := range o.summary {
+		w = w.uint(part.count, part.sum)
 	}
-	return s, r.err
+	return w.uint(o.horizon)
+}
+
+func decodeOverview(b []byte) (o overview, err error) {
+	r := reader{b: b}
+	for i := range o.summary {
+		o.summary[i].count, o.summary[i].sum = r.uint(), r.uint()
+	}
+	o.horizon = r.uint()
+	return o, r.err
 }
 
 // comparison asks for the items of a part that are in ranges with other checksums than the sender's.

@@ -67,7 +67,7 @@ var messages = []message{
 		(*statusMessage).encode, decodeStatus),
 	format("mark", "ad0206ad020301020509", markNote{301, anEpoch, []uint64{5, 9}}, (*markNote).encode, decodeMarkNote),
 	format("copy", "03f4030162027273", copyPage{3, 500, aState}, (*copyPage).encode, decodeCopyPage),
-	format("summary", "0209000000000000000000000000"+"01ac02", summary{0: {2, 9}, 7: {1, 300}}, (*summary).encode, decodeSummary),
+	format("overview", "0209000000000000000000000000"+"01ac02"+"05", overview{summary{0: {2, 9}, 7: {1, 300}}, 5}, (*overview).encode, decodeOverview),
 	format("comparison", "03f4034010"+"0000000000000001"+"0000000000000102", comparison{3, 500, 64, []uint64{1, 258}}, (*comparison).encode, decodeComparison),
 	format("differences", "f40301620272730162027273", differences{500, aState, aState}, (*differences).encode, decodeDifferences),
 	format("store", "07ac02020162027273", storeMessage{aTerm, aState}, func(m *storeMessage) []byte { return encodeStore(m.term, m.state) },
