@@ -39,13 +39,18 @@ type Gate struct {
 	said rate.Sometimes // logs a refusal
 }
 
+// Accepts reports whether an Authorization header is enough for who, wherever the request comes from.
+func (g *Gate) Accepts(who Who, authorization string) bool {
+	token := bearer(authorization)
+	return who <= g.Free || who < Operator && g.clients.has(token) || g.operators.has(token) || who == Reads && g.readers.has(token)
+}
+
 // admit returns nil, or the refusal. here: the node listens on loopback only, and was asked by a
 // name of it. Who calls does not matter: behind a proxy on this machine, every client comes from
 // loopback.
 func (g *Gate) admit(who Who, here bool, authorization string) *api.Refusal {
-	token := bearer(authorization)
 	switch {
-	case who <= g.Free, g.operators.has(token), who < Operator && g.clients.has(token), who == Reads && g.readers.has(token):
+	case g.Accepts(who, authorization):
 		return nil
 	case who == Operator && g.operators == nil:
 		return &api.Refusal{Status: http.StatusForbidden, Detail: "this endpoint requires the operator token, but the node has none; give the node a writable data directory, or set admin.token_env in its config"}

@@ -118,3 +118,15 @@ func TestATokenIsTheSameHoweverItWasSaved(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheWholeTokenMatches(t *testing.T) {
+	for _, length := range []int{16, 63, 64, 65, 255, 300} {
+		token := strings.Repeat("a", length)
+		set := tokenSet{digestOf(token)}
+		for _, sent := range []string{token, "", token[1:], token + "a", token + "\x00", token[1:] + "b"} {
+			if got := set.has(bearer("Bearer " + sent)); got != (sent == token) {
+				t.Errorf("a token of %d bytes matches %q: %v", length, sent, got)
+			}
+		}
+	}
+}

@@ -22,7 +22,19 @@ import (
 // no length.
 type tokenSet []digest
 
-type digest [sha256.Size]byte
+// digest is a token in a fixed size: its length and its padded text, or 255 and the hash of a token that does not fit.
+type digest [1 + 64]byte
+
+func digestOf(token string) (d digest) {
+	if len(token) < len(d) {
+		d[0] = byte(copy(d[1:], token))
+		return d
+	}
+	sum := sha256.Sum256([]byte(token))
+	d[0] = 255
+	copy(d[1:], sum[:])
+	return d
+}
 
 func (t tokenSet) has(token digest) bool {
 	found := 0
@@ -38,7 +50,7 @@ func bearer(authorization string) digest {
 	if !strings.EqualFold(scheme, "Bearer") {
 		token = ""
 	}
-	return sha256.Sum256([]byte(bare(token)))
+	return digestOf(bare(token))
 }
 
 // bare is a token without the quotes that docker's --env-file leaves around it. The node may have its token so, the client, or both.
@@ -62,7 +74,7 @@ func New(c *config.Config, log *slog.Logger) (*Gate, error) {
 		if token, err := operatorToken(path, log); err != nil {
 			log.Warn("cannot write operator.token; operators can authenticate only through admin.token_env", "err", err)
 		} else {
-			g.operators = append(g.operators, sha256.Sum256([]byte(token)))
+			g.operators = append(g.operators, digestOf(token))
 			places = append(places, path)
 		}
 	}
@@ -121,7 +133,7 @@ func envTokens(setting, env string) (all tokenSet, err error) {
 			return nil, fmt.Errorf("%s: %s does not contain a valid token; expected at least 16 printable ASCII characters without spaces (generate one with `openssl rand -hex 32`), "+
 				"or two such tokens separated by a comma", setting, env)
 		}
-		all = append(all, sha256.Sum256([]byte(token)))
+		all = append(all, digestOf(token))
 	}
 	return all, nil
 }

@@ -187,6 +187,9 @@ func (s *API) authorize(who access.Who, w http.ResponseWriter, r *http.Request) 
 	if who <= s.Gate.Free {
 		return nil
 	}
+	if header := r.Header["Authorization"]; len(header) > 0 && s.Gate.Accepts(who, header[0]) {
+		return nil
+	}
 	// A page of another origin could make a browser on this machine send a call.
 	here := access.Loopback(s.Address) && access.Loopback(r.Host) && s.origin.Check(r) == nil
 	no := s.Gate.Ask(who, here, r.Header.Get("Authorization"), r.RemoteAddr)
