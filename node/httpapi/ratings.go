@@ -47,7 +47,7 @@ func (s *API) rate(w http.ResponseWriter, r *http.Request, rest string) (int, er
 	}
 	res := decision.Of(limiter.Ask{Key: key.Rewrite(out.Take.Limit.KeySpec, b.Payer), Decision: out.Take})
 	if !res.Allowed {
-		return s.writeTake(w, "", &res), nil
+		return s.writeTake(w, nil, &res), nil
 	}
 	s.setRateLimit(w.Header(), &res)
 	return reply(w, struct {

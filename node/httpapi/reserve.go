@@ -17,9 +17,10 @@ import (
 // reserve is POST /v1/reserve/{limit}/{key}?cost=1&ttl=60s, or of a group: a take whose answer also has an id and expires_at; 429 with a
 // take's body, and no reservation, if one of the limits refuses.
 func (s *API) reserve(w http.ResponseWriter, c *call) (int, error) {
-	first := ""
+	first := make([]byte, 0, 160)
 	if c.res.Allowed {
-		first = `"id":"` + c.res.ID + `","expires_at":"` + c.res.Expires.Format(time.RFC3339) + `",`
+		first = append(append(append(first, `"id":"`...), c.res.ID...), `","expires_at":"`...)
+		first = append(c.res.Expires.AppendFormat(first, time.RFC3339), `",`...)
 	}
 	return s.writeTake(w, first, &c.res), nil
 }
@@ -27,7 +28,9 @@ func (s *API) reserve(w http.ResponseWriter, c *call) (int, error) {
 // settle is POST /v1/settle/{id}?used=N, or with the names of amounts: 200 with what is known of the reservation; 202 if this node has not
 // heard of it yet, and has noted the settlement for when it has; 410 if no member has it.
 func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	id, p, err := s.readUsage(w, r, rest, "settle")
+	c := calls.Get().(*call)
+	defer calls.Put(c)
+	id, p, err := s.readUsage(w, r, rest, "settle", c.args[:0])
 	if err != nil {
 		return 0, err
 	}
@@ -92,7 +95,7 @@ func (s *API) appendSettledPart(b []byte, p *reserve.Settled) []byte {
 
 // renew is POST /v1/renew/{id}?used=N&ttl=60s: settles what was used so far, and reserves the rest of the estimate under a new id.
 func (s *API) renew(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	id, p, err := s.readUsage(w, r, rest, "renew")
+	id, p, err := s.readUsage(w, r, rest, "renew", nil)
 	if err != nil {
 		return 0, err
 	}
@@ -104,8 +107,8 @@ func (s *API) renew(w http.ResponseWriter, r *http.Request, rest string) (int, e
 }
 
 // readUsage reads the id and the parameters of a settlement or a renewal. It ignores unknown ones, also in the query: a misspelt amount is
-// still missing, and the config may have changed since the reservation.
-func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route string) (id string, args decision.Args, err error) {
+// still missing, and the config may have changed since the reservation. It appends to args.
+func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route string, args decision.Args) (id string, _ decision.Args, err error) {
 	if id, err = pathText(r, rest); err != nil {
 		return "", nil, err
 	}
@@ -113,20 +116,26 @@ func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route stri
 		return "", nil, err
 	}
 	body := receive(w, r)
-	rules := bodyRules{route: route, amounts: s.decisions.UsageNames(id)}
-	if rules.known = slices.Concat(rules.amounts...); route == "renew" {
-		rules.known = append(rules.known, "ttl")
+	known := s.decisions.AppendUsageNames(make([]string, 0, 8), id)
+	if route == "renew" {
+		known = append(known, "ttl")
 	}
+	var ignored ignoredNames
 	err = eachFormField(r.URL.RawQuery, func(f field) error {
-		if decision.HasName(rules.known, f.name) {
+		if decision.HasName(known, f.name) {
 			return cmp.Or(unreadable(f.invalid, badQuery), args.Add(f.name, f.value))
 		}
-		rules.ignored.add(f.name)
+		ignored.add(f.name)
 		return nil
 	})
 	if err != nil {
 		return "", nil, err
 	}
+	if r.ContentLength == 0 {
+		s.reportIgnored(w, route, ignored)
+		return id, args, nil
+	}
+	rules := bodyRules{route: route, known: slices.Clone(known), amounts: s.decisions.UsageNames(id), ignored: ignored}
 	rules.check = func(args decision.Args) (err error) {
 		for _, a := range args {
 			if !strings.EqualFold(a.Name, "ttl") && err == nil {

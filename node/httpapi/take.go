@@ -20,9 +20,9 @@ func (s *API) take(w http.ResponseWriter, c *call) (int, error) {
 		w.WriteHeader(http.StatusNoContent)
 		return http.StatusNoContent, nil
 	}
-	first := ""
+	var first []byte
 	if c.unusedKey != "" {
-		first = string(append(appendString([]byte(`"unused_key":`), c.unusedKey), ','))
+		first = append(appendString([]byte(`"unused_key":`), c.unusedKey), ',')
 	}
 	return s.writeTake(w, first, &c.res), nil
 }
@@ -39,7 +39,7 @@ func (s *API) refund(w http.ResponseWriter, c *call) (int, error) {
 var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 512); return &b }}
 
 // writeTake answers with the body of a take. first is fields that stand before it.
-func (s *API) writeTake(w http.ResponseWriter, first string, res *decision.Result) int {
+func (s *API) writeTake(w http.ResponseWriter, first []byte, res *decision.Result) int {
 	status := writeHead(w, res, headers.Options{Legacy: s.LegacyHeaders}, jsonField)
 	b := buffers.Get().(*[]byte)
 	*b = append(append((*b)[:0], '{'), first...)

@@ -25,6 +25,7 @@ type compact struct {
 	counts [budgets]struct{ calls, parts int }
 
 	call, body []byte // reused by add
+	writers    string // of the last shape, which the next one usually shares
 }
 
 // hash is the start of an ID, which the attempts of a request share.
@@ -69,18 +70,21 @@ func (c *compact) add(rec *reservation) uint32 {
 	}
 	c.counts[budget].parts++
 	c.body = appendBody(c.body[:0], rec, &h)
-	c.call = binary.AppendVarint(binary.AppendVarint(c.call, int64(rec.place)), int64(c.shapes.add(shapeOf(rec, f))))
+	c.call = binary.AppendVarint(binary.AppendVarint(c.call, int64(rec.place)), int64(c.shapes.add(c.shapeOf(rec, f))))
 	c.call = appendText(c.call, c.body)
 	c.calls.values[number] = string(c.call)
 	return number
 }
 
-func shapeOf(rec *reservation, f family) shape {
+func (c *compact) shapeOf(rec *reservation, f family) shape {
 	writers := make([]byte, 0, 64)
 	for _, slot := range rec.Account() {
 		writers = binary.LittleEndian.AppendUint64(writers, uint64(slot.Writer))
 	}
-	return shape{limitName: rec.Limit, node: rec.Node, writers: string(writers), limit: rec.limit, term: rec.term,
+	if c.writers != string(writers) {
+		c.writers = string(writers)
+	}
+	return shape{limitName: rec.Limit, node: rec.Node, writers: c.writers, limit: rec.limit, term: rec.term,
 		mask: xor(hash(rec.ID[:]), hash(f[:])), request: rec.Request, apart: rec.Apart, void: rec.Void, fresh: rec.fresh}
 }
 
@@ -187,6 +191,7 @@ func (c *compact) attempts(of hash) (places []uint32) {
 			}
 		}
 	}
+	slices.Sort(places) // the order of the index depends on its seed
 	return places
 }
 

@@ -41,15 +41,44 @@ func (rec *reservation) isFinished() bool {
 	return settled && rec.isFinal()
 }
 
+// isIdle reports whether a record only waits to be forgotten.
+func (rec *reservation) isIdle() bool { return rec.isFinished() && !rec.Unconfirmed() }
+
 // freeze compacts a record if nothing is left to do for it, and reports whether it did. Caller holds mu, and has called restate.
 func (r *Reservations) freeze(rec *reservation) bool {
-	if rec.queued || !rec.isFinished() || rec.Unconfirmed() {
+	if rec.queued || !rec.isIdle() {
 		return false
 	}
 	p := &r.places[rec.place]
 	p.rec, p.call = nil, r.frozen.add(rec)
 	r.detach(rec)
 	return true
+}
+
+// maxSpare bounds the memory that retire keeps, in records.
+const maxSpare = 256
+
+// retire freezes an idle record without waiting for the tick, while it is in the CPU's cache, and keeps its memory for newRecord. A list that
+// still has it may cause one more review of the next record. Caller holds mu, and does not use rec again.
+func (r *Reservations) retire(rec *reservation, now int64) {
+	if rec.place == 0 || !rec.Known() || !rec.isIdle() {
+		return
+	}
+	r.restate(rec, now)
+	if rec.queued = false; r.freeze(rec) && len(r.spare) < maxSpare {
+		*rec = reservation{}
+		r.spare = append(r.spare, rec)
+	}
+}
+
+// newRecord returns memory for a record, which the caller overwrites. Caller holds mu.
+func (r *Reservations) newRecord() (rec *reservation) {
+	last := len(r.spare) - 1
+	if last < 0 {
+		return new(reservation)
+	}
+	rec, r.spare[last], r.spare = r.spare[last], nil, r.spare[:last]
+	return rec
 }
 
 // thaw returns the full record of a used place. Caller holds mu.

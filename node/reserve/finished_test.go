@@ -275,7 +275,7 @@ func TestCompactKeepsEveryField(t *testing.T) {
 	for at := range held {
 		take(at)
 	}
-	if left := len(c.index.first) + len(c.index.more) + len(c.shapes.numbers); left > 0 || c.counts != new(compact).counts {
+	if left := c.index.len() + len(c.shapes.numbers); left > 0 || c.counts != new(compact).counts {
 		t.Errorf("%d entries are left, and the counts are %v", left, c.counts)
 	}
 }

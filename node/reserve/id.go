@@ -34,8 +34,11 @@ func (r *Reservations) checkID(id *reservations.ID, group string) bool {
 	return right
 }
 
+// idLength is the length of an ID as text.
+const idLength = 32
+
 func idText(id reservations.ID) string {
-	var text [32]byte
+	var text [idLength]byte
 	base64.RawURLEncoding.Encode(text[:], id[:])
 	return string(text[:])
 }

@@ -3,7 +3,6 @@ package reserve
 import (
 	"hash/maphash"
 	"iter"
-	"slices"
 )
 
 // The containers of compact. They refer to values by 32-bit numbers, which are smaller than pointers, and which the garbage collector does not
@@ -37,6 +36,7 @@ func (n *numbered[T]) remove(number uint32) {
 type dictionary[T comparable] struct {
 	numbers map[T]uint32
 	entries numbered[entry[T]]
+	last    uint32 // the result of add, which is quicker to compare than to look up; 0: none
 }
 
 type entry[T any] struct {
@@ -45,7 +45,10 @@ type entry[T any] struct {
 }
 
 func (d *dictionary[T]) add(v T) uint32 {
-	number := d.numbers[v]
+	number := d.last
+	if number == 0 || *d.at(number) != v {
+		number = d.numbers[v]
+	}
 	if number == 0 {
 		if d.numbers == nil {
 			d.numbers = map[T]uint32{}
@@ -54,6 +57,7 @@ func (d *dictionary[T]) add(v T) uint32 {
 		d.numbers[v] = number
 	}
 	d.entries.values[number].uses++
+	d.last = number
 	return number
 }
 
@@ -64,56 +68,86 @@ func (d *dictionary[T]) remove(number uint32) {
 	if e.uses--; e.uses == 0 {
 		delete(d.numbers, e.value)
 		d.entries.remove(number)
+		d.last = 0
 	}
 }
 
 // index is a multimap from hashes to numbers above 0. It keeps only a 32-bit tag of each hash, so callers must check what it returns.
-type index struct {
-	first map[uint32]uint32
-	more  map[uint32][]uint32
+// It is split into tables so that growing one is a short pause.
+type index [128]table
+
+// table uses linear probing, so an operation usually misses the CPU's cache only once.
+type table struct {
+	cells []cell // at most 80% are used
+	used  int
 }
+
+// cell is empty if its number is 0.
+type cell struct{ tag, number uint32 }
 
 // tagSeed keeps callers from choosing idempotency keys with the same tag.
 var tagSeed = maphash.MakeSeed()
 
-func tagOf(h hash) uint32 { return uint32(maphash.Bytes(tagSeed, h[:])) }
+func (x *index) locate(h hash) (t *table, tag uint32) {
+	sum := maphash.Bytes(tagSeed, h[:])
+	return &x[sum%uint64(len(x))], uint32(sum >> 32)
+}
+
+// home returns the cell at which the search for a tag starts.
+func (t *table) home(tag uint32) int { return int(uint64(tag) * uint64(len(t.cells)) >> 32) }
+
+func (t *table) next(i int) int {
+	if i+1 == len(t.cells) {
+		return 0
+	}
+	return i + 1
+}
+
+func (t *table) put(c cell) {
+	i := t.home(c.tag)
+	for t.cells[i].number != 0 {
+		i = t.next(i)
+	}
+	t.cells[i] = c
+}
 
 func (x *index) add(h hash, number uint32) {
-	if x.first == nil {
-		x.first, x.more = map[uint32]uint32{}, map[uint32][]uint32{}
+	t, tag := x.locate(h)
+	if t.used++; t.used*5 > len(t.cells)*4 {
+		old := t.cells
+		t.cells = make([]cell, 2*t.used)
+		for _, c := range old {
+			if c.number != 0 {
+				t.put(c)
+			}
+		}
 	}
-	if tag := tagOf(h); x.first[tag] == 0 {
-		x.first[tag] = number
-	} else {
-		x.more[tag] = append(x.more[tag], number)
-	}
+	t.put(cell{tag, number})
 }
 
 // remove undoes one add.
 func (x *index) remove(h hash, number uint32) {
-	tag := tagOf(h)
-	more := x.more[tag]
-	if len(more) == 0 {
-		delete(x.first, tag)
-		return
+	t, tag := x.locate(h)
+	gap := t.home(tag)
+	for ; t.cells[gap] != (cell{tag, number}); gap = t.next(gap) {
+		if t.cells[gap].number == 0 {
+			return
+		}
 	}
-	i := slices.Index(more, number)
-	if i < 0 {
-		i, x.first[tag] = 0, more[0]
+	for i := t.next(gap); t.cells[i].number != 0; i = t.next(i) {
+		if uint(i-t.home(t.cells[i].tag)) >= uint(i-gap) { // its search passes the gap; unsigned, as searches wrap around
+			t.cells[gap], gap = t.cells[i], i
+		}
 	}
-	if x.more[tag] = slices.Delete(more, i, i+1); len(more) == 1 {
-		delete(x.more, tag)
-	}
+	t.cells[gap] = cell{}
+	t.used--
 }
 
 func (x *index) candidates(h hash) iter.Seq[uint32] {
 	return func(yield func(uint32) bool) {
-		tag := tagOf(h)
-		if first := x.first[tag]; first == 0 || !yield(first) {
-			return
-		}
-		for _, number := range x.more[tag] {
-			if !yield(number) {
+		t, tag := x.locate(h)
+		for i := t.home(tag); t.used > 0 && t.cells[i].number != 0; i = t.next(i) {
+			if t.cells[i].tag == tag && !yield(t.cells[i].number) {
 				return
 			}
 		}

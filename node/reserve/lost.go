@@ -72,7 +72,7 @@ func (r *Reservations) ConfirmLack(id string) error {
 
 // lacks returns nil if an id is valid, and this node has no record of it. Caller holds mu.
 func (r *Reservations) lacks(id string, now int64) error {
-	parts, err := r.parts(id, now, func(*limiter.Limit) (int64, error) { return 0, nil })
+	parts, err := r.parts(nil, id, now, func(*limiter.Limit) (int64, error) { return 0, nil })
 	if err == nil && hasRecord(parts) {
 		return errMayExist
 	}

@@ -46,13 +46,13 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && refusal.Status == http.StatusGone { // its renewal may outlast it
 		parts := []part{{}}
 		if group != "" {
-			parts = r.groupParts(base, group)
+			parts = r.groupParts(nil, base, group)
 		}
 		if next, found := r.earlierRenewal(base, group, parts); found {
 			return Reserved{ID: r.clientID(next, group), Expires: time.Unix(next.Deadline(), 0).UTC()}, nil
 		}
 	}
-	parts, err := r.parts(id, now, used)
+	parts, err := r.parts(nil, id, now, used)
 	if err != nil {
 		return out, err
 	}

@@ -38,6 +38,7 @@ type Reservations struct {
 	unconfirmed map[bucketName]map[Part]*reservation // see confirm.go
 	families    map[family]*reservation              // those whose limit is known, linked by sibling
 	frozen      compact                              // see finished.go
+	spare       []*reservation                       // see retire
 	scratch     scratch
 	places      []place  // 0 is not used
 	free        []uint32 // places to reuse
@@ -185,7 +186,8 @@ func (r *Reservations) getOrCreate(id reservations.ID, request reservations.Requ
 	if r.held.Load() == 0 {
 		r.second = now
 	}
-	rec = &reservation{Reservation: reservations.Reservation{ID: id, Request: request}, state: reservationWaiting}
+	rec = r.newRecord()
+	*rec = reservation{Reservation: reservations.Reservation{ID: id, Request: request}, state: reservationWaiting}
 	rec.MoveInto(rec.slots[:])
 	if now > rec.KeptUntil() {
 		rec.keptUntil = now + int64(lateFor/time.Second)

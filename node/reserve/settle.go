@@ -22,25 +22,24 @@ func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (in
 
 // settle returns errUnknown if this node has no record of the reservation, unless it may leave a placeholder.
 func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, error), placeholder bool) ([]Settled, error) {
-	var ids []Part
-	out, err := r.settleHere(id, used, placeholder, &ids)
-	if err == nil {
-		r.shareSettled(ids, out)
+	out, ids, err := r.settleHere(id, used, placeholder, make([]Part, 0, usualParts))
+	if err == nil && r.Takes.HasStrict() {
+		r.shareSettled(slices.Clone(ids), out) // so that ids stays on the stack
 	}
 	return out, err
 }
 
 // settleHere appends the parts that it has settled to ids.
-func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64, error), placeholder bool, ids *[]Part) ([]Settled, error) {
+func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64, error), placeholder bool, ids []Part) ([]Settled, []Part, error) {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	parts, err := r.parts(id, now, used)
+	parts, err := r.parts(make([]part, 0, usualParts), id, now, used)
 	if !placeholder && !hasRecord(parts) && r.lacks(id, now) == nil { // despite err: only a record tells which amounts are needed
-		return nil, errUnknown
+		return nil, nil, errUnknown
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	missing := 0
 	for i := range parts {
@@ -55,17 +54,21 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 			p.used = p.rec.Cost // the estimate stands
 		case again && before != p.used:
 			r.counts.contradicted.Add(1)
-			return nil, r.settledBefore(p.rec, before, p.used)
+			return nil, nil, r.settledBefore(p.rec, before, p.used)
 		}
 	}
 	if missing == len(parts) && r.states[reservationWaiting]+missing > r.bounds.waiting { // more than a peer can have issued
 		r.counts.full.Add(1)
-		return nil, errTooManyUnknown
+		return nil, nil, errTooManyUnknown
 	}
 	out := make([]Settled, len(parts))
-	for i, p := range parts {
-		rec := r.getOrCreate(p.id, reservations.Reserve, now)
-		*ids = append(*ids, p.id)
+	for i := range parts {
+		p := &parts[i]
+		rec := p.rec
+		if rec == nil {
+			rec = r.getOrCreate(p.id, reservations.Reserve, now)
+		}
+		ids = append(ids, p.id)
 		_, again := rec.Used()
 		if again {
 			r.counts.repeated.Add(1)
@@ -73,27 +76,38 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 			r.counts.settled.Add(1)
 			r.end(rec, p.used, now)
 		}
-		out[i] = Settled{ID: idText(p.id), Known: rec.Known(), Estimate: rec.Estimate, Used: p.used, Again: again, Applied: rec.Known() && rec.Target(now) == rec.Net()}
+		out[i] = Settled{ID: id, Known: rec.Known(), Estimate: rec.Estimate, Used: p.used, Again: again, Applied: rec.Known() && rec.Target(now) == rec.Net()}
+		if len(id) != idLength { // it is that of a group
+			out[i].ID = idText(p.id)
+		}
 	}
 	for _, p := range r.doubtfulParts(id, parts) {
 		if tokens, err := used(p.reservedOn); err == nil && tokens >= 0 && tokens <= crdt.MaxUsed {
-			*ids = append(*ids, p.id)
+			ids = append(ids, p.id)
 			r.end(r.getOrCreate(p.id, reservations.Reserve, now), tokens, now)
 		}
 	}
-	return out, nil
+	for i := range parts {
+		if rec := parts[i].rec; rec != nil {
+			r.retire(rec, now)
+		}
+	}
+	return out, ids, nil
 }
 
 // ReservedOn returns the limits that SettleTogether would ask about for an id, or none if the id is invalid.
 func (r *Reservations) ReservedOn(id string) (limits []*limiter.Limit) {
+	return r.appendReservedOn(make([]*limiter.Limit, 0, usualParts), id) // inlined, so that this is on the caller's stack
+}
+
+func (r *Reservations) appendReservedOn(limits []*limiter.Limit, id string) []*limiter.Limit {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, group, _ := strings.Cut(id, ".")
-	parts, _ := r.parts(id, now, func(*limiter.Limit) (int64, error) { return 0, nil }) // SettleTogether reports the error
-	for _, p := range parts {
-		p = r.partAt(p.id, p.limit, p.reservedOn) // as it was before a candidate was chosen
-		limits = append(limits, r.candidates(&p, group)...)
+	parts, _ := r.findParts(make([]part, 0, usualParts), id, now) // SettleTogether reports the error
+	for i := range parts {
+		limits = r.appendCandidates(limits, &parts[i], group)
 	}
 	return limits
 }
@@ -109,6 +123,9 @@ func (r *Reservations) end(rec *reservation, used, now int64) {
 		r.review(rec, now)
 	}
 }
+
+// usualParts is how many parts of a reservation are handled without allocating.
+const usualParts = 4
 
 // part is one limit's share in a reservation that a client names.
 type part struct {
@@ -129,23 +146,33 @@ func (p *part) usedBefore() (tokens int64, settled bool) {
 	return p.rec.Used()
 }
 
-// parts is what a client's id stands for, and how much each has used. Caller holds mu.
-func (r *Reservations) parts(id string, now int64, used func(l *limiter.Limit) (int64, error)) ([]part, error) {
+// findParts returns what a client's id stands for, in the memory of an empty slice. Caller holds mu.
+func (r *Reservations) findParts(parts []part, id string, now int64) ([]part, error) {
 	_, group, _ := strings.Cut(id, ".")
 	base, err := r.parseID(id, now)
 	if err != nil {
 		return nil, err
 	}
-	parts := []part{r.partAt(base, "", nil)}
-	if group != "" {
-		if parts = r.groupParts(base, group); len(parts) == 0 {
-			return nil, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: the group " + group + " no longer exists; its reservations are refunded when they expire"}
-		}
+	if group == "" {
+		return append(parts, r.partAt(base, "", nil)), nil
+	}
+	if parts = r.groupParts(parts, base, group); len(parts) == 0 {
+		return nil, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: the group " + group + " no longer exists; its reservations are refunded when they expire"}
+	}
+	return parts, nil
+}
+
+// parts is findParts with how much each has used.
+func (r *Reservations) parts(room []part, id string, now int64, used func(l *limiter.Limit) (int64, error)) ([]part, error) {
+	_, group, _ := strings.Cut(id, ".")
+	parts, err := r.findParts(room, id, now)
+	if err != nil {
+		return nil, err
 	}
 	for i := range parts {
 		p := &parts[i]
-		if err := p.readUsed(r.candidates(p, group), used); err != nil {
-			if group == "" && p.reservedOn == nil && isSlot(base) {
+		if err := p.readUsed(r.appendCandidates(make([]*limiter.Limit, 0, 2), p, group), used); err != nil {
+			if group == "" && p.reservedOn == nil && isSlot(p.id) {
 				continue
 			}
 			if group == "" || !r.isShadow(p) {
@@ -180,22 +207,28 @@ func (r *Reservations) isShadow(p *part) bool {
 	return l != nil && l.Shadow || p.reservedOn != nil && p.reservedOn.Shadow
 }
 
-// candidates returns the versions of its limit on which a part may have been reserved, the most likely first. A stored reservation has only
+// appendCandidates appends the versions of its limit on which a part may have been reserved, the most likely first. A stored reservation has only
 // the limit's name and the second in which it was made.
-func (r *Reservations) candidates(p *part, group string) (limits []*limiter.Limit) {
+func (r *Reservations) appendCandidates(limits []*limiter.Limit, p *part, group string) []*limiter.Limit {
+	add := func(l *limiter.Limit) {
+		if group == "" || l != nil && hasPart(group, l) {
+			limits = append(limits, l)
+		}
+	}
 	if p.rec != nil && p.rec.Known() && !p.rec.fresh && r.CountedAt != nil {
 		for _, s := range r.CountedAt(p.rec.Limit, p.rec.made()) {
 			former := *cmp.Or(p.reservedOn, &limiter.Limit{Definition: crdt.Definition{Name: p.rec.Limit}}) // the limit may have been removed
 			former.Amount, former.InFlight = s.Amount, s.InFlight
-			limits = append(limits, &former)
+			add(&former)
 		}
 	}
 	if l := p.reservedOn; l != nil && l.InFlight && p.rec != nil && p.rec.Known() && !p.rec.Apart { // it had buckets then
 		former := *l
 		former.InFlight = false
-		limits = append(limits, &former)
+		add(&former)
 	}
-	return slices.DeleteFunc(append(limits, p.reservedOn), func(l *limiter.Limit) bool { return group != "" && (l == nil || !hasPart(group, l)) })
+	add(p.reservedOn)
+	return limits
 }
 
 // readUsed sets what the part has used, by the first candidate for which the caller has an amount.
@@ -219,16 +252,18 @@ func (p *part) readUsed(candidates []*limiter.Limit, used func(l *limiter.Limit)
 func (r *Reservations) partAt(id reservations.ID, limit string, current *limiter.Limit) part {
 	p := part{limit: limit, id: id, rec: r.find(id), reservedOn: current}
 	if p.rec != nil && p.rec.Known() {
-		p.reservedOn = cmp.Or(p.rec.limit, r.Takes.Find(p.rec.Limit))
+		if p.reservedOn = p.rec.limit; p.reservedOn == nil {
+			p.reservedOn = r.Takes.Find(p.rec.Limit)
+		}
 	}
 	return p
 }
 
-// groupParts returns the parts of a group's reservation, sorted by limit: those that were reserved, whatever the group contains now.
+// groupParts fills an empty slice with the parts of a group's reservation, sorted by limit: those that were reserved, whatever the group contains now.
 //
 // A member of the group may have no part here because the part is still on its way from another node, because the member was added later, or
 // because the part's customer was erased. If other parts are here, and there was an edit or an erasure since, no more parts are expected.
-func (r *Reservations) groupParts(base reservations.ID, group string) (parts []part) {
+func (r *Reservations) groupParts(parts []part, base reservations.ID, group string) []part {
 	set := r.Takes.InForce()
 	r.noteLimits(set)
 	for rec := r.partsOf(family(base[:])); rec != nil; rec = rec.sibling {

@@ -71,11 +71,11 @@ func (r *Reservations) mayApply(rec *reservation, more int64) bool {
 // refundStrict serves clusters with older members, whose gossip does not withhold buckets. It credits the bucket once
 // a majority has stored the reservation, whose account already shows the refund. Caller holds mu.
 func (r *Reservations) refundStrict(rec *reservation, more int64) {
-	net := rec.Net()
-	r.Takes.AfterStored(rec.ID, func() {
+	id, net := rec.ID, rec.Net()
+	r.Takes.AfterStored(id, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if rec := r.find(rec.ID); rec != nil {
+		if rec := r.find(id); rec != nil {
 			r.adjust(r.Takes.Find(rec.Limit), rec, net, more)
 		}
 	})

@@ -29,7 +29,7 @@ func (s *Service) reserve(req *Request, res *Result) error {
 // of these limits counts are ignored: the config may have changed during the call. If this node does not know the reservation, it asks the other
 // members, for up to a second.
 func (s *Service) Settle(id string, used Args) ([]reserve.Settled, error) {
-	return s.Reservations.SettleUnlessLost(id, s.usedBy(id, used))
+	return s.Reservations.SettleUnlessLost(id, usage{s.Limiter.InForce(), id, used}.of)
 }
 
 // Renew settles what was used so far, and reserves the rest of the estimate under a new id, for the argument ttl.
@@ -38,49 +38,63 @@ func (s *Service) Renew(id string, used Args) (reserve.Reserved, error) {
 	if err != nil {
 		return reserve.Reserved{}, err
 	}
-	return s.Reservations.Renew(id, ttl, s.usedBy(id, used))
+	return s.Reservations.Renew(id, ttl, usage{s.Limiter.InForce(), id, used}.of)
 }
 
 // UsageNames returns, for each limit of a reservation that needs to know what was used, the arguments that can say so.
 func (s *Service) UsageNames(id string) (all [][]string) {
 	set := s.Limiter.InForce()
 	for _, l := range s.Reservations.ReservedOn(id) {
-		if names := usageNames(set, id, l); names != nil {
+		if names := appendUsageNames(nil, set, id, l); names != nil {
 			all = append(all, names)
 		}
 	}
 	return all
 }
 
-// usageNames is UsageNames for one limit, as it was reserved. The limit is nil if this node has not heard of the reservation.
-func usageNames(set *limit.InForce, id string, l *limiter.Limit) (names []string) {
+// AppendUsageNames appends all names of UsageNames.
+func (s *Service) AppendUsageNames(names []string, id string) []string {
+	set := s.Limiter.InForce()
+	for _, l := range s.Reservations.ReservedOn(id) {
+		names = appendUsageNames(names, set, id, l)
+	}
+	return names
+}
+
+// appendUsageNames appends the names for one limit, as it was reserved. The limit is nil if this node has not heard of the reservation.
+func appendUsageNames(names []string, set *limit.InForce, id string, l *limiter.Limit) []string {
+	if l != nil && l.InFlight {
+		return names
+	}
 	if !strings.Contains(id, ".") { // not a group's
 		names = append(names, "used")
 	}
-	switch {
-	case l == nil:
+	if l == nil {
 		return appendAmountNames(names, set.All)
-	case l.InFlight:
-		return nil
 	}
 	return appendAmountNames(names, []*limiter.Limit{l, cmp.Or(set.Find(l.Name), l)}) // the amount may have a new name
 }
 
-func (s *Service) usedBy(id string, used Args) func(l *limiter.Limit) (int64, error) {
-	set := s.Limiter.InForce()
-	return func(l *limiter.Limit) (int64, error) {
-		names := usageNames(set, id, l)
-		for _, name := range names {
-			if text, given := used.Get(name); given {
-				return ParseTokens(name, text, 0)
-			}
+// usage is what a caller has reported for a reservation.
+type usage struct {
+	set  *limit.InForce
+	id   string
+	args Args
+}
+
+// of returns what was used of one limit.
+func (u usage) of(l *limiter.Limit) (int64, error) {
+	names := appendUsageNames(make([]string, 0, 4), u.set, u.id, l)
+	for _, name := range names {
+		if text, given := u.args.Get(name); given {
+			return ParseTokens(name, text, 0)
 		}
-		switch {
-		case names == nil:
-			return 0, nil
-		case names[0] != "used":
-			return 0, missingAmount(names[0])
-		}
-		return 0, api.Refuse("used must be the number of tokens actually used, an integer from 0 to %d, as in ?used=812", crdt.MaxUsed)
 	}
+	switch {
+	case len(names) == 0:
+		return 0, nil
+	case names[0] != "used":
+		return 0, missingAmount(names[0])
+	}
+	return 0, api.Refuse("used must be the number of tokens actually used, an integer from 0 to %d, as in ?used=812", crdt.MaxUsed)
 }

@@ -1,0 +1,57 @@
+package httpapi_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/node/internal/tests/harness"
+)
+
+// reusedResponse takes header fields without allocating, as the fast path does.
+type reusedResponse struct {
+	status int
+	body   []byte
+}
+
+func (*reusedResponse) Header() http.Header      { return http.Header{} }
+func (*reusedResponse) AddHeader(string, []byte) {}
+func (w *reusedResponse) WriteHeader(status int) { w.status = status }
+
+func (w *reusedResponse) Write(b []byte) (int, error) {
+	w.body = append(w.body[:0], b...)
+	return len(b), nil
+}
+
+func TestAllocationsOfTakesAndReservations(t *testing.T) {
+	s, w := harness.IdleServer(t, fixture.WithTokens(t)), new(reusedResponse)
+	r := httptest.NewRequest(http.MethodPost, "/", nil)
+	r.Header.Set("Authorization", "Bearer "+fixture.ClientsToken)
+	post := func(path, query string) {
+		r.URL.Path, r.URL.RawQuery = path, query
+		if s.ServeHTTP(w, r); w.status != http.StatusOK {
+			t.Fatalf("%s: %d %s", path, w.status, w.body)
+		}
+	}
+	for _, c := range []struct {
+		name string
+		most float64
+		call func()
+	}{
+		{"a take", 0, func() { post("/v1/take/per-user/ann", "cost=1") }},
+		{"a reservation and its settlement", 5, func() { // the key, the ID, the result, the frozen call, and the path below
+			post("/v1/reserve/per-user/bob", "cost=2&ttl=60s")
+			post("/v1/settle/"+string(w.body[len(`{"id":"`):][:32]), "used=0")
+		}},
+	} {
+		least := testing.AllocsPerRun(1, c.call)
+		for i := 0; least > c.most && i < 1000; i++ { // tables grow, and the race detector makes pools drop values at random
+			post("/v1/credit/per-user/ann", "tokens=2")
+			least = min(least, testing.AllocsPerRun(1, c.call))
+		}
+		if least > c.most {
+			t.Errorf("%s: %v allocations; want at most %v", c.name, least, c.most)
+		}
+	}
+}
