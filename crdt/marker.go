@@ -6,7 +6,7 @@ type Marker uint32
 
 // The markers. Their values are slot serials.
 const (
-	// markedReset holds the ResetAt to which the latest epoch belongs. It has no room in the other slots, which number their epochs instead.
+	// markedReset holds the EpochAt to which the latest epoch belongs. It has no room in the other slots, which number their epochs instead.
 	markedReset Marker = 11 + iota
 
 	MarkWarned    // epoch<<markBits | the highest warning threshold
@@ -26,12 +26,21 @@ const (
 
 func (m Marker) slot() SlotID { return SlotID{Serial: uint32(m)} }
 
+// lastEpoch is a note with the Unix millisecond of the last reset that kept the open reservations, and so has not set LastReset.
+var lastEpoch = SlotID{Serial: 23}
+
+// EpochAt returns the time of the last reset of either kind, in Unix milliseconds, or 0.
+func (b *Bucket) EpochAt() int64 { return max(b.ResetAt(), b.timeOf(lastEpoch)) }
+
+// StartEpoch clears the markers as a reset does, and changes nothing else.
+func (b *Bucket) StartEpoch(at int64) { b.noteTime(lastEpoch, max(at, b.EpochAt()+1)) }
+
 // Marked returns the highest value that SetMark has recorded, or 0. A reset clears all markers but MarkClosed.
 func (b *Bucket) Marked(m Marker) int64 {
 	switch value := b.marker(m); {
 	case m == MarkClosed:
 		return value
-	case b.marker(markedReset) < b.ResetAt() || value>>markBits < b.markEpoch():
+	case b.marker(markedReset) < b.EpochAt() || value>>markBits < b.markEpoch():
 		return 0
 	default:
 		return value & MaxMark
@@ -42,8 +51,8 @@ func (b *Bucket) Marked(m Marker) int64 {
 func (b *Bucket) SetMark(m Marker, value int64) {
 	if m != MarkClosed {
 		epoch := b.markEpoch()
-		if b.marker(markedReset) < b.ResetAt() {
-			b.raiseMarker(markedReset, b.ResetAt())
+		if b.marker(markedReset) < b.EpochAt() {
+			b.raiseMarker(markedReset, b.EpochAt())
 			epoch = min(epoch+1, maxEpoch)
 		}
 		value |= epoch << markBits

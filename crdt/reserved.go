@@ -34,6 +34,7 @@ var reservedSlots = []reservedSlot{
 	{surplusSince.Serial, shared, wallClock, notRetained, copied, ifKeyIsNew},
 	{surplusUntil.Serial, shared, wallClock, notRetained, copied, ifKeyIsNew},
 
+	{lastEpoch.Serial, shared, wallClock, notRetained, copied, ifKeyIsNew},
 	{uint32(markedReset), shared, wallClock, notRetained, copied, ifKeyIsNew},
 	{uint32(MarkWarned), shared, noClock, notRetained, copied, ifKeyIsNew},
 	{uint32(MarkExhausted), shared, noClock, notRetained, copied, ifKeyIsNew},

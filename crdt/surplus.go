@@ -25,6 +25,9 @@ func (b *Bucket) KeepsSurplus(now int64) bool {
 	return now <= b.timeOf(surplusUntil) && b.CreditedAt() < b.timeOf(surplusSince)
 }
 
+// Surplus returns by how much more has been given back than was taken.
+func (b *Bucket) Surplus() Milli { return max(0, b.Filled+Milli(b.sum)-b.ToppedUp()) }
+
 // CreditInFull is Credit for a bucket that has been advanced, and does not stop at zero. It leaves Touched alone.
 func (b *Bucket) CreditInFull(d *Definition, n Milli, id SlotID) {
 	touched := b.Touched

@@ -40,7 +40,7 @@ type embeddedMiddleware struct {
 	node *Node
 }
 
-// refundByKeyWithin is a little less than the record of a take lasts. A slower response is refunded without its key.
+// refundByKeyWithin is a little less than the record of a take lasts. A slower response is refunded by its age instead.
 const refundByKeyWithin = 5*time.Minute + 30*time.Second
 
 // take implements middleware.RefundableTake.
@@ -51,6 +51,7 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	req := decision.Request{Key: key}
 	if m.Count != nil {
 		req.IdempotencyKey, req.Anonymous = rand.Text(), true // a flood of requests must not displace the keys of charges
+		req.SourceID = req.IdempotencyKey
 	}
 	if err := m.complete(&req, r, source, keys, params); err != nil {
 		return "", nil, err
@@ -70,8 +71,8 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 		idempotencyKey, takenAt := req.IdempotencyKey, time.Now()
 		honored := res.Key != decision.KeyIgnored
 		refund = func() error {
-			again := decision.Request{Key: key, Caller: m.node.program}
-			if honored && time.Since(takenAt) < refundByKeyWithin {
+			again := decision.Request{Key: key, Caller: m.node.program, SourceID: idempotencyKey, Age: time.Since(takenAt)}
+			if honored && again.Age < refundByKeyWithin {
 				again.IdempotencyKey = idempotencyKey
 			}
 			if err := m.complete(&again, taken, new(inbound.Source), keys, params); err != nil {

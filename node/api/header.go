@@ -93,3 +93,6 @@ func Ceil(d, unit time.Duration) int64 {
 	}
 	return max(0, n)
 }
+
+// HeaderAge gives the milliseconds since the take that a refund without an idempotency key undoes, so that it goes to the take's window.
+const HeaderAge = "X-Ratelimit-Age"

@@ -259,6 +259,8 @@ type call struct {
 	path   string
 	once   bool // it is not repeated if it may have been applied, unless the cluster honors its key
 
+	takenAt time.Time // of the take that a refund undoes, if known
+
 	// failover is set by the methods that never use the breaker, even if Config.Addr is set.
 	failover bool
 
@@ -328,6 +330,9 @@ func (c *Client) send(ctx context.Context, base string, call call, timeout, anno
 	}
 	if c.cfg.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
+	}
+	if !call.takenAt.IsZero() {
+		req.Header.Set(api.HeaderAge, strconv.FormatInt(time.Since(call.takenAt).Milliseconds(), 10))
 	}
 	if announced > 0 {
 		req.Header.Set(api.HeaderTimeout, strconv.FormatInt(announced.Milliseconds(), 10))

@@ -115,12 +115,7 @@ func (c *Client) decide(ctx context.Context, take call) (*Result, error) {
 }
 
 func (c *Client) refundLater(ctx context.Context, take call) {
-	c.backlog.add(func() error {
-		if c.keys.Load() == keysIgnored { // it would give back tokens that may not have been taken
-			return nil
-		}
-		return c.refund(ctx, take, take.key)
-	})
+	c.backlog.add(func() error { return c.refund(ctx, take, take.key) })
 }
 
 // refund undoes a take. Without a key, the take must have been allowed.
@@ -133,12 +128,9 @@ func (c *Client) refund(ctx context.Context, take call, key string) error {
 	return err
 }
 
-// Refund undoes the [Client.Decide] with the same Request, which must have an IdempotencyKey. Call it if you give up on a take that may have
-// counted. It needs the API token, and can be repeated.
+// Refund undoes the [Client.Decide] with the same Request. Call it if you give up on a take that may have counted. It needs the API token, and
+// can be repeated if it has an IdempotencyKey. Leave that out only if the take was allowed and its Again is nil.
 func (c *Client) Refund(ctx context.Context, r Request) error {
-	if r.IdempotencyKey == "" {
-		return &CallError{Status: http.StatusBadRequest, Detail: "a refund needs the IdempotencyKey of its take"}
-	}
 	take, err := r.call("take")
 	if err != nil {
 		return err

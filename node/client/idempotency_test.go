@@ -14,12 +14,15 @@ import (
 )
 
 // The first take is allowed but does not count, and the second gets no response.
-func TestMiddlewareRefundsByKeyOnlyIfTheClusterHonorsKeys(t *testing.T) {
+func TestMiddlewareRefundsByKeyUnlessItWasIgnored(t *testing.T) {
 	for _, again := range []string{`,"again":false`, ""} {
 		synctest.Test(t, func(t *testing.T) {
 			var taken, refunded []string
 			c := twoNodes(t, func(r *http.Request) (*http.Response, error) {
 				if strings.HasPrefix(r.URL.Path, "/v1/refund/") {
+					if !r.URL.Query().Has("idempotency_key") && r.Header.Get("X-RateLimit-Age") == "" {
+						t.Error("a refund has neither a key nor an age")
+					}
 					if refunded = append(refunded, r.URL.Query().Get("idempotency_key")); again == "" {
 						return answer(204, ""), nil
 					}
@@ -38,7 +41,7 @@ func TestMiddlewareRefundsByKeyOnlyIfTheClusterHonorsKeys(t *testing.T) {
 			taken = slices.Compact(taken)
 			want := taken
 			if again == "" {
-				want = []string{""}
+				want = []string{"", taken[1]}
 			}
 			if len(taken) != 2 || !slices.Equal(refunded, want) {
 				t.Errorf("took %q and refunded %q, want %q", taken, refunded, want)

@@ -119,9 +119,10 @@ func (g *guard) describe(r *http.Request) string {
 	return description
 }
 
-// refund undoes a take that was allowed, by its key if the nodes have a record of it.
+// refund undoes a take that was allowed: by its key if the nodes have a record of it, and otherwise by its age.
 func (g *guard) refund(ctx context.Context, take call, taken time.Time) error {
 	if !take.honored || time.Since(taken) > rememberedFor {
+		take.takenAt = taken
 		return g.client.refund(ctx, take, "")
 	}
 	if err := g.client.refund(ctx, take, take.key); !isTemporary(err) {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -218,19 +219,33 @@ func (l *lease) settleOnce(ctx context.Context, last bool) error {
 	if l.settling != nil {
 		settlement := call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(l.settling), failover: true, progress: &progress{strict: l.strict}}
 		switch got, err := ask(ctx, l.client, settlement, func(_ *http.Response, s *api.Settled) bool { return s.ID == l.id }); {
+		case l.pending != nil && isForgotten(err):
+			l.client.cfg.Logger.Warn("the nodes no longer know whether a renewal has counted, so its usage is not charged", "limit", l.request.Limit, "usage", l.pending)
+			l.deduct()
 		case hasStatus(err, http.StatusGone):
 		case err != nil:
 			return err
 		case l.strict && !got.Applied:
 			return errUnconfirmed
 		default:
-			for name, n := range l.settling {
-				l.rest[name] = max(l.rest[name]-n, 0)
-			}
+			l.deduct()
 		}
 		l.settling = nil
 	}
 	return l.charge(ctx)
+}
+
+// deduct notes that the usage in the settlement needs no charge.
+func (l *lease) deduct() {
+	for name, n := range l.settling {
+		l.rest[name] = max(l.rest[name]-n, 0)
+	}
+}
+
+// isForgotten reports whether a reservation is too old to be remembered. Unlike one that a crash has lost, it may have been renewed.
+func isForgotten(err error) bool {
+	refused, ok := errors.AsType[*CallError](err)
+	return ok && refused.Status == http.StatusGone && strings.Contains(refused.Detail, "reservation expired")
 }
 
 // charge records the rest of the usage without the reservation.

@@ -59,6 +59,11 @@ func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w
 			if audited {
 				c.req.Caller = s.callerOf(r)
 			}
+			if audited && op == decision.Take { // a refund
+				if c.req.Age, err = ageOf(r); err != nil {
+					return 0, err
+				}
+			}
 			if err := s.decideCall(w, c, body, do); err != nil {
 				return 0, err
 			}
@@ -79,6 +84,7 @@ func (s *API) decideCall(w http.ResponseWriter, c *call, body received, do opera
 		if err := s.describe(w, c, description); err != nil {
 			return err
 		}
+		c.req.SourceID = description[0]
 	}
 	header := headerKey(r)
 	if c.req.Op == decision.Charge || c.req.Op == decision.Credit {

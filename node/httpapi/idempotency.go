@@ -2,8 +2,11 @@ package httpapi
 
 import (
 	"net/http"
+	"strconv"
 	"strings"
+	"time"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
@@ -37,4 +40,14 @@ func (s *API) reportIgnoredKeys(w http.ResponseWriter, c *call, header string) {
 		names = append(names, idempotencyHeader)
 	}
 	s.reportIgnored(w, op.String(), names)
+}
+
+// ageOf returns the age of the take that a refund undoes, or 0. It is in a header, because older nodes reject an unknown parameter.
+func ageOf(r *http.Request) (time.Duration, error) {
+	text := r.Header.Get(api.HeaderAge)
+	ms, err := strconv.ParseUint(text, 10, 40)
+	if err != nil && text != "" {
+		return 0, api.Refuse("%s must be the whole number of milliseconds since the take", api.HeaderAge)
+	}
+	return time.Duration(ms) * time.Millisecond, nil
 }

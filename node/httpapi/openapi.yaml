@@ -630,7 +630,8 @@ paths:
         description: >-
           Send the parameters and headers of a take that was allowed. With its idempotency key, the tokens return once, to the window of the take.
           Without one, each call gives its tokens back again, also to a limit in shadow mode that was
-          empty, and a refund after the end of a quota's window applies to the new window. Do not refund a take whose response has "backup":true.
+          empty, and a refund after the end of a quota's window applies to the new window, unless the header X-RateLimit-Age gives the milliseconds since the take.
+          If the take's response had no "again", its key was ignored, so refund it without one. Do not refund a take whose response has "backup":true.
         tags: [decisions]
         security: *write
         parameters: *takeParameters

@@ -28,11 +28,20 @@ func (n *Limiter) CopyBucket(l *Limit, key string) (*Limit, crdt.Bucket) {
 	return b.Limit, b.Clone()
 }
 
-// Mark raises a marker in a key's bucket, unless the bucket is gone or its ResetAt is no longer resetAt.
+// Mark raises a marker in a key's bucket, unless the bucket is gone or its EpochAt is no longer resetAt.
 func (n *Limiter) Mark(l *Limit, key string, resetAt int64, m crdt.Marker, value int64) {
 	b := n.store.Open(l, key, store.Find)
 	defer b.Close()
-	if b.Bucket != nil && b.ResetAt() == resetAt {
+	if b.Bucket != nil && b.EpochAt() == resetAt {
 		b.SetMark(m, value)
+	}
+}
+
+// StartEpoch makes all thresholds of a key's quota apply again. It is for use within this module.
+func StartEpoch(n *Limiter, l *Limit, key string) {
+	b := n.store.Open(l, key, store.Find)
+	defer b.Close()
+	if b.Bucket != nil {
+		b.StartEpoch(n.ChangeTime().UnixMilli())
 	}
 }

@@ -58,6 +58,7 @@ func (r *Reservations) reviewSome(now int64) bool {
 	defer r.mu.Unlock()
 	r.noteLimits(r.Takes.InForce())
 	r.age(now, reviewMost)
+	r.checkWatched(now)
 	if s := r.ownership(); s != r.seen {
 		r.seen = s
 		for rec := range r.unapplied {

@@ -229,6 +229,14 @@ func TestFloodOfKeysStaysWithinItsMemory(t *testing.T) {
 	if send(limiter.OpCharge, 0) != limiter.Again {
 		t.Error("a known key was ignored")
 	}
+	for i := range most / 8 {
+		if send(limiter.OpRefund, i) != limiter.Unknown {
+			t.Fatal("a refund has lost its key")
+		}
+	}
+	if _, err := keyed.Accepts(g.operation(limiter.OpRefund, most), true); err == nil {
+		t.Error("a refund without room was not rejected")
+	}
 	g.call(0, true)
 }
 

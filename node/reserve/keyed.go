@@ -24,6 +24,8 @@ type Keyed struct{ R *Reservations }
 var (
 	errTooManyResets = &api.Refusal{Status: http.StatusServiceUnavailable,
 		Detail: "this node remembers its maximum number of quota resets with an idempotency key, each for eight days; nothing was reset"}
+	errCannotRefund = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+		Detail: "idempotency keys are unavailable, because a member runs an older release or this node has no room; nothing was changed; if the take was allowed and its key was ignored, refund it without the key, and otherwise retry"}
 	errKeyUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 		Detail: "the coordinator of strict limits did not confirm this request; retry it with the same idempotency key"}
 )
@@ -38,21 +40,27 @@ func requestOf(kind limiter.OpKind, l *limiter.Limit) reservations.Request {
 }
 
 // Accepts reports whether an operation's key can be honored. If not, the caller carries it out without the key. A caller without a token may fill
-// only half of the budget.
+// only half of the budget. A refund never loses its key, as it would give back tokens that may not have been taken.
 func (k Keyed) Accepts(op *limiter.Operation, hasToken bool) (bool, error) {
 	r := k.R
-	if !r.isUpgraded() || op.Kind == limiter.OpReserve {
-		return r.isUpgraded(), nil
+	if upgraded := r.isUpgraded(); !upgraded && op.Kind == limiter.OpRefund {
+		return false, errCannotRefund
+	} else if !upgraded || op.Kind == limiter.OpReserve {
+		return upgraded, nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	most := r.bounds.keys
 	if !hasToken && op.Kind == limiter.OpTake {
 		most /= 2
+	} else if op.Kind == limiter.OpRefund { // its take may be known only to other nodes
+		most = (most + r.bounds.ofPeers().keys) / 2
 	}
 	for i := range op.Asks {
 		switch budget := budgetOf(requestOf(op.Kind, op.Asks[i].Limit)); {
-		case r.requests(budget) < most || r.recordOf(op, &op.Asks[i]) != nil:
+		case r.requests(budget) < most || r.knows(op):
+		case op.Kind == limiter.OpRefund:
+			return false, errCannotRefund
 		case budget == resetsBudget:
 			return false, errTooManyResets
 		default:
@@ -67,7 +75,11 @@ func (k Keyed) Accepts(op *limiter.Operation, hasToken bool) (bool, error) {
 func (k Keyed) Knows(op *limiter.Operation) bool {
 	k.R.mu.Lock()
 	defer k.R.mu.Unlock()
-	return slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return k.R.recordOf(op, &a) != nil })
+	return k.R.knows(op)
+}
+
+func (r *Reservations) knows(op *limiter.Operation) bool {
+	return slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return r.recordOf(op, &a) != nil })
 }
 
 // Do carries an operation out, on the coordinator if a limit is strict, and sets its result. Without a coordinator, a charge is counted here.
@@ -99,16 +111,10 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 	r.checkID(&base, "")
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var known []*reservation
-	complete := true
-	for i := range op.Asks {
-		if a := &op.Asks[i]; op.Kind != limiter.OpReserve || hasPart(op.Group, a.Limit) {
-			rec := r.recordOf(op, a)
-			if complete = complete && rec != nil; rec != nil {
-				known, parts = append(known, rec), append(parts, rec.ID)
-				complete = complete && (op.Kind != limiter.OpReserve || bytes.Equal(rec.ID[12:20], known[0].ID[12:20]))
-			}
-		}
+	r.noteLimits(r.Takes.InForce())
+	known, complete := r.recordsOf(op, term)
+	for _, rec := range known {
+		parts = append(parts, rec.ID)
 	}
 	hasEnded := func(rec *reservation) bool {
 		_, settled := rec.Used()
@@ -136,6 +142,51 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 		r.find(id).term = term
 	}
 	return parts, err
+}
+
+// recordsOf returns the records of an operation, and whether they stand for all of it. After a config edit, a limit without one has joined the
+// group since, unless its record may have been lost with an earlier coordinator. Caller holds mu.
+func (r *Reservations) recordsOf(op *limiter.Operation, term uint64) (known []*reservation, complete bool) {
+	missing, missingStrict := false, false
+	for i := range op.Asks {
+		if a := &op.Asks[i]; op.Kind != limiter.OpReserve || hasPart(op.Group, a.Limit) {
+			if rec := r.recordOf(op, a); rec != nil {
+				known = append(known, rec)
+			} else {
+				missing, missingStrict = true, missingStrict || a.Limit.Strict
+			}
+		}
+	}
+	edited := r.limitsBefore != nil
+	if len(known) == 0 && edited {
+		for _, a := range r.formerAsks(op) {
+			known = append(known, r.recordOf(op, &a))
+		}
+	}
+	return known, len(known) > 0 && !slices.ContainsFunc(known, func(rec *reservation) bool {
+		return missing && (!edited || rec.made() > r.limitsChanged) || missingStrict && rec.term != term ||
+			op.Kind == limiter.OpReserve && !bytes.Equal(rec.ID[12:20], known[0].ID[12:20])
+	})
+}
+
+// formerAsks returns the limits that have a record of an operation, but have left its group. Caller holds mu.
+func (r *Reservations) formerAsks(op *limiter.Operation) (asks []limiter.Ask) {
+	if op.Group == "" || r.Wall().Sub(time.Unix(r.limitsChanged, 0)) > MaxTTL+reservations.Kept {
+		return nil
+	}
+	set := r.Takes.InForce()
+	for i := range set.Set.Limits {
+		var a limiter.Ask
+		a.Limit = set.Find(set.Set.Limits[i].Name)
+		if a.Limit == nil || slices.ContainsFunc(op.Asks, func(member limiter.Ask) bool { return member.Limit.Name == a.Limit.Name }) {
+			continue
+		}
+		if rec := r.recordOf(op, &a); rec != nil {
+			a.Key = rec.Key
+			asks = append(asks, a)
+		}
+	}
+	return asks
 }
 
 // recordOf returns the attempt that counts for one limit of an operation, or nil. Caller holds mu.
@@ -206,6 +257,9 @@ func (r *Reservations) voidDuplicates(of *reservation) {
 			r.note(rec, r.local())
 		}
 	}
+	if len(all) > 1 || of.Void || of.Request == reservations.Credit || of.Request == reservations.QuotaReset {
+		r.watchSurplus(bucketName{of.Limit, of.Key})
+	}
 }
 
 // replay sets the result of a request that has been carried out. The coordinator of an earlier term may have allowed a take after it was replaced,
@@ -216,7 +270,10 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation, term 
 	for i := range op.Asks {
 		a := &op.Asks[i]
 		if r.read(a); !op.Kind.Takes() {
-			a.Cost, _ = known[i].Used()
+			a.Cost = 0 // if the limit has joined the group since
+			if at := slices.IndexFunc(known, func(rec *reservation) bool { return rec.Limit == a.Limit.Name }); at >= 0 {
+				a.Cost, _ = known[at].Used()
+			}
 		}
 		a.Allowed, a.TooLarge = !isEarlier || !a.Limit.Strict || a.Exempt || a.Level >= 0, false
 		op.Allowed = op.Allowed && a.Allowed
@@ -281,6 +338,7 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	case reservations.Credit:
 		a.Cost = min(a.Cost, whole(r.Takes.LookAt(a.Limit, a.Key).Used))
 	case reservations.QuotaReset:
+		limiter.StartEpoch(r.Takes, a.Limit, a.Key)
 		used, _ := r.confirmedUsage(a.Limit, a.Key)
 		a.Cost = min(whole(used), crdt.MaxUsed)
 		limiter.ResetLockout(r.Takes, a.Limit, a.Key)
@@ -311,8 +369,9 @@ func (r *Reservations) record(rec *reservation, a *limiter.Ask, from source, mov
 // refundKey voids the takes with a key, including those that appear later. It sets each Cost to what is given back. Caller holds mu.
 func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, now int64) (parts []Part) {
 	op.Allowed, op.Repeat = true, limiter.Unknown
-	for i := range op.Asks {
-		a := &op.Asks[i]
+	asks := slices.Concat(op.Asks, r.formerAsks(op))
+	for i := range asks {
+		a := &asks[i]
 		last, id := r.recordOf(op, a), r.partID(base, op.Group, a.Limit.Name)
 		repeat := limiter.Again
 		if a.Cost = 0; last == nil || last.Request != reservations.Refund {
@@ -328,7 +387,10 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 		}
 	}
 	r.correct(parts, now)
-	for i := range op.Asks {
+	for i := range asks {
+		r.checkSurplus(bucketName{asks[i].Limit.Name, asks[i].Key})
+	}
+	for i := range copy(op.Asks, asks) {
 		r.read(&op.Asks[i])
 	}
 	return parts

@@ -55,6 +55,7 @@ type Reservations struct {
 	later     []*reservation
 	aside     map[Part]*reservations.Reservation // from stores, see takesLate
 	horizon   horizon
+	watched   map[bucketName]int64 // until which Unix second: see surplus.go
 
 	limits        *limit.InForce // see noteLimits
 	limitsBefore  *limit.InForce // nil: there was no edit

@@ -158,18 +158,61 @@ func (s *Service) keyedEvents(kind limiter.OpKind, req *Request, asks []limiter.
 	return events
 }
 
-// hash identifies a request by its key, operation, limit or group, customer and amounts. A refund has that of its take.
+// hash identifies a request by its key, operation, limit or group, customer and amounts. It reads them as the caller gave them, so that a config
+// edit does not change it. A refund has that of its take.
 func (req *Request) hash(asks []limiter.Ask) (sum [12]byte) {
 	text := append(make([]byte, 0, 512), byte(req.Op))
-	add := func(s string) { text = append(binary.AppendUvarint(text, uint64(len(s))), s...) }
-	add(req.IdempotencyKey)
-	add(req.Name)
-	for i := range asks {
-		add(asks[i].Key)
-		text = binary.AppendVarint(text, asks[i].Cost)
+	text = req.appendCustomer(appendText(appendText(text, req.IdempotencyKey), req.Name), asks)
+	if req.HasSize {
+		text = appendText(text, req.Size.Rate.String()) // each rate has its own bucket
+	}
+	if asks[0].Limit.Name == req.Name || req.Op == Reset { // a single limit takes its amount by either name
+		text = binary.AppendVarint(text, asks[0].Cost)
+	} else {
+		text = binary.AppendVarint(text, req.cost())
+		amounts := append(make([]Amount, 0, 8), req.Amounts...)
+		slices.SortFunc(amounts, func(a, b Amount) int { return compareNames(a.Name, b.Name) })
+		for _, a := range amounts {
+			text = binary.AppendVarint(appendText(text, strings.ToLower(a.Name)), a.Value)
+		}
 	}
 	full := sha256.Sum256(text)
 	sum = [12]byte(full[:])
 	sum[0] &^= 8 // so that no reservation ID begins with '-'
 	return sum
+}
+
+func (req *Request) appendCustomer(text []byte, asks []limiter.Ask) []byte {
+	parts := make([]string, 0, 8)
+	switch {
+	case req.Source != nil && req.SourceID != "":
+		parts = append(parts, req.SourceID)
+	case req.Source != nil: // only the config says what the customer is
+		for i := range asks {
+			if !slices.Contains(parts, asks[i].Key) {
+				parts = append(parts, asks[i].Key)
+			}
+		}
+	case req.Key != "":
+		parts = append(parts, req.Key)
+	case len(req.Keys) == 1:
+		parts = append(parts, req.Keys[0].Value)
+	default:
+		keys := append(make(Args, 0, 8), req.Keys...)
+		slices.SortFunc(keys, func(a, b Arg) int { return compareNames(a.Name, b.Name) })
+		for _, k := range keys {
+			parts = append(parts, strings.ToLower(k.Name), k.Value)
+		}
+	}
+	text = binary.AppendUvarint(text, uint64(len(parts)))
+	for _, part := range parts {
+		text = appendText(text, part)
+	}
+	return text
+}
+
+func compareNames(a, b string) int { return strings.Compare(strings.ToLower(a), strings.ToLower(b)) }
+
+func appendText(text []byte, s string) []byte {
+	return append(binary.AppendUvarint(text, uint64(len(s))), s...)
 }

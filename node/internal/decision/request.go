@@ -43,6 +43,8 @@ type Request struct {
 	Keys   Args      // the parts, by the names that the config gives them
 	Source KeySource // where a proxy's request has them
 
+	SourceID string // with an idempotency key, all that Source reads, or anything else that differs between customers; may be ""
+
 	AnyParts bool // Key may have another number of parts than a limit, as in all Go calls: see key.FromPath
 
 	// Attributes describes the HTTP request that is being limited. Limits whose conditions do not select it are skipped. nil: all limits apply.
@@ -67,6 +69,7 @@ type Request struct {
 	Anonymous      bool   // the caller has no token
 
 	TTL time.Duration // of a reservation or an idempotency key; 0: reserve.DefaultTTL
+	Age time.Duration // of the take that a refund without a key undoes; 0: it is in the current window
 
 	// Example shows, in the syntax of the front end, how to name these keys. It is used in errors, and may be nil.
 	Example func(op Op, name string, keys []string) string

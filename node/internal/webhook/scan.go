@@ -160,7 +160,7 @@ func (s *Sender) inspect(id bucketID) (d due) {
 	if l == nil {
 		return d
 	}
-	d.epoch.resetAt = b.ResetAt()
+	d.epoch.resetAt = b.EpochAt()
 	used, final := s.cfg.Reservations.Confirmed(d.window, id.key)
 	switch {
 	case l.IsPresent():

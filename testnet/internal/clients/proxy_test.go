@@ -38,6 +38,7 @@ const (
 	lost      fault = "lost"      // like drop, but a 428 is passed on
 	muddled   fault = "muddled"   // forward, then respond with a node's 503 that leaves the outcome open
 	deposed   fault = "deposed"   // forward, then respond with undecided instead of 200
+	forgotten fault = "forgotten" // respond to renewals and settlements with the 410 for a reservation that is too old
 	unapplied fault = "unapplied" // accept a settlement, and lose it
 )
 
@@ -114,6 +115,9 @@ func (p *proxy) note(r *http.Request) (_ fault, hold <-chan struct{}) {
 	if p.seen[""]++; p.seen[""] > p.pass {
 		hold = p.hold
 	}
+	if p.fault == forgotten && endpoint != "renew" && endpoint != "settle" {
+		return "", hold
+	}
 	if f, only, _ := strings.Cut(string(p.fault), " "); only == "" || only == endpoint {
 		return fault(f), hold
 	}
@@ -141,6 +145,8 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		api.Problem{Status: 503, Detail: "this key has reached its maximum of 10000 reservations; use a shorter ttl"}.Write(w)
 	case gone:
 		api.Problem{Status: 410, Detail: "no node has this reservation"}.Write(w)
+	case forgotten:
+		api.Problem{Status: 410, Detail: "this reservation expired at 2030-01-01T00:00:00Z and its estimate was refunded"}.Write(w)
 	case unapplied:
 		json.NewEncoder(w).Encode(api.Settled{ID: strings.TrimPrefix(r.URL.Path, "/v1/settle/")})
 	case website:

@@ -45,9 +45,7 @@ class Client {
     async take(limit, key, options = {}) {
         return this.#take(limit, await callOf("take", limit, key, options), result_js_1.isDecision);
     }
-    async refund(limit, key, options) {
-        if (!options?.idempotencyKey)
-            throw new errors_js_1.RequestError(400, "a refund needs the idempotencyKey of its take");
+    async refund(limit, key, options = {}) {
         await this.#refund(await callOf("take", limit, key, options));
     }
     async wait(limit, key, options) {
@@ -84,9 +82,9 @@ class Client {
         if (!result.allowed || !result.body.id)
             return work(reservation);
         const backlog = call.strict ? this.#backlog : undefined;
-        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog, meter, ttl, charge: (cost) => this.charge(limit, key, cost) });
+        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog, meter, ttl, onError: this.#onError, charge: (cost) => this.charge(limit, key, cost) });
         const done = new AbortController();
-        const renewals = lease.keepAlive(done.signal, this.#onError);
+        const renewals = lease.keepAlive(done.signal);
         try {
             return await work(reservation);
         }
@@ -119,7 +117,7 @@ class Client {
         const refund = async () => {
             if (result.again === undefined || Date.now() > taken + idempotency_js_1.rememberedFor)
                 call.key = undefined;
-            await this.#refund(call).catch((cause) => {
+            await this.#refund({ ...call, header: ["X-RateLimit-Age", String(Math.max(0, Date.now() - taken))] }).catch((cause) => {
                 if (call.key && cause instanceof errors_js_1.UnavailableError)
                     this.#refundLater(call);
                 else
@@ -135,18 +133,19 @@ class Client {
         }
         finally {
             if ((0, idempotency_js_1.isGenerated)(call.key)) {
+                const key = result?.again === undefined ? undefined : call.key;
                 if (result?.allowed && !result.degraded)
-                    this.#undo.set(result, () => this.#refundLater(call));
+                    this.#undo.set(result, () => this.#refundLater({ ...call, key }));
                 else if (call.inDoubt)
                     this.#refundLater(call);
             }
         }
     }
     #refundLater(take) {
-        this.#backlog.add(async () => this.#cluster.honorsKeys !== false && this.#refund(take));
+        this.#backlog.add(() => this.#refund(take));
     }
-    async #refund({ method, path, description, key }) {
-        const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, once: !key };
+    async #refund({ method, path, description, key, header }) {
+        const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, header, once: !key };
         await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
     }
     async #decide(limit, call, valid) {

@@ -36,6 +36,7 @@ class Lease {
     #unconfirmed;
     #overdue = false;
     #lost = false;
+    #forgotten = false;
     #final;
     #id;
     #config;
@@ -43,13 +44,13 @@ class Lease {
         this.#id = id;
         this.#config = config;
     }
-    async keepAlive(signal, onError) {
+    async keepAlive(signal) {
         const interval = Math.min(this.#config.ttl, maxRenewal) / 3;
         while (!this.#lost) {
             await (0, sleep_js_1.sleep)(this.#overdue ? Math.min(interval, settlePause) : interval, signal).catch(() => { });
             if (signal.aborted)
                 return;
-            await this.#renew().catch(onError);
+            await this.#renew().catch(this.#config.onError);
         }
     }
     async #renew() {
@@ -59,9 +60,9 @@ class Lease {
         this.#overdue = true;
         const id = await this.#send(call).finally(() => (this.#unconfirmed = call.inDoubt ? used : undefined));
         this.#overdue = false;
-        this.#unconfirmed = undefined;
         if (!id)
             return;
+        this.#unconfirmed = undefined;
         this.#id = id;
         for (const name in used)
             this.#counted[name] = (this.#counted[name] ?? 0) + used[name];
@@ -84,9 +85,9 @@ class Lease {
         }
     }
     async #settleOnce(last) {
-        const { meter, charge, cluster } = this.#config;
+        const { meter, charge, cluster, onError } = this.#config;
         if (!this.#final) {
-            if (this.#unconfirmed) {
+            if (this.#unconfirmed && !this.#lost) {
                 await this.#renew().catch((error) => {
                     if (error instanceof errors_js_1.UnavailableError && !last)
                         throw error;
@@ -96,7 +97,11 @@ class Lease {
             this.#final = { rest, settling: this.#unconfirmed ?? { ...rest }, chargeKey: (0, idempotency_js_1.generateKey)() };
         }
         const { rest, settling, chargeKey } = this.#final;
-        if (settling && !this.#lost && (await this.#send(this.#call("settle", (0, request_js_1.amountParams)(settling))))) {
+        const settled = settling && !this.#lost && (await this.#send(this.#call("settle", (0, request_js_1.amountParams)(settling))));
+        const unknown = this.#forgotten && this.#unconfirmed;
+        if (settling && (settled || unknown)) {
+            if (unknown)
+                onError(new errors_js_1.OutcomeUnknownError(`openclaw-edge: a renewal may have counted, so it is not charged: ${JSON.stringify(unknown)}`));
             for (const name in settling)
                 rest[name] = Math.max(0, rest[name] - settling[name]);
         }
@@ -122,6 +127,7 @@ class Lease {
             if (!(error instanceof errors_js_1.RequestError && error.status === 410))
                 throw error;
             this.#lost = true;
+            this.#forgotten = error.detail.includes("reservation expired");
         }
     }
 }

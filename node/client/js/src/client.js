@@ -71,11 +71,11 @@ export class Client {
   }
 
   /**
-   * Undoes the take with the same arguments. Call it if you give up on a take that may have counted. It can be repeated.
-   * @param {string} limit @param {Key} key @param {Cost & {idempotencyKey: string}} options
+   * Undoes the take with the same arguments. Call it if you give up on a take that may have counted. It can be repeated if it has an
+   * `idempotencyKey`. Leave that out only if the take was allowed and its `again` is undefined.
+   * @param {string} limit @param {Key} key @param {Cost} options
    */
-  async refund(limit, key, options) {
-    if (!options?.idempotencyKey) throw new RequestError(400, "a refund needs the idempotencyKey of its take");
+  async refund(limit, key, options = {}) {
     await this.#refund(await callOf("take", limit, key, options));
   }
 
@@ -127,9 +127,9 @@ export class Client {
     if (!result.allowed || !result.body.id) return work(reservation);
 
     const backlog = call.strict ? this.#backlog : undefined;
-    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog, meter, ttl, charge: (cost) => this.charge(limit, key, cost) });
+    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog, meter, ttl, onError: this.#onError, charge: (cost) => this.charge(limit, key, cost) });
     const done = new AbortController();
-    const renewals = lease.keepAlive(done.signal, this.#onError);
+    const renewals = lease.keepAlive(done.signal);
     try {
       return await work(reservation);
     } finally {
@@ -181,7 +181,7 @@ export class Client {
     const taken = Date.now();
     const refund = async () => {
       if (result.again === undefined || Date.now() > taken + rememberedFor) call.key = undefined; // the nodes have no record
-      await this.#refund(call).catch((cause) => {
+      await this.#refund({ ...call, header: ["X-RateLimit-Age", String(Math.max(0, Date.now() - taken))] }).catch((cause) => {
         if (call.key && cause instanceof UnavailableError) this.#refundLater(call);
         else this.#onError(new Error(`openclaw-edge: could not refund a request that does not count: ${cause.message}`, { cause }));
       });
@@ -200,20 +200,21 @@ export class Client {
       return (result = await this.#decide(limit, call, valid));
     } finally {
       if (isGenerated(call.key)) {
-        if (result?.allowed && !result.degraded) this.#undo.set(result, () => this.#refundLater(call));
+        const key = result?.again === undefined ? undefined : call.key;
+        if (result?.allowed && !result.degraded) this.#undo.set(result, () => this.#refundLater({ ...call, key }));
         else if (call.inDoubt) this.#refundLater(call);
       }
     }
   }
 
-  /** A cluster that ignores the key would give back tokens that may not have been taken. @param {import("./transport.js").Call} take */
+  /** @param {import("./transport.js").Call} take */
   #refundLater(take) {
-    this.#backlog.add(async () => this.#cluster.honorsKeys !== false && this.#refund(take));
+    this.#backlog.add(() => this.#refund(take));
   }
 
   /** Without a key, the take must have been allowed. @param {import("./transport.js").Call} take */
-  async #refund({ method, path, description, key }) {
-    const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, once: !key };
+  async #refund({ method, path, description, key, header }) {
+    const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, header, once: !key };
     await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
   }
 

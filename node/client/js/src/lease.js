@@ -47,6 +47,7 @@ export class Lease {
   #unconfirmed;
   #overdue = false; // the latest renewal has failed
   #lost = false; // the nodes no longer have the reservation
+  #forgotten = false; // because of its age, so a renewal may have counted
   /** @type {{rest: Amounts, settling?: Amounts, chargeKey: string} | undefined} Once this is set, nothing is renewed, and calls are repeated unchanged. */
   #final;
   #id;
@@ -60,19 +61,20 @@ export class Lease {
    * @param {Meter} config.meter
    * @param {number} config.ttl
    * @param {(cost: import("./request.js").Cost) => Promise<unknown>} config.charge
+   * @param {(error: Error) => void} config.onError
    */
   constructor(id, config) {
     this.#id = id;
     this.#config = config;
   }
 
-  /** Renews until the signal aborts, and then finishes the current renewal. @param {AbortSignal} signal @param {(error: unknown) => void} onError */
-  async keepAlive(signal, onError) {
+  /** Renews until the signal aborts, and then finishes the current renewal. @param {AbortSignal} signal */
+  async keepAlive(signal) {
     const interval = Math.min(this.#config.ttl, maxRenewal) / 3;
     while (!this.#lost) {
       await sleep(this.#overdue ? Math.min(interval, settlePause) : interval, signal).catch(() => {});
       if (signal.aborted) return;
-      await this.#renew().catch(onError);
+      await this.#renew().catch(this.#config.onError);
     }
   }
 
@@ -83,8 +85,8 @@ export class Lease {
     this.#overdue = true;
     const id = await this.#send(call).finally(() => (this.#unconfirmed = call.inDoubt ? used : undefined));
     this.#overdue = false;
-    this.#unconfirmed = undefined;
     if (!id) return;
+    this.#unconfirmed = undefined;
     this.#id = id;
     for (const name in used) this.#counted[name] = (this.#counted[name] ?? 0) + used[name];
   }
@@ -111,9 +113,9 @@ export class Lease {
    * @param {boolean} last
    */
   async #settleOnce(last) {
-    const { meter, charge, cluster } = this.#config;
+    const { meter, charge, cluster, onError } = this.#config;
     if (!this.#final) {
-      if (this.#unconfirmed) {
+      if (this.#unconfirmed && !this.#lost) {
         await this.#renew().catch((error) => {
           if (error instanceof UnavailableError && !last) throw error;
         });
@@ -122,7 +124,10 @@ export class Lease {
       this.#final = { rest, settling: this.#unconfirmed ?? { ...rest }, chargeKey: generateKey() };
     }
     const { rest, settling, chargeKey } = this.#final;
-    if (settling && !this.#lost && (await this.#send(this.#call("settle", amountParams(settling))))) {
+    const settled = settling && !this.#lost && (await this.#send(this.#call("settle", amountParams(settling))));
+    const unknown = this.#forgotten && this.#unconfirmed;
+    if (settling && (settled || unknown)) {
+      if (unknown) onError(new OutcomeUnknownError(`openclaw-edge: a renewal may have counted, so it is not charged: ${JSON.stringify(unknown)}`));
       for (const name in settling) rest[name] = Math.max(0, rest[name] - settling[name]);
     }
     this.#final.settling = undefined;
@@ -147,6 +152,7 @@ export class Lease {
     } catch (error) {
       if (!(error instanceof RequestError && error.status === 410)) throw error;
       this.#lost = true;
+      this.#forgotten = error.detail.includes("reservation expired");
     }
   }
 }

@@ -67,12 +67,11 @@ export declare class Client {
     /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
     take(limit: string, key: Key, options?: Cost): Promise<Result>;
     /**
-     * Undoes the take with the same arguments. Call it if you give up on a take that may have counted. It can be repeated.
-     * @param {string} limit @param {Key} key @param {Cost & {idempotencyKey: string}} options
+     * Undoes the take with the same arguments. Call it if you give up on a take that may have counted. It can be repeated if it has an
+     * `idempotencyKey`. Leave that out only if the take was allowed and its `again` is undefined.
+     * @param {string} limit @param {Key} key @param {Cost} options
      */
-    refund(limit: string, key: Key, options: Cost & {
-        idempotencyKey: string;
-    }): Promise<void>;
+    refund(limit: string, key: Key, options?: Cost): Promise<void>;
     /**
      * Repeats a take until it is allowed. Returns the denial at once if waiting cannot help, or would exceed `maxWait`.
      * @param {string} limit @param {Key} key

@@ -10,6 +10,7 @@ import (
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/node/reserve"
@@ -100,16 +101,18 @@ func TestIdempotentEmbeddedCalls(t *testing.T) {
 }
 
 func TestIdempotentMiddlewareRefundLeavesTheNextWindow(t *testing.T) {
-	keyedStories(t, func(a, _ *harness.Operator) {
-		limited := a.Middleware(middleware.Config{Limit: "quota", Cost: 20, OnFailure: middleware.FailClosed,
+	serve := func(a *harness.Operator, lasts time.Duration) {
+		limited := a.Middleware(middleware.Config{Limit: "both", Cost: 20, OnFailure: middleware.FailClosed,
 			Key: func(*http.Request) string { return "acme" }, Count: func(int) bool { return false }})
 		limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-			time.Sleep(time.Minute)
-			a.OK("POST /v1/take/quota/acme?cost=50")
+			time.Sleep(lasts)
+			a.OK("POST /v1/take/both/acme?cost=50")
 		})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(a.T.Context(), http.MethodGet, "/", nil))
 		time.Sleep(2 * time.Second)
-		a.WantUsage("org=acme", 50, 0)
-	})
+		a.Want("GET /v1/buckets/both/acme", `"used":50,.*"used":50,`)
+	}
+	keyedStories(t, func(a, _ *harness.Operator) { serve(a, time.Minute) })
+	harness.Story(t, 1, fmt.Sprintf(keyedLimits, true), func(_ *memnet.Network, nodes []*harness.Operator) { serve(nodes[0], 7*time.Minute) })
 }
 
 func TestIdempotentChargeAcrossPartition(t *testing.T) {
@@ -139,7 +142,14 @@ func TestIdempotencyKeyIsIgnoredWithOlderMembers(t *testing.T) {
 				t.Errorf("status %d, %v", res.Key, err)
 			}
 		}
+		if s.Refund(&decision.Request{Name: "quota", Key: "acme", IdempotencyKey: "never taken"}, new(decision.Result)) == nil {
+			t.Error("a refund has succeeded without its key")
+		}
 		nodes[0].WantUsage("org=acme", 2, 0)
+		if err := s.Refund(&decision.Request{Name: "quota", Key: "acme"}, new(decision.Result)); err != nil {
+			t.Error(err)
+		}
+		nodes[0].WantUsage("org=acme", 1, 0)
 	})
 }
 
@@ -147,5 +157,83 @@ func TestIdempotencyArgumentsYieldToConfiguredNames(t *testing.T) {
 	harness.Story(t, 1, "limits: [{name: quota, key: org, counts: idempotency_key, capacity: 100, window: day}]", func(_ *memnet.Network, nodes []*harness.Operator) {
 		nodes[0].OK("POST /v1/take/quota/acme?idempotency_key=7", "POST /v1/take/quota/acme idempotency_key=7")
 		nodes[0].WantUsage("org=acme", 14, 0)
+	})
+}
+
+func TestIdempotencyKeySurvivesAnEdit(t *testing.T) {
+	const limits = `limits:
+- {name: a, key: %s, counts: words, capacity: 300, window: day, strict: %v}
+- {name: b, key: org, counts: words, capacity: 300, window: day}
+- {name: c, key: org, counts: words, capacity: 300, window: day}
+- {name: d, key: org, counts: words, capacity: 300, window: day}
+groups: {g: [%s]}`
+	for _, strict := range []bool{false, true} {
+		for _, edit := range [][2]string{{"org", "a, b, c"}, {"org", "a, c"}, {"org", "c, d"}, {"global", "a, b"}} {
+			t.Run(fmt.Sprint(strict, edit), func(t *testing.T) {
+				harness.Story(t, 1, fmt.Sprintf(limits, "org", strict, "a, b"), func(_ *memnet.Network, nodes []*harness.Operator) {
+					n, ops := nodes[0], []string{"take", "reserve", "charge"}
+					for _, op := range ops {
+						n.Want("POST /v1/"+op+"/g/acme?words=100&idempotency_key=k", `^200 .*"again":false`)
+					}
+					time.Sleep(3 * time.Second)
+					n.Reload(2, fmt.Sprintf(limits, edit[0], strict, edit[1]))
+					time.Sleep(3 * time.Second)
+					for _, op := range ops {
+						n.Want("POST /v1/"+op+"/g?org=acme&words=100&idempotency_key=k", `^200 .*"again":true`)
+					}
+					n.Want("POST /v1/refund/g/acme?words=100&idempotency_key=k", "^200 ")
+					time.Sleep(time.Second)
+					if edit[0] == "org" {
+						n.Want("GET /v1/buckets/a/acme", `"used":200,`)
+					}
+					n.Want("GET /v1/buckets/b/acme", `"used":200,`)
+					n.Want("GET /v1/buckets/c/acme", `"used":0,`)
+				})
+			})
+		}
+	}
+}
+
+// Two requests give back the same tokens, on one node or on both sides of a partition.
+func TestIdempotentCreditsLeaveNoSurplus(t *testing.T) {
+	const credit, reset = "POST /v1/credit/total/acme?tokens=70&idempotency_key=", "POST /v1/reset/total/acme?idempotency_key="
+	const refund = "POST /v1/refund/total/acme?cost=100&idempotency_key=k"
+	for i, calls := range [][2]string{{credit + "1", credit + "2"}, {reset + "1", reset + "2"}, {reset + "1", reset + "1"}, {credit + "1", refund}, {reset + "1", refund}} {
+		for _, count := range []int{1, 3} {
+			t.Run(fmt.Sprint(i, count), func(t *testing.T) {
+				harness.Story(t, count, fmt.Sprintf(keyedLimits, false), func(net *memnet.Network, nodes []*harness.Operator) {
+					a, b := nodes[0], nodes[count-1]
+					b.OK("POST /v1/take/total/acme?cost=100&idempotency_key=k")
+					if time.Sleep(time.Second); a != b {
+						harness.Partition(net, true, a.Machine, nodes[1].Machine, b.Machine)
+					}
+					a.OK(calls[0])
+					if b.OK(calls[1]); a != b {
+						time.Sleep(time.Second)
+						net.HealAll()
+						time.Sleep(25 * time.Second)
+					}
+					b.OK("POST /v1/take/total/acme?cost=5000")
+					b.Want("POST /v1/take/total/acme", "^429 ")
+				})
+			})
+		}
+	}
+}
+
+func TestRefundByAgeGoesToTheWindowOfItsTake(t *testing.T) {
+	keyedStories(t, func(a, _ *harness.Operator) {
+		a.OK("POST /v1/take/both/acme?cost=20")
+		time.Sleep(time.Minute)
+		a.OK("POST /v1/take/both/acme?cost=50")
+		for age, want := range map[string]int{"60000": http.StatusNoContent, "-1": http.StatusBadRequest, "1m": http.StatusBadRequest} {
+			r, w := httptest.NewRequestWithContext(a.T.Context(), http.MethodPost, "/v1/refund/both/acme?cost=20", nil), httptest.NewRecorder()
+			r.Header.Set("Authorization", fixture.OperatorBearer(a.T, &a.Config))
+			r.Header.Set("X-RateLimit-Age", age)
+			if a.Server().ServeHTTP(w, r); w.Code != want {
+				a.T.Errorf("age %s: status %d, want %d", age, w.Code, want)
+			}
+		}
+		a.Want("GET /v1/buckets/both/acme", `"used":50,.*"used":50,`)
 	})
 }

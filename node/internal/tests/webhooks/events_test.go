@@ -49,6 +49,23 @@ func TestThresholdsFollowResetsTopUpsAndErasures(t *testing.T) {
 	}
 }
 
+func TestThresholdsFollowAnIdempotentReset(t *testing.T) {
+	for _, limit := range []string{monthly, strings.Replace(monthly, "window: month", "window: lifetime, strict: true", 1)} {
+		play(t, 1, limit, nil, func(w *world) {
+			n := w.nodes[0]
+			for _, invoice := range []string{"1", "2", "3"} {
+				reset := "POST /v1/reset/quota/acme?idempotency_key=" + invoice
+				n.OK("POST /v1/credit/quota/acme?tokens=50")
+				reserve(n, "quota/acme", 50, "1s") // its refund must survive the reset
+				n.OK(reset, "POST /v1/charge/quota/acme?cost=100")
+				w.expect("a new period", "warning acme 100/100 0.8", "warning acme 100/100 0.95", "exhausted acme 100/100")
+				n.OK(reset)
+				w.expect("a repeated reset")
+			}
+		})
+	}
+}
+
 func TestADowngradeExhaustsAWarnedCustomer(t *testing.T) {
 	play(t, 1, monthly+"plans: {free: {quota: 10}}", nil, func(w *world) {
 		n := w.nodes[0]

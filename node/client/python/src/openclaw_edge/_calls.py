@@ -129,11 +129,7 @@ def send_take(cluster: Cluster, call: Call) -> Steps[Response]:
 
 
 def refund_later(cluster: Cluster, call: Call) -> None:
-    def attempt() -> Steps[None]:
-        if cluster.honors_keys is not False:  # or it would give back tokens that may not have been taken
-            yield from refund(cluster, call)
-
-    cluster.later(attempt)
+    cluster.later(lambda: refund(cluster, call))
 
 
 def refund(cluster: Cluster, call: Call) -> Steps[None]:

@@ -122,9 +122,11 @@ class Guard:
         """Refunds a request unless the status of its response counts. A failure is only logged."""
         if passed.refund is None or _read(self._counts, status):
             return
-        recorded = "again" in passed.result.body and time.monotonic() < passed.taken + REMEMBERED_SECONDS
+        age = time.monotonic() - passed.taken
+        recorded = "again" in passed.result.body and age < REMEMBERED_SECONDS
+        by_age = replace(passed.refund, key=None, headers={**passed.refund.headers, "X-RateLimit-Age": str(round(age * 1000))})
         try:
-            yield from _calls.refund(self._cluster, passed.refund if recorded else replace(passed.refund, key=None))
+            yield from _calls.refund(self._cluster, passed.refund if recorded else by_age)
         except Error as error:
             if recorded and isinstance(error, UnavailableError):
                 _calls.refund_later(self._cluster, passed.refund)

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from urllib.parse import quote, urlencode
 
 from . import _calls
-from ._failover import Call, Cluster, Steps, generate_key, log
+from ._failover import Call, Cluster, Response, Steps, generate_key, log
 from ._types import Amounts, Error, Key, OutcomeUnknownError, RequestError, Result, UnavailableError
 
 MAX_RENEWAL_TTL = 1800.0
@@ -72,8 +72,10 @@ class Ledger:
                 self._unconfirmed = used
         if response.status < 300:
             self._id, self._unconfirmed = response.body["id"], None
-            self._counted = {name: self._counted.get(name, 0) + amount for name, amount in used.items()}
+            self._count(used)
         elif response.status == 410:
+            if self._may_have_renewed(response):
+                self._count(used)
             self._lost, self._unconfirmed = True, None
         else:
             log.warning("could not renew a reservation of %s: %s", self._limit, response.error())
@@ -111,10 +113,10 @@ class Ledger:
             self._settling = self._unconfirmed or self._rest
         if self._settling and not self._lost:
             response = yield from self._cluster.send(self._call("settle", self._settling))
-            if response.status < 300:
-                if self._reserve.strict and not response.body.get("applied"):
-                    self.settled = self._settling == self._rest
-                    raise UnavailableError("the coordinator of strict limits has not confirmed the settlement")
+            if response.status < 300 and self._reserve.strict and not response.body.get("applied"):
+                self.settled = self._settling == self._rest
+                raise UnavailableError("the coordinator of strict limits has not confirmed the settlement")
+            if response.status < 300 or self._may_have_renewed(response):
                 self._rest = {name: max(0, amount - self._settling[name]) for name, amount in self._rest.items()}
             elif response.status != 410:
                 raise response.error()
@@ -131,6 +133,16 @@ class Ledger:
                     raise UnavailableError(str(error)) from error
                 raise
         self.settled = True
+
+    def _may_have_renewed(self, response: Response) -> bool:
+        """Reports and logs that the nodes have forgotten a reservation with an unconfirmed renewal, which a charge could repeat."""
+        if not (self._unconfirmed and response.status == 410 and "reservation expired" in response.detail):
+            return False
+        log.warning("a renewal of %s may have counted, so it is not charged: %s", self._limit, self._unconfirmed)
+        return True
+
+    def _count(self, used: Amounts) -> None:
+        self._counted = {name: self._counted.get(name, 0) + amount for name, amount in used.items()}
 
     def _uncounted(self, totals: Amounts) -> dict[str, int]:
         return {name: max(0, totals.get(name, 0) - self._counted.get(name, 0)) for name in self._estimate}

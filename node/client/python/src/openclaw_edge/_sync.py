@@ -152,14 +152,17 @@ class Client:
         limit: str,
         key: Key,
         *,
-        idempotency_key: str,
+        idempotency_key: str | None = None,
         cost: int | None = None,
         amounts: Amounts | None = None,
         capacity: int | None = None,
         refill_rate: float | str | None = None,
     ) -> None:
-        """Undoes the take with the same arguments. Call it if you give up on a take that may have counted. It can be repeated."""
-        call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key or "")
+        """Undoes the take with the same arguments. Call it if you give up on a take that may have counted.
+
+        It can be repeated if it has an `idempotency_key`. Leave that out only if the take was allowed and its `body` has no "again".
+        """
+        call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key)
         self._run(_calls.refund(self._cluster, call))
 
     def wait(
