@@ -160,7 +160,12 @@ func TestAReturningNodeDoesNotRepeatARefund(t *testing.T) {
 		time.Sleep(reservations.Kept + 70*time.Second)
 		l.HealAll()
 		l.isolate(coordinator)
-		l.sleep(30 * time.Second)
+		for range 3000 { // the third node would cancel the refund later
+			time.Sleep(10 * time.Millisecond)
+			if used := l.ask(successor.Node, "GET", "/v1/buckets/credits/ann").Used; used < 5000 {
+				l.t.Fatalf("misbilled: the returning node counts %d", used)
+			}
+		}
 	})
 }
 
