@@ -42,7 +42,7 @@ var layers = map[string][]string{
 	"node/hotkeys":   {"crdt", "node/limit"},
 	"node/refusal":   {"crdt", "node/limit"},
 	"node/limiter":   {"node/internal/store", "node/internal/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
-	"node/reserve":   {"crdt/...", "gossip", "node/api", "node/internal/dropped", "node/limiter", "node/refill"},
+	"node/reserve":   {"crdt/...", "gossip", "node/api", "node/internal/dropped", "node/limit", "node/limiter", "node/refill"},
 	"node/rating":    {"node/internal/key", "crdt/...", "node/api", "node/internal/decision", "node/internal/dropped", "node/items", "node/limiter", "node/refill"},
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
 	"node/page":      {},
