@@ -33,7 +33,7 @@ func (r *Reservation) KeptUntil() int64 {
 }
 
 // confirmedSlot records how much of the account a majority has stored: P and N are both the result of moved for that copy. Only records of
-// strict limits have it. Its writer is "confirmd" in ASCII, so a release that a node is rolled back to still reads the reservation.
+// strict limits have it. It is an ordinary slot of a made-up writer, so a release that a node is rolled back to still reads the reservation.
 var confirmedSlot = crdt.SlotID{Writer: 0x636f6e6669726d64}
 
 // moved returns a number above 0 that grows with each change of the account. Equal numbers mean equal accounts if one copy includes the other.

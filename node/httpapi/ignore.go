@@ -114,7 +114,7 @@ func (s *API) reportIgnored(w http.ResponseWriter, route string, names []string)
 			shown[i] = url.QueryEscape(shown[i][:min(len(shown[i]), 64)])
 		}
 	}
-	earlier := w.Header()[api.HeaderIgnored]
+	earlier := w.Header()[api.HeaderIgnored] //nolint:staticcheck // it is set below in this spelling
 	w.Header()[api.HeaderIgnored] = []string{strings.Join(slices.Concat(earlier, shown), ", ")}
 	if earlier == nil {
 		s.ignored.WithLabelValues(route).Inc()

@@ -243,6 +243,7 @@ func TestFloodOfKeysStaysWithinItsMemory(t *testing.T) {
 func TestCompactKeepsEveryField(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	number := func() int64 { return random.Int64N(1 << random.IntN(50)) }
+	signed := func() int64 { return number() * (1 - 2*random.Int64N(2)) }
 	limits := []*limiter.Limit{nil, {}}
 	var c compact
 	held, calls := map[uint32]*reservation{}, map[uint32]uint32{}
@@ -272,10 +273,10 @@ func TestCompactKeepsEveryField(t *testing.T) {
 			rec.ID = xorLimit(rec.ID, rec.Limit)
 			rec.ID[23] = byte(at)
 			for _, field := range rec.refunds.Fields() {
-				*field = number() - number()
+				*field = signed()
 			}
 			for range random.IntN(12) {
-				rec.Apply(crdt.Writer(number()), number()-number())
+				rec.Apply(crdt.Writer(number()), signed())
 			}
 		}
 		held[at], calls[at] = rec, c.add(rec)
