@@ -65,9 +65,17 @@ func (r *Reservations) retire(rec *reservation, now int64) {
 		return
 	}
 	r.restate(rec, now)
+	r.skipReview(rec)
 	if rec.queued = false; r.freeze(rec) && len(r.spare) < maxSpare {
 		*rec = reservation{}
 		r.spare = append(r.spare, rec)
+	}
+}
+
+// skipReview undoes enqueue for a record that owes nothing, if it is the last in the queue. Caller holds mu.
+func (r *Reservations) skipReview(rec *reservation) {
+	if last := len(r.queue) - 1; last >= 0 && r.queue[last] == rec {
+		rec.queued, r.queue[last], r.queue = false, nil, r.queue[:last]
 	}
 }
 

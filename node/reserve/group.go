@@ -221,6 +221,9 @@ func (r *Reservations) begin(id reservations.ID, now int64, from source, e crdt.
 		rec.Cost = max(1, e.Cost) // a running call keeps its slot, and the format has no 0 without an account
 	}
 	r.open(rec, from, e.Cost, now)
+	if rec.state == reservationOpen && rec.Target(now) == rec.Net() {
+		r.skipReview(rec)
+	}
 	return rec
 }
 

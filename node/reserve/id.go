@@ -52,8 +52,17 @@ func (r *Reservations) clientID(id reservations.ID, group string) string {
 	return idText(id) + "." + group
 }
 
+// checkedID is the last valid ID that parseID has read. A request over HTTP has it read twice.
+type checkedID struct {
+	text []byte
+	id   reservations.ID
+}
+
 // parseID reads what a client got, if that may still be settled. Caller holds mu.
 func (r *Reservations) parseID(client string, now int64) (id reservations.ID, err error) {
+	if c := &r.checked; client != "" && client == string(c.text) && !early(&c.id, now) && !c.id.Absent(now) {
+		return c.id, nil
+	}
 	text, group, _ := strings.Cut(client, ".")
 	b, err := base64.RawURLEncoding.AppendDecode(id[:0], []byte(text))
 	if err != nil || len(b) != len(id) {
@@ -67,6 +76,7 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 		return id, &api.Refusal{Status: http.StatusGone, Detail: fmt.Sprintf("this reservation expired at %s and its estimate was refunded; if it was not already settled, record the usage with POST /v1/charge/LIMIT/KEY, and use a longer ttl next time",
 			time.Unix(id.Deadline(), 0).UTC().Format(time.RFC3339))}
 	}
+	r.checked = checkedID{append(r.checked.text[:0], client...), id}
 	return id, nil
 }
 

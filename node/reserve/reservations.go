@@ -39,6 +39,7 @@ type Reservations struct {
 	families    map[family]*reservation              // those whose limit is known, linked by sibling
 	frozen      compact                              // see finished.go
 	spare       []*reservation                       // see retire
+	checked     checkedID
 	scratch     scratch
 	places      []place  // 0 is not used
 	free        []uint32 // places to reuse

@@ -51,6 +51,9 @@ func (r *Reservations) shareSettled(parts []Part, out []Settled) {
 }
 
 func (r *Reservations) isStrict(rec *reservation) bool {
+	if !r.Takes.HasStrict() {
+		return false
+	}
 	l := r.Takes.Find(rec.Limit)
 	return l != nil && l.Strict
 }
