@@ -139,7 +139,8 @@ func TestScopeRecoversFromFailures(t *testing.T) {
 		"the reservation was lost":         {renew: 503, settle: 410, last: "/v1/charge/uploads/alice?cost=25"},
 		"an unconfirmed renewal had begun": {renew: 503, settle: 200, last: "/v1/charge/uploads/alice?cost=15"},
 		"the renewal was rejected":         {renew: 400, settle: 200, last: "/v1/settle/first?used=25"},
-		"no node responds":                 {err: "was not settled"},
+		"no node responds":                 {last: "/v1/settle/first?used=10"},
+		"the settlement was rejected":      {renew: 400, settle: 400, err: "was not settled"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var last string
@@ -160,6 +161,12 @@ func TestScopeRecoversFromFailures(t *testing.T) {
 				s.Report(25)
 				return nil
 			})
+			closing := time.Now()
+			if c.Close(); time.Since(closing) > 5*time.Second {
+				t.Errorf("%s: Close took %v", name, time.Since(closing))
+			}
+			time.Sleep(6 * time.Minute) // the backlog gives up
+			synctest.Wait()
 			if tc.err == "" && (err != nil || last != tc.last) || tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err)) {
 				t.Errorf("%s: %s, %v", name, last, err)
 			}

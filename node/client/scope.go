@@ -29,8 +29,8 @@ const (
 
 // WithReservation reserves the estimate in r, and calls work if that is allowed. While work runs, the reservation is renewed at a third of ttl
 // (0: one minute). It is settled when work returns or panics, even if ctx has ended: with the usage that work has reported, or else with the
-// estimate. If no node responds, settling takes up to three seconds plus the timeouts. For a strict limit, it then continues in the
-// background, so do not charge the usage yourself.
+// estimate. If no node responds, settling takes up to three seconds plus the timeouts. It then continues in the background, which is logged
+// and is not an error. Call [Client.Close] before the process exits.
 //
 // The Decision and the errors of reserving are those of [Client.Decide]. If work was called, the error joins its error and that of settling.
 // A degraded reservation that is allowed calls work, but counts nothing.
@@ -189,12 +189,10 @@ func (l *lease) settle(ctx context.Context) error {
 		time.Sleep(time.Second)
 		err = l.settleOnce(ctx, attempt == settleAttempts)
 	}
-	if l.strict && isTemporary(err) {
+	if isTemporary(err) {
 		l.client.backlog.add(func() error { return l.settleOnce(ctx, true) })
-		if errors.Is(err, errUnconfirmed) { // a node has accepted it
-			return nil
-		}
-		return fmt.Errorf("client: the settlement continues in the background: %w", err)
+		l.client.cfg.Logger.Warn("a settlement continues in the background", "limit", l.request.Limit, "err", err)
+		return nil // a caller that charged the usage after an error would count it twice
 	}
 	if err != nil {
 		return fmt.Errorf("client: the reservation was not settled: %w", err)

@@ -40,6 +40,7 @@ const (
 	deposed   fault = "deposed"   // forward, then respond with undecided instead of 200
 	forgotten fault = "forgotten" // respond to renewals and settlements with the 410 for a reservation that is too old
 	unapplied fault = "unapplied" // accept a settlement, and lose it
+	blocked   fault = "blocked"   // respond with a node's 403 for a blocked customer
 )
 
 // proxy stands between one client and one node.
@@ -143,6 +144,8 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		api.Problem{Status: 503, Detail: "this node has not learned the cluster time yet; nothing was counted; retry in a second or on another node"}.Write(w)
 	case crowded:
 		api.Problem{Status: 503, Detail: "this key has reached its maximum of 10000 reservations; use a shorter ttl"}.Write(w)
+	case blocked:
+		api.Problem{Status: 403, Detail: "this customer is blocked: card declined"}.Write(w)
 	case gone:
 		api.Problem{Status: 410, Detail: "no node has this reservation"}.Write(w)
 	case forgotten:

@@ -8,6 +8,7 @@ const holdsProcess = 5_000;
 class Backlog {
     #jobs = [];
     #added = 0;
+    #timer;
     #onError;
     constructor(onError) {
         this.#onError = onError;
@@ -16,6 +17,7 @@ class Backlog {
         if (this.#jobs.length >= maxJobs)
             return this.#giveUp(new Error("too many are waiting"));
         this.#added = Date.now();
+        this.#timer?.ref?.();
         if (this.#jobs.push({ attempt, until: this.#added + idempotency_js_1.rememberedFor }) === 1)
             void this.#round();
     }
@@ -32,14 +34,19 @@ class Backlog {
                     this.#jobs.push(job);
                 else
                     this.#giveUp((error));
+                await this.#pause(2);
             }
             this.#jobs.shift();
         }
-        if (this.#jobs.length === 0)
-            return;
-        const timer = setTimeout(() => this.#round(), 1_000);
-        if (Date.now() > this.#added + holdsProcess)
-            timer.unref?.();
+        if (this.#jobs.length > 0)
+            void this.#pause(1_000).then(() => this.#round());
+    }
+    #pause(ms) {
+        return new Promise((resolve) => {
+            this.#timer = setTimeout(resolve, ms);
+            if (Date.now() > this.#added + holdsProcess)
+                this.#timer.unref?.();
+        });
     }
     #giveUp(cause) {
         this.#onError(new Error(`openclaw-edge: gave up on a refund or settlement: ${cause.message}`, { cause }));

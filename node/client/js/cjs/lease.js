@@ -76,8 +76,7 @@ class Lease {
                 if (!(error instanceof errors_js_1.UnavailableError))
                     throw error;
                 if (attempt === settleAttempts) {
-                    if (!this.#config.backlog)
-                        throw error;
+                    this.#config.onError(new errors_js_1.UnavailableError(`${error.message}; the settlement continues in the background`));
                     return this.#config.backlog.add(() => this.#settleOnce(true));
                 }
             }
@@ -113,7 +112,7 @@ class Lease {
         });
     }
     #call(operation, params) {
-        const strict = operation === "settle" && this.#config.backlog !== undefined;
+        const strict = operation === "settle" && this.#config.strict;
         return { method: "POST", path: `/v1/${operation}/${(0, protocol_js_1.encode)(this.#id)}?${params.join("&")}`, strict };
     }
     async #send(call) {

@@ -9,6 +9,8 @@ export class Backlog {
   /** @type {{attempt: () => Promise<unknown>, until: number}[]} The first one is in progress. */
   #jobs = [];
   #added = 0;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer;
   #onError;
 
   /** @param {(error: unknown) => void} onError */
@@ -20,6 +22,7 @@ export class Backlog {
   add(attempt) {
     if (this.#jobs.length >= maxJobs) return this.#giveUp(new Error("too many are waiting"));
     this.#added = Date.now();
+    this.#timer?.ref?.();
     if (this.#jobs.push({ attempt, until: this.#added + rememberedFor }) === 1) void this.#round();
   }
 
@@ -32,12 +35,19 @@ export class Backlog {
       } catch (error) {
         if (error instanceof UnavailableError) this.#jobs.push(job);
         else this.#giveUp(/** @type {Error} */ (error));
+        await this.#pause(2); // or a long round of timeouts would keep the process alive
       }
       this.#jobs.shift();
     }
-    if (this.#jobs.length === 0) return;
-    const timer = setTimeout(() => this.#round(), 1_000);
-    if (Date.now() > this.#added + holdsProcess) timer.unref?.();
+    if (this.#jobs.length > 0) void this.#pause(1_000).then(() => this.#round());
+  }
+
+  /** The process may exit during a pause, unless a job was added recently. @param {number} ms */
+  #pause(ms) {
+    return new Promise((resolve) => {
+      this.#timer = setTimeout(resolve, ms);
+      if (Date.now() > this.#added + holdsProcess) this.#timer.unref?.();
+    });
   }
 
   /** @param {Error} cause */

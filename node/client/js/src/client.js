@@ -126,8 +126,8 @@ export class Client {
     const reservation = { ...result, report: (used) => meter.report(used) };
     if (!result.allowed || !result.body.id) return work(reservation);
 
-    const backlog = call.strict ? this.#backlog : undefined;
-    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog, meter, ttl, onError: this.#onError, charge: (cost) => this.charge(limit, key, cost) });
+    const charge = (/** @type {Cost} */ cost) => this.charge(limit, key, cost);
+    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict: call.strict, meter, ttl, onError: this.#onError, charge });
     const done = new AbortController();
     const renewals = lease.keepAlive(done.signal);
     try {

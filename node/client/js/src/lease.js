@@ -57,7 +57,8 @@ export class Lease {
    * @param {string} id
    * @param {object} config
    * @param {import("./cluster.js").Cluster} config.cluster
-   * @param {import("./backlog.js").Backlog} [config.backlog]  Only for a strict limit.
+   * @param {import("./backlog.js").Backlog} config.backlog
+   * @param {boolean} [config.strict]
    * @param {Meter} config.meter
    * @param {number} config.ttl
    * @param {(cost: import("./request.js").Cost) => Promise<unknown>} config.charge
@@ -99,7 +100,7 @@ export class Lease {
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw error;
         if (attempt === settleAttempts) {
-          if (!this.#config.backlog) throw error;
+          this.#config.onError(new UnavailableError(`${error.message}; the settlement continues in the background`));
           return this.#config.backlog.add(() => this.#settleOnce(true));
         }
       }
@@ -139,7 +140,7 @@ export class Lease {
 
   /** @param {string} operation @param {string[]} params @returns {import("./transport.js").Call} */
   #call(operation, params) {
-    const strict = operation === "settle" && this.#config.backlog !== undefined;
+    const strict = operation === "settle" && this.#config.strict;
     return { method: "POST", path: `/v1/${operation}/${encode(this.#id)}?${params.join("&")}`, strict };
   }
 

@@ -81,7 +81,7 @@ class Ledger:
             log.warning("could not renew a reservation of %s: %s", self._limit, response.error())
 
     def settle(self, failing: bool) -> Steps[None]:
-        """Settles. An outage is only logged, as the work is done. So is any error if another exception is propagating."""
+        """Settles. In an outage, that continues in the background. An error is only logged if another exception is propagating."""
         try:
             for pause in SETTLE_PAUSES:
                 try:
@@ -92,7 +92,8 @@ class Ledger:
         except Error as error:
             if isinstance(error, RequestError) and not failing:
                 raise
-            if isinstance(error, UnavailableError) and self._reserve.strict:
+            if isinstance(error, UnavailableError):
+                log.warning("a settlement of %s continues in the background: %s: %s", self._limit, self._rest, error)
                 self._cluster.later(self._settle_once)
             else:
                 fate = "may be" if isinstance(error, OutcomeUnknownError) else "is probably"
