@@ -3,8 +3,10 @@ package node
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/plan"
@@ -33,7 +35,7 @@ func TestAnUnreadableSegmentIsRefused(t *testing.T) {
 	n := quietNode(t)
 	n.Take("bench", "alice", 10)
 	g := newSegments(n)
-	good := replicatest.Store(t, g)[2*plan.Segments+reserve.Segments+n.Find("bench").Segment("alice")][0]
+	good := replicatest.Store(t, g)[2*plan.Segments+2*reserve.Segments+n.Find("bench").Segment("alice")][0]
 	clock := g.Clock()
 	for what, s := range map[string]*segment.Segment{
 		"no clock":      {Payload: good},
@@ -83,5 +85,36 @@ func TestWhoMayStillWriteIsLeftAlone(t *testing.T) {
 		if got := n.mayWriteIn(v, whole, c.node, c.writer); got != c.all {
 			t.Errorf("%s %d: %v", c.node, c.writer, got)
 		}
+	}
+}
+
+func TestASnapshotHasTheRecordsOfItsBuckets(t *testing.T) {
+	n := quietNode(t)
+	g := newSegments(n)
+	var which []int
+	for i := range g.Specs() {
+		which = append(which, i)
+	}
+	made, stored := 0, map[reservations.ID]bool{}
+	reserveOne := func() {
+		if r, err := n.Reserve("bench", "alice", 1, time.Minute); err != nil || r.ID == "" {
+			t.Fatal(r, err)
+		}
+		made++
+	}
+	for range 40 {
+		reserveOne()
+	}
+	err := n.packCut(t.Context(), g, which, func(segment int, batch []byte) error {
+		for made < 80 { // after the first records, and before the buckets
+			reserveOne()
+		}
+		if g.Specs()[segment].Name[0] != 'r' {
+			return nil
+		}
+		return reservations.Each(batch, func(r *reservations.Reservation) { stored[r.ID] = true })
+	})
+	if err != nil || len(stored) != made {
+		t.Errorf("%d of %d estimates have their record: %v", len(stored), made, err)
 	}
 }

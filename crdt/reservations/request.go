@@ -21,6 +21,9 @@ const (
 	Refund     // moves nothing itself, and voids the takes with its hash
 )
 
+// Tagged reports whether a record says more than older nodes can read. Such records are replicated and stored apart from the others.
+func (r *Reservation) Tagged() bool { return r.Request != Reserve || r.Void }
+
 // quotaResetKept is long enough for the retries of an invoice.
 const quotaResetKept = 8 * 24 * time.Hour
 

@@ -22,7 +22,7 @@ import (
 //
 // An estimate of 0 is written as described in zero.go.
 //
-// A batch with the record of an idempotency key has format 9, which older nodes never get. Such an entry ends with one more element: an array of
+// A batch with a Tagged record has format 9, which older nodes never get. Such an entry ends with one more element: an array of
 // tag, value, tag, value…, in ascending order. Unknown tags are skipped.
 const (
 	format              = 5
@@ -48,14 +48,14 @@ func (p *Packer) Add(r *Reservation, max int) bool {
 		return true
 	}
 	fits := p.batch.Add(max-headSize, func(e *msgpack.Encoder) { p.encode(e, r) })
-	p.tagged = p.tagged || fits && r.Request != Reserve
+	p.tagged = p.tagged || fits && r.Tagged()
 	return fits
 }
 
 func (p *Packer) encode(e *msgpack.Encoder, r *Reservation) {
 	n := bareEntry
 	if r.Known() {
-		n = wholeEntry + 3*len(r.Account()) + int(wire.Bit(r.Request != Reserve))
+		n = wholeEntry + 3*len(r.Account()) + int(wire.Bit(r.Tagged()))
 	}
 	e.EncodeArrayLen(n)
 	e.EncodeBytes(r.ID[:])
@@ -78,7 +78,7 @@ func (p *Packer) encode(e *msgpack.Encoder, r *Reservation) {
 		e.EncodeUint(uint64(s.P))
 		e.EncodeUint(uint64(s.N))
 	}
-	if r.Request != Reserve {
+	if r.Tagged() {
 		e.EncodeArrayLen(4)
 		for _, v := range [...]uint64{tagRequest, uint64(r.Request), tagVoid, wire.Bit(r.Void)} {
 			e.EncodeUint(v)
@@ -179,7 +179,7 @@ func (r *reader) tags(out *Reservation) {
 			r.Uint(math.MaxUint64)
 		}
 	}
-	if n%2 != 0 || out.Request == Reserve || out.used == 0 {
+	if n%2 != 0 || !out.Tagged() || out.used == 0 {
 		r.Fail("invalid request")
 	}
 }

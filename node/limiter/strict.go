@@ -97,7 +97,8 @@ func (n *Limiter) Coordinate(op *Operation, asks []Ask) {
 	for i := range asks {
 		asks[i].capCost()
 	}
-	if !deniedOutright(asks) && n.forward(op, asks) {
+	mayBeReplay := op.Key != [12]byte{} && !slices.ContainsFunc(asks, func(a Ask) bool { return a.Blocked }) // the capacity may have been lowered since
+	if (mayBeReplay || !deniedOutright(asks)) && n.forward(op, asks) {
 		return
 	}
 	op.Allowed, op.ID = false, ""

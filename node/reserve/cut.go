@@ -5,16 +5,18 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/crdt/wire"
 )
 
-// Cut keeps the records and the buckets of a backup consistent while requests go on. All records are saved first. Then each bucket is copied
+// Cut keeps the records and the buckets of a backup or a snapshot consistent while requests go on. All records are saved first. Then each bucket is copied
 // under the lock of the Reservations, together with those of its records that have changed since. It is for use within this module.
 type Cut struct {
 	r       *Reservations
 	size    int
 	changed map[bucketName]map[Part]bool
-	packer  reservations.Packer
+	packers [2]reservations.Packer // of plain and tagged records
 	batches [][]byte
+	added   bool
 }
 
 // BeginCut starts to track changes. size is the most bytes in a batch. The caller must call End.
@@ -44,21 +46,33 @@ func (c *Cut) note(rec *reservations.Reservation) {
 func (c *Cut) Copied(limit, key string, bucket *crdt.Bucket) {
 	for id := range c.changed[bucketName{limit, key}] {
 		rec := c.r.peek(id)
-		for rec != nil && (rec.Apart || c.r.belongsTo(rec, bucket)) && !c.packer.Add(&rec.Reservation, c.size) {
-			c.batches = append(c.batches, c.packer.Take(nil))
+		if rec != nil && (rec.Apart || c.r.belongsTo(rec, bucket)) {
+			c.add(&rec.Reservation)
 		}
 	}
 }
 
-// End stops the tracking, and returns what Copied has packed. It may be called again.
-func (c *Cut) End() [][]byte {
-	c.Lock()
-	defer c.Unlock()
-	c.r.cuts = slices.DeleteFunc(c.r.cuts, func(other *Cut) bool { return other == c })
-	if last := c.packer.Take(nil); len(last) > 0 {
-		c.batches = append(c.batches, last)
+func (c *Cut) add(rec *reservations.Reservation) {
+	c.added = true
+	for p := &c.packers[wire.Bit(rec.Tagged())]; !p.Add(rec, c.size); {
+		c.batches = append(c.batches, p.Take(nil))
 	}
-	return c.batches
+}
+
+// End stops the tracking, and returns what Copied has packed, together with some saved batches. It may be called again.
+func (c *Cut) End(saved ...[]byte) [][]byte {
+	c.Lock()
+	c.r.cuts = slices.DeleteFunc(c.r.cuts, func(other *Cut) bool { return other == c })
+	c.Unlock()
+	all := saved
+	if c.added {
+		for _, batch := range saved {
+			_ = reservations.Each(batch, c.add) // it is valid or empty
+		}
+		all = append(c.batches, c.packers[0].Take(nil), c.packers[1].Take(nil))
+	}
+	*c = Cut{r: c.r}
+	return slices.DeleteFunc(all, func(batch []byte) bool { return len(batch) == 0 })
 }
 
 // belongsTo reports whether a bucket of a record's limit and key is that of its window.

@@ -16,7 +16,7 @@ type place struct {
 	rec     *reservation
 	call    uint32 // of a frozen record; otherwise 0
 	segment uint8
-	keyed   bool // it is the record of an idempotency key
+	keyed   bool // see reservations.Reservation.Tagged
 	dirty   bool
 	charged bool // of what is dirty, the bucket bears more
 }

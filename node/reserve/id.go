@@ -70,7 +70,7 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 	}
 	id = reservations.ID(b)
 	switch {
-	case (group != "" || !r.isRunning(id)) && !r.checkID(&id, group) || early(&id, now):
+	case (group != "" || !r.isRunning(id)) && !r.isIssued(id, group) || early(&id, now):
 		return id, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: this cluster did not issue that id; send the complete id returned by POST /v1/reserve"}
 	case id.Absent(now):
 		return id, &api.Refusal{Status: http.StatusGone, Detail: fmt.Sprintf("this reservation expired at %s and its estimate was refunded; if it was not already settled, record the usage with POST /v1/charge/LIMIT/KEY, and use a longer ttl next time",
@@ -78,6 +78,21 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 	}
 	r.checked = checkedID{append(r.checked.text[:0], client...), id}
 	return id, nil
+}
+
+// isIssued reports whether an ID is from this cluster, or from one whose backup it has restored. Caller holds mu.
+func (r *Reservations) isIssued(id reservations.ID, group string) bool {
+	if r.checkID(new(id), group) {
+		return true
+	} else if group == "" {
+		return r.placeOf(id) != 0 && r.peek(id).Request == reservations.Reserve
+	}
+	for rec := r.partsOf(family(id[:])); rec != nil; rec = rec.sibling {
+		if !rec.countsRequests() {
+			return !r.checkID(new(rec.ID), "")
+		}
+	}
+	return false
 }
 
 // isRunning reports whether an ID is that of an open reservation, which is quicker than its check. Caller holds mu.

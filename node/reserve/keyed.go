@@ -134,7 +134,9 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 	case op.Kind == limiter.OpReserve:
 		var out Reserved
 		out, parts, err = r.reserveAs(base, op.Group, op.Asks)
-		op.Allowed, op.ID, op.Expires = out.ID != "", out.ID, out.Expires
+		if op.Allowed, op.ID, op.Expires = out.ID != "", out.ID, out.Expires; op.Allowed {
+			parts = append(parts, r.recordRequests(op, base)...)
+		}
 	default:
 		parts = r.attempt(op, base, term)
 	}
@@ -181,7 +183,7 @@ func (r *Reservations) formerAsks(op *limiter.Operation) (asks []limiter.Ask) {
 		if a.Limit == nil || slices.ContainsFunc(op.Asks, func(member limiter.Ask) bool { return member.Limit.Name == a.Limit.Name }) {
 			continue
 		}
-		if rec := r.recordOf(op, &a); rec != nil {
+		if rec := r.recordOf(op, &a); rec != nil && (op.Kind != limiter.OpReserve || !rec.countsRequests()) {
 			a.Key = rec.Key
 			asks = append(asks, a)
 		}
@@ -206,6 +208,9 @@ func (r *Reservations) recordOf(op *limiter.Operation, a *limiter.Ask) *reservat
 func compareAttempts(a, b *reservation) int {
 	usedA, _ := a.Used()
 	usedB, _ := b.Used()
+	if a.Request == reservations.Credit && a.Apart != b.Apart { // a node that knew of no usage has given nothing back
+		return cmp.Compare(usedA, usedB)
+	}
 	return cmp.Or(cmp.Compare(a.Request, b.Request), cmp.Compare(min(0, usedA), min(0, usedB)), cmp.Compare(a.stamp(), b.stamp()),
 		cmp.Compare(a.made(), b.made()), bytes.Compare(a.ID[:], b.ID[:]))
 }

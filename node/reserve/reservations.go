@@ -337,7 +337,7 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 	}
 	r.states[rec.state]--
 	r.states[state]++
-	rec.state = state
+	rec.state, r.places[rec.place].keyed = state, rec.Tagged()
 }
 
 // inStates is how many there are in each state.

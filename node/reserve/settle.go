@@ -267,7 +267,9 @@ func (r *Reservations) groupParts(parts []part, base reservations.ID, group stri
 	set := r.Takes.InForce()
 	r.noteLimits(set)
 	for rec := r.partsOf(family(base[:])); rec != nil; rec = rec.sibling {
-		parts = append(parts, r.partAt(rec.ID, rec.Limit, nil))
+		if !rec.countsRequests() {
+			parts = append(parts, r.partAt(rec.ID, rec.Limit, nil))
+		}
 	}
 	if len(parts) == 0 || parts[0].rec.made() > r.limitsChanged && !r.mayHaveLostParts(parts[0].rec) {
 		for _, l := range set.Named(group) {

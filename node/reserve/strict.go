@@ -112,7 +112,7 @@ func (r *Reservations) PackStrict(cursor uint32, size int) (batch []byte, next u
 		r.mu.Lock()
 		end := min(from+lookedAtOnce, len(r.places))
 		for place := from; place < end && next == 0; place++ {
-			if rec := r.at(uint32(place)); rec != nil && r.mayBeStrict(rec) && (rec.Request == reservations.Reserve || r.isUpgraded()) && !packer.Add(&rec.Reservation, size) {
+			if rec := r.at(uint32(place)); rec != nil && r.mayBeStrict(rec) && (!rec.Tagged() || r.isUpgraded()) && !packer.Add(&rec.Reservation, size) {
 				next = uint32(place)
 			}
 		}

@@ -122,10 +122,10 @@ func (l *ledger) finish() {
 	l.sleep(2 * time.Second)
 }
 
-// audit is the oracle. Gossip may need its periodic repair to deliver what was lost in a fault.
+// audit is the oracle. Gossip may need its audit, every three minutes, to deliver what was lost in a fault.
 func (l *ledger) audit() {
 	wrong := l.differences()
-	for end := l.Now() + time.Minute; len(wrong) > 0 && l.Now() < end; wrong = l.differences() {
+	for end := l.Now() + 4*time.Minute; len(wrong) > 0 && l.Now() < end; wrong = l.differences() {
 		l.sleep(2 * time.Second)
 	}
 	for b, difference := range wrong {

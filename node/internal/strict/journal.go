@@ -151,7 +151,7 @@ func splitReservations(batch []byte) (parts [][]byte) {
 	var plain, keys reservations.Packer
 	_ = reservations.Each(batch, func(r *reservations.Reservation) { // it has been merged, so it is valid
 		to := &plain
-		if r.Request != reservations.Reserve {
+		if r.Tagged() {
 			to = &keys
 		}
 		for !to.Add(r, durable.MaxBatch) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
@@ -235,5 +236,53 @@ func TestRefundByAgeGoesToTheWindowOfItsTake(t *testing.T) {
 			}
 		}
 		a.Want("GET /v1/buckets/both/acme", `"used":50,.*"used":50,`)
+	})
+}
+
+func TestAReplayIgnoresALoweredCapacity(t *testing.T) {
+	keyedStories(t, func(a, _ *harness.Operator) {
+		a.OK("POST /v1/take/quota/ann?cost=10&idempotency_key=k", `PUT /-/plans/org=ann {"overrides":{"quota":{"capacity":5}}}`)
+		a.Want("POST /v1/take/quota/ann?cost=10&idempotency_key=k", `^200 .*"again":true`)
+		a.Want("POST /v1/take/quota/ann?cost=10&idempotency_key=other", `^400 `)
+	})
+}
+
+const requestsAndTokens = `limits:
+- {name: calls, key: org, capacity: 1000, window: lifetime}
+- {name: quota, key: org, capacity: 1000, window: lifetime, counts: tokens}
+groups: {chat: [calls, quota]}`
+
+func TestDuplicateReservationsCountOnce(t *testing.T) {
+	harness.Story(t, 3, requestsAndTokens, func(_ *memnet.Network, nodes []*harness.Operator) {
+		for i, o := range nodes { // two have the same ID
+			o.OK("POST /v1/settle/" + newID(o, fmt.Sprintf("POST /v1/reserve/chat/ann?tokens=100&idempotency_key=k&ttl=%ds", 10+i/2)) + "?tokens=40")
+		}
+		time.Sleep(5 * time.Second)
+		for _, o := range nodes {
+			o.Want("GET /v1/buckets/calls/ann", `"used":1,`)
+			o.Want("GET /v1/buckets/quota/ann", `"used":40,`)
+		}
+	})
+}
+
+func TestCallsContinueInAClusterWithAnotherName(t *testing.T) {
+	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
+		nodes, _ := harness.Operators(t, net, 1, requestsAndTokens)
+		const credit = "POST /v1/credit/quota/ann?tokens=10&idempotency_key=k"
+		nodes[0].OK("POST /v1/take/quota/ann?tokens=100", credit)
+		id := newID(nodes[0], "POST /v1/reserve/chat/ann?tokens=100")
+		file := nodes[0].Do("GET /-/backup", "")
+		nodes[0].Stop()
+		o := harness.NewOperator(harness.StartCluster(t, net, 1, func(c *config.Config) {
+			*c = fixture.WithFile(t, *c, harness.AccountsFile(1, requestsAndTokens))
+			c.Cluster = "other"
+		})[0])
+		time.Sleep(5 * time.Second)
+		defer o.Stop()
+		o.OK(credit) // before the restore, it finds nothing to give back
+		o.Do("POST /-/restore", file)
+		o.OK("POST /v1/settle/" + id + "?tokens=4")
+		time.Sleep(5 * time.Second)
+		o.Want("GET /v1/buckets/quota/ann", `"used":94,`)
 	})
 }

@@ -1,0 +1,57 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/replica"
+	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/persist/segment"
+)
+
+// Pack packs segments whose buckets and records agree.
+func (s keptSegments) Pack(ctx context.Context, which []int, emit func(segment int, batch []byte) error) error {
+	return s.keeper.n.packCut(ctx, s.Segments, which, emit)
+}
+
+// packCut is Segments.Pack with a reserve.Cut. The records that change meanwhile join the last batch of their kind, whatever their segment:
+// a batch of their own would cost another write.
+func (n *Node) packCut(ctx context.Context, g *replica.Segments, which []int, emit func(segment int, batch []byte) error) error {
+	cut := reserve.BeginCut(n.Reservations, segment.MaxPayload)
+	defer cut.End()
+	var kindOf []uint8
+	for _, kind := range g.Kinds {
+		kindOf = append(kindOf, slices.Repeat([]uint8{kind.ID}, kind.Segments)...)
+		if buckets, ok := kind.Collection.(*limiter.Buckets); ok {
+			buckets.Cut = cut
+		}
+	}
+	type heldBatch struct {
+		segment int
+		data    []byte
+	}
+	last := map[uint8]heldBatch{}
+	err := g.Pack(ctx, which, func(segment int, batch []byte) error {
+		if !isRecorded(kindOf[segment]) {
+			return emit(segment, batch)
+		}
+		before, held := last[kindOf[segment]]
+		if last[kindOf[segment]] = (heldBatch{segment, slices.Clone(batch)}); held {
+			return emit(before.segment, before.data)
+		}
+		return nil
+	})
+	for _, batch := range cut.End(last[reservationsKind].data, last[account.KeysKind].data) {
+		kind := uint8(reservationsKind)
+		if reservations.HasKeys(batch) {
+			kind = account.KeysKind
+		}
+		if to, held := last[kind]; held && err == nil {
+			err = emit(to.segment, batch)
+		}
+	}
+	return err
+}
