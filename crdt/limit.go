@@ -77,6 +77,8 @@ type Definition struct {
 
 	LockoutMore []time.Duration // the second and further lockouts of a key; none: all last as long as Lockout
 
+	Then string // the quota that pays for what this one cannot; "": none
+
 	// Later is Settings as text, such as "counts=tokens". Normalize keeps the two in agreement.
 	//
 	// Deprecated: Use the fields of Settings.

@@ -10,6 +10,7 @@
 //	window.go    quotas, and when they begin anew
 //	step.go      windows shorter than a minute
 //	step_restart.go  how those continue after a restart
+//	chain.go     quotas that are spent in order
 //	balance.go   what a bucket holds, as views show it
 //	lockout.go   where locked keys are kept
 //	inforce.go   the limits that hold now
