@@ -132,7 +132,10 @@ func (s *Set) validate() error {
 			return fmt.Errorf("limit %q: defined twice or out of order", s.Limits[i].Name)
 		}
 	}
-	return s.validateGroups()
+	if err := s.validateGroups(); err != nil {
+		return err
+	}
+	return s.validateChains()
 }
 
 func (s *Set) validateGroups() error {

@@ -135,7 +135,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	r.exposed(&f)
 	if len(r.problems) == 0 { // the bounds of the whole set, which a node checks when it starts
 		if _, err := crdt.NewSet(0, c.LimitsVersion, c.Limits); err != nil {
-			r.fail(f.Limits[0].position, "%v", err)
+			r.failSet(err, f.Limits, f.Groups)
 		}
 	}
 	return c, r.warnings, r.err()

@@ -38,6 +38,7 @@ func (r *reader) limits(list []limitSchema) []crdt.Definition {
 		}
 		seen[l.Name.value] = l.Name.pos
 	}
+	r.chains(list, defs)
 	return defs
 }
 
