@@ -22,7 +22,7 @@ const (
 )
 
 // Tagged reports whether a record says more than older nodes can read. Such records are replicated and stored apart from the others.
-func (r *Reservation) Tagged() bool { return r.Request != Reserve || r.Void }
+func (r *Reservation) Tagged() bool { return r.Request != Reserve || r.Void || r.Split != nil }
 
 // quotaResetKept is long enough for the retries of an invoice.
 const quotaResetKept = 8 * 24 * time.Hour

@@ -70,8 +70,9 @@ type Reservation struct {
 	ID ID
 	crdt.Estimate
 	Request Request
-	Void    bool  // another attempt of the request counts instead, or it was refunded
-	used    int64 // and 1; 0: not settled
+	Void    bool   // another attempt of the request counts instead, or it was refunded
+	Split   *Split // nil: it concerns only its own limit
+	used    int64  // and 1; 0: not settled
 	account crdt.PNCounter
 }
 
@@ -95,6 +96,10 @@ func (r *Reservation) Target(now int64) int64 {
 		return r.Net()
 	case r.Void:
 		return 0
+	case r.AwaitsSplit():
+		return min(r.used-1, max(0, r.Net()))
+	case r.Split != nil && r.Split.Version > 0:
+		return r.Split.Of(r.Limit).Used
 	case r.Request == Credit || r.Request == QuotaReset:
 		return 1 - r.used
 	case r.used > 0:
@@ -173,7 +178,7 @@ func (r *Reservation) Join(o *Reservation) (learnt bool) {
 	}
 	grown, _ := r.account.Join(&o.account, maxWriters)
 	r.readZero()
-	return learnt || grown
+	return r.JoinSplit(o.Split) || learnt || grown
 }
 
 // compare orders estimates. All copies have the same one, unless somebody has forged an ID: then the largest counts on all nodes.

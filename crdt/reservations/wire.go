@@ -28,6 +28,7 @@ const (
 	format              = 5
 	taggedFormat        = 9
 	tagRequest, tagVoid = 1, 2
+	tagSplit            = 3 // its value is binary: see Split.Append
 	maxTags             = 16
 	headSize            = 1 + 5 + 5 // without names and writers, at most
 
@@ -79,9 +80,13 @@ func (p *Packer) encode(e *msgpack.Encoder, r *Reservation) {
 		e.EncodeUint(uint64(s.N))
 	}
 	if r.Tagged() {
-		e.EncodeArrayLen(4)
+		e.EncodeArrayLen(4 + 2*int(wire.Bit(r.Split != nil)))
 		for _, v := range [...]uint64{tagRequest, uint64(r.Request), tagVoid, wire.Bit(r.Void)} {
 			e.EncodeUint(v)
+		}
+		if r.Split != nil {
+			e.EncodeUint(tagSplit)
+			e.EncodeBytes(r.Split.Append(nil))
 		}
 	}
 }
@@ -175,11 +180,15 @@ func (r *reader) tags(out *Reservation) {
 			out.Request = Request(r.Uint(uint64(Refund)))
 		case tagVoid:
 			out.Void = r.Uint(1) == 1
+		case tagSplit:
+			if out.Split = DecodeSplit(string(r.Bytes(maxShares * (crdt.MaxName + 32)))); out.Split == nil {
+				r.Fail("invalid split")
+			}
 		default:
 			r.Uint(math.MaxUint64)
 		}
 	}
-	if n%2 != 0 || !out.Tagged() || out.used == 0 {
+	if n%2 != 0 || !out.Tagged() || out.used == 0 && (out.Request != Reserve || out.Void) {
 		r.Fail("invalid request")
 	}
 }

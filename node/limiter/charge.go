@@ -23,7 +23,9 @@ func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	if err != nil {
 		return Bucket{}, err
 	}
-	if !a.Exempt {
+	if a.IsChain() {
+		ChargeChain(n, &a)
+	} else if !a.Exempt {
 		n.AdjustAt(a.Limit, a.Key, a.Cost)
 	}
 	n.Share([]Ask{a}, nil)

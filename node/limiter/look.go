@@ -60,6 +60,9 @@ func (n *Limiter) Predict(b *Bucket, key string) Ask {
 	a := Ask{Key: key, Decision: Decision{Limit: l, Cost: 1, Level: b.Level, Blocked: l.Blocked(key) != nil}}
 	switch {
 	case a.Blocked:
+	case l.Then != "" && !l.Exempts(key):
+		n.predictChain(&a)
+		return a
 	case l.Unlimited || l.Exempts(key):
 		a.Allowed = true
 	case l.Strict && (n.cfg.Coordinator == nil || !n.cfg.Coordinator.Available()):

@@ -23,11 +23,15 @@ func (n *Limiter) DrawEach(takes iter.Seq2[[]Ask, *bool]) {
 	q.coordinator, _ = n.cfg.Coordinator.(batchCoordinator)
 	for asks, allowed := range takes {
 		switch strict := NeedsCoordinator(asks); {
-		case !strict && !q.overlaps(asks), q.coordinator == nil, strict && deniedOutright(asks):
+		case q.coordinator == nil, strict && deniedOutright(asks):
 			*allowed = n.Draw(asks)
+		case !strict && !q.overlaps(asks):
+			if *allowed = n.DrawHere(asks); NeedsCoordinator(asks) {
+				q.add(asks, allowed)
+			}
 		case !strict && slices.ContainsFunc(asks, n.mayUseBackup): // only this node has its backup buckets
 			q.flush()
-			*allowed = n.DrawHere(asks)
+			*allowed = n.Draw(asks)
 		default:
 			q.add(asks, allowed)
 		}
@@ -79,6 +83,7 @@ func (q *takeQueue) overlaps(asks []Ask) bool {
 	if len(q.ordinary) == 0 {
 		return false
 	}
+	asks = AppendFollowers(q.n, slices.Clip(asks), asks)
 	for i := range asks {
 		if a := &asks[i]; !a.Exempt && q.ordinary[bucketNameOf(a)] {
 			return true
@@ -90,8 +95,12 @@ func (q *takeQueue) overlaps(asks []Ask) bool {
 func (q *takeQueue) add(asks []Ask, allowed *bool) {
 	q.takes = append(q.takes, queuedTake{asks, allowed})
 	for i := range asks {
+		asks[i].capCost()
+	}
+	asks = AppendFollowers(q.n, slices.Clip(asks), asks)
+	for i := range asks {
 		a := &asks[i]
-		if a.capCost(); a.Exempt || NeedsCoordinator(asks[i:i+1]) {
+		if a.Exempt || a.Limit.Strict && !a.Limit.Unlimited {
 			continue
 		}
 		if q.ordinary == nil {
@@ -121,7 +130,9 @@ func (q *takeQueue) flush() {
 			q.n.denyHere(t.asks)
 			*t.allowed = false
 		default:
-			*t.allowed = q.n.DrawHere(t.asks)
+			if *t.allowed = q.n.DrawHere(t.asks); NeedsCoordinator(t.asks) {
+				q.n.denyHere(t.asks)
+			}
 		}
 	}
 	q.takes = q.takes[:0]

@@ -72,7 +72,7 @@ func (n *Limiter) HasStrict() bool { return n.store.InForce().HasStrict }
 // NeedsCoordinator tells whether an ask is for a strict limit that could deny it.
 func NeedsCoordinator(asks []Ask) bool {
 	for i := range asks {
-		if a := &asks[i]; a.Limit.Strict && !a.Exempt && !a.Limit.Unlimited {
+		if a := &asks[i]; a.Limit.Strict && !a.Exempt && !a.Limit.Unlimited || a.Chain.ReachesStrict {
 			return true
 		}
 	}
@@ -123,6 +123,9 @@ func (n *Limiter) denyHere(asks []Ask) {
 			a.Undecided = true
 			n.Waits(&a.Decision)
 		}
+		if asks[i].IsChain() {
+			ReadChain(n, &asks[i])
+		}
 	}
 	n.Repeat(asks, 0)
 }
@@ -169,7 +172,7 @@ func (n *Limiter) GiveBackHere(kind OpKind, asks []Ask) {
 // none, gossip delivers them later. Merging is idempotent, so unlike a forwarded charge, this cannot count twice. It returns false if a
 // strict limit needed the coordinator's confirmation, and did not get it.
 func (n *Limiter) Share(asks []Ask, ids []reservations.ID) (confirmed bool) {
-	if len(ids) == 0 && !slices.ContainsFunc(asks, func(a Ask) bool { return a.Limit.Strict }) {
+	if len(ids) == 0 && !slices.ContainsFunc(asks, func(a Ask) bool { return a.Limit.Strict || a.Chain.ReachesStrict }) {
 		return true
 	}
 	op := &Operation{Kind: OpShare, Reservations: ids}

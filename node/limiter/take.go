@@ -35,7 +35,7 @@ func (d *Decision) capCost() { d.Cost = min(d.Cost, int64(crdt.MaxCapacity/crdt.
 
 // Never tells whether waiting is of no use: the cost is more than the limit ever has, or what was used never comes back.
 func (d *Decision) Never() bool {
-	return d.TooLarge || d.Cost > d.Limit.Effective().Whole() && !d.Limit.Expires() || d.RetryAfter == api.Never
+	return d.TooLarge || d.Cost > d.Limit.Effective().Whole() && !d.Limit.Expires() && d.Limit.Then == "" || d.RetryAfter == api.Never
 }
 
 // WarnsAt is the largest share in the limit's warn_at, in percent, of which more is used; 0: none.

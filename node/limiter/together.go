@@ -12,6 +12,7 @@ type Ask struct {
 	Key    string
 	Report bool // it accompanies a report of usage, and starts no lockout
 	Decision
+	Chain     Chain
 	hasBucket bool // DrawHere has opened one
 }
 
@@ -23,6 +24,10 @@ func (a *Ask) Prepare(n *Limiter, k *key.Key) {
 	a.Exempt = !a.Blocked && a.Limit.ExemptsCustomer(k.Parts())
 	cost := max(1, a.Cost)
 	if a.Blocked || a.Exempt || a.Limit.InFlight || cost <= a.Limit.Capacity.Whole() {
+		return
+	}
+	if a.IsChain() {
+		a.TooLarge = a.Limit.Base() > 0 && n.exceedsChain(a)
 		return
 	}
 	b := n.LookAt(a.Limit, a.Key) // the bucket may hold top-ups
@@ -39,16 +44,26 @@ func (a *Ask) Prepare(n *Limiter, k *key.Key) {
 //
 // If a limit is strict, Draw waits for the coordinator.
 func (n *Limiter) Draw(asks []Ask) (ok bool) {
-	if NeedsCoordinator(asks) {
-		op := &Operation{Kind: OpTake}
-		n.Coordinate(op, asks)
-		return op.Allowed
+	if !NeedsCoordinator(asks) {
+		if ok = n.DrawHere(asks); ok || !NeedsCoordinator(asks) {
+			return ok
+		}
 	}
-	return n.DrawHere(asks)
+	op := &Operation{Kind: OpTake}
+	n.Coordinate(op, asks)
+	return op.Allowed
 }
 
-// DrawHere is Draw from this node's buckets.
+// DrawHere is Draw from this node's buckets. If a spending chain turns out to reach a strict quota, it returns false, having done nothing but
+// make NeedsCoordinator true.
 func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
+	if hasChain(asks) {
+		return n.drawChains(asks)
+	}
+	return n.drawBuckets(asks)
+}
+
+func (n *Limiter) drawBuckets(asks []Ask) (ok bool) {
 	draws := make([]store.Draw, 0, 4)
 	if len(asks) > cap(draws) {
 		draws = make([]store.Draw, 0, crdt.MaxGroupSize) // also on the stack, but slower to clear

@@ -87,6 +87,16 @@ func (r *Reservations) ownership() ownership {
 
 // review charges or credits the bucket for a reservation, if this node is its owner. Caller holds mu.
 func (r *Reservations) review(rec *reservation, now int64) {
+	if r.resolveChain(rec, now, false) {
+		r.pay(rec, now, false)
+		return
+	}
+	r.restate(rec, now)
+	r.unapplied[rec] = struct{}{}
+}
+
+// pay brings the bucket to the target of a record, if this node is its owner or has just split it. Caller holds mu.
+func (r *Reservations) pay(rec *reservation, now int64, hasSplit bool) {
 	r.restate(rec, now)
 	more := rec.Target(now) - rec.Net()
 	if more == 0 {
@@ -95,10 +105,10 @@ func (r *Reservations) review(rec *reservation, now int64) {
 	}
 	r.unapplied[rec] = struct{}{}
 	l := r.Takes.Find(rec.Limit)
-	if !r.mayApply(rec, more) || !r.canAdjust(l, rec, now) {
+	if !hasSplit && !r.mayApply(rec, more) || !r.canAdjust(l, rec, now) {
 		return
 	}
-	if more < 0 && r.holds > 0 {
+	if more < 0 && r.holds > 0 && rec.Split == nil {
 		r.later = append(r.later, rec)
 		return
 	}

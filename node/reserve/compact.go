@@ -15,7 +15,7 @@ import (
 //
 //	call: ┌ family 20 │ budget 1 │ time │ key: text │ parts… ┐
 //	part: ┌ place │ shape# │ body: text ┐
-//	body: ┌ check 4 │ bytes shared with the call's key │ rest of the key: text │ used │ numbers… │ P and N of each slot ┐
+//	body: ┌ check 4 │ bytes shared with the call's key │ rest of the key: text │ used │ numbers… │ P and N of each slot │ split ┐
 //
 // The zero value is empty.
 type compact struct {
@@ -105,7 +105,7 @@ func appendBody(b []byte, rec *reservation, h *header) []byte {
 	for _, slot := range rec.Account() {
 		b = binary.AppendVarint(binary.AppendVarint(b, slot.P), slot.N-slot.P)
 	}
-	return b
+	return rec.Split.Append(b)
 }
 
 // read decodes the part of a call that has a place into an empty record.
@@ -138,6 +138,9 @@ func (rec *reservation) decode(h *header, s *shape, body cursor) {
 	for writers := cursor(s.writers); writers != ""; {
 		w, p := crdt.Writer(binary.LittleEndian.Uint64([]byte(writers.next(8)))), body.number()
 		rec.AddSlot(crdt.Slot{SlotID: crdt.SlotID{Writer: w}, P: p, N: p + body.number()})
+	}
+	if body != "" {
+		rec.Split = reservations.DecodeSplit(string(body))
 	}
 }
 

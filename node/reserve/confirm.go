@@ -74,6 +74,7 @@ func (s Strict) Pending(age int64) (buckets []limiter.Ask) {
 func (s Strict) Companions(asks []limiter.Ask, parts []Part) (most int) {
 	s.R.mu.Lock()
 	defer s.R.mu.Unlock()
+	parts = s.R.withRelatives(parts)
 	for _, a := range s.R.appendBuckets(slices.Clip(asks), parts) {
 		most = max(most, len(s.R.unconfirmed[bucketName{a.Limit.Name, a.Key}]))
 	}
@@ -115,7 +116,7 @@ func (s Strict) PackShared(asks []limiter.Ask, parts []Part) (buckets, records [
 	defer r.mu.Unlock()
 	parts = slices.DeleteFunc(slices.Clone(parts), func(id Part) bool {
 		rec := r.peek(id)
-		if rec == nil || rec.Apart || !r.isStrict(rec) || rec.AppliedBy(r.Writer) || !r.isUpgraded() {
+		if rec == nil || rec.Apart || !r.isStrict(rec) || rec.AppliedBy(r.Writer) || rec.Split != nil || !r.isUpgraded() {
 			return false
 		}
 		used, settled := rec.Used()
@@ -137,6 +138,7 @@ func (s Strict) PackPending() (buckets, records []byte) {
 }
 
 func (r *Reservations) packTogether(packer *reservations.Packer, asks []limiter.Ask, parts []Part) (buckets, records []byte) {
+	asks, parts = limiter.AppendFollowers(r.Takes, slices.Clip(asks), asks), r.withRelatives(parts)
 	if len(parts)+len(r.unconfirmed) == 0 {
 		return r.Takes.PackAsks(asks), packer.Take(nil)
 	}
@@ -146,7 +148,8 @@ func (r *Reservations) packTogether(packer *reservations.Packer, asks []limiter.
 			packed[id] = packer.Add(&rec.Reservation, 1<<30)
 		}
 	}
-	for _, a := range asks {
+	for i := 0; i < len(asks); i++ { // a head can add its bucket
+		a := asks[i]
 		of := bucketName{a.Limit.Name, a.Key}
 		if seen[of] {
 			continue
@@ -158,6 +161,9 @@ func (r *Reservations) packTogether(packer *reservations.Packer, asks []limiter.
 			}
 			if !packed[id] {
 				packed[id], asks = packer.Add(&rec.Reservation, 1<<30), r.appendBucket(asks, rec)
+				if head := r.headOf(rec); head != nil && !packed[head.ID] {
+					packed[head.ID], asks = packer.Add(&head.Reservation, 1<<30), r.appendBucket(asks, head)
+				}
 			}
 		}
 	}
@@ -169,7 +175,7 @@ func (s Strict) PackConfirmed(parts []Part) []byte {
 	var packer reservations.Packer
 	s.R.mu.Lock()
 	defer s.R.mu.Unlock()
-	for _, id := range parts {
+	for _, id := range s.R.withRelatives(parts) {
 		if rec := s.R.peek(id); rec != nil && !rec.Unconfirmed() {
 			packer.Add(&rec.Reservation, 1<<30)
 		}
@@ -228,10 +234,11 @@ func (s Strict) Merge(buckets, records []byte) (parts []Part, err error) {
 }
 
 // Correct applies all that the records of strict limits owe. A new coordinator calls it before its first decision.
-func (s Strict) Correct() {
+func (s Strict) Correct(term uint64) {
 	r := s.R
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.term = term
 	var parts []Part
 	for rec := range r.unapplied {
 		parts = append(parts, rec.ID)
@@ -244,6 +251,13 @@ func (s Strict) Correct() {
 
 // correct reviews records and their other attempts. Charges come first, because a credit stops at a usage of zero. Caller holds mu.
 func (r *Reservations) correct(parts []Part, now int64) {
+	parts = slices.Clip(parts)
+	for _, id := range parts {
+		for _, rec := range r.activeAttempts(id) {
+			r.resolveChain(rec, now, false)
+			parts = rec.appendRelatives(parts)
+		}
+	}
 	for _, credits := range []bool{false, true} {
 		for _, id := range parts {
 			for _, rec := range r.activeAttempts(id) {

@@ -35,7 +35,7 @@ func compareHolders(a, b *reservation) int {
 // expireDuplicates follows a change of a reservation. Caller holds mu.
 func (r *Reservations) expireDuplicates(of *reservation) {
 	all := r.attempts(of.ID)
-	if len(all) < 2 || of.Request != reservations.Reserve {
+	if len(all) < 2 || of.Request != reservations.Reserve || of.isLink() {
 		return
 	}
 	all = slices.DeleteFunc(all, func(rec *reservation) bool { // of another call, which has reused an idempotency key

@@ -61,7 +61,7 @@ const maxSpare = 256
 // retire freezes an idle record without waiting for the tick, while it is in the CPU's cache, and keeps its memory for newRecord. A list that
 // still has it may cause one more review of the next record. Caller holds mu, and does not use rec again.
 func (r *Reservations) retire(rec *reservation, now int64) {
-	if rec.place == 0 || !rec.Known() || !rec.isIdle() {
+	if rec.place == 0 || !rec.Known() || !rec.isIdle() || rec.Split != nil {
 		return
 	}
 	r.restate(rec, now)

@@ -108,8 +108,9 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 		return out, err
 	}
 	if !limiter.NeedsCoordinator(asks) {
-		out, _, err = r.ReserveHere(group, asks, ttl)
-		return out, err
+		if out, _, err = r.ReserveHere(group, asks, ttl); !limiter.NeedsCoordinator(asks) {
+			return out, err
+		}
 	}
 	op := &limiter.Operation{Kind: limiter.OpReserve, Group: group, TTL: ttl}
 	r.Takes.Coordinate(op, asks)
@@ -143,14 +144,18 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 			a.Cost, a.Level = max(1, a.Cost), crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key))*crdt.Token
 		}
 	}
-	if !r.Takes.DrawHere(asks) {
-		r.counts.refused.Add(1)
+	if isForwarded := limiter.NeedsCoordinator(asks); !r.Takes.DrawHere(asks) {
+		if isForwarded == limiter.NeedsCoordinator(asks) { // otherwise the coordinator decides
+			r.counts.refused.Add(1)
+		}
 		return out, nil, nil
 	}
 	for i := range asks {
 		if a := &asks[i]; hasPart(group, a.Limit) {
+			split := r.splitOf(a, reservations.Reserve, now)
 			rec := r.begin(r.partID(base, group, a.Limit.Name), now, sources[i], crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node,
-				Cost: a.Cost, Apart: r.isApart(a)})
+				Cost: ownCost(a, split), Apart: r.isApart(a)})
+			r.openLinks(rec, split, now)
 			if rec.limit == nil || !a.Limit.Sized() { // keep no copy that was made for one customer
 				rec.limit = a.Limit.Default() // another may be in force by now
 			}

@@ -85,7 +85,7 @@ func (r *Reservations) knows(op *limiter.Operation) bool {
 // Do carries an operation out, on the coordinator if a limit is strict, and sets its result. Without a coordinator, a charge is counted here.
 func (k Keyed) Do(op *limiter.Operation) error {
 	r, asks := k.R, op.Asks
-	isStrict := slices.ContainsFunc(asks, func(a limiter.Ask) bool { return a.Limit.Strict && !a.Exempt })
+	isStrict := slices.ContainsFunc(asks, func(a limiter.Ask) bool { return a.Limit.Strict && !a.Exempt || a.Chain.ReachesStrict })
 	switch {
 	case isStrict && op.Kind.Takes() && limiter.NeedsCoordinator(asks):
 		r.Takes.Coordinate(op, asks)
@@ -96,7 +96,13 @@ func (k Keyed) Do(op *limiter.Operation) error {
 		return errKeyUndecided
 	}
 	op.Asks = asks
+	for i := range asks {
+		asks[i].Chain.ReachesStrict = isStrict && op.Kind == limiter.OpCharge // there is no coordinator to leave it to
+	}
 	parts, err := k.DoHere(op, 0)
+	if (!isStrict || op.Kind.Takes()) && limiter.NeedsCoordinator(asks) && !op.Allowed { // a chain has reached a strict quota
+		return k.Do(op)
+	}
 	if err == nil && isStrict && op.Kind == limiter.OpCharge && r.Journal != nil { // gossip withholds it
 		r.Journal(parts)
 	}
@@ -112,6 +118,9 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.noteLimits(r.Takes.InForce())
+	if r.needsCoordinator(op) {
+		return nil, nil
+	}
 	known, complete := r.recordsOf(op, term)
 	for _, rec := range known {
 		parts = append(parts, rec.ID)
@@ -127,6 +136,7 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 		op.Repeat = limiter.Ended
 		return parts, nil
 	case complete && !slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.Blocked && op.Kind.Takes() }):
+		r.correct(parts, now.Unix())
 		if r.replay(op, known, term); op.Allowed && op.Kind != limiter.OpReserve {
 			parts = append(parts, r.restamp(known, term)...)
 		}
@@ -233,24 +243,40 @@ func (rec *reservation) stamp() uint64 {
 // could appear later, and void the one that the caller was told of. No bucket changes. Caller holds mu.
 func (r *Reservations) restamp(known []*reservation, term uint64) (parts []Part) {
 	for _, old := range known {
-		net := old.Net()
-		if old.stamp() >= term || !r.isStrict(old) || net != 0 && !r.apply(old, -net) {
+		if old.stamp() >= term || !r.isStrict(old) && !r.hasStrictShare(old) {
 			continue
 		}
-		rec := r.getOrCreate(inTerm(old.ID, term), old.Request, r.Wall().Unix())
-		used, _ := old.Used()
-		rec.Estimate, rec.term = old.Estimate, term
-		rec.Settle(used)
-		r.open(rec, old.source(), net, rec.made())
-		r.voidDuplicates(rec)
-		parts = append(parts, rec.ID)
+		for _, id := range old.appendRelatives([]Part{old.ID}) {
+			if rec := r.find(id); rec != nil && r.moveToTerm(rec, term) {
+				parts = append(parts, inTerm(id, term))
+			}
+		}
+		r.voidDuplicates(old)
+		r.follow(old, r.Wall().Unix(), false)
 	}
 	return parts
 }
 
+// moveToTerm copies a record, and moves its tokens to the copy.
+func (r *Reservations) moveToTerm(old *reservation, term uint64) bool {
+	net := old.Net()
+	if net != 0 && !r.apply(old, -net) {
+		return false
+	}
+	r.touch(old, false)
+	rec := r.getOrCreate(inTerm(old.ID, term), old.Request, r.Wall().Unix())
+	used, _ := old.Used()
+	rec.Estimate, rec.Split, rec.term = old.Estimate, old.Split, term
+	if rec.Settle(used); net == 0 && !rec.Apart {
+		rec.Cost = 0 // an account cannot be empty
+	}
+	r.open(rec, old.source(), net, rec.made())
+	return true
+}
+
 // voidDuplicates leaves one attempt of a request in force. A key that is used again after its record has expired is a new request. Caller holds mu.
 func (r *Reservations) voidDuplicates(of *reservation) {
-	if of.Request == reservations.Reserve {
+	if of.Request == reservations.Reserve || of.isLink() {
 		return
 	}
 	all := r.attempts(of.ID)
@@ -281,8 +307,12 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation, term 
 			}
 		}
 		a.Allowed, a.TooLarge = !isEarlier || !a.Limit.Strict || a.Exempt || a.Level >= 0, false
-		op.Allowed = op.Allowed && a.Allowed
 		r.Takes.Waits(&a.Decision)
+		if rec := r.recordOf(op, a); rec != nil && a.IsChain() && rec.Request <= reservations.Charge {
+			a.Allowed, a.Chain.Spent = !isEarlier || !r.overdraws(rec), r.spentBy(rec)
+			limiter.ReadChain(r.Takes, a)
+		}
+		op.Allowed = op.Allowed && a.Allowed
 	}
 	if !op.Allowed {
 		return
@@ -354,6 +384,8 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	default:
 		if r.isApart(a) {
 			return 0
+		} else if rec.Request == reservations.Charge && a.IsChain() {
+			limiter.ChargeChain(r.Takes, a)
 		} else if rec.Request == reservations.Charge {
 			r.Takes.AdjustAt(a.Limit, a.Key, a.Cost)
 		}
@@ -367,7 +399,12 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 func (r *Reservations) record(rec *reservation, a *limiter.Ask, from source, moved int64) {
 	rec.Estimate = crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: max(1, min(a.Cost, crdt.MaxUsed)), Apart: moved == 0 && len(rec.Account()) == 0}
 	rec.Settle(min(a.Cost, crdt.MaxUsed))
+	split := r.splitOf(a, reservations.Take, rec.made())
+	if split != nil {
+		rec.Cost, moved = a.Chain.Spent[0], a.Chain.Spent[0]
+	}
 	r.open(rec, from, moved, rec.made())
+	r.openLinks(rec, split, rec.made())
 	r.voidDuplicates(rec)
 }
 
@@ -387,6 +424,7 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 			if parts = append(parts, rec.ID); rec.Request == reservations.Take {
 				if op.Repeat = min(op.Repeat, repeat); !rec.Apart {
 					a.Cost, _ = rec.Used()
+					a.Chain.Spent = r.spentBy(rec)
 				}
 			}
 		}
@@ -396,7 +434,9 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 		r.checkSurplus(bucketName{asks[i].Limit.Name, asks[i].Key})
 	}
 	for i := range copy(op.Asks, asks) {
-		r.read(&op.Asks[i])
+		if r.read(&op.Asks[i]); op.Asks[i].IsChain() {
+			limiter.ReadChain(r.Takes, &op.Asks[i])
+		}
 	}
 	return parts
 }

@@ -95,6 +95,13 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 			if !e.Apart {
 				r.Takes.Adjust(e.Limit, e.Key, e.Cost-r.carryOver(p, e.Cost))
 			}
+			rest := r.restOf(p.rec, p.used)
+			for _, s := range rest.All() {
+				if s.Limit != e.Limit {
+					r.Takes.Adjust(s.Limit, e.Key, s.Reserved)
+				}
+			}
+			r.openLinks(rec, rest, now)
 		}
 		r.end(p.rec, p.used, now)
 		*ids = append(*ids, r.partID(next, group, p.limit), p.id)
@@ -143,8 +150,8 @@ func (r *Reservations) renewalID(old reservations.ID, group string, parts []part
 		if p.rec == nil {
 			continue
 		}
-		if l := r.Takes.Find(p.rec.Limit); l != nil && l.Start().Unix() > made {
-			made = l.Start().Unix()
+		for _, l := range r.chainOf(p.rec.Limit) {
+			made = max(made, l.Start().Unix())
 		}
 	}
 	next = reservations.NewID([12]byte(next[:12]), made, next.Deadline())

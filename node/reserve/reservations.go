@@ -58,6 +58,8 @@ type Reservations struct {
 	horizon   horizon
 	watched   map[bucketName]int64 // until which Unix second: see surplus.go
 
+	term uint64 // in which this node has last decided as the coordinator
+
 	limits        *limit.InForce // see noteLimits
 	limitsBefore  *limit.InForce // nil: there was no edit
 	limitsChanged int64          // when, in Unix seconds

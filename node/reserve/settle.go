@@ -76,7 +76,8 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 			r.counts.settled.Add(1)
 			r.end(rec, p.used, now)
 		}
-		out[i] = Settled{ID: id, Known: rec.Known(), Estimate: rec.Estimate, Used: p.used, Again: again, Applied: rec.Known() && rec.Target(now) == rec.Net()}
+		out[i] = Settled{ID: id, Used: p.used, Again: again}
+		r.describe(&out[i], rec, now)
 		if len(id) != idLength { // it is that of a group
 			out[i].ID = idText(p.id)
 		}
@@ -93,6 +94,15 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 		}
 	}
 	return out, ids, nil
+}
+
+// describe fills in what a record says about its settlement. Caller holds mu.
+func (r *Reservations) describe(out *Settled, rec *reservation, now int64) {
+	if rec.limit != nil && rec.limit.Then != "" && !r.awaitsSplit(rec) {
+		out.Spent = r.spentBy(rec)
+	}
+	out.Known, out.Estimate = rec.Known(), rec.estimate()
+	out.Applied = r.isApplied(rec, now)
 }
 
 // ReservedOn returns the limits that SettleTogether would ask about for an id, or none if the id is invalid.
@@ -120,6 +130,7 @@ func (r *Reservations) end(rec *reservation, used, now int64) {
 		}
 		r.touch(rec, false)
 		r.note(rec, r.local())
+		r.resolveChain(rec, now, true)
 		r.review(rec, now)
 	}
 }

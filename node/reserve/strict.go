@@ -45,7 +45,8 @@ func (r *Reservations) shareSettled(parts []Part, out []Settled) {
 	defer r.mu.Unlock()
 	for i, id := range parts[:len(out)] {
 		if rec := r.peek(id); rec != nil {
-			out[i].Known, out[i].Estimate, out[i].Applied = rec.Known(), rec.Estimate, confirmed && rec.Known() && rec.Target(now) == rec.Net()
+			r.describe(&out[i], rec, now)
+			out[i].Applied = out[i].Applied && confirmed
 		}
 	}
 }
@@ -58,8 +59,11 @@ func (r *Reservations) isStrict(rec *reservation) bool {
 	return l != nil && l.Strict
 }
 
-// mayBeStrict is isStrict, and also holds for a settlement that has arrived before its estimate.
-func (r *Reservations) mayBeStrict(rec *reservation) bool { return !rec.Known() || r.isStrict(rec) }
+// mayBeStrict is isStrict, and also holds for a settlement that has arrived before its estimate, and for a head that may change
+// a strict quota.
+func (r *Reservations) mayBeStrict(rec *reservation) bool {
+	return !rec.Known() || r.isStrict(rec) || r.hasStrictShare(rec) || (rec.Request == reservations.Refund || r.awaitsSplit(rec)) && r.leadsToStrict(rec.Limit)
+}
 
 // mayApply tells whether this node is the one to charge a reservation's bucket with so many more tokens. Only the coordinator refunds to a strict
 // limit, or two nodes could both do it. Without a coordinator, usage above the estimate is charged as for any other limit.

@@ -32,7 +32,7 @@ func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.M
 // isFinal reports whether a reservation will not change its bucket again. One that has expired can still be settled.
 func (rec *reservation) isFinal() bool {
 	_, settled := rec.Used()
-	return rec.Apart || settled && rec.Net() == rec.Target(0)
+	return rec.Apart || settled && rec.Net() == rec.Target(0) && !rec.AwaitsSplit()
 }
 
 func (s *shares) firstUnsettled(limit, key string) *reservation {

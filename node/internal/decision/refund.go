@@ -20,6 +20,9 @@ func (s *Service) Refund(req *Request, res *Result) error {
 		return err
 	}
 	taken := slices.DeleteFunc(res.Asks(), func(a limiter.Ask) bool { return a.Exempt || a.Cost == 0 })
+	if err := checkRefund(taken); err != nil {
+		return err
+	}
 	takenAt := s.Limiter.Now().Add(-req.Age)
 	var current, ended []limiter.Ask
 	for _, a := range taken {

@@ -48,7 +48,9 @@ func (s *Service) CreditAll(req *Request, parts []*Result) error {
 func (s *Service) ChargeHere(req *Request, res *Result) {
 	asks := res.Asks()
 	for i := range asks {
-		if a := &asks[i]; !a.Exempt {
+		if a := &asks[i]; a.IsChain() {
+			limiter.ChargeChain(s.Limiter, a)
+		} else if !a.Exempt {
 			s.Limiter.AdjustAt(req.Set.Find(a.Limit.Name), a.Key, a.Cost)
 		}
 	}

@@ -209,12 +209,18 @@ func (s *Service) Execute(req *Request, res *Result) error {
 			return err
 		}
 	case op == Charge:
-		s.ChargeHere(req, res)
-		s.Limiter.Share(asks, nil)
+		if err := s.charge(req, res); err != nil {
+			return err
+		}
 	}
 	res.allow()
 	if req.Op != Credit {
 		s.Refresh(res)
+	}
+	for i := range asks {
+		if req.Op == Charge && asks[i].IsChain() {
+			limiter.ReadChain(s.Limiter, &asks[i])
+		}
 	}
 	return nil
 }

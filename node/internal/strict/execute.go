@@ -50,7 +50,7 @@ func (s *Service) execute(b *batch) (results [][]byte, c changes) {
 	defer s.deciding.Unlock()
 	if s.corrected != b.term {
 		s.corrected = b.term
-		s.records().Correct()
+		s.records().Correct(b.term.Number)
 	}
 	results = make([][]byte, len(operations))
 	for i, op := range operations {
@@ -71,6 +71,7 @@ func resolve(set *limit.InForce, op *operation) bool {
 		if a.Limit = l.For(a.Key); l.Sized() {
 			a.Limit = a.Limit.Clamped(limit.Size{Capacity: name.capacity, Rate: a.Limit.Rate})
 		}
+		a.Chain.ReachesStrict = a.IsChain()
 		a.Blocked = op.Kind.Takes() && l.Blocked(a.Key) != nil
 	}
 	return true
@@ -80,6 +81,9 @@ func hasKey(op *limiter.Operation) bool { return op.Key != [12]byte{} }
 
 // apply carries out one operation, and adds what it has changed to c. It returns false if it has no result.
 func (s *Service) apply(op *operation, c *changes) bool {
+	if op.Kind != limiter.OpShare {
+		_ = s.Limiter.StoreStrict(op.shared.buckets) // they are ordinary
+	}
 	switch kind := op.Kind; {
 	case hasKey(&op.Operation):
 		parts, err := reserve.Keyed{R: s.Reservations}.DoHere(&op.Operation, s.corrected.Number)

@@ -280,7 +280,7 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 		buckets, records := s.records().PackShared(op.Asks, op.Reservations)
 		return w.state(state{buckets, records})
 	}
-	if w = w.state(state{}); hasKey(op) {
+	if w = w.state(state{buckets: s.packOrdinaryQuotas(op.Asks)}); hasKey(op) {
 		w = w.bytes(op.Key[:])
 	}
 	return w
@@ -322,7 +322,9 @@ func encodeResult(op *limiter.Operation) []byte {
 		flags := resultFlags(d)
 		w = w.flags(flags[:]...).int(d.Cost).int(int64(d.Level)).int(int64(d.RetryAfter)).int(int64(d.ResetAfter)).int(int64(d.LockedFor))
 	}
-	if op.Repeat != limiter.First {
+	if hasChain(op.Asks) {
+		return w.uint(uint64(op.Repeat)).chains(op.Asks)
+	} else if op.Repeat != limiter.First {
 		w = w.uint(uint64(op.Repeat))
 	}
 	return w
@@ -345,8 +347,11 @@ func decodeResult(b []byte, op *limiter.Operation) bool {
 		d.Cost, d.Level = r.int(), crdt.Milli(r.int())
 		d.RetryAfter, d.ResetAfter, d.LockedFor = time.Duration(r.int()), time.Duration(r.int()), time.Duration(r.int())
 	}
-	if hasKey(op) && len(r.b) > 0 {
+	if (hasKey(op) || hasChain(op.Asks)) && len(r.b) > 0 {
 		op.Repeat = limiter.Repeat(r.upTo(uint64(limiter.Ended)))
+	}
+	if hasChain(op.Asks) && len(r.b) > 0 {
+		r.chains(op.Asks)
 	}
 	return r.err == nil
 }

@@ -1,0 +1,45 @@
+package strict
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+func isChain(a limiter.Ask) bool { return a.Limit != nil && a.IsChain() }
+
+func hasChain(asks []limiter.Ask) bool { return slices.ContainsFunc(asks, isChain) }
+
+// packOrdinaryQuotas returns the ordinary buckets of an operation with a spending chain. Without this node's latest takes, the coordinator would
+// spend their tokens again.
+func (s *Service) packOrdinaryQuotas(asks []limiter.Ask) []byte {
+	if !hasChain(asks) || s.Coordinates() {
+		return nil
+	}
+	all := limiter.AppendFollowers(s.Limiter, slices.Clone(asks), asks)
+	return s.Limiter.PackAsks(slices.DeleteFunc(all, func(a limiter.Ask) bool { return a.Limit.Strict || a.Limit.InFlight }))
+}
+
+// chains appends, for each ask: unlimited, capacity, top-ups, and four pairs of spent tokens and a warning.
+func (w writer) chains(asks []limiter.Ask) writer {
+	for i := range asks {
+		c := &asks[i].Chain
+		w = w.flags(&c.Unlimited).int(int64(c.Capacity)).int(int64(c.ToppedUp))
+		for k := range c.Spent {
+			w = w.int(c.Spent[k]).uint(uint64(c.WarnsAt[k]))
+		}
+	}
+	return w
+}
+
+func (r *reader) chains(asks []limiter.Ask) {
+	for i := range asks {
+		c := &asks[i].Chain
+		r.flags(&c.Unlimited)
+		c.Capacity, c.ToppedUp = crdt.Milli(r.int()), crdt.Milli(r.int())
+		for k := range c.Spent {
+			c.Spent[k], c.WarnsAt[k] = r.int(), uint8(r.upTo(100))
+		}
+	}
+}

@@ -1,0 +1,63 @@
+package reservations
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+const chainLimits = `limits:
+- {name: plan, key: org, capacity: 100, window: minute, counts: tokens, then: credits, strict: %v}
+- {name: credits, key: org, capacity: 50, window: lifetime, counts: tokens, then: overage, strict: %v}
+- {name: overage, key: org, capacity: 30, window: lifetime, counts: tokens}
+- {name: once, key: org, capacity: 1, window: lifetime}
+groups: {chat: [once, plan]}`
+
+// A step is a request and its status, or "wait" and a duration. The usage of the three quotas follows. ID is the latest reservation.
+var chainStories = map[string][]string{
+	"takes": {"take/plan?tokens=90 200 90 0 0", "take/plan?tokens=30 200 100 20 0", "take/plan?tokens=61 429 100 20 0",
+		"take/plan?tokens=181 400 100 20 0", "take/plan?tokens=60 200 100 50 30", "take/plan?tokens=0 429 100 50 30"},
+	"group":   {"take/chat?tokens=110 200 100 10 0", "take/chat?tokens=10 429 100 10 0"},
+	"charges": {"charge/plan?tokens=120 200 100 20 0", "charge/plan?tokens=100 200 100 50 70", "credit/plan?tokens=5 200 95 50 70"},
+	"keys": {"take/plan?tokens=160&idempotency_key=k 200 100 50 10", "take/plan?tokens=160&idempotency_key=k 200 100 50 10",
+		"refund/plan?tokens=160 400 100 50 10", "take/plan?tokens=5&idempotency_key=l 200 100 50 15",
+		"refund/plan?tokens=160&idempotency_key=k 200 0 0 5", "refund/plan?tokens=160&idempotency_key=k 200 0 0 5"},
+	"less":  {"reserve/chat?tokens=170 200 100 50 20", "settle/ID?tokens=110 200 100 10 0", "settle/ID?tokens=110 200 100 10 0"},
+	"more":  {"reserve/plan?tokens=10 200 10 0 0", "settle/ID?tokens=200 200 100 50 50"},
+	"freed": {"take/plan?tokens=100 200 100 0 0", "reserve/plan?tokens=40 200 100 40 0", "credit/plan?tokens=15 200 85 40 0", "settle/ID?tokens=20 200 100 5 0"},
+	"late":  {"reserve/plan?tokens=170&ttl=2s 200 100 50 20", "wait 4s 0 0 0", "settle/ID?tokens=120 200 100 20 0"},
+	"renewals": {"reserve/plan?tokens=170 200 100 50 20", "renew/ID?tokens=60 200 100 50 20", "renew/ID?tokens=60 200 100 50 20",
+		"settle/ID?tokens=5 200 100 25 0"},
+	"window": {"reserve/plan?tokens=120&ttl=5m 200 100 20 0", "wait 1m 0 20 0", "settle/ID?tokens=130 200 10 20 0"},
+}
+
+func TestAChainIsSpentInOrder(t *testing.T) {
+	for _, strict := range [][2]bool{{false, false}, {false, true}, {true, true}} {
+		for name, steps := range chainStories {
+			t.Run(fmt.Sprint(name, strict), func(t *testing.T) {
+				harness.Story(t, 3, fmt.Sprintf(chainLimits, strict[0], strict[1]), func(_ *memnet.Network, nodes []*harness.Operator) {
+					id := ""
+					for i, step := range steps {
+						o, words := nodes[(i+1)%3], strings.Fields(step)
+						call := "POST /v1/" + strings.NewReplacer("ID?", id+"?", "?", "/ann?").Replace(words[0])
+						if wait, err := time.ParseDuration(words[1]); err == nil {
+							time.Sleep(wait)
+						} else if strings.HasPrefix(step, "reserve") || strings.HasPrefix(step, "renew") {
+							id = newID(o, call)
+						} else {
+							o.Want(call, "^"+words[1])
+						}
+						time.Sleep(time.Second)
+						for k, quota := range []string{"plan", "credits", "overage"} {
+							o.Want("GET /v1/buckets/"+quota+"/ann", `"used":`+words[2+k]+",")
+						}
+					}
+				})
+			})
+		}
+	}
+}

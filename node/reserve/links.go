@@ -1,0 +1,229 @@
+package reserve
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// A request that spends later quotas of a chain has a head and links: see reservations.Split. Callers, groups and idempotency keys know only the
+// head, and the links follow it. A request that the first quota covers has a plain record. In this file, callers hold mu.
+
+// linkID turns the ID of a head into that of a quota's link, and back.
+func linkID(id Part, limit string) Part { return xorLimit(id, "then "+limit) }
+
+func (rec *reservation) isLink() bool { return rec.Split != nil && rec.Split.Link }
+
+// estimate returns the estimate as the caller made it.
+func (rec *reservation) estimate() crdt.Estimate {
+	e := rec.Estimate
+	e.Cost = max(e.Cost, rec.Split.Total().Reserved)
+	return e
+}
+
+// appendRelatives appends the links of a head, or the head of a link.
+func (rec *reservation) appendRelatives(parts []Part) []Part {
+	for _, s := range rec.Split.All() {
+		if rec.isLink() || s.Limit != rec.Limit {
+			parts = append(parts, linkID(rec.ID, s.Limit))
+		}
+	}
+	return parts
+}
+
+// headOf is peek for the head of a link.
+func (r *Reservations) headOf(rec *reservation) *reservation {
+	if !rec.isLink() {
+		return nil
+	}
+	return r.peek(linkID(rec.ID, rec.Limit))
+}
+
+func (r *Reservations) withRelatives(parts []Part) []Part {
+	all := slices.Clip(parts)
+	for _, id := range parts {
+		if rec := r.peek(id); rec != nil {
+			all = rec.appendRelatives(all)
+		}
+	}
+	return all
+}
+
+// chainOf returns a limit and the quotas that follow it, or nothing if it is not in force.
+func (r *Reservations) chainOf(limit string) []*limiter.Limit {
+	set := r.Takes.InForce()
+	if l := set.Find(limit); l != nil {
+		return set.AppendChain(nil, l)
+	}
+	return nil
+}
+
+func (r *Reservations) leadsToStrict(limit string) bool {
+	return slices.ContainsFunc(r.chainOf(limit), func(l *limiter.Limit) bool { return l.Strict })
+}
+
+func (r *Reservations) hasStrictShare(rec *reservation) bool {
+	return slices.ContainsFunc(rec.Split.All(), func(s reservations.Share) bool {
+		l := r.Takes.Find(s.Limit)
+		return l != nil && l.Strict
+	})
+}
+
+// splitOf returns how an ask was divided, as an estimate or as usage. It returns nil if the first quota has paid for all of it.
+func (r *Reservations) splitOf(a *limiter.Ask, request reservations.Request, made int64) *reservations.Split {
+	if a.Chain.Spent == [crdt.MaxChain]int64{a.Chain.Spent[0]} || r.isApart(a) {
+		return nil
+	}
+	split := new(reservations.Split)
+	for i, l := range r.Takes.InForce().AppendChain(nil, a.Limit) {
+		switch spent := a.Chain.Spent[i]; {
+		case spent == 0:
+		case request == reservations.Reserve:
+			split.Shares = append(split.Shares, reservations.Share{Limit: l.Name, Reserved: spent})
+		default:
+			split.Version, split.Shares = r.splitVersion(made), append(split.Shares, reservations.Share{Limit: l.Name, Used: spent})
+		}
+	}
+	if split.Shares == nil { // an edit has just ended the chain
+		return nil
+	}
+	return split
+}
+
+// ownCost returns what the limit of an ask has paid itself.
+func ownCost(a *limiter.Ask, split *reservations.Split) int64 {
+	if split == nil {
+		return a.Cost
+	}
+	return a.Chain.Spent[0]
+}
+
+// spentBy returns the shares of a record in the order of its limit's chain.
+func (r *Reservations) spentBy(rec *reservation) (spent [crdt.MaxChain]int64) {
+	used, settled := rec.Used()
+	for i, l := range r.chainOf(rec.Limit) {
+		share := rec.Split.Of(l.Name)
+		if rec.Split == nil && i == 0 && !rec.Apart {
+			share.Reserved, share.Used = rec.Cost, used
+		}
+		if spent[i] = share.Reserved; settled {
+			spent[i] = share.Used
+		}
+	}
+	return spent
+}
+
+// openLinks gives a new head its split, and makes the links, whose buckets have been charged. split may be nil.
+func (r *Reservations) openLinks(head *reservation, split *reservations.Split, now int64) {
+	if split == nil {
+		return
+	}
+	r.setSplit(head, split, now)
+	for _, s := range split.Shares {
+		if s.Limit != head.Limit {
+			link := r.getOrCreate(linkID(head.ID, s.Limit), head.Request, now)
+			link.Estimate = crdt.Estimate{Limit: s.Limit, Key: head.Key, Node: head.Node, Cost: s.Reserved + s.Used}
+			link.copyShare(head)
+			r.open(link, r.sourceOf(r.Takes.Find(s.Limit), head.Key, now), link.Cost, now)
+		}
+	}
+}
+
+func (r *Reservations) setSplit(head *reservation, split *reservations.Split, now int64) {
+	head.JoinSplit(split)
+	r.restate(head, now)
+	r.touch(head, true)
+	r.note(head, r.local())
+}
+
+// copyShare updates a link from its head, and reports whether it has changed.
+func (rec *reservation) copyShare(head *reservation) bool {
+	changed := head.Void && !rec.Void || head.duplicate && !rec.duplicate
+	rec.duplicate = head.duplicate
+	if rec.Void = rec.Void || head.Void; head.Split == nil { // its split has not arrived
+		return rec.Void && rec.Settle(0) || changed
+	}
+	if rec.Void || head.Split.Version > 0 {
+		rec.Settle(0)
+	}
+	return rec.JoinSplit(&reservations.Split{Link: true, Version: head.Split.Version, Shares: []reservations.Share{head.Split.Of(rec.Limit)}}) || changed
+}
+
+// follow updates the links of a head, or a link from its head. It moves no tokens. With create, it makes the links that are missing. If the
+// original of one arrives later, their accounts merge.
+func (r *Reservations) follow(rec *reservation, now int64, create bool) {
+	update := func(link, head *reservation) {
+		if link != nil && head != nil && link.Known() && link.copyShare(head) {
+			r.restate(link, now)
+			r.note(link, r.local())
+		}
+	}
+	if rec.isLink() {
+		head := r.headOf(rec)
+		if update(rec, head); head != nil && head.AwaitsSplit() { // it may have waited for this link
+			r.enqueue(head)
+		}
+		return
+	}
+	for _, s := range rec.Split.All() {
+		if s.Limit == rec.Limit {
+			continue
+		}
+		link := r.find(linkID(rec.ID, s.Limit))
+		if link == nil && create && s.Used > 0 && !rec.Void {
+			link = r.getOrCreate(linkID(rec.ID, s.Limit), rec.Request, now)
+			link.Estimate = crdt.Estimate{Limit: s.Limit, Key: rec.Key, Node: rec.Node}
+			link.Apply(r.Writer, 0)
+		}
+		update(link, rec)
+	}
+}
+
+// isApplied reports whether the buckets have paid what a record says, including its links. rec is not valid afterwards if it is from peek.
+func (r *Reservations) isApplied(rec *reservation, now int64) bool {
+	applied := rec.Known() && rec.Target(now) == rec.Net() && !rec.AwaitsSplit()
+	id, own := rec.ID, rec.Limit
+	for _, s := range rec.Split.All() {
+		if s.Limit != own {
+			link := r.peek(linkID(id, s.Limit))
+			applied = applied && (link == nil && s.Used == 0 || link != nil && (link.Net() == s.Used || link.Void))
+		}
+	}
+	return applied
+}
+
+// needsCoordinator reports whether an operation with a key has turned out to concern a strict quota of a chain, and marks its ask.
+// A new take finds that out when it is drawn.
+func (r *Reservations) needsCoordinator(op *limiter.Operation) bool {
+	for i := range op.Asks {
+		a := &op.Asks[i]
+		if !a.IsChain() || a.Chain.ReachesStrict {
+			continue
+		}
+		switch rec := r.recordOf(op, a); {
+		case rec != nil && rec.Request != reservations.Refund:
+			a.Chain.ReachesStrict = r.hasStrictShare(rec)
+		case op.Kind == limiter.OpRefund:
+			a.Chain.ReachesStrict = r.leadsToStrict(a.Limit.Name)
+		case op.Kind == limiter.OpCharge:
+			a.Chain.ReachesStrict = limiter.ChargeReachesStrict(r.Takes, a)
+		}
+		if a.Chain.ReachesStrict {
+			return true
+		}
+	}
+	return false
+}
+
+// overdraws reports whether a strict quota on which a record has spent tokens is in debt.
+func (r *Reservations) overdraws(rec *reservation) bool {
+	spent := r.spentBy(rec)
+	for i, l := range r.chainOf(rec.Limit) {
+		if spent[i] > 0 && l.Strict && r.Takes.LookAt(l, rec.Key).Level < 0 {
+			return true
+		}
+	}
+	return false
+}
