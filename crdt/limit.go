@@ -79,6 +79,8 @@ type Definition struct {
 
 	Then string // the quota that pays for what this one cannot; "": none
 
+	WarnBelow int64 // tokens; a lower balance causes a webhook event. 0: none
+
 	// Later is Settings as text, such as "counts=tokens". Normalize keeps the two in agreement.
 	//
 	// Deprecated: Use the fields of Settings.

@@ -9,7 +9,7 @@ const (
 	// markedReset holds the EpochAt to which the latest epoch belongs. It has no room in the other slots, which number their epochs instead.
 	markedReset Marker = 11 + iota
 
-	MarkWarned    // epoch<<markBits | the highest warning threshold
+	MarkWarned    // epoch<<markBits | the highest warning threshold, or with WarnBelow the highest capacity that ran low
 	MarkExhausted // epoch<<markBits | the highest capacity that was used up
 	MarkClosed    // the end of the window. A config edit can extend a window that has closed
 )

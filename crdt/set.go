@@ -202,6 +202,8 @@ func (d *Definition) validate() error {
 		return fail("key is too long")
 	case d.WarnAt > 100 || !d.warnsInOrder():
 		return fail("warn_at thresholds must be in ascending order and at most 100%")
+	case d.WarnBelow < 0 || d.WarnBelow > MaxCapacity.Whole() || d.WarnBelow > 0 && d.WarnAt > 0:
+		return fail(fmt.Sprintf("warn_below must be 1 to %d tokens, and excludes warn_at", MaxCapacity/Token))
 	case d.Backup != nil && (d.Backup.Capacity < Token || d.Backup.Capacity > MaxCapacity || d.Backup.Rate == Rate{}):
 		return fail("backup requires a capacity and a positive refill rate")
 	}

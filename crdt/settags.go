@@ -99,6 +99,9 @@ var settings = []setting{
 	{field: "Then", tag: 16, since: 5,
 		encode: func(d *Definition) []byte { return valueIf(d.Then != "", d.Then) },
 		decode: func(d *Definition, v []byte) { d.Then = string(v) }},
+	{field: "WarnBelow", tag: 17, since: 5, fastPath: true, // in decimal digits
+		encode: func(d *Definition) []byte { return valueIf(d.WarnBelow > 0, strconv.FormatInt(d.WarnBelow, 10)) },
+		decode: func(d *Definition, v []byte) { d.WarnBelow, _ = strconv.ParseInt(string(v), 10, 64) }},
 	{field: "Strict", tag: 20,
 		encode: func(d *Definition) []byte { return valueIf(d.Strict, "") },
 		decode: func(d *Definition, _ []byte) { d.Strict = true }},

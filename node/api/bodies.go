@@ -194,7 +194,8 @@ type Limit struct {
 	Shadow      bool      `json:"shadow,omitempty"`
 	WarnAt      float64   `json:"warn_at,omitempty"` // share of the capacity; of several, the lowest
 	WarnAtAll   []float64 `json:"warn_at_all,omitempty"`
-	Counts      string    `json:"counts,omitempty"` // the amount that it adds up; "": requests
+	WarnBelow   int64     `json:"warn_below,omitempty"` // tokens
+	Counts      string    `json:"counts,omitempty"`     // the amount that it adds up; "": requests
 	InFlight    bool      `json:"in_flight,omitempty"`
 	SizedBy     string    `json:"sized_by,omitempty"` // caller: each call brings its numbers, up to these
 

@@ -23,6 +23,7 @@ func adviceCases() (cases []string) {
 		"capacity: «1.500», window: day",
 		"capacity: 100, refill_rate: «fast»",
 		"capacity: 100, window: «daily»",
+		"capacity: 100, window: hour, «warn_below: 5»",
 		"capacity: 100, refill_rate: 10, «window: day»",
 		"capacity: 100, refill_rate: 10, «starts: 17»",
 		"capacity: 100, refill_rate: 10, «time_zone: UTC»",

@@ -58,6 +58,7 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 	r.lockout(l, &d, path)
 	r.strict(l, &d, path)
 	r.warnAt(l, &d, path)
+	r.warnBelow(l, &d, path)
 	d.When, d.Unless = r.conditions(&l.When, path+".when"), r.conditions(&l.Unless, path+".unless")
 	r.forwardedConditions(l.When.pos, d.When, path+".when")
 	r.forwardedConditions(l.Unless.pos, d.Unless, path+".unless")

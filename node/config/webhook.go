@@ -6,6 +6,9 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
 )
 
 // Webhook says where a node sends usage events.
@@ -86,4 +89,19 @@ func (r *reader) webhookKeys(section *webhookSchema) (keys []Secret) {
 		keys = append(keys, Secret(key))
 	}
 	return keys
+}
+
+// warnBelow reads the balance below which a quota sends a warning.
+func (r *reader) warnBelow(l *limitSchema, d *crdt.Definition, path string) {
+	length := d.Interval().Length()
+	short := d.Window == crdt.Minute || d.Window == crdt.Hour || length > 0 && length < 24*time.Hour
+	switch below := l.WarnBelow; {
+	case !below.good:
+	case l.WarnAt != nil:
+		r.fail(below.pos, "%s.warn_below: a limit can have only one of warn_at and warn_below; remove one", path)
+	case !l.Window.set || short:
+		r.fail(below.pos, "%s.warn_below: webhooks cover only lifetime quotas and windows of a day or longer; remove it", path)
+	default:
+		d.WarnBelow = int64(below.value)
+	}
 }

@@ -39,3 +39,16 @@ func TestWebhookSectionRevealsNoSecret(t *testing.T) {
 		}
 	}
 }
+
+func TestWarnBelowNeedsAQuotaWithEvents(t *testing.T) {
+	for settings, valid := range map[string]bool{
+		"window: lifetime": true, "window: day": true, "window: 14d": true, "window: month, starts: 3": true,
+		"window: second": false, "window: minute": false, "window: hour": false, "window: 5h": false,
+		"refill_rate: 1": false, "in_flight: true": false, "window: day, warn_at: 80%": false,
+	} {
+		c, _, err := Parse("", []byte("limits: [{name: a, capacity: 9, warn_below: 2k, "+settings+"}]"))
+		if (err == nil) != valid || valid && c.Limits[0].WarnBelow != 2000 {
+			t.Errorf("%s: error %v", settings, err)
+		}
+	}
+}

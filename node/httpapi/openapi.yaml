@@ -412,6 +412,7 @@ components:
         strict: *boolean
         warn_at: {type: number, format: double, description: "The lowest warning threshold, as a fraction."}
         warn_at_all: {type: array, items: *number}
+        warn_below: {type: integer, format: int64, description: A balance below this many tokens causes a webhook event.}
         counts: *counts
         in_flight: *boolean
         sized_by: *string

@@ -111,6 +111,7 @@ func otherSettings(l *api.Limit) (all []string) {
 	add(l.SizedBy != "", "sized by the %s", l.SizedBy)
 	add(l.TimeZone != "", "time zone %s", l.TimeZone)
 	add(thresholds != nil, "warns at %s", strings.Join(thresholds, ", "))
+	add(l.WarnBelow > 0, "warns below %s", number(float64(l.WarnBelow)))
 	return all
 }
 

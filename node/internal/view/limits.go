@@ -17,6 +17,7 @@ func Limit(n *limiter.Limiter, l *limiter.Limit) api.Limit {
 		Counts: l.Amount, InFlight: l.InFlight, Exempt: l.Exempt, TTLSeconds: time.Duration(l.IdleTTL()).Seconds(), Drift: n.Drift(l.Name),
 	}
 	out.When, out.Unless = l.Rule.Conditions()
+	out.WarnBelow = l.WarnBelow
 	if l.WarnAt > 0 {
 		for _, share := range append([]uint8{l.WarnAt}, l.WarnMore...) {
 			out.WarnAtAll = append(out.WarnAtAll, float64(share)/100)

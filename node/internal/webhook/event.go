@@ -13,7 +13,7 @@ import (
 // event is something that a bucket's usage says has happened. It has been delivered once the bucket's marker has reached mark.
 type event struct {
 	marker  crdt.Marker
-	mark    int64 // the lowest usage that causes the event, in tokens; for MarkClosed the window's end in Unix seconds
+	mark    int64 // the lowest usage that causes the event, in tokens; for warn_below the capacity; for MarkClosed the window's end in Unix seconds
 	percent uint8 // of a warning
 }
 
@@ -51,6 +51,9 @@ func appendThresholds(events []event, l *limit.Limit, b *crdt.Bucket, used crdt.
 		warn(percent)
 	}
 	exhausted := event{marker: crdt.MarkExhausted, mark: min(max(1, capacity.Whole()), crdt.MaxMark)}
+	if l.WarnBelow > 0 && (capacity-used).Whole() < l.WarnBelow && exhausted.mark > b.Marked(crdt.MarkWarned) {
+		events = append(events, event{marker: crdt.MarkWarned, mark: exhausted.mark})
+	}
 	if capacity-used < crdt.Token && exhausted.mark > b.Marked(exhausted.marker) {
 		events = append(events, exhausted)
 	}
@@ -98,12 +101,15 @@ type usage struct {
 	StartsAt  time.Time `json:"starts_at,omitzero"`
 	ResetsAt  time.Time `json:"resets_at,omitzero"`
 	Threshold float64   `json:"threshold,omitempty"` // a fraction of the capacity
+	Below     int64     `json:"below,omitempty"`
+	Remaining *int64    `json:"remaining,omitempty"`
+	Then      string    `json:"then,omitempty"`
 	Shadow    bool      `json:"shadow,omitempty"`
 }
 
 // usageOf describes a bucket. l is the limit of its window with its customer's top-ups, and present the limit in force.
 func usageOf(present, l *limit.Limit, key string, used crdt.Milli) usage {
-	u := usage{Limit: l.Name, Key: key, Used: used.Tokens(), Window: l.Interval().String(), Shadow: l.Shadow}
+	u := usage{Limit: l.Name, Key: key, Used: used.Tokens(), Window: l.Interval().String(), Then: present.Then, Shadow: l.Shadow}
 	numbers := l
 	if !l.IsPresent() {
 		numbers = present.For(key) // a past window knows no plans, so this is the capacity that the export shows

@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/limiter"
@@ -211,6 +212,9 @@ func (r *round) deliver(ctx context.Context, id bucketID, first *due) {
 		}
 		e := d.events[0]
 		d.usage.Threshold = float64(e.percent) / 100
+		if e.marker == crdt.MarkWarned && e.percent == 0 {
+			d.usage.Below, d.usage.Remaining = d.window.WarnBelow, new(int64(max(0, *d.usage.Capacity-d.usage.Used)))
+		}
 		m := message{e.id(r.cfg.Cluster, id, d.epoch), payload{eventTypes[e.marker], r.cfg.Limiter.Now().UTC().Truncate(time.Second), d.usage}}
 		err := post(ctx, r.client, r.to, &m)
 		if r.count(id, err); err != nil {
