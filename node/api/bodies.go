@@ -155,12 +155,18 @@ type Bucket struct {
 	ReadAs string `json:"read_as,omitempty"` // see Customer.ReadAs
 
 	Cleared *int64 `json:"cleared,omitempty"` // the usage that a reset with an idempotency key has removed
+
+	RestoredTopUps float64 `json:"restored_top_ups,omitempty"` // spent tokens of top-ups that a reset has made available again
+
+	Then string `json:"then,omitempty"` // the quota that is spent after this one
 }
 
 // Buckets is what a look at a group sees.
 type Buckets struct {
 	Limits []Bucket `json:"limits"`
 	Again  *bool    `json:"again,omitempty"` // of a reset; see Take.Again
+
+	Skipped []string `json:"skipped,omitempty"` // prepaid balances whose usage the reset of a group has kept
 }
 
 // Slot is one writer's part of a bucket.
@@ -214,6 +220,8 @@ type Limit struct {
 	MaxBuckets uint32  `json:"max_buckets"`
 	TTLSeconds float64 `json:"ttl_seconds"`
 	Drift      bool    `json:"drift"` // this node's file says otherwise
+
+	Then string `json:"then,omitempty"` // the quota that is spent after this one
 }
 
 // Backup is a limit's backup bucket.

@@ -64,6 +64,8 @@ type ToppedUp struct {
 	Nodes      int    `json:"nodes"` // that have confirmed it
 
 	ReadAs string `json:"read_as,omitempty"` // see Customer.ReadAs
+
+	DebtPaid float64 `json:"debt_paid"` // the part of Tokens that has paid for earlier usage; 0 for a retry
 }
 
 // Erased is the answer to an erasure.
@@ -82,6 +84,9 @@ type Usage struct {
 
 	Shared []Used `json:"shared,omitempty"` // limits with a global key, which all customers share
 	Why    string `json:"why,omitempty"`    // one sentence on why requests are denied; "": they are not
+
+	Chains []Chain            `json:"chains,omitempty"`
+	TopUps map[string][]TopUp `json:"latest_top_ups,omitempty"` // by limit, up to ten of the current window, newest first
 }
 
 // Used is what is used of one limit.
@@ -109,4 +114,6 @@ type Used struct {
 	NextLockoutMS int64 `json:"next_lockout_ms,omitempty"` // set with LockoutStep
 
 	OverrideUntil *time.Time `json:"override_until,omitempty"` // when the override of the capacity or the refill rate ends
+
+	Then string `json:"then,omitempty"` // the quota that is spent after this one
 }

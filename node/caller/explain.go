@@ -22,6 +22,8 @@ type Explanation struct {
 	Shadow  bool     `json:"shadow,omitempty"` // the limit counts, but does not deny
 
 	LockoutStepsSeconds []float64 `json:"lockout_steps_seconds,omitempty"` // the durations of the key's lockouts, if there are several
+
+	Then []string `json:"then,omitempty"` // the quotas that are spent after this one, in order
 }
 
 // Explain evaluates the conditions and keys of a limit or group for a request, as a proxy check would. An empty name stands for all limits.
@@ -50,6 +52,9 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 			} else if err != nil {
 				e.Error = err.Error()
 			}
+		}
+		for next := d.Then; e.Applies && next != ""; next = set.Find(next).Then {
+			e.Then = append(e.Then, next)
 		}
 		all = append(all, e)
 	}

@@ -292,8 +292,35 @@ components:
         again: {type: boolean, description: "This is a retry, and nothing changed."}
         idempotent: {type: boolean, description: "If false, a retry would add the tokens again."}
         revoked: *boolean
+        debt_paid: {type: number, format: double, description: "The part of tokens that paid for earlier usage above the capacity. 0 for a retry."}
         read_as: &readAs {type: string, description: "`secret` if 32 or 64 hex digits for a hashed key matched no known customer, and were read as the secret. If they were a hash, repeat the request with sha256:HASH."}
         nodes: &nodes {type: integer, description: Nodes that confirmed the write.}
+    TopUpEntry:
+      type: object
+      required: [id, tokens, at, revoked]
+      properties:
+        id: *string
+        tokens: *integer
+        at: {type: string, format: date-time, description: "When it was added, or last retried."}
+        revoked: *boolean
+        expired: {type: boolean, description: Its window has ended.}
+    TopUps:
+      type: object
+      required: [limit, key, top_ups]
+      properties:
+        limit: *string
+        key: *string
+        top_ups: &topUps {type: array, items: {$ref: "#/components/schemas/TopUpEntry"}}
+        next: {type: string, description: The value of after for the next page. Absent on the last one.}
+        read_as: *readAs
+    Chain:
+      description: The balance of quotas that are spent in order.
+      type: object
+      required: [quotas, left]
+      properties:
+        quotas: {type: array, items: *string}
+        left: {type: integer, description: The sum of their remaining tokens.}
+        unlimited: *boolean
     Bucket:
       type: object
       required: [limit, key, tokens, used, reserved, capacity, debt, slots]
@@ -305,6 +332,8 @@ components:
         debt: *debt
         read_as: *readAs
         cleared: {type: integer, description: The usage that a reset with an idempotency key has removed.}
+        restored_top_ups: {type: number, format: double, description: Spent tokens of top-ups that this reset has made available again.}
+        then: &then {type: string, description: The quota that is spent after this one.}
         locked_for_ms: &lockedFor {type: integer, description: What is left of a lockout.}
         lockout_step: &lockoutStep {type: integer, description: "With a list of lockouts: the position of the key's last one, counted from 1. Absent if none is remembered."}
         next_lockout_ms: &nextLockout {type: integer, description: "With lockout_step: how long the next lockout would last."}
@@ -317,7 +346,7 @@ components:
           type: array
           items: {type: object, properties: {node: *string, writer: *string, taken: *number, credited: *number}}
     Next:
-      description: The answer that a request for one token would get from this limit, on this node. Absent for the previous window and in an export.
+      description: The answer that a request for one token would get from this limit and the quotas that follow it, on this node. Absent for the previous window and in an export.
       type: object
       required: [allowed]
       properties:
@@ -330,6 +359,7 @@ components:
       properties:
         limits: {type: array, items: {$ref: "#/components/schemas/Bucket"}}
         again: *repeated
+        skipped: {type: array, items: *string, description: Prepaid balances whose usage the reset of a group has kept.}
     Used:
       type: object
       required: [limit, key, used, reserved, remaining, capacity]
@@ -349,6 +379,7 @@ components:
         next_lockout_ms: *nextLockout
         blocked: *boolean
         next: *next
+        then: *then
     Size:
       type: object
       required: [limit, capacity, refill_rate]
@@ -406,6 +437,7 @@ components:
         rate: {type: string, description: "The exact rate, in the syntax of the config."}
         starts: *integer
         time_zone: *string
+        then: *then
         on_partition: *string
         key: *string
         shadow: *boolean
@@ -737,16 +769,25 @@ paths:
       <<: &revokeOp {tags: [customers], security: *write, parameters: [{$ref: "#/components/parameters/topUpID"}, *named], responses: *toppedUp}
       operationId: revokeTopUp
       summary: Revoke a top-up
+    get:
+      <<: &listTopUpsOp
+        tags: [customers]
+        security: &read [{readToken: []}, {apiToken: []}, {operatorToken: []}]
+        parameters: [{name: after, in: query, description: List only IDs that sort after this one., schema: *string}, *named]
+        responses: {"200": {description: "Up to 1000 top-ups, ordered by ID.", content: {application/json: {schema: {$ref: "#/components/schemas/TopUps"}}}}, default: *error}
+      operationId: listTopUps
+      summary: List top-ups
   /v1/topup/{limit}:
     parameters: *byName
     post: {<<: *topUpOp, operationId: topUpNamed, summary: "Add to a quota, with named keys"}
     delete: {<<: *revokeOp, operationId: revokeTopUpNamed, summary: "Revoke a top-up, with named keys"}
+    get: {<<: *listTopUpsOp, operationId: listTopUpsNamed, summary: "List top-ups, with named keys"}
   /v1/buckets/{limit}/{key}:
     parameters: *byKey
     get:
       <<: &bucketOp
         tags: [usage]
-        security: &read [{readToken: []}, {apiToken: []}, {operatorToken: []}]
+        security: *read
         parameters: [*named, *capacity, *rate]
         responses:
           "200":
@@ -778,6 +819,8 @@ paths:
                   customers: &customers {type: array, items: {$ref: "#/components/schemas/Customer"}}
                   limits: &usage {type: array, items: {$ref: "#/components/schemas/Used"}}
                   shared: {type: array, items: {$ref: "#/components/schemas/Used"}, description: "Limits with a global key, which all customers share."}
+                  chains: {type: array, items: {$ref: "#/components/schemas/Chain"}}
+                  latest_top_ups: {type: object, additionalProperties: *topUps, description: "By limit, up to ten top-ups of the current window, newest first."}
                   why: {type: string, description: One sentence on why requests are denied. Absent if they are allowed. Its wording may change.}
         default: *error
   /v1/limits:

@@ -65,6 +65,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/v1/reset/{limit}/{key}", access.Authorized, s.call(decision.Reset, s.reset)},
 		{"POST", "/v1/topup/{limit}/{key}", access.Authorized, s.call(decision.TopUp, s.topUp)},
 		{"DELETE", "/v1/topup/{limit}/{key}", access.Authorized, s.revoke},
+		{"GET", "/v1/topup/{limit}/{key}", access.Reads, s.listTopUps},
 		{"GET", "/v1/buckets/{limit}/{key}", access.Reads, s.call(decision.Read, s.bucket)},
 		{"POST", "/v1/reserve/{limit}/{key}", access.Authorized, s.call(decision.Reserve, s.reserve)},
 		{"POST", "/v1/settle/{id}", access.Authorized, s.settle},

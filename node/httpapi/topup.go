@@ -70,6 +70,50 @@ func (s *API) writeGranted(w http.ResponseWriter, res *decision.Result, out *acc
 	b := &res.Buckets[0]
 	return reply(w, api.ToppedUp{
 		Limit: b.Limit.Name, Key: res.Tightest().Key, Tokens: out.Tokens, ToppedUp: b.ToppedUp.Tokens(), Remaining: b.Level.Whole(), Capacity: b.Limit.Base().Tokens(), Quota: view.Quota(b.Limit),
-		ID: out.ID, Again: out.Again, Idempotent: out.Idempotent, Revoked: out.Revoked, Nodes: out.Nodes, ReadAs: readAs(assumed),
+		ID: out.ID, Again: out.Again, Idempotent: out.Idempotent, Revoked: out.Revoked, Nodes: out.Nodes, ReadAs: readAs(assumed), DebtPaid: out.DebtPaid,
 	})
+}
+
+// listTopUps is GET /v1/topup/{limit}/{key}?after=ID.
+func (s *API) listTopUps(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	req := decision.Request{Op: decision.TopUp, Missing: decision.MissingIsZero, Example: pathExample}
+	args, err := readParams(w, r)
+	if err == nil {
+		req.Name, req.Key, err = bucketPath(r, rest)
+	}
+	if err == nil {
+		err = account.AwaitStart(r.Context(), s.accounts) // a partial list would look like a lost payment
+	}
+	if err != nil {
+		return 0, err
+	}
+	var after string
+	if !decision.HasName(s.decisions.ArgNames(&req), "after") { // a configured key keeps its name
+		after = args.Value("after")
+		args = slices.DeleteFunc(args, func(a decision.Arg) bool { return strings.EqualFold(a.Name, "after") })
+	}
+	var res decision.Result
+	if err = s.decisions.Parse(&req, args); err == nil {
+		err = s.decisions.Prepare(&req, &res)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if req.HasCost || req.Amounts != nil {
+		return 0, api.Refuse("GET only lists top-ups; use POST to add one, or omit the amount")
+	}
+	a := &res.Asks()[0]
+	page := account.TopUpsAfter(s.accounts, a.Limit, a.Key, after)
+	page.ReadAs = readAs(decision.AssumedSecret(&res))
+	return reply(w, page)
+}
+
+func (s *API) latestTopUps(keys []view.Key) map[string][]api.TopUp {
+	all := map[string][]api.TopUp{}
+	for i := range keys {
+		if latest := account.LatestTopUps(s.accounts, keys[i].Numbers, keys[i].Next.Key); len(latest) > 0 {
+			all[keys[i].Numbers.Name] = latest
+		}
+	}
+	return all
 }

@@ -31,11 +31,12 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 
 // reset is POST /v1/reset/{limit}/{key}. It returns the buckets that it has reset, as they are afterwards.
 func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
-	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again()} // clients reject null
+	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again(), Skipped: decision.SkippedBalances(&c.res)} // clients reject null
 	for i, a := range c.res.Asks() {
 		if all.Limits = append(all.Limits, s.bucketBody(&c.res, i)); all.Again != nil {
 			all.Limits[i].Cleared = new(a.Cost)
 		}
+		all.Limits[i].RestoredTopUps = decision.RestoredTopUps(&c.res, i)
 	}
 	return reply(w, all)
 }
@@ -98,7 +99,7 @@ func (s *API) usageOf(p decision.Args) (body api.Usage, err error) {
 		keys, *list = append(keys, k), append(*list, k.Used())
 	}
 	if !previous {
-		body.Why = view.Why(body.Customers, keys)
+		body.Why, body.Chains, body.TopUps = view.Why(body.Customers, keys), view.Chains(keys), s.latestTopUps(keys)
 	}
 	return body, nil
 }

@@ -8,6 +8,7 @@
 //	temporary.go   blocks and overrides with an expiry
 //	networks.go    blocks of whole networks
 //	grants.go      top-ups
+//	grantlist.go   those of one bucket
 //	expire.go      erasures, and what is forgotten in time
 //	collection.go  all records, as peers and stores see them
 //	legacy.go      plans and blocks, as older nodes see them
@@ -48,6 +49,7 @@ type Customers struct {
 	temporary expiries
 	networks  []*networkIndex // one for each key with blocked networks
 	grants    keyed[ledger.GrantName, grant]
+	grantsOf  grantLists
 	granted   map[grantedTo]crdt.Milli
 	keysOf    func(limit string) []string // see Purge
 	erasures  keyed[ledger.Who, erasure]
@@ -154,7 +156,7 @@ func (e *customer) asOf() crdt.Stamp {
 // New returns an empty table.
 func New(cfg Config) *Customers {
 	return &Customers{
-		Config: cfg, newErasure: make(chan struct{}, 1), places: map[ledger.Who]uint32{}, granted: map[grantedTo]crdt.Milli{},
+		Config: cfg, newErasure: make(chan struct{}, 1), places: map[ledger.Who]uint32{}, granted: map[grantedTo]crdt.Milli{}, grantsOf: grantLists{},
 		former: map[uint32][]ledger.Who{}, ids: map[string]uint16{"": 0}, names: []string{""}, most: Most, mostGrants: MostGrants, mostTombstones: MostTombstones,
 	}
 }

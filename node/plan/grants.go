@@ -15,6 +15,7 @@ type grant struct {
 	ledger.Grant                // what counts
 	apart        *ledger.Copies // what that is merged from; nil if there is only one
 	changed      int64          // by Local
+	prev, next   *grant         // see grantLists
 	segment      uint8
 }
 
@@ -145,6 +146,7 @@ func (c *Customers) mergeGrant(in *ledger.Grant) (item uint32, changed bool) {
 	case g == nil:
 		g = &grant{segment: segment(in.Key)}
 		c.grants.add(in.GrantName, g)
+		c.grantsOf.add(in.GrantName, g)
 	}
 	c.setCopies(g, copies)
 	return itemOf(grantItem, c.grants.places[g.GrantName]), true
@@ -171,5 +173,6 @@ func (c *Customers) count(g *grant, sign crdt.Milli) {
 func (c *Customers) removeGrant(g *grant) {
 	c.count(g, -1)
 	c.grants.remove(g.GrantName)
+	c.grantsOf.remove(g)
 	c.note(g.segment)
 }

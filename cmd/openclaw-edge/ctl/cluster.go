@@ -103,6 +103,7 @@ func otherSettings(l *api.Limit) (all []string) {
 	for _, share := range l.WarnAtAll {
 		thresholds = append(thresholds, number(share*100)+"%")
 	}
+	add(l.Then != "", "then spends %s", l.Then)
 	add(l.Shadow, "shadow mode, denies only blocked customers")
 	add(l.When != nil, "applies when %s", strings.Join(l.When, ", or "))
 	add(l.Unless != nil, "skipped when %s", strings.Join(l.Unless, ", or "))

@@ -28,19 +28,23 @@ func writePlansCSV(s *session, all []api.Customer) error {
 	return plan.WriteCSV(s.out, all)
 }
 
-// writeUsageCSV writes a column for each part of the key, named as "plan import" expects it, and then api.UsageColumns.
+// writeUsageCSV writes a column for each part of the key, named as "plan import" expects it, and then api.UsageColumns. A quota with
+// `then` has that as a last column.
 func writeUsageCSV(w io.Writer, keys []string, rows []usageRow) error {
 	out := csv.NewWriter(w)
 	if len(keys) == 0 { // a global limit
 		keys = []string{"key"}
 	}
-	write := func(texts []string, others ...string) {
+	write := func(texts []string, then string, others ...string) {
+		if len(rows) > 0 && rows[0].used.Then != "" {
+			others = append(others, api.EscapeCell(then))
+		}
 		for i, text := range texts {
 			texts[i] = api.EscapeCell(text)
 		}
 		_ = out.Write(append(texts, others...)) // Error reports it
 	}
-	write(slices.Clone(keys), api.UsageColumns()...)
+	write(slices.Clone(keys), "then", api.UsageColumns()...)
 	for _, row := range rows {
 		u := row.used
 		texts := api.Values(u.Key, len(keys))
@@ -50,7 +54,7 @@ func writeUsageCSV(w io.Writer, keys []string, rows []usageRow) error {
 		if u.Window == "lifetime" {
 			u.ResetsAt = nil
 		}
-		write(append(texts, u.Limit, u.Plan), number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity), number(u.ToppedUp), u.Window,
+		write(append(texts, u.Limit, u.Plan), u.Then, number(u.Used), number(u.Reserved), strconv.FormatInt(u.Remaining, 10), number(u.Capacity), number(u.ToppedUp), u.Window,
 			timeCell(u.StartsAt), timeCell(u.ResetsAt), strconv.FormatBool(u.Unlimited), strconv.FormatBool(u.Blocked), strconv.FormatBool(u.LockedForMS > 0))
 	}
 	out.Flush()

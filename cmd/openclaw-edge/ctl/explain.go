@@ -59,6 +59,9 @@ func (c *explainCmd) Run(s *session) error {
 		for _, reason := range limits[i].Reasons {
 			s.say("  %s", reason)
 		}
+		if then := limits[i].Then; then != nil {
+			s.say("  then spends %s", strings.Join(then, ", then "))
+		}
 		if steps := limits[i].LockoutStepsSeconds; steps != nil {
 			s.say("  exceeding the limit locks the key out for %s", lockouts(steps))
 		}

@@ -47,6 +47,7 @@ type flags struct {
 	Plan   planCmd   `cmd:"" group:"Manage customers" help:"Manage plans, blocks and overrides." requires:"the operator token"`
 	Usage  usageCmd  `cmd:"" help:"Show or export customer usage." requires:"the read token or the API token, if the node has one"`
 	Topup  topupCmd  `cmd:"" help:"Add tokens to a quota until its window ends." requires:"the API token, if the node has one"`
+	Topups topupsCmd `cmd:"" help:"List the top-ups of a key." requires:"the read token or the API token, if the node has one"`
 	Revoke revokeCmd `cmd:"" help:"Revoke a top-up." requires:"the API token, if the node has one"`
 	Erase  eraseCmd  `cmd:"" help:"Delete a customer's data, except for votes." requires:"the operator token"`
 

@@ -15,7 +15,8 @@ type resetCmd struct {
 }
 
 func (*resetCmd) Help() string {
-	return `Use it after a successful login, for example. Top-ups, plans and blocks stay. For a group, it resets every limit except those with a global key.`
+	return `Use it after a successful login, for example. Top-ups, plans and blocks stay. For a group, it resets every limit except those with a global key,
+and prepaid balances: lifetime quotas in which the key has only top-ups.`
 }
 
 func (*resetCmd) Examples() string {
@@ -42,10 +43,16 @@ func (c *resetCmd) Run(s *session) error {
 			cleared = "; cleared " + strconv.FormatInt(*b.Cleared, 10)
 		}
 		s.say("%s: %s has %d of %s tokens left%s", done, bucketName(b.Limit, b.Key), b.Tokens, number(b.Capacity+b.ToppedUp), cleared)
+		if b.RestoredTopUps > 0 {
+			s.warn("the reset of %s restored %s tokens of top-ups that were already spent", b.Limit, number(b.RestoredTopUps))
+		}
 	}
-	if len(got.Limits) == 0 {
+	for _, limit := range got.Skipped {
+		s.say("skipped: %s is a prepaid balance, and keeps its usage", limit)
+	}
+	if len(got.Limits)+len(got.Skipped) == 0 {
 		s.say("nothing was %s: the limits of %s have a global key; name one of them instead", done, c.Limit)
-	} else {
+	} else if len(got.Limits) > 0 {
 		s.warnReadAs(got.Limits[0].ReadAs)
 	}
 	return nil

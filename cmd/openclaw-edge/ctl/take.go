@@ -31,17 +31,23 @@ func (b *bucketArgs) check() error {
 // its name, or a key that has one in it. The node knows: if the limit has no key of that name, its answer begins with it, and nothing
 // was taken.
 func (b *bucketArgs) ask(s *session, method, call string, body any, params ...string) (status int, err error) {
+	status, response, err := b.call(s, method, call, params)
+	return s.decode(status, response, err, body)
+}
+
+// call is ask without decoding or showing the response.
+func (b *bucketArgs) call(s *session, method, call string, params []string) (status int, body []byte, err error) {
 	if err := b.check(); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	byName := len(b.Key) > 1 || strings.Contains(b.Key[0], "=")
-	status, err = s.ask(method, b.path(call, byName, params), body)
+	status, body, err = s.call(method, b.path(call, byName, params))
 	var p *problem
 	name, _, _ := strings.Cut(b.Key[0], "=")
 	if byName && len(b.Key) == 1 && errors.As(err, &p) && p.status == 400 && strings.HasPrefix(p.detail, fmt.Sprintf("%.64s: ", name)) {
-		status, err = s.ask(method, b.path(call, false, params), body)
+		status, body, err = s.call(method, b.path(call, false, params))
 	}
-	return status, s.meant(err, b.Limit, s.limitNames)
+	return status, body, s.meant(err, b.Limit, s.limitNames)
 }
 
 func (b *bucketArgs) path(call string, byName bool, params []string) string {
@@ -220,7 +226,7 @@ func showBucket(s *session, b *api.Bucket) {
 		balance = fmt.Sprintf("is unlimited, and has used %s tokens", number(b.Used))
 	}
 	s.say("%s %s%s", bucketName(b.Limit, b.Key), balance, standing(&api.Used{CapacityFrom: b.CapacityFrom, OverrideUntil: b.OverrideUntil, Debt: b.Debt, LockedForMS: b.LockedForMS,
-		LockoutStep: b.LockoutStep, NextLockoutMS: b.NextLockoutMS, Blocked: b.Blocked, Next: b.Next}))
+		LockoutStep: b.LockoutStep, NextLockoutMS: b.NextLockoutMS, Blocked: b.Blocked, Next: b.Next, Then: b.Then}))
 	var rows [][]string
 	for _, o := range b.Slots {
 		rows = append(rows, []string{name(o.Node), name(o.Writer), number(o.Taken), number(o.Credited)})

@@ -40,6 +40,9 @@ func (c *topupCmd) Run(s *session) error {
 	s.say("%s%d: %s", what, t.Tokens, leftAfter(&t))
 	s.sayNodes(t.Nodes)
 	s.warnReadAs(t.ReadAs)
+	if t.DebtPaid > 0 {
+		s.warn("%s of the %d tokens paid a debt, and cannot be spent; keep purchases in their own quota to protect them from a lowered allowance", number(t.DebtPaid), t.Tokens)
+	}
 	if c.ID == "" && t.ID != "" {
 		s.note("top-up ID: %s", name(t.ID))
 	}

@@ -76,6 +76,7 @@ func (c *usageCmd) Run(s *session) error {
 	switch {
 	case len(got.Limits) > 0:
 		usageTable(s.out, got.Limits, c.Window == "previous")
+		showBalances(s, &got)
 	case c.Window == "previous":
 		s.say("no previous window for this customer: it is kept only for quotas with a window between one day and one year")
 	default:
@@ -127,6 +128,9 @@ func standing(u *api.Used) (text string) {
 	}
 	if u.Next != nil && u.Next.Reason == api.ReasonUndecided {
 		text += ", denied because this node reaches no coordinator"
+	}
+	if u.Then != "" {
+		text += ", then " + name(u.Then)
 	}
 	return text
 }

@@ -41,6 +41,7 @@ type Granted struct {
 	Again      bool // nothing has changed, as the same was done before
 	Idempotent bool // a retry would not count again
 	Revoked    bool
+	DebtPaid   float64 // the part of Tokens that covers earlier usage
 }
 
 // TopUp grants a top-up, unless one with its id was granted before. Either way it is durable afterwards, as the first try may have failed in that.
@@ -104,18 +105,20 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 	if err != nil {
 		return Granted{}, err
 	}
+	before := s.Limiter.LookAt(l, t.Key)
+	debtPaid := min(before.Debt.Tokens(), float64(t.Tokens))
 	if !upgraded {
 		err := limiter.StoreTopUp(s.Limiter, l, t.Key, t.Tokens)
 		s.addBuckets(w, s.Limiter.Batch(l, t.Key), map[string]bool{t.Key: true})
-		return Granted{Tokens: t.Tokens}, err
+		return Granted{Tokens: t.Tokens, DebtPaid: debtPaid}, err
 	}
-	if err := s.Limiter.CheckTopUp(s.Limiter.LookAt(l, t.Key).Limit, t.Tokens); err != nil {
+	if err := s.Limiter.CheckTopUp(before.Limit, t.Tokens); err != nil {
 		return Granted{}, err
 	}
 	g := s.newGrant(l, name, t.Tokens)
 	err = s.Customers.WriteGrant(&g)
 	s.addGrant(w, name)
-	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != ""}, err
+	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != "", DebtPaid: debtPaid}, err
 }
 
 // conflict returns the error for a top-up that has the ID of g and another amount. It is final only with a majority, as g may have been erased.

@@ -3,6 +3,7 @@ package decision
 import (
 	"slices"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/limiter"
@@ -42,3 +43,55 @@ func (s *Service) reset(req *Request, asks []limiter.Ask) (err error) {
 	}
 	return err
 }
+
+// resetState is what a reset reports about top-ups.
+type resetState struct {
+	skipped  []string
+	restored []crdt.Milli // for each of Asks
+}
+
+// SkippedBalances returns the limits whose usage the reset of a group has kept.
+func SkippedBalances(res *Result) []string {
+	if res.resets == nil {
+		return nil
+	}
+	return res.resets.skipped
+}
+
+// RestoredTopUps returns how many spent tokens of top-ups a reset has made available again, in the limit at an index of Asks.
+func RestoredTopUps(res *Result, i int) float64 {
+	if res.resets == nil || res.Key == KeyAgain {
+		return 0
+	}
+	return res.resets.restored[i].Tokens()
+}
+
+// resetUsage executes a reset. That of a group only unlocks a prepaid balance: clearing its usage would give every purchase away again.
+func (s *Service) resetUsage(req *Request, res *Result) error {
+	var state resetState
+	var cleared, unlocked []limiter.Ask
+	for _, a := range res.Asks() {
+		b := s.Limiter.LookAt(a.Limit, a.Key)
+		if prepaid := b.Limit.Window == crdt.Lifetime && b.Limit.Base() == 0 && b.ToppedUp > 0; !prepaid || a.Limit.Name == req.Name {
+			cleared, state.restored = append(cleared, a), append(state.restored, spentTopUps(&b))
+		} else if state.skipped = append(state.skipped, a.Limit.Name); a.Limit.Locks != nil {
+			unlocked = append(unlocked, a)
+		}
+	}
+	res.n, res.many = len(cleared), cleared
+	copy(res.one[:], cleared)
+	if err := s.execute(req, res); err != nil {
+		return err
+	}
+	for i := range res.Buckets {
+		state.restored[i] = max(0, state.restored[i]-spentTopUps(&res.Buckets[i]))
+	}
+	if res.resets = &state; unlocked == nil || res.Key == KeyAgain {
+		return nil
+	}
+	unlock := *req
+	unlock.LockoutOnly = true
+	return s.reset(&unlock, unlocked)
+}
+
+func spentTopUps(b *limiter.Bucket) crdt.Milli { return min(b.ToppedUp, max(0, b.Used-b.Limit.Base())) }

@@ -184,6 +184,13 @@ func (s *Service) notALimit(req *Request) error {
 
 // Execute carries out a request that Prepare has accepted.
 func (s *Service) Execute(req *Request, res *Result) error {
+	if req.Op == Reset && !req.LockoutOnly {
+		return s.resetUsage(req, res)
+	}
+	return s.execute(req, res)
+}
+
+func (s *Service) execute(req *Request, res *Result) error {
 	asks := res.Asks()
 	done := false
 	if req.IdempotencyKey != "" && req.Op != TopUp && req.Op != Read {

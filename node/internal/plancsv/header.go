@@ -136,7 +136,7 @@ func (h *header) check(cells []string) error {
 		name := strings.TrimSpace(cells[i])
 		if c.role == ignoredColumn {
 			// A column that the file has cannot be the one that was meant.
-			if near := api.Nearest(strings.ToLower(name), known); name != "" && near != "" && !slices.Contains(h.columns, h.column(near)) && !slices.Contains(api.UsageColumns(), name) {
+			if near := api.Nearest(strings.ToLower(name), known); name != "" && name != "then" && near != "" && !slices.Contains(h.columns, h.column(near)) && !slices.Contains(api.UsageColumns(), name) {
 				return fmt.Errorf("unknown column %.64q; did you mean %q? Otherwise rename or delete it", name, near)
 			}
 			if name != "" {

@@ -13,7 +13,7 @@ func Limit(n *limiter.Limiter, l *limiter.Limit) api.Limit {
 	out := api.Limit{
 		Name: l.Name, Capacity: l.Capacity.Tokens(), RefillRate: l.MostRate().PerSecond(), Rate: l.MostRate().String(), SizedBy: l.SizedBy(),
 		OnPartition: l.Policy.String(), Key: l.Key, Keys: l.Keys, Shadow: l.Shadow, Strict: l.Strict, WarnAt: float64(l.WarnAt) / 100,
-		Quota: Quota(l), Starts: l.Window.Starts(), TimeZone: l.Zone, LockoutSeconds: l.Lockout.Seconds(), MaxBuckets: l.MaxBuckets,
+		Quota: Quota(l), Then: l.Then, Starts: l.Window.Starts(), TimeZone: l.Zone, LockoutSeconds: l.Lockout.Seconds(), MaxBuckets: l.MaxBuckets,
 		Counts: l.Amount, InFlight: l.InFlight, Exempt: l.Exempt, TTLSeconds: time.Duration(l.IdleTTL()).Seconds(), Drift: n.Drift(l.Name),
 	}
 	out.When, out.Unless = l.Rule.Conditions()

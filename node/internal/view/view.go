@@ -3,6 +3,7 @@
 //
 //	view.go    the state of one key in one limit
 //	why.go     the reason for a customer's denials, in one sentence
+//	chain.go   quotas that are spent in order, as one balance
 //	limits.go  the settings of limits, and the rankings of their keys
 //
 // The figures come from limit.Balance, on which the metrics are also built, and the next decision from limiter.Limiter.Predict.
@@ -62,7 +63,7 @@ func (k *Key) Row() api.Used {
 	u := api.Used{
 		Limit: l.Name, Key: l.Shown(k.Next.Key), Counts: l.Amount, Plan: l.Plan(), Used: b.Used.Tokens(), Reserved: k.Reserved, Remaining: b.Level.Whole(),
 		Capacity: l.Base().Tokens(), CapacityFrom: l.CapacityFrom(k.Next.Key), ToppedUp: b.ToppedUp.Tokens(), RefillRate: l.RefillRate().PerSecond(),
-		Quota: Quota(window), Debt: b.Debt.Tokens(), LockedForMS: b.LockedFor.Milliseconds(), Blocked: k.Next.Blocked,
+		Quota: Quota(window), Debt: b.Debt.Tokens(), LockedForMS: b.LockedFor.Milliseconds(), Blocked: k.Next.Blocked, Then: l.Then,
 	}
 	u.Unlimited = l.Unlimited
 	if b.LockoutStep > 0 {
@@ -97,7 +98,7 @@ func (k *Key) Body() api.Bucket {
 		Limit: u.Limit, Key: u.Key, Tokens: u.Remaining, Used: u.Used, Reserved: u.Reserved, Capacity: u.Capacity, CapacityFrom: u.CapacityFrom, ToppedUp: u.ToppedUp,
 		RefillRate: u.RefillRate, Quota: u.Quota, Debt: u.Debt, LockedForMS: u.LockedForMS, Blocked: u.Blocked, Next: u.Next, Slots: slots,
 		LockoutStep: u.LockoutStep, NextLockoutMS: u.NextLockoutMS,
-		OverrideUntil: u.OverrideUntil,
+		OverrideUntil: u.OverrideUntil, Then: u.Then,
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // Why returns one sentence on why requests of these customers are denied, or "" if all limits allow the next one. Of several reasons it gives
-// the one that a request to all limits would get.
+// the one that a request to all limits would get. A chain counts as one limit.
 func Why(customers []api.Customer, keys []Key) string {
 	for _, c := range customers {
 		switch {
@@ -24,14 +24,15 @@ func Why(customers []api.Customer, keys []Key) string {
 			return fmt.Sprintf("%s is in the blocked network %s.", c.Customer, c.BlockedBy)
 		}
 	}
-	asks := make([]limiter.Ask, len(keys))
-	for i := range keys {
-		asks[i] = keys[i].Next
+	chains := chainsOf(keys)
+	asks := make([]limiter.Ask, len(chains))
+	for i, c := range chains {
+		asks[i] = c[0].Next
 	}
 	tightest := limiter.Tightest(asks)
 	for i := range asks {
 		if tightest == &asks[i] && !tightest.Allowed {
-			return keys[i].why() + "."
+			return chains[i].why() + "."
 		}
 	}
 	return ""
@@ -40,13 +41,7 @@ func Why(customers []api.Customer, keys []Key) string {
 // why explains a denial.
 func (k *Key) why() string {
 	a, b, l := &k.Next, &k.Bucket, k.Numbers
-	name, left := l.Name, l.Effective()-b.Used
-	if len(l.Keys) == 0 {
-		name += " (shared by all customers)"
-	}
-	if l.Conditional() {
-		name += " (for requests that match its conditions)"
-	}
+	name, left := l.Name+k.scope(), l.Effective()-b.Used
 	used := fmt.Sprintf("%s of %s", amount(b.Used), amount(l.Effective()))
 	switch {
 	case a.Blocked:
@@ -71,6 +66,17 @@ func (k *Key) why() string {
 	return fmt.Sprintf("The rate limit %s is exceeded; %s", name, k.relief())
 }
 
+// scope says to whom and to what a limit applies, or returns "" for all requests of one customer.
+func (k *Key) scope() (text string) {
+	if len(k.Numbers.Keys) == 0 {
+		text += " (shared by all customers)"
+	}
+	if k.Numbers.Conditional() {
+		text += " (for requests that match its conditions)"
+	}
+	return text
+}
+
 // step says how far a key's lockouts have escalated, or returns "" if they do not.
 func (k *Key) step() string {
 	if k.Bucket.LockoutStep == 0 {
@@ -85,7 +91,7 @@ func (k *Key) relief() string {
 	switch l, wait := k.Numbers, k.Next.RetryAfter; {
 	case next != nil && wait != api.Never && k.now.Add(wait).Sub(end).Abs() < time.Second:
 		return "its override ends at " + instant(end)
-	case wait == api.Never && l.Window != crdt.NoWindow:
+	case wait == api.Never && l.Window != crdt.NoWindow, l.Window == crdt.Lifetime:
 		return "it needs a top-up or a larger capacity"
 	case wait == api.Never:
 		return "it needs a larger capacity"

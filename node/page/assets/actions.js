@@ -17,21 +17,24 @@ export const unlock = (who, { limit }) => ({
   receipt: () => `Unlocked ${limit} for ${who.name}.`,
 });
 
-export const reset = (who, { limit, window }) => ({
+export const reset = (who, { limit, window, used, capacity, topped_up }) => ({
   title: `Reset ${limit} for ${who.name}`, verb: "Reset",
-  consequence: `This sets the usage to 0 and ends any lockout. It cannot be undone.${window ? " The cleared usage disappears from usage exports. To keep it for billing, top up instead." : ""}`,
+  consequence: `This sets the usage to 0 and ends any lockout. It cannot be undone.${window ? " The cleared usage disappears from usage exports. To keep it for billing, top up instead." : ""}`
+    + (topped_up && used > capacity ? ` Warning: the customer gets back ${number(Math.min(topped_up, used - capacity))} of top-ups that were already spent.` : ""),
   request: () => bucket("reset", limit, who),
-  receipt: () => `Reset ${limit} for ${who.name}.`,
+  receipt: ({ limits: [b] }) => `Reset ${limit} for ${who.name}.${b?.restored_top_ups ? ` This restored ${number(b.restored_top_ups)} of spent top-ups.` : ""}`,
 });
 
-export function topUp(who, { limit, counts, window, resets_at }) {
+export function topUp(who, { limit, counts, window, resets_at, debt }) {
   const tokens = h("input", { name: "tokens", type: "number", min: 1, max: 1e12, step: 1, required: true });
   return {
     title: `Top up ${limit} for ${who.name}`, verb: "Top up",
-    consequence: window === "lifetime" ? "The top-up never expires." : `The top-up expires with the current window, on ${date(resets_at)}.`,
+    consequence: (window === "lifetime" ? "The top-up never expires." : `The top-up expires with the current window, on ${date(resets_at)}.`)
+      + (debt > 0 ? ` Warning: it first pays this quota’s debt of ${number(debt)}, and only the rest can be spent.` : ""),
     fields: [[`Amount to add (${counts ?? "requests"})`, tokens]],
     request: () => bucket("topup", limit, who, "&tokens=" + tokens.valueAsNumber),
-    receipt: (r) => `Topped up ${limit} for ${who.name} by ${number(r.tokens)}.${r.id ? ` The top-up’s ID is ${r.id}.` : ""}`,
+    receipt: (r) => `Topped up ${limit} for ${who.name} by ${number(r.tokens)}.${r.id ? ` The top-up’s ID is ${r.id}.` : ""}`
+      + (r.debt_paid > 0 ? ` Warning: ${number(r.debt_paid)} of it paid a debt, and cannot be spent.` : ""),
   };
 }
 

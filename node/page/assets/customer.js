@@ -79,11 +79,11 @@ export async function refresh() {
 
 const readAsSecret = "The hex digits matched no known customer, and were read as the secret key. If they are a hash, put sha256: before them.";
 
-function show({ customers, limits, shared = [], why }, previous) {
+function show({ customers, limits, shared = [], why, chains = [], latest_top_ups = {} }, previous) {
   const missing = listed().filter((l) => l.keys?.some((key) => !valueOf(key)));
   const needed = [...new Set(missing.flatMap((l) => l.keys).filter((key) => !valueOf(key)))];
   const terms = new Map(config.limits.map((l) => [l.name, l]));
-  const rows = (list) => list.map((u) => ({ ...u, customers, terms: terms.get(u.limit) ?? {}, previous: previous.find((p) => p.limit === u.limit) }));
+  const rows = (list) => list.map((u) => ({ ...u, customers, topUps: latest_top_ups[u.limit] ?? [], terms: terms.get(u.limit) ?? {}, previous: previous.find((p) => p.limit === u.limit) }));
   text($("customer-name"), customers.map((c) => visible(c.customer)).join(", "));
   text($("why"), why ? visible(why) : limits.length > 0 ? "The limits below allow this customer’s next request." : "No limit can be checked with these keys alone.");
   attribute($("why"), "class", "line " + (why ? "bad" : limits.length > 0 ? "good" : "note"));
@@ -91,12 +91,39 @@ function show({ customers, limits, shared = [], why }, previous) {
   $("read-as").hidden = !customers.some((c) => c.read_as);
   text($("unchecked"), missing.length > 0 ? `Not checked: ${names(missing.map((l) => l.name))}. Enter ${names(needed)} to include ${missing.length > 1 ? "them" : "it"}.` : "");
   each($("accounts"), customers, (c) => c.customer, account);
-  each($("usage"), rows(limits), (u) => u.limit, (u) => usage(u, true));
-  each($("shared"), rows(shared), (u) => u.limit, (u) => usage(u, false));
+  cards($("usage"), rows(limits), chains, true);
+  cards($("shared"), rows(shared), chains, false);
   $("shared-title").hidden = shared.length === 0;
   $("read-only").hidden = session.role === "operator";
   $("customer").hidden = false;
 }
+
+// cards shows a balance for each chain among the rows, and then the other limits.
+function cards(root, rows, chains, own) {
+  const balances = chains.map((c) => ({ ...c, parts: c.quotas.map((name) => rows.find((u) => u.limit === name)) })).filter((c) => c.parts.every(Boolean));
+  const others = rows.filter((u) => !balances.some((c) => c.parts.includes(u)));
+  each(root, [...balances, ...others], (it) => it.limit ?? it.quotas.join(), (it) => (it.parts ? balance(it, own) : usage(it, own)));
+}
+
+// balance shows a chain. Only its first quota says whether requests are allowed, so an empty part is not a denial.
+function balance({ quotas }, own) {
+  const tag = h("span"), total = h("b"), wait = h("span"), list = h("div", { class: "parts" });
+  const root = h("section", { "data-chain": quotas[0] }, h("h3", {}, quotas.join(" → "), tag), h("p", { class: "figures" }, total, wait), list);
+  return { root, show({ parts, left, unlimited }) {
+    const [first] = parts, { allowed } = first.next, funded = parts.filter((u) => u.unlimited || u.remaining > 0);
+    attribute(root, "class", "usage chain" + (allowed ? "" : " denies"));
+    attribute(tag, "class", "status " + (allowed ? "good" : "bad"));
+    text(tag, verdict(first));
+    text(total, unlimited ? "Unlimited" : `${number(left)}${first.counts ? " " + first.counts : ""} left in total`);
+    text(wait, allowed ? "" : outlook(first));
+    const turn = (u) => (u === funded[0] ? "spent next" : funded.includes(u) ? "spent later" : "empty");
+    each(list, parts.map((u) => ({ ...u, turn: turn(u) })), (u) => u.limit, (u) => usage(u, own));
+  } };
+}
+
+// topUpLines lists the latest top-ups of a quota.
+const topUpLines = (all) => (all.length === 0 ? ""
+  : ["Latest top-ups:", ...all.map((t) => `${number(t.tokens)}${t.revoked ? " (revoked)" : ""} on ${date(t.at)}, ID ${visible(t.id)}`)].join("\n"));
 
 // action is a button for operators. describe returns one of actions.js.
 function action(name, label, describe) {
@@ -164,7 +191,7 @@ function details(u) {
   ].filter(Boolean).join("\n");
 }
 
-// usage shows one limit as a bar. A limit that all customers share has no actions.
+// usage shows one limit as a bar. A limit that all customers share has no actions. A part of a chain has a turn in place of a verdict.
 function usage({ limit }, own) {
   let u;
   const who = () => ({
@@ -173,20 +200,22 @@ function usage({ limit }, own) {
   });
   const tag = h("span"), figures = h("b"), left = h("span"), facts = h("p", { class: "aside facts" }), applies = h("p", { class: "aside" }), before = h("p", { class: "aside facts" });
   const used = h("span", { class: "bar" }), reserved = h("span", { class: "bar reserved" });
+  const bought = h("p", { class: "aside facts top-ups" });
   const meter = h("div", { class: "meter", "aria-hidden": "true" }, used, reserved);
   const unlock = action("unlock", "Unlock", () => actions.unlock(who(), u));
   const topUp = action("topup", "Top up", () => actions.topUp(who(), u));
   const reset = action("reset", "Reset", () => actions.reset(who(), u));
-  const root = h("article", { "data-usage": limit }, h("h3", {}, limit, tag), h("p", { class: "figures" }, figures, left), meter, facts, applies, before,
+  const root = h("article", { "data-usage": limit }, h("h3", {}, limit, tag), h("p", { class: "figures" }, figures, left), meter, facts, applies, before, bought,
     h("div", { class: "actions" }, unlock.root, topUp.root, reset.root));
   return { root, show(now) {
     u = now;
     const total = u.capacity + (u.topped_up ?? 0), width = (tokens) => `${total ? Math.min(100, (100 * tokens) / total) : 0}%`, unit = u.counts ? " " + u.counts : "";
-    attribute(root, "class", "usage" + (u.next.allowed ? "" : " denies"));
-    attribute(tag, "class", "status " + (u.next.allowed ? "good" : "bad"));
-    text(tag, verdict(u));
+    attribute(root, "class", "usage" + (u.turn || u.next.allowed ? "" : " denies"));
+    attribute(tag, "class", "status " + (u.turn ? "turn" : u.next.allowed ? "good" : "bad"));
+    text(tag, u.turn ?? verdict(u));
     text(figures, `${few(u.used)}${u.unlimited ? "" : " of " + number(total)}${unit} used`);
-    text(left, outlook(u));
+    text(left, outlook(u.turn ? { ...u, next: { allowed: true } } : u));
+    text(bought, topUpLines(u.topUps));
     meter.hidden = Boolean(u.unlimited);
     used.style.width = width(u.used - u.reserved);
     reserved.style.width = width(u.reserved);

@@ -62,7 +62,7 @@ function limit({ name }) {
   return { root, show(l) {
     text(policy, (l.strict ? "strict" : l.on_partition) + (l.inShadow ? ", shadow" : ""));
     const back = l.in_flight ? "concurrent requests" : l.window ? `${l.counts ?? ""} per ${l.window}` : `${l.counts ?? "tokens"}, ${exactRate(l)}`;
-    text(terms, `${l.unlimited ? "unlimited" : number(l.capacity)} ${back.trim()}${l.key ? ", keyed by " + (l.keys?.join(" and ") || l.key) : ""}`);
+    text(terms, `${l.unlimited ? "unlimited" : number(l.capacity)} ${back.trim()}${l.key ? ", keyed by " + (l.keys?.join(" and ") || l.key) : ""}${l.then ? ", then " + l.then : ""}`);
     text(applies, conditions(l));
     if (l.in_flight) {
       text(offers.label, "in flight");

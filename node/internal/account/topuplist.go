@@ -1,0 +1,45 @@
+package account
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/plan"
+)
+
+const (
+	topUpsPerPage = 1000
+	latestTopUps  = 10
+)
+
+// TopUpsAfter returns a page of a key's top-ups. They are ordered by ID, because a retry changes the time of one, and would move a cursor.
+func TopUpsAfter(s *Service, l *limit.Limit, key, after string) api.TopUps {
+	all := slices.DeleteFunc(s.topUps(l, key), func(t api.TopUp) bool { return t.ID <= after })
+	slices.SortFunc(all, func(a, b api.TopUp) int { return strings.Compare(a.ID, b.ID) })
+	page := api.TopUps{Limit: l.Name, Key: l.Shown(key), TopUps: all}
+	if len(all) > topUpsPerPage {
+		page.TopUps, page.Next = all[:topUpsPerPage], all[topUpsPerPage-1].ID
+	}
+	return page
+}
+
+// LatestTopUps returns a key's latest top-ups in the current window, newest first.
+func LatestTopUps(s *Service, l *limit.Limit, key string) []api.TopUp {
+	all := slices.DeleteFunc(s.topUps(l, key), func(t api.TopUp) bool { return t.Expired })
+	slices.SortFunc(all, func(a, b api.TopUp) int { return cmp.Or(b.At.Compare(a.At), strings.Compare(b.ID, a.ID)) })
+	return all[:min(len(all), latestTopUps)]
+}
+
+func (s *Service) topUps(l *limit.Limit, key string) []api.TopUp {
+	all := []api.TopUp{}
+	if s == nil || s.Customers == nil {
+		return all
+	}
+	for _, g := range plan.GrantsOf(s.Customers, l.Name, key) {
+		all = append(all, api.TopUp{ID: g.ID, Tokens: g.Amount.Whole(), At: g.At.Time().UTC(), Revoked: g.Revoked, Expired: g.Window != l.First})
+	}
+	return all
+}
