@@ -128,7 +128,7 @@ func (l *line) readWord(word string) error {
 	if len(known) > 0 {
 		return unknown("unknown command", word, known)
 	}
-	return fmt.Errorf("unexpected argument %s", word)
+	return fmt.Errorf("unexpected argument %s", api.Redact(word))
 }
 
 // unknown adds the words that may have been meant.
@@ -138,6 +138,9 @@ func unknown(what, word string, known []string) error {
 		if strings.HasPrefix(k, word) || api.Nearest(word, []string{k}) != "" {
 			near = append(near, strconv.Quote(k))
 		}
+	}
+	if !strings.HasPrefix(word, "--") {
+		word = api.Redact(word)
 	}
 	switch len(near) {
 	case 0:

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 // Repeated is a flag that may be given several times. Unlike with []string, a comma is part of the value.
@@ -37,11 +39,11 @@ func (v *Value) set(text string) error {
 		case "false", "0", "no":
 			*field = false
 		default:
-			err = fmt.Errorf("expected true, false, yes, no, 1 or 0 but got %q", text)
+			err = fmt.Errorf("expected true, false, yes, no, 1 or 0 but got %q", api.Redact(text))
 		}
 	case *time.Duration:
 		if *field, err = time.ParseDuration(text); err != nil {
-			err = fmt.Errorf("expected a duration such as 500ms, 30s or 2m but got %q", text)
+			err = fmt.Errorf("expected a duration such as 500ms, 30s or 2m but got %q", api.Redact(text))
 		}
 	case *int, *int64:
 		var n int64
@@ -74,7 +76,7 @@ func numberError(err error, want, text string) error {
 	if errors.Is(err, strconv.ErrRange) {
 		return fmt.Errorf("%s is out of range", text)
 	}
-	return fmt.Errorf("expected %s but got %q", want, text)
+	return fmt.Errorf("expected %s but got %q", want, api.Redact(text))
 }
 
 func (v *Value) isBool() bool { return v.field.Kind() == reflect.Bool }

@@ -345,6 +345,8 @@ func (c *Client) send(ctx context.Context, base string, call call, timeout, anno
 	if err != nil {
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
+		} else if failed, ok := errors.AsType[*url.Error](err); ok {
+			failed.URL = base // the path and the query may have a secret key
 		}
 		return nil, nil, fmt.Errorf("client: %s: %w", base, err)
 	}

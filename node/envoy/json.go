@@ -23,7 +23,7 @@ func (e *Service) DecideJSON(body []byte, authorize func(access.Who) error) (cod
 func (e *Service) DecideJSONContext(ctx context.Context, body []byte, authorize func(access.Who) error) (code int, response []byte, err error) {
 	var q ratelimitv3.RateLimitRequest
 	if err := protojson.Unmarshal(body, &q); err != nil {
-		return 0, nil, api.Refuse(`invalid JSON (%v); send an object such as {"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"alice"}]}]}`, err)
+		return 0, nil, api.Refuse(`invalid JSON (%v); send an object such as {"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"alice"}]}]}`, api.Redact(err.Error()))
 	}
 	// A charge needs the API token, as it does everywhere on the HTTP port. Operators protect charges by restricting the gRPC port alone.
 	a, err := e.decide(ctx, &q, access.Authorized, authorize)

@@ -113,11 +113,11 @@ func eachJSONField(body []byte, visit func(field) error) error {
 		var value word
 		switch {
 		case string(raw) == "null": // JavaScript writes NaN so
-			f.invalid = api.Refuse("%.64s must not be null; set a value or omit it", f.name)
+			f.invalid = api.Refuse("%.64s must not be null; set a value or omit it", api.Redact(f.name))
 		case !utf8.Valid(raw):
 			f.invalid = errors.New("not valid UTF-8")
 		case value.UnmarshalJSON(raw) != nil:
-			f.invalid = api.Refuse("%.64s must be a string or a number", f.name)
+			f.invalid = api.Refuse("%.64s must be a string or a number", api.Redact(f.name))
 		}
 		f.value = string(value)
 		if err := visit(f); err != nil {

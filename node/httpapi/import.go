@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/plancsv"
 )
 
@@ -25,6 +26,7 @@ func (s *API) importPlans(t *transfer) (int, error) {
 	schema := plancsv.Schema{Plans: set.Plans, Now: s.Limiter.Now()}
 	for _, l := range set.All {
 		schema.Limits, schema.Keys = append(schema.Limits, l.Name), append(schema.Keys, l.Keys...)
+		schema.HasSecrets = schema.HasSecrets || slices.ContainsFunc(key.Parts(l.KeySpec), func(p key.Part) bool { return p.Hash })
 	}
 	slices.Sort(schema.Keys)
 	schema.Keys = slices.Compact(schema.Keys)
@@ -96,7 +98,9 @@ func changeOf(row *plancsv.Row) (c account.Change, err error) {
 			err = numbers.SetCapacity(o.Capacity)
 		}
 		if err == nil && o.Rate != "" {
-			numbers.Rate, err = crdt.ParseRate(o.Rate)
+			if numbers.Rate, err = crdt.ParseRate(o.Rate); err != nil {
+				err = errors.New(api.Redact(err.Error()))
+			}
 		}
 		if err != nil {
 			return c, fmt.Errorf("%s: %w", o.Limit, err)

@@ -83,7 +83,7 @@ func (w *word) UnmarshalJSON(b []byte) error {
 	}
 	var n json.Number
 	if err := json.Unmarshal(b, &n); err != nil || n == "" {
-		return fmt.Errorf("%.64s must be a string or a number", b)
+		return fmt.Errorf("%.64s must be a string or a number", api.Redact(string(b)))
 	}
 	*w = word(plainNumber(n.String()))
 	return nil

@@ -37,7 +37,7 @@ func (s *API) customerPath(r *http.Request, rest string) (key, value string, err
 		value = trimmed
 	}
 	if err != nil || key == "" || value == "" {
-		return "", "", api.Refuse("invalid customer %.64q; expected KEY=VALUE, as in org=acme (available keys: %s)", text, strings.Join(s.Limiter.KeyNames(), ", "))
+		return "", "", api.Refuse("invalid customer; expected KEY=VALUE, as in org=acme (available keys: %s)", strings.Join(s.Limiter.KeyNames(), ", "))
 	}
 	return key, value, nil
 }
@@ -94,7 +94,7 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 	}
 	return all, eachJSONField([]byte(text), func(f field) (err error) {
 		if _, twice := all[f.name]; twice || len(all) == crdt.MaxLimits {
-			return api.Refuse("overrides: %.64s appears twice, or there are more than %d overrides", f.name, crdt.MaxLimits)
+			return api.Refuse("overrides: %.64s appears twice, or there are more than %d overrides", api.Redact(f.name), crdt.MaxLimits)
 		}
 		var numbers struct {
 			Capacity   *word   `json:"capacity"`
@@ -119,7 +119,7 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 			o.Rate, err = crdt.ParseRate(string(*numbers.RefillRate))
 		}
 		if err != nil {
-			return api.Refuse("overrides.%.64s: %v", f.name, err)
+			return api.Refuse("overrides.%.64s: %v", api.Redact(f.name), err)
 		}
 		return nil
 	})
@@ -137,7 +137,7 @@ func (s *API) clearCustomer(w http.ResponseWriter, r *http.Request, rest string)
 func noParams(w http.ResponseWriter, r *http.Request) error {
 	p, err := readParams(w, r)
 	if err == nil && len(p) > 0 {
-		err = api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", p[0].Name)
+		err = api.Refuse("%.64s: this endpoint does not accept parameters; nothing was changed", api.Redact(p[0].Name))
 	}
 	return err
 }

@@ -69,7 +69,7 @@ func (l *Limit) CountedValue(part int, value string) (string, error) {
 	}
 	network, ok := ParseNetwork(value)
 	if !ok {
-		return "", api.Refuse("invalid network %.64q; expected CIDR notation, such as 203.0.113.0/24 or 2001:db8::/48", value)
+		return "", api.Refuse("invalid network %.64q; expected CIDR notation, such as 203.0.113.0/24 or 2001:db8::/48", api.Redact(value))
 	}
 	return l.countedNetwork(part, network)
 }

@@ -146,7 +146,7 @@ func notOne(name string, group []*Limit) error {
 }
 
 func unknown(name string) error {
-	return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", ErrUnknownLimit, name)
+	return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", ErrUnknownLimit, api.Redact(name))
 }
 
 // skipsShadow makes an ask exempt if err, from newAsk, says that a limit in shadow mode cannot judge it.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/api"
 )
 
 // command is what a session needs to know to run a command.
@@ -117,5 +118,5 @@ func decisionNames() string {
 
 // quoted returns the start of a client's word for an error message.
 func quoted(word []byte) string {
-	return "'" + strings.ToValidUTF8(view(word[:min(len(word), 32)]), "?") + "'"
+	return "'" + strings.ToValidUTF8(api.Redact(view(word[:min(len(word), 32)])), "?") + "'"
 }

@@ -66,7 +66,7 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 	text, group, _ := strings.Cut(client, ".")
 	b, err := base64.RawURLEncoding.AppendDecode(id[:0], []byte(text))
 	if err != nil || len(b) != len(id) {
-		return id, api.Refuse("invalid reservation id %.64q; expected %d letters, digits, '-' or '_', as returned by POST /v1/reserve", text, base64.RawURLEncoding.EncodedLen(len(id)))
+		return id, api.Refuse("invalid reservation id %.64q; expected %d letters, digits, '-' or '_', as returned by POST /v1/reserve", api.Redact(text), base64.RawURLEncoding.EncodedLen(len(id)))
 	}
 	id = reservations.ID(b)
 	switch {

@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -87,20 +88,20 @@ func verdictOf(e *caller.Explanation) string {
 func (c *explainCmd) request() (*http.Request, error) {
 	address, ok := api.ParseAddr(c.IP)
 	if !ok {
-		return nil, fmt.Errorf("--ip %q: expected an IP address, such as 203.0.113.7", c.IP)
+		return nil, fmt.Errorf("--ip %q: expected an IP address, such as 203.0.113.7", api.Redact(c.IP))
 	}
 	r := &http.Request{Method: strings.ToUpper(c.Method), RequestURI: c.URL, Header: http.Header{}, RemoteAddr: netip.AddrPortFrom(address, 0).String()}
 	if !strings.HasPrefix(c.URL, "/") {
 		scheme, rest, _ := strings.Cut(c.URL, "://")
 		if rest == "" || !strings.EqualFold(scheme, "http") && !strings.EqualFold(scheme, "https") {
-			return nil, fmt.Errorf("--url %q: expected a path such as /login, or a URL such as https://example.com/login", c.URL)
+			return nil, fmt.Errorf("--url %q: expected a path such as /login, or a URL such as https://example.com/login", api.Redact(c.URL))
 		}
 		r.Host = rest[:strings.IndexAny(rest+"/", "/?#")]
 	}
 	for _, line := range c.Header {
 		header, value, ok := strings.Cut(line, ":")
 		if !ok || !config.IsHeaderName(header) {
-			return nil, fmt.Errorf("--header %q: expected NAME: VALUE, such as 'X-User-ID: ann'", line)
+			return nil, errors.New("--header: expected NAME: VALUE, such as 'X-User-ID: ann'")
 		}
 		r.Header.Add(header, strings.TrimSpace(value))
 	}

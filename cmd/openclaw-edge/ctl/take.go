@@ -21,7 +21,7 @@ type bucketArgs struct {
 func (b *bucketArgs) check() error {
 	for _, word := range b.Key {
 		if name, value, _ := strings.Cut(word, "="); len(b.Key) > 1 && (name == "" || value == "") {
-			return usageError{fmt.Errorf("invalid key %q: multiple keys must each be NAME=VALUE, such as org=acme user=ann", word)}
+			return usageError{errors.New("invalid key: multiple keys must each be NAME=VALUE, such as org=acme user=ann")}
 		}
 	}
 	return nil

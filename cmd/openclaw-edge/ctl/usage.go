@@ -56,7 +56,7 @@ func (c *usageCmd) Run(s *session) error {
 	for _, word := range c.Keys {
 		key, value, ok := strings.Cut(word, "=")
 		if !ok || key == "" || value == "" {
-			return usageError{fmt.Errorf("invalid key %q: expected NAME=VALUE, such as org=acme", word)}
+			return usageError{errors.New("invalid key: expected NAME=VALUE, such as org=acme")}
 		}
 		query.Add(key, value)
 	}

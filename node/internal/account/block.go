@@ -52,12 +52,12 @@ func (e Expiry) end(now time.Time, prefix string) (end time.Time, err error) {
 	case e.For != nil:
 		d, err := crdt.ParseDuration(*e.For)
 		if err != nil || d < time.Second {
-			return end, api.Refuse("invalid %sfor %.64q; expected a duration of at least one second, such as 90s, 30m, 24h or 7d", prefix, *e.For)
+			return end, api.Refuse("invalid %sfor %.64q; expected a duration of at least one second, such as 90s, 30m, 24h or 7d", prefix, api.Redact(*e.For))
 		}
 		end = now.Add(d)
 	default:
 		if end, err = time.Parse(time.RFC3339, *e.Until); err != nil {
-			return end, api.Refuse("invalid %suntil %.64q; expected an RFC 3339 time with a time zone, such as 2030-01-31T18:00:00Z", prefix, *e.Until)
+			return end, api.Refuse("invalid %suntil %.64q; expected an RFC 3339 time with a time zone, such as 2030-01-31T18:00:00Z", prefix, api.Redact(*e.Until))
 		}
 	}
 	switch {

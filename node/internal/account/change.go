@@ -213,7 +213,7 @@ func (s *Service) updatesOf(c *Change, v versions) ([]ledger.Update, error) {
 		_, err := s.Limiter.Counted(c.Key, c.Value)
 		return nil, err
 	case orphaned && sets.IsSet():
-		return nil, api.Refuse("no limit is keyed by %.64s any longer, so this customer's entry can only be removed", c.Key)
+		return nil, api.Refuse("no limit is keyed by %.64s any longer, so this customer's entry can only be removed", api.Redact(c.Key))
 	}
 	upgraded, unknown := v.upgraded()
 	updates := make([]ledger.Update, len(values))
@@ -242,7 +242,7 @@ func (s *Service) checkPlan(name string) error {
 	case len(plans) == 0:
 		return api.Refuse("no plans are configured; add them to the config, as in plans: {scale: {tokens: 50000000}}, and increase its version")
 	case !s.Limiter.HasPlan(name):
-		return api.Refuse("unknown plan %.64q; %s", name, api.DidYouMean(name, plans, "expected one of "+strings.Join(plans[:min(len(plans), 20)], ", ")))
+		return api.Refuse("unknown plan %.64q; %s", api.Redact(name), api.DidYouMean(name, plans, "expected one of "+strings.Join(plans[:min(len(plans), 20)], ", ")))
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 		return out, nil
 	}
 	fail := func(format string, args ...any) (ledger.Override, error) {
-		return out, api.Refuse("overrides.%.64s: %s", name, fmt.Sprintf(format, args...))
+		return out, api.Refuse("overrides.%.64s: %s", api.Redact(name), fmt.Sprintf(format, args...))
 	}
 	switch {
 	case l == nil:

@@ -155,7 +155,7 @@ func (s *Service) repeat(g *ledger.Grant) error {
 func (s *Service) revoke(t TopUp, _ versions, w *write) (Granted, error) {
 	g, known := s.Customers.Grant(ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: t.ID})
 	if !known {
-		return Granted{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("top-up %.64q was not found on this node for this limit and key; use the id from the top-up response", t.ID)}
+		return Granted{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("top-up %.64q was not found on this node for this limit and key; use the id from the top-up response", api.Redact(t.ID))}
 	}
 	out := Granted{ID: g.ID, Tokens: g.Amount.Whole(), Again: g.Revoked, Idempotent: true, Revoked: true}
 	g.Revoked = true

@@ -42,7 +42,7 @@ func (args Args) Value(name string) string {
 // Add appends an argument. It rejects a repeated name, as it would be unclear which value counts.
 func (args *Args) Add(name, value string) error {
 	if _, given := args.Get(name); given {
-		return api.Refuse("%.64s appears twice; specify it once", name)
+		return api.Refuse("%.64s appears twice; specify it once", api.Redact(name))
 	}
 	if len(*args) == maxArgs {
 		return api.Refuse("too many parameters (maximum %d)", maxArgs)
@@ -51,12 +51,13 @@ func (args *Args) Add(name, value string) error {
 	return nil
 }
 
-// Only rejects all arguments but the named ones. kind is what the message calls an argument. The message must begin with the argument's name
-// and a colon: by that, released command lines recognize that "a=b" is a key and not a parameter.
-func (args Args) Only(kind string, names []string) error {
+// Only rejects all arguments but the named ones. kind is what the message calls an argument.
+func (args Args) Only(kind string, names []string) error { return args.only(kind, names, api.Redact) }
+
+func (args Args) only(kind string, names []string, show func(string) string) error {
 	for _, a := range args {
 		if !HasName(names, a.Name) {
-			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", a.Name, kind, cmp.Or(strings.Join(names, ", "), "none"), api.DidYouMean(a.Name, slices.Clone(names), "remove it"))
+			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, cmp.Or(strings.Join(names, ", "), "none"), api.DidYouMean(a.Name, slices.Clone(names), "remove it"))
 		}
 	}
 	return nil
@@ -166,6 +167,11 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 		if args.Value("capacity") != "" && args.Value("refill_rate") != "" && !slices.ContainsFunc(limits, (*limiter.Limit).Sized) {
 			return api.Refuse("%v, or set sized_by: caller in the limit's config", err)
 		}
+		keys := appendKeyNames(nil, limits)
+		if req.Key == "" && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
+			// Command lines recognize that "a=b" is a key and not a parameter by a message that begins with the whole name and a colon.
+			return args.only("parameter", s.ArgNames(req), strings.Clone)
+		}
 		return err
 	}
 	var keyRoom, amountRoom [8]string
@@ -233,6 +239,9 @@ func (s *Service) ParseWords(req *Request, words []string) error {
 		case req.Key == "":
 			req.Key = word
 		default:
+			if word = "…"; named && strings.Trim(value, "=") != "" { // either word may be the secret key
+				word = api.Redact(name) + "=…"
+			}
 			return api.Refuse("unexpected argument %.64q: the key for %s was already given (accepted parameters: %s)", word, req.Name, strings.Join(names, ", "))
 		}
 	}
@@ -244,7 +253,7 @@ func Pairs(words []string) (args Args, err error) {
 	for _, word := range words {
 		name, value, named := strings.Cut(word, "=")
 		if !named {
-			return nil, api.Refuse("invalid argument %.64q; expected NAME=VALUE, as in used=812", word)
+			return nil, api.Refuse("invalid argument %.64q; expected NAME=VALUE, as in used=812", api.Redact(word))
 		}
 		if err := args.Add(name, value); err != nil {
 			return nil, err

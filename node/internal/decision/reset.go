@@ -22,7 +22,7 @@ func resetByGroup(group []*limiter.Limit) ([]*limiter.Limit, error) {
 // parseOnly reads the argument only of a reset.
 func (req *Request) parseOnly(value string) error {
 	if req.LockoutOnly = value == "lockout"; !req.LockoutOnly {
-		return api.Refuse("invalid value %.64q for only; use only=lockout to end a lockout and keep the usage, or omit it to clear both", value)
+		return api.Refuse("invalid value %.64q for only; use only=lockout to end a lockout and keep the usage, or omit it to clear both", api.Redact(value))
 	}
 	return nil
 }

@@ -177,7 +177,7 @@ func (s *Service) notALimit(req *Request) error {
 		members = append(members, l.Name)
 	}
 	if members == nil {
-		return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", limiter.ErrUnknownLimit, req.Name)
+		return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", limiter.ErrUnknownLimit, api.Redact(req.Name))
 	}
 	return api.Refuse("%q is a group, but this operation requires a single limit; use one of: %s", req.Name, strings.Join(members, ", "))
 }

@@ -13,7 +13,7 @@ func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 	case p.Source == IP:
 		a, ok := ParseAddr(value)
 		if !ok {
-			return "", fmt.Errorf("invalid IP address %.64q; expected an address such as 203.0.113.7 or 2001:db8::1", value)
+			return "", fmt.Errorf("invalid IP address %.64q; expected an address such as 203.0.113.7 or 2001:db8::1", Redact(value))
 		}
 		if !strings.Contains(value, ":") { // IPv4 has one spelling
 			return value, nil

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 // Sheets often have a truth value or a status in the column blocked. Any other text is the note of a block, so these lists decide whether a
@@ -65,7 +67,7 @@ func blockNote(cell string) (string, error) {
 		return "", fmt.Errorf("blocked: %.64s is a spreadsheet formula error; enter a reason, or leave the cell empty", cell)
 	case unclearWords[words] || negation != "" || remark != nil && (falseWords[remark[1]] || remark[1] == "0") ||
 		!strings.ContainsFunc(cell, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }):
-		return "", fmt.Errorf("blocked: %.64q does not say whether the customer is blocked; enter TRUE, FALSE or a reason", cell)
+		return "", fmt.Errorf("blocked: %.64q does not say whether the customer is blocked; enter TRUE, FALSE or a reason", api.Redact(cell))
 	}
 	return cell, nil
 }
@@ -100,7 +102,7 @@ func endTime(field, cell string) (end string, zoneAssumed bool, err error) {
 	if _, err := time.Parse(time.RFC3339, cell); err == nil {
 		return cell, false, nil
 	}
-	invalid := fmt.Errorf("invalid %s %.64q; expected a date such as 2030-01-31, or a time such as 2030-01-31T18:00:00Z", field, cell)
+	invalid := fmt.Errorf("invalid %s %.64q; expected a date such as 2030-01-31, or a time such as 2030-01-31T18:00:00Z", field, api.Redact(cell))
 	m := dateAndTime.FindStringSubmatch(strings.ToUpper(strings.Join(strings.Fields(cell), " ")))
 	if m == nil {
 		return "", false, invalid

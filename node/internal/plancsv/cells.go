@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/openclaw/edge/node/api"
 )
 
 var (
@@ -35,7 +37,7 @@ func capacity(cell string, delimiter rune) (string, error) {
 	}
 	n, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil || n < 0 {
-		return "", fmt.Errorf("invalid capacity %.64q; expected a whole number in plain digits, unlimited, or %s to remove the override", cell, remove)
+		return "", fmt.Errorf("invalid capacity %.64q; expected a whole number in plain digits, unlimited, or %s to remove the override", api.Redact(cell), remove)
 	}
 	return strconv.FormatInt(n, 10), nil
 }
@@ -44,7 +46,7 @@ func capacity(cell string, delimiter rune) (string, error) {
 func refillRate(cell string, delimiter rune) (string, error) {
 	number, _, _ := strings.Cut(cell, "/")
 	if oneSeparator.MatchString(strings.TrimSpace(number)) {
-		return "", fmt.Errorf("the refill rate %.64q is ambiguous; write it without thousands separators, or with a different number of decimal places", cell)
+		return "", fmt.Errorf("the refill rate %.64q is ambiguous; write it without thousands separators, or with a different number of decimal places", api.Redact(cell))
 	}
 	if delimiter != ',' {
 		cell = strings.Replace(cell, ",", ".", 1)

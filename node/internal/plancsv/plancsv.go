@@ -29,6 +29,7 @@ import (
 type Schema struct {
 	Keys, Limits, Plans []string
 	Now                 time.Time // overrides that have ended by then are left out
+	HasSecrets          bool      // a key is hashed, so messages must not repeat a cell that may name a customer
 
 	// Check, if set, validates a sample of the rows while the file is read, so that a file that is wrong throughout, or has absurd values, is
 	// rejected before it takes memory. The caller still has to validate all rows.
@@ -93,17 +94,25 @@ func Read(in io.Reader, schema Schema) (*File, error) {
 	h.warnOfExpiryColumns()
 	rows, badLine := h.rows(text)
 	file := &File{Ignored: h.ignored}
-	file.Rows, err = withoutRepeats(rows) // these rows precede the bad line
+	file.Rows, err = h.withoutRepeats(rows) // these rows precede the bad line
 	if err := cmp.Or(err, badLine, file.checkLastRow()); err != nil {
 		return nil, err
 	}
 	if row := roundedID(file.Rows); row != nil {
-		h.warn(row.Line, "the customer %.64q may have been rounded: a spreadsheet keeps only %d digits of a number", row.Value, exactDigits)
+		h.warn(row.Line, "the customer %.64q may have been rounded: a spreadsheet keeps only %d digits of a number", h.shown(row.Value), exactDigits)
 	}
 	if file.Warnings = h.warnings; h.doubts > maxWarnings {
 		file.Warnings = append(file.Warnings, fmt.Sprintf("and %d more", h.doubts-maxWarnings))
 	}
 	return file, nil
+}
+
+// shown returns a cell that may name a customer, for a message.
+func (h *header) shown(cell string) string {
+	if h.HasSecrets {
+		return "…"
+	}
+	return api.Redact(cell)
 }
 
 func (h *header) warn(line int, format string, args ...any) {
@@ -147,7 +156,7 @@ func (h *header) rows(text *textReader) (rows []Row, _ error) {
 			return rows[:len(rows)-1], fmt.Errorf("line %d: %w", row.Line, err)
 		}
 		if len(rows) == cap(rows) && len(rows) > 1000 { // repeated rows must not make it grow
-			if rows, err = withoutRepeats(rows); err != nil {
+			if rows, err = h.withoutRepeats(rows); err != nil {
 				return nil, err
 			}
 			rows = slices.Grow(rows, len(rows)) // append grows by a quarter, and would copy a million rows five times over
@@ -172,7 +181,7 @@ var seed = maphash.MakeSeed()
 
 // withoutRepeats removes the rows that repeat an earlier one, in place. Two different rows for one customer are an error.
 // This is a separate pass because each lookup is a cache miss in a large file, and the misses overlap only in a short loop.
-func withoutRepeats(rows []Row) ([]Row, error) {
+func (h *header) withoutRepeats(rows []Row) ([]Row, error) {
 	hashes := make([]uint64, len(rows))
 	for i := range rows {
 		hashes[i] = maphash.Comparable(seed, [2]string{rows[i].Key, rows[i].Value})
@@ -187,7 +196,7 @@ func withoutRepeats(rows []Row) ([]Row, error) {
 		}
 		line := row.Line
 		if row.Line = kept[j].Line; !reflect.DeepEqual(row, &kept[j]) {
-			return nil, fmt.Errorf("line %d: %s=%.64s already appears on line %d with different values; keep one of the two rows", line, row.Key, row.Value, row.Line)
+			return nil, fmt.Errorf("line %d: %s=%.64s already appears on line %d with different values; keep one of the two rows", line, row.Key, h.shown(row.Value), row.Line)
 		}
 	}
 	return kept, nil
@@ -212,7 +221,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 			continue
 		}
 		if i >= len(h.columns) {
-			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", cell, h.delimiter)
+			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", h.shown(cell), h.delimiter)
 		}
 		if long && h.columns[i].role != ignoredColumn { // the cells share one string, which the row would keep alive
 			cell = strings.Clone(cell)
@@ -259,7 +268,7 @@ func (h *header) readID(row *Row) error {
 	}
 	doubt, err := inspectID(row.Value)
 	if doubt != "" {
-		h.warn(row.Line, "the customer %q %s", row.Value, doubt)
+		h.warn(row.Line, "the customer %q %s", h.shown(row.Value), doubt)
 	}
 	return err
 }
@@ -286,7 +295,7 @@ func (h *header) customer(cell string) (key, value string, err error) {
 		key = h.Keys[0]
 	}
 	if key == "" || hasKey && cell[0] != '=' && key != "customer" {
-		return "", "", fmt.Errorf("invalid customer %.64q; use KEY=VALUE, or name the column after the key (available keys: %s)", cell, list(h.Keys))
+		return "", "", fmt.Errorf("invalid customer %.64q; use KEY=VALUE, or name the column after the key (available keys: %s)", h.shown(cell), list(h.Keys))
 	}
 	return key, cell, nil
 }
