@@ -29,7 +29,7 @@ func showBalances(s *session, usage *api.Usage) {
 	}
 	for _, u := range usage.Limits {
 		for _, t := range usage.TopUps[u.Limit] {
-			s.say("top-up %s: %d for %s at %s, %s", name(t.ID), t.Tokens, name(u.Limit), t.At.Local().Format(time.RFC3339), topUpStatus(t))
+			s.say("top-up %s: %d for %s, %s", name(t.ID), t.Tokens, name(u.Limit), topUpStatus(t))
 		}
 	}
 }
