@@ -168,7 +168,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		return
 	}
 	twice := min(more, rec.RefundedTwice())
-	if rec.Request != reservations.Reserve { // its amount was counted at once, so this undoes a duplicate
+	if rec.Request >= reservations.Credit { // its amount was given back at once, so this undoes a duplicate
 		twice = more
 	}
 	if twice > 0 {

@@ -29,10 +29,27 @@ func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere boo
 	if r.awaitsSplit(rec) {
 		return r.trySplit(rec, now, settledHere)
 	}
+	if rec.Void && rec.Split != nil && !rec.isLink() {
+		r.payReplacement(rec, now)
+	}
 	if rec.Split != nil {
 		r.follow(rec, now, now < rec.lastChance()) // later, a missing link may have been forgotten
 	}
 	return true
+}
+
+// payReplacement charges the links of the attempt that has made a head void. That comes first, because a refund can stop at a usage of zero.
+func (r *Reservations) payReplacement(void *reservation, now int64) {
+	for _, head := range r.activeAttempts(void.ID) {
+		if head.Void || !r.resolveChain(head, now, false) {
+			continue
+		}
+		for _, id := range head.appendRelatives(nil) {
+			if link := r.find(id); link != nil {
+				r.pay(link, now, false)
+			}
+		}
+	}
 }
 
 // portion is one quota while usage is divided.

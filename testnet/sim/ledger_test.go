@@ -23,12 +23,25 @@ const ledgerYAML = strictYAML + `
   - {name: credits, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
   - {name: overage, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
   - {name: plain, key: user, capacity: 1000000, window: lifetime, counts: tokens}
+  - {name: plan, key: user, capacity: 700, window: lifetime, counts: tokens, strict: true, then: packs}
+  - {name: packs, key: user, capacity: 900, window: lifetime, counts: tokens, strict: true, then: extra}
+  - {name: extra, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
+  - {name: free, key: user, capacity: 700, window: lifetime, counts: tokens, then: paid}
+  - {name: ended, key: user, capacity: 0, window: lifetime, counts: tokens, then: owed}
+  - {name: paid, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
+  - {name: owed, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
 groups:
   both: [credits, overage]
   mixed: [credits, plain]
 `
 
 var ledgerGroups = map[string][]string{"both": {"credits", "overage"}, "mixed": {"credits", "plain"}}
+
+// ledgerChains has the later quotas of each chain. The ledger has only their total, because the shares depend on the order of concurrent calls.
+var ledgerChains = map[string][]string{"plan": {"packs", "extra"}, "free": {"paid"}, "ended": {"owed"}}
+
+// isOrdinary reports whether a limit keeps usage in an ordinary quota.
+func isOrdinary(limit string) bool { return limit == "plain" || limit == "free" }
 
 // ledger is a cluster whose callers use the HTTP API, and record what they have really used.
 type ledger struct {
@@ -143,7 +156,7 @@ func (l *ledger) differences() map[strictBucket]string {
 	for _, c := range l.calls {
 		crashed := slices.ContainsFunc(l.unshared, func(p period) bool { return p.from <= c.active.to && c.active.from <= p.to })
 		for _, b := range c.buckets() {
-			if used[b] += c.used; crashed && b.limit == "plain" {
+			if used[b] += c.used; crashed && isOrdinary(b.limit) {
 				atRisk[b] += max(c.cost, c.used)
 			}
 		}
@@ -151,7 +164,11 @@ func (l *ledger) differences() map[strictBucket]string {
 	for b, want := range used {
 		var got []int64
 		for _, m := range l.roles() {
-			got = append(got, l.ask(m.Node, "GET", "/v1/buckets/"+b.limit+"/"+b.key).Used)
+			total := int64(0)
+			for _, limit := range append([]string{b.limit}, ledgerChains[b.limit]...) {
+				total += l.ask(m.Node, "GET", "/v1/buckets/"+limit+"/"+b.key).Used
+			}
+			got = append(got, total)
 		}
 		if slices.Min(got) != slices.Max(got) || max(got[0]-want, want-got[0]) > atRisk[b] {
 			wrong[b] = fmt.Sprintf("the nodes count %v, the ledger %d, and crashes explain %d", got, want, atRisk[b])

@@ -133,7 +133,7 @@ func (c *call) retry(path string, tries int, isFinal func(reply) bool) reply {
 		if isFinal(r) {
 			return r
 		} else if try == tries {
-			if tries == manyTries && c.name != "plain" {
+			if tries == manyTries && !isOrdinary(c.name) {
 				c.l.t.Errorf("stuck: %s: %+v", path, r)
 			}
 			return r
@@ -177,6 +177,10 @@ func (c *call) credit() {
 
 // reset invoices what the response says was cleared.
 func (c *call) reset() {
+	if chain := ledgerChains[c.name]; chain != nil { // its last quota is invoiced
+		defer func(name string) { c.name = name }(c.name)
+		c.name = chain[len(chain)-1]
+	}
 	for _, limit := range c.insist("reset").Limits {
 		c.used -= limit.Cleared
 	}
@@ -219,5 +223,5 @@ func (c *call) settlement(id string, used int64) string {
 
 func (c *call) settle(id string, used int64) {
 	c.used += used
-	c.retry(c.settlement(id, used), manyTries, func(r reply) bool { return r.Applied || c.name == "plain" && r.isDecided() })
+	c.retry(c.settlement(id, used), manyTries, func(r reply) bool { return r.Applied || isOrdinary(c.name) && r.isDecided() })
 }

@@ -69,7 +69,10 @@ func (h *history) randomCall() (*call, func(*call)) {
 	c, cost := h.strictCluster, 10+h.random.Int64N(990)
 	name, spend := oneOf(c, "credits", "both", "mixed", "plain"), oneOf(c, (*call).reserve, (*call).reserve, (*call).take, (*call).charge)
 	recent := fmt.Sprint("c", len(h.calls)/24)
-	switch h.random.IntN(12) {
+	invoiced := oneOf(c, "credits", "plan")
+	switch h.random.IntN(16) {
+	case 12, 13, 14, 15:
+		return h.newCall(oneOf(c, "plan", "free", "ended"), recent, cost), spend
 	case 0, 1, 2: // a balance that is about to run out
 		return h.newCall("budget", recent, 8+cost%12), oneOf(c, (*call).reserve, (*call).take)
 	case 3, 4: // a usage near zero, at which a refund could stop
@@ -78,11 +81,11 @@ func (h *history) randomCall() (*call, func(*call)) {
 		return h.newCall(oneOf(c, "credits", "plain"), "hot", cost), (*call).credit
 	case 6:
 		if h.invoices.CompareAndSwap(false, true) {
-			return h.newCall("credits", "invoiced", 0), func(c *call) { c.reset(); h.invoices.Store(false) }
+			return h.newCall(invoiced, "invoiced", 0), func(c *call) { c.reset(); h.invoices.Store(false) }
 		}
 		fallthrough
 	case 7: // no takes, whose refund after a reset stops at zero
-		return h.newCall("credits", "invoiced", cost), oneOf(c, (*call).reserve, (*call).charge)
+		return h.newCall(invoiced, "invoiced", cost), oneOf(c, (*call).reserve, (*call).charge)
 	}
 	return h.newCall(name, "hot", cost), spend
 }

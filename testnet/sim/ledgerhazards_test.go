@@ -201,3 +201,23 @@ func TestASettlementCoversAPartThatHasNotArrived(t *testing.T) {
 		c.on(third).post(c.settlement(id, 20))
 	})
 }
+
+// The stranded attempt has the higher term, so it replaces the one that was invoiced.
+func TestADuplicateChargeIsNotInvoicedTwice(t *testing.T) {
+	for _, name := range []string{"credits", "ended"} {
+		t.Run(name, func(t *testing.T) {
+			ledgerRoles(t, func(l *ledger, coordinator, successor, _ *sim.Machine) {
+				c := l.newCall(name, "ann", 81)
+				l.strand(coordinator, c.path("charge"))
+				l.isolate(successor)
+				l.sleep(2 * time.Second)
+				c.on(successor).charge()
+				l.kill(coordinator)
+				l.HealAll()
+				l.sleep(8 * time.Second)
+				l.newCall(name, "ann", 0).on(successor).reset()
+				l.start(coordinator)
+			})
+		})
+	}
+}
