@@ -164,7 +164,7 @@ func (n *Node) newCollections() (err error) {
 		Refill: n.refill, Wall: n.wallNow, View: n.gossip.View, VersionKnown: n.gossip.VersionKnown,
 		Lease: cfg.Lease, MaxExtrapolation: cfg.MaxExtrapolation, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
 		Applied: n.limitsApplied, Previous: n.history.Previous, FreedBy: freedBy, EachRunningKey: eachRunning,
-		Credited: n.recordCredit, ToppedUp: n.recordTopUp,
+		Credited: n.recordCredit, ToppedUp: n.recordTopUp, Denied: n.noteDenial,
 	})
 	if err != nil {
 		return err

@@ -5,18 +5,25 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/webhook"
+	"github.com/openclaw/edge/node/limiter"
 )
 
 func (n *Node) newWebhooks() *webhook.Sender {
 	s := webhook.New(webhook.Config{
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, Limiter: n.Limiter, Reservations: n.Reservations, Refill: n.refill, View: n.gossip.View,
-		Ask: n.askSendsWebhooks, Transport: n.cfg.WebhookTransport, Log: n.log,
+		Customers: n.customers, Ask: n.askSendsWebhooks, Transport: n.cfg.WebhookTransport, Log: n.log,
 	})
 	s.Configure(n.cfg.Webhook)
 	return s
+}
+
+// noteDenial is given to the limiter, which is created before the sender.
+func (n *Node) noteDenial(l *limiter.Limit, key string, cost int64, level crdt.Milli) {
+	n.webhooks.NoteDenial(l, key, cost, level)
 }
 
 // askSendsWebhooks returns nil if a member confirms that it sends webhooks.

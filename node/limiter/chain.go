@@ -141,6 +141,9 @@ func (n *Limiter) drawChains(asks []Ask) bool {
 			c := &chains[i]
 			n.gather(&asks[c.ask], c, parts[c.from:c.to], ok)
 		}
+		if !ok {
+			n.noteDenials(asks)
+		}
 		return ok
 	}
 }

@@ -128,6 +128,7 @@ func (n *Limiter) denyHere(asks []Ask) {
 		}
 	}
 	n.Repeat(asks, 0)
+	n.noteDenials(asks)
 }
 
 // Repeat counts a denial that this node's buckets have not given, and shortens its waits by the time that has passed since.

@@ -68,6 +68,7 @@ func (n *Limiter) TryTake(d *Decision, key string) bool {
 			d.Allowed, d.Untaken = true, true
 			n.countExcess(d, key)
 		}
+		n.noteDenial(d, key)
 	}
 	if d.mayWait() {
 		n.waitFor(d, key)

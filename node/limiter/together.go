@@ -60,7 +60,10 @@ func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
 	if hasChain(asks) {
 		return n.drawChains(asks)
 	}
-	return n.drawBuckets(asks)
+	if ok = n.drawBuckets(asks); !ok {
+		n.noteDenials(asks)
+	}
+	return ok
 }
 
 func (n *Limiter) drawBuckets(asks []Ask) (ok bool) {

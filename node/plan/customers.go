@@ -51,6 +51,7 @@ type Customers struct {
 	grants    keyed[ledger.GrantName, grant]
 	grantsOf  grantLists
 	granted   map[grantedTo]crdt.Milli
+	revoked   map[grantedTo]crdt.Milli
 	keysOf    func(limit string) []string // see Purge
 	erasures  keyed[ledger.Who, erasure]
 	dirty     [itemKinds]bitset.Set // places of the records that peers have to hear of
@@ -157,7 +158,8 @@ func (e *customer) asOf() crdt.Stamp {
 func New(cfg Config) *Customers {
 	return &Customers{
 		Config: cfg, newErasure: make(chan struct{}, 1), places: map[ledger.Who]uint32{}, granted: map[grantedTo]crdt.Milli{}, grantsOf: grantLists{},
-		former: map[uint32][]ledger.Who{}, ids: map[string]uint16{"": 0}, names: []string{""}, most: Most, mostGrants: MostGrants, mostTombstones: MostTombstones,
+		revoked: map[grantedTo]crdt.Milli{},
+		former:  map[uint32][]ledger.Who{}, ids: map[string]uint16{"": 0}, names: []string{""}, most: Most, mostGrants: MostGrants, mostTombstones: MostTombstones,
 	}
 }
 

@@ -46,6 +46,13 @@ func (c *Customers) Granted(limit, key string, window uint32) crdt.Milli {
 	return min(max(0, c.granted[grantedTo{limit, key, window}]), maxGranted)
 }
 
+// Revoked is Granted for the revoked grants. It is for use within this module.
+func Revoked(c *Customers, limit, key string, window uint32) crdt.Milli {
+	c.table.RLock()
+	defer c.table.RUnlock()
+	return min(max(0, c.revoked[grantedTo{limit, key, window}]), maxGranted)
+}
+
 // GrantedKeys returns the keys that have grants for a limit in one window.
 func (c *Customers) GrantedKeys(limit string, window uint32) (keys []string) {
 	c.table.RLock()
@@ -167,6 +174,9 @@ func (c *Customers) count(g *grant, sign crdt.Milli) {
 	to := grantedTo{g.Limit, g.Key, g.Window}
 	if c.granted[to] += sign * g.Counts(); c.granted[to] == 0 {
 		delete(c.granted, to)
+	}
+	if c.revoked[to] += sign * (g.Amount - g.Counts()); c.revoked[to] == 0 {
+		delete(c.revoked, to)
 	}
 }
 

@@ -8,16 +8,21 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/plan"
 )
 
 // event is something that a bucket's usage says has happened. It has been delivered once the bucket's marker has reached mark.
 type event struct {
 	marker  crdt.Marker
-	mark    int64 // the lowest usage that causes the event, in tokens; for warn_below the capacity; for MarkClosed the window's end in Unix seconds
+	mark    int64 // the lowest usage that causes the event, in tokens; or grossCapacity; for MarkClosed the window's end in Unix seconds
 	percent uint8 // of a warning
 }
 
+// unmarked is the marker of quota.denied, which buckets do not record.
+const unmarked crdt.Marker = 0
+
 var eventTypes = map[crdt.Marker]string{
+	unmarked:           "quota.denied",
 	crdt.MarkWarned:    "quota.warning",
 	crdt.MarkExhausted: "quota.exhausted",
 	crdt.MarkClosed:    "quota.closed",
@@ -29,7 +34,7 @@ func hasEvents(l *limit.Limit) bool {
 }
 
 // appendThresholds appends the undelivered events of a bucket in the present window, in the order in which rising usage causes them.
-func appendThresholds(events []event, l *limit.Limit, b *crdt.Bucket, used crdt.Milli) []event {
+func (s *Sender) appendThresholds(events []event, l *limit.Limit, key string, b *crdt.Bucket, used crdt.Milli) []event {
 	capacity := l.Effective()
 	if l.Shadow || l.Unlimited || used <= 0 {
 		return events
@@ -50,14 +55,22 @@ func appendThresholds(events []event, l *limit.Limit, b *crdt.Bucket, used crdt.
 	for _, percent := range l.WarnMore {
 		warn(percent)
 	}
-	exhausted := event{marker: crdt.MarkExhausted, mark: min(max(1, capacity.Whole()), crdt.MaxMark)}
-	if l.WarnBelow > 0 && (capacity-used).Whole() < l.WarnBelow && exhausted.mark > b.Marked(crdt.MarkWarned) {
-		events = append(events, event{marker: crdt.MarkWarned, mark: exhausted.mark})
+	if (capacity - used).Whole() < l.WarnBelow {
+		if low := (event{marker: crdt.MarkWarned, mark: s.grossCapacity(l, key)}); low.mark > b.Marked(low.marker) {
+			events = append(events, low)
+		}
 	}
+	exhausted := event{marker: crdt.MarkExhausted, mark: min(max(1, capacity.Whole()), crdt.MaxMark)}
 	if capacity-used < crdt.Token && exhausted.mark > b.Marked(exhausted.marker) {
 		events = append(events, exhausted)
 	}
 	return events
+}
+
+// grossCapacity is the mark of warn_below and of denials. It includes revoked top-ups, so every purchase raises it, and no revocation changes it.
+func (s *Sender) grossCapacity(l *limit.Limit, key string) int64 {
+	gross := l.Effective() + plan.Revoked(s.cfg.Customers, l.Name, key, l.First)
+	return min(gross.Whole()+1, crdt.MaxMark) // a capacity of 0 has an event too
 }
 
 // appendClosed appends the event of a bucket whose window has ended, unless it has been delivered.
@@ -102,6 +115,7 @@ type usage struct {
 	ResetsAt  time.Time `json:"resets_at,omitzero"`
 	Threshold float64   `json:"threshold,omitempty"` // a fraction of the capacity
 	Below     int64     `json:"below,omitempty"`
+	Cost      int64     `json:"cost,omitempty"`
 	Remaining *int64    `json:"remaining,omitempty"`
 	Then      string    `json:"then,omitempty"`
 	Shadow    bool      `json:"shadow,omitempty"`

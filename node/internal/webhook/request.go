@@ -23,7 +23,8 @@ import (
 
 const (
 	requestTimeout = 10 * time.Second
-	maxResponse    = 64 << 10 // bytes that are read, so that the connection can be reused
+	maxRetryAfter  = time.Hour // so that one wrong header cannot stop delivery until the window has ended
+	maxResponse    = 64 << 10  // bytes that are read, so that the connection can be reused
 )
 
 // newClient returns a client that follows no redirects. transport may be nil.
@@ -68,14 +69,48 @@ func post(ctx context.Context, client *http.Client, to *config.Webhook, m *messa
 	}
 	_, _ = io.CopyN(io.Discard, response.Body, maxResponse) // only the status counts
 	_ = response.Body.Close()
-	switch status := response.StatusCode; status / 100 {
-	case 2:
+	if response.StatusCode/100 == 2 {
 		return nil
-	case 3:
-		return fmt.Errorf("the receiver responded with status %d; redirects are not followed, so set webhook.url to the final address", status)
-	default:
-		return fmt.Errorf("the receiver responded with status %d", status)
 	}
+	return statusError{response.StatusCode, parseRetryAfter(response.Header.Get("Retry-After"), time.Now())}
+}
+
+// statusError is a response other than 2xx.
+type statusError struct {
+	status     int
+	retryAfter time.Duration
+}
+
+// rejectionOf returns the response in an error of post, or the zero value.
+func rejectionOf(err error) (rejected statusError) {
+	errors.As(err, &rejected)
+	return rejected
+}
+
+func (e statusError) Error() string {
+	text := fmt.Sprintf("the receiver responded with status %d", e.status)
+	if e.status/100 == 3 {
+		text += "; redirects are not followed, so set webhook.url to the final address"
+	}
+	return text
+}
+
+// isOverload reports whether the response is about the receiver as a whole, instead of one event.
+func (e statusError) isOverload() bool {
+	switch e.status {
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout:
+		return true
+	}
+	return e.status == http.StatusServiceUnavailable && e.retryAfter > 0
+}
+
+// parseRetryAfter reads seconds or an HTTP date, and returns 0 for anything else.
+func parseRetryAfter(text string, now time.Time) time.Duration {
+	if at, err := http.ParseTime(text); err == nil {
+		return min(max(0, at.Sub(now)), maxRetryAfter)
+	}
+	seconds, _ := strconv.ParseUint(text, 10, 32) // the largest value if it is out of range
+	return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 }
 
 func withoutURL(err error) error {

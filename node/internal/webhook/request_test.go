@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
@@ -54,7 +55,23 @@ func TestFailuresFollowNoRedirectAndHideTheURL(t *testing.T) {
 // Receivers store IDs, and nodes of two releases may send the same event.
 func TestIDsAreStable(t *testing.T) {
 	const want = "msg_e9a6f001ca9550934605031a6c444df4"
-	if got := (event{crdt.MarkWarned, 81, 80}).id("openclaw", bucketID{"monthly", "acme", 64}, epoch{1, 2}); got != want {
+	if got := (event{crdt.MarkWarned, 81, 80}).id("openclaw", bucketID{"monthly", "acme", 64, false}, epoch{1, 2}); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+}
+
+func FuzzRetryAfter(f *testing.F) {
+	known := map[string]time.Duration{
+		"": 0, "-1": 0, "soon": 0, "5": 5 * time.Second, "99999999999999999999": time.Hour,
+		"Thu, 01 Jan 1970 00:02:00 GMT": time.Minute, "Thu, 01 Jan 1970 00:00:00 GMT": 0,
+	}
+	for text := range known {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		got := parseRetryAfter(text, time.Unix(60, 0))
+		if want, ok := known[text]; ok && got != want || got < 0 || got > maxRetryAfter {
+			t.Errorf("%q: %v", text, got)
+		}
+	})
 }

@@ -13,6 +13,7 @@ import (
 type bucketID struct {
 	limit, key string
 	window     uint32 // its first generation
+	denied     bool   // it stands for the denials of the bucket, which have an event of their own
 }
 
 // candidate is a bucket that has undelivered events, unless its usage is only estimated.
@@ -28,43 +29,73 @@ type scanResult struct {
 	any    bool        // some node has a candidate
 }
 
-// scan finds up to size candidates of this node. Buckets that failed before come last, so events that the receiver rejects do not hold up others.
+// scan finds up to size candidates of this node.
 func (s *Sender) scan(size int) (found scanResult) {
-	present, closed := s.windows()
-	if len(present) == 0 {
-		clear(s.failed)
-		return found
+	queues, tracked := queues{}, map[bucketID]bool{}
+	offer := func(id bucketID, in epoch, events []event) {
+		p, known := s.attempts.review(id, in, events)
+		if known {
+			tracked[id] = true
+		}
+		found.events += len(events)
+		queues.of(queueID{p, id.limit, events[0].marker}).offer(candidate{id, len(events)}, size)
 	}
-	var thresholds, closings, retries sample
-	var events []event
-	stillFailed := map[bucketID]bool{}
-	s.cfg.Limiter.EachQuotaBucket(func(l *limit.Limit, key string, b *crdt.Bucket) {
-		class := &thresholds
-		switch {
-		case present[l.Series]:
-			events = appendThresholds(events[:0], l, b, b.Used())
-		case closed[l.Series] && !l.IsPresent():
-			events, class = appendClosed(events[:0], l, b), &closings
-		default:
-			return
-		}
-		if len(events) == 0 {
-			return
-		}
-		if found.any = true; !s.owns(l.Name, key) {
-			return
-		}
-		c := candidate{bucketID{l.Name, key, l.First}, len(events)}
-		if s.failed[c.bucketID] {
-			stillFailed[c.bucketID], class = true, &retries
-		}
-		found.events += c.events
-		class.offer(c, size)
-	})
-	s.failed = stillFailed
-	found.batch = slices.Concat(thresholds.shuffled(), closings.shuffled(), retries.shuffled())
-	found.batch = found.batch[:min(size, len(found.batch))]
+	s.eachDenial(func(id bucketID, d *due) { offer(id, d.epoch, d.events) })
+	if present, closed := s.windows(); len(present) > 0 {
+		var events []event
+		s.cfg.Limiter.EachQuotaBucket(func(l *limit.Limit, key string, b *crdt.Bucket) {
+			switch events = events[:0]; {
+			case present[l.Series]:
+				events = s.appendThresholds(events, l, key, b, b.Used())
+			case closed[l.Series] && !l.IsPresent():
+				events = appendClosed(events, l, b)
+			}
+			if len(events) == 0 {
+				return
+			}
+			if found.any = true; s.owns(l.Name, key) {
+				offer(bucketID{limit: l.Name, key: key, window: l.First}, epoch{b.EpochAt(), l.Erasure(key).At}, events)
+			}
+		})
+	}
+	s.attempts.retain(tracked)
+	found.batch = queues.batch(size)
 	return found
+}
+
+type queueID struct {
+	priority priority
+	limit    string
+	marker   crdt.Marker
+}
+
+// queues keeps limits and event types apart, so that a flood of one kind does not hold up the others.
+type queues map[queueID]*sample
+
+func (q queues) of(id queueID) *sample {
+	if q[id] == nil {
+		q[id] = new(sample)
+	}
+	return q[id]
+}
+
+// batch returns up to size candidates by priority. Queues of the same priority take turns.
+func (q queues) batch(size int) (batch []candidate) {
+	for p := untried; p <= notNow; p++ {
+		var lists [][]candidate
+		for id, s := range q {
+			if id.priority == p {
+				lists = append(lists, s.shuffled())
+			}
+		}
+		for i := 0; len(lists) > 0 && len(batch) < size; i++ {
+			for _, list := range lists {
+				batch = append(batch, list[i])
+			}
+			lists = slices.DeleteFunc(lists, func(list []candidate) bool { return len(list) == i+1 })
+		}
+	}
+	return batch[:min(size, len(batch))]
 }
 
 // windows returns the series of the present windows that have events, and of the previous windows that may be closed now.
@@ -137,14 +168,18 @@ func (s *sample) shuffled() []candidate {
 
 // due is the undelivered events of a bucket at one moment.
 type due struct {
-	window *limit.Limit
-	epoch  epoch
-	events []event
-	usage  usage
+	window    *limit.Limit
+	epoch     epoch
+	events    []event
+	usage     usage
+	remaining int64 // tokens; for a denial, those of the whole chain
 }
 
 // inspect reads a bucket's events from its usage without estimates.
 func (s *Sender) inspect(id bucketID) (d due) {
+	if id.denied {
+		return s.inspectDenial(id)
+	}
 	present := s.cfg.Limiter.Find(id.limit)
 	if present == nil || !hasEvents(present) {
 		return d
@@ -162,17 +197,37 @@ func (s *Sender) inspect(id bucketID) (d due) {
 	}
 	d.epoch.resetAt = b.EpochAt()
 	used, final := s.cfg.Reservations.Confirmed(d.window, id.key)
-	switch {
+	switch _, hasCoordinator := s.cfg.Limiter.Coordinates(); {
+	case l.IsPresent() && l.Strict && l.WarnBelow > 0 && !hasCoordinator: // this node may have missed a purchase, and would sell another
 	case l.IsPresent():
-		d.events = appendThresholds(nil, l, &b, min(used, b.Used())) // a reset may have come between the two reads
+		d.events = s.appendThresholds(nil, l, id.key, &b, min(used, b.Used())) // a reset may have come between the two reads
 	case final:
 		d.events = appendClosed(nil, l, &b)
 	}
-	d.usage = usageOf(present, l, id.key, used)
+	d.usage, d.remaining = usageOf(present, l, id.key, used), (l.Effective() - used).Whole()
 	return d
 }
 
-// confirm drops the events that an earlier inspection did not find as well.
-func (d *due) confirm(earlier *due) {
-	d.events = slices.DeleteFunc(d.events, func(e event) bool { return d.epoch != earlier.epoch || !slices.Contains(earlier.events, e) })
+// describe returns the data of one event.
+func (d *due) describe(e event) usage {
+	u := d.usage
+	switch {
+	case e.percent > 0:
+		u.Threshold = float64(e.percent) / 100
+	case e.marker == crdt.MarkWarned:
+		u.Below, u.Remaining = d.window.WarnBelow, &d.remaining
+	case e.marker == unmarked:
+		u.Remaining = &d.remaining
+	}
+	return u
+}
+
+// markAfter returns the marker's value once event i is delivered. The last warn_at event of a lifetime quota covers all usage so far. Otherwise
+// each purchase would move a threshold into that usage, and cause the next warning.
+func (d *due) markAfter(i int) int64 {
+	e := d.events[i]
+	if isLast := i+1 == len(d.events) || d.events[i+1].percent == 0; isLast && e.percent > 0 && d.window.Window == crdt.Lifetime {
+		return max(e.mark, min(int64(d.usage.Used), crdt.MaxMark))
+	}
+	return e.mark
 }

@@ -1,9 +1,13 @@
 package webhooks
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 const credits = "limits: [{name: quota, key: org, capacity: 0, window: lifetime, strict: true, warn_below: 200}]\n"
@@ -32,4 +36,102 @@ func TestEachLowBalanceWarnsOnce(t *testing.T) {
 		n.OK("POST /v1/topup/quota/acme?tokens=50")
 		w.expect("a small top-up", "warning acme 2000/2050")
 	})
+}
+
+func TestAPurchaseAfterARevocationRearmsTheWarning(t *testing.T) {
+	play(t, 1, credits, nil, func(w *world) {
+		n := w.nodes[0]
+		var refunded struct{ ID string }
+		if err := json.Unmarshal([]byte(n.Do("POST /v1/topup/quota/acme?tokens=50", "")), &refunded); err != nil {
+			n.T.Fatal(err)
+		}
+		n.OK("POST /v1/topup/quota/acme?tokens=1000", "POST /v1/charge/quota/acme?cost=900")
+		w.expect("low", "warning acme 900/1050")
+		n.OK("DELETE /v1/topup/quota/acme?id=" + refunded.ID)
+		w.expect("revoked")
+		n.OK("POST /v1/topup/quota/acme?tokens=50")
+		w.expect("bought again", "warning acme 900/1050")
+	})
+}
+
+func TestPurchasesCauseNoPercentageWarnings(t *testing.T) {
+	play(t, 1, strings.Replace(credits, "warn_below: 200", "warn_at: [50%, 80%]", 1), nil, func(w *world) {
+		n := w.nodes[0]
+		n.OK("POST /v1/topup/quota/acme?tokens=1000", "POST /v1/charge/quota/acme?cost=990")
+		w.expect("low", "warning acme 990/1000 0.5", "warning acme 990/1000 0.8")
+		n.OK("POST /v1/topup/quota/acme?tokens=100")
+		w.expect("a purchase")
+	})
+}
+
+func TestADeniedCostAboveTheRemainderIsReportedOnce(t *testing.T) {
+	for _, strict := range []string{"false", "true"} {
+		play(t, 3, "groups: {all: [quota]}\nlimits: [{name: quota, key: org, capacity: 100, window: month, strict: "+strict+"}]", nil, func(w *world) {
+			n := w.nodes[1]
+			deny := func(requests ...string) {
+				for _, request := range requests {
+					n.Want("POST /v1/"+request, "^4(29|00)")
+				}
+			}
+			w.expect("at the start")
+			for _, key := range strings.Fields("take group keyed reserve erased") {
+				n.MustTake("quota", key, 90)
+			}
+			n.MustTake("quota", "empty", 100)
+			reserve(n, "quota/estimate", 90, "10m")
+			deny("take/quota/take?cost=20", "take/all?org=group&cost=20", "take/quota/keyed?cost=20&idempotency_key=a", "reserve/quota/reserve?cost=20",
+				"take/quota/large?cost=101", "take/quota/empty?cost=20", "take/quota/estimate?cost=20", "take/quota/erased?cost=101")
+			n.OK("POST /-/erase/org=erased")
+			w.expect("denied", "denied take 90/100", "denied group 90/100", "denied keyed 90/100", "denied reserve 90/100", "denied large 0/100", "exhausted empty 100/100")
+			deny("take/quota/take?cost=30")
+			w.expect("denied again")
+			n.OK("POST /v1/topup/quota/take?tokens=5")
+			w.expect("a top-up")
+			deny("take/quota/take?cost=20")
+			w.expect("denied after it", "denied take 90/105")
+			w.expectInLastBody(`"cost":20,"remaining":15`)
+		})
+	}
+}
+
+func TestANodeThatMissedAPurchaseDoesNotWarn(t *testing.T) {
+	play(t, 3, credits, nil, func(w *world) {
+		n := w.nodes[0]
+		w.reject("", 500)
+		n.OK("POST /v1/topup/quota/acme?tokens=1000", "POST /v1/charge/quota/acme?cost=900")
+		w.expect("the receiver is down")
+		harness.Partition(w.net, true, w.machines[2], w.machines[:2]...)
+		w.expect("apart")
+		n.OK("POST /v1/topup/quota/acme?tokens=1000")
+		time.Sleep(time.Second)
+		w.respond(nil)
+		time.Sleep(20 * time.Second)
+		w.expect("the balance is no longer low")
+	})
+}
+
+func TestADenialOfAChainReportsItsWholeRemainder(t *testing.T) {
+	for _, strict := range []string{"false", "true"} {
+		limits := `limits:
+  - {name: trial, key: org, capacity: 10, window: lifetime, then: daily}
+  - {name: daily, key: org, capacity: 100, window: day, then: credits}
+  - {name: credits, key: org, capacity: 0, strict: ` + strict + "}"
+		play(t, 3, limits, beforeMidnight(90*time.Second), func(w *world) {
+			n := w.nodes[1]
+			w.expect("at the start")
+			n.OK("POST /v1/take/trial/acme?cost=105")
+			w.expect("a split cost", "exhausted acme 10/10")
+			deny := func(when string, remaining int) {
+				n.Want("POST /v1/take/trial/acme?cost=20", "^429")
+				w.expect(when, "denied acme 10/10")
+				w.expectInLastBody(fmt.Sprintf(`"cost":20,"remaining":%d,"then":"daily"`, remaining))
+			}
+			deny("first", 5)
+			n.OK("POST /v1/topup/credits/acme?tokens=3")
+			deny("after a purchase", 8)
+			time.Sleep(30 * time.Second)
+			n.OK("POST /v1/take/trial/acme?cost=99")
+			deny("on the next day", 4)
+		})
+	}
 }

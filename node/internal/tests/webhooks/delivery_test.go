@@ -80,7 +80,7 @@ func TestAFailingReceiverGetsFewRequestsAndLosesNothing(t *testing.T) {
 			n := w.nodes[0]
 			w.respond(func(string) int { return status })
 			want := warnMany(n, "a", 500)
-			if _, requests := w.take(2 * time.Minute); requests == 0 || requests > 250 {
+			if _, requests := w.take(2 * time.Minute); requests == 0 || requests > 2*len(want)+250 { // only trying an event shows that it fails too
 				t.Errorf("status %d: %d requests in two minutes", status, requests)
 			}
 			if page, log := n.Server().Page(), n.Log.String(); !strings.Contains(page, "\nopenclaw_webhook_backlog 500\n") ||
@@ -97,19 +97,83 @@ func TestAFailingReceiverGetsFewRequestsAndLosesNothing(t *testing.T) {
 	}
 }
 
+// reject responds with a status to the events that contain a text.
+func (w *world) reject(text string, status int) {
+	w.respond(func(event string) int {
+		if strings.Contains(event, text) {
+			return status
+		}
+		return http.StatusOK
+	})
+}
+
 func TestRejectedEventsHoldUpNoOthers(t *testing.T) {
-	play(t, 1, monthly, nil, func(w *world) {
-		w.respond(func(event string) int {
-			if strings.Contains(event, " bad") {
-				return http.StatusBadRequest
-			}
-			return http.StatusOK
+	for status, count := range map[int]int{404: 500, 500: 500, 502: 2, 0: 40} {
+		play(t, 1, monthly, nil, func(w *world) {
+			w.reject(" bad", status)
+			warnMany(w.nodes[0], "bad", count)
+			w.expect("among rejected events", warnMany(w.nodes[0], "good", 10)...)
+			time.Sleep(time.Minute)
+			w.expect("behind rejected events", warnMany(w.nodes[0], "later", 10)...)
 		})
-		warnMany(w.nodes[0], "bad", 150)
-		time.Sleep(3 * time.Minute)
-		want := warnMany(w.nodes[0], "good", 10)
-		time.Sleep(10 * time.Second)
-		w.expect("behind rejected events", want...)
+	}
+}
+
+func TestARejectedEventHoldsUpNoneOfItsCustomer(t *testing.T) {
+	for _, status := range []int{500, 0} {
+		play(t, 1, strings.Replace(monthly, "month", "lifetime", 1), nil, func(w *world) {
+			w.reject(" 0.8", status)
+			w.nodes[0].MustTake("quota", "acme", 100)
+			w.expect("the first fails", "warning acme 100/100 0.95", "exhausted acme 100/100")
+			w.expect("it still fails")
+			w.respond(nil)
+			time.Sleep(20 * time.Second)
+			w.expect("recovered", "warning acme 100/100 0.8")
+			w.nodes[0].Restart()
+			w.expect("after a restart")
+		})
+	}
+}
+
+func TestGoneEndsOneEvent(t *testing.T) {
+	play(t, 1, monthly, nil, func(w *world) {
+		w.reject(" 0.8", http.StatusGone)
+		w.nodes[0].MustTake("quota", "acme", 96)
+		if events, requests := w.take(time.Minute); len(events) != 1 || requests != 2 || !strings.Contains(w.nodes[0].Log.String(), "status 410") {
+			t.Errorf("%d requests, events %q, log:\n%s", requests, events, w.nodes[0].Log)
+		}
+	})
+}
+
+func TestAnOverloadedReceiverGetsFewerRequests(t *testing.T) {
+	for _, c := range []struct {
+		status, most int
+		retryAfter   string
+	}{{429, 70, ""}, {502, 70, ""}, {504, 70, ""}, {429, 1, "60"}, {503, 1, "60"}, {500, 200, "60"}} {
+		play(t, 1, monthly, nil, func(w *world) {
+			w.header = http.Header{"Retry-After": {c.retryAfter}}
+			w.reject("", c.status)
+			want := warnMany(w.nodes[0], "a", 200)
+			if _, requests := w.take(time.Minute); requests == 0 || requests > c.most {
+				t.Errorf("%v: %d requests", c, requests)
+			}
+			w.respond(nil)
+			time.Sleep(30 * time.Second)
+			w.expect("recovered", want...)
+		})
+	}
+}
+
+func TestASlowReceiverGetsSixteenRequestsAtATime(t *testing.T) {
+	play(t, 1, monthly, nil, func(w *world) {
+		w.latency = 5 * time.Second
+		w.respond(nil)
+		warnMany(w.nodes[0], "a", 200)
+		_, first := w.take(20 * time.Second)
+		_, then := w.take(30 * time.Second)
+		if _, rest := w.take(time.Minute); then > 6*16 || first+then+rest != 200 {
+			t.Errorf("%d, %d and %d requests", first, then, rest)
+		}
 	})
 }
 

@@ -27,6 +27,9 @@ type receiver struct {
 	accepted []string          // since the last call of take
 	ids      map[string]string // the first event with each ID
 	bodies   []string
+
+	header  http.Header   // of all responses; set before the first event
+	latency time.Duration // likewise
 }
 
 // RoundTrip records an event as "warning acme 81/100 0.8", with " again" if its ID is not new.
@@ -49,7 +52,8 @@ func (r *receiver) RoundTrip(request *http.Request) (*http.Response, error) {
 		<-request.Context().Done()
 		return nil, request.Context().Err()
 	}
-	return &http.Response{StatusCode: status, Body: http.NoBody}, nil
+	time.Sleep(r.latency)
+	return &http.Response{StatusCode: status, Header: r.header, Body: http.NoBody}, nil
 }
 
 func (r *receiver) record(id, event, body string) (status int) {

@@ -1,0 +1,133 @@
+package webhook
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// A denial changes no bucket, so the node that has decided it remembers it, and sends quota.denied itself.
+
+// maxDenials bounds the keys that wait for their event, and also those that have had it. A further one replaces a random one.
+const maxDenials = 10_000
+
+type denial struct {
+	cost     int64 // the highest
+	erasedAt crdt.Stamp
+}
+
+type denials struct {
+	mu      sync.RWMutex
+	waiting map[bucketID]denial
+	sent    map[bucketID]epochEvent // in place of a marker
+}
+
+func deniedID(l *limit.Limit, key string) bucketID {
+	id := bucketID{limit: l.Name, key: key, denied: true}
+	if hasEvents(l) {
+		id.window = l.First
+	}
+	return id
+}
+
+// NoteDenial records that a quota, or the chain that it starts, has denied a cost at a level. It allocates nothing for a key that is waiting.
+func (s *Sender) NoteDenial(l *limit.Limit, key string, cost int64, level crdt.Milli) {
+	if s.receiver.Load() == nil || !hasEvents(l) && l.Then == "" {
+		return
+	}
+	t, id := &s.denials, deniedID(l, key)
+	t.mu.RLock()
+	known, crowded := t.waiting[id].cost >= cost, len(t.waiting) >= maxDenials/2
+	t.mu.RUnlock()
+	if known || crowded && level < crdt.Token { // most empty buckets have no remainder, and must not displace those that do
+		return
+	}
+	id.key = strings.Clone(key) // it may be part of a request's buffer
+	erasedAt := l.Erasure(id.key).At
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	putBounded(t.waiting, id, denial{max(cost, t.waiting[id].cost), erasedAt})
+}
+
+func putBounded[V any](m map[bucketID]V, id bucketID, v V) {
+	if _, known := m[id]; !known && len(m) >= maxDenials {
+		for other := range m {
+			delete(m, other)
+			break
+		}
+	}
+	m[id] = v
+}
+
+func (t *denials) markSent(id bucketID, e epochEvent) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.waiting, id)
+	putBounded(t.sent, id, e)
+}
+
+// eachDenial visits the denials that have an event. It forgets the others, and the keys of erased customers and past windows.
+func (s *Sender) eachDenial(visit func(bucketID, *due)) {
+	t := &s.denials
+	t.mu.RLock()
+	waiting, sent := maps.Clone(t.waiting), maps.Clone(t.sent)
+	t.mu.RUnlock()
+	for id := range waiting {
+		if d := s.inspectDenial(id); len(d.events) > 0 {
+			delete(waiting, id)
+			visit(id, &d)
+		}
+	}
+	maps.DeleteFunc(sent, func(id bucketID, e epochEvent) bool { return s.deniedBy(id, e.erasedAt) != nil })
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.waiting, func(id bucketID, d denial) bool { return waiting[id] == d })
+	maps.DeleteFunc(t.sent, func(id bucketID, e epochEvent) bool { return sent[id] == e })
+}
+
+// deniedBy returns the quota of a denial, or nil if its window has ended or its customer has been erased since.
+func (s *Sender) deniedBy(id bucketID, erasedAt crdt.Stamp) *limit.Limit {
+	l := s.cfg.Limiter.Find(id.limit)
+	if l == nil || l.Shadow || deniedID(l, id.key) != id || l.Erasure(id.key).At != erasedAt {
+		return nil
+	}
+	return l
+}
+
+// inspectDenial compares a denied cost with what its chain has left without estimates. A top-up, a reset or a new window of any quota in the
+// chain makes a new event.
+func (s *Sender) inspectDenial(id bucketID) (d due) {
+	s.denials.mu.RLock()
+	denied, sent := s.denials.waiting[id], s.denials.sent[id]
+	s.denials.mu.RUnlock()
+	if d.window = s.deniedBy(id, denied.erasedAt); d.window == nil {
+		return d
+	}
+	d.epoch.erasedAt = denied.erasedAt
+	chain, e := s.cfg.Limiter.InForce().AppendChain(nil, d.window), event{marker: unmarked}
+	for i, quota := range chain {
+		l, b := s.cfg.Limiter.CopyBucket(quota, id.key)
+		if l == nil {
+			l = quota.For(id.key)
+		}
+		if l.Unlimited {
+			return d
+		}
+		used, _ := s.cfg.Reservations.Confirmed(quota, id.key)
+		d.remaining, e.mark = d.remaining+(l.Effective()-used).Whole(), e.mark+s.grossCapacity(l, id.key)
+		if d.epoch.resetAt = max(d.epoch.resetAt, b.EpochAt()); i == 0 {
+			d.usage = usageOf(quota, l, id.key, used)
+		} else if quota.Previous() != nil {
+			d.epoch.resetAt = max(d.epoch.resetAt, quota.Start().UnixMilli())
+		}
+	}
+	isNew := sent.epoch != d.epoch || sent.mark < e.mark
+	if isNew && d.remaining > 0 && denied.cost > d.remaining && slices.ContainsFunc(chain, hasEvents) {
+		d.events, d.usage.Cost = []event{e}, denied.cost
+	}
+	return d
+}

@@ -1,0 +1,116 @@
+package webhook
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+)
+
+const (
+	maxInFlight = 16
+
+	// hangsAfter is how long requests may fill all slots. Then they stop counting, unless the receiver is known to need that long.
+	hangsAfter = 2 * time.Second
+	slowFor    = time.Minute // how long a slow response is remembered
+
+	minRate      = 1               // requests per second to an overloaded receiver
+	doublesEvery = 5 * time.Second // a reduced rate
+)
+
+// throttle decides when the next request to one receiver may start.
+type throttle struct {
+	maxRate float64
+
+	turn  chan struct{} // its holder owns the next two fields
+	slots chan struct{}
+	last  time.Time // when the last request was scheduled
+
+	mu          sync.Mutex // guards the rest
+	pausedUntil time.Time
+	reducedAt   time.Time // or the end of the pause after that
+	reducedTo   float64
+	slowAt      time.Time
+}
+
+func newThrottle(maxRate float64) *throttle {
+	return &throttle{maxRate: maxRate, reducedTo: maxRate, turn: make(chan struct{}, 1), slots: make(chan struct{}, maxInFlight)}
+}
+
+// acquire waits until a request may start, and returns the function that frees its slot. It returns nil if ctx ends first.
+func (t *throttle) acquire(ctx context.Context) (release func()) {
+	t.turn <- struct{}{}
+	defer func() { <-t.turn }()
+	if release = t.takeSlot(ctx); release == nil {
+		return nil
+	}
+	for ctx.Err() == nil {
+		now := time.Now()
+		next := t.nextStart(now)
+		if next.After(now) {
+			sleep(ctx, next.Sub(now))
+			continue
+		}
+		if t.last = next; now.Sub(next) > 2*time.Millisecond { // a shorter delay is the timer's, and must not lower a high rate
+			t.last = now
+		}
+		return release
+	}
+	release()
+	return nil
+}
+
+func (t *throttle) takeSlot(ctx context.Context) (release func()) {
+	for {
+		slots := t.slots
+		select {
+		case slots <- struct{}{}:
+			return func() { <-slots }
+		case <-ctx.Done():
+			return nil
+		case <-time.After(hangsAfter):
+			if !t.isSlow() {
+				t.slots = make(chan struct{}, maxInFlight)
+			}
+		}
+	}
+}
+
+func (t *throttle) isSlow() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Since(t.slowAt) < slowFor
+}
+
+func (t *throttle) nextStart(now time.Time) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now.Before(t.pausedUntil) {
+		return t.pausedUntil
+	}
+	return t.last.Add(time.Duration(float64(time.Second) / t.rate(now)))
+}
+
+// rate returns the requests per second. Caller holds mu.
+func (t *throttle) rate(now time.Time) float64 {
+	return min(t.maxRate, t.reducedTo*math.Exp2(float64(now.Sub(t.reducedAt))/float64(doublesEvery)))
+}
+
+// observe adapts to the result of a request. Requests that were in flight together halve the rate only once.
+func (t *throttle) observe(started time.Time, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now, rejected := time.Now(), rejectionOf(err)
+	if err == nil && now.Sub(started) >= hangsAfter {
+		t.slowAt = now
+	}
+	if !rejected.isOverload() {
+		return
+	}
+	if !started.Before(t.reducedAt) {
+		t.reducedTo = max(minRate, t.rate(now)/2)
+	}
+	if until := now.Add(rejected.retryAfter); until.After(t.pausedUntil) {
+		t.pausedUntil, t.reducedAt = until, until
+	}
+}
