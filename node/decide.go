@@ -65,6 +65,7 @@ type Result struct {
 	Locked     bool          // the key is locked out
 	RetryAfter time.Duration // 0 if allowed; api.Never if waiting does not help
 	Warnings   []Warning
+	Spent      api.Spent // by the quotas of spending chains
 
 	ID      string // of a reservation
 	Expires time.Time
@@ -134,8 +135,8 @@ func resultOf(op Op, res *decision.Result) Result {
 		return Result{Allowed: true, KeyIgnored: res.Key == decision.KeyIgnored}
 	}
 	t := res.Tightest()
-	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: t.Limit.Effective().Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter,
-		Locked: t.LockedFor > 0, Backup: slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup })}
+	out := Result{Allowed: res.Allowed, Reason: res.Reason, Limit: t.Limit.Name, Capacity: res.Terms(t).Capacity.Whole(), Remaining: t.Level.Whole(), RetryAfter: t.RetryAfter,
+		Spent: res.Spent(res.Asks()), Locked: t.LockedFor > 0, Backup: slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup })}
 	for _, w := range res.Warnings() {
 		out.Warnings = append(out.Warnings, Warning(w))
 	}

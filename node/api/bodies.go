@@ -32,6 +32,8 @@ type Take struct {
 	Warning  []string           `json:"warning,omitempty"`   // limits of which more is used than their warn_at
 	WarnedAt map[string]float64 `json:"warned_at,omitempty"` // by limit, the largest share in its warn_at that was passed
 	Limits   []Part             `json:"limits,omitempty"`    // of a group; the fields above are those of the tightest
+
+	Spent Spent `json:"spent,omitempty"`
 }
 
 // Part is what one limit of a group says.
@@ -44,6 +46,8 @@ type Part struct {
 	ToppedUp   float64 `json:"topped_up,omitempty"` // adds to the capacity in this window
 	RefillRate float64 `json:"refill_rate"`
 	Quota
+
+	Spent *Spent `json:"spent,omitempty"`
 }
 
 // Quota describes the window of a limit that has one instead of a refill rate, and whether it is unlimited.
@@ -69,6 +73,8 @@ type Settled struct {
 	Used     int64  `json:"used"`
 	Applied  bool   `json:"applied"` // the bucket bears what was used, in place of the estimate
 	Again    bool   `json:"again"`   // the same had been settled before
+
+	Spent *Spent `json:"spent,omitempty"`
 }
 
 // SettledGroup is the answer to the settlement of a group's reservation.
@@ -77,6 +83,8 @@ type SettledGroup struct {
 	Applied bool          `json:"applied"` // all buckets bear what was used, in place of the estimates
 	Again   bool          `json:"again"`
 	Limits  []SettledPart `json:"limits"`
+
+	Spent Spent `json:"spent,omitempty"`
 }
 
 // SettledPart is what one limit says to it.
@@ -85,6 +93,8 @@ type SettledPart struct {
 	Key      string `json:"key"`
 	Reserved int64  `json:"reserved"`
 	Used     int64  `json:"used"`
+
+	Spent *Spent `json:"spent,omitempty"`
 }
 
 // Renewed is the answer to a renewal: the call goes on under a new id.
@@ -105,6 +115,8 @@ type Credited struct {
 	Quota
 	Limits []Credited `json:"limits,omitempty"`
 	Again  *bool      `json:"again,omitempty"` // see Take.Again
+
+	Spent Spent `json:"spent,omitempty"`
 }
 
 // Charged is the answer to a charge. Of a group it is about the limit that has the least left, and Limits has all.
@@ -112,6 +124,8 @@ type Charged struct {
 	ChargedPart
 	Limits []ChargedPart `json:"limits,omitempty"`
 	Again  *bool         `json:"again,omitempty"` // see Take.Again
+
+	Spent Spent `json:"spent,omitempty"`
 }
 
 // ChargedPart is what one limit says to a charge.
@@ -126,6 +140,8 @@ type ChargedPart struct {
 	ToppedUp   float64 `json:"topped_up,omitempty"` // adds to the capacity in this window
 	RefillRate float64 `json:"refill_rate"`
 	Quota
+
+	Spent *Spent `json:"spent,omitempty"`
 }
 
 // Bucket is what a look sees.
@@ -265,3 +281,7 @@ type Reloaded struct {
 	Restart  bool   `json:"restart,omitempty"`  // something else has changed, for which the node must start again
 	Warnings Lines  `json:"warnings,omitempty"` // how the last change of the limits affects customer data
 }
+
+// Spent is what each quota of a spending chain has paid, without zeros. In the response for a group, it covers all chains. Comparable types hold
+// it by pointer.
+type Spent map[string]int64

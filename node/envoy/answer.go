@@ -32,10 +32,10 @@ func (e *Service) answer(parts []part, all *decision.Result) *ratelimitv3.RateLi
 			s.Code = overLimit
 		}
 		switch a := parts[i].reported(); {
-		case parts[i].unlimited, a != nil && a.Allowed && a.Limit.Unlimited:
+		case parts[i].unlimited, a != nil && a.Allowed && (a.Limit.Unlimited || a.Chain.Unlimited):
 			s.LimitRemaining = math.MaxUint32
 		case a != nil:
-			s.CurrentLimit = *e.limits.Of(a.Limit)
+			s.CurrentLimit = e.currentLimit(parts[i].result, a)
 			s.LimitRemaining = uint32(min(max(0, a.Level.Whole()), math.MaxUint32))
 			if a.ResetAfter != api.Never {
 				s.DurationUntilReset = durationpb.New(a.ResetAfter)
@@ -48,6 +48,17 @@ func (e *Service) answer(parts []part, all *decision.Result) *ratelimitv3.RateLi
 		out.DynamicMetadata = refusals(parts)
 	}
 	return out
+}
+
+// currentLimit describes a limit, or a whole spending chain.
+func (e *Service) currentLimit(res *decision.Result, a *limiter.Ask) *ratelimitv3.RateLimitResponse_RateLimit {
+	if !a.Chain.Summed {
+		return *e.limits.Of(a.Limit)
+	}
+	t := res.Terms(a)
+	l := limitOf(t.Window)
+	l.Name, l.RequestsPerUnit = a.Limit.Name, uint32(min(t.Capacity.Whole(), math.MaxUint32))
+	return l
 }
 
 // reported returns the limit that a descriptor's status describes, or nil.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/view"
 )
 
 // charge is POST /v1/charge/{limit}/{key}?cost=900: counts what has been used already. It is never refused for want of tokens.
@@ -13,12 +12,15 @@ func (s *API) charge(w http.ResponseWriter, c *call) (int, error) {
 	asks := c.res.Asks()
 	parts := make([]api.ChargedPart, len(asks))
 	for i, b := range c.res.Buckets {
-		a := &asks[i]
+		a, t := &asks[i], c.res.Terms(&asks[i])
 		parts[i] = api.ChargedPart{Limit: a.Limit.Name, Key: a.Limit.Shown(a.Key), Cost: a.Cost, Used: b.Used.Tokens(), Remaining: b.Level.Whole(),
-			Debt: b.Debt.Tokens(), Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: view.Quota(a.Limit)}
+			Debt: b.Debt.Tokens(), Capacity: t.Base().Tokens(), ToppedUp: t.ToppedUp.Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: quotaOf(t)}
+		if spent := c.res.Spent(asks[i : i+1]); spent != nil {
+			parts[i].Spent = new(spent)
+		}
 	}
 	s.setRateLimit(w.Header(), &c.res)
-	out := api.Charged{ChargedPart: parts[c.res.TightestIndex()], Again: c.res.Key.Again()}
+	out := api.Charged{ChargedPart: parts[c.res.TightestIndex()], Again: c.res.Key.Again(), Spent: c.res.Spent(asks)}
 	if len(parts) > 1 {
 		out.Limits = parts
 	}
@@ -30,13 +32,13 @@ func (s *API) credit(w http.ResponseWriter, c *call) (int, error) {
 	asks := c.res.Asks()
 	parts := make([]api.Credited, len(asks))
 	for i := range asks {
-		a := &asks[i]
+		a, t := &asks[i], c.res.Terms(&asks[i])
 		parts[i] = api.Credited{Limit: a.Limit.Name, Key: a.Limit.Shown(a.Key), Tokens: a.Cost, Remaining: a.Level.Whole(),
-			Capacity: a.Limit.Base().Tokens(), ToppedUp: a.Limit.ToppedUp().Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: view.Quota(a.Limit)}
+			Capacity: t.Base().Tokens(), ToppedUp: t.ToppedUp.Tokens(), RefillRate: a.Limit.RefillRate().PerSecond(), Quota: quotaOf(t), Spent: c.res.Spent(asks[i : i+1])}
 	}
 	s.setRateLimit(w.Header(), &c.res)
 	out := parts[c.res.TightestIndex()]
-	if out.Again = c.res.Key.Again(); len(parts) > 1 {
+	if out.Again, out.Spent = c.res.Key.Again(), c.res.Spent(asks); len(parts) > 1 {
 		out.Limits = parts
 	}
 	if c.res.Key == decision.KeyUnknown {

@@ -14,8 +14,9 @@ import (
 
 // rendered is what never changes about a limit in force in its answers.
 type rendered struct {
-	limit string // of a take's body: from "limit" up to the key
-	terms string // of a take's body: capacity and refill rate
+	limit  string // of a take's body: from "limit" up to the key
+	terms  string // of a take's body: capacity and refill rate
+	window string // the end of terms, for a quota
 }
 
 func render(l *limiter.Limit) rendered {
@@ -31,7 +32,8 @@ func render(l *limiter.Limit) rendered {
 		f.terms += `,"unlimited":true`
 	}
 	if l.Window != crdt.NoWindow {
-		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"%s"`, l.Interval(), l.End().UTC().Format(time.RFC3339))
+		f.window = fmt.Sprintf(`,"window":"%s","resets_at":"%s"`, l.Interval(), l.End().UTC().Format(time.RFC3339))
+		f.terms += f.window
 	}
 	if l.Steps() { // appendLimit adds the time, which changes while the limit stays
 		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"`, l.Quota())

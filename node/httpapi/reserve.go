@@ -65,6 +65,7 @@ func (s *API) appendSettled(b []byte, id string, parts []reserve.Settled) []byte
 	if !isGroup {
 		b = s.appendSettledPart(append(b, ','), &parts[0])
 	}
+	b = s.appendSettledSpent(b, parts)
 	for i := range parts {
 		applied, again = applied && parts[i].Applied, again && parts[i].Again
 	}
@@ -73,7 +74,8 @@ func (s *API) appendSettled(b []byte, id string, parts []reserve.Settled) []byte
 	if isGroup {
 		b = append(b, `,"limits":[`...)
 		for i := range parts {
-			b = append(s.appendSettledPart(append(b, '{'), &parts[i]), "},"...)
+			b = s.appendSettledPart(append(b, '{'), &parts[i])
+			b = append(s.appendSettledSpent(b, parts[i:i+1]), "},"...)
 		}
 		b[len(b)-1] = ']'
 	}

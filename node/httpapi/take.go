@@ -56,7 +56,7 @@ func (s *API) appendTake(b []byte, res *decision.Result) []byte {
 	b = append(b, `"allowed":`...)
 	b = strconv.AppendBool(b, res.Allowed)
 	b = append(b, ',')
-	b = s.appendLimit(b, d)
+	b = s.appendLimit(b, res, d)
 	b = append(b, `,"retry_after_ms":`...)
 	b = strconv.AppendInt(b, api.Millis(d.RetryAfter), 10)
 	b = append(b, `,"backup":`...)
@@ -70,32 +70,33 @@ func (s *API) appendTake(b []byte, res *decision.Result) []byte {
 	if d.LockedFor > 0 {
 		b = append(b, `,"locked":true`...)
 	}
-	if len(res.Asks()) > 1 || d.Limit.WarnAt > 0 {
+	if len(res.Asks()) > 1 || d.Limit.WarnAt > 0 || d.Chain.Summed {
 		b = s.appendMore(b, res)
 	}
 	return b
 }
 
-// appendMore is what few answers have: warnings, and the limits of a group.
+// appendMore is what few answers have: warnings, what chains have spent, and the limits of a group.
 func (s *API) appendMore(b []byte, res *decision.Result) []byte {
 	if warnings := res.Warnings(); warnings != nil {
 		b = appendWarnings(b, warnings)
 	}
 	asks := res.Asks()
-	if len(asks) == 1 {
+	if b = appendSpent(b, res, asks); len(asks) == 1 {
 		return b
 	}
 	b = append(b, `,"limits":[`...)
 	for i := range asks {
 		if !asks[i].Limit.Shadow {
-			b = append(s.appendLimit(append(b, '{'), &asks[i]), "},"...)
+			b = s.appendLimit(append(b, '{'), res, &asks[i])
+			b = append(appendSpent(b, res, asks[i:i+1]), "},"...)
 		}
 	}
 	return append(bytes.TrimSuffix(b, []byte(",")), ']')
 }
 
 // appendLimit is what one limit says.
-func (s *API) appendLimit(b []byte, a *limiter.Ask) []byte {
+func (s *API) appendLimit(b []byte, res *decision.Result, a *limiter.Ask) []byte {
 	f := s.rendered.Of(a.Limit)
 	b = append(b, f.limit...)
 	b = appendString(b, a.Limit.Shown(a.Key))
@@ -103,6 +104,9 @@ func (s *API) appendLimit(b []byte, a *limiter.Ask) []byte {
 	b = strconv.AppendInt(b, a.Cost, 10)
 	b = append(b, `,"remaining":`...)
 	b = strconv.AppendInt(b, a.Level.Whole(), 10)
+	if a.Chain.Summed {
+		return s.appendChainTerms(b, res.Terms(a))
+	}
 	if b = append(b, f.terms...); a.Limit.Steps() {
 		b = append(a.Limit.End().UTC().AppendFormat(b, time.RFC3339), '"')
 	}

@@ -2,12 +2,10 @@ package httpapi
 
 import (
 	"net/http"
-	"slices"
 	"strconv"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/limiter"
 )
 
 // strictTimeout is how long a client must wait for a strict limit, in milliseconds: a second more than a node takes to give up.
@@ -21,7 +19,7 @@ func (s *API) checkTimeout(w http.ResponseWriter, r *http.Request, req *decision
 	if !s.Limiter.HasStrict() || r.Header[timeoutHeader] == nil {
 		return nil
 	}
-	if req != nil && (req.Op == decision.Read || !slices.ContainsFunc(s.decisions.Limits(req), func(l *limiter.Limit) bool { return l.Strict })) {
+	if req != nil && (req.Op == decision.Read || !s.decisions.MayBeStrict(req)) {
 		return nil
 	}
 	if waits, err := strconv.Atoi(r.Header[timeoutHeader][0]); err != nil || waits >= strictTimeout {

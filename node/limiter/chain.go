@@ -19,6 +19,8 @@ type Chain struct {
 	Capacity, ToppedUp crdt.Milli           // sums; the capacity includes the top-ups
 	WarnsAt            [crdt.MaxChain]uint8 // see Decision.WarnsAt
 	Unlimited          bool                 // one of the quotas is
+	RenewsFirst        uint8                // the position of the quota that renews first, or 0
+	Summed             bool                 // the result describes the chain; that of a credit, a top-up or a reset describes one quota
 
 	// ReachesStrict says that the request needs a strict quota, and permits this node to use it. A call that has to set it does nothing else.
 	ReachesStrict bool
@@ -224,14 +226,14 @@ func ReadChain(n *Limiter, a *Ask) {
 }
 
 func (n *Limiter) conclude(a *Ask, c *balances) {
-	a.Limit, a.Level, a.Chain = c.limits[0], 0, Chain{Spent: a.Chain.Spent, ReachesStrict: a.Chain.ReachesStrict}
+	a.Limit, a.Level, a.Chain = c.limits[0], 0, Chain{Spent: a.Chain.Spent, Summed: true, ReachesStrict: a.Chain.ReachesStrict}
 	var resetsFirst *Limit
 	for i, l := range c.limits[:c.n] {
 		a.Level += max(0, c.levels[i])
 		a.Chain.Capacity, a.Chain.ToppedUp = a.Chain.Capacity+l.Effective(), a.Chain.ToppedUp+l.ToppedUp()
 		a.Chain.WarnsAt[i], a.Chain.Unlimited = l.WarnsAt(c.levels[i]), a.Chain.Unlimited || l.Unlimited
 		if renews(l) && (resetsFirst == nil || l.End().Before(resetsFirst.End())) {
-			resetsFirst = l
+			resetsFirst, a.Chain.RenewsFirst = l, uint8(i)
 		}
 	}
 	switch a.ResetAfter, a.RetryAfter = api.Never, api.Never; {

@@ -88,7 +88,7 @@ func Impossible(asks []Ask) error {
 			return err
 		}
 		if a.Never() && !a.Limit.Shadow {
-			return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Effective().Whole())
+			return api.ExceedsCapacity(a.Limit.Name, a.Cost, max(a.Limit.Effective(), a.Chain.Capacity).Whole())
 		}
 	}
 	return nil

@@ -124,7 +124,7 @@ func (a *Ask) refusal(k *key.Key) error {
 		c := a.Limit.CustomerOf(k.Parts())
 		return api.Blocked(c.Name, c.Blocked)
 	case a.TooLarge && !a.Limit.Shadow:
-		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Effective().Whole())
+		return api.ExceedsCapacity(a.Limit.Name, a.Cost, max(a.Limit.Effective(), a.Chain.Capacity).Whole())
 	}
 	return nil
 }

@@ -3,7 +3,9 @@ package redis
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -90,18 +92,26 @@ func (t *session) describe(words [][]byte) {
 			wait = api.Millis(a.RetryAfter)
 		}
 	}
-	t.mapHead(t.withAgain(7))
+	spent := t.res.Spent(t.res.Asks())
+	t.mapHead(t.withAgain(7 + min(1, len(spent))))
 	number := func(name string, n int64) { t.text(name); t.number(n) }
 	text := func(name, value string) { t.text(name); t.text(value) }
 	number("allowed", allowed)
 	text("reason", string(t.res.Reason))
 	text("limit", a.Limit.Name)
-	number("capacity", a.Limit.Effective().Whole())
+	number("capacity", t.res.Terms(a).Capacity.Whole())
 	number("remaining", a.Level.Whole())
 	number("retry_after_ms", wait)
 	text("warning", headers.WarnedAt(t.res.Warnings()))
 	if t.res.Key != decision.NoKey {
 		number("again", t.again())
+	}
+	if spent != nil {
+		t.text("spent")
+		t.mapHead(len(spent))
+		for _, name := range slices.Sorted(maps.Keys(spent)) {
+			number(name, spent[name])
+		}
 	}
 }
 
@@ -339,7 +349,7 @@ func (t *session) numbers() {
 		}
 	}
 	t.number(limited)
-	t.number(d.Limit.Effective().Whole())
+	t.number(t.res.Terms(d).Capacity.Whole())
 	t.number(d.Level.Whole())
 	t.number(wait)
 	t.number(seconds(d.FullAfter()))

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"slices"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -12,7 +13,7 @@ import (
 // charge executes a charge without an idempotency key. If it reaches a strict quota of a chain, the coordinator splits it. That needs a key, because
 // this node counts the charge itself if it gets no response.
 func (s *Service) charge(req *Request, res *Result) error {
-	if slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return limiter.ChargeReachesStrict(s.Limiter, &a) }) && res.Key == NoKey {
+	if s.ChargeReachesStrict(res) && res.Key == NoKey {
 		keyed := *req
 		keyed.IdempotencyKey, keyed.TTL = rand.Text(), reserve.MinTTL
 		done, err := s.once(limiter.OpCharge, &keyed, res)
@@ -25,6 +26,11 @@ func (s *Service) charge(req *Request, res *Result) error {
 	return nil
 }
 
+// ChargeReachesStrict reports whether the coordinator has to split a prepared charge. Use Execute for it, not ChargeHere.
+func (s *Service) ChargeReachesStrict(res *Result) bool {
+	return slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return limiter.ChargeReachesStrict(s.Limiter, &a) })
+}
+
 // checkRefund rejects the refund of a chain without a key. Guessing which quota has paid could turn an allowance into credits.
 func checkRefund(taken []limiter.Ask) error {
 	for i := range taken {
@@ -34,4 +40,28 @@ func checkRefund(taken []limiter.Ask) error {
 		}
 	}
 	return nil
+}
+
+// sumChains makes the refreshed result of a charge describe whole chains.
+func (s *Service) sumChains(res *Result) {
+	asks := res.Asks()
+	for i := range asks {
+		if a, sum := &asks[i], &res.Buckets[i]; a.IsChain() {
+			limiter.ReadChain(s.Limiter, a)
+			for _, next := range limiter.AppendFollowers(s.Limiter, nil, asks[i:i+1]) {
+				b := s.Bucket(next.Limit, next.Key)
+				sum.Used, sum.Debt = sum.Used+b.Used, sum.Debt+b.Debt
+			}
+			sum.Level = a.Level
+		}
+	}
+}
+
+// MayBeStrict reports whether a request names a strict limit, or spends a chain that leads to one.
+func (s *Service) MayBeStrict(req *Request) bool {
+	isStrict := func(l *limiter.Limit) bool { return l.Strict }
+	follows := req.Op.takes() || req.Op == Charge
+	return slices.ContainsFunc(s.Limits(req), func(l *limiter.Limit) bool {
+		return l.Strict || follows && slices.ContainsFunc(req.Set.AppendChain(make([]*limiter.Limit, 0, crdt.MaxChain), l), isStrict)
+	})
 }

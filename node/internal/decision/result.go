@@ -1,11 +1,13 @@
 package decision
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -24,6 +26,7 @@ type Result struct {
 
 	Buckets []limiter.Bucket // for each of Asks, after a charge, a top-up or a read
 
+	set     *limit.InForce // names the quotas of chains
 	one     [1]limiter.Ask // most requests have one limit
 	many    []limiter.Ask
 	n       int
@@ -70,7 +73,7 @@ func Join(parts []Result) (all Result) {
 	rest := all.Asks()
 	for i := range parts {
 		p := &parts[i]
-		rest = rest[copy(rest, p.Asks()):]
+		rest, all.set = rest[copy(rest, p.Asks()):], cmp.Or(all.set, p.set)
 		allowed = allowed && (p.Allowed || p.n == 0)
 		if all.Customer == "" && slices.ContainsFunc(p.Asks(), func(a limiter.Ask) bool { return a.Blocked }) {
 			all.Customer, all.BlockNote = p.Customer, p.BlockNote
@@ -148,7 +151,7 @@ func (r *Result) Err() error {
 		return api.Blocked(r.Customer, r.BlockNote)
 	case api.ReasonExceedsCapacity:
 		a := r.Tightest()
-		return api.ExceedsCapacity(a.Limit.Name, a.Cost, a.Limit.Effective().Whole())
+		return api.ExceedsCapacity(a.Limit.Name, a.Cost, r.Terms(a).Capacity.Whole())
 	}
 	return nil
 }
@@ -163,15 +166,26 @@ type Warning struct {
 func (r *Result) Warnings() (all []Warning) {
 	asks := r.Asks()
 	for i := range asks {
-		a := &asks[i]
-		if !r.Allowed || a.Limit.WarnAt == 0 || a.Limit.Shadow || !a.Warns() {
-			continue
+		switch a := &asks[i]; {
+		case !r.Allowed || a.Limit.Shadow:
+		case a.Chain.Summed:
+			for k, percent := range a.Chain.WarnsAt {
+				if percent > 0 {
+					all = addWarning(all, quotaAt(r.set, a.Limit, k).Name, percent)
+				}
+			}
+		case a.Limit.WarnAt > 0 && a.Warns():
+			all = addWarning(all, a.Limit.Name, a.WarnsAt())
 		}
-		at := slices.IndexFunc(all, func(w Warning) bool { return w.Limit == a.Limit.Name })
-		if at < 0 {
-			at, all = len(all), append(all, Warning{Limit: a.Limit.Name})
-		}
-		all[at].Percent = max(all[at].Percent, int(a.WarnsAt()))
 	}
+	return all
+}
+
+func addWarning(all []Warning, name string, percent uint8) []Warning {
+	at := slices.IndexFunc(all, func(w Warning) bool { return w.Limit == name })
+	if at < 0 {
+		return append(all, Warning{name, int(percent)})
+	}
+	all[at].Percent = max(all[at].Percent, int(percent))
 	return all
 }

@@ -22,7 +22,7 @@ func (s *Service) TakeEach(parts []Result) {
 
 // HasStrict reports whether one of the limits is strict.
 func (r *Result) HasStrict() bool {
-	return slices.ContainsFunc(r.Asks(), func(a limiter.Ask) bool { return a.Limit.Strict })
+	return slices.ContainsFunc(r.Asks(), func(a limiter.Ask) bool { return a.Limit.Strict || a.Chain.ReachesStrict })
 }
 
 // CreditAll executes prepared credits as one operation. req is any of them: they must have the same Caller and Key.

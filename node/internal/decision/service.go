@@ -94,7 +94,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	named := len(limits)
 	limits = req.applying(limits, selected[:0])
 	res.reset(len(limits))
-	res.skipped = named - len(limits)
+	res.set, res.skipped = req.Set, named-len(limits)
 	asks := res.Asks()
 	for i, l := range limits {
 		asks[i].Limit, asks[i].Report = l, req.Report
@@ -115,6 +115,9 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 			res.noteBlock(a.Limit.CustomerOf(k.Parts()))
 		}
 		a.TooLarge = a.TooLarge && err == nil && req.Op.takes()
+		if !req.Op.takes() {
+			a.Chain = limiter.Chain{}
+		}
 		if err != nil {
 			a.Exempt = !a.Blocked || !req.Op.takes()
 		}
@@ -224,10 +227,8 @@ func (s *Service) execute(req *Request, res *Result) error {
 	if req.Op != Credit {
 		s.Refresh(res)
 	}
-	for i := range asks {
-		if req.Op == Charge && asks[i].IsChain() {
-			limiter.ReadChain(s.Limiter, &asks[i])
-		}
+	if req.Op == Charge {
+		s.sumChains(res)
 	}
 	return nil
 }
@@ -266,7 +267,11 @@ func (s *Service) Refresh(res *Result) {
 		a := &asks[i]
 		res.Buckets[i] = s.Bucket(a.Limit, a.Key)
 		a.Limit, a.Level = res.Buckets[i].Limit, res.Buckets[i].Level
-		s.Limiter.Waits(&a.Decision)
+		if a.Chain.Summed {
+			limiter.ReadChain(s.Limiter, a)
+		} else {
+			s.Limiter.Waits(&a.Decision)
+		}
 	}
 }
 

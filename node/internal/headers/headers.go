@@ -89,17 +89,19 @@ func (l *list) add(name, value string) { l.end(name, append(l.text, value...)) }
 func encode(res *decision.Result, opts Options) *list {
 	l := lists.Get().(*list)
 	l.text, l.fields = l.text[:0], l.fields[:0]
-	if t := limiter.Tightest(res.Asks()); t != nil && isShown(t.Limit) {
-		l.end(api.HeaderPolicy, appendPolicies(l.text, res.Asks(), t.Limit))
+	if t := limiter.Tightest(res.Asks()); t != nil && isShown(t) {
+		l.end(api.HeaderPolicy, appendPolicies(l.text, res, t))
 		l.end(api.HeaderRateLimit, api.AppendRateLimit(l.text, t.Limit.Name, t.Level.Whole(), t.ResetAfter))
 		if !res.Allowed && !t.Never() {
 			l.add(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter))
 		}
 		if opts.Legacy {
-			for _, f := range api.LegacyFields(t.Limit.Effective().Whole(), t.Level.Whole(), t.FullAfter()) {
+			for _, f := range api.LegacyFields(res.Terms(t).Capacity.Whole(), t.Level.Whole(), t.FullAfter()) {
 				l.add(f[0], f[1])
 			}
 		}
+	} else if t != nil && t.Chain.Unlimited && !res.Allowed && !t.Never() { // an earlier quota is undecided or withheld
+		l.add(api.HeaderRetryAfter, api.RetryAfter(t.ResetAfter, t.RetryAfter))
 	}
 	if warnings := res.Warnings(); warnings != nil {
 		names := make([]string, len(warnings))
@@ -119,7 +121,7 @@ func encode(res *decision.Result, opts Options) *list {
 }
 
 // isShown tells whether clients are told about a limit. One that denies nothing is hidden.
-func isShown(l *limiter.Limit) bool { return !l.Shadow && !l.Unlimited }
+func isShown(a *limiter.Ask) bool { return !a.Limit.Shadow && !a.Limit.Unlimited && !a.Chain.Unlimited }
 
 // WarnedAt returns the value of X-RateLimit-Warned-At.
 func WarnedAt(warnings []decision.Warning) string {
@@ -141,20 +143,25 @@ var policy = limit.NewDerived(func(l *limiter.Limit) string {
 
 // appendPolicies appends the value of RateLimit-Policy. For a batch, it names no more limits than a group can have, and each once: customers with
 // different plans have different policies, of which the tightest is shown.
-func appendPolicies(b []byte, asks []limiter.Ask, tightest *limiter.Limit) []byte {
-	seen := make([]string, 0, 8)
+func appendPolicies(b []byte, res *decision.Result, tightest *limiter.Ask) []byte {
+	asks, seen := res.Asks(), make([]string, 0, 8)
 	for i := range asks {
-		l := asks[i].Limit
-		if !isShown(l) || len(seen) == crdt.MaxGroupSize || slices.Contains(seen, l.Name) {
+		a, name := &asks[i], asks[i].Limit.Name
+		if !isShown(a) || len(seen) == crdt.MaxGroupSize || slices.Contains(seen, name) {
 			continue
 		}
-		if l.Name == tightest.Name {
-			l = tightest
+		if name == tightest.Limit.Name {
+			a = tightest
 		}
 		if len(seen) > 0 {
 			b = append(b, ", "...)
 		}
-		b, seen = append(b, *policy.Of(l)...), append(seen, l.Name)
+		if seen = append(seen, name); a.Chain.Summed {
+			t := res.Terms(a)
+			b = api.AppendPolicy(b, name, t.Capacity.Whole(), t.Window.Period())
+		} else {
+			b = append(b, *policy.Of(a.Limit)...)
+		}
 	}
 	return b
 }

@@ -21,11 +21,11 @@ func (s *Service) packOrdinaryQuotas(asks []limiter.Ask) []byte {
 	return s.Limiter.PackAsks(slices.DeleteFunc(all, func(a limiter.Ask) bool { return a.Limit.Strict || a.Limit.InFlight }))
 }
 
-// chains appends, for each ask: unlimited, capacity, top-ups, and four pairs of spent tokens and a warning.
+// chains appends, for each ask: flags, the quota that renews first, capacity, top-ups, and four pairs of spent tokens and a warning.
 func (w writer) chains(asks []limiter.Ask) writer {
 	for i := range asks {
 		c := &asks[i].Chain
-		w = w.flags(&c.Unlimited).int(int64(c.Capacity)).int(int64(c.ToppedUp))
+		w = w.flags(&c.Unlimited, &c.Summed).uint(uint64(c.RenewsFirst)).int(int64(c.Capacity)).int(int64(c.ToppedUp))
 		for k := range c.Spent {
 			w = w.int(c.Spent[k]).uint(uint64(c.WarnsAt[k]))
 		}
@@ -36,7 +36,8 @@ func (w writer) chains(asks []limiter.Ask) writer {
 func (r *reader) chains(asks []limiter.Ask) {
 	for i := range asks {
 		c := &asks[i].Chain
-		r.flags(&c.Unlimited)
+		r.flags(&c.Unlimited, &c.Summed)
+		c.RenewsFirst = uint8(r.upTo(crdt.MaxChain - 1))
 		c.Capacity, c.ToppedUp = crdt.Milli(r.int()), crdt.Milli(r.int())
 		for k := range c.Spent {
 			c.Spent[k], c.WarnsAt[k] = r.int(), uint8(r.upTo(100))

@@ -1,0 +1,69 @@
+package httpapi
+
+import (
+	"strconv"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/view"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// appendChainTerms is rendered.terms for a spending chain, whose sums differ between customers.
+func (s *API) appendChainTerms(b []byte, t decision.Terms) []byte {
+	b = strconv.AppendFloat(append(b, `,"capacity":`...), t.Base().Tokens(), 'f', -1, 64)
+	b = append(b, `,"refill_rate":0`...)
+	if t.ToppedUp > 0 {
+		b = strconv.AppendFloat(append(b, `,"topped_up":`...), t.ToppedUp.Tokens(), 'f', -1, 64)
+	}
+	if t.Unlimited {
+		b = append(b, `,"unlimited":true`...)
+	}
+	return append(b, s.rendered.Of(t.Window).window...)
+}
+
+// quotaOf returns the fields of a response that only quotas have.
+func quotaOf(t decision.Terms) api.Quota {
+	q := view.Quota(t.Window)
+	q.Unlimited = t.Unlimited
+	return q
+}
+
+// appendSpent appends the field spent, if a chain among the asks has paid something.
+func appendSpent(b []byte, res *decision.Result, asks []limiter.Ask) []byte {
+	start := len(b)
+	for i := range asks {
+		if a := &asks[i]; a.Chain.Summed && res.Allowed {
+			for name, tokens := range decision.Shares(res.Set(), a.Limit, &a.Chain.Spent) {
+				b = appendShare(b, start, name, tokens)
+			}
+		}
+	}
+	return b
+}
+
+// appendSettledSpent is appendSpent for a settlement.
+func (s *API) appendSettledSpent(b []byte, parts []reserve.Settled) []byte {
+	start := len(b)
+	for i := range parts {
+		if p := &parts[i]; p.Spent != [crdt.MaxChain]int64{} {
+			set := s.Limiter.InForce()
+			for name, tokens := range decision.Shares(set, set.Find(p.Estimate.Limit), &p.Spent) {
+				b = appendShare(b, start, name, tokens)
+			}
+		}
+	}
+	return b
+}
+
+// appendShare adds a member to the field spent, which is b[start:].
+func appendShare(b []byte, start int, name string, tokens int64) []byte {
+	if len(b) == start {
+		b = append(b, `,"spent":{`...)
+	} else {
+		b[len(b)-1] = ','
+	}
+	return append(strconv.AppendInt(append(appendString(b, name), ':'), tokens, 10), '}')
+}

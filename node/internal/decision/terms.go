@@ -1,0 +1,64 @@
+package decision
+
+import (
+	"iter"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Terms is what a response says about the size of a limit, or of a whole spending chain.
+type Terms struct {
+	Capacity, ToppedUp crdt.Milli // the capacity includes the top-ups
+	Unlimited          bool
+	Window             *limiter.Limit // whose window or period is reported
+}
+
+// Base returns the capacity without the top-ups.
+func (t Terms) Base() crdt.Milli { return t.Capacity - t.ToppedUp }
+
+// Terms returns the terms of one of the result's asks.
+func (r *Result) Terms(a *limiter.Ask) Terms {
+	if c := &a.Chain; c.Summed {
+		return Terms{c.Capacity, c.ToppedUp, c.Unlimited, quotaAt(r.set, a.Limit, int(c.RenewsFirst))}
+	}
+	return Terms{a.Limit.Effective(), a.Limit.ToppedUp(), a.Limit.Unlimited, a.Limit}
+}
+
+// quotaAt returns the quota at a position of a chain, or the last one if a config edit has just shortened the chain.
+func quotaAt(set *limit.InForce, first *limiter.Limit, position int) *limiter.Limit {
+	if position == 0 || set == nil {
+		return first
+	}
+	chain := set.AppendChain(make([]*limiter.Limit, 0, crdt.MaxChain), first)
+	return chain[min(position, len(chain)-1)]
+}
+
+// Shares yields the name and the share of each quota of a chain that has paid something.
+func Shares(set *limit.InForce, first *limiter.Limit, spent *[crdt.MaxChain]int64) iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for i, tokens := range spent {
+			if tokens > 0 && first != nil && first.Then != "" && !yield(quotaAt(set, first, i).Name, tokens) {
+				return
+			}
+		}
+	}
+}
+
+// Set returns the limits that the result was decided by. It is nil after the fast path, which takes from no chain.
+func (r *Result) Set() *limit.InForce { return r.set }
+
+// Spent returns what the chains of some of the result's asks have paid, or nil.
+func (r *Result) Spent(asks []limiter.Ask) (spent api.Spent) {
+	for i := 0; r.Allowed && i < len(asks); i++ {
+		for name, tokens := range Shares(r.set, asks[i].Limit, &asks[i].Chain.Spent) {
+			if spent == nil {
+				spent = api.Spent{}
+			}
+			spent[name] += tokens
+		}
+	}
+	return spent
+}
