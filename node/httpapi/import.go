@@ -26,7 +26,11 @@ func (s *API) importPlans(t *transfer) (int, error) {
 	schema := plancsv.Schema{Plans: set.Plans, Now: s.Limiter.Now()}
 	for _, l := range set.All {
 		schema.Limits, schema.Keys = append(schema.Limits, l.Name), append(schema.Keys, l.Keys...)
-		schema.HasSecrets = schema.HasSecrets || slices.ContainsFunc(key.Parts(l.KeySpec), func(p key.Part) bool { return p.Hash })
+		for i, part := range key.Parts(l.KeySpec) {
+			if part.Hash {
+				schema.Secrets = append(schema.Secrets, l.Keys[i])
+			}
+		}
 	}
 	slices.Sort(schema.Keys)
 	schema.Keys = slices.Compact(schema.Keys)

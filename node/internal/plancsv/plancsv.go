@@ -29,7 +29,7 @@ import (
 type Schema struct {
 	Keys, Limits, Plans []string
 	Now                 time.Time // overrides that have ended by then are left out
-	HasSecrets          bool      // a key is hashed, so messages must not repeat a cell that may name a customer
+	Secrets             []string  // the hashed keys, whose values no message repeats
 
 	// Check, if set, validates a sample of the rows while the file is read, so that a file that is wrong throughout, or has absurd values, is
 	// rejected before it takes memory. The caller still has to validate all rows.
@@ -99,7 +99,7 @@ func Read(in io.Reader, schema Schema) (*File, error) {
 		return nil, err
 	}
 	if row := roundedID(file.Rows); row != nil {
-		h.warn(row.Line, "the customer %.64q may have been rounded: a spreadsheet keeps only %d digits of a number", h.shown(row.Value), exactDigits)
+		h.warn(row.Line, "the customer %.64q may have been rounded: a spreadsheet keeps only %d digits of a number", h.shown(row.Key, row.Value), exactDigits)
 	}
 	if file.Warnings = h.warnings; h.doubts > maxWarnings {
 		file.Warnings = append(file.Warnings, fmt.Sprintf("and %d more", h.doubts-maxWarnings))
@@ -107,9 +107,9 @@ func Read(in io.Reader, schema Schema) (*File, error) {
 	return file, nil
 }
 
-// shown returns a cell that may name a customer, for a message.
-func (h *header) shown(cell string) string {
-	if h.HasSecrets {
+// shown returns a cell that may name a customer, for a message. key is "" if it is not known.
+func (h *header) shown(key, cell string) string {
+	if slices.ContainsFunc(h.Secrets, func(secret string) bool { return key == "" || strings.EqualFold(key, secret) }) {
 		return "…"
 	}
 	return api.Redact(cell)
@@ -196,7 +196,7 @@ func (h *header) withoutRepeats(rows []Row) ([]Row, error) {
 		}
 		line := row.Line
 		if row.Line = kept[j].Line; !reflect.DeepEqual(row, &kept[j]) {
-			return nil, fmt.Errorf("line %d: %s=%.64s already appears on line %d with different values; keep one of the two rows", line, row.Key, h.shown(row.Value), row.Line)
+			return nil, fmt.Errorf("line %d: %s=%.64s already appears on line %d with different values; keep one of the two rows", line, row.Key, h.shown(row.Key, row.Value), row.Line)
 		}
 	}
 	return kept, nil
@@ -221,7 +221,7 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 			continue
 		}
 		if i >= len(h.columns) {
-			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", h.shown(cell), h.delimiter)
+			return fmt.Errorf("the cell %.64q is beyond the last column; enclose cells that contain %q in quotes", h.shown("", cell), h.delimiter)
 		}
 		if long && h.columns[i].role != ignoredColumn { // the cells share one string, which the row would keep alive
 			cell = strings.Clone(cell)
@@ -268,7 +268,7 @@ func (h *header) readID(row *Row) error {
 	}
 	doubt, err := inspectID(row.Value)
 	if doubt != "" {
-		h.warn(row.Line, "the customer %q %s", h.shown(row.Value), doubt)
+		h.warn(row.Line, "the customer %q %s", h.shown(row.Key, row.Value), doubt)
 	}
 	return err
 }
@@ -295,7 +295,7 @@ func (h *header) customer(cell string) (key, value string, err error) {
 		key = h.Keys[0]
 	}
 	if key == "" || hasKey && cell[0] != '=' && key != "customer" {
-		return "", "", fmt.Errorf("invalid customer %.64q; use KEY=VALUE, or name the column after the key (available keys: %s)", h.shown(cell), list(h.Keys))
+		return "", "", fmt.Errorf("invalid customer %.64q; use KEY=VALUE, or name the column after the key (available keys: %s)", h.shown("", cell), list(h.Keys))
 	}
 	return key, cell, nil
 }
