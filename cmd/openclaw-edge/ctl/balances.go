@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +33,22 @@ func showBalances(s *session, usage *api.Usage) {
 			s.say("top-up %s: %d for %s, %s", name(t.ID), t.Tokens, name(u.Limit), topUpStatus(t))
 		}
 	}
+}
+
+// paidOrRefills says which quotas of a chain have paid. The window of its first quota would not describe the whole balance.
+func paidOrRefills(spent api.Spent, perSecond float64, q *api.Quota) string {
+	if len(spent) == 0 {
+		return refills(perSecond, q)
+	}
+	return paidBy(spent)
+}
+
+func paidBy(spent api.Spent) string {
+	var parts []string
+	for _, quota := range slices.Sorted(maps.Keys(spent)) {
+		parts = append(parts, strconv.FormatInt(spent[quota], 10)+" from "+name(quota))
+	}
+	return "spent " + strings.Join(parts, " and ")
 }
 
 func topUpStatus(t api.TopUp) string {

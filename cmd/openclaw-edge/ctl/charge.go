@@ -30,7 +30,7 @@ func (c *chargeCmd) Run(s *session) error {
 	if t.Debt > 0 {
 		debt = ", in debt by " + number(t.Debt)
 	}
-	s.say("charged: %s has %d of %s tokens left, %s%s", bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), refills(t.RefillRate, &t.Quota), debt)
+	s.say("charged: %s has %d of %s tokens left, %s%s", bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), paidOrRefills(t.Spent, t.RefillRate, &t.Quota), debt)
 	return nil
 }
 

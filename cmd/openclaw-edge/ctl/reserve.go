@@ -39,7 +39,7 @@ func (c *reserveCmd) Run(s *session) error {
 		return errRefused
 	}
 	s.say("reserved: %s until %s; %s has %d of %s tokens left, %s", name(t.ID), t.Expires.Format(time.RFC3339),
-		bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), refills(t.RefillRate, &t.Quota))
+		bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), paidOrRefills(t.Spent, t.RefillRate, &t.Quota))
 	return nil
 }
 
@@ -93,10 +93,14 @@ func (c *settleCmd) Run(s *session) error {
 		note += "; already settled"
 	}
 	if t.Limits == nil {
-		t.Limits = []api.SettledPart{{Limit: t.Limit, Key: t.Key, Reserved: t.Reserved, Used: t.Settled.Used}}
+		t.Limits = []api.SettledPart{{Limit: t.Limit, Key: t.Key, Reserved: t.Reserved, Used: t.Settled.Used, Spent: t.Spent}}
 	}
 	for _, l := range t.Limits {
-		s.say("settled: %d of %d reserved tokens of %s were used%s", l.Used, l.Reserved, bucketName(l.Limit, l.Key), note)
+		paid := ""
+		if l.Spent != nil && len(*l.Spent) > 0 {
+			paid = ", " + paidBy(*l.Spent)
+		}
+		s.say("settled: %d of %d reserved tokens of %s were used%s", l.Used, l.Reserved, bucketName(l.Limit, l.Key), paid+note)
 	}
 	return nil
 }

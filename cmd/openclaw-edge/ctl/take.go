@@ -111,7 +111,7 @@ func taken(t *api.Take) string {
 			end += fmt.Sprintf(" (over %.0f%%)", 100*share)
 		}
 	}
-	return fmt.Sprintf("%s: %s has %d of %s tokens left, %s%s", word, bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), refills(t.RefillRate, &t.Quota), end)
+	return fmt.Sprintf("%s: %s has %d of %s tokens left, %s%s", word, bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), paidOrRefills(t.Spent, t.RefillRate, &t.Quota), end)
 }
 
 func (c *takeCmd) Run(s *session) error {
