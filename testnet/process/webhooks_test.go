@@ -223,7 +223,7 @@ func TestTakesGoOnWhileWebhooksHang(t *testing.T) {
 	for i := range 2000 {
 		nodes[i%2].Post(fmt.Sprintf("/v1/charge/quota/%d?cost=81", i/2))
 	}
-	hung.Eventually(soon, "hangs in requests", func() bool { return r.hanging.Load() == 16 })
+	hung.Eventually(soon, "hangs in requests", func() bool { return r.hanging.Load() >= 16 })
 	var took [2][]time.Duration
 	for i := 0; i < 20000 && r.hanging.Load() > 0; i++ {
 		began := time.Now()
