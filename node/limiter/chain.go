@@ -7,7 +7,6 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/store"
-	"github.com/openclaw/edge/node/limit"
 )
 
 // A spending chain is one Ask, that of its first quota. A take reads all its quotas, splits the cost, and draws the shares as it would a group.
@@ -89,11 +88,11 @@ func (c *balances) covers(shares *[crdt.MaxChain]int64) bool {
 	return true
 }
 
-// deduct removes what other asks of the same request take from the same buckets.
+// deduct removes what other asks of the same request take from the same buckets. One that does not fit takes nothing.
 func (c *balances) deduct(key string, others []Ask) {
 	for i := range others {
 		for k := 0; k < c.n && others[i].Key == key && !others[i].Exempt; k++ {
-			if c.limits[k].Series == others[i].Limit.Series {
+			if c.limits[k].Series == others[i].Limit.Series && others[i].Cost <= c.levels[k].Whole() {
 				c.levels[k] -= crdt.Milli(others[i].Cost) * crdt.Token
 			}
 		}
@@ -165,15 +164,14 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 		a.capCost()
 		chains = append(chains, drawnChain{balances: n.balancesOf(a), ask: i, from: len(parts)})
 		c := &chains[len(chains)-1]
-		rest := c.balances
-		rest.deduct(a.Key, parts)
-		switch shares, strict := rest.split(max(1, a.Cost)); {
+		c.deduct(a.Key, parts)
+		switch shares, strict := c.split(max(1, a.Cost)); {
 		case a.Blocked || a.Exempt || a.TooLarge:
 			parts = append(parts, *a)
 		case strict && !a.Chain.ReachesStrict && !deniedOutright(asks):
 			a.Chain.ReachesStrict = true
 			return nil, nil
-		case !rest.covers(&shares): // the first quota denies it, and counts the denial
+		case !c.covers(&shares): // the first quota denies it, and counts the denial
 			parts = append(parts, *a)
 		default:
 			for k, share := range shares[:c.n] {
@@ -231,7 +229,9 @@ func (n *Limiter) conclude(a *Ask, c *balances) {
 	for i, l := range c.limits[:c.n] {
 		a.Level += max(0, c.levels[i])
 		a.Chain.Capacity, a.Chain.ToppedUp = a.Chain.Capacity+l.Effective(), a.Chain.ToppedUp+l.ToppedUp()
-		a.Chain.WarnsAt[i], a.Chain.Unlimited = l.WarnsAt(c.levels[i]), a.Chain.Unlimited || l.Unlimited
+		if a.Chain.Unlimited = a.Chain.Unlimited || l.Unlimited; !a.Exempt {
+			a.Chain.WarnsAt[i] = l.WarnsAt(c.levels[i])
+		}
 		if renews(l) && (resetsFirst == nil || l.End().Before(resetsFirst.End())) {
 			resetsFirst, a.Chain.RenewsFirst = l, uint8(i)
 		}
@@ -250,42 +250,6 @@ func (n *Limiter) conclude(a *Ask, c *balances) {
 }
 
 func renews(l *Limit) bool { return l.Window != crdt.Lifetime && l.Base() > 0 }
-
-// waitForChain sets the waits of a denial: until the first end of a window at which the cost fits, or until enough estimates have expired.
-func (n *Limiter) waitForChain(a *Ask, c *balances) {
-	consider := func(wait, spread time.Duration) {
-		if wait < a.ResetAfter {
-			a.ResetAfter, a.RetryAfter = wait, wait+spread
-		}
-	}
-	missing := c.missingAt(time.Time{}, a.Cost)
-	if missing <= 0 { // a partition withholds it
-		consider(n.cfg.Lease, 0)
-	}
-	for i, l := range c.limits[:c.n] {
-		if renews(l) && c.missingAt(l.End(), a.Cost) <= 0 {
-			consider(n.untilReset(l), l.Spread())
-		}
-		if n.cfg.FreedBy != nil && missing > 0 {
-			if at, ok := n.cfg.FreedBy(l, a.Key, missing+max(0, -c.levels[i]).Whole()); ok {
-				consider(max(0, at.Sub(n.Now()))+limit.TwoTicks, 0)
-			}
-		}
-	}
-}
-
-// missingAt returns how much of a cost will be missing at a time, if nothing is taken until then.
-func (c *balances) missingAt(at time.Time, cost int64) int64 {
-	cost = max(1, cost)
-	for i, l := range c.limits[:c.n] {
-		if l.End().After(at) {
-			cost -= c.left(i)
-		} else {
-			cost -= l.Base().Whole()
-		}
-	}
-	return cost
-}
 
 // ChargeReachesStrict reports whether the charge of an ask would reach a strict quota of its chain. It is for use within this module.
 func ChargeReachesStrict(n *Limiter, a *Ask) bool {
