@@ -150,6 +150,19 @@ func resultOf(op Op, res *decision.Result) Result {
 	return out
 }
 
+// Charge counts tokens that have been used already, whatever is left. For a spending chain, Level, Used and Debt are sums. The errors are those
+// of Decide.
+func (n *Node) Charge(limit, key string, cost int64) (limiter.Bucket, error) {
+	if l := n.Find(limit); l == nil || l.Then == "" || cost < 1 || cost > crdt.MaxUsed {
+		return n.Limiter.Charge(limit, key, cost)
+	}
+	var res decision.Result // only the decision service can have the coordinator split a charge
+	if err := n.decisions.Do(&decision.Request{Op: decision.Charge, Name: limit, Key: key, AnyParts: true, Cost: cost, HasCost: true}, &res); err != nil {
+		return limiter.Bucket{}, err
+	}
+	return res.Buckets[0], nil
+}
+
 // Reset clears a key's usage of a limit or group, and ends its lockout. Top-ups stay, and so do a group's limits with a global key.
 // The errors are those of Decide.
 func (n *Node) Reset(limit, key string) error {

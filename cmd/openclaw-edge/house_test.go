@@ -48,7 +48,7 @@ var layers = map[string][]string{
 	"node/page":      {},
 	"node/caller":    {"node/internal/key", "crdt", "node/api", "node/config", "node/limit", "node/internal/match", "node/internal/forwarded"},
 	"node/httpapi":   {"crdt/...", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/page", "node/plan", "node/rating", "node/reserve"},
-	"node/envoy":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/config", "node/limit", "node/limiter"},
+	"node/envoy":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/config", "node/limit", "node/limiter", "node/reserve"},
 	"node/lane":      {},
 	"node/listen":    {},
 	"node/redis":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/httpapi", "node/limit", "node/limiter", "node/reserve"},

@@ -25,6 +25,7 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
 )
 
 // Service answers Envoy's rate limit service. A request's way: ShouldRateLimit finds the rule of
@@ -54,6 +55,7 @@ type Service struct {
 // Config is what the service answers from.
 type Config struct {
 	Limiter       *limiter.Limiter
+	Reservations  *reserve.Reservations // nil: this node splits the charges of strict chains itself
 	Gate          *access.Gate
 	Address       string // that gRPC listens on
 	LegacyHeaders bool   // X-RateLimit-Limit, -Remaining and -Reset too
@@ -66,7 +68,7 @@ const maxDescriptors = 100
 
 // New registers its metrics.
 func New(cfg Config, registry prometheus.Registerer) *Service {
-	e := &Service{Config: cfg, decisions: decision.Service{Limiter: cfg.Limiter}, unmatched: map[string]prometheus.Counter{}, limits: limit.NewDerived(limitOf),
+	e := &Service{Config: cfg, decisions: decision.Service{Limiter: cfg.Limiter, Reservations: cfg.Reservations}, unmatched: map[string]prometheus.Counter{}, limits: limit.NewDerived(limitOf),
 		results: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "openclaw_envoy_descriptors_total",
 			Help: "Envoy descriptors evaluated, by limit and result.",
@@ -255,12 +257,19 @@ func strictCredits(parts []part) (results []*decision.Result) {
 	return results
 }
 
-// charge carries out the charges of a request, and tells whether it has any. Those with a strict limit go to the coordinator together.
+// charge carries out the charges of a request, and tells whether it has any. Those with a strict limit go to the coordinator together,
+// except for those of chains, which it has to split.
 func (e *Service) charge(parts []part) (found bool) {
 	var last *part
 	var strict []limiter.Ask
 	for i := range parts {
-		if p := &parts[i]; p.is(decision.Charge) {
+		if p := &parts[i]; p.is(decision.Charge) && e.decisions.ChargeReachesStrict(&p.extra.res) {
+			if err := e.decisions.Execute(&p.extra.req, &p.extra.res); err != nil {
+				e.Logger.Error("envoy: could not charge a spending chain", "limit", p.rule.Limit, "err", err)
+			}
+			e.decisions.Refresh(p.result)
+			found = true
+		} else if p.is(decision.Charge) {
 			e.decisions.ChargeHere(&p.extra.req, &p.extra.res)
 			e.decisions.Refresh(p.result)
 			if found = true; p.extra.res.HasStrict() {

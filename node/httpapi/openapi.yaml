@@ -193,6 +193,7 @@ components:
         <<: *bucket
         cost: *integer
         remaining: {type: integer, description: Whole tokens left.}
+        spent: &spent {type: object, additionalProperties: *integer, description: "What each quota of a spending chain has paid, without zeros."}
     Take:
       description: A decision. For a group, the top-level fields describe the limit that is closest to empty.
       type: object
@@ -253,6 +254,7 @@ components:
       properties: &credited
         <<: *bucket
         tokens: {type: integer, description: "Tokens refunded, at most what was used."}
+        spent: *spent
         remaining: *integer
     Credited:
       type: object
@@ -271,7 +273,7 @@ components:
     SettledLimit:
       type: object
       required: [limit, key, reserved, used]
-      properties: &settled {limit: *string, key: *string, reserved: *integer, used: *integer}
+      properties: &settled {limit: *string, key: *string, reserved: *integer, used: *integer, spent: *spent}
     Settled:
       description: A single limit is described by the top-level fields, and a group by limits.
       type: object

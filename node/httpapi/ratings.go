@@ -8,7 +8,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/audit"
-	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/rating"
@@ -45,7 +44,7 @@ func (s *API) rate(w http.ResponseWriter, r *http.Request, rest string) (int, er
 	if err != nil {
 		return 0, err
 	}
-	res := decision.Of(limiter.Ask{Key: key.Rewrite(out.Take.Limit.KeySpec, b.Payer), Decision: out.Take})
+	res := s.decisions.ResultOf(limiter.Ask{Key: key.Rewrite(out.Take.Limit.KeySpec, b.Payer), Decision: out.Take})
 	if !res.Allowed {
 		return s.writeTake(w, nil, &res), nil
 	}

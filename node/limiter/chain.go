@@ -6,7 +6,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/store"
 )
 
 // A spending chain is one Ask, that of its first quota. A take reads all its quotas, splits the cost, and draws the shares as it would a group.
@@ -46,16 +45,7 @@ type balances struct {
 
 func (n *Limiter) balancesOf(a *Ask) (c balances) {
 	c.n = len(n.store.InForce().AppendChain(c.limits[:0], a.Limit))
-	for i, l := range c.limits[:c.n] {
-		b := n.store.Open(l, a.Key, store.Find)
-		if b.Bucket != nil {
-			c.limits[i], c.levels[i] = b.Limit, b.LevelAt(&b.Limit.Definition, l.Reading())
-		} else {
-			l = l.For(a.Key)
-			c.limits[i], c.levels[i] = l, l.Capacity-l.Withheld
-		}
-		b.Close()
-	}
+	n.store.ReadChain(c.limits[:c.n], c.levels[:], a.Key)
 	return c
 }
 
@@ -120,6 +110,22 @@ type drawnChain struct {
 
 // maxSplits bounds the attempts of one take. Each failed one means that another take has emptied a quota.
 const maxSplits = 100
+
+// tryTakeChain is the fast path for a take that one ordinary quota pays in full. If it returns false, it has done nothing.
+func (n *Limiter) tryTakeChain(a *Ask) bool {
+	if a.capCost(); a.Cost == 0 || a.Blocked || a.Exempt || a.TooLarge || a.Undecided {
+		return false
+	}
+	var c balances
+	c.n = len(n.store.InForce().AppendChain(c.limits[:0], a.Limit))
+	payer, ok := n.store.TryTakeChain(c.limits[:c.n], c.levels[:], a.Key, a.want())
+	if ok {
+		a.Allowed, a.Chain.Spent = true, [crdt.MaxChain]int64{}
+		a.Chain.Spent[payer] = a.Cost
+		n.conclude(a, &c)
+	}
+	return ok
+}
 
 // drawChains is DrawHere for asks with chains. If another take gets in between the split and the draw, it splits again.
 func (n *Limiter) drawChains(asks []Ask) bool {
@@ -236,6 +242,7 @@ func (n *Limiter) conclude(a *Ask, c *balances) {
 			resetsFirst, a.Chain.RenewsFirst = l, uint8(i)
 		}
 	}
+	a.noteChainWarning()
 	switch a.ResetAfter, a.RetryAfter = api.Never, api.Never; {
 	case a.Allowed:
 		if a.RetryAfter = 0; resetsFirst != nil {
@@ -247,6 +254,11 @@ func (n *Limiter) conclude(a *Ask, c *balances) {
 	default:
 		n.waitForChain(a, c)
 	}
+}
+
+// noteChainWarning makes Decision.WarnsAt describe the chain, for Go callers that get only the Decision.
+func (a *Ask) noteChainWarning() {
+	a.ofChain, a.chainWarnsAt = a.Chain.Summed, slices.Max(a.Chain.WarnsAt[:])
 }
 
 func renews(l *Limit) bool { return l.Window != crdt.Lifetime && l.Base() > 0 }

@@ -85,7 +85,9 @@ func (n *Limiter) forward(op *Operation, asks []Ask) bool {
 	if n.cfg.Coordinator == nil || !n.cfg.Coordinator.Forward(op) {
 		return false
 	}
-	copy(asks, op.Asks)
+	for i := range copy(asks, op.Asks) {
+		asks[i].noteChainWarning()
+	}
 	return true
 }
 

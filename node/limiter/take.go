@@ -25,6 +25,9 @@ type Decision struct {
 	RetryAfter time.Duration // until the cost fits; 0 when allowed, api.Never if it never does
 	ResetAfter time.Duration // until the cost fits, again if it was taken; 0 when it fits now
 	LockedFor  time.Duration // what is left of a lockout, which denies the take
+
+	ofChain      bool // Level is the sum of a spending chain
+	chainWarnsAt uint8
 }
 
 // want is what has to be left for a take. A cost of 0 asks whether there is a token.
@@ -38,8 +41,14 @@ func (d *Decision) Never() bool {
 	return d.TooLarge || d.Cost > d.Limit.Effective().Whole() && !d.Limit.Expires() && d.Limit.Then == "" || d.RetryAfter == api.Never
 }
 
-// WarnsAt is the largest share in the limit's warn_at, in percent, of which more is used; 0: none.
-func (d *Decision) WarnsAt() (share uint8) { return d.Limit.WarnsAt(d.Level) }
+// WarnsAt is the largest share in the limit's warn_at, in percent, of which more is used; 0: none. For a spending chain, it is the largest
+// of all its quotas.
+func (d *Decision) WarnsAt() (share uint8) {
+	if d.ofChain {
+		return d.chainWarnsAt
+	}
+	return d.Limit.WarnsAt(d.Level)
+}
 
 // Warns tells whether more is used than the lowest of these shares.
 func (d *Decision) Warns() bool { return d.WarnsAt() > 0 }

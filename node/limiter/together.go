@@ -58,7 +58,7 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 // make NeedsCoordinator true.
 func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
 	if hasChain(asks) {
-		return n.drawChains(asks)
+		return len(asks) == 1 && n.tryTakeChain(&asks[0]) || n.drawChains(asks)
 	}
 	if ok = n.drawBuckets(asks); !ok {
 		n.noteDenials(asks)

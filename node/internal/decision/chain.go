@@ -65,3 +65,13 @@ func (s *Service) MayBeStrict(req *Request) bool {
 		return l.Strict || follows && slices.ContainsFunc(req.Set.AppendChain(make([]*limiter.Limit, 0, crdt.MaxChain), l), isStrict)
 	})
 }
+
+// ResultOf is Of for a decision that may be that of a chain, whose sums it reads again.
+func (s *Service) ResultOf(a limiter.Ask) Result {
+	if a.IsChain() {
+		limiter.ReadChain(s.Limiter, &a)
+	}
+	res := Of(a)
+	res.set = s.Limiter.InForce()
+	return res
+}

@@ -15,6 +15,7 @@ function resultOf(limit, { status, headers, body }) {
     return {
         allowed,
         ...(body.again !== undefined && { again: body.again }),
+        ...(body.spent && { spent: body.spent }),
         reason: allowed ? undefined : (body.reason ?? (0, protocol_js_1.denialOf)({ status, detail: body.detail }) ?? "rate_limited"),
         degraded: false,
         retryAfterMs: allowed ? 0 : wait,

@@ -6,6 +6,7 @@ import { denialOf } from "./protocol.js";
  * @property {"rate_limited" | "undecided" | "blocked" | "exceeds_capacity" | undefined} reason  Why a node denied the request.
  * @property {boolean} degraded  No node answered, so `onFailure` decided.
  * @property {boolean} [again]  An earlier request with the same idempotency key was allowed, so this one consumed nothing.
+ * @property {Record<string, number>} [spent]  What each quota of a spending chain has paid.
  * @property {number} retryAfterMs  0 if allowed, and Infinity if waiting does not help.
  * @property {string} limit  For a group, the limit that is closest to empty.
  * @property {number | undefined} remaining  Tokens left, if the node reported them.
@@ -27,6 +28,7 @@ export function resultOf(limit, { status, headers, body }) {
   return {
     allowed,
     ...(body.again !== undefined && { again: body.again }),
+    ...(body.spent && { spent: body.spent }),
     reason: allowed ? undefined : (body.reason ?? denialOf({ status, detail: body.detail }) ?? "rate_limited"),
     degraded: false,
     retryAfterMs: allowed ? 0 : wait,

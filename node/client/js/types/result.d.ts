@@ -13,6 +13,10 @@ export type Result = {
      */
     again?: boolean;
     /**
+     * What each quota of a spending chain has paid.
+     */
+    spent?: Record<string, number>;
+    /**
      * 0 if allowed, and Infinity if waiting does not help.
      */
     retryAfterMs: number;

@@ -35,6 +35,11 @@ class Result:
         """An earlier request with the same idempotency key was allowed, so this one consumed nothing."""
         return self.body.get("again") is True
 
+    @property
+    def spent(self) -> Mapping[str, int]:
+        """What each quota of a spending chain has paid. Empty for other limits."""
+        return dict(self.body.get("spent", {}))
+
     def __bool__(self) -> bool:
         return self.allowed
 
@@ -52,6 +57,11 @@ class Usage:
     """All fields that the node returned for this bucket."""
     again: bool = False
     """An earlier charge or reset with the same idempotency key was applied, so this one changed nothing."""
+
+    @property
+    def spent(self) -> Mapping[str, int]:
+        """What each quota of a spending chain has paid for a charge. Empty for other limits."""
+        return dict(self.body.get("spent", {}))
 
 
 class Error(Exception):
