@@ -33,6 +33,7 @@ limits:
   - {name: two, key: user, capacity: 2, refill_rate: 1/h}
   - {name: fast, key: user, capacity: 1, refill_rate: 1/s}
   - {name: hundred, key: user, capacity: 100, window: lifetime}
+  - {name: trial, key: user, capacity: 5, window: lifetime, then: exact}
   - {name: exact, key: user, capacity: 100, window: lifetime, strict: true}
   - {name: requests, key: [org, user], capacity: 10, window: lifetime}
   - {name: tokens, key: org, capacity: 1000, window: lifetime, counts: tokens}

@@ -26,7 +26,7 @@
 //	exit     how                                           {}
 //
 //	REQUEST   limit, key or keys (an object), and optionally cost, amounts (an object) and idempotency_key
-//	DECISION  {"allowed": false, "reason": "rate_limited", "degraded": false, "remaining": 0, "retry_after_ms": 900, "again": false}
+//	DECISION  {"allowed": false, "reason": "rate_limited", "degraded": false, "remaining": 0, "retry_after_ms": 900, "again": false, "spent": {}}
 //
 // A reply may have more fields. A field that is missing or null equals false, 0 and "".
 //

@@ -70,7 +70,7 @@ func (d *goDriver) reply(result any, err error) {
 		}
 		result = object{"error": kind, "message": err.Error()}
 	} else if v, ok := result.(*client.Decision); ok {
-		result = object{"allowed": v.Allowed, "reason": v.Reason, "degraded": v.Degraded, "remaining": v.Remaining, "retry_after_ms": v.RetryAfterMS, "again": v.Again}
+		result = object{"allowed": v.Allowed, "reason": v.Reason, "degraded": v.Degraded, "remaining": v.Remaining, "retry_after_ms": v.RetryAfterMS, "again": v.Again, "spent": v.Spent}
 	}
 	d.out.Encode(result)
 }

@@ -7,8 +7,8 @@ const lines = readline.createInterface({ input: process.stdin })[Symbol.asyncIte
 const print = (reply) => console.log(JSON.stringify(reply));
 const target = (call) => [call.limit, call.keys ?? call.key];
 const cost = ({ cost, amounts, idempotency_key: idempotencyKey }) => ({ cost, amounts, idempotencyKey });
-const decision = ({ allowed, reason, degraded, remaining, again, retryAfterMs }) =>
-  ({ allowed, reason, degraded, remaining, again, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) });
+const decision = ({ allowed, reason, degraded, remaining, again, spent, retryAfterMs }) =>
+  ({ allowed, reason, degraded, remaining, again, spent, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) });
 let client;
 
 async function read() {

@@ -28,7 +28,7 @@ class Thrown(Exception):
 
 def decision(result):
     wait = round((result.retry_after or 0) * 1000)
-    return {name: getattr(result, name) for name in ("allowed", "reason", "degraded", "remaining", "again")} | {"retry_after_ms": wait}
+    return {name: getattr(result, name) for name in ("allowed", "reason", "degraded", "remaining", "again", "spent")} | {"retry_after_ms": wait}
 
 
 def reply(fields):
