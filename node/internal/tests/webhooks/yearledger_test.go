@@ -1,0 +1,92 @@
+package webhooks
+
+import (
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+)
+
+// The quotas of the guide, in spending order.
+const (
+	trial = iota
+	allowance
+	prepaid
+	overage
+)
+
+var quotaNames = [...]string{"trial", "monthly", "credits", "overage"}
+
+// amounts has a number of tokens for each quota.
+type amounts [len(quotaNames)]int64
+
+// priceList is the guide's config. The ledger reads it without the product's parser.
+type priceList struct {
+	text   string
+	Limits []struct {
+		Name      string
+		Capacity  int64
+		WarnBelow int64 `yaml:"warn_below"`
+	}
+	Plans map[string]map[string]int64
+}
+
+func readPriceList(t *testing.T) *priceList {
+	guide, err := os.ReadFile("../../../../cmd/openclaw-edge/docs/guides/metered-plans.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &priceList{text: string(regexp.MustCompile("(?s)```yaml\n(.*?)```").FindSubmatch(guide)[1])}
+	if err := yaml.Unmarshal([]byte(p.text), p); err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, l := range p.Limits {
+		names = append(names, l.Name)
+	}
+	if !slices.Equal(names, quotaNames[:]) {
+		t.Fatalf("the guide has the limits %v, the ledger %v", names, quotaNames)
+	}
+	return p
+}
+
+// planNames includes "", for no plan.
+func (p *priceList) planNames() []string { return append(slices.Sorted(maps.Keys(p.Plans)), "") }
+
+// ledger computes one customer's balances. It takes no number from a response.
+type ledger struct {
+	prices             *priceList
+	plan               string
+	bought, used, held amounts // held is the estimate of the running call
+}
+
+func (l *ledger) left(quota int) int64 {
+	capacity, ok := l.prices.Plans[l.plan][quotaNames[quota]]
+	if !ok {
+		capacity = l.prices.Limits[quota].Capacity
+	}
+	return max(0, capacity+l.bought[quota]-l.used[quota]-l.held[quota])
+}
+
+// split divides the cost of a call that already holds some tokens. What does not fit is overage.
+func (l *ledger) split(cost int64, held amounts) (shares amounts, fits bool) {
+	for quota := range shares {
+		shares[quota] = min(cost, held[quota]+l.left(quota))
+		cost -= shares[quota]
+	}
+	shares[overage] += cost
+	return shares, cost == 0
+}
+
+func (l *ledger) spend(shares amounts) {
+	for quota, share := range shares {
+		l.used[quota] += share
+	}
+}
+
+func (l *ledger) isLow() bool {
+	return l.used[prepaid] > 0 && l.left(prepaid) < l.prices.Limits[prepaid].WarnBelow
+}
