@@ -57,6 +57,9 @@ func (r *Reservations) reviewSome(now int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.noteLimits(r.Takes.InForce())
+	if r.second <= now { // once a second
+		r.reviewAwaiting()
+	}
 	r.age(now, reviewMost)
 	r.checkWatched(now)
 	if s := r.ownership(); s != r.seen {

@@ -252,7 +252,7 @@ func (r *Reservations) restamp(known []*reservation, term uint64) (parts []Part)
 			}
 		}
 		r.voidDuplicates(old)
-		r.follow(old, r.Wall().Unix(), false)
+		r.follow(old, r.Wall().Unix(), false, false)
 	}
 	return parts
 }

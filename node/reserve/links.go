@@ -2,6 +2,7 @@ package reserve
 
 import (
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
@@ -151,9 +152,41 @@ func (rec *reservation) copyShare(head *reservation) bool {
 	return rec.JoinSplit(&reservations.Split{Link: true, Version: head.Split.Version, Shares: []reservations.Share{head.Split.Of(rec.Limit)}}) || changed
 }
 
+// linkDelay is how long a head waits for its links, which can be in other frames of gossip.
+const linkDelay = 5 * time.Second
+
+// awaitsLink reports whether the link of an ordinary quota is behind a split that has just arrived, and then has the head reviewed again.
+// The node that made the split has paid that link, so following the head would move its tokens twice. link may be nil.
+func (r *Reservations) awaitsLink(head, link *reservation, limit string, now int64) bool {
+	if head.Split == nil || head.Split.Version == 0 || head.Void || link != nil && link.Split != nil && link.Split.Version >= head.Split.Version {
+		return false
+	}
+	if link != nil && link.Net() == head.Split.Of(limit).Used { // nothing was paid, so it is not sent again
+		return false
+	}
+	if l := r.Takes.Find(limit); l == nil || l.Strict || now > head.ID.Deadline() || r.local()-head.changed >= int64(linkDelay) {
+		return false
+	}
+	if r.awaiting == nil {
+		r.awaiting = map[Part]struct{}{}
+	}
+	r.awaiting[head.ID] = struct{}{}
+	return true
+}
+
+// reviewAwaiting queues the heads that wait for a link.
+func (r *Reservations) reviewAwaiting() {
+	for id := range r.awaiting {
+		if head := r.find(id); head != nil {
+			r.enqueue(head)
+		}
+	}
+	r.awaiting = nil
+}
+
 // follow updates the links of a head, or a link from its head. It moves no tokens. With create, it makes the links that are missing. If the
-// original of one arrives later, their accounts merge.
-func (r *Reservations) follow(rec *reservation, now int64, create bool) {
+// original of one arrives later, their accounts merge. hasSplit says that this node has just made the split.
+func (r *Reservations) follow(rec *reservation, now int64, create, hasSplit bool) {
 	update := func(link, head *reservation) {
 		if link != nil && head != nil && link.Known() && link.copyShare(head) {
 			r.restate(link, now)
@@ -162,6 +195,9 @@ func (r *Reservations) follow(rec *reservation, now int64, create bool) {
 	}
 	if rec.isLink() {
 		head := r.headOf(rec)
+		if head != nil && r.awaitsLink(head, rec, rec.Limit, now) {
+			return
+		}
 		if update(rec, head); head != nil && head.AwaitsSplit() { // it may have waited for this link
 			r.enqueue(head)
 		}
@@ -172,6 +208,9 @@ func (r *Reservations) follow(rec *reservation, now int64, create bool) {
 			continue
 		}
 		link := r.find(linkID(rec.ID, s.Limit))
+		if !hasSplit && r.awaitsLink(rec, link, s.Limit, now) {
+			continue
+		}
 		if link == nil && create && s.Used > 0 && !rec.Void {
 			link = r.getOrCreate(linkID(rec.ID, s.Limit), rec.Request, now)
 			link.Estimate = crdt.Estimate{Limit: s.Limit, Key: rec.Key, Node: rec.Node}

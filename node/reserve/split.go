@@ -33,7 +33,7 @@ func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere boo
 		r.payReplacement(rec, now)
 	}
 	if rec.Split != nil {
-		r.follow(rec, now, now < rec.lastChance()) // later, a missing link may have been forgotten
+		r.follow(rec, now, now < rec.lastChance(), false) // later, a missing link may have been forgotten
 	}
 	return true
 }
@@ -86,7 +86,7 @@ func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) 
 			}
 		}
 		r.setSplit(head, split, now)
-		r.follow(head, now, true)
+		r.follow(head, now, true, true)
 	}
 	for _, id := range head.appendRelatives([]Part{head.ID}) {
 		if rec := r.find(id); rec != nil {
