@@ -2,6 +2,7 @@ package store
 
 import (
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
@@ -13,6 +14,10 @@ const (
 	maxStrictSlots = 1024 // a coordinator that compacts just as it is replaced would discard the takes of its successor
 	maxSlotsApart  = 3072 // while a member is unreachable, whose takes may then be lost. Every release decodes 4,096
 )
+
+// chainRest is how long the cluster and a bucket must have been at rest before an allowance in a chain is compacted, unless it has maxStrictSlots.
+// If the compaction lost a concurrent reset or refund, the customer would pay for that from the next quota.
+const chainRest = time.Hour
 
 // foldsSince is the gossip version from which nodes merge folded buckets correctly.
 const foldsSince = 5
@@ -31,7 +36,11 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 	case l.Strict:
 		return coordinates && e.DeadSlots(nil) > maxStrictSlots
 	case s.ReachedAllFor() >= 2*s.cfg.Lease:
-		return owner(a.Expected(v), e.key) == s.cfg.Node && e.DeadSlots(live) > maxDeadSlots
+		most := maxDeadSlots
+		if l.Then != "" && min(s.ReachedAllFor(), time.Duration(l.Reading()-e.Touched)) < chainRest {
+			most = maxStrictSlots
+		}
+		return owner(a.Expected(v), e.key) == s.cfg.Node && e.DeadSlots(live) > most
 	}
 	reached := slices.DeleteFunc(slices.Clone(v.Members), func(m gossip.Member) bool { return !a.Reaches(m.Node) })
 	return a.Majority && owner(reached, e.key) == s.cfg.Node && e.DeadSlots(live) > maxSlotsApart
