@@ -163,6 +163,9 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		return
 	}
 	if r.adjustExactly(l, rec, more) {
+		if name := (bucketName{rec.Limit, rec.Key}); rec.Void && more < 0 && r.checkSurplus(name) { // a reset may have cleared the take already
+			r.watchSurplus(name)
+		}
 		return
 	}
 	if more < 0 {
