@@ -275,6 +275,9 @@ func ChargeReachesStrict(n *Limiter, a *Ask) bool {
 
 // ChargeChain charges this node's buckets for an ask with a chain. It is for use within this module.
 func ChargeChain(n *Limiter, a *Ask) {
+	if a.Blocked && a.Limit.Exempts(a.Key) { // a blocked ask is never marked as exempt
+		return
+	}
 	n.charging.Lock()
 	defer n.charging.Unlock()
 	c := n.balancesOf(a)
