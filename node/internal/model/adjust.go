@@ -9,7 +9,11 @@ import (
 // Charge counts usage that has already happened. It also counts for blocked customers, and beyond the capacity.
 func (m *Model) Charge(r Request) {
 	for _, l := range m.Config.Resolve(r.Target) {
-		if cost, _ := m.costOf(r, l); !l.InFlight && !l.exempts(r.Keys) {
+		switch cost, _ := m.costOf(r, l); {
+		case l.InFlight, l.exempts(r.Keys):
+		case l.Then != "":
+			m.chargeChain(l, r.Keys, cost)
+		default:
 			size, _ := callerSize(r, l)
 			m.adjust(m.getOrCreate(l, r.Keys, size), cost)
 		}

@@ -62,6 +62,7 @@ type Limit struct {
 	Window     string
 	Starts     int            // day of the month; 0: the first
 	Zone       *time.Location // nil: UTC
+	Then       string         // the quota that is spent next
 	InFlight   bool
 	Counts     string // name of an amount; "": requests
 	Sized      bool   // sized_by: caller

@@ -23,6 +23,7 @@ type Request struct {
 	ProbeMissing bool // an amount that is not given costs 0, instead of being invalid
 	ClampSize    bool // a size above the maximum, or a rate of 0, becomes the maximum instead of being invalid
 	Report       bool // it accompanies a report of usage, and has no effect on lockouts
+	Keyed        bool // it has an idempotency key
 
 	served bool // the product has decided it
 }
@@ -60,6 +61,9 @@ type Verdict struct {
 	Level    int64 // what was left for this take, in units of Token
 
 	AfterUnsure bool // Level assumes that an earlier, unsure take from this bucket has passed
+
+	// Shares has a verdict for each quota of a chain, with its part of the cost. Capacity, ToppedUp and Level are then sums.
+	Shares []Verdict
 }
 
 // Denies reports whether the limit denies the request.
@@ -82,6 +86,8 @@ func (v Verdict) counts() bool {
 type Decision struct {
 	Outcome  Outcome
 	Verdicts []Verdict
+
+	keyed bool
 }
 
 // Judge decides on requests that pass or fail together, and that the product has just served. It takes and counts nothing: see Apply.
@@ -95,7 +101,10 @@ func (m *Model) Judge(requests ...Request) Decision {
 
 // Predict is Judge for requests that were not sent. Like a bucket's view, it ignores overflow buckets.
 func (m *Model) Predict(requests ...Request) (d Decision) {
+	chains := map[int]Request{} // by verdict
+	var earlier []Verdict
 	for _, r := range requests {
+		d.keyed = r.Keyed
 		limits := m.Config.Resolve(r.Target)
 		if !m.wellFormed(r, limits) {
 			return Decision{Outcome: Invalid}
@@ -107,10 +116,22 @@ func (m *Model) Predict(requests ...Request) (d Decision) {
 			if l.Shadow && r.lacksKey(l) {
 				continue
 			}
-			v := m.judge(r, l, d.Verdicts)
-			if d.Verdicts = append(d.Verdicts, v); v.Denies() {
-				d.Outcome = max(d.Outcome, v.Outcome)
+			v := m.judge(r, l, earlier)
+			if l.Then != "" {
+				chains[len(d.Verdicts)] = r
+			} else {
+				earlier = append(earlier, v)
 			}
+			d.Verdicts = append(d.Verdicts, v)
+		}
+	}
+	for i, v := range d.Verdicts {
+		if r, ok := chains[i]; ok { // a chain gets what the other limits of the request leave
+			v = m.judgeChain(r, v, ByQuota(earlier))
+			d.Verdicts[i], earlier = v, append(earlier, v)
+		}
+		if v.Denies() {
+			d.Outcome = max(d.Outcome, v.Outcome)
 		}
 	}
 	return d
@@ -217,6 +238,9 @@ func (d *Decision) Follow(got Outcome) {
 	}
 }
 
+// mayBeReplay reports whether the coordinator is asked despite a cost above the capacity, which may have been lowered since a first attempt.
+func (d *Decision) mayBeReplay() bool { return d.keyed && d.Outcome == ExceedsCapacity }
+
 func (d *Decision) isStrict() bool {
 	return slices.ContainsFunc(d.Verdicts, func(v Verdict) bool {
 		return v.Limit.Strict && !v.Limit.Shadow && !v.Exempt && v.Outcome != Invalid && v.Capacity != Unlimited
@@ -235,7 +259,7 @@ func (d *Decision) Left(v Verdict) int64 {
 func (v Verdict) Warning(level int64) (percent int64) {
 	capacity := v.Effective() * Token
 	for _, p := range v.Limit.WarnAt {
-		if (capacity-level)*100 > capacity*p && !v.Limit.Shadow {
+		if (capacity-level)*100 > capacity*p && !v.Limit.Shadow && !v.Exempt {
 			percent = p
 		}
 	}
@@ -269,7 +293,8 @@ func (m *Model) Apply(node int, d Decision) {
 	if d.Outcome == RateLimited {
 		defer m.noteRetry(d, m.RetryAfter(d))
 	}
-	for _, v := range d.Verdicts {
+	m.reach(ChainSplit, len(d.Spent()) > 1)
+	for _, v := range ByQuota(d.Verdicts) {
 		b, c := m.buckets[v.Bucket.BucketID], m.Counts(node, v.Limit.Name)
 		taken := d.Outcome == Allowed && v.takes()
 		switch {
@@ -292,7 +317,7 @@ func (m *Model) Apply(node int, d Decision) {
 		}
 		switch {
 		case v.Outcome == Invalid: // another limit found the customer blocked
-		case d.Outcome > RateLimited && (v.Outcome <= RateLimited || !v.Denies()) && d.isStrict(): // the coordinator is not asked
+		case d.Outcome > RateLimited && (v.Outcome <= RateLimited || !v.Denies()) && d.isStrict() && !d.mayBeReplay(): // the coordinator is not asked
 		case v.Unsure && (v.Limit.Shadow || d.Outcome != Allowed):
 			c.Unsure++
 		case v.Denies():

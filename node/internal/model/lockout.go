@@ -24,6 +24,9 @@ func (m *Model) Reset(r Request) {
 	for _, l := range m.resetBy(r) {
 		id := m.Lookup(l, r.Keys).anyRate()
 		m.locks[id] = Lock{RetryBy: m.locks[id].RetryBy}
+		if m.keepsPurchase(r, l) {
+			continue
+		}
 		m.clearParts(id)
 		for _, b := range m.buckets {
 			if b.anyRate() == id && !b.Overflow {
@@ -33,6 +36,12 @@ func (m *Model) Reset(r Request) {
 			}
 		}
 	}
+}
+
+// keepsPurchase reports whether a group's reset keeps the usage of a quota, because the key has only bought tokens there.
+func (m *Model) keepsPurchase(r Request, l Limit) bool {
+	b := m.Lookup(l, r.Keys)
+	return l.Name != r.Target && l.Window == "lifetime" && m.SizeOf(b).Capacity == 0 && m.ToppedUp(b) > 0
 }
 
 // EndLockout is a reset that keeps the usage and the steps.

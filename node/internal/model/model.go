@@ -26,6 +26,7 @@ type Model struct {
 	grants   map[GrantID]Grant
 	counts   map[counter]Counts
 	locks    map[BucketID]Lock // by BucketID.anyRate
+	takes    []Reservation     // with an idempotency key, until their refund
 	erased   []Customer
 	behind   time.Duration   // what restarts may have withheld from the refill clock
 	crowded  map[string]bool // limits that have reached max_buckets
@@ -80,7 +81,7 @@ func (m *Model) Clone() *Model {
 	c := &Model{Config: m.Config, Now: m.Now, Reservations: slices.Clone(m.Reservations), buckets: map[BucketID]*Bucket{},
 		accounts: maps.Clone(m.accounts), grants: maps.Clone(m.grants), counts: maps.Clone(m.counts), locks: maps.Clone(m.locks),
 		erased: m.erased, behind: m.behind, crowded: maps.Clone(m.crowded), aside: maps.Clone(m.aside), asideLocks: maps.Clone(m.asideLocks), deferred: m.deferred,
-		unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
+		takes: slices.Clone(m.takes), unsettledUntil: m.unsettledUntil, Tally: m.Tally, Without: m.Without}
 	for id, b := range m.buckets {
 		c.buckets[id] = new(*b)
 	}

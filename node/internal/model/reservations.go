@@ -40,6 +40,8 @@ type Part struct {
 	unsure  Limitation // why taken is a guess, or ""
 	keys    Keys
 	counted place // where the estimate was taken
+
+	followers int // so many of the next parts are the later quotas of its chain
 }
 
 // usage returns the part's entry in the amounts of a settlement.
@@ -60,26 +62,36 @@ func (m *Model) Reserve(id string, r Request, d Decision, ttl time.Duration) {
 	}
 	for _, v := range d.Verdicts {
 		if l := v.Limit; l.Name == r.Target || l.InFlight || l.Counts != "" {
-			p := Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, keys: v.Bucket.Keys, counted: l.placeAt(m.Now)}
-			p.taken, p.Bucket.Overflow = v.counts() && (!v.Bucket.Overflow || v.Cost == 0), false
-			switch {
-			case v.Unsure && l.Shadow && l.UsesRefillClock():
-				p.unsure = ShadowVerdict
-			case v.Bucket.Unknown && m.MayBeFull(l):
-				p.unsure = Eviction
+			quotas := ByQuota([]Verdict{v})
+			for i, q := range quotas {
+				p := m.partOf(q)
+				p.followers = len(quotas) - 1 - i
+				res.Parts = append(res.Parts, p)
 			}
-			res.Parts = append(res.Parts, p)
 		}
 	}
 	m.Reservations = append(m.Reservations, res)
+}
+
+func (m *Model) partOf(v Verdict) Part {
+	l := v.Limit
+	p := Part{Limit: l, Bucket: v.Bucket.BucketID, Estimate: v.Cost, Made: m.Now, keys: v.Bucket.Keys, counted: l.placeAt(m.Now)}
+	p.taken, p.Bucket.Overflow = v.counts() && (!v.Bucket.Overflow || v.Cost == 0), false
+	switch {
+	case v.Unsure && l.Shadow && l.UsesRefillClock():
+		p.unsure = ShadowVerdict
+	case v.Bucket.Unknown && m.MayBeFull(l):
+		p.unsure = Eviction
+	}
+	return p
 }
 
 // Settle replaces the estimates of the i-th reservation by the usage. used has an entry for each part's Limit.Counts.
 func (m *Model) Settle(i int, used map[string]int64) {
 	res := m.Reservations[i]
 	m.Reservations = slices.Delete(m.Reservations, i, i+1)
-	for _, p := range res.Parts {
-		switch n := p.usage(used); {
+	for j, n := range m.usageByPart(res, used) {
+		switch p := res.Parts[j]; {
 		case p.cleared:
 			m.adjustPart(p, max(0, n-p.Estimate))
 		case m.WindowEnded(p): // up to the estimate it counts in its own window, and the excess in the current one
@@ -104,9 +116,10 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 	next := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl - time.Second), ExpiredBy: m.Now.Add(2*ttl + expiryDelay)}
 	old := &m.Reservations[i]
 	old.Parts = slices.Clone(old.Parts)
+	rest := restByPart(*old, used)
 	for j, p := range old.Parts {
 		if !p.Limit.InFlight {
-			p.Estimate = max(0, p.Estimate-p.usage(used))
+			p.Estimate = rest[j]
 		}
 		l := m.Config.Limit(p.Limit.Name)
 		switch {
@@ -154,12 +167,14 @@ func (m *Model) WindowEnded(p Part) bool {
 
 // clearParts records that a reset has removed a key's estimates in the current window.
 func (m *Model) clearParts(id BucketID) {
-	for i, res := range m.Reservations {
-		parts := slices.Clone(res.Parts)
-		for j, p := range parts {
-			parts[j].cleared = p.cleared || p.Bucket.anyRate() == id && !m.WindowEnded(p)
+	for _, all := range [][]Reservation{m.Reservations, m.takes} {
+		for i, res := range all {
+			parts := slices.Clone(res.Parts)
+			for j, p := range parts {
+				parts[j].cleared = p.cleared || p.Bucket.anyRate() == id && !m.WindowEnded(p)
+			}
+			all[i].Parts = parts
 		}
-		m.Reservations[i].Parts = parts
 	}
 }
 

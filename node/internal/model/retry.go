@@ -39,7 +39,8 @@ func (m *Model) longestWait(d Decision, lockOf func(Verdict) Lock) (all Wait) {
 		if shortest, all.Most = min(shortest, least), max(all.Most, most); !v.Unsure {
 			all.Least = max(all.Least, least)
 		}
-		if l := v.Limit; (l.KeepsPrevious() || l.Length() >= time.Hour) && m.Tolerates(RetrySpread) {
+		isLong := func(l Limit) bool { return l.KeepsPrevious() || l.Length() >= time.Hour }
+		if slices.ContainsFunc(m.Config.Chain(v.Limit), isLong) && m.Tolerates(RetrySpread) {
 			all.Spread = 30 * time.Second
 		}
 	}
@@ -49,6 +50,9 @@ func (m *Model) longestWait(d Decision, lockOf func(Verdict) Lock) (all Wait) {
 
 // waitForTokens returns bounds on the time until the cost of a denied request fits.
 func (m *Model) waitForTokens(v Verdict) (least, most time.Duration) {
+	if v.Shares != nil {
+		return m.waitForChain(v)
+	}
 	used, room := v.Effective()*Token-v.Level, (v.Effective()-max(1, v.Cost))*Token
 	low, high := max(0, used-v.Bucket.Margin), used+v.Bucket.Margin
 	if v.Bucket.Unknown {

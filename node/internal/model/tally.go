@@ -15,6 +15,11 @@ const (
 	WindowEdited       Feature = "a quota with usage gets another window"
 	WindowTakenOver    Feature = "a window takes over usage from another start"
 	ShortWindowStopped Feature = "all nodes stop with usage in a short window"
+	ChainSplit         Feature = "a take spends several quotas of a chain"
+	ChainSettledOnward Feature = "a settlement exceeds the share of a later quota"
+	ChainSettledLate   Feature = "a chain is settled after a reset or the end of a window"
+	RefundedLate       Feature = "a take is refunded after the end of its window"
+	ResetKeepsEstimate Feature = "a reset with a key clears usage next to an estimate"
 )
 
 // Tally counts what has happened in a history. Copies of a Model share it.

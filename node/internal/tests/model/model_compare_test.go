@@ -3,6 +3,7 @@ package model_test
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -16,10 +17,11 @@ import (
 // response is a front end's answer to a decision, without its encoding.
 type response struct {
 	outcome  model.Outcome
-	levels   []level          // the first is the limit that the response is about
-	warnings map[string]int64 // percent by limit; nil: the front end has no warnings
-	policies map[string]int64 // the capacities in RateLimit-Policy, by limit
-	id       string           // of a reservation
+	levels   []level           // the first is the limit that the response is about
+	warnings map[string]int64  // percent by limit; nil: the front end has no warnings
+	policies map[string]int64  // the capacities in RateLimit-Policy, by limit
+	spent    *map[string]int64 // by quota of a chain; nil: the front end does not say
+	id       string            // of a reservation
 
 	retryAfter time.Duration // 0: the front end has none
 }
@@ -67,6 +69,9 @@ func (w *world) compare(got response, want *model.Decision) {
 	}
 	if got.outcome == model.RateLimited && got.retryAfter > 0 {
 		w.compareWait("the response", got.retryAfter, w.model.RetryAfter(*want), want)
+	}
+	if got.spent != nil && !maps.Equal(*got.spent, want.Spent()) {
+		w.failf("the response has spent %v, want %v\n%s", *got.spent, want.Spent(), explain(want))
 	}
 	enforced := slices.DeleteFunc(slices.Clone(want.Verdicts), func(v model.Verdict) bool { return v.Limit.Shadow })
 	for i, l := range got.levels {
@@ -131,7 +136,7 @@ func isRemaining(tokens, level, margin int64) bool {
 func (w *world) compareWarnings(got map[string]int64, want *model.Decision) {
 	for _, l := range w.model.Config.Limits {
 		var least, most int64
-		for _, v := range want.Verdicts {
+		for _, v := range model.ByQuota(want.Verdicts) {
 			if v.Limit.Name != l.Name || want.Outcome != model.Allowed {
 				continue
 			}
@@ -166,6 +171,9 @@ func explain(d *model.Decision) string {
 	for _, v := range d.Verdicts {
 		lines = append(lines, fmt.Sprintf("model: %s/%s has %.2f of %d for a cost of %d: %v", v.Limit.Name, v.Bucket.Key, inTokens(v.Level), v.Effective(), v.Cost, v.Outcome)+
 			when(v.Bucket.Overflow, ", overflow")+when(v.Exempt, ", exempt")+when(v.Limit.Shadow, ", shadow")+when(v.Locked, ", locked")+when(v.Unsure, ", unsure"))
+		for _, q := range v.Shares {
+			lines = append(lines, fmt.Sprintf("  %s has %.0f of %d", q.Limit.Name, inTokens(q.Level), q.Effective()))
+		}
 	}
 	return strings.Join(lines, "\n")
 }

@@ -238,7 +238,7 @@ func simplerConfigs(c model.Config) (all []model.Config) {
 			try(func(c *model.Config) { removeLimit(c, l.Name) })
 		}
 		for _, s := range settings {
-			if s.yaml(l) != "" {
+			if s.yaml(l) != "" && (s.name != "counts" || l.Then == "" && !follows(c, l.Name)) {
 				try(func(c *model.Config) { s.clear(&c.Limits[i]) })
 			}
 		}
@@ -253,6 +253,11 @@ func simplerConfigs(c model.Config) (all []model.Config) {
 }
 
 func removeLimit(c *model.Config, name string) {
+	for i, l := range c.Limits {
+		if l.Then == name {
+			c.Limits[i].Then = c.Limit(name).Then
+		}
+	}
 	c.Limits = slices.DeleteFunc(c.Limits, func(l model.Limit) bool { return l.Name == name })
 	for group, members := range c.Groups {
 		c.Groups[group] = slices.DeleteFunc(slices.Clone(members), func(m string) bool { return m == name })
@@ -335,7 +340,7 @@ func configYAML(c model.Config) string {
 func limitYAML(l model.Limit) string {
 	text := fmt.Sprintf("{name: %s, key: %s, %s", l.Name, cmp.Or(yamlList("%s", l.Key), "global"), sizeYAML(l.Size))
 	implied := l.Window == "lifetime" && isSpecial(l.Capacity)
-	text += when(l.Window != "" && !implied, ", window: "+l.Window) + when(l.InFlight, ", in_flight: true")
+	text += when(l.Window != "" && !implied, ", window: "+l.Window) + when(l.InFlight, ", in_flight: true") + when(l.Then != "", ", then: "+l.Then)
 	for _, s := range settings {
 		text += when(s.yaml(l) != "", ", "+s.name+": "+s.yaml(l))
 	}

@@ -65,6 +65,8 @@ type takeBody struct {
 	Reason string     `json:"reason"`
 	ID     string     `json:"id"`
 	Takes  []takeBody `json:"takes"`
+
+	Spent map[string]int64 `json:"spent"`
 }
 
 var takeStatus = map[model.Outcome]int{model.Allowed: 200, model.RateLimited: 429, model.ExceedsCapacity: 400, model.Blocked: 403}
@@ -100,6 +102,7 @@ func (w *world) fromStatus(status int, body takeBody) response {
 func (w *world) fromBody(body takeBody) response {
 	got := response{outcome: w.outcomeOf(body.Allowed, body.Reason), id: body.ID, warnings: map[string]int64{}}
 	if body.Limit != "" {
+		got.spent = &body.Spent
 		got.retryAfter = time.Duration(body.RetryAfterMS) * time.Millisecond
 		got.levels = []level{{body.Limit, body.Key, int64(body.Capacity + body.ToppedUp), new(int64(body.ToppedUp)), body.Remaining, new(body.Locked)}}
 	}

@@ -153,6 +153,13 @@ func (w *world) expectNoGift() {
 	maps.Copy(w.balances, shown)
 }
 
+// spends reports whether a take of a limit or group can reach a quota.
+func (w *world) spends(target, quota string) bool {
+	return slices.ContainsFunc(w.model.Config.Resolve(target), func(first model.Limit) bool {
+		return slices.ContainsFunc(w.model.Config.Chain(first), func(l model.Limit) bool { return l.Name == quota })
+	})
+}
+
 // explainedRise returns by how much a balance may have risen between two readings. It finds the requests in between in the history.
 func (w *world) explainedRise(was, now balance) float64 {
 	const keptAsideFor = 30 * 24 * time.Hour
@@ -167,6 +174,8 @@ func (w *world) explainedRise(was, now balance) float64 {
 		}
 		switch named := has(was.Limit) || has(was.groups...) || has(now.groups...); {
 		case has("erase", "restore"), named && has("reset", "credit"):
+			return math.Inf(1)
+		case has("refund") && slices.ContainsFunc(words, func(target string) bool { return w.spends(target, was.Limit) }):
 			return math.Inf(1)
 		case named && has("topup"):
 			toppedUp = max(0, now.ToppedUp-was.ToppedUp)

@@ -103,6 +103,13 @@ var mutations = []mutation{
 	{"set lockouts aside with the usage", asideFile, "r.variant == meaningOf(owner):", "r.variant != 0:"},
 	{"save what is set aside", "internal/store/saved.go", "\t\t\tadd(r)\n", ""},
 	{"apply an edit at a restart", "internal/store/restart.go", "if s.CaughtUp() || s.cfg.Previous == nil {", "if true {"},
+
+	// Steps with "chain" in their name are tried on the histories with a chain.
+	{"count no debt in a chain", "limiter/chain.go", "a.Level += max(0, c.levels[i])", "a.Level += c.levels[i]"},
+	{"release the estimate of a chain", "reserve/split.go", "last.held+max(", "max("},
+	{"fill the reserved shares of a chain first", "reserve/split.go", "return p.past > 0", "return false"},
+	{"wait for an override in a chain", "limiter/chainwait.go", "next != nil && !end.After(at)", "false && !end.After(at)"},
+	{"stop the refund of a chain at zero", "reserve/apply.go", "rec.Void && more < 0 &&", "false &&"},
 }
 
 func TestMutationsAreUpToDate(t *testing.T) {

@@ -15,11 +15,21 @@ import (
 // operation sends something to the current node, tells the model, and compares. It does nothing if the config has no use for it.
 type operation func(w *world, g *generator)
 
-// operations lists all that a history can contain, with relative frequencies.
-var operations = []struct {
+type weightedOperation struct {
 	weight int
 	run    operation
-}{
+}
+
+// byWeight repeats each operation as often as its weight says.
+func byWeight(ops []weightedOperation) (all []operation) {
+	for _, op := range ops {
+		all = append(all, slices.Repeat([]operation{op.run}, op.weight)...)
+	}
+	return all
+}
+
+// operations lists all that a history can contain, with relative frequencies.
+var operations = []weightedOperation{
 	{8, takeThrough((*world).httpTake, nil)},
 	{9, takeThrough((*world).httpCheck, forProxy)},
 	{5, takeThrough((*world).redisTake, nil)},

@@ -14,6 +14,8 @@ package model_test
 //	model_calls_test.go        random requests
 //	model_conditions_test.go   when and unless, and the attributes of requests
 //	model_resets_test.go       resets, and takes that lead to a lockout
+//	model_chains_test.go       histories with a spending chain
+//	model_keyed_test.go        takes, refunds and resets with idempotency keys
 //	model_compare_test.go      what must be equal in decisions and metrics
 //	model_usage_test.go        what must be equal in buckets and usage
 //	model_scenarios_test.go    sequences that random steps rarely produce
@@ -53,15 +55,15 @@ const (
 func TestNodesMatchModel(t *testing.T) {
 	const onOneNode, onThreeNodes = 50, 10
 	all := &summary{Tally: model.NewTally()}
-	t.Run("nodes=1", func(t *testing.T) { checkModel(t, 1, onOneNode, all) })
-	t.Run("nodes=3", func(t *testing.T) { checkModel(t, 3, onThreeNodes, all) })
+	t.Run("nodes=1", func(t *testing.T) { checkModel(t, newHistory, 1, onOneNode, all) })
+	t.Run("nodes=3", func(t *testing.T) { checkModel(t, newHistory, 3, onThreeNodes, all) })
 	if t.Log(all); all.histories == onOneNode+onThreeNodes && os.Getenv("OPENCLAW_MODEL_SEEDS") == "" {
 		all.check(t)
 	}
 }
 
 // checkModel plays count seeds, or as many as OPENCLAW_MODEL_SEEDS says.
-func checkModel(t *testing.T, nodes, count int, all *summary) {
+func checkModel(t *testing.T, generate func(seed uint64, nodes int) history, nodes, count int, all *summary) {
 	if seeds.Long() {
 		count *= 4
 	}
@@ -76,7 +78,7 @@ func checkModel(t *testing.T, nodes, count int, all *summary) {
 		if failures.Load() > 0 && flag.Lookup("test.failfast").Value.String() == "true" { // the flag does not stop parallel subtests
 			t.Skip("another seed has failed")
 		}
-		h := newHistory(seed, nodes)
+		h := generate(seed, nodes)
 		w, report := h.play(t)
 		if report == "" {
 			all.add(w)
@@ -110,10 +112,7 @@ func newHistory(seed uint64, nodes int) history {
 	// A month and a week end on 1 February 2027: at these hours in UTC, Berlin and Tokyo.
 	boundary := time.Date(2027, 2, 1, pick(g, 0, 0, -1, -9), 0, 0, 0, time.UTC)
 	h := history{nodes: nodes, generator: *g, config: g.config, start: boundary.Add(-time.Duration(10+g.IntN(80)) * time.Second)}
-	var weighted []operation
-	for _, op := range operations {
-		weighted = append(weighted, slices.Repeat([]operation{op.run}, op.weight)...)
-	}
+	weighted := byWeight(operations)
 	for range stepsPerHistory {
 		h.steps = append(h.steps, step{pick(g, weighted...), g.IntN(nodes), g.Uint64()})
 	}
@@ -204,6 +203,7 @@ type world struct {
 	at      int // the node that gets the current operation
 	version int // of the config
 	callers []model.Keys
+	keyed   []*keyedTake
 
 	earlier  []model.Config        // what each revert brings back, the last one first
 	balances map[balanceID]balance // the latest of each quota

@@ -39,11 +39,13 @@ func (w *world) compareViews(buckets []*model.Bucket) {
 			if same := (api.Bucket{Limit: u.Limit, Key: u.Key, Tokens: u.Remaining, Used: u.Used, Reserved: u.Reserved, Capacity: u.Capacity, ToppedUp: u.ToppedUp,
 				CapacityFrom: u.CapacityFrom, RefillRate: u.RefillRate, Quota: u.Quota, Debt: u.Debt, LockedForMS: u.LockedForMS, Blocked: u.Blocked, Next: u.Next, Slots: got.Slots,
 				LockoutStep: u.LockoutStep, NextLockoutMS: u.NextLockoutMS,
-				OverrideUntil: u.OverrideUntil,
+				OverrideUntil: u.OverrideUntil, Then: u.Then,
 			}); w.inJSON(same) != w.inJSON(got) {
 				w.failf("/v1/usage has %s\n/v1/buckets has %s", w.inJSON(u), w.inJSON(got))
 			}
-			denied := slices.ContainsFunc(slices.Concat(usage.Limits, usage.Shared), func(u api.Used) bool { return !u.Next.Allowed })
+			denied := slices.ContainsFunc(slices.Concat(usage.Limits, usage.Shared), func(u api.Used) bool {
+				return !u.Next.Allowed && !follows(w.model.Config, u.Limit)
+			})
 			if denied != (usage.Why != "") {
 				w.failf("/v1/usage gives the reason %q for %s", usage.Why, w.inJSON(usage))
 			}

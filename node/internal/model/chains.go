@@ -1,0 +1,199 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// Chain returns a limit and the quotas that are spent after it.
+func (c Config) Chain(l Limit) []Limit {
+	if l.Then == "" {
+		return []Limit{l}
+	}
+	return append([]Limit{l}, c.Chain(*c.Limit(l.Then))...)
+}
+
+// split divides a cost among balances in order. The last one also gets what none can pay.
+func split(cost int64, balances []int64) []int64 {
+	shares := make([]int64, len(balances))
+	for i, balance := range balances {
+		shares[i] = min(cost, balance)
+		cost -= shares[i]
+	}
+	shares[len(shares)-1] += cost
+	return shares
+}
+
+// balance returns the tokens that a quota contributes to a chain.
+func (m *Model) balance(b *Bucket) int64 {
+	return max(0, m.SizeOf(b).Capacity+m.ToppedUp(b)-b.Used/Token)
+}
+
+// judgeChain turns the verdict of a chain's first quota into that of the whole chain.
+func (m *Model) judgeChain(r Request, first Verdict, earlier []Verdict) Verdict {
+	if first.Outcome > ExceedsCapacity {
+		return first
+	}
+	v := Verdict{Limit: first.Limit, Bucket: first.Bucket, Report: first.Report, Cost: first.Cost}
+	var balances []int64
+	prepaid := false
+	for _, l := range m.Config.Chain(first.Limit) {
+		q := m.judge(r, l, earlier)
+		v.Capacity, v.ToppedUp, v.Level = v.Capacity+q.Capacity, v.ToppedUp+q.ToppedUp, v.Level+max(0, q.Level)
+		v.Shares, balances, prepaid = append(v.Shares, q), append(balances, max(0, q.Level)/Token), prepaid || q.Capacity == 0
+	}
+	switch need := max(1, v.Cost); {
+	case first.Exempt:
+		v.Exempt, v.Shares = true, nil
+		return v
+	case need > v.Effective() && !prepaid:
+		v.Outcome = ExceedsCapacity
+	case need*Token > v.Level:
+		v.Outcome = RateLimited
+	}
+	for i, share := range split(v.Cost, balances) {
+		v.Shares[i].Cost, v.Shares[i].Outcome = share, v.Outcome
+	}
+	return v
+}
+
+// ByQuota replaces the verdict of each chain that covers its cost by its shares. A denial belongs to the first quota.
+func ByQuota(verdicts []Verdict) (all []Verdict) {
+	for _, v := range verdicts {
+		if v.Shares != nil && v.Outcome == Allowed {
+			all = append(all, v.Shares...)
+		} else {
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
+// Spent returns what an allowed decision takes from the quotas of its chains, without zeros.
+func (d *Decision) Spent() map[string]int64 {
+	spent := map[string]int64{}
+	for _, v := range d.Verdicts {
+		for _, q := range v.Shares {
+			if d.Outcome == Allowed && q.Cost > 0 {
+				spent[q.Limit.Name] += q.Cost
+			}
+		}
+	}
+	return spent
+}
+
+func (m *Model) chargeChain(first Limit, keys Keys, cost int64) {
+	chain := m.Config.Chain(first)
+	var balances []int64
+	for _, l := range chain {
+		balances = append(balances, m.balance(m.Lookup(l, keys)))
+	}
+	for i, share := range split(cost, balances) {
+		m.adjust(m.Lookup(chain[i], keys), share)
+	}
+}
+
+// usageByPart returns what each part of a reservation pays at its settlement.
+func (m *Model) usageByPart(res Reservation, used map[string]int64) (usage []int64) {
+	for len(usage) < len(res.Parts) {
+		parts := res.Parts[len(usage):]
+		if first := parts[0]; first.followers > 0 && !first.Erased {
+			usage = append(usage, m.divide(parts[:1+first.followers], res.Expired, first.usage(used))...)
+		} else {
+			usage = append(usage, first.usage(used))
+		}
+	}
+	return usage
+}
+
+// divide splits the usage of a chain's reservation like a charge. A quota can also pay what it still holds of the estimate. Once a share
+// belongs to an ended window, or was reset, the reserved shares are filled first.
+func (m *Model) divide(parts []Part, expired bool, used int64) []int64 {
+	isPast := func(p Part) bool { return p.Estimate > 0 && (p.cleared || m.WindowEnded(p)) }
+	reservedFirst := slices.ContainsFunc(parts, isPast)
+	m.reach(ChainSettledLate, reservedFirst)
+	usage, balances := make([]int64, len(parts)), make([]int64, len(parts))
+	for i, p := range parts {
+		switch balances[i] = m.balance(m.bucketOf(p)); {
+		case expired && !isPast(p):
+		case reservedFirst:
+			usage[i] = min(used, p.Estimate)
+			used -= usage[i]
+		default:
+			balances[i] += p.Estimate
+		}
+	}
+	for i, share := range split(used, balances) {
+		usage[i] += share
+		m.reach(ChainSettledOnward, i > 0 && usage[i] > parts[i].Estimate)
+	}
+	return usage
+}
+
+// restByPart returns the estimates that a renewal keeps. Usage empties the shares of a chain in order.
+func restByPart(res Reservation, used map[string]int64) []int64 {
+	rest := make([]int64, len(res.Parts))
+	for i := 0; i < len(res.Parts); i += 1 + res.Parts[i].followers {
+		n := res.Parts[i].usage(used)
+		for k, p := range res.Parts[i:][:1+res.Parts[i].followers] {
+			rest[i+k], n = max(0, p.Estimate-n), max(0, n-p.Estimate)
+		}
+	}
+	return rest
+}
+
+// waitForChain is waitForTokens for a chain. As for one quota, it is the earlier of two times: when new windows and the ends of overrides make
+// the cost fit, and when expiring reservations do.
+func (m *Model) waitForChain(v Verdict) (least, most time.Duration) {
+	fits := m.untilChainFits(v)
+	least = min(fits, m.untilChainRefunded(v, func(r Reservation) time.Time { return r.ExpiresFrom }))
+	most = min(fits, m.untilChainRefunded(v, func(r Reservation) time.Time { return r.ExpiredBy }))
+	slack := m.Slack(RefillTicks, ticks)
+	if slices.ContainsFunc(v.Shares, func(q Verdict) bool { return m.overrideEndsWithin(&q.Bucket, most) }) {
+		slack = m.Slack(WholeSeconds, lockTolerance)
+	}
+	if least != Never {
+		least -= slack
+	}
+	return least, min(most, Never-slack) + slack
+}
+
+func (m *Model) untilChainFits(v Verdict) time.Duration {
+	later := m.Clone()
+	later.Tally, later.Reservations = NewTally(), nil
+	for _, q := range v.Shares {
+		later.buckets[q.Bucket.BucketID].Used = q.Effective()*Token - q.Level
+	}
+	for {
+		next, total := later.nextOverrideEnd(), int64(0)
+		for _, q := range v.Shares {
+			total += later.balance(later.buckets[q.Bucket.BucketID])
+			if end := q.Limit.windowEnd(m.Now); end.After(later.Now) && (next.IsZero() || end.Before(next)) {
+				next = end
+			}
+		}
+		switch {
+		case total >= max(1, v.Cost):
+			return later.Now.Sub(m.Now)
+		case next.IsZero():
+			return Never
+		}
+		later.Advance(next)
+	}
+}
+
+func (m *Model) untilChainRefunded(v Verdict, end func(Reservation) time.Time) time.Duration {
+	shares := slices.Clone(v.Shares)
+	for _, res := range slices.SortedFunc(slices.Values(m.Reservations), func(a, b Reservation) int { return end(a).Compare(end(b)) }) {
+		var total int64
+		for i := range shares {
+			q := &shares[i]
+			q.Level = min(q.Effective()*Token, q.Level+m.heldBy(res, &q.Bucket)*Token)
+			total += max(0, q.Level)
+		}
+		if total >= max(1, v.Cost)*Token {
+			return end(res).Sub(m.Now)
+		}
+	}
+	return Never
+}
