@@ -91,8 +91,9 @@ func (r *Reservations) ownership() ownership {
 // review charges or credits the bucket for a reservation, if this node is its owner. Caller holds mu.
 func (r *Reservations) review(rec *reservation, now int64) {
 	if r.resolveChain(rec, now, false) {
-		r.pay(rec, now, false)
-		return
+		if r.pay(rec, now, false); !r.isProvisional(rec) { // otherwise this node may become the coordinator
+			return
+		}
 	}
 	r.restate(rec, now)
 	r.unapplied[rec] = struct{}{}

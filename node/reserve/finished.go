@@ -46,7 +46,7 @@ func (rec *reservation) isIdle() bool { return rec.isFinished() && !rec.Unconfir
 
 // freeze compacts a record if nothing is left to do for it, and reports whether it did. Caller holds mu, and has called restate.
 func (r *Reservations) freeze(rec *reservation) bool {
-	if rec.queued || !rec.isIdle() {
+	if rec.queued || !rec.isIdle() || r.isProvisional(rec) {
 		return false
 	}
 	p := &r.places[rec.place]

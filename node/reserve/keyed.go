@@ -24,6 +24,8 @@ type Keyed struct{ R *Reservations }
 var (
 	errTooManyResets = &api.Refusal{Status: http.StatusServiceUnavailable,
 		Detail: "this node remembers its maximum number of quota resets with an idempotency key, each for eight days; nothing was reset"}
+	errCannotReset = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+		Detail: "idempotency keys are unavailable while a member runs an older release, so the cleared amount could not be reported; nothing was reset"}
 	errCannotRefund = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 		Detail: "idempotency keys are unavailable, because a member runs an older release or this node has no room; nothing was changed; if the take was allowed and its key was ignored, refund it without the key, and otherwise retry"}
 	errKeyUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
@@ -39,12 +41,18 @@ func requestOf(kind limiter.OpKind, l *limiter.Limit) reservations.Request {
 		limiter.OpCharge: reservations.Charge, limiter.OpRefund: reservations.Refund}[kind]
 }
 
+func resetsQuota(op *limiter.Operation) bool {
+	return slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return requestOf(op.Kind, a.Limit) == reservations.QuotaReset })
+}
+
 // Accepts reports whether an operation's key can be honored. If not, the caller carries it out without the key. A caller without a token may fill
 // only half of the budget. A refund never loses its key, as it would give back tokens that may not have been taken.
 func (k Keyed) Accepts(op *limiter.Operation, hasToken bool) (bool, error) {
 	r := k.R
 	if upgraded := r.isUpgraded(); !upgraded && op.Kind == limiter.OpRefund {
 		return false, errCannotRefund
+	} else if !upgraded && resetsQuota(op) {
+		return false, errCannotReset
 	} else if !upgraded || op.Kind == limiter.OpReserve {
 		return upgraded, nil
 	}
@@ -103,8 +111,12 @@ func (k Keyed) Do(op *limiter.Operation) error {
 	if (!isStrict || op.Kind.Takes()) && limiter.NeedsCoordinator(asks) && !op.Allowed { // a chain has reached a strict quota
 		return k.Do(op)
 	}
-	if err == nil && isStrict && op.Kind == limiter.OpCharge && r.Journal != nil { // gossip withholds it
+	// Gossip withholds a strict charge, and nobody repeats the reset of an allowance that has been paid for.
+	if err == nil && (isStrict && op.Kind == limiter.OpCharge || resetsQuota(op)) && r.Journal != nil {
 		r.Journal(parts)
+	}
+	if !op.Kind.Takes() && op.Kind != limiter.OpCharge && slices.ContainsFunc(asks, func(a limiter.Ask) bool { return r.leadsToStrict(a.Limit.Name) }) {
+		r.Takes.Share(nil, parts) // or the coordinator would spend the next quota instead of these tokens
 	}
 	return err
 }

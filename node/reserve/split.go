@@ -23,11 +23,26 @@ func (r *Reservations) awaitsSplit(rec *reservation) bool {
 	return l != nil && l.Then != ""
 }
 
+// termShift is the position of the coordinator's term in the version of a split.
+const termShift = 42
+
+// isProvisional reports whether a node without a coordinator has put usage on a strict quota. Its balances may have been out of date, so the
+// coordinator divides that usage again.
+func (r *Reservations) isProvisional(rec *reservation) bool {
+	s := rec.Split
+	return s != nil && !s.Link && !rec.Void && s.Version > 0 && s.Version>>termShift == 0 && rec.Request != reservations.Take && r.hasStrictShare(rec)
+}
+
 // resolveChain divides a record's usage if that is up to this node, and updates its links. It returns false if the record has to wait.
 // settledHere says that the settlement has just arrived from its caller.
 func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere bool) bool {
 	if r.awaitsSplit(rec) {
 		return r.trySplit(rec, now, settledHere)
+	}
+	if r.isProvisional(rec) && now < rec.lastChance() {
+		if coordinates, _ := r.Takes.Coordinates(); coordinates {
+			return r.trySplit(rec, now, false)
+		}
 	}
 	if rec.Void && rec.Split != nil && !rec.isLink() {
 		r.payReplacement(rec, now)
@@ -100,7 +115,7 @@ func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) 
 func (r *Reservations) splitVersion(made int64) uint64 {
 	version := uint64(min(max(1, r.Wall().UnixMilli()-made*1000), 1<<26-1))<<16 | crdt.Mix(uint64(r.Writer), 1)&0xffff
 	if coordinates, _ := r.Takes.Coordinates(); coordinates {
-		version |= min(r.term+1, 1<<20) << 42
+		version |= min(r.term+1, 1<<20) << termShift
 	}
 	return version
 }
@@ -148,7 +163,7 @@ func (r *Reservations) divide(portions []portion, key string, used int64) (stric
 		last = &portions[i]
 		b, more := r.Takes.LookAt(last.limit, key), used
 		if !b.Limit.Unlimited {
-			more = min(used, last.held+max(0, b.Level+b.Limit.Withheld).Whole())
+			more = min(used, max(min(last.held, last.Reserved), (crdt.Milli(last.held)*crdt.Token+b.Level+b.Limit.Withheld).Whole()))
 		}
 		last.Used, used, strict = last.Used+more, used-more, strict || last.limit.Strict
 	}

@@ -35,6 +35,9 @@ var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Ag
 func (r *Reservations) shareSettled(parts []Part, out []Settled) {
 	tried, confirmed := r.share(parts)
 	if !tried {
+		if slices.ContainsFunc(out, r.freesAllowance) {
+			r.Takes.Share(nil, parts)
+		}
 		return
 	}
 	if !confirmed && r.Journal != nil { // the outage may outlast this node, and the caller's retries
@@ -49,6 +52,14 @@ func (r *Reservations) shareSettled(parts []Part, out []Settled) {
 			out[i].Applied = out[i].Applied && confirmed
 		}
 	}
+}
+
+// freesAllowance reports whether a settlement has given tokens back to a quota that was nearly used up. Until the coordinator knows that, it would
+// spend the next quota of the chain.
+func (r *Reservations) freesAllowance(s Settled) bool {
+	e := &s.Estimate
+	l := r.Takes.Find(e.Limit)
+	return s.Applied && s.Used < e.Cost && l != nil && l.Then != "" && r.leadsToStrict(l.Name) && r.Takes.LookAt(l, e.Key).Level.Whole() < 2*e.Cost
 }
 
 func (r *Reservations) isStrict(rec *reservation) bool {

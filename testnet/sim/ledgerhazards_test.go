@@ -221,3 +221,50 @@ func TestADuplicateChargeIsNotInvoicedTwice(t *testing.T) {
 		})
 	}
 }
+
+func (l *ledger) wantUsed(m *sim.Machine, limit string, want int64) {
+	l.t.Helper()
+	if got := l.ask(m.Node, "GET", "/v1/buckets/"+limit+"/ann").Used; got != want {
+		l.t.Errorf("misbilled: %s counts %d, want %d", limit, got, want)
+	}
+}
+
+func TestAChargeWithoutACoordinatorIsSplitAgain(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
+		l.newCall("plan", "ann", 1550).charge()
+		l.newCall("free", "ann", 700).charge()
+		l.strand(third)
+		l.newCall("plan", "ann", 50).on(coordinator).take()
+		l.newCall("free", "ann", 100).on(coordinator).credit()
+		l.newCall("plan", "ann", 50).on(third).charge()
+		l.newCall("free", "ann", 60).on(third).charge()
+		l.finish()
+		l.sleep(10 * time.Second)
+		l.wantUsed(coordinator, "extra", 50)
+		l.wantUsed(coordinator, "paid", 0)
+	})
+}
+
+func TestAllowanceThatHasJustComeBackIsSpentFirst(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
+		c := l.newCall("free", "ann", 700)
+		id := c.on(third).insist("reserve").ID
+		l.sleep(500 * time.Millisecond)
+		c.on(third).settle(id, 10)
+		l.newCall("free", "ann", 690).on(coordinator).take()
+		l.sleep(500 * time.Millisecond)
+		l.newCall("free", "ann", 50).on(third).credit()
+		l.newCall("free", "ann", 50).on(coordinator).take()
+		l.wantUsed(coordinator, "paid", 0)
+	})
+}
+
+func TestAKeyedResetOfAnOrdinaryQuotaSurvivesACrash(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, _, _, third *sim.Machine) {
+		l.newCall("plain", "ann", 100).on(third).take()
+		must(l.t, third.Node.Snapshot(l.t.Context()))
+		l.newCall("plain", "ann", 0).on(third).reset()
+		l.kill(third)
+		l.start(third)
+	})
+}

@@ -24,7 +24,7 @@ func TestUsageSaysWhyRequestsAreDenied(t *testing.T) {
 		a := nodes[0]
 		allowed := func(customer string) {
 			t.Helper()
-			a.Want("GET /v1/usage?"+customer, `"next":\{"allowed":true\}\}\]\}\s*$`)
+			a.Want("GET /v1/usage?"+customer, `"next":\{"allowed":true\}\}\](,"latest_top_ups":\{.*\}\]\})?\}\s*$`)
 		}
 		a.OK("POST /v1/take/login/ann?cost=5")
 		a.Want("POST /v1/take/login/ann?cost=5", "^429")
