@@ -18,6 +18,7 @@ import (
 	"mime"
 	"net/http"
 	"path"
+	"regexp"
 )
 
 //go:embed assets
@@ -27,11 +28,17 @@ var assets embed.FS
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
+// commentLines are sent empty, which keeps the page small and its line numbers right.
+var commentLines = regexp.MustCompile(`(?m)^[ \t]*// .*$`)
+
 // Serve answers with a file. If there is none of this name, it tells false, and writes nothing.
 func Serve(w http.ResponseWriter, file string) bool {
 	body, err := assets.ReadFile("assets/" + file)
 	if err != nil {
 		return false
+	}
+	if path.Ext(file) == ".js" {
+		body = commentLines.ReplaceAll(body, nil)
 	}
 	h := w.Header()
 	h.Set("Content-Type", mime.TypeByExtension(path.Ext(file)))
