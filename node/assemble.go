@@ -163,7 +163,7 @@ func (n *Node) newCollections() (err error) {
 		Node: cfg.Node, Writer: n.writer, Limits: cfg.Limits, Version: cfg.LimitsVersion, Customers: n.customers, Coordinator: n.strict,
 		Refill: n.refill, Wall: n.wallNow, View: n.gossip.View, VersionKnown: n.gossip.VersionKnown,
 		Lease: cfg.Lease, MaxExtrapolation: cfg.MaxExtrapolation, Quiet: quiet, Logger: n.log, Dropped: n.dropped,
-		Applied: n.limitsApplied, Previous: n.history.Previous, FreedBy: freedBy, EachRunningKey: eachRunning,
+		Applied: n.limitsApplied, Previous: n.history.Previous, ChargeChain: n.chargeChain, FreedBy: freedBy, EachRunningKey: eachRunning,
 		Credited: n.recordCredit, ToppedUp: n.recordTopUp, Denied: n.noteDenial,
 	})
 	if err != nil {

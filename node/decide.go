@@ -150,13 +150,9 @@ func resultOf(op Op, res *decision.Result) Result {
 	return out
 }
 
-// Charge counts tokens that have been used already, whatever is left. For a spending chain, Level, Used and Debt are sums. The errors are those
-// of Decide.
-func (n *Node) Charge(limit, key string, cost int64) (limiter.Bucket, error) {
-	if l := n.Find(limit); l == nil || l.Then == "" || cost < 1 || cost > crdt.MaxUsed {
-		return n.Limiter.Charge(limit, key, cost)
-	}
-	var res decision.Result // only the decision service can have the coordinator split a charge
+// chargeChain is Charge for a spending chain. Only the decision service can have the coordinator split it.
+func (n *Node) chargeChain(limit, key string, cost int64) (limiter.Bucket, error) {
+	var res decision.Result
 	if err := n.decisions.Do(&decision.Request{Op: decision.Charge, Name: limit, Key: key, AnyParts: true, Cost: cost, HasCost: true}, &res); err != nil {
 		return limiter.Bucket{}, err
 	}

@@ -14,7 +14,7 @@ import (
 // What has been used cannot be refused. Charges count it beyond the capacity, as a debt, and credits take them back.
 
 // Charge counts tokens that have been used already, whatever is left. The error is ErrUnknownLimit or an *api.Refusal, and then nothing
-// was counted.
+// was counted. On a node, Level, Used and Debt of a spending chain are sums.
 func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	a, err := n.askBucket(limit, key, cost)
 	if err == nil {
@@ -23,7 +23,9 @@ func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	if err != nil {
 		return Bucket{}, err
 	}
-	if a.IsChain() {
+	if a.IsChain() && n.cfg.ChargeChain != nil {
+		return n.cfg.ChargeChain(limit, key, cost)
+	} else if a.IsChain() {
 		ChargeChain(n, &a)
 	} else if !a.Exempt {
 		n.AdjustAt(a.Limit, a.Key, a.Cost)
