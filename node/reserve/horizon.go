@@ -57,6 +57,7 @@ func (r *Reservations) followClock(now int64) {
 	_, available := r.Takes.Coordinates()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.noteLimits(r.Takes.InForce())
 	h.at.Store(min(h.at.Load(), now)) // the clock may have been set back
 	switch before = cmp.Or(before, h.at.Load(), now); {
 	case r.caughtUp() && !r.Takes.HasStrict():

@@ -116,6 +116,9 @@ func (r *Reservations) appendReservedOn(limits []*limiter.Limit, id string) []*l
 	defer r.mu.Unlock()
 	_, group, _ := strings.Cut(id, ".")
 	parts, _ := r.findParts(make([]part, 0, usualParts), id, now) // SettleTogether reports the error
+	if len(parts) > 0 {
+		parts = append(parts, r.doubtfulParts(id, parts)...)
+	}
 	for i := range parts {
 		limits = r.appendCandidates(limits, &parts[i], group)
 	}

@@ -30,12 +30,14 @@ const ledgerYAML = strictYAML + `
   - {name: ended, key: user, capacity: 0, window: lifetime, counts: tokens, then: owed}
   - {name: paid, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
   - {name: owed, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
+  - {name: seats, key: user, capacity: 1000, in_flight: true, strict: true}
 groups:
+  seated: [seats, plain]
   both: [credits, overage]
   mixed: [credits, plain]
 `
 
-var ledgerGroups = map[string][]string{"both": {"credits", "overage"}, "mixed": {"credits", "plain"}}
+var ledgerGroups = map[string][]string{"both": {"credits", "overage"}, "mixed": {"credits", "plain"}, "seated": {"plain"}}
 
 // ledgerChains has the later quotas of each chain. The ledger has only their total, because the shares depend on the order of concurrent calls.
 var ledgerChains = map[string][]string{"plan": {"packs", "extra"}, "free": {"paid"}, "ended": {"owed"}}

@@ -192,8 +192,11 @@ func TestARestoreCountsForTheNextStrictDecision(t *testing.T) {
 func TestASettlementCoversAPartThatHasNotArrived(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
 		l.isolate(third)
-		c := l.newCall("mixed", "ann", 100)
+		c := l.newCall("seated", "ann", 100)
 		id := c.on(coordinator).insist("reserve").ID
+		l.kill(third)
+		l.start(third)
+		l.sleep(15 * time.Second)
 		strictPart, _ := coordinator.Node.Reservations.PackStrict(0, 1<<20)
 		_, err := third.Node.Reservations.StoreStrict(strictPart)
 		must(l.t, err)
