@@ -106,6 +106,7 @@ func callFromGo(ctx context.Context, url string) error {
 	if w.Code != http.StatusNotFound { // which is refunded
 		return fmt.Errorf("middleware: %d %s", w.Code, w.Body)
 	}
+	c.MiddlewareFor(middleware.Config{Limit: "writes", ConfiguredKeys: true})(http.NotFoundHandler()).ServeHTTP(w, r) // the one that is replayed
 	reservation, err := c.Reserve(ctx, "one", user, 5, 0)
 	if err != nil {
 		return err
@@ -158,7 +159,8 @@ func record(t *testing.T, nodeAddr string, call func(ctx context.Context, url st
 	for _, stream := range tap.streams {
 		for request := range strings.SplitAfterSeq(stream.String(), "\r\n\r\n") {
 			for i, start := range clientCalls {
-				if strings.HasPrefix(request, start) {
+				if at := strings.Index(request, start); at >= 0 { // it may follow the body of another
+					request = request[at:]
 					last[i] = strings.ReplaceAll(reservationID.ReplaceAllString(request, "/v1/settle/ID"), tcp.Addr().String(), "127.0.0.1:8080")
 				}
 			}

@@ -77,13 +77,14 @@ func (d *driver) stop(t *testing.T) {
 	}
 }
 
-// connect repairs the proxies and creates a client. options overrides the default fields of new.
+// connect replaces the proxies and creates a client. options overrides the default fields of new.
 func (d *driver) connect(t *testing.T, options object) {
 	line := object{"op": "new", "timeout_ms": 20_000, "on_failure": "open"}
 	var urls []string
-	for _, p := range d.proxies {
+	for i, p := range d.proxies {
 		p.inject(t, refuse)
-		p.resetCounts()
+		p = &proxy{addr: process.FreeAddr(t), node: p.node} // the last client may still retry in the background
+		d.proxies[i] = p
 		p.inject(t, "")
 		urls = append(urls, "http://"+p.addr)
 	}

@@ -81,6 +81,8 @@ var exchanges = []struct {
 	{"POST /v1/settle/ID?tokens=3", "", 200},
 	{"POST /v1/topup/daily/b?tokens=50", "", 200},
 	{"DELETE /v1/topup/daily/b?id=ID", "", 200},
+	{"GET /v1/topup/daily/b", "", 200},
+	{"GET /v1/topup/daily?org=b", "", 200},
 	{"POST /v1/topup/daily?org=b&tokens=50", "", 200},
 	{"GET /v1/buckets/daily/b", "", 200},
 	{"GET /v1/buckets/api?org=b", "", 200},
