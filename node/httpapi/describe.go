@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/inbound"
 )
 
@@ -33,6 +34,7 @@ func (s *API) describe(w http.ResponseWriter, c *call, header []string) error {
 	if autoKeys && !ownKeys {
 		c.unusedKey = inbound.UnusedKey(limits)
 	}
+	c.req.Middleware, c.req.Preflight = true, inbound.IsSet(described, forwarded.AttrPreflight)
 	c.source.Bind(&c.req, *described, s.TrustedProxies, ownKeys)
 	return nil
 }

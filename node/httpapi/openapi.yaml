@@ -98,6 +98,10 @@ components:
         | `header.NAME` | The value of a header. `NAME` is in lower case. |
         | `query.NAME`, `cookie.NAME` | The decoded value of a query parameter or cookie. |
         | `raw_query.NAME`, `raw_cookie.NAME` | The undecoded pairs that an application may read as it, such as `q[]=a&Q=b`, cut at 1024 bytes. Conditions then read these instead. Omit it if each pair is `NAME=` followed by letters, digits or `_.~-`. The node never asks for these. |
+        | `preflight` | `1` skips the limits whose keys the request lacks. |
+        | `refundable` | `1` if the take may be refunded. For a spending chain, the node then asks for the attribute `idempotency_key`. Send it empty, and give the take an idempotency key. |
+
+        A described take may have `cost=0`. Limits that would take nothing are then skipped, unless the customer is blocked or locked out.
 
         Send an empty value for an attribute that the request lacks, and repeat the field for one that it repeats. Unknown fields are ignored.
 

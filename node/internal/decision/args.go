@@ -213,9 +213,9 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 	return nil
 }
 
-// leastCost is 0 for a charge, whose request may have been counted already, and for an estimate. In a group, the cost is no estimate.
+// leastCost is 0 for a charge, whose request may have been counted already, for middleware, and for an estimate. In a group, the cost is no estimate.
 func (req *Request) leastCost(limits []*limiter.Limit) int64 {
-	if req.Op == Charge || req.Op == Reserve && !isGroup(req, limits) {
+	if req.Op == Charge || req.mayBeFree() || req.Op == Reserve && !isGroup(req, limits) {
 		return 0
 	}
 	return 1

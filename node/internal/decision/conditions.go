@@ -20,16 +20,21 @@ func (req *Request) hasConditions(l *limiter.Limit) bool {
 
 // applying returns the limits whose conditions select the request. It may store them in room.
 func (req *Request) applying(limits, room []*limiter.Limit) []*limiter.Limit {
-	if !slices.ContainsFunc(limits, req.hasConditions) {
+	if !req.Preflight && !slices.ContainsFunc(limits, req.hasConditions) {
 		return limits
 	}
 	subject := match.Request{Attributes: req.Attributes}
 	for _, l := range limits {
-		if l.Rule.Applies(&subject) {
+		if l.Rule.Applies(&subject) && (!req.Preflight || req.hasKeyFor(l)) {
 			room = append(room, l)
 		}
 	}
 	return room
+}
+
+func (req *Request) hasKeyFor(l *limiter.Limit) bool {
+	_, err := req.keyFor(l)
+	return !errors.As(err, new(*KeyError))
 }
 
 // Skipped reports whether no limit applies to the request. It is allowed then, and has no Asks.

@@ -89,7 +89,7 @@ func (req *Request) checkNames(limits []*limiter.Limit) error {
 	if err := req.Keys.Only("key", names); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(limits, req.hasConditions) { // namedKey reports what the limits that apply lack
+	if req.Preflight || slices.ContainsFunc(limits, req.hasConditions) { // namedKey reports what the limits that apply lack
 		return nil
 	}
 	for _, name := range needed {

@@ -4,7 +4,7 @@
 //	resolve     the name to a limit, or to the limits of a group        Request.Set
 //	select      the limits whose conditions match                       conditions.go
 //	normalize   the key, as each limit counts it                        key.go, hashed.go, and package key
-//	price       the caller's size, and requests or an amount            cost.go
+//	price       the caller's size, and requests or an amount            cost.go, free.go
 //	block       a blocked customer is denied, whatever follows          limiter.Ask.Prepare
 //	exempt      an exempt address is allowed, and nothing is taken      the same
 //	capacity    a cost above the customer's capacity is denied          the same
@@ -57,7 +57,7 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
-	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && req.IdempotencyKey == "" && l.Plain(req.cost()) {
+	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && req.IdempotencyKey == "" && !req.Preflight && l.Plain(req.cost()) {
 		if req.hasConditions(l) && !l.Rule.Applies(&match.Request{Attributes: req.Attributes}) {
 			res.reset(0)
 			res.skipped = 1
@@ -124,6 +124,9 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		if !req.maySkip(l) {
 			unpriced = cmp.Or(unpriced, err)
 		}
+	}
+	if req.mayBeFree() && req.cost() == 0 {
+		s.skipFree(res)
 	}
 	if res.Customer != "" && req.Op.takes() {
 		return nil // such limits are skipped: an error would let a blocked customer pass where the caller fails open

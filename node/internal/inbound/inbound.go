@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -110,12 +111,24 @@ var unusedKeys = limit.NewDerived(func(l *limit.Limit) string {
 	return ""
 })
 
+// IsSet reports whether a field of a description is "1".
+func IsSet(r *caller.Request, field string) bool {
+	values, _ := r.Attribute(field)
+	return slices.Contains(values, "1")
+}
+
+// keyed is what the refund of a spending chain needs.
+var keyed = []string{forwarded.AttrKeyed}
+
 // Needs returns all attributes that the limits read if r lacks any of them, and otherwise nil. ownKeys is as in Bind.
 func Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (all []string) {
 	each := func(f func(attributes []string)) {
 		for _, l := range limits {
 			if f(l.Rule.Needs()); ownKeys {
 				f(specs.Of(l).Needs())
+			}
+			if l.Then != "" && IsSet(r, forwarded.AttrRefundable) {
+				f(keyed)
 			}
 		}
 	}

@@ -1,0 +1,27 @@
+package decision
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// mayBeFree reports whether a take may have a cost of 0. Only middleware can ask for that: the cost of a proxy's check may come from its client.
+func (req *Request) mayBeFree() bool { return req.Op == Take && req.Middleware }
+
+// skipFree removes the limits from which a prepared take with a cost of 0 takes nothing, so that an empty bucket does not deny it. A limit
+// stays if the customer is blocked or locked out.
+func (s *Service) skipFree(res *Result) {
+	asks := slices.DeleteFunc(res.Asks(), func(a limiter.Ask) bool {
+		return a.Cost == 0 && !a.Blocked && (a.Exempt || a.Limit.Locks == nil || s.Limiter.LookAt(a.Limit, a.Key).LockedFor == 0)
+	})
+	for i := range asks {
+		asks[i].Report = asks[i].Report || asks[i].Cost == 0 // if its lockout ends just now, it must not start the next one
+	}
+	res.skipped += res.n - len(asks)
+	if res.n = len(asks); res.n == 1 {
+		res.one[0] = asks[0]
+	} else if res.n > 1 {
+		res.many = asks
+	}
+}
