@@ -20,6 +20,8 @@ export GOGC=300 # for the compiler, the linker and the linters; tests get the de
 install_tools() {
 	install_debian
 	command -v traefik >/dev/null || install_conda traefik traefik || echo 'not installed: traefik; its tests will be skipped' >&2
+	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/openai/bin/python ]] || install_conda openai openai=2 aiohttp fastapi-core flask gunicorn uvicorn ||
+		echo "not installed: Python's openai; its tests will be skipped" >&2
 	[[ -x $tool_cache/ruff/bin/ruff ]] || install_conda ruff ruff=0.16 || true # flake8 lints instead
 	[[ -x $golangci_program ]] || install_conda golangci-lint-$golangci_version golangci-lint=$golangci_version || true # lint.sh compiles it instead
 	(install_npm cmd/openclaw-edge/deploy/worker) || echo 'not installed: workerd; its tests will be skipped' >&2
@@ -53,7 +55,7 @@ install_debian() {
 	/usr/bin/python3 -c 'import redis' 2>/dev/null || packages+=(python3-redis)
 	php -r 'new Redis;' &>/dev/null || packages+=(php-cli php-redis)
 	ruby -rredis -e 0 2>/dev/null || packages+=(ruby ruby-redis)
-	has_python_tools || packages+=(python3-{aiohttp,django,fastapi,httpx,pip,pytest,setuptools,uvicorn,wheel} flake8 gunicorn mypy)
+	has_python_tools || packages+=(python3-{aiohttp,django,djangorestframework,fastapi,flask,httpx,pip,pytest,setuptools,uvicorn,wheel} flake8 gunicorn mypy)
 	((${#packages[@]})) || return 0
 	if [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null && apt-get update -q >/dev/null &&
 		DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends "${packages[@]}" >/dev/null; then
@@ -65,12 +67,12 @@ install_debian() {
 # has_python_tools: whether Debian's Python has what the Python client's checks need.
 has_python_tools() {
 	/usr/bin/python3 -c 'import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))' \
-		aiohttp django fastapi flake8 gunicorn httpx mypy pip pytest setuptools uvicorn wheel 2>/dev/null
+		aiohttp django fastapi flake8 flask gunicorn httpx mypy pip pytest rest_framework setuptools uvicorn wheel 2>/dev/null
 }
 
-# install_conda NAME SPEC installs a program that Debian lacks from conda-forge.
+# install_conda NAME SPEC… installs a program that Debian lacks from conda-forge.
 install_conda() {
-	command -v micromamba >/dev/null && micromamba create -qy -p "$tool_cache/$1" -c conda-forge "$2" >/dev/null
+	command -v micromamba >/dev/null && micromamba create -qy -p "$tool_cache/$1" -c conda-forge "${@:2}" >/dev/null
 }
 
 # install_npm DIRECTORY installs the packages that the directory locks.

@@ -11,7 +11,7 @@ from pathlib import Path
 
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 # Only the package creates these, so their constructors may change.
-NOT_CONSTRUCTED = {"AsyncReservation", "Rejected", "Reservation"}
+NOT_CONSTRUCTED = {"AsyncDecision", "AsyncReservation", "Decision", "Rejected", "Reservation"}
 
 api = {}
 

@@ -15,6 +15,7 @@ import pytest
 ROOT = Path(__file__).parents[4]
 TOKEN = "the-token-of-the-python-tests"
 PATIENCE = 60
+PREFLIGHT = {"Origin": "http://app.test", "Access-Control-Request-Method": "GET"}
 
 CONFIG = """
 version: 1
@@ -33,7 +34,11 @@ limits:
   - {name: sessions, key: session, capacity: 1, refill_rate: 1/h, when: {path: /cookie}}
   - {name: apikeys, key: apikey, capacity: 1, refill_rate: 1/h, when: {path: /query}}
   - {name: search, key: user, capacity: 1, refill_rate: 1/h, when: {path: {matches: "^/search$"}, query: q}}
+  - {name: monthly, key: user, capacity: 2, window: year, then: extra}
+  - {name: extra, key: user, capacity: 5, window: lifetime}
+  - {name: locking, key: user, capacity: 1, refill_rate: 1/h, lockout: 1h}
 groups:
+  both: [site, uploads]
   routes: [login, sessions, apikeys, search]
   budget: [uploads, tokens]
 """

@@ -28,7 +28,8 @@ class Thrown(Exception):
 
 def decision(result):
     wait = round((result.retry_after or 0) * 1000)
-    return {name: getattr(result, name) for name in ("allowed", "reason", "degraded", "remaining", "again", "spent")} | {"retry_after_ms": wait}
+    names = ("allowed", "reason", "degraded", "remaining", "again", "spent")
+    return {name: getattr(result, name) for name in names} | {"retry_after_ms": wait}
 
 
 def reply(fields):

@@ -10,11 +10,12 @@ from django.http import Http404, HttpResponse
 from django.test import AsyncRequestFactory
 from django.utils.decorators import method_decorator
 from django.views import View
-from fastapi import Depends, FastAPI, WebSocket
+from fastapi import Depends, FastAPI, HTTPException, WebSocket
 from fastapi.testclient import TestClient
 from starlette.websockets import WebSocketDisconnect
 
-from openclaw_edge import ASGIMiddleware, AsyncClient, Client, UnavailableError, WSGIMiddleware, django
+from openclaw_edge import ASGIMiddleware, AsyncClient, Client, RequestError, UnavailableError, WSGIMiddleware, django
+from openclaw_edge._failover import Response
 from openclaw_edge.fastapi import rate_limit
 from openclaw_edge.testing import FakeAsyncClient, FakeCall, FakeClient
 
@@ -143,3 +144,49 @@ def test_decorator_on_the_dispatch_of_an_async_class():
     assert asyncio.run(Orders.as_view()(AsyncRequestFactory().get("/"))).status_code == 200
     limiter.deny()
     assert asyncio.run(Orders.as_view()(AsyncRequestFactory().get("/"))).status_code == 429
+
+
+def test_count_sees_the_status_of_an_exception():
+    def app(*_):
+        raise HTTPException(401)
+
+    limiter = FakeClient()
+    with pytest.raises(HTTPException):
+        wsgi_statuses(WSGIMiddleware(app, limiter, "login", count=lambda status: status == 401), {})
+    assert [call.operation for call in limiter.calls] == ["take"]
+
+
+@pytest.mark.parametrize(("limit", "keyed"), [("many", False), ("monthly", True)])
+def test_refund_counts_once_and_only_a_chain_needs_a_key(node, options, key, limit, keyed):
+    client, environ = Client(node, **options), {"REQUEST_METHOD": "GET", "HTTP_X_USER_ID": key}
+    first, second = (client.decide_request(limit, environ, key="config", cost=3) for _ in range(2))
+    second.refund()
+    second.refund()
+    assert ("again" in second.result.body) == keyed
+    assert client.take(limit, key).remaining == first.result.remaining - 1
+
+
+def test_refund_raises_nothing_in_an_outage(caplog):
+    limiter = FakeAsyncClient()
+    decision = asyncio.run(limiter.decide_request("api", {"type": "http", "path": "/", "headers": []}))
+    limiter.fail()
+    asyncio.run(decision.refund())
+    assert "could not refund" in caplog.text
+
+
+@pytest.mark.parametrize(("tokens", "costs"), [(0, []), (5, ["1"])])
+def test_cost_of_zero_with_an_older_node(tokens, costs):
+    limiter, rejection = FakeClient(), Response(400, {}, {"detail": "cost must be an integer from 1 to 1000000000000"})
+    limiter._send = lambda send: rejection if "cost=0" in send.target else limiter._respond(send)
+    assert limiter.decide_request("api", {"REQUEST_METHOD": "GET"}, cost=0, amounts=lambda _: {"tokens": tokens})
+    assert [call.params["cost"] for call in limiter.calls] == costs
+
+
+def test_fake_rejects_what_a_node_rejects(node, options, key):
+    for client in (Client(node, **options), FakeClient()):
+        for wrong in ({"cost": 0}, {"cost": -1}, {"cost": 1.5}, {"cost": 10**13}, {"amounts": {"tokens": -1}}):
+            with pytest.raises(RequestError):
+                client.take("tokens", key, **wrong)
+        with pytest.raises(RequestError), client.reserve("many", key, ttl=60_000):
+            pass
+        assert client.decide_request("site", {"REQUEST_METHOD": "GET"}, cost=0)

@@ -32,20 +32,17 @@ def authenticate(view):
         request.user = SimpleNamespace(pk=int(request.GET.get("id", 0)), is_authenticated=True, is_staff="staff" in request.GET)
         return view(request)
     return middleware
-def check_password(form):
-    return form.get("password") == "right"
 application = get_wsgi_application()
 """
 
 URLS = """
-urlpatterns = [path("", lambda request: HttpResponse("hello")), *(path(view.__name__, view) for view in (orders, login, search))]
+urlpatterns = [path("", lambda request: HttpResponse("hello")), *(path(view.__name__, view) for view in (orders, search))]
 """
 
 RECIPES = """
 limits:
   - {name: per-ip, key: ip, capacity: 250, window: lifetime}
   - {name: per-user, capacity: 2, window: lifetime}
-  - {name: login, key: ip, capacity: 2, window: lifetime, when: {method: POST, path: /login}}
 """
 
 
@@ -94,9 +91,9 @@ def serve(binary, installed, tmp_path):
             environment = {**os.environ, "PYTHONPATH": str(installed), "HOME": str(tmp_path)}
             stack.enter_context(running(command, cwd=tmp_path, env=environment, pass_fds=[listener.fileno()]))
 
-            def send(path, client="203.0.113.1", form=None):
-                headers = {"X-Forwarded-For": client, "Content-Type": "application/x-www-form-urlencoded"}
-                return [fetch(f"127.0.0.1:{listener.getsockname()[1]}", "POST" if form else "GET", path, headers, form) for _ in range(3)]
+            def send(path, client="203.0.113.1"):
+                headers = {"X-Forwarded-For": client}
+                return [fetch(f"127.0.0.1:{listener.getsockname()[1]}", "GET", path, headers) for _ in range(3)]
 
             return send
 
@@ -120,7 +117,6 @@ def test_first_example_works_against_a_default_node(serve, file, code):
 def test_fastapi_recipes(serve):
     send = serve("main.py", AUTHENTICATE + "".join(examples("main.py")), RECIPES)
     assert statuses(send("/orders?id=7")) == [200, 200, 429]
-    assert statuses(send("/login", form="password=wrong")) == [404, 404, 429]
 
 
 def test_django_recipes(serve):
@@ -128,8 +124,6 @@ def test_django_recipes(serve):
     send = serve("wsgi.py", DJANGO + first[: first.index("application =")] + proxy + "".join(examples("views.py")) + URLS, RECIPES)
     assert statuses(send("/orders?id=7")) == [200, 200, 429]
     assert statuses(send("/orders?id=7&staff")) == [200, 200, 200]
-    assert statuses(send("/login", form="password=right")) == [204, 204, 204]
-    assert statuses(send("/login", form="password=wrong")) == [401, 401, 429]
     assert [body for _, _, body in send("/search")[1:]] == [b'{"results": []}', b'{"error": "rate_limited"}']
     assert statuses(send("/search", "203.0.113.2")) == [200, 200, 429]
 

@@ -1,12 +1,12 @@
-"""The ASGI middleware, the WSGI middleware and the FastAPI dependency give the same responses."""
+"""decide_request, the ASGI middleware, the WSGI middleware and the FastAPI dependency give the same responses."""
 
 import asyncio
 from wsgiref.validate import validator
 
 import httpx
 import pytest
-from conftest import fetch
-from fastapi import Depends, FastAPI
+from conftest import PREFLIGHT, fetch
+from fastapi import Depends, FastAPI, Response
 
 from openclaw_edge import ASGIMiddleware, AsyncClient, Client, RequestError, WSGIMiddleware
 from openclaw_edge.fastapi import Rejected, problem_handler, rate_limit
@@ -17,7 +17,7 @@ def hello(_environ, start_response):
     return [b"hello"]
 
 
-@pytest.fixture(params=["wsgi", "asgi", "dependency"])
+@pytest.fixture(params=["wsgi", "asgi", "dependency", "call"])
 def protect(request, node, options):
     """Returns a function that builds an application, and returns a function that sends it a request."""
 
@@ -29,10 +29,17 @@ def protect(request, node, options):
         if request.param == "asgi":
             app = FastAPI()
             app.add_middleware(ASGIMiddleware, client=AsyncClient(**client), limit=limit, **settings)
+        elif request.param == "call":
+            app, limiter = FastAPI(), AsyncClient(**client)
+
+            @app.middleware("http")
+            async def decide(request, _):
+                decision = await limiter.decide_request(limit, request, **settings)
+                return Response("hello", headers=decision.headers) if decision else Response(*decision.response)
         else:
             app = FastAPI(dependencies=[Depends(rate_limit(AsyncClient(**client), limit, **settings))])
             app.add_exception_handler(Rejected, problem_handler)
-        app.add_api_route("/{path:path}", lambda: "hello", methods=["GET", "POST"])
+        app.add_api_route("/{path:path}", lambda: "hello", methods=["GET", "POST", "OPTIONS"])
         browser = httpx.AsyncClient(transport=httpx.ASGITransport(app, client=(peer, 1)), base_url="http://app.test")
         return lambda *args, **kwargs: asyncio.run(browser.request(*args, **kwargs))
 
@@ -56,6 +63,7 @@ def test_block_hides_the_note(protect, node, node_directory, key):
     response = protect("uploads", key=lambda _: key)("GET", "/")
     assert (response.status_code, response.headers["X-RateLimit-Reason"]) == (403, "blocked")
     assert "declined" not in response.text
+    assert protect("uploads", key=lambda _: key, cost=0)("GET", "/").status_code == 403
 
 
 def test_cost_and_amounts(protect, key):
@@ -121,3 +129,25 @@ def test_websocket_with_a_repeated_key_is_rejected(node, options, extensions, fi
     scope = {"type": "websocket", "path": "/", "headers": [(b"x-user-id", b"a"), (b"x-user-id", b"b")], "extensions": extensions}
     asyncio.run(app(scope, None, send))
     assert sent[0] == first
+
+
+def test_cost_of_zero_is_served_unless_locked_out(protect, key):
+    costs = iter([0, 1, 0, 1, 0])
+    send = protect("locking", key=lambda _: key, cost=lambda _: next(costs))
+    assert [send("GET", "/").status_code for _ in range(5)] == [200, 200, 200, 429, 429]
+
+
+@pytest.mark.parametrize("missing", ["config", lambda _: None, lambda _: {"user": None}])
+def test_only_a_preflight_may_lack_its_key(protect, dead_node, missing):
+    send = protect("uploads", key=missing, skip_preflight=True)
+    assert send("OPTIONS", "/", headers=PREFLIGHT).status_code == 200
+    assert send("OPTIONS", "/", headers=PREFLIGHT, content=b"body").status_code == 400
+    assert send("OPTIONS", "/", headers={"Origin": "http://app.test"}).status_code == 400
+    assert send("GET", "/", headers=PREFLIGHT).status_code == 400
+    assert protect("uploads", key=missing)("OPTIONS", "/", headers=PREFLIGHT).status_code == 400
+    assert protect("uploads", {"nodes": dead_node}, key=missing, skip_preflight=True)("OPTIONS", "/", headers=PREFLIGHT).status_code == 200
+
+
+def test_preflight_counts_in_the_limits_whose_keys_it_has(protect, key):
+    send = protect("both", peer=f"2001:db8:{key[5:9]}:{key[9:13]}::1", key="config", skip_preflight=True)
+    assert [send("OPTIONS", "/", headers=PREFLIGHT).status_code for _ in range(5)] == [200] * 4 + [429]

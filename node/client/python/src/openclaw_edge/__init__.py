@@ -5,6 +5,7 @@ send or how long to sleep. _sync and _async run those generators, so both client
 """
 
 from ._async import AsyncClient, AsyncReservation
+from ._decision import AsyncDecision, Decision, Denial
 from ._middleware import ASGIMiddleware, WSGIMiddleware
 from ._request import Request
 from ._sync import Client, Reservation
@@ -13,8 +14,11 @@ from ._types import Error, Key, OutcomeUnknownError, RequestError, Result, Unava
 __all__ = [
     "ASGIMiddleware",
     "AsyncClient",
+    "AsyncDecision",
     "AsyncReservation",
     "Client",
+    "Decision",
+    "Denial",
     "Error",
     "Key",
     "OutcomeUnknownError",

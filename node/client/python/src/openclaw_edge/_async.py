@@ -3,7 +3,7 @@
 import asyncio
 import os
 import ssl
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from functools import partial
@@ -14,8 +14,12 @@ import aiohttp
 from yarl import URL
 
 from . import _calls
+from ._decision import AsyncDecision
 from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T
-from ._ledger import BaseReservation, Ledger
+from ._guard import Guard, RequestKey, Rule
+from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
+from ._request import Request
+from ._stream import AsyncRelay, AsyncStream
 from ._sync import run_unpooled
 from ._types import Amounts, Key, Result, Usage
 
@@ -120,6 +124,28 @@ class AsyncClient:
         self._tls = tls
         # By process and loop. A forked child keeps its parent's pools untouched: closing them would change the parent's epoll set.
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], LoopPool] = {}
+
+    async def decide_request(
+        self,
+        limit: str,
+        request: object,
+        *,
+        key: Callable[[Any], RequestKey] | Literal["config"] | None = None,
+        cost: int | Callable[[Any], int] | None = None,
+        amounts: Callable[[Any], Amounts] | None = None,
+        capacity: int | Callable[[Any], int] | None = None,
+        refill_rate: float | str | Callable[[Any], float | str] | None = None,
+        skip: Callable[[Any], object] | None = None,
+        trusted_proxies: str | Sequence[str] | None = None,
+        skip_preflight: bool = False,
+    ) -> AsyncDecision:
+        """Decides an HTTP request with the options of ASGIMiddleware. Unlike take, it applies conditions and configured keys.
+
+        Given an ASGI scope or a WSGI environ, the functions get a Request. Given a request of Django, Flask or Starlette, they get that.
+        """
+        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, skip_preflight)
+        guard = Guard(self._cluster, rule, refundable=True)
+        return AsyncDecision(guard, await self._run(guard.check(*Request._of(request))), self._run)
 
     async def take(
         self,
@@ -249,6 +275,7 @@ class AsyncReservation(BaseReservation):
         super().__init__(ledger)
         self._client = client
         self._ended = asyncio.Event()
+        self._relays: list[asyncio.Task[None]] = []  # the loop refers to tasks only weakly
 
     async def __aenter__(self) -> Self:
         await self._client._run(self._ledger.reserve())
@@ -257,10 +284,25 @@ class AsyncReservation(BaseReservation):
         return self
 
     async def __aexit__(self, exception_type: object, *_: object) -> None:
-        if self._ledger.held:
+        await self._release()
+        if self._ledger.rejection and exception_type is None:
+            raise self._ledger.rejection
+
+    def stream(self, chunks: AsyncIterable[T]) -> AsyncStream[T]:
+        """Returns the body for a streamed response. The reservation then lasts until both the block and the stream have ended.
+
+        If the caller disconnects, `chunks` is read on for up to the ttl, so that it can still report the usage.
+        """
+        relay = AsyncRelay(aiter(chunks), self._ledger.ttl, self._release)
+        self._ledger.retain()
+        self._relays.append(asyncio.create_task(relay.run()))
+        return AsyncStream(relay)
+
+    async def _release(self) -> None:
+        if self._ledger.release() and self._ledger.held:
             self._ended.set()
             # A task of its own finishes even if the caller is canceled again, as AnyIO does at every await.
-            task = asyncio.create_task(self._settle(failing=exception_type is not None))
+            task = asyncio.create_task(self._settle())
             settling = (await self._client._pool()).settling
             settling.add(task)
             task.add_done_callback(settling.discard)
@@ -274,6 +316,13 @@ class AsyncReservation(BaseReservation):
             except TimeoutError:
                 await self._client._run(self._ledger.renew())
 
-    async def _settle(self, failing: bool) -> None:
-        await asyncio.wait([self._renewer])  # a renewal in progress changes the ID
-        await self._client._run(self._ledger.settle(failing))
+    async def _settle(self) -> None:
+        try:
+            async with _running_timeout(EXIT_SECONDS):
+                await asyncio.gather(self._renewer, return_exceptions=True)  # a renewal in progress changes the ID; a timeout cancels it
+                await self._client._run(self._ledger.settle())
+        except TimeoutError:
+            self._ledger.settle_later("no node has responded in time")
+        except asyncio.CancelledError:
+            self._ledger.settle_later("the event loop is ending")
+            raise

@@ -197,6 +197,8 @@ class Cluster:
         self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
         self._run_blocking = run_blocking
         self.backlog = Backlog(self.complain)
+        self.needs: dict[object, list[str]] = {}  # the request attributes that a node last asked for, by limit and kind of guard
+        self.warned: set[str] = set()
         self.honors_keys: bool | None = None  # whether the cluster has used the latest idempotency key
 
     def later(self, operation: Callable[[], Steps[None]]) -> None:

@@ -1,22 +1,24 @@
-"""Decides an HTTP request for any middleware, by the X-RateLimit-Request protocol."""
+"""Decides an HTTP request for decide_request and all middleware, by the X-RateLimit-Request protocol."""
 
 import inspect
 import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Literal, cast
 from urllib.parse import urlencode
 from uuid import UUID
 
 from . import _address, _calls
 from ._backlog import REMEMBERED_SECONDS
-from ._failover import Call, Cluster, Steps, generate_key, log
+from ._failover import Call, Cluster, Response, Steps, generate_key, log
 from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
 from ._request import Request
 from ._types import Amounts, Error, Key, Result, UnavailableError
 
 CLIENT = "openclaw_edge.client"  # in the scope or the environ
 MAX_DESCRIPTION = 8000
+NEEDS_KEY = "idempotency_key"  # among the needs: a refund requires the take's key, as in a spending chain
 MAX_ATTEMPTS = 3  # the config may change, or differ between nodes, while the guard learns what the limits need
 
 RequestKey = str | int | UUID | Mapping[str, str | int | UUID | None] | None
@@ -38,6 +40,7 @@ class Rule:
     skip: Callable[[Any], object] | None
     count: Count | None
     trusted_proxies: str | Sequence[str] | None
+    skip_preflight: bool
 
 
 @dataclass(frozen=True)
@@ -45,14 +48,15 @@ class Pass:
     """A request that may go on to the application."""
 
     result: Result
-    refund: Call | None = None  # the take to undo, if some responses do not count
+    takes: list[Call] = field(default_factory=list)  # the take, until a refund removes it with the atomic list.pop
     taken: float = 0
 
 
 class Guard:
     """Applies one limit or group to requests."""
 
-    def __init__(self, cluster: Cluster, rule: Rule) -> None:
+    def __init__(self, cluster: Cluster, rule: Rule, refundable: bool = False) -> None:
+        """`refundable` means that the application may refund any request itself."""
         if not rule.limit:
             raise ValueError("limit is empty; specify a limit or group")
         if isinstance(rule.key, str) and rule.key != "config":
@@ -63,10 +67,14 @@ class Guard:
             raise ValueError("set both capacity and refill_rate, or neither")
         self._cluster, self._rule = cluster, rule
         self._key = rule.key if callable(rule.key) else None
-        self._counts = COUNTED[rule.count] if isinstance(rule.count, str) else rule.count
+        self.counts = COUNTED[rule.count] if isinstance(rule.count, str) else rule.count
         self._trusted = None if rule.trusted_proxies is None else _address.networks(rule.trusted_proxies)
-        self._needs: list[str] = []  # the attributes that a node last asked for
-        self._warned: set[str] = set()
+        self._refundable = refundable
+        self._subject = (rule.limit, "function" if self._key else str(rule.key), refundable)
+
+    @property
+    def _reads_request(self) -> bool:
+        return any(name != NEEDS_KEY for name in self._cluster.needs.get(self._subject, ()))
 
     def check(self, request: Request, argument: object) -> Steps[Pass | Problem]:
         """Returns a Pass, or the response to send instead of the application's. `argument` goes to the application's functions."""
@@ -82,54 +90,78 @@ class Guard:
             chosen = {}  # the node reads the keys
         elif not (client or peer):
             chosen = request.peer
+        preflight = rule.skip_preflight and request._is_preflight()
         if chosen is None or chosen == "":
-            return UNIDENTIFIED
+            if not preflight:
+                return UNIDENTIFIED
+            chosen = {}
         key: Key = {name: "" if value is None else value for name, value in chosen.items()} if isinstance(chosen, Mapping) else chosen
         incomplete = self._key and isinstance(key, Mapping) and (not key or "" in key.values())
-        params = _calls.sized(_read(rule.amounts, argument), _read(rule.capacity, argument), _read(rule.refill_rate, argument))
-        path = _calls.bucket_path(rule.limit, key, _read(rule.cost, argument), params)
-
-        for _ in range(MAX_ATTEMPTS):
-            description = self._describe(request, peer, client)
-            if len(description) > MAX_DESCRIPTION:
-                return TOO_LARGE
-            headers = {"X-RateLimit-Request": description, "X-RateLimit-Amounts": "optional"}
-            call = Call("take", path, ("allowed",), headers, generate_key() if self._counts else None)
-            try:
-                response = yield from _calls.send_take(self._cluster, call)
-            except UnavailableError as error:
-                if incomplete and not self._needs:  # no node has reported conditions, so every key is required
-                    return UNIDENTIFIED
-                result = _calls.degraded(self._cluster, rule.limit, error)
-                return Pass(result) if result.allowed else denial(result)
-            if response.status != 428:
-                break
-            self._needs = response.headers.get("x-ratelimit-needs", "").replace(",", " ").split()
+        cost, amounts = _read(rule.cost, argument), _read(rule.amounts, argument) or {}
+        params = _calls.sized(amounts, _read(rule.capacity, argument), _read(rule.refill_rate, argument))
+        describe = partial(self._describe, request, peer, client)
+        try:
+            call, response = yield from self._take(_calls.bucket_path(rule.limit, key, cost, params), describe)
+            if cost == 0 and response.status == 400 and "cost must be an integer from 1" in response.detail:  # an older node
+                if not any(amounts.values()):
+                    return Pass(Result(True, limit=rule.limit))
+                call, response = yield from self._take(_calls.bucket_path(rule.limit, key, 1, params), describe)
+        except UnavailableError as error:
+            if incomplete and not (preflight or self._reads_request):  # no node has reported conditions, so every key is required
+                return UNIDENTIFIED
+            result = _calls.degraded(self._cluster, rule.limit, error)
+            return Pass(result) if result.allowed else denial(result)
 
         if response.status in (414, 431):
             return TOO_LARGE
         if response.status == 422 or (response.status == 400 and incomplete and "reason" not in response.body):
-            return UNIDENTIFIED
+            return Pass(Result(True, limit=rule.limit)) if preflight else UNIDENTIFIED  # older nodes skip no limits for a preflight
         result = _calls.decision(rule.limit, response)
-        if rule.key is None and not self._needs:
+        if rule.key is None and not self._reads_request:
             self._check_address_key(request, result, None if client else peer)
         if not result.allowed:
             return denial(result)
-        refundable = self._counts and response.status == 200 and not result.body.get("backup")
-        return Pass(result, call if refundable else None, time.monotonic())
+        refundable = response.status == 200 and not result.body.get("backup")
+        return Pass(result, [call] if refundable else [], time.monotonic())
+
+    def _take(self, path: str, describe: Callable[[list[str]], str]) -> Steps[tuple[Call, Response]]:
+        """Repeats a take while the node asks for more of the request."""
+        needs = self._cluster.needs.get(self._subject, [])
+        for _ in range(MAX_ATTEMPTS):
+            description = describe(needs)
+            headers = {"X-RateLimit-Request": description, "X-RateLimit-Amounts": "optional"}
+            call = Call("take", path, ("allowed",), headers, generate_key() if self.counts or NEEDS_KEY in needs else None)
+            if len(description) > MAX_DESCRIPTION:
+                return call, Response(431, {}, {})
+            response = yield from _calls.send_take(self._cluster, call)
+            if response.status != 428:
+                break
+            needs = self._cluster.needs[self._subject] = response.headers.get("x-ratelimit-needs", "").replace(",", " ").split()
+        return call, response
 
     def finish(self, passed: Pass, status: int) -> Steps[None]:
-        """Refunds a request unless the status of its response counts. A failure is only logged."""
-        if passed.refund is None or _read(self._counts, status):
+        """Refunds a request unless the status of its response counts."""
+        if self.counts and passed.takes and not _read(self.counts, status):
+            yield from self.refund(passed)
+
+    def refund(self, passed: Pass) -> Steps[None]:
+        """Refunds a request once. A failure is only logged."""
+        try:
+            take = passed.takes.pop()
+        except IndexError:
             return
         age = time.monotonic() - passed.taken
         recorded = "again" in passed.result.body and age < REMEMBERED_SECONDS
-        by_age = replace(passed.refund, key=None, headers={**passed.refund.headers, "X-RateLimit-Age": str(round(age * 1000))})
+        by_age = replace(take, key=None, headers={**take.headers, "X-RateLimit-Age": str(round(age * 1000))})
         try:
-            yield from _calls.refund(self._cluster, passed.refund if recorded else by_age)
+            yield from _calls.refund(self._cluster, take if recorded else by_age)
+        except GeneratorExit:  # the caller was canceled
+            if recorded:
+                _calls.refund_later(self._cluster, take)
+            raise
         except Error as error:
             if recorded and isinstance(error, UnavailableError):
-                _calls.refund_later(self._cluster, passed.refund)
+                _calls.refund_later(self._cluster, take)
             else:
                 self._cluster.complain(f"could not refund a request that does not count: {error}")
 
@@ -142,9 +174,9 @@ class Guard:
             return _address.parse(request.raw[CLIENT])
         return peer if request._resolved else None
 
-    def _describe(self, request: Request, peer: _address.Address | None, client: _address.Address | None) -> str:
+    def _describe(self, request: Request, peer: _address.Address | None, client: _address.Address | None, needs: list[str]) -> str:
         form: dict[str, Sequence[object]] = {}
-        for name in self._needs:
+        for name in needs:
             form[name], form["app_" + name] = request._attribute(name) or [b""], request._app_views(name)
             form["raw_" + name] = request._raw_pairs(name)
         form["peer"] = [peer or _address.LOOPBACK]
@@ -152,6 +184,10 @@ class Guard:
             form["client"] = [client]
         if not self._key:
             form["keys"] = ["auto"]
+        if self._refundable:
+            form["refundable"] = [1]
+        if self._rule.skip_preflight and request._is_preflight():
+            form["preflight"] = [1]
         return urlencode(form, doseq=True)
 
     def _check_address_key(self, request: Request, result: Result, peer: _address.Address | None) -> None:
@@ -162,9 +198,15 @@ class Guard:
             self._warn("requests have X-Forwarded-For, but no proxy is trusted, so its clients share one bucket; set trusted_proxies")
 
     def _warn(self, message: str) -> None:
-        if message not in self._warned:
-            self._warned.add(message)
+        if message not in self._cluster.warned:
+            self._cluster.warned.add(message)
             log.warning("%s", message)
+
+
+def status_of(error: Exception) -> int:
+    """Returns the error status that an exception carries, as those of Starlette, Werkzeug and Django REST framework do, or else 500."""
+    statuses = (getattr(error, name, None) for name in ("status_code", "status", "code"))
+    return next((status for status in statuses if isinstance(status, int) and 400 <= status < 600), 500)
 
 
 def _read(option: Any, argument: object) -> Any:

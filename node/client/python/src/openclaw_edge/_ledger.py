@@ -1,5 +1,6 @@
 """The accounting of one reservation."""
 
+import threading
 from collections.abc import Mapping
 from urllib.parse import quote, urlencode
 
@@ -9,11 +10,12 @@ from ._types import Amounts, Error, Key, OutcomeUnknownError, RequestError, Resu
 
 MAX_RENEWAL_TTL = 1800.0
 MAX_USED = 10**12
+EXIT_SECONDS = 3.0  # for which a scope waits for its settlement
 SETTLE_PAUSES = (0.1, 1.0, 1.0)  # together longer than a failed node is skipped
 
 
 class Ledger:
-    """Tracks what was reported and what the nodes have counted. Only `report` may be called while an operation is running."""
+    """Tracks what was reported and what the nodes have counted. Only one operation may run at a time."""
 
     def __init__(
         self, cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, ttl: float, idempotency_key: str | None
@@ -33,6 +35,12 @@ class Ledger:
         self._rest: dict[str, int] = {}  # the usage that is not recorded yet
         self._settling: dict[str, int] = {}  # the part of it that the settlement reports, until that is done
         self._charge_key = generate_key()
+        self._charging = False  # a charge is in progress, or was interrupted
+        self._lock = threading.Lock()  # owns _users
+        self._users = 1  # the block and the streams that have not ended
+        self._warned_late = False
+        self.rejection: RequestError | None = None  # of the settlement
+        self.ttl = ttl
         self.renew_every = self._renewal_ttl / 3
         self.result: Result | None = None
         self.settled = False
@@ -48,13 +56,29 @@ class Ledger:
         if self.result.allowed:
             self._id = self.result.body.get("id", "")
 
+    def retain(self) -> None:
+        with self._lock:
+            if self.result is None or not self._users:
+                raise RuntimeError("call stream inside the reservation's with block")
+            self._users += 1
+
+    def release(self) -> bool:
+        """Reports whether the reservation's last user has ended."""
+        with self._lock:
+            self._users -= 1
+            return not self._users
+
     def report(self, totals: Amounts) -> None:
         for name, total in totals.items():
             if name not in self._estimate:
                 raise ValueError(f"{name} was not reserved; report one of: {', '.join(self._estimate)}")
             if type(total) is not int or not 0 <= total <= MAX_USED:
                 raise ValueError(f"{name} must be an integer from 0 to {MAX_USED}")
-        self._reported.update(totals)
+        if self._users:
+            self._reported.update(totals)
+        elif not self._warned_late:
+            self._warned_late = True
+            log.warning("usage of %s is ignored, as its reservation has ended; for a streamed response, use its stream method", self._limit)
 
     def renew(self) -> Steps[None]:
         """Renews once. A failure is logged, and left to the next renewal or the settlement."""
@@ -80,8 +104,8 @@ class Ledger:
         else:
             log.warning("could not renew a reservation of %s: %s", self._limit, response.error())
 
-    def settle(self, failing: bool) -> Steps[None]:
-        """Settles. In an outage, that continues in the background. An error is only logged if another exception is propagating."""
+    def settle(self) -> Steps[None]:
+        """Settles. In an outage, that continues in the background. An error is logged, as the scope may no longer be waiting."""
         try:
             for pause in SETTLE_PAUSES:
                 try:
@@ -89,15 +113,22 @@ class Ledger:
                 except UnavailableError:
                     yield pause
             yield from self._settle_once()
+        except UnavailableError as error:
+            self.settle_later(error)
         except Error as error:
-            if isinstance(error, RequestError) and not failing:
-                raise
-            if isinstance(error, UnavailableError):
-                log.warning("a settlement of %s continues in the background: %s: %s", self._limit, self._rest, error)
-                self._cluster.later(self._settle_once)
-            else:
-                fate = "may be" if isinstance(error, OutcomeUnknownError) else "is probably"
-                log.error("usage of %s %s lost: %s: %s", self._limit, fate, self._rest, error)
+            self.rejection = error if isinstance(error, RequestError) else None
+            fate = "may be" if isinstance(error, OutcomeUnknownError) else "is probably"
+            log.error("usage of %s %s lost: %s: %s", self._limit, fate, self._rest, error)
+
+    def settle_later(self, cause: object) -> None:
+        if self._charging and not self._cluster.honors_keys:
+            log.error("usage of %s may be lost: %s: %s", self._limit, self._rest, cause)
+            return
+        self.warn_unsettled(cause)
+        self._cluster.later(self._settle_once)
+
+    def warn_unsettled(self, cause: object) -> None:
+        log.warning("a settlement of %s continues in the background: %s: %s", self._limit, self._rest, cause)
 
     def _settle_once(self, last: bool = True) -> Steps[None]:
         """Continues where the previous attempt has failed.
@@ -127,10 +158,12 @@ class Ledger:
         if "." in self._id:  # a group has counted the request already
             cost = 0
         if cost or any(rest.values()):
+            self._charging = True
             try:
                 yield from _calls.charge(self._cluster, self._limit, self._key, cost, rest, self._charge_key)
-            except OutcomeUnknownError as error:
-                if self._cluster.honors_keys:
+            except Error as error:
+                self._charging = False
+                if isinstance(error, OutcomeUnknownError) and self._cluster.honors_keys:
                     raise UnavailableError(str(error)) from error
                 raise
         self.settled = True

@@ -5,7 +5,7 @@ from typing import Any, Literal
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from ._async import AsyncClient
-from ._guard import Count, Guard, Pass, RequestKey, Rule
+from ._guard import Count, Guard, Pass, RequestKey, Rule, status_of
 from ._problem import Problem, merge_headers
 from ._request import Request
 from ._sync import Client
@@ -26,7 +26,8 @@ class ASGIMiddleware:
     limit: the name of a limit or group.
     key: returns a request's key or named keys. With "config", the keys are read from the request as the limits' `key` settings say.
         The default is the client's address, or "config" if the limits have conditions.
-    cost: the tokens that a request consumes, or a function that returns them. The default is 1.
+    cost: the tokens that a request consumes, or a function that returns them. The default is 1. With 0, only a block or a lockout
+        denies the request.
     amounts: returns a request's amounts, for limits with `counts`.
     capacity, refill_rate: the size of limits with `sized_by: caller`, or functions that return it. A rate is per second, or like "600/m".
     skip: returns true for a request that is not limited.
@@ -34,6 +35,7 @@ class ASGIMiddleware:
         which needs the API token. By default, all count.
     on_denied: an application that responds to denied and blocked requests. The rate limit headers are added to its response.
     trusted_proxies: the addresses or networks of the proxies whose X-Forwarded-For gives the client's address. A Unix socket is 127.0.0.1.
+    skip_preflight: lets a CORS preflight skip the limits whose keys it lacks.
     """
 
     def __init__(
@@ -51,11 +53,13 @@ class ASGIMiddleware:
         count: Count | None = None,
         on_denied: ASGIApplication | None = None,
         trusted_proxies: str | Sequence[str] | None = None,
+        skip_preflight: bool = False,
     ) -> None:
         if not isinstance(client, AsyncClient):
             raise TypeError("ASGIMiddleware requires an AsyncClient")
         self.app, self._client, self._on_denied = app, client, on_denied
-        self._guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies))
+        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, skip_preflight)
+        self._guard = Guard(client._cluster, rule)
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
@@ -75,7 +79,7 @@ class ASGIMiddleware:
 
     async def _serve(self, passed: Pass, scope: Message, receive: Receive, send: Send) -> None:
         """Calls the application. A refund precedes the response, so that the client's next request finds it."""
-        if passed.refund is None:
+        if not self._guard.counts:
             await self.app(scope, receive, send)
             return
         finished = False
@@ -93,8 +97,8 @@ class ASGIMiddleware:
 
         try:
             await self.app(scope, receive, finish_and_send)
-        except Exception:
-            await finish(500)
+        except Exception as error:
+            await finish(status_of(error))
             raise
 
 
@@ -141,11 +145,13 @@ class WSGIMiddleware:
         count: Count | None = None,
         on_denied: WSGIApplication | None = None,
         trusted_proxies: str | Sequence[str] | None = None,
+        skip_preflight: bool = False,
     ) -> None:
         if not isinstance(client, Client):
             raise TypeError("WSGIMiddleware requires a Client")
         self.app, self._client, self._on_denied = app, client, on_denied
-        self._guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies))
+        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, skip_preflight)
+        self._guard = Guard(client._cluster, rule)
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         request = Request._from_wsgi(environ)
@@ -162,7 +168,7 @@ class WSGIMiddleware:
 
     def _serve(self, passed: Pass, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         """Calls the application. A refund precedes the response, so that the client's next request finds it."""
-        if passed.refund is None:
+        if not self._guard.counts:
             return self.app(environ, start_response)
         finished = False
 
@@ -178,8 +184,8 @@ class WSGIMiddleware:
 
         try:
             return self.app(environ, finish_and_start)
-        except Exception:
-            finish(500)
+        except Exception as error:
+            finish(status_of(error))
             raise
 
 

@@ -32,6 +32,24 @@ class Request:
         return _text(values[0]) if len(values) == 1 else None
 
     @classmethod
+    def _of(cls, source: Any) -> "tuple[Request, object]":
+        """Reads a scope, an environ or a framework's request. It also returns the argument for the application's functions."""
+        if hasattr(source, "META"):
+            from .django import _request_of  # Django is optional
+
+            return _request_of(source), source
+        raw = getattr(source, "environ", None) or getattr(source, "scope", source)
+        if not (isinstance(raw, Mapping) and ("REQUEST_METHOD" in raw or raw.get("type") in ("http", "websocket"))):
+            raise TypeError("the request must be an ASGI scope, a WSGI environ, or a request of Django, Flask or Starlette")
+        request = cls._from_wsgi(raw) if "REQUEST_METHOD" in raw else cls._from_asgi(raw)
+        return request, request if raw is source else source
+
+    def _is_preflight(self) -> bool:
+        if not (self.method == "OPTIONS" and any(self._headers("origin")) and any(self._headers("access-control-request-method"))):
+            return False
+        return not self._headers("transfer-encoding") and all(length in (b"", b"0") for length in self._headers("content-length"))
+
+    @classmethod
     def _from_asgi(cls, scope: Mapping[str, Any], root_path: str = "") -> "Request":
         def headers(name: str) -> list[bytes]:
             return [value for key, value in scope["headers"] if key.lower() == name.encode()]

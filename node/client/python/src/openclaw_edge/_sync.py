@@ -8,17 +8,21 @@ import threading
 import time
 import weakref
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import CancelledError
 from contextlib import closing
 from functools import partial
-from typing import Literal, Self
+from typing import Any, Literal, Self
 from urllib.parse import urlsplit
 
 from . import _calls
+from ._decision import Decision
 from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T
-from ._ledger import BaseReservation, Ledger
-from ._types import Amounts, Key, Result, Usage
+from ._guard import Guard, RequestKey, Rule
+from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
+from ._request import Request
+from ._stream import Relay, Stream
+from ._types import Amounts, Key, Result, UnavailableError, Usage
 
 MAX_IDLE_CONNECTIONS = 128
 
@@ -132,6 +136,28 @@ class Client:
         for pool in self._pools.values():
             weakref.finalize(self, pool.close)
 
+    def decide_request(
+        self,
+        limit: str,
+        request: object,
+        *,
+        key: Callable[[Any], RequestKey] | Literal["config"] | None = None,
+        cost: int | Callable[[Any], int] | None = None,
+        amounts: Callable[[Any], Amounts] | None = None,
+        capacity: int | Callable[[Any], int] | None = None,
+        refill_rate: float | str | Callable[[Any], float | str] | None = None,
+        skip: Callable[[Any], object] | None = None,
+        trusted_proxies: str | Sequence[str] | None = None,
+        skip_preflight: bool = False,
+    ) -> Decision:
+        """Decides an HTTP request with the options of ASGIMiddleware. Unlike take, it applies conditions and configured keys.
+
+        Given an ASGI scope or a WSGI environ, the functions get a Request. Given a request of Django, Flask or Starlette, they get that.
+        """
+        rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, skip_preflight)
+        guard = Guard(self._cluster, rule, refundable=True)
+        return Decision(guard, self._run(guard.check(*Request._of(request))), self._run)
+
     def take(
         self,
         limit: str,
@@ -240,20 +266,43 @@ class Reservation(BaseReservation):
         super().__init__(ledger)
         self._client = client
         self._ended = threading.Event()
-        self._renewer = threading.Thread(target=self._renew, name="openclaw-edge-renew", daemon=True)
+        self._worker = threading.Thread(target=self._work, name="openclaw-edge-renew", daemon=True)
 
     def __enter__(self) -> Self:
         self._client._run(self._ledger.reserve())
         if self._ledger.held:
-            self._renewer.start()
+            self._worker.start()
         return self
 
     def __exit__(self, exception_type: object, *_: object) -> None:
-        if self._ledger.held:
-            self._ended.set()
-            self._renewer.join()  # a renewal in progress changes the ID
-            self._client._run(self._ledger.settle(failing=exception_type is not None))
+        self._release()
+        if self._ledger.rejection and exception_type is None:
+            raise self._ledger.rejection
 
-    def _renew(self) -> None:
+    def stream(self, chunks: Iterable[T]) -> Stream[T]:
+        """Returns the body for a streamed response. The reservation then lasts until both the block and the stream have ended.
+
+        If the caller disconnects, `chunks` is read on for up to the ttl, so that it can still report the usage.
+        """
+        relay = Relay(iter(chunks), self._ledger.ttl, self._release)
+        self._ledger.retain()
+        threading.Thread(target=relay.watch, name="openclaw-edge-stream", daemon=True).start()
+        return Stream(relay)
+
+    def _release(self) -> None:
+        if self._ledger.release() and self._ledger.held:
+            self._ended.set()
+            self._worker.join(EXIT_SECONDS)
+            if self._worker.is_alive():
+                self._ledger.warn_unsettled("no node has responded in time")
+                self._client._cluster.backlog.add(self._check_done)  # so that close and the interpreter's exit wait for it
+
+    def _check_done(self) -> None:
+        if self._worker.is_alive():
+            raise UnavailableError("the settlement is in progress")
+
+    def _work(self) -> None:
+        """Settles too, because a blocking call cannot be interrupted when the exit's time is up."""
         while not self._ended.wait(self._ledger.renew_every):
             self._client._run(self._ledger.renew())
+        self._client._run(self._ledger.settle())

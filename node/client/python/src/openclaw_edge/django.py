@@ -11,7 +11,7 @@ from django.core.exceptions import BadRequest, DisallowedHost, PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 
 from . import _calls
-from ._guard import CLIENT, Count, Guard, Pass, RequestKey, Rule
+from ._guard import CLIENT, Count, Guard, Pass, RequestKey, Rule, status_of
 from ._problem import merge_headers
 from ._request import Request
 from ._sync import Client
@@ -37,6 +37,7 @@ def rate_limit(
     count: Count | None = None,
     on_denied: Callable[[HttpRequest], HttpResponse] | None = None,
     trusted_proxies: str | Sequence[str] | None = None,
+    skip_preflight: bool = False,
 ) -> Callable[[View], View]:
     """Returns a decorator for a view, which finds the Result in request.rate_limit.
 
@@ -45,7 +46,7 @@ def rate_limit(
     """
     if not isinstance(client, Client):
         raise TypeError("rate_limit requires a Client, also for async views")
-    guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies))
+    guard = Guard(client._cluster, Rule(limit, key, cost, amounts, capacity, refill_rate, skip, count, trusted_proxies, skip_preflight))
 
     def before(request: HttpRequest) -> Pass | HttpResponse:
         if not hasattr(request, "META"):
@@ -60,9 +61,11 @@ def rate_limit(
 
     def after(passed: Pass, outcome: HttpResponse | Exception) -> HttpResponse:
         if isinstance(outcome, Exception):
-            client._run(guard.finish(passed, next((code for kind, code in STATUS_OF_ERRORS.items() if isinstance(outcome, kind)), 500)))
+            status = next((code for kind, code in STATUS_OF_ERRORS.items() if isinstance(outcome, kind)), status_of(outcome))
+            client._run(guard.finish(passed, status))
             raise outcome
-        client._run(guard.finish(passed, outcome.status_code))
+        if not (count == "failed" and _shows_form_errors(outcome)):
+            client._run(guard.finish(passed, outcome.status_code))
         return _add_headers(outcome, dict(passed.result.headers))
 
     def decorate(view: View) -> View:
@@ -89,6 +92,12 @@ def rate_limit(
         return cast(View, functools.wraps(view)(limited_async if asyncio.iscoroutinefunction(view) else limited))
 
     return decorate
+
+
+def _shows_form_errors(response: HttpResponse) -> bool:
+    """LoginView and other form views respond to a failure with 200."""
+    form = (getattr(response, "context_data", None) or {}).get("form")
+    return bool(getattr(form, "errors", None))
 
 
 def _instance_of(view: object) -> object:

@@ -7,7 +7,8 @@ from urllib.parse import parse_qsl, unquote
 
 from ._async import AsyncClient
 from ._failover import GENERATED, Failure, Response, Send
-from ._sync import Client
+from ._ledger import MAX_USED
+from ._sync import Client, run
 
 __all__ = ["FakeAsyncClient", "FakeCall", "FakeClient"]
 
@@ -26,6 +27,27 @@ class FakeCall:
     """Empty with named keys."""
     params: dict[str, str]
     """Such as the cost, amounts, named keys and the application's own idempotency_key."""
+
+
+def _amounts(call: FakeCall, description: str) -> dict[str, str]:
+    """Returns nothing for a call with named keys, as only the config tells those from amounts."""
+    if not (call.key or "keys=auto" in description):
+        return {}
+    return {name: text for name, text in call.params.items() if name not in ("cost", "capacity", "refill_rate", "ttl", "idempotency_key")}
+
+
+def _fault(call: FakeCall, description: str) -> str | None:
+    """Returns why a node would reject a call, whatever its config."""
+    params = call.params
+    for name in params.keys() & {"cost", "capacity", *_amounts(call, description)}:
+        least = int(name == "cost" and call.operation in ("take", "refund") and not description)
+        if not (params[name].isdecimal() and least <= int(params[name]) <= MAX_USED):
+            return f"{name} must be an integer from {least} to {MAX_USED}"
+    if ("capacity" in params) != ("refill_rate" in params):
+        return "set both capacity and refill_rate, or neither"
+    if call.operation == "reserve" and not 1 <= float(params["ttl"].removesuffix("s")) <= 3600:
+        return "ttl must be from 1 to 3600 seconds"
+    return None
 
 
 class _Fake:
@@ -61,7 +83,11 @@ class _Fake:
         self.calls.append(call)
         if self._failing:
             return Response(503, {}, {"detail": "the fake was told to fail, so nothing was counted"})
-        if operation == "refund":
+        description = send.headers.get("X-RateLimit-Request", "")
+        if detail := _fault(call, description):
+            return Response(400, {}, {"detail": detail})
+        free = operation == "take" and call.params.get("cost") == "0" and not any(map(int, _amounts(call, description).values()))
+        if operation == "refund" or (free and not (self._denial and self._denial[0] == "blocked")):
             return Response(204, {}, {})
         body: dict[str, Any] = {"allowed": True, "id": limit, "limit": limit, "key": key, "remaining": 1, "used": 0, "capacity": 1}
         if self._denial is None or operation not in ("take", "reserve"):
@@ -81,6 +107,7 @@ class FakeClient(_Fake, Client):
 
     def __init__(self, *, on_failure: Literal["open", "closed"] = "open") -> None:
         super().__init__(NODE, on_failure=on_failure, token="")
+        self._cluster._run_blocking = lambda steps: run(steps, self._respond)
         self.calls = []
 
     def _send(self, send: Send) -> Response | Failure:
@@ -92,6 +119,7 @@ class FakeAsyncClient(_Fake, AsyncClient):
 
     def __init__(self, *, on_failure: Literal["open", "closed"] = "open") -> None:
         super().__init__(NODE, on_failure=on_failure, token="")
+        self._cluster._run_blocking = lambda steps: run(steps, self._respond)
         self.calls = []
 
     async def _send(self, send: Send) -> Response | Failure:

@@ -1,0 +1,221 @@
+"""Runs the manual's recipes for frameworks, logins and streamed LLM responses in real servers, against a real node."""
+
+import contextlib
+import http.client
+import json
+import os
+import re
+import socket
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from urllib.parse import urlencode
+
+import pytest
+from conftest import PATIENCE, PREFLIGHT, ROOT, eventually, fetch, running, running_node
+
+from openclaw_edge import Client
+
+PACKAGE = ROOT / "node/client/python"
+DOCS = ROOT / "cmd/openclaw-edge/docs"
+PYTHON, LOGIN, LLM = DOCS / "integrations/python.md", DOCS / "guides/protect-a-login.md", DOCS / "guides/llm-budgets.md"
+OPENAI_PYTHON = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "openclaw-edge/openai/bin/python"
+
+COMMON = """
+from openclaw_edge import AsyncClient, Client
+limiter = Client("http://127.0.0.1:8080", on_failure="closed")
+def check_password(account, password):
+    with open("checked", "a") as file:
+        print(password, file=file)
+    return password == "right"
+"""
+
+FLASK = """
+from flask import Flask, Response, redirect, request
+app = Flask(__name__)
+"""
+
+DJANGO = """
+from django.conf import settings
+from django.core.wsgi import get_wsgi_application
+from django.http import HttpResponse
+from django.urls import path
+settings.configure(
+    ROOT_URLCONF="main", ALLOWED_HOSTS=["*"], SECRET_KEY="test", AUTHENTICATION_BACKENDS=["main.Backend"],
+    INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes"],
+    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware"], SESSION_ENGINE="django.contrib.sessions.backends.signed_cookies",
+    TEMPLATES=[{"BACKEND": "django.template.backends.django.DjangoTemplates",
+                "OPTIONS": {"loaders": [("django.template.loaders.locmem.Loader", {"registration/login.html": "form"})]}}],
+    REST_FRAMEWORK={"DEFAULT_THROTTLE_CLASSES": ["main.EdgeThrottle"], "DEFAULT_AUTHENTICATION_CLASSES": ["main.ByHeader"]})
+app = get_wsgi_application()
+from django.contrib.auth.models import User
+from django.contrib.auth.views import LoginView
+User.save = lambda *_, **__: None
+class Backend:
+    def authenticate(self, request, username, password):
+        return User(pk=1) if check_password(username, password) else None
+class ByHeader:
+    def authenticate(self, request):
+        return (User(pk=request.headers["X-User"]), None) if "X-User" in request.headers else None
+"""
+
+DRF_ROUTE = """
+from rest_framework.decorators import api_view
+from rest_framework.response import Response
+urlpatterns = [path("<name>", api_view()(lambda request, name: Response(name)))]
+"""
+
+COUNTING_LOGIN_VIEW = """
+from openclaw_edge.django import rate_limit
+urlpatterns = [path("login", rate_limit(limiter, "login-account", count="failed")(LoginView.as_view()))]
+"""
+
+
+def block(page, heading, language="python"):
+    return re.search(rf"# {heading}\n.*?```{language}\n(?:# .*?\n)?(.*?)```", page.read_text(), re.DOTALL)[1]
+
+
+def recipe(page, heading):
+    code = block(page, heading)
+    assert len(code.splitlines()) <= 10
+    return code
+
+
+@pytest.fixture
+def serve(binary, tmp_path):
+    """Returns a function that starts an application, and returns its address, a client of its node, and a function that stops the node."""
+    with contextlib.ExitStack() as stack:
+
+        def start(code, config, python=sys.executable, **environment):
+            process, node, _ = stack.enter_context(running_node(binary, tmp_path / "edge", config))
+            listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+            code = (COMMON + code).replace("127.0.0.1:8080", node).replace("on_failure=", f"timeout={PATIENCE}, on_failure=")
+            (tmp_path / "main.py").write_text(code)
+            server = "uvicorn --fd {}" if "FastAPI" in code else "gunicorn --bind fd://{} --preload --threads 20"
+            command = [python, "-m", *server.format(listener.fileno()).split(), "main:app"]
+            environment |= {"PYTHONPATH": str(PACKAGE / "src"), "HOME": str(tmp_path)}
+            stack.enter_context(running(command, cwd=tmp_path, env=environment, pass_fds=[listener.fileno()]))
+            client = Client(f"http://{node}", on_failure="closed", timeout=PATIENCE)
+            with listener:  # so that requests fail at once if the server does
+                return f"127.0.0.1:{listener.getsockname()[1]}", client, lambda: (process.kill(), process.wait())
+
+        yield start
+
+
+def test_readme(serve):
+    app, _, _ = serve(block(PACKAGE / "README.md", "OpenClaw Edge for Python"), None)
+    assert fetch(app, "GET", "/")[1]["RateLimit"].startswith('"per-ip";a=299')
+
+
+@pytest.mark.parametrize(
+    ("code", "in_outage"),
+    [
+        pytest.param(recipe(PYTHON, "Flask") + 'app.get("/<name>")(lambda name: name)', 200, id="flask"),
+        pytest.param(DJANGO + recipe(PYTHON, "Django REST framework") + DRF_ROUTE, 503, id="drf"),
+    ],
+)
+def test_framework(serve, code, in_outage):
+    app, _, stop_node = serve(code, "limits: [{name: api, key: {header: X-User}, capacity: 1, refill_rate: 1/h, when: {path: /orders}}]")
+    other, allowed, denied = (fetch(app, "GET", path, {"X-User": "7"}) for path in ("/other", "/orders", "/orders"))
+    assert (other[0], allowed[0], denied[0]) == (200, 200, 429)
+    assert "RateLimit" in allowed[1] and "RateLimit" in denied[1] and "Retry-After" in denied[1]
+    assert [fetch(app, method, "/orders", PREFLIGHT)[0] for method in ("OPTIONS", "GET")] == [200, 400]
+    stop_node()
+    assert fetch(app, "GET", "/orders", {"X-User": "7"})[0] == in_outage
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        pytest.param(FLASK + recipe(LOGIN, "Flask"), id="flask"),
+        pytest.param(DJANGO + recipe(LOGIN, "Django") + 'urlpatterns = [path("login", Login.as_view())]', id="django"),
+        pytest.param(DJANGO + COUNTING_LOGIN_VIEW, id="count"),
+    ],
+)
+def test_login(serve, tmp_path, code):
+    app, client, stop_node = serve(code, block(LOGIN, "Define the limits", "yaml"))
+    eventually(lambda: client.take("login-account", "ready"))
+
+    def log_in(name, password="wrong"):
+        headers = {"Content-Type": "application/x-www-form-urlencoded", "Cookie": "csrftoken=" + "a" * 64, "X-CSRFToken": "a" * 64}
+        return fetch(app, "POST", "/login", headers, urlencode({"username": name, "password": password}))
+
+    assert [log_in("ann", "right")[0] for _ in range(20)] == [302] * 20
+    with ThreadPoolExecutor(20) as threads:
+        list(threads.map(log_in, ["ann", " Ann"] * 10))
+    assert (tmp_path / "checked").read_text().count("wrong") == 3
+    status, headers, _ = log_in("ann", "right")
+    assert status == 429 and "Retry-After" in headers
+    stop_node()
+    assert log_in("bob", "right")[0] == 503
+
+
+class Model(BaseHTTPRequestHandler):
+    """Streams like OpenAI's API. It pauses after the first word until the test lets it go on."""
+
+    def do_POST(self):
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if request["model"] == "unknown":
+            self.send_error(404)
+            return
+        self.send_response(200)
+        self.send_header("Content-Type", "text/event-stream")
+        self.end_headers()
+        for _ in range(200):
+            self.wfile.write(b'data: {"choices": [{"index": 0, "delta": {"content": "word"}}]}\n\n')
+            self.server.resume.wait(PATIENCE)
+        if request["stream_options"]["include_usage"]:
+            self.wfile.write(b'data: {"choices": [], "usage": {"prompt_tokens": 300, "completion_tokens": 200, "total_tokens": 500}}\n\n')
+        self.wfile.write(b"data: [DONE]\n\n")
+
+
+@pytest.fixture
+def model():
+    with ThreadingHTTPServer(("127.0.0.1", 0), Model) as server:
+        server.resume = threading.Event()
+        threading.Thread(target=server.serve_forever).start()
+        yield server
+        server.resume.set()
+        server.shutdown()
+
+
+CHAT_ROUTE = """
+client = AsyncClient("http://127.0.0.1:8080", on_failure="closed")
+@app.get("/{model}")
+async def route(model):
+    return await chat({"org": "acme", "user": "ann", "model": model}, [{"role": "user", "content": "hello"}])
+"""
+
+
+@pytest.mark.parametrize("framework", ["fastapi", "flask"])
+def test_streamed_answers_are_billed_their_usage(serve, model, framework):
+    if not os.environ.get("OPENCLAW_LONG"):
+        pytest.skip("needs the openai package; set OPENCLAW_LONG=1")
+    if not (OPENAI_PYTHON.exists() or os.environ.get("TESTNET_NO_SKIPS")):
+        pytest.skip("needs the openai package, which testnet/tools.sh installs")
+    code = block(LLM, "Python") + CHAT_ROUTE
+    if framework == "flask":
+        code = FLASK + re.sub("from fastapi.*|async |await |Async|Streaming", "", code).replace("{model}", "<model>")
+    else:
+        code = "from fastapi import FastAPI\napp = FastAPI()\n" + code
+    environment = {"OPENAI_BASE_URL": f"http://127.0.0.1:{model.server_port}", "OPENAI_API_KEY": "test"}
+    app, client, stop_node = serve(code, block(LLM, "Define the budgets", "yaml"), OPENAI_PYTHON, **environment)
+    assert fetch(app, "GET", "/unknown")[0] == 500
+
+    streams = []
+    for _ in range(4):
+        connection = http.client.HTTPConnection(app, timeout=PATIENCE)
+        connection.request("GET", "/m1")
+        streams.append((connection, response := connection.getresponse()))
+        assert response.read(4) == b"word"
+    for connection, _ in streams[:2]:
+        connection.close()
+    status, headers, _ = fetch(app, "GET", "/m1")
+    assert (status, headers["Retry-After"]) == (429, "1")  # the model is still busy with all four
+    model.resume.set()
+    assert [response.read() for _, response in streams[2:]] == [b"word" * 199] * 2
+    eventually(lambda: client.usage("gpu", "m1")[0].used == 0 and client.usage("tokens", "acme")[0].used == 4 * 500)
+    stop_node()
+    assert fetch(app, "GET", "/m1")[0] == 503

@@ -1,0 +1,118 @@
+"""When a reservation ends: with streams, and with nodes that hang."""
+
+import asyncio
+import itertools
+import os
+import signal
+
+import pytest
+from conftest import PATIENCE, eventually, running_node
+
+from openclaw_edge import AsyncClient, Client, _async, _sync
+from openclaw_edge.testing import FakeAsyncClient, FakeClient
+
+ENDINGS = ["read", "closed", "dropped", "ignored", "endless", "broken"]
+
+
+def words(reservation, ending):
+    yield from "ab"
+    reservation.report(7)
+    if ending == "broken":
+        raise OSError
+    if ending == "endless":
+        yield from itertools.repeat("c")
+
+
+def ttl_for(ending):
+    return 1 if ending in ("ignored", "endless") else 3600
+
+
+def billed(client):
+    assert [call.operation for call in client.calls].count("settle") == 1
+    return sum(int(call.params.get("used", 0)) for call in client.calls)
+
+
+@pytest.mark.parametrize("ending", ENDINGS)
+def test_reservation_lasts_as_long_as_its_stream(ending):
+    client = FakeClient()
+    with client.reserve("chat", "ann", cost=50, ttl=ttl_for(ending)) as reservation:
+        stream = reservation.stream(words(reservation, ending))
+    if ending == "read":
+        assert list(stream) == ["a", "b"]
+    elif ending == "broken":
+        with pytest.raises(OSError):
+            list(stream)
+    elif ending == "dropped":
+        del stream
+    elif ending != "ignored":
+        stream.close()
+    eventually(lambda: reservation.settled)
+    assert billed(client) == 7
+
+
+@pytest.mark.parametrize("ending", [*ENDINGS, "canceled"])
+def test_async_reservation_lasts_as_long_as_its_stream(ending):
+    client = FakeAsyncClient()
+
+    async def source(reservation):
+        for word in words(reservation, ending):
+            await asyncio.sleep(0)
+            yield word
+
+    async def main():
+        async with client.reserve("chat", "ann", cost=50, ttl=ttl_for(ending)) as reservation:
+            stream = reservation.stream(source(reservation))
+        if ending == "read":
+            assert [word async for word in stream] == ["a", "b"]
+        elif ending == "broken":
+            with pytest.raises(OSError):
+                _ = [word async for word in stream]
+        elif ending == "canceled":
+            with pytest.raises(TimeoutError):
+                async with asyncio.timeout(0):
+                    await anext(stream)
+        elif ending == "dropped":
+            del stream
+        elif ending != "ignored":
+            await stream.aclose()
+        await asyncio.to_thread(eventually, lambda: reservation.settled)
+
+    asyncio.run(main())
+    assert billed(client) == 7
+
+
+def test_late_report_warns_once(caplog):
+    with FakeClient().reserve("chat", "ann", cost=50) as reservation:
+        pass
+    reservation.report(1)
+    reservation.report(2)
+    assert ["use its stream method" in message for message in caplog.messages] == [True]
+    with pytest.raises(RuntimeError):
+        reservation.stream([])
+
+
+@pytest.mark.parametrize("module", [_sync, _async])
+def test_exit_does_not_wait_for_a_hung_node(binary, tmp_path, options, monkeypatch, caplog, module):
+    monkeypatch.setattr(module, "EXIT_SECONDS", 0.2)
+    with running_node(binary, tmp_path / "edge") as (process, address, _):
+        client = Client(f"http://{address}", **options)
+
+        def work(reservation):
+            reservation.report(7)
+            process.send_signal(signal.SIGSTOP)
+            os.waitpid(process.pid, os.WUNTRACED)
+
+        async def main():
+            async with AsyncClient(f"http://{address}", **options).reserve("many", "ann", cost=50, ttl=10 * PATIENCE) as reservation:
+                work(reservation)
+            return reservation
+
+        if module is _async:
+            reservation = asyncio.run(main())
+        else:
+            with client.reserve("many", "ann", cost=50, ttl=10 * PATIENCE) as reservation:
+                work(reservation)
+        assert ["continues in the background" in message for message in caplog.messages] == [True]  # and no call has timed out
+        process.send_signal(signal.SIGCONT)
+        eventually(lambda: reservation.settled)
+        assert client.usage("many", "ann")[0].used == 7
