@@ -27,6 +27,8 @@ install_tools() {
 	(install_npm cmd/openclaw-edge/deploy/worker) || echo 'not installed: workerd; its tests will be skipped' >&2
 	(install_npm cmd/openclaw-edge/testdata/redis) || echo 'not installed: ioredis; its test will be skipped' >&2
 	(install_npm node/client/js && install_npm test/consumer) || echo 'not installed: the tools of the npm package; its checks will be skipped' >&2
+	(install_npm node/client/js/test/recipes) || echo 'not installed: the frameworks of the JavaScript recipes; their tests will be skipped' >&2
+	[[ -z ${OPENCLAW_LONG:-} ]] || (install_npm node/client/js/test/recipes/next) || echo 'not installed: Next.js; its test will be skipped' >&2
 }
 
 # install_debian installs ip and nft for the namespaces, Prometheus and Alertmanager for

@@ -1,8 +1,9 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Client = exports.isFake = exports.connectWith = exports.takeDescribed = void 0;
+exports.Client = void 0;
 const backlog_js_1 = require("./backlog.js");
 const cluster_js_1 = require("./cluster.js");
+const decision_js_1 = require("./decision.js");
 const errors_js_1 = require("./errors.js");
 const idempotency_js_1 = require("./idempotency.js");
 const lease_js_1 = require("./lease.js");
@@ -10,12 +11,12 @@ const options_js_1 = require("./options.js");
 const request_js_1 = require("./request.js");
 const result_js_1 = require("./result.js");
 const sleep_js_1 = require("./sleep.js");
-exports.takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
-exports.connectWith = Symbol.for("openclaw-edge.connectWith");
-exports.isFake = Symbol.for("openclaw-edge.isFake");
+const stream_js_1 = require("./stream.js");
+const symbols_js_1 = require("./symbols.js");
 class Client {
     #cluster;
     #undo = new WeakMap();
+    #learned = new Map();
     #open;
     #onError;
     #backlog = new backlog_js_1.Backlog((error) => this.#onError(error));
@@ -31,16 +32,14 @@ class Client {
             throw new TypeError("openclaw-edge: token must be printable ASCII; remove any trailing newline");
         (0, options_js_1.warnOfUnknown)(config, options_js_1.clientOptions);
         const options = { token, timeout: Math.ceil(timeout), adaptive: config.timeout === undefined };
-        this.#cluster = new cluster_js_1.Cluster(nodes.map(nodeURL), options, Reflect.get(config, exports.connectWith));
+        this.#cluster = new cluster_js_1.Cluster(nodes.map(nodeURL), options, Reflect.get(config, symbols_js_1.connectWith));
         this.#open = onFailure === "open";
         this.#onError = (error) => {
-            try {
-                onError((error));
-            }
-            catch (thrown) {
-                console.warn("openclaw-edge: onError threw", thrown);
-            }
+            new Promise((resolve) => resolve(onError((error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
         };
+    }
+    decideRequest(limit, request, options = {}) {
+        return (0, decision_js_1.decideRequest)({ client: this, limit, learned: this.#learned }, request, options);
     }
     async take(limit, key, options = {}) {
         return this.#take(limit, await callOf("take", limit, key, options), result_js_1.isDecision);
@@ -77,22 +76,26 @@ class Client {
                 throw error;
             return this.#decide(limit, { ...call, key: (0, idempotency_js_1.generateKey)() }, result_js_1.isDecision);
         });
-        const meter = new lease_js_1.Meter(options);
+        const meter = new lease_js_1.Meter(options, this.#onError);
         const reservation = { ...result, report: (used) => meter.report(used) };
         if (!result.allowed || !result.body.id)
             return work(reservation);
         const charge = (cost) => this.charge(limit, key, cost);
         const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict: call.strict, meter, ttl, onError: this.#onError, charge });
-        const done = new AbortController();
-        const renewals = lease.keepAlive(done.signal);
+        const end = lease.start();
+        let outcome;
         try {
-            return await work(reservation);
+            outcome = await work(reservation);
+            const streamed = (0, stream_js_1.untilStreamed)(outcome, ttl, end);
+            if (streamed)
+                return streamed;
         }
-        finally {
-            done.abort();
-            await renewals;
-            await lease.settle().catch(this.#onError);
+        catch (error) {
+            await end();
+            throw error;
         }
+        await end();
+        return outcome;
     }
     async charge(limit, key, options) {
         const call = await callOf("charge", limit, key, options);
@@ -110,7 +113,7 @@ class Client {
     close() {
         this.#cluster.close();
     }
-    async [exports.takeDescribed](limit, { path, description }, refundable) {
+    async [symbols_js_1.takeDescribed](limit, { path, description }, refundable) {
         const call = { method: "POST", path, description, key: refundable ? (0, idempotency_js_1.generateKey)() : undefined };
         const result = await this.#take(limit, call, (body, status) => status === 204 || (0, result_js_1.isDecision)(body, status));
         const taken = Date.now();

@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.below = exports.maxDescription = void 0;
 exports.describe = describe;
+exports.isPreflight = isPreflight;
 const address_js_1 = require("./address.js");
 exports.maxDescription = 8000;
 const maxRaw = 1024;
@@ -24,6 +25,11 @@ function describe(request, needs, autoKeys) {
             form += `&raw_${escape(name)}=${escape(raw)}`;
     }
     return form;
+}
+async function isPreflight({ method, header, hasBody }) {
+    if (method !== "OPTIONS" || !header("origin")[0] || !header("access-control-request-method")[0])
+        return false;
+    return header("transfer-encoding").length === 0 && header("content-length").every((length) => Number(length) === 0) && !(await hasBody?.());
 }
 function appViews({ appHost, appPaths }, name) {
     if (name === "host")

@@ -5,17 +5,18 @@ const address_js_1 = require("./address.js");
 const describe_js_1 = require("./describe.js");
 const guard_js_1 = require("./guard.js");
 const incoming_js_1 = require("./incoming.js");
+const options_js_1 = require("./options.js");
 const stack_js_1 = require("./stack.js");
 const trust_js_1 = require("./trust.js");
 function rateLimit(options) {
     const decide = (0, guard_js_1.guard)(options, { trust: "trustProxy" });
-    const onDenied = (0, guard_js_1.optionalFunction)("onDenied", options.onDenied);
+    const onDenied = (0, options_js_1.optionalFunction)("onDenied", options.onDenied);
     return async (request, reply) => {
         const { raw, method, originalUrl, headers: seen } = request;
         const trustsProxies = "ips" in request;
         if (trustsProxies)
             (0, trust_js_1.checkTrust)("trustProxy", Object.getPrototypeOf(request), (peer, forwardedFor) => ipFrom(request, peer, { "x-forwarded-for": forwardedFor }));
-        const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket };
+        const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket, stream: Reflect.get(raw, "stream") };
         const incoming = (0, incoming_js_1.fromNode)(seenByNode, request.ip, trustsProxies ? () => false : undefined);
         if (trustsProxies && incoming.unkeyed)
             incoming.client = ipFrom(request, address_js_1.loopback, raw.headers);
@@ -28,7 +29,7 @@ function rateLimit(options) {
         const custom = result?.reason && onDenied;
         reply.headers((0, stack_js_1.mergeHeaders)(custom ? (0, guard_js_1.denialHeaders)(verdict) : verdict.headers, (name) => reply.getHeader(name)));
         if (finish)
-            reply.raw.once("finish", () => finish(reply.statusCode));
+            (0, guard_js_1.whenCountable)(reply.raw, options.count, finish);
         if (!refusal)
             return;
         reply.code(refusal.status);

@@ -10,7 +10,7 @@ const stack_js_1 = require("./stack.js");
 const trust_js_1 = require("./trust.js");
 function rateLimit(options) {
     const decide = (0, guard_js_1.guard)(options, { options: ["peer", "trustedProxies"], trust: "trustedProxies" });
-    const onDenied = (0, guard_js_1.optionalFunction)("onDenied", options.onDenied);
+    const onDenied = (0, options_js_1.optionalFunction)("onDenied", options.onDenied);
     const trusts = options.trustedProxies && (0, address_js_1.networkTest)(options.trustedProxies);
     if (trusts)
         (0, trust_js_1.checkTrust)("trustedProxies", trusts, (from, forwardedFor) => (0, address_js_1.clientBehind)(from, [forwardedFor], trusts));
@@ -18,20 +18,16 @@ function rateLimit(options) {
     const needsAddress = typeof (options.key ?? options.keys) !== "function";
     return async (c, next) => {
         const raw = c.env?.incoming;
-        const address = peer(c);
+        const address = await peer(c);
         const unix = !address && !options.peer && raw?.socket && (0, incoming_js_1.isUnix)(raw.socket);
         const unconnected = !address && !options.peer && !raw?.socket;
         if (unconnected && needsAddress)
             (0, options_js_1.warnOnce)("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
-        const target = c.req.url.replace(/^\w+:\/\/[^/]*/, "");
-        const incoming = {
-            peer: address || (unix || unconnected ? address_js_1.loopback : ""),
-            unkeyed: !address || (!options.peer && !raw && !onWorkers()),
-            method: c.req.method,
-            target: raw?.url ?? target,
-            header: (name) => (name.startsWith(":") ? [new URL(c.req.url).host] : (0, incoming_js_1.headerValues)(name, c.req.raw.headers.get(name), raw?.rawHeaders)),
-            appPaths: () => [target, (0, describe_js_1.below)(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath ?? "")],
-        };
+        const incoming = (0, incoming_js_1.fromFetch)(c.req.raw, address || (unix || unconnected ? address_js_1.loopback : ""), raw?.rawHeaders);
+        const { target } = incoming;
+        incoming.unkeyed = !address || (!options.peer && !raw && !(0, incoming_js_1.onWorkers)());
+        incoming.target = raw?.url ?? target;
+        incoming.appPaths = () => [target, (0, describe_js_1.below)(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath?.replace(/\/\*$/, "") ?? "")];
         if (trusts)
             c.set("rateLimitClient", (0, address_js_1.clientBehind)(incoming.peer, incoming.header("x-forwarded-for"), trusts));
         incoming.client = c.get("rateLimitClient") ?? (unconnected ? address_js_1.loopback : undefined);
@@ -59,9 +55,8 @@ function rateLimit(options) {
         await finish?.(c.res.status);
     };
 }
-const onWorkers = () => globalThis.navigator?.userAgent === "Cloudflare-Workers";
 function peerOf({ env, req }) {
-    if (onWorkers())
+    if ((0, incoming_js_1.onWorkers)())
         return req.header("cf-connecting-ip");
     const bun = env?.server ?? env;
     return env?.incoming?.socket?.remoteAddress ?? env?.remoteAddr?.hostname ?? bun?.requestIP?.(req.raw)?.address;

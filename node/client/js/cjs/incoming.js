@@ -1,9 +1,12 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.isUnix = void 0;
+exports.onWorkers = exports.isUnix = void 0;
 exports.headerValues = headerValues;
 exports.fromNode = fromNode;
+exports.fromExpress = fromExpress;
+exports.fromFetch = fromFetch;
 const address_js_1 = require("./address.js");
+const trust_js_1 = require("./trust.js");
 function headerValues(name, value, raw = []) {
     if (value === undefined || value === null)
         return [];
@@ -21,5 +24,36 @@ function fromNode(req, ip, trusts) {
     let client = trusts || ip !== peer ? ip : undefined;
     if (trusts && local && !ip)
         client = (0, address_js_1.clientBehind)(peer, header("x-forwarded-for"), trusts);
-    return { peer, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
+    const hasBody = req.stream?.endAfterHeaders === false ? () => true : undefined;
+    return { peer, hasBody, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
 }
+function fromExpress(req) {
+    const trusts = req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined;
+    if (typeof trusts === "function")
+        (0, trust_js_1.checkTrust)('"trust proxy"', trusts, (peer, forwardedFor) => (0, address_js_1.clientBehind)(peer, [forwardedFor], trusts));
+    const incoming = fromNode(req, req.ip, trusts);
+    incoming.appHost = () => req.hostname;
+    incoming.appPaths = () => [...(consumedByWildcard(req) ? [] : [req.url]), `${req.baseUrl ?? ""}${req.url}`];
+    return incoming;
+}
+function consumedByWildcard({ url, params = {} }) {
+    return /^\/(\?|$)/.test(url) && Object.entries(params).some(([name, value]) => (name === "0" || Array.isArray(value)) && /[^/]/.test([value].flat().join("")));
+}
+function fromFetch(request, peer, rawHeaders) {
+    return {
+        peer,
+        method: request.method,
+        target: request.url.replace(/^\w+:\/\/[^/]*/, ""),
+        header: (name) => (name.startsWith(":") ? [new URL(request.url).host] : headerValues(name, request.headers.get(name), rawHeaders)),
+        async hasBody() {
+            if (!request.body || request.bodyUsed)
+                return request.bodyUsed;
+            const reader = (request.clone().body).getReader();
+            const { done } = await reader.read();
+            reader.cancel().catch(() => { });
+            return !done;
+        },
+    };
+}
+const onWorkers = () => globalThis.navigator?.userAgent === "Cloudflare-Workers";
+exports.onWorkers = onWorkers;

@@ -8,14 +8,20 @@ const request_js_1 = require("./request.js");
 const sleep_js_1 = require("./sleep.js");
 const maxRenewal = 30 * 60_000;
 const settleAttempts = 3;
+const maxExit = 3_000;
 const settlePause = 1_100;
 class Meter {
     reported = {};
-    constructor({ cost = 1, amounts = {} }) {
+    ended = false;
+    #onError;
+    constructor({ cost = 1, amounts = {} }, onError) {
+        this.#onError = onError;
         this.named = Object.keys(amounts).length > 0;
         this.estimate = this.named ? { ...amounts } : { used: cost };
     }
     report(used) {
+        if (this.ended)
+            return this.#onError(new Error("openclaw-edge: usage that is reported after its reservation has ended is not billed; await the work, or return its Response or ReadableStream"));
         const names = Object.keys(this.estimate);
         if (typeof used !== "object" && names.length > 1)
             throw new errors_js_1.RequestError(400, `report the amounts by name: ${names.join(", ")}`);
@@ -35,6 +41,7 @@ class Lease {
     #counted = {};
     #unconfirmed;
     #overdue = false;
+    #detached = false;
     #lost = false;
     #forgotten = false;
     #final;
@@ -44,7 +51,23 @@ class Lease {
         this.#id = id;
         this.#config = config;
     }
-    async keepAlive(signal) {
+    start() {
+        const { meter, onError } = this.#config;
+        const done = new AbortController();
+        const renewals = this.#keepAlive(done.signal);
+        return async () => {
+            meter.ended = true;
+            done.abort();
+            if (!(await (0, sleep_js_1.finishesWithin)(maxExit, renewals.then(() => this.#settle()).catch(onError))))
+                this.#detach("openclaw-edge: no node has responded in time");
+        };
+    }
+    #detach(cause) {
+        if (!this.#detached)
+            this.#config.onError(new errors_js_1.UnavailableError(`${cause}; the settlement continues in the background`));
+        this.#detached = true;
+    }
+    async #keepAlive(signal) {
         const interval = Math.min(this.#config.ttl, maxRenewal) / 3;
         while (!this.#lost) {
             await (0, sleep_js_1.sleep)(this.#overdue ? Math.min(interval, settlePause) : interval, signal).catch(() => { });
@@ -67,7 +90,7 @@ class Lease {
         for (const name in used)
             this.#counted[name] = (this.#counted[name] ?? 0) + used[name];
     }
-    async settle() {
+    async #settle() {
         for (let attempt = 1;; attempt++) {
             try {
                 return await this.#settleOnce(attempt === settleAttempts);
@@ -75,8 +98,8 @@ class Lease {
             catch (error) {
                 if (!(error instanceof errors_js_1.UnavailableError))
                     throw error;
-                if (attempt === settleAttempts) {
-                    this.#config.onError(new errors_js_1.UnavailableError(`${error.message}; the settlement continues in the background`));
+                if (attempt === settleAttempts || this.#detached) {
+                    this.#detach(error.message);
                     return this.#config.backlog.add(() => this.#settleOnce(true));
                 }
             }

@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.clientOptions = void 0;
 exports.warnOnce = warnOnce;
 exports.warnOfUnknown = warnOfUnknown;
+exports.optionalFunction = optionalFunction;
 const hints = {
     keyGenerator: "use key",
     handler: "use onDenied",
@@ -30,4 +31,10 @@ function warnOfUnknown(options, known) {
         const elsewhere = exports.clientOptions.includes(name) ? "set it on the client" : `the options are ${known.join(", ")}`;
         warnOnce(`the option ${name} is ignored; ${Object.hasOwn(hints, name) ? hints[name] : elsewhere}`);
     }
+}
+function optionalFunction(name, option, alternatives = "") {
+    if (typeof option === "function")
+        return (option);
+    if (option !== undefined)
+        warnOnce(`the option ${name} is ignored; it must be ${alternatives}a function`);
 }

@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.sleep = sleep;
 exports.abortable = abortable;
+exports.finishesWithin = finishesWithin;
 function sleep(ms, signal) {
     let timer;
     const elapsed = new Promise((resolve) => (timer = setTimeout(resolve, Math.min(ms, 2 ** 31 - 1))));
@@ -17,4 +18,8 @@ function abortable(promise, signal) {
         signal.addEventListener("abort", abort);
         promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
     });
+}
+function finishesWithin(ms, promise) {
+    const done = new AbortController();
+    return Promise.race([promise.then(() => true), sleep(ms, done.signal).then(() => false)]).finally(() => done.abort());
 }

@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.FakeClient = void 0;
 const client_js_1 = require("./client.js");
 const idempotency_js_1 = require("./idempotency.js");
+const symbols_js_1 = require("./symbols.js");
 class FakeClient extends client_js_1.Client {
     calls = [];
     #denial;
@@ -10,8 +11,8 @@ class FakeClient extends client_js_1.Client {
     #served = new Set();
     constructor({ onFailure = "open" } = {}) {
         const connect = () => ({ send: async (call) => this.#respond(call), close() { } });
-        super(Object.assign({ nodes: ["http://fake.invalid"], onFailure, token: "", onError() { } }, { [client_js_1.connectWith]: connect }));
-        Reflect.set(this, client_js_1.isFake, true);
+        super(Object.assign({ nodes: ["http://fake.invalid"], onFailure, token: "", onError() { } }, { [symbols_js_1.connectWith]: connect }));
+        Reflect.set(this, symbols_js_1.isFake, true);
     }
     allow() {
         [this.#denial, this.#failing] = [undefined, false];
@@ -31,6 +32,9 @@ class FakeClient extends client_js_1.Client {
         this.calls.push({ operation, limit, key, params });
         if (this.#failing)
             return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
+        const detail = problemOf({ operation, limit, key, params }, Boolean(call.description));
+        if (detail)
+            return reply(400, { detail });
         if (operation === "refund")
             return reply(204, {});
         const body = { allowed: true, id: limit, limit, key, remaining: 1, tokens: 1, used: 0, reserved: 0, capacity: 1, debt: 0 };
@@ -50,4 +54,19 @@ class FakeClient extends client_js_1.Client {
     }
 }
 exports.FakeClient = FakeClient;
+function problemOf({ operation, key, params }, described) {
+    if (Number(params.cost ?? params.used) > 1e12)
+        return "a cost must be at most 1000000000000";
+    if (operation === "settle" || operation === "renew")
+        return;
+    if (!described && (operation === "take" || operation === "refund") && params.cost === "0")
+        return "cost must be at least 1";
+    if (!described && !key && Object.entries(params).every(([name, value]) => !value || notKeys.includes(name)))
+        return "the key is missing";
+    if (operation === "reserve" && (parseInt(params.ttl) < 1_000 || parseInt(params.ttl) > 3_600_000))
+        return "ttl must be from 1s to 1h";
+    if ("capacity" in params !== "refill_rate" in params)
+        return "capacity and refill_rate must be set together";
+}
+const notKeys = ["cost", "ttl", "capacity", "refill_rate", "idempotency_key"];
 const reply = (status, body, headers = {}) => ({ status, headers, text: JSON.stringify(body) });

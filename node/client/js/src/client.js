@@ -1,5 +1,6 @@
 import { Backlog } from "./backlog.js";
 import { Cluster } from "./cluster.js";
+import { decideRequest } from "./decision.js";
 import { RequestError, UnavailableError } from "./errors.js";
 import { generateKey, isGenerated, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
@@ -7,6 +8,8 @@ import { clientOptions, warnOfUnknown } from "./options.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
 import { degradedResult, isDecision, resultOf } from "./result.js";
 import { abortable, sleep } from "./sleep.js";
+import { untilStreamed } from "./stream.js";
+import { connectWith, takeDescribed } from "./symbols.js";
 
 /**
  * @typedef {import("./request.js").Key} Key
@@ -27,20 +30,13 @@ import { abortable, sleep } from "./sleep.js";
  * @typedef {{limit: string, key: string, tokens: number, used: number, reserved: number, capacity: number, debt: number} & Record<string, any>} Bucket
  */
 
-// These are not part of the public API. They are registered symbols, so that the ES module and the CommonJS module can work together.
-
-/** The key of the method that middleware uses to take. */
-export const takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
-/** The key of the option with which a fake replaces the transport. */
-export const connectWith = Symbol.for("openclaw-edge.connectWith");
-/** The key of a property that is true for a fake. It does not know which keys the limits need. */
-export const isFake = Symbol.for("openclaw-edge.isFake");
-
 /** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
 export class Client {
   #cluster;
   /** @type {WeakMap<Result, () => void>} Refunds an allowed take that has a generated key. */
   #undo = new WeakMap();
+  /** @type {import("./decide.js").Learned} */
+  #learned = new Map();
   #open;
   #onError;
   #backlog = new Backlog((error) => this.#onError(error));
@@ -56,13 +52,20 @@ export class Client {
     const options = { token, timeout: Math.ceil(timeout), adaptive: config.timeout === undefined };
     this.#cluster = new Cluster(nodes.map(nodeURL), options, Reflect.get(config, connectWith));
     this.#open = onFailure === "open";
-    this.#onError = (/** @type {unknown} */ error) => {
-      try {
-        onError(/** @type {Error} */ (error));
-      } catch (thrown) { // it must not prevent a decision or a settlement
-        console.warn("openclaw-edge: onError threw", thrown);
-      }
+    this.#onError = (/** @type {unknown} */ error) => { // a failure must not prevent a decision or a settlement
+      new Promise((resolve) => resolve(onError(/** @type {Error} */ (error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
     };
+  }
+
+  /**
+   * Decides an HTTP request as middleware does. Unlike `take`, it applies the limits' conditions and configured keys.
+   * @template {import("./decision.js").AnyRequest} R
+   * @param {string} limit @param {R} request  A Fetch request, or one of Node.js or Express.
+   * @param {import("./decision.js").RequestOptions<R>} [options]
+   * @returns {Promise<import("./decision.js").Decision>}
+   */
+  decideRequest(limit, request, options = {}) {
+    return decideRequest({ client: this, limit, learned: this.#learned }, request, options);
   }
 
   /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
@@ -104,7 +107,8 @@ export class Client {
 
   /**
    * Reserves an estimate, and calls `work`, which must check `allowed`. The reservation is renewed while `work` runs, and
-   * settled when it returns or throws: with the usage that it reported, or else with the estimate.
+   * settled when it returns or throws: with the usage that it reported, or else with the estimate. If it returns a Response or
+   * a ReadableStream, the caller gets a copy, and the reservation lasts until that has ended.
    * @template T
    * @param {string} limit @param {Key} key
    * @param {Cost & {ttl?: number}} options  `ttl` is in milliseconds, from 1 s to 1 h. Default: 60,000
@@ -121,22 +125,25 @@ export class Client {
       if (error.status !== 409 || !isGenerated(call.key)) throw error;
       return this.#decide(limit, { ...call, key: generateKey() }, isDecision); // the first attempt's reservation has expired
     });
-    const meter = new Meter(options);
+    const meter = new Meter(options, this.#onError);
     /** @type {Reservation} */
     const reservation = { ...result, report: (used) => meter.report(used) };
     if (!result.allowed || !result.body.id) return work(reservation);
 
     const charge = (/** @type {Cost} */ cost) => this.charge(limit, key, cost);
     const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict: call.strict, meter, ttl, onError: this.#onError, charge });
-    const done = new AbortController();
-    const renewals = lease.keepAlive(done.signal);
+    const end = lease.start();
+    let outcome;
     try {
-      return await work(reservation);
-    } finally {
-      done.abort();
-      await renewals;
-      await lease.settle().catch(this.#onError); // the work is done, so its result or error must reach the caller
+      outcome = await work(reservation);
+      const streamed = untilStreamed(outcome, ttl, end);
+      if (streamed) return streamed;
+    } catch (error) {
+      await end();
+      throw error;
     }
+    await end();
+    return outcome;
   }
 
   /** Records usage that has already happened. Returns the node's response. @param {string} limit @param {Key} key @param {Cost} options */

@@ -16,6 +16,7 @@ const maxPairs = 1000; // of a query; some servers ignore further ones
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
  * @property {() => string | undefined} [appHost]  The host according to the framework.
  * @property {() => string[]} [appPaths]  The paths that the framework's routers see.
+ * @property {() => boolean | Promise<boolean>} [hasBody]  Detects a body that no header announces, as in HTTP/2.
  * @property {string} method
  * @property {string} target  The path and query, not decoded.
  * @property {(name: string) => string[]} header  The values of a header, by lower-case name.
@@ -34,6 +35,12 @@ export function describe(request, needs, autoKeys) {
     if (raw) form += `&raw_${escape(name)}=${escape(raw)}`;
   }
   return form;
+}
+
+/** Reports whether a request is a CORS preflight. @param {Incoming} request */
+export async function isPreflight({ method, header, hasBody }) {
+  if (method !== "OPTIONS" || !header("origin")[0] || !header("access-control-request-method")[0]) return false;
+  return header("transfer-encoding").length === 0 && header("content-length").every((length) => Number(length) === 0) && !(await hasBody?.());
 }
 
 /** @param {Incoming} request @param {string} name @returns {Iterable<string | undefined>} */

@@ -1,8 +1,7 @@
-import { clientBehind } from "./address.js";
-import { denialHeaders, guard, optionalFunction } from "./guard.js";
-import { fromNode } from "./incoming.js";
+import { denialHeaders, guard, whenCountable } from "./guard.js";
+import { fromExpress } from "./incoming.js";
+import { optionalFunction } from "./options.js";
 import { mergeHeaders } from "./stack.js";
-import { checkTrust } from "./trust.js";
 
 /**
  * Returns Express middleware that limits requests. Later handlers find the result in `res.locals.rateLimit`.
@@ -15,14 +14,9 @@ export function rateLimit(options) {
   const decide = guard(options, { trust: '"trust proxy"' });
   const onDenied = optionalFunction("onDenied", options.onDenied);
   return (req, res, next) => {
-    const trusts = req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined;
-    if (typeof trusts === "function") checkTrust('"trust proxy"', trusts, (peer, forwardedFor) => clientBehind(peer, [forwardedFor], trusts));
-    const incoming = fromNode(req, req.ip, trusts);
-    incoming.appHost = () => req.hostname;
-    incoming.appPaths = () => [req.url, `${req.baseUrl ?? ""}${req.url}`];
     /** An onDenied that only logs must not leave its status on the application's response. @param {unknown} [error] */
     const proceed = (error) => (res.status(200), next(error));
-    decide(req, res, incoming)
+    decide(req, res, fromExpress(req))
       .then((verdict) => {
         const { result, refusal, finish } = verdict;
         if (res.headersSent || req.socket.destroyed) return; // another handler has responded, or the client has left
@@ -31,7 +25,7 @@ export function rateLimit(options) {
         for (const name in headers) res.setHeader(name, headers[name]);
         if (result) res.locals.rateLimit = result;
         if (refusal) return custom ? custom(req, res.status(refusal.status), proceed, result) : void res.status(refusal.status).end(refusal.body);
-        if (finish) res.once("finish", () => finish(res.statusCode));
+        if (finish) whenCountable(res, options.count, finish);
         next();
       })
       .catch(next);

@@ -1,7 +1,8 @@
 import { loopback } from "./address.js";
 import { below } from "./describe.js";
-import { denialHeaders, guard, optionalFunction } from "./guard.js";
+import { denialHeaders, guard, whenCountable } from "./guard.js";
 import { fromNode } from "./incoming.js";
+import { optionalFunction } from "./options.js";
 import { mergeHeaders } from "./stack.js";
 import { checkTrust } from "./trust.js";
 
@@ -19,7 +20,7 @@ export function rateLimit(options) {
     const { raw, method, originalUrl, headers: seen } = request;
     const trustsProxies = "ips" in request;
     if (trustsProxies) checkTrust("trustProxy", Object.getPrototypeOf(request), (peer, forwardedFor) => ipFrom(request, peer, { "x-forwarded-for": forwardedFor }));
-    const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket };
+    const seenByNode = { method, originalUrl, headers: seen, rawHeaders: raw.rawHeaders, socket: raw.socket, stream: Reflect.get(raw, "stream") };
     const incoming = fromNode(seenByNode, request.ip, trustsProxies ? () => false : undefined);
     if (trustsProxies && incoming.unkeyed) incoming.client = ipFrom(request, loopback, raw.headers);
     incoming.appHost = () => request.hostname;
@@ -29,7 +30,7 @@ export function rateLimit(options) {
     if (raw.socket.destroyed) return void reply.hijack(); // the client has left, so skip the handler
     const custom = result?.reason && onDenied;
     reply.headers(mergeHeaders(custom ? denialHeaders(verdict) : verdict.headers, (name) => reply.getHeader(name)));
-    if (finish) reply.raw.once("finish", () => finish(reply.statusCode));
+    if (finish) whenCountable(reply.raw, options.count, finish);
     if (!refusal) return;
     reply.code(refusal.status);
     if (!custom) return reply.send(Buffer.from(refusal.body)); // Fastify would add a charset to a string

@@ -1,8 +1,8 @@
 import { clientBehind, loopback, networkTest } from "./address.js";
 import { below } from "./describe.js";
-import { denialHeaders, guard, optionalFunction } from "./guard.js";
-import { headerValues, isUnix } from "./incoming.js";
-import { warnOnce } from "./options.js";
+import { denialHeaders, guard } from "./guard.js";
+import { fromFetch, isUnix, onWorkers } from "./incoming.js";
+import { optionalFunction, warnOnce } from "./options.js";
 import { mergeHeaders } from "./stack.js";
 import { checkTrust } from "./trust.js";
 
@@ -15,7 +15,7 @@ import { checkTrust } from "./trust.js";
  * `trustedProxies` are the addresses or networks of the proxies whose X-Forwarded-For gives the client's address.
  * `onDenied` returns the response to a request that is denied or blocked. The status is set, and the rate limit headers are added.
  * @param {import("./guard.js").Options<Context> & {
- *   peer?: (c: Context) => string | undefined,
+ *   peer?: (c: Context) => string | undefined | Promise<string | undefined>,
  *   trustedProxies?: string[],
  *   onDenied?: (c: Context, next: import("hono").Next, result: import("./result.js").Result) => Response | void | Promise<Response | void>,
  * }} options
@@ -30,20 +30,15 @@ export function rateLimit(options) {
   const needsAddress = typeof (options.key ?? options.keys) !== "function";
   return async (/** @type {Context} */ c, next) => {
     const raw = c.env?.incoming; // set by @hono/node-server
-    const address = peer(c);
+    const address = await peer(c);
     const unix = !address && !options.peer && raw?.socket && isUnix(raw.socket);
     const unconnected = !address && !options.peer && !raw?.socket; // as with app.request
     if (unconnected && needsAddress) warnOnce("a request has no connection, and counts as coming from 127.0.0.1; outside tests, set the option peer");
-    const target = c.req.url.replace(/^\w+:\/\/[^/]*/, "");
-    /** @type {import("./describe.js").Incoming} */
-    const incoming = {
-      peer: address || (unix || unconnected ? loopback : ""),
-      unkeyed: !address || (!options.peer && !raw && !onWorkers()), // on Bun and Deno too, as in earlier versions
-      method: c.req.method,
-      target: raw?.url ?? target,
-      header: (name) => (name.startsWith(":") ? [new URL(c.req.url).host] : headerValues(name, c.req.raw.headers.get(name), raw?.rawHeaders)),
-      appPaths: () => [target, below(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath ?? "")],
-    };
+    const incoming = fromFetch(c.req.raw, address || (unix || unconnected ? loopback : ""), raw?.rawHeaders);
+    const { target } = incoming;
+    incoming.unkeyed = !address || (!options.peer && !raw && !onWorkers()); // on Bun and Deno too, as in earlier versions
+    incoming.target = raw?.url ?? target;
+    incoming.appPaths = () => [target, below(target, c.req.matchedRoutes[c.req.routeIndex]?.basePath?.replace(/\/\*$/, "") ?? "")];
     if (trusts) c.set("rateLimitClient", clientBehind(incoming.peer, incoming.header("x-forwarded-for"), trusts));
     incoming.client = c.get("rateLimitClient") ?? (unconnected ? loopback : undefined); // later middleware needs no proxy settings of its own
     const verdict = await decide(c, undefined, incoming);
@@ -65,8 +60,6 @@ export function rateLimit(options) {
     await finish?.(c.res.status); // Workers would cancel a call that outlasts the response
   };
 }
-
-const onWorkers = () => globalThis.navigator?.userAgent === "Cloudflare-Workers";
 
 /** Outside Cloudflare, any client could send CF-Connecting-IP. @param {Context} c @returns {string | undefined} */
 function peerOf({ env, req }) {

@@ -1,6 +1,7 @@
-// Requests of Node.js, as the guard needs them.
+// Requests of Node.js, Express and Fetch, as a decision needs them.
 
 import { clientBehind, loopback } from "./address.js";
+import { checkTrust } from "./trust.js";
 
 /**
  * Returns the values of a header as the application sees it, so that earlier middleware can set or delete it.
@@ -22,7 +23,7 @@ export const isUnix = (socket) => !socket.remoteAddress && !socket.localPort && 
 
 /**
  * @param {{method?: string, url?: string, originalUrl?: string, headers: Record<string, string | string[] | undefined>,
- *   rawHeaders: string[], socket: {remoteAddress?: string, localPort?: number, destroyed?: boolean}}} req  A request of Node.js.
+ *   rawHeaders: string[], stream?: {endAfterHeaders: boolean}, socket: {remoteAddress?: string, localPort?: number, destroyed?: boolean}}} req  A request of Node.js.
  * @param {string | undefined} ip  The client's address according to the framework.
  * @param {((address: string, hop: number) => boolean) | undefined} trusts  The framework's test for a proxy, if the application trusts any.
  * @returns {import("./describe.js").Incoming}
@@ -34,5 +35,43 @@ export function fromNode(req, ip, trusts) {
   const header = (name) => headerValues(name, Object.hasOwn(req.headers, name) ? req.headers[name] : undefined, req.rawHeaders);
   let client = trusts || ip !== peer ? ip : undefined;
   if (trusts && local && !ip) client = clientBehind(peer, header("x-forwarded-for"), trusts); // frameworks do not take the socket for loopback
-  return { peer, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
+  const hasBody = req.stream?.endAfterHeaders === false ? () => true : undefined;
+  return { peer, hasBody, unkeyed: local && !ip, client, method: req.method ?? "", target: req.originalUrl ?? req.url ?? "", header };
 }
+
+/** It also accepts a plain request of Node.js. @param {import("express").Request} req */
+export function fromExpress(req) {
+  const trusts = req.app?.get("trust proxy") ? req.app.get("trust proxy fn") : undefined;
+  if (typeof trusts === "function") checkTrust('"trust proxy"', trusts, (peer, forwardedFor) => clientBehind(peer, [forwardedFor], trusts));
+  const incoming = fromNode(req, req.ip, trusts);
+  incoming.appHost = () => req.hostname;
+  incoming.appPaths = () => [...(consumedByWildcard(req) ? [] : [req.url]), `${req.baseUrl ?? ""}${req.url}`];
+  return incoming;
+}
+
+/**
+ * Reports whether the path is / only because a wildcard mount has consumed it. A wildcard is an array in Express 5, and the parameter 0 in Express 4.
+ * @param {import("express").Request} req
+ */
+function consumedByWildcard({ url, params = {} }) {
+  return /^\/(\?|$)/.test(url) && Object.entries(params).some(([name, value]) => (name === "0" || Array.isArray(value)) && /[^/]/.test([value].flat().join("")));
+}
+
+/** @param {Request} request @param {string} peer @param {string[]} [rawHeaders] @returns {import("./describe.js").Incoming} */
+export function fromFetch(request, peer, rawHeaders) {
+  return {
+    peer,
+    method: request.method,
+    target: request.url.replace(/^\w+:\/\/[^/]*/, ""),
+    header: (name) => (name.startsWith(":") ? [new URL(request.url).host] : headerValues(name, request.headers.get(name), rawHeaders)),
+    async hasBody() { // servers also give an empty body a stream
+      if (!request.body || request.bodyUsed) return request.bodyUsed;
+      const reader = /** @type {ReadableStream} */ (request.clone().body).getReader();
+      const { done } = await reader.read();
+      reader.cancel().catch(() => {});
+      return !done;
+    },
+  };
+}
+
+export const onWorkers = () => globalThis.navigator?.userAgent === "Cloudflare-Workers";

@@ -5,6 +5,7 @@ export { EdgeError, OutcomeUnknownError, RequestError, UnavailableError } from "
  * @typedef {import("./client.js").Bucket} Bucket
  * @typedef {import("./client.js").Config} Config
  * @typedef {import("./client.js").Reservation} Reservation
+ * @typedef {import("./decision.js").Decision} Decision
  * @typedef {import("./request.js").Amounts} Amounts
  * @typedef {import("./request.js").Cost} Cost
  * @typedef {import("./request.js").Key} Key

@@ -2,21 +2,25 @@ import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js
 import { generateKey } from "./idempotency.js";
 import { encode } from "./protocol.js";
 import { amountParams, whole } from "./request.js";
-import { sleep } from "./sleep.js";
+import { finishesWithin, sleep } from "./sleep.js";
 
 /** @typedef {import("./request.js").Amounts} Amounts */
 
 const maxRenewal = 30 * 60_000; // ms
 const settleAttempts = 3;
+const maxExit = 3_000; // ms for which the end of a scope waits for the nodes
 const settlePause = 1_100; // ms; the last attempt comes when failed nodes are probed again
 
 /** The usage of a reservation. A plain cost is the amount "used". */
 export class Meter {
   /** @type {Amounts} */
   reported = {};
+  ended = false;
+  #onError;
 
-  /** @param {import("./request.js").Cost} options */
-  constructor({ cost = 1, amounts = {} }) {
+  /** @param {import("./request.js").Cost} options @param {(error: Error) => void} onError */
+  constructor({ cost = 1, amounts = {} }, onError) {
+    this.#onError = onError;
     this.named = Object.keys(amounts).length > 0;
     /** @type {Amounts} */
     this.estimate = this.named ? { ...amounts } : { used: cost };
@@ -24,6 +28,7 @@ export class Meter {
 
   /** @param {number | Amounts} used */
   report(used) {
+    if (this.ended) return this.#onError(new Error("openclaw-edge: usage that is reported after its reservation has ended is not billed; await the work, or return its Response or ReadableStream"));
     const names = Object.keys(this.estimate);
     if (typeof used !== "object" && names.length > 1) throw new RequestError(400, `report the amounts by name: ${names.join(", ")}`);
     for (const [name, n] of Object.entries(typeof used === "object" ? used : { [names[0]]: used })) {
@@ -46,6 +51,7 @@ export class Lease {
   /** @type {Amounts | undefined} The usage of a renewal that may have been applied. It must be repeated unchanged. */
   #unconfirmed;
   #overdue = false; // the latest renewal has failed
+  #detached = false; // the scope has stopped waiting for the settlement
   #lost = false; // the nodes no longer have the reservation
   #forgotten = false; // because of its age, so a renewal may have counted
   /** @type {{rest: Amounts, settling?: Amounts, chargeKey: string} | undefined} Once this is set, nothing is renewed, and calls are repeated unchanged. */
@@ -69,8 +75,26 @@ export class Lease {
     this.#config = config;
   }
 
+  /** Starts renewing, and returns the function that ends the scope. That never throws, as the work's result or error must reach the caller. */
+  start() {
+    const { meter, onError } = this.#config;
+    const done = new AbortController();
+    const renewals = this.#keepAlive(done.signal);
+    return async () => {
+      meter.ended = true;
+      done.abort();
+      if (!(await finishesWithin(maxExit, renewals.then(() => this.#settle()).catch(onError)))) this.#detach("openclaw-edge: no node has responded in time");
+    };
+  }
+
+  /** @param {string} cause */
+  #detach(cause) {
+    if (!this.#detached) this.#config.onError(new UnavailableError(`${cause}; the settlement continues in the background`));
+    this.#detached = true;
+  }
+
   /** Renews until the signal aborts, and then finishes the current renewal. @param {AbortSignal} signal */
-  async keepAlive(signal) {
+  async #keepAlive(signal) {
     const interval = Math.min(this.#config.ttl, maxRenewal) / 3;
     while (!this.#lost) {
       await sleep(this.#overdue ? Math.min(interval, settlePause) : interval, signal).catch(() => {});
@@ -93,14 +117,14 @@ export class Lease {
   }
 
   /** Records the remaining usage. */
-  async settle() {
+  async #settle() {
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#settleOnce(attempt === settleAttempts);
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw error;
-        if (attempt === settleAttempts) {
-          this.#config.onError(new UnavailableError(`${error.message}; the settlement continues in the background`));
+        if (attempt === settleAttempts || this.#detached) {
+          this.#detach(error.message);
           return this.#config.backlog.add(() => this.#settleOnce(true));
         }
       }

@@ -34,3 +34,9 @@ export function warnOfUnknown(options, known) {
     warnOnce(`the option ${name} is ignored; ${Object.hasOwn(hints, name) ? hints[name] : elsewhere}`);
   }
 }
+
+/** @param {string} name @param {unknown} option @param {string} [alternatives] @returns {((...args: any[]) => any) | undefined} */
+export function optionalFunction(name, option, alternatives = "") {
+  if (typeof option === "function") return /** @type {() => any} */ (option);
+  if (option !== undefined) warnOnce(`the option ${name} is ignored; it must be ${alternatives}a function`);
+}

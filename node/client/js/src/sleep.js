@@ -16,3 +16,9 @@ export function abortable(promise, signal) {
     promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
   });
 }
+
+/** Waits for a promise, but for at most so many milliseconds. @param {number} ms @param {Promise<unknown>} promise */
+export function finishesWithin(ms, promise) {
+  const done = new AbortController();
+  return Promise.race([promise.then(() => true), sleep(ms, done.signal).then(() => false)]).finally(() => done.abort());
+}

@@ -1,5 +1,6 @@
-import { Client, connectWith, isFake } from "./client.js";
+import { Client } from "./client.js";
 import { isGenerated } from "./idempotency.js";
+import { connectWith, isFake } from "./symbols.js";
 
 /**
  * @typedef {object} FakeCall
@@ -52,6 +53,8 @@ export class FakeClient extends Client {
     if (call.key && !isGenerated(call.key)) params.idempotency_key = call.key;
     this.calls.push({ operation, limit, key, params });
     if (this.#failing) return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
+    const detail = problemOf({ operation, limit, key, params }, Boolean(call.description));
+    if (detail) return reply(400, { detail });
     if (operation === "refund") return reply(204, {});
     const body = { allowed: true, id: limit, limit, key, remaining: 1, tokens: 1, used: 0, reserved: 0, capacity: 1, debt: 0 };
     if (!this.#denial || (operation !== "take" && operation !== "reserve")) {
@@ -67,6 +70,18 @@ export class FakeClient extends Client {
     return reply(429, { ...body, allowed: false, id: undefined, remaining: 0, reason, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) }, headers);
   }
 }
+
+/** Returns why a node would reject a call, whatever its config. @param {FakeCall} call @param {boolean} described */
+function problemOf({ operation, key, params }, described) {
+  if (Number(params.cost ?? params.used) > 1e12) return "a cost must be at most 1000000000000";
+  if (operation === "settle" || operation === "renew") return;
+  if (!described && (operation === "take" || operation === "refund") && params.cost === "0") return "cost must be at least 1";
+  if (!described && !key && Object.entries(params).every(([name, value]) => !value || notKeys.includes(name))) return "the key is missing";
+  if (operation === "reserve" && (parseInt(params.ttl) < 1_000 || parseInt(params.ttl) > 3_600_000)) return "ttl must be from 1s to 1h";
+  if ("capacity" in params !== "refill_rate" in params) return "capacity and refill_rate must be set together";
+}
+
+const notKeys = ["cost", "ttl", "capacity", "refill_rate", "idempotency_key"];
 
 /** @param {number} status @param {object} body @param {Record<string, string>} [headers] */
 const reply = (status, body, headers = {}) => ({ status, headers, text: JSON.stringify(body) });

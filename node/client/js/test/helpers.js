@@ -25,3 +25,11 @@ export async function request(url, path = "/", headers = {}, method = "GET") {
   const [res] = await once(http.request(url, { path, headers, method, agent: false }).end(), "response");
   return { status: res.statusCode, headers: res.headers, text: Buffer.concat(await res.toArray()).toString() };
 }
+
+export async function freePort() {
+  const server = http.createServer();
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address();
+  await once(server.close(), "close");
+  return port;
+}

@@ -1,12 +1,16 @@
 import assert from "node:assert/strict";
 import { Worker } from "node:worker_threads";
 import { once } from "node:events";
+import http from "node:http";
 import test from "node:test";
+import express from "express";
 import { Hono } from "hono";
 import { Client, UnavailableError } from "openclaw-edge";
+import * as forExpress from "openclaw-edge/express";
 import { rateLimit } from "openclaw-edge/hono";
 import { FakeClient } from "openclaw-edge/testing";
 import { clientBehind, networkTest } from "../src/address.js";
+import { allow, fakeNode, listen } from "./helpers.js";
 
 test("an unknown option gets one warning", (t) => {
   const warn = t.mock.method(console, "warn", () => {});
@@ -57,4 +61,35 @@ test("a stall of the event loop is not a failure of the node", async (t) => {
   await new Promise(setImmediate); // the connection is being made
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1600);
   assert.equal((await result).degraded, false);
+});
+
+test("every function may be async", async (t) => {
+  const client = new FakeClient();
+  const options = { client, limit: "l", peer: async () => "203.0.113.7", cost: async () => 2, amounts: async () => ({ tokens: 9 }) };
+  await new Hono().use(rateLimit(options)).request("/");
+  assert.deepEqual(client.calls, [{ operation: "take", limit: "l", key: "203.0.113.7", params: { cost: "2", tokens: "9" } }]);
+
+  const warned = new Promise((resolve) => t.mock.method(console, "warn", resolve));
+  const nodes = [await fakeNode(t, (req) => req.socket.destroy())];
+  await new Client({ nodes, onFailure: "open", onError: (error) => Promise.reject(error) }).take("l", "ann");
+  assert.match(await warned, /onError threw/);
+});
+
+test("free requests and preflights are served with an older node", async (t) => {
+  const node = await fakeNode(t, (req, res) => {
+    if (req.url.includes("cost=0")) res.writeHead(400).end('{"detail":"cost must be an integer from 1 to 9"}');
+    else if (req.url.includes("cost=1")) allow(req, res);
+    else res.writeHead(422).end("{}");
+  });
+  const client = new Client({ nodes: [node], onFailure: "closed", timeout: 60_000 });
+  const request = new Request("http://app.test/", { method: "OPTIONS", headers: { origin: "null", "access-control-request-method": "PUT" } });
+  for (const options of [{ cost: 0 }, { skipPreflight: true }]) assert.ok((await client.decideRequest("l", request, options)).allowed);
+  assert.match((await client.decideRequest("l", request, { cost: 0, amounts: { tokens: 5 } })).result.body.key, /cost=1&tokens=5/);
+});
+
+test("a stream that does not count is refunded when it begins", async (t) => {
+  const client = new FakeClient();
+  const app = express().use(forExpress.rateLimit({ client, limit: "l", count: "failed" }), (req, res) => res.write("first"));
+  await (await fetch(await listen(t, http.createServer(app)))).body.cancel();
+  assert.deepEqual(client.calls.map(({ operation }) => operation), ["take", "refund"]);
 });

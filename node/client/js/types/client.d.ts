@@ -1,3 +1,4 @@
+import { takeDescribed } from "./symbols.js";
 export type Key = import("./request.js").Key;
 export type Cost = import("./request.js").Cost;
 export type Result = import("./result.js").Result;
@@ -54,16 +55,18 @@ export type Bucket = {
  *
  * @typedef {{limit: string, key: string, tokens: number, used: number, reserved: number, capacity: number, debt: number} & Record<string, any>} Bucket
  */
-/** The key of the method that middleware uses to take. */
-export declare const takeDescribed: unique symbol;
-/** The key of the option with which a fake replaces the transport. */
-export declare const connectWith: unique symbol;
-/** The key of a property that is true for a fake. It does not know which keys the limits need. */
-export declare const isFake: unique symbol;
 /** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
 export declare class Client {
     /** @param {Config} config */
     constructor(config: Config);
+    /**
+     * Decides an HTTP request as middleware does. Unlike `take`, it applies the limits' conditions and configured keys.
+     * @template {import("./decision.js").AnyRequest} R
+     * @param {string} limit @param {R} request  A Fetch request, or one of Node.js or Express.
+     * @param {import("./decision.js").RequestOptions<R>} [options]
+     * @returns {Promise<import("./decision.js").Decision>}
+     */
+    decideRequest<R extends import("./decision.js").AnyRequest>(limit: string, request: R, options?: import("./decision.js").RequestOptions<R>): Promise<import("./decision.js").Decision>;
     /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
     take(limit: string, key: Key, options?: Cost): Promise<Result>;
     /**
@@ -84,7 +87,8 @@ export declare class Client {
     }): Promise<Result>;
     /**
      * Reserves an estimate, and calls `work`, which must check `allowed`. The reservation is renewed while `work` runs, and
-     * settled when it returns or throws: with the usage that it reported, or else with the estimate.
+     * settled when it returns or throws: with the usage that it reported, or else with the estimate. If it returns a Response or
+     * a ReadableStream, the caller gets a copy, and the reservation lasts until that has ended.
      * @template T
      * @param {string} limit @param {Key} key
      * @param {Cost & {ttl?: number}} options  `ttl` is in milliseconds, from 1 s to 1 h. Default: 60,000

@@ -21,6 +21,10 @@ export type Incoming = {
      * The paths that the framework's routers see.
      */
     appPaths?: () => string[];
+    /**
+     * Detects a body that no header announces, as in HTTP/2.
+     */
+    hasBody?: () => boolean | Promise<boolean>;
     method: string;
     /**
      * The path and query, not decoded.
@@ -38,11 +42,14 @@ export type Incoming = {
  * @property {string} [client]  The client's address, if the application has proxy settings of its own.
  * @property {() => string | undefined} [appHost]  The host according to the framework.
  * @property {() => string[]} [appPaths]  The paths that the framework's routers see.
+ * @property {() => boolean | Promise<boolean>} [hasBody]  Detects a body that no header announces, as in HTTP/2.
  * @property {string} method
  * @property {string} target  The path and query, not decoded.
  * @property {(name: string) => string[]} header  The values of a header, by lower-case name.
  */
 /** @param {Incoming} request @param {string[]} needs @param {boolean} autoKeys */
 export declare function describe(request: Incoming, needs: string[], autoKeys: boolean): string;
+/** Reports whether a request is a CORS preflight. @param {Incoming} request */
+export declare function isPreflight({ method, header, hasBody }: Incoming): Promise<boolean>;
 /** Returns a path without so many segments at its start. @param {string} target @param {string} prefix  Such as /api/:tenant. */
 export declare const below: (target: string, prefix: string) => string;

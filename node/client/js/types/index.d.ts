@@ -3,6 +3,7 @@ export { EdgeError, OutcomeUnknownError, RequestError, UnavailableError } from "
 export type Bucket = import("./client.js").Bucket;
 export type Config = import("./client.js").Config;
 export type Reservation = import("./client.js").Reservation;
+export type Decision = import("./decision.js").Decision;
 export type Amounts = import("./request.js").Amounts;
 export type Cost = import("./request.js").Cost;
 export type Key = import("./request.js").Key;
@@ -11,6 +12,7 @@ export type Result = import("./result.js").Result;
  * @typedef {import("./client.js").Bucket} Bucket
  * @typedef {import("./client.js").Config} Config
  * @typedef {import("./client.js").Reservation} Reservation
+ * @typedef {import("./decision.js").Decision} Decision
  * @typedef {import("./request.js").Amounts} Amounts
  * @typedef {import("./request.js").Cost} Cost
  * @typedef {import("./request.js").Key} Key

@@ -4,17 +4,18 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import fs from "node:fs";
-import net from "node:net";
 import os from "node:os";
 import path from "node:path";
 import test, { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { request } from "../helpers.js";
+import { freePort, request } from "../helpers.js";
 
 const [node] = process.env.OPENCLAW_TEST_NODES.split(",");
 const source = path.join(import.meta.dirname, "../..");
-const dir = fs.mkdtempSync(path.join(os.tmpdir(), "openclaw-edge-app-"));
-after(() => fs.rmSync(dir, { recursive: true }));
+const parent = fs.mkdtempSync(path.join(os.tmpdir(), "openclaw-edge-app-"));
+const dir = path.join(parent, "app");
+fs.mkdirSync(dir);
+after(() => fs.rmSync(parent, { recursive: true }));
 
 function run(program, ...args) {
   const { status, stdout, stderr } = spawnSync(program, args, { cwd: dir, encoding: "utf8" });
@@ -24,8 +25,20 @@ function run(program, ...args) {
 
 const write = (name, text) => fs.writeFileSync(path.join(dir, name), text);
 
+const manual = fs.readFileSync(path.join(source, "../../../cmd/openclaw-edge/docs/integrations/javascript.md"), "utf8");
+const readme = fs.readFileSync(path.join(source, "README.md"), "utf8");
+const [, install] = /```sh\n(.*?)```/s.exec(manual);
+assert.ok(readme.includes(install));
+
+// The command clones a repository that has the working copy of the package.
+const origin = path.join(parent, "origin");
+fs.cpSync(source, path.join(origin, "node/client/js"), { recursive: true, filter: (name) => !["node_modules", "test"].includes(path.basename(name)) });
+run("sh", "-ec", "cd ../origin; git init -q; git add .; git -c user.name=test -c user.email=test@example.com commit -qm test");
 write("package.json", "{}");
-run("npm", "install", "--offline", "--no-audit", "--no-fund", `./${run("npm", "pack", "--silent", source)}`);
+write(".npmrc", "offline=true\naudit=false\nfund=false\n");
+run("sh", "-ec", install.replace(/https:\S+/, `file://${origin}`));
+fs.rmSync(path.join(parent, "edge"), { recursive: true });
+
 const tools = path.join(source, "test/consumer/node_modules");
 for (const name of ["express", "fastify", "hono", "@hono"]) fs.symlinkSync(path.join(source, "node_modules", name), path.join(dir, "node_modules", name));
 for (const name of ["supertest", "openapi-fetch"]) fs.symlinkSync(path.join(tools, name), path.join(dir, "node_modules", name));
@@ -34,8 +47,8 @@ for (const [from, name] of [[path.join(source, "node_modules"), "express"], [pat
   fs.symlinkSync(path.join(from, "@types", name), path.join(dir, "node_modules/@types", name));
 }
 
-const manual = fs.readFileSync(path.join(source, "../../../cmd/openclaw-edge/docs/integrations/javascript.md"), "utf8");
-const examples = [...manual.matchAll(/```js\n(.*?)```/gs)].map((match) => match[1]);
+// test/recipes runs the examples for other frameworks.
+const examples = [...manual.replace(/## Other frameworks.*?\n## /s, "").matchAll(/```js\n(.*?)```/gs)].map((match) => match[1]);
 const unused = new Set(examples);
 
 function example(text) {
@@ -45,17 +58,10 @@ function example(text) {
 }
 
 const apps = Object.fromEntries(["express", "fastify", "hono"].map((name) => [name, example(`"openclaw-edge/${name}"`)]));
-const recipes = ["trust proxy", "/orders", "/login", "/search"].map(example).join("");
+apps.http = /```js\n(.*?)```/s.exec(readme)[1];
+const recipes = ["trust proxy", "/orders", "/search"].map(example).join("");
 const calls = ["edge.take(", "edge.wait(", "edge.reserve("].map(example).join("");
 const testRecipe = example("FakeClient");
-
-async function freePort() {
-  const server = net.createServer();
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const { port } = server.address();
-  await once(server.close(), "close");
-  return port;
-}
 
 /** Points an example at a node. The timeout is for busy machines. */
 const localize = (code, url) => code.replace("http://127.0.0.1:8080", url).replace("onFailure:", "timeout: 60_000, onFailure:");
@@ -81,20 +87,17 @@ for (const [name, code] of Object.entries(apps)) {
 }
 
 test("the recipes work", { timeout: 120_000 }, async (t) => {
-  const stubs = `const authenticate = (req, res, next) => ((res.locals.user = { id: Number(req.query.id), isAdmin: req.query.id === "0" }), next());
-    const checkPassword = (body) => body.password === "right";\n`;
-  const code = stubs + apps.express + recipes.replace('"per-user"', '"two"').replace('limit: "login"', 'limit: "attempts"').replace("cost: 100", "cost: 400");
+  const stubs = `const authenticate = (req, res, next) => ((res.locals.user = { id: Number(req.query.id), isAdmin: req.query.id === "0" }), next());\n`;
+  const code = stubs + apps.express + recipes.replace('"per-user"', '"two"').replace("cost: 100", "cost: 400");
   const { url } = await serve(t, "recipes.mjs", localize(code, node));
-  const send = async (from, path, password) => {
-    const headers = { "x-forwarded-for": from, "content-type": "application/json" };
+  const send = async (from, path) => {
+    const headers = { "x-forwarded-for": from };
     const responses = [];
-    for (let i = 0; i < 3; i++) responses.push(await fetch(url + path, { headers, ...(password && { method: "POST", body: JSON.stringify({ password }) }) }));
+    for (let i = 0; i < 3; i++) responses.push(await fetch(url + path, { headers }));
     return [responses.map(({ status }) => status).join(), await responses[2].text()];
   };
   assert.equal((await send("203.0.113.1", "/orders?id=7"))[0], "200,200,429");
   assert.equal((await send("203.0.113.1", "/orders?id=0"))[0], "200,200,200");
-  assert.equal((await send("203.0.113.2", "/login", "wrong"))[0], "401,401,429");
-  assert.match((await send("203.0.113.3", "/login", "right"))[0], /^204,204,/); // the refund follows the response
   assert.match((await send("203.0.113.4", "/search")).join(), /^200,200,429,\{"error":"rate_limited","retryAfterMs":/);
   assert.match((await send("203.0.113.5", "/search"))[0], /^200,200,/);
 });
@@ -123,7 +126,6 @@ test("CommonJS can require every entry point, also where Node.js cannot require 
 test("every example compiles under strict", () => {
   assert.deepEqual([...unused], []);
   const stubs = `declare const authenticate: import("express").RequestHandler;
-    declare function checkPassword(body: unknown): boolean;
     declare function generate(): AsyncIterable<{ tokens: number }>;\n`;
   const wrong = "// @ts-expect-error onFailure is required\nnew Client({ nodes: [] });\n";
   const [imports, ...body] = calls.split("\n");

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/openclaw/edge/testnet/process"
+)
+
+// TestJavaScriptRecipes runs the manual's recipes in their real frameworks.
+func TestJavaScriptRecipes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("short: it starts a node and Node.js")
+	}
+	recipes := filepath.Join(root, "node/client/js/test/recipes")
+	config, err := os.ReadFile(filepath.Join(recipes, "config.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	guide, err := os.ReadFile("docs/guides/protect-a-login.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	config = append(config, regexp.MustCompile(`  - \{name: login-account.*\n`).Find(guide)...)
+	token := "OPENCLAW_API_TOKEN=" + apiToken
+	n := process.Start(t, process.Options{Region: "eu", Node: "edge-1", Binary: process.Command(t, "openclaw-edge"), Config: string(config), Env: []string{token}})
+	n.Ready(patience)
+	runIn := func(t *testing.T, dir string) {
+		if _, err := os.Stat(filepath.Join(dir, "node_modules")); err != nil {
+			t.Skip("run npm ci --ignore-scripts in node/client/js, and in " + dir)
+		}
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec node --test *.test.js")
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), token, "OPENCLAW_TEST_NODE=http://"+n.HTTP)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+	}
+	t.Run("libraries", func(t *testing.T) { runIn(t, recipes) })
+	t.Run("Next.js", func(t *testing.T) {
+		if os.Getenv("OPENCLAW_LONG") == "" {
+			t.Skip("it builds a Next.js application; set OPENCLAW_LONG=1")
+		}
+		runIn(t, filepath.Join(recipes, "next"))
+	})
+}

@@ -1,0 +1,145 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.ruleOptions = void 0;
+exports.decider = decider;
+const address_js_1 = require("./address.js");
+const describe_js_1 = require("./describe.js");
+const errors_js_1 = require("./errors.js");
+const options_js_1 = require("./options.js");
+const request_js_1 = require("./request.js");
+const symbols_js_1 = require("./symbols.js");
+const maxAttempts = 3;
+const keyed = "idempotency_key";
+exports.ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight"];
+function decider(options, { client, limit, learned, trust, refunds }) {
+    const { keys, cost, amounts, capacity, refillRate } = options;
+    const prefix = (0, request_js_1.prefixOf)("take", limit);
+    const configured = options.key === "config";
+    const key = options.key === "config" ? undefined : options.key;
+    const custom = key ?? keys;
+    if ((options.key && keys) || (custom !== undefined && typeof custom !== "function")) {
+        throw new TypeError('openclaw-edge: set key or keys to a function of the request, but not both; key may also be "config"');
+    }
+    const skip = (0, options_js_1.optionalFunction)("skip", options.skip);
+    if ((capacity === undefined) !== (refillRate === undefined))
+        (0, options_js_1.warnOnce)("capacity and refillRate are ignored unless both are set");
+    const sized = capacity !== undefined && refillRate !== undefined;
+    const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
+    async function take({ who, price, incoming, preflight }) {
+        const path = await (0, request_js_1.pathOf)(prefix, who, (0, request_js_1.costParams)(price));
+        for (let attempt = 1;; attempt++) {
+            const needs = learned.get(subject) ?? [];
+            const description = (0, describe_js_1.describe)(incoming, needs, !custom) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
+            if (description.length > describe_js_1.maxDescription)
+                throw new errors_js_1.RequestError(431, "the request is too large to describe");
+            try {
+                return await client[symbols_js_1.takeDescribed](limit, { path, description }, refunds === "likely" || needs.includes(keyed));
+            }
+            catch (error) {
+                if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts)
+                    throw error;
+                learned.set(subject, error.headers["x-ratelimit-needs"]?.split(/[, ]+/).filter(Boolean));
+            }
+        }
+    }
+    async function takeFree(request) {
+        try {
+            return await take(request);
+        }
+        catch (error) {
+            if (!(isRequestError(error) && error.detail.includes("cost must be an integer from 1")))
+                throw error;
+            if (Object.values(request.price.amounts ?? {}).some(Boolean))
+                return take({ ...request, price: { ...request.price, cost: 1 } });
+        }
+    }
+    function checkAddressKey({ client, unkeyed, peer, header }, { body, degraded }) {
+        if (body.unused_key)
+            (0, options_js_1.warnOnce)(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
+        if (unkeyed || degraded || (client && client !== peer) || !(0, address_js_1.isPrivate)(peer))
+            return;
+        const lastHop = header("x-forwarded-for").at(-1)?.split(",").pop()?.trim();
+        if (lastHop === undefined)
+            return;
+        if (!client) {
+            (0, options_js_1.warnOnce)(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set ${trust}`);
+        }
+        else if ((0, address_js_1.addressKey)((0, address_js_1.withoutPort)(lastHop)) !== (0, address_js_1.addressKey)(peer)) {
+            (0, options_js_1.warnOnce)(`requests have X-Forwarded-For, but their proxy is not trusted, so all its clients share one bucket; list its address in ${trust}`);
+        }
+    }
+    return async function decide(request, response, incoming) {
+        const read = (option) => (typeof option === "function" ? (option)(request, response) : option);
+        if (skip && (await read(skip)))
+            return { headers: {} };
+        const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured || incoming.unkeyed ? {} : defaultKey(incoming);
+        const preflight = Boolean(options.skipPreflight) && (await (0, describe_js_1.isPreflight)(incoming));
+        if (!who && !preflight)
+            return unidentified();
+        const incomplete = !who || (keys && !Object.values(who).every(Boolean));
+        const size = sized && { capacity: await read(capacity), refillRate: await read(refillRate) };
+        const price = { cost: cost && (await read(cost)), amounts: amounts && (await read(amounts)), ...size };
+        try {
+            const taken = await (price.cost === 0 ? takeFree : take)({ who: who || {}, price, incoming, preflight });
+            if (!taken)
+                return { headers: {} };
+            const { result, refund } = taken;
+            const needs = learned.get(subject)?.some((name) => name !== keyed);
+            if (incomplete && !preflight && !needs && !Reflect.get(client, symbols_js_1.isFake))
+                return unidentified();
+            if (!custom && !configured && !needs)
+                checkAddressKey(incoming, result);
+            const verdict = verdictOf(result);
+            if (refunds && result.allowed && result.body.limit && !result.body.backup) {
+                let refunding;
+                verdict.refund = () => (refunding ??= refund());
+            }
+            return verdict;
+        }
+        catch (error) {
+            if (!isRequestError(error))
+                throw error;
+            if (error.status === 422 || (error.status === 400 && incomplete))
+                return preflight ? { headers: {} } : unidentified();
+            if (error.status === 414 || error.status === 431)
+                return refuse(431, "the request's URL or headers are too large");
+            throw new Error(error.message, { cause: error });
+        }
+    };
+}
+const isRequestError = (error) => (error)?.name === "RequestError";
+const defaultKey = ({ client, peer }) => (0, address_js_1.addressKey)(client ? (0, address_js_1.withoutPort)(client) : peer) || {};
+function validKey(key) {
+    if (typeof key?.toHexString === "function")
+        return key.toHexString();
+    return typeof key === "string" || typeof key === "number" || typeof key === "bigint" ? `${key}` : "";
+}
+const validKeys = (keys) => Object.fromEntries(Object.entries(keys ?? {}).map(([name, key]) => [name, validKey(key)]));
+function verdictOf(result) {
+    const { allowed, degraded, reason, headers } = result;
+    if (allowed)
+        return { headers, result };
+    if (degraded)
+        return refuse(503, "the rate limiter is unavailable; try again in a second", result);
+    if (reason === "blocked")
+        return refuse(403, "your requests are blocked", result);
+    if (reason === "exceeds_capacity")
+        return refuse(429, "the request costs more than your limit allows; retrying will not help", result);
+    const advice = headers["retry-after"] ? `try again in ${headers["retry-after"]} s` : "retrying will not help";
+    return refuse(429, `${reason === "undecided" ? "the rate limit could not be checked" : "too many requests"}; ${advice}`, result);
+}
+const unidentified = () => refuse(400, "the request does not identify its client, which is required for rate limiting");
+const types = "https://iana.org/assignments/http-problem-types";
+const problems = {
+    400: { type: "about:blank", title: "Bad Request" },
+    403: { type: "about:blank", title: "Forbidden" },
+    429: { type: `${types}#quota-exceeded`, title: "Too Many Requests" },
+    431: { type: "about:blank", title: "Request Header Fields Too Large" },
+    503: { type: `${types}#temporary-reduced-capacity`, title: "Service Unavailable" },
+};
+function refuse(status, detail, result) {
+    const reason = result?.reason;
+    const body = JSON.stringify({ ...problems[status], status, detail, reason, "violated-policies": status === 429 ? [result?.limit] : undefined });
+    const headers = { ...result?.headers, ...(reason && { "x-ratelimit-reason": reason }), "content-type": "application/problem+json", "cache-control": "no-store" };
+    return { headers, result, refusal: { status, body } };
+}

@@ -1,0 +1,6 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.isFake = exports.connectWith = exports.takeDescribed = void 0;
+exports.takeDescribed = Symbol.for("openclaw-edge.takeDescribed");
+exports.connectWith = Symbol.for("openclaw-edge.connectWith");
+exports.isFake = Symbol.for("openclaw-edge.isFake");

@@ -1,0 +1,187 @@
+// The decision on an HTTP request, for Client.decideRequest and all middleware.
+
+import { addressKey, isPrivate, withoutPort } from "./address.js";
+import { describe, isPreflight, maxDescription } from "./describe.js";
+import { RequestError } from "./errors.js";
+import { optionalFunction, warnOnce } from "./options.js";
+import { costParams, pathOf, prefixOf } from "./request.js";
+import { isFake, takeDescribed } from "./symbols.js";
+
+/**
+ * @template Request
+ * @template [Response=void]
+ * @typedef {object} Rule
+ * @property {"config" | ((request: Request, response: Response) => Identity | Promise<Identity>)} [key]  Returns the key. With "config", the
+ *   keys are read from the request as the limits' `key` settings say. Default: the client's address, or "config" if the limits have conditions
+ * @property {(request: Request, response: Response) => Record<string, Identity> | Promise<Record<string, Identity>>} [keys]  Returns named keys,
+ *   instead of `key`.
+ * @property {number | ((request: Request, response: Response) => number | Promise<number>)} [cost]  With 0, only a block or a lockout denies. Default: 1
+ * @property {(request: Request, response: Response) => import("./request.js").Amounts | Promise<import("./request.js").Amounts>} [amounts]  For limits with `counts`.
+ * @property {number | ((request: Request, response: Response) => number | Promise<number>)} [capacity]  With `refillRate`, for limits with
+ *   `sized_by: caller`.
+ * @property {Rate | ((request: Request, response: Response) => Rate | Promise<Rate>)} [refillRate]  Tokens per second, or a rate such as "600/m".
+ * @property {(request: Request, response: Response) => unknown} [skip]  If it returns or resolves to a truthy value, the request is not limited.
+ * @property {boolean} [skipPreflight]  A CORS preflight skips the limits whose keys it lacks.
+ */
+
+/**
+ * @typedef {unknown} Identity  A string, a number or an ObjectId. Anything else counts as a missing key.
+ * @typedef {number | string} Rate
+ * @typedef {import("./result.js").Result} Result
+ * @typedef {{who: import("./request.js").Key, price: import("./request.js").Cost, incoming: import("./describe.js").Incoming, preflight: boolean}} Take
+ * @typedef {Map<string, string[] | undefined>} Learned  The attributes that nodes have asked for, by limit and source of the key.
+ *
+ * @typedef {object} Verdict
+ * @property {Record<string, string>} headers
+ * @property {Result} [result]
+ * @property {{status: number, body: string}} [refusal]  The response to send instead of the application's.
+ * @property {() => Promise<void>} [refund]  Undoes the take, if it has consumed anything. It counts once, and never throws.
+ */
+
+const maxAttempts = 3; // the config may change while the middleware learns what the limits need
+const keyed = "idempotency_key"; // among the needs, it says that a refund requires one
+export const ruleOptions = ["key", "keys", "cost", "amounts", "capacity", "refillRate", "skip", "skipPreflight"];
+
+/**
+ * @template Request, Response
+ * @param {Rule<Request, Response>} options
+ * @param {object} context
+ * @param {import("./client.js").Client} context.client
+ * @param {string} context.limit
+ * @param {Learned} context.learned
+ * @param {string} context.trust  The setting that makes the application trust a proxy.
+ * @param {"likely" | "possible"} [context.refunds]  If they are only possible, a take gets an idempotency key only where a refund requires it.
+ */
+export function decider(options, { client, limit, learned, trust, refunds }) {
+  const { keys, cost, amounts, capacity, refillRate } = options;
+  const prefix = prefixOf("take", limit);
+  const configured = options.key === "config";
+  const key = options.key === "config" ? undefined : options.key;
+  const custom = key ?? keys;
+  if ((options.key && keys) || (custom !== undefined && typeof custom !== "function")) {
+    throw new TypeError('openclaw-edge: set key or keys to a function of the request, but not both; key may also be "config"');
+  }
+  const skip = optionalFunction("skip", options.skip);
+  if ((capacity === undefined) !== (refillRate === undefined)) warnOnce("capacity and refillRate are ignored unless both are set");
+  const sized = capacity !== undefined && refillRate !== undefined;
+  const subject = `${key ? "key" : keys ? "keys" : "auto"} ${limit}`;
+
+  /** @param {Take} request */
+  async function take({ who, price, incoming, preflight }) {
+    const path = await pathOf(prefix, who, costParams(price));
+    for (let attempt = 1; ; attempt++) {
+      const needs = learned.get(subject) ?? [];
+      const description = describe(incoming, needs, !custom) + (preflight ? "&preflight=1" : "") + (refunds === "possible" ? "&refundable=1" : "");
+      if (description.length > maxDescription) throw new RequestError(431, "the request is too large to describe");
+      try {
+        return await client[takeDescribed](limit, { path, description }, refunds === "likely" || needs.includes(keyed));
+      } catch (error) {
+        if (!(isRequestError(error) && error.status === 428) || attempt === maxAttempts) throw error;
+        learned.set(subject, error.headers["x-ratelimit-needs"]?.split(/[, ]+/).filter(Boolean));
+      }
+    }
+  }
+
+  /** Older nodes reject a cost of 0. The request is then served without a take, unless it has amounts to pay. @param {Take} request */
+  async function takeFree(request) {
+    try {
+      return await take(request);
+    } catch (error) {
+      if (!(isRequestError(error) && error.detail.includes("cost must be an integer from 1"))) throw error;
+      if (Object.values(request.price.amounts ?? {}).some(Boolean)) return take({ ...request, price: { ...request.price, cost: 1 } });
+    }
+  }
+
+  /** Warns of signs that the client's address is not the key that the application wants. @param {import("./describe.js").Incoming} incoming @param {Result} result */
+  function checkAddressKey({ client, unkeyed, peer, header }, { body, degraded }) {
+    if (body.unused_key) warnOnce(`${body.unused_key}; set key: "config" to use the config's key, or set key to a function`);
+    if (unkeyed || degraded || (client && client !== peer) || !isPrivate(peer)) return;
+    const lastHop = header("x-forwarded-for").at(-1)?.split(",").pop()?.trim();
+    if (lastHop === undefined) return;
+    if (!client) {
+      warnOnce(`requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set ${trust}`);
+    } else if (addressKey(withoutPort(lastHop)) !== addressKey(peer)) {
+      warnOnce(`requests have X-Forwarded-For, but their proxy is not trusted, so all its clients share one bucket; list its address in ${trust}`);
+    }
+  }
+
+  /** @param {Request} request @param {Response} response @param {import("./describe.js").Incoming} incoming @returns {Promise<Verdict>} */
+  return async function decide(request, response, incoming) {
+    /** @template T @param {T | ((request: Request, response: Response) => T)} option */
+    const read = (option) => (typeof option === "function" ? /** @type {Function} */ (option)(request, response) : option);
+    if (skip && (await read(skip))) return { headers: {} };
+    const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured || incoming.unkeyed ? {} : defaultKey(incoming);
+    const preflight = Boolean(options.skipPreflight) && (await isPreflight(incoming));
+    if (!who && !preflight) return unidentified();
+    const incomplete = !who || (keys && !Object.values(who).every(Boolean));
+    const size = sized && { capacity: await read(capacity), refillRate: await read(refillRate) };
+    const price = { cost: cost && (await read(cost)), amounts: amounts && (await read(amounts)), ...size };
+    try {
+      const taken = await (price.cost === 0 ? takeFree : take)({ who: who || {}, price, incoming, preflight });
+      if (!taken) return { headers: {} };
+      const { result, refund } = taken;
+      const needs = learned.get(subject)?.some((name) => name !== keyed);
+      // Unless a node has reported conditions, every key is required, even during an outage.
+      if (incomplete && !preflight && !needs && !Reflect.get(client, isFake)) return unidentified();
+      if (!custom && !configured && !needs) checkAddressKey(incoming, result);
+      const verdict = verdictOf(result);
+      if (refunds && result.allowed && result.body.limit && !result.body.backup) {
+        /** @type {Promise<void> | undefined} */
+        let refunding;
+        verdict.refund = () => (refunding ??= refund());
+      }
+      return verdict;
+    } catch (error) {
+      if (!isRequestError(error)) throw error;
+      if (error.status === 422 || (error.status === 400 && incomplete)) return preflight ? { headers: {} } : unidentified(); // older nodes know no preflights
+      if (error.status === 414 || error.status === 431) return refuse(431, "the request's URL or headers are too large");
+      // Frameworks would send the status of a RequestError to the client, but a wrong token or limit is the server's fault.
+      throw new Error(error.message, { cause: error });
+    }
+  };
+}
+
+/** The client may come from the other module format, which has its own classes. @param {unknown} error @returns {error is RequestError} */
+const isRequestError = (error) => /** @type {Error | undefined} */ (error)?.name === "RequestError";
+
+/** @param {import("./describe.js").Incoming} incoming */
+const defaultKey = ({ client, peer }) => addressKey(client ? withoutPort(client) : peer) || {};
+
+/** Keys often come from parsed input, which a client can turn into an array or an object. @param {any} key @returns {string} */
+function validKey(key) {
+  if (typeof key?.toHexString === "function") return key.toHexString();
+  return typeof key === "string" || typeof key === "number" || typeof key === "bigint" ? `${key}` : "";
+}
+
+/** @param {Record<string, Identity>} keys */
+const validKeys = (keys) => Object.fromEntries(Object.entries(keys ?? {}).map(([name, key]) => [name, validKey(key)]));
+
+/** @param {Result} result @returns {Verdict} */
+function verdictOf(result) {
+  const { allowed, degraded, reason, headers } = result;
+  if (allowed) return { headers, result };
+  if (degraded) return refuse(503, "the rate limiter is unavailable; try again in a second", result);
+  if (reason === "blocked") return refuse(403, "your requests are blocked", result); // the node's detail is for operators
+  if (reason === "exceeds_capacity") return refuse(429, "the request costs more than your limit allows; retrying will not help", result);
+  const advice = headers["retry-after"] ? `try again in ${headers["retry-after"]} s` : "retrying will not help";
+  return refuse(429, `${reason === "undecided" ? "the rate limit could not be checked" : "too many requests"}; ${advice}`, result);
+}
+
+const unidentified = () => refuse(400, "the request does not identify its client, which is required for rate limiting");
+
+const types = "https://iana.org/assignments/http-problem-types";
+const problems = {
+  400: { type: "about:blank", title: "Bad Request" },
+  403: { type: "about:blank", title: "Forbidden" },
+  429: { type: `${types}#quota-exceeded`, title: "Too Many Requests" },
+  431: { type: "about:blank", title: "Request Header Fields Too Large" },
+  503: { type: `${types}#temporary-reduced-capacity`, title: "Service Unavailable" },
+};
+
+/** @param {keyof typeof problems} status @param {string} detail @param {Result} [result] @returns {Verdict} */
+function refuse(status, detail, result) {
+  const reason = result?.reason;
+  const body = JSON.stringify({ ...problems[status], status, detail, reason, "violated-policies": status === 429 ? [result?.limit] : undefined });
+  const headers = { ...result?.headers, ...(reason && { "x-ratelimit-reason": reason }), "content-type": "application/problem+json", "cache-control": "no-store" };
+  return { headers, result, refusal: { status, body } };
+}

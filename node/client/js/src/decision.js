@@ -1,0 +1,94 @@
+// Client.decideRequest, for frameworks that have no middleware in this package.
+
+import { clientBehind, networkTest, withoutPort } from "./address.js";
+import { decider, ruleOptions } from "./decide.js";
+import { fromExpress, fromFetch, onWorkers } from "./incoming.js";
+import { warnOfUnknown, warnOnce } from "./options.js";
+import { mergeHeaders } from "./stack.js";
+import { checkTrust } from "./trust.js";
+
+/**
+ * @template R
+ * @typedef {import("./decide.js").Rule<R> & {
+ *   peer?: string | null | ((request: R) => Address | Promise<Address>),
+ *   trustedProxies?: string[],
+ * }} RequestOptions  `peer` is the address of the connection, which a Fetch request lacks. `trustedProxies` are the addresses or networks of
+ *   the proxies whose X-Forwarded-For gives the client's address.
+ */
+
+/**
+ * @typedef {string | null | undefined} Address
+ * @typedef {Record<"headers", object>} AnyRequest
+ * @typedef {Record<"getHeader" | "writeHead" | "end", Function> & Record<"headersSent", boolean>} NodeResponse
+ *
+ * @typedef {object} Decision  The decision on an HTTP request.
+ * @property {boolean} allowed
+ * @property {Record<string, string>} headers  For the response, whether or not the request is allowed.
+ * @property {import("./result.js").Result} [result]  Absent if the request was skipped or is invalid.
+ * @property {{status: number, body: string}} [denial]  Absent if the request is allowed.
+ * @property {() => Response} response  Returns the denial as a Fetch response.
+ * @property {(res: NodeResponse) => void} send  Sends the denial on a response of Node.js.
+ * @property {() => Promise<void>} refund  Returns the tokens, which needs the API token. It counts once, and never throws.
+ */
+
+const known = [...ruleOptions, "peer", "trustedProxies"];
+
+/**
+ * @template {AnyRequest} R
+ * @param {{client: import("./client.js").Client, limit: string, learned: import("./decide.js").Learned}} context
+ * @param {R} request @param {RequestOptions<R>} options @returns {Promise<Decision>}
+ */
+export async function decideRequest(context, request, options) {
+  warnOfUnknown(options, known);
+  const decide = decider(options, { ...context, trust: "trustedProxies", refunds: "possible" });
+  const incoming = incomingOf(request);
+  const peer = typeof options.peer === "function" ? await options.peer(request) : options.peer;
+  if (peer) incoming.client = incoming.peer = withoutPort(peer.trim());
+  if (options.trustedProxies) incoming.client = clientBehind(incoming.peer, incoming.header("x-forwarded-for"), proxyTest(options.trustedProxies));
+
+  const { headers, result, refusal: denial, refund = async () => {} } = await decide(request, undefined, incoming);
+  if (denial?.status === 400 && !incoming.peer && typeof (options.key ?? options.keys) !== "function") {
+    warnOnce("a request without a key was rejected; if the key is the client's address, set the option peer");
+  }
+  function denied() {
+    if (!denial) throw new TypeError("openclaw-edge: an allowed request has no denial; check allowed first");
+    return denial;
+  }
+  return {
+    allowed: !denial,
+    headers,
+    result,
+    denial,
+    refund,
+    response: () => new Response(denied().body, { status: denied().status, headers }),
+    send(res) {
+      const { status, body } = denied();
+      if (res.headersSent) return;
+      res.writeHead(status, mergeHeaders(headers, (name) => res.getHeader(name)));
+      res.end(body);
+    },
+  };
+}
+
+/** @param {any} request @returns {import("./describe.js").Incoming} */
+function incomingOf(request) {
+  if (request?.socket && request.rawHeaders) return fromExpress(request);
+  if (typeof request?.headers?.get !== "function") {
+    throw new TypeError("openclaw-edge: decideRequest needs a Fetch Request or a request of Node.js, such as Koa's ctx.req or Fastify's request.raw");
+  }
+  const incoming = fromFetch(request, (onWorkers() && request.headers.get("cf-connecting-ip")) || "");
+  // In the URL, Next.js replaces the host with the one that it listens on.
+  return { ...incoming, header: (name) => (name === ":authority" && request.headers.has("host") ? [] : incoming.header(name)) };
+}
+
+/** @type {{list: string, trusts: (address: string) => boolean} | undefined} Applications pass the same list with every request. */
+let latest;
+
+/** @param {string[]} networks */
+function proxyTest(networks) {
+  const list = JSON.stringify(networks);
+  if (latest?.list !== list) latest = { list, trusts: networkTest(networks) };
+  const { trusts } = latest;
+  checkTrust("trustedProxies", trusts, (from, forwardedFor) => clientBehind(from, [forwardedFor], trusts));
+  return trusts;
+}

@@ -1,0 +1,15 @@
+# TestJavaScriptRecipes appends the limit login-account from the login guide.
+version: 1
+api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
+keys: {user: {header: X-User-ID}, org: {header: X-Org}}
+groups: {site: [per-ip, orders, home], chat: [tokens, money, gpu]}
+limits:
+  - {name: per-ip, key: ip, capacity: 1000, refill_rate: 1/d}
+  - {name: orders, key: user, capacity: 2, refill_rate: 1/d, when: {path: [/orders, /mcp]}}
+  - {name: home, key: user, capacity: 1, refill_rate: 1/d, when: {path: /}}
+  - {name: tokens, key: org, capacity: 1000000, window: lifetime, counts: tokens}
+  - {name: money, key: org, capacity: 5000000, window: lifetime, counts: usd_micros}
+  - {name: gpu, key: org, capacity: 1, in_flight: true}
+  - {name: allowance, key: user, capacity: 2, window: year, then: credits}
+  - {name: credits, key: user, capacity: 2, window: lifetime}
+  - {name: plain, key: user, capacity: 4, window: year}

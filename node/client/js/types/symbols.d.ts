@@ -1,0 +1,6 @@
+/** The key of the method that middleware uses to take. */
+export declare const takeDescribed: unique symbol;
+/** The key of the option with which a fake replaces the transport. */
+export declare const connectWith: unique symbol;
+/** The key of a property that is true for a fake. It does not know which keys the limits need. */
+export declare const isFake: unique symbol;
