@@ -143,6 +143,7 @@ def test_login(serve, tmp_path, code):
         return fetch(app, "POST", "/login", headers, urlencode({"username": name, "password": password}))
 
     assert [log_in("ann", "right")[0] for _ in range(20)] == [302] * 20
+    log_in("ann")  # alone, so that a wrongful refund shows
     with ThreadPoolExecutor(20) as threads:
         list(threads.map(log_in, ["ann", " Ann"] * 10))
     assert (tmp_path / "checked").read_text().count("wrong") == 3
