@@ -46,7 +46,7 @@ test("a Fetch request gets its address only from the options", async (t) => {
   assert.equal((await decide({ peer: async () => "127.0.0.1" })).result.body.key, "127.0.0.1");
   assert.equal((await decide({ peer: "192.0.2.9", trustedProxies: ["192.0.2.9"] })).result.body.key, "203.0.113.7");
   assert.equal((await decide()).denial.status, 400);
-  assert.equal(warn.mock.callCount(), 1);
+  assert.match(warn.mock.calls.map((call) => call.arguments[0]).join(), /proxy is not trusted.*set the option peer/);
 });
 
 test("the fake rejects what a node rejects", async (t) => {
