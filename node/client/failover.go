@@ -33,6 +33,9 @@ type node struct {
 	failure  error      // the latest; nil: the node is up
 	failedAt time.Time
 	probing  bool // a call is testing whether the node has recovered
+
+	checking   bool          // a health check is running
+	unanswered time.Duration // how long abandoned attempts have waited since any other ended
 }
 
 func parseNodes(cfg Config) ([]*node, error) {
@@ -58,7 +61,7 @@ func parseNodes(cfg Config) ([]*node, error) {
 func (n *node) begin() (probe bool, failure error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.failure == nil || n.probing || time.Since(n.failedAt) < skipFor {
+	if n.failure == nil || n.probing || n.checking || time.Since(n.failedAt) < skipFor {
 		return false, n.failure
 	}
 	n.probing = true
@@ -93,8 +96,11 @@ func isRejection(err error) bool {
 
 // tryAddr calls attempt through the circuit breaker, and once more if a key makes that safe.
 func (c *Client) tryAddr(ctx context.Context, call call, attempt func(base string) error) error {
+	if err := c.nodes[0].unhealthy(); err != nil {
+		return err
+	}
 	_, err := c.breaker.Execute(func() (struct{}, error) {
-		err := attempt(c.nodes[0].base)
+		err := c.watch(c.nodes[0], attempt)
 		if err != nil && call.inDoubt && c.mayRetry(call) && ctx.Err() == nil {
 			if second := attempt(c.nodes[0].base); !call.once || !hadNoEffect(second) {
 				err = second
@@ -123,10 +129,11 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base stri
 			n = reached[0]
 		} else {
 			n = c.nodes[i]
+			c.recheck(n)
 			probe, err = n.begin()
 		}
 		if err == nil {
-			err = attempt(n.base)
+			err = c.watch(n, attempt)
 			if n.end(probe, err); err == nil || isRejection(err) {
 				return err
 			}

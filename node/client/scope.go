@@ -23,13 +23,16 @@ const (
 	// A settlement's attempts are a second apart, so they outlast skipFor.
 	settleAttempts = 4
 
+	// exitWithin bounds a scope's exit. It allows for one node that hangs for the timeout of a strict limit.
+	exitWithin = 5 * time.Second
+
 	// used is the name of the only amount of a reservation on a single limit.
 	used = "used"
 )
 
 // WithReservation reserves the estimate in r, and calls work if that is allowed. While work runs, the reservation is renewed at a third of ttl
 // (0: one minute). It is settled when work returns or panics, even if ctx has ended: with the usage that work has reported, or else with the
-// estimate. If no node responds, settling takes up to three seconds plus the timeouts. It then continues in the background, which is logged
+// estimate. If no node responds, settling takes up to five seconds. It then continues in the background, which is logged
 // and is not an error. Call [Client.Close] before the process exits.
 //
 // The Decision and the errors of reserving are those of [Client.Decide]. If work was called, the error joins its error and that of settling.
@@ -64,8 +67,7 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 	})
 	defer func() {
 		stop()
-		renewing.Wait()
-		if failed := errors.Join(s.misuse(), l.settle(ctx)); failed != nil {
+		if failed := errors.Join(s.misuse(), l.finish(ctx, &renewing)); failed != nil {
 			err = errors.Join(err, failed)
 		}
 	}()
@@ -182,6 +184,41 @@ func (l *lease) renew(ctx context.Context) {
 	}
 }
 
+// finish waits for a running renewal, and settles. What is not done within exitWithin continues in the backlog. Nothing is interrupted, or its
+// outcome would be unknown.
+func (l *lease) finish(ctx context.Context, renewing *sync.WaitGroup) error {
+	var err error // this and l belong to the goroutine until done is closed
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		renewing.Wait()
+		err = l.settle(ctx)
+	}()
+	cause := ErrUnavailable
+	select {
+	case <-done:
+		if cause = err; err == nil {
+			return nil
+		} else if !isTemporary(err) {
+			return fmt.Errorf("client: the reservation was not settled: %w", err)
+		}
+	case <-time.After(exitWithin):
+	}
+	l.client.backlog.add(func() error {
+		select {
+		case <-done:
+		default:
+			return ErrUnavailable
+		}
+		if isTemporary(err) {
+			err = l.settleOnce(ctx, true)
+		}
+		return err
+	})
+	l.client.cfg.Logger.Warn("a settlement continues in the background", "limit", l.request.Limit, "err", cause)
+	return nil // a caller that charged the usage after an error would count it twice
+}
+
 // settle records the rest of the usage, and releases the reservation.
 func (l *lease) settle(ctx context.Context) error {
 	err := l.settleOnce(ctx, false)
@@ -189,15 +226,7 @@ func (l *lease) settle(ctx context.Context) error {
 		time.Sleep(time.Second)
 		err = l.settleOnce(ctx, attempt == settleAttempts)
 	}
-	if isTemporary(err) {
-		l.client.backlog.add(func() error { return l.settleOnce(ctx, true) })
-		l.client.cfg.Logger.Warn("a settlement continues in the background", "limit", l.request.Limit, "err", err)
-		return nil // a caller that charged the usage after an error would count it twice
-	}
-	if err != nil {
-		return fmt.Errorf("client: the reservation was not settled: %w", err)
-	}
-	return nil
+	return err
 }
 
 // settleOnce continues where the previous attempt has failed. Only the response to a pending renewal has the current ID. If the last attempt
