@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/headers"
 	"github.com/openclaw/edge/node/internal/inbound"
 	"github.com/openclaw/edge/node/limiter"
@@ -29,15 +30,25 @@ func (n *Node) Middleware(cfg middleware.Config) func(next http.Handler) http.Ha
 	if err := cfg.Check(); err != nil {
 		panic("node: Middleware: " + err.Error())
 	}
-	cfg.Cost, cfg.Logger = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Logger, n.log)
-	m := &embeddedMiddleware{node: n, Guard: middleware.Guard{Config: cfg, EmptyKeys: true}}
+	cfg.Logger = cmp.Or(cfg.Logger, n.log)
+	m := &embeddedMiddleware{node: n, Guard: &middleware.Guard{Config: cfg, EmptyKeys: true}}
 	return func(next http.Handler) http.Handler { return m.RefundingHandler(next, m.take) }
+}
+
+// DecideRequest decides a request as Middleware does, for any framework. limit replaces cfg.Limit, and [middleware.Decision.Refund] replaces
+// cfg.Count. OnFailure defaults to FailClosed. If cfg is invalid, the request is rejected with 500.
+func (n *Node) DecideRequest(r *http.Request, limit string, cfg middleware.Config) *middleware.Decision {
+	cfg.Limit, cfg.OnFailure, cfg.Logger = limit, cmp.Or(cfg.OnFailure, middleware.FailClosed), cmp.Or(cfg.Logger, n.log)
+	m := &embeddedMiddleware{node: n, Guard: n.guard.With(cfg), refundable: true}
+	m.EmptyKeys = true
+	return m.Decide(r, m.take)
 }
 
 // embeddedMiddleware takes for a Guard in this process.
 type embeddedMiddleware struct {
-	middleware.Guard
-	node *Node
+	*middleware.Guard
+	node       *Node
+	refundable bool // the application may refund a take, even without Count
 }
 
 // refundByKeyWithin is a little less than the record of a take lasts. A slower response is refunded by its age instead.
@@ -45,11 +56,15 @@ const refundByKeyWithin = 5*time.Minute + 30*time.Second
 
 // take implements middleware.RefundableTake.
 func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key string, keys map[string]string) (_ string, refund func() error, _ error) {
+	cost, err := m.CostOf(r)
+	if err != nil {
+		return "", nil, err
+	}
 	params := m.Params(r) // before the limits are looked up, as the callbacks may read the body
 	source := sources.Get().(*inbound.Source)
 	defer sources.Put(source)
-	req := decision.Request{Key: key}
-	if m.Count != nil {
+	req := decision.Request{Name: m.Limit, Key: key, Cost: cost}
+	if m.Count != nil || m.refundable && slices.ContainsFunc(m.node.decisions.Limits(&req), func(l *limiter.Limit) bool { return l.Then != "" }) {
 		req.IdempotencyKey, req.Anonymous = rand.Text(), true // a flood of requests must not displace the keys of charges
 		req.SourceID = req.IdempotencyKey
 	}
@@ -66,12 +81,12 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	if headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders}); !res.Allowed {
 		return res.Tightest().Limit.Name, nil, nil
 	}
-	if m.Count != nil && !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }) {
+	if (m.Count != nil || m.refundable) && !res.Skipped() && !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }) {
 		taken := r.Clone(r.Context()) // the handler may change its headers
 		idempotencyKey, takenAt := req.IdempotencyKey, time.Now()
 		honored := res.Key != decision.KeyIgnored
 		refund = func() error {
-			again := decision.Request{Key: key, Caller: m.node.program, SourceID: idempotencyKey, Age: time.Since(takenAt)}
+			again := decision.Request{Name: m.Limit, Key: key, Cost: cost, Caller: m.node.program, SourceID: idempotencyKey, Age: time.Since(takenAt)}
 			if honored && again.Age < refundByKeyWithin {
 				again.IdempotencyKey = idempotencyKey
 			}
@@ -84,9 +99,10 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	return "", refund, nil
 }
 
-// complete makes req, which has its Key, the take for r.
+// complete makes req, which has its Name, Key and Cost, the take for r.
 func (m *embeddedMiddleware) complete(req *decision.Request, r *http.Request, source *inbound.Source, keys, params map[string]string) error {
-	req.Name, req.AnyParts, req.Cost, req.HasCost, req.Missing = m.Limit, true, m.Cost, true, decision.MissingIsZero
+	req.AnyParts, req.HasCost, req.Missing = true, true, decision.MissingIsZero
+	req.Middleware, req.Preflight = true, m.SkipPreflight && forwarded.IsPreflight(r)
 	ownKeys := false
 	if m.Key == nil && m.Keys == nil {
 		limits := m.node.decisions.Limits(req)

@@ -56,6 +56,7 @@ python() (
 
 check gofmt formatted
 check 'vet of the chart tests' go -C testnet/chart vet ./...
+check 'vet of the Go recipes' go -C testnet/recipes vet ./...
 check 'vet and staticcheck' golangci --enable-only govet,staticcheck,unused # of all code
 if has_history; then
 	check golangci-lint golangci --new-from-rev="$first_release"

@@ -55,6 +55,7 @@ simulator_race() {
 chart_and_linters() {
 	local failed=0
 	(cd testnet/chart && run chart ./...) || failed=1 # a module of its own
+	(cd testnet/recipes && run recipes ./...) || failed=1 # so is this
 	bash testnet/lint.sh || failed=1
 	return $failed
 }
@@ -82,7 +83,7 @@ in_background chart_and_linters
 chart_and_linters=$!
 run processes -p 2 ./testnet/release ./testnet/process || status=1
 
-step 'Helm chart and linters' # some of these have timeouts, so they must end before the CPU is busy again
+step 'Helm chart, Go recipes and linters' # some of these have timeouts, so they must end before the CPU is busy again
 await chart_and_linters
 
 step 'race detector'
@@ -100,7 +101,7 @@ await simulator
 await simulator_race
 
 step 'slowest tests'
-cat "$log"/{packages,processes,sim,chart}.json >"$log/whole" # the race detector repeats some of these
+cat "$log"/{packages,processes,sim,chart,recipes}.json >"$log/whole" # the race detector repeats some of these
 "$log/tools/gotestsum" tool slowest --threshold 1s <"$log/whole" | awk "NR <= 10" # head would end it early, and with it this script
 
 # count ACTION: how many tests ended so.

@@ -299,7 +299,7 @@ func TestMetricsInTheDocumentsExist(t *testing.T) {
 func TestTheGoInTheDocumentsIsTheExamples(t *testing.T) {
 	var examples string
 	for _, file := range []string{"node/client/example_test.go", "node/client/testdata/recipes/main.go", "node/client/testdata/recipes/recipes_test.go",
-		"node/example_test.go", "cmd/openclaw-edge/redis_examples_test.go"} {
+		"node/example_test.go", "testnet/recipes/apps_test.go", "cmd/openclaw-edge/redis_examples_test.go"} {
 		text, err := os.ReadFile(filepath.Join(root, file))
 		if err != nil {
 			t.Fatal(err)

@@ -78,7 +78,7 @@ var layers = map[string][]string{
 	"node/internal/plancsv":         {"crdt", "node/api"},
 	"node/internal/match":           {"crdt", "node/api", "node/internal/key", "node/internal/param"},
 	"node/internal/param":           {},
-	"node/internal/inbound":         {"node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},
+	"node/internal/inbound":         {"node/internal/forwarded", "node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/webhook":         {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve"},
 	"node/internal/model":           {},
 	"node/internal/tests":           {"crdt/...", "gossip", "persist/...", "node/...", "testnet/..."},

@@ -11,7 +11,8 @@
 // failed in the last two seconds (failover.go). With Config.Addr, a circuit breaker rejects calls at once after five consecutive failures,
 // and lets one call per second through.
 //
-// Outside middleware, begin with [Client.Decide], [Client.Wait] and [Client.WithReservation]. They behave like the JavaScript and Python
+// In other frameworks, use [Client.DecideRequest].
+// Without an HTTP request, begin with [Client.Decide], [Client.Wait] and [Client.WithReservation]. They behave like the JavaScript and Python
 // clients: every denial is a result, and only an outage can fail open. They treat Addr as a list of one node.
 package client
 
@@ -30,6 +31,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode"
@@ -115,7 +117,8 @@ type Client struct {
 	nodes   []*node
 	http    *http.Client
 	breaker *gobreaker.CircuitBreaker[struct{}]
-	guard   *guard // of Middleware
+	guard   *guard   // of Middleware
+	needs   sync.Map // guard.needs for DecideRequest, by limitUse; only limits that a node knows are in it
 	slow    slowCalls
 	backlog backlog
 	keys    atomic.Int32 // keysHonored or keysIgnored

@@ -10,11 +10,13 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/forwarded"
 )
 
 // Fake stands in for the nodes in an application's tests. Set it as Config.Transport, and no connection is made. It counts nothing: it allows every
@@ -74,12 +76,47 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer f.mu.Unlock()
 	f.calls = append(f.calls, call)
 	w := &fakeResponse{header: http.Header{}, status: http.StatusOK}
-	f.respond(w, call)
+	switch problem := call.check(r.Header.Get(api.HeaderRequest) != ""); {
+	case f.failing:
+		api.Problem{Status: http.StatusServiceUnavailable, Detail: "the fake was told to fail, so nothing was counted"}.Write(w)
+	case problem != "":
+		api.Problem{Status: http.StatusBadRequest, Detail: problem}.Write(w)
+	default:
+		f.respond(w, call)
+	}
 	resp := &http.Response{StatusCode: w.status, Status: http.StatusText(w.status), Header: http.Header{}, Body: io.NopCloser(&w.Buffer)}
 	for name, values := range w.header {
 		resp.Header[http.CanonicalHeaderKey(name)] = values
 	}
 	return resp, nil
+}
+
+// check returns why a node would reject the call whatever its config, or "". With named keys, it cannot tell which parameters are amounts.
+func (c FakeCall) check(described bool) string {
+	if c.Limit == "" {
+		return "the limit name is missing"
+	}
+	namedKeys := c.Key == "" && c.Operation != "settle" && c.Operation != "renew"
+	for name := range c.Params {
+		value, least := c.Params.Get(name), int64(0)
+		if name == "cost" && c.Operation == "take" && !described {
+			least = 1
+		}
+		switch {
+		case name == "ttl":
+			if ttl, err := time.ParseDuration(value); err != nil || ttl < time.Second || ttl > time.Hour {
+				return "ttl must be from 1s to 1h"
+			}
+		case name == "refill_rate" && value == "":
+			return "capacity and refill_rate are required together"
+		case name == "refill_rate", name == keyParam, name == "only", namedKeys && name != "cost" && name != "capacity":
+		default:
+			if n, err := strconv.ParseInt(value, 10, 64); err != nil || n < least || n > forwarded.MaxCost {
+				return fmt.Sprintf("%s must be an integer from %d to %d", name, least, forwarded.MaxCost)
+			}
+		}
+	}
+	return ""
 }
 
 // fakeResponse is an http.ResponseWriter. Package httptest would be linked into every program that uses the client.
@@ -98,9 +135,6 @@ func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
 	body := map[string]any{"allowed": true, "id": call.Limit, "used": json.Number(cmp.Or(call.Params.Get("used"), "0"))}
 	maps.Copy(body, bucket)
 	switch takes := call.Operation == "take" || call.Operation == "reserve"; {
-	case f.failing:
-		api.Problem{Status: http.StatusServiceUnavailable, Detail: "the fake was told to fail, so nothing was counted"}.Write(w)
-		return
 	case call.Operation == "refund":
 		w.WriteHeader(http.StatusNoContent)
 		return

@@ -35,3 +35,17 @@ func TestTheFakeAllowsDeniesAndFailsOnRequest(t *testing.T) {
 		t.Errorf("the calls are %+v", calls)
 	}
 }
+
+func TestTheFakeRejectsWhatANodeRejects(t *testing.T) {
+	c, ctx := twoNodes(t, new(client.Fake).RoundTrip), t.Context()
+	_, zero := c.Take(ctx, "api", "ann", 0)
+	_, cost := c.Decide(ctx, client.Request{Limit: "api", Key: "ann", Cost: -1})
+	_, amount := c.Decide(ctx, client.Request{Limit: "api", Key: "ann", Amounts: map[string]int64{"tokens": -1}})
+	_, size := c.Decide(ctx, client.Request{Limit: "api", Key: "ann", Capacity: 5})
+	_, ttl := c.WithReservation(ctx, alice, 2*time.Hour, func(*client.Scope) error { return nil })
+	for i, err := range []error{zero, cost, amount, size, ttl} {
+		if !errors.As(err, new(*client.CallError)) {
+			t.Errorf("call %d: %v", i, err)
+		}
+	}
+}

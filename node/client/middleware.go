@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -20,7 +21,7 @@ import (
 //
 // The node is sent the peer's address, and only those other parts of a request that the limits' conditions and keys read.
 //
-// A request that its client has given up meanwhile is not passed on, whatever OnFailure says.
+// A request whose context has ended meanwhile gets 503, whatever OnFailure says.
 // Without a Limit there is nothing to ask for: Middleware panics, when the server is put together.
 func (c *Client) Middleware(next http.Handler) http.Handler {
 	if c.cfg.Limit == "" {
@@ -39,31 +40,79 @@ func (c *Client) MiddlewareFor(cfg middleware.Config) func(next http.Handler) ht
 	return func(next http.Handler) http.Handler { return g.RefundingHandler(next, g.take) }
 }
 
+// DecideRequest decides a request as the middleware does, for any framework: it applies conditions, configured keys and OnFailure. limit
+// replaces cfg.Limit, and [middleware.Decision.Refund] replaces cfg.Count. If cfg is invalid, the request is rejected with 500.
+func (c *Client) DecideRequest(r *http.Request, limit string, cfg middleware.Config) *middleware.Decision {
+	cfg.Limit = limit
+	g := &guard{client: c, Guard: c.guard.With(c.withDefaults(cfg)), refundable: true}
+	use := limitUse{limit, cfg.ConfiguredKeys, cfg.Key != nil || cfg.Keys != nil}
+	cached, _ := c.needs.Load(use)
+	known, _ := cached.(*[]string)
+	g.needs.Store(known)
+	d := g.Decide(r, g.take)
+	if learned := g.needs.Load(); learned != known {
+		c.needs.Store(use, learned)
+	}
+	return d
+}
+
+// limitUse is what the attributes that a node needs depend on.
+type limitUse struct {
+	limit                   string
+	configuredKeys, ownKeys bool
+}
+
 // guard takes for a middleware.Guard from a node.
 type guard struct {
-	middleware.Guard
-	client *Client
-	needs  atomic.Pointer[[]string] // the attributes that a node last asked for
+	*middleware.Guard
+	client     *Client
+	needs      atomic.Pointer[[]string] // the attributes that a node last asked for
+	refundable bool                     // the application may refund a take, even without Count
 }
 
 func (c *Client) newGuard(cfg middleware.Config) *guard {
-	cfg.Cost, cfg.OnFailure = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.OnFailure, middleware.Fallback(c.cfg.OnFailure))
+	return &guard{client: c, Guard: &middleware.Guard{Config: c.withDefaults(cfg), EmptyKeys: true}}
+}
+
+func (c *Client) withDefaults(cfg middleware.Config) middleware.Config {
+	cfg.OnFailure = cmp.Or(cfg.OnFailure, middleware.Fallback(c.cfg.OnFailure))
 	cfg.Logger = cmp.Or(cfg.Logger, c.cfg.Logger).With("node", cmp.Or(c.cfg.Addr, strings.Join(c.cfg.Nodes, ",")))
-	return &guard{client: c, Guard: middleware.Guard{Config: cfg, EmptyKeys: true}}
+	return cfg
+}
+
+func (g *guard) knownNeeds() []string {
+	if known := g.needs.Load(); known != nil {
+		return *known
+	}
+	return nil
+}
+
+// readsRequest reports whether a node has asked for any part of a request.
+func (g *guard) readsRequest() bool {
+	return slices.ContainsFunc(g.knownNeeds(), func(name string) bool { return name != forwarded.AttrKeyed })
 }
 
 // take implements middleware.RefundableTake.
 func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, refund func() error, err error) {
-	take := call{path: onKey("take", g.Limit, key, g.Cost), needs: &g.needs, progress: new(progress)}
-	if key == "" || g.ConfiguredKeys {
-		take.path = onKeys("take", g.Limit, keys, g.Cost)
+	cost, err := g.CostOf(r)
+	if err != nil {
+		return "", nil, err
 	}
-	for name, value := range g.Params(r) {
-		take.path += "&" + url.QueryEscape(name) + "=" + url.QueryEscape(value)
-	}
+	params, preflight := g.Params(r), g.SkipPreflight && forwarded.IsPreflight(r)
+	take := call{path: g.path(key, keys, cost) + encode(params), needs: &g.needs, progress: new(progress)}
 	res, err := g.takeDescribed(r, &take)
+	if cost == 0 && isBadRequest(err, "cost must be an integer from 1") { // an older node
+		if !hasAmount(params) {
+			return "", nil, nil
+		}
+		take.path = g.path(key, keys, 1) + encode(params)
+		res, err = g.takeDescribed(r, &take)
+	}
+	if preflight && (hasStatus(err, http.StatusUnprocessableEntity) || isBadRequest(err, " is keyed by ")) { // an older node
+		return "", nil, nil
+	}
 	for name, value := range keys {
-		if value == "" && g.needs.Load() == nil { // no node has reported conditions, so every key is required, even during an outage
+		if value == "" && !preflight && !g.readsRequest() { // no node has reported conditions, so every key is required, even during an outage
 			return "", nil, &api.Refusal{Status: http.StatusUnprocessableEntity, Detail: "the key " + name + " is empty"}
 		}
 	}
@@ -73,17 +122,46 @@ func (g *guard) take(r *http.Request, answer http.Header, key string, keys map[s
 	if err != nil {
 		return "", nil, err
 	}
-	if g.Key == nil && g.Keys == nil && !g.ConfiguredKeys && g.needs.Load() == nil {
+	if g.Key == nil && g.Keys == nil && !g.ConfiguredKeys && !g.readsRequest() {
 		g.NoteAddressKey(r, res.UnusedKey)
 	}
 	if res.setHeader(answer); !res.Allowed {
 		return res.Limit, nil, nil
 	}
-	if g.Count != nil && res.Limit != "" && !res.Backup {
+	if (g.Count != nil || g.refundable) && res.Limit != "" && !res.Backup {
 		taken := time.Now()
 		refund = func() error { return g.refund(context.WithoutCancel(r.Context()), take, taken) }
 	}
 	return "", refund, nil
+}
+
+func (g *guard) path(key string, keys map[string]string, cost int64) string {
+	if key == "" || g.ConfiguredKeys {
+		return onKeys("take", g.Limit, keys, cost)
+	}
+	return onKey("take", g.Limit, key, cost)
+}
+
+// encode returns parameters as the continuation of a query.
+func encode(params map[string]string) (query string) {
+	for name, value := range params {
+		query += "&" + url.QueryEscape(name) + "=" + url.QueryEscape(value)
+	}
+	return query
+}
+
+func hasAmount(params map[string]string) bool {
+	for name, value := range params {
+		if name != "capacity" && name != "refill_rate" && value != "0" {
+			return true
+		}
+	}
+	return false
+}
+
+func isBadRequest(err error, detail string) bool {
+	refused, ok := errors.AsType[*CallError](err)
+	return ok && refused.Status == http.StatusBadRequest && strings.Contains(refused.Detail, detail)
 }
 
 // maxAttempts allows for a config that changes, or differs between nodes, while the client learns what the limits need.
@@ -93,10 +171,11 @@ const maxAttempts = 3
 // was taken.
 func (g *guard) takeDescribed(r *http.Request, take *call) (*Result, error) {
 	for attempt := 1; ; attempt++ {
-		if take.description = g.describe(r); len(take.description) > api.MaxDescription {
+		needs := g.knownNeeds()
+		if take.description = g.describe(r, needs); len(take.description) > api.MaxDescription {
 			return nil, &CallError{Status: http.StatusRequestHeaderFieldsTooLarge, Detail: "the request is too large to describe"}
 		}
-		if *take.progress = (progress{}); g.Count != nil {
+		if *take.progress = (progress{}); g.Count != nil || slices.Contains(needs, forwarded.AttrKeyed) {
 			take.key = generateKey()
 		}
 		res, err := g.client.decide(r.Context(), *take)
@@ -107,14 +186,16 @@ func (g *guard) takeDescribed(r *http.Request, take *call) (*Result, error) {
 }
 
 // describe returns the value of api.HeaderRequest.
-func (g *guard) describe(r *http.Request) string {
-	var needs []string
-	if known := g.needs.Load(); known != nil {
-		needs = *known
-	}
+func (g *guard) describe(r *http.Request, needs []string) string {
 	description := api.Describe(r, needs, g.Key == nil && g.Keys == nil)
 	if client := forwarded.Client(r, g.TrustedProxies); client.IsValid() {
 		description += "&" + api.AttrClient + "=" + client.String()
+	}
+	if g.SkipPreflight && forwarded.IsPreflight(r) {
+		description += "&" + forwarded.AttrPreflight + "=1"
+	}
+	if g.refundable {
+		description += "&" + forwarded.AttrRefundable + "=1"
 	}
 	return description
 }

@@ -2,54 +2,98 @@ package middleware
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"net"
 	"net/http"
+	"sync"
 )
 
-// serveAndRefund calls next, and then gives the request's tokens back unless its response counts. A panic before a response is a status of 500.
-// A request whose client has left always counts, as its work may have been done.
-func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, refund func() error) {
-	recorder, unwritten := &statusRecorder{ResponseWriter: w}, http.StatusInternalServerError
+// serveAndRefund calls next, and gives the request's tokens back unless its response counts. A panic before a response is a status of 500.
+// A request whose client has left before the response always counts, as its work may have been done.
+//
+// The refund starts as soon as the status is known, because a stream may outlast the record of the take's idempotency key.
+func (g *Guard) serveAndRefund(next http.Handler, w http.ResponseWriter, r *http.Request, refund func()) {
+	var refunding sync.WaitGroup
+	defer refunding.Wait()
+	recorder := &statusRecorder{ResponseWriter: w, report: func(status int) {
+		if !errors.Is(r.Context().Err(), context.Canceled) && !g.Count(status) {
+			refunding.Go(refund)
+		}
+	}}
+	returned := false
 	defer func() {
-		if errors.Is(r.Context().Err(), context.Canceled) || g.Count(cmp.Or(recorder.status, unwritten)) {
-			return
+		status, written := statusOf(w)
+		switch {
+		case recorder.reported, written:
+		case !returned:
+			status = http.StatusInternalServerError
+		case status == http.StatusOK && r.Context().Err() == nil:
+			g.warnOnce("the handler wrote no response, so Count assumes the status 200",
+				"if your framework responds later, as Echo does to an error, use DecideRequest and Refund")
 		}
-		if err := refund(); err != nil && isDue(&g.saidRefund) {
-			g.log().Error("could not refund a request that does not count", "limit", g.Limit, "err", err)
-		}
+		recorder.note(status)
 	}()
 	next.ServeHTTP(recorder, r)
-	unwritten = http.StatusOK
+	returned = true
 }
 
-// statusRecorder notes the status of a response. It keeps streaming and WebSockets working.
+// statusOf returns the status that a framework's writer reports, or else 200. Gin's handlers write to that writer, and bypass the recorder.
+func statusOf(w http.ResponseWriter) (status int, written bool) {
+	for {
+		if own, ok := w.(interface{ Status() int }); ok && own.Status() >= http.StatusOK {
+			lazy, ok := w.(interface{ Written() bool }) // a writer may report 200 from the start
+			return own.Status(), ok && lazy.Written() || !ok && own.Status() != http.StatusOK
+		}
+		wrapper, ok := w.(interface{ Unwrap() http.ResponseWriter })
+		if !ok {
+			return http.StatusOK, false
+		}
+		w = wrapper.Unwrap()
+	}
+}
+
+// statusRecorder reports the status of a response, once. It keeps streaming and WebSockets working.
 type statusRecorder struct {
 	http.ResponseWriter
-	status int // 0: none was written
+	report   func(status int)
+	reported bool
+}
+
+func (w *statusRecorder) note(status int) {
+	if !w.reported {
+		w.reported = true
+		w.report(status)
+	}
+}
+
+// noteBody notes the status of a response whose body begins.
+func (w *statusRecorder) noteBody() {
+	if !w.reported {
+		status, _ := statusOf(w.ResponseWriter)
+		w.note(status)
+	}
 }
 
 func (w *statusRecorder) WriteHeader(status int) {
-	if w.status == 0 && (status >= http.StatusOK || status == http.StatusSwitchingProtocols) {
-		w.status = status
+	if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
+		w.note(status)
 	}
 	w.ResponseWriter.WriteHeader(status)
 }
 
 func (w *statusRecorder) Write(b []byte) (int, error) {
-	w.status = cmp.Or(w.status, http.StatusOK)
+	w.noteBody()
 	return w.ResponseWriter.Write(b)
 }
 
 func (w *statusRecorder) Flush() {
-	w.status = cmp.Or(w.status, http.StatusOK)
+	w.noteBody()
 	_ = http.NewResponseController(w.ResponseWriter).Flush() // http.Flusher has no error
 }
 
 func (w *statusRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	w.status = cmp.Or(w.status, http.StatusSwitchingProtocols)
+	w.note(http.StatusSwitchingProtocols)
 	return http.NewResponseController(w.ResponseWriter).Hijack()
 }
 

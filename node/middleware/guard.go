@@ -2,11 +2,11 @@ package middleware
 
 import (
 	"cmp"
-	"errors"
 	"log/slog"
 	"net/http"
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,8 +23,13 @@ type Guard struct {
 
 	said       atomic.Int64 // when the last complaint was logged, Unix nanoseconds
 	saidRefund atomic.Int64
-	saidKey    atomic.Bool
-	saidProxy  atomic.Bool
+	warned     sync.Map // the set of warnings that were logged
+	parent     *Guard   // if not nil, its record of logged messages is used instead
+}
+
+// With returns a Guard with another Config, which does not repeat the log messages of g or of other such Guards.
+func (g *Guard) With(cfg Config) *Guard {
+	return &Guard{Config: cfg, EmptyKeys: g.EmptyKeys, parent: cmp.Or(g.parent, g)}
 }
 
 // Take takes what a request costs from the bucket of key, or if that is "", of keys. It sets the RateLimit fields and api.HeaderReason of the answer.
@@ -35,7 +40,7 @@ type Take func(r *http.Request, answer http.Header, key string, keys map[string]
 // RefundableTake is Take that also returns how to give the tokens back. refund may be nil if Config.Count is, or if nothing was taken.
 type RefundableTake func(r *http.Request, answer http.Header, key string, keys map[string]string) (refusedBy string, refund func() error, err error)
 
-// Handler lets a request pass to next if take allows it. One that its client has given up meanwhile is not passed on. All responses count.
+// Handler lets a request pass to next if take allows it. One whose context has ended meanwhile gets 503. All responses count.
 func (g *Guard) Handler(next http.Handler, take Take) http.Handler {
 	return g.RefundingHandler(next, func(r *http.Request, answer http.Header, key string, keys map[string]string) (string, func() error, error) {
 		refusedBy, err := take(r, answer, key, keys)
@@ -49,46 +54,11 @@ func (g *Guard) RefundingHandler(next http.Handler, take RefundableTake) http.Ha
 		if g.TrustedProxies != nil {
 			r = forwarded.WithClient(r, g.TrustedProxies)
 		}
-		if g.Skip != nil && g.Skip(r) {
-			next.ServeHTTP(w, r)
-			return
-		}
-		key, keys := g.keysOf(r)
-		if key == "" && keys == nil {
-			unidentified.Write(w)
-			return
-		}
-		earlier := earlierFields(w.Header())
-		refusedBy, refund, err := take(r, w.Header(), key, keys)
-		mergeFields(w.Header(), earlier)
-		var denial api.Reason
-		status := 0
-		if refusal := (*api.Refusal)(nil); err != nil && errors.As(err, &refusal) {
-			denial, status = refusal.Denial(), refusal.Status
-		}
-		switch {
-		case r.Context().Err() != nil: // nobody is there to read an answer
-		case denial == api.ReasonBlocked:
-			g.deny(w, r, api.Problem{Status: http.StatusForbidden, Reason: denial, Detail: "your requests are blocked"}) // the note is for the operators
-		case denial != "":
-			g.deny(w, r, api.Problem{Status: http.StatusTooManyRequests, Reason: denial, Violated: []string{g.Limit}, Detail: "the request costs more than your limit allows; retrying will not help"})
-		case status == http.StatusUnprocessableEntity, status == http.StatusBadRequest && hasEmpty(keys):
-			g.log().Debug("rejected a request without a valid rate limit key", "limit", g.Limit, "err", err)
-			unidentified.Write(w)
-		case status == http.StatusRequestHeaderFieldsTooLarge:
-			api.Problem{Status: status, Detail: "the request's URL or headers are too large"}.Write(w)
-		case err != nil:
-			g.complain(err)
-			if g.OnFailure == FailOpen {
-				next.ServeHTTP(w, r)
-				return
-			}
-			w.Header().Set("Retry-After", "1")
-			api.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter is unavailable; try again in a second"}.Write(w)
-		case refusedBy != "":
-			g.deny(w, r, denied(w.Header(), refusedBy))
-		case g.Count != nil && refund != nil:
-			g.serveAndRefund(next, w, r, refund)
+		switch d := g.decide(r, w.Header(), take); {
+		case !d.Allowed:
+			g.reject(w, r, d.Problem)
+		case g.Count != nil && d.refund != nil:
+			g.serveAndRefund(next, w, r, d.refund)
 		default:
 			next.ServeHTTP(w, r)
 		}
@@ -97,23 +67,35 @@ func (g *Guard) RefundingHandler(next http.Handler, take RefundableTake) http.Ha
 
 func (g *Guard) log() *slog.Logger { return cmp.Or(g.Logger, slog.Default()) }
 
-func (g *Guard) deny(w http.ResponseWriter, r *http.Request, p api.Problem) {
-	if g.OnDenied == nil {
+type warning struct{ limit, text string }
+
+func (g *Guard) warnOnce(text, advice string) {
+	warned := &cmp.Or(g.parent, g).warned
+	if _, ok := warned.Load(warning{g.Limit, text}); ok { // unlike LoadOrStore, this does not allocate
+		return
+	}
+	if _, ok := warned.LoadOrStore(warning{g.Limit, text}, true); !ok {
+		g.log().Warn(text+"; "+advice, "limit", g.Limit)
+	}
+}
+
+// reject writes the response to a request that is not allowed.
+func (g *Guard) reject(w http.ResponseWriter, r *http.Request, p api.Problem) {
+	if p.Reason == "" || g.OnDenied == nil {
 		p.Write(w)
 		return
 	}
-	w.Header()[api.HeaderReason] = []string{string(p.Reason)}
 	g.OnDenied(w, r, p)
 }
 
 // NoteAddressKey is called by a Take that has limited a request by the default key. It warns once of each sign that this is not what the
 // application wants. unusedKey is api.Take.UnusedKey.
 func (g *Guard) NoteAddressKey(r *http.Request, unusedKey string) {
-	if unusedKey != "" && !g.saidKey.Swap(true) {
-		g.log().Warn(unusedKey+"; set ConfiguredKeys to use the config's key, or Key to choose one", "limit", g.Limit)
+	if unusedKey != "" {
+		g.warnOnce(unusedKey, "set ConfiguredKeys to use the config's key, or Key to choose one")
 	}
-	if g.TrustedProxies == nil && !g.saidProxy.Load() && forwarded.FromProxy(r) && !forwarded.Client(r, nil).IsValid() && !g.saidProxy.Swap(true) {
-		g.log().Warn("requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket; set TrustedProxies", "limit", g.Limit)
+	if g.TrustedProxies == nil && forwarded.FromProxy(r) && !forwarded.Client(r, nil).IsValid() {
+		g.warnOnce("requests have X-Forwarded-For, but no proxy is trusted, so all clients of a proxy share one bucket", "set TrustedProxies")
 	}
 }
 
@@ -165,15 +147,10 @@ func (g *Guard) keysOf(r *http.Request) (key string, keys map[string]string) {
 }
 
 // complain says that requests are not limited, or not served, for want of a decision.
-func (g *Guard) complain(err error) {
-	if !isDue(&g.said) {
-		return
+func (g *Guard) complain(err error, fate string) {
+	if isDue(&cmp.Or(g.parent, g).said) {
+		g.log().Error("rate limit check failed", "requests", fate, "limit", g.Limit, "err", err)
 	}
-	fate := "refused"
-	if g.OnFailure == FailOpen {
-		fate = "admitted without a limit"
-	}
-	g.log().Error("rate limit check failed", "requests", fate, "limit", g.Limit, "err", err)
 }
 
 // isDue reports whether a message may be logged, which is at most every ten seconds. said is when it last was.

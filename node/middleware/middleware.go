@@ -10,6 +10,7 @@
 package middleware
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"strconv"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/forwarded"
 )
 
 // Fallback is what becomes of a request that nobody has decided on.
@@ -63,6 +65,31 @@ type Config struct {
 	// Count selects the responses that count, such as Failed. Every request takes its tokens first, so that parallel requests cannot pass the limit,
 	// and the others get them back. With a remote node, that needs the API token. nil: all count.
 	Count func(status int) bool
+
+	// CostFunc returns the cost of each request, instead of Cost. A request that costs 0 is served unless its customer is blocked or locked
+	// out. A negative cost is rejected with 500.
+	CostFunc func(r *http.Request) int64
+
+	// SkipPreflight lets a CORS preflight skip the limits whose keys it lacks. That is an OPTIONS request with Origin,
+	// Access-Control-Request-Method and no body. Anyone can send one, so do not serve data for it.
+	SkipPreflight bool
+}
+
+var errNegativeCost = errors.New("Config.CostFunc returned a negative cost")
+
+// CostOf returns the cost of a request. A Take returns its error unchanged.
+func (c *Config) CostOf(r *http.Request) (int64, error) {
+	if c.CostFunc == nil {
+		return cmp.Or(c.Cost, 1), nil
+	}
+	cost := c.CostFunc(r)
+	switch {
+	case cost < 0:
+		return 0, errNegativeCost
+	case cost > forwarded.MaxCost: // a node would call it invalid, which may fail open
+		return 0, api.ExceedsCapacity(c.Limit, cost, forwarded.MaxCost)
+	}
+	return cost, nil
 }
 
 // Failed is a Config.Count for responses with a status of 400 or more.
@@ -101,6 +128,8 @@ func (c *Config) Check() error {
 		return errors.New("Config.Key and Config.Keys are mutually exclusive")
 	case c.ConfiguredKeys && (c.Key != nil || c.Keys != nil):
 		return errors.New("Config.ConfiguredKeys cannot be combined with Key or Keys")
+	case c.Cost != 0 && c.CostFunc != nil:
+		return errors.New("Config.Cost and Config.CostFunc are mutually exclusive")
 	case c.Cost < 0:
 		return errors.New("Config.Cost must be positive, or 0 for the default of 1")
 	}

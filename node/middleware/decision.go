@@ -1,0 +1,158 @@
+package middleware
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/forwarded"
+)
+
+// Decision says whether an HTTP request may be served.
+type Decision struct {
+	Allowed bool
+	Headers map[string]string // the rate limit headers of the response, by their names in lower case
+	Problem api.Problem       // the response to a request that is not allowed
+	Err     error             // why nothing was decided, as in an outage
+
+	guard   *Guard
+	request *http.Request
+	header  http.Header // Headers, as they are spelled in a response
+	refund  func()      // nil: there is nothing to refund
+}
+
+// Apply adds the rate limit headers to a response, and returns Allowed. If that is false, it has written the whole response.
+func (d *Decision) Apply(w http.ResponseWriter) bool {
+	earlier := earlierFields(w.Header())
+	maps.Copy(w.Header(), d.header)
+	if mergeFields(w.Header(), earlier); !d.Allowed {
+		d.guard.reject(w, d.request, d.Problem)
+	}
+	return d.Allowed
+}
+
+// Refund gives back what the request has taken, if anything. Only the first call has an effect, and a failure is logged. With a remote node,
+// it needs the API token.
+func (d *Decision) Refund() {
+	if d.refund != nil {
+		d.refund()
+	}
+}
+
+// Decide decides one request, and leaves the response to the caller. Applications call the method DecideRequest of a client or a node.
+func (g *Guard) Decide(r *http.Request, take RefundableTake) *Decision {
+	if err := g.Check(); err != nil {
+		return new(g.invalid(err))
+	}
+	if g.Count != nil {
+		g.warnOnce("DecideRequest does not see the response, so it ignores Count", "call Refund instead")
+	}
+	r, header := withCanonicalHeader(r), http.Header{}
+	d := g.decide(r, header, take)
+	d.guard, d.request, d.header, d.Headers = g, r, header, map[string]string{}
+	for name, values := range header {
+		d.Headers[strings.ToLower(name)] = strings.Join(values, ", ")
+	}
+	return &d
+}
+
+// withCanonicalHeader allows for a request that net/http has not parsed, such as one whose header is gRPC metadata.
+func withCanonicalHeader(r *http.Request) *http.Request {
+	canonical := true
+	for name := range r.Header {
+		canonical = canonical && name == http.CanonicalHeaderKey(name)
+	}
+	if canonical {
+		return r
+	}
+	copied := *r
+	copied.Header = http.Header{}
+	for name, values := range r.Header {
+		for _, value := range values {
+			copied.Header.Add(name, value)
+		}
+	}
+	return &copied
+}
+
+// decide is the one path of the middleware and of Decide. It adds the rate limit headers to header.
+func (g *Guard) decide(r *http.Request, header http.Header, take RefundableTake) Decision {
+	if g.Skip != nil && g.Skip(r) {
+		return Decision{Allowed: true}
+	}
+	preflight := g.SkipPreflight && forwarded.IsPreflight(r)
+	key, keys := g.keysOf(r)
+	if key == "" && keys == nil && !preflight {
+		return Decision{Problem: unidentified}
+	}
+	earlier := earlierFields(header)
+	refusedBy, refund, err := take(r, header, key, keys)
+	mergeFields(header, earlier)
+	d := Decision{Allowed: true, refund: g.refundOnce(refund)}
+	switch ended := r.Context().Err(); {
+	case ended != nil: // the client may still be connected, and must not get an empty 200
+		d.Refund()
+		d = Decision{Problem: unavailable, Err: ended}
+	case err != nil:
+		d = g.decisionFor(err, keys)
+	case refusedBy != "":
+		d = Decision{Problem: denied(header, refusedBy)}
+	}
+	if d.Problem.Reason != "" {
+		header[api.HeaderReason] = []string{string(d.Problem.Reason)}
+	} else if d.Problem.Status == http.StatusServiceUnavailable {
+		header.Set("Retry-After", "1")
+	}
+	return d
+}
+
+var unavailable = api.Problem{Status: http.StatusServiceUnavailable, Detail: "the rate limiter is unavailable; try again in a second"}
+
+// decisionFor returns the outcome of a take that has returned an error.
+func (g *Guard) decisionFor(err error, keys map[string]string) Decision {
+	var denial api.Reason
+	status := 0
+	if refusal, ok := errors.AsType[*api.Refusal](err); ok {
+		denial, status = refusal.Denial(), refusal.Status
+	}
+	switch {
+	case errors.Is(err, errNegativeCost):
+		return g.invalid(err)
+	case denial == api.ReasonBlocked: // the note is for the operators
+		return Decision{Problem: api.Problem{Status: http.StatusForbidden, Reason: denial, Detail: "your requests are blocked"}}
+	case denial != "":
+		return Decision{Problem: api.Problem{Status: http.StatusTooManyRequests, Reason: denial, Violated: []string{g.Limit},
+			Detail: "the request costs more than your limit allows; retrying will not help"}}
+	case status == http.StatusUnprocessableEntity, status == http.StatusBadRequest && hasEmpty(keys):
+		g.log().Debug("rejected a request without a valid rate limit key", "limit", g.Limit, "err", err)
+		return Decision{Problem: unidentified}
+	case status == http.StatusRequestHeaderFieldsTooLarge:
+		return Decision{Problem: api.Problem{Status: status, Detail: "the request's URL or headers are too large"}}
+	case g.OnFailure == FailOpen:
+		g.complain(err, "admitted without a limit")
+		return Decision{Allowed: true, Err: err}
+	}
+	g.complain(err, "refused")
+	return Decision{Problem: unavailable, Err: err}
+}
+
+// invalid returns the outcome of a mistake in the application's options. It never fails open.
+func (g *Guard) invalid(err error) Decision {
+	g.complain(err, "refused")
+	return Decision{Problem: api.Problem{Status: http.StatusInternalServerError, Detail: "the rate limit is misconfigured"}, Err: err, guard: g}
+}
+
+func (g *Guard) refundOnce(refund func() error) func() {
+	if refund == nil {
+		return nil
+	}
+	return sync.OnceFunc(func() {
+		if err := refund(); err != nil && isDue(&cmp.Or(g.parent, g).saidRefund) {
+			g.log().Error("could not refund a request that does not count", "limit", g.Limit, "err", err)
+		}
+	})
+}
