@@ -92,7 +92,7 @@ func TestScopeExitIsBoundedWithHungNodes(t *testing.T) {
 				})})
 			began := time.Now()
 			_, err := c.WithReservation(t.Context(), alice, 0, func(*client.Scope) error { hung.Store(true); time.Sleep(works); return nil })
-			if exit := time.Since(began) - works; err != nil || exit > 5*time.Second {
+			if exit := time.Since(began) - works; err != nil || exit > 3*time.Second {
 				t.Errorf("the exit took %v: %v", exit, err)
 			}
 			time.Sleep(time.Minute)

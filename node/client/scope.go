@@ -20,11 +20,12 @@ const (
 	defaultTTL    = time.Minute
 	maxRenewalTTL = 30 * time.Minute // that a node accepts
 
-	// A settlement's attempts are a second apart, so they outlast skipFor.
+	// A settlement's attempts outlast skipFor, and begin within exitWithin.
 	settleAttempts = 4
+	settlePause    = 750 * time.Millisecond
 
-	// exitWithin bounds a scope's exit. It allows for one node that hangs for the timeout of a strict limit.
-	exitWithin = 5 * time.Second
+	// exitWithin bounds a scope's exit.
+	exitWithin = 3 * time.Second
 
 	// used is the name of the only amount of a reservation on a single limit.
 	used = "used"
@@ -32,7 +33,7 @@ const (
 
 // WithReservation reserves the estimate in r, and calls work if that is allowed. While work runs, the reservation is renewed at a third of ttl
 // (0: one minute). It is settled when work returns or panics, even if ctx has ended: with the usage that work has reported, or else with the
-// estimate. If no node responds, settling takes up to five seconds. It then continues in the background, which is logged
+// estimate. If no node responds, settling takes up to three seconds. It then continues in the background, which is logged
 // and is not an error. Call [Client.Close] before the process exits.
 //
 // The Decision and the errors of reserving are those of [Client.Decide]. If work was called, the error joins its error and that of settling.
@@ -223,7 +224,7 @@ func (l *lease) finish(ctx context.Context, renewing *sync.WaitGroup) error {
 func (l *lease) settle(ctx context.Context) error {
 	err := l.settleOnce(ctx, false)
 	for attempt := 2; attempt <= settleAttempts && isTemporary(err); attempt++ {
-		time.Sleep(time.Second)
+		time.Sleep(settlePause)
 		err = l.settleOnce(ctx, attempt == settleAttempts)
 	}
 	return err
