@@ -176,6 +176,7 @@ func TestFlagsInTheDocumentsExist(t *testing.T) {
 		"--system": true, "--home-dir": true, "--shell": true, "--now": true, // useradd's, systemctl's
 		"--name": true, "--build-arg": true, "--from-literal": true, // podman's, kubectl's
 		"--entrypoints": true, "--providers": true, // traefik's
+		"--depth": true, "--silent": true, "--ignore-scripts": true, // git's, npm's
 		"--data-urlencode": true} // curl's
 	for _, flag := range describe().Flags {
 		known["--"+flag.Name], known[flag.Env] = true, true
