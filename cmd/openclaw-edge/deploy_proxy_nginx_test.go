@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"net/http/httptest"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -106,4 +108,52 @@ func TestNginxLocationsKeepTheirSettings(t *testing.T) {
 			t.Errorf("failing closed with %q: %+v, want one challenge", headers, r)
 		}
 	}
+}
+
+func TestNginxBasicFile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("short: it starts nginx")
+	}
+	binary, err := exec.LookPath("nginx")
+	if err != nil {
+		t.Skip(err)
+	}
+	basic := proxied[0]
+	basic.file = "nginx-basic.conf"
+	w, c := newProxied(t, &basic, binary), from("127.0.0.2")
+	if lines := strings.Count(w.shipped, "\n"); lines > 40 {
+		t.Errorf("%d lines, want at most 40", lines)
+	}
+	with := func(changes ...string) { w.with(append(changes, longTimeouts...)...) }
+
+	with("location / {", "location /closed { deny all; } location / {")
+	for i, want := range []int{200, 200, 200, 429} {
+		r := w.call(c, "POST", "/a?cost=3", "body", "X-Forwarded-For", fmt.Sprint("192.0.2.", i), "X-User-ID", "forged")
+		if r.status != want || (r.header.Get("Retry-After") != "") != (want == 429) || r.header.Get("X-Seen-User") != "" || want == 200 && r.body != "POST /a?cost=3 body" {
+			t.Errorf("request %d: %+v, want %d", i, r, want)
+		}
+	}
+	for path, want := range map[string]int{"/closed": 403, "/forbidden": 403, "/broken": 500} {
+		if r := w.call(from("127.0.0.4"), "GET", path, ""); r.status != want {
+			t.Errorf("%s: %+v, want %d", path, r, want)
+		}
+	}
+	w.staysClosedForLargeRequests()
+
+	with("per-ip", "per-user")
+	w.expect(400, "", "127.0.0.4", "GET /", "X-User-ID", "forged")
+	with("per-ip", "unknown")
+	w.expect(500, "", "127.0.0.4", "GET /")
+
+	node := newHeaderRecorder(t)
+	with(w.node, node.Listener.Addr().String())
+	w.call(c, "PUT", "/a?b", "body", append([]string{"Host", "shop.example", "X-Tier", "free"}, forged...)...)
+	node.expect(t, "node", map[string]string{"X-Original-Method": "PUT", "X-Original-URI": "/a?b", "X-Forwarded-Host": "shop.example", "X-Tier": "free"})
+	node.Close()
+	w.expect(200, "", "127.0.0.2", "POST /")
+
+	hung := httptest.NewUnstartedServer(nil)
+	defer hung.Close()
+	w.with(w.node, hung.Listener.Addr().String())
+	w.expect(200, "", "127.0.0.2", "POST /")
 }

@@ -45,7 +45,17 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	if !c.res.Allowed {
 		s.noteUntrusted(r, c.res.Asks())
 	}
-	return writeHead(w, &c.res, headers.Options{Legacy: s.LegacyHeaders, BlockNote: true}, noStoreField), nil
+	return writeHead(w, &c.res, headers.Options{Legacy: s.LegacyHeaders, BlockNote: true, OnlyDenied: onlyDenied(r.URL.RawQuery)}, noStoreField), nil
+}
+
+// onlyDenied reports whether the query has headers=denied, with which a proxy says that it discards the headers of an allowed check.
+func onlyDenied(query string) bool {
+	for parameter := range strings.SplitSeq(query, "&") {
+		if parameter == "headers=denied" {
+			return true
+		}
+	}
+	return false
 }
 
 // parseCheck reads the cost, the amounts and the size from the query. Other parameters may be the client's own.

@@ -284,3 +284,13 @@ func TestAnUntrustedProxyIsNamed(t *testing.T) {
 		t.Error("the four refusals are not counted")
 	}
 }
+
+func TestCheckOmitsHeadersOnlyIfAskedAndAllowed(t *testing.T) {
+	s := checkServer(t)
+	for query, want := range map[string]bool{"headers=denied": false, "cost=2&headers=denied": false, "headers=denied&cost=11": true, "": true, "headers=x": true, "xheaders=denied": true} {
+		w := askCheck(s, "/v1/check/ip?"+query)
+		if got := len(w.Header()) > 1; got != want || w.Header().Get("Cache-Control") != "no-store" {
+			t.Errorf("%q: %d with %v", query, w.Code, w.Header())
+		}
+	}
+}

@@ -626,7 +626,8 @@ paths:
         description: The keys and the attributes for conditions come from the request's address and headers. A decision has no body.
         tags: [decisions]
         security: *open
-        parameters: [*cost, *named, *capacity, *rate, {name: cost_header, in: query, description: A request header that holds the cost., schema: *string}]
+        parameters: [*cost, *named, *capacity, *rate, {name: cost_header, in: query, description: A request header that holds the cost., schema: *string},
+          {name: headers, in: query, description: "With the value denied, an allowed check has no rate limit headers.", schema: *string}]
         responses:
           "200": {description: The request is allowed., headers: *headers}
           "429":

@@ -18,8 +18,9 @@ import (
 
 // Options selects the optional fields.
 type Options struct {
-	Legacy    bool // X-RateLimit-Limit, -Remaining and -Reset
-	BlockNote bool // X-RateLimit-Blocked, for proxies: they answer every denial with 429
+	Legacy     bool // X-RateLimit-Limit, -Remaining and -Reset
+	BlockNote  bool // X-RateLimit-Blocked, for proxies: they answer every denial with 429
+	OnlyDenied bool // no fields for an allowed request
 }
 
 // Field is a header field.
@@ -89,6 +90,9 @@ func (l *list) add(name, value string) { l.end(name, append(l.text, value...)) }
 func encode(res *decision.Result, opts Options) *list {
 	l := lists.Get().(*list)
 	l.text, l.fields = l.text[:0], l.fields[:0]
+	if opts.OnlyDenied && res.Allowed {
+		return l
+	}
 	if t := limiter.Tightest(res.Asks()); t != nil && isShown(t) {
 		l.end(api.HeaderPolicy, appendPolicies(l.text, res, t))
 		l.end(api.HeaderRateLimit, api.AppendRateLimit(l.text, t.Limit.Name, t.Level.Whole(), t.ResetAfter))
