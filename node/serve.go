@@ -86,6 +86,7 @@ func (s *server) shown() api.Stats {
 //
 //	goroutine        owns                  leaves
 //	api, metrics     a listener each       on Shutdown, each within stopTimeout, one after the other
+//	socket           a listener            with api; absent without --http-socket
 //	stop             the two shutdowns     when they are done
 //	redis            a listener            when it has answered what had come; absent without --redis
 //	grpc             a listener            on GracefulStop, at most grpcStopAfter after ctx
@@ -122,6 +123,17 @@ func (s *server) bind(address string, share listen.Share, help string) (net.List
 	return l, nil
 }
 
+// bindSocket listens on the API's Unix socket. Without one, it returns nil.
+func (s *server) bindSocket() (l net.Listener, err error) {
+	if cfg := &s.node.cfg; cfg.HTTPSocket != "" {
+		if l, err = listen.OnSocket(cfg.HTTPSocket, cfg.HTTPSocketMode, s.metrics.refused, s.log); err != nil {
+			return nil, fmt.Errorf("http: %w; choose another path with --http-socket", err)
+		}
+		s.bound = append(s.bound, l)
+	}
+	return l, nil
+}
+
 // listen binds the listeners, and starts what serves and stops them.
 func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 	cfg := &s.node.cfg
@@ -135,6 +147,10 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 		return err
 	}
 	grpc, err := s.listenGRPC()
+	if err != nil {
+		return err
+	}
+	socket, err := s.bindSocket()
 	if err != nil {
 		return err
 	}
@@ -163,9 +179,13 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 		g.Go(func() error { grpc.watch(ctx); return nil })
 	}
 	servers := []*http.Server{s.httpServer(s), s.httpServer(s.metrics.handler())}
-	for i, l := range []net.Listener{s.fastPath(api), s.certs.listener(metrics)} {
+	listeners := map[net.Listener]*http.Server{s.fastPath(api, s.certs): servers[0], s.certs.listener(metrics): servers[1]}
+	if socket != nil {
+		listeners[s.fastPath(socket, nil)] = servers[0]
+	}
+	for l, srv := range listeners {
 		g.Go(func() error {
-			if err := servers[i].Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 				return fmt.Errorf("http: %w", err)
 			}
 			return nil
@@ -194,12 +214,12 @@ func (s *server) listen(ctx context.Context, g *errgroup.Group) error {
 }
 
 // fastPath serves simple requests for decisions itself, unless the config turns that off. It returns the other connections for net/http.
-func (s *server) fastPath(l net.Listener) net.Listener {
+func (s *server) fastPath(l net.Listener, certs *certificates) net.Listener {
 	if s.node.cfg.NoFastPath {
-		return s.certs.listener(l)
+		return certs.listener(l)
 	}
 	return lane.Listen(lane.Config{Listener: l, Handler: s, Paths: httpapi.FastPaths(), State: listen.NoteIdle,
-		Timeout: callTimeout, Idle: idleTimeout, Log: s.log, TLS: s.certs.server()})
+		Timeout: callTimeout, Idle: idleTimeout, Log: s.log, TLS: certs.server()})
 }
 
 func (s *server) serveRedis(ctx context.Context, l net.Listener) error {

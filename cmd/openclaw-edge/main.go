@@ -28,6 +28,8 @@ type flags struct {
 	Node        string   `env:"OPENCLAW_NODE" placeholder:"NAME" help:"Node name; must be unique in the cluster and stable across restarts (default: the host name)."`
 	Region      string   `env:"OPENCLAW_REGION" placeholder:"NAME" help:"Region that this node runs in."`
 	HTTP        string   `env:"OPENCLAW_HTTP" help:"Listen address of the HTTP API (default ${default})."`
+	HTTPSocket  string   `name:"http-socket" env:"OPENCLAW_HTTP_SOCKET" placeholder:"PATH" help:"Unix socket that also serves the HTTP API, without TLS (default: off)."`
+	SocketMode  string   `name:"http-socket-mode" env:"OPENCLAW_HTTP_SOCKET_MODE" help:"Permissions of --http-socket, in octal (default ${default})."`
 	GRPC        string   `env:"OPENCLAW_GRPC" help:"Listen address of the gRPC service for Envoy (default ${default})."`
 	Redis       string   `env:"OPENCLAW_REDIS" placeholder:"HOST:PORT" help:"Listen address for Redis clients, such as 127.0.0.1:6379 (default: off)."`
 	MetricsPort int      `env:"OPENCLAW_METRICS_PORT" help:"Port that serves /metrics, on the same host as --http (default ${default})."`
@@ -123,7 +125,7 @@ func main() {
 func describe() *cli.Command {
 	d := config.Default()
 	program := cli.New("openclaw-edge", "OpenClaw Edge is a distributed rate limiter.",
-		&flags{HTTP: d.HTTP, GRPC: d.GRPC, MetricsPort: d.MetricsPort, Gossip: d.Gossip, DataDir: d.DataDir})
+		&flags{HTTP: d.HTTP, SocketMode: fmt.Sprintf("%#o", d.HTTPSocketMode), GRPC: d.GRPC, MetricsPort: d.MetricsPort, Gossip: d.Gossip, DataDir: d.DataDir})
 	program.Compact = true
 	return program
 }

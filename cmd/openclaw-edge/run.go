@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -74,6 +75,9 @@ func greet(w io.Writer, c *config.Config, a config.Addresses) {
 		others = ", and at the other addresses of this machine"
 	}
 	fmt.Fprintf(w, "  API     %s://%s%s\n  metrics %s://%s/metrics\n  gossip  %s\n", scheme, fromHere(a.HTTP), others, scheme, fromHere(a.Metrics), a.Gossip)
+	if c.HTTPSocket != "" {
+		fmt.Fprintf(w, "  socket  %s\n", c.HTTPSocket)
+	}
 	if a.Redis != "" {
 		fmt.Fprintf(w, "  Redis   %s\n", a.Redis)
 	}
@@ -109,6 +113,14 @@ func (f *flags) config() (config.Config, []string, error) {
 	}
 	c.HTTP, c.GRPC, c.Redis, c.Gossip, c.Advertise = f.HTTP, f.GRPC, f.Redis, f.Gossip, f.Advertise
 	c.MetricsPort, c.DataDir, c.Insecure = f.MetricsPort, f.DataDir, f.Insecure
+	c.HTTPSocket = f.HTTPSocket
+	if f.SocketMode != "" {
+		mode, err := strconv.ParseUint(f.SocketMode, 8, 9)
+		if err != nil {
+			return c, warnings, fmt.Errorf("--http-socket-mode %q: use octal permissions up to 0777, such as 0660", f.SocketMode)
+		}
+		c.HTTPSocketMode = os.FileMode(mode)
+	}
 	return c, warnings, c.Check()
 }
 

@@ -21,6 +21,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -44,6 +45,9 @@ type Config struct {
 	MetricsPort int    // on the host of HTTP
 	Join        []string
 	DataDir     string // "": keep nothing on disk (no lock, no addresses.json)
+
+	HTTPSocket     string      // path of a Unix socket that also serves the API, without TLS; "": off
+	HTTPSocketMode os.FileMode // its permission bits
 
 	File          string // "": built-in limits, nothing to reload
 	Limits        []crdt.Definition
@@ -101,7 +105,7 @@ func Default() Config {
 	}
 	return Config{
 		Node: host, Region: "default", Cluster: "openclaw",
-		HTTP: "127.0.0.1:8080", GRPC: "127.0.0.1:8081", Gossip: "127.0.0.1:7946", MetricsPort: 9100,
+		HTTP: "127.0.0.1:8080", GRPC: "127.0.0.1:8081", Gossip: "127.0.0.1:7946", MetricsPort: 9100, HTTPSocketMode: 0o660,
 		DataDir: "./openclaw-data", Limits: builtinLimits(),
 		MaxExtrapolation: 600 * time.Millisecond, Lease: 3 * time.Second,
 		RoundRegion: 50 * time.Millisecond, RoundWAN: 200 * time.Millisecond,
@@ -178,6 +182,9 @@ func (c *Config) Check() error {
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
 		return fmt.Errorf("--metrics-port %d: use a port from 1 to 65535, or 0 for any free port", c.MetricsPort)
+	}
+	if strings.HasPrefix(c.HTTPSocket, "@") {
+		return fmt.Errorf("--http-socket %q: use the path of a file, because an abstract socket has no permissions", c.HTTPSocket)
 	}
 	return c.checkGossip()
 }

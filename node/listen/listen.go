@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,6 +26,7 @@ import (
 //	gRPC       1/8             4096
 //	metrics    1/16             256
 //	Redis      1/8             4096
+//	socket     1/8             4096, all of one address: see OnSocket
 //
 // Of it an address has an eighth, and a loopback address a quarter: behind that may be a proxy with
 // everybody's requests. Of IPv6, an address is a /64. Many subscribers have hundreds of those: so when a
@@ -86,10 +88,14 @@ func On(address string, share Share, refused *prometheus.CounterVec, log *slog.L
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", share.listener, err)
 	}
+	return newListener(l, share, refused, log), nil
+}
+
+func newListener(l net.Listener, share Share, refused *prometheus.CounterVec, log *slog.Logger) *listener {
 	return &listener{
 		Listener: l, name: share.listener, most: min(openFiles()/share.part, share.most),
 		refused: refused, log: log, warned: make(map[string]time.Time), open: make(map[*conn]struct{}), from: make(map[netip.Addr]int),
-	}, nil
+	}
 }
 
 // Accept is the next connection that there is room for.
@@ -103,7 +109,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		address := sourceOf(c.RemoteAddr())
-		held := &conn{TCPConn: c.(*net.TCPConn), of: l, address: address, quiet: l.name == GRPC.listener || l.name == Redis.listener}
+		held := &conn{stream: c.(stream), of: l, address: address, quiet: l.name == GRPC.listener || l.name == Redis.listener}
 		reason := l.admit(held)
 		if reason == "total" && l.closeIdle() {
 			reason = l.admit(held)
@@ -171,8 +177,15 @@ func sourceOf(remote net.Addr) netip.Addr {
 	return a
 }
 
+// stream is a TCP or Unix connection. The fast path needs its descriptor, and net/http its CloseWrite.
+type stream interface {
+	net.Conn
+	syscall.Conn
+	CloseWrite() error
+}
+
 type conn struct {
-	*net.TCPConn
+	stream
 	of      *listener
 	address netip.Addr   // that it counts for
 	idle    atomic.Int64 // since when, in ns since began; 0: busy
@@ -180,7 +193,7 @@ type conn struct {
 }
 
 func (c *conn) Read(b []byte) (int, error) {
-	n, err := c.TCPConn.Read(b)
+	n, err := c.stream.Read(b)
 	if c.quiet {
 		c.idle.Store(int64(time.Since(began)))
 	}
@@ -206,7 +219,7 @@ func NoteIdle(c net.Conn, state http.ConnState) {
 
 // Close may be called more than once.
 func (c *conn) Close() error {
-	err := c.TCPConn.Close()
+	err := c.stream.Close()
 	c.of.mu.Lock()
 	defer c.of.mu.Unlock()
 	if _, counted := c.of.open[c]; counted {

@@ -21,7 +21,7 @@ func boundedOf(most int) *listener {
 
 // connect is admit with a connection of its own.
 func (l *listener) connect(address string) (c *conn, reason string) {
-	c = &conn{TCPConn: new(net.TCPConn), of: l, address: netip.MustParseAddr(address)}
+	c = &conn{stream: new(net.TCPConn), of: l, address: netip.MustParseAddr(address)}
 	return c, l.admit(c)
 }
 
