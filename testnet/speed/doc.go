@@ -5,6 +5,7 @@
 //
 //	BenchmarkRefusedTakes    takes in one process, beside sethvargo/go-limiter
 //	BenchmarkHTTP            checks and the clients' requests, beside nginx's limit_req. Needs nginx, wrk and taskset. -rounds 3 shortens it
+//	BenchmarkProxied         nginx and a node together, with the shipped files, beside limit_req. Needs the same programs
 //	BenchmarkDuringSnapshot  latencies while a million buckets are saved, beside those of the same node when it rests
 //	BenchmarkIdle            CPU time of idle clusters, beside another build. Needs its path in OPENCLAW_BASELINE
 //	BenchmarkRedisPort       takes over the Redis protocol, beside a script in Redis. Needs redis-server

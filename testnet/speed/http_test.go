@@ -56,8 +56,8 @@ http {
 )
 
 var (
-	rounds    = flag.Int("rounds", 7, "alternating rounds of BenchmarkHTTP")
-	roundTime = flag.Duration("round-time", 2*time.Second, "load in one round of BenchmarkHTTP, in whole seconds; half of it for the clients")
+	rounds    = flag.Int("rounds", 7, "alternating rounds of BenchmarkHTTP; BenchmarkProxied runs five times as many")
+	roundTime = flag.Duration("round-time", 2*time.Second, "load in one round of BenchmarkHTTP, in whole seconds; half of it for the clients, and a seventh in BenchmarkProxied")
 )
 
 // wrkScript sends the requests of 100,000 users in a random order. Each has its number in place of 123. A request that names the user twice

@@ -26,8 +26,10 @@ type server struct {
 	pids []int
 }
 
-func (s *server) start(b *testing.B, words ...string) {
-	cmd := exec.Command("taskset", append([]string{"-c", "0"}, words...)...)
+func (s *server) start(b *testing.B, words ...string) { s.startOn(b, "0", words...) }
+
+func (s *server) startOn(b *testing.B, core string, words ...string) {
+	cmd := exec.Command("taskset", append([]string{"-c", core}, words...)...)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	child, err := program.Run(cmd)
 	if err != nil {
@@ -42,7 +44,11 @@ var answered = regexp.MustCompile(`(\d+) requests in`)
 // cpuPerRequest runs wrk, and returns the server's CPU time for each request, in nanoseconds. It includes the time of rest after the load.
 func (s *server) cpuPerRequest(b *testing.B, script string, load, rest time.Duration) float64 {
 	before := s.cpu(b)
-	out, err := exec.Command("taskset", "-c", "1", "wrk", "-t1", "-c32", fmt.Sprintf("-d%.0fs", load.Seconds()), "-s", script, s.url).Output()
+	words := []string{"wrk", "-t1", "-c32", fmt.Sprintf("-d%.0fs", max(load.Seconds(), 1)), "-s", script, s.url}
+	if load < time.Second { // wrk accepts only whole seconds, but also reports when it is interrupted
+		words = append([]string{"timeout", "--preserve-status", "-s", "INT", fmt.Sprint(load.Seconds())}, words...)
+	}
+	out, err := exec.Command("taskset", append([]string{"-c", "1"}, words...)...).Output()
 	found := answered.FindSubmatch(out)
 	if err != nil || found == nil || strings.Contains(string(out), "Non-2xx") || strings.Contains(string(out), "Socket errors") {
 		b.Fatalf("wrk: %v\n%s", err, out)
