@@ -112,7 +112,7 @@ if ((skipped)); then
 	optional=0 # tests that may be skipped even with TESTNET_NO_SKIPS
 	has_history || optional=$(grep -c 'a clone with its whole history' "$log/whole" || true) # see releasedSource in testnet/release
 	optional=$((optional + $(grep -c '; set OPENCLAW_LONG=1' "$log/whole" || true))) # tests that run only on request
-	command -v traefik >/dev/null || ((optional += 4))
+	command -v traefik >/dev/null || ((optional += 5))
 	javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 2))
 	[[ -z ${TESTNET_NO_SKIPS-} ]] || ((skipped <= optional)) || status=1
 fi

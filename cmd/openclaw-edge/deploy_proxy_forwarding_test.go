@@ -41,6 +41,14 @@ func (w *proxiedAPI) optionalLogin() []string {
 	return append([]string{"#user ", "", "#anon ", "", "#peruser ", ""}, w.inPlace...)
 }
 
+// hostHeader returns a header in which the API receives the visitor's host. Traefik can remove X-Forwarded-Host, but cannot set it from Host.
+func (w *proxiedAPI) hostHeader() string {
+	if w.program == "traefik" {
+		return "Host"
+	}
+	return "X-Forwarded-Host"
+}
+
 // forged are the identity and forwarding headers that a client must not be able to set.
 var forged = []string{
 	"X-User-ID", "forged", "X-User-ID", "forged-again",
@@ -58,6 +66,7 @@ func newHeaderRecorder(t *testing.T) *headerRecorder {
 	rec := &headerRecorder{}
 	rec.Server = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		header := r.Header.Clone()
+		header.Set("Host", r.Host)
 		rec.last.Store(&header)
 	}))
 	t.Cleanup(rec.Close)
@@ -108,7 +117,7 @@ func TestProxiesDescribeTheRequestAndDropForgedHeaders(t *testing.T) {
 				"X-Forwarded-Host": "shop.example", "X-Forwarded-For": "127.0.0.2", "X-User-ID": user,
 				"Cookie": "a=1; session=s", "X-Tier": "free, paid||gold", "User-Agent": "", "Accept": "",
 			})
-			api.expect(w.T, "API", map[string]string{"X-Forwarded-Host": "shop.example", "X-Forwarded-For": "127.0.0.2", "X-User-ID": user})
+			api.expect(w.T, "API", map[string]string{w.hostHeader(): "shop.example", "X-Forwarded-For": "127.0.0.2", "X-User-ID": user})
 
 			// A preflight request is not authenticated, so its credentials identify nobody.
 			send("OPTIONS", "Access-Control-Request-Method", "PUT", "Authorization", login("alice", "wrong"))
@@ -174,8 +183,10 @@ func (w *proxiedAPI) ignoresNamesInConnection(node, api *headerRecorder) {
 		if upgrades := slices.Contains(headers, "websocket") && w.program != "nginx"; upgrades != strings.EqualFold(received.Get("Connection"), "upgrade") {
 			w.Errorf("with %q: the API received Connection: %q", headers, received.Values("Connection"))
 		}
-		want := map[string]string{"X-User-ID": "alice", "X-Forwarded-For": "127.0.0.2", "X-Forwarded-Host": "shop.example", "X-Tier": received.Get("X-Tier")}
+		want := map[string]string{"X-User-ID": "alice", "X-Forwarded-For": "127.0.0.2", w.hostHeader(): "shop.example", "X-Tier": received.Get("X-Tier")}
 		api.expect(w.T, fmt.Sprint("API, with ", headers), want)
+		delete(want, "Host")
+		want["X-Forwarded-Host"] = "shop.example"
 		want["X-Original-Method X-Forwarded-Method"], want["X-Original-URI X-Forwarded-Uri"] = "GET", "/a"
 		node.expect(w.T, fmt.Sprint("node, with ", headers), want)
 	}

@@ -39,8 +39,8 @@ core.register_action("openclaw", { "http-req" }, function(txn, url)
 	for _, name in ipairs(omitted) do
 		headers[name] = nil
 	end
-	-- Send the source address of the connection. Behind another proxy, set it to the client
-	-- address with http-request set-src. HAProxy must be in the node's trusted_proxies,
+	-- Send the source address, which haproxy.cfg sets to the client's if the request comes
+	-- from a load balancer. HAProxy must be in the node's trusted_proxies,
 	-- which includes 127.0.0.1 by default.
 	headers["x-forwarded-for"] = { txn.f:src() }
 	headers["x-forwarded-uri"] = { txn.f:pathq() }

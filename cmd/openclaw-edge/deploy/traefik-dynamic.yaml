@@ -5,6 +5,9 @@
 # start. Tested with Traefik 3.7.
 # Documentation: cmd/openclaw-edge/docs/integrations/proxies.md
 #
+# Behind a load balancer or CDN, list its networks in this flag and in the node's trusted_proxies:
+#   --entrypoints.web.forwardedHeaders.trustedIPs=192.0.2.0/24
+#
 # Requests are limited by client address (the limit per-ip). That check comes before
 # authentication, so wrong passwords count. To authenticate users, remove every "#user" marker.
 # They then authenticate with basicAuth. Any other method must set X-User-Id.
@@ -60,11 +63,12 @@ http:
           - openclaw-clean
           #cors - openclaw-cors
     # Removes the client's identity and forwarding headers, for the node and the API.
-    # Traefik itself overwrites X-Forwarded-For and X-Forwarded-Host.
+    # A trusted load balancer may pass on a forged X-Forwarded-Host, so both rely on Host instead.
     openclaw-clean:
       headers:
         customRequestHeaders:
           X-User-Id: ""
+          X-Forwarded-Host: ""
           X-Forwarded-Method: ""
           X-Forwarded-Uri: ""
           X-Original-Host: ""
@@ -84,8 +88,7 @@ http:
         address: http://127.0.0.1:8080/v1/check/per-ip
         # Traefik overwrites X-Forwarded-For with the client address, so the header can be
         # trusted here. Traefik must be in the node's trusted_proxies, which includes
-        # 127.0.0.1 by default. If another proxy is in front of Traefik, add it to both the
-        # entry point's forwardedHeaders.trustedIPs and the node's trusted_proxies.
+        # 127.0.0.1 by default.
         trustForwardHeader: true
         authResponseHeaders: &headers [RateLimit, RateLimit-Policy, X-RateLimit-Warning, X-RateLimit-Warned-At, X-RateLimit-Blocked, X-RateLimit-Reason,
           X-RateLimit-Limit, X-RateLimit-Remaining, X-RateLimit-Reset] # with legacy_headers
