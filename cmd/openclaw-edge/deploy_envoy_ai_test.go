@@ -4,12 +4,13 @@ package main
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
-	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/content_parsers/json/v3"
+	parserv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/content_parsers/json/v3"
 	jsonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/json_to_metadata/v3"
 	filterv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ratelimit/v3"
 	metadatav3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/set_metadata/v3"
@@ -93,7 +94,18 @@ func aiDescriptors(t *testing.T, text string) (before, after *routev3.RateLimit)
 	unpack(t, manager.HttpFilters[1].GetTypedConfig(), &fixed)
 	unpack(t, manager.HttpFilters[2].GetTypedConfig(), &answer)
 	unpack(t, manager.HttpFilters[3].GetTypedConfig(), &stream)
-	valid(t, stream.ResponseRules.ContentParser.TypedConfig.UnmarshalNew)
+	var events parserv3.JsonContentParser
+	unpack(t, stream.ResponseRules.ContentParser.TypedConfig, &events)
+	if len(events.Rules) != 2 || events.Rules[1].Rule.Selectors[0].GetKey() != "response" || stream.ResponseRules.MaxEventSize.GetValue() < 1<<20 {
+		t.Error("streams of the Responses API are not read")
+	}
+	types := regexp.MustCompile("^(?:" + answer.ResponseRules.AllowContentTypesRegex.GetRegex() + ")$")
+	if !types.MatchString("application/json; charset=utf-8") || types.MatchString("text/event-stream") {
+		t.Errorf("the content types %s must include a charset and exclude streams", types)
+	}
+	if !slices.Contains(manager.GetRouteConfig().VirtualHosts[0].RequestHeadersToRemove, "accept-encoding") {
+		t.Error("the API may compress its responses")
+	}
 	told := answer.ResponseRules.Rules[0].OnPresent
 	if want := "%DYNAMIC_METADATA(" + told.MetadataNamespace + ":" + told.Key + ")%"; after.HitsAddend.Format != want {
 		t.Errorf("it tells %s, want %s", after.HitsAddend.Format, want)

@@ -7,9 +7,11 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +21,7 @@ import (
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ratelimit/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
 	managerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
-	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	"github.com/goccy/go-yaml"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -90,31 +92,100 @@ func TestEnvoyLimitsEverySpellingOfTheLogin(t *testing.T) {
 	asked := envoyAsks(t, text)
 	for i, path := range []string{"/login", "/login/", "/LOGIN", "/orders", "/%6cogin", "/login%0A", "/orders", "/login;a/b"} {
 		values := map[string]string{"remote_address": "203.0.113.7", "method": "POST", "host": fmt.Sprint("host", i), "path": path}
-		var descriptors []string
-		for _, d := range asked {
-			var entries []string
-			for _, e := range d {
-				entries = append(entries, fmt.Sprintf(`{"key":%q,"value":%q}`, e.Key, values[e.Key]))
-			}
-			descriptors = append(descriptors, `{"entries":[`+strings.Join(entries, ",")+`]}`)
-		}
-		body := `{"domain":"edge","descriptors":[` + strings.Join(descriptors, ",") + `]}`
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.HTTP+"/json", strings.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = resp.Body.Close()
 		want := http.StatusOK
 		if path == "/login;a/b" { // the sixth login
 			want = http.StatusTooManyRequests
 		}
-		if resp.StatusCode != want {
-			t.Errorf("%s: status %d, want %d", path, resp.StatusCode, want)
+		if got := sendDescriptors(t, n.HTTP, asked, values); got != want {
+			t.Errorf("%s: status %d, want %d", path, got, want)
 		}
+	}
+}
+
+// sendDescriptors returns the node's status for a request. Like skip_if_absent, it omits the entries without a value.
+func sendDescriptors(t *testing.T, address string, asked [][]config.EnvoyEntry, values map[string]string) int {
+	t.Helper()
+	var descriptors []string
+	for _, d := range asked {
+		var entries []string
+		for _, e := range d {
+			if value, present := values[e.Key]; present {
+				entries = append(entries, fmt.Sprintf(`{"key":%q,"value":%q}`, e.Key, value))
+			}
+		}
+		descriptors = append(descriptors, `{"entries":[`+strings.Join(entries, ",")+`]}`)
+	}
+	body := `{"domain":"edge","descriptors":[` + strings.Join(descriptors, ",") + `]}`
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/json", strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = resp.Body.Close()
+	return resp.StatusCode
+}
+
+// The manual's config for headers gives each user a bucket, and leaves anonymous visitors to their own limit.
+func TestEnvoyLimitsByAnOptionalHeader(t *testing.T) {
+	page, err := os.ReadFile("docs/integrations/envoy.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "## Use conditions")
+	limits := strings.NewReplacer("1000, window: day", "3, refill_rate: 1/d", "100, window: day", "5, refill_rate: 1/d").Replace(blocks(section, "yaml")[0])
+	n := process.Start(t, process.Options{Config: limits})
+	n.Ready(patience)
+	asked := envoyAsks(t, strings.ReplaceAll(deployed(t, "envoy.yaml"), "#header ", ""))
+	allowed := map[string]int{}
+	for i := range 10 {
+		for who, values := range map[string]map[string]string{
+			"office":    {"remote_address": "203.0.113.7", "x-user-id": fmt.Sprint("user", i)},
+			"roaming":   {"remote_address": fmt.Sprint("198.51.100.", i), "x-user-id": "ann"},
+			"anonymous": {"remote_address": "203.0.113.8"},
+		} {
+			values["method"] = "GET"
+			if sendDescriptors(t, n.HTTP, asked, values) == http.StatusOK {
+				allowed[who]++
+			}
+		}
+	}
+	if want := map[string]int{"office": 10, "roaming": 3, "anonymous": 5}; !maps.Equal(allowed, want) {
+		t.Errorf("allowed %v, want %v", allowed, want)
+	}
+}
+
+func TestIstioSendsTheDescriptorsOfEnvoy(t *testing.T) {
+	var filter managerv3.HttpFilter
+	var host routev3.VirtualHost
+	for i, into := range []proto.Message{&filter, &host} {
+		path, err := yaml.PathString(fmt.Sprintf("$.spec.configPatches[%d].patch.value", i))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var value any
+		if err = path.Read(strings.NewReader(deployed(t, "istio.yaml")), &value); err != nil {
+			t.Fatal(err)
+		}
+		json, err := yaml.MarshalWithOptions(value, yaml.JSON())
+		if err == nil {
+			err = protojson.Unmarshal(json, into)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var limit ratelimitv3.RateLimit
+	unpack(t, filter.GetTypedConfig(), &limit)
+	var got [][]config.EnvoyEntry
+	for _, l := range host.RateLimits {
+		valid(t, func() (proto.Message, error) { return l, nil })
+		got = append(got, shape(l))
+	}
+	if want := envoyAsks(t, deployed(t, "envoy.yaml")); limit.Domain != "edge" || !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("domain %q with %v, want edge with %v", limit.Domain, got, want)
 	}
 }
 
@@ -138,7 +209,11 @@ func TestEnvoyWaitsForStrictLimitsAndFailsClosed(t *testing.T) {
 func envoyAsks(t *testing.T, text string) (asked [][]config.EnvoyEntry) {
 	config := envoyConfig(t, text)
 	tls := strings.ReplaceAll("\n"+uncomment(t, text, "transport_socket:"), "\n", "\n      ")
-	envoyConfig(t, text+tls)
+	var upstream tlsv3.UpstreamTlsContext
+	unpack(t, envoyConfig(t, text+tls).StaticResources.Clusters[1].TransportSocket.GetTypedConfig(), &upstream)
+	if !slices.Contains(upstream.CommonTlsContext.AlpnProtocols, "h2") {
+		t.Error("health checks over TLS do not offer h2")
+	}
 
 	// What Envoy does not check when it reads it: everything that it names is there.
 	clusters := map[string]bool{}

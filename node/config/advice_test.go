@@ -69,7 +69,7 @@ func adviceCases() (cases []string) {
 		"groups: {g: [a]}\nenvoy: {domains: {d: [{limit: g, match: [{key: k}], «charge: true»}]}}",
 		"envoy: {domains: {d: [{exempt: true, match: [{key: k}], «charge: true»}]}}", "envoy: {domains: {d: [{limit: a, match: [{key: k}], «replaces: b»}]}}",
 		`envoy: {domains: {d: [{limit: a, match: [{key: k, «pattern: ""»}]}]}}`, "envoy: {domains: {d: [{limit: a, match: [{key: k, «shared: true»}]}]}}",
-		"envoy: {«overrides: a»}",
+		"envoy: {«overrides: a»}", "envoy: {domains: {d: [{limit: a, match: [{key: k}], headers: X-Tier, «»}]}}",
 		"webhook: {secret_env: EDGE_WEBHOOK_SECRET, «»}", "webhook: {secret_env: EDGE_WEBHOOK_SECRET, url: «billing.example»}",
 		`webhook: {url: "https://a.example", «»}`, `webhook: {url: "https://a.example", secret_env: «whsec_abc»}`,
 	} {
@@ -77,6 +77,9 @@ func adviceCases() (cases []string) {
 	}
 	return append(cases,
 		"«»",
+		"limits: [{name: a, capacity: 1, window: day, key: ip, when: {header: X-Tier}}]\nenvoy: {domains: {d: [{limit: a, match: [{key: remote_address}], «»}]}}",
+		"limits: [{name: a, capacity: 1, window: day, key: {header: X-User}}]\nenvoy: {domains: {d: [{limit: a, match: [{key: remote_address}], «»}]}}",
+		"limits: [{name: a, capacity: 1, window: day, key: {query: page}}]\nenvoy: {domains: {d: [{limit: a, «match: [{key: remote_address}]»}]}}",
 		"limits: [{capacity: 1, window: day, «»}]",
 		"limits: [{name: daily, capacity: 1, window: day}]\nratings: {limit: «dayly»}",
 		"limits: [{name: a, capacity: 1, window: day, key: global}]\nplans: {p: {«a: 5»}}",

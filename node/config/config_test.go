@@ -91,8 +91,8 @@ ratings: {limit: per-user}
 envoy:
   domains:
     edge:
-      - {match: [{key: route, value: /login}, {key: user}], limit: per-user}
-      - {match: [{key: user}], limit: per-user}
+      - {match: [{key: route, value: /login}, {key: user}], prefix: true, headers: X-Tier, limit: per-user}
+      - {match: [{key: user}], prefix: true, headers: X-Tier, limit: per-user}
 `
 
 func TestTheWholeSchemaIsRead(t *testing.T) {
@@ -112,8 +112,8 @@ func TestTheWholeSchemaIsRead(t *testing.T) {
 	want.TLS = TLS{Cert: "a", Key: "b", ClientCA: "c", where: map[string]string{
 		"a": "edge.yaml:31:13: tls.cert", "b": "edge.yaml:31:21: tls.key", "c": "edge.yaml:31:35: tls.client_ca"}}
 	want.Envoy = map[string][]EnvoyRule{"edge": {
-		{Match: []EnvoyEntry{{Key: "route", Value: "/login"}, {Key: "user"}}, Limit: "per-user"},
-		{Match: []EnvoyEntry{{Key: "user"}}, Limit: "per-user"},
+		{Match: []EnvoyEntry{{Key: "route", Value: "/login"}, {Key: "user"}}, Prefix: true, Headers: []string{"X-Tier"}, Limit: "per-user"},
+		{Match: []EnvoyEntry{{Key: "user"}}, Prefix: true, Headers: []string{"X-Tier"}, Limit: "per-user"},
 	}}
 	want.Persist = Persist{
 		SnapshotEvery: 10 * time.Second, ReconcileEvery: 5 * time.Minute,

@@ -20,6 +20,8 @@ type EnvoyRule struct {
 
 	// Prefix makes the rule also match descriptors that have further entries.
 	Prefix bool
+	// Headers names the request headers that Envoy appends if they are present. One without an entry is absent instead of unknown.
+	Headers []string
 	// Unlimited makes a rule without a Limit report the largest possible remainder.
 	Unlimited bool
 	// Replaces names limits and groups. While this rule matches a descriptor of a request, rules with such a Limit do not apply to the others.
@@ -57,6 +59,7 @@ type envoyRuleSchema struct {
 	position
 	Match        []envoyEntrySchema    `yaml:"match" required:"true" items:"1..16" doc:"The entries of the descriptor. It must have exactly these entries, in this order."`
 	Prefix       at[bool]              `yaml:"prefix" default:"false" doc:"Also match descriptors that have further entries after those in 'match'."`
+	Headers      oneOrMore[at[string]] `yaml:"headers" doc:"Request headers that Envoy appends to the descriptor with 'skip_if_absent'. For conditions, a listed header without an entry is absent instead of unknown. Requires 'prefix'."`
 	Limit        at[string]            `yaml:"limit" doc:"Name of the limit or group to apply. A rule needs exactly one of 'limit', 'exempt' and 'unlimited'."`
 	Exempt       at[bool]              `yaml:"exempt" default:"false" doc:"Allow the descriptor without counting it."`
 	Unlimited    at[bool]              `yaml:"unlimited" default:"false" doc:"Like 'exempt', but the descriptor's status reports 4294967295 remaining requests."`
@@ -97,11 +100,12 @@ func (r *reader) envoy(f *fileSchema, c *Config) {
 			r.envoyAction(in, path, names)
 			keepWhiteSpace(in, c.Envoy[domain])
 			rule := EnvoyRule{Match: r.envoyMatch(in, path), Limit: in.Limit.value, Charge: in.Charge.value, Prefix: in.Prefix.value,
-				Unlimited: in.Unlimited.value, Replaces: r.envoyReplaces(in, path, applied), ReportShadow: in.ReportShadow.value}
+				Unlimited: in.Unlimited.value, Replaces: r.envoyReplaces(in, path, applied), ReportShadow: in.ReportShadow.value, Headers: r.envoyHeaders(in, path)}
 			if rule.Charge && slices.Contains(groupsOf(c.Limits), rule.Limit) { // the same hits would be tokens for one limit and requests for another
 				r.fail(in.Charge.pos, "%s.charge: applies only to a single limit, and %s is a group; name one limit in this rule, or remove charge", path, rule.Limit)
 			}
 			r.envoyKeys(in, &rule, c.Limits, path)
+			r.envoyAttributes(in, &rule, c.Limits, path)
 			r.envoyMeasure(in, &rule, c.Limits, path)
 			for j, earlier := range c.Envoy[domain] {
 				if len(rule.Match) > 0 && earlier.Covers(&rule) {

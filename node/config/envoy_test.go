@@ -22,6 +22,24 @@ func FuzzWildcardsMatchLikeARegexp(f *testing.F) {
 	})
 }
 
+func TestEnvoyRuleWarnsOfMissingEntries(t *testing.T) {
+	for _, c := range []struct{ limit, headers, want string }{
+		{"key: ip, when: {header: X-Tier}", "Other", "headers: [x-tier]"},
+		{"key: ip, unless: {cookie: session}", "Other", "headers: [cookie]"},
+		{"key: {header: X-User-ID}", "Other", "headers: [X-User-Id]"},
+		{"key: {cookie: session}", "Cookie", "{key: session}"},
+		{"key: {query: page}", "Other", "{key: page}"},
+		{"key: {header: X-User-ID}, when: {header: X-Tier}", "x-user-id, X-TIER", ""},
+		{"key: ip, when: {path: /login}", "Other", ""},
+	} {
+		_, warnings, err := Parse("edge.yaml", []byte("limits: [{name: a, capacity: 1, window: day, "+c.limit+"}]\ngroups: {g: [a]}\n"+
+			"envoy: {domains: {d: [{match: [{key: remote_address}], prefix: true, limit: g, headers: ["+c.headers+"]}]}}"))
+		if got := strings.Join(warnings, "\n"); err != nil || strings.Contains(got, "envoy.domains") != (c.want != "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, %v, want %q", c.limit, got, err, c.want)
+		}
+	}
+}
+
 func TestEnvoyRuleErrors(t *testing.T) {
 	const general = "{match: [{key: k}], limit: a}"
 	for _, c := range []struct{ rules, want string }{
@@ -37,6 +55,8 @@ func TestEnvoyRuleErrors(t *testing.T) {
 		{`{match: [{key: k, shared: true}], limit: a}`, "only to an entry with a pattern"},
 		{`{match: [{key: k}], limit: a, exempt: true}`, "only one of limit, exempt and unlimited"},
 		{`{match: [{key: k}], unlimited: true, exempt: true}`, "only one of limit, exempt and unlimited"},
+		{`{match: [{key: k}], headers: X-Tier, limit: a}`, "add `prefix: true`"},
+		{`{match: [{key: k}], prefix: true, headers: "A, B", limit: a}`, "not a header name"},
 		{`{match: [{key: k}], exempt: false}`, "limit: missing"},
 		{`{match: [{key: k}], exempt: true, charge: true}`, "only to a rule with a limit"},
 		{`{match: [{key: k}], limit: a, replaces: a}`, "its own limit"},

@@ -1,9 +1,12 @@
 package envoy
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // A descriptor supplies decision.Attributes through its entries: those named method, host and path, and those named like a header. Envoy sends
-// only what its route config lists, so an attribute without an entry is unknown, not absent.
+// only what its route config lists, so an attribute without an entry is unknown, unless the rule lists it in Headers.
 
 // Method implements decision.Attributes.
 func (p *part) Method() string { return p.single("method") }
@@ -21,7 +24,7 @@ func (p *part) Header(name string) (values []string, known bool) {
 			values = append(values, e.GetValue())
 		}
 	}
-	return values, values != nil
+	return values, values != nil || slices.ContainsFunc(p.rule.Headers, func(header string) bool { return strings.EqualFold(header, name) })
 }
 
 // single returns the value of the only entry with a name, or "" if there is none or several.

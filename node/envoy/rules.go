@@ -128,7 +128,23 @@ func (r *rule) shape() string {
 	return strings.Join(entries, " ")
 }
 
-// key returns the key for a limit. If the entries have all of the limit's key names, it is made of these, in
+// entryFor returns the index of the entry that has a part of a limit's key, or -1. That entry has the part's name, or it follows the
+// entries of Match and has the name of the part's header. Within Match, a header name does not count: stored buckets have those values by position.
+func (r *rule) entryFor(l *limiter.Limit, part int, entries []*commonv3.RateLimitDescriptor_Entry) int {
+	for i, e := range entries {
+		if strings.EqualFold(e.GetKey(), l.Keys[part]) {
+			return i
+		}
+	}
+	for i := len(r.Match); i < len(entries); i++ {
+		if p := &key.Parts(l.KeySpec)[part]; p.Source == key.Header && strings.EqualFold(entries[i].GetKey(), p.Field) {
+			return i
+		}
+	}
+	return -1
+}
+
+// key returns the key for a limit. If there is an entry for each of its parts, it is made of these, in
 // any order, so a group gives each limit the parts that it needs. Otherwise it is made of the entries for which the rule has no value, or of
 // all if it has one for each. So {user: alice} is the bucket of /v1/take/per-user/alice.
 //
@@ -136,12 +152,9 @@ func (r *rule) shape() string {
 func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry) key.Key {
 	var room [config.MaxEnvoyEntries]string
 	values := room[:0]
-	for _, name := range l.Keys {
-		for i, e := range entries {
-			if strings.EqualFold(e.GetKey(), name) {
-				values = append(values, r.value(i, e))
-				break
-			}
+	for part := range l.Keys {
+		if i := r.entryFor(l, part, entries); i >= 0 {
+			values = append(values, r.value(i, entries[i]))
 		}
 	}
 	if len(values) < len(l.Keys) {

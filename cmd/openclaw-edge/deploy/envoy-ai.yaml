@@ -27,6 +27,7 @@ static_resources:
   listeners:
     - name: ai
       address: {socket_address: {address: 127.0.0.1, port_value: 8000}}
+      per_connection_buffer_limit_bytes: 67108864 # JSON responses are buffered, and a larger one fails with 500
       filter_chains:
         - filters:
             - name: envoy.filters.network.http_connection_manager
@@ -34,13 +35,25 @@ static_resources:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: ai
                 use_remote_address: true
+                # Behind a load balancer or CDN, set this to the number of addresses that they append to
+                # X-Forwarded-For. Clients must then have no other way to reach Envoy.
+                xff_num_trusted_hops: 0
+                # Envoy's own errors, such as an unreachable API, become JSON without usage, which costs nothing.
+                local_reply_config:
+                  mappers:
+                    - filter: {status_code_filter: {comparison: {op: GE, value: {default_value: 500, runtime_key: openclaw.failed}}}}
+                      body_format_override: {json_format: {error: {message: "%LOCAL_REPLY_BODY%"}}}
                 route_config:
                   virtual_hosts:
                     - name: ai
                       domains: ["*"]
+                      request_headers_to_add:
+                        - header: {key: x-forwarded-host, value: "%REQ(:AUTHORITY)%"}
+                          append_action: OVERWRITE_IF_EXISTS_OR_ADD
+                      request_headers_to_remove: [accept-encoding] # the filters cannot read compressed responses
                       routes:
                         - match: {prefix: /}
-                          route: {cluster: api, timeout: 0s} # a response may take minutes
+                          route: {cluster: api, timeout: 0s, idle_timeout: 3600s} # a response may take minutes
                           typed_per_filter_config: # Envoy ignores hits_addend in the rate_limits of a route
                             envoy.filters.http.ratelimit:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
@@ -74,6 +87,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.json_to_metadata.v3.JsonToMetadata
                       response_rules:
+                        allow_content_types_regex: {regex: "(?i)application/json *(;.*)?"} # also with a charset
                         rules:
                           - selectors: [{key: usage}, {key: total_tokens}]
                             on_present: {metadata_namespace: ai, key: tokens, type: NUMBER}
@@ -82,6 +96,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.sse_to_metadata.v3.SseToMetadata
                       response_rules:
+                        max_event_size: 10485760 # the last event of the Responses API repeats the whole output
                         content_parser:
                           name: envoy.content_parsers.json
                           typed_config:
@@ -89,6 +104,9 @@ static_resources:
                             rules:
                               - rule:
                                   selectors: [{key: usage}, {key: total_tokens}]
+                                  on_present: {metadata_namespace: ai, key: tokens, type: NUMBER}
+                              - rule: # the Responses API
+                                  selectors: [{key: response}, {key: usage}, {key: total_tokens}]
                                   on_present: {metadata_namespace: ai, key: tokens, type: NUMBER}
                   - name: envoy.filters.http.router
                     typed_config:

@@ -44,9 +44,10 @@ static_resources:
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: api
-                # Take the client address from the connection. Behind another proxy, also set
-                # xff_num_trusted_hops.
                 use_remote_address: true
+                # Behind a load balancer or CDN, set this to the number of addresses that they append to
+                # X-Forwarded-For. Clients must then have no other way to reach Envoy.
+                xff_num_trusted_hops: 0
                 # To let cross-origin pages read a 429, remove every "#cors" marker and set the origin.
                 #cors local_reply_config:
                 #cors   mappers:
@@ -59,13 +60,16 @@ static_resources:
                   virtual_hosts:
                     - name: api
                       domains: ["*"]
+                      request_headers_to_add:
+                        - header: {key: x-forwarded-host, value: "%REQ(:AUTHORITY)%"}
+                          append_action: OVERWRITE_IF_EXISTS_OR_ADD
                       routes:
                         # CORS preflight requests are not counted.
                         - match:
                             prefix: /
                             headers:
                               - {name: ":method", string_match: {exact: OPTIONS}}
-                              - {name: access-control-request-method, present_match: true}
+                              - {name: access-control-request-method, string_match: {safe_regex: {regex: ".+"}}}
                           route: {cluster: api}
                         - match: {prefix: /}
                           route:
@@ -75,13 +79,14 @@ static_resources:
                               # request is denied if any descriptor is over its limit.
                               - actions:
                                   - remote_address: {}
-                              # For conditions. To let them read a header, append it with
-                              # skip_if_absent: true, or a request without it loses this descriptor.
+                              # For conditions. If a condition or a key needs a header, append it as in the
+                              # "#header" line, and list it in the node's rule: headers: [x-user-id].
                               - actions:
                                   - remote_address: {}
                                   - request_headers: {header_name: ":method", descriptor_key: method}
                                   - request_headers: {header_name: ":authority", descriptor_key: host, skip_if_absent: true}
                                   - request_headers: {header_name: ":path", descriptor_key: path, skip_if_absent: true}
+                                  #header - request_headers: {header_name: x-user-id, descriptor_key: x-user-id, skip_if_absent: true}
                               #user - actions:
                               #user     - request_headers: {header_name: x-user-id, descriptor_key: user}
                 http_filters:
@@ -148,7 +153,11 @@ static_resources:
       #   typed_config:
       #     "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
       #     common_tls_context:
+      #       alpn_protocols: [h2] # the node requires it, and health checks do not offer it by default
       #       tls_certificates:
       #         - certificate_chain: {filename: /etc/envoy/client.pem}
       #           private_key: {filename: /etc/envoy/client.key}
-      #       validation_context: {trusted_ca: {filename: /etc/envoy/ca.pem}}
+      #       validation_context:
+      #         trusted_ca: {filename: /etc/envoy/ca.pem}
+      #         match_typed_subject_alt_names: # without this, Envoy accepts any certificate from the CA
+      #           - {san_type: DNS, matcher: {exact: edge.example}}
