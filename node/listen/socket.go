@@ -14,8 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// OnSocket listens for the HTTP API on a Unix socket, which Close removes. All peers have the address 127.0.0.1, so together they can open
-// as many connections as that address can over TCP.
+// OnSocket listens for the HTTP API on a Unix socket, which Close removes. All peers have the address 127.0.0.1, and share its connection limit.
 func OnSocket(path string, mode fs.FileMode, refused *prometheus.CounterVec, log *slog.Logger) (net.Listener, error) {
 	if err := removeStale(path); err != nil {
 		return nil, err
@@ -32,7 +31,9 @@ func OnSocket(path string, mode fs.FileMode, refused *prometheus.CounterVec, log
 		l.Close()
 		return nil, err
 	}
-	return newListener(socketListener{l.(*net.UnixListener)}, API, refused, log), nil
+	share := API
+	share.part *= 2 // a connection may need two files
+	return newListener(socketListener{l.(*net.UnixListener)}, share, refused, log), nil
 }
 
 // removeStale removes a socket that refuses connections, as a crash leaves it. Anything else at the path is an error.
@@ -64,10 +65,10 @@ func (l socketListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return socketConn{c}, nil
+	return socketConn{withFewerWakeups(c)}, nil
 }
 
 // socketConn hides the name of the peer's socket, which the peer chooses and which could look like any IP address.
-type socketConn struct{ *net.UnixConn }
+type socketConn struct{ stream }
 
 func (socketConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
