@@ -1,12 +1,14 @@
 package caller
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/match"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -71,6 +73,12 @@ func (e *Explanation) setKey(d *crdt.Definition, r *Request, trusted Proxies) er
 		return err
 	}
 	k, err := spec.keyOf(r, trusted, nil)
+	if several, ok := errors.AsType[*key.SeveralError](err); ok {
+		k, err = key.FromSeveral(l.KeySpec, several.Values)
+	}
+	for _, other := range key.Others(&k) {
+		e.Reasons = append(e.Reasons, "a cookie is repeated, so the request also counts for the key "+other.Bucket)
+	}
 	if err != nil {
 		return err
 	}

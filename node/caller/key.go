@@ -3,6 +3,7 @@ package caller
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -101,6 +102,7 @@ func (k *Spec) keyOf(r *Request, trusted Proxies, buf *key.Buffer) (key.Key, err
 }
 
 // Extract appends r's value for each part of a key to room, as the request has it. It is for use within this module; other programs use Spec.
+// If r has several keys, they are in the error, which is a *key.SeveralError.
 func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key.Buffer) ([]string, error) {
 	parts := key.Parts(spec)
 	for i := range parts {
@@ -110,7 +112,9 @@ func Extract(spec key.Spec, r *Request, trusted Proxies, room []string, buf *key
 	}
 	for i := range parts {
 		value, err := r.value(&parts[i], trusted, buf)
-		if err != nil {
+		if errors.Is(err, errSeveralValues) {
+			return nil, r.severalKeys(parts, trusted)
+		} else if err != nil {
 			return nil, err
 		}
 		room = append(room, value)
@@ -165,7 +169,9 @@ func (r *Request) named(p *key.Part) (_ string, err error) {
 		what = "query parameter"
 		values, err = r.query(room[:0], p.Field)
 	case key.Cookie:
-		what, values = "cookie", r.cookie(room[:0], p.Field)
+		if what, values = "cookie", r.distinctCookies(room[:0], p.Field); len(values) > 1 {
+			return "", errSeveralValues
+		}
 	default:
 		what = "header"
 		values, _ = r.Header(p.Field)

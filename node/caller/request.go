@@ -3,6 +3,7 @@ package caller
 import (
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
@@ -56,7 +57,17 @@ func (r *Request) SetDescription(description string) error {
 func (r *Request) Has(attribute string) bool { return r.http != nil || r.form.all(attribute) != nil }
 
 // Attribute returns the values of an attribute of api.Describe, and whether the request is described. The values must not be changed.
+// For a proxy's check, it returns only the values of a method, host or path that is ambiguous.
 func (r *Request) Attribute(name string) (values []string, described bool) {
+	switch {
+	case !r.forwarded:
+	case name == api.AttrMethod && r.Method() == "":
+		return slices.Concat(r.http.Header[originalMethod], r.http.Header[forwardedMethod]), false
+	case name == api.AttrHost && r.Host() == "":
+		return r.http.Header["X-Forwarded-Host"], false
+	case name == api.AttrPath && r.Target() == "":
+		return slices.Concat(r.http.Header[originalURI], r.http.Header[forwardedURI]), false
+	}
 	return r.form.all(name), r.http == nil
 }
 

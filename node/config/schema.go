@@ -77,7 +77,7 @@ type keySchema struct {
 	Name      at[string] // ip, global, or a name under keys, instead of the fields below
 	Header    at[string] `yaml:"header" doc:"One bucket per value of this request header. For the host, use 'host' instead."`
 	Query     at[string] `yaml:"query" doc:"One bucket per value of this query parameter. A request that repeats it is rejected."`
-	Cookie    at[string] `yaml:"cookie" doc:"One bucket per value of this cookie. A request that repeats it is rejected."`
+	Cookie    at[string] `yaml:"cookie" doc:"One bucket per value of this cookie. A request that repeats it counts for each value, and is rejected if it has more than four."`
 	Lowercase at[bool]   `yaml:"lowercase" default:"false" doc:"Convert the value to lower case, before any hashing, so that all spellings share a bucket."`
 	Hash      at[bool]   `yaml:"hash" default:"false" doc:"Keep only a hash of the value. Use it for credentials, because bucket keys are replicated, stored and displayed. Requires 'header', 'query' or 'cookie'."`
 	IP        at[bool]   `yaml:"ip" default:"false" doc:"One bucket per client IP address."`

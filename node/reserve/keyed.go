@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -215,7 +216,7 @@ func (r *Reservations) formerAsks(op *limiter.Operation) (asks []limiter.Ask) {
 
 // recordOf returns the attempt that counts for one limit of an operation, or nil. Caller holds mu.
 func (r *Reservations) recordOf(op *limiter.Operation, a *limiter.Ask) *reservation {
-	id := reservations.NewID(markSlot(op.Key, op.Group, op.Asks), 0, 0)
+	id := forBucket(reservations.NewID(markSlot(op.Key, op.Group, op.Asks), 0, 0), op, a)
 	if op.Group != "" {
 		id = xorLimit(id, a.Limit.Name)
 	}
@@ -223,6 +224,23 @@ func (r *Reservations) recordOf(op *limiter.Operation, a *limiter.Ask) *reservat
 		return slices.MaxFunc(all, compareAttempts)
 	}
 	return nil
+}
+
+// forBucket gives each bucket its own ID if an operation has several of one limit, as with a repeated cookie. The first keeps the operation's ID.
+func forBucket(id reservations.ID, op *limiter.Operation, a *limiter.Ask) reservations.ID {
+	earlier := 0
+	for i := range op.Asks {
+		if other := &op.Asks[i]; other.Limit.Name == a.Limit.Name {
+			if other.Key == a.Key {
+				break
+			}
+			earlier++
+		}
+	}
+	if earlier == 0 {
+		return id
+	}
+	return xorLimit(id, "bucket "+strconv.Itoa(earlier)) // no limit has such a name
 }
 
 // compareAttempts puts the attempt that counts last: a refund or a settled reservation, or else the latest of the highest term,
@@ -366,7 +384,7 @@ func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID, term
 			a.Cost, _ = rec.Used()
 			parts = append(parts, r.restamp([]*reservation{rec}, term)...)
 		} else {
-			rec = r.getOrCreate(inTerm(r.partID(base, op.Group, a.Limit.Name), term), requestOf(op.Kind, a.Limit), now)
+			rec = r.getOrCreate(inTerm(r.partID(forBucket(base, op, a), op.Group, a.Limit.Name), term), requestOf(op.Kind, a.Limit), now)
 			r.record(rec, a, sources[i], r.move(rec, a))
 		}
 		if parts = append(parts, rec.ID); op.Kind != limiter.OpTake {
@@ -426,7 +444,7 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 	asks := slices.Concat(op.Asks, r.formerAsks(op))
 	for i := range asks {
 		a := &asks[i]
-		last, id := r.recordOf(op, a), r.partID(base, op.Group, a.Limit.Name)
+		last, id := r.recordOf(op, a), r.partID(forBucket(base, op, a), op.Group, a.Limit.Name)
 		repeat := limiter.Again
 		if a.Cost = 0; last == nil || last.Request != reservations.Refund {
 			r.record(r.getOrCreate(inTerm(id, math.MaxUint32), reservations.Refund, now), a, source{}, 0)

@@ -27,13 +27,13 @@ func (req *Request) keyFor(l *limiter.Limit) (k key.Key, err error) {
 	return k, req.keyError(invalid(err))
 }
 
-// bucketFor is keyFor without the parts, which the fast path does not need.
+// bucketFor is keyFor without the parts, which the fast path does not need. lossy means that the bucket is not enough for a decision.
 func (req *Request) bucketFor(l *limiter.Limit) (bucket string, lossy bool, err error) {
 	if req.Source == nil && key.IsBucket(&l.KeySpec, req.Key) {
 		return req.Key, false, nil
 	}
 	k, err := req.keyFor(l)
-	return k.Bucket, k.Lossy, err
+	return k.Bucket, k.Lossy || key.Others(&k) != nil, err
 }
 
 func (req *Request) namedKey(l *limiter.Limit) (key.Key, error) {

@@ -29,6 +29,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/match"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -100,6 +101,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		asks[i].Limit, asks[i].Report = l, req.Report
 	}
 	var unpriced error
+	var more []limiter.Ask // for the further values of a repeated cookie
 	for i, l := range limits {
 		a := &asks[i]
 		k, err := s.keyOf(req, res, l)
@@ -109,21 +111,19 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		} else if err != nil {
 			return err
 		}
-		a.Key = k.Bucket
-		err = s.price(req, res, a)
-		if a.Prepare(s.Limiter, &k); a.Blocked {
-			res.noteBlock(a.Limit.CustomerOf(k.Parts()))
-		}
-		a.TooLarge = a.TooLarge && err == nil && req.Op.takes()
-		if !req.Op.takes() {
-			a.Chain = limiter.Chain{}
-		}
-		if err != nil {
-			a.Exempt = !a.Blocked || !req.Op.takes()
+		err = s.prepareAsk(req, res, a, &k)
+		for _, other := range key.Others(&k) {
+			more = append(more, limiter.Ask{})
+			a := &more[len(more)-1]
+			a.Limit, a.Report = l, req.Report
+			err = cmp.Or(err, s.prepareAsk(req, res, a, &other))
 		}
 		if !req.maySkip(l) {
 			unpriced = cmp.Or(unpriced, err)
 		}
+	}
+	if more != nil {
+		res.many, res.n = slices.Concat(asks, more), len(asks)+len(more)
 	}
 	if req.mayBeFree() && req.cost() == 0 {
 		s.skipFree(res)
@@ -132,6 +132,23 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 		return nil // such limits are skipped: an error would let a blocked customer pass where the caller fails open
 	}
 	return unpriced
+}
+
+// prepareAsk prepares one limit for one key. The error says why it has no price.
+func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.Key) error {
+	a.Key = k.Bucket
+	err := s.price(req, res, a)
+	if a.Prepare(s.Limiter, k); a.Blocked {
+		res.noteBlock(a.Limit.CustomerOf(k.Parts()))
+	}
+	a.TooLarge = a.TooLarge && err == nil && req.Op.takes()
+	if !req.Op.takes() {
+		a.Chain = limiter.Chain{}
+	}
+	if err != nil {
+		a.Exempt = !a.Blocked || !req.Op.takes()
+	}
+	return err
 }
 
 // resolve returns the limits that a request is about.

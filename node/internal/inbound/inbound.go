@@ -57,13 +57,17 @@ func (s *Source) Key(l *limit.Limit) (key.Key, error) {
 	default:
 		values, err = caller.Extract(l.KeySpec, &s.request, s.trusted, values, &s.keys)
 	}
-	switch {
+	var k key.Key
+	switch several, ok := errors.AsType[*key.SeveralError](err); {
+	case ok:
+		k, err = key.FromSeveral(l.KeySpec, several.Values)
 	case err != nil && l.Name != s.name:
 		return key.Key{}, fmt.Errorf("%s: %w", l.Name, err)
 	case err != nil:
 		return key.Key{}, err
+	default:
+		k, err = key.FromValues(l.KeySpec, values, &s.keys)
 	}
-	k, err := key.FromValues(l.KeySpec, values, &s.keys)
 	switch {
 	case err != nil:
 		return key.Key{}, api.Refuse("%s: %v", l.Name, err)

@@ -40,6 +40,8 @@ type Key struct {
 	n    int
 	few  [MaxParts]string // an array, so that a Key can stay on the stack
 	many []string         // instead, for a limit that a Go program has given more parts than a config file allows
+
+	others []Key // see Others
 }
 
 // New returns the key of a bucket with its normalized parts, which it copies.

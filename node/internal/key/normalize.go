@@ -1,9 +1,12 @@
 package key
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // Normalize returns what a value from a request counts as, such as the hash of an API key or the network of an address.
@@ -39,6 +42,9 @@ func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 func (p *Part) fromPath(value string) string {
 	if p.Source == Path {
 		value, _, _ = strings.Cut(value, "?")
+	}
+	if p.credentials && !p.Hash {
+		value = cmp.Or(bearerToken(value), value)
 	}
 	return p.fromStored(value)
 }
@@ -80,8 +86,39 @@ func hasScheme(header string) bool {
 }
 
 func withoutScheme(value string) string {
+	if token := bearerToken(value); token != "" {
+		return token
+	}
 	if i := strings.IndexAny(value, " \t"); i > 0 {
 		return strings.TrimLeft(value[i:], " \t")
 	}
 	return value
+}
+
+// bearerToken returns the word after the scheme Bearer, or "". Applications that split the header at white space ignore what follows it.
+func bearerToken(value string) string {
+	const scheme = "Bearer"
+	if len(value) <= len(scheme) || !strings.EqualFold(value[:len(scheme)], scheme) {
+		return ""
+	}
+	rest := value[len(scheme):]
+	gap := prefixLength(rest, true)
+	if gap == 0 {
+		return ""
+	}
+	return rest[gap : gap+prefixLength(rest[gap:], false)]
+}
+
+// prefixLength returns how many bytes at the start of a text are white space, or are not. Bytes that are not UTF-8 count as Latin-1, which
+// is how Node.js and Python read headers.
+func prefixLength(text string, space bool) int {
+	for i, r := range text {
+		if r == utf8.RuneError {
+			r = rune(text[i])
+		}
+		if (unicode.IsSpace(r) || 0x1c <= r && r <= 0x1f) != space { // Python also splits at these separators
+			return i
+		}
+	}
+	return len(text)
 }

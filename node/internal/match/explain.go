@@ -93,7 +93,7 @@ func (c *clause) describe(req *Request) string {
 		known = c.parameterIsKnown(req)
 	}
 	switch o := c.evaluate(req); {
-	case !known:
+	case !known && req.variantsOf(c.field) == nil:
 		return subject + " is unknown"
 	case o == uncertain:
 		return subject + " is " + want + " in only some interpretations"

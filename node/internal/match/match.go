@@ -1,14 +1,18 @@
 // Package match decides whether a limit's conditions (when and unless) select an HTTP request.
 //
-// Each clause has three outcomes. It is uncertain if the caller did not supply the attribute, or if servers could disagree on its value. An
-// uncertain clause counts as true under when and as false under unless, so doubt always makes the limit apply.
+// Each clause has three outcomes. It is uncertain if the caller did not supply the attribute, if that is too large, or if only some of its
+// plausible readings match. An uncertain clause counts as true under when and as false under unless.
 //
 //	match.go     rules and their evaluation
 //	request.go   the attributes of a request, each parsed at most once
 //	readings.go  the ways in which servers interpret an unusual path
+//	express.go   the further paths that nested routers of Express see
+//	charset.go   the readings of text that is not UTF-8
+//	variants.go  a method, host or target with several values
 //	pattern.go   path patterns
 //	regexp.go    regular expressions
 //	values.go    the values of headers, query parameters and cookies
+//	pairs.go     the ways in which servers interpret a query or a Cookie header
 //	explain.go   the evaluation in words
 package match
 
@@ -165,25 +169,43 @@ func (c condition) firstBelow(req *Request, least outcome) *clause {
 }
 
 func (c *clause) evaluate(req *Request) outcome {
+	o := c.evaluateSent(req)
+	if o == uncertain {
+		if variants := req.variantsOf(c.field); variants != nil {
+			o = c.matchVariants(variants)
+		}
+	}
+	if o == no && c.matchesAppView(req) {
+		return uncertain
+	}
+	return o
+}
+
+// matchesAppView reports whether the clause matches the request as the application's framework sees it.
+func (c *clause) matchesAppView(req *Request) bool {
+	if c.field == hostField {
+		view, ok := req.Attributes.(AppView)
+		return ok && view.AppHost() != "" && c.matchHost(normalHost(view.AppHost())) != no
+	}
+	if c.field == pathField {
+		for i := range req.parseAppPaths() {
+			if c.matchPath(&req.appPaths[i]) != no {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// evaluateSent matches the request as it was sent. A method, host or target with several values is uncertain.
+func (c *clause) evaluateSent(req *Request) outcome {
 	switch c.field {
 	case methodField:
 		return c.matchMethod(req.method())
 	case hostField:
-		o := c.matchHost(req.host())
-		if view, ok := req.Attributes.(AppView); ok && o == no && view.AppHost() != "" {
-			return min(uncertain, c.matchHost(normalHost(view.AppHost())))
-		}
-		return o
+		return c.matchHost(req.host())
 	case pathField:
-		if o := c.matchPath(req); o != no {
-			return o
-		}
-		for i := range req.parseAppPaths() {
-			if c.matchPath(&req.appPaths[i]) != no {
-				return uncertain
-			}
-		}
-		return no
+		return c.matchPath(req)
 	case queryField, cookieField:
 		return c.matchParameter(req)
 	}
@@ -219,6 +241,10 @@ func (c *clause) matchPath(req *Request) outcome {
 	for _, segments := range req.readings {
 		o := c.matchReading(segments, req)
 		some, all = some || o != no, all && o == yes
+	}
+	for _, prefix := range req.open {
+		all = false
+		some = some || c.expressions != nil || slices.ContainsFunc(c.patterns, func(p pattern) bool { return p.mayContinue(prefix) })
 	}
 	return outcomeOf(some, all)
 }

@@ -44,7 +44,7 @@ func TestPaths(t *testing.T) {
 		"/login": {
 			yes: `/login /login/ /login?a=/../b /%6cogin /l%6Fgin http://a.example/login HTTPS://a:443/login`,
 			uncertain: `/LOGIN /%4cogin /./login /public/../login /public/%2e%2e/login /public/..%2flogin /%2flogin /login%2F /login;a=b /login%3Ba /public/..;/login ` +
-				`/public\..\login /login%5c /login#a /login/a/.. /login//.. /a//../login /../login /%zz/../%6cogin * login http:///login http://a\login ` +
+				`/public\..\login /login%5c /login#a /login/a/.. /login//.. /a//../login /../login /%zz/../%6cogin login http:///login http://a\login ` +
 				`//login //a/login /\a/login /login;a/b /%256cogin /login%20 /%C2%A0login /login%0A //a@b/login#`,
 			no: `/ /logins /log/in /login/a /a/login /login% /a?/login http://login /users/ann@example.com /files/a%20b /caf%C3%A9 /café /a:b /a;b/login ` +
 				`/50%25deals /100%2510 /O'Brien /a|b /a#b /a?q=à /a//b@c http://a/ann@example.com /go/https://example.com/a%2Fb;c`,
@@ -70,20 +70,35 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-func TestUnsafeTargetsAreUnknown(t *testing.T) {
-	for _, target := range []string{
-		"/a%0Ab", "/a%00", "/a\tb", "/a%7F", "/a%C2%85", "/a%E2%80%A8", "/a%C0%AF", "/a\xa0", "/a\xc3%A9",
-		"http://u@h/a", "http://h:x/a", "http://h;x/a", "ftp://h/a", "http://h/'/a", "/a//u@h/b#", "/a//u@h/b?#", "/{/a?\xa0", `/a\b#`,
+func TestOddTargetsMatchOnlyByAReading(t *testing.T) {
+	for want, targets := range map[outcome][]string{
+		no: {"/a%0Ab", "/a%00", "/a\tb", "/a%7F", "/a%C2%85", "/a%E2%80%A8", "/a%C0%AF", "/a\xa0", "/a\xc3%A9", "/login%E9", "*", "http://u@h/a", "http://h/'/a",
+			"/a//u@h/b#", "/a//u@h/b?#", "/{/a?\xa0", `/a\b#`, "/flats/O'Brien/photos#a", `/a/b%20;c/%2F%E9\d/%2541%0A`},
+		uncertain: {"/login%00.png", "/log\tin", "/login\xa0", "/login%85", "/login%C0%AF", "/%E0%81%ACogin", "/flats/%20//lock\xa0", "/flats/'/x/lock#",
+			"/flats/''?#a/lock", "http://h/flats/{/xyz/lock", "http://h:x/a", "http://h;x/a", "ftp://h/a", strings.Repeat("/'", 100) + "#"},
+		yes: {"/flats/caf%E9/lock", "http://u@h/login"},
 	} {
-		if got := judgePath(t, "/login", target); got != uncertain {
-			t.Errorf("%q: outcome %d, want %d", target, got, uncertain)
+		for _, target := range targets {
+			if got := judge(t, crdt.Condition{Paths: []string{"/login", "/flats/*/lock"}}, attributes{target: target}); got != want {
+				t.Errorf("%q: outcome %d, want %d", target, got, want)
+			}
+		}
+	}
+}
+
+// Express serves /flats/{{?#a/lock as /flats/:id/lock, and middleware describes it as /flats/{{#.
+func TestARouteMayContinueInAQueryThatIsNotDescribed(t *testing.T) {
+	rule := Compile(&crdt.Definition{When: []crdt.Condition{{Paths: []string{"/flats/*/lock"}}}})
+	for path, want := range map[string]bool{"/flats/{{#": true, "/wiki/{{#": false, "/flats/{/photos#": false} {
+		if rule.Applies(&Request{Attributes: &described{attributes: attributes{target: path}}}) != want {
+			t.Errorf("%s: want %v", path, want)
 		}
 	}
 }
 
 func TestMethodsHostsAndHeaders(t *testing.T) {
 	method := crdt.Condition{Methods: []string{"POST", "PUT"}}
-	for value, want := range map[string]outcome{"PUT": yes, "post": uncertain, "": uncertain, "GET, POST": uncertain, "GET": no} {
+	for value, want := range map[string]outcome{"PUT": yes, "post": uncertain, "": uncertain, "GET, POST": uncertain, "GET": no, "GET, GET": no} {
 		if got := judge(t, method, attributes{method: value}); got != want {
 			t.Errorf("method %q: outcome %d, want %d", value, got, want)
 		}
@@ -92,7 +107,7 @@ func TestMethodsHostsAndHeaders(t *testing.T) {
 	for value, want := range map[string]outcome{
 		"a.test": yes, "A.Test.:8443": yes, "a.test:": yes, "x.y.example.com": yes, "[::1]": yes, "[::1]:80": yes,
 		"": uncertain, "b.test, a.test": uncertain, "b.test@a.test": uncertain, "a.test:80:80": uncertain, "b.test/.example.com": uncertain,
-		"example.com": no, "badexample.com": no, "b.a.test": no, "[::2]": no,
+		"b.test, c.test": no, "a.test, a.test": yes, "example.com": no, "badexample.com": no, "b.a.test": no, "[::2]": no,
 	} {
 		if got := judge(t, host, attributes{host: value}); got != want {
 			t.Errorf("host %q: outcome %d, want %d", value, got, want)

@@ -96,3 +96,13 @@ func equal(a, b string, fold bool) bool {
 	}
 	return a == b || fold && strings.EqualFold(a, b)
 }
+
+// mayContinue reports whether the pattern matches some path that starts with these segments.
+func (p *pattern) mayContinue(prefix []string) bool {
+	for i := range min(len(prefix), len(p.head)) {
+		if !p.head[i].matches(prefix[i], true) {
+			return false
+		}
+	}
+	return p.tail != nil || len(prefix) <= len(p.head)
+}

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/openclaw/edge/node/api"
 )
@@ -13,7 +12,8 @@ import (
 const (
 	maxPath     = 4096 // bytes
 	maxSegments = 128
-	maxReadings = 32
+	maxReadings = 512
+	maxTotal    = 32 * maxPath // bytes of all readings
 )
 
 // A step is a list of alternatives: each server applies one of them.
@@ -23,33 +23,31 @@ type step []func(path string) string
 // decode a path that the application then cleans, or the other way around.
 var steps = []step{
 	{keep, cutFragment, cutAtSemicolon},
+	{keep, dropLineBreaks},
 	{keep, convertBackslashes},
 	{keep, cutAuthority},
 	{keep, cutParameters},
 	{keep, resolveDots, mergeAndResolveDots},
 	{api.Unescape, decodeSegments, decodeTwice},
+	{keep, fromLatin1, decodeOverlong},
+	{keep, dropLineBreaks, cutAtControl},
 	{keep, convertBackslashes},
 	{keep, cutParameters},
-	{keep, trimSegments},
+	{keep, trimSegments, trimEnd},
 	{keep, resolveDots, mergeAndResolveDots},
 }
 
-// readingsOf returns the segments of each interpretation of a path, or nil if the path is not text or has too many.
-func readingsOf(path string) (readings [][]string) {
-	if !utf8.ValidString(path) || !isText(api.Unescape(path)) {
-		return nil
-	}
-	paths := []string{path}
+// readingsOf returns the segments of each interpretation of the paths, or nil if there are too many.
+func readingsOf(paths []string) (readings [][]string) {
 	for _, alternatives := range steps {
 		next := make([]string, 0, 4)
 		for _, p := range paths {
 			for _, apply := range alternatives {
-				if q := apply(p); !slices.Contains(next, q) {
-					next = append(next, q)
-				}
+				next = append(next, apply(p))
 			}
 		}
-		if paths = next; len(paths) > maxReadings {
+		slices.Sort(next)
+		if paths = slices.Compact(next); len(paths) > maxReadings || totalLength(paths) > maxTotal {
 			return nil
 		}
 	}
@@ -59,18 +57,32 @@ func readingsOf(path string) (readings [][]string) {
 			readings = append(readings, strings.Split(strings.TrimSuffix(p[1:], "/"), "/"))
 		}
 	}
-	if len(readings) > maxReadings || slices.ContainsFunc(readings, func(segments []string) bool { return len(segments) > maxSegments }) {
+	if slices.ContainsFunc(readings, func(segments []string) bool { return len(segments) > maxSegments }) {
 		return nil
 	}
 	return readings
 }
 
-// isText reports whether a path is UTF-8 without control characters. Servers drop such characters, stop at them, or guess another encoding,
-// in too many ways to list. For example, $ in Python's regular expressions also matches before a final line feed.
-func isText(path string) bool {
-	return utf8.ValidString(path) && !strings.ContainsFunc(path, func(r rune) bool {
-		return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' // the line and paragraph separators
-	})
+func totalLength(texts []string) (n int) {
+	for _, text := range texts {
+		n += len(text)
+	}
+	return n
+}
+
+var lineBreaks = strings.NewReplacer("\t", "", "\n", "", "\r", "")
+
+// dropLineBreaks removes tabs and line breaks, as URL parsers do.
+func dropLineBreaks(path string) string { return lineBreaks.Replace(path) }
+
+// cutAtControl ends a path where a C string or a line ends.
+func cutAtControl(path string) string { return cutAtAny(path, "\x00\r\n\u2028\u2029") }
+
+func cutAtAny(text, chars string) string {
+	if i := strings.IndexAny(text, chars); i >= 0 {
+		return text[:i]
+	}
+	return text
 }
 
 func split(path string) []string {
@@ -120,7 +132,11 @@ func trimSegments(path string) string {
 	return mapSegments(path, func(segment string) string { return strings.TrimFunc(segment, isSpace) })
 }
 
-func isSpace(r rune) bool { return unicode.IsSpace(r) || r == '\uFEFF' }
+// trimEnd removes the white space after a path. For example, $ in Python's regular expressions also matches before a final line feed.
+func trimEnd(path string) string { return strings.TrimRightFunc(path, isSpace) }
+
+// isSpace reports the characters that some language's trim function removes.
+func isSpace(r rune) bool { return r < ' ' || unicode.IsSpace(r) || r == '\uFEFF' }
 
 // decodeSegments decodes a path as a server does that splits it first. A slash within a segment stays %2F.
 func decodeSegments(path string) string {

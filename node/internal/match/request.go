@@ -2,8 +2,10 @@ package match
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/key"
 )
 
@@ -39,6 +41,9 @@ type Request struct {
 	depth    int
 	segments [24]string
 	readings [][]string // of any other path; none: it is unknown
+	open     [][]string // readings that may continue in a query which the node was not told
+
+	variants [pathField + 1][]Request // see variantsOf
 
 	hasAppPaths bool
 	appPaths    []Request // of which only the path is set
@@ -79,7 +84,8 @@ func (r *Request) header(name string) (values []string, known bool) {
 func (r *Request) parsePath() {
 	if !r.hasPath {
 		r.hasPath = true
-		r.setPath(pathOf(r.Attributes.Target()))
+		_, described := r.attribute(api.AttrPath)
+		r.setPath(r.Attributes.Target(), described)
 	}
 }
 
@@ -93,14 +99,24 @@ func (r *Request) parseAppPaths() []Request {
 		r.hasAppPaths, r.appPaths = true, make([]Request, len(paths))
 		for i, path := range paths {
 			r.appPaths[i].hasPath = true
-			r.appPaths[i].setPath(pathOf(path))
+			r.appPaths[i].setPath(path, true)
 		}
 	}
 	return r.appPaths
 }
 
-func (r *Request) setPath(path string) {
+// setPath finds the readings of a target. partial means that its query may have been removed.
+func (r *Request) setPath(target string, partial bool) {
+	if target == "*" { // Fastify routes it to the root
+		r.readings = [][]string{{"*"}, {}}
+		return
+	}
+	path := pathOf(target)
 	if path == "" || len(path) > maxPath {
+		return
+	}
+	if confusesExpress(target) {
+		r.setExpressPaths(target, partial)
 		return
 	}
 	r.ordinary = isPlain(path)
@@ -115,7 +131,19 @@ func (r *Request) setPath(path string) {
 		}
 	}
 	if !r.ordinary {
-		r.readings = readingsOf(path)
+		r.readings = readingsOf([]string{path})
+	}
+}
+
+func (r *Request) setExpressPaths(target string, partial bool) {
+	routes := expressRoutes{paths: []string{pathOf(target)}, seen: map[[2]string]bool{}}
+	if routes.visit("", target); routes.work > maxTotal {
+		return
+	}
+	if r.readings = readingsOf(routes.paths); partial {
+		for _, prefix := range routes.open {
+			r.open = append(r.open, split(decodeSegments(prefix)))
+		}
 	}
 }
 
@@ -135,9 +163,6 @@ func pathOf(target string) string {
 	if !strings.HasPrefix(path, "/") {
 		path = absolutePath(path)
 	}
-	if confusesExpress(target, path) {
-		return ""
-	}
 	return path
 }
 
@@ -145,24 +170,10 @@ func pathOf(target string) string {
 func absolutePath(url string) string {
 	scheme, rest, _ := strings.Cut(url, "://")
 	host, _, _ := strings.Cut(rest, "/")
-	if !strings.EqualFold(scheme, "http") && !strings.EqualFold(scheme, "https") || normalHost(host) == "" {
+	if !strings.EqualFold(scheme, "http") && !strings.EqualFold(scheme, "https") || normalHost(host[len(userInfo.FindString(host)):]) == "" {
 		return ""
 	}
 	return cmp.Or(rest[len(host):], "/")
 }
 
-// confusesExpress reports whether Express may route a target by an arbitrary part of its path.
-//
-// If a target is absolute, or has a fragment or white space, each nested router passes the rest of it to Node's url.parse. That takes
-// //user@host for an authority. It also escapes some characters, after which the router removes a prefix of the wrong length.
-func confusesExpress(target, path string) bool {
-	if !strings.ContainsAny(path, "\"'<>\\^`{|}") && (!strings.Contains(path, "@") || !strings.Contains(path, "//")) {
-		return false
-	}
-	for i := range len(target) {
-		if c := target[i]; c <= ' ' || c == '#' || c == 0xA0 { // a no-break space, as Node reads bytes as Latin-1
-			return true
-		}
-	}
-	return target[0] != '/'
-}
+var userInfo = regexp.MustCompile(`^[\w.~:%-]*@`)

@@ -1,17 +1,14 @@
 package match
 
 import (
-	"net/url"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/param"
 )
 
 // Described is implemented by Attributes that may come from a request description. The query parameters and cookies of any other request are
-// in its Target and its Cookie header.
+// in its Target and its Cookie header, and Attribute returns only the conflicting values of its method, host or path.
 type Described interface {
 	Attribute(name string) (values []string, described bool)
 }
@@ -147,65 +144,3 @@ func (c *clause) matchDescribed(decoded, raw []string) (o outcome) {
 	// The pairs were cut, which leaves enough only to tell that a long value is present.
 	return outcomeOf(true, o == yes && c.requiresOnlyPresence() && c.matchValues(decoded, true) == yes)
 }
-
-func (c *clause) matchQuery(query string) outcome {
-	t := tally{clause: c}
-	for pair := range strings.SplitSeq(query, "&") {
-		if !param.InQuery(pair, c.name) {
-			continue
-		}
-		key, encoded, _ := strings.Cut(pair, "=")
-		value, err := url.QueryUnescape(encoded)
-		if err != nil || !utf8.ValidString(value) || strings.Contains(pair, ";") || api.Unescape(key) != c.name || !t.fits(value) {
-			return uncertain
-		}
-		t.add(c.matchSent(value))
-		if key != c.name && !strings.Contains(c.name, "[") { // only brackets have a reason to be encoded
-			t.add(no)
-		}
-		if strings.Contains(encoded, "+") {
-			t.addUnlikely(api.Unescape(encoded))
-		}
-	}
-	if t.seen && param.Truncated(query) {
-		return uncertain
-	}
-	return t.outcome()
-}
-
-func (c *clause) matchCookies(headers []string) outcome {
-	t := tally{clause: c}
-	for _, header := range headers {
-		for pair := range strings.SplitSeq(header, ";") {
-			if pair = strings.Trim(pair, " \t"); param.InCookie(pair, c.name) && !t.addCookie(pair) {
-				return uncertain
-			}
-		}
-	}
-	return t.outcome()
-}
-
-// addCookie adds the value of a pair as it is, without quotes, and decoded. It returns false if servers may read yet another value.
-func (t *tally) addCookie(pair string) bool {
-	key, sent, _ := strings.Cut(pair, "=")
-	value := sent
-	if len(value) >= 2 && value[0] == '"' && value[len(value)-1] == '"' {
-		value = value[1 : len(value)-1]
-	}
-	if key != t.name || strings.ContainsFunc(value, isCookieSyntax) || !t.fits(value) {
-		return false
-	}
-	if t.add(t.matchSent(value)); value != sent && value != "" {
-		t.add(t.matchSent(sent))
-	}
-	if decoded := api.Unescape(value); decoded != value {
-		t.add(t.matchSent(decoded))
-	}
-	if strings.Contains(value, "+") {
-		t.addUnlikely(api.Unescape(strings.ReplaceAll(value, "+", " ")))
-	}
-	return true
-}
-
-// isCookieSyntax reports the characters that RFC 6265 does not allow in a value. Servers drop, split, trim or unescape a value that has one.
-func isCookieSyntax(r rune) bool { return r <= ' ' || r >= 0x7f || r == '"' || r == '\\' || r == ',' }

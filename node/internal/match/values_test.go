@@ -48,12 +48,12 @@ func TestQueryParametersAndCookies(t *testing.T) {
 		key                string
 		yes, uncertain, no string // separated by |
 	}{
-		{condition: query(crdt.HeaderCondition{Name: "q"}), yes: "q=1|a=1&q=a+b%21|q=1&q=2|a=;&q=1|a=%zz&q=1|q=+" + long,
-			uncertain: "q|q=|q=&q=1|Q=1|%71=1|q[]=1|q%5Ba%5D=1|[q]=1|+q=1|a=1;q=1|q=1;a|q=%zz|q=%FF|a=#&q=1|a=#q=1|a=1;q=" + long + "|" + strings.Repeat("&", 1000) + "q=1",
+		{condition: query(crdt.HeaderCondition{Name: "q"}), yes: "q=1|q=%FF|a=1&q=a+b%21|q=1&q=2|a=;&q=1|a=%zz&q=1|q=+" + long,
+			uncertain: "q|q=|q=&q=1|Q=1|%71=1|q[]=1|q%5Ba%5D=1|[q]=1|+q=1|a=1;q=1|q=1;a|q=%zz|a=#&q=1|a=#q=1|a=1;q=" + long + "|" + strings.Repeat("&", 1000) + "q=1",
 			no:        "|a=q|qq=1|q_a=1|a[q]=1|a=%26q=1|a=#"},
-		{condition: query(crdt.HeaderCondition{Name: "q"}), key: "user:query=q,hash", yes: "q=1", uncertain: "q[]=1|q=&q=1", no: "|q|q="},
+		{condition: query(crdt.HeaderCondition{Name: "q"}), key: "user:query=q,hash", yes: "q=1", uncertain: "q[]=1|q[]=|q=&q=1", no: "|q|q="},
 		{condition: query(crdt.HeaderCondition{Name: "f", Values: []string{"a b", "c++", "csv"}}), yes: "f=csv|f=%63sv|f=a+b|f=a%20b|f=c%2B%2B",
-			uncertain: "f=c++|f=csv&f=x|f=&f=csv|%66=csv|f=csv;|f=csv#|f=+" + long + "&f=csv", no: "f=|f=CSV|f=x+y|%66=x|f=%2563sv"},
+			uncertain: "f=c++|f=csv&f=x|f=&f=csv|%66=csv|f=csv;|f[]=csv|f[a=b]=csv|a=1;F=%63sv|f=csv#|f=+" + long + "&f=csv", no: "f[]=x|F=x|f=x;csv|f=100%|f=caf%E9|f=x#y|f=|f=CSV|f=x+y|%66=x|f=%2563sv"},
 		{condition: query(crdt.HeaderCondition{Name: "ids[]"}), yes: "ids[]=1|ids%5B%5D=1", uncertain: "ids=1|ids[0]=1", no: "id=1"},
 		{condition: query(crdt.HeaderCondition{Name: "q", Expressions: []string{"^a.*z$"}}), yes: "q=abz|q=a+z",
 			uncertain: "q=a%0Az|q=az%0A|q=" + strings.Repeat("b", maxValue+1), no: "|q=|q=b|q=b%0Ab|q=AZ|q=" + strings.Repeat("b", maxValue)},
@@ -61,7 +61,7 @@ func TestQueryParametersAndCookies(t *testing.T) {
 			uncertain: `sid|sid=|sid=""|sid=1; sid=|SID=1|%73id=1|sid =1|a=1, sid=1|a=1 sid=1|sid="\061"|sid="1|%73id=` + long + "|\xa0sid=1", no: "|a=sid|sids=1|a=b sid"},
 		{condition: cookie(crdt.HeaderCondition{Name: "sid"}), key: "ip+cookie=sid", yes: "sid=1", no: `sid=|sid=""`},
 		{condition: cookie(crdt.HeaderCondition{Name: "t", Values: []string{"a b", "pro"}}), yes: "t=pro|a=1;t=pro ",
-			uncertain: `t="pro"|t=%70ro|t=a+b|t=pro; t=x|t=pro,x|t= pro`, no: `t=|t=x|t="x"|t=%78|t=%zz`},
+			uncertain: `t="pro"|t=%70ro|t=a+b|t=pro; t=x|t=pro,x|t= pro|t="\160ro"|a=1, t=pro|T=pro`, no: `t=x y|t={"a":1,"b":2}|t=proé|T=x|t=|t=x|t="x"|t=%78|t=%zz`},
 	} {
 		for want, texts := range map[outcome]string{yes: c.yes, uncertain: c.uncertain, no: c.no} {
 			for text := range strings.SplitSeq(texts, "|") {
@@ -86,7 +86,7 @@ func TestParametersThatAreNotSuppliedAreUnknown(t *testing.T) {
 
 func TestPathExpressions(t *testing.T) {
 	for source, cases := range map[string]map[outcome]string{
-		"^/(search|find)$": {yes: "/search /find/ /%73earch", uncertain: "/SEARCH //search?a /a/../find /find;a *", no: "/ /searches /a/find"},
+		"^/(search|find)$": {yes: "/search /find/ /%73earch", uncertain: "/SEARCH //search?a /a/../find /find;a", no: "/ /searches /a/find"},
 		"^/health/$":       {yes: "/health/ /health//?a", uncertain: "/health /Health/ /health?/", no: "/health/a"},
 		"^/api/.+$":        {yes: "/api/a/b", uncertain: "/api/a%0Ab /api/../a", no: "/api /api/"},
 		"^/$":              {yes: "/ //", no: "/a"},

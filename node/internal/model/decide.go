@@ -17,7 +17,8 @@ type Request struct {
 	Size    *Size            // for limits that are sized by callers; nil: their maximum
 
 	Attributes *Attributes // nil: the front end has none, so all limits apply
-	Repeated   string      // a key that the request has twice
+	Repeated   string      // a key that the request has twice, other than a cookie
+	Second     Keys        // the second value of a cookie that the request has twice
 
 	Reserve      bool // concurrency limits are allowed
 	ProbeMissing bool // an amount that is not given costs 0, instead of being invalid
@@ -116,13 +117,15 @@ func (m *Model) Predict(requests ...Request) (d Decision) {
 			if l.Shadow && r.lacksKey(l) {
 				continue
 			}
-			v := m.judge(r, l, earlier)
-			if l.Then != "" {
-				chains[len(d.Verdicts)] = r
-			} else {
-				earlier = append(earlier, v)
+			for _, r := range r.byKey(l) {
+				v := m.judge(r, l, earlier)
+				if l.Then != "" {
+					chains[len(d.Verdicts)] = r
+				} else {
+					earlier = append(earlier, v)
+				}
+				d.Verdicts = append(d.Verdicts, v)
 			}
-			d.Verdicts = append(d.Verdicts, v)
 		}
 	}
 	for i, v := range d.Verdicts {
@@ -146,6 +149,20 @@ func (m *Model) wellFormed(r Request, limits []Limit) bool {
 		settles = settles || l.InFlight || l.Counts != ""
 	}
 	return len(limits) > 0 && (settles || !r.Reserve)
+}
+
+// byKey returns a request for each distinct key that r has for a limit.
+func (r Request) byKey(l Limit) []Request {
+	all := []Request{r}
+	for name, value := range r.Second {
+		if slices.Contains(l.Key, name) && value != r.Keys[name] {
+			other := r
+			other.Keys = maps.Clone(r.Keys)
+			other.Keys[name] = value
+			all = append(all, other)
+		}
+	}
+	return all
 }
 
 func (r Request) lacksKey(l Limit) bool {

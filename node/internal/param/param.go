@@ -22,7 +22,7 @@ func InQuery(pair, name string) bool { return inPair(pair, name, ";#") }
 func InCookie(pair, name string) bool { return inPair(pair, name, ", \t") }
 
 func inPair(pair, name, separators string) bool {
-	if key, _, _ := strings.Cut(pair, "="); isAlias(key, name) {
+	if key, _, _ := strings.Cut(pair, "="); IsAlias(key, name) {
 		return true
 	}
 	for {
@@ -34,15 +34,15 @@ func inPair(pair, name, separators string) bool {
 		if end = strings.IndexAny(pair, separators); end < 0 {
 			end = len(pair)
 		}
-		if key, _, assigned := strings.Cut(pair[:end], "="); assigned && isAlias(key, name) {
+		if key, _, assigned := strings.Cut(pair[:end], "="); assigned && IsAlias(key, name) {
 			return true
 		}
 	}
 }
 
-// isAlias reports whether some framework reads an undecoded key as the name. ASP.NET ignores case; qs, Rack and PHP read q[], q[a] or [q] as q;
+// IsAlias reports whether some framework reads an undecoded key as the name. ASP.NET ignores case; qs, Rack and PHP read q[], q[a] or [q] as q;
 // PHP reads a dot, a space or a bracket as an underscore; and several remove white space.
-func isAlias(key, name string) bool {
+func IsAlias(key, name string) bool {
 	name = strings.TrimSuffix(name, "[]")
 	for matched := 0; key != ""; {
 		var c byte

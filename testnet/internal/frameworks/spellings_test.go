@@ -29,6 +29,8 @@ const routeLimits = `limits:
 groups: {site: [login, token, lock, private]}
 `
 
+var routers = []string{"express4", "express5", "fastify", "fastify-lenient", "hono", "fastapi", "django", "net/http"}
+
 var ordinaryTargets = []string{
 	"/", "/orders", "/orders/", "/users/ann@example.com", "/@ann", "/files/a%20b", "/files/a%2Fb", "/files/50%25deals", "/caf%C3%A9", "/%E6%97%A5%E6%9C%AC",
 	"/a:b", "/wiki/O'Brien", "/cars;color=red/7", "/tags/%23go", "/logins", "/login/help", "/flats/7", "/orders?next=/login", "http://h/orders",
@@ -47,7 +49,7 @@ func TestServedSpellingsAreCounted(t *testing.T) {
 	seed := seeds.List(t, 1)[0]
 	n := process.Start(t, process.Options{Config: routeLimits})
 	n.Ready(patience)
-	for _, flavor := range []string{"express4", "express5", "fastify", "fastify-lenient", "hono", "fastapi", "django", "net/http"} {
+	for _, flavor := range routers {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
 			addr := startRoutes(t, flavor, "http://"+n.HTTP)

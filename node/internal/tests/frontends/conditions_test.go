@@ -120,7 +120,7 @@ groups: {site: [bots, search, session, visitor]}
 			"GET a.example /find?q[]=a|Cookie: sid=":         "200 search visitor",
 			"GET a.example /find?q":                          "200 search visitor",
 			"GET a.example /other?q=a|Cookie: a=b":           "200 visitor",
-			"GET a.example /|Cookie: sid=1; sid=2":           "400 ",
+			"GET a.example /|Cookie: sid=1; sid=2":           "200 session",
 		} {
 			status := 0
 			if got := f.counted(func() { status = send(fixture.SiteRequest(request)) }); fmt.Sprint(status, " ", got) != want {
@@ -153,7 +153,7 @@ func TestConditionsSelectTheSameLimitsOnEveryFrontEnd(t *testing.T) {
 		{request: "GET eu.api.example /public?api_key=k1&api%5Fkey=k2", status: 400},
 		{request: "GET a.example /cart/1|X-Tier: pro", limits: "anonymous"},
 		{request: "GET a.example /cart/1|X-Tier: pro|X-Tier: free|Cookie: a=b; sid=S1", limits: "anonymous cart"},
-		{request: "GET a.example /cart/1|X-Tier: free|Cookie: sid=s1|Cookie: sid=s2", status: 400},
+		{request: "GET a.example /cart/1|X-Tier: free|Cookie: sid=s2|Cookie: sid=s3", limits: "anonymous cart"},
 		{request: "GET a.example /cart/1|X-Tier: free", status: 400},
 	} {
 		for way, send := range ways {
@@ -184,7 +184,7 @@ func TestLimitsApplyIfTheCallerSuppliesNoAttributes(t *testing.T) {
 		}
 	}
 	for want, headers := range map[string][]string{
-		"login": {"X-Original-Method", "POST", "X-Original-URI", "/", "X-Forwarded-Uri", "/other"},
+		"login": {"X-Original-Method", "POST", "X-Original-URI", "/", "X-Forwarded-Uri", "/login"},
 		"":      {"X-Original-Method", "POST", "X-Original-URI", "/", "X-Forwarded-Uri", "/"},
 	} {
 		var a fixture.Answer

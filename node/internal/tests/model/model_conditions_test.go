@@ -15,7 +15,7 @@ var (
 	limitedPaths = []string{"/login", "/login", "/api/**", "/flats/*/lock"}
 	exemptPaths  = []string{"/public/**", "/public/**", "/health"}
 	requestPaths = []string{"/login", "//login", "/login/", "/LOGIN", "/%6cogin", "/public/../login", "/public/%2e%2e/login", "/logins", "/",
-		"/api/v1/users", "/apis", "/flats/7/lock", "/flats/7/8/lock", "/public/a.css", "/public/img/b.png", "/health"}
+		"/api/v1/users", "/apis%E9", "/flats/7/lock", "/flats/7/8/lock", "/public/a.css", "/public/img/caf%E9.png", "/health"}
 )
 
 // conditions returns the value of when or unless.
@@ -138,7 +138,9 @@ func forProxy(g *generator, c *call) {
 			a.Path = ""
 		}
 	case 3:
-		c.Repeated = pick(g, queryKey, cookieKey)
+		if c.Repeated = pick(g, queryKey, cookieKey); c.Repeated == cookieKey {
+			c.Repeated, c.Second = "", model.Keys{cookieKey: "s1"}
+		}
 	}
 	if slices.Contains(keyNames(c.limits), model.HostKey) {
 		c.Attributes.Host = c.Keys[model.HostKey]
@@ -174,7 +176,7 @@ func (c call) proxyHeaders() http.Header {
 		case queryKey:
 			uri += strings.Repeat("&login="+url.QueryEscape(value), times)
 		case cookieKey:
-			cookies += strings.Repeat("; sid="+value, times)
+			cookies += "; sid=" + value + when(c.Second != nil, "; sid="+c.Second[name])
 		case model.HostKey: // an attribute
 		default:
 			set(keyHeaders[name], value)

@@ -1,0 +1,54 @@
+package caller
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
+)
+
+// A browser repeats a cookie that was set for several domains or paths. Applications differ in which value they read, so each one counts.
+const (
+	maxCookieValues = 4
+	maxKeys         = 8 // for a limit that is keyed by several cookies
+)
+
+var errSeveralValues = errors.New("a cookie has several values")
+
+// distinctCookies returns the values of a cookie in sorted order, without empty and repeated ones. It may store them in room.
+func (r *Request) distinctCookies(room []string, name string) []string {
+	values := r.cookie(room, name)
+	if len(values) < 2 {
+		return values
+	}
+	values = slices.DeleteFunc(slices.Clone(values), func(value string) bool { return value == "" })
+	slices.Sort(values)
+	return slices.Compact(values)
+}
+
+// severalKeys returns a *key.SeveralError with each combination of the parts' values, or else the reason to reject the request.
+func (r *Request) severalKeys(parts []key.Part, trusted Proxies) error {
+	several := &key.SeveralError{Values: [][]string{nil}}
+	for i := range parts {
+		value, err := r.value(&parts[i], trusted, nil)
+		values := []string{value}
+		if errors.Is(err, errSeveralValues) {
+			values = r.distinctCookies(nil, parts[i].Field)
+			several.Refusal = api.Refuse("the cookie %s has %d different values; send only one", parts[i].Field, len(values))
+		} else if err != nil {
+			return err
+		}
+		if len(values) > maxCookieValues || len(values)*len(several.Values) > maxKeys {
+			return several.Refusal
+		}
+		var longer [][]string
+		for _, earlier := range several.Values {
+			for _, value := range values {
+				longer = append(longer, append(slices.Clone(earlier), value))
+			}
+		}
+		several.Values = longer
+	}
+	return several
+}

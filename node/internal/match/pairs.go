@@ -1,0 +1,177 @@
+package match
+
+import (
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/param"
+)
+
+func (c *clause) matchQuery(query string) outcome {
+	t := tally{clause: c}
+	for pair := range strings.SplitSeq(query, "&") {
+		if !param.InQuery(pair, c.name) {
+			continue
+		}
+		key, encoded, _ := strings.Cut(pair, "=")
+		value, err := url.QueryUnescape(encoded)
+		if err != nil {
+			value = encoded
+		}
+		switch {
+		case !t.fits(value):
+			return uncertain
+		case err != nil || strings.ContainsAny(pair, ";#") || api.Unescape(key) != c.name:
+			t.addIrregular(pair, queryReadings, ";", "#", ";#")
+			continue
+		}
+		t.addText(value)
+		if key != c.name && !strings.Contains(c.name, "[") { // only brackets have a reason to be encoded
+			t.add(no)
+		}
+		if strings.Contains(encoded, "+") {
+			t.addUnlikely(api.Unescape(encoded))
+		}
+		if fromLatin1(value) != value { // qs and Hono keep what they cannot decode
+			t.addText(strings.ReplaceAll(encoded, "+", " "))
+		}
+	}
+	if t.seen && param.Truncated(query) {
+		t.add(c.matchValue(""))
+	}
+	return t.outcome()
+}
+
+// addText adds a value in each character set that it may have.
+func (t *tally) addText(value string) {
+	t.add(t.matchSent(value))
+	if latin1 := fromLatin1(value); latin1 != value {
+		t.add(t.matchSent(latin1))
+		t.add(t.matchSent(decodeOverlong(value)))
+	}
+}
+
+// addIrregular adds a pair that some servers ignore, some read whole, and some split at one of the sets of separators.
+func (t *tally) addIrregular(pair string, readings func(sent string) []string, separators ...string) {
+	t.add(t.matchValue(""))
+	pieces := []string{pair}
+	for _, set := range separators {
+		pieces = append(pieces, strings.FieldsFunc(pair, func(r rune) bool { return strings.ContainsRune(set, r) })...)
+	}
+	var values []string
+	for _, piece := range distinct(pieces) {
+		key, sent, _ := strings.Cut(piece, "=")
+		if !param.IsAlias(key, t.name) {
+			continue
+		}
+		if values = append(values, readings(sent)...); !strings.Contains(api.Unescape(key), "[") {
+			continue
+		}
+		if t.requiresOnlyPresence() { // q[]= is a list, which is not empty
+			t.add(uncertain)
+		}
+		if at := endOfIndex.FindStringIndex(piece); at != nil {
+			values = append(values, readings(piece[at[1]:])...)
+		}
+	}
+	for _, value := range distinct(values) {
+		t.addText(value)
+	}
+}
+
+// endOfIndex is where qs splits a pair such as q[a=b]=c.
+var endOfIndex = regexp.MustCompile(`(?i)(\]|%5D)=`)
+
+func distinct(texts []string) []string {
+	slices.Sort(texts)
+	return slices.Compact(texts)
+}
+
+// queryReadings returns a value decoded, and also as it is if a strict decoder rejects it.
+func queryReadings(sent string) []string {
+	spaced := strings.ReplaceAll(sent, "+", " ")
+	values := []string{api.Unescape(spaced), api.Unescape(sent)}
+	if value, err := url.QueryUnescape(sent); err != nil || fromLatin1(value) != value {
+		values = append(values, spaced)
+	}
+	return values
+}
+
+func (c *clause) matchCookies(headers []string) outcome {
+	t := tally{clause: c}
+	for _, header := range headers {
+		for pair := range strings.SplitSeq(header, ";") {
+			if pair = strings.Trim(pair, " \t"); param.InCookie(pair, c.name) {
+				t.addCookie(pair)
+			}
+		}
+	}
+	return t.outcome()
+}
+
+// addCookie adds the value of a pair as it is, without quotes, and decoded.
+func (t *tally) addCookie(pair string) {
+	key, sent, _ := strings.Cut(pair, "=")
+	value := unquote(sent)
+	if !t.fits(value) {
+		return
+	}
+	if key != t.name || strings.ContainsFunc(value, isCookieSyntax) {
+		t.addIrregular(pair, cookieReadings, ",", " \t", ", \t")
+		// Werkzeug reads on to the closing quote, through pairs that middleware does not send.
+		if openQuote.MatchString(sent) && (t.expressions != nil || strings.Contains(strings.Join(t.values, ""), ";")) {
+			t.add(uncertain)
+		}
+		return
+	}
+	if t.add(t.matchSent(value)); value != sent && value != "" {
+		t.add(t.matchSent(sent))
+	}
+	if decoded := api.Unescape(value); decoded != value {
+		t.addText(decoded)
+	}
+	if strings.Contains(value, "+") {
+		t.addUnlikely(api.Unescape(strings.ReplaceAll(value, "+", " ")))
+	}
+}
+
+// isCookieSyntax reports the characters that RFC 6265 does not allow in a value. Servers drop, split, trim or unescape a value that has one.
+func isCookieSyntax(r rune) bool { return r <= ' ' || r >= 0x7f || r == '"' || r == '\\' || r == ',' }
+
+func unquote(value string) string {
+	if len(value) >= 2 && value[0] == '"' && value[len(value)-1] == '"' {
+		return value[1 : len(value)-1]
+	}
+	return value
+}
+
+var (
+	openQuote       = regexp.MustCompile(`^\s*"([^"\\]|\\.)*\\?$`)
+	backslashEscape = regexp.MustCompile(`\\([0-3][0-7][0-7]|.)`)
+)
+
+// cookieReadings returns what servers make of a value that RFC 6265 does not allow.
+func cookieReadings(sent string) (values []string) {
+	trimmed := strings.TrimFunc(fromLatin1(sent), isSpace)
+	forms := []string{sent, trimmed, cutAtAny(trimmed, ", \t")}
+	if inner, quoted := strings.CutPrefix(trimmed, `"`); quoted && inner != "" {
+		bare := inner[:len(inner)-1] // Node's cookie package has removed the last character, whatever it is
+		forms = append(forms, bare, cutAtAny(inner, `"`), backslashEscape.ReplaceAllStringFunc(bare, unescapeBackslash))
+	}
+	for _, form := range distinct(forms) {
+		values = append(append(values, form), queryReadings(form)...)
+	}
+	return values
+}
+
+// unescapeBackslash decodes \" or \042, as Python's cookie parsers do.
+func unescapeBackslash(escape string) string {
+	if n, err := strconv.ParseUint(escape[1:], 8, 8); err == nil && len(escape) == 4 {
+		return string([]byte{byte(n)})
+	}
+	return escape[1:]
+}

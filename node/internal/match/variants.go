@@ -1,0 +1,62 @@
+package match
+
+import (
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// maxVariants is how many values of a method, host or target are matched. With more, it is unknown.
+const maxVariants = 4
+
+// variant is one of several values that a request has for its method, host or target.
+type variant string
+
+func (v variant) Method() string { return string(v) }
+func (v variant) Host() string   { return string(v) }
+func (v variant) Target() string { return string(v) }
+
+func (variant) Header(string) (values []string, known bool) { return nil, false }
+
+// variantsOf returns a request for each value of the attribute that a field reads, if it has several. Proxies may repeat a header, join its
+// values with commas, or pass on an alternative header that differs from their own.
+func (r *Request) variantsOf(f field) []Request {
+	var single, name string
+	switch f {
+	case methodField:
+		single, name = r.Attributes.Method(), api.AttrMethod
+	case hostField:
+		single, name = r.Attributes.Host(), api.AttrHost
+	case pathField, queryField:
+		f, single, name = pathField, r.Attributes.Target(), api.AttrPath
+	default:
+		return nil
+	}
+	if r.variants[f] != nil || single != "" && (f == pathField || !strings.Contains(single, ",")) {
+		return r.variants[f]
+	}
+	values, described := r.attribute(name)
+	if single != "" {
+		values = []string{single}
+	}
+	if f != pathField && values != nil {
+		values = strings.SplitN(strings.Join(values, ","), ",", maxVariants+1)
+	}
+	if len(values) < 2 || len(values) > maxVariants || described && f == pathField { // a description's path has no query
+		return nil
+	}
+	r.variants[f] = make([]Request, len(values))
+	for i, value := range values {
+		r.variants[f][i].Attributes = variant(strings.Trim(value, " \t"))
+	}
+	return r.variants[f]
+}
+
+// matchVariants matches each value of an attribute that has several.
+func (c *clause) matchVariants(variants []Request) outcome {
+	t := tally{clause: c}
+	for i := range variants {
+		t.add(c.evaluateSent(&variants[i]))
+	}
+	return t.outcome()
+}
