@@ -22,6 +22,6 @@ func (s *Service) skipFree(res *Result) {
 	if res.n = len(asks); res.n == 1 {
 		res.one[0] = asks[0]
 	} else if res.n > 1 {
-		res.many = asks
+		res.many = res.many[:res.n]
 	}
 }
