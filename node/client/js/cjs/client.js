@@ -4,6 +4,7 @@ exports.Client = void 0;
 const backlog_js_1 = require("./backlog.js");
 const cluster_js_1 = require("./cluster.js");
 const decision_js_1 = require("./decision.js");
+const drain_js_1 = require("./drain.js");
 const errors_js_1 = require("./errors.js");
 const idempotency_js_1 = require("./idempotency.js");
 const lease_js_1 = require("./lease.js");
@@ -11,12 +12,12 @@ const options_js_1 = require("./options.js");
 const request_js_1 = require("./request.js");
 const result_js_1 = require("./result.js");
 const sleep_js_1 = require("./sleep.js");
-const stream_js_1 = require("./stream.js");
 const symbols_js_1 = require("./symbols.js");
 class Client {
     #cluster;
     #undo = new WeakMap();
     #learned = new Map();
+    #streams = new drain_js_1.OpenStreams();
     #open;
     #onError;
     #backlog = new backlog_js_1.Backlog((error) => this.#onError(error));
@@ -86,7 +87,7 @@ class Client {
         let outcome;
         try {
             outcome = await work(reservation);
-            const streamed = (0, stream_js_1.untilStreamed)(outcome, ttl, end);
+            const streamed = this.#streams.follow(outcome, ttl, end);
             if (streamed)
                 return streamed;
         }
@@ -110,7 +111,9 @@ class Client {
         const body = await this.#fetch({ method: "GET", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("buckets", limit), key) });
         return body.limits ?? [body];
     }
-    close() {
+    async close() {
+        if (this.#streams.size > 0)
+            await this.#streams.settle(this.#onError);
         this.#cluster.close();
     }
     async [symbols_js_1.takeDescribed](limit, { path, description }, refundable) {

@@ -69,15 +69,18 @@ function decider(options, { client, limit, learned, trust, refunds }) {
         }
     }
     return async function decide(request, response, incoming) {
-        const read = (option) => (typeof option === "function" ? (option)(request, response) : option);
+        const evaluate = (option) => (typeof option === "function" ? (option)(request, response) : option);
+        const preflight = Boolean(options.skipPreflight) && (await (0, describe_js_1.isPreflight)(incoming));
+        const read = preflight ? (option) => Promise.resolve(option).then(evaluate).catch(() => { }) : evaluate;
         if (skip && (await read(skip)))
             return { headers: {} };
         const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured || incoming.unkeyed ? {} : defaultKey(incoming);
-        const preflight = Boolean(options.skipPreflight) && (await (0, describe_js_1.isPreflight)(incoming));
         if (!who && !preflight)
             return unidentified();
-        const incomplete = !who || (keys && !Object.values(who).every(Boolean));
+        const incomplete = !who || (keys && (!Object.values(who).every(Boolean) || (preflight && Object.keys(who).length === 0)));
         const size = sized && { capacity: await read(capacity), refillRate: await read(refillRate) };
+        if (preflight && size && Object.values(size).includes(undefined))
+            size.capacity = size.refillRate = undefined;
         const price = { cost: cost && (await read(cost)), amounts: amounts && (await read(amounts)), ...size };
         try {
             const taken = await (price.cost === 0 ? takeFree : take)({ who: who || {}, price, incoming, preflight });

@@ -49,6 +49,6 @@ const amountParams = (amounts) => Object.entries(amounts).map(([name, n]) => `${
 exports.amountParams = amountParams;
 function whole(name, n) {
     if (typeof n !== "number" || !(n >= 0 && n <= Number.MAX_SAFE_INTEGER))
-        throw new errors_js_1.RequestError(400, `${name} must be a non-negative number, not ${n}`);
+        throw new errors_js_1.RequestError(400, `${name} must be a non-negative number, not ${typeof n === "number" ? n : `a value of type ${typeof n}`}`);
     return Math.ceil(n);
 }

@@ -1,6 +1,7 @@
 import { Backlog } from "./backlog.js";
 import { Cluster } from "./cluster.js";
 import { decideRequest } from "./decision.js";
+import { OpenStreams } from "./drain.js";
 import { RequestError, UnavailableError } from "./errors.js";
 import { generateKey, isGenerated, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
@@ -8,7 +9,6 @@ import { clientOptions, warnOfUnknown } from "./options.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
 import { degradedResult, isDecision, resultOf } from "./result.js";
 import { abortable, sleep } from "./sleep.js";
-import { untilStreamed } from "./stream.js";
 import { connectWith, takeDescribed } from "./symbols.js";
 
 /**
@@ -37,6 +37,7 @@ export class Client {
   #undo = new WeakMap();
   /** @type {import("./decide.js").Learned} */
   #learned = new Map();
+  #streams = new OpenStreams();
   #open;
   #onError;
   #backlog = new Backlog((error) => this.#onError(error));
@@ -136,7 +137,7 @@ export class Client {
     let outcome;
     try {
       outcome = await work(reservation);
-      const streamed = untilStreamed(outcome, ttl, end);
+      const streamed = this.#streams.follow(outcome, ttl, end);
       if (streamed) return streamed;
     } catch (error) {
       await end();
@@ -172,8 +173,9 @@ export class Client {
     return body.limits ?? [body];
   }
 
-  /** Closes idle connections. They do not keep the process alive, so this is optional. */
-  close() {
+  /** Settles open streams, and closes idle connections. Await it before `process.exit`. */
+  async close() {
+    if (this.#streams.size > 0) await this.#streams.settle(this.#onError);
     this.#cluster.close();
   }
 

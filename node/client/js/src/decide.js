@@ -108,13 +108,16 @@ export function decider(options, { client, limit, learned, trust, refunds }) {
   /** @param {Request} request @param {Response} response @param {import("./describe.js").Incoming} incoming @returns {Promise<Verdict>} */
   return async function decide(request, response, incoming) {
     /** @template T @param {T | ((request: Request, response: Response) => T)} option */
-    const read = (option) => (typeof option === "function" ? /** @type {Function} */ (option)(request, response) : option);
+    const evaluate = (option) => (typeof option === "function" ? /** @type {Function} */ (option)(request, response) : option);
+    const preflight = Boolean(options.skipPreflight) && (await isPreflight(incoming));
+    /** @type {typeof evaluate} A preflight has no credentials, so a function that reads the user throws. */
+    const read = preflight ? (option) => Promise.resolve(option).then(evaluate).catch(() => {}) : evaluate;
     if (skip && (await read(skip))) return { headers: {} };
     const who = key ? validKey(await read(key)) : keys ? validKeys(await read(keys)) : configured || incoming.unkeyed ? {} : defaultKey(incoming);
-    const preflight = Boolean(options.skipPreflight) && (await isPreflight(incoming));
     if (!who && !preflight) return unidentified();
-    const incomplete = !who || (keys && !Object.values(who).every(Boolean));
+    const incomplete = !who || (keys && (!Object.values(who).every(Boolean) || (preflight && Object.keys(who).length === 0)));
     const size = sized && { capacity: await read(capacity), refillRate: await read(refillRate) };
+    if (preflight && size && Object.values(size).includes(undefined)) size.capacity = size.refillRate = undefined;
     const price = { cost: cost && (await read(cost)), amounts: amounts && (await read(amounts)), ...size };
     try {
       const taken = await (price.cost === 0 ? takeFree : take)({ who: who || {}, price, incoming, preflight });

@@ -63,6 +63,6 @@ export const amountParams = (amounts) => Object.entries(amounts).map(([name, n])
 
 /** Validates an amount, and rounds it up. @param {string} name @param {number} n */
 export function whole(name, n) {
-  if (typeof n !== "number" || !(n >= 0 && n <= Number.MAX_SAFE_INTEGER)) throw new RequestError(400, `${name} must be a non-negative number, not ${n}`);
+  if (typeof n !== "number" || !(n >= 0 && n <= Number.MAX_SAFE_INTEGER)) throw new RequestError(400, `${name} must be a non-negative number, not ${typeof n === "number" ? n : `a value of type ${typeof n}`}`);
   return Math.ceil(n);
 }

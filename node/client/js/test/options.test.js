@@ -93,3 +93,16 @@ test("a stream that does not count is refunded when it begins", async (t) => {
   await (await fetch(await listen(t, http.createServer(app)))).body.cancel();
   assert.deepEqual(client.calls.map(({ operation }) => operation), ["take", "refund"]);
 });
+
+test("only a preflight passes if a function throws", async () => {
+  const headers = { origin: "http://app.test", "access-control-request-method": "POST" };
+  for (const name of ["key", "keys", "skip", "cost"]) {
+    const decide = (method) => new FakeClient().decideRequest("l", new Request("http://api.test", { method, headers }), { [name]: (r) => r.user.id, skipPreflight: true });
+    assert.ok((await decide("OPTIONS")).allowed);
+    await assert.rejects(decide("GET"), TypeError);
+  }
+});
+
+test("the error for a cost names its type", async () => {
+  for (const cost of ["2", 2n]) await assert.rejects(new FakeClient().take("l", "ann", { cost }), new RegExp(typeof cost));
+});

@@ -57,3 +57,19 @@ test("a scope exits after three seconds if the nodes hang, and a later report is
   reservation.report(1);
   assert.match(errors.join(), /continues in the background.*is not billed/);
 });
+
+test("close waits for streams, and settles those that stall once", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const client = new FakeClient();
+  let finish;
+  await client.reserve("l", "ann", { cost: 90 }, ({ report }) => new ReadableStream({ start: (source) => (finish = () => (report(7), source.close())) }));
+  const stalled = await client.reserve("l", "ann", { cost: 90 }, () => new ReadableStream());
+  const closing = client.close();
+  finish();
+  await turn();
+  t.mock.timers.tick(5_000);
+  await closing;
+  assert.deepEqual(settled(client), ["7", "90"]);
+  await stalled.cancel();
+  assert.equal(settled(client).length, 2);
+});

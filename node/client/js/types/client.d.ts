@@ -106,8 +106,8 @@ export declare class Client {
     }): Promise<Record<string, any>>;
     /** Reads a key's bucket for a limit, or for each limit of a group. @param {string} limit @param {Key} key @returns {Promise<Bucket[]>} */
     usage(limit: string, key: Key): Promise<Bucket[]>;
-    /** Closes idle connections. They do not keep the process alive, so this is optional. */
-    close(): void;
+    /** Settles open streams, and closes idle connections. Await it before `process.exit`. */
+    close(): Promise<void>;
     /**
      * Returns a result, and how to undo it. That never throws.
      * @param {string} limit @param {{path: string, description: string}} request @param {boolean} refundable

@@ -4,9 +4,11 @@ import asyncio
 import itertools
 import os
 import signal
+import subprocess
+import sys
 
 import pytest
-from conftest import PATIENCE, eventually, running_node
+from conftest import PATIENCE, ROOT, eventually, running_node
 
 from openclaw_edge import AsyncClient, Client, _async, _sync
 from openclaw_edge.testing import FakeAsyncClient, FakeClient
@@ -116,3 +118,32 @@ def test_exit_does_not_wait_for_a_hung_node(binary, tmp_path, options, monkeypat
         process.send_signal(signal.SIGCONT)
         eventually(lambda: reservation.settled)
         assert client.usage("many", "ann")[0].used == 7
+
+
+STOPPING = """
+import asyncio, os, time
+from openclaw_edge import AsyncClient, Client, _async, _sync
+_async.DRAIN_SECONDS = _sync.DRAIN_SECONDS = 0.1
+_async.EXIT_SECONDS = _sync.EXIT_SECONDS = 60
+def blocking():
+    client = Client(node, **options)
+    with client.reserve("many", key, cost=50, ttl=600) as reservation:
+        reservation.report(7)
+        reservation.stream(map(time.sleep, [600])).close()
+    return client
+async def main(close):
+    client = AsyncClient(node, **options)
+    async with client.reserve("many", key, cost=50, ttl=600) as reservation:
+        reservation.report(7)
+        reservation.stream(await asyncio.sleep(n) for n in [600]).close()
+    if close:
+        await client.aclose()
+        os._exit(0)  # like Uvicorn, which runs no exit handlers
+"""
+
+
+@pytest.mark.parametrize("stop", ["blocking()", "blocking().close(); os._exit(0)", "asyncio.run(main(True))", "asyncio.run(main(False))"])
+def test_stopping_settles_open_streams(node, options, key, stop):
+    code = f"node, options, key = {(node, options, key)!r}{STOPPING}{stop}"
+    subprocess.run([sys.executable, "-c", code], cwd=ROOT / "node/client/python/src", check=True, timeout=PATIENCE)
+    assert Client(node, **options).usage("many", key)[0].used == 7

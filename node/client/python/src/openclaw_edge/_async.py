@@ -15,11 +15,11 @@ from yarl import URL
 
 from . import _calls
 from ._decision import AsyncDecision
-from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T
+from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._request import Request
-from ._stream import AsyncRelay, AsyncStream
+from ._stream import CUT_SHORT, DRAIN_SECONDS, AsyncRelay, AsyncStream
 from ._sync import run_unpooled
 from ._types import Amounts, Key, Result, Usage
 
@@ -80,6 +80,7 @@ class LoopPool:
 
         self._pooled, self._fresh = session(keepalive_timeout=MAX_IDLE_SECONDS), session(force_close=True)
         self.settling: set[asyncio.Task[None]] = set()
+        self.relays: set[asyncio.Task[None]] = set()
         self.lifetime = self._lifetime()
 
     async def _lifetime(self) -> AsyncGenerator[None, None]:
@@ -90,6 +91,13 @@ class LoopPool:
             await asyncio.gather(*self.settling, return_exceptions=True)
             await self._pooled.close()
             await self._fresh.close()
+
+    async def end_streams(self) -> None:
+        if self.relays and (unfinished := (await asyncio.wait(self.relays, timeout=DRAIN_SECONDS))[1]):
+            log.warning(CUT_SHORT, len(unfinished))
+            for relay in unfinished:
+                relay.cancel()
+            await asyncio.wait(unfinished, timeout=EXIT_SECONDS)
 
     async def send(self, send: Send) -> Response | Failure:
         progress = Progress()
@@ -224,9 +232,10 @@ class AsyncClient:
         return await self._run(_calls.usage(self._cluster, limit, key))
 
     async def aclose(self) -> None:
-        """Waits for settlements in progress, and closes the running loop's connections."""
+        """Settles open streams, waits for settlements in progress, and closes the running loop's connections."""
         owner = (os.getpid(), asyncio.get_running_loop())
         if pool := self._pools.get(owner):
+            await pool.end_streams()
             await asyncio.gather(*pool.settling, return_exceptions=True)
             self._pools.pop(owner, None)
             await pool.lifetime.aclose()
@@ -275,10 +284,10 @@ class AsyncReservation(BaseReservation):
         super().__init__(ledger)
         self._client = client
         self._ended = asyncio.Event()
-        self._relays: list[asyncio.Task[None]] = []  # the loop refers to tasks only weakly
 
     async def __aenter__(self) -> Self:
         await self._client._run(self._ledger.reserve())
+        self._relays = (await self._client._pool()).relays
         if self._ledger.held:
             self._renewer = asyncio.create_task(self._renew())
         return self
@@ -295,7 +304,9 @@ class AsyncReservation(BaseReservation):
         """
         relay = AsyncRelay(aiter(chunks), self._ledger.ttl, self._release)
         self._ledger.retain()
-        self._relays.append(asyncio.create_task(relay.run()))
+        task = asyncio.create_task(relay.run())
+        self._relays.add(task)
+        task.add_done_callback(self._relays.discard)
         return AsyncStream(relay)
 
     async def _release(self) -> None:

@@ -81,24 +81,26 @@ class Guard:
         rule = self._rule
         peer = _address.parse(request.peer)  # there is none on a Unix socket, and with some test clients
         client = self._client_of(request, peer)
-        if _read(rule.skip, argument):
+        preflight = rule.skip_preflight and request._is_preflight()
+        read = partial(_read, argument=argument, preflight=preflight)
+        if read(rule.skip):
             return Pass(Result(True, limit=rule.limit))
         chosen: RequestKey = _address.key_of(client or peer or _address.LOOPBACK)
         if self._key:
-            chosen = _read(self._key, argument)
+            chosen = read(self._key)
         elif rule.key == "config" or not (request.peer or client):  # a Unix socket does not identify a client
             chosen = {}  # the node reads the keys
         elif not (client or peer):
             chosen = request.peer
-        preflight = rule.skip_preflight and request._is_preflight()
         if chosen is None or chosen == "":
             if not preflight:
                 return UNIDENTIFIED
             chosen = {}
         key: Key = {name: "" if value is None else value for name, value in chosen.items()} if isinstance(chosen, Mapping) else chosen
         incomplete = self._key and isinstance(key, Mapping) and (not key or "" in key.values())
-        cost, amounts = _read(rule.cost, argument), _read(rule.amounts, argument) or {}
-        params = _calls.sized(amounts, _read(rule.capacity, argument), _read(rule.refill_rate, argument))
+        cost, amounts = read(rule.cost), read(rule.amounts) or {}
+        size = read(rule.capacity), read(rule.refill_rate)
+        params = amounts if preflight and None in size else _calls.sized(amounts, *size)
         describe = partial(self._describe, request, peer, client)
         try:
             call, response = yield from self._take(_calls.bucket_path(rule.limit, key, cost, params), describe)
@@ -209,9 +211,14 @@ def status_of(error: Exception) -> int:
     return next((status for status in statuses if isinstance(status, int) and 400 <= status < 600), 500)
 
 
-def _read(option: Any, argument: object) -> Any:
+def _read(option: Any, argument: object, preflight: bool = False) -> Any:
     """Returns an option's value for a request."""
-    value = option(argument) if callable(option) else option
+    try:
+        value = option(argument) if callable(option) else option
+    except Exception:
+        if preflight:  # it has no credentials, so a function that reads the user fails
+            return None
+        raise
     if inspect.iscoroutine(value):  # as the result of skip, it would be true for every request
         value.close()
         raise TypeError("a function in the options, such as key or skip, must not be async")

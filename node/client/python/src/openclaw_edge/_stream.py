@@ -15,6 +15,8 @@ from typing import Generic
 
 from ._failover import T, log
 
+DRAIN_SECONDS = 5.0  # in which streams may still report their usage when their client closes
+CUT_SHORT = "the client is closing, so %d unfinished reservations are settled with their reported usage, or else their estimate"
 ABANDONED = "the stream was closed, or was not read for its reservation's ttl"
 FAILED = "a stream failed without a reader, so its usage may not have been reported: %r"
 

@@ -1,5 +1,6 @@
 """The blocking client."""
 
+import atexit
 import http.client
 import os
 import selectors
@@ -17,11 +18,11 @@ from urllib.parse import urlsplit
 
 from . import _calls
 from ._decision import Decision
-from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T
+from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._request import Request
-from ._stream import Relay, Stream
+from ._stream import CUT_SHORT, DRAIN_SECONDS, Relay, Stream
 from ._types import Amounts, Key, Result, UnavailableError, Usage
 
 MAX_IDLE_CONNECTIONS = 128
@@ -241,7 +242,8 @@ class Client:
         return self._run(_calls.usage(self._cluster, limit, key))
 
     def close(self) -> None:
-        """Waits up to five seconds for refunds and settlements that are being retried, and closes the idle connections."""
+        """Settles open streams, waits up to five seconds for calls that are being retried, and closes the idle connections."""
+        _settle_open(self)
         self._cluster.backlog.wait()
         for pool in self._pools.values():
             pool.close()
@@ -265,6 +267,7 @@ class Reservation(BaseReservation):
     def __init__(self, client: Client, ledger: Ledger) -> None:
         super().__init__(ledger)
         self._client = client
+        self._streamed = False
         self._ended = threading.Event()
         self._worker = threading.Thread(target=self._work, name="openclaw-edge-renew", daemon=True)
 
@@ -272,6 +275,7 @@ class Reservation(BaseReservation):
         self._client._run(self._ledger.reserve())
         if self._ledger.held:
             self._worker.start()
+            _open[self] = os.getpid()
         return self
 
     def __exit__(self, exception_type: object, *_: object) -> None:
@@ -286,6 +290,7 @@ class Reservation(BaseReservation):
         """
         relay = Relay(iter(chunks), self._ledger.ttl, self._release)
         self._ledger.retain()
+        self._streamed = True
         threading.Thread(target=relay.watch, name="openclaw-edge-stream", daemon=True).start()
         return Stream(relay)
 
@@ -303,6 +308,32 @@ class Reservation(BaseReservation):
 
     def _work(self) -> None:
         """Settles too, because a blocking call cannot be interrupted when the exit's time is up."""
-        while not self._ended.wait(self._ledger.renew_every):
-            self._client._run(self._ledger.renew())
-        self._client._run(self._ledger.settle())
+        try:
+            while not self._ended.wait(self._ledger.renew_every):
+                self._client._run(self._ledger.renew())
+            self._client._run(self._ledger.settle())
+        finally:
+            _open.pop(self, None)
+
+
+_open: dict[Reservation, int] = {}  # with the process that owns each
+
+
+@atexit.register
+def _settle_open(client: Client | None = None) -> None:
+    """Ends the streamed reservations of a client, or all reservations when the interpreter exits."""
+    scopes = [scope for scope, owner in _open.copy().items() if owner == os.getpid()]
+    streamed = [scope for scope in scopes if scope._streamed and client in (None, scope._client)]
+    _join(streamed, DRAIN_SECONDS)
+    ending = streamed if client else scopes
+    if unfinished := sum(not scope._ended.is_set() for scope in ending):
+        log.warning(CUT_SHORT, unfinished)
+    for scope in ending:
+        scope._ended.set()
+    _join(ending, EXIT_SECONDS)
+
+
+def _join(scopes: list[Reservation], seconds: float) -> None:
+    deadline = time.monotonic() + seconds
+    for scope in scopes:
+        scope._worker.join(max(0, deadline - time.monotonic()))

@@ -1,0 +1,35 @@
+import { finishesWithin } from "./sleep.js";
+import { untilStreamed } from "./stream.js";
+
+const maxDrain = 5_000; // ms in which streams may still report their usage when their client closes
+
+/** The scopes of a client that have outlived their functions. */
+export class OpenStreams {
+  /** @type {Map<() => Promise<void>, Promise<void>>} The function that ends each scope, and a promise of its end. */
+  #open = new Map();
+
+  /** @type {typeof untilStreamed} */
+  follow(value, idle, end) {
+    let start = () => {};
+    const ended = new Promise((resolve) => (start = () => resolve(undefined))).then(end).finally(() => this.#open.delete(finish));
+    /** @returns {Promise<void>} */
+    function finish() {
+      start();
+      return ended;
+    }
+    const copy = untilStreamed(value, idle, finish);
+    if (copy) this.#open.set(finish, ended);
+    return copy;
+  }
+
+  get size() {
+    return this.#open.size;
+  }
+
+  /** @param {(error: Error) => void} onError */
+  async settle(onError) {
+    if (await finishesWithin(maxDrain, Promise.all(this.#open.values()))) return;
+    onError(new Error(`openclaw-edge: the client is closing, so ${this.size} unfinished reservations are settled with their reported usage, or else their estimate`));
+    await Promise.all([...this.#open.keys()].map((finish) => finish()));
+  }
+}
