@@ -29,7 +29,7 @@ import (
 
 const limits = `limits:
   - {name: site, key: {header: X-API-Key}, capacity: 1, refill_rate: 1/h, when: {path: [/orders, /grpc.health.v1.Health/Check]}}
-  - {name: login-account, capacity: 3, refill_rate: 3/15m, lockout: 15m, strict: true}`
+  - {name: login-account, capacity: 3, refill_rate: 3/15m, strict: true}`
 
 func TestMain(m *testing.M) {
 	gin.SetMode(gin.TestMode)

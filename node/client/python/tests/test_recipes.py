@@ -96,12 +96,22 @@ def serve(binary, tmp_path):
             server = "uvicorn --fd {}" if "FastAPI" in code else "gunicorn --bind fd://{} --preload --threads 20"
             command = [python, "-m", *server.format(listener.fileno()).split(), "main:app"]
             environment |= {"PYTHONPATH": str(PACKAGE / "src"), "HOME": str(tmp_path)}
-            stack.enter_context(running(command, cwd=tmp_path, env=environment, pass_fds=[listener.fileno()]))
+            start.server = stack.enter_context(running(command, cwd=tmp_path, env=environment, pass_fds=[listener.fileno()]))
             client = Client(f"http://{node}", on_failure="closed", timeout=PATIENCE)
             with listener:  # so that requests fail at once if the server does
                 return f"127.0.0.1:{listener.getsockname()[1]}", client, lambda: (process.kill(), process.wait())
 
         yield start
+
+
+def test_only_a_preflight_passes_if_its_key_function_raises(node, options):
+    def decide(method):
+        environ = {"HTTP_" + name.upper().replace("-", "_"): value for name, value in PREFLIGHT.items()} | {"REQUEST_METHOD": method}
+        return Client(node, **options).decide_request("many", environ, key=lambda request: request.user.id, skip_preflight=True)
+
+    assert decide("OPTIONS")
+    with pytest.raises(AttributeError):
+        decide("GET")
 
 
 def test_readme(serve):
@@ -110,18 +120,18 @@ def test_readme(serve):
 
 
 @pytest.mark.parametrize(
-    ("code", "in_outage"),
+    ("code", "anonymous", "in_outage"),
     [
-        pytest.param(recipe(PYTHON, "Flask") + 'app.get("/<name>")(lambda name: name)', 200, id="flask"),
-        pytest.param(DJANGO + recipe(PYTHON, "Django REST framework") + DRF_ROUTE, 503, id="drf"),
+        pytest.param(recipe(PYTHON, "Flask") + 'app.get("/<name>")(lambda name: name)', 400, 200, id="flask"),
+        pytest.param(DJANGO + recipe(PYTHON, "Django REST framework") + DRF_ROUTE, 200, 503, id="drf"),
     ],
 )
-def test_framework(serve, code, in_outage):
+def test_framework(serve, code, anonymous, in_outage):
     app, _, stop_node = serve(code, "limits: [{name: api, key: {header: X-User}, capacity: 1, refill_rate: 1/h, when: {path: /orders}}]")
     other, allowed, denied = (fetch(app, "GET", path, {"X-User": "7"}) for path in ("/other", "/orders", "/orders"))
     assert (other[0], allowed[0], denied[0]) == (200, 200, 429)
     assert "RateLimit" in allowed[1] and "RateLimit" in denied[1] and "Retry-After" in denied[1]
-    assert [fetch(app, method, "/orders", PREFLIGHT)[0] for method in ("OPTIONS", "GET")] == [200, 400]
+    assert [fetch(app, method, "/orders", PREFLIGHT)[0] for method in ("OPTIONS", "GET")] == [200, anonymous]
     stop_node()
     assert fetch(app, "GET", "/orders", {"X-User": "7"})[0] == in_outage
 
@@ -191,16 +201,16 @@ async def route(model):
 
 
 @pytest.mark.parametrize("framework", ["fastapi", "flask"])
-def test_streamed_answers_are_billed_their_usage(serve, model, framework):
+@pytest.mark.parametrize("stopped", [False, True])
+def test_streamed_answers_are_billed_their_usage(serve, model, framework, stopped):
     if not os.environ.get("OPENCLAW_LONG"):
         pytest.skip("needs the openai package; set OPENCLAW_LONG=1")
     if not (OPENAI_PYTHON.exists() or os.environ.get("TESTNET_NO_SKIPS")):
         pytest.skip("needs the openai package, which testnet/tools.sh installs")
     code = block(LLM, "Python") + CHAT_ROUTE
     if framework == "flask":
+        code = re.sub(r"(?s)@asynccontextmanager.*?lifespan\)\n", "", code)
         code = FLASK + re.sub("from fastapi.*|async |await |Async|Streaming", "", code).replace("{model}", "<model>")
-    else:
-        code = "from fastapi import FastAPI\napp = FastAPI()\n" + code
     environment = {"OPENAI_BASE_URL": f"http://127.0.0.1:{model.server_port}", "OPENAI_API_KEY": "test"}
     app, client, stop_node = serve(code, block(LLM, "Define the budgets", "yaml"), OPENAI_PYTHON, **environment)
     assert fetch(app, "GET", "/unknown")[0] == 500
@@ -210,11 +220,20 @@ def test_streamed_answers_are_billed_their_usage(serve, model, framework):
         connection = http.client.HTTPConnection(app, timeout=PATIENCE)
         connection.request("GET", "/m1")
         streams.append((connection, response := connection.getresponse()))
-        assert response.read(4) == b"word"
+        assert response.read(4) == b"word" and response.headers["X-Accel-Buffering"] == "no"
     for connection, _ in streams[:2]:
         connection.close()
     status, headers, _ = fetch(app, "GET", "/m1")
     assert (status, headers["Retry-After"]) == (429, "1")  # the model is still busy with all four
+    if stopped:
+        for connection, _ in streams[2:]:
+            connection.close()
+        if framework == "flask":  # WSGI notices a disconnect only when it writes
+            model.resume.set()
+        serve.server.terminate()
+        serve.server.wait(PATIENCE)
+        assert client.usage("gpu", "m1")[0].used == 0
+        return
     model.resume.set()
     assert [response.read() for _, response in streams[2:]] == [b"word" * 199] * 2
     eventually(lambda: client.usage("gpu", "m1")[0].used == 0 and client.usage("tokens", "acme")[0].used == 4 * 500)

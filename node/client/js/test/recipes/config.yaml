@@ -13,3 +13,4 @@ limits:
   - {name: allowance, key: user, capacity: 2, window: year, then: credits}
   - {name: credits, key: user, capacity: 2, window: lifetime}
   - {name: plain, key: user, capacity: 4, window: year}
+  - {name: locking, capacity: 3, refill_rate: 3/15m, lockout: 15m, strict: true}

@@ -25,7 +25,7 @@ test("a refund counts once, and only a chain's take has an idempotency key", asy
 test("a cost of 0 is denied during a lockout", async (t) => {
   const { client } = await connect(t);
   const [user, allowed] = [randomUUID(), []];
-  for (const cost of [3, 0, 1, 0]) allowed.push((await client.decideRequest("login-account", from(""), { key: () => user, cost })).allowed);
+  for (const cost of [3, 0, 1, 0]) allowed.push((await client.decideRequest("locking", from(""), { key: () => user, cost })).allowed);
   assert.deepEqual(allowed, [true, true, false, false]);
 });
 

@@ -21,8 +21,11 @@ test("Koa", async (t) => {
   const { client, outage } = await connect(t);
   const app = new Koa();
   await run(recipe(page, "Koa"), { app, client });
-  app.use((ctx) => (ctx.body = "hello"));
-  await checkSite(await listen(t, http.createServer(app.callback())), outage);
+  app.use((ctx) => (ctx.path === "/missing" ? ctx.throw(404) : (ctx.body = "hello")));
+  const url = await listen(t, http.createServer(app.callback()));
+  const { status, headers } = await request(url, "/missing", {});
+  assert.ok(status === 404 && headers.ratelimit);
+  await checkSite(url, outage);
 });
 
 test("NestJS", async (t) => {
@@ -62,7 +65,7 @@ test("an MCP server counts only tool calls", async (t) => {
   const agent = new McpClient({ name: "agent", version: "1" });
   t.after(() => agent.close());
   await agent.connect(new StreamableHTTPClientTransport(new URL(`${url}/mcp`), { requestInit: { headers } }));
-  for (let i = 0; i < 2; i++) assert.equal((await agent.callTool({ name: "greet" })).content[0].text, "hello");
+  for (let i = 0; i < 2; i++) assert.equal((await agent.callTool({ name: "greet", arguments: { text: "a".repeat(150_000) } })).content[0].text, "hello");
   await assert.rejects(agent.callTool({ name: "greet" }), { code: 429 });
   const batch = await fetch(`${url}/mcp`, { method: "POST", headers, body: '[{"method":"tools/call"}]' });
   assert.ok(batch.status === 429 && batch.headers.get("retry-after") > 0);

@@ -15,7 +15,7 @@ const forms = {
 
 for (const [name, form] of Object.entries(forms)) {
   async function start(t, client, onCheck = () => {}) {
-    const checkPassword = async (account, password) => (onCheck(), password === "right");
+    const checkPassword = async (account, password) => (await onCheck(), password === "right");
     const passport = new Passport().use(new Strategy(async (account, password, done) => done(null, (await checkPassword(account, password)) && account)));
     passport.serializeUser((user, done) => done(null, user));
     const app = express().use((req, res, next) => ((req.session = { regenerate: (done) => done(), save: (done) => done() }), next()));
@@ -33,6 +33,14 @@ for (const [name, form] of Object.entries(forms)) {
     await Promise.all(Array.from({ length: 20 }, (_, i) => login(i % 2 ? account : account.toUpperCase(), "wrong")));
     const { status, headers } = await login(account, "right");
     assert.deepEqual([checked, status, headers.has("retry-after")], [23, 429, true]);
+  });
+
+  test(`${name}: a double click on the last attempt leaves the account unlocked`, async (t) => {
+    const account = randomUUID();
+    let checked = 0;
+    const login = await start(t, (await connect(t)).client, () => ++checked === 3 && login(account, "right"));
+    for (const password of ["wrong", "wrong", "right", "right"]) assert.equal(signedIn(await login(account, password)), password === "right");
+    if (name === "Express") assert.equal((await login({ toString: 1, trim: 1 }, "right")).status, 400);
   });
 
   for (const onFailure of ["open", "closed"]) {
