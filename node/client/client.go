@@ -298,7 +298,7 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 		if err == nil {
 			out, err = got, c.review(call, resp, body)
 		}
-		call.inDoubt = call.inDoubt || err != nil && !call.unsent && !hadNoEffect(err)
+		call.inDoubt = call.inDoubt || err != nil && !call.unsent && !call.hadNoEffect(err)
 		if ctx.Err() != nil && !responded(err) {
 			err = fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
 		}

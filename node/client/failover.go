@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -102,7 +103,7 @@ func (c *Client) tryAddr(ctx context.Context, call call, attempt func(base strin
 	_, err := c.breaker.Execute(func() (struct{}, error) {
 		err := c.watch(c.nodes[0], attempt)
 		if err != nil && call.inDoubt && c.mayRetry(call) && ctx.Err() == nil {
-			if second := attempt(c.nodes[0].base); !call.once || !hadNoEffect(second) {
+			if second := attempt(c.nodes[0].base); !call.once || !call.hadNoEffect(second) {
 				err = second
 			}
 		}
@@ -128,17 +129,21 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base stri
 		if extra {
 			n = reached[0]
 		} else {
-			n = c.nodes[i]
+			if n = c.nodes[i]; len(call.only) > 0 && !slices.Contains(call.only, n) {
+				continue
+			}
 			c.recheck(n)
 			probe, err = n.begin()
 		}
 		if err == nil {
 			err = c.watch(n, attempt)
 			if n.end(probe, err); err == nil || isRejection(err) {
+				call.silent = slices.DeleteFunc(reached, func(other *node) bool { return other == n })
 				return err
 			}
-			if !call.unsent && !hadNoEffect(err) {
+			if !call.unsent && !call.hadNoEffect(err) {
 				reached = append(reached, n)
+				call.silent = reached
 			}
 		}
 		if failures = append(failures, err); errors.Is(err, errUnconfirmed) {
@@ -168,8 +173,11 @@ func (p *progress) traceConnections(ctx context.Context) (_ context.Context, fin
 }
 
 // hadNoEffect tells whether a node says that it did not apply a call. A 503 alone does not: a reset of a strict limit may have been.
-func hadNoEffect(err error) bool {
+func (c call) hadNoEffect(err error) bool {
 	e, ok := errors.AsType[*CallError](err)
+	if ok && c.operation() == "reserve" && strings.Contains(e.Detail, "has reached its maximum") {
+		return true
+	}
 	return isRejection(err) || ok && (e.Status == http.StatusNotImplemented || e.Status == http.StatusServiceUnavailable && strings.Contains(e.Detail, "nothing was "))
 }
 

@@ -36,6 +36,9 @@ type progress struct {
 	inDoubt bool   // an attempt may have had an effect that no response has confirmed
 	unsent  bool   // the latest attempt made no connection
 	honored bool   // the latest response shows that the key was used
+
+	silent []*node // may have applied the call, and have not confirmed it
+	only   []*node // if there are any, the call goes to no others
 }
 
 func generateKey() string { return generatedPrefix + rand.Text() }

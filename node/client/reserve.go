@@ -25,31 +25,83 @@ type Settlement = api.Settled
 // Reserve takes an estimate of cost tokens from key's bucket and keeps it for ttl (0: the node's
 // default, a minute): say before a call of a language model. A dry bucket is a Reservation that is
 // not Allowed. Errors are as Take's; what was taken when nobody heard the answer is given back
-// after ttl.
+// after ttl at the latest. [Client.WithReservation] releases it as soon as a node responds.
 func (c *Client) Reserve(ctx context.Context, limit, key string, cost int64, ttl time.Duration) (*Reservation, error) {
-	return c.reserve(ctx, onKey("reserve", limit, key, cost), ttl)
+	return c.reserve(ctx, onKey("reserve", limit, key, cost), nil, ttl)
 }
 
 // ReserveNamed is Reserve for a limit that counts by several keys.
 func (c *Client) ReserveNamed(ctx context.Context, limit string, keys map[string]string, cost int64, ttl time.Duration) (*Reservation, error) {
-	return c.reserve(ctx, onKeys("reserve", limit, keys, cost), ttl)
+	return c.reserve(ctx, onKeys("reserve", limit, keys, cost), nil, ttl)
 }
 
-func (c *Client) reserve(ctx context.Context, to string, ttl time.Duration) (*Reservation, error) {
+func (c *Client) reserve(ctx context.Context, to string, amounts map[string]int64, ttl time.Duration) (*Reservation, error) {
 	if ttl > 0 {
 		to += "&ttl=" + ttl.String()
 	}
-	return c.open(ctx, call{path: to, progress: new(progress)})
+	return c.open(ctx, call{path: to, progress: new(progress)}, amounts)
 }
 
-// open makes a reservation. If a retry finds that the first attempt's has already expired, it makes another.
-func (c *Client) open(ctx context.Context, call call) (*Reservation, error) {
+// open makes a reservation. If a retry finds that the first attempt's has already expired, it makes another. If the outcome stays unknown, the
+// reservation is released in the background. A caller's own key is left to the caller, who may retry it.
+func (c *Client) open(ctx context.Context, call call, amounts map[string]int64) (*Reservation, error) {
 	res, err := ask(ctx, c, call, reserved)
 	if hasStatus(err, http.StatusConflict) && call.hasGeneratedKey() {
-		call.key = generateKey()
-		return ask(ctx, c, call, reserved)
+		call.key, call.inDoubt = generateKey(), false
+		res, err = ask(ctx, c, call, reserved)
+	}
+	unknown := err != nil && !isRejection(err) || err == nil && !res.Allowed && (res.Reason == api.ReasonUndecided || len(call.silent) > 0)
+	if unknown && call.inDoubt && call.hasGeneratedKey() {
+		c.releaseLater(context.WithoutCancel(ctx), call, amounts)
 	}
 	return res, err
+}
+
+// releaseLater replays a reservation to learn its ID, and settles it with no usage.
+func (c *Client) releaseLater(ctx context.Context, replay call, amounts map[string]int64) {
+	first := replay.progress
+	replay.failover, replay.progress = true, &progress{key: first.key}
+	if !first.strict { // other nodes may not know of it yet
+		replay.only = first.silent
+	}
+	nothing := map[string]int64{}
+	for name := range amounts {
+		nothing[name] = 0
+	}
+	if len(nothing) == 0 {
+		nothing[used] = 0
+	}
+	var id string
+	c.backlog.add(func() (err error) {
+		if id == "" {
+			if id, err = c.findReservation(ctx, replay); id == "" {
+				return err
+			}
+		}
+		settlement := call{path: "/v1/settle/" + url.PathEscape(id) + "?" + query(nothing), failover: true, progress: &progress{strict: replay.strict}}
+		got, err := ask(ctx, c, settlement, func(_ *http.Response, s *api.Settled) bool { return s.ID == id })
+		if err == nil && replay.strict && !got.Applied {
+			return errUnconfirmed
+		}
+		return err
+	})
+}
+
+// findReservation returns the ID that a replay gets, or "" if there is nothing to release.
+func (c *Client) findReservation(ctx context.Context, replay call) (string, error) {
+	if c.keys.Load() == keysIgnored { // a replay would only make another
+		return "", nil
+	}
+	switch res, err := ask(ctx, c, replay, reserved); {
+	case hasStatus(err, http.StatusConflict): // it has ended
+		return "", nil
+	case err != nil:
+		return "", err
+	case res.Reason == api.ReasonUndecided:
+		return "", errUnconfirmed
+	default:
+		return res.ID, nil
+	}
 }
 
 func hasStatus(err error, status int) bool {
@@ -73,7 +125,7 @@ func (c *Client) Settle(ctx context.Context, id string, used int64) (*Settlement
 // ReserveAmounts is Reserve for limits that count amounts, as a group for language models does: tokens, money, calls at once. keys and amounts
 // go by the names of the node's config.
 func (c *Client) ReserveAmounts(ctx context.Context, limit string, keys map[string]string, amounts map[string]int64, ttl time.Duration) (*Reservation, error) {
-	return c.reserve(ctx, onKeys("reserve", limit, keys, 1)+"&"+query(amounts), ttl)
+	return c.reserve(ctx, onKeys("reserve", limit, keys, 1)+"&"+query(amounts), amounts, ttl)
 }
 
 // SettleAmounts is Settle for such a reservation. It names every amount that the group counts.

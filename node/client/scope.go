@@ -45,7 +45,8 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 	}
 	ttl = cmp.Or(ttl, defaultTTL)
 	reserve.path += "&ttl=" + url.QueryEscape(ttl.String())
-	res, err := c.open(ctx, reserve)
+	reserve.key = cmp.Or(reserve.key, generateKey())
+	res, err := c.open(ctx, reserve, r.Amounts)
 	if err != nil {
 		if d, err = c.decisionFor(r, err); err != nil || !d.Allowed {
 			return d, err

@@ -127,7 +127,18 @@ func recorded(t testing.TB, name string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.SplitAfterN(strings.ReplaceAll(string(text), "\n", "\r\n"), "\r\n\r\n", len(clientCalls))
+	return postRequest.FindAllString(strings.ReplaceAll(string(text), "\n", "\r\n"), -1)
+}
+
+var (
+	postRequest  = regexp.MustCompile(`(?s)POST /.*?\r\n\r\n(idempotency_key=openclaw-generated-#+)?`)
+	generatedKey = regexp.MustCompile(`openclaw-generated-([0-9a-f-]{32,36}|[A-Z2-7]{26})`)
+)
+
+// maskKey replaces each random character of a generated idempotency key by #, which settleScript fills in.
+func maskKey(key string) string {
+	const prefix = "openclaw-generated-"
+	return prefix + strings.Repeat("#", len(key)-len(prefix))
 }
 
 var reservationID = regexp.MustCompile(`/v1/settle/[^? ]+`)
@@ -157,10 +168,9 @@ func record(t *testing.T, nodeAddr string, call func(ctx context.Context, url st
 	}
 	last := make([]string, len(clientCalls))
 	for _, stream := range tap.streams {
-		for request := range strings.SplitAfterSeq(stream.String(), "\r\n\r\n") {
+		for _, request := range postRequest.FindAllString(generatedKey.ReplaceAllStringFunc(stream.String(), maskKey), -1) {
 			for i, start := range clientCalls {
-				if at := strings.Index(request, start); at >= 0 { // it may follow the body of another
-					request = request[at:]
+				if strings.HasPrefix(request, start) {
 					last[i] = strings.ReplaceAll(reservationID.ReplaceAllString(request, "/v1/settle/ID"), tcp.Addr().String(), "127.0.0.1:8080")
 				}
 			}

@@ -77,10 +77,15 @@ function request()
 	return template:format(users[n], users[n], users[n] %% 1000)
 end`
 
-// settleScript extends wrkScript so that each reservation is settled.
+// settleScript extends wrkScript so that each reservation has its own idempotency key, and is settled.
 const settleScript = `
 local before, after = (%q):match("^(.-)ID(.*)$")
-local reserve, ids = request, {}
+local masked, ids, key = request, {}, os.time() %% 100000 * 1e8
+local function newKey(mask)
+	key = key + 1
+	return ("%%0" .. #mask .. ".0f"):format(key)
+end
+local function reserve() return (masked():gsub("#+$", newKey)) end
 function request()
 	local id = table.remove(ids)
 	return id and before .. id .. after or reserve()

@@ -100,7 +100,27 @@ func TestClients(t *testing.T) {
 		n := loseNode(t, nodes, (*process.Node).Pause)
 		n.Resume()
 	})
+	t.Run("late reservation", func(t *testing.T) { reserveWhileFrozen(t, nodes) })
 	t.Run("killed node", func(t *testing.T) { loseNode(t, nodes, (*process.Node).Kill) })
+}
+
+// reserveWhileFrozen runs a scope whose first attempt reaches a frozen node. That node must hold nothing after it wakes.
+func reserveWhileFrozen(t *testing.T, nodes []*process.Node) {
+	d, key := startDriver(t, drivers["go"], nodes), newKey()
+	defer d.stop(t)
+	d.connect(t, object{"timeout_ms": 2000})
+	nodes[0].Pause()
+	resume := sync.OnceFunc(nodes[0].Resume)
+	defer resume()
+	d.send(t, object{"op": "reserve", "limit": "chat", "keys": object{"org": key, "user": key}, "amounts": object{"tokens": 100, "cents": 50}, "ttl_ms": 600000})
+	tokens := 0.0
+	if d.receive(t)["allowed"] == true { // the others may deny it while a node is missing
+		tokens = 100
+		d.send(t, object{"op": "exit", "how": "return"})
+		d.receive(t)
+	}
+	resume()
+	awaitUsage(t, "resumed", nodes, key, object{"counted": object{"requests": 1.0, "tokens": tokens}, "reserved": object{"tokens": 0.0, "slots": 0.0}})
 }
 
 func startCluster(t *testing.T) (nodes []*process.Node) {

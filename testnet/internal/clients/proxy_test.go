@@ -41,6 +41,7 @@ const (
 	forgotten fault = "forgotten" // respond to renewals and settlements with the 410 for a reservation that is too old
 	unapplied fault = "unapplied" // accept a settlement, and lose it
 	blocked   fault = "blocked"   // respond with a node's 403 for a blocked customer
+	exhausted fault = "exhausted" // respond with a node's 429
 )
 
 // proxy stands between one client and one node.
@@ -146,6 +147,9 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		api.Problem{Status: 503, Detail: "this key has reached its maximum of 10000 reservations; use a shorter ttl"}.Write(w)
 	case blocked:
 		api.Problem{Status: 403, Detail: "this customer is blocked: card declined"}.Write(w)
+	case exhausted:
+		w.WriteHeader(http.StatusTooManyRequests)
+		json.NewEncoder(w).Encode(api.Take{Limit: "hundred", RetryAfterMS: 1000, Reason: api.ReasonRateLimited, Again: new(bool)})
 	case gone:
 		api.Problem{Status: 410, Detail: "no node has this reservation"}.Write(w)
 	case forgotten:

@@ -9,6 +9,7 @@ const errors_js_1 = require("./errors.js");
 const idempotency_js_1 = require("./idempotency.js");
 const lease_js_1 = require("./lease.js");
 const options_js_1 = require("./options.js");
+const release_js_1 = require("./release.js");
 const request_js_1 = require("./request.js");
 const result_js_1 = require("./result.js");
 const sleep_js_1 = require("./sleep.js");
@@ -71,13 +72,16 @@ class Client {
             throw new TypeError("openclaw-edge: the last argument of reserve must be a function");
         const ttl = (0, request_js_1.whole)("ttl", options.ttl ?? 60_000);
         const path = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key, [...(0, request_js_1.costParams)(options), `ttl=${ttl}ms`]);
-        const call = { method: "POST", path, key: (0, idempotency_js_1.ownKey)(options) };
+        const call = { method: "POST", path, key: (0, idempotency_js_1.ownKey)(options) ?? (0, idempotency_js_1.generateKey)() };
         const result = await this.#decide(limit, call, result_js_1.isDecision).catch((error) => {
             if (error.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
                 throw error;
-            return this.#decide(limit, { ...call, key: (0, idempotency_js_1.generateKey)() }, result_js_1.isDecision);
+            return this.#decide(limit, Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false, silent: [] }), result_js_1.isDecision);
         });
         const meter = new lease_js_1.Meter(options, this.#onError);
+        if (call.inDoubt && (0, idempotency_js_1.isGenerated)(call.key) && (result.degraded || result.reason === "undecided" || (!result.allowed && call.silent?.length))) {
+            this.#backlog.add((0, release_js_1.releaseJob)(this.#cluster, call, Object.keys(meter.estimate)));
+        }
         const reservation = { ...result, report: (used) => meter.report(used) };
         if (!result.allowed || !result.body.id)
             return work(reservation);

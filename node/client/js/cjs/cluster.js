@@ -46,6 +46,8 @@ class Cluster {
         for (const node of nodes) {
             if (call.once && call.inDoubt && !mayRetry())
                 return;
+            if (call.only?.length && !call.only.includes(node.name))
+                continue;
             if (this.#health.available(node.name))
                 yield node;
             else
@@ -66,6 +68,7 @@ class Cluster {
                     return;
                 call.inDoubt = true;
                 reached.push(node);
+                (call.silent ??= []).push(name);
             };
             this.#health.begin(name, this.#timeout);
             let reply;
@@ -83,7 +86,7 @@ class Cluster {
             const detail = typeof body.detail === "string" ? body.detail : "unexpected response";
             const rejected = status >= 400 && status < 500;
             const served = status < 500 && valid(body, status);
-            const declined = status === 503 && /\bnothing was \w+/.test(detail);
+            const declined = status === 503 && (/\bnothing was \w+/.test(detail) || ((0, idempotency_js_1.takes)(call) && detail.includes("has reached its maximum")));
             const explained = (status === 501 || status === 503) && typeof body.detail === "string";
             this.#health.end(name, served || rejected || explained);
             if (served && call.key && ("again" in body || status === 200 || headers["x-ratelimit-ignored"]))
@@ -95,6 +98,8 @@ class Cluster {
                 fail("not confirmed");
                 continue;
             }
+            if (served || rejected)
+                call.silent &&= call.silent.filter((other) => other !== name);
             if (served || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, status, detail })))
                 return { status, headers, body };
             if (rejected)

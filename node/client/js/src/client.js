@@ -6,6 +6,7 @@ import { RequestError, UnavailableError } from "./errors.js";
 import { generateKey, isGenerated, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
 import { clientOptions, warnOfUnknown } from "./options.js";
+import { releaseJob } from "./release.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
 import { degradedResult, isDecision, resultOf } from "./result.js";
 import { abortable, sleep } from "./sleep.js";
@@ -121,12 +122,15 @@ export class Client {
     const ttl = whole("ttl", options.ttl ?? 60_000);
     const path = await pathOf(prefixOf("reserve", limit), key, [...costParams(options), `ttl=${ttl}ms`]);
     /** @type {import("./transport.js").Call} */
-    const call = { method: "POST", path, key: ownKey(options) };
+    const call = { method: "POST", path, key: ownKey(options) ?? generateKey() };
     const result = await this.#decide(limit, call, isDecision).catch((error) => {
       if (error.status !== 409 || !isGenerated(call.key)) throw error;
-      return this.#decide(limit, { ...call, key: generateKey() }, isDecision); // the first attempt's reservation has expired
+      return this.#decide(limit, Object.assign(call, { key: generateKey(), inDoubt: false, silent: [] }), isDecision); // the first attempt's reservation has expired
     });
     const meter = new Meter(options, this.#onError);
+    if (call.inDoubt && isGenerated(call.key) && (result.degraded || result.reason === "undecided" || (!result.allowed && call.silent?.length))) {
+      this.#backlog.add(releaseJob(this.#cluster, call, Object.keys(meter.estimate)));
+    }
     /** @type {Reservation} */
     const reservation = { ...result, report: (used) => meter.report(used) };
     if (!result.allowed || !result.body.id) return work(reservation);

@@ -67,6 +67,7 @@ export class Cluster {
     const mayRetry = () => call.key && (this.honorsKeys ?? !call.once); // a take needs a decision, so it does not wait for proof
     for (const node of nodes) {
       if (call.once && call.inDoubt && !mayRetry()) return;
+      if (call.only?.length && !call.only.includes(node.name)) continue;
       if (this.#health.available(node.name)) yield node;
       else failures.push(`${node.name} failed recently`);
     }
@@ -92,6 +93,7 @@ export class Cluster {
         if (uncounted) return;
         call.inDoubt = true;
         reached.push(node);
+        (call.silent ??= []).push(name);
       };
       this.#health.begin(name, this.#timeout);
       let reply;
@@ -109,7 +111,7 @@ export class Cluster {
       const detail = typeof body.detail === "string" ? body.detail : "unexpected response";
       const rejected = status >= 400 && status < 500;
       const served = status < 500 && valid(body, status);
-      const declined = status === 503 && /\bnothing was \w+/.test(detail);
+      const declined = status === 503 && (/\bnothing was \w+/.test(detail) || (takes(call) && detail.includes("has reached its maximum")));
       // A node that refuses one call, such as a reservation for a key that has too many, still serves the others.
       const explained = (status === 501 || status === 503) && typeof body.detail === "string";
       this.#health.end(name, served || rejected || explained);
@@ -120,6 +122,7 @@ export class Cluster {
         fail("not confirmed");
         continue;
       }
+      if (served || rejected) call.silent &&= call.silent.filter((other) => other !== name);
       if (served || (rejected && denialOf({ reason: body.reason, status, detail }))) return { status, headers, body };
       if (rejected) throw new RequestError(status, detail, headers);
       fail(`${status}: ${detail}`, declined);

@@ -12,6 +12,8 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {string} [key]  The idempotency key.
  * @property {boolean} [strict]  A node has said that the limit is strict.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
+ * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
+ * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {[string, string]} [header]
  * @property {string} [body]  In ASCII.

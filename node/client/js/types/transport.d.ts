@@ -29,6 +29,14 @@ export type Call = {
      */
     inDoubt?: boolean;
     /**
+     * The nodes that may have applied the call, and have not confirmed it.
+     */
+    silent?: string[];
+    /**
+     * If there are any, the call goes to no other nodes.
+     */
+    only?: string[];
+    /**
      * The value of X-RateLimit-Timeout, if the transport is not adaptive.
      */
     announced?: number;
@@ -63,6 +71,8 @@ export type Transport = {
  * @property {string} [key]  The idempotency key.
  * @property {boolean} [strict]  A node has said that the limit is strict.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
+ * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
+ * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {[string, string]} [header]
  * @property {string} [body]  In ASCII.

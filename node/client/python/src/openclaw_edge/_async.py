@@ -20,7 +20,7 @@ from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._request import Request
 from ._stream import CUT_SHORT, DRAIN_SECONDS, AsyncRelay, AsyncStream
-from ._sync import run_unpooled
+from ._sync import cork, run_unpooled
 from ._types import Amounts, Key, Result, Usage
 
 TIMEOUT_SLICES = 25  # more than the turns of the event loop that a request needs, with a new TLS connection
@@ -63,6 +63,20 @@ async def _on_reuse(_session: object, context: SimpleNamespace, _params: object)
     context.trace_request_ctx.connected = context.trace_request_ctx.reused = True
 
 
+class CorkedRequest(aiohttp.ClientRequest):
+    """Sends the head and the body together, which older versions of aiohttp do not."""
+
+    async def send(self, conn: aiohttp.connector.Connection) -> aiohttp.ClientResponse:
+        sock = conn.transport.get_extra_info("socket") if self.body and conn.transport else None
+        if sock is None:
+            return await super().send(conn)
+        cork(sock, True)
+        try:
+            return await super().send(conn)
+        finally:
+            asyncio.get_running_loop().call_soon(cork, sock, False)  # after the task that writes the body
+
+
 class LoopPool:
     """The connections and reservations of one event loop."""
 
@@ -76,7 +90,8 @@ class LoopPool:
                 options["ssl"] = tls
             # With a limit, waiting for a free connection would count as a timeout of the node.
             connector = aiohttp.TCPConnector(limit=0, **options)
-            return aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar(), trace_configs=[trace])
+            jar = aiohttp.DummyCookieJar()
+            return aiohttp.ClientSession(connector=connector, cookie_jar=jar, trace_configs=[trace], request_class=CorkedRequest)
 
         self._pooled, self._fresh = session(keepalive_timeout=MAX_IDLE_SECONDS), session(force_close=True)
         self.settling: set[asyncio.Task[None]] = set()

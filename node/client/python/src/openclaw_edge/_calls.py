@@ -3,7 +3,7 @@
 import hashlib
 import random
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from urllib.parse import quote, urlencode
 from uuid import UUID
@@ -143,11 +143,51 @@ def decide(cluster: Cluster, limit: str, call: Call) -> Steps[Result]:
     try:
         response = yield from (send_take(cluster, call) if call.operation == "take" else cluster.send(call))
         if response.status == 409 and call.has_generated_key and call.operation == "reserve":  # the first attempt's has expired
-            call.key = generate_key()
+            call.key, call.in_doubt = generate_key(), False
             response = yield from cluster.send(call)
         return decision(limit, response)
     except UnavailableError as error:
         return degraded(cluster, limit, error)
+
+
+def reserve(cluster: Cluster, limit: str, call: Call, amounts: Iterable[str]) -> Steps[Result]:
+    """Releases a reservation whose outcome stays unknown. A caller's own key is left to the caller, who may retry it."""
+    call.key = call.key or generate_key()
+    unknown = True  # in case the caller is canceled
+    try:
+        result = yield from decide(cluster, limit, call)
+        unknown = result.degraded or result.reason == "undecided" or (not result.allowed and bool(call.silent))
+        return result
+    except RequestError:
+        unknown = False
+        raise
+    finally:
+        if unknown and call.in_doubt and call.has_generated_key:
+            _release_later(cluster, replace(call, only=() if call.strict else call.silent), amounts)  # others may not know of it yet
+            call.key, call.in_doubt = None, False  # a canceled scope can be entered again
+
+
+def _release_later(cluster: Cluster, replay: Call, amounts: Iterable[str]) -> None:
+    """Replays a reservation to learn its ID, and settles it with no usage."""
+    found, nothing = "", urlencode(dict.fromkeys(amounts, 0))
+
+    def release() -> Steps[None]:
+        nonlocal found
+        if not found and cluster.honors_keys is not False:  # or a replay would only make another
+            response = yield from cluster.send(replay)
+            if response.body.get("reason") == "undecided":
+                raise UnavailableError("the coordinator of strict limits has not confirmed the reservation")
+            if response.status not in (200, 409, 429):  # 409: it has ended
+                raise response.error()
+            found = response.body.get("id", "")
+        if found:
+            response = yield from cluster.send(Call("settle", f"{quote(found, safe='')}?{nothing}", ("id",), strict=replay.strict))
+            if response.status >= 400:
+                raise response.error()
+            if replay.strict and not response.body.get("applied"):
+                raise UnavailableError("the coordinator of strict limits has not confirmed the settlement")
+
+    cluster.later(release)
 
 
 def take_call(limit: str, key: Key, cost: int | None, params: Mapping[str, object], idempotency_key: str | None) -> Call:

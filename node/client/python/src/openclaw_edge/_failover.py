@@ -41,6 +41,8 @@ class Call:
     key: str | None = None  # the idempotency key
     strict: bool = False  # a node has said that the limit is strict
     in_doubt: bool = False  # an attempt may have had an effect that no response has confirmed
+    silent: tuple["Node", ...] = ()  # may have applied the call, and have not confirmed it
+    only: tuple["Node", ...] = ()  # if there are any, the call goes to no others
 
     def __post_init__(self) -> None:
         key = self.key  # it must be the same in a header as in a parameter
@@ -210,7 +212,7 @@ class Cluster:
         causes = []
         reached: list[Node] = []  # that may have applied the call
         unconfirmed = None
-        for listed in (*self.nodes, None):
+        for listed in (*(call.only or self.nodes), None):
             # A take needs a decision, so it does not wait for proof.
             may_retry = call.key and (not call.once if self.honors_keys is None else self.honors_keys)
             if (call.once and call.in_doubt and not may_retry) or not (listed or (may_retry and len(reached) == 1)):
@@ -227,12 +229,14 @@ class Cluster:
                     node.release_probe()
             if isinstance(outcome, Response):
                 if unconfirmed or not _is_unconfirmed(call, outcome.body, outcome.status):
+                    call.silent = tuple(other for other in reached if other is not node)
                     return outcome
                 unconfirmed, outcome = outcome, Failure("not confirmed", sent=True)
             causes.append(f"{node.origin}: {outcome.cause}")
             if outcome.sent:
                 call.in_doubt = True
                 reached.append(node)
+                call.silent = tuple(dict.fromkeys(reached))
         if unconfirmed:  # undecided must not fail open
             return unconfirmed
         if call.once and call.in_doubt:
@@ -288,7 +292,8 @@ class Cluster:
             node.responded()
         else:
             node.failed(cause)
-        return Failure(cause, sent=not (status == 503 and "nothing was " in outcome.detail))
+        declined = "nothing was " in outcome.detail or (call.takes and "has reached its maximum" in outcome.detail)
+        return Failure(cause, sent=not (status == 503 and declined))
 
     def warn_degraded(self, error: UnavailableError) -> None:
         self.complain(f"requests are {'allowed without a limit' if self.fail_open else 'rejected'}: {error}")

@@ -52,7 +52,7 @@ class Ledger:
     def reserve(self) -> Steps[None]:
         if self.result is not None:
             raise RuntimeError("a reservation can be entered only once")
-        self.result = yield from _calls.decide(self._cluster, self._limit, self._reserve)
+        self.result = yield from _calls.reserve(self._cluster, self._limit, self._reserve, self._estimate)
         if self.result.allowed:
             self._id = self.result.body.get("id", "")
 

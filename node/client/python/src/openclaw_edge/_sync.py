@@ -4,6 +4,7 @@ import atexit
 import http.client
 import os
 import selectors
+import socket
 import ssl
 import threading
 import time
@@ -11,7 +12,7 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import CancelledError
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from typing import Any, Literal, Self
 from urllib.parse import urlsplit
@@ -28,6 +29,13 @@ from ._types import Amounts, Key, Result, UnavailableError, Usage
 MAX_IDLE_CONNECTIONS = 128
 
 _Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)  # select fails on high file descriptors
+
+
+def cork(sock: socket.socket, on: bool) -> None:
+    """Joins separate writes into one packet, on Linux. A request leaves the node's fast path if its body arrives after its head."""
+    if option := getattr(socket, "TCP_CORK", None):
+        with suppress(OSError):  # the request reports a closed socket
+            sock.setsockopt(socket.IPPROTO_TCP, option, on)
 
 
 class Pool:
@@ -49,7 +57,11 @@ class Pool:
                 connection.connect()
             connection.sock.settimeout(max(send.timeout / 2, deadline - time.monotonic()))  # other threads may have held this one up
             sent = True
+            if send.body:
+                cork(connection.sock, True)
             connection.request(send.method, send.target, send.body, headers=dict(send.headers))
+            if send.body:
+                cork(connection.sock, False)
             with connection.getresponse() as response:
                 content = response.read(MAX_BODY)
                 if response.length:
