@@ -59,6 +59,13 @@ func (w *proxiedAPI) separatesVisitorsOfABalancer() {
 	balancer := startBalancer(w.T, balancerIP, w.url)
 	entrances := []string{balancer, startBalancer(w.T, cdnIP, balancer), w.url}
 
+	for i := range 5 { // some balancers add the port
+		if r := w.call(from(balancerIP), "GET", "/", "", "Host", "shop.example", "X-Forwarded-For", fmt.Sprintf("[2001:db8:%d::1]:55", i)); r.status != http.StatusOK {
+			w.Fatalf("IPv6 visitor %d: status %d", i, r.status)
+		}
+		api.expect(w.T, "API", map[string]string{"Host": "shop.example"})
+	}
+
 	// Each visitor has three tokens, by whichever entrance. It forges the address of the next visitor, and that of a balancer.
 	for i := range 20 {
 		visitor, next := fmt.Sprint("127.0.8.", i+1), fmt.Sprint("127.0.8.", i+2)
@@ -68,7 +75,8 @@ func (w *proxiedAPI) separatesVisitorsOfABalancer() {
 				nil,
 				{"X-Forwarded-For", next, "X-Forwarded-Host", "forged.example"},
 				{"X-Forwarded-For", next + ", " + cdnIP},
-			}[(i+n/3)%3]...)
+				{"X-Forwarded-For", `"`},
+			}[(i+n/3)%4]...)
 			want := http.StatusOK
 			if n >= 3 {
 				want = http.StatusTooManyRequests

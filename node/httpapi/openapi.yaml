@@ -126,7 +126,7 @@ components:
         | Status | Meaning | What middleware does |
         | --- | --- | --- |
         | 204 | No limit applies. | Allow the request. |
-        | 422 | A limit applies, but its key is missing, repeated or invalid. | Respond with 400. Do not fail open. |
+        | 422 | A limit applies, but its key is missing, invalid, or repeated in a header or the query. | Respond with 400. Do not fail open. |
         | 428 | The description lacks attributes. | Add them and retry, at most twice. |
         | 431 | The description is too long. | Respond with 431. Do not fail open. |
       schema: {type: string, maxLength: 8000}
@@ -594,7 +594,7 @@ paths:
           "200": {$ref: "#/components/responses/Allowed"}
           "204": {description: "The described request is allowed, because no limit applies to it."}
           "422":
-            description: The described request lacks or repeats the key of a limit that applies. Reject it with 400, and do not fail open.
+            description: The described request has no single key, or over four cookie values, for a limit that applies. Reject it with 400, and do not fail open.
             content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
           "428":
             description: The description lacks attributes, or the timeout is too short, and nothing was consumed. Correct that and retry.

@@ -2,6 +2,7 @@
 package listen
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -84,7 +85,7 @@ func NewRefused() *prometheus.CounterVec {
 
 // On listens with a share of the process's files. refused is of NewRefused.
 func On(address string, share Share, refused *prometheus.CounterVec, log *slog.Logger) (net.Listener, error) {
-	l, err := net.Listen("tcp", address)
+	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", share.listener, err)
 	}
@@ -111,7 +112,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		address := sourceOf(c.RemoteAddr())
 		held := &conn{stream: c.(stream), of: l, address: address, quiet: l.name == GRPC.listener || l.name == Redis.listener}
 		reason := l.admit(held)
-		if reason == "total" && l.closeIdle() {
+		if isFull := reason == "total" || reason != "" && l.Addr().Network() == "unix"; isFull && l.closeIdle() {
 			reason = l.admit(held)
 		}
 		if reason == "" {
