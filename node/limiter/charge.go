@@ -25,7 +25,8 @@ func (n *Limiter) Charge(limit, key string, cost int64) (Bucket, error) {
 	}
 	if a.IsChain() && n.cfg.ChargeChain != nil {
 		return n.cfg.ChargeChain(limit, key, cost)
-	} else if a.IsChain() {
+	}
+	if a.IsChain() {
 		ChargeChain(n, &a)
 	} else if !a.Exempt {
 		n.AdjustAt(a.Limit, a.Key, a.Cost)

@@ -69,7 +69,7 @@ func (c *Cut) End(saved ...[]byte) [][]byte {
 		for _, batch := range saved {
 			_ = reservations.Each(batch, c.add) // it is valid or empty
 		}
-		all = append(c.batches, c.packers[0].Take(nil), c.packers[1].Take(nil))
+		all = slices.Concat(c.batches, [][]byte{c.packers[0].Take(nil), c.packers[1].Take(nil)})
 	}
 	*c = Cut{r: c.r}
 	return slices.DeleteFunc(all, func(batch []byte) bool { return len(batch) == 0 })

@@ -414,7 +414,8 @@ func (r *Reservations) move(rec *reservation, a *limiter.Ask) (more int64) {
 	default:
 		if r.isApart(a) {
 			return 0
-		} else if rec.Request == reservations.Charge && a.IsChain() {
+		}
+		if rec.Request == reservations.Charge && a.IsChain() {
 			limiter.ChargeChain(r.Takes, a)
 		} else if rec.Request == reservations.Charge {
 			r.Takes.AdjustAt(a.Limit, a.Key, a.Cost)

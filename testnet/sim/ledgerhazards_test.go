@@ -271,3 +271,16 @@ func TestAKeyedResetOfAnOrdinaryQuotaSurvivesACrash(t *testing.T) {
 		l.start(third)
 	})
 }
+
+// The settlement is gossiped as a plain record, and the reservation then makes it a tagged one.
+func TestAnEarlySettlementOfAChainIsSentAgain(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, coordinator, _, third *sim.Machine) {
+		l.isolate(third)
+		c := l.newCall("free", "ann", 800)
+		c.on(third).settle(l.ask(coordinator.Node, "POST", c.path("reserve")).ID, 500)
+		l.sleep(300 * time.Millisecond)
+		records, _ := coordinator.Node.Reservations.PackStrict(0, 1<<20)
+		_, err := third.Node.Reservations.StoreStrict(records)
+		must(l.t, err)
+	})
+}
