@@ -1,8 +1,11 @@
 package httpapi_test
 
 import (
+	"bytes"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"testing"
 
 	"github.com/openclaw/edge/node/internal/tests/fixture"
@@ -28,6 +31,8 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 	s, w := harness.IdleServer(t, fixture.WithTokens(t)), new(reusedResponse)
 	r := httptest.NewRequest(http.MethodPost, "/", nil)
 	r.Header.Set("Authorization", "Bearer "+fixture.ClientsToken)
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	keys := int64(0)
 	post := func(path, query string) {
 		r.URL.Path, r.URL.RawQuery = path, query
 		if s.ServeHTTP(w, r); w.status != http.StatusOK {
@@ -42,6 +47,14 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 		{"a take", 0, func() { post("/v1/take/per-user/ann", "cost=1") }},
 		{"a reservation and its settlement", 5, func() { // the key, the ID, the result, the frozen call, and the path below
 			post("/v1/reserve/per-user/bob", "cost=2&ttl=60s")
+			post("/v1/settle/"+string(w.body[len(`{"id":"`):][:32]), "used=0")
+		}},
+		{"the same with an idempotency key", 13, func() { // also the body, the key and the operation, and four for the body below
+			keys++
+			body := strconv.AppendInt([]byte("idempotency_key=openclaw-generated-"), keys, 10)
+			r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+			post("/v1/reserve/per-user/bob", "cost=2&ttl=60s")
+			r.Body, r.ContentLength = http.NoBody, 0
 			post("/v1/settle/"+string(w.body[len(`{"id":"`):][:32]), "used=0")
 		}},
 	} {

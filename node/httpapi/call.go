@@ -124,7 +124,7 @@ func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 		args, _ = splitKnown(args, s.decisions.ArgNames(req))
 	case err != nil:
 		return err
-	case r.ContentLength == 0:
+	case r.ContentLength == 0, s.addLoneKey(req, &args, body):
 	case req.Op == decision.Take || req.Op == decision.Reserve || req.Op == decision.Credit:
 		args, err = s.addBody(w, body, args, bodyRules{
 			route: req.Op.String(), known: s.decisions.ArgNames(req), amounts: s.amountArgs(req),
