@@ -23,6 +23,16 @@ const (
 // up to the expiry, and then owes no more than before. now is the present reading of the bucket's clock. It reports whether it has forgiven usage.
 // It is for use within this module.
 func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) (forgave bool) {
+	return l.endOverrides(key, b, now, false)
+}
+
+// EndNewOverrides is EndOverrides for a copy that has been adapted to all overrides that it was used under. A second adaptation would cancel the
+// debt that the first has kept. It is for use within this module.
+func EndNewOverrides(l *Limit, key string, b *crdt.Bucket) (forgave bool) {
+	return l.endOverrides(key, b, l.Reading(), true)
+}
+
+func (l *Limit) endOverrides(key string, b *crdt.Bucket, now crdt.Instant, adapted bool) (forgave bool) {
 	if l.plans == nil || !l.plans.customers.HasExpired() || l.Rate == (crdt.Rate{}) || l.sizes != nil || l.beside || l.Stale(b) || IsOverflow(key) {
 		return false
 	}
@@ -30,7 +40,7 @@ func (l *Limit) EndOverrides(key string, b *crdt.Bucket, now crdt.Instant) (forg
 	parts := l.appendParts(room[:0], key)
 	for end := l.nextEnded(parts, 0); end != 0; end = l.nextEnded(parts, end) {
 		at, margin := l.readingAt(end, now)
-		if b.Mark > at+margin {
+		if b.Mark > at+margin || adapted && b.Mark > at-margin/2 {
 			continue
 		}
 		base := l.plans.at(l.standingOf(key, parts).Plan)

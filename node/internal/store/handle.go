@@ -2,6 +2,7 @@ package store
 
 import (
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/plan"
 )
 
@@ -62,11 +63,13 @@ func (s *Store) handle(b row, l *Limit) Handle {
 // expired overrides. That must precede any refill or use, after which the bucket looks more recent than they are.
 func (s *Store) resolve(b row, l *Limit) *Limit {
 	if b.customer.Asked != l.PlanChanges() {
+		adapted := b.customer.Flags&(plan.HadOverride|plan.HasOverride) == plan.HadOverride
 		l.Of(b.key, &b.Bucket, &b.customer)
 		if b.customer.Flags&plan.WasErased != 0 && b.Touched < b.erasedBefore(l) && l.Reading() >= b.erasedBefore(l) {
 			b.Bucket = crdt.Bucket{Gen: windowOf(&b.Bucket), Mark: b.Mark, Touched: b.Touched}
 		}
-		if b.customer.Flags&plan.HadOverride != 0 && l.EndOverrides(b.key, &b.Bucket, l.Reading()) {
+		if adapted && limit.EndNewOverrides(l, b.key, &b.Bucket) ||
+			!adapted && b.customer.Flags&plan.HadOverride != 0 && l.EndOverrides(b.key, &b.Bucket, l.Reading()) {
 			s.resave(b) // after a restart, the reading at the expiry can only be estimated. Peers adapt their own copies
 		}
 	}
