@@ -56,7 +56,7 @@ type Reservations struct {
 	later     []*reservation
 	aside     map[Part]*reservations.Reservation // from stores, see takesLate
 	horizon   horizon
-	watched   map[bucketName]int64 // until which Unix second: see surplus.go
+	watched   map[bucketName]watch // see surplus.go
 	awaiting  map[Part]struct{}    // heads: see awaitsLink
 
 	term uint64 // in which this node has last decided as the coordinator
