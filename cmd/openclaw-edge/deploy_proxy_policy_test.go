@@ -161,8 +161,10 @@ func (w *proxiedAPI) readsQueryAndCookieKeys() {
 	w.expect(400, "", client, "GET /public/feed")
 	w.expect(400, "", client, "GET /public/feed?api_key=k3&api_key=k1")
 	w.expect(400, "", client, "GET /public/cart")
-	w.expect(400, "", client, "GET /public/cart", "Cookie", "session=s3; session=s1")
-	w.expect(400, "", client, "GET /public/cart", "Cookie", "session=s3", "Cookie", "session=s1")
+
+	// A repeated cookie counts under each value, and s1 is used up.
+	w.expect(429, "by-cookie", client, "GET /public/cart", "Cookie", "session=s3; session=s1")
+	w.expect(429, "by-cookie", client, "GET /public/cart", "Cookie", "session=s3", "Cookie", "session=s1")
 }
 
 // operate sends a request with the operator token to the node that was started last.

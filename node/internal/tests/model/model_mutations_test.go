@@ -106,7 +106,7 @@ var mutations = []mutation{
 
 	// Steps with "chain" in their name are tried on the histories with a chain.
 	{"count no debt in a chain", "limiter/chain.go", "a.Level += max(0, c.levels[i])", "a.Level += c.levels[i]"},
-	{"release the estimate of a chain", "reserve/split.go", "last.held+max(", "max("},
+	{"release the estimate of a chain", "reserve/split.go", "p.held = max(0, rec.Net())", "p.held = 0"},
 	{"fill the reserved shares of a chain first", "reserve/split.go", "return p.past > 0", "return false"},
 	{"wait for an override in a chain", "limiter/chainwait.go", "next != nil && !end.After(at)", "false && !end.After(at)"},
 	{"stop the refund of a chain at zero", "reserve/apply.go", "rec.Void && more < 0 &&", "false &&"},
