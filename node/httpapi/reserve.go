@@ -38,9 +38,6 @@ func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	if err != nil {
 		return 0, err
 	}
-	if _, plain := plainUsage(r, id); plain && parts[0].Estimate.Apart && len(s.decisions.UsageNames(id)) == 0 { // it was a slot
-		s.reportIgnored(w, "settle", []string{"used"})
-	}
 	if i := slices.IndexFunc(parts, func(p reserve.Settled) bool { return !p.Known }); i >= 0 {
 		return writeJSON(w, http.StatusAccepted, struct {
 			ID    string `json:"id"`
@@ -111,12 +108,6 @@ func (s *API) renew(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	return reply(w, api.Renewed{ID: out.ID, Expires: out.Expires})
 }
 
-// plainUsage recognizes the usual settlement of a single limit, ?used=N, which can be read without looking up the reservation.
-func plainUsage(r *http.Request, id string) (used string, ok bool) {
-	used, ok = strings.CutPrefix(r.URL.RawQuery, "used=")
-	return used, ok && r.ContentLength == 0 && !strings.Contains(id, ".") && !strings.ContainsFunc(used, func(c rune) bool { return c < '0' || c > '9' })
-}
-
 // readUsage reads the id and the parameters of a settlement or a renewal. It ignores unknown ones, also in the query: a misspelt amount is
 // still missing, and the config may have changed since the reservation. It appends to args.
 func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route string, args decision.Args) (id string, _ decision.Args, err error) {
@@ -125,9 +116,6 @@ func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route stri
 	}
 	if err := s.checkTimeout(w, r, nil); err != nil {
 		return "", nil, err
-	}
-	if used, plain := plainUsage(r, id); plain && route == "settle" {
-		return id, append(args, decision.Arg{Name: "used", Value: used}), nil
 	}
 	body := receive(w, r)
 	known := s.decisions.AppendUsageNames(make([]string, 0, 8), id)
