@@ -66,7 +66,7 @@ async def _on_reuse(_session: object, context: SimpleNamespace, _params: object)
 class CorkedRequest(aiohttp.ClientRequest):
     """Sends the head and the body together, which older versions of aiohttp do not."""
 
-    async def send(self, conn: aiohttp.connector.Connection) -> aiohttp.ClientResponse:
+    async def send(self, conn: "aiohttp.connector.Connection") -> aiohttp.ClientResponse:
         sock = conn.transport.get_extra_info("socket") if self.body and conn.transport else None
         if sock is None:
             return await super().send(conn)
