@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -25,6 +27,11 @@ func (w *reusedResponse) WriteHeader(status int) { w.status = status }
 func (w *reusedResponse) Write(b []byte) (int, error) {
 	w.body = append(w.body[:0], b...)
 	return len(b), nil
+}
+
+func hasRaceDetector() bool {
+	info, _ := debug.ReadBuildInfo()
+	return info != nil && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 func TestAllocationsOfTakesAndReservations(t *testing.T) {
@@ -58,6 +65,9 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 			post("/v1/settle/"+string(w.body[len(`{"id":"`):][:32]), "used=0")
 		}},
 	} {
+		if c.most > 0 && hasRaceDetector() { // its instrumentation adds an allocation to a reservation
+			continue
+		}
 		least := testing.AllocsPerRun(1, c.call)
 		for i := 0; least > c.most && i < 1000; i++ { // tables grow, and the race detector makes pools drop values at random
 			post("/v1/credit/per-user/ann", "tokens=2")
