@@ -45,6 +45,16 @@ func (s Strict) Withholds(limit, key string) bool {
 	return len(s.R.unconfirmed) > 0 && s.R.unconfirmed[bucketName{limit, key}] != nil
 }
 
+// awaitsRenewal reports whether a settled reservation may have been renewed by a record that gossip withholds. If the coordinator got the settlement
+// alone, it would give the renewed estimate to others. Caller holds mu.
+func (r *Reservations) awaitsRenewal(rec *reservation) bool {
+	if _, settled := rec.Used(); len(r.unconfirmed) == 0 || !settled || rec.Request != reservations.Reserve || rec.isFinal() {
+		return false
+	}
+	isWithheld := func(s reservations.Share) bool { return Strict{r}.Withholds(s.Limit, rec.Key) }
+	return isWithheld(reservations.Share{Limit: rec.Limit}) || slices.ContainsFunc(rec.Split.All(), isWithheld)
+}
+
 // Pending returns some records that have been unconfirmed for so many nanoseconds, as asks for their buckets. It releases those that no
 // coordinator will confirm, because their limit is no longer strict or an older node has joined.
 func (s Strict) Pending(age int64) (buckets []limiter.Ask) {
