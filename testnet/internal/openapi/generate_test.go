@@ -48,7 +48,7 @@ func TestOapiCodegenGeneratesAClientThatWorks(t *testing.T) {
 	for _, args := range []string{
 		"mod init example.com/app",
 		"run github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.9.0 -generate types,client -package main -o client.go openapi.json",
-		"get github.com/oapi-codegen/runtime@v1.9.1",
+		"get github.com/oapi-codegen/runtime@v1.10.1",
 		"run -mod=mod . http://" + n.HTTP,
 	} {
 		cmd := exec.CommandContext(t.Context(), "go", strings.Fields(args)...)
