@@ -43,13 +43,19 @@ func (*flags) Examples() string {
 	return `openclaw-edge exporter --nodes http://edge-1:8080,http://edge-2:8080`
 }
 
-// tokenEnv holds the API's token: not a flag, as those are for all to see in ps.
-const tokenEnv = "OPENCLAW_API_TOKEN"
+// Tokens come from the environment, because other users can see flags. As in the client commands, the API token takes precedence.
+const (
+	tokenEnv     = "OPENCLAW_API_TOKEN"
+	readTokenEnv = "OPENCLAW_READ_TOKEN"
+)
 
 // Program describes the flags.
 func Program() *cli.Command {
 	p := cli.New("openclaw-edge exporter", "Export cluster-wide metrics for Prometheus.", &flags{})
-	p.Env = [][2]string{{tokenEnv, "Token to send to nodes that require authentication. The read token is sufficient."}}
+	p.Env = [][2]string{
+		{readTokenEnv, "Read token, for nodes that require authentication."},
+		{tokenEnv, "API token, sent instead of the read token if it is set."},
+	}
 	return p
 }
 

@@ -1,6 +1,7 @@
 package exporter
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -165,7 +166,7 @@ func (w *watcher) get(ctx context.Context, t *target, path string, into any) err
 	if err != nil {
 		return err
 	}
-	token, _, _ := strings.Cut(os.Getenv(tokenEnv), ",") // a node's may hold the next one, too
+	token, _, _ := strings.Cut(cmp.Or(os.Getenv(tokenEnv), os.Getenv(readTokenEnv)), ",") // a node's may hold the next one, too
 	if token = strings.TrimSpace(token); token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
@@ -177,7 +178,7 @@ func (w *watcher) get(ctx context.Context, t *target, path string, into any) err
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return &refused{fmt.Sprintf("%s returned %s; set %s to the node's read token or API token: the value of the variable that api.read_token_env or api.token_env names in the node's config", path, resp.Status, tokenEnv)}
+		return &refused{fmt.Sprintf("%s returned %s; set %s to the node's read token, or %s to its API token: the value of the variable that api.read_token_env or api.token_env names in the node's config", path, resp.Status, readTokenEnv, tokenEnv)}
 	default:
 		return &refused{fmt.Sprintf("%s returned %s; check that --nodes lists the node's HTTP API (--http), not its metrics port", path, resp.Status)}
 	}

@@ -51,6 +51,7 @@ func (c *town) agree() {
 // Nodes that other machines reach ask for a token; without it they answer, but do not say.
 func TestTheTokenIsShown(t *testing.T) {
 	t.Setenv(tokenEnv, "")
+	t.Setenv(readTokenEnv, "")
 	c := newTown(t, "a")
 	c.nodes[0].handler = func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer first" {
@@ -63,7 +64,11 @@ func TestTheTokenIsShown(t *testing.T) {
 	if err := c.w.newest.Load().answers[0].err; err == nil || !strings.Contains(err.Error(), tokenEnv) || !strings.Contains(err.Error(), "api.read_token_env") {
 		t.Error(err)
 	}
-	t.Setenv(tokenEnv, "first, next")
+	t.Setenv(readTokenEnv, "first, next")
+	c.shows("node_answering", `{node="a",target="@a"} 1`)
+	t.Setenv(readTokenEnv, "wrong")
+	c.shows("node_answering", `{node="a",target="@a"} 0`)
+	t.Setenv(tokenEnv, "first, next") // it takes precedence
 	c.shows("node_answering", `{node="a",target="@a"} 1`)
 }
 
