@@ -117,7 +117,7 @@ func typeName(s setting, t reflect.Type) string {
 		length = strings.Replace(low+" to "+high+" ", "0 to", "up to", 1)
 	}
 	if isOneOrMore(t) {
-		return strings.TrimSpace(item + ", or list of " + length)
+		return strings.TrimSpace(item + ", or list of " + cmp.Or(length, item+"s"))
 	}
 	return "list of " + length + item + "s"
 }

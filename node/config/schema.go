@@ -101,7 +101,7 @@ type planNumbers struct {
 }
 
 type gossipSchema struct {
-	Join             []at[string]      `yaml:"join" doc:"Gossip addresses of other nodes, as 'HOST:PORT'. One reachable node is enough."`
+	Join             []at[string]      `yaml:"join" doc:"Gossip addresses of other nodes, as 'HOST:PORT'. List every node: one is enough to join, but strict limits rely on the full list."`
 	Keys             []at[string]      `yaml:"keys" apply:"reload" doc:"Gossip encryption keys from 'openclaw-edge keygen', each in base64 or as '${NAME}' to read an environment variable. The first key encrypts, and all keys decrypt. Adding the first key or removing the last one needs a restart."`
 	KeysFile         at[string]        `yaml:"keys_file" apply:"reload" doc:"File with one gossip key per line, relative to the config file. Its keys follow those in 'gossip.keys'."`
 	Encryption       at[string]        `yaml:"encryption" default:"require" enum:"accept,send,require" doc:"Stage of enabling encryption in a running cluster. 'accept' sends plaintext and 'send' sends encrypted messages, while both accept either. 'require' accepts only encrypted messages. Applies only if there is a gossip key."`
