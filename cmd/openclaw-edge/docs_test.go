@@ -348,3 +348,17 @@ func TestWhatTheDocumentsTellToRunExists(t *testing.T) {
 		}
 	}
 }
+
+// TestCommandsOfTheDocumentsWork runs the README's copies of the example's files.
+func TestTheDocumentsShowTheShippedExample(t *testing.T) {
+	readme := documents(t)["README.md"]
+	for language, file := range map[string]string{"yaml": "edge.yaml", "js": "app.mjs"} {
+		shipped, err := os.ReadFile(filepath.Join("deploy/example", file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, shown, _ := strings.Cut(blocks(readme, language)[0], "\n"); shown != string(shipped) {
+			t.Errorf("the README shows\n%s\nbut %s has\n%s", shown, file, shipped)
+		}
+	}
+}

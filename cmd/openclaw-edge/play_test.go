@@ -250,7 +250,7 @@ func (r *reader) start(c command) {
 			r.t.Fatalf("$ %s\ngot:\n%s\nwant:\n%s", c.text, r.plain(p.out.String()), want)
 		}
 	}
-	if c.text == "go run ./cmd/openclaw-edge" { // the line to try works, also for a key that the page does not speak of
+	if c.text == "openclaw-edge" { // the line to try works, also for a key that the page does not speak of
 		try := regexp.MustCompile(`curl -i -X POST http\S+/alice`).FindString(r.plain(p.out.String()))
 		out, err := r.bash(strings.Replace(try, "/alice", "/whoever", 1)).Output()
 		if err != nil || !strings.Contains(string(out), `"allowed":true`) {
@@ -289,7 +289,7 @@ func (r *reader) files(text string) {
 		}
 	}
 	for _, config := range blocks(text, "yaml") {
-		if m := regexp.MustCompile(`^# ([\w-]+\.yaml)\n`).FindStringSubmatch(config); m != nil {
+		if m := regexp.MustCompile(`^# ([\w/-]+\.yaml)\n`).FindStringSubmatch(config); m != nil {
 			write(m[1], config)
 		}
 	}
