@@ -44,6 +44,7 @@ type Citation struct{ Page, Text string }
 
 const (
 	limitationsPage = "reference/guarantees-and-limitations.md"
+	apiPage         = "reference/http-api.md"
 	limitsPage      = "guides/limits-and-quotas.md"
 	plansPage       = "guides/plans-and-blocks.md"
 	clusterPage     = "operations/cluster.md"
@@ -57,15 +58,15 @@ var Citations = map[Limitation]Citation{
 	WholeSeconds:       {limitationsPage, "Lockouts, blocks and overrides end within about a second of their time."},
 	Downtime:           {limitationsPage, "about a second of the downtime does not count as refill"},
 	RetrySpread:        {limitsPage, "`Retry-After` adds up to 30 seconds"},
-	RetryRounding:      {"reference/http-api.md", "Seconds to wait after a 429, rounded up."},
-	RefundDelay:        {"reference/http-api.md", "The estimate is refunded within 2 s after `ttl`."},
+	RetryRounding:      {apiPage, "Seconds to wait after a 429, rounded up."},
+	RefundDelay:        {apiPage, "The estimate is refunded within 2 s after `ttl`."},
 	OverrideDebt:       {plansPage, "its usage above the new capacity is canceled"},
 	OldGrant:           {plansPage, "across partitions, and for at least 7 days"},
 	ShadowVerdict:      {limitsPage, "counts only the requests that it would have allowed"},
 	ShadowDebt:         {designPage, "can put a token bucket in shadow mode in debt, until the next sweep cancels that"},
 	Eviction:           {limitationsPage, "so that key gains up to one token. If no bucket qualifies, new keys share 4,096 overflow buckets."},
-	LockRoom:           {limitsPage, "At most `max_buckets` keys of a limit can be locked at a time"},
-	StepRoom:           {"guides/protect-a-login.md", "Beyond that, some keys return to the first step."},
+	LockRoom:           {apiPage, "At most `max_buckets` keys of a limit can be locked at a time"},
+	StepRoom:           {apiPage, "Beyond that, some keys return to the first step."},
 	EvictedCredit:      {designPage, "A crash near `max_buckets` can undo a credit."},
 	Burst:              {limitationsPage, "Between gossip rounds, each node decides alone."},
 	ConcurrentCredits:  {designPage, "counts once even if several nodes receive it"},
@@ -75,7 +76,7 @@ var Citations = map[Limitation]Citation{
 	PartitionedAccount: {designPage, "Each side refills and forgives usage by the rates and capacities that it has seen"},
 	EditByRestart:      {limitationsPage, "refills the downtime at the new rate"},
 	EditedBucket:       {limitationsPage, "can give each key one additional capacity, once"},
-	EditedLock:         {limitsPage, "Some [config changes](../operations/cluster.md#changes-that-affect-customer-data) end it."},
+	EditedLock:         {apiPage, "Some [config changes](../operations/cluster.md#changes-that-affect-customer-data) end it."},
 	Lapsed:             {clusterPage, "Usage is *set aside* for 30 days"},
 	RekeyedErasure:     {designPage, "an erasure also covers a bucket that an edit of `key` gives to the erased customer"},
 	RekeyedPart:        {designPage, "A reservation of a limit whose `key` has been edited since is not erased."},

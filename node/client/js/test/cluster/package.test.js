@@ -110,7 +110,7 @@ test("the recipe for a test passes, also in Jest", () => {
 });
 
 test("the examples for the client work, and the process exits by itself", { timeout: 120_000 }, async () => {
-  const stubs = "async function* generate() { yield { tokens: 7 }; }\n";
+  const stubs = "async function generate() { return { usage: { total_tokens: 7 } }; }\n";
   const check = 'if ((await edge.usage("hundred", "ann"))[0].used < 7) process.exit(1);';
   write("client.mjs", localize((stubs + calls + check).replace(/"(per-user|partner-api|llm-tokens)"/g, '"hundred"').replace("cost: 800", "cost: 8"), node));
   assert.deepEqual(await once(spawn(process.execPath, ["client.mjs"], { cwd: dir, stdio: ["ignore", "ignore", "inherit"] }), "exit"), [0, null]);
@@ -126,7 +126,7 @@ test("CommonJS can require every entry point, also where Node.js cannot require 
 test("every example compiles under strict", () => {
   assert.deepEqual([...unused], []);
   const stubs = `declare const authenticate: import("express").RequestHandler;
-    declare function generate(): AsyncIterable<{ tokens: number }>;\n`;
+    declare function generate(): Promise<{ usage: { total_tokens: number } }>;\n`;
   const wrong = "// @ts-expect-error onFailure is required\nnew Client({ nodes: [] });\n";
   const [imports, ...body] = calls.split("\n");
   const typed = {
