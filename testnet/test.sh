@@ -73,7 +73,7 @@ step tests # the slowest packages start first
 in_background simulator
 simulator=$!
 packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
-run packages -p 4 ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge ./node/internal/tests/... ./node $packages || status=1
+run packages -p 4 ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge{/deploy,} ./node/internal/tests/... ./node $packages || status=1
 
 # These tests count tokens in real time, and mostly wait. The background jobs use the rest of the CPU time.
 step 'tests with real processes'

@@ -7,6 +7,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
+const apiToken = "token-of-the-tests"
+
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"openclaw-edge": main, "openclawctl": main, "openclaw_exporter": main})
 }

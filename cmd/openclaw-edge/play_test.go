@@ -297,3 +297,13 @@ func (r *reader) files(text string) {
 		write(filepath.Join("cmd/openclaw-edge/deploy", name), deployed(r.t, name))
 	}
 }
+
+// deployed returns a file of the deploy directory.
+func deployed(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("deploy", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}

@@ -46,11 +46,20 @@ func TestSocketPeersAreLoopbackAndNeedTheSameTokens(t *testing.T) {
 			client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 				return new(net.Dialer).DialContext(ctx, "unix", cfg.HTTPSocket)
 			}}}
-			w := &proxiedAPI{T: t, url: "http://localhost"}
 			expect := func(status int, path, visitor string) {
 				t.Helper()
-				if r := w.call(client, "POST", path, "", "X-Forwarded-For", visitor); r.status != status {
-					t.Errorf("%s: %+v, want %d", path, r, status)
+				r, err := http.NewRequest("POST", "http://localhost"+path, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.Header.Set("X-Forwarded-For", visitor)
+				resp, err := client.Do(r)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer resp.Body.Close()
+				if resp.StatusCode != status {
+					t.Errorf("%s: %s, want %d", path, resp.Status, status)
 				}
 			}
 			expect(200, "/v1/check/per-ip?cost=300", "192.0.2.1")

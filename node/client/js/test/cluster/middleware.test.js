@@ -1,4 +1,4 @@
-// Real frameworks against real nodes. TestJavaScriptPackage in cmd/openclaw-edge starts the nodes with config.yaml, and runs this file.
+// Real frameworks against real nodes. TestJavaScriptPackage in cmd/openclaw-edge/deploy starts the nodes with config.yaml, and runs this file.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";

@@ -1,4 +1,4 @@
-package main
+package deploy_test
 
 import (
 	"net/http"

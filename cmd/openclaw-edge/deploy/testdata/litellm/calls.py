@@ -1,4 +1,4 @@
-"""Calls through deploy/litellm/openclaw.py, against a node whose address is in NODE. deploy_litellm_test.go runs it.
+"""Calls through deploy/litellm/openclaw.py, against a node whose address is in NODE. litellm_test.go runs it.
 
 The Proxy calls the hooks in the order in which LiteLLM 1.82.6 does.
 """

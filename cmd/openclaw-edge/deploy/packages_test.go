@@ -1,4 +1,4 @@
-package main
+package deploy_test
 
 import (
 	"debug/elf"
@@ -26,7 +26,7 @@ func TestThePackages(t *testing.T) {
 	if machine, ok := machines[runtime.GOARCH]; ok && !seeds.Long() { // cross-compiling every dependency takes minutes
 		machines, only = map[string]elf.Machine{runtime.GOARCH: machine}, runtime.GOARCH
 	}
-	bash(t, dir, `bash "$OLDPWD/deploy/release.sh" v1.2.3 . $1 && sha256sum --check --strict checksums.txt && test "$(wc -l <checksums.txt)" = $2`,
+	bash(t, dir, `bash "$OLDPWD/release.sh" v1.2.3 . $1 && sha256sum --check --strict checksums.txt && test "$(wc -l <checksums.txt)" = $2`,
 		only, strconv.Itoa(3*len(machines)))
 	for arch, machine := range machines {
 		bash(t, dir, "tar -xf openclaw-edge_1.2.3_"+arch+".tar.gz")
@@ -98,11 +98,11 @@ func bash(t *testing.T, dir, script string, args ...string) string {
 
 // With different flags, the tests of the packages and of the image would compile every dependency again, which takes minutes.
 func TestReleasesAreCompiledWithTheFlagsOfTheTests(t *testing.T) {
-	flags := bash(t, "../..", `source testnet/tools.sh; go() { :; }; use_release_flags; echo "$GOFLAGS"`)
+	flags := bash(t, root, `source testnet/tools.sh; go() { :; }; use_release_flags; echo "$GOFLAGS"`)
 	if !strings.Contains(flags, "-trimpath") {
 		t.Fatalf("the tests have the flags %q", flags)
 	}
-	for _, file := range []string{"deploy/release.sh", "deploy/Containerfile"} {
+	for _, file := range []string{"release.sh", "Containerfile"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -1,4 +1,4 @@
-package main
+package deploy_test
 
 import (
 	"encoding/json"
@@ -399,7 +399,7 @@ func TestWorkerIsAsShipped(t *testing.T) {
 		t.Skip("short: it starts the compiler of TypeScript")
 	}
 	tsc := exec.Command("node_modules/.bin/tsc", "-p", ".")
-	tsc.Dir = "deploy/worker"
+	tsc.Dir = "worker"
 	if out, err := tsc.CombinedOutput(); errors.Is(err, fs.ErrNotExist) {
 		t.Skip("no tsc; " + installWorker)
 	} else if err != nil {

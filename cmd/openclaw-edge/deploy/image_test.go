@@ -1,4 +1,4 @@
-package main
+package deploy_test
 
 import (
 	"errors"
@@ -120,7 +120,7 @@ func (c *containers) build(version string) {
 	dirs := strings.Fields(c.run("go", "env", "GOROOT", "GOCACHE", "GOMODCACHE"))
 	c.buildah("bud", "--isolation=chroot", "--tag=edge", "--build-arg=GO_IMAGE=localhost/golang", "--build-arg=VERSION="+version,
 		"--volume=/usr:/usr:ro", "--volume="+dirs[0]+":/go/root:ro", "--volume="+dirs[1]+":/go/cache", "--volume="+dirs[2]+":/go/mod:ro",
-		"--file=deploy/Containerfile", root)
+		"--file=Containerfile", root)
 }
 
 // compressed is the size of what a registry holds.

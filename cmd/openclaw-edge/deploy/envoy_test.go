@@ -3,7 +3,7 @@
 // Envoy's messages are sixty packages: once is enough for them to be compiled, without the race
 // detector, which has nothing to find here.
 
-package main
+package deploy_test
 
 import (
 	"fmt"
@@ -130,7 +130,7 @@ func sendDescriptors(t *testing.T, address string, asked [][]config.EnvoyEntry, 
 
 // The manual's config for headers gives each user a bucket, and leaves anonymous visitors to their own limit.
 func TestEnvoyLimitsByAnOptionalHeader(t *testing.T) {
-	page, err := os.ReadFile("docs/integrations/envoy.md")
+	page, err := os.ReadFile("../docs/integrations/envoy.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package deploy_test
 
 import (
 	"encoding/base64"
@@ -267,7 +267,7 @@ func TestNginxLimitsByAPIKey(t *testing.T) {
 	if err != nil {
 		t.Skip(err)
 	}
-	page, err := os.ReadFile("docs/integrations/proxies.md")
+	page, err := os.ReadFile("../docs/integrations/proxies.md")
 	if err != nil {
 		t.Fatal(err)
 	}

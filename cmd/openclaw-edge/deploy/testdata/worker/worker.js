@@ -1,4 +1,4 @@
-// A Worker that does with a limiter what a request of deploy_worker_test.go asks for.
+// A Worker that does with a limiter what a request of worker_test.go asks for.
 import { WorkerEntrypoint } from "cloudflare:workers";
 import { limiter } from "./openclaw-edge.js";
 import { budget, stream } from "./stream.js"; // the lines of the document

@@ -1,4 +1,4 @@
-package main
+package deploy_test
 
 import (
 	"fmt"
@@ -381,7 +381,7 @@ func (w *proxiedAPI) failsOpen() {
 
 // What the proxy guide says of a node without a config holds for the package's config, too: each limit finds its key in a request.
 func TestThePackagedConfigFitsTheProxyGuide(t *testing.T) {
-	c, warnings, err := config.Read(filepath.Join("deploy", "package", "edge.yaml"))
+	c, warnings, err := config.Read(filepath.Join("package", "edge.yaml"))
 	if err != nil || len(warnings) > 0 {
 		t.Fatal(err, warnings)
 	}

@@ -1,4 +1,4 @@
-package main
+package deploy_test
 
 import (
 	"bytes"
@@ -57,7 +57,7 @@ func startWorker(t testing.TB) *worker {
 	if testing.Short() {
 		t.Skip("short: it starts nodes and Cloudflare's runtime")
 	}
-	runtime, err := filepath.Glob("deploy/worker/node_modules/@cloudflare/workerd-*/bin/workerd")
+	runtime, err := filepath.Glob("worker/node_modules/@cloudflare/workerd-*/bin/workerd")
 	if err != nil || len(runtime) == 0 {
 		t.Skip("no workerd; " + installWorker)
 	}
@@ -80,7 +80,7 @@ func startWorker(t testing.TB) *worker {
 	write("example.js", example)
 	write("stream.js", "export async function stream(edge, request, key, ctx) {\n"+stream+"}\n"+
 		"export async function budget(edge, request, { org, user, model }, ctx) {\n"+budget+"}\n")
-	for _, name := range []string{"deploy/worker/openclaw-edge.js", "testdata/worker/worker.js", "testdata/worker/workerd.capnp"} {
+	for _, name := range []string{"worker/openclaw-edge.js", "testdata/worker/worker.js", "testdata/worker/workerd.capnp"} {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -113,7 +113,7 @@ func startWorker(t testing.TB) *worker {
 
 // workersOfTheDocument are the whole Worker that a reader copies, and the lines for a stream, without and with amounts.
 func workersOfTheDocument(t testing.TB) (example, stream, budget string) {
-	text, err := os.ReadFile("docs/integrations/workers.md")
+	text, err := os.ReadFile("../docs/integrations/workers.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package deploy_test
 
 import (
 	"encoding/json"
@@ -14,7 +14,7 @@ import (
 
 // The middleware plays the same file, in testnet/internal/frameworks. The first segment of a path names the limit.
 func TestProxiesEnforceTheExampleLimits(t *testing.T) {
-	text, err := os.ReadFile("../../node/client/testdata/example.json")
+	text, err := os.ReadFile("../../../node/client/testdata/example.json")
 	if err != nil {
 		t.Fatal(err)
 	}
