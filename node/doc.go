@@ -46,5 +46,5 @@
 // change together. The active limits are one immutable value that is replaced atomically. A take reads the refill clock as one atomic
 // integer, and does not read the system clock.
 //
-// DESIGN.md in this directory follows a request through the code, and gives the reason for each replication rule.
+// DESIGN.md in this directory follows a request through the code, and links to the design of each protocol.
 package node

@@ -9,7 +9,7 @@ import (
 )
 
 // A member that stays silent is replaced: it remains listed, but counts for nothing until it returns. The voters agree on each such change by
-// single-decree Paxos, whose messages are the state in the frame headers. node/DESIGN.md has the safety argument.
+// single-decree Paxos, whose messages are the state in the frame headers. DESIGN.md has the safety argument.
 //
 // A member that loses its vote without a successor is demoted. It is replaced as far as majorities go, but it may only be cut off, so it keeps
 // its share and is still expected.

@@ -49,7 +49,7 @@ const (
 	plansPage       = "guides/plans-and-blocks.md"
 	clusterPage     = "operations/cluster.md"
 	storagePage     = "operations/storage.md"
-	designPage      = "../../../node/DESIGN.md" // the manual refers to it for rare cases
+	designPage      = "../../../node/EDGE-CASES.md" // the manual refers to it for rare cases
 )
 
 // Citations says where users are told of each limitation. Behavior that is not documented is a fault, and gets no entry.
