@@ -19,10 +19,19 @@ type request struct {
 	size   int    // of the request that is being answered
 	fresh  bool   // buf begins with a request
 	target string
-	lines  []line // of the header; those of this request first
-	used   int
-	joined bool // Header has a repeated name, whose values are a copy
 	body   body
+	*head          // of this request
+	heads  [2]head // without and with a body, because reservations and settlements alternate
+}
+
+// head is the last header that was read.
+type head struct {
+	lines  []line // those of this request first
+	used   int
+	joined bool // fields has a repeated name, whose values are a copy
+	fields http.Header
+	host   string
+	length int64
 }
 
 // body is a request's body in buf.
@@ -47,8 +56,9 @@ const (
 
 func newRequest(peer string) *request {
 	return &request{
-		Request: http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{}, Body: http.NoBody, URL: &url.URL{}, RemoteAddr: peer},
+		Request: http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: http.NoBody, URL: &url.URL{}, RemoteAddr: peer},
 		buf:     make([]byte, 0, usualRequest), fresh: true,
+		heads: [2]head{{fields: http.Header{}}, {fields: http.Header{}}},
 	}
 }
 
@@ -99,9 +109,11 @@ func (r *request) read(paths []string) form {
 		return part
 	}
 	first := bytes.IndexByte(r.buf, '\n')
+	r.head = &r.heads[min(1, len(r.buf)-end-len(headEnd))]
 	if first == 0 || r.buf[first-1] != '\r' || !r.readTarget(r.buf[:first-1], paths) || !r.readHeader(r.buf[first+1:end+2]) {
 		return other
 	}
+	r.Header, r.Host, r.ContentLength = r.fields, r.host, r.length
 	r.size, r.Body = end+len(headEnd), http.NoBody
 	if r.ContentLength > 0 {
 		if r.ContentLength > int64(len(r.buf)-r.size) { // it may never come: a proxy's check can announce the body of its client
@@ -117,7 +129,7 @@ func (r *request) read(paths []string) form {
 func hasBareEnd(b []byte) bool { return bytes.Count(b, []byte("\n")) > bytes.Count(b, []byte("\r\n")) }
 
 // readHeader reads the lines of a header. Where only values differ from the last one, those are put in place.
-func (r *request) readHeader(text []byte) bool {
+func (r *head) readHeader(text []byte) bool {
 	before, same := r.used, !r.joined
 	for r.used = 0; len(text) > 0; r.used++ {
 		if r.used == len(r.lines) {
@@ -139,33 +151,33 @@ func (r *request) readHeader(text []byte) bool {
 	if same && before == r.used && before > 0 {
 		return true
 	}
-	for i := r.used; i < before; i++ { // so that a connection holds the strings of only one request
+	for i := r.used; i < before; i++ { // so that a head holds the strings of only one request
 		r.lines[i].values[0] = ""
 		r.lines[i] = line{values: r.lines[i].values}
 	}
 	return r.fillHeader()
 }
 
-// fillHeader sets the fields of the request from its lines.
-func (r *request) fillHeader() bool {
-	clear(r.Header)
-	r.Host, r.ContentLength, r.joined = "", 0, false
+// fillHeader sets fields, host and length from the lines.
+func (r *head) fillHeader() bool {
+	clear(r.fields)
+	r.host, r.length, r.joined = "", 0, false
 	for i := range r.lines[:r.used] {
 		l := &r.lines[i]
-		switch earlier := r.Header[l.name]; {
-		case l.name == "Host" && r.Host == "":
-			r.Host = l.values[0]
+		switch earlier := r.fields[l.name]; {
+		case l.name == "Host" && r.host == "":
+			r.host = l.values[0]
 		case l.name == "Host" || l.name == "Content-Length" && earlier != nil: // net/http says what two of them mean
 			return false
 		case earlier != nil:
-			r.Header[l.name], r.joined = slices.Concat(earlier, l.values), true
+			r.fields[l.name], r.joined = slices.Concat(earlier, l.values), true
 		case l.name == "Content-Length":
-			r.Header[l.name], r.ContentLength = l.values, l.length
+			r.fields[l.name], r.length = l.values, l.length
 		default:
-			r.Header[l.name] = l.values
+			r.fields[l.name] = l.values
 		}
 	}
-	return r.Host != ""
+	return r.host != ""
 }
 
 // read reads one line, as simple as most are.
