@@ -56,7 +56,7 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 			post("/v1/reserve/per-user/bob", "cost=2&ttl=60s")
 			post("/v1/settle/"+string(w.body[len(`{"id":"`):][:32]), "used=0")
 		}},
-		{"the same with an idempotency key", 13, func() { // also the body, the key and the operation, and four for the body below
+		{"the same with an idempotency key", 11, func() { // also the body and the key, and four for the body below
 			keys++
 			body := strconv.AppendInt([]byte("idempotency_key=openclaw-generated-"), keys, 10)
 			r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))

@@ -5,19 +5,30 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	mathrand "math/rand/v2"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
 )
 
+// generators are cryptographically strong, and several times faster than asking the kernel for each ID.
+var generators = sync.Pool{New: func() any {
+	var seed [32]byte
+	rand.Read(seed[:]) // never fails
+	return mathrand.NewChaCha8(seed)
+}}
+
 // newID is one that nobody guesses.
 func (r *Reservations) newID(now, deadline int64) reservations.ID {
 	var random [12]byte
-	rand.Read(random[:]) // never fails
-	random[0] &^= 8      // no '-' begins the text: a command line would take it for an option
+	source := generators.Get().(*mathrand.ChaCha8)
+	_, _ = source.Read(random[:]) // never fails
+	generators.Put(source)
+	random[0] &^= 8 // no '-' begins the text: a command line would take it for an option
 	id := reservations.NewID(random, now, deadline)
 	r.checkID(&id, "")
 	return id

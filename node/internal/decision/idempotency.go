@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/audit"
@@ -94,6 +95,14 @@ func (s *Service) hasIdempotencyWord(req *Request, words, names []string) bool {
 var errEnded = &api.Refusal{Status: http.StatusConflict,
 	Detail: "the take with this idempotency key was refunded, or its reservation has ended; nothing was taken; use a new key"}
 
+// operation is the memory that once needs for a usual request.
+type operation struct {
+	limiter.Operation
+	asks [4]limiter.Ask
+}
+
+var operations = sync.Pool{New: func() any { return new(operation) }}
+
 // once carries out a prepared request that has an idempotency key. It returns false if the caller has to carry it out without one.
 func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done bool, err error) {
 	if req.IdempotencyKey == "" {
@@ -107,7 +116,10 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 		return false, nil
 	}
 	keyed := reserve.Keyed{R: s.Reservations}
-	op := &limiter.Operation{Kind: kind, Asks: slices.Clone(asks), TTL: cmp.Or(req.TTL, reserve.DefaultTTL), Key: req.hash(asks)}
+	memory := operations.Get().(*operation)
+	defer operations.Put(memory)
+	op := &memory.Operation
+	*op = limiter.Operation{Kind: kind, Asks: append(memory.asks[:0], asks...), TTL: cmp.Or(req.TTL, reserve.DefaultTTL), Key: req.hash(asks)}
 	if asks[0].Limit.Name != req.Name {
 		op.Group = req.Name
 	}
