@@ -29,6 +29,7 @@ var metricSections = []struct{ title, prefixes, intro string }{
 	{"Limits and buckets", "token_bucket_", ""},
 	{"Reservations", "reservations_ idempotency_", ""},
 	{"Strict limits", "strict_", "These metrics exist only while the cluster has a [strict limit](../guides/strict-limits.md)."},
+	{"Waiting", "wait", "A duration series appears after the first wait that has its labels."},
 	{"Ratings", "ratings_", ""},
 	{"Customer data", "customer_ data_", ""},
 	{"Webhooks", "webhook_", "These metrics stay at 0 unless [`webhook`](../guides/webhooks.md) is configured."},
@@ -84,6 +85,7 @@ var labelValues = map[string]string{
 // labelNotes explains labels whose values are not listed.
 var labelNotes = map[string]string{
 	"data_dropped_total kind":              "The [runbook](../../../../alerts/RUNBOOK.md#openclawdatadropped) explains each kind and reason",
+	"wait_duration_seconds outcome":        "`granted`; `timeout` (no turn by the deadline); `denied` (by a block, or a limit that is not waited for); `canceled`; `full` (too many waiters); `shutdown`; `error`",
 	"http_requests_total route":            "The route pattern, such as `/v1/take/{limit}/{key}`, or `other`",
 	"http_request_duration_seconds status": "The status class, such as `2xx`",
 	"grpc_request_duration_seconds route":  "The full gRPC method name",

@@ -43,6 +43,7 @@ import (
 //	committer       the journal for all of the above
 //	services        decisions and accounts, which the front ends call
 //	webhooks        usage events
+//	waits           queues for shared limits
 //
 // The first two must exist before the data that they work on, and get it in the last step.
 func New(cfg config.Config) (*Node, error) {
@@ -68,6 +69,7 @@ func New(cfg config.Config) (*Node, error) {
 		Members: n.members, VersionKnown: n.gossip.VersionKnown, LacksMajority: n.lacksMajority,
 	}
 	n.webhooks = n.newWebhooks()
+	n.waits = n.newWaits()
 
 	n.strict.Attach(strict.Data{Limiter: n.Limiter, Reservations: n.Reservations, Journal: n.committer})
 	*state = *replica.New(n.replicated())
@@ -204,6 +206,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all[methodCommit] = n.committer.Receive
 	all[methodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
 	all[methodSendsWebhooks] = n.webhooks.Answer
+	all[methodWait] = n.waits.Receive
 	all[methodWillSave] = n.answerWillSave
 	return all
 }

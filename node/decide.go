@@ -87,36 +87,11 @@ type Warning struct {
 //
 // With Request.Op, it carries out another operation. A Refusal with the status 503 may then have had an effect: retry with an idempotency key.
 func (n *Node) Decide(r Request) (Result, error) {
-	if int(r.Op) >= len(decisionOps) {
-		return Result{}, api.Refuse("unknown Op %d", r.Op)
-	}
-	req := decision.Request{Op: decisionOps[r.Op], Name: r.Limit, Key: r.Key, AnyParts: true, Cost: r.Cost, HasCost: r.Cost != 0, TTL: r.TTL, Caller: n.program}
-	if r.HTTP != nil && r.Op == OpReserve {
-		return Result{}, api.Refuse("a reservation applies to all limits of its group; omit HTTP, and set Key or Keys")
-	}
-	if r.Cost < 0 || r.Cost > crdt.MaxUsed {
-		return Result{}, api.Refuse("Cost must be from 0 to %d, not %d", crdt.MaxUsed, r.Cost)
-	}
-	for name, value := range r.Amounts {
-		if value < 0 || value > crdt.MaxUsed {
-			return Result{}, api.Refuse("%.64s must be from 0 to %d, not %d", name, crdt.MaxUsed, value)
-		}
-		req.Amounts = append(req.Amounts, decision.Amount{Name: name, Value: value})
-	}
+	req, err := n.requestOf(&r)
 	if r.HTTP != nil {
 		source := sources.Get().(*inbound.Source)
 		defer sources.Put(source)
 		source.Bind(&req, caller.Direct(r.HTTP), n.cfg.TrustedProxies, r.Key == "" && r.Keys == nil)
-	}
-	var err error
-	if r.Keys != nil {
-		req.Keys, err = decision.ArgsOf(r.Keys)
-	}
-	if req.HasSize = r.Capacity != 0 || r.RefillRate != ""; req.HasSize && err == nil {
-		req.Size, err = decision.ParseSize(r.Limit, strconv.FormatInt(r.Capacity, 10), r.RefillRate)
-	}
-	if r.IdempotencyKey != "" && err == nil {
-		err = req.SetIdempotencyKey(r.IdempotencyKey)
 	}
 	var res decision.Result
 	if err == nil && r.Op == OpRefund {
@@ -128,6 +103,36 @@ func (n *Node) Decide(r Request) (Result, error) {
 		return Result{}, err
 	}
 	return resultOf(r.Op, &res), nil
+}
+
+// requestOf converts all fields of a request except HTTP.
+func (n *Node) requestOf(r *Request) (req decision.Request, err error) {
+	if int(r.Op) >= len(decisionOps) {
+		return req, api.Refuse("unknown Op %d", r.Op)
+	}
+	req = decision.Request{Op: decisionOps[r.Op], Name: r.Limit, Key: r.Key, AnyParts: true, Cost: r.Cost, HasCost: r.Cost != 0, TTL: r.TTL, Caller: n.program}
+	if r.HTTP != nil && r.Op == OpReserve {
+		return req, api.Refuse("a reservation applies to all limits of its group; omit HTTP, and set Key or Keys")
+	}
+	if r.Cost < 0 || r.Cost > crdt.MaxUsed {
+		return req, api.Refuse("Cost must be from 0 to %d, not %d", crdt.MaxUsed, r.Cost)
+	}
+	for name, value := range r.Amounts {
+		if value < 0 || value > crdt.MaxUsed {
+			return req, api.Refuse("%.64s must be from 0 to %d, not %d", name, crdt.MaxUsed, value)
+		}
+		req.Amounts = append(req.Amounts, decision.Amount{Name: name, Value: value})
+	}
+	if r.Keys != nil {
+		req.Keys, err = decision.ArgsOf(r.Keys)
+	}
+	if req.HasSize = r.Capacity != 0 || r.RefillRate != ""; req.HasSize && err == nil {
+		req.Size, err = decision.ParseSize(r.Limit, strconv.FormatInt(r.Capacity, 10), r.RefillRate)
+	}
+	if r.IdempotencyKey != "" && err == nil {
+		err = req.SetIdempotencyKey(r.IdempotencyKey)
+	}
+	return req, err
 }
 
 func resultOf(op Op, res *decision.Result) Result {

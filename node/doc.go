@@ -9,6 +9,7 @@
 //   - [Node.Ready] reports whether the node has caught up with its cluster and is ready for traffic.
 //   - [Node.Middleware] limits the requests to an HTTP handler.
 //   - [Node.Decide] takes tokens from a limit or a group, with named keys and amounts.
+//   - [Node.Wait] is Decide after a fair wait in a queue, and [Node.Pause] holds that queue.
 //   - Take ([limiter.Limiter.Take]) takes tokens from a single limit, and is slightly faster than Decide.
 //   - Reserve ([reserve.Reservations.Reserve]) holds an estimated cost, Renew ([reserve.Reservations.Renew]) extends the reservation,
 //     and Settle ([reserve.Reservations.Settle]) replaces the estimate with the actual usage. They also acquire and release

@@ -70,7 +70,7 @@ func newCounts(n *Node) *prometheus.Registry {
 	})
 	n.reloaded.Set(1)
 	counts := prometheus.NewRegistry()
-	counts.MustRegister(n.reloaded, n.dropped, build, n.stores.operations, n.stores.took, statsCollector{n}, n.strict)
+	counts.MustRegister(n.reloaded, n.dropped, build, n.stores.operations, n.stores.took, statsCollector{n}, n.strict, n.waits)
 	counts.MustRegister(n.webhooks.Metrics()...)
 	if n.journal != nil {
 		counts.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{

@@ -65,7 +65,7 @@ func newServer(n *Node) (*server, error) {
 		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
 		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
 		Reload: reload.onRequest, EnvoyJSONContext: s.envoy.DecideJSONContext, Audit: n.audit,
-		Backup: n.writeBackup, Restore: n.restoreBackup,
+		Backup: n.writeBackup, Restore: n.restoreBackup, Waits: n.waits,
 	})
 	s.envoy.Replace(n.cfg.Envoy)
 	reload.certs, reload.envoy = certs, s.envoy
@@ -241,6 +241,7 @@ func (s *server) httpServer(h http.Handler) *http.Server {
 		WriteTimeout:   scrapeTimeout + callTimeout, // counted from the request's header
 		IdleTimeout:    idleTimeout,
 		ConnState:      listen.NoteIdle,
+		ConnContext:    listen.ConnContext,
 		MaxHeaderBytes: maxHeader,
 		ErrorLog:       slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}

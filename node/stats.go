@@ -45,7 +45,7 @@ func (n *Node) Stats() Stats {
 
 // shown is what the page shows, as far as no other call says it.
 func (n *Node) shown() api.Stats {
-	store, l := n.storeStats(), n.Limiter.Stats()
+	store, l, waiters := n.storeStats(), n.Limiter.Stats(), n.waits.Waiters()
 	s := api.Stats{Failover: n.Limiter.Failover(), Stores: []string{}, SnapshotEvery: store.SnapshotEvery.Seconds(), Members: n.hearings(),
 		Join: append([]string{}, n.cfg.Join...), Limits: make([]api.LimitStats, len(l.Limits))}
 	for i := range store.Stores {
@@ -59,7 +59,7 @@ func (n *Node) shown() api.Stats {
 		l := &l.Limits[i]
 		s.Limits[i] = api.LimitStats{Name: l.Name, Refill: l.OfferedRate, Allowed: l.Allowed + l.Overflow + l.Backup + l.Shadow,
 			Backup: l.Backup, Shadow: l.Shadow, Refused: l.Rejected, Live: l.Live, Dry: l.Dry, Left: l.CurrentTokens, Reserved: n.Reservations.OfLimit(l.Name),
-			Used: l.Used, Locked: l.Locked}
+			Used: l.Used, Locked: l.Locked, Waiters: waiters[l.Name]}
 	}
 	return s
 }

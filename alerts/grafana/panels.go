@@ -96,6 +96,14 @@ var panels = []panel{
 		says:    "Requests per second that limits in shadow mode would have denied.",
 		queries: []query{{expr: `sum by (bucket) (rate(openclaw_token_bucket_takes_total{job="$job",result="shadow"}[$__rate_interval])) > 0`, legend: "{{bucket}}"}}},
 
+	{kind: "timeseries", title: "Waiters", unit: "short", width: 12, height: 8, from0: true,
+		says:    "Callers that are waiting in the queues of each limit.",
+		queries: []query{{expr: `sum by (bucket) (` + onNode(`openclaw_waiters{job="$job"}`) + `)`, legend: "{{bucket}}"}}},
+	{kind: "timeseries", title: "Wait time: $bucket", unit: "s", width: 12, height: 8, from0: true,
+		says: "95th percentile of the time in a queue, by outcome. Empty if nobody waits.",
+		queries: []query{{expr: `histogram_quantile(0.95, sum by (le, outcome) (` + onNode(`rate(openclaw_wait_duration_seconds_bucket{job="$job",bucket="$bucket"}[$__rate_interval])`) + `))`,
+			legend: "{{outcome}}"}}},
+
 	{kind: "timeseries", title: "Strict limits: operations", unit: "reqps", width: 12, height: 8, from0: true,
 		says:    "Operations on strict limits per second, by result. Undecided requests were denied because no coordinator confirmed them. Empty without strict limits.",
 		queries: []query{{expr: `sum by (result) (` + onNode(`rate(openclaw_strict_request_duration_seconds_count{job="$job"}[$__rate_interval])`) + `)`, legend: "{{result}}"}}},

@@ -47,7 +47,7 @@ var layers = map[string][]string{
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
 	"node/page":      {},
 	"node/caller":    {"node/internal/key", "crdt", "node/api", "node/config", "node/limit", "node/internal/match", "node/internal/forwarded"},
-	"node/httpapi":   {"crdt/...", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/page", "node/plan", "node/rating", "node/reserve"},
+	"node/httpapi":   {"crdt/...", "node/internal/...", "node/access", "node/api", "node/caller", "node/config", "node/hotkeys", "node/limit", "node/limiter", "node/listen", "node/page", "node/plan", "node/rating", "node/reserve"},
 	"node/envoy":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/config", "node/limit", "node/limiter", "node/reserve"},
 	"node/lane":      {},
 	"node/listen":    {},
@@ -80,6 +80,8 @@ var layers = map[string][]string{
 	"node/internal/param":           {},
 	"node/internal/inbound":         {"node/internal/forwarded", "node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/webhook":         {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve"},
+	"node/internal/waiting":         {"crdt", "gossip", "node/api", "node/internal/decision", "node/internal/waiting/fair", "node/limiter", "node/refill", "node/reserve"},
+	"node/internal/waiting/fair":    {},
 	"node/internal/model":           {},
 	"node/internal/tests":           {"crdt/...", "gossip", "persist/...", "node/...", "testnet/..."},
 

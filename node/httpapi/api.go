@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/waiting"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
@@ -31,6 +32,7 @@ type API struct {
 	Config
 	decisions decision.Service
 	accounts  *account.Service
+	waits     *waiting.Service
 	requests  *prometheus.CounterVec
 	ignored   *prometheus.CounterVec
 	took      *prometheus.HistogramVec
@@ -56,6 +58,7 @@ type Config struct {
 	Reservations   *reserve.Reservations
 	Customers      *plan.Customers
 	Accounts       *account.Service // nil: writes to customers stay in memory
+	Waits          any              // for use within this module; nil: there are no queues
 	Gate           *access.Gate
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too
@@ -112,6 +115,7 @@ func New(cfg Config) *API {
 	for _, operation := range []string{"take", "charge", "credit", "reset", "reserve", "settle", "renew"} {
 		s.ignored.WithLabelValues(operation)
 	}
+	s.waits, _ = cfg.Waits.(*waiting.Service) // a typed field would make its methods public
 	s.buildRoutes()
 	return s
 }

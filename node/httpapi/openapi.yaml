@@ -41,6 +41,7 @@ servers: [{url: /}]
 tags:
   - {name: decisions, description: Consume and refund tokens.}
   - {name: reservations, description: "Reserve an estimate, then settle the actual usage."}
+  - {name: waiting, description: Wait in a fair queue for a shared limit.}
   - {name: usage, description: Read state without consuming tokens.}
   - {name: customers, description: "Plans, blocks, overrides and top-ups."}
   - {name: ratings, description: The Rating API.}
@@ -570,7 +571,7 @@ components:
           items:
             type: object
             properties: {name: *string, refill: *number, allowed: *integer, backup: *integer, shadow: *integer, refused: *integer, live: *integer, dry: *integer, left: *integer, reserved: *integer,
-              used: *number, locked: *integer}
+              used: *number, locked: *integer, waiters: *integer}
 
 paths:
   /v1/take/{limit}/{key}:
@@ -713,7 +714,7 @@ paths:
         tags: [reservations]
         security: *write
         parameters: [*cost, *ttl, *named, *once]
-        responses:
+        responses: &reserveResponses
           "200": {description: The estimate is reserved., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Reserved"}}}}
           "429": *denied
           default: *error
@@ -722,6 +723,52 @@ paths:
   /v1/reserve/{limit}:
     parameters: *byName
     post: {<<: *reserveOp, operationId: reserveNamed, summary: "Reserve an estimate, with named keys"}
+  /v1/wait/take/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &waitOp
+        tags: [waiting]
+        security: *write
+        parameters:
+          - *cost
+          - *ttl
+          - *named
+          - *capacity
+          - *rate
+          - *once
+          - &wait {name: X-RateLimit-Wait, in: header, required: true, description: "The longest wait, or the length of a pause, from 1ms to 10m.", schema: *string}
+          - &queue {name: X-RateLimit-Queue, in: header, description: The limit whose bucket has the queue. Required for a group., schema: *string}
+          - {name: X-RateLimit-Tenant, in: header, description: Up to 255 bytes. The tenants of one priority get equal shares., schema: *string}
+          - {name: X-RateLimit-Priority, in: header, description: The default is normal., schema: {type: string, enum: [high, normal, low]}}
+      responses: &waited {"200": {$ref: "#/components/responses/Allowed"}, "429": *denied, default: *error}
+      operationId: waitTake
+      summary: Wait for a turn, then consume tokens
+  /v1/wait/take/{limit}:
+    parameters: *byName
+    post: {<<: *waitOp, responses: *waited, operationId: waitTakeNamed, summary: "Wait for a turn, then consume tokens, with named keys"}
+  /v1/wait/reserve/{limit}/{key}:
+    parameters: *byKey
+    post: {<<: *waitOp, responses: *reserveResponses, operationId: waitReserve, summary: "Wait for a turn, then reserve an estimate"}
+  /v1/wait/reserve/{limit}:
+    parameters: *byName
+    post: {<<: *waitOp, responses: *reserveResponses, operationId: waitReserveNamed, summary: "Wait for a turn, then reserve an estimate, with named keys"}
+  /v1/wait/pause/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &pauseOp
+        tags: [waiting]
+        security: *write
+        parameters: [*named, *wait, *queue]
+        responses:
+          "200":
+            description: The time left of the pause that ends last.
+            content: {application/json: {schema: {type: object, required: [paused_for_ms], properties: {paused_for_ms: *integer}}}}
+          default: *error
+      operationId: pause
+      summary: Hold all waiters of a queue
+  /v1/wait/pause/{limit}:
+    parameters: *byName
+    post: {<<: *pauseOp, operationId: pauseNamed, summary: "Hold all waiters of a queue, with named keys"}
   /v1/settle/{id}:
     post:
       operationId: settle

@@ -70,6 +70,9 @@ func (s *API) buildRoutes() {
 		{"POST", "/v1/reserve/{limit}/{key}", access.Authorized, s.call(decision.Reserve, s.reserve)},
 		{"POST", "/v1/settle/{id}", access.Authorized, s.settle},
 		{"POST", "/v1/renew/{id}", access.Authorized, s.renew},
+		{"POST", "/v1/wait/take/{limit}/{key}", access.Authorized, s.wait(decision.Take, s.take)},
+		{"POST", "/v1/wait/reserve/{limit}/{key}", access.Authorized, s.wait(decision.Reserve, s.reserve)},
+		{"POST", "/v1/wait/pause/{limit}/{key}", access.Authorized, s.pause},
 		{"POST", "/v1/ratings/{subject}", access.Authorized, s.rate},
 		{"GET", "/v1/ratings/{subject}", access.Reads, s.rating},
 		{"DELETE", "/v1/ratings/{subject}", access.Operator, s.removeRating},
@@ -169,12 +172,14 @@ func (s *API) find(path string) (at *route, rest string) {
 	return s.unknown, ""
 }
 
+var errNoRoute = &api.Refusal{Status: http.StatusNotFound,
+	Detail: "nothing is at this path; POST /v1/take/{limit}/{key} consumes a token, and GET /openapi.json lists all endpoints"} // CLIs and clients match the prefix
+
 // admit refuses what no route answers to, and what the caller may not do.
 func (s *API) admit(at *route, m *method, w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case at == s.unknown:
-		return &api.Refusal{Status: http.StatusNotFound,
-			Detail: "nothing is at this path; POST /v1/take/{limit}/{key} consumes a token, and GET /openapi.json lists all endpoints"} // released CLIs match the prefix
+		return errNoRoute
 	case m == nil:
 		allow := strings.Join(slices.Sorted(maps.Keys(at.methods)), ", ")
 		w.Header().Set("Allow", allow)

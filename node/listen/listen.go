@@ -67,6 +67,9 @@ type listener struct {
 	mu   sync.Mutex // guards what follows
 	open map[*conn]struct{}
 	from map[netip.Addr]int // how many of them each address has
+
+	held     int // see Hold
+	heldFrom map[netip.Addr]int
 }
 
 // NewRefused counts the connections that there was no room for.
@@ -96,6 +99,7 @@ func newListener(l net.Listener, share Share, refused *prometheus.CounterVec, lo
 	return &listener{
 		Listener: l, name: share.listener, most: min(openFiles()/share.part, share.most),
 		refused: refused, log: log, warned: make(map[string]time.Time), open: make(map[*conn]struct{}), from: make(map[netip.Addr]int),
+		heldFrom: make(map[netip.Addr]int),
 	}
 }
 
@@ -190,6 +194,7 @@ type conn struct {
 	of      *listener
 	address netip.Addr   // that it counts for
 	idle    atomic.Int64 // since when, in ns since began; 0: busy
+	holds   int          // see Hold; guarded by of.mu
 	quiet   bool         // its server does not say when it is idle: it is since it was last read
 }
 

@@ -1,6 +1,7 @@
 package page_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/testnet/chromium"
 	"github.com/openclaw/edge/testnet/local"
@@ -181,6 +183,24 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.Until("the status page lists the lockout", visible("#keys .locked a"))
 	d.Until("a slow refill is not 0", chromium.Says(`[data-limit="signup"] h3`, "20/h")+" && "+chromium.Says(`[data-limit="trial"] .policy`, "shadow"))
 	d.Until("it adds up the usage", chromium.Says(`[data-limit="monthly"] .tile`, "1,420"))
+	waits, leave := context.WithCancel(t.Context())
+	for _, op := range []string{"pause", "take"} {
+		r, _ := http.NewRequestWithContext(waits, "POST", "http://"+d.nodes[0].HTTP+"/v1/wait/"+op+"/burst/batch", nil)
+		r.Header.Set(api.HeaderWait, map[string]string{"pause": "5m", "take": "10m"}[op])
+		r.Header.Set("Authorization", "Bearer "+token)
+		send := func() {
+			if response, err := http.DefaultClient.Do(r); err == nil {
+				response.Body.Close()
+			}
+		}
+		if op == "pause" {
+			send()
+		} else {
+			go send()
+		}
+	}
+	d.Until("it counts the waiters", chromium.Says(`[data-limit="burst"] .tiles`, "1 waiting"))
+	leave()
 	d.inspect("status")
 	d.click("#keys .locked a")
 	d.denied("lock")

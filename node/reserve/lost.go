@@ -36,6 +36,13 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 	if out, err = r.settle(id, used, !lost); errors.Is(err, errUnknown) { // it may have arrived meanwhile
 		return nil, errLost
 	}
+	// While a member is older, the ID of a slot has no mark, so only its record tells that it needs no amount.
+	for end := time.Now().Add(confirmWithin); err != nil && !r.isUpgraded() && len(r.View().Members) > 1 && time.Now().Before(end); {
+		time.Sleep(20 * time.Millisecond)
+		if known, failed := r.settle(id, used, false); !errors.Is(failed, errUnknown) {
+			return known, failed
+		}
+	}
 	return out, err
 }
 

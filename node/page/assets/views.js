@@ -80,6 +80,7 @@ function limit({ name }) {
     else say(refuses, few(l.refused) + "/s", l.refused > 0 ? `${number((100 * l.refused) / (l.allowed + l.refused))} % of requests` : "", l.refused > 0 ? "note" : "");
     say(keys, number(l.live), [l.dry && `${number(l.dry)} empty`, l.locked && `${number(l.locked)} locked`].filter(Boolean).join(", ") || "not full", "");
     if (l.reserved && !l.in_flight) text(keys.word, `${keys.word.textContent}, ${number(l.reserved)} reserved`);
+    if (l.waiters) text(keys.word, `${keys.word.textContent}, ${number(l.waiters)} waiting on this node`);
     slow.hidden = !l.past.some((p) => p.low);
     draw(lines, l.past, top);
   } };

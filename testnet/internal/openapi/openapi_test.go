@@ -79,6 +79,12 @@ var exchanges = []struct {
 	{"POST /v1/reserve/llm?org=d&tokens=5", "", 200},
 	{"POST /v1/reserve/llm?org=d&tokens=5", "", 429},
 	{"POST /v1/settle/ID?tokens=3", "", 200},
+	{"POST /v1/wait/take/burst/w", "", 200},
+	{"POST /v1/wait/reserve/burst/w", "", 200},
+	{"POST /v1/wait/pause/burst/w", "", 200},
+	{"POST /v1/wait/pause/burst?org=w", "", 200},
+	{"POST /v1/wait/take/burst?org=w&cost=5", "", 429},
+	{"POST /v1/wait/reserve/burst?org=w&cost=5", "", 429},
 	{"POST /v1/topup/daily/b?tokens=50", "", 200},
 	{"DELETE /v1/topup/daily/b?id=ID", "", 200},
 	{"GET /v1/topup/daily/b", "", 200},
@@ -137,6 +143,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		}
 		req.Header.Set("Authorization", "Bearer "+os.Getenv("TEST_ADMIN_TOKEN"))
 		req.Header.Set("X-Org", "proxied")
+		req.Header.Set("X-RateLimit-Wait", "5s")
 		if e.body != "" {
 			req.Header.Set("Content-Type", map[byte]string{'{': "application/json", 'o': "text/csv", 'B': "application/octet-stream"}[e.body[0]])
 		}

@@ -1,0 +1,66 @@
+package decision
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// This file answers what a queue needs to know before it executes a request. Nothing here takes tokens, counts a denial or starts a lockout.
+
+// Forecast returns how long a prepared ask has to wait if ahead more tokens are used first, which may be negative. 0 means that it fits now.
+func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
+	if a.Exempt {
+		return 0
+	}
+	want := min(max(1, a.Cost)+ahead, crdt.MaxUsed)
+	if a.IsChain() {
+		a.Allowed, a.Cost = false, want
+		limiter.ReadChain(s.Limiter, &a)
+		a.Allowed = a.Chain.Unlimited || a.Level.Whole() >= want
+	} else {
+		b := s.Bucket(a.Limit, a.Key)
+		b.Level -= crdt.Milli(want-1) * crdt.Token         // Predict asks for one token
+		if a = s.Limiter.Predict(&b, a.Key); a.Undecided { // a coordinator may be elected in time
+			a.Undecided, a.Allowed = false, b.Level >= crdt.Token
+			s.Limiter.Waits(&a.Decision)
+		}
+	}
+	if a.Allowed {
+		return 0
+	}
+	return max(time.Millisecond, a.ResetAfter)
+}
+
+// Reserved returns what open reservations hold of an ask's bucket or chain.
+func Reserved(s *Service, a limiter.Ask) (tokens int64) {
+	for _, part := range limiter.AppendFollowers(s.Limiter, []limiter.Ask{a}, []limiter.Ask{a}) {
+		tokens += s.Reservations.Reserved(part.Limit, part.Key)
+	}
+	return tokens
+}
+
+// Postpone turns a prepared result into a denial by one of its asks, with a time to retry after.
+func Postpone(s *Service, res *Result, by int, wait time.Duration) {
+	res.allow()
+	s.Refresh(res)
+	s.sumChains(res)
+	a := &res.Asks()[by]
+	a.Allowed, a.RetryAfter, a.ResetAfter, a.LockedFor = false, wait, wait, res.Buckets[by].LockedFor
+	res.Allowed, res.Reason = false, api.ReasonRateLimited
+}
+
+// Identify returns what the attempts of a prepared request with an idempotency key have in common.
+func Identify(req *Request, res *Result) [12]byte { return req.hash(res.Asks()) }
+
+// IsRetry reports whether this node has a record of such an attempt.
+func IsRetry(s *Service, req *Request, res *Result) bool {
+	op := limiter.Operation{Asks: res.Asks(), Key: Identify(req, res)}
+	if op.Asks[0].Limit.Name != req.Name {
+		op.Group = req.Name
+	}
+	return reserve.Keyed{R: s.Reservations}.Knows(&op)
+}

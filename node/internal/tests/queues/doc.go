@@ -1,0 +1,2 @@
+// Package queues tests waiting for a limit on whole nodes.
+package queues

@@ -1,0 +1,124 @@
+package queues
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
+)
+
+func TestWaitersKeepTheirOrderAndPauseWhenTheOwnerGoes(t *testing.T) {
+	for _, end := range []func(*harness.Machine){(*harness.Machine).Crash, func(m *harness.Machine) { m.Stop() }} {
+		play(t, func(c *cluster) {
+			owner, a, b := c.roles("rate")
+			c.pause("rate", "6s")
+			var calls []*call
+			for _, n := range []*harness.Operator{a, b, b, a, b, a} {
+				calls = append(calls, start(n, "take/strict-billed/acme?cost=10", "Wait: 1m", "Queue: rate"))
+				time.Sleep(100 * time.Millisecond)
+			}
+			end(owner.Machine)
+			calls[0].want("^200").after(5.9, 6.3)
+			owner.Start() // and takes the queue back
+			c.wantOrder(calls...)
+			c.wantUsed("strict-quota", 60)
+		})
+	}
+}
+
+func TestACrashOfTheOwnerStallsWaitersBriefly(t *testing.T) {
+	play(t, func(c *cluster) {
+		owner, a, _ := c.roles("rate")
+		owner.Crash()
+		defer owner.Start()
+		short := start(a, "take/rate/acme", "Wait: 1s")
+		start(a, "take/rate/acme", "Wait: 1m").want("^200").after(2, 3.6)
+		short.want("^429 1 ").after(1, 1.5)
+	})
+}
+
+func TestANodeThatStopsDeniesItsCallers(t *testing.T) {
+	play(t, func(c *cluster) {
+		for _, n := range c.nodes {
+			c.pause("quota", "10s")
+			waiter := start(n, "take/quota/acme", "Wait: 1m")
+			n.Restart()
+			waiter.want(`^429 1 .*rate_limited`).after(0, 0.1)
+			time.Sleep(12 * time.Second)
+		}
+		c.wantUsed("quota", 0)
+	})
+}
+
+func TestANodeThatStartsLearnsPausesFromWaiters(t *testing.T) {
+	play(t, func(c *cluster) {
+		owner, a, _ := c.roles("rate")
+		c.pause("rate", "5m")
+		owner.Restart()
+		time.Sleep(3 * time.Second)
+		start(owner, "take/rate/acme", "Wait: 1s").want("^200")
+		start(a, "take/rate/acme", "Wait: 1s").want(`^429 2\d\d `)
+		start(owner, "take/rate/acme", "Wait: 1s").want(`^429 2\d\d `)
+	})
+}
+
+func TestTheCallersOfACrashedNodeAreForgotten(t *testing.T) {
+	play(t, func(c *cluster) {
+		_, a, b := c.roles("quota")
+		c.pause("quota", "10s")
+		start(a, "take/quota/acme?cost=5", "Wait: 1m")
+		time.Sleep(time.Second)
+		a.Crash()
+		start(b, "take/quota/acme", "Wait: 1m").want("^200")
+		a.Start()
+		c.wantUsed("quota", 1)
+	})
+}
+
+func TestEachSideOfAPartitionHasAQueue(t *testing.T) {
+	play(t, func(c *cluster) {
+		alone, a, b := c.roles("rate")
+		harness.Partition(c.net, true, alone.Machine, a.Machine, b.Machine)
+		defer c.net.HealAll()
+		time.Sleep(8 * time.Second)
+		for range 3 {
+			start(a, "take/rate/acme?cost=10", "Wait: 2s").want("^200")
+			start(b, "take/open-rate/acme?cost=10", "Wait: 2s").want("^200")
+			start(alone, "take/open-rate/acme?cost=10", "Wait: 2s").want("^200")
+		}
+		start(alone, "take/rate/acme?cost=10", "Wait: 5s").want("^200")
+		start(alone, "take/rate/acme?cost=10", "Wait: 5s").want("^429 .*rate_limited")
+		start(alone, "take/strict-rate/acme", "Wait: 1m").want("^429 .*undecided").after(0, 3)
+	})
+}
+
+func TestAGrantThatAPartitionCutsOffCountsOnce(t *testing.T) {
+	play(t, func(c *cluster) {
+		owner, a, b := c.roles("quota")
+		c.pause("quota", "1s")
+		waiter := start(a, "take/quota/acme?cost=7", "Wait: 1m")
+		time.Sleep(500 * time.Millisecond)
+		harness.Partition(c.net, true, owner.Machine, a.Machine, b.Machine)
+		waiter.want("^200")
+		time.Sleep(10 * time.Second)
+		c.net.HealAll()
+		time.Sleep(10 * time.Second)
+		c.wantUsed("quota", 7)
+	})
+}
+
+func TestWaitersFollowEditsOfTheConfig(t *testing.T) {
+	play(t, func(c *cluster) {
+		_, a, _ := c.roles("rate")
+		c.pause("rate", "2s")
+		large, removed := start(a, "take/rate/acme?cost=10", "Wait: 1m"), start(a, "take/billed/acme", "Wait: 1m", "Queue: rate")
+		small, blocked := start(a, "take/rate/acme?cost=2", "Wait: 1m"), start(a, "take/rate/acme?cost=4", "Wait: 1m", "Priority: low")
+		a.Reload(2, strings.NewReplacer(" rate, capacity: 10, refill_rate: 10", " rate, capacity: 4, refill_rate: 1", " billed: [rate, quota],", "").Replace(limits))
+		large.want("^400 .*exceeds_capacity")
+		removed.want("^404 .*unknown limit")
+		small.want(`^200 .*"remaining":2,"capacity":4`)
+		a.OK(`PUT /-/plans/org=acme {"blocked":"unpaid"}`)
+		blocked.want("^403 .*org=acme is blocked: unpaid")
+	})
+}

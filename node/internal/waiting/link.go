@@ -1,0 +1,170 @@
+package waiting
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+)
+
+// kind is what a message says. The numbers are part of the wire format.
+type kind uint8
+
+const (
+	// From the caller's node to the owner.
+	kindJoin       kind = iota + 1
+	kindRenew           // the callers with IDs are still waiting
+	kindMoved           // the caller waits at another owner, but still accepts a grant
+	kindDelivered       // it has this owner's grant
+	kindSuperseded      // it has another owner's grant
+	kindAbandoned       // it has gone without a grant
+
+	// From the owner.
+	kindAnswer
+	kindBusy    // the time is up, but the request is being executed
+	kindMissing // the owner does not have the caller
+
+	kindPause // to all members
+)
+
+// message is encoded as a msgpack map, so later versions can add fields. Each may be lost, repeated or overtaken.
+type message struct {
+	Kind    kind          `msgpack:"k"`
+	ID      uint64        `msgpack:"i,omitempty"` // of the caller
+	Serial  uint64        `msgpack:"s,omitempty"` // orders the messages from one caller
+	IDs     []uint64      `msgpack:"l,omitempty"`
+	Request *request      `msgpack:"r,omitempty"`
+	Arrived time.Duration `msgpack:"a,omitempty"` // on envelope.Clock
+	Until   time.Duration `msgpack:"u,omitempty"` // the deadline, on the same clock
+	Last    bool          `msgpack:"z,omitempty"` // answer now
+	Moved   bool          `msgpack:"m,omitempty"` // it has waited at another owner
+	Pause   time.Duration `msgpack:"p,omitempty"`
+
+	Outcome *decision.Outcome `msgpack:"o,omitempty"`
+	Refusal *api.Refusal      `msgpack:"e,omitempty"`
+	Ending  ending            `msgpack:"w,omitempty"`
+}
+
+// envelope starts a call. The messages follow it.
+type envelope struct {
+	From  uint64        `msgpack:"f"` // the writer
+	Clock time.Duration `msgpack:"c"` // since the sender started
+}
+
+const (
+	maxCalls  = 64   // to one member at once
+	batchSize = 1050 // bytes, so that a call fits into a packet
+)
+
+// link holds the messages for another member. It exists only while there are some.
+type link struct {
+	writer  uint64
+	pending []pending
+	calls   int
+}
+
+type pending struct {
+	encoded []byte
+	at      time.Time
+}
+
+func encode(v any) []byte {
+	var b bytes.Buffer
+	e := msgpack.NewEncoder(&b)
+	e.UseCompactInts(true)
+	if err := e.Encode(v); err != nil {
+		panic(err) // our own types
+	}
+	return b.Bytes()
+}
+
+// send queues a message for unlock. Caller holds mu.
+func (s *Service) send(to uint64, m message) {
+	if to == s.cfg.Writer {
+		s.local = append(s.local, m)
+		return
+	}
+	if s.links[to] == nil {
+		s.links[to] = &link{writer: to}
+	}
+	s.links[to].pending = append(s.links[to].pending, pending{encode(&m), time.Now()})
+}
+
+func (s *Service) member(writer uint64) (gossip.Member, bool) {
+	for _, m := range s.cfg.View().Members {
+		if m.Writer == writer {
+			return m, true
+		}
+	}
+	return gossip.Member{}, false
+}
+
+func (s *Service) envelope() []byte {
+	return encode(&envelope{From: s.cfg.Writer, Clock: time.Since(s.started)})
+}
+
+// flush starts calls with the pending messages of a link. It drops those that have waited for forgetAfter. Caller holds mu.
+func (s *Service) flush(l *link) {
+	to, isMember := s.member(l.writer)
+	for len(l.pending) > 0 && (!isMember || time.Since(l.pending[0].at) > forgetAfter) {
+		l.pending = l.pending[1:]
+	}
+	for ; len(l.pending) > 0 && l.calls < maxCalls; l.calls++ {
+		batch := s.envelope()
+		for first := true; len(l.pending) > 0 && (first || len(batch)+len(l.pending[0].encoded) <= batchSize); first = false {
+			batch, l.pending = append(batch, l.pending[0].encoded...), l.pending[1:]
+		}
+		s.spawn(func() {
+			ctx, cancel := context.WithTimeout(s.calls, forgetAfter)
+			defer cancel()
+			_, _ = s.cfg.Call(ctx, to, batch) // the next renewal repairs a loss
+			s.mu.Lock()
+			defer s.unlock()
+			l.calls--
+		})
+	}
+	if l.calls == 0 {
+		delete(s.links, l.writer)
+	}
+}
+
+// Receive handles a call from another member. It never waits for a turn. Only a pause has a response: the time left, or 0 without room for it.
+func (s *Service) Receive(call []byte) ([]byte, error) {
+	rest := bytes.NewReader(call)
+	d := msgpack.NewDecoder(rest)
+	var from envelope
+	if err := d.Decode(&from); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.unlock()
+	for rest.Len() > 0 && !s.closed {
+		var m message
+		if err := d.Decode(&m); err != nil {
+			return nil, err
+		}
+		if m.Kind == kindPause && m.Request != nil {
+			return encode(s.pause(m.Request.Queue, m.Pause)), nil
+		}
+		s.handle(&from, &m)
+	}
+	return nil, nil
+}
+
+func (s *Service) handle(from *envelope, m *message) {
+	switch m.Kind {
+	case kindJoin:
+		s.onJoin(from, m)
+	case kindRenew:
+		s.onRenew(from.From, m.IDs)
+	case kindMoved, kindDelivered, kindSuperseded, kindAbandoned:
+		s.onLeave(from.From, m)
+	case kindAnswer, kindBusy, kindMissing:
+		s.onReply(from.From, m)
+	}
+}

@@ -1,0 +1,169 @@
+// Package waiting lets takes and reservations wait for their turn in one queue per bucket, across the cluster. DESIGN.md describes the protocol.
+//
+//	request.go  options, and which queue a request is for
+//	caller.go   the node that has the caller's connection
+//	owner.go    the node that has the queue: who is waiting
+//	turn.go     the same node: grants and denials
+//	pause.go    pauses
+//	link.go     messages between the two
+package waiting
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/refill"
+)
+
+const (
+	// Since is the gossip version from which nodes own queues.
+	Since = 6
+
+	maxCallers = 4096   // on one node
+	maxPauses  = 10_000 // on one node
+
+	tickEvery   = 10 * time.Millisecond
+	renewEvery  = 2 * time.Second
+	forgetAfter = 3 * renewEvery
+	retryAfter  = time.Second // of a denial, if nothing better is known
+)
+
+// Config is what a Service needs from its node.
+type Config struct {
+	Writer    uint64
+	Decisions *decision.Service
+	Refill    *refill.Clock
+	View      func() *gossip.View
+
+	// Call passes a request to Receive on another member.
+	Call func(ctx context.Context, to gossip.Member, request []byte) ([]byte, error)
+}
+
+// Service is one node's part in all queues. It is safe for concurrent use.
+type Service struct {
+	cfg      Config
+	started  time.Time
+	metrics  metrics
+	stopping chan struct{}
+	calls    context.Context // ends when Run returns
+	endCalls context.CancelFunc
+	waits    sync.WaitGroup // calls of Wait
+	running  sync.WaitGroup // goroutines
+
+	mu      sync.Mutex // guards what follows; release it with unlock
+	closed  bool
+	ticking bool
+	pauses  pauses
+	local   []message        // to this node itself
+	links   map[uint64]*link // by writer
+
+	callers map[uint64]*caller
+	lastID  uint64
+	owners  []gossip.Member // that may own a queue
+	renewed time.Time
+
+	queues   map[bucket]*queue
+	jobs     map[jobID]*job
+	tickets  map[ticketID]*ticket
+	underWay map[bucket]int64     // costs that wait for the coordinator of strict limits
+	epochs   map[uint64]time.Time // see arrival
+	swept    time.Time
+}
+
+// New returns a Service without waiters.
+func New(cfg Config) *Service {
+	s := &Service{cfg: cfg, started: time.Now(), metrics: newMetrics(), stopping: make(chan struct{}),
+		pauses: pauses{until: map[bucket]time.Time{}}, links: map[uint64]*link{}, callers: map[uint64]*caller{}, queues: map[bucket]*queue{},
+		jobs: map[jobID]*job{}, tickets: map[ticketID]*ticket{}, underWay: map[bucket]int64{}, epochs: map[uint64]time.Time{}}
+	s.calls, s.endCalls = context.WithCancel(context.Background())
+	return s
+}
+
+// Run waits until ctx ends. Then it stops granting, denies this node's callers, and waits for the timer, the calls to other members and the
+// strict requests, which are started on demand. Gossip must run until it returns.
+func (s *Service) Run(ctx context.Context) {
+	<-ctx.Done()
+	s.mu.Lock()
+	close(s.stopping)
+	s.unlock()
+	s.waits.Wait()
+	for end, closed := time.Now().Add(time.Second), false; !closed; {
+		s.mu.Lock()
+		closed = len(s.links)+len(s.underWay) == 0 || time.Now().After(end)
+		s.closed = closed
+		if s.unlock(); !closed {
+			time.Sleep(tickEvery)
+		}
+	}
+	s.endCalls()
+	s.running.Wait()
+}
+
+func (s *Service) isStopping() bool {
+	select {
+	case <-s.stopping:
+		return true
+	default:
+		return false
+	}
+}
+
+// spawn runs f on a goroutine that Run waits for. Caller holds mu.
+func (s *Service) spawn(f func()) {
+	if !s.closed {
+		s.running.Go(f)
+	}
+}
+
+// unlock delivers the messages that were sent under mu, starts the timer if it is needed, and releases mu.
+func (s *Service) unlock() {
+	defer s.mu.Unlock()
+	for len(s.local) > 0 {
+		batch := envelope{From: s.cfg.Writer, Clock: time.Since(s.started)}
+		messages := s.local
+		s.local = nil
+		for i := range messages {
+			s.handle(&batch, &messages[i])
+		}
+	}
+	for _, l := range s.links {
+		s.flush(l)
+	}
+	if !s.ticking && s.hasWaiters() {
+		s.ticking = true
+		s.spawn(func() {
+			for time.Sleep(tickEvery); s.tick(); {
+				time.Sleep(tickEvery)
+			}
+		})
+	}
+}
+
+func (s *Service) hasWaiters() bool { return !s.closed && len(s.callers)+len(s.queues) > 0 }
+
+// tick does what is due, and reports whether another tick is needed.
+func (s *Service) tick() bool {
+	s.mu.Lock()
+	defer s.unlock()
+	now := time.Now()
+	s.followOwners()
+	s.renew(now)
+	s.sweep(now)
+	for _, q := range s.queues {
+		if !now.Before(q.due) {
+			s.serve(q, now)
+		}
+	}
+	s.ticking = s.hasWaiters()
+	return s.ticking
+}
+
+// reachable returns the members that this node reaches and that have queues, including itself once it has joined.
+func (s *Service) reachable() []gossip.Member {
+	state := s.cfg.Refill.State.Load()
+	return slices.DeleteFunc(slices.Clone(s.cfg.View().Members), func(m gossip.Member) bool { return m.Version < Since || !state.Reaches(m.Node) })
+}

@@ -1,0 +1,167 @@
+package waiting
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+)
+
+// looksPerTick bounds how many queues a tick checks for tokens that come sooner than expected, as from a settlement.
+const looksPerTick = 32
+
+// serve executes the jobs of a queue in order, for as long as they fit. Caller holds mu.
+func (s *Service) serve(q *queue, now time.Time) {
+	for q.First() != nil {
+		if !s.mayGrant() || now.Before(q.heldUntil) {
+			q.due = q.heldUntil
+			return
+		}
+		j := q.First().Value
+		p := s.screen(j, now)
+		if p == nil {
+			continue
+		}
+		if wait := max(s.pauses.left(q.bucket, now), s.untilFits(p)); wait > 0 {
+			q.due = now.Add(min(wait, tickEvery*time.Duration(len(s.queues)/looksPerTick)))
+			return
+		}
+		q.Pop()
+		s.execute(j, p)
+	}
+	if q.executing == 0 && s.queues[q.bucket] == q {
+		delete(s.queues, q.bucket)
+	}
+}
+
+func (s *Service) mayGrant() bool { return !s.isStopping() && s.cfg.Decisions.Limiter.CaughtUp() }
+
+// screen prepares a queued job. If the job needs no turn or cannot get one in time, screen takes it out of the queue and returns nil.
+func (s *Service) screen(j *job, now time.Time) *prepared {
+	p := s.prepareHere(j.request)
+	switch {
+	case p == nil:
+		for _, t := range slices.Clone(j.tickets) {
+			s.reply(t, message{Kind: kindMissing})
+			s.detach(t)
+		}
+	case !s.mayGrant() || now.Before(j.queue.heldUntil):
+		return p
+	case p.isHopeless() || decision.IsRetry(s.cfg.Decisions, &p.req, &p.res):
+		j.queue.Remove(&j.Item)
+		s.execute(j, p)
+	default:
+		deadline := slices.MaxFunc(j.tickets, func(a, b *ticket) int { return a.deadline.Compare(b.deadline) }).deadline
+		if _, wait := s.longestWait(p, now, true); wait == 0 || wait <= deadline.Sub(now) {
+			return p
+		}
+		j.queue.Remove(&j.Item)
+		s.finish(j, s.denial(p, now))
+	}
+	return nil
+}
+
+// untilFits returns how long the shared limits need for a request, after those under way.
+func (s *Service) untilFits(p *prepared) (wait time.Duration) {
+	for _, a := range p.res.Asks() {
+		if p.isShared(&a) {
+			wait = max(wait, decision.Forecast(s.cfg.Decisions, a, s.underWay[bucketOf(&a)]))
+		}
+	}
+	return wait
+}
+
+// longestWait returns the ask that would hold a request longest if it were first. atBest assumes that all reservations end now, without usage.
+func (s *Service) longestWait(p *prepared, now time.Time, atBest bool) (at int, longest time.Duration) {
+	at, longest = p.queued, s.pauses.left(bucketOf(p.ask()), now)
+	for i, a := range p.res.Asks() {
+		wait := decision.Forecast(s.cfg.Decisions, a, 0)
+		if wait > longest && atBest {
+			wait = decision.Forecast(s.cfg.Decisions, a, -decision.Reserved(s.cfg.Decisions, a))
+		}
+		if wait > longest {
+			at, longest = i, wait
+		}
+	}
+	return at, longest
+}
+
+// denial returns the answer for a request that gets no turn.
+func (s *Service) denial(p *prepared, now time.Time) message {
+	at, wait := s.longestWait(p, now, false)
+	decision.Postpone(s.cfg.Decisions, &p.res, at, cmp.Or(wait, retryAfter))
+	m := message{Kind: kindAnswer, Ending: endTimeout, Outcome: decision.OutcomeOf(&p.res)}
+	if !p.isShared(&p.res.Asks()[at]) {
+		m.Ending = endDenied
+	}
+	return m
+}
+
+// expire denies the callers of a queued job whose time is up.
+func (s *Service) expire(j *job, now time.Time) {
+	for _, t := range slices.Clone(j.tickets) {
+		if !t.last {
+			continue
+		}
+		if p := s.prepareHere(j.request); p != nil {
+			s.reply(t, s.denial(p, now))
+		}
+		s.detach(t)
+	}
+}
+
+// execute carries out a job that has left its queue. Strict requests run concurrently, because each takes a round trip.
+func (s *Service) execute(j *job, p *prepared) {
+	j.state = jobExecuting
+	if !s.cfg.Decisions.MayBeStrict(&p.req) {
+		s.executed(j, p, s.cfg.Decisions.Execute(&p.req, &p.res))
+		return
+	}
+	asks := slices.Clone(p.res.Asks())
+	count := func(sign int) {
+		j.queue.executing += sign
+		for i := range asks {
+			b := bucketOf(&asks[i])
+			if s.underWay[b] += int64(sign) * asks[i].Cost; s.underWay[b] == 0 {
+				delete(s.underWay, b)
+			}
+		}
+	}
+	count(1)
+	s.spawn(func() {
+		err := s.cfg.Decisions.Execute(&p.req, &p.res)
+		s.mu.Lock()
+		defer s.unlock()
+		count(-1)
+		s.executed(j, p, err)
+		s.serve(j.queue, time.Now())
+	})
+}
+
+// executed answers a job, or gives it its turn back if another take was faster.
+func (s *Service) executed(j *job, p *prepared, err error) {
+	if now := time.Now(); err == nil && p.lostRace() && len(j.tickets) > 0 && j.queue.Push(&j.Item) {
+		j.state, j.queue.heldUntil = jobQueued, now.Add(min(max(tickEvery, p.res.Tightest().ResetAfter), gatherFor))
+		s.expire(j, now)
+		return
+	}
+	m := message{Kind: kindAnswer, Ending: endingOf(&p.res, err)}
+	if err == nil {
+		m.Outcome = decision.OutcomeOf(&p.res)
+	} else if !errors.As(err, &m.Refusal) {
+		m.Refusal = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: err.Error()}
+	}
+	s.finish(j, m)
+}
+
+func (s *Service) finish(j *job, answer message) {
+	j.state, j.answer = jobAnswered, answer
+	for _, t := range j.tickets {
+		s.answer(t)
+	}
+	s.release(j)
+}

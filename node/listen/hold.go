@@ -1,0 +1,50 @@
+package listen
+
+import (
+	"context"
+	"net"
+)
+
+type connKey struct{}
+
+// ConnContext is an http.Server's ConnContext, for Hold.
+func ConnContext(ctx context.Context, c net.Conn) context.Context {
+	if outer, wraps := c.(interface{ NetConn() net.Conn }); wraps {
+		return ConnContext(ctx, outer.NetConn())
+	}
+	return context.WithValue(ctx, connKey{}, c)
+}
+
+// Hold counts a request's connection as waiting until release is called. It returns false if half of the connections of its address or its
+// listener are waiting already. The other half stays free for the settlements that they wait for.
+func Hold(ctx context.Context) (release func(), ok bool) {
+	c, isOurs := ctx.Value(connKey{}).(*conn)
+	if !isOurs {
+		return func() {}, true
+	}
+	l := c.of
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.holds == 0 { // HTTP/2 has several requests on a connection
+		if l.heldFrom[c.address] >= l.shareOf(c.address)/2 || l.held >= l.most/2 {
+			return func() {}, false
+		}
+		l.held++
+		l.heldFrom[c.address]++
+	}
+	c.holds++
+	return c.release, true
+}
+
+func (c *conn) release() {
+	l := c.of
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.holds--; c.holds > 0 {
+		return
+	}
+	l.held--
+	if l.heldFrom[c.address]--; l.heldFrom[c.address] == 0 {
+		delete(l.heldFrom, c.address)
+	}
+}

@@ -1,0 +1,60 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/waiting"
+)
+
+// Wait is Decide for a take or a reservation that waits for its turn in the cluster's queue. It waits until the deadline of ctx, or for
+// ten minutes at most. A request that gets no turn is a denial in the Result. If ctx is canceled, Wait returns its error and consumes nothing.
+func (n *Node) Wait(ctx context.Context, r Request, queue api.Queue) (Result, error) {
+	if r.Op != OpTake && r.Op != OpReserve || r.HTTP != nil {
+		return Result{}, api.Refuse("only a take or a reservation can wait, and it needs Key or Keys instead of HTTP")
+	}
+	req, err := n.requestOf(&r)
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return Result{}, err
+	}
+	o := waiting.Options{Queue: queue, Wait: waiting.MaxWait}
+	if deadline, ok := ctx.Deadline(); ok {
+		o.Wait = min(max(time.Millisecond, time.Until(deadline)), o.Wait)
+	}
+	canceled, cancel := context.WithCancel(context.WithoutCancel(ctx)) // at the deadline, the queue's owner has the last word
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel()
+		}
+	})()
+	var res decision.Result
+	if err := n.waits.Wait(canceled, &req, o, &res); err != nil {
+		return Result{}, err
+	}
+	return resultOf(r.Op, &res), nil
+}
+
+// Pause holds all waiters for the limit and key of a request, on every node, for up to ten minutes. If a pause already ends later, that one stays.
+// It returns the time left.
+func (n *Node) Pause(r Request, length time.Duration) (time.Duration, error) {
+	req, err := n.requestOf(&r)
+	if err != nil {
+		return 0, err
+	}
+	return n.waits.Pause(req, waiting.Options{Wait: min(max(time.Millisecond, length), waiting.MaxWait)})
+}
+
+func (n *Node) newWaits() *waiting.Service {
+	return waiting.New(waiting.Config{
+		Writer: uint64(n.writer), Decisions: &n.decisions, Refill: n.refill, View: n.gossip.View,
+		Call: func(ctx context.Context, to gossip.Member, request []byte) ([]byte, error) {
+			return n.gossip.Call(ctx, to, methodWait, request)
+		},
+	})
+}
