@@ -91,7 +91,7 @@ type Config struct {
 	Timeout time.Duration
 
 	// MaxConns is the maximum number of connections to each node. The default is 128.
-	// If all are in use, a call waits for one, and that wait counts toward Timeout.
+	// If all are in use, a call waits for one, and that wait counts toward Timeout. Queued requests are exempt.
 	MaxConns int
 
 	// TLS configures connections to https nodes. By default, the client trusts the system's certificate authorities and presents no certificate.
@@ -116,6 +116,7 @@ type Client struct {
 	cfg     Config
 	nodes   []*node
 	http    *http.Client
+	queues  *http.Client // for waits and pauses
 	breaker *gobreaker.CircuitBreaker[struct{}]
 	guard   *guard   // of Middleware
 	needs   sync.Map // guard.needs for DecideRequest, by limitUse; only limits that a node knows are in it
@@ -169,6 +170,7 @@ func New(cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg, nodes: nodes, adaptive: adaptive, slow: slowCalls{calls: map[string]slowCall{}}, backlog: backlog{logger: cfg.Logger}}
 	c.guard = c.newGuard(middleware.Config{Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Cost: cfg.Cost, Amounts: cfg.Amounts, Size: cfg.Size})
 	c.http = &http.Client{Transport: cfg.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	c.queues = &http.Client{Transport: queueTransport(cfg), CheckRedirect: c.http.CheckRedirect}
 	c.breaker = gobreaker.NewCircuitBreaker[struct{}](gobreaker.Settings{
 		Timeout:      openFor,
 		ReadyToTrip:  func(n gobreaker.Counts) bool { return n.ConsecutiveFailures >= failuresToOpen },
@@ -182,6 +184,7 @@ func New(cfg Config) (*Client, error) {
 func (c *Client) Close() {
 	c.backlog.wait()
 	c.http.CloseIdleConnections()
+	c.queues.CloseIdleConnections()
 }
 
 // Result is a node's decision.
@@ -264,6 +267,10 @@ type call struct {
 
 	takenAt time.Time // of the take that a refund undoes, if known
 
+	// Of a call to a queue. Its path lacks "/wait"; see route.
+	queue *api.Queue
+	wait  time.Duration
+
 	// failover is set by the methods that never use the breaker, even if Config.Addr is set.
 	failover bool
 
@@ -293,7 +300,7 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 		}
 		got := new(T)
 		if err == nil && (json.Unmarshal(body, got) != nil || !valid(resp, got)) {
-			err = fmt.Errorf("client: unexpected response from %s: %s; check that the node is healthy and that Addr is its HTTP API", base, resp.Status)
+			err = unexpected(base, resp)
 		}
 		if err == nil {
 			out, err = got, c.review(call, resp, body)
@@ -313,6 +320,10 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 		return nil, err
 	}
 	return out, nil
+}
+
+func unexpected(base string, resp *http.Response) error {
+	return fmt.Errorf("client: unexpected response from %s: %s; check that the node is healthy and that Addr is its HTTP API", base, resp.Status)
 }
 
 // send makes a call to one node. The response's body is read and closed. announced is the value of api.HeaderTimeout, or 0.
@@ -344,7 +355,12 @@ func (c *Client) send(ctx context.Context, base string, call call, timeout, anno
 		req.Header.Set(api.HeaderRequest, call.description)
 		req.Header.Set(api.HeaderAmounts, "optional")
 	}
-	resp, err := c.http.Do(req)
+	pool := c.http
+	if call.queue != nil {
+		pool = c.queues
+		call.setQueueHeaders(req.Header)
+	}
+	resp, err := pool.Do(req)
 	if err != nil {
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -28,6 +27,13 @@ type Request struct {
 	// IdempotencyKey makes your own retries of a request count once. It has up to 255 printable ASCII characters. Without it, the client generates
 	// a key for its retries of charges and of strict limits.
 	IdempotencyKey string
+
+	// Queue makes Wait and WithReservation wait for their turn in the cluster's queue. Decide ignores it, and bypasses the queue.
+	Queue *api.Queue
+
+	// MaxWait bounds how long Wait and WithReservation wait, in addition to the deadline of their context. 0 sets no bound, but
+	// WithReservation then waits only if Queue is set.
+	MaxWait time.Duration
 }
 
 // call returns the call of an endpoint.
@@ -103,34 +109,6 @@ func (c *Client) decisionFor(r Request, err error) (*Decision, error) {
 		return nil, err
 	}
 	return d, nil
-}
-
-// Wait repeats Decide until the request is allowed, to pace outbound calls. It returns the denial at once if waiting cannot help, or if the
-// wait would exceed 24 days or pass the deadline of ctx. If ctx is canceled, the error wraps that of ctx.
-//
-// Waiting callers are not served in order. Jitter spreads their retries.
-func (c *Client) Wait(ctx context.Context, r Request) (*Decision, error) {
-	var denial *Decision
-	for {
-		d, err := c.Decide(ctx, r)
-		if denial != nil && errors.Is(err, context.DeadlineExceeded) {
-			return denial, nil
-		}
-		if err != nil || d.Allowed || d.RetryAfterMS >= never {
-			return d, err
-		}
-		denial = d
-		delay := time.Duration(max(d.RetryAfterMS, 1)) * time.Millisecond
-		jitter := min(delay/5+20*time.Millisecond, time.Second)
-		if deadline, ok := ctx.Deadline(); ok {
-			spare := time.Until(deadline) - delay
-			if spare <= 0 {
-				return d, nil
-			}
-			jitter = min(jitter, spare/2+1)
-		}
-		sleep(ctx, delay+rand.N(jitter)) // if ctx ends, Decide reports it
-	}
 }
 
 // sleep returns false if ctx ends first.

@@ -32,10 +32,13 @@ type Fake struct {
 
 // FakeCall is a call that a Fake has received.
 type FakeCall struct {
-	Operation string     // as in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets
+	Operation string     // as in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets
 	Limit     string     // of a renewal or settlement, that of its reservation
 	Key       string     // "" with named keys
 	Params    url.Values // such as cost, amounts, named keys and the application's own idempotency_key
+
+	Queue *api.Queue    // of a pause, or of a take or reservation that waits in a queue; otherwise nil
+	Wait  time.Duration // the longest wait, or the length of a pause, which the Fake only records
 }
 
 // Allow makes later takes and reservations succeed.
@@ -65,8 +68,13 @@ func (f *Fake) Calls() []FakeCall {
 // RoundTrip implements http.RoundTripper.
 func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	_, path, _ := strings.Cut(r.URL.EscapedPath(), "/v1/")
+	path, queued := strings.CutPrefix(path, "wait/")
 	parts := append(strings.SplitN(path, "/", 3), "", "")
 	call := FakeCall{Operation: parts[0], Limit: api.Unescape(parts[1]), Key: api.Unescape(parts[2]), Params: r.URL.Query()}
+	if queued {
+		call.Queue = &api.Queue{Limit: r.Header.Get(api.HeaderQueue), Tenant: r.Header.Get(api.HeaderTenant), Priority: api.Priority(r.Header.Get(api.HeaderPriority))}
+		call.Wait, _ = time.ParseDuration(r.Header.Get(api.HeaderWait)) // the client has formatted it
+	}
 	//lint:ignore SA1008 see keyHeader
 	key := cmp.Or(strings.Join(r.Header[keyHeader], ""), r.Clone(r.Context()).PostFormValue(keyParam)) //nolint:staticcheck // as above
 	if key != "" && !strings.HasPrefix(key, generatedPrefix) {
@@ -138,6 +146,10 @@ func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
 	case call.Operation == "refund":
 		w.WriteHeader(http.StatusNoContent)
 		return
+	case call.Operation == "pause":
+		body["paused_for_ms"] = api.Millis(call.Wait)
+	case call.Operation == "settle":
+		body["applied"] = true
 	case call.Operation == "reset":
 		body["limits"] = []any{bucket}
 	case takes && f.denial == api.ReasonBlocked:
@@ -156,7 +168,7 @@ func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
 		if f.served == nil {
 			f.served = map[string]bool{}
 		}
-		request := fmt.Sprint(call)
+		request := fmt.Sprintf("%q %q %q %q", call.Operation, call.Limit, call.Key, call.Params)
 		body["again"], f.served[request] = f.served[request], true
 	}
 	_ = json.NewEncoder(w).Encode(body) // a recorder does not fail

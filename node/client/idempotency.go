@@ -53,9 +53,9 @@ func validKey(key string) bool {
 // newRequest puts the key where older nodes ignore it. A refund or a reset does something else without its key, so that goes where they reject it.
 func (c call) newRequest(ctx context.Context, method, base string) (*http.Request, error) {
 	if c.key == "" {
-		return http.NewRequestWithContext(ctx, method, base+c.path, nil)
+		return http.NewRequestWithContext(ctx, method, base+c.route(), nil)
 	}
-	target, param := base+c.path, keyParam+"="+url.QueryEscape(c.key)
+	target, param := base+c.route(), keyParam+"="+url.QueryEscape(c.key)
 	header, body := http.Header{}, ""
 	switch c.operation() {
 	case "charge":

@@ -38,6 +38,8 @@ const (
 //
 // The Decision and the errors of reserving are those of [Client.Decide]. If work was called, the error joins its error and that of settling.
 // A degraded reservation that is allowed calls work, but counts nothing.
+//
+// With r.Queue or r.MaxWait, it first waits as [Client.Wait] does. The ttl starts at the grant.
 func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Duration, work func(s *Scope) error) (d *Decision, err error) {
 	reserve, err := r.call("reserve")
 	if err != nil {
@@ -45,20 +47,21 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 	}
 	ttl = cmp.Or(ttl, defaultTTL)
 	reserve.path += "&ttl=" + url.QueryEscape(ttl.String())
-	reserve.key = cmp.Or(reserve.key, generateKey())
-	res, err := c.open(ctx, reserve, r.Amounts)
-	if err != nil {
-		if d, err = c.decisionFor(r, err); err != nil || !d.Allowed {
-			return d, err
-		}
-		return d, work(&Scope{Decision: *d})
+	poll := func() (outcome, error) { return c.reserveOnce(ctx, r, reserve) }
+	var got outcome
+	if r.Queue == nil && r.MaxWait == 0 {
+		got, err = poll()
+	} else {
+		got, err = c.wait(ctx, r, reserve, poll)
 	}
-	if d = (&Decision{Result: res.Result}); !d.Allowed {
-		return d, nil
+	if d = got.Decision; err != nil || !d.Allowed {
+		return d, err
+	} else if d.Degraded {
+		return d, work(&Scope{Decision: *d})
 	}
 
 	s := newScope(*d, r)
-	l := &lease{client: c, scope: s, request: r, strict: reserve.strict, id: res.ID, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
+	l := &lease{client: c, scope: s, request: r, strict: got.strict, queued: got.queued, id: got.id, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
 	ctx = context.WithoutCancel(ctx)
 	working, stop := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
@@ -74,6 +77,17 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 		}
 	}()
 	return d, work(s)
+}
+
+// reserveOnce is Decide for a reservation.
+func (c *Client) reserveOnce(ctx context.Context, r Request, reserve call) (outcome, error) {
+	reserve.progress = &progress{key: cmp.Or(r.IdempotencyKey, generateKey())}
+	res, err := c.open(ctx, reserve, r.Amounts)
+	if err != nil {
+		d, err := c.decisionFor(r, err)
+		return outcome{Decision: d}, err
+	}
+	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, strict: reserve.strict}, nil
 }
 
 // Scope is a reservation in use. Any goroutine may report usage until the function that received the Scope returns.
@@ -149,6 +163,7 @@ type lease struct {
 	scope   *Scope
 	request Request
 	strict  bool
+	queued  bool // it may be strict
 	ttl     time.Duration
 
 	id      string
@@ -256,12 +271,27 @@ func (l *lease) settleOnce(ctx context.Context, last bool) error {
 			return err
 		case l.strict && !got.Applied:
 			return errUnconfirmed
+		case l.queued && !got.Applied:
+			l.confirmLater(ctx, settlement)
+			l.deduct()
 		default:
 			l.deduct()
 		}
 		l.settling = nil
 	}
 	return l.charge(ctx)
+}
+
+// confirmLater repeats a settlement until it is applied, in case the limit is strict. The scope does not wait for that, because usually the
+// node just has not heard of the reservation from the queue's owner yet.
+func (l *lease) confirmLater(ctx context.Context, settlement call) {
+	l.client.backlog.add(func() error {
+		got, err := ask(ctx, l.client, settlement, func(_ *http.Response, s *api.Settled) bool { return s.ID == l.id })
+		if err == nil && !got.Applied {
+			return errUnconfirmed
+		}
+		return err
+	})
 }
 
 // deduct notes that the usage in the settlement needs no charge.

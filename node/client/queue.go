@@ -1,0 +1,255 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// Calls to a queue read the nodes' health, but never change it. Otherwise a proxy that cuts off a long wait would make plain takes fail open.
+
+const (
+	longestWait = 10 * time.Minute // that a node accepts, also for a pause
+	maxTenant   = 255              // bytes
+
+	connectWithin = 2 * time.Second // unless Config.Timeout is longer
+	answerWithin  = 5 * time.Second // after the end of a wait
+	pauseWithin   = time.Second     // for a node to tell the others, in addition to Config.Timeout
+	pollFor       = 5 * time.Second // then a waiter checks whether a node has been upgraded
+)
+
+var errNoQueues = errors.New("client: only nodes without queues have responded")
+
+// Pause holds all queued requests for the bucket of r, on every node, as after a provider's 429. For a group, set r.Queue.Limit.
+// The length is clamped to the range from 1 ms to ten minutes. Requests without a Queue are not held.
+//
+// It returns the time left, which is longer if an earlier pause ends later, or 0 if only nodes without queues respond.
+// It can be repeated after any error. In an outage, the error matches [ErrUnavailable].
+func (c *Client) Pause(ctx context.Context, r Request, length time.Duration) (time.Duration, error) {
+	r.Cost, r.Amounts = 0, nil
+	path, err := r.path("pause")
+	queue := api.Queue{}
+	if r.Queue != nil {
+		queue.Limit = r.Queue.Limit
+	}
+	if err = cmp.Or(err, checkQueue(queue)); err != nil {
+		return 0, err
+	}
+	pause := call{path: path, queue: &queue, wait: clampWait(length), progress: new(progress)}
+	var got api.Paused
+	err = tryQueues(ctx, c.healthyFirst(), func(n *node) error {
+		resp, err := c.sendQueued(ctx, n, pause, &got)
+		if err == nil && (resp.StatusCode != http.StatusOK || got.PausedForMS <= 0) {
+			return unexpected(n.base, resp)
+		}
+		return err
+	})
+	if errors.Is(err, errNoQueues) {
+		return 0, nil
+	}
+	return time.Duration(got.PausedForMS) * time.Millisecond, err
+}
+
+// waiter is what the attempts of one queued request share.
+type waiter struct {
+	client    *Client
+	request   Request
+	call      call
+	left      func() time.Duration
+	nodes     []*node // the next one to try is first
+	pollUntil time.Time
+}
+
+func (c *Client) newWaiter(r Request, call call, left func() time.Duration) (*waiter, error) {
+	call.queue, call.progress = r.Queue, &progress{key: cmp.Or(r.IdempotencyKey, generateKey())}
+	return &waiter{client: c, request: r, call: call, left: left, nodes: c.healthyFirst()}, checkQueue(*r.Queue)
+}
+
+// attempt waits in the queue once, or calls poll if there is none. An outage is a denial, because failing open would release all waiters at once.
+func (w *waiter) attempt(ctx context.Context, poll func() (outcome, error)) (outcome, error) {
+	got, err := outcome{}, errNoQueues
+	if !time.Now().Before(w.pollUntil) {
+		if got, err = w.join(ctx); errors.Is(err, errNoQueues) {
+			w.pollUntil = time.Now().Add(pollFor)
+		}
+	}
+	if errors.Is(err, errNoQueues) {
+		got, err = poll()
+	} else if err != nil {
+		got.Decision, err = w.client.decisionFor(w.request, err)
+	}
+	if err == nil && got.Degraded {
+		got.Allowed, got.RetryAfterMS = false, time.Second.Milliseconds()
+	}
+	return got, err
+}
+
+// join tries the nodes until one decides. A deadline does not close the connection, because a grant may be on its way.
+func (w *waiter) join(ctx context.Context) (got outcome, err error) {
+	if ctx.Err() != nil {
+		return got, fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
+	}
+	open, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			cancel()
+		}
+	})()
+	var failure error
+	err = tryQueues(open, slices.Clone(w.nodes), func(n *node) error {
+		if failure != nil && w.left() <= 0 {
+			return failure
+		}
+		w.nodes = append(w.nodes[1:], n)
+		if got, failure = w.ask(open, n); hasStatus(failure, http.StatusConflict) && w.call.hasGeneratedKey() {
+			w.call.progress = &progress{key: generateKey()} // a node has undone a grant that it could not deliver
+			got, failure = w.ask(open, n)
+		}
+		return failure
+	})
+	return got, err
+}
+
+// ask waits on one node.
+func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
+	w.call.wait = clampWait(w.left())
+	var res Reservation
+	resp, err := w.client.sendQueued(ctx, n, w.call, &res)
+	if err == nil && (!decided(resp, &res.Result) || w.call.operation() == "reserve" && !reserved(resp, &res)) {
+		err = unexpected(n.base, resp)
+	}
+	if err != nil {
+		w.call.inDoubt = w.call.inDoubt || ctx.Err() == nil && !w.call.unsent && !w.call.hadNoEffect(err)
+		return outcome{}, err
+	}
+	w.call.inDoubt = !res.Allowed && (w.call.inDoubt || res.Reason == api.ReasonUndecided)
+	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, queued: true}, nil
+}
+
+// leave refunds a take whose grant may have been lost. Such a reservation expires instead: a replay to learn its ID would bypass the queue.
+func (w *waiter) leave(ctx context.Context) {
+	if take := w.call; take.inDoubt && take.hasGeneratedKey() && take.operation() == "take" {
+		take.queue = nil
+		w.client.refundLater(context.WithoutCancel(ctx), take)
+	}
+}
+
+// tryQueues calls attempt for each node, until one that has queues serves or rejects the call.
+func tryQueues(ctx context.Context, nodes []*node, attempt func(n *node) error) error {
+	var failures []error
+	for _, n := range nodes {
+		err := attempt(n)
+		if err == nil || isRejection(err) && !lacksQueues(err) {
+			return err
+		} else if ctx.Err() != nil {
+			return fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
+		}
+		failures = append(failures, err)
+	}
+	if slices.ContainsFunc(failures, lacksQueues) {
+		return errNoQueues
+	}
+	return fmt.Errorf("%w: %w", ErrUnavailable, errors.Join(failures...))
+}
+
+// lacksQueues tells an older node's 404 from that for an unknown limit.
+func lacksQueues(err error) bool {
+	refused, ok := errors.AsType[*CallError](err)
+	return ok && refused.Status == http.StatusNotFound && strings.HasPrefix(refused.Detail, "nothing is at this path")
+}
+
+func (c *Client) healthyFirst() []*node {
+	var healthy, failed []*node
+	for _, n := range c.nodes {
+		if n.latestFailure() == nil {
+			healthy = append(healthy, n)
+		} else {
+			failed = append(failed, n)
+		}
+	}
+	return append(healthy, failed...)
+}
+
+// sendQueued sends a wait or a pause to one node, and decodes the response into out.
+func (c *Client) sendQueued(ctx context.Context, n *node, call call, out any) (*http.Response, error) {
+	timeout := c.cfg.Timeout + pauseWithin
+	if call.failover = true; call.takes() {
+		timeout, call.once = call.wait+answerWithin, true // net/http would repeat it with the original time left
+	}
+	resp, body, err := c.send(ctx, n.base, call, timeout, 0)
+	if err == nil {
+		err = cmp.Or(refusal(resp, body), gatewayRefusal(resp))
+	}
+	if err == nil && json.Unmarshal(body, out) != nil {
+		err = unexpected(n.base, resp)
+	}
+	return resp, err
+}
+
+// route returns the path that a call is sent to.
+func (c call) route() string {
+	if c.queue == nil {
+		return c.path
+	}
+	return "/v1/wait/" + strings.TrimPrefix(c.path, "/v1/")
+}
+
+func (c call) setQueueHeaders(h http.Header) {
+	h.Set(api.HeaderWait, fmt.Sprint(api.Millis(c.wait), "ms"))
+	for name, value := range map[string]string{api.HeaderQueue: c.queue.Limit, api.HeaderTenant: c.queue.Tenant, api.HeaderPriority: string(c.queue.Priority)} {
+		if value != "" {
+			h.Set(name, value)
+		}
+	}
+}
+
+func clampWait(d time.Duration) time.Duration { return min(max(d, time.Millisecond), longestWait) }
+
+// checkQueue rejects what would otherwise look like an outage, change in transit, or be accepted only while the client polls.
+func checkQueue(q api.Queue) error {
+	fitsHeader := func(s string) bool {
+		return s == strings.Trim(s, " ") && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
+	}
+	var detail string
+	switch {
+	case len(q.Tenant) > maxTenant || !fitsHeader(q.Tenant):
+		detail = "Queue.Tenant has up to 255 bytes, no control characters, and no space at either end"
+	case !fitsHeader(q.Limit):
+		detail = "Queue.Limit must be the name of a limit"
+	case !slices.Contains([]api.Priority{"", api.PriorityHigh, api.PriorityNormal, api.PriorityLow}, q.Priority):
+		detail = "Queue.Priority must be high, normal or low"
+	default:
+		return nil
+	}
+	return &CallError{Status: http.StatusBadRequest, Detail: detail}
+}
+
+// queueTransport returns a pool without a bound, so that settlements never wait behind waiters. Connecting has its own timeout, or an
+// unreachable node would use up the whole wait.
+func queueTransport(cfg Config) http.RoundTripper {
+	pool, ok := cfg.Transport.(*http.Transport)
+	if !ok || pool.MaxConnsPerHost == 0 {
+		return cfg.Transport
+	}
+	pool = pool.Clone()
+	if pool.TLSClientConfig != nil && slices.Contains(pool.TLSClientConfig.NextProtos, "h2") {
+		pool.ForceAttemptHTTP2 = true // otherwise the clone offers HTTP/2, but does not speak it
+	}
+	timeout := max(cfg.Timeout, connectWithin)
+	pool.MaxConnsPerHost, pool.TLSHandshakeTimeout = 0, cmp.Or(pool.TLSHandshakeTimeout, timeout)
+	//lint:ignore SA1019 DialContext would override an application's Dial
+	if pool.DialContext == nil && pool.Dial == nil { //nolint:staticcheck // as above
+		pool.DialContext = (&net.Dialer{Timeout: timeout}).DialContext
+	}
+	return pool
+}
