@@ -1,6 +1,6 @@
 """Client and middleware for OpenClaw Edge, a distributed rate limiter.
 
-The modules _calls, _failover, _ledger and _guard make all decisions and do no I/O: an operation is a generator that yields what to
+The modules _calls, _failover, _ledger, _queue and _guard make all decisions and do no I/O: an operation is a generator that yields what to
 send or how long to sleep. _sync and _async run those generators, so both clients behave alike.
 """
 
@@ -9,7 +9,7 @@ from ._decision import AsyncDecision, Decision, Denial
 from ._middleware import ASGIMiddleware, WSGIMiddleware
 from ._request import Request
 from ._sync import Client, Reservation
-from ._types import Error, Key, OutcomeUnknownError, RequestError, Result, UnavailableError, Usage
+from ._types import Error, Key, OutcomeUnknownError, Queue, RequestError, Result, UnavailableError, Usage
 
 __all__ = [
     "ASGIMiddleware",
@@ -22,6 +22,7 @@ __all__ = [
     "Error",
     "Key",
     "OutcomeUnknownError",
+    "Queue",
     "Request",
     "RequestError",
     "Reservation",

@@ -13,7 +13,7 @@ from typing import Any, Literal, Self
 import aiohttp
 from yarl import URL
 
-from . import _calls
+from . import _calls, _queue
 from ._decision import AsyncDecision
 from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
@@ -21,7 +21,7 @@ from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._request import Request
 from ._stream import CUT_SHORT, DRAIN_SECONDS, AsyncRelay, AsyncStream
 from ._sync import cork, run_unpooled
-from ._types import Amounts, Key, Result, Usage
+from ._types import Amounts, Key, Queue, Result, Usage
 
 TIMEOUT_SLICES = 25  # more than the turns of the event loop that a request needs, with a new TLS connection
 
@@ -118,8 +118,10 @@ class LoopPool:
         progress = Progress()
         options: dict[str, Any] = {"headers": send.headers, "data": send.body, "allow_redirects": False, "trace_request_ctx": progress}
         session, url = self._fresh if send.fresh else self._pooled, URL(send.origin + send.target, encoded=True)
+        if send.hold:
+            options["timeout"] = aiohttp.ClientTimeout(connect=send.timeout)  # the default ends a request after five minutes
         try:
-            async with _running_timeout(send.timeout), session.request(send.method, url, **options) as response:
+            async with _running_timeout(send.hold or send.timeout), session.request(send.method, url, **options) as response:
                 content = b""
                 while len(content) < MAX_BODY and (chunk := await response.content.readany()):
                     content += chunk
@@ -214,10 +216,21 @@ class AsyncClient:
         capacity: int | None = None,
         refill_rate: float | str | None = None,
         idempotency_key: str | None = None,
+        queue: Queue | None = None,
     ) -> Result:
-        """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds."""
+        """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds.
+
+        With `queue`, it waits for its turn on the nodes instead of polling, and never fails open.
+        """
         call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key)
-        return await self._run(_calls.wait(self._cluster, limit, call, timeout))
+        return await self._run(_queue.wait(self._cluster, limit, call, timeout, queue))
+
+    async def pause(self, limit: str, key: Key, duration: float) -> float:
+        """Holds a bucket's queue for `duration` seconds, at most 600, as after a provider's 429. Plain takes are not held.
+
+        Returns the seconds left of the pause that ends last, or 0 if the nodes are too old to have queues.
+        """
+        return await self._run(_queue.pause(self._cluster, limit, key, duration))
 
     def reserve(
         self,
@@ -228,9 +241,14 @@ class AsyncClient:
         amounts: Amounts | None = None,
         ttl: float = 60,
         idempotency_key: str | None = None,
+        timeout: float | None = None,
+        queue: Queue | None = None,
     ) -> "AsyncReservation":
-        """Returns an async context manager that reserves an estimate, renews it in the background, and settles it on exit."""
-        return AsyncReservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl, idempotency_key))
+        """Returns an async context manager that reserves an estimate, renews it in the background, and settles it on exit.
+
+        With `timeout` or `queue`, entering it waits as `wait` does. With only `queue`, it has no deadline. The ttl starts at the grant.
+        """
+        return AsyncReservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl, idempotency_key, timeout, queue))
 
     async def charge(
         self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, idempotency_key: str | None = None

@@ -3,7 +3,7 @@
 import hashlib
 import random
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from urllib.parse import quote, urlencode
 from uuid import UUID
@@ -163,12 +163,13 @@ def reserve(cluster: Cluster, limit: str, call: Call, amounts: Iterable[str]) ->
         raise
     finally:
         if unknown and call.in_doubt and call.has_generated_key:
-            _release_later(cluster, replace(call, only=() if call.strict else call.silent), amounts)  # others may not know of it yet
+            release_later(cluster, call, amounts)
             call.key, call.in_doubt = None, False  # a canceled scope can be entered again
 
 
-def _release_later(cluster: Cluster, replay: Call, amounts: Iterable[str]) -> None:
+def release_later(cluster: Cluster, call: Call, amounts: Iterable[str]) -> None:
     """Replays a reservation to learn its ID, and settles it with no usage."""
+    replay = replace(call, only=() if call.strict else call.silent)  # others may not know of it yet
     found, nothing = "", urlencode(dict.fromkeys(amounts, 0))
 
     def release() -> Steps[None]:
@@ -194,16 +195,23 @@ def take_call(limit: str, key: Key, cost: int | None, params: Mapping[str, objec
     return Call("take", bucket_path(limit, key, cost, params), ("allowed",), key=idempotency_key)
 
 
-def wait(cluster: Cluster, limit: str, call: Call, timeout: float) -> Steps[Result]:
+def retry_delay(result: Result, deadline: float) -> float | None:
+    """Returns how long to sleep before the next attempt, or None if the result is final."""
+    if result.retry_after is None:
+        return None
+    spare = deadline - time.monotonic() - result.retry_after
+    if not spare >= 0:
+        return None
+    return result.retry_after + random.uniform(0, min(spare / 2, 1, 0.02 + result.retry_after / 5))
+
+
+def poll(attempt: Callable[[], Steps[Result]], timeout: float) -> Steps[Result]:
     deadline = time.monotonic() + timeout
     while True:
-        result = yield from decide(cluster, limit, replace(call))
-        if result.retry_after is None:
+        result = yield from attempt()
+        if (delay := retry_delay(result, deadline)) is None:
             return result
-        spare = deadline - time.monotonic() - result.retry_after
-        if not spare >= 0:
-            return result
-        yield result.retry_after + random.uniform(0, min(spare / 2, 1, 0.02 + result.retry_after / 5))
+        yield delay
 
 
 def _buckets(cluster: Cluster, operation: str, path: str, idempotency_key: str | None = None) -> Steps[list[Usage]]:

@@ -8,7 +8,7 @@ import re
 import secrets
 import time
 from collections.abc import Callable, Generator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 from urllib.parse import urlencode, urlsplit
 
@@ -21,6 +21,7 @@ DEFAULT_TIMEOUT = 0.25
 MAX_TIMEOUT = 60.0  # that a node can ask for
 SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be strict
 SKIP_SECONDS = 2.0
+CONNECT_SECONDS = 1.0  # for a request that the node holds; many waiters may connect at once
 MAX_BODY = 1 << 20
 MAX_IDLE_SECONDS = 30.0  # of a pooled connection; less than the idle timeout of nodes and of common load balancers
 GENERATED = "openclaw-generated-"
@@ -43,6 +44,7 @@ class Call:
     in_doubt: bool = False  # an attempt may have had an effect that no response has confirmed
     silent: tuple["Node", ...] = ()  # may have applied the call, and have not confirmed it
     only: tuple["Node", ...] = ()  # if there are any, the call goes to no others
+    detect_strict: bool = False  # a settlement must find out, because a queue's grant does not tell
 
     def __post_init__(self) -> None:
         key = self.key  # it must be the same in a header as in a parameter
@@ -93,6 +95,7 @@ class Send:
     timeout: float
     fresh: bool  # do not use a pooled connection
     body: bytes | None = None
+    hold: float = 0  # if set, the seconds that the response may take; `timeout` then limits only connecting
 
 
 @dataclass(frozen=True)
@@ -170,6 +173,9 @@ class Node:
         self._next_probe[:] = [time.monotonic() + SKIP_SECONDS]
         self.down = True
 
+    def failed_recently(self) -> bool:
+        return self.down and all(time.monotonic() < due for due in self._next_probe)
+
     def responded(self) -> None:
         if self.down:
             log.info("rate limiter node %s has recovered", self.origin)
@@ -243,13 +249,36 @@ class Cluster:
             raise OutcomeUnknownError(f"the outcome of the {call.operation} is unknown: " + "; ".join(causes))
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
 
+    def send_held(self, node: Node, call: Call, hold: float) -> Steps[Response | Failure]:
+        """Makes one attempt at the call's route under /v1/wait. Only a failure to connect counts against the node's health."""
+        path, headers, body = call.encode()
+        target, connect = f"{node.prefix}/v1/wait/{call.operation}/{path}", min(hold, max(self._timeout or 0, CONNECT_SECONDS))
+        send = Send(node.origin, "POST", target, {**self._headers, **headers}, connect, False, body, hold)
+        started = time.monotonic()
+        outcome: Response | Failure = yield send
+        if isinstance(outcome, Failure) and outcome.stale and time.monotonic() < started + DEFAULT_TIMEOUT:  # later, the wait is outdated
+            outcome = yield replace(send, fresh=True)
+        if isinstance(outcome, Failure):
+            if not outcome.sent:
+                node.failed(outcome.cause)
+            return outcome
+        status = outcome.status
+        if 400 <= status < 500 or (status < 300 and any(name in outcome.body for name in call.expect)):
+            node.responded()
+            if "again" in outcome.body:
+                self.honors_keys = True
+            return outcome
+        return Failure(f"status {status}: {outcome.detail or 'unexpected response'}", sent="nothing was " not in outcome.detail)
+
     def _exchange(self, node: Node, call: Call, asked: float | None) -> Steps[Response | Failure]:
         """`asked` is the timeout that a node has asked for. It reveals a strict limit, so a take always announces a short one first."""
         if asked and call.takes:
             call.strict, call.key = True, call.key or generate_key()
+        elif asked and call.detect_strict:
+            call.strict = True
         path, own_headers, body = call.encode()
         headers, timeout = {**self._headers, **own_headers}, asked or DEFAULT_TIMEOUT
-        if self._timeout is None or (call.takes and not asked):
+        if self._timeout is None or ((call.takes or call.detect_strict) and not asked):
             headers["X-RateLimit-Timeout"] = str(round(timeout * 1000))
         method = "GET" if call.operation == "buckets" else "POST"
         request = (node.origin, method, f"{node.prefix}/v1/{call.operation}/{path}", headers, self._timeout or timeout)
@@ -264,7 +293,8 @@ class Cluster:
     def _exchange_in_time(self, node: Node, call: Call) -> Steps[Response | Failure]:
         """Uses the timeout that the call needs. If the node asks for a longer one, it has done nothing, and the call is repeated."""
         known, expiry = self._slow.get(call.subject, (0.0, -math.inf))
-        outcome = yield from self._exchange(node, call, known if time.monotonic() < expiry else None)
+        usable = time.monotonic() < expiry and (call.strict or not call.detect_strict)  # the settlements of all limits share one entry
+        outcome = yield from self._exchange(node, call, known if usable else None)
         needed = outcome.headers.get("x-ratelimit-timeout", "") if isinstance(outcome, Response) and outcome.status == 428 else ""
         if not needed.isdecimal():
             return outcome

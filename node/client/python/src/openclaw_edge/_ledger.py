@@ -2,11 +2,13 @@
 
 import threading
 from collections.abc import Mapping
+from functools import partial
 from urllib.parse import quote, urlencode
 
 from . import _calls
 from ._failover import Call, Cluster, Response, Steps, generate_key, log
-from ._types import Amounts, Error, Key, OutcomeUnknownError, RequestError, Result, UnavailableError
+from ._queue import Waiter
+from ._types import Amounts, Error, Key, OutcomeUnknownError, Queue, RequestError, Result, UnavailableError
 
 MAX_RENEWAL_TTL = 1800.0
 MAX_USED = 10**12
@@ -18,11 +20,22 @@ class Ledger:
     """Tracks what was reported and what the nodes have counted. Only one operation may run at a time."""
 
     def __init__(
-        self, cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, ttl: float, idempotency_key: str | None
+        self,
+        cluster: Cluster,
+        limit: str,
+        key: Key,
+        cost: int | None,
+        amounts: Amounts | None,
+        ttl: float,
+        idempotency_key: str | None,
+        timeout: float | None,
+        queue: Queue | None,
     ) -> None:
         self._cluster, self._limit = cluster, limit
         path = _calls.bucket_path(limit, key, cost, {**(amounts or {}), "ttl": f"{ttl:.3f}s"})
         self._reserve = Call("reserve", path, ("id",), key=idempotency_key)
+        self._timeout = timeout
+        self._waiter = None if queue is None else Waiter(cluster, limit, self._reserve, queue)
         self._key: Key = dict(key) if isinstance(key, Mapping) else key
         self._estimate = dict(amounts or {"used": 1 if cost is None else cost})
         self._renewal_ttl = min(ttl, MAX_RENEWAL_TTL)
@@ -52,7 +65,11 @@ class Ledger:
     def reserve(self) -> Steps[None]:
         if self.result is not None:
             raise RuntimeError("a reservation can be entered only once")
-        self.result = yield from _calls.reserve(self._cluster, self._limit, self._reserve, self._estimate)
+        if self._waiter is None:
+            attempt = partial(_calls.reserve, self._cluster, self._limit, self._reserve, self._estimate)
+            self.result = yield from (attempt() if self._timeout is None else _calls.poll(attempt, self._timeout))
+        else:
+            self.result = yield from self._waiter.wait(self._timeout, self._estimate)
         if self.result.allowed:
             self._id = self.result.body.get("id", "")
 
@@ -144,8 +161,10 @@ class Ledger:
             self._rest = self._uncounted(self._estimate | self._reported)
             self._settling = self._unconfirmed or self._rest
         if self._settling and not self._lost:
-            response = yield from self._cluster.send(self._call("settle", self._settling))
-            if response.status < 300 and self._reserve.strict and not response.body.get("applied"):
+            call = self._call("settle", self._settling)
+            call.detect_strict = self._waiter is not None
+            response = yield from self._cluster.send(call)
+            if response.status < 300 and call.strict and not response.body.get("applied"):
                 self.settled = self._settling == self._rest
                 raise UnavailableError("the coordinator of strict limits has not confirmed the settlement")
             if response.status < 300 or self._may_have_renewed(response):

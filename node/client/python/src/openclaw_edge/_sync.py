@@ -10,21 +10,21 @@ import threading
 import time
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import CancelledError
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, Literal, Self
 from urllib.parse import urlsplit
 
-from . import _calls
+from . import _calls, _queue
 from ._decision import Decision
 from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._request import Request
 from ._stream import CUT_SHORT, DRAIN_SECONDS, Relay, Stream
-from ._types import Amounts, Key, Result, UnavailableError, Usage
+from ._types import Amounts, Key, Queue, Result, UnavailableError, Usage
 
 MAX_IDLE_CONNECTIONS = 128
 
@@ -38,6 +38,27 @@ def cork(sock: socket.socket, on: bool) -> None:
             sock.setsockopt(socket.IPPROTO_TCP, option, on)
 
 
+@contextmanager
+def _disconnect_on(cancel: threading.Event, sock: socket.socket) -> Iterator[None]:
+    """Interrupts a blocked read when `cancel` is set. A response that has already arrived can still be read."""
+    reading = True
+    lock = threading.Lock()  # owns `reading`, so that a connection is never shut down after its return to the pool
+
+    def watch() -> None:
+        while reading and not cancel.wait(0.1):
+            pass
+        with lock, suppress(OSError):
+            if reading:
+                socket.socket.shutdown(sock, socket.SHUT_RDWR)  # SSLSocket's own method would drop the TLS state under the reader
+
+    threading.Thread(target=watch, name="openclaw-edge-cancel", daemon=True).start()
+    try:
+        yield
+    finally:
+        with lock:
+            reading = False
+
+
 class Pool:
     """Connections to one node. The deque's atomic operations make it safe for threads without a lock that a fork could leave held."""
 
@@ -47,28 +68,33 @@ class Pool:
         self._tls = (tls or ssl.create_default_context()) if url.scheme == "https" else None
         self._idle: deque[tuple[http.client.HTTPConnection, int, float]] = deque()  # with the process that owns it, and its expiry
 
-    def send(self, send: Send) -> Response | Failure:
+    def send(self, send: Send, cancel: threading.Event | None = None) -> Response | Failure:
         deadline = time.monotonic() + send.timeout
         pooled = None if send.fresh else self._take_idle()
         connection = pooled or self._new_connection(send.timeout)
         sent = keep = False
+        cancel = cancel if send.hold else None  # other requests are short, and their outcome is worth knowing
         try:
             if not pooled:
                 connection.connect()
-            connection.sock.settimeout(max(send.timeout / 2, deadline - time.monotonic()))  # other threads may have held this one up
+            left = max(send.timeout / 2, deadline - time.monotonic())  # other threads may have held this one up
+            connection.sock.settimeout(send.hold or left)
             sent = True
             if send.body:
                 cork(connection.sock, True)
-            connection.request(send.method, send.target, send.body, headers=dict(send.headers))
+            headers = {name: text.encode().decode("latin-1") for name, text in send.headers.items()}  # sends UTF-8, as aiohttp does
+            connection.request(send.method, send.target, send.body, headers=headers)
             if send.body:
                 cork(connection.sock, False)
-            with connection.getresponse() as response:
+            with _disconnect_on(cancel, connection.sock) if cancel else nullcontext(), connection.getresponse() as response:
                 content = response.read(MAX_BODY)
                 if response.length:
                     raise http.client.IncompleteRead(content)
                 keep = response.isclosed() and not response.will_close and len(self._idle) < MAX_IDLE_CONNECTIONS
                 return Response.parse(response.status, {name.lower(): value for name, value in response.getheaders()}, content)
         except (OSError, http.client.HTTPException) as error:
+            if cancel and cancel.is_set():
+                raise CancelledError from None
             stale = pooled is not None and isinstance(error, ConnectionError | ssl.SSLEOFError)
             return Failure(str(error) or type(error).__name__, sent, stale)
         finally:
@@ -216,15 +242,22 @@ class Client:
         refill_rate: float | str | None = None,
         idempotency_key: str | None = None,
         cancel: threading.Event | None = None,
+        queue: Queue | None = None,
     ) -> Result:
         """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds.
 
+        With `queue`, it waits for its turn on the nodes instead of polling, and never fails open.
         Raises concurrent.futures.CancelledError if `cancel` is set.
         """
-        if cancel and cancel.is_set():
-            raise CancelledError
         call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key)
-        return self._run(_calls.wait(self._cluster, limit, call, timeout), cancel)
+        return self._run(_queue.wait(self._cluster, limit, call, timeout, queue), cancel)
+
+    def pause(self, limit: str, key: Key, duration: float) -> float:
+        """Holds a bucket's queue for `duration` seconds, at most 600, as after a provider's 429. Plain takes are not held.
+
+        Returns the seconds left of the pause that ends last, or 0 if the nodes are too old to have queues.
+        """
+        return self._run(_queue.pause(self._cluster, limit, key, duration))
 
     def reserve(
         self,
@@ -235,9 +268,15 @@ class Client:
         amounts: Amounts | None = None,
         ttl: float = 60,
         idempotency_key: str | None = None,
+        timeout: float | None = None,
+        queue: Queue | None = None,
+        cancel: threading.Event | None = None,
     ) -> "Reservation":
-        """Returns a context manager that reserves an estimate, renews it in the background, and settles it on exit."""
-        return Reservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl, idempotency_key))
+        """Returns a context manager that reserves an estimate, renews it in the background, and settles it on exit.
+
+        With `timeout` or `queue`, entering it waits as `wait` does. With only `queue`, it has no deadline. The ttl starts at the grant.
+        """
+        return Reservation(self, Ledger(self._cluster, limit, key, cost, amounts, ttl, idempotency_key, timeout, queue), cancel)
 
     def charge(
         self, limit: str, key: Key, *, cost: int | None = None, amounts: Amounts | None = None, idempotency_key: str | None = None
@@ -266,25 +305,30 @@ class Client:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _send(self, send: Send) -> Response | Failure:
-        return self._pools[send.origin].send(send)
+    def _send(self, send: Send, cancel: threading.Event | None = None) -> Response | Failure:
+        return self._pools[send.origin].send(send, cancel)
 
     def _run(self, steps: Steps[T], cancel: threading.Event | None = None) -> T:
-        return run(steps, self._send, cancel)
+        if cancel is None:
+            return run(steps, self._send)
+        if cancel.is_set():
+            raise CancelledError
+        return run(steps, partial(self._send, cancel=cancel), cancel)
 
 
 class Reservation(BaseReservation):
     """The scope of Client.reserve. The block also runs after a denial, so check `allowed` first."""
 
-    def __init__(self, client: Client, ledger: Ledger) -> None:
+    def __init__(self, client: Client, ledger: Ledger, cancel: threading.Event | None = None) -> None:
         super().__init__(ledger)
         self._client = client
+        self._cancel = cancel
         self._streamed = False
         self._ended = threading.Event()
         self._worker = threading.Thread(target=self._work, name="openclaw-edge-renew", daemon=True)
 
     def __enter__(self) -> Self:
-        self._client._run(self._ledger.reserve())
+        self._client._run(self._ledger.reserve(), self._cancel)
         if self._ledger.held:
             self._worker.start()
             _open[self] = os.getpid()

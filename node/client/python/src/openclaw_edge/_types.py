@@ -2,13 +2,23 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal, TypedDict
 from uuid import UUID
 
 Key = str | int | UUID | Mapping[str, str | int | UUID]
 """One key, or named keys such as {"org": "acme", "user": "ann"}. An integer or a UUID stands for its text."""
 
 Amounts = Mapping[str, int]
+
+
+class Queue(TypedDict, total=False):
+    """How a request waits in its bucket's queue. An empty Queue has the defaults."""
+
+    limit: str
+    """Required for a group: the limit whose bucket has the queue."""
+    tenant: str
+    """Within a priority, tenants get equal shares. Up to 255 bytes."""
+    priority: Literal["high", "normal", "low"]
 
 
 @dataclass(frozen=True)
@@ -19,7 +29,7 @@ class Result:
     reason: str | None = None
     """Why the request was denied: rate_limited, undecided, blocked or exceeds_capacity."""
     degraded: bool = False
-    """No node decided, so `allowed` follows the client's on_failure."""
+    """No node decided, so `allowed` follows the client's on_failure. A queued request is then never allowed."""
     limit: str = ""
     remaining: int | None = None
     capacity: float | None = None

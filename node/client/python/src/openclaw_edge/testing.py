@@ -1,6 +1,7 @@
 """Fake clients for an application's tests."""
 
 import math
+import threading
 from dataclasses import dataclass
 from typing import Any, Literal
 from urllib.parse import parse_qsl, unquote
@@ -8,6 +9,7 @@ from urllib.parse import parse_qsl, unquote
 from ._async import AsyncClient
 from ._failover import GENERATED, Failure, Response, Send
 from ._ledger import MAX_USED
+from ._queue import HEADERS
 from ._sync import Client, run
 
 __all__ = ["FakeAsyncClient", "FakeCall", "FakeClient"]
@@ -20,13 +22,15 @@ class FakeCall:
     """A call that a fake has received."""
 
     operation: str
-    """As in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets."""
+    """As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets."""
     limit: str
     """Of a renewal or settlement, that of its reservation."""
     key: str
     """Empty with named keys."""
     params: dict[str, str]
-    """Such as the cost, amounts, named keys and the application's own idempotency_key."""
+    """Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "5000ms"."""
+    queue: dict[str, str] | None = None
+    """The `queue` option of a take or reservation."""
 
 
 def _amounts(call: FakeCall, description: str) -> dict[str, str]:
@@ -74,15 +78,20 @@ class _Fake:
 
     def _respond(self, send: Send) -> Response:
         """Returns what a node would. A reservation's ID is the name of its limit."""
-        path, _, query = send.target.partition("?")
+        path, _, query = send.target.replace("/v1/wait/", "/v1/", 1).partition("?")
         operation, limit, key, *_ = *map(unquote, path.split("/")[2:]), ""
-        call = FakeCall(operation, limit, key, dict(parse_qsl(query)))
+        queue = {name: send.headers[header] for name, header in HEADERS.items() if header in send.headers}
+        call = FakeCall(operation, limit, key, dict(parse_qsl(query)), queue if send.hold and operation != "pause" else None)
+        if operation == "pause":
+            call.params["duration"] = send.headers["X-RateLimit-Wait"]
         own_key = dict(parse_qsl((send.body or b"").decode())).get("idempotency_key") or send.headers.get("Idempotency-Key")
         if own_key and not own_key.startswith(GENERATED):
             call.params["idempotency_key"] = own_key
         self.calls.append(call)
         if self._failing:
             return Response(503, {}, {"detail": "the fake was told to fail, so nothing was counted"})
+        if operation == "pause":
+            return Response(200, {}, {"paused_for_ms": int(call.params["duration"].removesuffix("ms"))})
         description = send.headers.get("X-RateLimit-Request", "")
         if detail := _fault(call, description):
             return Response(400, {}, {"detail": detail})
@@ -110,7 +119,7 @@ class FakeClient(_Fake, Client):
         self._cluster._run_blocking = lambda steps: run(steps, self._respond)
         self.calls = []
 
-    def _send(self, send: Send) -> Response | Failure:
+    def _send(self, send: Send, cancel: threading.Event | None = None) -> Response | Failure:
         return self._respond(send)
 
 
