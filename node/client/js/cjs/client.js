@@ -9,11 +9,12 @@ const errors_js_1 = require("./errors.js");
 const idempotency_js_1 = require("./idempotency.js");
 const lease_js_1 = require("./lease.js");
 const options_js_1 = require("./options.js");
+const queue_js_1 = require("./queue.js");
 const release_js_1 = require("./release.js");
 const request_js_1 = require("./request.js");
 const result_js_1 = require("./result.js");
-const sleep_js_1 = require("./sleep.js");
 const symbols_js_1 = require("./symbols.js");
+const waiting_js_1 = require("./waiting.js");
 class Client {
     #cluster;
     #undo = new WeakMap();
@@ -44,49 +45,71 @@ class Client {
         return (0, decision_js_1.decideRequest)({ client: this, limit, learned: this.#learned }, request, options);
     }
     async take(limit, key, options = {}) {
-        return this.#take(limit, await callOf("take", limit, key, options), result_js_1.isDecision);
+        return this.#take(limit, await callOf("take", limit, key, options));
     }
     async refund(limit, key, options = {}) {
         await this.#refund(await callOf("take", limit, key, options));
     }
     async wait(limit, key, options) {
-        if (typeof options?.maxWait !== "number" || Number.isNaN(options.maxWait))
-            throw new TypeError("openclaw-edge: wait requires maxWait, in milliseconds");
-        const deadline = performance.now() + options.maxWait;
-        for (;;) {
-            options.signal?.throwIfAborted();
-            const taking = this.take(limit, key, options);
-            const result = await (0, sleep_js_1.abortable)(taking, options.signal).catch((error) => {
-                taking.then((late) => this.#undo.get(late)?.(), () => { });
-                throw error;
-            });
-            const left = deadline - performance.now();
-            if (result.allowed || result.retryAfterMs === Infinity || result.retryAfterMs >= left)
-                return result;
-            const jitter = Math.random() * Math.min(result.retryAfterMs / 5 + 10, 1000);
-            await (0, sleep_js_1.sleep)(Math.min(result.retryAfterMs + jitter, left), options.signal);
+        const deadline = (0, waiting_js_1.deadlineOf)(options?.maxWait);
+        const { queue, signal } = options;
+        const discard = (late) => this.#undo.get(late)?.();
+        if (!queue)
+            return (0, waiting_js_1.repeat)(() => this.take(limit, key, options), { deadline, signal }, discard);
+        const plain = await callOf("take", limit, key, options);
+        const call = { ...plain };
+        const waiter = new queue_js_1.Waiter(call, { cluster: this.#cluster, queue, deadline, signal });
+        const attempt = async () => {
+            const result = await this.#turn(limit, waiter);
+            if (result?.allowed && (0, idempotency_js_1.isGenerated)(call.key)) {
+                call.inDoubt = false;
+                this.#undo.set(result, () => this.#refundLater(call));
+            }
+            return result ?? this.#take(limit, { ...plain }, { open: false });
+        };
+        try {
+            return await (0, waiting_js_1.repeat)(attempt, { deadline, signal, queued: true }, discard);
         }
+        finally {
+            if (call.inDoubt && (0, idempotency_js_1.isGenerated)(call.key))
+                this.#refundLater(call);
+        }
+    }
+    async pause(limit, key, duration) {
+        return (0, queue_js_1.pauseQueue)(this.#cluster, await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("wait/pause", limit), key), duration);
     }
     async reserve(limit, key, options, work) {
         if (typeof work !== "function")
             throw new TypeError("openclaw-edge: the last argument of reserve must be a function");
         const ttl = (0, request_js_1.whole)("ttl", options.ttl ?? 60_000);
         const path = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key, [...(0, request_js_1.costParams)(options), `ttl=${ttl}ms`]);
-        const call = { method: "POST", path, key: (0, idempotency_js_1.ownKey)(options) ?? (0, idempotency_js_1.generateKey)() };
-        const result = await this.#decide(limit, call, result_js_1.isDecision).catch((error) => {
-            if (error.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
-                throw error;
-            return this.#decide(limit, Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false, silent: [] }), result_js_1.isDecision);
-        });
+        const { queue, signal, maxWait = queue ? Infinity : 0 } = options;
+        const deadline = (0, waiting_js_1.deadlineOf)(maxWait);
         const meter = new lease_js_1.Meter(options, this.#onError);
-        if (call.inDoubt && (0, idempotency_js_1.isGenerated)(call.key) && (result.degraded || result.reason === "undecided" || (!result.allowed && call.silent?.length))) {
-            this.#backlog.add((0, release_js_1.releaseJob)(this.#cluster, call, Object.keys(meter.estimate)));
-        }
+        const amounts = Object.keys(meter.estimate);
+        const newCall = () => ({ method: "POST", path, key: (0, idempotency_js_1.ownKey)(options) ?? (0, idempotency_js_1.generateKey)() });
+        const waiter = queue && new queue_js_1.Waiter(newCall(), { cluster: this.#cluster, queue, deadline, signal });
+        let strict;
+        const attempt = async () => {
+            const turn = waiter && (await this.#turn(limit, waiter));
+            if (turn)
+                return turn;
+            const call = newCall();
+            const result = await this.#reserve(limit, call, { amounts, open: this.#open && !queue });
+            if (result.allowed)
+                strict = Boolean(call.strict);
+            return result;
+        };
+        const result = await (0, waiting_js_1.repeat)(attempt, { deadline, signal, queued: Boolean(queue) }, ({ body: { id }, again }) => {
+            const shared = again && options.idempotencyKey;
+            if (id && !shared)
+                this.#backlog.add(() => (0, release_js_1.release)(this.#cluster, { id, strict }, amounts));
+        });
         const reservation = { ...result, report: (used) => meter.report(used) };
         if (!result.allowed || !result.body.id)
             return work(reservation);
         const charge = (cost) => this.charge(limit, key, cost);
-        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict: call.strict, meter, ttl, onError: this.#onError, charge });
+        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, meter, ttl, onError: this.#onError, charge });
         const end = lease.start();
         let outcome;
         try {
@@ -122,7 +145,7 @@ class Client {
     }
     async [symbols_js_1.takeDescribed](limit, { path, description }, refundable) {
         const call = { method: "POST", path, description, key: refundable ? (0, idempotency_js_1.generateKey)() : undefined };
-        const result = await this.#take(limit, call, (body, status) => status === 204 || (0, result_js_1.isDecision)(body, status));
+        const result = await this.#take(limit, call, { valid: (body, status) => status === 204 || (0, result_js_1.isDecision)(body, status) });
         const taken = Date.now();
         const refund = async () => {
             if (result.again === undefined || Date.now() > taken + idempotency_js_1.rememberedFor)
@@ -136,10 +159,10 @@ class Client {
         };
         return { result, refund };
     }
-    async #take(limit, call, valid) {
+    async #take(limit, call, options) {
         let result;
         try {
-            return (result = await this.#decide(limit, call, valid));
+            return (result = await this.#decide(limit, call, options));
         }
         finally {
             if ((0, idempotency_js_1.isGenerated)(call.key)) {
@@ -151,6 +174,20 @@ class Client {
             }
         }
     }
+    async #reserve(limit, call, { amounts, open }) {
+        const result = await this.#decide(limit, call, { open }).catch((error) => {
+            if (error.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
+                throw error;
+            return this.#decide(limit, Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false, silent: [] }), { open });
+        });
+        if (call.inDoubt && (0, idempotency_js_1.isGenerated)(call.key) && (result.degraded || result.reason === "undecided" || (!result.allowed && call.silent?.length))) {
+            this.#backlog.add((0, release_js_1.releaseJob)(this.#cluster, call, amounts));
+        }
+        return result;
+    }
+    #turn(limit, waiter) {
+        return waiter.attempt().then((answer) => answer && (0, result_js_1.resultOf)(limit, answer), (error) => this.#degrade(limit, error, false));
+    }
     #refundLater(take) {
         this.#backlog.add(() => this.#refund(take));
     }
@@ -158,16 +195,19 @@ class Client {
         const call = { method, path: path.replace("/v1/take/", "/v1/refund/"), description, key, header, once: !key };
         await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
     }
-    async #decide(limit, call, valid) {
+    async #decide(limit, call, { valid = result_js_1.isDecision, open = this.#open } = {}) {
         try {
             return (0, result_js_1.resultOf)(limit, await this.#cluster.ask(call, valid));
         }
         catch (error) {
-            if (!(error instanceof errors_js_1.UnavailableError))
-                throw error;
-            this.#onError(error);
-            return (0, result_js_1.degradedResult)(limit, this.#open);
+            return this.#degrade(limit, error, open);
         }
+    }
+    #degrade(limit, error, open) {
+        if (!(error instanceof errors_js_1.UnavailableError))
+            throw error;
+        this.#onError(error);
+        return (0, result_js_1.degradedResult)(limit, open);
     }
     async #fetch(call) {
         const { status, headers, body } = await this.#cluster.ask(call, (body, status) => status === 200 && ("limit" in body || "limits" in body));

@@ -34,8 +34,10 @@ class Cluster {
             call.strict = true;
             call.key ??= (0, idempotency_js_1.generateKey)();
         }
+        if (asked && call.probe)
+            call.strict = true;
         call.timeout = this.#adaptive ? asked : undefined;
-        call.announced = !asked && (0, idempotency_js_1.takes)(call) ? probeTimeout : undefined;
+        call.announced = !asked && ((0, idempotency_js_1.takes)(call) || call.probe) ? probeTimeout : undefined;
         if (!call.key)
             return transport.send(call);
         const keyed = { ...call, ...(0, idempotency_js_1.placeKey)(call) };
@@ -111,6 +113,19 @@ class Cluster {
         if (call.once && call.inDoubt)
             throw new errors_js_1.OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
         throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
+    }
+    healthyFirst() {
+        const failed = this.#nodes.map(({ name }) => Number(!this.#health.available(name)));
+        return [...failed.keys()].sort((a, b) => failed[a] - failed[b]);
+    }
+    async sendTo(position, call) {
+        const { name, transport } = this.#nodes[position];
+        const { status, headers, text } = await transport.send(call).catch((error) => {
+            if (error.unsent && !call.signal?.aborted)
+                this.#health.end(name, false);
+            throw error;
+        });
+        return { status, headers, body: parseObject(text) };
     }
     close() {
         for (const { transport } of this.#nodes)

@@ -14,8 +14,11 @@ const idleTimeout = 30_000;
 const strictTimeout = 3_000;
 const slices = 10;
 const recent = 1_000;
+const handshakeTimeout = 2_000;
+const keepAliveDelay = 5_000;
 const connect = (url, options) => new Pool(url, options);
 exports.connect = connect;
+const repeatable = (call) => !call.once && !call.waiting;
 class Pool {
     idle = [];
     #queue = [];
@@ -46,15 +49,20 @@ class Pool {
             this.#start(this.#queue.splice(0));
     }
     #start(jobs) {
+        const [{ call, reject }] = jobs;
+        if (call.signal?.aborted)
+            return reject(Object.assign(new Error("canceled"), { unsent: true }));
         const last = this.idle.at(-1);
-        const reuse = last && !(jobs[0].call.once && Date.now() - last.idleSince > recent);
+        const reuse = last && (repeatable(call) || Date.now() - last.idleSince <= recent);
         if (reuse)
             this.idle.pop();
         (reuse ? last : new Connection(this)).start(jobs);
     }
-    format({ method, path, description, announced, header, body = "", timeout = this.timeout }) {
+    format({ method, path, description, announced, header, waiting, body = "", timeout = this.timeout }) {
         const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
-        const waits = this.#adaptive || announced ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
+        let waits = !waiting && (this.#adaptive || announced) ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
+        for (const name in waiting)
+            waits += `${name}: ${Buffer.from(waiting[name]).toString("latin1")}\r\n`;
         const extra = header ? `${header.join(": ")}\r\n` : "";
         return `${method} ${this.#prefix}${path}${this.#head}Content-Length: ${body.length}\r\n${waits}${described}${extra}\r\n${body}`;
     }
@@ -82,7 +90,12 @@ class Connection {
         this.#pool = pool;
         this.#socket = secure ? node_tls_1.default.connect({ host, port, servername: node_net_1.default.isIP(host) ? undefined : host }) : node_net_1.default.connect({ host, port });
         this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref();
-        this.#socket.on(secure ? "secureConnect" : "connect", () => (this.#connected = true));
+        this.#socket.on(secure ? "secureConnect" : "connect", () => {
+            this.#connected = true;
+            const call = this.#jobs[0]?.call;
+            if (call?.waiting)
+                this.#setTimeout(call.timeout);
+        });
         this.#socket.on("data", (chunk) => this.#read(chunk.toString("latin1"), false));
         this.#socket.on("end", () => this.#read("", true));
         this.#socket.on("error", (error) => this.#fail(error, this.#used));
@@ -90,14 +103,32 @@ class Connection {
     }
     start(jobs) {
         this.#jobs = jobs;
-        const timeout = jobs[0].call.timeout ?? this.#pool.timeout;
+        const { waiting, timeout = this.#pool.timeout } = jobs[0].call;
+        if (waiting)
+            this.#watch(jobs[0]);
+        this.#setTimeout(waiting && !this.#connected ? Math.min(timeout, Math.max(handshakeTimeout, this.#pool.timeout)) : timeout);
+        this.#socket.write(jobs.map((job) => this.#pool.format(job.call)).join(""), "latin1");
+    }
+    #watch(job) {
+        const { call: { signal }, resolve, reject } = job;
+        const cancel = () => {
+            if (!this.#connected)
+                return this.#fail(new Error("canceled"), false);
+            this.#socket.end();
+            this.#setTimeout(handshakeTimeout);
+        };
+        this.#socket.setKeepAlive(true, keepAliveDelay);
+        signal?.addEventListener("abort", cancel);
+        job.resolve = (reply) => (signal?.removeEventListener("abort", cancel), resolve(reply));
+        job.reject = (error) => (signal?.removeEventListener("abort", cancel), reject(error));
+    }
+    #setTimeout(timeout = this.#pool.timeout) {
         if (timeout !== this.#timeout) {
             clearTimeout(this.#timer);
             this.#timer = setTimeout(() => this.#endSlice(), Math.ceil(timeout / slices));
         }
         this.#timeout = timeout;
         this.#restartTimeout();
-        this.#socket.write(jobs.map((job) => this.#pool.format(job.call)).join(""), "latin1");
     }
     drop() {
         clearTimeout(this.#timer);
@@ -132,7 +163,7 @@ class Connection {
             if (this.#jobs.length < waiting)
                 this.#restartTimeout();
         }
-        else if (this.#data !== "" || this.#pool.closed || this.#pool.idle.length >= maxIdle) {
+        else if (this.#data !== "" || this.#socket.writableEnded || this.#pool.closed || this.#pool.idle.length >= maxIdle) {
             this.drop();
         }
         else {
@@ -156,7 +187,7 @@ class Connection {
         for (const job of this.drop()) {
             if (this.#connected)
                 job.call.inDoubt = true;
-            if (stale && !job.call.once)
+            if (stale && repeatable(job.call))
                 new _a(this.#pool).start([job]);
             else
                 job.reject(Object.assign(new Error(cause.message || String(cause), { cause }), { unsent: !this.#connected }));

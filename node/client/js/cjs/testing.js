@@ -24,17 +24,20 @@ class FakeClient extends client_js_1.Client {
         this.#failing = true;
     }
     #respond(call) {
-        const [path, query] = call.path.split("?");
+        const [path, query] = call.path.replace(/^\/v1\/wait\//, "/v1/").split("?");
         const [operation, limit, key = ""] = path.split("/").slice(2).map(decodeURIComponent);
         const params = Object.fromEntries(new URLSearchParams(query));
         if (call.key && !(0, idempotency_js_1.isGenerated)(call.key))
             params.idempotency_key = call.key;
-        this.calls.push({ operation, limit, key, params });
+        const duration = operation === "pause" && call.waiting?.["X-RateLimit-Wait"];
+        this.calls.push({ operation, limit, key, params, ...(duration ? { params: { ...params, duration } } : call.waiting && { queue: queueOf(call.waiting) }) });
         if (this.#failing)
             return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
         const detail = problemOf({ operation, limit, key, params }, Boolean(call.description));
         if (detail)
             return reply(400, { detail });
+        if (duration)
+            return reply(200, { paused_for_ms: parseInt(duration) });
         if (operation === "refund")
             return reply(204, {});
         const body = { allowed: true, id: limit, limit, key, remaining: 1, tokens: 1, used: 0, reserved: 0, capacity: 1, debt: 0 };
@@ -67,6 +70,9 @@ function problemOf({ operation, key, params }, described) {
         return "ttl must be from 1s to 1h";
     if ("capacity" in params !== "refill_rate" in params)
         return "capacity and refill_rate must be set together";
+}
+function queueOf({ "X-RateLimit-Queue": limit, "X-RateLimit-Tenant": tenant, "X-RateLimit-Priority": priority }) {
+    return Object.fromEntries(Object.entries({ limit, tenant, priority }).filter(([, value]) => value));
 }
 const notKeys = ["cost", "ttl", "capacity", "refill_rate", "idempotency_key"];
 const reply = (status, body, headers = {}) => ({ status, headers, text: JSON.stringify(body) });

@@ -5,9 +5,12 @@ const protocol_js_1 = require("./protocol.js");
 function connect(url, { token, timeout: usual, adaptive }) {
     const base = url.origin + url.pathname.replace(/\/$/, "");
     return {
-        async send({ method, path, description, announced, header, body, timeout = usual }) {
+        async send({ method, path, description, announced, header, body, waiting, signal, timeout = usual }) {
             const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
-            if (adaptive || announced)
+            if (waiting)
+                for (const name in waiting)
+                    headers.set(name, inUTF8(waiting[name]));
+            else if (adaptive || announced)
                 headers.set("X-RateLimit-Timeout", `${announced ?? timeout}`);
             if (header)
                 headers.set(...header);
@@ -15,10 +18,22 @@ function connect(url, { token, timeout: usual, adaptive }) {
                 headers.set("X-RateLimit-Request", description);
                 headers.set("X-RateLimit-Amounts", "optional");
             }
-            const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: AbortSignal.timeout(timeout) });
+            const expiry = AbortSignal.timeout(timeout);
+            const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: signal ? AbortSignal.any([signal, expiry]) : expiry });
             const fields = [...response.headers].filter(([name]) => (0, protocol_js_1.isRateLimitHeader)(name));
             return { status: response.status, headers: Object.fromEntries(fields), text: await response.text() };
         },
         close() { },
     };
+}
+function inUTF8(text) {
+    if (/^[ -~]*$/.test(text))
+        return text;
+    try {
+        new Headers().set("probe", "\u0100");
+        return text;
+    }
+    catch {
+        return String.fromCharCode(...new TextEncoder().encode(text));
+    }
 }

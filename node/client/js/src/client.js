@@ -6,15 +6,17 @@ import { RequestError, UnavailableError } from "./errors.js";
 import { generateKey, isGenerated, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
 import { clientOptions, warnOfUnknown } from "./options.js";
-import { releaseJob } from "./release.js";
+import { pauseQueue, Waiter } from "./queue.js";
+import { release, releaseJob } from "./release.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
 import { degradedResult, isDecision, resultOf } from "./result.js";
-import { abortable, sleep } from "./sleep.js";
 import { connectWith, takeDescribed } from "./symbols.js";
+import { deadlineOf, repeat } from "./waiting.js";
 
 /**
  * @typedef {import("./request.js").Key} Key
  * @typedef {import("./request.js").Cost} Cost
+ * @typedef {import("./request.js").Queue} Queue
  * @typedef {import("./result.js").Result} Result
  *
  * @typedef {object} Config
@@ -72,7 +74,7 @@ export class Client {
 
   /** Consumes tokens if enough are left. @param {string} limit @param {Key} key @param {Cost} [options] @returns {Promise<Result>} */
   async take(limit, key, options = {}) {
-    return this.#take(limit, await callOf("take", limit, key, options), isDecision);
+    return this.#take(limit, await callOf("take", limit, key, options));
   }
 
   /**
@@ -86,34 +88,54 @@ export class Client {
 
   /**
    * Repeats a take until it is allowed. Returns the denial at once if waiting cannot help, or would exceed `maxWait`.
+   * With `queue`, it waits for its turn on a node, and never fails open.
    * @param {string} limit @param {Key} key
-   * @param {Cost & {maxWait: number, signal?: AbortSignal}} options  `maxWait` is in milliseconds, and may be Infinity.
+   * @param {Cost & {maxWait: number, queue?: Queue, signal?: AbortSignal}} options  `maxWait` is in milliseconds, and may be Infinity.
    * @returns {Promise<Result>}
    */
   async wait(limit, key, options) {
-    if (typeof options?.maxWait !== "number" || Number.isNaN(options.maxWait)) throw new TypeError("openclaw-edge: wait requires maxWait, in milliseconds");
-    const deadline = performance.now() + options.maxWait;
-    for (;;) {
-      options.signal?.throwIfAborted();
-      const taking = this.take(limit, key, options);
-      const result = await abortable(taking, options.signal).catch((error) => {
-        taking.then((late) => this.#undo.get(late)?.(), () => {});
-        throw error;
-      });
-      const left = deadline - performance.now();
-      if (result.allowed || result.retryAfterMs === Infinity || result.retryAfterMs >= left) return result;
-      const jitter = Math.random() * Math.min(result.retryAfterMs / 5 + 10, 1000); // so that waiters do not return together
-      await sleep(Math.min(result.retryAfterMs + jitter, left), options.signal);
+    const deadline = deadlineOf(options?.maxWait);
+    const { queue, signal } = options;
+    const discard = (/** @type {Result} */ late) => this.#undo.get(late)?.();
+    if (!queue) return repeat(() => this.take(limit, key, options), { deadline, signal }, discard);
+
+    const plain = await callOf("take", limit, key, options);
+    const call = { ...plain };
+    const waiter = new Waiter(call, { cluster: this.#cluster, queue, deadline, signal });
+    const attempt = async () => {
+      const result = await this.#turn(limit, waiter);
+      if (result?.allowed && isGenerated(call.key)) {
+        call.inDoubt = false;
+        this.#undo.set(result, () => this.#refundLater(call));
+      }
+      return result ?? this.#take(limit, { ...plain }, { open: false });
+    };
+    try {
+      return await repeat(attempt, { deadline, signal, queued: true }, discard);
+    } finally {
+      if (call.inDoubt && isGenerated(call.key)) this.#refundLater(call);
     }
+  }
+
+  /**
+   * Holds a bucket's queue on all nodes, for example after a provider's 429. Calls without `queue` are not held.
+   * @param {string} limit  The limit that has the queue.
+   * @param {Key} key
+   * @param {number} duration  Milliseconds. It is rounded up to at least 1, and capped at 10 minutes.
+   * @returns {Promise<number>} The milliseconds left, or 0 if the nodes are too old to have queues.
+   */
+  async pause(limit, key, duration) {
+    return pauseQueue(this.#cluster, await pathOf(prefixOf("wait/pause", limit), key), duration);
   }
 
   /**
    * Reserves an estimate, and calls `work`, which must check `allowed`. The reservation is renewed while `work` runs, and
    * settled when it returns or throws: with the usage that it reported, or else with the estimate. If it returns a Response or
    * a ReadableStream, the caller gets a copy, and the reservation lasts until that has ended.
+   * With `maxWait` or `queue`, it first waits as `wait` does; in a queue, without a deadline by default. `signal` cancels only the wait.
    * @template T
    * @param {string} limit @param {Key} key
-   * @param {Cost & {ttl?: number}} options  `ttl` is in milliseconds, from 1 s to 1 h. Default: 60,000
+   * @param {Cost & {ttl?: number, maxWait?: number, queue?: Queue, signal?: AbortSignal}} options  `ttl` is in milliseconds, from 1 s to 1 h. Default: 60,000
    * @param {(reservation: Reservation) => T | Promise<T>} work
    * @returns {Promise<T>}
    */
@@ -121,22 +143,33 @@ export class Client {
     if (typeof work !== "function") throw new TypeError("openclaw-edge: the last argument of reserve must be a function");
     const ttl = whole("ttl", options.ttl ?? 60_000);
     const path = await pathOf(prefixOf("reserve", limit), key, [...costParams(options), `ttl=${ttl}ms`]);
-    /** @type {import("./transport.js").Call} */
-    const call = { method: "POST", path, key: ownKey(options) ?? generateKey() };
-    const result = await this.#decide(limit, call, isDecision).catch((error) => {
-      if (error.status !== 409 || !isGenerated(call.key)) throw error;
-      return this.#decide(limit, Object.assign(call, { key: generateKey(), inDoubt: false, silent: [] }), isDecision); // the first attempt's reservation has expired
-    });
+    const { queue, signal, maxWait = queue ? Infinity : 0 } = options;
+    const deadline = deadlineOf(maxWait);
     const meter = new Meter(options, this.#onError);
-    if (call.inDoubt && isGenerated(call.key) && (result.degraded || result.reason === "undecided" || (!result.allowed && call.silent?.length))) {
-      this.#backlog.add(releaseJob(this.#cluster, call, Object.keys(meter.estimate)));
-    }
+    const amounts = Object.keys(meter.estimate);
+    /** @returns {import("./transport.js").Call} */
+    const newCall = () => ({ method: "POST", path, key: ownKey(options) ?? generateKey() });
+    const waiter = queue && new Waiter(newCall(), { cluster: this.#cluster, queue, deadline, signal });
+    /** @type {boolean | undefined} A grant from a queue does not reveal it. */
+    let strict;
+    const attempt = async () => {
+      const turn = waiter && (await this.#turn(limit, waiter));
+      if (turn) return turn;
+      const call = newCall();
+      const result = await this.#reserve(limit, call, { amounts, open: this.#open && !queue });
+      if (result.allowed) strict = Boolean(call.strict);
+      return result;
+    };
+    const result = await repeat(attempt, { deadline, signal, queued: Boolean(queue) }, ({ body: { id }, again }) => {
+      const shared = again && options.idempotencyKey; // an earlier scope may be using it
+      if (id && !shared) this.#backlog.add(() => release(this.#cluster, { id, strict }, amounts));
+    });
     /** @type {Reservation} */
     const reservation = { ...result, report: (used) => meter.report(used) };
     if (!result.allowed || !result.body.id) return work(reservation);
 
     const charge = (/** @type {Cost} */ cost) => this.charge(limit, key, cost);
-    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict: call.strict, meter, ttl, onError: this.#onError, charge });
+    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, meter, ttl, onError: this.#onError, charge });
     const end = lease.start();
     let outcome;
     try {
@@ -190,7 +223,7 @@ export class Client {
   async [takeDescribed](limit, { path, description }, refundable) {
     /** @type {import("./transport.js").Call} */
     const call = { method: "POST", path, description, key: refundable ? generateKey() : undefined };
-    const result = await this.#take(limit, call, (body, status) => status === 204 || isDecision(body, status));
+    const result = await this.#take(limit, call, { valid: (body, status) => status === 204 || isDecision(body, status) });
     const taken = Date.now();
     const refund = async () => {
       if (result.again === undefined || Date.now() > taken + rememberedFor) call.key = undefined; // the nodes have no record
@@ -205,12 +238,12 @@ export class Client {
   /**
    * Refunds a take that no node has allowed, although an attempt may have counted. A caller's own key is left to the caller, who may have used it
    * before, or may retry it.
-   * @param {string} limit @param {import("./transport.js").Call} call @param {typeof isDecision} valid
+   * @param {string} limit @param {import("./transport.js").Call} call @param {{valid?: typeof isDecision, open?: boolean}} [options]
    */
-  async #take(limit, call, valid) {
+  async #take(limit, call, options) {
     let result;
     try {
-      return (result = await this.#decide(limit, call, valid));
+      return (result = await this.#decide(limit, call, options));
     } finally {
       if (isGenerated(call.key)) {
         const key = result?.again === undefined ? undefined : call.key;
@@ -218,6 +251,23 @@ export class Client {
         else if (call.inDoubt) this.#refundLater(call);
       }
     }
+  }
+
+  /** @param {string} limit @param {import("./transport.js").Call} call @param {{amounts: string[], open: boolean}} options */
+  async #reserve(limit, call, { amounts, open }) {
+    const result = await this.#decide(limit, call, { open }).catch((error) => {
+      if (error.status !== 409 || !isGenerated(call.key)) throw error;
+      return this.#decide(limit, Object.assign(call, { key: generateKey(), inDoubt: false, silent: [] }), { open }); // the first attempt's reservation has expired
+    });
+    if (call.inDoubt && isGenerated(call.key) && (result.degraded || result.reason === "undecided" || (!result.allowed && call.silent?.length))) {
+      this.#backlog.add(releaseJob(this.#cluster, call, amounts));
+    }
+    return result;
+  }
+
+  /** Returns nothing if no node has queues. Failing open would release all waiters at once. @param {string} limit @param {Waiter} waiter */
+  #turn(limit, waiter) {
+    return waiter.attempt().then((answer) => answer && resultOf(limit, answer), (error) => this.#degrade(limit, error, false));
   }
 
   /** @param {import("./transport.js").Call} take */
@@ -231,15 +281,20 @@ export class Client {
     await this.#cluster.ask(call, (body, status) => status === 204 || status === 202 || (status === 200 && "again" in body));
   }
 
-  /** @param {string} limit @param {import("./transport.js").Call} call @param {typeof isDecision} valid */
-  async #decide(limit, call, valid) {
+  /** @param {string} limit @param {import("./transport.js").Call} call @param {{valid?: typeof isDecision, open?: boolean}} [options] */
+  async #decide(limit, call, { valid = isDecision, open = this.#open } = {}) {
     try {
       return resultOf(limit, await this.#cluster.ask(call, valid));
     } catch (error) {
-      if (!(error instanceof UnavailableError)) throw error;
-      this.#onError(error);
-      return degradedResult(limit, this.#open);
+      return this.#degrade(limit, error, open);
     }
+  }
+
+  /** @param {string} limit @param {unknown} error @param {boolean} open */
+  #degrade(limit, error, open) {
+    if (!(error instanceof UnavailableError)) throw error;
+    this.#onError(error);
+    return degradedResult(limit, open);
   }
 
   /** @param {import("./transport.js").Call} call @returns {Promise<Record<string, any>>} */

@@ -51,8 +51,9 @@ export class Cluster {
       call.strict = true;
       call.key ??= generateKey();
     }
+    if (asked && call.probe) call.strict = true;
     call.timeout = this.#adaptive ? asked : undefined;
-    call.announced = !asked && takes(call) ? probeTimeout : undefined;
+    call.announced = !asked && (takes(call) || call.probe) ? probeTimeout : undefined;
     if (!call.key) return transport.send(call);
     const keyed = { ...call, ...placeKey(call) };
     return transport.send(keyed).finally(() => (call.inDoubt ||= keyed.inDoubt));
@@ -130,6 +131,25 @@ export class Cluster {
     if (unconfirmed) return unconfirmed; // undecided must not fail open
     if (call.once && call.inDoubt) throw new OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
     throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
+  }
+
+  /** Returns the positions of all nodes, with those that failed recently last. */
+  healthyFirst() {
+    const failed = this.#nodes.map(({ name }) => Number(!this.#health.available(name)));
+    return [...failed.keys()].sort((a, b) => failed[a] - failed[b]);
+  }
+
+  /**
+   * Sends a call unchanged to one node. Only a failure to connect counts against the node's health.
+   * @param {number} position @param {import("./transport.js").Call} call @returns {Promise<Answer>}
+   */
+  async sendTo(position, call) {
+    const { name, transport } = this.#nodes[position];
+    const { status, headers, text } = await transport.send(call).catch((error) => {
+      if (error.unsent && !call.signal?.aborted) this.#health.end(name, false);
+      throw error;
+    });
+    return { status, headers, body: parseObject(text) };
   }
 
   close() {

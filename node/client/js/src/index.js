@@ -9,5 +9,6 @@ export { EdgeError, OutcomeUnknownError, RequestError, UnavailableError } from "
  * @typedef {import("./request.js").Amounts} Amounts
  * @typedef {import("./request.js").Cost} Cost
  * @typedef {import("./request.js").Key} Key
+ * @typedef {import("./request.js").Queue} Queue
  * @typedef {import("./result.js").Result} Result
  */

@@ -21,11 +21,18 @@ const slices = 10;
 // A call that cannot be repeated avoids connections that have been idle for longer, as they may be stale.
 const recent = 1_000;
 
+// A queued call may last minutes, but needs only this many milliseconds to connect, or to end after it is canceled.
+const handshakeTimeout = 2_000;
+const keepAliveDelay = 5_000; // ms; TCP probes then reveal a host that disappears during a wait
+
 /** @typedef {import("./transport.js").Call} Call */
 /** @typedef {{call: Call, resolve: (reply: import("./transport.js").Reply) => void, reject: (error: Error) => void}} Job */
 
 /** @param {URL} url @param {{token?: string, timeout: number, adaptive?: boolean}} options @returns {import("./transport.js").Transport} */
 export const connect = (url, options) => new Pool(url, options);
+
+/** Reports whether a call can be sent again unchanged. A queued call states the time that it has left. @param {Call} call */
+const repeatable = (call) => !call.once && !call.waiting;
 
 class Pool {
   /** @type {Connection[]} The most recently used one is last. */
@@ -63,16 +70,19 @@ class Pool {
 
   /** @param {Job[]} jobs */
   #start(jobs) {
+    const [{ call, reject }] = jobs;
+    if (call.signal?.aborted) return reject(Object.assign(new Error("canceled"), { unsent: true }));
     const last = this.idle.at(-1);
-    const reuse = last && !(jobs[0].call.once && Date.now() - last.idleSince > recent);
+    const reuse = last && (repeatable(call) || Date.now() - last.idleSince <= recent);
     if (reuse) this.idle.pop();
     (reuse ? last : new Connection(this)).start(jobs);
   }
 
   /** @param {Call} call */
-  format({ method, path, description, announced, header, body = "", timeout = this.timeout }) {
+  format({ method, path, description, announced, header, waiting, body = "", timeout = this.timeout }) {
     const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
-    const waits = this.#adaptive || announced ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
+    let waits = !waiting && (this.#adaptive || announced) ? `X-RateLimit-Timeout: ${announced ?? timeout}\r\n` : "";
+    for (const name in waiting) waits += `${name}: ${Buffer.from(waiting[name]).toString("latin1")}\r\n`;
     const extra = header ? `${header.join(": ")}\r\n` : "";
     return `${method} ${this.#prefix}${path}${this.#head}Content-Length: ${body.length}\r\n${waits}${described}${extra}\r\n${body}`;
   }
@@ -105,7 +115,11 @@ class Connection {
     this.#pool = pool;
     this.#socket = secure ? tls.connect({ host, port, servername: net.isIP(host) ? undefined : host }) : net.connect({ host, port });
     this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref(); // only the timer keeps the process alive
-    this.#socket.on(secure ? "secureConnect" : "connect", () => (this.#connected = true));
+    this.#socket.on(secure ? "secureConnect" : "connect", () => {
+      this.#connected = true;
+      const call = this.#jobs[0]?.call;
+      if (call?.waiting) this.#setTimeout(call.timeout);
+    });
     this.#socket.on("data", (chunk) => this.#read(chunk.toString("latin1"), false));
     this.#socket.on("end", () => this.#read("", true));
     this.#socket.on("error", (error) => this.#fail(error, this.#used));
@@ -115,14 +129,33 @@ class Connection {
   /** @param {Job[]} jobs */
   start(jobs) {
     this.#jobs = jobs;
-    const timeout = jobs[0].call.timeout ?? this.#pool.timeout;
+    const { waiting, timeout = this.#pool.timeout } = jobs[0].call;
+    if (waiting) this.#watch(jobs[0]);
+    this.#setTimeout(waiting && !this.#connected ? Math.min(timeout, Math.max(handshakeTimeout, this.#pool.timeout)) : timeout);
+    this.#socket.write(jobs.map((job) => this.#pool.format(job.call)).join(""), "latin1");
+  }
+
+  /** Cancellation closes only the sending side, so that a grant that is already on its way is read, and can be undone. @param {Job} job */
+  #watch(job) {
+    const { call: { signal }, resolve, reject } = job;
+    const cancel = () => {
+      if (!this.#connected) return this.#fail(new Error("canceled"), false);
+      this.#socket.end();
+      this.#setTimeout(handshakeTimeout);
+    };
+    this.#socket.setKeepAlive(true, keepAliveDelay);
+    signal?.addEventListener("abort", cancel);
+    job.resolve = (reply) => (signal?.removeEventListener("abort", cancel), resolve(reply));
+    job.reject = (error) => (signal?.removeEventListener("abort", cancel), reject(error));
+  }
+
+  #setTimeout(timeout = this.#pool.timeout) {
     if (timeout !== this.#timeout) {
       clearTimeout(this.#timer);
       this.#timer = setTimeout(() => this.#endSlice(), Math.ceil(timeout / slices));
     }
     this.#timeout = timeout;
     this.#restartTimeout();
-    this.#socket.write(jobs.map((job) => this.#pool.format(job.call)).join(""), "latin1");
   }
 
   /** Closes the connection, and returns the unanswered jobs. */
@@ -153,7 +186,7 @@ class Connection {
     if (ended) return this.#fail(new Error("the node closed the connection"), this.#used);
     if (this.#jobs.length > 0) {
       if (this.#jobs.length < waiting) this.#restartTimeout(); // the next take's attempt begins
-    } else if (this.#data !== "" || this.#pool.closed || this.#pool.idle.length >= maxIdle) {
+    } else if (this.#data !== "" || this.#socket.writableEnded || this.#pool.closed || this.#pool.idle.length >= maxIdle) {
       this.drop();
     } else {
       this.#timer?.unref();
@@ -178,7 +211,7 @@ class Connection {
   #fail(cause, stale) {
     for (const job of this.drop()) {
       if (this.#connected) job.call.inDoubt = true;
-      if (stale && !job.call.once) new Connection(this.#pool).start([job]);
+      if (stale && repeatable(job.call)) new Connection(this.#pool).start([job]);
       else job.reject(Object.assign(new Error(cause.message || String(cause), { cause }), { unsent: !this.#connected }));
     }
   }

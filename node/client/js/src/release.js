@@ -12,11 +12,20 @@ export function releaseJob(cluster, call, amounts) {
   call = { ...call, silent: [], only: call.strict ? [] : call.silent }; // other nodes may not know of it yet
   return async () => {
     id ??= await findReservation(cluster, call);
-    if (!id) return;
-    const path = `/v1/settle/${encode(id)}?${amounts.map((name) => `${encode(name)}=0`).join("&")}`;
-    const { body } = await cluster.ask({ method: "POST", path, strict: call.strict }, (body, status) => status < 300 && body.id === id);
-    if (call.strict && !body.applied) throw unconfirmed();
+    if (id) await release(cluster, { id, strict: Boolean(call.strict) }, amounts);
   };
+}
+
+/**
+ * Settles a reservation with no usage.
+ * @param {import("./cluster.js").Cluster} cluster @param {{id: string, strict: boolean | undefined}} reservation @param {string[]} amounts  Their names.
+ */
+export async function release(cluster, { id, strict }, amounts) {
+  const path = `/v1/settle/${encode(id)}?${amounts.map((name) => `${encode(name)}=0`).join("&")}`;
+  /** @type {import("./transport.js").Call} */
+  const call = { method: "POST", path, strict, probe: strict === undefined };
+  const { body } = await cluster.ask(call, (body, status) => status < 300 && body.id === id);
+  if (call.strict && !body.applied) throw unconfirmed();
 }
 
 /** @param {import("./cluster.js").Cluster} cluster @param {import("./transport.js").Call} call @returns {Promise<string | undefined>} */

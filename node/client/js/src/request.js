@@ -11,6 +11,11 @@ import { digest, encode, needsHash } from "./protocol.js";
  * @property {number} [capacity]  With `refillRate`, for limits with `sized_by: caller`. Default: the configured maximum
  * @property {number | string} [refillRate]  Tokens per second, or a rate such as "600/m".
  * @property {string} [idempotencyKey]  Makes your own retries of a request count once. Up to 255 printable ASCII characters.
+ *
+ * @typedef {object} Queue  How a request waits for its turn.
+ * @property {string} [limit]  Required for a group: the limit whose bucket has the queue.
+ * @property {string} [tenant]  Tenants get equal shares. Up to 255 bytes.
+ * @property {"high" | "normal" | "low"} [priority]  Higher priorities go first. Default: "normal"
  */
 
 const maxQuery = 16 << 10; // bytes that named keys may fill

@@ -4,10 +4,11 @@ import { connectWith, isFake } from "./symbols.js";
 
 /**
  * @typedef {object} FakeCall
- * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets.
+ * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets.
  * @property {string} limit  Of a renewal or settlement, that of its reservation.
  * @property {string} key  "" with named keys.
- * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key.
+ * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms".
+ * @property {import("./request.js").Queue} [queue]  Of a take or a reservation that has this option.
  */
 
 /** A client for an application's tests. It counts nothing: it allows every request until it is told to deny or to fail, and records the calls. */
@@ -47,14 +48,16 @@ export class FakeClient extends Client {
 
   /** Returns what a node would. A reservation's ID is the name of its limit. @param {import("./transport.js").Call} call */
   #respond(call) {
-    const [path, query] = call.path.split("?");
+    const [path, query] = call.path.replace(/^\/v1\/wait\//, "/v1/").split("?");
     const [operation, limit, key = ""] = path.split("/").slice(2).map(decodeURIComponent);
     const params = Object.fromEntries(new URLSearchParams(query));
     if (call.key && !isGenerated(call.key)) params.idempotency_key = call.key;
-    this.calls.push({ operation, limit, key, params });
+    const duration = operation === "pause" && call.waiting?.["X-RateLimit-Wait"];
+    this.calls.push({ operation, limit, key, params, ...(duration ? { params: { ...params, duration } } : call.waiting && { queue: queueOf(call.waiting) }) });
     if (this.#failing) return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
     const detail = problemOf({ operation, limit, key, params }, Boolean(call.description));
     if (detail) return reply(400, { detail });
+    if (duration) return reply(200, { paused_for_ms: parseInt(duration) });
     if (operation === "refund") return reply(204, {});
     const body = { allowed: true, id: limit, limit, key, remaining: 1, tokens: 1, used: 0, reserved: 0, capacity: 1, debt: 0 };
     if (!this.#denial || (operation !== "take" && operation !== "reserve")) {
@@ -79,6 +82,11 @@ function problemOf({ operation, key, params }, described) {
   if (!described && !key && Object.entries(params).every(([name, value]) => !value || notKeys.includes(name))) return "the key is missing";
   if (operation === "reserve" && (parseInt(params.ttl) < 1_000 || parseInt(params.ttl) > 3_600_000)) return "ttl must be from 1s to 1h";
   if ("capacity" in params !== "refill_rate" in params) return "capacity and refill_rate must be set together";
+}
+
+/** @param {Record<string, string>} headers */
+function queueOf({ "X-RateLimit-Queue": limit, "X-RateLimit-Tenant": tenant, "X-RateLimit-Priority": priority }) {
+  return Object.fromEntries(Object.entries({ limit, tenant, priority }).filter(([, value]) => value));
 }
 
 const notKeys = ["cost", "ttl", "capacity", "refill_rate", "idempotency_key"];

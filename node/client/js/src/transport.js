@@ -11,12 +11,15 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {number} [timeout]  Replaces that of the transport.
  * @property {string} [key]  The idempotency key.
  * @property {boolean} [strict]  A node has said that the limit is strict.
+ * @property {boolean} [probe]  The limit of this settlement may be strict. It is treated so if the nodes have any strict limit.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
  * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {[string, string]} [header]
  * @property {string} [body]  In ASCII.
+ * @property {Record<string, string>} [waiting]  The headers of a call to /v1/wait. They are sent in UTF-8, instead of X-RateLimit-Timeout.
+ * @property {AbortSignal} [signal]  Closes the connection of such a call. A reply that was on its way may still be returned.
  *
  * @typedef {object} Reply
  * @property {number} status
@@ -32,19 +35,32 @@ import { isRateLimitHeader } from "./protocol.js";
 export function connect(url, { token, timeout: usual, adaptive }) {
   const base = url.origin + url.pathname.replace(/\/$/, "");
   return {
-    async send({ method, path, description, announced, header, body, timeout = usual }) {
+    async send({ method, path, description, announced, header, body, waiting, signal, timeout = usual }) {
       const headers = new Headers(token ? { Authorization: `Bearer ${token}` } : {});
-      if (adaptive || announced) headers.set("X-RateLimit-Timeout", `${announced ?? timeout}`);
+      if (waiting) for (const name in waiting) headers.set(name, inUTF8(waiting[name]));
+      else if (adaptive || announced) headers.set("X-RateLimit-Timeout", `${announced ?? timeout}`);
       if (header) headers.set(...header);
       if (description) {
         headers.set("X-RateLimit-Request", description);
         headers.set("X-RateLimit-Amounts", "optional");
       }
+      const expiry = AbortSignal.timeout(timeout);
       // Redirects are not followed, so the token never goes to another host.
-      const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: AbortSignal.timeout(timeout) });
+      const response = await fetch(base + path, { method, headers, body, redirect: "manual", signal: signal ? AbortSignal.any([signal, expiry]) : expiry });
       const fields = [...response.headers].filter(([name]) => isRateLimitHeader(name));
       return { status: response.status, headers: Object.fromEntries(fields), text: await response.text() };
     },
     close() {},
   };
+}
+
+/** Standard headers have one character per byte. Those of Cloudflare Workers accept any text, and encode it themselves. @param {string} text */
+function inUTF8(text) {
+  if (/^[ -~]*$/.test(text)) return text;
+  try {
+    new Headers().set("probe", "\u0100");
+    return text;
+  } catch {
+    return String.fromCharCode(...new TextEncoder().encode(text));
+  }
 }

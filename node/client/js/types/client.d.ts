@@ -1,6 +1,7 @@
 import { takeDescribed } from "./symbols.js";
 export type Key = import("./request.js").Key;
 export type Cost = import("./request.js").Cost;
+export type Queue = import("./request.js").Queue;
 export type Result = import("./result.js").Result;
 export type Config = {
     /**
@@ -40,6 +41,7 @@ export type Bucket = {
 /**
  * @typedef {import("./request.js").Key} Key
  * @typedef {import("./request.js").Cost} Cost
+ * @typedef {import("./request.js").Queue} Queue
  * @typedef {import("./result.js").Result} Result
  *
  * @typedef {object} Config
@@ -77,26 +79,40 @@ export declare class Client {
     refund(limit: string, key: Key, options?: Cost): Promise<void>;
     /**
      * Repeats a take until it is allowed. Returns the denial at once if waiting cannot help, or would exceed `maxWait`.
+     * With `queue`, it waits for its turn on a node, and never fails open.
      * @param {string} limit @param {Key} key
-     * @param {Cost & {maxWait: number, signal?: AbortSignal}} options  `maxWait` is in milliseconds, and may be Infinity.
+     * @param {Cost & {maxWait: number, queue?: Queue, signal?: AbortSignal}} options  `maxWait` is in milliseconds, and may be Infinity.
      * @returns {Promise<Result>}
      */
     wait(limit: string, key: Key, options: Cost & {
         maxWait: number;
+        queue?: Queue;
         signal?: AbortSignal;
     }): Promise<Result>;
+    /**
+     * Holds a bucket's queue on all nodes, for example after a provider's 429. Calls without `queue` are not held.
+     * @param {string} limit  The limit that has the queue.
+     * @param {Key} key
+     * @param {number} duration  Milliseconds. It is rounded up to at least 1, and capped at 10 minutes.
+     * @returns {Promise<number>} The milliseconds left, or 0 if the nodes are too old to have queues.
+     */
+    pause(limit: string, key: Key, duration: number): Promise<number>;
     /**
      * Reserves an estimate, and calls `work`, which must check `allowed`. The reservation is renewed while `work` runs, and
      * settled when it returns or throws: with the usage that it reported, or else with the estimate. If it returns a Response or
      * a ReadableStream, the caller gets a copy, and the reservation lasts until that has ended.
+     * With `maxWait` or `queue`, it first waits as `wait` does; in a queue, without a deadline by default. `signal` cancels only the wait.
      * @template T
      * @param {string} limit @param {Key} key
-     * @param {Cost & {ttl?: number}} options  `ttl` is in milliseconds, from 1 s to 1 h. Default: 60,000
+     * @param {Cost & {ttl?: number, maxWait?: number, queue?: Queue, signal?: AbortSignal}} options  `ttl` is in milliseconds, from 1 s to 1 h. Default: 60,000
      * @param {(reservation: Reservation) => T | Promise<T>} work
      * @returns {Promise<T>}
      */
     reserve<T>(limit: string, key: Key, options: Cost & {
         ttl?: number;
+        maxWait?: number;
+        queue?: Queue;
+        signal?: AbortSignal;
     }, work: (reservation: Reservation) => T | Promise<T>): Promise<T>;
     /** Records usage that has already happened. Returns the node's response. @param {string} limit @param {Key} key @param {Cost} options */
     charge(limit: string, key: Key, options: Cost): Promise<Record<string, any>>;

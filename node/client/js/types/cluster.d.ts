@@ -27,5 +27,12 @@ export declare class Cluster {
      * @returns {Promise<Answer>}
      */
     ask(call: import("./transport.js").Call, valid: (body: any, status: number) => boolean): Promise<Answer>;
+    /** Returns the positions of all nodes, with those that failed recently last. */
+    healthyFirst(): number[];
+    /**
+     * Sends a call unchanged to one node. Only a failure to connect counts against the node's health.
+     * @param {number} position @param {import("./transport.js").Call} call @returns {Promise<Answer>}
+     */
+    sendTo(position: number, call: import("./transport.js").Call): Promise<Answer>;
     close(): void;
 }

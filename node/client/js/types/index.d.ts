@@ -7,6 +7,7 @@ export type Decision = import("./decision.js").Decision;
 export type Amounts = import("./request.js").Amounts;
 export type Cost = import("./request.js").Cost;
 export type Key = import("./request.js").Key;
+export type Queue = import("./request.js").Queue;
 export type Result = import("./result.js").Result;
 /**
  * @typedef {import("./client.js").Bucket} Bucket
@@ -16,5 +17,6 @@ export type Result = import("./result.js").Result;
  * @typedef {import("./request.js").Amounts} Amounts
  * @typedef {import("./request.js").Cost} Cost
  * @typedef {import("./request.js").Key} Key
+ * @typedef {import("./request.js").Queue} Queue
  * @typedef {import("./result.js").Result} Result
  */

@@ -22,6 +22,20 @@ export type Cost = {
      */
     idempotencyKey?: string;
 };
+export type Queue = {
+    /**
+     * Required for a group: the limit whose bucket has the queue.
+     */
+    limit?: string;
+    /**
+     * Tenants get equal shares. Up to 255 bytes.
+     */
+    tenant?: string;
+    /**
+     * Higher priorities go first. Default: "normal"
+     */
+    priority?: "high" | "normal" | "low";
+};
 /**
  * Returns the path and query of a call.
  * @param {string} prefix  Such as /v1/take/LIMIT.

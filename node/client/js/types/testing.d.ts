@@ -1,7 +1,7 @@
 import { Client } from "./client.js";
 export type FakeCall = {
     /**
-     * As in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets.
+     * As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets.
      */
     operation: string;
     /**
@@ -13,16 +13,21 @@ export type FakeCall = {
      */
     key: string;
     /**
-     * Such as the cost, amounts, named keys and the application's own idempotency_key.
+     * Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms".
      */
     params: Record<string, string>;
+    /**
+     * Of a take or a reservation that has this option.
+     */
+    queue?: import("./request.js").Queue;
 };
 /**
  * @typedef {object} FakeCall
- * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset or buckets.
+ * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets.
  * @property {string} limit  Of a renewal or settlement, that of its reservation.
  * @property {string} key  "" with named keys.
- * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key.
+ * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms".
+ * @property {import("./request.js").Queue} [queue]  Of a take or a reservation that has this option.
  */
 /** A client for an application's tests. It counts nothing: it allows every request until it is told to deny or to fail, and records the calls. */
 export declare class FakeClient extends Client {

@@ -25,6 +25,10 @@ export type Call = {
      */
     strict?: boolean;
     /**
+     * The limit of this settlement may be strict. It is treated so if the nodes have any strict limit.
+     */
+    probe?: boolean;
+    /**
      * An attempt may have had an effect that no response has confirmed.
      */
     inDoubt?: boolean;
@@ -45,6 +49,14 @@ export type Call = {
      * In ASCII.
      */
     body?: string;
+    /**
+     * The headers of a call to /v1/wait. They are sent in UTF-8, instead of X-RateLimit-Timeout.
+     */
+    waiting?: Record<string, string>;
+    /**
+     * Closes the connection of such a call. A reply that was on its way may still be returned.
+     */
+    signal?: AbortSignal;
 };
 export type Reply = {
     status: number;
@@ -70,12 +82,15 @@ export type Transport = {
  * @property {number} [timeout]  Replaces that of the transport.
  * @property {string} [key]  The idempotency key.
  * @property {boolean} [strict]  A node has said that the limit is strict.
+ * @property {boolean} [probe]  The limit of this settlement may be strict. It is treated so if the nodes have any strict limit.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
  * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {[string, string]} [header]
  * @property {string} [body]  In ASCII.
+ * @property {Record<string, string>} [waiting]  The headers of a call to /v1/wait. They are sent in UTF-8, instead of X-RateLimit-Timeout.
+ * @property {AbortSignal} [signal]  Closes the connection of such a call. A reply that was on its way may still be returned.
  *
  * @typedef {object} Reply
  * @property {number} status

@@ -1,0 +1,104 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Waiter = void 0;
+exports.pauseQueue = pauseQueue;
+const errors_js_1 = require("./errors.js");
+const idempotency_js_1 = require("./idempotency.js");
+const protocol_js_1 = require("./protocol.js");
+const result_js_1 = require("./result.js");
+const longestWait = 10 * 60_000;
+const grace = 5_000;
+class Waiter {
+    #nodes;
+    #headers;
+    #call;
+    #config;
+    constructor(call, config) {
+        call.key ??= (0, idempotency_js_1.generateKey)();
+        this.#call = call;
+        this.#config = config;
+        this.#headers = headersOf(config.queue);
+        this.#nodes = config.cluster.healthyFirst();
+    }
+    attempt() {
+        return firstAnswer(this.#rotation(), (node) => this.#send(node), result_js_1.isDecision);
+    }
+    *#rotation() {
+        const { deadline, signal } = this.#config;
+        const end = Math.max(deadline, performance.now()) + grace / 2;
+        for (const node of this.#nodes.slice()) {
+            signal?.throwIfAborted();
+            if (performance.now() > end)
+                return;
+            this.#nodes.push(...this.#nodes.splice(0, 1));
+            yield node;
+        }
+        signal?.throwIfAborted();
+    }
+    async #send(node, replaced = false) {
+        const { cluster, deadline, signal } = this.#config;
+        const call = this.#call;
+        const wait = clamp(deadline - performance.now());
+        const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
+        const queued = { ...call, ...(0, idempotency_js_1.placeKey)(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
+        const answer = await cluster.sendTo(node, queued).catch((error) => {
+            call.inDoubt ||= !error.unsent;
+            throw error;
+        });
+        call.inDoubt ||= (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";
+        if (answer.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
+            return answer;
+        Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false });
+        if (replaced)
+            throw new Error("409 for a new idempotency key");
+        return this.#send(node, true);
+    }
+}
+exports.Waiter = Waiter;
+async function pauseQueue(cluster, path, duration) {
+    if (typeof duration !== "number")
+        throw new TypeError("openclaw-edge: pause requires a duration, in milliseconds");
+    const call = { method: "POST", path, waiting: { "X-RateLimit-Wait": `${clamp(duration)}ms` }, timeout: grace };
+    const answer = await firstAnswer(cluster.healthyFirst(), (node) => cluster.sendTo(node, call), (body, status) => status === 429 || typeof body.paused_for_ms === "number");
+    if (answer && answer.status !== 200)
+        throw new errors_js_1.RequestError(answer.status, detailOf(answer), answer.headers);
+    return Number(answer?.body.paused_for_ms ?? 0);
+}
+async function firstAnswer(nodes, send, valid) {
+    const failures = [];
+    let older = false;
+    for (const node of nodes) {
+        const answer = await send(node).catch((error) => void failures.push(`nodes[${node}]: ${error.message}`));
+        if (!answer)
+            continue;
+        const { status, headers, body } = answer;
+        const detail = detailOf(answer);
+        const rejected = status >= 400 && status < 500 && status !== 429;
+        if (valid(body, status) || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, status, detail })))
+            return answer;
+        if (status === 404 && detail.startsWith("nothing is at this path"))
+            older = true;
+        else if (rejected)
+            throw new errors_js_1.RequestError(status, detail, headers);
+        else
+            failures.push(`nodes[${node}]: ${status}: ${detail}`);
+    }
+    if (!older)
+        throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
+}
+const detailOf = ({ body }) => (typeof body.detail === "string" ? body.detail : "unexpected response");
+const clamp = (ms) => (ms > 1 ? Math.min(Math.ceil(ms), longestWait) : 1);
+function headersOf(queue) {
+    if (typeof queue !== "object" || Object.keys(queue).some((name) => !["limit", "tenant", "priority"].includes(name))) {
+        throw new TypeError("openclaw-edge: queue must be an object, and can have limit, tenant and priority");
+    }
+    const { limit = "", tenant = "", priority } = queue;
+    if (priority !== undefined && !["high", "normal", "low"].includes(priority))
+        throw new errors_js_1.RequestError(400, 'queue.priority must be "high", "normal" or "low"');
+    for (const [name, value] of Object.entries({ limit, tenant })) {
+        if (typeof value === "string" && !/[^ -~\x80-\uffff]|^ | $/.test(value) && value.isWellFormed() && new TextEncoder().encode(value).length <= 255)
+            continue;
+        throw new errors_js_1.RequestError(400, `queue.${name} must be a string of up to 255 bytes, without control characters or a space at either end`);
+    }
+    return { ...(limit && { "X-RateLimit-Queue": limit }), ...(tenant && { "X-RateLimit-Tenant": tenant }), ...(priority && { "X-RateLimit-Priority": priority }) };
+}

@@ -1,0 +1,122 @@
+// Calls to /v1/wait. Their duration says nothing about a node's health, and older nodes lack the routes, so they do not use Cluster.ask.
+
+import { RequestError, UnavailableError } from "./errors.js";
+import { generateKey, isGenerated, placeKey } from "./idempotency.js";
+import { denialOf } from "./protocol.js";
+import { isDecision } from "./result.js";
+
+/**
+ * @typedef {import("./cluster.js").Answer} Answer
+ * @typedef {import("./cluster.js").Cluster} Cluster
+ * @typedef {import("./transport.js").Call} Call
+ */
+
+const longestWait = 10 * 60_000; // ms that a node accepts
+const grace = 5_000; // ms for a response, beyond the wait
+
+/** A take or a reservation that waits in a queue. All of its attempts have one idempotency key. */
+export class Waiter {
+  #nodes;
+  #headers;
+  #call;
+  #config;
+
+  /**
+   * @param {Call} call  The plain call. Attempts update its `key` and `inDoubt`.
+   * @param {{cluster: Cluster, queue: import("./request.js").Queue, deadline: number, signal?: AbortSignal}} config
+   */
+  constructor(call, config) {
+    call.key ??= generateKey();
+    this.#call = call;
+    this.#config = config;
+    this.#headers = headersOf(config.queue);
+    this.#nodes = config.cluster.healthyFirst();
+  }
+
+  /** Waits once, beginning with the node after the previous attempt's. Returns nothing if only older nodes answer. */
+  attempt() {
+    return firstAnswer(this.#rotation(), (node) => this.#send(node), isDecision);
+  }
+
+  *#rotation() {
+    const { deadline, signal } = this.#config;
+    const end = Math.max(deadline, performance.now()) + grace / 2; // even the shortest wait gets past nodes that fail quickly
+    for (const node of this.#nodes.slice()) {
+      signal?.throwIfAborted();
+      if (performance.now() > end) return;
+      this.#nodes.push(...this.#nodes.splice(0, 1));
+      yield node;
+    }
+    signal?.throwIfAborted();
+  }
+
+  /** @param {number} node @returns {Promise<Answer>} */
+  async #send(node, replaced = false) {
+    const { cluster, deadline, signal } = this.#config;
+    const call = this.#call;
+    const wait = clamp(deadline - performance.now());
+    const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
+    const queued = { ...call, ...placeKey(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
+    const answer = await cluster.sendTo(node, queued).catch((error) => {
+      call.inDoubt ||= !error.unsent;
+      throw error;
+    });
+    call.inDoubt ||= (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";
+    if (answer.status !== 409 || !isGenerated(call.key)) return answer;
+    Object.assign(call, { key: generateKey(), inDoubt: false }); // the node has undone a grant that it could not deliver
+    if (replaced) throw new Error("409 for a new idempotency key");
+    return this.#send(node, true);
+  }
+}
+
+/** Returns the milliseconds left, or 0 if only older nodes answer. @param {Cluster} cluster @param {string} path @param {number} duration */
+export async function pauseQueue(cluster, path, duration) {
+  if (typeof duration !== "number") throw new TypeError("openclaw-edge: pause requires a duration, in milliseconds");
+  /** @type {Call} */
+  const call = { method: "POST", path, waiting: { "X-RateLimit-Wait": `${clamp(duration)}ms` }, timeout: grace };
+  const answer = await firstAnswer(cluster.healthyFirst(), (node) => cluster.sendTo(node, call), (body, status) => status === 429 || typeof body.paused_for_ms === "number");
+  if (answer && answer.status !== 200) throw new RequestError(answer.status, detailOf(answer), answer.headers);
+  return Number(answer?.body.paused_for_ms ?? 0);
+}
+
+/**
+ * Returns the first success or denial, or nothing if only older nodes answer.
+ * @param {Iterable<number>} nodes @param {(node: number) => Promise<Answer>} send @param {typeof isDecision} valid
+ */
+async function firstAnswer(nodes, send, valid) {
+  /** @type {string[]} */
+  const failures = [];
+  let older = false;
+  for (const node of nodes) {
+    const answer = await send(node).catch((error) => void failures.push(`nodes[${node}]: ${error.message}`));
+    if (!answer) continue;
+    const { status, headers, body } = answer;
+    const detail = detailOf(answer);
+    const rejected = status >= 400 && status < 500 && status !== 429;
+    if (valid(body, status) || (rejected && denialOf({ reason: body.reason, status, detail }))) return answer;
+    if (status === 404 && detail.startsWith("nothing is at this path")) older = true;
+    else if (rejected) throw new RequestError(status, detail, headers);
+    else failures.push(`nodes[${node}]: ${status}: ${detail}`);
+  }
+  if (!older) throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
+}
+
+/** @param {Answer} answer @returns {string} */
+const detailOf = ({ body }) => (typeof body.detail === "string" ? body.detail : "unexpected response");
+
+/** @param {number} ms */
+const clamp = (ms) => (ms > 1 ? Math.min(Math.ceil(ms), longestWait) : 1);
+
+/** @param {import("./request.js").Queue} queue @returns {Record<string, string>} */
+function headersOf(queue) {
+  if (typeof queue !== "object" || Object.keys(queue).some((name) => !["limit", "tenant", "priority"].includes(name))) {
+    throw new TypeError("openclaw-edge: queue must be an object, and can have limit, tenant and priority");
+  }
+  const { limit = "", tenant = "", priority } = queue;
+  if (priority !== undefined && !["high", "normal", "low"].includes(priority)) throw new RequestError(400, 'queue.priority must be "high", "normal" or "low"');
+  for (const [name, value] of Object.entries({ limit, tenant })) {
+    if (typeof value === "string" && !/[^ -~\x80-\uffff]|^ | $/.test(value) && value.isWellFormed() && new TextEncoder().encode(value).length <= 255) continue;
+    throw new RequestError(400, `queue.${name} must be a string of up to 255 bytes, without control characters or a space at either end`);
+  }
+  return { ...(limit && { "X-RateLimit-Queue": limit }), ...(tenant && { "X-RateLimit-Tenant": tenant }), ...(priority && { "X-RateLimit-Priority": priority }) };
+}
