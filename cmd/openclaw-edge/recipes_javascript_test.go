@@ -20,11 +20,13 @@ func TestJavaScriptRecipes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	guide, err := os.ReadFile("docs/guides/protect-a-login.md")
-	if err != nil {
-		t.Fatal(err)
+	for _, page := range []string{"protect-a-login", "share-a-providers-limit"} {
+		guide, err := os.ReadFile("docs/guides/" + page + ".md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		config = append(config, regexp.MustCompile(`  - \{name: (login-account|provider).*\n`).Find(guide)...)
 	}
-	config = append(config, regexp.MustCompile(`  - \{name: login-account.*\n`).Find(guide)...)
 	token := "OPENCLAW_API_TOKEN=" + apiToken
 	n := process.Start(t, process.Options{Region: "eu", Node: "edge-1", Binary: process.Command(t, "openclaw-edge"), Config: string(config), Env: []string{token}})
 	n.Ready(patience)

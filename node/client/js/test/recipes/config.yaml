@@ -1,4 +1,4 @@
-# TestJavaScriptRecipes appends the limit login-account from the login guide.
+# TestJavaScriptRecipes appends the limits login-account and provider from their guides.
 version: 1
 api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
 keys: {user: {header: X-User-ID}, org: {header: X-Org}}

@@ -11,7 +11,7 @@ import { listen, request } from "../helpers.js";
 /** Returns the first JavaScript block below a heading. */
 export function recipe(page, heading, maxLines = 10) {
   const text = fs.readFileSync(new URL(`../../../../../cmd/openclaw-edge/docs/${page}.md`, import.meta.url), "utf8");
-  const [, code] = /```js\n(.*?)\n```/s.exec(text.split(`### ${heading}\n`)[1]);
+  const [, code] = /```js\n(.*?)\n```/s.exec(text.split(`## ${heading}\n`)[1]);
   assert.ok(code.split("\n").length <= maxLines);
   return code;
 }
@@ -19,7 +19,7 @@ export function recipe(page, heading, maxLines = 10) {
 /** Runs a recipe with some variables in scope, and returns the value of an expression. */
 export async function run(code, scope, expression = "") {
   const imports = (code.match(/^import .*/gm) ?? []).join("\n")
-    .replace(/"(.*)"/g, (_, name) => JSON.stringify(import.meta.resolve(name.replace(/^openclaw-edge\/(.*)/, "../../src/$1.js"))));
+    .replace(/"(.*)"/g, (_, name) => JSON.stringify(import.meta.resolve(name.replace(/^openclaw-edge$/, "$&/index").replace(/^openclaw-edge\/(.*)/, "../../src/$1.js"))));
   const module = `${imports}\nexport default ({ ${Object.keys(scope)} }) => {\n${code.replace(/^import .*|^export /gm, "")}\nreturn ${expression}; }`;
   return (await import(`data:text/javascript,${encodeURIComponent(module)}`)).default(scope);
 }
