@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"time"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/client"
 )
 
@@ -228,4 +229,19 @@ func ExampleClient_WithReservation() {
 	// true
 	// gpus 1
 	// tokens 70
+}
+
+func ExampleClient_Pause() {
+	ctx := context.Background()
+	limiter, err := client.New(client.Config{Nodes: []string{"http://127.0.0.1:8080"}, OnFailure: client.FailClosed})
+	if err != nil {
+		log.Panic(err)
+	}
+	request := client.Request{Limit: "provider", Key: "model-1", Cost: 50, Queue: &api.Queue{Tenant: "acme"}, MaxWait: time.Minute}
+	decision, err := limiter.Wait(ctx, request) // never fails open; WithReservation accepts the same request
+	if err != nil {
+		log.Panic(err)
+	}
+	left, err := limiter.Pause(ctx, request, 5*time.Second)
+	fmt.Println(decision.Allowed, left, err)
 }
