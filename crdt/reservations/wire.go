@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/vmihailenco/msgpack/v5"
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/wire"
@@ -48,47 +49,56 @@ func (p *Packer) Add(r *Reservation, max int) bool {
 	if !r.Known() && r.used == 0 {
 		return true
 	}
-	fits := p.batch.Add(max-headSize, func(e *msgpack.Encoder) { p.encode(e, r) })
+	fits := p.batch.Append(max-headSize, func(b []byte) []byte { return p.appendEntry(b, r) })
 	p.tagged = p.tagged || fits && r.Tagged()
 	return fits
 }
 
-func (p *Packer) encode(e *msgpack.Encoder, r *Reservation) {
+func (p *Packer) appendEntry(b []byte, r *Reservation) []byte {
 	n := bareEntry
 	if r.Known() {
 		n = wholeEntry + 3*len(r.Account()) + int(wire.Bit(r.Tagged()))
 	}
-	e.EncodeArrayLen(n)
-	e.EncodeBytes(r.ID[:])
-	e.EncodeUint(uint64(r.used))
+	b = wire.AppendArray(b, n)
+	b = appendBinary(b, r.ID[:])
+	b = wire.AppendUint(b, uint64(r.used))
 	if !r.Known() {
-		return
+		return b
 	}
 	for _, name := range []string{r.Limit, r.Node} {
 		known := len(p.batch.Names.Values)
-		e.EncodeUint(p.batch.Names.Number(name))
+		b = wire.AppendUint(b, p.batch.Names.Number(name))
 		if len(p.batch.Names.Values) > known {
 			p.batch.Head += 2 + len(name)
 		}
 	}
-	e.EncodeString(r.Key)
-	e.EncodeUint(uint64(wireCost(&r.Estimate)))
-	e.EncodeUint(wire.Bit(r.Apart))
+	b = wire.AppendString(b, r.Key)
+	b = wire.AppendUint(b, uint64(wireCost(&r.Estimate)))
+	b = wire.AppendUint(b, wire.Bit(r.Apart))
 	for _, s := range r.Account() {
-		e.EncodeUint(p.batch.Writers.Number(s.Writer))
-		e.EncodeUint(uint64(s.P))
-		e.EncodeUint(uint64(s.N))
+		b = wire.AppendUint(b, p.batch.Writers.Number(s.Writer))
+		b = wire.AppendUint(b, uint64(s.P))
+		b = wire.AppendUint(b, uint64(s.N))
 	}
 	if r.Tagged() {
-		e.EncodeArrayLen(4 + 2*int(wire.Bit(r.Split != nil)))
+		b = wire.AppendArray(b, 4 + 2*int(wire.Bit(r.Split != nil)))
 		for _, v := range [...]uint64{tagRequest, uint64(r.Request), tagVoid, wire.Bit(r.Void)} {
-			e.EncodeUint(v)
+			b = wire.AppendUint(b, v)
 		}
 		if r.Split != nil {
-			e.EncodeUint(tagSplit)
-			e.EncodeBytes(r.Split.Append(nil))
+			b = wire.AppendUint(b, tagSplit)
+			b = appendBinary(b, r.Split.Append(nil))
 		}
 	}
+	return b
+}
+
+// appendBinary appends a value of less than 64 KiB.
+func appendBinary(b, value []byte) []byte {
+	if len(value) <= math.MaxUint8 {
+		return append(append(b, msgpcode.Bin8, byte(len(value))), value...)
+	}
+	return append(append(b, msgpcode.Bin16, byte(len(value)>>8), byte(len(value))), value...)
 }
 
 // Take appends the batch to dst, if it is not empty, and begins a new one.
