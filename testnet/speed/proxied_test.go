@@ -46,6 +46,7 @@ server {
 
 // BenchmarkProxied measures the CPU time of nginx and a node together for a request that nginx passes to an API. They share one core. wrk and
 // the API run on the other one, and are not counted. Each ratio is the median of its values in short interleaved rounds.
+// The stand-in is a second nginx that allows everything, in place of the node.
 func BenchmarkProxied(b *testing.B) {
 	needs(b, "nginx", "wrk", "taskset", "timeout")
 	dir, addr, edge := b.TempDir(), process.FreeAddr(b), new(server)
@@ -57,6 +58,7 @@ func BenchmarkProxied(b *testing.B) {
 	api := startSite(b, "1", "server { listen 127.0.0.1:8000; return 200 ok; }")
 	addresses := strings.NewReplacer("127.0.0.1:8080", addr, "127.0.0.1:3000", strings.TrimPrefix(api.url, "http://"))
 
+	standIn := startSite(b, "0", "server { listen 127.0.0.1:8000; listen unix:"+socket+"2; location /v1/ { return 204; } location / { return 200 ok; } }")
 	basic := shippedSite(b, "nginx-basic.conf")
 	full := strings.NewReplacer("127.0.0.1:3000;", "127.0.0.1:3000; keepalive 32;", // reuse connections to the API, like the others
 		"127.0.0.1:8000;", `127.0.0.1:8000; proxy_http_version 1.1; proxy_set_header Connection "";`).Replace(shippedSite(b, "nginx.conf"))
@@ -66,10 +68,14 @@ func BenchmarkProxied(b *testing.B) {
 		{"basic", basic},
 		{"socket", strings.ReplaceAll(basic, "127.0.0.1:8080", "unix:"+socket)},
 		{"full", full},
+		{"stand-in", strings.ReplaceAll(basic, "127.0.0.1:8080", strings.TrimPrefix(standIn.url, "http://"))},
+		{"stand-in socket", strings.ReplaceAll(basic, "127.0.0.1:8080", "unix:"+socket+"2")},
 	}
 	servers := make([]*server, len(sites))
 	for i, site := range sites {
-		if servers[i] = startSite(b, "0", addresses.Replace(site.text)); site.text != limitReqSite {
+		if servers[i] = startSite(b, "0", addresses.Replace(site.text)); strings.HasPrefix(site.name, "stand-in") {
+			servers[i].pids = append(servers[i].pids, standIn.pids...)
+		} else if site.text != limitReqSite {
 			servers[i].pids = append(servers[i].pids, edge.pids...)
 		}
 	}
@@ -83,11 +89,12 @@ func BenchmarkProxied(b *testing.B) {
 		}
 	}
 	for _, site := range sites {
-		b.Logf("%-9s %5.1f µs, %.2f times limit_req", site.name, median(ns[site.name])/1000, medianRatio(ns[site.name], ns["limit_req"]))
+		b.Logf("%-15s %5.1f µs, %.2f times limit_req", site.name, median(ns[site.name])/1000, medianRatio(ns[site.name], ns["limit_req"]))
 	}
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(medianRatio(ns["basic"], ns["bare"]), "basic/bare")
 	b.ReportMetric(medianRatio(ns["socket"], ns["basic"]), "socket/basic")
+	b.ReportMetric(medianRatio(ns["stand-in socket"], ns["stand-in"]), "stand-in-socket/basic")
 }
 
 func shippedSite(b *testing.B, name string) string {
