@@ -34,6 +34,7 @@ type job struct {
 	answer  message
 
 	mayBeUsed  bool // a caller may have its grant
+	inDoubt    bool // the coordinator may have counted its take without confirming it
 	superseded bool // a caller has the grant of another owner
 }
 
@@ -213,24 +214,7 @@ func (s *Service) release(j *job) {
 		s.forget(j)
 	default:
 		j.state = jobUndone
-		s.spawn(func() {
-			_ = j.answer.Outcome.Undo(s.cfg.Decisions, j.request.Call.Request()) // without a coordinator, it stays counted
-			s.mu.Lock()
-			defer s.unlock()
-			s.forget(j)
-		})
-	}
-}
-
-// isWasted reports whether a job has consumed something that nobody uses.
-func (j *job) isWasted() bool {
-	switch o := j.answer.Outcome; {
-	case j.answer.Ending != endGranted || j.mayBeUsed:
-		return false
-	case j.superseded: // with a key, the two grants are one
-		return o.Key == decision.KeyIgnored
-	default:
-		return o.Key != decision.KeyAgain || j.request.Generated
+		s.spawn(func() { s.undo(j) })
 	}
 }
 

@@ -4,6 +4,7 @@
 //	caller.go   the node that has the caller's connection
 //	owner.go    the node that has the queue: who is waiting
 //	turn.go     the same node: grants and denials
+//	undo.go     the same node: grants that nobody has received
 //	pause.go    pauses
 //	link.go     messages between the two
 package waiting
@@ -12,6 +13,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/gossip"
@@ -53,6 +55,7 @@ type Service struct {
 	endCalls context.CancelFunc
 	waits    sync.WaitGroup // calls of Wait
 	running  sync.WaitGroup // goroutines
+	undoing  atomic.Int64   // calls of undo
 
 	mu      sync.Mutex // guards what follows; release it with unlock
 	closed  bool
@@ -93,7 +96,7 @@ func (s *Service) Run(ctx context.Context) {
 	s.waits.Wait()
 	for end, closed := time.Now().Add(time.Second), false; !closed; {
 		s.mu.Lock()
-		closed = len(s.links)+len(s.underWay) == 0 || time.Now().After(end)
+		closed = len(s.links)+len(s.underWay)+int(s.undoing.Load()) == 0 || time.Now().After(end)
 		s.closed = closed
 		if s.unlock(); !closed {
 			time.Sleep(tickEvery)

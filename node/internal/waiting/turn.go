@@ -44,7 +44,7 @@ func (s *Service) mayGrant() bool { return !s.isStopping() && s.cfg.Decisions.Li
 func (s *Service) screen(j *job, now time.Time) *prepared {
 	p := s.prepareHere(j.request)
 	switch {
-	case p == nil:
+	case p == nil || !slices.ContainsFunc(j.tickets, s.canAnswer):
 		for _, t := range slices.Clone(j.tickets) {
 			s.reply(t, message{Kind: kindMissing})
 			s.detach(t)
@@ -63,6 +63,12 @@ func (s *Service) screen(j *job, now time.Time) *prepared {
 		s.finish(j, s.denial(p, now))
 	}
 	return nil
+}
+
+// canAnswer reports whether a caller's node is still running, as far as gossip knows.
+func (s *Service) canAnswer(t *ticket) bool {
+	m, isMember := s.member(t.id.writer)
+	return t.id.writer == s.cfg.Writer || isMember && min(time.Since(m.HeardAt), time.Since(t.heard)) < s.cfg.Refill.Lease
 }
 
 // untilFits returns how long the shared limits need for a request, after those under way.
@@ -137,6 +143,7 @@ func (s *Service) execute(j *job, p *prepared) {
 		s.mu.Lock()
 		defer s.unlock()
 		count(-1)
+		j.inDoubt = err == nil && p.res.Reason == api.ReasonUndecided && p.req.Op == decision.Take
 		s.executed(j, p, err)
 		s.serve(j.queue, time.Now())
 	})

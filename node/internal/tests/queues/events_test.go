@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
 )
 
 func TestWaitersKeepTheirOrderAndPauseWhenTheOwnerGoes(t *testing.T) {
@@ -66,7 +67,7 @@ func TestANodeThatStartsLearnsPausesFromWaiters(t *testing.T) {
 func TestTheCallersOfACrashedNodeAreForgotten(t *testing.T) {
 	play(t, func(c *cluster) {
 		_, a, b := c.roles("quota")
-		c.pause("quota", "10s")
+		c.pause("quota", "4500ms")
 		start(a, "take/quota/acme?cost=5", "Wait: 1m")
 		time.Sleep(time.Second)
 		a.Crash()
@@ -120,5 +121,22 @@ func TestWaitersFollowEditsOfTheConfig(t *testing.T) {
 		small.want(`^200 .*"remaining":2,"capacity":4`)
 		a.OK(`PUT /-/plans/org=acme {"blocked":"unpaid"}`)
 		blocked.want("^403 .*org=acme is blocked: unpaid")
+	})
+}
+
+func TestNothingStaysCountedWhenTheCoordinatorIsCutOffDuringAGrant(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.net.Default(memnet.Link{Delay: 100 * time.Millisecond})
+		for round := range 8 { // each cut comes at another moment of the decision
+			owner, a, b := c.roles("strict-quota")
+			gone := start(owner, "take/strict-quota/acme", "Wait: 1m")
+			time.Sleep(time.Duration(10+25*round) * time.Millisecond)
+			harness.Partition(c.net, true, owner.Machine, a.Machine, b.Machine)
+			gone.cancel()
+			time.Sleep(8 * time.Second)
+			c.net.HealAll()
+			time.Sleep(8 * time.Second)
+		}
+		c.wantUsed("strict-quota", 0)
 	})
 }

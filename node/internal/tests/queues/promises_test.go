@@ -1,10 +1,13 @@
 package queues
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
 func TestHigherPrioritiesGoFirstAcrossNodes(t *testing.T) {
