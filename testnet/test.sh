@@ -110,7 +110,7 @@ skipped=$(count skip)
 if ((skipped)); then
 	"$log/tools/gotestsum" --format none --hide-summary failed,errors --raw-command -- cat "$log/whole" | grep -v '^DONE' || true
 	optional=0 # tests that may be skipped even with TESTNET_NO_SKIPS
-	has_history || optional=$(grep -c 'a clone with its whole history' "$log/whole" || true) # see releasedSource in testnet/release
+	has_history || optional=$(grep -c 'a clone with its whole history' "$log/whole" || true) # see testnet/internal/released
 	optional=$((optional + $(grep -c '; set OPENCLAW_LONG=1' "$log/whole" || true))) # tests that run only on request
 	command -v traefik >/dev/null || ((optional += 5))
 	javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 2))

@@ -6,11 +6,11 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/testnet/internal/released"
 	"github.com/openclaw/edge/testnet/process"
 )
 
@@ -52,27 +52,13 @@ func TestMain(m *testing.M) {
 // be called from parallel tests.
 func releasedSource(t *testing.T, release string) string {
 	t.Helper()
-	if exec.Command("git", "cat-file", "-e", release+"^{commit}").Run() != nil {
-		// testnet/test.sh counts these skips by the end of the message.
-		t.Skipf("no commit %s here: this needs git, and a clone with its whole history", release)
-	}
-	source := filepath.Join(buildDir, release)
-	if _, err := os.Stat(source); err != nil {
-		run(t, "../..", "git", "archive", "--prefix", release+"/", "-o", source+".tar", release)
-		run(t, buildDir, "tar", "-xf", source+".tar")
-	}
-	return source
+	return released.Source(t, buildDir, release)
 }
 
 // releasedBinary builds openclaw-edge as it was released, once.
 func releasedBinary(t *testing.T, release string) string {
 	t.Helper()
-	source := releasedSource(t, release)
-	binary := filepath.Join(source, "openclaw-edge")
-	if _, err := os.Stat(binary); err != nil {
-		run(t, source, "go", "build", "-o", binary, "./cmd/openclaw-edge")
-	}
-	return binary
+	return released.Binary(t, buildDir, release)
 }
 
 // run runs a command in a directory.

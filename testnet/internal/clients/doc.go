@@ -15,13 +15,14 @@
 //	op       other fields                                  reply
 //	new      nodes, timeout_ms, on_failure, token          {}
 //	take     REQUEST                                       DECISION
-//	wait     REQUEST, deadline_ms, cancel_ms               DECISION
+//	wait     REQUEST, deadline_ms, cancel_ms, queue        DECISION
+//	pause    limit, key or keys, pause_ms                  {"paused_for_ms": 900}
 //	charge   REQUEST                                       {}
 //	refund   REQUEST                                       {}
 //	reset    limit, key or keys                            {}
 //	usage    limit, key or keys                            {"used": {"LIMIT": 3}}, for each limit of GET /v1/buckets
 //	load     REQUEST, count, concurrency                   {"allowed": 9, "denied": 1, "degraded": 0, "errors": 0}
-//	reserve  REQUEST, ttl_ms                               DECISION
+//	reserve  REQUEST, ttl_ms, deadline_ms, queue           DECISION
 //	report   cost or amounts                               {}
 //	exit     how                                           {}
 //
@@ -36,6 +37,7 @@
 // cannot cancel replies {"error": "canceled"} without making the call.
 //
 // load makes count takes, concurrency at a time, with one client. Each take adds to one counter: a degraded result only to "degraded".
+// With queue (an object with limit, tenant and priority) and deadline_ms, it makes waits instead.
 //
 // reserve enters a reservation scope. If the result is not allowed, the driver leaves the scope before it replies. Otherwise it replies from
 // inside the scope and stays there, while renewals run in the background, to read report lines and then one exit line.

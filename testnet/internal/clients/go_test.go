@@ -33,6 +33,7 @@ type goLine struct {
 	Timeout            milliseconds `json:"timeout_ms"`
 	Deadline           milliseconds `json:"deadline_ms"`
 	Cancel             milliseconds `json:"cancel_ms"`
+	Pause              milliseconds `json:"pause_ms"`
 	TTL                milliseconds `json:"ttl_ms"`
 }
 
@@ -51,7 +52,7 @@ func (d *goDriver) read() (l goLine) {
 	if d.in.Decode(&l) != nil {
 		os.Exit(0)
 	}
-	l.IdempotencyKey = l.OwnKey
+	l.IdempotencyKey, l.MaxWait = l.OwnKey, l.Deadline.duration()
 	return l
 }
 
@@ -91,6 +92,9 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 		ctx, stop := context.WithTimeout(ctx, l.Deadline.duration())
 		defer stop()
 		return d.client.Wait(ctx, l.Request)
+	case "pause":
+		left, err := d.client.Pause(ctx, l.Request, l.Pause.duration())
+		return object{"paused_for_ms": left.Milliseconds()}, err
 	case "refund":
 		err = d.client.Refund(ctx, l.Request)
 	case "charge":
@@ -128,11 +132,15 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 
 func (d *goDriver) load(ctx context.Context, l goLine) object {
 	var started, allowed, denied, degraded, failed atomic.Int64
+	decide := d.client.Decide
+	if l.Queue != nil {
+		decide = d.client.Wait
+	}
 	var wg sync.WaitGroup
 	for range l.Concurrency {
 		wg.Go(func() {
 			for started.Add(1) <= int64(l.Count) {
-				switch v, err := d.client.Decide(ctx, l.Request); {
+				switch v, err := decide(ctx, l.Request); {
 				case err != nil:
 					failed.Add(1)
 				case v.Degraded:

@@ -7,6 +7,7 @@ const lines = readline.createInterface({ input: process.stdin })[Symbol.asyncIte
 const print = (reply) => console.log(JSON.stringify(reply));
 const target = (call) => [call.limit, call.keys ?? call.key];
 const cost = ({ cost, amounts, idempotency_key: idempotencyKey }) => ({ cost, amounts, idempotencyKey });
+const waiting = ({ queue, deadline_ms: maxWait }) => ({ queue, maxWait });
 const decision = ({ allowed, reason, degraded, remaining, again, spent, retryAfterMs }) =>
   ({ allowed, reason, degraded, remaining, again, spent, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) });
 let client;
@@ -25,11 +26,12 @@ const operations = {
   charge: async (call) => void (await client.charge(...target(call), cost(call))),
   refund: (call) => client.refund(...target(call), cost(call)),
   reset: (call) => client.reset(...target(call), cost(call)),
+  pause: async (call) => ({ paused_for_ms: await client.pause(...target(call), call.pause_ms) }),
   usage: async (call) => ({ used: Object.fromEntries((await client.usage(...target(call))).map(({ limit, used }) => [limit, used])) }),
 
   async wait(call) {
     const signal = call.cancel_ms ? AbortSignal.timeout(call.cancel_ms) : undefined;
-    return decision(await client.wait(...target(call), { ...cost(call), maxWait: call.deadline_ms, signal }));
+    return decision(await client.wait(...target(call), { ...cost(call), ...waiting(call), signal }));
   },
 
   async load(call) {
@@ -37,14 +39,14 @@ const operations = {
     const outcome = ({ allowed, degraded }) => (degraded ? "degraded" : allowed ? "allowed" : "denied");
     let left = call.count;
     await Promise.all(Array.from({ length: call.concurrency }, async () => {
-      while (left-- > 0) counts[await client.take(...target(call), cost(call)).then(outcome, () => "errors")]++;
+      while (left-- > 0) counts[await operations[call.queue ? "wait" : "take"](call).then(outcome, () => "errors")]++;
     }));
     return counts;
   },
 
   async reserve(call) {
     const thrown = new Error("thrown by the driver");
-    const scope = client.reserve(...target(call), { ...cost(call), ttl: call.ttl_ms }, async (reservation) => {
+    const scope = client.reserve(...target(call), { ...cost(call), ...waiting(call), ttl: call.ttl_ms }, async (reservation) => {
       if (!reservation.allowed) return decision(reservation);
       print(decision(reservation));
       let next;

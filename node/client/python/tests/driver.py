@@ -46,7 +46,9 @@ class Driver:
         self.client = None
 
     async def call(self, method, line, **options):
-        options |= {name: line[name] for name in ("cost", "amounts", "idempotency_key") if name in line}
+        options |= {name: line[name] for name in ("cost", "amounts", "idempotency_key", "queue") if name in line}
+        if "deadline_ms" in line:
+            options["timeout"] = line["deadline_ms"] / 1000
         arguments = (line["limit"], line.get("keys") or line.get("key", ""))
         if method == "reserve":
             return self.client.reserve(*arguments, **options)
@@ -76,10 +78,13 @@ class Driver:
 
     async def wait(self, line):
         options = {"cancel": threading.Event()} if self.blocking else {}
-        task = asyncio.create_task(self.call("wait", line, timeout=line["deadline_ms"] / 1000, **options))
+        task = asyncio.create_task(self.call("wait", line, **options))
         if line.get("cancel_ms"):
             asyncio.get_running_loop().call_later(line["cancel_ms"] / 1000, options["cancel"].set if self.blocking else task.cancel)
         return decision(await task)
+
+    async def pause(self, line):
+        return {"paused_for_ms": await self.call("pause", line, duration=line["pause_ms"] / 1000) * 1000}
 
     async def load(self, line):
         counts = dict.fromkeys(("allowed", "denied", "degraded", "errors"), 0)
@@ -88,7 +93,7 @@ class Driver:
         async def work():
             for _ in calls:
                 try:
-                    result = await self.call("take", line)
+                    result = await self.call("wait" if "queue" in line else "take", line)
                     counts["degraded" if result.degraded else "allowed" if result else "denied"] += 1
                 except edge.Error:
                     counts["errors"] += 1

@@ -1,0 +1,123 @@
+package clients
+
+import (
+	"os/exec"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/internal/released"
+	"github.com/openclaw/edge/testnet/process"
+)
+
+// Each client, set to fail open, has waiters on the owner, which must fail over, and on another node, which must rejoin.
+func TestWaitersSurviveTheCrashOfTheOwner(t *testing.T) {
+	const waiters, deadline, grace = 6, 12 * time.Second, 5 * time.Second
+	nodes, key := startCluster(t), newKey()
+	owner := findOwner(t, nodes, key)
+	others := slices.DeleteFunc(slices.Clone(nodes), func(n *process.Node) bool { return n == owner })
+	running := map[string]*driver{}
+	for name, command := range drivers {
+		if _, err := exec.LookPath(command[0]); err != nil {
+			t.Run(name, func(t *testing.T) { t.Skip(err) })
+			continue
+		}
+		for where, order := range map[string][]*process.Node{" on the owner": {owner, others[0], others[1]}, " elsewhere": {others[1], owner, others[0]}} {
+			d := startDriver(t, command, order)
+			defer d.stop(t)
+			d.connect(t, nil)
+			running[name+where] = d
+		}
+	}
+
+	began := time.Now()
+	for name, d := range running {
+		d.send(t, queuedLoad(key, name, waiters, deadline))
+	}
+	for name, d := range running {
+		owner.Eventually(patience, name+" waits", func() bool { return d.proxies[0].count("wait") >= waiters })
+	}
+	if !ownsQueue(owner) {
+		t.Fatal(owner.Node, "no longer owns the queue")
+	}
+	owner.Kill()
+	grants := func(n *process.Node) float64 {
+		return max(0, n.Metric(`openclaw_wait_duration_seconds_count{bucket="fast",outcome="granted"}`))
+	}
+	before := grants(others[0]) + grants(others[1])
+
+	served := 0.0
+	for name, d := range running {
+		got := d.receive(t)
+		allowed, _ := got["allowed"].(float64)
+		expect(t, name, got, object{"denied": waiters - allowed, "degraded": 0.0, "errors": 0.0})
+		if served += allowed; slices.ContainsFunc(d.proxies, func(p *proxy) bool { return p.count("take") > 0 }) {
+			t.Error(name, "has bypassed the queue")
+		}
+	}
+	took, resumed := time.Since(began), grants(others[0])+grants(others[1])-before
+	t.Logf("%v of %d waiters were served within %v, %v of them after the crash", served, waiters*len(running), took, resumed)
+	if took > deadline+grace {
+		t.Error("a waiter has outlasted its deadline")
+	}
+	if served > took.Seconds()+2 { // each owner may start with a full bucket
+		t.Error("the waiters have exceeded the limit")
+	}
+	if resumed == 0 {
+		t.Error("no other node has taken over")
+	}
+}
+
+func queuedLoad(key, tenant string, waiters int, deadline time.Duration) object {
+	return object{"op": "load", "limit": "fast", "key": key, "count": waiters, "concurrency": waiters, "queue": object{"tenant": tenant}, "deadline_ms": deadline.Milliseconds()}
+}
+
+func ownsQueue(n *process.Node) bool { return n.Metric("openclaw_wait_queues") > 0 }
+
+// findOwner fills a key's queue to see which node has it. The waiters leave when their driver is stopped.
+func findOwner(t *testing.T, nodes []*process.Node, key string) *process.Node {
+	for _, n := range nodes {
+		n.Eventually(patience, "it knows all voters", func() bool { return n.Metric("openclaw_strict_voters") == 3 })
+	}
+	d, at := startDriver(t, drivers["go"], nodes), -1
+	defer d.stop(t)
+	d.connect(t, nil)
+	d.send(t, queuedLoad(key, "", 30, patience))
+	if !eventually(func() bool { at = slices.IndexFunc(nodes, ownsQueue); return at >= 0 }) {
+		t.Fatal("no node owns the queue")
+	}
+	return nodes[at]
+}
+
+func TestWaitersPollAReleaseWithoutQueues(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	const limits = `
+version: 1
+api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
+limits:
+  - {name: fast, capacity: 1, refill_rate: 1/s}
+  - {name: once, capacity: 1, refill_rate: 1/h}
+`
+	nodes := []*process.Node{process.Start(t, process.Options{Binary: released.Binary(t, t.TempDir(), "58d0024"), Config: limits, Env: []string{"OPENCLAW_API_TOKEN=" + token}})}
+	queued := func(op, limit string, deadlineMS int) object {
+		return object{"op": op, "limit": limit, "key": "$K", "queue": object{"tenant": "acme"}, "deadline_ms": deadlineMS, "ttl_ms": 60_000}
+	}
+	allowed, some := object{"allowed": true, "degraded": false}, []any{[]any{1.0, 20.0}}
+	eachDriver(t, func(t *testing.T, command []string) {
+		d := startDriver(t, command, nodes)
+		defer d.stop(t)
+		play(t, d, nodes, scenario{Steps: []step{
+			{Call: queued("wait", "fast", 30_000), Want: allowed},
+			{Call: queued("wait", "fast", 30_000), Want: allowed, Requests: map[string][]any{"wait": some, "take": some}},
+			{Call: queued("reserve", "fast", 30_000), Want: allowed},
+			{Call: object{"op": "exit", "how": "return"}, Requests: map[string][]any{"reserve": some, "settle": {1.0}}},
+			{Call: object{"op": "pause", "limit": "once", "key": "$K", "pause_ms": 60_000}, Want: object{"paused_for_ms": 0.0}},
+			{Call: queued("wait", "once", 30_000), Want: allowed},
+			{Call: queued("wait", "once", 30_000), Want: object{"allowed": false, "reason": "rate_limited"}},
+			{Call: queued("wait", "unknown", 30_000), Want: object{"error": "invalid"}},
+			{Faults: []fault{"starting take"}, Call: queued("wait", "fast", 1500), Want: object{"allowed": false, "degraded": true}},
+		}})
+	})
+}
