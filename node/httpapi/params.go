@@ -26,7 +26,11 @@ func appendQueryArgs(args decision.Args, r *http.Request) (decision.Args, error)
 		if f.invalid != nil {
 			return unreadable(f.invalid, badQuery)
 		}
-		return args.Add(f.name, f.value)
+		if err := args.Add(f.name, f.value); err != nil {
+			return err
+		}
+		args[len(args)-1].Bare = f.bare
+		return nil
 	})
 	return args, err
 }

@@ -19,7 +19,10 @@ import (
 type Args []Arg
 
 // Arg is one of Args.
-type Arg struct{ Name, Value string }
+type Arg struct {
+	Name, Value string
+	Bare        bool // a query has the name without "="
+}
 
 const maxArgs = 256 // a group of 64 limits can have three keys and an amount for each
 
@@ -47,7 +50,7 @@ func (args *Args) Add(name, value string) error {
 	if len(*args) == maxArgs {
 		return api.Refuse("too many parameters (maximum %d)", maxArgs)
 	}
-	*args = append(*args, Arg{name, value})
+	*args = append(*args, Arg{Name: name, Value: value})
 	return nil
 }
 
@@ -57,6 +60,9 @@ func (args Args) Only(kind string, names []string) error { return args.only(kind
 func (args Args) only(kind string, names []string, show func(string) string) error {
 	for _, a := range args {
 		if !HasName(names, a.Name) {
+			if a.Bare { // it may be a secret key, and no command line needs it back
+				show = api.Redact
+			}
 			return api.Refuse("%.64s: unknown %s (accepted: %s); %s", show(a.Name), kind, cmp.Or(strings.Join(names, ", "), "none"), api.DidYouMean(a.Name, slices.Clone(names), "remove it"))
 		}
 	}

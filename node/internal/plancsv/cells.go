@@ -48,6 +48,9 @@ func refillRate(cell string, delimiter rune) (string, error) {
 	if oneSeparator.MatchString(strings.TrimSpace(number)) {
 		return "", fmt.Errorf("the refill rate %.64q is ambiguous; write it without thousands separators, or with a different number of decimal places", api.Redact(cell))
 	}
+	if !strings.ContainsAny(cell, "0123456789") { // not a rate. In lower case, a secret could pass for a name and appear in the error
+		return cell, nil
+	}
 	if delimiter != ',' {
 		cell = strings.Replace(cell, ",", ".", 1)
 	}
