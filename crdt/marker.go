@@ -12,6 +12,8 @@ const (
 	MarkWarned    // epoch<<markBits | the highest warning threshold, or with WarnBelow the highest capacity that ran low
 	MarkExhausted // epoch<<markBits | the highest capacity that was used up
 	MarkClosed    // the end of the window. A config edit can extend a window that has closed
+
+	MarkBought Marker = 24 // epoch<<markBits | with WarnBelow, the highest sum of top-ups that ran low. It is set after MarkWarned
 )
 
 const (

@@ -38,6 +38,7 @@ var reservedSlots = []reservedSlot{
 	{uint32(markedReset), shared, wallClock, notRetained, copied, ifKeyIsNew},
 	{uint32(MarkWarned), shared, noClock, notRetained, copied, ifKeyIsNew},
 	{uint32(MarkExhausted), shared, noClock, notRetained, copied, ifKeyIsNew},
+	{uint32(MarkBought), shared, noClock, notRetained, copied, ifKeyIsNew},
 	{uint32(MarkClosed), shared, wallClock, notRetained, copied, ifKeyIsNew},
 
 	{asideSince, shared, wallClock, notRetained, dropped, ifKeyIsNew},

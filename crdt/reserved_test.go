@@ -43,6 +43,7 @@ func TestReleasedBatchHasEveryReservedSlot(t *testing.T) {
 	folded.TopUp(&folded.quota, 0, Token, SlotID{1, 1})
 	folded.NoteCredit(1)
 	folded.StartEpoch(1)
+	folded.SetMark(MarkBought, 1)
 	folded.KeepSurplus(2, 3)
 	folded.compactFully()
 	all := slices.Concat(quota.slots, lock.slots, aside.slots, folded.slots)

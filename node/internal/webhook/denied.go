@@ -118,14 +118,15 @@ func (s *Sender) inspectDenial(id bucketID) (d due) {
 			return d
 		}
 		used, _ := s.cfg.Reservations.Confirmed(quota, id.key)
-		d.remaining, e.mark = d.remaining+(l.Effective()-used).Whole(), e.mark+s.grossCapacity(l, id.key)
+		gross, bought := s.grossCapacity(l, id.key)
+		d.remaining, e.mark, e.bought = d.remaining+(l.Effective()-used).Whole(), e.mark+gross, e.bought+bought
 		if d.epoch.resetAt = max(d.epoch.resetAt, b.EpochAt()); i == 0 {
 			d.usage = usageOf(quota, l, id.key, used)
 		} else if quota.Previous() != nil {
 			d.epoch.resetAt = max(d.epoch.resetAt, quota.Start().UnixMilli())
 		}
 	}
-	isNew := sent.epoch != d.epoch || sent.mark < e.mark
+	isNew := sent.epoch != d.epoch || sent.mark < e.mark || sent.bought < e.bought
 	if isNew && d.remaining > 0 && denied.cost > d.remaining && slices.ContainsFunc(chain, hasEvents) {
 		d.events, d.usage.Cost = []event{e}, denied.cost
 	}

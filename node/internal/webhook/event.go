@@ -16,6 +16,7 @@ type event struct {
 	marker  crdt.Marker
 	mark    int64 // the lowest usage that causes the event, in tokens; or grossCapacity; for MarkClosed the window's end in Unix seconds
 	percent uint8 // of a warning
+	bought  int64 // see grossCapacity
 }
 
 // unmarked is the marker of quota.denied, which buckets do not record.
@@ -42,7 +43,7 @@ func (s *Sender) appendThresholds(events []event, l *limit.Limit, key string, b 
 	first := len(events)
 	warn := func(percent uint8) {
 		threshold := capacity * crdt.Milli(percent) / 100
-		e := event{crdt.MarkWarned, min(threshold.Whole()+1, crdt.MaxMark), percent}
+		e := event{marker: crdt.MarkWarned, mark: min(threshold.Whole()+1, crdt.MaxMark), percent: percent}
 		if threshold == 0 || used <= threshold || e.mark <= b.Marked(e.marker) {
 			return
 		}
@@ -56,8 +57,8 @@ func (s *Sender) appendThresholds(events []event, l *limit.Limit, key string, b 
 		warn(percent)
 	}
 	if (capacity - used).Whole() < l.WarnBelow {
-		if low := (event{marker: crdt.MarkWarned, mark: s.grossCapacity(l, key)}); low.mark > b.Marked(low.marker) {
-			events = append(events, low)
+		if gross, bought := s.grossCapacity(l, key); gross > b.Marked(crdt.MarkWarned) || bought > b.Marked(crdt.MarkBought) {
+			events = append(events, event{marker: crdt.MarkWarned, mark: gross, bought: bought})
 		}
 	}
 	exhausted := event{marker: crdt.MarkExhausted, mark: min(max(1, capacity.Whole()), crdt.MaxMark)}
@@ -68,9 +69,11 @@ func (s *Sender) appendThresholds(events []event, l *limit.Limit, key string, b 
 }
 
 // grossCapacity is the mark of warn_below and of denials. It includes revoked top-ups, so every purchase raises it, and no revocation changes it.
-func (s *Sender) grossCapacity(l *limit.Limit, key string) int64 {
-	gross := l.Effective() + plan.Revoked(s.cfg.Customers, l.Name, key, l.First)
-	return min(gross.Whole()+1, crdt.MaxMark) // a capacity of 0 has an event too
+// bought is the part that top-ups make up. It reveals a purchase that is smaller than an earlier cut of the capacity.
+func (s *Sender) grossCapacity(l *limit.Limit, key string) (gross, bought int64) {
+	revoked := plan.Revoked(s.cfg.Customers, l.Name, key, l.First)
+	gross = (l.Effective() + revoked).Whole() + 1 // a capacity of 0 has an event too
+	return min(gross, crdt.MaxMark), min((l.ToppedUp() + revoked).Whole(), crdt.MaxMark)
 }
 
 // appendClosed appends the event of a bucket whose window has ended, unless it has been delivered.
@@ -92,8 +95,12 @@ func (e event) id(cluster string, of bucketID, in epoch) string {
 	if e.marker == crdt.MarkClosed {
 		in = epoch{} // a window closes once, even if a node has missed a reset
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %x %d %s %d %d %d",
-		cluster, of.limit, of.key, of.window, eventTypes[e.marker], e.mark, in.resetAt, in.erasedAt))
+	text := fmt.Appendf(nil, "%q %q %x %d %s %d %d %d",
+		cluster, of.limit, of.key, of.window, eventTypes[e.marker], e.mark, in.resetAt, in.erasedAt)
+	if e.bought > 0 {
+		text = fmt.Appendf(text, " %d", e.bought)
+	}
+	sum := sha256.Sum256(text)
 	return "msg_" + hex.EncodeToString(sum[:16])
 }
 

@@ -55,7 +55,7 @@ func TestFailuresFollowNoRedirectAndHideTheURL(t *testing.T) {
 // Receivers store IDs, and nodes of two releases may send the same event.
 func TestIDsAreStable(t *testing.T) {
 	const want = "msg_e9a6f001ca9550934605031a6c444df4"
-	if got := (event{crdt.MarkWarned, 81, 80}).id("openclaw", bucketID{"monthly", "acme", 64, false}, epoch{1, 2}); got != want {
+	if got := (event{marker: crdt.MarkWarned, mark: 81, percent: 80}).id("openclaw", bucketID{"monthly", "acme", 64, false}, epoch{1, 2}); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -168,6 +168,9 @@ func (s *Sender) markDone(id bucketID, d *due) (done int) {
 		case isWarning && lacksWarning:
 		case d.window.Erasure(id.key).At == d.epoch.erasedAt: // otherwise the bucket is a new customer's
 			s.cfg.Limiter.Mark(d.window, id.key, d.epoch.resetAt, e.marker, d.markAfter(i))
+			if e.bought > 0 {
+				s.cfg.Limiter.Mark(d.window, id.key, d.epoch.resetAt, crdt.MarkBought, e.bought)
+			}
 		}
 	}
 	return done

@@ -135,3 +135,22 @@ func TestADenialOfAChainReportsItsWholeRemainder(t *testing.T) {
 		})
 	}
 }
+
+func TestAPurchaseAfterADowngradeRearmsTheWarning(t *testing.T) {
+	play(t, 3, strings.Replace(credits, "capacity: 0", "capacity: 1000", 1), nil, func(w *world) {
+		n := w.nodes[0]
+		deny := func() { n.Want("POST /v1/take/quota/acme?cost=300", "^429") }
+		n.OK("POST /v1/charge/quota/acme?cost=850")
+		w.expect("low", "warning acme 850/1000")
+		deny()
+		w.expect("a denial", "denied acme 850/1000")
+		n.Reload(2, strings.Replace(credits, "capacity: 0", "capacity: 900", 1))
+		w.expect("a lower capacity")
+		for _, balance := range []string{"850/950", "850/1000"} {
+			n.OK("POST /v1/topup/quota/acme?tokens=50")
+			w.expect("a purchase", "warning acme "+balance)
+			deny()
+			w.expect("a denial after it", "denied acme "+balance)
+		}
+	})
+}
