@@ -64,7 +64,7 @@ var layers = map[string][]string{
 	"node/internal/headers":         {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
 	"node/internal/ledger":          {"crdt/..."},
 	"node/internal/account":         {"node/internal/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
-	"node/internal/strict":          {"crdt/...", "gossip", "node/internal/account", "node/internal/durable", "node/internal/strict/election", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
+	"node/internal/strict":          {"crdt/...", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/strict/election", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
 	"node/internal/strict/election": {},
 	"node/internal/testhook":        {},
 	"node/internal/audit":           {},

@@ -181,7 +181,7 @@ func (r *Reservation) Join(o *Reservation) (learnt bool) {
 	return r.JoinSplit(o.Split) || learnt || grown
 }
 
-// compare orders estimates. All copies have the same one, unless somebody has forged an ID: then the largest counts on all nodes.
+// compare orders estimates. Copies differ only if two nodes made the same renewal, or an ID is forged: then the largest counts on all nodes.
 func compare(e, o *crdt.Estimate) int {
 	return cmp.Or(strings.Compare(e.Limit, o.Limit), strings.Compare(e.Key, o.Key), strings.Compare(e.Node, o.Node),
 		cmp.Compare(wireCost(e), wireCost(o)), cmp.Compare(wire.Bit(e.Apart), wire.Bit(o.Apart)))

@@ -35,8 +35,8 @@ func quotaOf(t decision.Terms) api.Quota {
 func appendSpent(b []byte, res *decision.Result, asks []limiter.Ask) []byte {
 	start := len(b)
 	for i := range asks {
-		if a := &asks[i]; a.Chain.Summed && res.Allowed {
-			for name, tokens := range decision.Shares(res.Set(), a.Limit, &a.Chain.Spent) {
+		if a := &asks[i]; (a.Chain.Summed || a.Chain.Former != nil) && res.Allowed {
+			for name, tokens := range decision.Shares(res.Set(), a.Limit, &a.Chain.Spent, a.Chain.Former) {
 				b = appendShare(b, start, name, tokens)
 			}
 		}
@@ -48,9 +48,9 @@ func appendSpent(b []byte, res *decision.Result, asks []limiter.Ask) []byte {
 func (s *API) appendSettledSpent(b []byte, parts []reserve.Settled) []byte {
 	start := len(b)
 	for i := range parts {
-		if p := &parts[i]; p.Spent != [crdt.MaxChain]int64{} {
+		if p := &parts[i]; p.Spent != [crdt.MaxChain]int64{} || p.Former != nil {
 			set := s.Limiter.InForce()
-			for name, tokens := range decision.Shares(set, set.Find(p.Estimate.Limit), &p.Spent) {
+			for name, tokens := range decision.Shares(set, set.Find(p.Estimate.Limit), &p.Spent, p.Former) {
 				b = appendShare(b, start, name, tokens)
 			}
 		}

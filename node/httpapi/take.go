@@ -70,7 +70,7 @@ func (s *API) appendTake(b []byte, res *decision.Result) []byte {
 	if d.LockedFor > 0 {
 		b = append(b, `,"locked":true`...)
 	}
-	if len(res.Asks()) > 1 || d.Limit.WarnAt > 0 || d.Chain.Summed {
+	if len(res.Asks()) > 1 || d.Limit.WarnAt > 0 || d.Chain.Summed || d.Chain.Former != nil {
 		b = s.appendMore(b, res)
 	}
 	return b

@@ -14,6 +14,7 @@ import (
 // limit.InForce.AppendChain. It is for use within this module.
 type Chain struct {
 	Spent              [crdt.MaxChain]int64
+	Former             *api.Spent           // in a replay or a refund: the shares of quotas that an edit has taken out of the chain
 	Capacity, ToppedUp crdt.Milli           // sums; the capacity includes the top-ups
 	WarnsAt            [crdt.MaxChain]uint8 // see Decision.WarnsAt
 	Unlimited          bool                 // one of the quotas is
@@ -230,7 +231,7 @@ func ReadChain(n *Limiter, a *Ask) {
 }
 
 func (n *Limiter) conclude(a *Ask, c *balances) {
-	a.Limit, a.Level, a.Chain = c.limits[0], 0, Chain{Spent: a.Chain.Spent, Summed: true, ReachesStrict: a.Chain.ReachesStrict}
+	a.Limit, a.Level, a.Chain = c.limits[0], 0, Chain{Spent: a.Chain.Spent, Former: a.Chain.Former, Summed: true, ReachesStrict: a.Chain.ReachesStrict}
 	var resetsFirst *Limit
 	for i, l := range c.limits[:c.n] {
 		a.Level += max(0, c.levels[i])

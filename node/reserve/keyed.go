@@ -180,9 +180,11 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation, term 
 		}
 		a.Allowed, a.TooLarge = !isEarlier || !a.Limit.Strict || a.Exempt || a.Level >= 0, false
 		r.Takes.Waits(&a.Decision)
-		if rec := r.recordOf(op, a); rec != nil && a.IsChain() && rec.Request <= reservations.Charge {
-			a.Allowed, a.Chain.Spent = !isEarlier || !r.overdraws(rec), r.spentBy(rec)
-			limiter.ReadChain(r.Takes, a)
+		if rec := r.recordOf(op, a); rec != nil && rec.Request <= reservations.Charge {
+			if a.Chain.Former = r.formerShares(rec); a.IsChain() {
+				a.Allowed, a.Chain.Spent = !isEarlier || !r.overdraws(rec), r.spentBy(rec)
+				limiter.ReadChain(r.Takes, a)
+			}
 		}
 		op.Allowed = op.Allowed && a.Allowed
 	}
@@ -297,7 +299,7 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 			if parts = append(parts, rec.ID); rec.Request == reservations.Take {
 				if op.Repeat = min(op.Repeat, repeat); !rec.Apart {
 					a.Cost, _ = rec.Used()
-					a.Chain.Spent = r.spentBy(rec)
+					a.Chain.Spent, a.Chain.Former = r.spentBy(rec), r.formerShares(rec)
 				}
 			}
 		}

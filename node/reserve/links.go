@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -114,6 +115,29 @@ func (r *Reservations) spentBy(rec *reservation) (spent [crdt.MaxChain]int64) {
 		}
 	}
 	return spent
+}
+
+// formerShares returns the shares of a record whose quotas are no longer in its limit's chain, or nil. If there is no chain now, that is all of them.
+func (r *Reservations) formerShares(rec *reservation) (former *api.Spent) {
+	if rec.Split == nil {
+		return nil
+	}
+	chain := r.chainOf(rec.Limit)
+	_, settled := rec.Used()
+	for _, s := range rec.Split.Shares {
+		tokens := s.Reserved
+		if settled {
+			tokens = s.Used
+		}
+		if tokens == 0 || len(chain) > 1 && slices.ContainsFunc(chain, func(l *limiter.Limit) bool { return l.Name == s.Limit }) {
+			continue
+		}
+		if former == nil {
+			former = &api.Spent{}
+		}
+		(*former)[s.Limit] = tokens
+	}
+	return former
 }
 
 // openLinks gives a new head its split, and makes the links, whose buckets have been charged. split may be nil.

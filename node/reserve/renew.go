@@ -81,7 +81,8 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 		p := &parts[i]
 		if to := r.partID(next, group, p.limit); r.find(to) == nil || !r.find(to).Known() {
 			e := p.rec.Estimate
-			e.Node, e.Cost = r.Node, max(0, e.Cost-p.used)
+			own, rest := r.restOf(p.rec, p.used)
+			e.Node, e.Cost = r.Node, own
 			l := r.Takes.Find(e.Limit)
 			if l != nil && !l.InFlight {
 				e.Key = l.Stored(e.Key) // the key setting may have been edited
@@ -95,7 +96,6 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 			if !e.Apart {
 				r.Takes.Adjust(e.Limit, e.Key, e.Cost-r.carryOver(p, e.Cost))
 			}
-			rest := r.restOf(p.rec, p.used)
 			for _, s := range rest.All() {
 				if s.Limit != e.Limit {
 					r.Takes.Adjust(s.Limit, e.Key, s.Reserved)

@@ -35,7 +35,8 @@ type Settled struct {
 	Applied  bool // the bucket bears it; false: the node that answers for it has yet to say so
 	Again    bool // the same had been recorded before
 
-	Spent [crdt.MaxChain]int64 // as in limiter.Chain, once the usage has been divided
+	Spent  [crdt.MaxChain]int64 // as in limiter.Chain, once the usage has been divided
+	Former *api.Spent           // likewise
 }
 
 // Reserve takes an estimate of cost whole tokens from the bucket of limit and key, which it reads as limiter.Limiter.Take does. An estimate

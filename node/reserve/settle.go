@@ -98,8 +98,8 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 
 // describe fills in what a record says about its settlement. Caller holds mu.
 func (r *Reservations) describe(out *Settled, rec *reservation, now int64) {
-	if rec.limit != nil && rec.limit.Then != "" && !r.awaitsSplit(rec) {
-		out.Spent = r.spentBy(rec)
+	if (rec.Split != nil || rec.limit != nil && rec.limit.Then != "") && !r.awaitsSplit(rec) {
+		out.Spent, out.Former = r.spentBy(rec), r.formerShares(rec)
 	}
 	out.Known, out.Estimate = rec.Known(), rec.estimate()
 	out.Applied = r.isApplied(rec, now)

@@ -171,21 +171,37 @@ func (r *Reservations) divide(portions []portion, key string, used int64) (stric
 	return strict
 }
 
-// restOf returns what is left of a head's estimate after some usage, which empties its shares in order. It returns nil if the first quota has it all.
-func (r *Reservations) restOf(head *reservation, used int64) *reservations.Split {
-	if head.Split == nil {
-		return nil
+// restOf returns what is left of a head's estimate after some usage, which empties its shares in order: the first quota's share, and a split
+// unless that is all. A share that its bucket no longer holds, as after the end of a window, is divided like a charge from its quota on.
+func (r *Reservations) restOf(head *reservation, used int64) (own int64, rest *reservations.Split) {
+	if l := r.Takes.Find(head.Limit); head.Split == nil && (l == nil || l.Then == "" || head.Apart) {
+		return max(0, head.Cost-used), nil
 	}
-	rest := new(reservations.Split)
-	portions, _ := r.portionsOf(head)
+	rest = new(reservations.Split)
+	portions, complete := r.portionsOf(head)
+	var unplaced int64
 	for _, p := range portions {
-		if left := p.Reserved - used; left > 0 && r.Takes.Find(p.Limit) != nil {
+		left := max(0, p.Reserved-used)
+		used = max(0, used-p.Reserved)
+		if p.limit != nil && p.held == 0 && (complete || p.past > 0) {
+			left, unplaced = 0, unplaced+left
+		}
+		if unplaced > 0 && p.limit != nil {
+			fits := unplaced
+			if b := r.Takes.LookAt(p.limit, head.Key); p.limit.Then != "" && !b.Limit.Unlimited {
+				fits = min(fits, max(0, (b.Level+b.Limit.Withheld).Whole()))
+			}
+			left, unplaced = left+fits, unplaced-fits
+		}
+		if p.Limit == head.Limit {
+			own = left
+		}
+		if left > 0 && r.Takes.Find(p.Limit) != nil {
 			rest.Shares = append(rest.Shares, reservations.Share{Limit: p.Limit, Reserved: left})
 		}
-		used = max(0, used-p.Reserved)
 	}
 	if rest.Total().Reserved == rest.Of(head.Limit).Reserved {
-		return nil
+		return own, nil
 	}
-	return rest
+	return own, rest
 }

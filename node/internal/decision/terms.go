@@ -2,6 +2,8 @@ package decision
 
 import (
 	"iter"
+	"maps"
+	"slices"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
@@ -36,11 +38,19 @@ func quotaAt(set *limit.InForce, first *limiter.Limit, position int) *limiter.Li
 	return chain[min(position, len(chain)-1)]
 }
 
-// Shares yields the name and the share of each quota of a chain that has paid something.
-func Shares(set *limit.InForce, first *limiter.Limit, spent *[crdt.MaxChain]int64) iter.Seq2[string, int64] {
+// Shares yields the name and the share of each quota of a chain that has paid something, and then those of its former quotas.
+func Shares(set *limit.InForce, first *limiter.Limit, spent *[crdt.MaxChain]int64, former *api.Spent) iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
 		for i, tokens := range spent {
 			if tokens > 0 && first != nil && first.Then != "" && !yield(quotaAt(set, first, i).Name, tokens) {
+				return
+			}
+		}
+		if former == nil {
+			return
+		}
+		for _, name := range slices.Sorted(maps.Keys(*former)) {
+			if !yield(name, (*former)[name]) {
 				return
 			}
 		}
@@ -53,7 +63,7 @@ func (r *Result) Set() *limit.InForce { return r.set }
 // Spent returns what the chains of some of the result's asks have paid, or nil.
 func (r *Result) Spent(asks []limiter.Ask) (spent api.Spent) {
 	for i := 0; r.Allowed && i < len(asks); i++ {
-		for name, tokens := range Shares(r.set, asks[i].Limit, &asks[i].Chain.Spent) {
+		for name, tokens := range Shares(r.set, asks[i].Limit, &asks[i].Chain.Spent, asks[i].Chain.Former) {
 			if spent == nil {
 				spent = api.Spent{}
 			}

@@ -130,13 +130,22 @@ func (m *Model) divide(parts []Part, expired bool, used int64) []int64 {
 	return usage
 }
 
-// restByPart returns the estimates that a renewal keeps. Usage empties the shares of a chain in order.
-func restByPart(res Reservation, used map[string]int64) []int64 {
+// restByPart returns the estimates that a renewal keeps. Usage empties the shares of a chain in order. A share that is no longer held moves
+// on to later quotas as far as it does not fit.
+func (m *Model) restByPart(res Reservation, used map[string]int64) []int64 {
 	rest := make([]int64, len(res.Parts))
 	for i := 0; i < len(res.Parts); i += 1 + res.Parts[i].followers {
-		n := res.Parts[i].usage(used)
+		n, unplaced := res.Parts[i].usage(used), int64(0)
 		for k, p := range res.Parts[i:][:1+res.Parts[i].followers] {
 			rest[i+k], n = max(0, p.Estimate-n), max(0, n-p.Estimate)
+			if res.Expired || p.cleared || m.WindowEnded(p) {
+				rest[i+k], unplaced = 0, unplaced+rest[i+k]
+			}
+			fits := unplaced
+			if k < res.Parts[i].followers && fits > 0 && !p.Erased {
+				fits = min(fits, m.balance(m.bucketOf(p)))
+			}
+			rest[i+k], unplaced = rest[i+k]+fits, unplaced-fits
 		}
 	}
 	return rest

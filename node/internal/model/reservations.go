@@ -116,7 +116,7 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 	next := Reservation{ID: id, ExpiresFrom: m.Now.Add(ttl - time.Second), ExpiredBy: m.Now.Add(2*ttl + expiryDelay)}
 	old := &m.Reservations[i]
 	old.Parts = slices.Clone(old.Parts)
-	rest := restByPart(*old, used)
+	rest := m.restByPart(*old, used)
 	for j, p := range old.Parts {
 		if !p.Limit.InFlight {
 			p.Estimate = rest[j]

@@ -322,7 +322,7 @@ func encodeResult(op *limiter.Operation) []byte {
 		flags := resultFlags(d)
 		w = w.flags(flags[:]...).int(d.Cost).int(int64(d.Level)).int(int64(d.RetryAfter)).int(int64(d.ResetAfter)).int(int64(d.LockedFor))
 	}
-	if hasChain(op.Asks) {
+	if hasChain(op.Asks) || hasFormerShares(op.Asks) {
 		return w.uint(uint64(op.Repeat)).chains(op.Asks)
 	} else if op.Repeat != limiter.First {
 		w = w.uint(uint64(op.Repeat))
@@ -350,7 +350,7 @@ func decodeResult(b []byte, op *limiter.Operation) bool {
 	if (hasKey(op) || hasChain(op.Asks)) && len(r.b) > 0 {
 		op.Repeat = limiter.Repeat(r.upTo(uint64(limiter.Ended)))
 	}
-	if hasChain(op.Asks) && len(r.b) > 0 {
+	if (hasKey(op) || hasChain(op.Asks)) && len(r.b) > 0 {
 		r.chains(op.Asks)
 	}
 	return r.err == nil

@@ -33,6 +33,12 @@ var chainStories = map[string][]string{
 	"renewals": {"reserve/plan?tokens=170 200 100 50 20", "renew/ID?tokens=60 200 100 50 20", "renew/ID?tokens=60 200 100 50 20",
 		"settle/ID?tokens=5 200 100 25 0"},
 	"window": {"reserve/plan?tokens=120&ttl=5m 200 100 20 0", "wait 1m 0 20 0", "settle/ID?tokens=130 200 10 20 0"},
+	"renewal in a used window": {"reserve/plan?tokens=80&ttl=5m 200 80 0 0", "wait 1m 0 0 0", "take/plan?tokens=90 200 90 0 0",
+		"renew/ID?tokens=10 200 100 50 10", "settle/ID?tokens=40 200 100 30 0"},
+	"renewal of a split in a used window": {"reserve/plan?tokens=120&ttl=5m 200 100 20 0", "wait 1m 0 20 0", "take/plan?tokens=100 200 100 20 0",
+		"renew/ID?tokens=60 200 100 50 10", "settle/ID?tokens=55 200 100 50 5"},
+	"late renewal": {"reserve/plan?tokens=40&ttl=2s 200 40 0 0", "wait 4s 0 0 0", "take/plan?tokens=90 200 90 0 0",
+		"renew/ID?tokens=5 200 100 30 0", "settle/ID?tokens=20 200 100 15 0"},
 }
 
 func TestAChainIsSpentInOrder(t *testing.T) {
@@ -54,6 +60,30 @@ func TestAChainIsSpentInOrder(t *testing.T) {
 						time.Sleep(time.Second)
 						for k, quota := range []string{"plan", "credits", "overage"} {
 							o.Want("GET /v1/buckets/"+quota+"/ann", `"used":`+words[2+k]+",")
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestSpentListsQuotasThatHaveLeftTheChain(t *testing.T) {
+	for _, strict := range [][2]bool{{false, false}, {false, true}, {true, true}} {
+		for _, then := range []string{"", "then: overage,"} {
+			limits := fmt.Sprintf(chainLimits, strict[0], strict[1])
+			t.Run(fmt.Sprint(then, strict), func(t *testing.T) {
+				harness.Story(t, 3, limits, func(_ *memnet.Network, nodes []*harness.Operator) {
+					const keyed = "?tokens=120&idempotency_key=k"
+					calls := []string{"POST /v1/take/plan/ann" + keyed, "POST /v1/charge/plan/bob" + keyed,
+						"POST /v1/settle/" + newID(nodes[1], "POST /v1/reserve/plan/cy?tokens=130") + "?tokens=120"}
+					open := newID(nodes[1], "POST /v1/reserve/plan/di?tokens=130")
+					nodes[1].OK(calls...)
+					nodes[0].Reload(2, strings.NewReplacer("then: credits,", then, "then: overage,", "").Replace(limits))
+					for _, call := range append(calls, "POST /v1/settle/"+open+"?tokens=120", "POST /v1/refund/plan/ann"+keyed) {
+						for i := range nodes {
+							time.Sleep(time.Second)
+							nodes[(i+1)%3].Want(call, `"spent":{("plan":100,"credits":20|"credits":20,"plan":100)}`)
 						}
 					}
 				})

@@ -47,3 +47,25 @@ func TestAHeadWaitsForItsLinks(t *testing.T) {
 		away.ExpectLevel("the link is lost", "monthly", "more", 900, 0)
 	})
 }
+
+// Each side of a partition divides the rest of the estimate by the balances that it knows.
+func TestRenewalsWithDifferentSharesAreBilledOnce(t *testing.T) {
+	const limits = `limits:
+- {name: plan, key: org, capacity: 100, window: minute, on_partition: open, then: credits}
+- {name: credits, key: org, capacity: 1000, window: lifetime, on_partition: open}`
+	for _, busy := range []int{0, 1} {
+		harness.Story(t, 3, limits, func(net *memnet.Network, nodes []*harness.Operator) {
+			renew := "POST /v1/renew/" + newID(nodes[1], "POST /v1/reserve/plan/ann?cost=80&ttl=10m") + "?used=10"
+			time.Sleep(time.Minute)
+			harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+			nodes[busy].OK("POST /v1/take/plan/ann?cost=90", renew)
+			id := newID(nodes[1-busy], renew)
+			harness.Partition(net, false, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+			time.Sleep(10 * time.Second)
+			nodes[2].OK("POST /v1/settle/" + id + "?used=5")
+			time.Sleep(10 * time.Second)
+			nodes[0].ExpectLevel("settled", "plan", "ann", 5, 0)
+			nodes[0].ExpectLevel("settled", "credits", "ann", 1000, 0)
+		})
+	}
+}
