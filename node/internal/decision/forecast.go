@@ -35,10 +35,16 @@ func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 	return max(time.Millisecond, a.ResetAfter)
 }
 
-// Reserved returns what open reservations hold of an ask's bucket or chain.
-func Reserved(s *Service, a limiter.Ask) (tokens int64) {
+// Refundable returns what reservations may still give back to an ask's bucket or chain, including those that were just settled.
+func Refundable(s *Service, a limiter.Ask) (tokens int64) {
+	if a.Limit.InFlight {
+		return s.Reservations.Reserved(a.Limit, a.Key)
+	}
 	for _, part := range limiter.AppendFollowers(s.Limiter, []limiter.Ask{a}, []limiter.Ask{a}) {
-		tokens += s.Reservations.Reserved(part.Limit, part.Key)
+		_, b := s.Limiter.CopyBucket(part.Limit, part.Key)
+		if confirmed, final := s.Reservations.Confirmed(part.Limit, part.Key); !final {
+			tokens += max(0, b.Used()-confirmed+crdt.Token-1).Whole()
+		}
 	}
 	return tokens
 }

@@ -21,6 +21,8 @@ type queue struct {
 	due       time.Time // of the next look at its first job
 	heldUntil time.Time
 	gathered  time.Time // when it last began to wait for callers from a former owner
+
+	refundsUntil time.Time // a job is waiting for a refund, which may be on its way until then
 }
 
 // job is a request at its owner. Retries with the same idempotency key share it, and so keep its place.

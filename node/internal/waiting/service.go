@@ -60,6 +60,8 @@ type Service struct {
 	mu      sync.Mutex // guards what follows; release it with unlock
 	closed  bool
 	ticking bool
+	ticked  time.Time
+	resumed time.Time // see mayGrant
 	pauses  pauses
 	local   []message        // to this node itself
 	links   map[uint64]*link // by writer
@@ -137,7 +139,7 @@ func (s *Service) unlock() {
 		s.flush(l)
 	}
 	if !s.ticking && s.hasWaiters() {
-		s.ticking = true
+		s.ticking, s.ticked = true, time.Now()
 		s.spawn(func() {
 			for time.Sleep(tickEvery); s.tick(); {
 				time.Sleep(tickEvery)
@@ -153,6 +155,10 @@ func (s *Service) tick() bool {
 	s.mu.Lock()
 	defer s.unlock()
 	now := time.Now()
+	if now.Sub(s.ticked) > renewEvery {
+		s.resumed = now
+	}
+	s.ticked = now
 	s.followOwners()
 	s.renew(now)
 	s.sweep(now)

@@ -14,6 +14,9 @@ import (
 // looksPerTick bounds how many queues a tick checks for tokens that come sooner than expected, as from a settlement.
 const looksPerTick = 32
 
+// refundWithin is how long a refund may take to follow the record of its settlement.
+const refundWithin = time.Second
+
 // serve executes the jobs of a queue in order, for as long as they fit. Caller holds mu.
 func (s *Service) serve(q *queue, now time.Time) {
 	for q.First() != nil {
@@ -26,7 +29,7 @@ func (s *Service) serve(q *queue, now time.Time) {
 		if p == nil {
 			continue
 		}
-		if wait := max(s.pauses.left(q.bucket, now), s.untilFits(p)); wait > 0 {
+		if wait := max(s.pausedFor(p, now), s.untilFits(p)); wait > 0 {
 			q.due = now.Add(min(wait, tickEvery*time.Duration(len(s.queues)/looksPerTick)))
 			return
 		}
@@ -38,7 +41,11 @@ func (s *Service) serve(q *queue, now time.Time) {
 	}
 }
 
-func (s *Service) mayGrant() bool { return !s.isStopping() && s.cfg.Decisions.Limiter.CaughtUp() }
+// mayGrant is also false just after the process was suspended: its callers may have left, and another owner may have served them.
+func (s *Service) mayGrant() bool {
+	wasSuspended := s.ticking && time.Since(s.ticked) > renewEvery || time.Since(s.resumed) < time.Second
+	return !wasSuspended && !s.isStopping() && s.cfg.Decisions.Limiter.CaughtUp()
+}
 
 // screen prepares a queued job. If the job needs no turn or cannot get one in time, screen takes it out of the queue and returns nil.
 func (s *Service) screen(j *job, now time.Time) *prepared {
@@ -54,15 +61,32 @@ func (s *Service) screen(j *job, now time.Time) *prepared {
 	case p.isHopeless() || decision.IsRetry(s.cfg.Decisions, &p.req, &p.res):
 		j.queue.Remove(&j.Item)
 		s.execute(j, p)
+	case s.mayFitInTime(j, p, now):
+		return p
 	default:
-		deadline := slices.MaxFunc(j.tickets, func(a, b *ticket) int { return a.deadline.Compare(b.deadline) }).deadline
-		if _, wait := s.longestWait(p, now, true); wait == 0 || wait <= deadline.Sub(now) {
-			return p
-		}
 		j.queue.Remove(&j.Item)
 		s.finish(j, s.denial(p, now))
 	}
 	return nil
+}
+
+// mayFitInTime reports whether a job could be granted by its deadline if it were first.
+func (s *Service) mayFitInTime(j *job, p *prepared, now time.Time) bool {
+	left := max(0, slices.MaxFunc(j.tickets, func(a, b *ticket) int { return a.deadline.Compare(b.deadline) }).deadline.Sub(now))
+	if _, wait := s.longestWait(p, now, false); wait <= left {
+		return true
+	}
+	if _, wait := s.longestWait(p, now, true); wait <= left {
+		j.queue.refundsUntil = now.Add(refundWithin)
+	}
+	return now.Before(j.queue.refundsUntil) && s.pausedFor(p, now) <= left
+}
+
+func (s *Service) pausedFor(p *prepared, now time.Time) time.Duration {
+	if p.ask().Limit.Shadow {
+		return 0
+	}
+	return s.pauses.left(bucketOf(p.ask()), now)
 }
 
 // canAnswer reports whether a caller's node is still running, as far as gossip knows.
@@ -83,11 +107,11 @@ func (s *Service) untilFits(p *prepared) (wait time.Duration) {
 
 // longestWait returns the ask that would hold a request longest if it were first. atBest assumes that all reservations end now, without usage.
 func (s *Service) longestWait(p *prepared, now time.Time, atBest bool) (at int, longest time.Duration) {
-	at, longest = p.queued, s.pauses.left(bucketOf(p.ask()), now)
+	at, longest = p.queued, s.pausedFor(p, now)
 	for i, a := range p.res.Asks() {
 		wait := decision.Forecast(s.cfg.Decisions, a, 0)
 		if wait > longest && atBest {
-			wait = decision.Forecast(s.cfg.Decisions, a, -decision.Reserved(s.cfg.Decisions, a))
+			wait = decision.Forecast(s.cfg.Decisions, a, -decision.Refundable(s.cfg.Decisions, a))
 		}
 		if wait > longest {
 			at, longest = i, wait

@@ -28,6 +28,8 @@ limits:
   - {name: sized, capacity: 100, refill_rate: 100, key: org, sized_by: caller}
   - {name: tokens, capacity: 2000, refill_rate: 1000, key: org, counts: tokens}
   - {name: strict-tokens, capacity: 2000, refill_rate: 1000, key: org, counts: tokens, strict: true}
+  - {name: slow, capacity: 100000, refill_rate: 1, key: org}
+  - {name: watched, capacity: 1, refill_rate: 1, key: org, shadow: true}
   - {name: slots, capacity: 1, in_flight: true, key: org}
   - {name: quota, capacity: 100000, window: month, key: org}
   - {name: strict-quota, capacity: 100000, window: month, key: org, strict: true}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 )
 
@@ -142,7 +143,10 @@ func TestRequestsWaitOnlyForSharedLimits(t *testing.T) {
 		chat("ann").want(`^429 1 {"allowed":false,"limit":"per-user"`).after(0, 0.1)
 		chat("bob").want("^200")
 		next := chat("cat").want("^200").after(10, 12) // when the slot expires
-		next.want(`"expires_at":"` + next.ended.Add(11*time.Second).UTC().Format(time.RFC3339))
+		expires, err := time.Parse(time.RFC3339, strings.Split(next.response.Body.String(), `"`)[7])
+		if ttl := expires.Sub(next.ended).Round(time.Second); err != nil || ttl < 10*time.Second || ttl > 11*time.Second { // it ends on a whole second
+			c.Errorf("the reservation expires %v after its grant (%v)", ttl, err)
+		}
 	})
 }
 
@@ -218,6 +222,42 @@ func TestAWaiterThatLosesARaceKeepsItsTurn(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 			coordinator.Send("POST /v1/" + bucket + "?cost=5")
 			c.wantOrder(first, start(coordinator, bucket+"?cost=2", "Wait: 5s", "Tenant: other"))
+		}
+	})
+}
+
+func TestASettlementOnAnyNodeServesWaiters(t *testing.T) {
+	play(t, func(c *cluster) {
+		for _, limit := range []string{"quota", "strict-quota", "slow", "allowance"} {
+			var ids []string
+			var calls []*call
+			bucket := func(i int) string { return fmt.Sprint(limit, "/", limit, i) }
+			for i := range 18 {
+				ids = append(ids, fixture.IDOf(c.nodes[i%3].Do("POST /v1/reserve/"+bucket(i)+"?cost=50000", "")))
+			}
+			time.Sleep(time.Second)
+			for i, id := range ids {
+				n := c.nodes[i/3%3]
+				if i < 9 {
+					calls = append(calls, start(n, "take/"+bucket(i)+"?cost=90000", "Wait: 15s"))
+					time.Sleep(100 * time.Millisecond)
+				}
+				if n.OK("POST /v1/settle/" + id + "?used=1"); i >= 9 {
+					calls = append(calls, start(n, "take/"+bucket(i)+"?cost=90000", "Wait: 15s"))
+				}
+			}
+			for _, one := range calls {
+				one.want("^200")
+			}
+		}
+	})
+}
+
+func TestALimitInShadowModeHoldsNobody(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.pause("watched", "1m")
+		for range 3 {
+			start(c.nodes[0], "take/watched/acme", "Wait: 5s").want("^200").after(0, 0.1)
 		}
 	})
 }
