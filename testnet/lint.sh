@@ -3,6 +3,7 @@
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 source testnet/tools.sh
+require_go
 use_release_flags
 status=0
 

@@ -1,10 +1,31 @@
 #!/usr/bin/env bash
 # Runs everything that has to pass before a change is merged. .github/CONTRIBUTING.md says how long that takes.
+#
+#   bash testnet/test.sh [packages|processes|simulator|race|lint]
+#
+# With a stage, it runs only that one. This script and those that it calls must work on macOS, which has Bash 3.2 and BSD tools.
 # A test that lacks a tool, or root for its network namespaces, is skipped and listed at the end. With TESTNET_NO_SKIPS=1, that is a failure.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+
+stages='packages|processes|simulator|race|lint'
+stage=${1:-all}
+known="^(all|$stages)\$"
+if (($# > 1)) || ! [[ $stage =~ $known ]]; then
+	echo "usage: bash testnet/test.sh [$stages]" >&2
+	exit 2
+fi
+
+# includes STAGE succeeds if this run includes the stage.
+includes() { [[ $stage == all || $stage == "$1" ]]; }
+
 source testnet/tools.sh
+require_go
+if includes race; then require_c_compiler; fi
 use_release_flags
+
+timeout=14m simulator_timeout=1h # of each package
+[[ -z ${OPENCLAW_LONG-} ]] || timeout=3h simulator_timeout=5h
 
 log=$(mktemp -d)
 # Only the jobs of in_background have a process group to kill. The installation of tools is awaited, so that no package manager is interrupted.
@@ -15,7 +36,7 @@ step() { printf '== %s (%d s)\n' "$1" $SECONDS; }
 
 # run NAME ARGS… runs go test and logs its events. The output of failed tests is printed.
 run() {
-	"$log/tools/gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$log/$1.json" -- -count=1 -timeout 14m -vet=off -exec 'env -u GOGC' "${@:2}"
+	"$log/tools/gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$log/$1.json" -- -count=1 -timeout $timeout -vet=off -exec 'env -u GOGC' "${@:2}"
 }
 
 # race NAME PACKAGES… runs the short tests with the race detector. Each package gets one processor, because the detector crashes when two
@@ -26,7 +47,7 @@ race() { CGO_ENABLED=1 run "$1" -race -short -cpu 1 -p 3 "${@:2}"; }
 # link and to run with the race detector, which could find nothing there.
 concurrent_packages() {
 	go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | while read -r dir; do
-		! grep -qE '^\s*go |\.Go\(|"testing/synctest"|httptest\.New.*Server|/(nodetest|tests/harness)"' "$dir"/*.go || echo "$dir"
+		! grep -qE '^[[:space:]]*go |\.Go\(|"testing/synctest"|httptest\.New.*Server|/(nodetest|tests/harness)"' "$dir"/*.go || echo "$dir"
 	done
 }
 
@@ -46,10 +67,10 @@ await() {
 
 # The simulator runs in virtual time, so it does not matter how long it waits for the CPU. On a second processor it would use a fifth
 # more CPU time, mostly to wake threads.
-simulator() { run sim -cpu 1 -timeout 1h ./testnet/sim; }
+simulator() { run sim -cpu 1 -timeout $simulator_timeout ./testnet/sim; }
 simulator_race() {
 	local sample='^Test(Simulation|StrictLimitsHoldUnderRandomFaults|StrictLimitsHoldWhenNodesStart)$/^seed=1$' # the three kinds of random history
-	race sim-race -timeout 1h -run "$sample" ./testnet/sim
+	race sim-race -timeout $simulator_timeout -run "$sample" ./testnet/sim
 }
 
 chart_and_linters() {
@@ -60,60 +81,94 @@ chart_and_linters() {
 	return $failed
 }
 
+test_packages() {
+	local packages
+	packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
+	# The slowest packages start first.
+	run packages -p 4 ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge{/deploy,} ./node/internal/tests/... ./node $packages || status=1
+}
+
+test_processes() { run processes -p 2 ./testnet/release ./testnet/process || status=1; }
+
+test_races() {
+	local packages sequential
+	packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/refill)$') # the tests of refill run all nodes on one goroutine
+	# The model plays the features of these packages under the race detector, and the simulator's sample plays strict limits on several nodes.
+	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/node/internal/tests/(accounts|keys|limits|persistence)$' <<<"$packages")
+	# These are test tools, or their goroutines are in tests that -short skips. Each would take seconds to compile and link again.
+	[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet|node/page|testnet/.*)$' <<<"$packages")
+	# These slow tests only read the repository's files, or use one goroutine.
+	sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces)$'
+	race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages || status=1
+}
+
+# test_all overlaps the stages, to keep two cores busy.
+test_all() {
+	step packages
+	in_background simulator
+	simulator=$!
+	test_packages
+
+	# These tests count tokens in real time, and mostly wait. The background jobs use the rest of the CPU time.
+	step processes
+	in_background simulator_race
+	simulator_race=$!
+	in_background chart_and_linters
+	chart_and_linters=$!
+	test_processes
+
+	step lint # some of its tests have timeouts, so they must end before the CPU is busy again
+	await chart_and_linters
+
+	step race
+	test_races
+
+	step simulator
+	await simulator
+	await simulator_race
+}
+
 step 'build, and install tools'
-install_tools &
-export TESTNET_BINARIES=$log/bin # see testnet/process
-mkdir "$TESTNET_BINARIES"
-go build -o "$TESTNET_BINARIES" ./cmd/...
+if [[ $stage != simulator ]]; then # it needs only Go
+	install_tools &
+	export TESTNET_BINARIES=$log/bin # see testnet/process
+	mkdir "$TESTNET_BINARIES"
+	go build -o "$TESTNET_BINARIES" ./cmd/...
+fi
 GOBIN=$log/tools go install gotest.tools/gotestsum@v1.13.0
 wait
 has_history || echo "commit $first_release is missing, so the tests that build a release are skipped; fetch it with git fetch --unshallow" >&2
 
-step tests # the slowest packages start first
-in_background simulator
-simulator=$!
-packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
-run packages -p 4 ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge{/deploy,} ./node/internal/tests/... ./node $packages || status=1
-
-# These tests count tokens in real time, and mostly wait. The background jobs use the rest of the CPU time.
-step 'tests with real processes'
-in_background simulator_race
-simulator_race=$!
-in_background chart_and_linters
-chart_and_linters=$!
-run processes -p 2 ./testnet/release ./testnet/process || status=1
-
-step 'Helm chart, Go recipes and linters' # some of these have timeouts, so they must end before the CPU is busy again
-await chart_and_linters
-
-step 'race detector'
-packages=$(concurrent_packages | grep -Ev '/(testnet/sim|node/refill)$') # the tests of refill run all nodes on one goroutine
-# The model plays the features of these packages under the race detector, and the simulator's sample plays strict limits on several nodes.
-[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/node/internal/tests/(accounts|keys|limits|persistence)$' <<<"$packages")
-# These are test tools, or their goroutines are in tests that -short skips. Each would take seconds to compile and link again.
-[[ -n ${OPENCLAW_LONG-} ]] || packages=$(grep -Ev '/(alerts|cmd/openclaw-testnet|node/page|testnet/.*)$' <<<"$packages")
-# These slow tests only read the repository's files, or use one goroutine.
-sequential='^Test(LinksOfTheDocumentsWork|WhatTheDocumentsTellToRunExists|ImportsPointDown|TheCoreIsPure|EveryPackageSaysWhatItIs|ALargeSegmentComesInPieces)$'
-race race -skip "$sequential" $(grep /node/internal/tests/ <<<"$packages") $packages || status=1
-
-step simulator
-await simulator
-await simulator_race
+[[ $stage == all ]] || step "$stage"
+case $stage in
+all) test_all ;;
+packages) test_packages ;;
+processes) test_processes ;;
+simulator) simulator || status=1 ;;
+lint) chart_and_linters || status=1 ;;
+race)
+	test_races
+	simulator_race || status=1
+	;;
+esac
 
 step 'slowest tests'
-cat "$log"/{packages,processes,sim,chart,recipes}.json >"$log/whole" # the race detector repeats some of these
+[[ $stage == race ]] || rm -f "$log"/*race.json # the race detector repeats tests of the other stages
+cat "$log"/*.json >"$log/whole"
 "$log/tools/gotestsum" tool slowest --threshold 1s <"$log/whole" | awk "NR <= 10" # head would end it early, and with it this script
 
 # count ACTION: how many tests ended so.
 count() { grep '"Test":' "$log/whole" | grep -c "\"Action\":\"$1\"" || true; }
 skipped=$(count skip)
-if ((skipped)); then
+if ((skipped)) && [[ $stage != race ]]; then # what -short skips there runs in the other stages
 	"$log/tools/gotestsum" --format none --hide-summary failed,errors --raw-command -- cat "$log/whole" | grep -v '^DONE' || true
 	optional=0 # tests that may be skipped even with TESTNET_NO_SKIPS
 	has_history || optional=$(grep -c 'a clone with its whole history' "$log/whole" || true) # see testnet/internal/released
 	optional=$((optional + $(grep -c '; set OPENCLAW_LONG=1' "$log/whole" || true))) # tests that run only on request
-	command -v traefik >/dev/null || ((optional += 5))
-	javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 2))
+	if includes packages; then
+		command -v traefik >/dev/null || ((optional += 5))
+		javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 2))
+	fi
 	[[ -z ${TESTNET_NO_SKIPS-} ]] || ((skipped <= optional)) || status=1
 fi
 printf '%s: %d passed, %d failed, %d skipped, %d s\n' "$( ((status)) && echo FAIL || echo PASS)" "$(count pass)" "$(count fail)" "$skipped" $SECONDS

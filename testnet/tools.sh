@@ -3,6 +3,19 @@ PATH=$PATH:/usr/sbin:/sbin
 tool_cache=${XDG_CACHE_HOME:-$HOME/.cache}/openclaw-edge
 PATH+=:$tool_cache/traefik/bin
 
+require_go() {
+	command -v go >/dev/null && return
+	echo 'Go is missing; install Go 1.26 or later from https://go.dev/dl' >&2
+	exit 1
+}
+
+# The compiler is run, because macOS has a placeholder for it until the developer tools are installed.
+require_c_compiler() {
+	$(go env CC) --version &>/dev/null && return
+	echo 'the race detector needs a C compiler; run xcode-select --install on macOS, or apt-get install gcc libc6-dev on Debian' >&2
+	exit 1
+}
+
 # A shallow clone lacks the released commits, with which the present state is compared. A clone that has the oldest one has them all.
 first_release=667cf90
 has_history() { git cat-file -e "$first_release^{commit}" 2>/dev/null; }
@@ -63,7 +76,8 @@ install_debian() {
 		DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends "${packages[@]}" >/dev/null; then
 		return 0
 	fi
-	echo "not installed: ${packages[*]}; the tests that need them will be skipped" >&2
+	echo "not installed: ${packages[*]} (Debian's names); the tests that need them will be skipped" >&2
+	[[ $OSTYPE != darwin* ]] || echo 'on macOS, more tests run after: brew install node redis prometheus' >&2
 }
 
 # has_python_tools: whether Debian's Python has what the Python client's checks need.

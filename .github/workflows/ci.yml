@@ -2,7 +2,12 @@ name: CI
 
 on:
   pull_request:
-  workflow_call: # from release.yml
+  workflow_call: # from release.yml and long.yml
+    inputs:
+      long:
+        description: Also run the long tests, with more seeds
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -14,7 +19,11 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ inputs.long && 330 || 60 }}
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [packages, processes, simulator, race, lint]
     # The test script installs Debian 12's packages as root. Its partition and image tests create network namespaces and containers.
     container:
       image: golang:1.26-bookworm
@@ -27,7 +36,27 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20 # the oldest version that the npm package supports; Debian 12 has 18
+      - uses: mamba-org/setup-micromamba@v2 # for Traefik and Python's openai package, which Debian lacks
+        if: inputs.long
+        with:
+          init-shell: none
       - name: Test
+        env:
+          OPENCLAW_LONG: ${{ inputs.long && '1' || '' }}
         run: |
           git config --global --add safe.directory "$PWD"
-          .ci/run
+          .ci/run ${{ matrix.stage }}
+
+  vet-macos:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container: golang:1.26-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Check that all code and tests compile for macOS
+        env:
+          GOOS: darwin
+          GOARCH: arm64
+        run: for module in . testnet/chart testnet/envoy testnet/recipes; do go -C "$module" vet ./...; done

@@ -1,4 +1,4 @@
-name: Mutations
+name: Long tests and mutations
 
 on:
   schedule:
@@ -9,6 +9,11 @@ permissions:
   contents: read
 
 jobs:
+  long:
+    uses: ./.github/workflows/ci.yml
+    with:
+      long: true
+
   mutations:
     runs-on: ubuntu-24.04
     timeout-minutes: 330

@@ -1,0 +1,29 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// The test script rejects an unknown stage and lists its own. A stage that the workflow lacks would never run on a pull request.
+func TestTheWorkflowRunsEveryStage(t *testing.T) {
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip(err)
+	}
+	usage, err := exec.CommandContext(t.Context(), "bash", filepath.Join(root, "testnet/test.sh"), "unknown").CombinedOutput()
+	stages := regexp.MustCompile(`usage: .* (\[[a-z|]+\])`).FindStringSubmatch(string(usage))
+	if err == nil || stages == nil {
+		t.Fatalf("an unknown stage: %v\n%s", err, usage)
+	}
+	workflow, err := os.ReadFile(filepath.Join(root, ".github/workflows/ci.yml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "stage: " + strings.ReplaceAll(stages[1], "|", ", "); !strings.Contains(string(workflow), want) {
+		t.Errorf("ci.yml lacks %q", want)
+	}
+}
