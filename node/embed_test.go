@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -186,6 +187,9 @@ func TestTheServersRegistryTakesTheMetrics(t *testing.T) {
 
 // Ports and signals are the server's: a node that is told of neither opens no socket, and SIGHUP ends the process as ever.
 func TestAnEmbeddedNodeTakesNoPortAndNoSignal(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs Linux's /proc and GNU env")
+	}
 	const child = "OPENCLAW_TEST_EMBEDDED"
 	if os.Getenv(child) == "" {
 		cmd := exec.CommandContext(t.Context(), "env", "--default-signal=HUP", os.Args[0], "-test.run=^"+t.Name()+"$") // nohup may have started the tests

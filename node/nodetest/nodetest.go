@@ -16,11 +16,14 @@ import (
 )
 
 // Disk is a directory for the data of simulated nodes, which write in seconds what others write in hours. It is in
-// memory, where Linux has that.
+// memory, where Linux has that. Unlike that of t.TempDir, its path is short enough for a Unix socket on macOS.
 func Disk(t testing.TB) string {
 	dir, err := os.MkdirTemp("/dev/shm", "openclaw-edge-*")
 	if err != nil {
-		return t.TempDir()
+		dir, err = os.MkdirTemp("", "openclaw-edge-*")
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	return dir

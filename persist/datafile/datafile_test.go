@@ -26,13 +26,18 @@ func TestAFailedWriteLeavesTheOldFile(t *testing.T) {
 	if _, err := os.Stat(path + Unfinished); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the unfinished file takes room: %v", err)
 	}
-	if err := os.Symlink("/dev/full", path+Unfinished); err != nil {
-		t.Fatal(err)
-	}
-	err = Write(path, []byte("half of"), 0o600)
-	if held, _ := Read(path, 100); string(held) != "old" || err == nil {
-		t.Errorf("a disk that is full left %q, and said %v", held, err)
-	}
+	t.Run("a full device", func(t *testing.T) {
+		if _, err := os.Stat("/dev/full"); err != nil {
+			t.Skip("needs Linux's /dev/full: ", err)
+		}
+		if err := os.Symlink("/dev/full", path+Unfinished); err != nil {
+			t.Fatal(err)
+		}
+		err := Write(path, []byte("half of"), 0o600)
+		if held, _ := Read(path, 100); string(held) != "old" || err == nil {
+			t.Errorf("a disk that is full left %q, and said %v", held, err)
+		}
+	})
 	if err := os.WriteFile(path+Unfinished, []byte("a process that was killed left this"), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -56,7 +57,12 @@ func TestRedisKeepsTheLaws(t *testing.T) {
 		"with a password": func(t *testing.T) string { return startRedis(t, redis.Options{Password: password}).URL() },
 		"over TLS":        func(t *testing.T) string { return startRedis(t, redis.Options{TLS: true}).URL() + "?skip_verify=true" },
 		"by a socket": func(t *testing.T) string {
-			path := t.TempDir() + "/redis.sock"
+			dir, err := os.MkdirTemp("", "redis") // on macOS, the path of t.TempDir is too long for a socket
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { os.RemoveAll(dir) })
+			path := dir + "/redis.sock"
 			startRedis(t, redis.Options{Password: password, Args: []string{"--unixsocket", path}})
 			return "unix://:" + password + "@" + path
 		},

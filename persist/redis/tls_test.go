@@ -2,6 +2,7 @@ package redis
 
 import (
 	"crypto/tls"
+	"runtime"
 	"testing"
 	"time"
 
@@ -10,6 +11,9 @@ import (
 
 // Servers of a cluster have a certificate each, for their own address, or all have one for the name in the url.
 func TestServersOfAClusterMayHaveTheirOwnCertificates(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs all of 127.0.0.0/8, which only Linux has by default")
+	}
 	authority := certs.New(t, "redis")
 	cert, key := authority.Issue(1, time.Hour) // for 127.0.0.1
 	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))

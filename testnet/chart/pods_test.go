@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -110,6 +111,9 @@ func (p *pod) command(words ...string) *exec.Cmd {
 
 // The pods of the chart find each other. Their probes say so.
 func TestPodsFormACluster(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs all of 127.0.0.0/8, which only Linux has by default")
+	}
 	t.Run("as it is", func(t *testing.T) { formCluster(t, "") })
 	t.Run("with TLS for all", func(t *testing.T) {
 		formCluster(t, "{files: edge-tls, prometheus: {monitor: true}, config: {tls: {cert: tls.crt, key: tls.key, client_ca: tls.crt}}}")

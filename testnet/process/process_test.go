@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -230,12 +231,15 @@ func TestEncryptionIsSwitchedOnByRollingRestarts(t *testing.T) {
 
 // A full disk ends neither the node nor a take. When there is room again, snapshots are.
 func TestAFullDisk(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs Linux's tmpfs")
+	}
 	t.Parallel()
 	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=2m"); err != nil {
-		t.Skip("mounting a small disk needs root: ", err)
+	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", dir).CombinedOutput(); err != nil {
+		t.Skipf("mounting a small disk needs root: %v: %s", err, out)
 	}
-	t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) })
+	t.Cleanup(func() { exec.Command("umount", "--lazy", dir).Run() })
 	n := process.Start(t, process.Options{Dir: dir, Config: hourly})
 	ballast := filepath.Join(dir, "ballast")
 	os.WriteFile(ballast, make([]byte, 4<<20), 0o600) // as much of it as fits

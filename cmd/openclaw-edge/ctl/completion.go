@@ -18,7 +18,7 @@ func (*completionCmd) Help() string {
 }
 
 func (*completionCmd) Examples() string {
-	return `source <(openclaw-edge completion bash)
+	return `eval "$(openclaw-edge completion bash)"
 source <(openclaw-edge completion zsh)
 openclaw-edge completion fish | source`
 }
@@ -33,8 +33,9 @@ var completionScripts = map[string]string{
   local -a words
   read -ra words <<< "$line"
   [[ "$line" == *[[:space:]] ]] && words+=("")
+  words=("${words[@]:1}") # Bash 3.2 joins a slice into one word unless IFS has a space
   local IFS=$'\n'
-  COMPREPLY=($(openclaw-edge __complete "${words[@]:1}" 2>/dev/null | cut -f1))
+  COMPREPLY=($(openclaw-edge __complete "${words[@]}" 2>/dev/null | cut -f1))
 }
 complete -o default -F _openclaw_edge openclaw-edge # default: file names
 `,

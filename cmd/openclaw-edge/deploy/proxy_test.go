@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -56,6 +57,9 @@ groups: {api: [per-user, per-day]}
 `
 
 func newProxied(t *testing.T, p *proxy, binary string) *proxiedAPI {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs all of 127.0.0.0/8, which only Linux has by default")
+	}
 	w := &proxiedAPI{T: t, proxy: p, binary: binary, dir: t.TempDir(), config: p.file, limits: limitsOfTheTest, stop: func() {}}
 	w.api = httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -80,6 +81,9 @@ type step struct {
 func TestMiddleware(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it starts Node.js, Python and nginx")
+	}
+	if runtime.GOOS != "linux" {
+		t.Skip("needs all of 127.0.0.0/8, which only Linux has by default")
 	}
 	text, err := os.ReadFile(clientDir + "/testdata/middleware.json")
 	must(t, err)

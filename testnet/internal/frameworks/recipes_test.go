@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -16,6 +17,9 @@ import (
 func TestRecipesWorkInAnotherModule(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it builds a module")
+	}
+	if runtime.GOOS != "linux" {
+		t.Skip("needs all of 127.0.0.0/8, which only Linux has by default")
 	}
 	t.Parallel()
 	builtIn, addr, dir := process.Start(t, process.Options{}), process.FreeAddr(t), t.TempDir()
