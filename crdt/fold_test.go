@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // lastGeneration returns a lifetime quota in its last generation, of which 1 token was used before and 1 by each of so many runs.
@@ -31,6 +33,7 @@ func (h *quotaCopy) compactFully() {
 }
 
 func TestQuotaStaysSmallForAnyNumberOfRuns(t *testing.T) {
+	seeds.SkipSlow(t)
 	const runs = 100_000 // enough for the tags of rounds to wrap around
 	h := newQuotaCopy(1)
 	var old []Bucket

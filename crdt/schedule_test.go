@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // limiter is one node's copy of one limited key, by whatever rule. Messages are values:
@@ -203,6 +205,7 @@ func (p *play) judge() error {
 }
 
 func TestOurRulePassesEverySchedule(t *testing.T) {
+	seeds.SkipSlow(t)
 	takes := 0
 	for seed := range uint64(300) {
 		p, err := run(seed, newOurs)

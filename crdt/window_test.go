@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 	_ "time/tzdata"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestWindows(t *testing.T) {
@@ -77,6 +79,7 @@ func TestLengthsAsPeopleWriteThem(t *testing.T) {
 // In zones without a midnight on some days, with two on others, and of a day that never was: windows follow each other
 // without a gap, hold their time, and begin their date.
 func TestDaysOfOddZones(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, name := range []string{"America/Havana", "Asia/Beirut", "America/Santiago", "America/Asuncion", "Africa/Cairo", "Asia/Gaza",
 		"America/Sao_Paulo", "America/Scoresbysund", "Atlantic/Azores", "Australia/Lord_Howe", "America/St_Johns", "Pacific/Apia", "Asia/Tehran", "Europe/Dublin"} {
 		zone, err := time.LoadLocation(name)

@@ -25,6 +25,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // There is nothing to be had but rate limits and health, and that goes with readiness.
@@ -98,6 +99,7 @@ func TestAGRPCConnectionHasAHundredStreams(t *testing.T) {
 }
 
 func TestACallThatIsNeverWholeEnds(t *testing.T) {
+	seeds.SkipSlow(t)
 	t.Parallel()
 	call := &grpc.StreamDesc{StreamName: "ShouldRateLimit", ClientStreams: true}
 	ctx, giveUp := context.WithCancel(t.Context())

@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func versionOf(n *Node) uint64 { _, v := n.Limits(); return v }
@@ -77,6 +78,7 @@ func TestAChangedFileIsReloadedHoweverItChanged(t *testing.T) {
 }
 
 func TestABusyDirectoryDoesNotPostponeAReload(t *testing.T) {
+	seeds.SkipSlow(t)
 	c := fixture.FileConfig(t, fixture.GoodFile)
 	n := startNode(t, c)
 	noise := func() { fixture.WriteFile(t, c.File+".log", time.Now().String()) }

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -234,23 +235,28 @@ func importPath(spec *ast.ImportSpec) string {
 // sources parses every Go file of the repository, by its path from the root.
 func sources(t *testing.T) map[string]*ast.File {
 	t.Helper()
+	files, err := parseSources()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+var parseSources = sync.OnceValues(func() (map[string]*ast.File, error) {
 	files := map[string]*ast.File{}
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		rel := filepath.ToSlash(strings.TrimPrefix(name, root+string(filepath.Separator)))
-		if d.IsDir() && name != root && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata") {
+		if d.IsDir() && name != root && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata" || d.Name() == "node_modules") {
 			return fs.SkipDir
 		}
 		if d.IsDir() || !strings.HasSuffix(name, ".go") {
 			return nil
 		}
-		files[rel], err = parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)
+		files[rel], err = parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments|parser.SkipObjectResolution)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return files
-}
+	return files, err
+})

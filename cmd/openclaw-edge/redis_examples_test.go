@@ -19,6 +19,7 @@ import (
 
 	"github.com/openclaw/edge/testnet/process"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // redisClient runs the example that the page about the Redis port has for a language. Its program reads lines such as
@@ -206,6 +207,7 @@ func startRedisPort(t *testing.T, config string) (*process.Node, string) {
 
 // The examples limit. They let requests pass when the node hangs or is down, and go on when it is back.
 func TestExamplesForRedisClients(t *testing.T) {
+	seeds.SkipSlow(t)
 	forEachExample(t, func(t *testing.T, start startExample) {
 		n, address := startRedisPort(t, perUserLimit)
 		call := start(t, address, "")
@@ -244,6 +246,7 @@ func TestExamplesForRedisClients(t *testing.T) {
 
 // An example that took a wrong token or limit name for an outage would let every request pass, unnoticed.
 func TestExamplesForRedisClientsRaiseConfigurationErrors(t *testing.T) {
+	seeds.SkipSlow(t)
 	const withToken = "\napi: {token_env: TOKEN_OF_THE_NODE, require_token: true}"
 	forEachExample(t, func(t *testing.T, start startExample) {
 		n, address := startRedisPort(t, "limits: [{name: renamed, capacity: 1, refill_rate: 1}]"+withToken)
@@ -262,6 +265,7 @@ func TestExamplesForRedisClientsRaiseConfigurationErrors(t *testing.T) {
 
 // The transactions of client libraries run completely, or take nothing.
 func TestTransactionsOfRedisClients(t *testing.T) {
+	seeds.SkipSlow(t)
 	programs := map[string]string{
 		"python": `import redis
 def run(*commands):

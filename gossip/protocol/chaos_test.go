@@ -23,6 +23,7 @@ func TestNoCrashLosesAChangeOfAnotherNode(t *testing.T) {
 }
 
 func TestSameCallsHaveTheSameResult(t *testing.T) {
+	seeds.SkipSlow(t)
 	if a, b := chaos(t, 3, true), chaos(t, 3, true); a != b {
 		t.Error("the same nodes have sent other frames")
 	}

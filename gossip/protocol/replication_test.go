@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // withCluster runs f on a cluster of n nodes.
@@ -36,6 +38,7 @@ func TestHealthyMeshRelaysNothing(t *testing.T) {
 }
 
 func TestFirstSyncWaitsForEveryChunk(t *testing.T) {
+	seeds.SkipSlow(t)
 	withCluster(t, 2, 1, func(t *testing.T, c *cluster, ns []*testNode) {
 		for i := range uint32(60_000) { // three chunks: the last may come before the first
 			ns[0].set(i, 1)
@@ -114,6 +117,7 @@ func TestLagIsThatOfTheSlowestChange(t *testing.T) {
 }
 
 func TestQueuesStayBounded(t *testing.T) {
+	seeds.SkipSlow(t)
 	withCluster(t, 9, 3, func(t *testing.T, c *cluster, ns []*testNode) {
 		for _, n := range ns[:2] {
 			c.cut(n, ns[2])
@@ -144,6 +148,7 @@ func TestQueuesStayBounded(t *testing.T) {
 }
 
 func TestFullQueueMeansEverythingIsSent(t *testing.T) {
+	seeds.SkipSlow(t)
 	defer func(old int) { maxQueued = old }(maxQueued)
 	maxQueued = 10_000
 	withCluster(t, 9, 2, func(t *testing.T, c *cluster, ns []*testNode) {

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestDataWarnings(t *testing.T) {
@@ -50,6 +52,7 @@ plans: {pro: {quota: 500}}
 }
 
 func TestParseRejectsASetThatIsTooLarge(t *testing.T) {
+	seeds.SkipSlow(t)
 	var text strings.Builder
 	text.WriteString("limits:\n")
 	for i := range 15 {

@@ -6,11 +6,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // A running node reads a changed file, whatever it says, and has to live on. Memory is counted, as time depends on the machine:
 // what took a minute, or ended the node, allocated gigabytes.
 func TestAnyMegabyteIsReadWithLittleMemory(t *testing.T) {
+	seeds.SkipSlow(t)
 	repeat := func(text string) string { return strings.Repeat(text, maxFile/len(text)) }
 	numbered := func(before, after string) string {
 		var b strings.Builder
@@ -59,6 +62,7 @@ func TestAnyMegabyteIsReadWithLittleMemory(t *testing.T) {
 }
 
 func TestLargestConfigIsRead(t *testing.T) {
+	seeds.SkipSlow(t)
 	var b strings.Builder
 	b.WriteString("limits:\n")
 	for i := range 1000 {

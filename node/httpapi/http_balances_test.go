@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const balances = `
@@ -30,6 +31,7 @@ func TestTopUpReportsTheDebtItPays(t *testing.T) {
 }
 
 func TestTopUpsAreListed(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 1, balances, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
 		for i := range 1002 {

@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // export returns what each key has used, and the last cursor.
@@ -35,6 +36,7 @@ func export(o *harness.Operator, query string) (used map[string]float64, cursor 
 }
 
 func TestUsageExportListsEachKeyOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		const customers = 10_500 // more than a page
 		m := harness.StartCluster(t, net, 1, func(c *config.Config) {

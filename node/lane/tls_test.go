@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/testnet/certs"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 type tlsServer struct {
@@ -99,6 +100,7 @@ func (s *tlsServer) said(t *testing.T, stream string, pieces int) string {
 }
 
 func TestTLSResponsesEqualThoseOfNetHTTP(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		judge, lane := serveTLS(t, false, 10*time.Second), serveTLS(t, true, 10*time.Second)
 		judge.client.MaxVersion, lane.client.MaxVersion = version, version

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const hammered = "acme|ann" // has one token left
@@ -93,6 +94,7 @@ func TestARefusalEndsWhenItsBucketIsEvicted(t *testing.T) {
 // A refusal by the numbers of the old plan must not be remembered as one by those of the new plan. In each round, the plan changes while
 // a take is under way whose refusal will be remembered.
 func TestARefusalDoesNotOutliveAPlan(t *testing.T) {
+	seeds.SkipSlow(t)
 	n := withPlans(t)
 	n.Charge("requests", hammered, 60)
 	for i := range 10_000 {

@@ -30,6 +30,7 @@ import (
 	"github.com/openclaw/edge/node/redis"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const usualConfig = `
@@ -49,6 +50,7 @@ var otherConfigs = map[string]string{
 
 // A request is answered as if it had come before a reload, or after it. The test reloads after each read of the set of limits in turn.
 func TestRequestSeesOneSetOfLimits(t *testing.T) {
+	seeds.SkipSlow(t)
 	requests := map[string]func(*server) string{
 		"Take":   func(s *server) string { return decided(s.Take("a", "acme", 2)) },
 		"Credit": func(s *server) string { return decided(s.Credit("a", "acme", 2)) },

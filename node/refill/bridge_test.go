@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // halfway is three nodes of which the first one has been upgraded.
@@ -100,6 +101,7 @@ func TestAnOlderFrameThatIsLate(t *testing.T) {
 // Three older nodes are upgraded one by one, and one goes back. The refill goes on at its rate all the while. (An older node is played
 // by a newer one that takes all others for older.)
 func TestAnUpgradeKeepsTheRate(t *testing.T) {
+	seeds.SkipSlow(t)
 	w := newWorld(t, 3)
 	replace := func(i, version int) {
 		n := w.nodes[i]

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // demotingWorld has nodes that remove the vote of a silent member.
@@ -19,6 +20,7 @@ func demotingWorld(t testing.TB, nodes int) *world {
 }
 
 func TestOnlyAnEvenNumberOfVotersDemotes(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, tc := range []struct{ nodes, dead, voters int }{{2, 1, 2}, {3, 1, 3}, {4, 1, 3}, {4, 3, 4}, {5, 2, 5}, {6, 2, 5}} {
 		w := demotingWorld(t, tc.nodes)
 		for _, n := range w.nodes[tc.nodes-tc.dead:] {

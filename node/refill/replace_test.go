@@ -11,6 +11,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // replacingWorld has nodes that replace dead members.
@@ -39,6 +40,7 @@ func (w *world) wantVoters(what string, n *node, want ...string) {
 }
 
 func TestNewMembersReplaceDeadVotersOneForOne(t *testing.T) {
+	seeds.SkipSlow(t)
 	w := replacingWorld(t, 5)
 	w.nodes[0].asleep, w.nodes[1].asleep = true, true
 	w.pass(time.Minute)
@@ -152,6 +154,7 @@ func TestAMinorityCannotPromoteItself(t *testing.T) {
 
 // n3 replaces n0. At each step of that, n2 restarts and changes over to n0, which has been running all along.
 func TestAnInterruptedReplacementGivesNoTwoMajorities(t *testing.T) {
+	seeds.SkipSlow(t)
 	for rounds := range 8 {
 		w := replacingWorld(t, 3)
 		w.cut([]int{1, 2}, []int{0}) // new nodes join the first side

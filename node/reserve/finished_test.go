@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/node/replica/replicatest"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // gateway is a node with a group of two quotas and a concurrency limit. Its wall clock advances by 2,000 calls a second.
@@ -131,6 +132,7 @@ func BenchmarkFinishedCalls(b *testing.B) {
 }
 
 func TestFinishedCallsAreSmall(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, keyed := range []bool{false, true} {
 		g := newGateway(t, 50)
 		g.bounds = bounds{all: defaultBounds.all / 100, share: 1}

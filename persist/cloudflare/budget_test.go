@@ -15,6 +15,7 @@ import (
 
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/testnet/kv"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // greedy calls as fast as it is let, until ctx ends.
@@ -32,6 +33,7 @@ func greedy(t *testing.T, ctx context.Context, c *Store) {
 // Members that want more than they may, and restart in every way: no five minutes see more than
 // Cloudflare allows, whichever member calls, whatever is repeated, with ledgers or without.
 func TestNoRestartMakesACallMore(t *testing.T) {
+	seeds.SkipSlow(t)
 	const members, joins, lasts = 4, 300 * time.Millisecond, 17 * time.Minute // after joins a start knows which members share
 	for _, story := range []struct {
 		name   string

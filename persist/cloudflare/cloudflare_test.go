@@ -17,6 +17,7 @@ import (
 
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/testnet/kv"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const secret = "s3cr3t-t0ken"
@@ -150,6 +151,7 @@ func TestWhatIsPutIsGot(t *testing.T) {
 // A snapshot of ten thousand keys is one put; reading it back costs a call for a hundred, and
 // listing it one for a thousand, empty pages between them not counted.
 func TestTenThousandKeys(t *testing.T) {
+	seeds.SkipSlow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, server := standIn(t, kv.Config{EmptyPages: true})
 		all := values(10_001, 100)

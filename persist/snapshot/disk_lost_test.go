@@ -13,6 +13,7 @@ import (
 
 	"github.com/openclaw/edge/persist"
 	diskstore "github.com/openclaw/edge/persist/disk"
+	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/stores"
 )
 
@@ -81,6 +82,7 @@ func anyFile(dir string) string {
 
 // An older version runs for a while on what a later one has stored, in ways that it does not know. All of that is there afterwards.
 func TestFilesOfALaterVersionOutliveThisOne(t *testing.T) {
+	seeds.SkipSlow(t)
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		d := openDisk(t, dir)

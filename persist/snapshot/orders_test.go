@@ -14,6 +14,7 @@ import (
 
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/segment"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // The scheduler that tries all orders. Actors are nodes that follow a script; each call of a
@@ -379,6 +380,7 @@ func (s *stage) adopter(name string, times int) *actor {
 }
 
 func TestNoOrderLosesWhatWasAcknowledged(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, scene := range scenes {
 		begin := time.Now()
 		runs, lost := explore(t, scene.play, nil)

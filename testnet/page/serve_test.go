@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // answered is what the page says to a request, while its hub runs.
@@ -40,6 +42,7 @@ func running(t *testing.T, story func(t *testing.T, h *hub)) {
 
 // Commands come from this page on this machine only. What makes no sense is answered with what to do.
 func TestCommandsAreAnswered(t *testing.T) {
+	seeds.SkipSlow(t)
 	running(t, func(t *testing.T, h *hub) {
 		const repair, cut = `{"do":"repair"}`, `{"do":"region","name":"eu","mode":"both"}`
 		for _, x := range []struct {
@@ -117,6 +120,7 @@ func (flushed) SetWriteDeadline(time.Time) error { return nil }
 
 // A browser hears hello once and first, states in order, and every point without a gap.
 func TestEventsComeInOrder(t *testing.T) {
+	seeds.SkipSlow(t)
 	running(t, func(t *testing.T, h *hub) {
 		ctx, leave := context.WithTimeout(t.Context(), 3*time.Second)
 		defer leave()

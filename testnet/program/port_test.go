@@ -6,10 +6,13 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // A program that is given a port can listen on it at once, while children are started.
 func TestAFreePortIsFreeAtOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	stop := make(chan struct{})
 	var starting sync.WaitGroup
 	for range 3 {

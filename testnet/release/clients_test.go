@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // clientPackages has a function for each client package that lists its API in a checkout. The heading of a section is a name. Its lines
@@ -18,6 +20,7 @@ var clientPackages = map[string]func(t *testing.T, root string) []section{"npm":
 
 // The npm and Python packages keep their exports, methods, options and result fields.
 func TestClientPackagesKeepTheirNames(t *testing.T) {
+	seeds.SkipSlow(t)
 	forEachRelease(t, func(t *testing.T, r surface) {
 		if r.release == firstRelease || r.release == secondRelease {
 			return // they have neither package

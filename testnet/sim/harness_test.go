@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/judge"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -24,6 +25,9 @@ func TestMain(m *testing.M) {
 // play runs a story in virtual time, on links of 5 ms.
 func play(t *testing.T, cfg sim.Config, story func(t *testing.T, c *sim.Cluster)) {
 	t.Helper()
+	if t.Name() != "TestThreeNodesAndAPartition" { // the quick tests include only this example
+		seeds.SkipSlow(t)
+	}
 	if cfg.Dir == "" {
 		cfg.Dir = nodetest.Disk(t)
 	}

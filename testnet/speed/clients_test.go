@@ -26,6 +26,7 @@ import (
 	"github.com/openclaw/edge/node/lane"
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const (
@@ -39,6 +40,7 @@ var clientCalls = []string{"POST /v1/take/one/", "POST /v1/take/writes", "POST /
 
 // The real clients stay on the fast path, and send the requests that BenchmarkHTTP replays.
 func TestClientsUseTheFastPath(t *testing.T) {
+	seeds.SkipSlow(t)
 	t.Setenv(tokenEnv, apiToken)
 	cfg, _, err := config.Parse("", []byte(edgeLimits+tokenLines))
 	if err != nil {

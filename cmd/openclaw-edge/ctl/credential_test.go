@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/cmd/cli"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // credentials are in the order of their strength.
@@ -28,6 +29,7 @@ var credentials = []struct{ name, env, token string }{
 // The weakest token with which a node accepts a command is the one that the help and the guides state. This covers the route, and the
 // command's choice of a token.
 func TestStatedCredentialsAreTrue(t *testing.T) {
+	seeds.SkipSlow(t)
 	guides, err := filepath.Glob("../docs/guides/*.md")
 	if err != nil {
 		t.Fatal(err)

@@ -23,6 +23,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/certs"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestMain(m *testing.M) {
@@ -119,6 +120,7 @@ const oneLimit = "node: edge-1\nlimits: [{name: pool, capacity: 1000000, refill_
 
 // top shows who is being served, again and again, until it is interrupted.
 func TestTopShowsWhoIsServed(t *testing.T) {
+	seeds.SkipSlow(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "edge.yaml"), []byte(oneLimit), 0o600); err != nil {
 		t.Fatal(err)

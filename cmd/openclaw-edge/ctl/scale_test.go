@@ -28,6 +28,7 @@ plans: {pro: {monthly: 100000}}
 //
 //	OPENCLAW_LONG=1 go test -v -run TestBulkCommandsScale ./cmd/openclaw-edge/ctl
 func TestBulkCommandsScale(t *testing.T) {
+	seeds.SkipSlow(t)
 	customers, rounds := 200, 1
 	if seeds.Long() {
 		customers, rounds = 100_000, 3

@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/leak"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestAWholeClusterIsOneGroup(t *testing.T) {
@@ -111,6 +112,7 @@ func TestALinkHasTwoEnds(t *testing.T) {
 }
 
 func TestASlowNodeDelaysNobody(t *testing.T) {
+	seeds.SkipSlow(t)
 	c := newTown(t, "a", "b", "c")
 	c.w.Timeout = 2 * time.Second
 	c.nodes[1].handler = func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }

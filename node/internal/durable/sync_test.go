@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 var errDisk = errors.New("input/output error")
@@ -136,6 +138,7 @@ func TestNothingIsAcknowledgedUntilSyncsWorkAgain(t *testing.T) {
 }
 
 func TestAcknowledgedEntriesSurviveIntermittentSyncFailures(t *testing.T) {
+	seeds.SkipSlow(t)
 	for seed := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func write(t *testing.T, path, text string) string {
@@ -66,6 +67,7 @@ func TestOutputMatchesGoldenFileAndSchema(t *testing.T) {
 }
 
 func TestErrorsNameLineAndCause(t *testing.T) {
+	seeds.SkipSlow(t)
 	const head = "domain: d\ndescriptors:\n"
 	limit := func(fields string) string { return head + "- key: k\n  rate_limit: {" + fields + "}" }
 	numbered := func(n int, format string) (text string) {
@@ -201,6 +203,7 @@ func firstMatch(c *config.Config, entries []config.EnvoyEntry) int {
 
 // This covers wildcards inside a value, which the version of the service in testnet/envoy lacks.
 func TestRulesChooseTheSameLimitAsTheTree(t *testing.T) {
+	seeds.SkipSlow(t)
 	values := append([]string{"ba", "aab", "c"}, treeValues...)
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))

@@ -11,9 +11,11 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestAnErasedCustomerIsGoneEverywhere(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, `limits:
   - {name: a-quota, key: org, capacity: 100, window: day}
   - {name: pairs, key: [org, user], capacity: 100, refill_rate: 1/d}
@@ -77,6 +79,7 @@ func TestUsageAfterAnErasureSurvivesPartitions(t *testing.T) {
 }
 
 func TestErasureAfterAConfigChange(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, strings.Replace(fixture.DailyPlans, "day}", "day, on_partition: open}", 1), func(net *memnet.Network, nodes []*harness.Operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		harness.Partition(net, true, c.Machine, a.Machine, b.Machine)
@@ -131,6 +134,7 @@ func TestNodeThatMissedAnErasureBringsNoUsageBack(t *testing.T) {
 }
 
 func TestErasedUsageStaysGoneWhileItsLimitIsRemoved(t *testing.T) {
+	seeds.SkipSlow(t)
 	const other = "{name: other, key: global, capacity: 5, refill_rate: 1}]"
 	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: month}, " + other, "limits: [" + other
 	harness.Story(t, 3, with, func(_ *memnet.Network, nodes []*harness.Operator) {
@@ -168,6 +172,7 @@ func TestErasedUsageStaysGoneWhileItsLimitIsRemoved(t *testing.T) {
 
 // The limit is the only one with the key org, so while it is missing, the node cannot tell which buckets an erasure covers.
 func TestErasedUsageStaysGoneWhenItsLimitReturns(t *testing.T) {
+	seeds.SkipSlow(t)
 	const other = "{name: other, key: global, capacity: 5, refill_rate: 1}]"
 	const with, without = "limits: [{name: quota, key: org, capacity: 1000, window: day}, " + other, "limits: [" + other
 	returns := func(o *harness.Operator) {

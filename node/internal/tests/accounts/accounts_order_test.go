@@ -43,6 +43,7 @@ type piece struct {
 // A starting node gets limits, plans, grants and buckets of different ages from stores and peers. Whatever the order, and whichever file it
 // started with, it ends in the same state.
 func TestStateDoesNotDependOnTheOrderOfArrival(t *testing.T) {
+	seeds.SkipSlow(t)
 	seeds.Run(t, 10, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		harness.Story(t, 2, orderFiles[0], func(net *memnet.Network, nodes []*harness.Operator) {

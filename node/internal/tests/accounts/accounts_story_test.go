@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const refillingPlans = `limits: [{name: calls, key: org, capacity: 100, refill_rate: 100/d}]
@@ -223,6 +224,7 @@ plans: {pro: {burst: {capacity: 20, refill_rate: 86400/d}}}`, func(_ *memnet.Net
 }
 
 func TestATopUpRetriedAcrossAPartitionAndMidnightCountsOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, fixture.DailyPlans, func(net *memnet.Network, nodes []*harness.Operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		harness.StopAll(a.Machine, b.Machine, c.Machine)
@@ -329,6 +331,7 @@ func TestErasureDiscardsReservationsOfAnAbsentLimit(t *testing.T) {
 }
 
 func TestEvictionDoesNotHideASurplusOfCredits(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 100, window: day, max_buckets: 1}]", func(_ *memnet.Network, nodes []*harness.Operator) {
 		for i := range 8 { // each node sweeps the bucket at another time
 			nodes[0].OK("POST /v1/take/quota/ann?cost=10")

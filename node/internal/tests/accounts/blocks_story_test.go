@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const blockLimits = `limits:
@@ -21,6 +22,7 @@ plans: {pro: {address: 2000, daily: 20}}
 `
 
 func TestABlockEndsOnAllNodes(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, blockLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		wantAll := func(pattern string, buckets ...string) {

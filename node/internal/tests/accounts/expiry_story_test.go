@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const expiryLimits = `limits:
@@ -53,6 +54,7 @@ func wantTrialEnded(nodes ...*harness.Operator) {
 }
 
 func TestAnOverrideEndsOnAllNodes(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		startTrial(a)
@@ -91,6 +93,7 @@ func TestAnOverrideEndsWhileAllNodesAreDown(t *testing.T) {
 
 // Neither side has a majority, so the refill clock stands still.
 func TestAnOverrideEndsInAPartition(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 2, expiryLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 		startTrial(nodes[0])
 		time.Sleep(time.Second)
@@ -223,6 +226,7 @@ func TestAnExpiryAddsNoAllocationsToATake(t *testing.T) {
 
 // The refill clock of a node that starts or is cut off stands still, but it has run since the override ended.
 func TestADebtFromAfterAnOverrideIsKeptWhenTheClockStops(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, restart := range []bool{true, false} {
 		harness.Story(t, 3, expiryLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 			n := nodes[0]
@@ -270,6 +274,7 @@ func TestALimitThatIsRemovedJustAfterAnOverrideComesBackWithoutDebt(t *testing.T
 
 // Usage from the first second after the expiry may count as that of the override. All nodes must come to the same result.
 func TestNodesAgreeOnUsageFromTheMomentOfAnExpiry(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, expiryLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		startTrial(nodes[0])
 		sleepUntil(40)

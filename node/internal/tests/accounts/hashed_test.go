@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const hashedLimits = `limits:
@@ -164,6 +165,7 @@ func TestAHexSecretFromBeforeHashingIsNoHash(t *testing.T) {
 
 // The hash of the first customer is the secret of the second.
 func TestAnErasureByHashCoversOneCustomer(t *testing.T) {
+	seeds.SkipSlow(t)
 	hashes := []string{hashOf("ann"), hashOf(hashOf("ann"))}
 	for _, planned := range [][]int{{}, {0}, {1}, {0, 1}, {1, 0}} {
 		for erased := range hashes {

@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const (
@@ -134,6 +135,7 @@ func TestErasedUsageThatWasSetAsideDoesNotReturnFromADisk(t *testing.T) {
 }
 
 func TestAnErasedSecretDoesNotNameTheNextAccount(t *testing.T) {
+	seeds.SkipSlow(t)
 	const plain = "limits: [{name: quota, key: {header: X-Key}, capacity: 100, window: lifetime}]"
 	for i := range 4 {
 		writer, secret := i%2*2, []string{"hunter2", hexSecret}[i/2]
@@ -160,6 +162,7 @@ func TestAnErasedSecretDoesNotNameTheNextAccount(t *testing.T) {
 }
 
 func TestATopUpAfterAnErasureCountsOnANodeThatMissedIt(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, plainQuota, func(net *memnet.Network, nodes []*harness.Operator) {
 		topUp := func(want string, orgs ...string) {
 			for _, org := range orgs {
@@ -184,6 +187,7 @@ func TestATopUpAfterAnErasureCountsOnANodeThatMissedIt(t *testing.T) {
 
 // A store has no reading of the strict clock, so a cluster that recovers from one can be behind its tombstones.
 func TestStrictUsageCountsAfterATombstoneFromAClockThatIsAhead(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, plainQuota, func(net *memnet.Network, nodes []*harness.Operator) {
 		harness.PartsOf(nodes[2].Node).Refill().SetSteady(crdt.Instant(time.Hour))
 		nodes[2].OK("POST /-/erase/org=bob")
@@ -196,6 +200,7 @@ func TestStrictUsageCountsAfterATombstoneFromAClockThatIsAhead(t *testing.T) {
 }
 
 func TestAStaleGrantDoesNotCancelATopUpAfterAnErasure(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, plainQuota, func(net *memnet.Network, nodes []*harness.Operator) {
 		a, away := nodes[0], nodes[2]
 		for _, org := range []string{"ann", "bob", "cat"} {

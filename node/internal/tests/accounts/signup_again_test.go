@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const signupLimits = `limits: [{name: quota, key: org, capacity: 100, window: lifetime, lockout: 1h, %s}]
@@ -74,6 +75,7 @@ func TestAReturningNodeLeavesASecondSignupAlone(t *testing.T) {
 }
 
 func TestBackupsFromBothSidesOfAnErasureRestoreInAnyOrder(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, setting := range []string{"on_partition: quorum", "strict: true"} {
 		t.Run(setting, func(t *testing.T) {
 			harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const viewedLimits = `limits:
@@ -66,6 +67,7 @@ func TestUsageSaysWhyRequestsAreDenied(t *testing.T) {
 
 // A minority may spend nothing of a window that begins in a partition. What it withholds is neither usage nor debt.
 func TestViewsTellAPartitionFromUsage(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, "limits: [{name: quota, key: org, capacity: 100, window: minute}]", func(net *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
 		harness.Partition(net, true, a.Machine, nodes[1].Machine, nodes[2].Machine)

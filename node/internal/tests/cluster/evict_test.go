@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const evictingYAML = `
@@ -58,6 +59,7 @@ func wantMembers(o *harness.Operator, want int) {
 }
 
 func TestAnEvictedNodeRejoinsWithItsData(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, how := range []string{"runs", "is down", "is down for 34 days", "has stopped", "restarts", "runs, with another", "is down, with another", "restarts, with another"} {
 		t.Run(how, func(t *testing.T) {
 			lost := 1 + strings.Count(how, "another")
@@ -107,6 +109,7 @@ func TestAnEvictedNodeRejoinsWithItsData(t *testing.T) {
 }
 
 func TestDataIsSetAsideAfterForgetOrALongAbsence(t *testing.T) {
+	seeds.SkipSlow(t)
 	const days35 = 35 * 24 * time.Hour
 	for _, how := range []string{"forget", "forget after the eviction", "35 days", "35 days, evicted on the last", "35 days, without a clock file"} {
 		t.Run(how, func(t *testing.T) {

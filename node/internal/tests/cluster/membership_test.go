@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // A program that fills in a config.Config by hand gets the usual times.
@@ -26,6 +27,7 @@ func TestTimesThatAreNotSetAreTheUsualOnes(t *testing.T) {
 
 // Nodes that come and go are everyday life. The log has a line when one is missing, and when it is back.
 func TestTheLogTellsOfMissingMembersAlone(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, count := range []int{2, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			net := memnet.New(1)

@@ -20,12 +20,14 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // Everything at once on three nodes: takes, batches, credits, looks, scrapes, floods that evict, failover, pauses, reloads
 // that change, remove and bring back limits, and a fourth node that is asked while it starts. The race detector is one
 // judge. The other is that all hold the same once it is quiet.
 func TestEverythingAtOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := harness.StartCluster(t, net, 3, func(c *config.Config) { c.Limits = someLimits(t, nil) })
 		ctx, rest := context.WithTimeout(t.Context(), 4*time.Second)

@@ -14,12 +14,14 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/node/rating"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // Three nodes behind a cut, votes on both sides, every request sent twice: with the heal all count each vote once,
 // a vote changed or withdrawn on the other side included. What an operator removes meanwhile stays removed. Then
 // all start again from what they stored, one of them without its disk.
 func TestVotesOfBothSidesOfACutAreCountedOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		kv := fixture.NewSharedStore(t)
 		ms := harness.StartCluster(t, net, 3, func(c *config.Config) {

@@ -10,11 +10,13 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // Whose bucket it is is no label: a node that holds 30,000 buckets exports the very series of one that holds ten,
 // and so does its peer.
 func TestBucketsAddNoSeries(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := harness.StartCluster(t, net, 2, func(*config.Config) {})
 		servers := make([]*harness.Server, len(ms))

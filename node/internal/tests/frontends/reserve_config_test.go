@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const reservedLimits = orgKey + `
@@ -21,6 +22,7 @@ limits:
 `
 
 func TestRunningCallsSurviveAChangeOfTheirGroup(t *testing.T) {
+	seeds.SkipSlow(t)
 	const before = reservedLimits + "groups: {chat: [requests, tokens, money]}"
 	for name, after := range map[string]string{
 		"larger":         reservedLimits + "groups: {chat: [requests, tokens, money, gpu, spare]}",

@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestConditionsReachAllNodesAndSurviveARestart(t *testing.T) {
@@ -36,6 +37,7 @@ func TestConditionsReachAllNodesAndSurviveARestart(t *testing.T) {
 }
 
 func TestALowercaseKeyIsOneCustomer(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, source := range []string{"{query: name, lowercase: true}", "{cookie: name, lowercase: true, hash: true}"} {
 		harness.Story(t, 3, "limits: [{name: daily, key: "+source+", capacity: 10, window: lifetime}]\nplans: {pro: {daily: 100}}", func(_ *memnet.Network, nodes []*harness.Operator) {
 			a, b, c := nodes[0], nodes[1], nodes[2]

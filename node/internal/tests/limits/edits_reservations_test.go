@@ -7,10 +7,12 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // A node that has not seen an edit must still refund the bucket that holds the estimate, and no other.
 func TestAReservationFindsItsBucketWithoutTheHistoryOfEdits(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, c := range []struct {
 		before, after   string
 		level, reverted float64 // 0: not checked
@@ -60,6 +62,7 @@ func TestAReservationFindsItsBucketWithoutTheHistoryOfEdits(t *testing.T) {
 }
 
 func TestAReservationThatEndsWhileItsLimitIsRemovedIsRefunded(t *testing.T) {
+	seeds.SkipSlow(t)
 	quota := limitA("capacity: 1000, window: lifetime")
 	harness.Story(t, 1, quota, func(_ *memnet.Network, nodes []*harness.Operator) {
 		n := &editor{Operator: nodes[0]}

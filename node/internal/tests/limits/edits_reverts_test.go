@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // In its last minute, a window also accepts the buckets of the next one. Those of a shorter window began between the two.
@@ -66,6 +67,7 @@ func TestUsageThatIsSetAsideOutlivesItsWindowWithItsTopUp(t *testing.T) {
 
 // The top-up was made for one day, and lasts only because the month that continues it does.
 func TestATopUpStaysWhileItsUsageIsSetAside(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 1, limitA("capacity: 0, window: day"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		e := &editor{Operator: nodes[0], nodes: nodes, how: "reload", version: 1}
 		e.OK("POST /v1/topup/a/ann?tokens=1000", "POST /v1/take/a/ann?cost=900")
@@ -106,6 +108,7 @@ func TestRenamingAKeyLeavesNoDebtFromAPlanOrOverride(t *testing.T) {
 }
 
 func TestARevertBringsBackTheRefundsOfTheInterim(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, mistake := range []string{"capacity: 0, window: month", "capacity: 5, refill_rate: 1/d", lowercase} {
 		t.Run(mistake, func(t *testing.T) {
 			withEdits(t, prepaid, func(e *editor) {

@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const day = 24 * time.Hour
@@ -90,6 +91,7 @@ func (e *editor) wantLeft(key string, tokens float64) {
 func (e *editor) dropped() uint64 { return harness.PartsOf(e.Node).Dropped().Total() }
 
 func TestARevertBringsBackUsageAndTopUpsTogether(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, mistake := range []string{"removed", "capacity: 0, window: month", "capacity: 5, window: minute", "capacity: 5, refill_rate: 1/d", "capacity: 5, in_flight: true"} {
 		t.Run(mistake, func(t *testing.T) {
 			withEdits(t, "capacity: 0", func(e *editor) {
@@ -269,6 +271,7 @@ func TestAKeyEditKeepsUsageWithItsTopUps(t *testing.T) {
 }
 
 func TestABackupHasTheUsageThatIsSetAside(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, mistake := range []string{"capacity: 5, refill_rate: 5", "capacity: 5, window: second", "capacity: 5, window: month", "removed"} {
 		var backup string
 		harness.Story(t, 1, limitA("capacity: 0"), func(_ *memnet.Network, nodes []*harness.Operator) {

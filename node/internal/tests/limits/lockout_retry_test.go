@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // ordinaryAndStrict plays a story twice on three nodes. Each %[1]v in the config is the value of strict.
@@ -42,6 +43,7 @@ func TestOtherDenialsStartNoLockout(t *testing.T) {
 }
 
 func TestEarlyRetriesStartNoSecondLockout(t *testing.T) {
+	seeds.SkipSlow(t)
 	ordinaryAndStrict(t, retryLimits, func(_ *testing.T, nodes []*harness.Operator) {
 		const take = "POST /v1/take/login/ann"
 		nodes[0].OK(take + "?cost=3")
@@ -75,6 +77,7 @@ func TestTimeToRetryOutlastsIdleTimeAndRestarts(t *testing.T) {
 }
 
 func TestLockoutSparesAClientThatWaitsForAnotherLimit(t *testing.T) {
+	seeds.SkipSlow(t)
 	ordinaryAndStrict(t, retryLimits, func(_ *testing.T, nodes []*harness.Operator) {
 		const take = "POST /v1/take/team?org=acme&user=ann"
 		a := nodes[1]
@@ -88,6 +91,7 @@ func TestLockoutSparesAClientThatWaitsForAnotherLimit(t *testing.T) {
 }
 
 func TestLaterLockoutEndsWithTheAnnouncedWindow(t *testing.T) {
+	seeds.SkipSlow(t)
 	ordinaryAndStrict(t, retryLimits, func(_ *testing.T, nodes []*harness.Operator) {
 		const take = "POST /v1/take/minutely/ann"
 		a, retry := nodes[1], time.Now().Truncate(time.Minute).Add(time.Minute+40*time.Millisecond)

@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // escalating returns a config whose limit login has these settings. Its bucket is full again before any lockout ends.
@@ -72,6 +73,7 @@ func TestLockoutsGetLongerOnAllNodesAndAcrossRestarts(t *testing.T) {
 }
 
 func TestLockoutsOnBothSidesOfAPartitionAreOneStep(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, escalating(threeSteps+", on_partition: open"), func(net *memnet.Network, nodes []*harness.Operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		harness.Partition(net, true, c.Machine, a.Machine, b.Machine)
@@ -131,6 +133,7 @@ func TestStepsOfAQuotaMoveToAnotherClock(t *testing.T) {
 }
 
 func TestRememberedStepsLeaveRoomForLockouts(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 1, escalating(threeSteps+", max_buckets: 16"), func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
 		for round := range 10 {

@@ -7,6 +7,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const loginLimits = `
@@ -46,6 +47,7 @@ func TestLockoutHoldsOnAllNodesAndAcrossRestarts(t *testing.T) {
 }
 
 func TestOnlyExhaustionStartsALockout(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 1, loginLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		a := nodes[0]
 		a.Want("POST /v1/take/login/ann?cost=6", "^400 ")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestTheFirstShortWindowAfterARefillRateEndsInFull(t *testing.T) {
@@ -19,6 +20,7 @@ func TestTheFirstShortWindowAfterARefillRateEndsInFull(t *testing.T) {
 }
 
 func TestACrashAfterAnEvictionChargesNoRefilledUsage(t *testing.T) {
+	seeds.SkipSlow(t)
 	const limits = `limits: [{name: a, key: org, capacity: 20, refill_rate: 1/s, max_buckets: 1}, {name: b, key: org, capacity: 9, window: day, strict: true}]
 groups: {both: [a, b]}`
 	for idle := 16 * time.Second; idle < 32*time.Second; idle += time.Second { // the sweep and the snapshot come in either order

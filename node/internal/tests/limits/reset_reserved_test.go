@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const reservedLimits = `limits: [{name: tokens, key: org, capacity: 1000, window: day, strict: %[1]v}]`
@@ -23,6 +24,7 @@ func reservation(o *harness.Operator, request string) string {
 }
 
 func TestReservationRefundsNothingAfterAReset(t *testing.T) {
+	seeds.SkipSlow(t)
 	ordinaryAndStrict(t, reservedLimits, func(_ *testing.T, nodes []*harness.Operator) {
 		a := nodes[0]
 		want := func(used float64) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const resetLimits = `
@@ -30,6 +31,7 @@ func TestGroupResetLeavesGlobalLimitsAlone(t *testing.T) {
 }
 
 func TestLockoutOnlyResetKeepsTheUsage(t *testing.T) {
+	seeds.SkipSlow(t)
 	ordinaryAndStrict(t, resetLimits, func(_ *testing.T, nodes []*harness.Operator) {
 		const take = "POST /v1/take/credits/acme"
 		for i, o := range nodes {

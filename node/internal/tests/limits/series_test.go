@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // sleepUntilInto sleeps until the next time that is so far into a window of a length.
@@ -110,6 +111,7 @@ func TestAnEditBetweenAMinuteAnd90sMovesNoUsage(t *testing.T) {
 }
 
 func TestUsageThatIsSetAsideOutlivesTheNodesThatHadIt(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, strict := range []string{"true", "false"} {
 		offer := "capacity: 1, window: lifetime, strict: " + strict
 		for _, mistake := range []string{"removed", "capacity: 1, window: day, strict: " + strict, offer + ", key: {header: org, hash: true}"} {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const shortWindowFile = "limits: [{name: a, key: org, capacity: 20, window: 45s}]"
@@ -17,6 +18,7 @@ func sleepIntoWindow(offset time.Duration) {
 }
 
 func TestShortWindowCountsUsageAfterErasure(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, shortWindowFile, func(_ *memnet.Network, nodes []*harness.Operator) {
 		for _, offset := range []time.Duration{time.Second, 15 * time.Second, 25 * time.Second} {
 			sleepIntoWindow(offset)

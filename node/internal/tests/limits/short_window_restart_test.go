@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // windowUsage charges limits with short windows, and knows what each must show.
@@ -59,6 +60,7 @@ func (u *windowUsage) check(when string) {
 }
 
 func TestShortWindowsAreExactAcrossRestarts(t *testing.T) {
+	seeds.SkipSlow(t)
 	downtimes := []time.Duration{300 * time.Millisecond, 3 * time.Second, 12 * time.Second, 2 * time.Minute}
 	seeds := uint64(2)
 	if os.Getenv("OPENCLAW_LONG") != "" {

@@ -8,6 +8,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // sleepUntil waits for an offset into the next window of this length.
@@ -26,6 +27,7 @@ func drain(o *harness.Operator, limit, key string) (allowed int) {
 }
 
 func TestShortWindowsAreExactOnOneNode(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, length := range []time.Duration{time.Second, 10 * time.Second} {
 		for phase := time.Duration(0); phase < length; phase += length * 3 / 13 { // of the refill clock, which starts with the node
 			harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

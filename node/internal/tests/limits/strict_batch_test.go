@@ -86,6 +86,7 @@ const oneCall = 5 * roundTrip
 
 // The single takes go to the coordinator, so that no result depends on when gossip arrives.
 func TestABatchEqualsItsTakesInOrder(t *testing.T) {
+	seeds.SkipSlow(t)
 	// Waits have a random part, which also selects the limit that a denied group names first. The level beside a cost above the capacity
 	// is read when the batch is validated.
 	ignored := regexp.MustCompile(`"retry_after_ms":\d+|batch-|single-`)
@@ -127,6 +128,7 @@ func TestABatchEqualsItsTakesInOrder(t *testing.T) {
 }
 
 func TestABatchNeedsFewCalls(t *testing.T) {
+	seeds.SkipSlow(t)
 	batchStory(t, func(_ *memnet.Network, coordinator, a, b *harness.Operator) {
 		for _, c := range []struct{ keyLength, calls int }{{4, 1}, {255, 2}} {
 			var takes []string
@@ -181,6 +183,7 @@ func TestABatchWithoutAMajorityIsDecidedInTime(t *testing.T) {
 }
 
 func TestABatchDoesNotExceedALimitWhenTheCoordinatorCrashes(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, after := range []time.Duration{roundTrip / 4, roundTrip, 2 * roundTrip, 3 * roundTrip} {
 		batchStory(t, func(_ *memnet.Network, coordinator, a, b *harness.Operator) {
 			takes, killed := slices.Repeat([]string{takeOf("strict", "ann")}, 100), make(chan struct{})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const strictLimits = `
@@ -64,6 +65,7 @@ func byRole(t *testing.T, nodes []*harness.Operator) (coordinator *harness.Opera
 }
 
 func TestABurstDoesNotExceedAStrictLimit(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, count := range []int{1, 2, 3, 5} {
 		strictStory(t, count, func(_ *memnet.Network, nodes []*harness.Operator) {
 			nodes[0].OK("PUT /-/plans/user=pro?plan=pro")
@@ -80,6 +82,7 @@ func TestABurstDoesNotExceedAStrictLimit(t *testing.T) {
 }
 
 func TestStrictLimitsBehaveAsOnOneNode(t *testing.T) {
+	seeds.SkipSlow(t)
 	strictStory(t, 3, func(_ *memnet.Network, nodes []*harness.Operator) {
 		_, others := byRole(t, nodes)
 		a, b := others[0], others[1]
@@ -112,6 +115,7 @@ func TestStrictLimitsBehaveAsOnOneNode(t *testing.T) {
 }
 
 func TestStrictLimitsSurviveTheCrashOfTheCoordinator(t *testing.T) {
+	seeds.SkipSlow(t)
 	strictStory(t, 3, func(_ *memnet.Network, nodes []*harness.Operator) {
 		for i := range 4 {
 			coordinator, others := byRole(t, nodes)
@@ -130,6 +134,7 @@ func TestStrictLimitsSurviveTheCrashOfTheCoordinator(t *testing.T) {
 }
 
 func TestAMinorityDeniesStrictRequests(t *testing.T) {
+	seeds.SkipSlow(t)
 	strictStory(t, 3, func(net *memnet.Network, nodes []*harness.Operator) {
 		coordinator, others := byRole(t, nodes)
 		harness.Partition(net, true, coordinator.Machine, others[0].Machine, others[1].Machine)
@@ -180,6 +185,7 @@ func TestEnvoyReportsACreditThatWasNotConfirmed(t *testing.T) {
 }
 
 func TestOneBrokenLinkCausesNoTakeover(t *testing.T) {
+	seeds.SkipSlow(t)
 	strictStory(t, 3, func(net *memnet.Network, nodes []*harness.Operator) {
 		coordinator, others := byRole(t, nodes)
 		for i, o := range others {
@@ -198,6 +204,7 @@ func TestOneBrokenLinkCausesNoTakeover(t *testing.T) {
 }
 
 func TestARollingRestartDeniesNoStrictRequest(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, count := range []int{2, 3} {
 		strictStory(t, count, func(_ *memnet.Network, nodes []*harness.Operator) {
 			for i := range 2 * count {

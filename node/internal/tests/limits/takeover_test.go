@@ -7,6 +7,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const perMinute, per90s = "capacity: 100, window: minute", "capacity: 100, window: 90s"
@@ -44,6 +45,7 @@ func TestARefundFollowsItsEstimateWithATopUp(t *testing.T) {
 }
 
 func TestAWindowThatTakesNothingOverGetsNoRefund(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, at := range []struct{ reserve, edit time.Duration }{{61, 65}, {95, 150}} {
 		withEdits(t, perMinute, func(e *editor) {
 			untilSecond(at.reserve)

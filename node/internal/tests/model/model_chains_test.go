@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/model"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // TestChainsMatchModel plays histories whose config has a spending chain. Most settings are invalid in one, so these have their own generator.
 func TestChainsMatchModel(t *testing.T) {
+	seeds.SkipSlow(t)
 	const onOneNode, onThreeNodes = 30, 4
 	all := &summary{Tally: model.NewTally()}
 	t.Run("nodes=1", func(t *testing.T) { checkModel(t, newChainHistory, 1, onOneNode, all) })

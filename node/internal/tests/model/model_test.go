@@ -53,6 +53,7 @@ const (
 
 // TestNodesMatchModel plays the histories, and then checks that the comparison was precise enough to mean something.
 func TestNodesMatchModel(t *testing.T) {
+	seeds.SkipSlow(t)
 	const onOneNode, onThreeNodes = 50, 10
 	all := &summary{Tally: model.NewTally()}
 	t.Run("nodes=1", func(t *testing.T) { checkModel(t, newHistory, 1, onOneNode, all) })

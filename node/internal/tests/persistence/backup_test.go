@@ -18,6 +18,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // billing returns all that a backup has to keep of the customer acme.
@@ -36,6 +37,7 @@ func usedOf(o *harness.Operator, query string) float64 {
 }
 
 func TestRestoreIntoAnotherCluster(t *testing.T) {
+	seeds.SkipSlow(t)
 	for name, targetAge := range map[string]time.Duration{"younger than the backup": 0, "older than the source": 200 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
@@ -153,6 +155,7 @@ func TestRefundsWaitForOverlappingHolds(t *testing.T) {
 }
 
 func TestErasureAlsoHoldsInAYoungerCluster(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		source := harness.StartCluster(t, net, 1, func(c *config.Config) { fixture.WithBillingLimits(t, c) })[0]
 		o := harness.NewOperator(source)

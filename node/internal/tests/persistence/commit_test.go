@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/persist/disk"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const journalDir = "journal" // under the data directory
@@ -79,6 +80,7 @@ func TestPeersJournalCommittedWrite(t *testing.T) {
 }
 
 func TestLargeWriteReachesPeers(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.WithoutSnapshots(t, 2, func(*config.Config) {}, func(t *testing.T, ms []*harness.Machine) {
 		for i := range 20_000 {
 			ms[0].Take("hourly", time.Duration(i).String(), 1)

@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/durable"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func editFile(path string, change func([]byte) []byte) error {
@@ -20,6 +21,7 @@ func editFile(path string, change func([]byte) []byte) error {
 }
 
 func TestANodeReportsWhatItsJournalHasLost(t *testing.T) {
+	seeds.SkipSlow(t)
 	edit := func(change func([]byte) []byte) func(string) error {
 		return func(path string) error { return editFile(path, change) }
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // countingStore is one node's connection to a shared store.
@@ -46,6 +47,7 @@ func newStoreUser(t *testing.T, net *memnet.Network, i int, shared persist.Store
 
 // In each case, a non-voter serves requests and stops at once. A new cluster must then find them in the store.
 func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
+	seeds.SkipSlow(t)
 	const customers = 20
 	for name, c := range map[string]struct {
 		configure func(peer *config.Config)
@@ -127,6 +129,7 @@ func TestNonVoterSkipsItsFinalSnapshotOnlyIfAVoterWillSave(t *testing.T) {
 
 // Between regions, a call to the voter can overtake the changes, which wait for the next round.
 func TestPartitionDuringTheStopOfANonVoterLosesNothing(t *testing.T) {
+	seeds.SkipSlow(t)
 	for cut := 25 * time.Millisecond; cut < 500*time.Millisecond; cut += 50 * time.Millisecond {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 			shared := fixture.NewSharedStore(t)

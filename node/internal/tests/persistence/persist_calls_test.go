@@ -178,6 +178,7 @@ func TestWhoIsHeard(t *testing.T) {
 // A side that is cut off goes on reading the store for two minutes after its start, in which the
 // other side keeps what it has spent: none of that time is spent again.
 func TestACutOffSideSpendsNoTimeOfTheStore(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms, _ := callers(t, net, 3)
 		lone := ms[0]

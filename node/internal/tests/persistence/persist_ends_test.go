@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const lifetimeKeys = 200
@@ -21,6 +22,7 @@ const lifetimeKeys = 200
 // What was used of a lifetime quota counts after any time without a node, wherever it was stored. Keys of the first release end after 30 days:
 // a node that has read them stores them for good.
 func TestALifetimeQuotaCountsAfterAYearWithoutNodes(t *testing.T) {
+	seeds.SkipSlow(t)
 	t.Run("on the disk", func(t *testing.T) {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 			m := harness.NewMachine(t, net, 0, nodetest.Disk(t))

@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const restoreLimit = 30 * time.Second // how long a starting node waits for its stores
@@ -68,6 +69,7 @@ func TestACrashLosesAtMostOneInterval(t *testing.T) {
 // A file that was changed while the node was down holds at once, also if its version says that it is older: alone, a
 // node is what its file says. What was used is still used; the time that passed is paid at the new rate.
 func TestAChangedFileForgetsNoTakes(t *testing.T) {
+	seeds.SkipSlow(t)
 	for name, version := range map[string]uint64{"newer": 2, "the same version": 1, "older": 0} {
 		t.Run(name, func(t *testing.T) {
 			harness.Bubble(t, func(t *testing.T, net *memnet.Network) {

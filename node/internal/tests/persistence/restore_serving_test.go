@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // move runs a story on two clusters with one limit named api, once as it is and once strict. The old cluster is older than any lockout.
@@ -48,6 +49,7 @@ func bucketOf(o *harness.Operator, key string) (b api.Bucket) {
 }
 
 func TestRestoreAddsTheQuotasOfAnotherCluster(t *testing.T) {
+	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
 		a, b := nodes[0], nodes[1]
 		corrected := func(o *harness.Operator, key string) { // begins a new generation
@@ -88,6 +90,7 @@ func TestRestoreAddsTheQuotasOfAnotherCluster(t *testing.T) {
 }
 
 func TestRestoreAddsThePreviousWindow(t *testing.T) {
+	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: day", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
 		for _, o := range []*harness.Operator{old, a} {
@@ -103,6 +106,7 @@ func TestRestoreAddsThePreviousWindow(t *testing.T) {
 }
 
 func TestARestoredReservationIsRefundedOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
 		a.OK("POST /v1/take/api/ann?cost=600", "POST /v1/reset/api/ann", "POST /v1/take/api/ann?cost=70")
@@ -119,6 +123,7 @@ func TestARestoredReservationIsRefundedOnce(t *testing.T) {
 }
 
 func TestRestoreMakesNoDebtInATokenBucket(t *testing.T) {
+	seeds.SkipSlow(t)
 	move(t, "capacity: 100, refill_rate: 1", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
 		for _, o := range []*harness.Operator{old, a} {
@@ -141,6 +146,7 @@ func TestRestoreMakesNoDebtInATokenBucket(t *testing.T) {
 }
 
 func TestRestoreKeepsLiveLockouts(t *testing.T) {
+	seeds.SkipSlow(t)
 	move(t, "capacity: 1, window: month, lockout: 10m", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
 		lock := func(o *harness.Operator, keys ...string) {
@@ -168,6 +174,7 @@ func TestRestoreKeepsLiveLockouts(t *testing.T) {
 }
 
 func TestARestoredReservationRefundsNothingAfterItsReset(t *testing.T) {
+	seeds.SkipSlow(t)
 	move(t, "capacity: 1000, window: month", func(old *harness.Operator, nodes []*harness.Operator) {
 		a := nodes[0]
 		a.OK("POST /v1/take/api/ann?cost=7")

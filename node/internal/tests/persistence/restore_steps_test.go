@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestRestoreKeepsTheStepsOfLockouts(t *testing.T) {
+	seeds.SkipSlow(t)
 	move(t, "capacity: 1, refill_rate: 1, lockout: [2s, 3s, 4s, 5s]", func(old *harness.Operator, nodes []*harness.Operator) {
 		lockOut := func(o *harness.Operator, keys ...string) {
 			for _, key := range keys {

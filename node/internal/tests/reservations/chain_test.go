@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const chainLimits = `limits:
@@ -42,6 +43,7 @@ var chainStories = map[string][]string{
 }
 
 func TestAChainIsSpentInOrder(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, strict := range [][2]bool{{false, false}, {false, true}, {true, true}} {
 		for name, steps := range chainStories {
 			t.Run(fmt.Sprint(name, strict), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // quotaNodes share a quota, and a limit that refills.
@@ -37,6 +38,7 @@ func usedTokens(m *harness.Machine, limit string) float64 {
 // Two gateways reserve for calls that use up to 25 times their estimate. One node is cut off for a while, and another one crashes. In
 // the end all nodes count what was really used, to the token.
 func TestWhatWasUsedIsCountedToTheToken(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms, r := quotaNodes(t, net, 3, crdt.Year), rand.New(rand.NewPCG(1, 1))
 		total := int64(0)

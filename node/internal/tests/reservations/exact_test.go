@@ -10,6 +10,7 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const exactLimits = `limits:
@@ -24,6 +25,7 @@ func newID(o *harness.Operator, request string) string {
 }
 
 func TestARenewalCanBeRepeatedAsLongAsItLasts(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 1, exactLimits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		o, first := nodes[0], map[string]string{}
 		for _, name := range []string{"quota?", "chat?user=bob&"} {
@@ -41,6 +43,7 @@ func TestARenewalCanBeRepeatedAsLongAsItLasts(t *testing.T) {
 }
 
 func TestADuplicateRenewalHoldsNothing(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, apart := range []time.Duration{0, 6 * time.Second} { // the same ID, or another deadline
 		for settled := range 2 {
 			harness.Story(t, 2, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {
@@ -66,6 +69,7 @@ func TestADuplicateRenewalHoldsNothing(t *testing.T) {
 
 // Both sides refund the estimates, so the usage is below zero while they meet.
 func TestAQuotaIsExactDespiteTrafficDuringACorrection(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Story(t, 3, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		for range 4 {
@@ -131,6 +135,7 @@ func doKeyed(o *harness.Operator, kind limiter.OpKind, limit, key string, cost i
 }
 
 func TestDuplicateKeyedRequestsCountOnceDespiteTraffic(t *testing.T) {
+	seeds.SkipSlow(t)
 	for kind, want := range map[limiter.OpKind]float64{limiter.OpCredit: 0, limiter.OpReset: 0, limiter.OpCharge: 10_000, limiter.OpTake: 10_000} {
 		for _, apart := range []time.Duration{0, time.Second} { // the same ID, or another
 			harness.Story(t, 3, exactLimits, func(net *memnet.Network, nodes []*harness.Operator) {

@@ -69,6 +69,7 @@ type stream struct {
 // Calls at random nodes, which renew their reservations while they run, through cuts and restarts. Answers get lost, and gateways die. In the
 // end all nodes count what was reported, to the token, and no call counts as running.
 func TestNoAmountIsLostAndNoCallLeaks(t *testing.T) {
+	seeds.SkipSlow(t)
 	seeds.Run(t, 7, func(t *testing.T, seed uint64) {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) { streamStory(t, net, rand.New(rand.NewPCG(seed, 7))) })
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const keyedLimits = `limits:
@@ -35,6 +36,7 @@ func keyedStories(t *testing.T, play func(a, b *harness.Operator)) {
 }
 
 func TestIdempotentRequestsCountOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	keyedStories(t, func(a, b *harness.Operator) {
 		for _, name := range []string{"quota", "both"} {
 			for _, step := range []struct {
@@ -62,6 +64,7 @@ func TestIdempotentRequestsCountOnce(t *testing.T) {
 }
 
 func TestIdempotencyKeySurvivesRestartButNotErasure(t *testing.T) {
+	seeds.SkipSlow(t)
 	keyedStories(t, func(a, _ *harness.Operator) {
 		a.Want("POST /v1/charge/quota/acme?cost=7", `"again":false`, "k")
 		a.Restart()
@@ -102,6 +105,7 @@ func TestIdempotentEmbeddedCalls(t *testing.T) {
 }
 
 func TestIdempotentMiddlewareRefundLeavesTheNextWindow(t *testing.T) {
+	seeds.SkipSlow(t)
 	serve := func(a *harness.Operator, lasts time.Duration) {
 		limited := a.Middleware(middleware.Config{Limit: "both", Cost: 20, OnFailure: middleware.FailClosed,
 			Key: func(*http.Request) string { return "acme" }, Count: func(int) bool { return false }})
@@ -117,6 +121,7 @@ func TestIdempotentMiddlewareRefundLeavesTheNextWindow(t *testing.T) {
 }
 
 func TestIdempotentChargeAcrossPartition(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, strict := range []bool{false, true} {
 		harness.Story(t, 3, fmt.Sprintf(keyedLimits, strict), func(net *memnet.Network, nodes []*harness.Operator) {
 			harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
@@ -197,6 +202,7 @@ groups: {g: [%s]}`
 
 // Two requests give back the same tokens, on one node or on both sides of a partition.
 func TestIdempotentCreditsLeaveNoSurplus(t *testing.T) {
+	seeds.SkipSlow(t)
 	const credit, reset = "POST /v1/credit/total/acme?tokens=70&idempotency_key=", "POST /v1/reset/total/acme?idempotency_key="
 	const refund = "POST /v1/refund/total/acme?cost=100&idempotency_key=k"
 	for i, calls := range [][2]string{{credit + "1", credit + "2"}, {reset + "1", reset + "2"}, {reset + "1", reset + "1"}, {credit + "1", refund}, {reset + "1", refund}} {
@@ -223,6 +229,7 @@ func TestIdempotentCreditsLeaveNoSurplus(t *testing.T) {
 }
 
 func TestRefundByAgeGoesToTheWindowOfItsTake(t *testing.T) {
+	seeds.SkipSlow(t)
 	keyedStories(t, func(a, _ *harness.Operator) {
 		a.OK("POST /v1/take/both/acme?cost=20")
 		time.Sleep(time.Minute)

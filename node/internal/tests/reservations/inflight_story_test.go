@@ -6,11 +6,13 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // Many calls at once on a pool of eight. One node starts eight. Two that do not know of each other's start twice as many at most, and then none
 // until fewer than eight run. What a dead gateway or a dead node has begun ends with its ttl.
 func TestCallsAtOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		const ttl = 20 * time.Second
 		ms := gatewayNodes(t, net, 3, 8)

@@ -18,6 +18,7 @@ import (
 // restarts: when all is healed, what every node's buckets bear is to the token what was used, and
 // the estimates of those that are still open.
 func TestWhatIsBorneIsWhatWasUsed(t *testing.T) {
+	seeds.SkipSlow(t)
 	seeds.Run(t, 4, func(t *testing.T, seed uint64) {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) { reserveStory(t, net, seed) })
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // reservers are nodes that share a limit of a million tokens, of which next to none come back by themselves.
@@ -64,6 +65,7 @@ func bears(t *testing.T, what string, want map[string]float64, ms ...*harness.Ma
 
 // A reservation outlives a crash of its node, and one of all nodes. Whenever it is settled, that counts once.
 func TestAReservationOutlivesCrashes(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		ms := reservers(t, net, 3)
 		ids := map[string]string{}

@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestAnEstimateInABackupIsRefundedOnce(t *testing.T) {
@@ -90,6 +91,7 @@ func TestALaterBackupReplacesAnEstimateByItsSettlement(t *testing.T) {
 }
 
 func TestABackupUnderLoadHasARecordForEachEstimate(t *testing.T) {
+	seeds.SkipSlow(t)
 	harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
 		nodes, _ := harness.Operators(t, net, 1, exactLimits)
 		o := nodes[0]

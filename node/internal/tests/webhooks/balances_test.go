@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const credits = "limits: [{name: quota, key: org, capacity: 0, window: lifetime, strict: true, warn_below: 200}]\n"
@@ -22,6 +23,7 @@ func (w *world) expectInLastBody(part string) {
 }
 
 func TestEachLowBalanceWarnsOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, 3, credits, nil, func(w *world) {
 		n := w.nodes[0]
 		for bought := 1000; bought <= 2000; bought += 1000 {
@@ -65,6 +67,7 @@ func TestPurchasesCauseNoPercentageWarnings(t *testing.T) {
 }
 
 func TestADeniedCostAboveTheRemainderIsReportedOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, strict := range []string{"false", "true"} {
 		play(t, 3, "groups: {all: [quota]}\nlimits: [{name: quota, key: org, capacity: 100, window: month, strict: "+strict+"}]", nil, func(w *world) {
 			n := w.nodes[1]
@@ -95,6 +98,7 @@ func TestADeniedCostAboveTheRemainderIsReportedOnce(t *testing.T) {
 }
 
 func TestANodeThatMissedAPurchaseDoesNotWarn(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, 3, credits, nil, func(w *world) {
 		n := w.nodes[0]
 		w.reject("", 500)
@@ -111,6 +115,7 @@ func TestANodeThatMissedAPurchaseDoesNotWarn(t *testing.T) {
 }
 
 func TestADenialOfAChainReportsItsWholeRemainder(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, strict := range []string{"false", "true"} {
 		limits := `limits:
   - {name: trial, key: org, capacity: 10, window: lifetime, then: daily}

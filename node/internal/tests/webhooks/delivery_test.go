@@ -47,6 +47,7 @@ func TestBothSidesOfAPartitionUseOneID(t *testing.T) {
 }
 
 func TestClosedWaitsForAMemberThatIsCutOff(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, 3, daily, beforeMidnight(30*time.Second), func(w *world) {
 		harness.Partition(w.net, true, w.machines[2], w.machines[:2]...)
 		w.nodes[0].MustTake("quota", "acme", 10)
@@ -75,6 +76,7 @@ func TestClosedDoesNotWaitForever(t *testing.T) {
 }
 
 func TestAFailingReceiverGetsFewRequestsAndLosesNothing(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, status := range []int{http.StatusInternalServerError, 0} {
 		play(t, 1, monthly, nil, func(w *world) {
 			n := w.nodes[0]
@@ -108,6 +110,7 @@ func (w *world) reject(text string, status int) {
 }
 
 func TestRejectedEventsHoldUpNoOthers(t *testing.T) {
+	seeds.SkipSlow(t)
 	for status, count := range map[int]int{404: 500, 500: 500, 502: 2, 0: 40} {
 		play(t, 1, monthly, nil, func(w *world) {
 			w.reject(" bad", status)
@@ -146,6 +149,7 @@ func TestGoneEndsOneEvent(t *testing.T) {
 }
 
 func TestAnOverloadedReceiverGetsFewerRequests(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, c := range []struct {
 		status, most int
 		retryAfter   string

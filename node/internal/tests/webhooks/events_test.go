@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const monthly = "limits: [{name: quota, key: org, capacity: 100, window: month, warn_at: [80%, 95%]}]\n"
@@ -181,6 +182,7 @@ func TestAMonthClosesAlthoughItsFirstDayHas(t *testing.T) {
 }
 
 func TestErasedMarkersDoNotReturnFromADisk(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, limit := range []string{monthly, strings.Replace(monthly, "window: month", "window: lifetime, strict: true", 1)} {
 		play(t, 3, limit, nil, func(w *world) {
 			n, away := w.nodes[0], w.nodes[2]
