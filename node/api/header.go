@@ -96,3 +96,6 @@ func Ceil(d, unit time.Duration) int64 {
 
 // HeaderAge gives the milliseconds since the take that a refund without an idempotency key undoes, so that it goes to the take's window.
 const HeaderAge = "X-Ratelimit-Age"
+
+// HeaderReplay, with the value "only", makes a reservation return 404 instead of taking anything if the node has no record of its idempotency key.
+const HeaderReplay = "X-Ratelimit-Replay"

@@ -265,6 +265,8 @@ type call struct {
 	path   string
 	once   bool // it is not repeated if it may have been applied, unless the cluster honors its key
 
+	replayOnly bool // see api.HeaderReplay
+
 	takenAt time.Time // of the take that a refund undoes, if known
 
 	// Of a call to a queue. Its path lacks "/wait"; see route.

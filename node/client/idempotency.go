@@ -50,17 +50,21 @@ func validKey(key string) bool {
 	return len(key) <= 255 && key == strings.TrimSpace(key) && !strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-// newRequest puts the key where older nodes ignore it. A refund or a reset does something else without its key, so that goes where they reject it.
+// newRequest puts the key where older nodes ignore it. A refund, a reset or a replay does something else without its key, so that goes where
+// they reject it.
 func (c call) newRequest(ctx context.Context, method, base string) (*http.Request, error) {
 	if c.key == "" {
 		return http.NewRequestWithContext(ctx, method, base+c.route(), nil)
 	}
 	target, param := base+c.route(), keyParam+"="+url.QueryEscape(c.key)
 	header, body := http.Header{}, ""
-	switch c.operation() {
-	case "charge":
+	switch {
+	case c.replayOnly:
+		header.Set(api.HeaderReplay, "only")
+		target += "&" + param
+	case c.operation() == "charge":
 		header[keyHeader] = []string{c.key} //nolint:staticcheck // see keyHeader
-	case "take", "reserve":
+	case c.takes():
 		header.Set("Content-Type", "application/x-www-form-urlencoded")
 		body = param
 	default:

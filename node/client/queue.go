@@ -129,18 +129,22 @@ func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 		err = unexpected(n.base, resp)
 	}
 	if err != nil {
-		w.call.inDoubt = w.call.inDoubt || ctx.Err() == nil && !w.call.unsent && !w.call.hadNoEffect(err)
+		w.call.inDoubt = w.call.inDoubt || !w.call.unsent && !w.call.hadNoEffect(err)
 		return outcome{}, err
 	}
 	w.call.inDoubt = !res.Allowed && (w.call.inDoubt || res.Reason == api.ReasonUndecided)
-	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, queued: true}, nil
+	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, strict: resp.Header.Get(api.HeaderTimeout) != ""}, nil
 }
 
-// leave refunds a take whose grant may have been lost. Such a reservation expires instead: a replay to learn its ID would bypass the queue.
+// leave undoes a grant that may have been lost.
 func (w *waiter) leave(ctx context.Context) {
-	if take := w.call; take.inDoubt && take.hasGeneratedKey() && take.operation() == "take" {
-		take.queue = nil
-		w.client.refundLater(context.WithoutCancel(ctx), take)
+	plain := w.call
+	switch plain.queue = nil; {
+	case !plain.inDoubt || !plain.hasGeneratedKey():
+	case plain.operation() == "take":
+		w.client.refundLater(context.WithoutCancel(ctx), plain)
+	default:
+		w.client.releaseLater(context.WithoutCancel(ctx), plain, w.request.Amounts)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,7 +47,16 @@ var (
 	isStarting = responds(503, `{"detail":"nothing was counted"}`)
 	conflicts  = responds(409, `{"detail":"this key was refunded"}`)
 	cutsOff    = fakeNode(func(*http.Request) (*http.Response, error) { return nil, io.EOF })
+
+	accepts     = responds(202, `{"id":"r"}`)
+	hasNoRecord = responds(404, `{"detail":"no record"}`)
 )
+
+func grantsStrict(r *http.Request) (*http.Response, error) {
+	resp, err := grants(r)
+	resp.Header = http.Header{"X-Ratelimit-Timeout": {"4000"}}
+	return resp, err
+}
 
 // scripted returns a client that fails open. Its nodes a and b give these responses in turn, and then repeat the last one. calls closes
 // the client, and lists the node and the route of each call, with a number for each distinct idempotency key.
@@ -56,6 +66,9 @@ func scripted(t *testing.T, script ...fakeNode) (c *client.Client, calls func() 
 	c, err := client.New(client.Config{Nodes: []string{"http://a", "http://b"}, OnFailure: client.FailOpen, Transport: fakeNode(func(r *http.Request) (*http.Response, error) {
 		mu.Lock()
 		call := r.URL.Host + strings.TrimPrefix(path.Dir(strings.TrimSuffix(r.URL.Path, "/alice")), "/v1")
+		if r.Header.Get("X-RateLimit-Replay") == "only" && r.URL.Query().Has("idempotency_key") {
+			call = r.URL.Host + "/replay"
+		}
 		if key := r.Clone(r.Context()).FormValue("idempotency_key"); key != "" {
 			if !slices.Contains(keys, key) {
 				keys = append(keys, key)
@@ -94,7 +107,6 @@ func TestWaiting(t *testing.T) {
 		"a block":                       {script: script{responds(403, `{"detail":"no","reason":"blocked"}`)}, want: "blocked", calls: "a/wait/take#1"},
 		"a grant at the deadline":       {script: script{grants.after(61 * s)}, want: "allowed", took: 61 * s, calls: "a/wait/take#1"},
 		"a lost take is refunded":       {script: script{hangs, grants}, want: "degraded", took: 65 * s, calls: "a/wait/take#1 a/refund#1"},
-		"a lost scope is not replayed":  {script: script{hangs}, scope: true, want: "degraded", took: 65 * s, calls: "a/wait/reserve#1"},
 		"an outage does not fail open":  {script: script{isStarting}, want: "degraded", took: 59 * s},
 		"polling does not fail open":    {script: script{isOlder, isOlder, isStarting}, scope: true, want: "degraded", took: 59 * s},
 		"an undone key is replaced":     {script: script{cutsOff, conflicts, grants}, want: "allowed", calls: "a/wait/take#1 b/wait/take#1 b/wait/take#2"},
@@ -105,8 +117,15 @@ func TestWaiting(t *testing.T) {
 		"a scope without a queue polls": {script: script{deniesFor(1000), grants}, scope: true, polls: true, want: "allowed", took: s, calls: "a/reserve#1 a/reserve#2 a/settle"},
 		"polling ends after an upgrade": {script: script{isOlder, isOlder, deniesFor(1), deniesFor(1).after(6 * s), grants}, want: "allowed", took: 6 * s,
 			calls: "a/wait/take#1 b/wait/take#1 a/take a/take a/wait/take#1"},
-		"a settlement is confirmed later": {script: script{grants, responds(202, `{"id":"r"}`), responds(202, `{"id":"r"}`), grants}, scope: true, want: "allowed",
-			calls: "a/wait/reserve#1 a/settle a/settle a/settle"},
+		"a lost scope is released": {script: script{hangs, hasNoRecord, grants}, scope: true, want: "degraded", took: 65 * s,
+			calls: "a/wait/reserve#1 a/replay#1 a/replay#1 a/settle"},
+		"a lost scope was never granted": {script: script{hangs, hasNoRecord}, scope: true, want: "degraded", took: 65 * s,
+			calls: "a/wait/reserve#1 a/replay#1 a/replay#1 a/replay#1"},
+		"an older node rejects a replay": {script: script{hangs, responds(400, `{"detail":"unknown parameter"}`)}, scope: true, want: "degraded", took: 65 * s,
+			calls: "a/wait/reserve#1 a/replay#1"},
+		"an ordinary settlement is sent once": {script: script{grants, accepts, grants}, scope: true, want: "allowed", calls: "a/wait/reserve#1 a/settle"},
+		"a lost strict reservation is charged": {script: script{grantsStrict, accepts, responds(410, `{"detail":"lost"}`), grants}, scope: true, want: "allowed",
+			calls: "a/wait/reserve#1 a/settle b/settle a/charge"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -150,11 +169,15 @@ func TestWaiting(t *testing.T) {
 func TestWaitersAreCanceledAndHoldNoPooledConnection(t *testing.T) {
 	const waiters = 3
 	var arrived, ended sync.WaitGroup
+	var replays atomic.Int32
 	arrived.Add(waiters)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if io.Copy(io.Discard, r.Body); strings.HasPrefix(r.URL.Path, "/v1/wait/") {
 			arrived.Done()
 			<-r.Context().Done()
+		} else if r.Header.Get("X-RateLimit-Replay") == "only" {
+			replays.Add(1)
+			api.Problem{Status: http.StatusConflict, Detail: "it has ended"}.Write(w)
 		} else if io.WriteString(w, `{"id":"r"}`); r.URL.Path != "/v1/settle/r" {
 			t.Error("unexpected call to", r.URL)
 		}
@@ -179,6 +202,9 @@ func TestWaitersAreCanceledAndHoldNoPooledConnection(t *testing.T) {
 	}
 	cancel()
 	ended.Wait()
+	if c.Close(); replays.Load() < waiters {
+		t.Errorf("%d of %d canceled scopes looked for their grant", replays.Load(), waiters)
+	}
 }
 
 func TestAnInvalidQueueMakesNoCall(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -59,11 +60,9 @@ func (c *Client) open(ctx context.Context, call call, amounts map[string]int64) 
 
 // releaseLater replays a reservation to learn its ID, and settles it with no usage.
 func (c *Client) releaseLater(ctx context.Context, replay call, amounts map[string]int64) {
-	first := replay.progress
-	replay.failover, replay.progress = true, &progress{key: first.key}
-	if !first.strict { // other nodes may not know of it yet
-		replay.only = first.silent
-	}
+	// Gossip may still bring the record, and a silent node may still read the request. So these are asked in turn; nil is any node.
+	targets := slices.Concat([][]*node{nil, nil}, slices.Collect(slices.Chunk(slices.Compact(replay.silent), 1)), [][]*node{nil})
+	replay.failover, replay.replayOnly, replay.progress = true, true, &progress{key: replay.key}
 	nothing := map[string]int64{}
 	for name := range amounts {
 		nothing[name] = 0
@@ -72,10 +71,23 @@ func (c *Client) releaseLater(ctx context.Context, replay call, amounts map[stri
 		nothing[used] = 0
 	}
 	var id string
-	c.backlog.add(func() (err error) {
+	c.backlog.add(func() error {
 		if id == "" {
-			if id, err = c.findReservation(ctx, replay); id == "" {
+			replay.only = targets[0]
+			switch res, err := ask(ctx, c, replay, reserved); {
+			case hasStatus(err, http.StatusConflict), hasStatus(err, http.StatusBadRequest): // it has ended, or the node is too old
+				return nil
+			case err != nil && !hasStatus(err, http.StatusNotFound):
 				return err
+			case err == nil && res.Allowed:
+				id = res.ID
+			case err == nil && res.Reason == api.ReasonUndecided:
+				return errUnconfirmed
+			case len(targets) == 1:
+				return nil
+			default:
+				targets = targets[1:]
+				return errUnconfirmed
 			}
 		}
 		settlement := call{path: "/v1/settle/" + url.PathEscape(id) + "?" + query(nothing), failover: true, progress: &progress{strict: replay.strict}}
@@ -85,23 +97,6 @@ func (c *Client) releaseLater(ctx context.Context, replay call, amounts map[stri
 		}
 		return err
 	})
-}
-
-// findReservation returns the ID that a replay gets, or "" if there is nothing to release.
-func (c *Client) findReservation(ctx context.Context, replay call) (string, error) {
-	if c.keys.Load() == keysIgnored { // a replay would only make another
-		return "", nil
-	}
-	switch res, err := ask(ctx, c, replay, reserved); {
-	case hasStatus(err, http.StatusConflict): // it has ended
-		return "", nil
-	case err != nil:
-		return "", err
-	case res.Reason == api.ReasonUndecided:
-		return "", errUnconfirmed
-	default:
-		return res.ID, nil
-	}
 }
 
 func hasStatus(err error, status int) bool {

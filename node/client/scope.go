@@ -61,7 +61,7 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 	}
 
 	s := newScope(*d, r)
-	l := &lease{client: c, scope: s, request: r, strict: got.strict, queued: got.queued, id: got.id, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
+	l := &lease{client: c, scope: s, request: r, strict: got.strict, id: got.id, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
 	ctx = context.WithoutCancel(ctx)
 	working, stop := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
@@ -163,7 +163,6 @@ type lease struct {
 	scope   *Scope
 	request Request
 	strict  bool
-	queued  bool // it may be strict
 	ttl     time.Duration
 
 	id      string
@@ -271,27 +270,12 @@ func (l *lease) settleOnce(ctx context.Context, last bool) error {
 			return err
 		case l.strict && !got.Applied:
 			return errUnconfirmed
-		case l.queued && !got.Applied:
-			l.confirmLater(ctx, settlement)
-			l.deduct()
 		default:
 			l.deduct()
 		}
 		l.settling = nil
 	}
 	return l.charge(ctx)
-}
-
-// confirmLater repeats a settlement until it is applied, in case the limit is strict. The scope does not wait for that, because usually the
-// node just has not heard of the reservation from the queue's owner yet.
-func (l *lease) confirmLater(ctx context.Context, settlement call) {
-	l.client.backlog.add(func() error {
-		got, err := ask(ctx, l.client, settlement, func(_ *http.Response, s *api.Settled) bool { return s.ID == l.id })
-		if err == nil && !got.Applied {
-			return errUnconfirmed
-		}
-		return err
-	})
 }
 
 // deduct notes that the usage in the settlement needs no charge.

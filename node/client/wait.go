@@ -37,7 +37,6 @@ type outcome struct {
 
 	id     string // of the reservation
 	strict bool   // a node has said that the limit is strict
-	queued bool   // it comes from a queue, which does not say so
 }
 
 // wait repeats a take or a reservation until it is allowed or its time is up. poll makes the call once, without a queue.

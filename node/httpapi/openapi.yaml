@@ -713,9 +713,17 @@ paths:
       <<: &reserveOp
         tags: [reservations]
         security: *write
-        parameters: [*cost, *ttl, *named, *once]
+        parameters:
+          - *cost
+          - *ttl
+          - *named
+          - *once
+          - name: X-RateLimit-Replay
+            in: header
+            description: Finds the reservation with this idempotency key. A node without a record of it counts nothing and returns 404, or 503 if a strict limit has no coordinator.
+            schema: {type: string, enum: [only]}
         responses: &reserveResponses
-          "200": {description: The estimate is reserved., headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Reserved"}}}}
+          "200": {description: "The estimate is reserved. After a wait, the header X-RateLimit-Timeout marks a strict limit.", headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Reserved"}}}}
           "429": *denied
           default: *error
       operationId: reserve

@@ -25,6 +25,20 @@ func (s *API) reserve(w http.ResponseWriter, c *call) (int, error) {
 	return s.writeTake(w, first, &c.res), nil
 }
 
+// reserveOrReplay returns the handler of /v1/reserve. See api.HeaderReplay.
+func (s *API) reserveOrReplay() handler {
+	plain, replay := s.call(decision.Reserve, s.reserve), s.callWith(decision.Reserve, decision.Replay, false, s.reserve)
+	return func(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+		switch values := r.Header[api.HeaderReplay]; {
+		case values == nil:
+			return plain(w, r, rest)
+		case len(values) == 1 && values[0] == "only":
+			return replay(w, r, rest)
+		}
+		return 0, api.Refuse(`%s must be sent once, with the value "only"`, api.HeaderReplay)
+	}
+}
+
 // settle is POST /v1/settle/{id}?used=N, or with the names of amounts: 200 with what is known of the reservation; 202 if this node has not
 // heard of it yet, and has noted the settlement for when it has; 410 if no member has it.
 func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, error) {

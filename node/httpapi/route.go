@@ -67,7 +67,7 @@ func (s *API) buildRoutes() {
 		{"DELETE", "/v1/topup/{limit}/{key}", access.Authorized, s.revoke},
 		{"GET", "/v1/topup/{limit}/{key}", access.Reads, s.listTopUps},
 		{"GET", "/v1/buckets/{limit}/{key}", access.Reads, s.call(decision.Read, s.bucket)},
-		{"POST", "/v1/reserve/{limit}/{key}", access.Authorized, s.call(decision.Reserve, s.reserve)},
+		{"POST", "/v1/reserve/{limit}/{key}", access.Authorized, s.reserveOrReplay()},
 		{"POST", "/v1/settle/{id}", access.Authorized, s.settle},
 		{"POST", "/v1/renew/{id}", access.Authorized, s.renew},
 		{"POST", "/v1/wait/take/{limit}/{key}", access.Authorized, s.wait(decision.Take, s.take)},

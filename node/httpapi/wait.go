@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -33,6 +34,9 @@ func (s *API) wait(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 			err := s.waits.Wait(r.Context(), req, o, res)
 			if err != nil && r.Context().Err() != nil {
 				return errCallerGone
+			}
+			if err == nil && op == decision.Reserve && res.Allowed && s.decisions.MayBeStrict(req) { // no 428 has told the client
+				w.Header()[api.HeaderTimeout] = []string{strconv.Itoa(strictTimeout)}
 			}
 			return err
 		}, false, encode)(w, r, rest)
@@ -70,6 +74,9 @@ func (s *API) waitOptions(r *http.Request) (o waiting.Options, err error) {
 		if r.Header.Values(name) != nil {
 			return o, api.Refuse("%s is not supported when waiting; send the keys and amounts as parameters", name)
 		}
+	}
+	if r.Header[api.HeaderReplay] != nil {
+		return o, api.Refuse("%s is not supported when waiting; send it to /v1/reserve", api.HeaderReplay)
 	}
 	value := func(name string) string {
 		if len(r.Header.Values(name)) > 1 {

@@ -113,14 +113,19 @@ func reserveWhileFrozen(t *testing.T, nodes []*process.Node) {
 	resume := sync.OnceFunc(nodes[0].Resume)
 	defer resume()
 	d.send(t, object{"op": "reserve", "limit": "chat", "keys": object{"org": key, "user": key}, "amounts": object{"tokens": 100, "cents": 50}, "ttl_ms": 600000})
-	tokens := 0.0
-	if d.receive(t)["allowed"] == true { // the others may deny it while a node is missing
-		tokens = 100
+	tokens, requests := 0.0, any([]any{0.0, 1.0}) // the request counts only if a node allows it
+	if d.receive(t)["allowed"] == true {          // the others may deny it while a node is missing
+		tokens, requests = 100, 1.0
 		d.send(t, object{"op": "exit", "how": "return"})
 		d.receive(t)
 	}
 	resume()
-	awaitUsage(t, "resumed", nodes, key, object{"counted": object{"requests": 1.0, "tokens": tokens}, "reserved": object{"tokens": 0.0, "slots": 0.0}})
+	if tokens == 0 && !eventually(func() bool {
+		return d.proxies[0].count("reserve") > 1 || slices.ContainsFunc(d.proxies, func(p *proxy) bool { return p.count("settle") > 0 })
+	}) {
+		t.Fatal("the client has neither released its reservation nor asked the frozen node")
+	}
+	awaitUsage(t, "resumed", nodes, key, object{"counted": object{"requests": requests, "tokens": tokens}, "reserved": object{"tokens": 0.0, "slots": 0.0}})
 }
 
 func startCluster(t *testing.T) (nodes []*process.Node) {

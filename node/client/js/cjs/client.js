@@ -88,10 +88,15 @@ class Client {
         const meter = new lease_js_1.Meter(options, this.#onError);
         const amounts = Object.keys(meter.estimate);
         const newCall = () => ({ method: "POST", path, key: (0, idempotency_js_1.ownKey)(options) ?? (0, idempotency_js_1.generateKey)() });
-        const waiter = queue && new queue_js_1.Waiter(newCall(), { cluster: this.#cluster, queue, deadline, signal });
-        let strict;
+        const queued = queue && newCall();
+        const waiter = queued && new queue_js_1.Waiter(queued, { cluster: this.#cluster, queue, deadline, signal });
+        let strict = false;
         const attempt = async () => {
             const turn = waiter && (await this.#turn(limit, waiter));
+            if (queued && turn?.allowed) {
+                queued.inDoubt = false;
+                strict = Boolean(queued.strict);
+            }
             if (turn)
                 return turn;
             const call = newCall();
@@ -104,6 +109,9 @@ class Client {
             const shared = again && options.idempotencyKey;
             if (id && !shared)
                 this.#backlog.add(() => (0, release_js_1.release)(this.#cluster, { id, strict }, amounts));
+        }).finally(() => {
+            if (queued?.inDoubt && (0, idempotency_js_1.isGenerated)(queued.key))
+                this.#backlog.add((0, release_js_1.releaseJob)(this.#cluster, queued, amounts));
         });
         const reservation = { ...result, report: (used) => meter.report(used) };
         if (!result.allowed || !result.body.id)

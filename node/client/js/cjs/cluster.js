@@ -34,10 +34,8 @@ class Cluster {
             call.strict = true;
             call.key ??= (0, idempotency_js_1.generateKey)();
         }
-        if (asked && call.probe)
-            call.strict = true;
         call.timeout = this.#adaptive ? asked : undefined;
-        call.announced = !asked && ((0, idempotency_js_1.takes)(call) || call.probe) ? probeTimeout : undefined;
+        call.announced = !asked && (0, idempotency_js_1.takes)(call) ? probeTimeout : undefined;
         if (!call.key)
             return transport.send(call);
         const keyed = { ...call, ...(0, idempotency_js_1.placeKey)(call) };

@@ -25,7 +25,7 @@ function placeKey(call) {
     if (path.startsWith("/v1/charge/"))
         return { header: ["Idempotency-Key", key] };
     const param = `idempotency_key=${(0, protocol_js_1.encode)(key)}`;
-    if ((0, exports.takes)(call))
+    if ((0, exports.takes)(call) && !call.replayOnly)
         return { header: ["Content-Type", "application/x-www-form-urlencoded"], body: param };
     return { path: `${path}${path.includes("?") ? "&" : "?"}${param}` };
 }

@@ -41,11 +41,14 @@ class Waiter {
         const wait = clamp(deadline - performance.now());
         const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
         const queued = { ...call, ...(0, idempotency_js_1.placeKey)(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
+        call.inDoubt = true;
         const answer = await cluster.sendTo(node, queued).catch((error) => {
-            call.inDoubt ||= !error.unsent;
+            call.inDoubt = queued.inDoubt || !error.unsent;
             throw error;
         });
-        call.inDoubt ||= (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";
+        call.strict = "x-ratelimit-timeout" in answer.headers;
+        delete answer.headers["x-ratelimit-timeout"];
+        call.inDoubt = queued.inDoubt || (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";
         if (answer.status !== 409 || !(0, idempotency_js_1.isGenerated)(call.key))
             return answer;
         Object.assign(call, { key: (0, idempotency_js_1.generateKey)(), inDoubt: false });

@@ -7,26 +7,29 @@ const protocol_js_1 = require("./protocol.js");
 const result_js_1 = require("./result.js");
 function releaseJob(cluster, call, amounts) {
     let id;
-    call = { ...call, silent: [], only: call.strict ? [] : call.silent };
+    const targets = [[], [], ...[...new Set(call.silent)].map((name) => [name]), []];
+    call = { ...call, silent: [], replayOnly: true, header: ["X-RateLimit-Replay", "only"] };
     return async () => {
-        id ??= await findReservation(cluster, call);
+        if (!id) {
+            call.only = targets[0];
+            const { status, body } = await cluster.ask(call, (body, status) => [400, 404, 409].includes(status) || (0, result_js_1.isDecision)(body, status));
+            if (status === 409 || status === 400)
+                return;
+            if (body.reason !== "undecided")
+                targets.shift();
+            id = body.id;
+            if (!id && targets.length > 0)
+                throw unconfirmed();
+        }
         if (id)
             await release(cluster, { id, strict: Boolean(call.strict) }, amounts);
     };
 }
 async function release(cluster, { id, strict }, amounts) {
     const path = `/v1/settle/${(0, protocol_js_1.encode)(id)}?${amounts.map((name) => `${(0, protocol_js_1.encode)(name)}=0`).join("&")}`;
-    const call = { method: "POST", path, strict, probe: strict === undefined };
+    const call = { method: "POST", path, strict };
     const { body } = await cluster.ask(call, (body, status) => status < 300 && body.id === id);
     if (call.strict && !body.applied)
         throw unconfirmed();
 }
-async function findReservation(cluster, call) {
-    if (cluster.honorsKeys === false)
-        return;
-    const { body } = await cluster.ask(call, (body, status) => status === 409 || (0, result_js_1.isDecision)(body, status));
-    if (body.reason === "undecided")
-        throw unconfirmed();
-    return body.id;
-}
-const unconfirmed = () => new errors_js_1.UnavailableError("openclaw-edge: the coordinator of strict limits has not confirmed the release");
+const unconfirmed = () => new errors_js_1.UnavailableError("openclaw-edge: no node has confirmed the release");

@@ -149,11 +149,15 @@ export class Client {
     const amounts = Object.keys(meter.estimate);
     /** @returns {import("./transport.js").Call} */
     const newCall = () => ({ method: "POST", path, key: ownKey(options) ?? generateKey() });
-    const waiter = queue && new Waiter(newCall(), { cluster: this.#cluster, queue, deadline, signal });
-    /** @type {boolean | undefined} A grant from a queue does not reveal it. */
-    let strict;
+    const queued = queue && newCall();
+    const waiter = queued && new Waiter(queued, { cluster: this.#cluster, queue, deadline, signal });
+    let strict = false;
     const attempt = async () => {
       const turn = waiter && (await this.#turn(limit, waiter));
+      if (queued && turn?.allowed) {
+        queued.inDoubt = false;
+        strict = Boolean(queued.strict);
+      }
       if (turn) return turn;
       const call = newCall();
       const result = await this.#reserve(limit, call, { amounts, open: this.#open && !queue });
@@ -163,6 +167,8 @@ export class Client {
     const result = await repeat(attempt, { deadline, signal, queued: Boolean(queue) }, ({ body: { id }, again }) => {
       const shared = again && options.idempotencyKey; // an earlier scope may be using it
       if (id && !shared) this.#backlog.add(() => release(this.#cluster, { id, strict }, amounts));
+    }).finally(() => {
+      if (queued?.inDoubt && isGenerated(queued.key)) this.#backlog.add(releaseJob(this.#cluster, queued, amounts));
     });
     /** @type {Reservation} */
     const reservation = { ...result, report: (used) => meter.report(used) };

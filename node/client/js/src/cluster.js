@@ -51,9 +51,8 @@ export class Cluster {
       call.strict = true;
       call.key ??= generateKey();
     }
-    if (asked && call.probe) call.strict = true;
     call.timeout = this.#adaptive ? asked : undefined;
-    call.announced = !asked && (takes(call) || call.probe) ? probeTimeout : undefined;
+    call.announced = !asked && takes(call) ? probeTimeout : undefined;
     if (!call.key) return transport.send(call);
     const keyed = { ...call, ...placeKey(call) };
     return transport.send(keyed).finally(() => (call.inDoubt ||= keyed.inDoubt));

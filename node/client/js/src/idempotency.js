@@ -23,7 +23,7 @@ export function ownKey({ idempotencyKey: key }) {
 export const takes = ({ path }) => path.startsWith("/v1/take/") || path.startsWith("/v1/reserve/");
 
 /**
- * Puts the key where older nodes ignore it. A refund or a reset does something else without its key, so that goes where they reject it.
+ * Puts the key where older nodes ignore it. A refund, a reset or a replay does something else without its key, so that goes where they reject it.
  * @param {Call} call @returns {Partial<Call> | undefined}
  */
 export function placeKey(call) {
@@ -31,6 +31,6 @@ export function placeKey(call) {
   if (!key) return;
   if (path.startsWith("/v1/charge/")) return { header: ["Idempotency-Key", key] };
   const param = `idempotency_key=${encode(key)}`;
-  if (takes(call)) return { header: ["Content-Type", "application/x-www-form-urlencoded"], body: param };
+  if (takes(call) && !call.replayOnly) return { header: ["Content-Type", "application/x-www-form-urlencoded"], body: param };
   return { path: `${path}${path.includes("?") ? "&" : "?"}${param}` };
 }

@@ -64,7 +64,7 @@ export class Lease {
    * @param {object} config
    * @param {import("./cluster.js").Cluster} config.cluster
    * @param {import("./backlog.js").Backlog} config.backlog
-   * @param {boolean} [config.strict]  Unknown for a grant from a queue.
+   * @param {boolean} [config.strict]
    * @param {Meter} config.meter
    * @param {number} config.ttl
    * @param {(cost: import("./request.js").Cost) => Promise<unknown>} config.charge
@@ -165,7 +165,7 @@ export class Lease {
   /** @param {string} operation @param {string[]} params @returns {import("./transport.js").Call} */
   #call(operation, params) {
     const strict = operation === "settle" && this.#config.strict;
-    return { method: "POST", path: `/v1/${operation}/${encode(this.#id)}?${params.join("&")}`, strict, probe: strict === undefined };
+    return { method: "POST", path: `/v1/${operation}/${encode(this.#id)}?${params.join("&")}`, strict };
   }
 
   /** Returns the ID in the response, or nothing if the reservation is lost. @param {import("./transport.js").Call} call */

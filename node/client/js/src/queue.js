@@ -22,7 +22,7 @@ export class Waiter {
   #config;
 
   /**
-   * @param {Call} call  The plain call. Attempts update its `key` and `inDoubt`.
+   * @param {Call} call  The plain call. Attempts update its `key`, `strict` and `inDoubt`.
    * @param {{cluster: Cluster, queue: import("./request.js").Queue, deadline: number, signal?: AbortSignal}} config
    */
   constructor(call, config) {
@@ -57,11 +57,14 @@ export class Waiter {
     const wait = clamp(deadline - performance.now());
     const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
     const queued = { ...call, ...placeKey(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
+    call.inDoubt = true; // in case the caller cancels
     const answer = await cluster.sendTo(node, queued).catch((error) => {
-      call.inDoubt ||= !error.unsent;
+      call.inDoubt = queued.inDoubt || !error.unsent;
       throw error;
     });
-    call.inDoubt ||= (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";
+    call.strict = "x-ratelimit-timeout" in answer.headers;
+    delete answer.headers["x-ratelimit-timeout"]; // not for the application's own clients
+    call.inDoubt = queued.inDoubt || (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";
     if (answer.status !== 409 || !isGenerated(call.key)) return answer;
     Object.assign(call, { key: generateKey(), inDoubt: false }); // the node has undone a grant that it could not deliver
     if (replaced) throw new Error("409 for a new idempotency key");

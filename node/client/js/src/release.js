@@ -9,31 +9,32 @@ import { isDecision } from "./result.js";
 export function releaseJob(cluster, call, amounts) {
   /** @type {string | undefined} */
   let id;
-  call = { ...call, silent: [], only: call.strict ? [] : call.silent }; // other nodes may not know of it yet
+  // Gossip may still bring the record, and a silent node may still read the request. So these are asked in turn; [] is any node.
+  const targets = [[], [], ...[...new Set(call.silent)].map((name) => [name]), []];
+  call = { ...call, silent: [], replayOnly: true, header: ["X-RateLimit-Replay", "only"] };
   return async () => {
-    id ??= await findReservation(cluster, call);
+    if (!id) {
+      call.only = targets[0];
+      const { status, body } = await cluster.ask(call, (body, status) => [400, 404, 409].includes(status) || isDecision(body, status));
+      if (status === 409 || status === 400) return; // it has ended, or the node is too old
+      if (body.reason !== "undecided") targets.shift();
+      id = body.id;
+      if (!id && targets.length > 0) throw unconfirmed();
+    }
     if (id) await release(cluster, { id, strict: Boolean(call.strict) }, amounts);
   };
 }
 
 /**
  * Settles a reservation with no usage.
- * @param {import("./cluster.js").Cluster} cluster @param {{id: string, strict: boolean | undefined}} reservation @param {string[]} amounts  Their names.
+ * @param {import("./cluster.js").Cluster} cluster @param {{id: string, strict: boolean}} reservation @param {string[]} amounts  Their names.
  */
 export async function release(cluster, { id, strict }, amounts) {
   const path = `/v1/settle/${encode(id)}?${amounts.map((name) => `${encode(name)}=0`).join("&")}`;
   /** @type {import("./transport.js").Call} */
-  const call = { method: "POST", path, strict, probe: strict === undefined };
+  const call = { method: "POST", path, strict };
   const { body } = await cluster.ask(call, (body, status) => status < 300 && body.id === id);
   if (call.strict && !body.applied) throw unconfirmed();
 }
 
-/** @param {import("./cluster.js").Cluster} cluster @param {import("./transport.js").Call} call @returns {Promise<string | undefined>} */
-async function findReservation(cluster, call) {
-  if (cluster.honorsKeys === false) return; // a replay would only make another
-  const { body } = await cluster.ask(call, (body, status) => status === 409 || isDecision(body, status)); // 409: it has ended
-  if (body.reason === "undecided") throw unconfirmed();
-  return body.id;
-}
-
-const unconfirmed = () => new UnavailableError("openclaw-edge: the coordinator of strict limits has not confirmed the release");
+const unconfirmed = () => new UnavailableError("openclaw-edge: no node has confirmed the release");

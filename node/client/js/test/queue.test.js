@@ -40,15 +40,17 @@ for (const [name, connect] of Object.entries({ pool, fetching })) {
     assert.deepEqual([...sent, calls[0].body], ["600000ms", "m", "é東à", "low", "", "idempotency_key=own"]);
   });
 
-  test(`${name}: canceling a scope closes its connection`, options, async (t) => {
+  test(`${name}: canceling a scope closes its connection, and releases a grant that was lost`, options, async (t) => {
     const stop = new AbortController();
     let closed;
     const hold = (req) => ((closed = new Promise((resolve) => req.socket.on("end", resolve).on("close", resolve))), stop.abort());
-    const { client, routes } = await cluster(t, [hold, granted], connect);
+    const { client, calls, events, routes } = await cluster(t, [hold, [404, { detail: "no record" }], granted], connect);
+    const released = once(events, "settle");
     await assert.rejects(client.reserve("l", "k", { queue: {}, signal: stop.signal }, assert.fail), { name: "AbortError" });
     await closed;
-    await client.take("l", "k");
-    assert.deepEqual(routes(), ["a wait/reserve", "a take"]);
+    await released;
+    assert.deepEqual(routes(), ["a wait/reserve", "a reserve", "a reserve", "a settle/r?used=0"]);
+    assert.deepEqual([calls[1].headers["x-ratelimit-replay"], calls[1].url.split("&").at(-1)], ["only", calls[0].body]);
   });
 }
 
@@ -99,11 +101,11 @@ test("a scope with only a deadline polls", options, async (t) => {
   assert.deepEqual(routes(), ["a reserve", "a reserve", "a settle/r?used=3"]);
 });
 
-test("a queued scope repeats an unconfirmed settlement only if the nodes have strict limits", options, async (t) => {
-  for (const strict of [[], [[428, {}, { "x-ratelimit-timeout": "60000" }]]]) {
-    const { client, calls } = await cluster(t, [granted, ...strict, [202, { id: "r", applied: false }], granted]);
+test("a queued scope repeats an unconfirmed settlement only if its limit is strict", options, async (t) => {
+  for (const strict of [undefined, { "x-ratelimit-timeout": "60000" }]) {
+    const { client, calls } = await cluster(t, [[...granted, strict], [202, { id: "r", applied: false }], granted]);
     await client.reserve("l", "k", queued, () => {});
-    assert.equal(calls.length, strict.length ? 4 : 2);
+    assert.equal(calls.length, strict ? 3 : 2);
   }
 });
 

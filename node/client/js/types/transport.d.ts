@@ -25,9 +25,9 @@ export type Call = {
      */
     strict?: boolean;
     /**
-     * The limit of this settlement may be strict. It is treated so if the nodes have any strict limit.
+     * The call finds the reservation with its key, and makes none.
      */
-    probe?: boolean;
+    replayOnly?: boolean;
     /**
      * An attempt may have had an effect that no response has confirmed.
      */
@@ -82,7 +82,7 @@ export type Transport = {
  * @property {number} [timeout]  Replaces that of the transport.
  * @property {string} [key]  The idempotency key.
  * @property {boolean} [strict]  A node has said that the limit is strict.
- * @property {boolean} [probe]  The limit of this settlement may be strict. It is treated so if the nodes have any strict limit.
+ * @property {boolean} [replayOnly]  The call finds the reservation with its key, and makes none.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
  * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.

@@ -17,6 +17,7 @@ from openclaw_edge.testing import FakeAsyncClient, FakeCall, FakeClient
 
 GRANTED = Response(200, {}, {"allowed": True, "id": "r1", "applied": True})
 OLDER = Response(404, {}, {"detail": "nothing is at this path; see the manual"})
+NO_RECORD = Response(404, {}, {"detail": "no record"})
 UNDONE = Response(409, {}, {"detail": "the request was undone"})
 REFUSED, LOST = Failure("refused", sent=False), Failure("reset", sent=True)
 
@@ -86,10 +87,22 @@ def test_hopeless_denial_returns_at_once(scripted):
     assert (client.now, client.cleanups) == (0, [])
 
 
-def test_lost_response_refunds_a_take_but_replays_no_reservation(scripted):
+@pytest.mark.parametrize(("last", "settlements"), [(GRANTED, ["a/settle/r1?used=0"]), (NO_RECORD, [])])
+def test_lost_grant_is_looked_for_three_times(scripted, last, settlements):
+    client = scripted(LOST, denied(11), NO_RECORD, NO_RECORD, last)
+    with client.reserve("llm", "k", timeout=1, queue={}):
+        (release,) = client.cleanups
+    for _ in range(2):
+        with pytest.raises(UnavailableError):
+            client._run(release())
+    client._run(release())
+    assert client.routes()[2:] == ["a/reserve"] * 3 + settlements
+    assert client.sent[2].headers["X-RateLimit-Replay"] == "only"
+    assert client.sent[2].target.endswith(client.sent[0].body.decode())
+
+
+def test_lost_response_refunds_a_take(scripted):
     client = scripted(LOST)
-    with client.reserve("llm", "k", timeout=1, queue={}) as reservation:
-        assert not reservation and not client.cleanups
     client.wait("llm", "k", timeout=1, queue={})
     (refund,) = client.cleanups
     assert next(refund()).target == "/v1/refund/llm/k?" + client.sent[-1].body.decode()
@@ -119,9 +132,9 @@ def test_scope_waits(scripted, waiting, route):
 
 
 def test_only_a_strict_limits_settlement_is_repeated_until_it_is_applied(scripted):
-    strict, pending = Response(428, {"x-ratelimit-timeout": "4000"}, {}), Response(202, {}, {"id": "r1", "applied": False})
-    client = scripted(GRANTED, strict, pending, pending, strict, GRANTED, GRANTED, pending)
-    for requests in (6, 8):
+    strict, pending = Response(200, {"x-ratelimit-timeout": "4000"}, GRANTED.body), Response(202, {}, {"id": "r1", "applied": False})
+    client = scripted(strict, pending, pending, GRANTED, GRANTED, pending)
+    for requests in (4, 6):
         with client.reserve("llm", "k", queue={}):
             pass
         assert len(client.sent) == requests
@@ -176,12 +189,13 @@ def test_canceling_closes_the_connection(kind):
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as threads:
         listener.settimeout(PATIENCE)
         client = kind(f"http://127.0.0.1:{listener.getsockname()[1]}", on_failure="open")
+        client._cluster.later = Mock()
         served = threads.submit(serve)
         with pytest.raises((CancelledError, asyncio.CancelledError)):
             asyncio.run(main()) if kind is AsyncClient else client.reserve("llm", "k", cancel=cancel, **waiting).__enter__()
         assert "X-RateLimit-Tenant: é租\r\n".encode() in served.result()
         assert b"X-RateLimit-Timeout" not in served.result()
-        assert not client._cluster.backlog.busy
+        client._cluster.later.assert_called_once()
 
 
 @pytest.mark.parametrize("kind", [Client, AsyncClient])

@@ -8,7 +8,7 @@ from dataclasses import replace
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
-from ._failover import Call, Cluster, Response, Steps, generate_key
+from ._failover import Call, Cluster, Node, Response, Steps, generate_key
 from ._types import Amounts, Key, RequestError, Result, UnavailableError, Usage
 
 MAX_KEY = 255
@@ -169,18 +169,26 @@ def reserve(cluster: Cluster, limit: str, call: Call, amounts: Iterable[str]) ->
 
 def release_later(cluster: Cluster, call: Call, amounts: Iterable[str]) -> None:
     """Replays a reservation to learn its ID, and settles it with no usage."""
-    replay = replace(call, only=() if call.strict else call.silent)  # others may not know of it yet
+    replay = replace(call, replay_only=True)
+    # Gossip may still bring the record, and a silent node may still read the request. So these are asked in turn; () is any node.
+    targets: list[tuple[Node, ...]] = [(), (), *((node,) for node in call.silent), ()]
     found, nothing = "", urlencode(dict.fromkeys(amounts, 0))
 
     def release() -> Steps[None]:
         nonlocal found
-        if not found and cluster.honors_keys is not False:  # or a replay would only make another
+        if not found:
+            replay.only = targets[0]
             response = yield from cluster.send(replay)
             if response.body.get("reason") == "undecided":
                 raise UnavailableError("the coordinator of strict limits has not confirmed the reservation")
-            if response.status not in (200, 409, 429):  # 409: it has ended
+            if response.status in (409, 400):  # it has ended, or the node is too old
+                return
+            if response.status not in (200, 404, 429):
                 raise response.error()
             found = response.body.get("id", "")
+            del targets[0]
+            if not found and targets:
+                raise UnavailableError("no node has a record of the reservation yet")
         if found:
             response = yield from cluster.send(Call("settle", f"{quote(found, safe='')}?{nothing}", ("id",), strict=replay.strict))
             if response.status >= 400:

@@ -44,7 +44,7 @@ class Call:
     in_doubt: bool = False  # an attempt may have had an effect that no response has confirmed
     silent: tuple["Node", ...] = ()  # may have applied the call, and have not confirmed it
     only: tuple["Node", ...] = ()  # if there are any, the call goes to no others
-    detect_strict: bool = False  # a settlement must find out, because a queue's grant does not tell
+    replay_only: bool = False  # it finds the reservation with its key, and makes none
 
     def __post_init__(self) -> None:
         key = self.key  # it must be the same in a header as in a parameter
@@ -67,13 +67,16 @@ class Call:
     def encode(self) -> tuple[str, Mapping[str, str], bytes | None]:
         """Returns the path, the headers and the body.
 
-        The key goes where older nodes ignore it. A refund or a reset does something else without it, so theirs goes where they reject it.
+        The key goes where older nodes ignore it. A refund, a reset or a replay does something else without it, so theirs goes where
+        they reject it.
         """
         if not self.key:
             return self.path, self.headers, None
         if self.operation == "charge":
             return self.path, {**self.headers, "Idempotency-Key": self.key}, None
         param = urlencode({"idempotency_key": self.key})
+        if self.replay_only:
+            return f"{self.path}&{param}", {"X-RateLimit-Replay": "only"}, None
         if self.takes:
             return self.path, {**self.headers, "Content-Type": "application/x-www-form-urlencoded"}, param.encode()
         return self.path + ("&" if "?" in self.path else "?") + param, self.headers, None
@@ -274,11 +277,9 @@ class Cluster:
         """`asked` is the timeout that a node has asked for. It reveals a strict limit, so a take always announces a short one first."""
         if asked and call.takes:
             call.strict, call.key = True, call.key or generate_key()
-        elif asked and call.detect_strict:
-            call.strict = True
         path, own_headers, body = call.encode()
         headers, timeout = {**self._headers, **own_headers}, asked or DEFAULT_TIMEOUT
-        if self._timeout is None or ((call.takes or call.detect_strict) and not asked):
+        if self._timeout is None or (call.takes and not asked):
             headers["X-RateLimit-Timeout"] = str(round(timeout * 1000))
         method = "GET" if call.operation == "buckets" else "POST"
         request = (node.origin, method, f"{node.prefix}/v1/{call.operation}/{path}", headers, self._timeout or timeout)
@@ -293,8 +294,7 @@ class Cluster:
     def _exchange_in_time(self, node: Node, call: Call) -> Steps[Response | Failure]:
         """Uses the timeout that the call needs. If the node asks for a longer one, it has done nothing, and the call is repeated."""
         known, expiry = self._slow.get(call.subject, (0.0, -math.inf))
-        usable = time.monotonic() < expiry and (call.strict or not call.detect_strict)  # the settlements of all limits share one entry
-        outcome = yield from self._exchange(node, call, known if usable else None)
+        outcome = yield from self._exchange(node, call, known if time.monotonic() < expiry else None)
         needed = outcome.headers.get("x-ratelimit-timeout", "") if isinstance(outcome, Response) and outcome.status == 428 else ""
         if not needed.isdecimal():
             return outcome

@@ -162,7 +162,6 @@ class Ledger:
             self._settling = self._unconfirmed or self._rest
         if self._settling and not self._lost:
             call = self._call("settle", self._settling)
-            call.detect_strict = self._waiter is not None
             response = yield from self._cluster.send(call)
             if response.status < 300 and call.strict and not response.body.get("applied"):
                 self.settled = self._settling == self._rest

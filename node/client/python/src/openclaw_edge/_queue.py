@@ -50,11 +50,10 @@ class Waiter:
 
     def __init__(self, cluster: Cluster, limit: str, call: Call, queue: Queue) -> None:
         self._cluster, self._limit = cluster, limit
-        self._call = call  # its in_doubt concerns only polls
+        self._call = call
         self._headers = _headers(queue)
         self._nodes = deque(cluster.nodes)  # the next to ask is first
         self._older: dict[Node, float] = {}  # nodes without queues, and when to ask them again
-        self._in_doubt = False  # a queued request has had no response
 
     def wait(self, timeout: float | None, amounts: Iterable[str] = ()) -> Steps[Result]:
         """`amounts` are the names in a reservation's estimate."""
@@ -98,9 +97,9 @@ class Waiter:
             self._nodes.rotate(-1 - self._nodes.index(node))
             wait = _milliseconds(deadline - time.monotonic())
             call = replace(self._call, headers={**self._headers, "X-RateLimit-Wait": f"{wait}ms"})
-            before, self._in_doubt = self._in_doubt, True  # in case the caller is canceled
+            before, self._call.in_doubt = self._call.in_doubt, True  # in case the caller is canceled
             outcome = yield from self._cluster.send_held(node, call, wait / 1000 + GRACE_SECONDS)
-            self._in_doubt = before or (isinstance(outcome, Failure) and outcome.sent)
+            self._call.in_doubt = before or (outcome.sent if isinstance(outcome, Failure) else outcome.body.get("reason") == "undecided")
             if isinstance(outcome, Failure):
                 causes.append(f"{node.origin}: {outcome.cause}")
                 if time.monotonic() > deadline + OUTAGE_SECONDS:  # the margin lets a timeout of 0 get past a stopped node
@@ -108,6 +107,7 @@ class Waiter:
             elif _has_no_queues(outcome):
                 self._older[node] = time.monotonic() + RECHECK_SECONDS
             else:
+                self._call.strict = "x-ratelimit-timeout" in outcome.headers
                 return outcome
         else:
             if self._older:
@@ -116,9 +116,9 @@ class Waiter:
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
 
     def _abandon(self, amounts: Iterable[str]) -> None:
-        """Undoes what may have counted. A queued reservation is left to the node, because replaying it would bypass the queue."""
+        """Undoes what may have counted."""
         call = replace(self._call)
-        if call.operation == "take" and (call.in_doubt or self._in_doubt):
+        if call.operation == "take" and call.in_doubt:
             _calls.refund_later(self._cluster, call)
         elif call.in_doubt:
             _calls.release_later(self._cluster, call, amounts)
@@ -126,7 +126,7 @@ class Waiter:
 
     def _replace_key(self) -> None:
         self._call.key = generate_key()
-        self._call.in_doubt = self._in_doubt = False
+        self._call.in_doubt = False
 
 
 def wait(cluster: Cluster, limit: str, call: Call, timeout: float, queue: Queue | None) -> Steps[Result]:

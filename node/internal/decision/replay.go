@@ -1,0 +1,39 @@
+package decision
+
+import (
+	"net/http"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+var (
+	errNoRecord = &api.Refusal{Status: http.StatusNotFound,
+		Detail: "this node has no record of a reservation with this idempotency key; nothing was taken"}
+	errReplayUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+		Detail: "the coordinator of strict limits may have this reservation, but is unavailable; nothing was taken; retry later"}
+)
+
+// Replay is Do for a reservation that this node has a record of. Any other is an error, and counts nothing.
+func Replay(s *Service, req *Request, res *Result) error {
+	if req.IdempotencyKey == "" {
+		return api.Refuse("%s requires an %s", api.HeaderReplay, IdempotencyArg)
+	}
+	if err := s.Prepare(req, res); err != nil {
+		return err
+	}
+	if len(res.Asks()) == 0 || s.Reservations == nil {
+		return errNoRecord
+	}
+	honored, _ := reserve.Keyed{R: s.Reservations}.Accepts(&limiter.Operation{Kind: limiter.OpReserve}, true) // a reservation gets no error
+	if honored && IsRetry(s, req, res) {
+		return s.Execute(req, res)
+	}
+	for _, a := range append(limiter.AppendFollowers(s.Limiter, nil, res.Asks()), res.Asks()...) {
+		if b := s.Bucket(a.Limit, a.Key); s.Limiter.Predict(&b, a.Key).Undecided {
+			return errReplayUndecided
+		}
+	}
+	return errNoRecord
+}
