@@ -10,7 +10,7 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-const listOrphans = "List them with `openclaw-edge plan list --orphaned`, and remove them with `openclaw-edge plan remove`"
+const listOrphans = "List them with `openclaw-edge plan list --orphaned`"
 
 // DataWarnings compares two versions of the limits. It returns one message for each change that resets customer data, changes its meaning, or
 // leaves it without a limit, key or plan to apply to. The definitions must be normalized, as those of Parse and of a crdt.Set are.
@@ -28,12 +28,12 @@ func DataWarnings(before, after []crdt.Definition) (warnings []string) {
 	}
 	for _, key := range was.keys {
 		if !slices.ContainsFunc(now.keys, func(name string) bool { return strings.EqualFold(name, key) }) {
-			warnings = append(warnings, fmt.Sprintf("no limit is keyed by %s any more: plans, blocks and overrides of %[1]s=... stop applying. %s", key, listOrphans))
+			warnings = append(warnings, fmt.Sprintf("no limit is keyed by %s any more: plans, blocks and overrides of %[1]s=... stop applying. %s, and remove them with `openclaw-edge plan clear`", key, listOrphans))
 		}
 	}
 	for _, plan := range was.plans {
 		if !slices.Contains(now.plans, plan) {
-			warnings = append(warnings, fmt.Sprintf("plan %s is removed or renamed: its customers get the default limits. %s", plan, listOrphans))
+			warnings = append(warnings, fmt.Sprintf("plan %s is removed or renamed: its customers get the default limits. %s, and remove them with `openclaw-edge plan remove`", plan, listOrphans))
 		}
 	}
 	return warnings

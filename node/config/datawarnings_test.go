@@ -32,7 +32,7 @@ plans: {pro: {quota: 500}}
 		{"key: ip", "key: {ip: true, ipv6_prefix: 48}", "limit address: key changes from ip to ip=48.*"},
 		{"[team, user]", "[user, team]", "limit burst: key changes.*"},
 		{"[team, user]", "team", "limit burst: key changes.*\nno limit is keyed by user .*"},
-		{"org", "tenant", "no limit is keyed by org any more: .* org=.*--orphaned.*"},
+		{"org", "tenant", "no limit is keyed by org any more: .* org=.*--orphaned.*plan clear`"},
 		{"month", "day", "limit quota: window changes from month in UTC to day in UTC.*"},
 		{"month", "month, starts: 17", `limit quota: window changes .* to month \(starts 17\).*`},
 		{"month", "month, time_zone: Asia/Tokyo", "limit quota: window changes .* in Asia/Tokyo.*"},
@@ -41,7 +41,7 @@ plans: {pro: {quota: 500}}
 		{"refill_rate: 1", "refill_rate: 1, sized_by: caller", "limit burst: type changes .* to caller-sized limit.*"},
 		{", counts: tokens", "", "limit quota: counts changes from tokens to requests.*"},
 		{"refill_rate: 1", "refill_rate: 1, on_partition: share", "limit burst: on_partition changes from quorum to share.*"},
-		{"pro", "plus", "plan pro is removed or renamed.*"},
+		{"pro", "plus", "plan pro is removed or renamed.*plan remove`"},
 	} {
 		old, next := mustStart(t, before, ""), mustStart(t, strings.ReplaceAll(before, c.from, c.to), "")
 		got := strings.Join(DataWarnings(old.Limits, next.Limits), "\n")

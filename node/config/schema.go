@@ -21,7 +21,7 @@ type fileSchema struct {
 	LegacyHeaders  at[bool]     `yaml:"legacy_headers" default:"false" apply:"restart" doc:"Also send the 'X-RateLimit-Limit', 'X-RateLimit-Remaining' and 'X-RateLimit-Reset' response headers."`
 	FastPath       at[bool]     `yaml:"fast_path" default:"true" apply:"restart" doc:"Serve simple HTTP/1.1 requests, such as takes, checks, reservations and settlements, with the built-in HTTP parser, which needs less CPU. With 'false', Go's standard HTTP server handles every request. The responses are the same. Turn it off to rule out the parser when you debug a client or proxy."`
 
-	Limits []limitSchema         `yaml:"limits" required:"true" items:"1..1000" apply:"cluster" doc:"The limits that the cluster enforces. Each limit needs exactly one of 'refill_rate' (a token bucket), 'window' (a fixed-window quota) and 'in_flight' (a concurrency limit)."`
+	Limits []limitSchema         `yaml:"limits" required:"true" items:"1..1000" apply:"cluster" doc:"The limits that the cluster enforces. Each limit needs exactly one of 'refill_rate' (a token bucket), 'window' (a fixed-window quota) and 'in_flight' (a concurrency limit), but may omit all three if its capacity is 0 or 'unlimited'."`
 	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'query', 'cookie', 'ip', 'path', 'method', 'host' and 'global'."`
 	Groups mapping[[]at[string]] `yaml:"groups" items:"1..64" apply:"cluster" doc:"Named lists of 1 to 64 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
 	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. An invalid entry is ignored with a warning."`
@@ -144,7 +144,7 @@ type apiSchema struct {
 }
 
 type adminSchema struct {
-	TokenEnv at[string] `yaml:"token_env" doc:"Environment variable that holds an admin token. It is valid in addition to the token in the file 'operator.token' in the data directory."`
+	TokenEnv at[string] `yaml:"token_env" doc:"Environment variable that holds an operator token. It is valid in addition to the token in the file 'operator.token' in the data directory."`
 }
 
 type webhookSchema struct {
