@@ -68,7 +68,7 @@ func (*topupsCmd) Help() string {
 }
 
 func (*topupsCmd) Examples() string {
-	return `openclaw-edge topups monthly org=acme`
+	return `openclaw-edge topups credits org=acme`
 }
 
 func (c *topupsCmd) Run(s *session) error {

@@ -19,7 +19,7 @@ func (*topupCmd) Help() string {
 }
 
 func (*topupCmd) Examples() string {
-	return `openclaw-edge topup monthly org=acme --tokens 50000 --id invoice-1042`
+	return `openclaw-edge topup credits org=acme --tokens 50000 --id invoice-1042`
 }
 
 func (c *topupCmd) Run(s *session) error {
@@ -40,9 +40,7 @@ func (c *topupCmd) Run(s *session) error {
 	s.say("%s%d: %s", what, t.Tokens, leftAfter(&t))
 	s.sayNodes(t.Nodes)
 	s.warnReadAs(t.ReadAs)
-	if t.DebtPaid > 0 {
-		s.warn("%s of the %d tokens paid a debt, and cannot be spent; keep purchases in their own quota to protect them from a lowered allowance", number(t.DebtPaid), t.Tokens)
-	}
+	warnOfTopUp(s, &t)
 	if c.ID == "" && t.ID != "" {
 		s.note("top-up ID: %s", name(t.ID))
 	}
@@ -56,6 +54,25 @@ func (c *topupCmd) Run(s *session) error {
 	return nil
 }
 
+// warnOfTopUp warns if the customer can spend more or fewer tokens than the top-up's amount.
+func warnOfTopUp(s *session, t *api.ToppedUp) {
+	if t.Revoked {
+		s.warn("no tokens were added; to grant them again, use a new --id")
+		return
+	}
+	hasAllowance := t.Capacity > 0
+	if t.DebtPaid > 0 {
+		hint := "earlier usage exceeded the balance, for example after a revoked top-up or a charge"
+		if hasAllowance {
+			hint = "keep purchases in their own quota to protect them from a lowered allowance"
+		}
+		s.warn("%s of the %d tokens paid a debt, and cannot be spent; %s", number(t.DebtPaid), t.Tokens, hint)
+	}
+	if hasAllowance && t.Window == "lifetime" {
+		s.warn("every reset of %s will restore these tokens; if you reset it each billing period, revoke this top-up and use a quota that you never reset", name(t.Limit))
+	}
+}
+
 type revokeCmd struct {
 	bucketArgs
 	ID string `name:"id" required:"" placeholder:"ID" help:"ID of the top-up to revoke."`
@@ -66,7 +83,7 @@ func (*revokeCmd) Help() string {
 }
 
 func (*revokeCmd) Examples() string {
-	return `openclaw-edge revoke monthly org=acme --id invoice-1042`
+	return `openclaw-edge revoke credits org=acme --id invoice-1042`
 }
 
 func (c *revokeCmd) Run(s *session) error {
