@@ -26,7 +26,8 @@ async function start(t, refusals) {
 test("a batch beyond the capacity is served, and refused calls are repeated", options, async (t) => {
   const { chat, prompts } = await start(t, [{ headers: { "retry-after-ms": "20.5" } }, {}]);
   const books = [..."abcdefghijkl"];
-  const answers = await run(recipe(page, "Share it between tenants"), { chat, books }, "Promise.all([...batch, answer])");
+  const code = recipe(page, "Share it between tenants").replace(/^(import|const books) .*/gm, "");
+  const answers = await run(code, { chat, books }, "Promise.all([...batch, answer])");
   assert.deepEqual(answers, [...books.map((book) => `Summarize ${book}.`), "Where is my order?"]);
   assert.equal(prompts.length, answers.length + 2);
 });
