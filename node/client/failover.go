@@ -30,6 +30,8 @@ type node struct {
 	base  string
 	https bool
 
+	liveness liveness
+
 	mu       sync.Mutex // guards the rest
 	failure  error      // the latest; nil: the node is up
 	failedAt time.Time

@@ -24,6 +24,7 @@ const (
 	connectWithin = 2 * time.Second // unless Config.Timeout is longer
 	answerWithin  = 5 * time.Second // after the end of a wait
 	pauseWithin   = time.Second     // for a node to tell the others, in addition to Config.Timeout
+	heldAfter     = time.Second     // a wait that fails later than this was probably in a queue
 	pollFor       = 5 * time.Second // then a waiter checks whether a node has been upgraded
 )
 
@@ -105,18 +106,25 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 			cancel()
 		}
 	})()
-	var failure error
+	var failure, cutOff error
 	err = tryQueues(open, slices.Clone(w.nodes), func(n *node) error {
 		if failure != nil && w.left() <= 0 {
 			return failure
 		}
 		w.nodes = append(w.nodes[1:], n)
+		began := time.Now()
 		if got, failure = w.ask(open, n); hasStatus(failure, http.StatusConflict) && w.call.hasGeneratedKey() {
 			w.call.progress = &progress{key: generateKey()} // a node has undone a grant that it could not deliver
 			got, failure = w.ask(open, n)
 		}
+		if time.Since(began) >= heldAfter && !w.call.unsent && !lacksQueues(failure) && !errors.Is(failure, errSilent) {
+			cutOff = failure
+		}
 		return failure
 	})
+	if cutOff != nil && errors.Is(err, errNoQueues) { // polling would bypass that node's queue
+		err = fmt.Errorf("%w: %w", ErrUnavailable, cutOff)
+	}
 	return got, err
 }
 
@@ -124,7 +132,9 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 	w.call.wait = clampWait(w.left())
 	var res Reservation
-	resp, err := w.client.sendQueued(ctx, n, w.call, &res)
+	alive, done := w.client.whileAlive(ctx, n)
+	defer done()
+	resp, err := w.client.sendQueued(alive, n, w.call, &res)
 	if err == nil && (!decided(resp, &res.Result) || w.call.operation() == "reserve" && !reserved(resp, &res)) {
 		err = unexpected(n.base, resp)
 	}

@@ -64,6 +64,9 @@ func scripted(t *testing.T, script ...fakeNode) (c *client.Client, calls func() 
 	var mu sync.Mutex
 	var seen, keys []string
 	c, err := client.New(client.Config{Nodes: []string{"http://a", "http://b"}, OnFailure: client.FailOpen, Transport: fakeNode(func(r *http.Request) (*http.Response, error) {
+		if r.URL.Path == "/healthz" {
+			return answer(200, ""), nil
+		}
 		mu.Lock()
 		call := r.URL.Host + strings.TrimPrefix(path.Dir(strings.TrimSuffix(r.URL.Path, "/alice")), "/v1")
 		if r.Header.Get("X-RateLimit-Replay") == "only" && r.URL.Query().Has("idempotency_key") {
@@ -117,6 +120,8 @@ func TestWaiting(t *testing.T) {
 		"a scope without a queue polls": {script: script{deniesFor(1000), grants}, scope: true, polls: true, want: "allowed", took: s, calls: "a/reserve#1 a/reserve#2 a/settle"},
 		"polling ends after an upgrade": {script: script{isOlder, isOlder, deniesFor(1), deniesFor(1).after(6 * s), grants}, want: "allowed", took: 6 * s,
 			calls: "a/wait/take#1 b/wait/take#1 a/take a/take a/wait/take#1"},
+		"a wait that is cut off does not poll": {script: script{responds(504, "").after(3 * s), isOlder, grants}, want: "allowed", took: 3 * s,
+			calls: "a/wait/take#1 b/wait/take#1 a/wait/take#1"},
 		"a lost scope is released": {script: script{hangs, hasNoRecord, grants}, scope: true, want: "degraded", took: 65 * s,
 			calls: "a/wait/reserve#1 a/replay#1 a/replay#1 a/settle"},
 		"a lost scope was never granted": {script: script{hangs, hasNoRecord}, scope: true, want: "degraded", took: 65 * s,

@@ -4,6 +4,7 @@ exports.Cluster = void 0;
 const _transport_1 = require("./pool.js");
 const errors_js_1 = require("./errors.js");
 const idempotency_js_1 = require("./idempotency.js");
+const liveness_js_1 = require("./liveness.js");
 const protocol_js_1 = require("./protocol.js");
 const slowFor = 60_000;
 const maxTimeout = 60_000;
@@ -12,11 +13,13 @@ class Cluster {
     honorsKeys;
     #adaptive;
     #health = new protocol_js_1.Health();
+    #liveness;
     #nodes;
     #timeout;
     #slow = new Map();
     constructor(urls, options, connectTo = _transport_1.connect) {
         this.#nodes = urls.map((url) => ({ name: url.href, transport: connectTo(url, options) }));
+        this.#liveness = this.#nodes.map(({ transport }) => new liveness_js_1.Liveness(transport));
         this.#timeout = options.timeout;
         this.#adaptive = options.adaptive;
     }
@@ -118,7 +121,8 @@ class Cluster {
     }
     async sendTo(position, call) {
         const { name, transport } = this.#nodes[position];
-        const { status, headers, text } = await transport.send(call).catch((error) => {
+        const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : transport;
+        const { status, headers, text } = await sender.send(call).catch((error) => {
             if (error.unsent && !call.signal?.aborted)
                 this.#health.end(name, false);
             throw error;

@@ -112,7 +112,7 @@ class Connection {
     #watch(job) {
         const { call: { signal }, resolve, reject } = job;
         const cancel = () => {
-            if (!this.#connected)
+            if (!this.#connected || signal?.reason?.silent)
                 return this.#fail(new Error("canceled"), false);
             this.#socket.end();
             this.#setTimeout(handshakeTimeout);

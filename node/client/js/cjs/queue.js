@@ -8,11 +8,13 @@ const protocol_js_1 = require("./protocol.js");
 const result_js_1 = require("./result.js");
 const longestWait = 10 * 60_000;
 const grace = 5_000;
+const heldAfter = 1_000;
 class Waiter {
     #nodes;
     #headers;
     #call;
     #config;
+    #cutOff = false;
     constructor(call, config) {
         call.key ??= (0, idempotency_js_1.generateKey)();
         this.#call = call;
@@ -20,8 +22,12 @@ class Waiter {
         this.#headers = headersOf(config.queue);
         this.#nodes = config.cluster.healthyFirst();
     }
-    attempt() {
-        return firstAnswer(this.#rotation(), (node) => this.#send(node), result_js_1.isDecision);
+    async attempt() {
+        this.#cutOff = false;
+        const answer = await firstAnswer(this.#rotation(), (node) => this.#send(node), result_js_1.isDecision);
+        if (!answer && this.#cutOff)
+            throw new errors_js_1.UnavailableError("openclaw-edge: a wait was cut off, and no other node with queues is available");
+        return answer;
     }
     *#rotation() {
         const { deadline, signal } = this.#config;
@@ -42,10 +48,13 @@ class Waiter {
         const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
         const queued = { ...call, ...(0, idempotency_js_1.placeKey)(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
         call.inDoubt = true;
+        const heldAt = performance.now() + heldAfter;
         const answer = await cluster.sendTo(node, queued).catch((error) => {
             call.inDoubt = queued.inDoubt || !error.unsent;
+            this.#cutOff ||= performance.now() >= heldAt && !error.unsent && !error.silent;
             throw error;
         });
+        this.#cutOff ||= performance.now() >= heldAt && answer.status !== 404;
         call.strict = "x-ratelimit-timeout" in answer.headers;
         delete answer.headers["x-ratelimit-timeout"];
         call.inDoubt = queued.inDoubt || (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";

@@ -1,6 +1,7 @@
 import { connect } from "#transport";
 import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
 import { generateKey, placeKey, takes } from "./idempotency.js";
+import { Liveness } from "./liveness.js";
 import { denialOf, Health } from "./protocol.js";
 
 /** @typedef {{status: number, headers: Record<string, string>, body: any}} Answer */
@@ -15,6 +16,7 @@ export class Cluster {
   honorsKeys;
   #adaptive;
   #health = new Health();
+  #liveness;
   #nodes;
   #timeout;
   /** @type {Map<string, {timeout: number, until: number}>} By subjectOf, the calls for which a node has asked for a longer timeout. */
@@ -27,6 +29,7 @@ export class Cluster {
    */
   constructor(urls, options, connectTo = connect) {
     this.#nodes = urls.map((url) => ({ name: url.href, transport: connectTo(url, options) }));
+    this.#liveness = this.#nodes.map(({ transport }) => new Liveness(transport));
     this.#timeout = options.timeout;
     this.#adaptive = options.adaptive;
   }
@@ -144,7 +147,8 @@ export class Cluster {
    */
   async sendTo(position, call) {
     const { name, transport } = this.#nodes[position];
-    const { status, headers, text } = await transport.send(call).catch((error) => {
+    const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : transport; // a pause has no key, and is not held
+    const { status, headers, text } = await sender.send(call).catch((error) => {
       if (error.unsent && !call.signal?.aborted) this.#health.end(name, false);
       throw error;
     });

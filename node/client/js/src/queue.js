@@ -13,6 +13,7 @@ import { isDecision } from "./result.js";
 
 const longestWait = 10 * 60_000; // ms that a node accepts
 const grace = 5_000; // ms for a response, beyond the wait
+const heldAfter = 1_000; // ms; a wait that fails later than this was probably in a queue
 
 /** A take or a reservation that waits in a queue. All of its attempts have one idempotency key. */
 export class Waiter {
@@ -20,6 +21,7 @@ export class Waiter {
   #headers;
   #call;
   #config;
+  #cutOff = false; // a node has held this attempt, so polling would bypass its queue
 
   /**
    * @param {Call} call  The plain call. Attempts update its `key`, `strict` and `inDoubt`.
@@ -34,8 +36,11 @@ export class Waiter {
   }
 
   /** Waits once, beginning with the node after the previous attempt's. Returns nothing if only older nodes answer. */
-  attempt() {
-    return firstAnswer(this.#rotation(), (node) => this.#send(node), isDecision);
+  async attempt() {
+    this.#cutOff = false;
+    const answer = await firstAnswer(this.#rotation(), (node) => this.#send(node), isDecision);
+    if (!answer && this.#cutOff) throw new UnavailableError("openclaw-edge: a wait was cut off, and no other node with queues is available");
+    return answer;
   }
 
   *#rotation() {
@@ -58,10 +63,13 @@ export class Waiter {
     const waiting = { ...this.#headers, "X-RateLimit-Wait": `${wait}ms` };
     const queued = { ...call, ...placeKey(call), path: call.path.replace("/v1/", "/v1/wait/"), waiting, timeout: wait + grace, signal };
     call.inDoubt = true; // in case the caller cancels
+    const heldAt = performance.now() + heldAfter;
     const answer = await cluster.sendTo(node, queued).catch((error) => {
       call.inDoubt = queued.inDoubt || !error.unsent;
+      this.#cutOff ||= performance.now() >= heldAt && !error.unsent && !error.silent;
       throw error;
     });
+    this.#cutOff ||= performance.now() >= heldAt && answer.status !== 404;
     call.strict = "x-ratelimit-timeout" in answer.headers;
     delete answer.headers["x-ratelimit-timeout"]; // not for the application's own clients
     call.inDoubt = queued.inDoubt || (answer.status >= 500 && !/\bnothing was \w+/.test(answer.body.detail)) || answer.body.reason === "undecided";

@@ -5,6 +5,7 @@ import test from "node:test";
 import { Client } from "openclaw-edge";
 import { FakeClient } from "openclaw-edge/testing";
 import { connect as pool } from "../src/pool.js";
+import { sleep } from "../src/sleep.js";
 import { connect as fetching } from "../src/transport.js";
 import { listen } from "./helpers.js";
 
@@ -134,3 +135,25 @@ test("the fake records queues and pauses, whose durations are clamped", async ()
     { operation: "pause", limit: "l", key: "k", params: { duration: "2ms" } },
   ]);
 });
+
+test("long waits", { ...options, concurrency: true }, (t) => Promise.all([
+  ...Object.entries({ pool, fetching }).map(([name, connect]) => t.test(`${name}: waiters share probes, and leave a silent node with their keys`, async (t) => {
+    const { client, calls } = await cluster(t, [(req) => req.headers.host !== calls[0].headers.host && granted], connect);
+    await Promise.all([1, 2, 3].map(() => client.wait("l", "k", queued)));
+    const keys = (node) => calls.filter(({ route }) => route === `${node} wait/take`).map(({ body }) => body).sort();
+    assert.deepEqual(keys("b"), keys("a"));
+    assert.ok(calls.filter(({ url }) => url === "/healthz").length < 6);
+  })),
+  t.test("any response to a probe keeps the wait", async (t) => {
+    let grant;
+    const { client, routes } = await cluster(t, [() => new Promise((resolve) => (grant = resolve)), broken, failed, () => (grant(granted), failed)]);
+    await client.wait("l", "k", queued);
+    assert.ok(routes().every((route) => route[0] === "a"));
+  }),
+  t.test("a wait that a proxy cuts off returns to the queue instead of polling", async (t) => {
+    const replies = [() => sleep(1_100).then(() => [504, {}]), () => older, () => granted];
+    const { client, routes } = await cluster(t, [(req) => (req.url === "/healthz" ? failed : replies.shift()())]);
+    await client.wait("l", "k", queued);
+    assert.equal(routes().at(-1), "a wait/take");
+  }),
+]));

@@ -29,6 +29,8 @@ def denied(seconds):
 class Scripted(Client):
     """Has the nodes a and b, and a virtual clock. Its last outcome repeats."""
 
+    latency = 0
+
     def __init__(self, outcomes):
         super().__init__("http://a,http://b", on_failure="open")
         self.outcomes, self.sent, self.cleanups, self.now = list(outcomes), [], [], 0
@@ -43,6 +45,7 @@ class Scripted(Client):
                 return done.value
             if isinstance(step, Send):
                 self.sent.append(step)
+                self.now += self.latency
                 outcome = self.outcomes.pop(0) if self.outcomes[1:] else self.outcomes[0]
             else:
                 self.now += step
@@ -216,3 +219,17 @@ def test_queued_scope_of_a_group_settles(node, options, key):
     with client.reserve("budget", {"user": key, "org": key}, amounts={"tokens": 50}, queue={"limit": "tokens"}) as reservation:
         reservation.report(tokens=7)
     assert client.usage("tokens", key)[0].used == 7
+
+
+@pytest.mark.parametrize(("failure", "route"), [(Response(504, {}, {}), "a/wait/take"), (LOST, "a/wait/take"), (REFUSED, "b/take")])
+def test_wait_that_is_cut_off_returns_to_the_queue(scripted, failure, route):
+    client = scripted(failure, OLDER, GRANTED)
+    client.latency = 3
+    assert client.wait("llm", "k", timeout=60, queue={})
+    assert client.routes() == ["a/wait/take", "b/wait/take", route]
+
+
+@pytest.mark.parametrize("duration", ["5", None])
+def test_pause_requires_a_number(duration):
+    with pytest.raises(TypeError, match="number of seconds"):
+        FakeClient().pause("llm", "k", duration)

@@ -4,7 +4,7 @@ import asyncio
 import os
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from types import SimpleNamespace
@@ -15,9 +15,10 @@ from yarl import URL
 
 from . import _calls, _queue
 from ._decision import AsyncDecision
-from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T, log
+from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
+from ._liveness import SilentError
 from ._request import Request
 from ._stream import CUT_SHORT, DRAIN_SECONDS, AsyncRelay, AsyncStream
 from ._sync import cork, run_unpooled
@@ -120,12 +121,15 @@ class LoopPool:
         session, url = self._fresh if send.fresh else self._pooled, URL(send.origin + send.target, encoded=True)
         if send.hold:
             options["timeout"] = aiohttp.ClientTimeout(connect=send.timeout)  # the default ends a request after five minutes
+        watch = send.liveness.watch_task() if send.liveness else nullcontext()
         try:
-            async with _running_timeout(send.hold or send.timeout), session.request(send.method, url, **options) as response:
+            async with watch, _running_timeout(send.hold or send.timeout), session.request(send.method, url, **options) as response:
                 content = b""
                 while len(content) < MAX_BODY and (chunk := await response.content.readany()):
                     content += chunk
                 return Response.parse(response.status, {name.lower(): value for name, value in response.headers.items()}, content)
+        except SilentError:
+            return SILENT
         except TimeoutError:
             return Failure("timed out", progress.connected)
         except (OSError, aiohttp.ClientError) as error:

@@ -9,10 +9,12 @@ import secrets
 import time
 from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, TypeVar
 from urllib.parse import urlencode, urlsplit
 
 from ._backlog import Backlog
+from ._liveness import Liveness
 from ._types import OutcomeUnknownError, RequestError, UnavailableError
 
 log = logging.getLogger("openclaw_edge")
@@ -99,6 +101,7 @@ class Send:
     fresh: bool  # do not use a pooled connection
     body: bytes | None = None
     hold: float = 0  # if set, the seconds that the response may take; `timeout` then limits only connecting
+    liveness: Liveness | None = None  # ends the attempt if the node stops responding
 
 
 @dataclass(frozen=True)
@@ -131,6 +134,8 @@ class Failure:
     sent: bool  # the node may have acted on the request
     stale: bool = False  # a pooled connection turned out to be closed
 
+
+SILENT = Failure("the node has stopped responding", sent=True)
 
 T = TypeVar("T")
 
@@ -207,6 +212,7 @@ class Cluster:
         self._timeout = None if timeout == DEFAULT_TIMEOUT else timeout  # None: nodes may ask for more
         self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
         self._run_blocking = run_blocking
+        self._liveness = {node: Liveness(partial(_responds, run_blocking, node)) for node in self.nodes if len(self.nodes) > 1}
         self.backlog = Backlog(self.complain)
         self.needs: dict[object, list[str]] = {}  # the request attributes that a node last asked for, by limit and kind of guard
         self.warned: set[str] = set()
@@ -256,7 +262,8 @@ class Cluster:
         """Makes one attempt at the call's route under /v1/wait. Only a failure to connect counts against the node's health."""
         path, headers, body = call.encode()
         target, connect = f"{node.prefix}/v1/wait/{call.operation}/{path}", min(hold, max(self._timeout or 0, CONNECT_SECONDS))
-        send = Send(node.origin, "POST", target, {**self._headers, **headers}, connect, False, body, hold)
+        liveness = self._liveness.get(node) if call.takes else None
+        send = Send(node.origin, "POST", target, {**self._headers, **headers}, connect, False, body, hold, liveness)
         started = time.monotonic()
         outcome: Response | Failure = yield send
         if isinstance(outcome, Failure) and outcome.stale and time.monotonic() < started + DEFAULT_TIMEOUT:  # later, the wait is outdated
@@ -333,6 +340,17 @@ class Cluster:
         if (now := time.monotonic()) >= self._next_warning:
             self._next_warning = now + 10
             log.error("%s", message)
+
+
+def _responds(run_blocking: Callable[[Steps[None]], None], node: Node, timeout: float) -> bool:
+    outcome: Response | Failure | None = None
+
+    def probe() -> Steps[None]:
+        nonlocal outcome
+        outcome = yield Send(node.origin, "GET", f"{node.prefix}/healthz", {}, timeout, fresh=True)
+
+    run_blocking(probe())
+    return isinstance(outcome, Response)
 
 
 def _is_unconfirmed(call: Call, body: Mapping[str, Any], status: int) -> bool:

@@ -7,15 +7,17 @@ import time
 from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from typing import SupportsFloat
 
 from . import _calls
-from ._failover import Call, Cluster, Failure, Node, Response, Steps, generate_key
+from ._failover import SILENT, Call, Cluster, Failure, Node, Response, Steps, generate_key
 from ._types import Key, Queue, RequestError, Result, UnavailableError
 
 MAX_WAIT = 600.0  # of one request, and of a pause
 GRACE_SECONDS = 5.0  # for the response, after the wait has ended
 RECHECK_SECONDS = 5.0  # then a waiter asks an older node again, as it may have been upgraded
 OUTAGE_SECONDS = 0.5  # at most, between two rounds over the nodes
+HELD_SECONDS = 1.0  # a wait that fails later than this was probably in a queue
 HEADERS = {"limit": "X-RateLimit-Queue", "tenant": "X-RateLimit-Tenant", "priority": "X-RateLimit-Priority"}
 
 
@@ -90,6 +92,7 @@ class Waiter:
     def _ask(self, deadline: float) -> Steps[Response]:
         """Returns the first response of a node with queues. If only older nodes respond, it polls once."""
         causes = []
+        cut_off = False  # a node has held the wait, so polling would bypass its queue
         for node in sorted(self._nodes, key=Node.failed_recently):
             if time.monotonic() < self._older.get(node, -math.inf):
                 continue
@@ -98,10 +101,12 @@ class Waiter:
             wait = _milliseconds(deadline - time.monotonic())
             call = replace(self._call, headers={**self._headers, "X-RateLimit-Wait": f"{wait}ms"})
             before, self._call.in_doubt = self._call.in_doubt, True  # in case the caller is canceled
+            held_at = time.monotonic() + HELD_SECONDS
             outcome = yield from self._cluster.send_held(node, call, wait / 1000 + GRACE_SECONDS)
             self._call.in_doubt = before or (outcome.sent if isinstance(outcome, Failure) else outcome.body.get("reason") == "undecided")
             if isinstance(outcome, Failure):
                 causes.append(f"{node.origin}: {outcome.cause}")
+                cut_off |= time.monotonic() >= held_at and outcome is not SILENT and (outcome.sent or not node.failed_recently())
                 if time.monotonic() > deadline + OUTAGE_SECONDS:  # the margin lets a timeout of 0 get past a stopped node
                     break
             elif _has_no_queues(outcome):
@@ -110,7 +115,7 @@ class Waiter:
                 self._call.strict = "x-ratelimit-timeout" in outcome.headers
                 return outcome
         else:
-            if self._older:
+            if self._older and not cut_off:
                 self._call.only = tuple(node for node in self._cluster.nodes if node in self._older)
                 return (yield from self._cluster.send(self._call))
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
@@ -136,6 +141,8 @@ def wait(cluster: Cluster, limit: str, call: Call, timeout: float, queue: Queue 
 
 
 def pause(cluster: Cluster, limit: str, key: Key, duration: float) -> Steps[float]:
+    if not isinstance(duration, SupportsFloat):
+        raise TypeError(f"duration must be a number of seconds, not {type(duration).__name__}; parse a Retry-After header first")
     call = Call("pause", _calls.bucket_path(limit, key), ("paused_for_ms",), {"X-RateLimit-Wait": f"{_milliseconds(duration)}ms"})
     causes = []
     for node in sorted(cluster.nodes, key=Node.failed_recently):

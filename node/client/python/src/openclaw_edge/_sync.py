@@ -19,9 +19,10 @@ from urllib.parse import urlsplit
 
 from . import _calls, _queue
 from ._decision import Decision
-from ._failover import MAX_BODY, MAX_IDLE_SECONDS, Cluster, Failure, Response, Send, Steps, T, log
+from ._failover import MAX_BODY, MAX_IDLE_SECONDS, SILENT, Cluster, Failure, Response, Send, Steps, T, log
 from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
+from ._liveness import SilentError
 from ._request import Request
 from ._stream import CUT_SHORT, DRAIN_SECONDS, Relay, Stream
 from ._types import Amounts, Key, Queue, Result, UnavailableError, Usage
@@ -86,12 +87,15 @@ class Pool:
             connection.request(send.method, send.target, send.body, headers=headers)
             if send.body:
                 cork(connection.sock, False)
-            with _disconnect_on(cancel, connection.sock) if cancel else nullcontext(), connection.getresponse() as response:
+            watch = send.liveness.watch_socket(connection.sock) if send.liveness else nullcontext()
+            with watch, _disconnect_on(cancel, connection.sock) if cancel else nullcontext(), connection.getresponse() as response:
                 content = response.read(MAX_BODY)
                 if response.length:
                     raise http.client.IncompleteRead(content)
                 keep = response.isclosed() and not response.will_close and len(self._idle) < MAX_IDLE_CONNECTIONS
                 return Response.parse(response.status, {name.lower(): value for name, value in response.getheaders()}, content)
+        except SilentError:
+            return SILENT
         except (OSError, http.client.HTTPException) as error:
             if cancel and cancel.is_set():
                 raise CancelledError from None

@@ -1,0 +1,57 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Liveness = void 0;
+const tick = 1_000;
+const probeTimeout = 1_800;
+const maxMisses = 2;
+class Liveness {
+    #transport;
+    #probedAt = -Infinity;
+    #misses = 0;
+    #outages = 0;
+    constructor(transport) {
+        this.#transport = transport;
+    }
+    async send(call) {
+        const stop = new AbortController();
+        const cancel = () => stop.abort(call.signal?.reason);
+        if (call.signal?.aborted)
+            cancel();
+        call.signal?.addEventListener("abort", cancel);
+        const outages = this.#outages;
+        let ticks = 0;
+        const timer = setInterval(() => {
+            if (this.#outages !== outages)
+                stop.abort(Object.assign(new Error("the node has stopped responding"), { silent: true }));
+            else if (++ticks >= 2)
+                void this.#probe();
+        }, tick);
+        try {
+            return await this.#transport.send({ ...call, signal: stop.signal });
+        }
+        catch (error) {
+            throw stop.signal.reason?.silent ? stop.signal.reason : error;
+        }
+        finally {
+            clearInterval(timer);
+            call.signal?.removeEventListener("abort", cancel);
+        }
+    }
+    async #probe() {
+        const elapsed = performance.now() - this.#probedAt;
+        if (elapsed < probeTimeout)
+            return;
+        if (elapsed > 3 * probeTimeout)
+            this.#misses = 0;
+        this.#probedAt = performance.now();
+        try {
+            await this.#transport.send({ method: "GET", path: "/healthz", timeout: probeTimeout });
+            this.#misses = 0;
+        }
+        catch {
+            if (++this.#misses >= maxMisses)
+                this.#outages++;
+        }
+    }
+}
+exports.Liveness = Liveness;
