@@ -10,9 +10,11 @@ import (
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestWaitersAreBounded(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, func(c *cluster) {
 		_, a, _ := c.roles("slots")
 		running := start(a, "reserve/slots/acme", "Wait: 1s").want("^200")

@@ -7,9 +7,11 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestWaitersKeepTheirOrderAndPauseWhenTheOwnerGoes(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, end := range []func(*harness.Machine){(*harness.Machine).Crash, func(m *harness.Machine) { m.Stop() }} {
 		play(t, func(c *cluster) {
 			owner, a, b := c.roles("rate")
@@ -40,6 +42,7 @@ func TestACrashOfTheOwnerStallsWaitersBriefly(t *testing.T) {
 }
 
 func TestANodeThatStopsDeniesItsCallers(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, func(c *cluster) {
 		for _, n := range c.nodes {
 			c.pause("quota", "10s")
@@ -78,6 +81,7 @@ func TestTheCallersOfACrashedNodeAreForgotten(t *testing.T) {
 }
 
 func TestEachSideOfAPartitionHasAQueue(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, func(c *cluster) {
 		alone, a, b := c.roles("rate")
 		harness.Partition(c.net, true, alone.Machine, a.Machine, b.Machine)
@@ -95,6 +99,7 @@ func TestEachSideOfAPartitionHasAQueue(t *testing.T) {
 }
 
 func TestAGrantThatAPartitionCutsOffCountsOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, func(c *cluster) {
 		owner, a, b := c.roles("quota")
 		c.pause("quota", "1s")
@@ -125,6 +130,7 @@ func TestWaitersFollowEditsOfTheConfig(t *testing.T) {
 }
 
 func TestNothingStaysCountedWhenTheCoordinatorIsCutOffDuringAGrant(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, func(c *cluster) {
 		c.net.Default(memnet.Link{Delay: 100 * time.Millisecond})
 		for round := range 8 { // each cut comes at another moment of the decision

@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestHigherPrioritiesGoFirstAcrossNodes(t *testing.T) {
@@ -68,6 +69,7 @@ func TestTokensAccumulateForALargeRequest(t *testing.T) {
 }
 
 func TestWaitersUseTheWholeLimitAndNoMore(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, limit := range []string{"rate/acme", "strict-rate/acme", "sized/acme?capacity=10&refill_rate=10"} {
 		play(t, func(c *cluster) {
 			var calls []*call
@@ -227,6 +229,7 @@ func TestAWaiterThatLosesARaceKeepsItsTurn(t *testing.T) {
 }
 
 func TestASettlementOnAnyNodeServesWaiters(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, func(c *cluster) {
 		for _, limit := range []string{"quota", "strict-quota", "slow", "allowance"} {
 			var ids []string

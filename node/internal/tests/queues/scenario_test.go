@@ -79,6 +79,7 @@ func TestTenantsShareAProvider(t *testing.T) {
 
 // Callers cancel and time out at random, while packets are lost, repeated and reordered, and nodes restart.
 func TestUsageEqualsTheGrantsThatCallersGot(t *testing.T) {
+	seeds.SkipSlow(t)
 	seeds.Run(t, 4, func(t *testing.T, seed uint64) {
 		play(t, func(c *cluster) {
 			r, kind := rand.New(rand.NewPCG(seed, 0)), []string{"", "strict-"}[seed%2]
