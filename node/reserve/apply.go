@@ -68,6 +68,9 @@ func (r *Reservations) reviewSome(now int64) bool {
 			r.enqueue(rec)
 		}
 	}
+	if !r.seen.available || !r.seen.caughtUp {
+		r.undecidedAt = r.local()
+	}
 	k := min(reviewMost, len(r.queue))
 	for _, rec := range r.queue[:k] {
 		if rec.place != 0 {

@@ -56,7 +56,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	if err != nil {
 		return out, err
 	}
-	if doubtful := r.doubtfulParts(id, parts); doubtful != nil && r.local()-parts[0].rec.linkedAt < int64(r.Quiet) {
+	if doubtful := r.doubtfulParts(id, parts); doubtful != nil && r.mayArrive(doubtful, parts[0].rec) {
 		parts = append(parts, doubtful...) // renewable waits for them
 	}
 	// The clock is up to a tick old. Rounded down, it could end the reservation before its ttl.
@@ -109,6 +109,16 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 	r.counts.renewed.Add(1)
 	out.ID, out.Expires = r.clientID(next, group), time.Unix(next.Deadline(), 0).UTC()
 	return out, nil
+}
+
+// mayArrive reports whether missing parts of a reservation may still be on their way, given one that is here. Gossip withholds a strict part
+// until a coordinator has confirmed it. Caller holds mu.
+func (r *Reservations) mayArrive(missing []part, here *reservation) bool {
+	since := here.linkedAt
+	if slices.ContainsFunc(missing, func(p part) bool { return p.reservedOn != nil && p.reservedOn.Strict }) {
+		since = max(since, r.undecidedAt)
+	}
+	return r.local()-since < int64(r.Quiet)
 }
 
 // carryOver releases up to so many tokens from a part that is being renewed, without crediting its bucket, and returns how many. It does that

@@ -59,7 +59,8 @@ type Reservations struct {
 	watched   map[bucketName]watch // see surplus.go
 	awaiting  map[Part]struct{}    // heads: see awaitsLink
 
-	term uint64 // in which this node has last decided as the coordinator
+	term        uint64 // in which this node has last decided as the coordinator
+	undecidedAt int64  // Refill.Local when it last reached none
 
 	limits        *limit.InForce // see noteLimits
 	limitsBefore  *limit.InForce // nil: there was no edit
