@@ -81,7 +81,7 @@ func (p *Packer) appendEntry(b []byte, r *Reservation) []byte {
 		b = wire.AppendUint(b, uint64(s.N))
 	}
 	if r.Tagged() {
-		b = wire.AppendArray(b, 4 + 2*int(wire.Bit(r.Split != nil)))
+		b = wire.AppendArray(b, 4+2*int(wire.Bit(r.Split != nil)))
 		for _, v := range [...]uint64{tagRequest, uint64(r.Request), tagVoid, wire.Bit(r.Void)} {
 			b = wire.AppendUint(b, v)
 		}
