@@ -101,3 +101,68 @@ func TestARenewalLastsItsTTLDespiteAStaleClock(t *testing.T) {
 		})
 	}
 }
+
+// remoteCoordinator is another node that confirms everything once it is elected.
+type remoteCoordinator struct {
+	limiter.Coordinator
+	elected bool
+}
+
+func (c *remoteCoordinator) Forward(op *limiter.Operation) bool {
+	op.Allowed = c.elected
+	return c.elected
+}
+
+func (c *remoteCoordinator) Available() bool   { return c.elected }
+func (c *remoteCoordinator) Coordinates() bool { return false }
+
+// After a crash of all nodes, a node can have only the ordinary part of a reservation, for however long the election takes.
+func TestARenewalWaitsForAStrictPartUntilAfterAnElection(t *testing.T) {
+	for _, arrives := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			group := func(c *limiter.Config) {
+				c.Limits[0].Groups, c.Limits[0].Amount = []string{"chat"}, "tokens"
+				c.Limits = append(c.Limits, c.Limits[0])
+				c.Limits[1].Name = "credits"
+			}
+			coordinator, peer := new(remoteCoordinator), quietNode(t, 1000, "1/d", 10, group)
+			n := quietNode(t, 1000, "1/d", 10, group, func(c *limiter.Config) { c.Limits[1].Strict, c.Coordinator = true, coordinator })
+			peer.Node = "edge-2"
+			peer.Begin()
+			n.Begin()
+			made, err := peer.ReserveScreened("chat", []limiter.Ask{
+				{Key: "ann", Decision: limiter.Decision{Limit: peer.Find("bench"), Cost: 100}},
+				{Key: "ann", Decision: limiter.Decision{Limit: peer.Find("credits"), Cost: 100}},
+			}, time.Minute)
+			if err != nil {
+				t.Fatal(err)
+			}
+			deliver := func(limit string) {
+				base, _ := peer.parseID(made.ID, time.Now().Unix())
+				batch, _ := peer.PackParts([]Part{peer.partID(base, "chat", limit)})
+				if _, err := n.Reservations.StoreStrict(batch); err != nil {
+					t.Fatal(err)
+				}
+			}
+			renewAfter := func(d time.Duration) error {
+				n.clock.Local.Add(int64(d))
+				n.Reservations.Tick()
+				_, err := n.Renew(made.ID, time.Minute, used(30))
+				return err
+			}
+			deliver("bench")
+			wantRefusal(t, renewAfter(3*n.Quiet), 503, "has not reached this node")
+			coordinator.elected = true
+			wantRefusal(t, renewAfter(n.Quiet/2), 503, "has not reached this node")
+			var want int64 // a part that never arrives does not hold up the others
+			if arrives {
+				deliver("credits")
+				want = 70
+			}
+			err = renewAfter(n.Quiet)
+			if held := n.Reserved(n.Find("credits"), "ann"); err != nil || held != want {
+				t.Errorf("%d credits are reserved, want %d (%v)", held, want, err)
+			}
+		})
+	}
+}

@@ -78,3 +78,23 @@ func TestAReservationThatEndsWhileItsLimitIsRemovedIsRefunded(t *testing.T) {
 		n.ExpectLevel("after a restart", "a", "ann", 970, 0)
 	})
 }
+
+// A renewal takes the rest of its estimate like a new reservation, so a revert sets that part aside with the rest of the edited quota.
+func TestARenewalBetweenAnEditAndItsRevertCountsInTheEditedQuota(t *testing.T) {
+	for _, strict := range []string{"false", "true"} {
+		before, after := limitA("capacity: 1000, window: lifetime, strict: "+strict), limitA("capacity: 1000, window: day, strict: "+strict)
+		harness.Story(t, 1, before, func(_ *memnet.Network, nodes []*harness.Operator) {
+			n := &editor{Operator: nodes[0]}
+			id := n.idOf("POST /v1/reserve/a/ann?cost=500&ttl=10m")
+			n.Reload(2, after)
+			id = n.idOf("POST /v1/renew/" + id + "?used=1&ttl=10m")
+			n.Reload(3, before)
+			id = n.idOf("POST /v1/renew/" + id + "?used=20&ttl=10m")
+			n.OK("POST /v1/settle/" + id + "?used=300")
+			time.Sleep(time.Second)
+			n.ExpectLevel("reverted", "a", "ann", 699, 0)
+			n.Reload(4, after)
+			n.ExpectLevel("edited again", "a", "ann", 980, 0)
+		})
+	}
+}
