@@ -292,14 +292,16 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 		last, id := r.recordOf(op, a), r.partID(forBucket(base, op, a), op.Group, a.Limit.Name)
 		repeat := limiter.Again
 		if a.Cost = 0; last == nil || last.Request != reservations.Refund {
-			r.record(r.getOrCreate(inTerm(id, math.MaxUint32), reservations.Refund, now), a, source{}, 0)
+			refund := inTerm(id, math.MaxUint32)
+			r.recordShortfalls(refund, last, now)
+			last = r.getOrCreate(refund, reservations.Refund, now)
+			r.record(last, a, source{}, 0)
 			repeat = limiter.First
 		}
-		for _, rec := range r.attempts(id) {
+		for _, rec := range slices.SortedFunc(slices.Values(r.attempts(id)), compareAttempts) { // the last take has counted
 			if parts = append(parts, rec.ID); rec.Request == reservations.Take {
 				if op.Repeat = min(op.Repeat, repeat); !rec.Apart {
-					a.Cost, _ = rec.Used()
-					a.Chain.Spent, a.Chain.Former = r.spentBy(rec), r.formerShares(rec)
+					parts = append(parts, r.reportRefund(a, last.ID, rec)...)
 				}
 			}
 		}

@@ -1,0 +1,60 @@
+package reservations
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
+)
+
+func TestARefundReportsOnlyWhatHasReturned(t *testing.T) {
+	const limits = `limits:
+- {name: plan, key: org, capacity: 60, window: lifetime, then: overage}
+- {name: overage, key: org, capacity: 1000, window: lifetime, strict: %v}
+groups: {all: [plan]}`
+	const invoice, more = "reset/overage?idempotency_key=invoice", "take/overage?cost=30"
+	cases := []struct {
+		limit   string
+		between []string
+		want    string
+		overage float64
+	}{
+		{"overage", nil, `"tokens":100,`, 0},
+		{"overage", []string{invoice}, `"tokens":0,`, 0},
+		{"overage", []string{invoice, more}, `"tokens":30,`, 0},
+		{"overage", []string{invoice, "take/overage?cost=130"}, `"tokens":100,`, 30},
+		{"overage", []string{"reset/overage?", more}, `"tokens":0,`, 30},
+		{"overage", []string{"credit/overage?tokens=80"}, `"tokens":20,`, 0},
+		{"overage", []string{"credit/overage?tokens=80&idempotency_key=c"}, `"tokens":20,`, 0},
+		{"plan", []string{invoice, more}, `"tokens":90,.*"spent":{("plan":60,?|"overage":30,?){2}}`, 0},
+		{"all", []string{"reset/plan?idempotency_key=invoice"}, `"tokens":40,.*"spent":{"overage":40}`, 0},
+		{"plan", []string{"reset/plan?idempotency_key=invoice", invoice}, `"tokens":0,`, 0},
+	}
+	for _, strict := range []bool{false, true} {
+		harness.Story(t, 3, fmt.Sprintf(limits, strict), func(_ *memnet.Network, nodes []*harness.Operator) {
+			post := func(n *harness.Operator, org int, request, want string) {
+				n.Want(fmt.Sprintf("POST /v1/%s&org=%d", request, org), "^200 .*"+want)
+				time.Sleep(time.Second)
+			}
+			const params = "?cost=100&idempotency_key=k"
+			for i, c := range cases {
+				post(nodes[0], i, "take/"+c.limit+params, "")
+				for _, request := range c.between {
+					post(nodes[1], i, request, "")
+				}
+				post(nodes[i%3], i, "refund/"+c.limit+params, c.want)
+				time.Sleep(5 * time.Second)
+				post(nodes[0], i, "take/overage?cost=200", "")
+				post(nodes[(i+1)%3], i, "refund/"+c.limit+params, c.want)
+			}
+			harness.RestartAfter(time.Second, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
+			time.Sleep(10 * time.Second)
+			for i, c := range cases {
+				post(nodes[(i+2)%3], i, "refund/"+c.limit+params, c.want)
+				nodes[0].ExpectLevel(fmt.Sprint(c), "overage", fmt.Sprint(i), 800-c.overage, 0)
+			}
+		})
+	}
+}
