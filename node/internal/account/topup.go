@@ -116,9 +116,31 @@ func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
 		return Granted{}, err
 	}
 	g := s.newGrant(l, name, t.Tokens)
-	err = s.Customers.WriteGrant(&g)
+	isMuted := s.markersCover(l, t.Key, g.Amount)
+	if err = s.Customers.WriteGrant(&g); err == nil && isMuted {
+		limiter.StartEpoch(s.Limiter, l, t.Key)
+	}
 	s.addGrant(w, name)
 	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != "", DebtPaid: debtPaid}, err
+}
+
+// markersCover reports whether webhooks that were sent at a higher capacity would suppress quota.exhausted, or all warn_at events, after a top-up.
+// The warnings of a lifetime quota are left out, because their marker is meant to cover purchases.
+func (s *Service) markersCover(quota *limit.Limit, key string, topUp crdt.Milli) bool {
+	l, b := s.Limiter.CopyBucket(quota, key)
+	if l == nil || l.Unlimited {
+		return false
+	}
+	before, after := l.Effective(), l.Effective()+topUp
+	if b.Marked(crdt.MarkExhausted) >= after.Whole() {
+		return true
+	}
+	percent := crdt.Milli(l.WarnAt)
+	for _, more := range l.WarnMore {
+		percent = max(percent, crdt.Milli(more))
+	}
+	warned := b.Marked(crdt.MarkWarned) - 1 // the threshold
+	return percent > 0 && l.Window != crdt.Lifetime && warned > (before*percent/100).Whole() && warned >= (after*percent/100).Whole()
 }
 
 // conflict returns the error for a top-up that has the ID of g and another amount. It is final only with a majority, as g may have been erased.

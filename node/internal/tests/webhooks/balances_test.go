@@ -159,3 +159,24 @@ func TestAPurchaseAfterADowngradeRearmsTheWarning(t *testing.T) {
 		}
 	})
 }
+
+func TestAPurchaseAfterADowngradeRearmsTheThresholds(t *testing.T) {
+	for _, c := range []struct{ settings, used, event string }{
+		{"window: month, warn_at: 80%", "850", "warning acme 850/%d 0.8"},
+		{"window: lifetime, strict: true", "1000", "exhausted acme 1000/%d"},
+	} {
+		const limits = "limits: [{name: quota, key: org, capacity: %d, %s}]\n"
+		play(t, 3, fmt.Sprintf(limits, 1000, c.settings), nil, func(w *world) {
+			w.nodes[0].OK("POST /v1/charge/quota/acme?cost=" + c.used)
+			w.expect("at first", fmt.Sprintf(c.event, 1000))
+			w.nodes[0].Reload(2, fmt.Sprintf(limits, 900, c.settings))
+			w.expect("a lower capacity")
+			for i, capacity := range []int{950, 1000} {
+				w.nodes[i].Want("POST /v1/topup/quota/acme?tokens=50", "^200", fmt.Sprint(i))
+				w.expect("a purchase", fmt.Sprintf(c.event, capacity))
+			}
+			w.nodes[2].Want("POST /v1/topup/quota/acme?tokens=50", "^200", "0")
+			w.expect("a retry")
+		})
+	}
+}
