@@ -79,7 +79,7 @@ var layers = map[string][]string{
 	"node/internal/plancsv":         {"crdt", "node/api"},
 	"node/internal/match":           {"crdt", "node/api", "node/internal/key", "node/internal/param"},
 	"node/internal/param":           {},
-	"node/internal/inbound":         {"node/internal/forwarded", "node/internal/key", "node/api", "node/caller", "node/internal/decision", "node/limit"},
+	"node/internal/inbound":         {"node/internal/forwarded", "node/internal/key", "node/internal/match", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/webhook":         {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve"},
 	"node/internal/waiting":         {"crdt", "gossip", "node/api", "node/internal/decision", "node/internal/waiting/fair", "node/limiter", "node/refill", "node/reserve"},
 	"node/internal/waiting/fair":    {},

@@ -60,13 +60,20 @@ func (s *Source) Key(l *limit.Limit) (key.Key, error) {
 	var k key.Key
 	switch several, ok := errors.AsType[*key.SeveralError](err); {
 	case ok:
+		if blocked := s.blockedReading(l, several.Values[0]); blocked != nil {
+			several.Values = append(several.Values, blocked)
+		}
 		k, err = key.FromSeveral(l.KeySpec, several.Values)
 	case err != nil && l.Name != s.name:
 		return key.Key{}, fmt.Errorf("%s: %w", l.Name, err)
 	case err != nil:
 		return key.Key{}, err
 	default:
-		k, err = key.FromValues(l.KeySpec, values, &s.keys)
+		if blocked := s.blockedReading(l, values); blocked != nil {
+			k, err = key.FromSeveral(l.KeySpec, [][]string{append([]string(nil), values...), blocked})
+		} else {
+			k, err = key.FromValues(l.KeySpec, values, &s.keys)
+		}
 	}
 	switch {
 	case err != nil:

@@ -58,12 +58,8 @@ func (t *tally) addText(value string) {
 // addIrregular adds a pair that some servers ignore, some read whole, and some split at one of the sets of separators.
 func (t *tally) addIrregular(pair string, readings func(sent string) []string, separators ...string) {
 	t.add(t.matchValue(""))
-	pieces := []string{pair}
-	for _, set := range separators {
-		pieces = append(pieces, strings.FieldsFunc(pair, func(r rune) bool { return strings.ContainsRune(set, r) })...)
-	}
 	var values []string
-	for _, piece := range distinct(pieces) {
+	for _, piece := range piecesOf(pair, separators) {
 		key, sent, _ := strings.Cut(piece, "=")
 		if !param.IsAlias(key, t.name) {
 			continue
@@ -81,6 +77,15 @@ func (t *tally) addIrregular(pair string, readings func(sent string) []string, s
 	for _, value := range distinct(values) {
 		t.addText(value)
 	}
+}
+
+// piecesOf returns a pair whole, and split at each of the sets of separators.
+func piecesOf(pair string, separators []string) []string {
+	pieces := []string{pair}
+	for _, set := range separators {
+		pieces = append(pieces, strings.FieldsFunc(pair, func(r rune) bool { return strings.ContainsRune(set, r) })...)
+	}
+	return distinct(pieces)
 }
 
 // endOfIndex is where qs splits a pair such as q[a=b]=c.
@@ -113,6 +118,26 @@ func (c *clause) matchCookies(headers []string) outcome {
 	return t.outcome()
 }
 
+var cookieSeparators = []string{",", " \t", ", \t"}
+
+// IrregularCookies returns the values that servers may read for a cookie from pairs with another spelling of its name, or with invalid syntax.
+func IrregularCookies(headers []string, name string) (values []string) {
+	for _, header := range headers {
+		for pair := range strings.SplitSeq(header, ";") {
+			pair = strings.Trim(pair, " \t")
+			if key, sent, _ := strings.Cut(pair, "="); !param.InCookie(pair, name) || key == name && !strings.ContainsFunc(unquote(sent), isCookieSyntax) {
+				continue
+			}
+			for _, piece := range piecesOf(pair, cookieSeparators) {
+				if key, sent, _ := strings.Cut(piece, "="); param.IsAlias(key, name) {
+					values = append(values, cookieReadings(sent)...)
+				}
+			}
+		}
+	}
+	return distinct(values)
+}
+
 // addCookie adds the value of a pair as it is, without quotes, and decoded.
 func (t *tally) addCookie(pair string) {
 	key, sent, _ := strings.Cut(pair, "=")
@@ -121,7 +146,7 @@ func (t *tally) addCookie(pair string) {
 		return
 	}
 	if key != t.name || strings.ContainsFunc(value, isCookieSyntax) {
-		t.addIrregular(pair, cookieReadings, ",", " \t", ", \t")
+		t.addIrregular(pair, cookieReadings, cookieSeparators...)
 		// Werkzeug reads on to the closing quote, through pairs that middleware does not send.
 		if openQuote.MatchString(sent) && (t.expressions != nil || strings.Contains(strings.Join(t.values, ""), ";")) {
 			t.add(uncertain)
