@@ -36,6 +36,11 @@ func run(f *flags) error {
 		log.Warn(w)
 	}
 	limitMemory(log)
+	if c.HTTPSocket != "" {
+		if err := stopPreempting(); err != nil {
+			log.Info("cannot switch to SCHED_BATCH, which saves CPU time beside a proxy; under systemd, set CPUSchedulingPolicy=batch", "err", err)
+		}
+	}
 	c.Logger, c.Started = log, func(a config.Addresses) { greet(os.Stdout, &c, a) }
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()

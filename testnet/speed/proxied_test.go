@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/testnet/process"
 )
@@ -46,47 +47,42 @@ server {
 
 // BenchmarkProxied measures the CPU time of nginx and a node together for a request that nginx passes to an API. They share one core. wrk and
 // the API run on the other one, and are not counted. Each ratio is the median of its values in short interleaved rounds.
-// The stand-in is a second nginx that allows everything, in place of the node.
+//
+// Two identical processes can differ by 7% for as long as they run, so each round starts new ones. The row "batch" connects over TCP to the node
+// that has a socket, which separates the effect of its scheduling policy.
 func BenchmarkProxied(b *testing.B) {
 	needs(b, "nginx", "wrk", "taskset", "timeout")
-	dir, addr, edge := b.TempDir(), process.FreeAddr(b), new(server)
-	socket := filepath.Join(dir, "http.sock")
-	limits := writeFile(b, dir, "edge.yaml", "limits: [{name: per-ip, key: ip, capacity: 1000000, refill_rate: 1000000}]")
-	edge.start(b, process.Binary(b), "--config", limits, "--data-dir", filepath.Join(dir, "data"), "--http", addr, "--http-socket", socket,
-		"--gossip", process.FreeAddr(b), "--grpc", process.FreeAddr(b), "--metrics-port", "0")
-	await(b, "http://"+addr+"/readyz", "")
 	api := startSite(b, "1", "server { listen 127.0.0.1:8000; return 200 ok; }")
-	addresses := strings.NewReplacer("127.0.0.1:8080", addr, "127.0.0.1:3000", strings.TrimPrefix(api.url, "http://"))
-
-	standIn := startSite(b, "0", "server { listen 127.0.0.1:8000; listen unix:"+socket+"2; location /v1/ { return 204; } location / { return 200 ok; } }")
 	basic := shippedSite(b, "nginx-basic.conf")
 	full := strings.NewReplacer("127.0.0.1:3000;", "127.0.0.1:3000; keepalive 32;", // reuse connections to the API, like the others
 		"127.0.0.1:8000;", `127.0.0.1:8000; proxy_http_version 1.1; proxy_set_header Connection "";`).Replace(shippedSite(b, "nginx.conf"))
-	sites := []struct{ name, text string }{
-		{"limit_req", limitReqSite},
-		{"bare", bareSite},
-		{"basic", basic},
-		{"socket", strings.ReplaceAll(basic, "127.0.0.1:8080", "unix:"+socket)},
-		{"full", full},
-		{"stand-in", strings.ReplaceAll(basic, "127.0.0.1:8080", strings.TrimPrefix(standIn.url, "http://"))},
-		{"stand-in socket", strings.ReplaceAll(basic, "127.0.0.1:8080", "unix:"+socket+"2")},
-	}
-	servers := make([]*server, len(sites))
-	for i, site := range sites {
-		if servers[i] = startSite(b, "0", addresses.Replace(site.text)); strings.HasPrefix(site.name, "stand-in") {
-			servers[i].pids = append(servers[i].pids, standIn.pids...)
-		} else if site.text != limitReqSite {
-			servers[i].pids = append(servers[i].pids, edge.pids...)
-		}
-	}
-	ns, script := map[string][]float64{}, writeFile(b, dir, "wrk.lua", `wrk.path = "/orders/7"`)
+	sites := []struct {
+		name, text string
+		hasSocket  bool
+	}{{"limit_req", limitReqSite, false}, {"bare", bareSite, false}, {"basic", basic, false}, {"socket", basic, true}, {"batch", basic, true}, {"full", full, false}}
+	ns, script := map[string][]float64{}, writeFile(b, b.TempDir(), "wrk.lua", `wrk.path = "/orders/7"`)
 	for round := range 5 * *rounds * b.N {
+		socket := filepath.Join(b.TempDir(), "http.sock")
+		nodes := map[bool]*server{false: startPerIP(b), true: startPerIP(b, "--http-socket", socket)}
 		for i := range sites {
 			if round%2 == 1 {
 				i = len(sites) - 1 - i
 			}
-			ns[sites[i].name] = append(ns[sites[i].name], servers[i].cpuPerRequest(b, script, *roundTime/7, 0))
+			site, node := sites[i], nodes[sites[i].hasSocket]
+			upstream := strings.TrimPrefix(node.url, "http://")
+			if site.name == "socket" {
+				upstream = "unix:" + socket
+			}
+			proxy := startSite(b, "0", strings.NewReplacer("127.0.0.1:8080", upstream, "127.0.0.1:3000", strings.TrimPrefix(api.url, "http://")).Replace(site.text))
+			if site.text != limitReqSite {
+				proxy.pids = append(proxy.pids, node.pids...)
+			}
+			proxy.cpuPerRequest(b, script, 100*time.Millisecond, 0) // opens the connections
+			ns[site.name] = append(ns[site.name], proxy.cpuPerRequest(b, script, *roundTime/7, 0))
+			proxy.stop()
 		}
+		nodes[false].stop()
+		nodes[true].stop()
 	}
 	for _, site := range sites {
 		b.Logf("%-15s %5.1f µs, %.2f times limit_req", site.name, median(ns[site.name])/1000, medianRatio(ns[site.name], ns["limit_req"]))
@@ -94,7 +90,18 @@ func BenchmarkProxied(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(medianRatio(ns["basic"], ns["bare"]), "basic/bare")
 	b.ReportMetric(medianRatio(ns["socket"], ns["basic"]), "socket/basic")
-	b.ReportMetric(medianRatio(ns["stand-in socket"], ns["stand-in"]), "stand-in-socket/basic")
+	b.ReportMetric(medianRatio(ns["socket"], ns["batch"]), "socket/batch")
+}
+
+// startPerIP runs a node whose limit per-ip allows the load.
+func startPerIP(b *testing.B, flags ...string) *server {
+	dir, addr := b.TempDir(), process.FreeAddr(b)
+	s := &server{url: "http://" + addr}
+	limits := writeFile(b, dir, "edge.yaml", "limits: [{name: per-ip, key: ip, capacity: 1000000, refill_rate: 1000000}]")
+	s.start(b, append([]string{process.Binary(b), "--config", limits, "--data-dir", filepath.Join(dir, "data"), "--http", addr,
+		"--gossip", process.FreeAddr(b), "--grpc", process.FreeAddr(b), "--metrics-port", "0"}, flags...)...)
+	await(b, s.url+"/readyz", "")
+	return s
 }
 
 func shippedSite(b *testing.B, name string) string {

@@ -22,8 +22,9 @@ import (
 
 // server is one or more processes on the first core.
 type server struct {
-	url  string
-	pids []int
+	url      string
+	pids     []int
+	children []*program.Child
 }
 
 func (s *server) start(b *testing.B, words ...string) { s.startOn(b, "0", words...) }
@@ -36,7 +37,13 @@ func (s *server) startOn(b *testing.B, core string, words ...string) {
 		b.Fatal(err)
 	}
 	b.Cleanup(child.Kill)
-	s.pids = append(s.pids, cmd.Process.Pid)
+	s.pids, s.children = append(s.pids, cmd.Process.Pid), append(s.children, child)
+}
+
+func (s *server) stop() {
+	for _, child := range s.children {
+		child.Kill()
+	}
 }
 
 var answered = regexp.MustCompile(`(\d+) requests in`)
