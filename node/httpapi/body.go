@@ -110,9 +110,7 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, &http.MaxBytesError{Limit: maxBody}
 	}
 	if 0 < r.ContentLength && r.ContentLength < bytes.MinRead { // ReadAll would allocate more
-		body := make([]byte, r.ContentLength)
-		n, err := io.ReadFull(r.Body, body)
-		return body[:n], unreadable(err, "incomplete request body: %v")
+		return fillBody(r, make([]byte, r.ContentLength))
 	}
 	in := http.MaxBytesReader(w, r.Body, maxBody)
 	body, err := io.ReadAll(io.LimitReader(in, smallBody))
@@ -135,10 +133,22 @@ type received struct {
 }
 
 // receive reads the body, if there is one. Handlers call it before they look up limits: a reload may come while they wait for the client.
-func receive(w http.ResponseWriter, r *http.Request) (body received) {
+// The body may use the memory of room.
+func receive(w http.ResponseWriter, r *http.Request, room []byte) (body received) {
 	if r.ContentLength != 0 {
-		body.contentType = r.Header.Get("Content-Type")
-		body.data, body.err = readBody(w, r)
+		if types := r.Header["Content-Type"]; len(types) > 0 {
+			body.contentType = types[0]
+		}
+		if 0 < r.ContentLength && r.ContentLength <= int64(len(room)) {
+			body.data, body.err = fillBody(r, room[:r.ContentLength])
+		} else {
+			body.data, body.err = readBody(w, r)
+		}
 	}
 	return body
+}
+
+func fillBody(r *http.Request, body []byte) ([]byte, error) {
+	n, err := io.ReadFull(r.Body, body)
+	return body[:n], unreadable(err, "incomplete request body: %v")
 }

@@ -31,6 +31,7 @@ type call struct {
 
 	described caller.Request  // see describe
 	args      [8]decision.Arg // room for those of the query
+	body      [128]byte       // room for an idempotency key
 	unusedKey string          // see api.Take
 }
 
@@ -53,7 +54,7 @@ func (s *API) callWith(op decision.Op, do operation, audited bool, encode func(w
 		if err != nil {
 			return 0, err
 		}
-		body := receive(w, r)
+		body := receive(w, r, c.body[:])
 		for {
 			c.req, c.request, c.unusedKey = decision.Request{Op: op, Name: name, Key: key, Example: pathExample}, r, ""
 			if audited {
@@ -117,6 +118,9 @@ var amountsHeader = http.CanonicalHeaderKey(api.HeaderAmounts)
 // parse completes a request from the query and the body.
 func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 	r, req := c.request, &c.req
+	if req.Op == decision.Reserve && s.parsePlainReserve(r, req, body) {
+		return nil
+	}
 	args, err := appendQueryArgs(c.args[:0], r)
 	switch {
 	case req.Op == decision.Read && req.Key != "": // what a read does not need may be wrong

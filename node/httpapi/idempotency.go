@@ -1,9 +1,7 @@
 package httpapi
 
 import (
-	"bytes"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,20 +24,6 @@ func headerKey(r *http.Request) string {
 // hasKey reports whether a request has an idempotency key, from its header or in args.
 func (s *API) hasKey(req *decision.Request, args decision.Args) bool {
 	return req.IdempotencyKey != "" || args.Value(decision.IdempotencyArg) != "" && s.decisions.IsIdempotencyArg(req, decision.IdempotencyArg)
-}
-
-// addLoneKey is a shortcut for the body that clients send: a form with only an idempotency key, which needs no decoding. It reports whether it
-// has added that key to args.
-func (s *API) addLoneKey(req *decision.Request, args *decision.Args, body received) bool {
-	key, found := bytes.CutPrefix(body.data, []byte(decision.IdempotencyArg+"="))
-	if !found || len(key) == 0 || body.err != nil || body.contentType != "application/x-www-form-urlencoded" {
-		return false
-	}
-	isPlain := !slices.ContainsFunc(key, func(c byte) bool { return c != '-' && (c < '0' || c > '9') && (c|0x20 < 'a' || c|0x20 > 'z') })
-	if _, inQuery := args.Get(decision.IdempotencyArg); inQuery || !isPlain || !s.decisions.IsIdempotencyArg(req, decision.IdempotencyArg) {
-		return false
-	}
-	return args.Add(decision.IdempotencyArg, string(key)) == nil
 }
 
 // reportIgnoredKeys reports the idempotency keys of a decided call that had no effect.

@@ -45,7 +45,7 @@ func readParams(w http.ResponseWriter, r *http.Request) (decision.Args, error) {
 
 // readParamsWith is readParams for a call that has one parameter whose value is JSON text.
 func readParamsWith(w http.ResponseWriter, r *http.Request, nested string) (decision.Args, error) {
-	return paramsOf(r, receive(w, r), nested)
+	return paramsOf(r, receive(w, r, nil), nested)
 }
 
 // paramsOf is readParamsWith for a body that has been received.

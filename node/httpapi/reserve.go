@@ -42,6 +42,10 @@ func (s *API) reserveOrReplay() handler {
 // settle is POST /v1/settle/{id}?used=N, or with the names of amounts: 200 with what is known of the reservation; 202 if this node has not
 // heard of it yet, and has noted the settlement for when it has; 410 if no member has it.
 func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	var one [1]reserve.Settled
+	if s.trySettle(r, rest, &one[0]) {
+		return s.writeSettled(w, rest, one[:]), nil
+	}
 	c := calls.Get().(*call)
 	defer calls.Put(c)
 	id, p, err := s.readUsage(w, r, rest, "settle", c.args[:0])
@@ -59,6 +63,10 @@ func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, 
 			Known bool   `json:"known"`
 		}{id, parts[i].Used, false}), nil
 	}
+	return s.writeSettled(w, id, parts), nil
+}
+
+func (s *API) writeSettled(w http.ResponseWriter, id string, parts []reserve.Settled) int {
 	if direct, ok := w.(headers.Adder); ok {
 		direct.AddHeader(jsonField.name, jsonField.text)
 	} else {
@@ -69,7 +77,7 @@ func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, 
 	defer buffers.Put(b)
 	*b = append(s.appendSettled((*b)[:0], id, parts), '\n')
 	w.Write(*b)
-	return http.StatusOK, nil
+	return http.StatusOK
 }
 
 // appendSettled appends an api.Settled, or an api.SettledGroup.
@@ -131,7 +139,7 @@ func (s *API) readUsage(w http.ResponseWriter, r *http.Request, rest, route stri
 	if err := s.checkTimeout(w, r, nil); err != nil {
 		return "", nil, err
 	}
-	body := receive(w, r)
+	body := receive(w, r, nil)
 	known := s.decisions.AppendUsageNames(make([]string, 0, 8), id)
 	if route == "renew" {
 		known = append(known, "ttl")

@@ -54,7 +54,7 @@ func (s *API) pause(w http.ResponseWriter, r *http.Request, rest string) (int, e
 		return 0, err
 	}
 	if r.URL.RawQuery != "" || r.ContentLength != 0 {
-		if err := s.parse(w, c, receive(w, r)); err != nil {
+		if err := s.parse(w, c, receive(w, r, nil)); err != nil {
 			return 0, err
 		}
 	}

@@ -60,6 +60,11 @@ func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
 	if hasChain(asks) {
 		return len(asks) == 1 && n.tryTakeChain(&asks[0]) || n.drawChains(asks)
 	}
+	if len(asks) == 1 {
+		if a := &asks[0]; a.usesBucket() && a.Limit == a.Limit.Default() && n.TryTake(&a.Decision, a.Key) {
+			return a.Allowed
+		}
+	}
 	if ok = n.drawBuckets(asks); !ok {
 		n.noteDenials(asks)
 	}

@@ -104,26 +104,23 @@ func (r *Reservations) review(rec *reservation, now int64) {
 
 // pay brings the bucket to the target of a record, if this node is its owner or has just split it. Caller holds mu.
 func (r *Reservations) pay(rec *reservation, now int64, hasSplit bool) {
-	r.restate(rec, now)
 	more := rec.Target(now) - rec.Net()
 	if more == 0 {
+		r.restate(rec, now)
 		delete(r.unapplied, rec)
 		return
 	}
-	r.unapplied[rec] = struct{}{}
 	l := r.Takes.Find(rec.Limit)
-	if !hasSplit && !r.mayApply(rec, more) || !r.canAdjust(l, rec, now) {
-		return
+	pays := (hasSplit || r.mayApply(rec, more)) && r.canAdjust(l, rec, now)
+	if pays && more < 0 && r.holds > 0 && rec.Split == nil {
+		pays, r.later = false, append(r.later, rec)
 	}
-	if more < 0 && r.holds > 0 && rec.Split == nil {
-		r.later = append(r.later, rec)
-		return
-	}
-	if !r.apply(rec, more) {
+	pays = pays && r.apply(rec, more)
+	if r.restate(rec, now); !pays {
+		r.unapplied[rec] = struct{}{}
 		return
 	}
 	delete(r.unapplied, rec)
-	r.restate(rec, now)
 	if l != nil && l.Strict && more < 0 && !rec.Unconfirmed() {
 		r.refundStrict(rec, more)
 	} else {
@@ -151,6 +148,11 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 	}
 	if l == nil {
 		r.adjustAside(rec, more)
+		return
+	}
+	if from := rec.source(); more < 0 && l.Window == crdt.NoWindow && from.counter == counterOf(l) && l.Stored(rec.Key) == rec.Key && net-more <= rec.Cost {
+		rec.refunds.TakenAt = from.takenAt // Refund looks for a reset itself, so the usual settlement opens its bucket only once
+		r.Takes.Refund(l, rec.Key, -more, &rec.refunds)
 		return
 	}
 	ended := !r.isInWindow(l.For(rec.Key), rec.made(), rec.source()) || cancelsInPrevious(l, rec)

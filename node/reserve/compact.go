@@ -65,7 +65,7 @@ func (c *compact) add(rec *reservation) uint32 {
 	} else {
 		h, c.call = c.header(number), append(c.call[:0], c.calls.values[number]...)
 	}
-	if rec.linked { // otherwise it has the hash of its family
+	if rec.inFamilies() { // otherwise it has the hash of its family
 		c.index.add(hash(rec.ID[:]), number)
 	}
 	c.counts[budget].parts++
@@ -149,7 +149,7 @@ func (c *compact) take(number, place uint32, rec *reservation) {
 	h, p := c.read(number, place, rec)
 	c.shapes.remove(p.shape)
 	c.counts[h.budget].parts--
-	if rec.linked {
+	if rec.inFamilies() {
 		c.index.remove(hash(rec.ID[:]), number)
 	}
 	if call := c.calls.values[number]; p.size < len(h.parts) {

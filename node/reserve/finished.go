@@ -1,6 +1,7 @@
 package reserve
 
 import (
+	"encoding/binary"
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
@@ -117,9 +118,12 @@ func (r *Reservations) at(at uint32) *reservation {
 	return rec
 }
 
+// prefixOf returns the start of an ID's hash. Maps are faster with a key of this size.
+func prefixOf(id *reservations.ID) uint64 { return binary.LittleEndian.Uint64(id[:]) }
+
 // placeOf returns the place of a record, or 0. Caller holds mu.
 func (r *Reservations) placeOf(id reservations.ID) uint32 {
-	for rec := r.byHash[hash(id[:])]; rec != nil; rec = rec.attempt {
+	for rec := r.byHash[prefixOf(&id)]; rec != nil; rec = rec.attempt {
 		if rec.ID == id {
 			return rec.place
 		}
@@ -153,8 +157,10 @@ func (r *Reservations) attempts(id reservations.ID) []*reservation {
 
 // activeAttempts is attempts without those that are frozen.
 func (r *Reservations) activeAttempts(id reservations.ID) (all []*reservation) {
-	for rec := r.byHash[hash(id[:])]; rec != nil; rec = rec.attempt {
-		all = append(all, rec)
+	for rec := r.byHash[prefixOf(&id)]; rec != nil; rec = rec.attempt {
+		if hash(rec.ID[:]) == hash(id[:]) {
+			all = append(all, rec)
+		}
 	}
 	return all
 }
@@ -169,16 +175,16 @@ func (r *Reservations) partsOf(f family) *reservation {
 
 // attach adds a full record to the indexes.
 func (r *Reservations) attach(rec *reservation) {
-	h := hash(rec.ID[:])
+	h := prefixOf(&rec.ID)
 	rec.attempt, r.byHash[h] = r.byHash[h], rec
-	if rec.linked {
+	if rec.inFamilies() {
 		rec.sibling, r.families[rec.family] = r.families[rec.family], rec
 	}
 }
 
 // detach drops a full record. Lists that still have it skip it.
 func (r *Reservations) detach(rec *reservation) {
-	h := hash(rec.ID[:])
+	h := prefixOf(&rec.ID)
 	first := r.byHash[h]
 	at := &first
 	for *at != rec {

@@ -62,15 +62,24 @@ type mask struct {
 
 // link adds a reservation to its family once its limit is known. Caller holds mu.
 func (r *Reservations) link(rec *reservation, now int64) {
-	base := xorLimit(rec.ID, rec.Limit)
-	f := family(base[:])
-	rec.linked, rec.family, rec.linkedAt, rec.limit = true, f, r.local(), r.Takes.Find(rec.Limit)
+	rec.linked, rec.linkedAt, rec.limit = true, r.local(), r.Takes.Find(rec.Limit)
 	rec.fresh = rec.made() >= now-1 && r.Takes.CaughtUp()
-	rec.sibling, r.families[f] = r.families[f], rec
+	if rec.inFamilies() {
+		base := xorLimit(rec.ID, rec.Limit)
+		rec.family = family(base[:])
+		rec.sibling, r.families[rec.family] = r.families[rec.family], rec
+	}
 }
+
+// inFamilies reports whether a record is indexed by its family. One that this node has made without a group is its own family, and needs no index.
+func (rec *reservation) inFamilies() bool { return rec.linked && rec.family != family(rec.ID[:]) }
 
 // unlink undoes link. Caller holds mu.
 func (r *Reservations) unlink(rec *reservation) {
+	if !rec.inFamilies() {
+		rec.linked = false
+		return
+	}
 	f := rec.family
 	first := r.families[f]
 	for at := &first; *at != nil; at = &(*at).sibling {
@@ -153,8 +162,11 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 	for i := range asks {
 		if a := &asks[i]; hasPart(group, a.Limit) {
 			split := r.splitOf(a, reservations.Reserve, now)
-			rec := r.begin(r.partID(base, group, a.Limit.Name), now, sources[i], crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node,
-				Cost: ownCost(a, split), Apart: r.isApart(a)})
+			rec := r.getOrCreate(r.partID(base, group, a.Limit.Name), reservations.Reserve, now)
+			if !rec.linked {
+				rec.family = family(base[:])
+			}
+			r.begin(rec, now, sources[i], crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: ownCost(a, split), Apart: r.isApart(a)})
 			r.openLinks(rec, split, now)
 			if rec.limit == nil || !a.Limit.Sized() { // keep no copy that was made for one customer
 				rec.limit = a.Limit.Default() // another may be in force by now
@@ -219,9 +231,8 @@ func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 	return nil
 }
 
-// begin makes a reservation whose estimate has been taken.
-func (r *Reservations) begin(id reservations.ID, now int64, from source, e crdt.Estimate) *reservation {
-	rec := r.getOrCreate(id, reservations.Reserve, now)
+// begin completes a new reservation whose estimate has been taken.
+func (r *Reservations) begin(rec *reservation, now int64, from source, e crdt.Estimate) {
 	if rec.Estimate = e; e.Apart {
 		rec.Cost = max(1, e.Cost) // a running call keeps its slot, and the format has no 0 without an account
 	}
@@ -229,7 +240,6 @@ func (r *Reservations) begin(id reservations.ID, now int64, from source, e crdt.
 	if rec.state == reservationOpen && rec.Target(now) == rec.Net() {
 		r.skipReview(rec)
 	}
-	return rec
 }
 
 // open publishes a new record, whose bucket has been charged so many tokens.

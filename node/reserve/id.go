@@ -54,6 +54,15 @@ func idText(id reservations.ID) string {
 	return string(text[:])
 }
 
+// decodeID reverses idText.
+func decodeID(text string) (id reservations.ID, ok bool) {
+	b, err := base64.RawURLEncoding.AppendDecode(id[:0], []byte(text))
+	if err != nil || len(b) != len(id) {
+		return id, false
+	}
+	return reservations.ID(b), true
+}
+
 // clientID is what a client gets: ID, or ID.chat of a group.
 func (r *Reservations) clientID(id reservations.ID, group string) string {
 	if group == "" {
@@ -75,13 +84,12 @@ func (r *Reservations) parseID(client string, now int64) (id reservations.ID, er
 		return c.id, nil
 	}
 	text, group, _ := strings.Cut(client, ".")
-	b, err := base64.RawURLEncoding.AppendDecode(id[:0], []byte(text))
-	if err != nil || len(b) != len(id) {
+	id, ok := decodeID(text)
+	if !ok {
 		return id, api.Refuse("invalid reservation id %.64q; expected %d letters, digits, '-' or '_', as returned by POST /v1/reserve", api.Redact(text), base64.RawURLEncoding.EncodedLen(len(id)))
 	}
-	id = reservations.ID(b)
 	switch {
-	case (group != "" || !r.isRunning(id)) && !r.isIssued(id, group) || early(&id, now):
+	case (group != "" || r.running(id) == nil) && !r.isIssued(id, group) || early(&id, now):
 		return id, &api.Refusal{Status: http.StatusNotFound, Detail: "no such reservation: this cluster did not issue that id; send the complete id returned by POST /v1/reserve"}
 	case id.Absent(now):
 		return id, &api.Refusal{Status: http.StatusGone, Detail: fmt.Sprintf("this reservation expired at %s and its estimate was refunded; if it was not already settled, record the usage with POST /v1/charge/LIMIT/KEY, and use a longer ttl next time",
@@ -106,10 +114,16 @@ func (r *Reservations) isIssued(id reservations.ID, group string) bool {
 	return false
 }
 
-// isRunning reports whether an ID is that of an open reservation, which is quicker than its check. Caller holds mu.
-func (r *Reservations) isRunning(id reservations.ID) bool {
-	rec := r.byHash[hash(id[:])]
-	return rec != nil && rec.ID == id && rec.state == reservationOpen
+// running returns the open reservation with an ID, if that is quick to find, or nil. Such an ID needs no check. Caller holds mu.
+func (r *Reservations) running(id reservations.ID) *reservation {
+	rec := r.byHash[prefixOf(&id)]
+	if rec == nil || rec.ID != id || rec.state != reservationOpen {
+		return nil
+	}
+	if _, settled := rec.Used(); settled {
+		return nil
+	}
+	return rec
 }
 
 // early tells whether an ID ends later than any clock would have it: it would be kept too long.

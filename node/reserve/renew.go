@@ -91,7 +91,8 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 			if l == nil {
 				from = p.rec.source() // the estimate stays where it is: see carryOver
 			}
-			rec := r.begin(to, now, from, e)
+			rec := r.getOrCreate(to, reservations.Reserve, now)
+			r.begin(rec, now, from, e)
 			rec.limit, rec.fresh, r.places[rec.place].charged = p.reservedOn, true, !e.Apart
 			if !e.Apart {
 				r.Takes.Adjust(e.Limit, e.Key, e.Cost-r.carryOver(p, e.Cost))

@@ -33,7 +33,7 @@ type Reservations struct {
 	bounds bounds
 
 	mu          sync.Mutex                           // guards what follows, and that bucket and account change as one; taken before a shard's lock, never held across I/O
-	byHash      map[hash]*reservation                // those that are not frozen, linked by attempt
+	byHash      map[uint64]*reservation              // those that are not frozen, by prefixOf, linked by attempt
 	keyed       [budgets]int                         // records of idempotency keys
 	unconfirmed map[bucketName]map[Part]*reservation // see confirm.go
 	families    map[family]*reservation              // those whose limit is known, linked by sibling
@@ -171,8 +171,8 @@ type Config struct {
 func New(cfg Config) *Reservations {
 	return &Reservations{
 		Config: cfg, bounds: defaultBounds,
-		byHash: map[hash]*reservation{}, unconfirmed: map[bucketName]map[Part]*reservation{},
-		families: make(map[family]*reservation), shares: shares{of: make(map[bucketName]*keyShare), by: make(map[string]int64)},
+		byHash: map[uint64]*reservation{}, unconfirmed: map[bucketName]map[Part]*reservation{},
+		families: make(map[family]*reservation), shares: shares{of: map[string]*limitShares{}},
 		due: make(map[int64][]uint32), unapplied: make(map[*reservation]struct{}), places: make([]place, 1),
 	}
 }
@@ -289,7 +289,7 @@ func (r *Reservations) remove(at uint32) {
 	if r.held.Load() == 0 { // a flood is over: do not keep its memory
 		r.places, r.free, r.frozen, r.scratch = make([]place, 1), nil, compact{}, scratch{}
 		r.dirty, r.queue, r.families = nil, nil, make(map[family]*reservation)
-		r.byHash, r.unapplied = map[hash]*reservation{}, make(map[*reservation]struct{})
+		r.byHash, r.unapplied = map[uint64]*reservation{}, make(map[*reservation]struct{})
 	}
 }
 

@@ -285,7 +285,7 @@ func TestOneKeyCannotUseUpTheReservations(t *testing.T) {
 		time.Sleep(time.Second + reservations.Kept + 2*time.Second)
 		n.Reservations.Tick()
 		mustReserve(t, n, "alice", 1, time.Second)
-		if shares := len(n.Reservations.shares.of); shares != 2 {
+		if shares := len(n.Reservations.shares.of["bench"].keys); shares != 2 {
 			t.Errorf("%d keys are counted, and two have reservations", shares)
 		}
 	})

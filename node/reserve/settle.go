@@ -20,6 +20,31 @@ func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (in
 	return r.settle(id, used, true)
 }
 
+// TrySettle is the fast path of SettleTogether, for an open reservation of one limit in a cluster without strict limits. name is "used", or the
+// limit's amount. It returns false if it has done nothing. It is for use within this module.
+func TrySettle(r *Reservations, id, name string, used int64, out *Settled) bool {
+	if len(id) != idLength || r.Takes.HasStrict() {
+		return false
+	}
+	base, ok := decodeID(id)
+	if !ok {
+		return false
+	}
+	now := r.Wall().Unix()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	rec := r.running(base)
+	if rec == nil || !rec.fresh || rec.limit == nil || rec.limit.InFlight || name != "used" && name != rec.limit.Amount || early(&base, now) || base.Absent(now) {
+		return false
+	}
+	r.counts.settled.Add(1)
+	r.end(rec, used, now)
+	*out = Settled{ID: id, Used: used}
+	r.describe(out, rec, now)
+	r.retire(rec, now)
+	return true
+}
+
 // settle returns errUnknown if this node has no record of the reservation, unless it may leave a placeholder.
 func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, error), placeholder bool) ([]Settled, error) {
 	out, ids, err := r.settleHere(id, used, placeholder, make([]Part, 0, usualParts))

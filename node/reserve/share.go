@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,17 +14,31 @@ import (
 // shares is what reservations hold of each bucket. Each refused take asks it, so it has a lock of its own.
 type shares struct {
 	mu sync.RWMutex // taken last, for a moment
-	of map[bucketName]*keyShare
-	by map[string]int64 // tokens of open reservations, or calls at once, by limit
+	of map[string]*limitShares
+}
+
+// limitShares has the shares of one limit.
+type limitShares struct {
+	keys   map[string]*keyShare
+	tokens int64 // of open reservations, or calls at once
+}
+
+// find returns a share, or nil. Caller holds mu.
+func (s *shares) find(limit, key string) *keyShare {
+	if l := s.of[limit]; l != nil {
+		return l.keys[key]
+	}
+	return nil
 }
 
 type bucketName struct{ limit, key string }
 
 // keyShare counts the reservations on one key.
 type keyShare struct {
-	of   bucketName
-	held int    // those that are not finished
-	open []hold // the first to end comes first
+	limit *limitShares
+	key   string
+	held  int    // those that are not finished
+	open  []hold // the first to end comes first
 
 	unsettled *reservation // the first of those that are not final; guarded by Reservations.mu
 }
@@ -51,6 +66,10 @@ func (h hold) compare(o hold) int {
 
 // add notes tokens more or fewer.
 func (k *keyShare) add(h hold) {
+	if len(k.open) == 0 {
+		k.open = append(k.open, h)
+		return
+	}
 	i, known := slices.BinarySearchFunc(k.open, h, hold.compare)
 	switch {
 	case !known:
@@ -78,11 +97,14 @@ func (s *shares) count(rec *reservation, open bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if rec.share == nil {
-		of := bucketName{rec.Limit, rec.Key}
-		if rec.share = s.of[of]; rec.share == nil {
+		l := s.of[rec.Limit]
+		if l == nil {
+			l = &limitShares{keys: map[string]*keyShare{}}
+			s.of[strings.Clone(rec.Limit)] = l
+		}
+		if rec.share = l.keys[rec.Key]; rec.share == nil {
 			rec.share = spareShares.Get().(*keyShare)
-			rec.share.of = of
-			s.of[of] = rec.share
+			rec.share.limit, rec.share.key, l.keys[rec.Key] = l, rec.Key, rec.share
 		}
 		rec.share.held++
 	}
@@ -96,11 +118,14 @@ func (s *shares) hold(rec *reservation, open bool) {
 	case open:
 		rec.open = hold{until: rec.ID.Deadline(), made: rec.made(), source: rec.source(), tokens: rec.Cost, apart: rec.Apart}
 		rec.share.add(rec.open)
-		s.by[rec.share.of.limit] += rec.open.tokens
+		rec.share.limit.tokens += rec.open.tokens
 	default:
-		s.by[rec.share.of.limit] -= rec.open.tokens
-		rec.open.tokens *= -1
-		rec.share.add(rec.open)
+		rec.share.limit.tokens -= rec.open.tokens
+		if rec.open.tokens *= -1; rec.share.held == 1 {
+			rec.share.open = rec.share.open[:0]
+		} else {
+			rec.share.add(rec.open)
+		}
 		rec.open = hold{}
 	}
 }
@@ -115,8 +140,8 @@ func (s *shares) forget(rec *reservation) {
 	defer s.mu.Unlock()
 	s.hold(rec, false)
 	if rec.share.held--; rec.share.held == 0 {
-		delete(s.of, rec.share.of)
-		rec.share.of = bucketName{}
+		delete(rec.share.limit.keys, rec.share.key)
+		rec.share.limit, rec.share.key = nil, ""
 		spareShares.Put(rec.share)
 	}
 	rec.share = nil
@@ -126,7 +151,7 @@ func (s *shares) forget(rec *reservation) {
 func (s *shares) held(limit, key string) int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if k := s.of[bucketName{limit, key}]; k != nil {
+	if k := s.find(limit, key); k != nil {
 		return k.held
 	}
 	return 0
@@ -136,8 +161,10 @@ func (s *shares) held(limit, key string) int {
 func (s *shares) largest() (held int) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for _, k := range s.of {
-		held = max(held, k.held)
+	for _, l := range s.of {
+		for _, k := range l.keys {
+			held = max(held, k.held)
+		}
 	}
 	return held
 }
@@ -156,7 +183,10 @@ func (r *Reservations) Reserved(l *limiter.Limit, key string) (tokens int64) {
 func (r *Reservations) OfLimit(limit string) int64 {
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
-	return r.shares.by[limit]
+	if l := r.shares.of[limit]; l != nil {
+		return l.tokens
+	}
+	return 0
 }
 
 // EachRunning visits, for each key that has any, how much its open reservations hold apart from a bucket. For a concurrency limit, that is the
@@ -169,15 +199,17 @@ func (r *Reservations) EachRunning(visit func(limit string, calls int64)) {
 func (r *Reservations) EachRunningKey(visit func(limit, key string, calls int64)) {
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
-	for name, k := range r.shares.of {
-		calls := int64(0)
-		for _, h := range k.open {
-			if h.apart {
-				calls += h.tokens
+	for limit, l := range r.shares.of {
+		for key, k := range l.keys {
+			calls := int64(0)
+			for _, h := range k.open {
+				if h.apart {
+					calls += h.tokens
+				}
 			}
-		}
-		if calls > 0 {
-			visit(name.limit, name.key, calls)
+			if calls > 0 {
+				visit(limit, key, calls)
+			}
 		}
 	}
 }
@@ -202,7 +234,7 @@ func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold)
 	own, resetAt, editedAt := l.For(key), r.Takes.ResetAt(l, key), r.editedAt()
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
-	k := r.shares.of[bucketName{l.Name, key}]
+	k := r.shares.find(l.Name, key)
 	if k == nil {
 		return
 	}

@@ -31,7 +31,7 @@ func TestEstimatesComeBackOneAfterTheOther(t *testing.T) {
 			t.Errorf("%d are reserved", held)
 		}
 		mustSettle(t, n, long.ID, 0)
-		if held, open := n.Reserved(l, "alice"), n.Reservations.shares.of; held != 0 || len(open) > 0 {
+		if held, open := n.Reserved(l, "alice"), n.Reservations.shares.of["bench"].keys; held != 0 || len(open) > 0 {
 			t.Errorf("%d are reserved, by %v", held, open)
 		}
 	})

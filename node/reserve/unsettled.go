@@ -38,7 +38,7 @@ func (rec *reservation) isFinal() bool {
 func (s *shares) firstUnsettled(limit, key string) *reservation {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if k := s.of[bucketName{limit, key}]; k != nil {
+	if k := s.find(limit, key); k != nil {
 		return k.unsettled
 	}
 	return nil

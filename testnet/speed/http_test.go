@@ -157,7 +157,11 @@ func (d deployment) compare(b *testing.B, request string, more ...string) (ns []
 		return servers[i].cpuPerRequest(b, writeFile(b, dir, "wrk.lua", scripts[i]), load, rest)
 	}
 	for i := range scripts {
-		measure(i) // creates the buckets
+		visit := time.Duration(measure(i) * 100_000) // the time to ask for each user once
+		if strings.Contains(scripts[i], "/v1/settle/") {
+			visit *= 2
+		}
+		servers[i].cpuPerRequest(b, filepath.Join(dir, "wrk.lua"), visit+time.Second, rest) // creates the buckets
 	}
 	ns = make([][]float64, len(scripts))
 	for round := range *rounds * b.N {

@@ -58,7 +58,12 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 
 // Do decides a request, and overwrites res. A take for a known key allocates nothing, unless the key has to be rewritten.
 func (s *Service) Do(req *Request, res *Result) error {
-	if l := s.Limit(req); l != nil && req.Op == Take && req.Keys == nil && req.Amounts == nil && !req.HasSize && req.IdempotencyKey == "" && !req.Preflight && l.Plain(req.cost()) {
+	l := s.Limit(req)
+	isPlain := l != nil && req.Keys == nil && req.Amounts == nil && !req.HasSize && !req.Preflight && l.Plain(req.cost())
+	if isPlain && req.Op == Reserve && s.preparePlain(req, res, l) {
+		return s.execute(req, res)
+	}
+	if isPlain && req.Op == Take && req.IdempotencyKey == "" {
 		if req.hasConditions(l) && !l.Rule.Applies(&match.Request{Attributes: req.Attributes}) {
 			res.reset(0)
 			res.skipped = 1
@@ -82,6 +87,21 @@ func (s *Service) Do(req *Request, res *Result) error {
 		return err
 	}
 	return s.Execute(req, res)
+}
+
+// preparePlain is Prepare for a plain limit and a key that needs no normalizing. It returns false if Prepare is needed.
+func (s *Service) preparePlain(req *Request, res *Result, l *limiter.Limit) bool {
+	if req.Source != nil || req.Attributes != nil || len(l.Keys) != 1 || !key.IsBucket(&l.KeySpec, req.Key) {
+		return false
+	}
+	own, blocked := l.ForCustomer(req.Key, []string{req.Key})
+	if blocked || req.cost() > own.Capacity.Whole() {
+		return false
+	}
+	res.reset(1)
+	a := &res.one[0]
+	res.set, a.Limit, a.Cost, a.Key = req.Set, own, req.cost(), req.Key
+	return true
 }
 
 // Prepare applies all steps before the take, and overwrites res. It changes nothing else, so a front end can validate several requests before
