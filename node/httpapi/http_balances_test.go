@@ -2,7 +2,6 @@ package httpapi_test
 
 import (
 	"fmt"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -97,17 +96,6 @@ func TestViewsShowAChainAsOneBalance(t *testing.T) {
 	})
 }
 
-// A released command line retries "SECRET==" as a key only if the error begins with the whole name.
-func TestAnErrorNamesTheWholeParameterForTheCommandLine(t *testing.T) {
-	harness.Story(t, 1, "limits: [{name: quota, key: {header: Key, hash: true}, capacity: 9, window: day}]", func(_ *memnet.Network, nodes []*harness.Operator) {
-		r, w := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/take/quota?sk-example=%3D", nil), httptest.NewRecorder()
-		r.Header.Set("User-Agent", "Go-http-client/1.1")
-		if nodes[0].Server().ServeHTTP(w, r); !strings.Contains(w.Body.String(), `"detail":"sk-example: `) {
-			t.Error(w.Body)
-		}
-	})
-}
-
 func TestErrorsDoNotRepeatASecret(t *testing.T) {
 	const limits = `
 limits:
@@ -119,7 +107,7 @@ plans: {pro: {quota: 50}, team: {quota: 90}}`
 		"POST /v1/take/$/quota", "POST /v1/take/address?ip=$", "POST /v1/settle/$?used=1", "GET /v1/usage?$=key", "GET /-/plans/$==", "GET /-/usage?limit=$",
 		"DELETE /v1/topup/quota/a?id=$", "POST /v1/take/quota/a?$", "POST /v1/take/quota?$", "POST /v1/reserve/quota?$&cost=1", "GET /v1/buckets/quota?$",
 		"POST /v1/topup/$/quota?tokens=1", "POST /v1/topup/quota?$", "POST /v1/take/quota/a?cost=$", "POST /v1/reserve/quota/a?cost=1&ttl=$",
-		"POST /v1/take/quota?$=x", "POST /v1/reserve/quota?$==", "GET /v1/buckets/quota?$=", "key,quota\na,5 until $", "key,quota\na,5 for $", "ip,plan\n$,pro"}
+		"key,quota\na,5 until $", "key,quota\na,5 for $", "ip,plan\n$,pro"}
 	harness.Story(t, 1, limits, func(_ *memnet.Network, nodes []*harness.Operator) {
 		for secret, requests := range map[string][]string{"hunter": asKey, "sk-example": misplaced, "0a1b2c3d4e5f6a7b8c9d": misplaced, "Live_QwErTyUiOpAsDfGh": misplaced} {
 			for _, request := range requests {

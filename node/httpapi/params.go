@@ -22,8 +22,6 @@ import (
 func readQueryArgs(r *http.Request) (decision.Args, error) { return appendQueryArgs(nil, r) }
 
 func appendQueryArgs(args decision.Args, r *http.Request) (decision.Args, error) {
-	agent := r.Header["User-Agent"]
-	fromGo := len(agent) > 0 && strings.HasPrefix(agent[0], "Go-http-client/")
 	err := eachFormField(r.URL.RawQuery, func(f field) error {
 		if f.invalid != nil {
 			return unreadable(f.invalid, badQuery)
@@ -31,8 +29,7 @@ func appendQueryArgs(args decision.Args, r *http.Request) (decision.Args, error)
 		if err := args.Add(f.name, f.value); err != nil {
 			return err
 		}
-		added := &args[len(args)-1]
-		added.Bare, added.FromGo = f.bare, fromGo
+		args[len(args)-1].Bare = f.bare
 		return nil
 	})
 	return args, err

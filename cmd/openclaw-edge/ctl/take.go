@@ -44,8 +44,7 @@ func (b *bucketArgs) call(s *session, method, call string, params []string) (sta
 	status, body, err = s.call(method, b.path(call, byName, params))
 	var p *problem
 	name, _, _ := strings.Cut(b.Key[0], "=")
-	isAbout := func(name string) bool { return strings.HasPrefix(p.detail, fmt.Sprintf("%.64s: ", name)) }
-	if byName && len(b.Key) == 1 && errors.As(err, &p) && p.status == 400 && (isAbout(name) || isAbout(api.Redact(name))) {
+	if byName && len(b.Key) == 1 && errors.As(err, &p) && p.status == 400 && strings.HasPrefix(p.detail, fmt.Sprintf("%.64s: ", name)) {
 		status, body, err = s.call(method, b.path(call, false, params))
 	}
 	return status, body, s.meant(err, b.Limit, s.limitNames)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
-	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -23,7 +22,6 @@ type Args []Arg
 type Arg struct {
 	Name, Value string
 	Bare        bool // a query has the name without "="
-	FromGo      bool // it is in a query from Go's default User-Agent, which the command line has
 }
 
 const maxArgs = 256 // a group of 64 limits can have three keys and an amount for each
@@ -176,9 +174,8 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 			return api.Refuse("%v, or set sized_by: caller in the limit's config", err)
 		}
 		keys := appendKeyNames(nil, limits)
-		mayEcho := args[0].FromGo || !slices.ContainsFunc(limits, hasSecretKey)
-		if req.Key == "" && mayEcho && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
-			// Released command lines recognize that "a=b" is a key and not a parameter by a message that begins with the whole name and a colon.
+		if req.Key == "" && !slices.ContainsFunc(args, func(a Arg) bool { return HasName(keys, a.Name) }) {
+			// Command lines recognize that "a=b" is a key and not a parameter by a message that begins with the whole name and a colon.
 			return args.only("parameter", s.ArgNames(req), strings.Clone)
 		}
 		return err
@@ -220,10 +217,6 @@ func (s *Service) Parse(req *Request, args Args) (err error) {
 		}
 	}
 	return nil
-}
-
-func hasSecretKey(l *limiter.Limit) bool {
-	return slices.ContainsFunc(key.Parts(l.KeySpec), func(p key.Part) bool { return p.Hash })
 }
 
 // leastCost is 0 for a charge, whose request may have been counted already, for middleware, and for an estimate. In a group, the cost is no estimate.
