@@ -7,16 +7,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
 
-	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
+	"github.com/openclaw/edge/testnet/memnet"
 )
 
 const shortcutLimits = `
-version: 1
-keys: {user: {header: X-User}}
 limits:
   - {name: rate, key: user, capacity: 10, refill_rate: 1/h}
   - {name: quota, key: user, capacity: 10, window: lifetime}
@@ -25,7 +22,10 @@ limits:
   - {name: watched, key: user, capacity: 10, refill_rate: 1/h, shadow: true}
 `
 
-var reservationID = regexp.MustCompile(`"id":"([^"]+)"`)
+var (
+	reservationID = regexp.MustCompile(`"id":"([^"]+)"`)
+	random        = regexp.MustCompile(`"(id|writer|retry_after_ms)":[^,}]+|Retry-After:\[\d+`)
+)
 
 // A query that starts with & and a key given by name mean the same, but avoid all shortcuts.
 func FuzzShortcutsAgreeWithTheGeneralPath(f *testing.F) {
@@ -38,42 +38,41 @@ func FuzzShortcutsAgreeWithTheGeneralPath(f *testing.F) {
 	}
 	f.Add("cost=4", "idempotency_key="+strings.Repeat("k", 256), "used=3")
 	f.Add("cost=4", "ttl=5s", "used=3")
-	file, _, err := config.Parse("", []byte(shortcutLimits))
-	if err != nil {
-		f.Fatal(err)
-	}
 	f.Fuzz(func(t *testing.T, reserve, body, settle string) {
-		play := func(t *testing.T, query, customer string) (log []string) {
-			c := fixture.Config(t)
-			c.Limits = file.Limits
-			s := harness.IdleServer(t, c)
-			s.Node.Limiter.Begin()
+		play := func(o *harness.Operator, query, customer string) (log []string) {
+			s, t := o.Server(), o.T
 			call := func(method, target, body string) string {
 				r, w := httptest.NewRequest(method, "/", strings.NewReader(body)), httptest.NewRecorder()
 				r.URL.Path, r.URL.RawQuery, _ = strings.Cut(target, "?")
 				r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+				r.Header.Set("Authorization", fixture.OperatorBearer(t, &o.Config))
 				s.ServeHTTP(w, r)
-				log = append(log, fmt.Sprint(w.Code, w.Header(), reservationID.ReplaceAllString(w.Body.String(), "")))
+				log = append(log, random.ReplaceAllString(fmt.Sprint(w.Code, w.Header(), w.Body), ""))
 				return w.Body.String()
 			}
-			for _, l := range c.Limits {
+			for _, l := range o.Config.Limits {
 				first := call(http.MethodPost, "/v1/reserve/"+l.Name+"/ann"+query+reserve, body)
 				call(http.MethodPost, "/v1/reserve/"+l.Name+customer+"cost=5", "")
 				if id := reservationID.FindStringSubmatch(first); id != nil {
 					call(http.MethodPost, "/v1/settle/"+id[1]+query+settle, "")
 					call(http.MethodPost, "/v1/settle/"+id[1]+query+"used=3", "")
 				}
-				call(http.MethodGet, "/v1/bucket/"+l.Name+"/ann", "")
+				if bucket := call(http.MethodGet, "/v1/buckets/"+l.Name+"/ann", ""); !strings.Contains(bucket, `"capacity"`) {
+					t.Fatal(bucket)
+				}
+			}
+			if !reservationID.MatchString(call(http.MethodPost, "/v1/reserve/quota/bob?cost=1", "")) {
+				t.Fatal(log[len(log)-1])
 			}
 			return log
 		}
-		synctest.Test(t, func(t *testing.T) {
-			short, general := play(t, "?", "/ann?"), play(t, "?&", "?user=ann&")
-			for i := range short {
-				if short[i] != general[i] {
-					t.Fatalf("response %d is\n%s\nwant\n%s", i, short[i], general[i])
-				}
+		var short, general []string
+		harness.Story(t, 1, shortcutLimits, func(_ *memnet.Network, nodes []*harness.Operator) { short = play(nodes[0], "?", "/ann?") })
+		harness.Story(t, 1, shortcutLimits, func(_ *memnet.Network, nodes []*harness.Operator) { general = play(nodes[0], "?&", "?user=ann&") })
+		for i := range short {
+			if short[i] != general[i] {
+				t.Fatalf("response %d is\n%s\nwant\n%s", i, short[i], general[i])
 			}
-		})
+		}
 	})
 }
