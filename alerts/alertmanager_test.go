@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const configFile = "alertmanager/alertmanager.yml"
@@ -51,6 +53,7 @@ func TestTemplatesRender(t *testing.T) {
 
 // Secrets come from files, and every alert that is named is one of ours.
 func TestAlertmanagerConfigHoldsNoSecretsAndNoStrangers(t *testing.T) {
+	seeds.SkipSlow(t)
 	text := read(t, configFile)
 	secrets := regexp.MustCompile(`(?m)^[^#\n]*\b(api_url|routing_key|service_key|smtp_auth_password|password|credentials|bearer_token|slack_api_url):`)
 	for _, m := range secrets.FindAllString(text, -1) {

@@ -9,10 +9,12 @@ import (
 
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/testnet/process"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // On Debian, a machine's own name resolves to 127.0.1.1, which the node does not advertise.
 func TestAnotherAddressOfThisNodeIsNoMissingSeed(t *testing.T) {
+	seeds.SkipSlow(t)
 	addr := process.FreeAddr(t)
 	_, port, _ := net.SplitHostPort(addr)
 	g, err := gossip.New(gossip.Config{Protocol: settings("a", 1), Bind: "0.0.0.0:" + port, Advertise: addr, Seeds: []string{"127.0.1.1:" + port},

@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/persist/datafile"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // hang makes writes of a file block until the test ends, or until release is called.
@@ -34,6 +35,7 @@ func hang(t *testing.T, path string) (release func()) {
 }
 
 func TestAHungDiskStopsNeitherRefillNorReloads(t *testing.T) {
+	seeds.SkipSlow(t)
 	const limits = "limits: [{name: burst, key: ip, capacity: 1, refill_rate: 50}]"
 	n := startNode(t, fixture.WithFile(t, fixture.Config(t), limits))
 	stalled := func() bool { return !strings.Contains(n.Scrape(t), "\nopenclaw_disk_stalled_seconds 0\n") }

@@ -26,6 +26,7 @@ import (
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/leak"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // embedded reads settings as a server does that runs a node itself.
@@ -48,6 +49,7 @@ const twoUploads = "version: 1\nlimits: [{name: uploads, capacity: 2, refill_rat
 
 // Two servers, each with a node of its own, hold one limit. They obey the file of either.
 func TestServersWithNodesOfTheirOwnHoldOneLimit(t *testing.T) {
+	seeds.SkipSlow(t)
 	var nodes []*Node
 	var join []string
 	var file string

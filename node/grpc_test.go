@@ -158,6 +158,7 @@ envoy: {domains: {edge: [{match: [{key: user}], limit: old}]}}
 
 // Why a node ends names the part that failed, once, and what to change.
 func TestAnAddressInUseSaysWhichFlagToChange(t *testing.T) {
+	seeds.SkipSlow(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -23,6 +23,7 @@ import (
 	"github.com/openclaw/edge/node/lane"
 	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/certs"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // tlsNode serves with certificates of ca's in dir, and takes clients of clients'.
@@ -97,6 +98,7 @@ func TestOnlyClientsOfTheAuthorityAreServed(t *testing.T) {
 }
 
 func TestCertificatesAreRotatedUnderLoadWithoutAFailedRequest(t *testing.T) {
+	seeds.SkipSlow(t)
 	ca := certs.New(t, "ours")
 	n, dir := tlsNode(t, ca, ca)
 	mine := ca.Client(ca)
@@ -147,6 +149,7 @@ func TestCertificatesAreRotatedUnderLoadWithoutAFailedRequest(t *testing.T) {
 }
 
 func TestABadCertificateLeavesTheOldOneInForce(t *testing.T) {
+	seeds.SkipSlow(t)
 	ca := certs.New(t, "ours")
 	n, dir := tlsNode(t, ca, ca)
 	mine := ca.Client(ca)

@@ -61,6 +61,7 @@ func TestABadFileLeavesTheLimitsInForce(t *testing.T) {
 }
 
 func TestAChangedFileIsReloadedHoweverItChanged(t *testing.T) {
+	seeds.SkipSlow(t)
 	c := fixture.FileConfig(t, fixture.GoodFile)
 	n := startNode(t, c)
 

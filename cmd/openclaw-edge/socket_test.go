@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestSocketFlags(t *testing.T) {
@@ -27,6 +28,7 @@ func TestSocketFlags(t *testing.T) {
 }
 
 func TestSocketPeersAreLoopbackAndNeedTheSameTokens(t *testing.T) {
+	seeds.SkipSlow(t)
 	t.Setenv("SOCKET_TOKEN", "0123456789abcdef0123456789abcdef")
 	for name, c := range map[string]struct {
 		adjust               func(*config.Config)

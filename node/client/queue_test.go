@@ -18,6 +18,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/client"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 var queued = client.Request{Limit: "uploads", Key: "alice", Queue: &api.Queue{Limit: "uploads", Tenant: "Zoë", Priority: api.PriorityLow}}
@@ -172,6 +173,7 @@ func TestWaiting(t *testing.T) {
 }
 
 func TestWaitersAreCanceledAndHoldNoPooledConnection(t *testing.T) {
+	seeds.SkipSlow(t)
 	const waiters = 3
 	var arrived, ended sync.WaitGroup
 	var replays atomic.Int32

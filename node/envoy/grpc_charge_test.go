@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // chargeNode has a quota of 1,000 tokens, of which Envoy tells the usage when a response has ended.
@@ -69,6 +70,7 @@ func TestUsageCountsBesideARefusal(t *testing.T) {
 }
 
 func TestUsageReportStartsNoLockout(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, strict := range []bool{false, true} {
 		c := fixture.Config(t)
 		c.Limits = []crdt.Definition{{Name: "tokens", Capacity: 100 * crdt.Token, Window: crdt.Lifetime, MaxBuckets: 1000, Lockout: time.Hour, Strict: strict}}

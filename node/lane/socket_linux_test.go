@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // busyConn returns a connection that is past its careful reads.
@@ -36,6 +38,7 @@ func wantResponse(t *testing.T, responses *bufio.Reader) {
 }
 
 func TestAHalfCloseInTheSegmentOfARequestIsNoticed(t *testing.T) {
+	seeds.SkipSlow(t)
 	t.Parallel()
 	c, responses := busyConn(t)
 	time.Sleep(50 * time.Millisecond) // so that the server waits for the poller
@@ -50,6 +53,7 @@ func TestAHalfCloseInTheSegmentOfARequestIsNoticed(t *testing.T) {
 }
 
 func TestAConnectionOutlivesTheRecheck(t *testing.T) {
+	seeds.SkipSlow(t)
 	t.Parallel()
 	c, responses := busyConn(t)
 	time.Sleep(recheckAfter + 500*time.Millisecond)

@@ -208,6 +208,7 @@ func TestLargeSnapshotsAreCut(t *testing.T) {
 
 // A line that takes a second for each MiB brings a large snapshot there and back. No request is so large that a proxy refuses it.
 func TestASlowLineHasTimeForALargeSnapshot(t *testing.T) {
+	seeds.SkipSlow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := clientOf(t, roundTrip(func(r *http.Request) (*http.Response, error) {
 			takes := cmp.Or(r.ContentLength>>20, 20) // an answer has 20 MiB

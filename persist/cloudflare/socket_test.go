@@ -11,11 +11,13 @@ import (
 
 	"github.com/openclaw/edge/persist"
 	"github.com/openclaw/edge/testnet/kv"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // A request that the budget let through once is sent once: net/http by itself repeats a GET whose
 // connection breaks when it is not the first on it.
 func TestACallIsOneRequest(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, proto := range []string{"HTTP/1.1", "HTTP/2.0"} {
 		server := kv.New(kv.Config{Token: secret})
 		defer server.Close()

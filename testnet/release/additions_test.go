@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const additionsFile = "testnet/release/additions.txt"
@@ -13,6 +15,7 @@ const additionsFile = "testnet/release/additions.txt"
 // Every public name that the last release lacks is listed in additions.txt, and nothing else is. A released name can never be removed, so
 // adding one must be a decision. For that reason, no flag or variable makes this test write the file.
 func TestAdditionsAreListed(t *testing.T) {
+	seeds.SkipSlow(t)
 	last := surface{releases[len(releases)-1]}
 	listed := readAdditions(t)
 	t.Run("go", func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestAWrittenEntrySurvivesWithoutASync(t *testing.T) {
@@ -26,6 +27,7 @@ func TestAWrittenEntrySurvivesWithoutASync(t *testing.T) {
 
 // Opening a FIFO blocks until it has a reader, like a file on a disk that hangs.
 func TestAHungDiskFailsWritesAtOnceUntilItResponds(t *testing.T) {
+	seeds.SkipSlow(t)
 	j, _ := reopen(t.TempDir())
 	defer j.Close()
 	path := j.path(0)

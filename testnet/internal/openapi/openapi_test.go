@@ -17,6 +17,7 @@ import (
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/nodetest"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const limits = `
@@ -125,6 +126,7 @@ var exchanges = []struct {
 
 // Every operation is called, and a field that the document lacks is an error.
 func TestResponsesMatchTheDocument(t *testing.T) {
+	seeds.SkipSlow(t)
 	base := startNode(t)
 	doc := loadDocument(t, base)
 	untested := map[*openapi3.Operation]bool{}

@@ -14,6 +14,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const auditedLimits = `
@@ -84,6 +85,7 @@ const (
 )
 
 func TestAuditLogHasEveryHTTPOperation(t *testing.T) {
+	seeds.SkipSlow(t)
 	a := startAudited(t)
 	for _, step := range [][]string{
 		{"POST /v1/take/both?org=acme&user=ann"},
@@ -148,6 +150,7 @@ func TestAuditLogHasEveryFrontEnd(t *testing.T) {
 }
 
 func TestAuditLogHasNoSecret(t *testing.T) {
+	seeds.SkipSlow(t)
 	a := startAudited(t)
 	for _, secret := range []string{"sk-live-1234", "0123456789abcdef0123456789abcdef"} { // the second looks like a hash
 		a.send("POST /v1/take/keyed?api_key=" + secret)

@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/node/middleware"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const chainLimits = `
@@ -34,6 +35,7 @@ func withChains(t *testing.T, test func(t *testing.T, f *frontEnds, strict bool)
 }
 
 func TestEveryFrontEndFollowsAChain(t *testing.T) {
+	seeds.SkipSlow(t)
 	withChains(t, func(t *testing.T, f *frontEnds, _ bool) {
 		for name, take := range map[string]func(sameTake) outcome{
 			"check": f.check, "redis": f.redisDecide, "envoy": f.askEnvoy, "Take": f.nodeTake, "Decide": f.nodeDecide,
@@ -61,6 +63,7 @@ func TestEveryFrontEndFollowsAChain(t *testing.T) {
 }
 
 func TestHTTPDescribesTheWholeChain(t *testing.T) {
+	seeds.SkipSlow(t)
 	withChains(t, func(t *testing.T, f *frontEnds, strict bool) {
 		f.mustCall("POST", "/v1/topup/monthly/ann?tokens=5")
 		f.mustCall("PUT", "/-/plans/org=big?plan=open")
@@ -89,6 +92,7 @@ func TestHTTPDescribesTheWholeChain(t *testing.T) {
 }
 
 func TestOtherFrontEndsDescribeTheWholeChain(t *testing.T) {
+	seeds.SkipSlow(t)
 	withChains(t, func(t *testing.T, f *frontEnds, _ bool) {
 		f.expect(f.commands("TAKE trial r 5", "DECIDE trial r 10", "CHARGE trial r 5"), `^\*5 :0 :100 :95 .*spent.*monthly :5 .*trial :5 \*5 :0 :100 :80 `)
 		f.envoy.Expect("OK: OK 70/100", f.envoy.Ask("edge", fixture.Hits(30, fixture.Descriptor("used", "e"))))

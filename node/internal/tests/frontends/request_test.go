@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/middleware"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const requestLimits = `
@@ -51,6 +52,7 @@ func costing(cost int64) middleware.Config {
 }
 
 func TestDecideRequestServesACostOfZero(t *testing.T) {
+	seeds.SkipSlow(t)
 	if forwarded.MaxCost != crdt.MaxUsed {
 		t.Errorf("MaxCost must be %d", crdt.MaxUsed)
 	}
@@ -79,6 +81,7 @@ func TestDecideRequestServesACostOfZero(t *testing.T) {
 }
 
 func TestDecideRequestRefundsOnce(t *testing.T) {
+	seeds.SkipSlow(t)
 	withDeciders(t, func(f *frontEnds, decide requestDecider) {
 		r := fixture.SiteRequest("GET a.example /|X-User: ann")
 		for _, limit := range []string{"calls", "trial"} {
@@ -93,6 +96,7 @@ func TestDecideRequestRefundsOnce(t *testing.T) {
 }
 
 func TestDecideRequestSkipsOnlyTheLimitsWhoseKeysAPreflightLacks(t *testing.T) {
+	seeds.SkipSlow(t)
 	const preflight = "OPTIONS a.example /|Origin: https://b.example|Access-Control-Request-Method: GET"
 	withDeciders(t, func(f *frontEnds, decide requestDecider) {
 		configured := middleware.Config{SkipPreflight: true, ConfiguredKeys: true}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const shadowLimits = `
@@ -28,6 +29,7 @@ envoy: {domains: {edge: [{match: [{key: org}, {key: user}], limit: proxied}, {ma
 `
 
 func TestShadowLimitsRejectNoRequest(t *testing.T) {
+	seeds.SkipSlow(t)
 	f := startFrontEnds(t, shadowLimits)
 	requests := []string{
 		"take/site?org=acme",
@@ -68,6 +70,7 @@ func TestShadowLimitsRejectNoRequest(t *testing.T) {
 }
 
 func TestShadowLimitThatIsNamedItselfRejectsNoTake(t *testing.T) {
+	seeds.SkipSlow(t)
 	f := startFrontEnds(t, shadowLimits)
 	long := strings.Repeat("x", 300)
 	for _, request := range []string{"take/by-user", "take/by-user/" + long, "take/pair/acme", "take/money/acme", "take/calls/ann", "check/by-user"} {
@@ -89,6 +92,7 @@ func TestShadowLimitThatIsNamedItselfRejectsNoTake(t *testing.T) {
 }
 
 func TestShadowLimitsLeaveOtherRejectionsAlone(t *testing.T) {
+	seeds.SkipSlow(t)
 	f := startFrontEnds(t, shadowLimits)
 	f.mustCall("PUT", "/-/plans/user=bad?blocked=unpaid")
 	for request, status := range map[string]int{
@@ -109,6 +113,7 @@ func TestShadowLimitsLeaveOtherRejectionsAlone(t *testing.T) {
 }
 
 func TestReservationNeedsNoKeyOrAmountOfAShadowLimit(t *testing.T) {
+	seeds.SkipSlow(t)
 	f := startFrontEnds(t, shadowLimits)
 	for i, c := range []struct {
 		reserve, settle string

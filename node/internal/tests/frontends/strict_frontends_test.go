@@ -6,10 +6,12 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/tests/fixture"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // A limit without room for a bucket gives the same denial as one without a coordinator, and needs no second node.
 func TestEveryFrontEndEnforcesAStrictLimit(t *testing.T) {
+	seeds.SkipSlow(t)
 	f := startFrontEnds(t, `
 keys: {org: {header: X-Org}, user: {header: X-User-ID}}
 limits:

@@ -20,6 +20,7 @@ import (
 	"github.com/openclaw/edge/testnet/kv"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/program"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 const asideDir = "aside" // under the data directory
@@ -52,6 +53,7 @@ func TestASnapshotOnRequest(t *testing.T) {
 // Nothing that a user sees holds a secret: not the log of a node whose stores refuse it, not
 // its errors, not its pages.
 func TestSecretsStayInside(t *testing.T) {
+	seeds.SkipSlow(t)
 	const token, password = "t0ken-that-nobody-may-see", "hunter2-and-more"
 	t.Setenv("TEST_KV_TOKEN", token)
 	server := httptest.NewServer(kv.New(kv.Config{Account: "account", Namespace: "namespace", Token: "another"}))

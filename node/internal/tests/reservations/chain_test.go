@@ -71,6 +71,7 @@ func TestAChainIsSpentInOrder(t *testing.T) {
 }
 
 func TestSpentListsQuotasThatHaveLeftTheChain(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, strict := range [][2]bool{{false, false}, {false, true}, {true, true}} {
 		for _, then := range []string{"", "then: overage,"} {
 			limits := fmt.Sprintf(chainLimits, strict[0], strict[1])

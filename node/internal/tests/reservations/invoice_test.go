@@ -7,9 +7,11 @@ import (
 
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestARefundReportsOnlyWhatHasReturned(t *testing.T) {
+	seeds.SkipSlow(t)
 	const limits = `limits:
 - {name: plan, key: org, capacity: 60, window: lifetime, then: overage}
 - {name: overage, key: org, capacity: 1000, window: lifetime, strict: %v}

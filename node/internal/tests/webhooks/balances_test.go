@@ -142,6 +142,7 @@ func TestADenialOfAChainReportsItsWholeRemainder(t *testing.T) {
 }
 
 func TestAPurchaseAfterADowngradeRearmsTheWarning(t *testing.T) {
+	seeds.SkipSlow(t)
 	play(t, 3, strings.Replace(credits, "capacity: 0", "capacity: 1000", 1), nil, func(w *world) {
 		n := w.nodes[0]
 		deny := func() { n.Want("POST /v1/take/quota/acme?cost=300", "^429") }
@@ -161,6 +162,7 @@ func TestAPurchaseAfterADowngradeRearmsTheWarning(t *testing.T) {
 }
 
 func TestAPurchaseAfterADowngradeRearmsTheThresholds(t *testing.T) {
+	seeds.SkipSlow(t)
 	for _, c := range []struct{ settings, used, event string }{
 		{"window: month, warn_at: 80%", "850", "warning acme 850/%d 0.8"},
 		{"window: lifetime, strict: true", "1000", "exhausted acme 1000/%d"},
