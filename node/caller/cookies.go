@@ -1,11 +1,13 @@
 package caller
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/match"
 )
 
 // A browser repeats a cookie that was set for several domains or paths. Applications differ in which value they read, so each one counts.
@@ -51,4 +53,17 @@ func (r *Request) severalKeys(parts []key.Part, trusted Proxies) error {
 		several.Values = longer
 	}
 	return several
+}
+
+// irregularCookie returns one value from another spelling of a cookie, if there is any. That can match a condition, so the key must not be missing.
+func (r *Request) irregularCookie(name string) []string {
+	headers, described := r.Attribute(api.AttrRaw + api.AttrCookie + name)
+	if !described {
+		headers, _ = r.Header("Cookie")
+	}
+	values := match.IrregularCookies(headers, name)
+	if len(values) == 0 {
+		return nil
+	}
+	return []string{cmp.Or(cmp.Or(values...), api.NoValue)} // sid[]= is a list, which is not empty
 }

@@ -171,6 +171,8 @@ func (r *Request) named(p *key.Part) (_ string, err error) {
 	case key.Cookie:
 		if what, values = "cookie", r.distinctCookies(room[:0], p.Field); len(values) > 1 {
 			return "", errSeveralValues
+		} else if len(values) == 0 || values[0] == "" {
+			values = r.irregularCookie(p.Field)
 		}
 	default:
 		what = "header"

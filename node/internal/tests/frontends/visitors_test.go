@@ -2,6 +2,7 @@ package frontends
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/openclaw/edge/node"
@@ -109,6 +110,18 @@ func TestEveryReadingOfACookieIsCheckedForBlocks(t *testing.T) {
 		}
 		if key == "session" && f.used("site/shared") != 0 {
 			t.Error("visitors share a bucket because of another cookie")
+		}
+	}
+}
+
+func TestTheCookieThatMatchesAConditionIsAlsoTheKey(t *testing.T) {
+	f := startFrontEnds(t, "limits: [{name: site, key: {cookie: s_id}, when: {cookie: s_id}, capacity: 100, window: lifetime}]")
+	for way, send := range f.everyWay(t) {
+		for _, cookies := range []string{"S_ID=a", "s.id=a", "x=1, s_id=a", "s_id=; S_ID=a", "S_ID=", "s_id=", "s_id", `s_id=""`, `S_ID=""`, "s_id[x]=a", "s_id[x]="} {
+			before := f.used("site/a")
+			if got := send(fixture.SiteRequest("GET a.example /|Cookie: " + cookies)); got != 200 || (f.used("site/a") > before) != strings.HasSuffix(cookies, "=a") {
+				t.Errorf("%s, %s: status %d, and usage went from %v to %v", cookies, way, got, before, f.used("site/a"))
+			}
 		}
 	}
 }
