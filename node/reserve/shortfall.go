@@ -6,7 +6,8 @@ import (
 )
 
 // A refund stops at a usage of zero, so it returns less than its take if a reset or credit came in between. That shortfall has a record for each
-// quota, which moves no tokens, so that a repeated refund reports the same amounts on any node. In this file, callers hold mu.
+// quota, so that a repeated refund reports the same amounts on any node. Open estimates would keep the usage above zero, and be canceled too.
+// Then the record charges the shortfall first. In this file, callers hold mu.
 
 func shortfallID(refund Part, limit string) Part { return xorLimit(refund, "shortfall "+limit) }
 
@@ -32,31 +33,33 @@ func (r *Reservations) recordShortfalls(refund Part, take *reservation, now int6
 		if l == nil || rec == nil {
 			continue
 		}
-		if short := r.shortfall(l, rec, s.Used); short > 0 {
-			a := limiter.Ask{Key: rec.Key, Decision: limiter.Decision{Limit: l, Cost: short}}
-			r.record(r.getOrCreate(shortfallID(refund, s.Limit), reservations.Refund, now), &a, source{}, 0)
-		}
+		r.recordShortfall(shortfallID(refund, s.Limit), l, rec, s.Used, now)
 	}
 }
 
-// shortfall returns how many of a take's tokens its quota no longer holds. Open estimates do not count, as they may come back anyway.
-func (r *Reservations) shortfall(l *limiter.Limit, take *reservation, tokens int64) int64 {
+// recordShortfall records how many of a take's tokens its quota no longer holds.
+func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservation, tokens, now int64) {
 	if !r.isInWindow(l.For(take.Key), take.made(), take.source()) {
 		l = l.Previous()
 	}
 	if l == nil || r.isSetAside(l, take.source()) {
-		return 0
+		return
 	}
-	switch _, b := r.Takes.CopyBucket(l, take.Key); {
-	case !b.IsQuota():
-		return 0
-	case b.ResetAt() >= take.TakenAt():
-		return tokens
-	case max(b.EpochAt(), b.CreditedAt()) < take.TakenAt() && !b.KeepsSurplus(r.Takes.Now().UnixMilli()): // any missing usage is on its way
-		return 0
+	a, from, charged := limiter.Ask{Key: take.Key, Decision: limiter.Decision{Limit: l, Cost: tokens}}, source{}, int64(0)
+	_, b := r.Takes.CopyBucket(l, take.Key)
+	creditedAt := max(b.EpochAt(), b.CreditedAt())
+	mayLack := creditedAt >= take.TakenAt() || l.Strict && creditedAt > 0 || b.KeepsSurplus(r.Takes.Now().UnixMilli())
+	if !b.IsQuota() || !mayLack { // any missing usage is on its way
+		return
 	}
-	used, _ := r.confirmedUsage(l, take.Key)
-	return max(0, tokens-used.Whole())
+	if b.ResetAt() < take.TakenAt() {
+		used, _ := r.confirmedUsage(l, take.Key)
+		if a.Cost = max(0, tokens-used.Whole()); used < b.Used() && l.IsPresent() {
+			from, charged = r.sourceOf(l, take.Key, now), a.Cost
+			r.Takes.AdjustAt(l, take.Key, charged)
+		}
+	}
+	r.record(r.getOrCreate(id, reservations.Charge, now), &a, from, charged) // even 0, which voids that of an earlier attempt
 }
 
 // reportRefund sets the amounts of an ask to what a refund has returned of a take, and returns the records of its shortfalls.

@@ -60,3 +60,29 @@ groups: {all: [plan]}`
 		})
 	}
 }
+
+func TestARefundCancelsOnlyTheUsageThatItReports(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		limits := fmt.Sprintf("limits: [{name: q, key: org, capacity: 1000, window: lifetime, strict: %v}]", strict)
+		harness.Story(t, 3, limits, func(_ *memnet.Network, nodes []*harness.Operator) {
+			for org, n := range nodes {
+				post := func(n *harness.Operator, request, want string) {
+					n.Want(fmt.Sprintf("POST /v1/%s&org=%d", request, org), "^200 .*"+want)
+					time.Sleep(2 * time.Second)
+				}
+				post(nodes[0], "take/q?cost=100&idempotency_key=a", "")
+				post(nodes[0], "take/q?cost=100&idempotency_key=b", "")
+				post(nodes[1], "reset/q?idempotency_key=first", `"cleared":200`)
+				post(nodes[2], "take/q?cost=30&idempotency_key=c", "")
+				post(n, "refund/q?cost=100&idempotency_key=a", `"tokens":30,`)
+				post(n, "refund/q?cost=30&idempotency_key=c", `"tokens":0,`)
+				id := newID(nodes[1], fmt.Sprint("POST /v1/reserve/q?cost=50&org=", org))
+				post(nodes[1], "take/q?cost=7", "")
+				post(n, "refund/q?cost=100&idempotency_key=b", `"tokens":7,`)
+				post(nodes[2], "refund/q?cost=100&idempotency_key=b", `"tokens":7,`)
+				post(nodes[2], "settle/"+id+"?used=45", "")
+				post(nodes[0], "reset/q?idempotency_key=second", `"cleared":45\b`)
+			}
+		})
+	}
+}
