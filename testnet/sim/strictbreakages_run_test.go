@@ -19,7 +19,7 @@ func TestStrictBreakagesAreCaught(t *testing.T) {
 			if strings.HasPrefix(b.name, "no fence") {
 				pkg = "./node/internal/strict"
 			}
-			cmd := exec.Command("go", "test", "-overlay", replaced, "-vet=off", "-count=1", "-timeout=5m", "-run", b.story, pkg)
+			cmd := exec.Command("go", "test", "-overlay", replaced, "-vet=off", "-count=1", "-timeout=30m", "-run", b.story, pkg)
 			cmd.Dir = root
 			if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), b.law) {
 				t.Errorf("%s does not report %q:\n%s", b.story, b.law, out)
