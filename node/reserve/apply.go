@@ -111,7 +111,7 @@ func (r *Reservations) pay(rec *reservation, now int64, hasSplit bool) {
 		return
 	}
 	l := r.Takes.Find(rec.Limit)
-	pays := (hasSplit || r.mayApply(rec, more)) && r.canAdjust(l, rec, now)
+	pays := (hasSplit || r.mayApply(rec, more)) && r.canAdjust(l, rec, now) && (more > 0 || !r.awaitsBucket(l, rec))
 	if pays && more < 0 && r.holds > 0 && rec.Split == nil {
 		pays, r.later = false, append(r.later, rec)
 	}
@@ -131,6 +131,21 @@ func (r *Reservations) pay(rec *reservation, now int64, hasSplit bool) {
 	}
 	r.touch(rec, more > 0)
 	r.note(rec, r.local())
+}
+
+// awaitsBucket reports whether a record has arrived before the token bucket that holds its estimate, and then has it reviewed again. A refund
+// would stop at zero and be lost. The wait is bounded, because the bucket may have expired.
+func (r *Reservations) awaitsBucket(l *limiter.Limit, rec *reservation) bool {
+	if rec.AppliedBy(r.Writer) || l == nil || l.Window != crdt.NoWindow || l.Strict || r.local()-rec.linkedAt >= int64(linkDelay) {
+		return false
+	}
+	isMissing := slices.ContainsFunc(rec.Account(), func(s crdt.Slot) bool {
+		return s.N > s.P && r.movedInBucket(bucketWriter{l, rec.Key, s.Writer}).taken < s.N
+	})
+	if isMissing {
+		r.reviewLater(rec)
+	}
+	return isMissing
 }
 
 // apply records in the account that this node charges the bucket with so many more tokens, unless the account is full. Caller holds mu.

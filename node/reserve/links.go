@@ -191,14 +191,19 @@ func (r *Reservations) awaitsLink(head, link *reservation, limit string, now int
 	if l := r.Takes.Find(limit); l == nil || l.Strict || now > head.ID.Deadline() || r.local()-head.changed >= int64(linkDelay) {
 		return false
 	}
-	if r.awaiting == nil {
-		r.awaiting = map[Part]struct{}{}
-	}
-	r.awaiting[head.ID] = struct{}{}
+	r.reviewLater(head)
 	return true
 }
 
-// reviewAwaiting queues the heads that wait for a link.
+// reviewLater has a record reviewed in the next second.
+func (r *Reservations) reviewLater(rec *reservation) {
+	if r.awaiting == nil {
+		r.awaiting = map[Part]struct{}{}
+	}
+	r.awaiting[rec.ID] = struct{}{}
+}
+
+// reviewAwaiting queues the records of reviewLater.
 func (r *Reservations) reviewAwaiting() {
 	for id := range r.awaiting {
 		if head := r.find(id); head != nil {

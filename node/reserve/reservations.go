@@ -57,7 +57,7 @@ type Reservations struct {
 	aside     map[Part]*reservations.Reservation // from stores, see takesLate
 	horizon   horizon
 	watched   map[bucketName]watch // see surplus.go
-	awaiting  map[Part]struct{}    // heads: see awaitsLink
+	awaiting  map[Part]struct{}    // see reviewLater
 
 	term        uint64 // in which this node has last decided as the coordinator
 	undecidedAt int64  // Refill.Local when it last reached none

@@ -73,7 +73,7 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 			missing++
 		}
 		switch before, again := p.usedBefore(); {
-		case p.unreported && again:
+		case again && (p.unreported || p.reservedOn != nil && p.reservedOn.InFlight): // a slot has no amount that could differ
 			p.used = before
 		case p.unreported && p.rec != nil:
 			p.used = p.rec.Cost // the estimate stands

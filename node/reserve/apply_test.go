@@ -1,0 +1,30 @@
+package reserve
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/replica/replicatest"
+)
+
+func TestARefundWaitsForTheBucketThatHoldsItsEstimate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		maker, owner := reserver(t), reserver(t)
+		id := mustReserve(t, maker, "ann", 40, time.Minute).ID
+		for _, batch := range maker.Reservations.BatchesOf(map[string]bool{"ann": true}, 1200) {
+			if err := owner.joinBatch(batch, false, func(uint32) {}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		mustSettle(t, owner, id, 25)
+		owner.Reservations.Tick()
+		replicatest.Exchange(t, newReplica(maker), newReplica(owner), 1200)
+		time.Sleep(time.Second)
+		owner.Reservations.Tick()
+		if used := owner.LookAt(owner.Find("bench"), "ann").Used; used != 25*crdt.Token {
+			t.Errorf("used %v; want 25", used)
+		}
+	})
+}
