@@ -24,7 +24,13 @@ func (m *Model) Refund(key string) {
 			m.reach(RefundedLate, p.Estimate > 0)
 			m.adjustPrevious(p, -p.Estimate)
 		default:
-			m.adjustPart(p, -p.Estimate)
+			tokens := p.Estimate
+			if p.taken && !p.Limit.UsesRefillClock() {
+				if b := m.bucketOf(p); b != nil { // it cancels no open estimate
+					tokens = min(tokens, max(0, b.Used/Token-m.Reserved(b)))
+				}
+			}
+			m.adjustPart(p, -tokens)
 		}
 	}
 	m.takes = slices.Delete(m.takes, i, i+1)
