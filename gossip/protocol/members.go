@@ -214,7 +214,7 @@ func (n *Node) tickLeave() {
 		me := n.roster[n.cfg.Node]
 		me.State, me.Counter = Left, n.roster.next()
 		n.merge([]Entry{me})
-		n.announced, n.left = 1, len(n.peers) == 0
+		n.announced = 1
 	}
 	for _, p := range n.peers {
 		p.next = n.now // in every tick, as there is no time for rounds
