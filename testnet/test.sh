@@ -85,10 +85,13 @@ test_packages() {
 	local packages
 	packages=$(go list ./... | grep -Ev '/testnet/(process|release|sim)$')
 	# The slowest packages start first.
-	run packages -p 4 ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge{/deploy,} ./node/internal/tests/... ./node $packages || status=1
+	run packages -p 4 -skip '^TestDrill$' ./node/internal/tests/{model,persistence} ./cmd/openclaw-edge{/deploy,} ./node/internal/tests/... ./node $packages || status=1
 }
 
-test_processes() { run processes -p 2 ./testnet/release ./testnet/process || status=1; }
+test_processes() {
+	run processes -p 2 ./testnet/release ./testnet/process || status=1
+	run drill -run '^TestDrill$' ./alerts || status=1 # its scrapes time out after 500 ms, so it cannot compete with the packages
+}
 
 test_races() {
 	local packages sequential
