@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -145,6 +146,11 @@ func TestRecordsOutlastAnOutageOfTheMajority(t *testing.T) {
 				}
 				l.start(coordinator)
 				l.start(successor)
+				restarted := time.Now().Unix()
+				time.Sleep(10 * time.Second)
+				if (reserve.Strict{R: successor.Node.Reservations}).Horizon() >= restarted {
+					l.t.Error("a restarted node has forgotten the records at once, and would cancel their refunds")
+				}
 			})
 		})
 	}
