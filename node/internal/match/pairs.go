@@ -120,12 +120,19 @@ func (c *clause) matchCookies(headers []string) outcome {
 
 var cookieSeparators = []string{",", " \t", ", \t"}
 
-// IrregularCookies returns the values that servers may read for a cookie from pairs with another spelling of its name, or with invalid syntax.
+// IrregularCookies returns the values that servers may read for a cookie from pairs with another spelling of its name, with invalid syntax,
+// or with a plus sign, which some decode as a space.
 func IrregularCookies(headers []string, name string) (values []string) {
 	for _, header := range headers {
 		for pair := range strings.SplitSeq(header, ";") {
 			pair = strings.Trim(pair, " \t")
-			if key, sent, _ := strings.Cut(pair, "="); !param.InCookie(pair, name) || key == name && !strings.ContainsFunc(unquote(sent), isCookieSyntax) {
+			if !param.InCookie(pair, name) {
+				continue
+			}
+			if key, sent, _ := strings.Cut(pair, "="); key == name && !strings.ContainsFunc(unquote(sent), isCookieSyntax) {
+				if strings.Contains(sent, "+") {
+					values = append(values, api.Unescape(strings.ReplaceAll(unquote(sent), "+", " ")))
+				}
 				continue
 			}
 			for _, piece := range piecesOf(pair, cookieSeparators) {

@@ -97,8 +97,10 @@ func TestEveryReadingOfACookieIsCheckedForBlocks(t *testing.T) {
 	for _, key := range []string{"session", "[ip, session]"} {
 		f := startFrontEnds(t, "keys: {session: {cookie: s_id, hash: true}}\nlimits: [{name: site, key: "+key+", capacity: 100, window: lifetime}]")
 		f.Call(t, "PUT", "/-/plans/session=stolen", `{"blocked":"unpaid"}`)
+		f.Call(t, "PUT", "/-/plans/session=two%20words", `{"blocked":"unpaid"}`)
 		for way, send := range f.everyWay(t) {
 			for cookies, blocked := range map[string]bool{
+				"s_id=two%20words": true, "s_id=two+words": true, "s_id=two%2Bwords": false, "s_id=other+words": false,
 				"s_id=a; S_ID=stolen": true, "s.id=%73tolen; s_id=a": true, "s_id=a; s_id=b; x=1 s_id=stolen": true,
 				"s_id=stolen, x=1": true, `s_id="\163tolen"`: true,
 				"s_id=a; S_ID=shared": false, "s_id=a; s_ids=stolen; x=stolen": false, "s_id=a; S_ID=; s_id[a]=1; s_id[b]=2; s_id[c]=3; s_id[d]=4": false,
