@@ -51,6 +51,9 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 	if headerKey(r) != "" {
 		s.reportIgnored(w, "take", []string{idempotencyHeader})
 	}
+	if r.URL.RawQuery != "" && r.URL.Query().Has(decision.IdempotencyArg) {
+		s.reportIgnored(w, "take", []string{decision.IdempotencyArg})
+	}
 	if in.Atomic {
 		all := s.decisions.TakeAll(results)
 		if all.Err() != nil {

@@ -173,3 +173,13 @@ func TestUnknownContentIsIgnoredAndReported(t *testing.T) {
 		t.Errorf("%s, ignored %q", a.Text, a.Header.Get(api.HeaderIgnored))
 	}
 }
+
+func TestABatchReportsAnIdempotencyKeyAsIgnored(t *testing.T) {
+	n := harness.StartNode(t, slow(t))
+	for query, want := range map[string]string{"": "", "?idempotency_key=a": "idempotency_key"} {
+		a := n.Call(t, "POST", "/v1/take"+query, `{"takes":[{"limit":"per-user","key":"ann"}]}`)
+		if got := a.Header.Get(api.HeaderIgnored); a.StatusCode != 200 || got != want {
+			t.Errorf("%q: status %d, ignored %q; want 200, %q", query, a.StatusCode, got, want)
+		}
+	}
+}
