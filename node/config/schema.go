@@ -24,7 +24,7 @@ type fileSchema struct {
 	Limits []limitSchema         `yaml:"limits" required:"true" items:"1..1000" apply:"cluster" doc:"The limits that the cluster enforces. Each limit needs exactly one of 'refill_rate' (a token bucket), 'window' (a fixed-window quota) and 'in_flight' (a concurrency limit), but may omit all three if its capacity is 0 or 'unlimited'."`
 	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'query', 'cookie', 'ip', 'path', 'method', 'host' and 'global'."`
 	Groups mapping[[]at[string]] `yaml:"groups" items:"1..64" apply:"cluster" doc:"Named lists of 1 to 64 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
-	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. An invalid entry is ignored with a warning."`
+	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. An entry for an unknown limit is an error. Any other invalid entry is ignored with a warning."`
 
 	Gossip  gossipSchema   `yaml:"gossip" apply:"restart" doc:"Cluster membership and replication."`
 	Persist *persistSchema `yaml:"persist" apply:"restart" doc:"Where and how often snapshots are saved."`
@@ -59,7 +59,7 @@ type limitSchema struct {
 	SizedBy     at[string]                          `yaml:"sized_by" enum:"caller" doc:"Each request supplies its own capacity and refill rate, up to the values of this limit. Not allowed with 'window', 'in_flight' or 'backup'."`
 	OnPartition at[crdt.Policy]                     `yaml:"on_partition" default:"quorum" enum:"quorum,share,open" doc:"Behavior in a network partition. With 'quorum', only the majority refills. With 'share', each side refills in proportion to its number of nodes. With 'open', each side refills at the full rate."`
 	MaxBuckets  at[uint64]                          `yaml:"max_buckets" default:"1000000" range:"1..16000000" doc:"Maximum number of buckets in memory. Beyond it, nearly unused buckets are evicted, and then new bucket keys share overflow buckets."`
-	TTL         at[time.Duration]                   `yaml:"ttl" unset:"twice the time to fill the bucket, and at least 10 minutes" range:"1s..8760h" doc:"Idle time after which a full bucket is evicted. A quota that is in use is kept until its window ends."`
+	TTL         at[time.Duration]                   `yaml:"ttl" unset:"twice the time to fill the bucket, and at least 10 minutes" range:"1s..8760h" doc:"Idle time after which a full bucket is evicted. A quota that is in use is kept at least until its window ends."`
 	Backup      *backupSchema                       `yaml:"backup" doc:"Local fallback allowance, used while a partition has stopped refilling on this node, or after 'openclaw-edge failover on'. Requests that it admits are in addition to the limit. Not allowed with 'window'."`
 
 	inFlight bool // InFlight is true; set by reader.inFlight
@@ -138,7 +138,7 @@ type redisSchema struct {
 }
 
 type apiSchema struct {
-	TokenEnv     at[string] `yaml:"token_env" doc:"Environment variable that holds the API token. It protects the endpoints under '/v1/' other than takes and checks."`
+	TokenEnv     at[string] `yaml:"token_env" doc:"Environment variable that holds the API token. It protects the endpoints under '/v1/' other than takes, checks and those that need the operator token."`
 	ReadTokenEnv at[string] `yaml:"read_token_env" doc:"Environment variable that holds a read-only token, which is valid for the 'GET' requests that the API token protects."`
 	RequireToken at[bool]   `yaml:"require_token" default:"false" doc:"Require the API token for takes and checks too. Requires 'api.token_env'."`
 }

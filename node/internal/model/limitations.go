@@ -63,7 +63,7 @@ var Citations = map[Limitation]Citation{
 	OverrideDebt:       {plansPage, "its usage above the new capacity is canceled"},
 	OldGrant:           {plansPage, "across partitions, and for at least 7 days"},
 	ShadowVerdict:      {limitsPage, "counts only the requests that it would have allowed"},
-	ShadowDebt:         {designPage, "can put a token bucket in shadow mode in debt, until the next sweep cancels that"},
+	ShadowDebt:         {designPage, "can put a token bucket in shadow mode in debt, until the node's periodic pass over its buckets cancels that"},
 	Eviction:           {limitationsPage, "so that key gains up to one token. If no bucket qualifies, new keys share 4,096 overflow buckets."},
 	LockRoom:           {apiPage, "At most `max_buckets` keys of a limit can be locked at a time"},
 	StepRoom:           {apiPage, "Beyond that, some keys return to the first step."},
