@@ -116,16 +116,30 @@ func AdjustAsideIf(n *Limiter, e *crdt.Estimate, window uint32, takenAt, tokens 
 		}
 	}
 	defer b.Close()
+	adjustAside(&b, &crdt.Definition{Window: crdt.Lifetime}, takenAt, tokens)
+}
+
+// AdjustAsideTokenBucket is AdjustAside for a token bucket on a refill clock. It is for use within this module.
+func AdjustAsideTokenBucket(n *Limiter, e *crdt.Estimate, clock crdt.Policy, takenAt, tokens int64) {
+	b := n.store.OpenAsideTokenBucket(e.Limit, clock, e.Key)
+	defer b.Close()
+	adjustAside(&b, &crdt.Definition{}, takenAt, tokens)
+}
+
+// adjustAside changes a bucket at its mark, so d only has to be of the right kind.
+func adjustAside(b *store.Handle, d *crdt.Definition, takenAt, tokens int64) {
 	if b.Bucket == nil || b.ResetAt() >= takenAt {
 		return
 	}
-	quota, touched := &crdt.Definition{Window: crdt.Lifetime}, b.Touched
+	touched := b.Touched
 	if amount := crdt.Milli(max(-crdt.MaxUsed, min(tokens, crdt.MaxUsed))) * crdt.Token; amount > 0 {
-		b.Charge(quota, b.Mark, amount, b.OwnSlot())
+		b.Charge(d, b.Mark, amount, b.OwnSlot())
 	} else {
-		b.Credit(quota, b.Mark, -amount, b.OwnSlot())
+		b.Credit(d, b.Mark, -amount, b.OwnSlot())
 	}
-	b.Touched = touched // see refund
+	if b.IsQuota() {
+		b.Touched = touched // see refund
+	}
 }
 
 // TakeBack charges tokens that other nodes have refunded for the same reservation. How much of that their buckets were credited is not

@@ -224,8 +224,12 @@ func (r *Reservations) credit(rec *reservation, a *limiter.Ask) {
 	}
 }
 
-// adjustAside is adjust for an estimate in a window that is set aside, or in the one that has taken it over.
+// adjustAside is adjust for an estimate in a token bucket or window that is set aside, or in the window that has taken it over.
 func (r *Reservations) adjustAside(rec *reservation, more int64) {
+	if clock, ok := rec.source().refillClock(); ok {
+		limiter.AdjustAsideTokenBucket(r.Takes, &rec.Estimate, clock, rec.TakenAt(), more)
+		return
+	}
 	window, takenAt := r.windowOf(rec), time.UnixMilli(rec.TakenAt())
 	minute := takenAt.Truncate(time.Minute).Add(time.Duration(int64(window)-int64(crdt.Generation(takenAt))) / crdt.Generations * time.Minute)
 	var elsewhere [60]bool // by starting second; looked up first, as the history must not be read under the store's locks
@@ -244,10 +248,11 @@ func (rec *reservation) lastChance() int64 {
 	return rec.ID.Deadline() + int64((reservations.Kept-time.Minute)/time.Second)
 }
 
-// canAdjust tells whether a reservation's bucket can be changed now. If l is nil, that is the bucket which the removal of a quota has set aside.
+// canAdjust tells whether a reservation's bucket can be changed now. If l is nil, that is the bucket which the removal of the limit has set aside.
 func (r *Reservations) canAdjust(l *limiter.Limit, rec *reservation, now int64) bool {
 	if l == nil { // it may have been strict, so only one side of a partition does it
-		return now >= rec.lastChance() && r.windowOf(rec) != 0 && r.Refill.State.Load().Majority
+		_, refills := rec.source().refillClock()
+		return now >= rec.lastChance() && (refills || r.windowOf(rec) != 0) && r.Refill.State.Load().Majority
 	}
 	return l.Window == crdt.NoWindow || r.Takes.KnowsTime()
 }

@@ -34,6 +34,11 @@ func counterOf(l *limiter.Limit) uint32 {
 	return l.First
 }
 
+// refillClock returns the refill clock of the token bucket that an estimate was taken from, or false if it was not taken from one.
+func (s source) refillClock() (crdt.Policy, bool) {
+	return crdt.Policy(s.counter - 2), s.counter >= 2 && s.counter < crdt.Generations
+}
+
 // sourceOf returns the source of an estimate that is about to be taken in a Unix second. l may be nil.
 func (r *Reservations) sourceOf(l *limiter.Limit, key string, now int64) source {
 	s := source{takenAt: r.takenAt(l, key, now)}

@@ -400,9 +400,7 @@ func (m *Model) adjustUnplaced(p Part, tokens int64, at time.Time) {
 	}
 	id := asideID{p.Bucket, l.placeAt(at)}
 	if a, ok := m.aside[id]; ok && tokens != 0 {
-		if a.Used = max(0, a.Used+tokens*Token); id.place.refills {
-			m.Forget(&a.Bucket, EditedBucket)
-		}
+		a.Used = max(0, a.Used+tokens*Token)
 		m.aside[id] = a
 	}
 }

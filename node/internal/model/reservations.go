@@ -202,7 +202,7 @@ func (m *Model) adjustPrevious(p Part, tokens int64) {
 		return
 	}
 	if !l.KeepsPrevious() || !l.shows(p.counted, m.Now) {
-		if a, ok := m.aside[id]; ok && !p.counted.refills {
+		if a, ok := m.aside[id]; ok {
 			a.Used = max(0, a.Used+tokens*Token)
 			m.aside[id] = a
 		}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -43,8 +44,14 @@ func (s *Store) isRecent(n *note) bool {
 // hasLapsed reports whether a bucket can no longer come back. Usage stays for as long as its top-up, which would otherwise be spent twice: even
 // after its window has ended, a longer one with the same start brings the top-up back. A starting node may not know the top-ups yet.
 func (s *Store) hasLapsed(r *record) bool {
-	isEmpty := r.first == 0 && r.Used() == 0 && !r.HasSteps() && !r.RetainedAt(s.now())
+	isEmpty := r.first == 0 && r.Used() == 0 && !r.HasSteps() && !r.RetainedAt(s.now()) && !holdsRefund(r)
 	return isEmpty || r.first != windowOf(r.Bucket) || r.since != 0 && !s.isRecent(&r.note) && (r.first == 0 || s.CaughtUp() && !s.hasGrant(r))
+}
+
+// holdsRefund reports whether a token bucket that is set aside has been credited. Such buckets are not replicated, so without this one, the
+// copies on other nodes would bring the refunded tokens back.
+func holdsRefund(r *record) bool {
+	return r.since != 0 && slices.ContainsFunc(r.Slots(), func(s crdt.Slot) bool { return s.Writer != 0 && s.P > 0 })
 }
 
 func (s *Store) hasGrant(r *record) bool {
@@ -215,6 +222,16 @@ func (s *Store) OpenAside(name string, first uint32, key string, holds func(seco
 	all := holds == nil || s.hasGrant(&record{seriesKey: seriesKey{window: w}, key: key})
 	b := s.findAside(cmp.Or(h.before, h), s.lockShard(key), w, key, func(in *series) bool { return all || holds(int(in.variant)) })
 	if b.entry == nil || first == 0 {
+		return Handle{row: b}
+	}
+	return Handle{Bucket: &b.Bucket, store: s, row: b, opened: stateOf(&b.Bucket)}
+}
+
+// OpenAsideTokenBucket is OpenAside for a token bucket on a refill clock.
+func (s *Store) OpenAsideTokenBucket(name string, clock crdt.Policy, key string) Handle {
+	h := s.active.Load()
+	b := s.findAside(cmp.Or(h.before, h), s.lockShard(key), window{name: name}, key, func(in *series) bool { return in.clock == clock && in.variant == 0 })
+	if b.entry == nil {
 		return Handle{row: b}
 	}
 	return Handle{Bucket: &b.Bucket, store: s, row: b, opened: stateOf(&b.Bucket)}

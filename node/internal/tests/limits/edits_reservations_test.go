@@ -2,6 +2,7 @@ package limits
 
 import (
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,5 +97,50 @@ func TestARenewalBetweenAnEditAndItsRevertCountsInTheEditedQuota(t *testing.T) {
 			n.Reload(4, after)
 			n.ExpectLevel("edited again", "a", "ann", 980, 0)
 		})
+	}
+}
+
+func TestATokenBucketThatIsSetAsideGetsItsRefund(t *testing.T) {
+	seeds.SkipSlow(t)
+	const ann, bob, eve = "2001:db8::1", "2001:db8::2", "2001:db8::3"
+	for _, edit := range []string{"refill_rate: 1/d, key: ip", "refill_rate: 1/d, on_partition: open", "window: lifetime", "in_flight: true", "removed"} {
+		for _, strict := range []string{"", "strict: true, "} {
+			before, after := limitA(strict+"capacity: 1000, refill_rate: 1/d"), limitA("capacity: 1000, "+edit)
+			if edit == "removed" {
+				after = limitA(edit)
+			} else if !strings.Contains(edit, "on_partition") {
+				after = limitA(strict + "capacity: 1000, " + edit)
+			}
+			t.Run(strict+edit, func(t *testing.T) {
+				harness.Story(t, 3, before, func(_ *memnet.Network, nodes []*harness.Operator) {
+					n := &editor{Operator: nodes[1]}
+					n.OK("POST /v1/take/a/" + ann + "?cost=7")
+					settled := n.idOf("POST /v1/reserve/a/" + ann + "?cost=100&ttl=30s")
+					n.idOf("POST /v1/reserve/a/" + bob + "?cost=200&ttl=30s") // its expiry leaves nothing used
+					cleared := n.idOf("POST /v1/reserve/a/" + eve + "?cost=300&ttl=30s")
+					time.Sleep(time.Second)
+					n.OK("POST /v1/reset/a/"+eve, "POST /v1/take/a/"+eve+"?cost=50")
+					time.Sleep(time.Second)
+					n.Reload(2, after)
+					time.Sleep(time.Second)
+					nodes[2].OK("POST /v1/settle/"+settled+"?used=30", "POST /v1/settle/"+cleared+"?used=0")
+					if time.Sleep(time.Minute); edit == "removed" { // a reservation waits for a missing limit
+						time.Sleep(6 * time.Minute)
+					}
+					for _, o := range nodes {
+						o.Reload(2, after)
+						o.Restart()
+						time.Sleep(10 * time.Second)
+					}
+					n.Reload(3, before)
+					time.Sleep(3 * time.Second)
+					for _, o := range nodes {
+						for key, level := range map[string]float64{ann: 963, bob: 1000, eve: 950} {
+							o.ExpectLevel("after the revert", "a", key, level, 0.1)
+						}
+					}
+				})
+			})
+		}
 	}
 }

@@ -95,9 +95,9 @@ func TestReservationRefundsOnlyUnderItsOwnDefinition(t *testing.T) {
 		a.WantUsage("org=acme", 200, 0)
 		a.Reload(3, fmt.Sprintf(limits, "quorum"))
 		a.OK("POST /v1/settle/" + late + "?used=0")
-		a.WantUsage("org=acme", 400, 0)
+		a.WantUsage("org=acme", 200, 0) // the first was refunded while its bucket was set aside
 		a.OK("POST /v1/settle/" + second + "?used=0")
-		a.WantUsage("org=acme", 200, 0)
+		a.WantUsage("org=acme", 0, 0)
 	})
 }
 
