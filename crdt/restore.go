@@ -40,7 +40,7 @@ type Owed struct {
 // refunds them, so a later backup must not do that too.
 func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket {
 	origin, again := b.originOf(backup)
-	if !again && (b.sharesWriter(backup) || b.untraced() && b.Gen >= backup.Gen) {
+	if b.HasHistoryOf(backup) {
 		next := b.Clone()
 		if next.Join(backup); owed.Ended == 0 || next.Used() <= b.Used() {
 			return *backup
@@ -65,6 +65,7 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	next.raiseNote(origin, addedSerial, max(0, used)+max(0, estimates))
 	next.raiseNote(origin, removedSerial, max(0, -used)+max(0, estimates))
 	next.raiseNote(origin, toppedUpSerial, toppedUp)
+	used = max(used, -b.Used()) // both clusters may have cleared the same usage, and a surplus would pay for later takes
 	if used += owed.Open; again {
 		used -= owed.Known
 	}
@@ -89,6 +90,12 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 		next.Raise(SlotID{origin, correctionSerial}, max(0, wrong), max(0, -wrong))
 	}
 	return next
+}
+
+// HasHistoryOf reports whether a restore joins a backup with b, instead of adding it.
+func (b *Bucket) HasHistoryOf(backup *Bucket) bool {
+	_, added := b.originOf(backup)
+	return !added && (b.sharesWriter(backup) || b.untraced() && b.Gen >= backup.Gen)
 }
 
 // originOf returns the writer under which b notes a backup, and whether it has such notes already.

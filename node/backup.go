@@ -160,7 +160,7 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 	if err != nil {
 		return err
 	}
-	buckets.Owed = records.Owed
+	buckets.Owed, buckets.Joined = records.Owed, records.Joined
 	for _, id := range restoreOrder {
 		kind := kinds[slices.IndexFunc(kinds, func(k replica.Kind) bool { return k.ID == id })]
 		for _, b := range batches {

@@ -2,6 +2,8 @@ package reserve
 
 import (
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
@@ -22,6 +24,9 @@ type Backup struct {
 	// Records that owe nothing, here or in the backup, stay in their batches. There can be millions.
 	batches [][]byte
 	decoded map[Part]*reservation
+
+	resets map[Part]bool       // the records of quota resets
+	joined map[bucketName]bool // for each bucket with such a record, whether it has the history of the live one
 }
 
 // debt is a record's part of a crdt.Owed, in tokens.
@@ -34,10 +39,13 @@ type debt struct {
 // ReadBackup decodes batches that Save made. A record may occur in several.
 func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 	var all []*reservation
-	byID := map[Part]*reservation{}
+	byID, resets, joined := map[Part]*reservation{}, map[Part]bool{}, map[bucketName]bool{}
 	for _, batch := range batches {
 		err := reservations.Each(batch, func(in *reservations.Reservation) {
 			rec := reservation{Reservation: *in}
+			if in.Request == reservations.QuotaReset {
+				resets[in.ID], joined[bucketName{in.Limit, in.Key}] = true, false
+			}
 			if known, pending := r.owedBefore(&rec); byID[in.ID] == nil && (!rec.Known() || !rec.isFinished() || known != 0 || pending != 0) {
 				byID[in.ID] = &reservation{Reservation: reservations.Reservation{ID: in.ID}}
 				all = append(all, byID[in.ID])
@@ -47,7 +55,7 @@ func ReadBackup(r *Reservations, batches [][]byte) (*Backup, error) {
 			return nil, err
 		}
 	}
-	b, now := &Backup{r: r, owing: map[bucketName][]debt{}, batches: batches, decoded: byID}, r.Wall().Unix()
+	b, now := &Backup{r: r, owing: map[bucketName][]debt{}, batches: batches, decoded: byID, resets: resets, joined: joined}, r.Wall().Unix()
 	b.each(func(in *reservations.Reservation) {
 		if rec := byID[in.ID]; rec != nil {
 			rec.Join(in)
@@ -112,13 +120,33 @@ func (b *Backup) Owed(limit, key string, bucket *crdt.Bucket) crdt.Owed {
 	return crdt.Owed{Ended: ended, Open: min(bucket.Used()-ended, milli(sum.open)), Known: milli(sum.known)}
 }
 
+// Joined records that a bucket of the backup has the history of the live one.
+func (b *Backup) Joined(limit, key string) {
+	if _, hasReset := b.joined[bucketName{limit, key}]; hasReset {
+		b.joined[bucketName{limit, strings.Clone(key)}] = true // the caller reuses the memory of key
+	}
+}
+
+// isSeparateReset reports whether a record is of a quota reset that this cluster has also made, but in another history. The two have cleared
+// different usage, so neither may be undone as a duplicate.
+func (b *Backup) isSeparateReset(in *reservations.Reservation) bool {
+	if in.Request != reservations.QuotaReset || b.joined[bucketName{in.Limit, in.Key}] {
+		return false
+	}
+	b.r.mu.Lock()
+	defer b.r.mu.Unlock()
+	return b.r.peek(in.ID) == nil && slices.ContainsFunc(b.r.attempts(in.ID), func(ours *reservation) bool { return !b.resets[ours.ID] })
+}
+
 // Merge merges the records that have not ended. Their buckets must have been restored.
 func (b *Backup) Merge() {
 	for _, rec := range b.live {
-		b.r.join(&rec.Reservation, b.r.Wall().Unix(), true, func(uint32) {})
+		if rec.Net() != rec.Target(math.MaxInt64) || !b.isSeparateReset(&rec.Reservation) {
+			b.r.join(&rec.Reservation, b.r.Wall().Unix(), true, func(uint32) {})
+		}
 	}
 	b.each(func(in *reservations.Reservation) {
-		if now := b.r.Wall().Unix(); b.decoded[in.ID] == nil && now <= in.KeptUntil() {
+		if now := b.r.Wall().Unix(); b.decoded[in.ID] == nil && now <= in.KeptUntil() && !b.isSeparateReset(in) {
 			b.r.join(in, now, true, func(uint32) {})
 		}
 	})

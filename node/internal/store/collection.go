@@ -18,6 +18,9 @@ type Collection struct {
 	// Owed returns the estimates in a bucket that is being restored. The same applies.
 	Owed func(limit, key string, b *crdt.Bucket) crdt.Owed
 
+	// Joined is told of each restored quota that has the history of the live one. The same applies.
+	Joined func(limit, key string)
+
 	// Cut is locked while Save copies buckets, and is told of each. The same applies.
 	Cut interface {
 		Lock()

@@ -49,11 +49,11 @@ func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings)
 		}
 		outdated := l != nil && isOutdated(l, keyOf(in)) // a backup is never from the first release, so the key setting was edited
 		if l != nil && l.Holding(in.Bucket.Gen) != nil && !outdated {
-			c.store.reconcile(l.Holding(in.Bucket.Gen), in, made, owed)
+			c.reconcile(l.Holding(in.Bucket.Gen), in, made, owed)
 		} else {
 			live := c.store.OpenAside(in.Limit, windowOf(&in.Bucket), keyOf(in), nil)
 			if live.Bucket != nil {
-				in.Bucket = live.RestoredLess(&in.Bucket, made, owed)
+				c.restoreQuota(live.Bucket, in, made, owed)
 			} else if owed != (crdt.Owed{}) {
 				in.Bucket = (&crdt.Bucket{Gen: windowOf(&in.Bucket)}).RestoredLess(&in.Bucket, made, owed)
 			}
@@ -109,8 +109,8 @@ func (s *Store) placeAfterErasure(l *Limit, in *crdt.Entry, noted crdt.Instant) 
 
 // reconcile replaces a bucket from a backup by the one that has to be merged, as the live bucket may have another history. The result only
 // adds to the live bucket, so takes that come meanwhile still count.
-func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Owed) {
-	backup, b := &in.Bucket, s.Open(l.For(keyOf(in)), keyOf(in), Find)
+func (c *Collection) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Owed) {
+	backup, b := &in.Bucket, c.store.Open(l.For(keyOf(in)), keyOf(in), Find)
 	defer b.Close()
 	l, live := b.Limit, crdt.Bucket{Gen: windowOf(backup)}
 	found := b.Bucket != nil && !l.Expired(b.Bucket, l.Reading()) && !b.IsErased()
@@ -121,7 +121,7 @@ func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Ow
 	switch {
 	case !backup.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading): // load drops it
 	case l.Window != crdt.NoWindow:
-		*backup = live.RestoredLess(backup, made, owed)
+		c.restoreQuota(&live, in, made, owed)
 	case found && isLocks(l):
 		*backup = restoredLock(l, live, backup)
 	case found:
@@ -130,6 +130,14 @@ func (s *Store) reconcile(l *Limit, in *crdt.Entry, made time.Time, owed crdt.Ow
 	default:
 		backup.Forgive(max(live.Used(), backup.Used()-owed.Ended))
 	}
+}
+
+// restoreQuota is reconcile for a quota.
+func (c *Collection) restoreQuota(live *crdt.Bucket, in *crdt.Entry, made time.Time, owed crdt.Owed) {
+	if c.Joined != nil && live.HasHistoryOf(&in.Bucket) {
+		c.Joined(in.Limit, keyOf(in))
+	}
+	in.Bucket = live.RestoredLess(&in.Bucket, made, owed)
 }
 
 // restoredTokens is crdt.Bucket.Restored for a token bucket. If each copy has takes that the other lacks, each has refilled for its own, and a
