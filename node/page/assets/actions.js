@@ -19,7 +19,7 @@ export const unlock = (who, { limit }) => ({
 
 export const reset = (who, { limit, window, used, capacity, topped_up }) => ({
   title: `Reset ${limit} for ${who.name}`, verb: "Reset",
-  consequence: `This sets the usage to 0 and ends any lockout. It cannot be undone.${window ? " The cleared usage disappears from usage exports. To keep it for billing, top up instead." : ""}`
+  consequence: `This sets the usage to 0 and ends any lockout. It cannot be undone.${window ? " The cleared usage disappears from usage exports." : ""}`
     + (topped_up && used > capacity ? ` Warning: the customer gets back ${number(Math.min(topped_up, used - capacity))} of top-ups that were already spent.` : ""),
   request: () => bucket("reset", limit, who),
   receipt: ({ limits: [b] }) => `Reset ${limit} for ${who.name}.${b?.restored_top_ups ? ` This restored ${number(b.restored_top_ups)} of spent top-ups.` : ""}`,
