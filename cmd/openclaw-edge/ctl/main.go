@@ -88,7 +88,7 @@ func Program() *cli.Command {
 		{"0", "Success."},
 		{strconv.Itoa(exitFailed), "The command failed."},
 		{strconv.Itoa(exitUsage), "The command line is invalid."},
-		{strconv.Itoa(exitRefused), "A limit denied the take or reserve command. A cost above the capacity exits with 1."},
+		{strconv.Itoa(exitRefused), "A limit denied the take or reserve command. A block, or the reason exceeds_capacity, exits with 1."},
 	}
 	return p
 }
