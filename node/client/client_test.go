@@ -20,6 +20,7 @@ import (
 
 	"github.com/openclaw/edge/node/client"
 	"github.com/openclaw/edge/testnet/certs"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 // guard is a handler that counts what reaches it, behind the middleware.
@@ -61,6 +62,7 @@ func field(w *httptest.ResponseRecorder, name string) string {
 // What the node decided arrives at the client: the fields, the status, and a problem that says when
 // to come again. Whoever is limited, is: under any key, also one that no node takes as it is.
 func TestTheNodesDecisionArrives(t *testing.T) {
+	seeds.SkipSlow(t)
 	addr, stop := startNode()
 	defer stop()
 	ask, served := guard(t, client.Config{Addr: addr, Key: userOf, OnFailure: client.FailOpen})

@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/testnet/seeds"
 )
 
 func TestReferencePageIsCurrent(t *testing.T) {
@@ -155,6 +156,7 @@ func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 }
 
 func TestWritingADocumentedDefaultChangesNothing(t *testing.T) {
+	seeds.SkipSlow(t)
 	t.Setenv("EDGE_WEBHOOK_SECRET", webhookSecret)
 	const base = `
 keys: {NAME: {ip: true}}

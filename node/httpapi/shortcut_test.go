@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
@@ -40,6 +41,7 @@ func FuzzShortcutsAgreeWithTheGeneralPath(f *testing.F) {
 	f.Add("cost=4", "ttl=5s", "used=3")
 	f.Fuzz(func(t *testing.T, reserve, body, settle string) {
 		play := func(o *harness.Operator, query, customer string) (log []string) {
+			time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute))) // a start takes a random time, and expires_at must agree
 			s, t := o.Server(), o.T
 			call := func(method, target, body string) string {
 				r, w := httptest.NewRequest(method, "/", strings.NewReader(body)), httptest.NewRecorder()
