@@ -209,7 +209,7 @@ func (r *Reservations) adjustExactly(l *limiter.Limit, rec *reservation, more in
 	change := limiter.Exact{Limit: l, Key: rec.Key, Tokens: more, TakenAt: rec.TakenAt()}
 	isShared := slices.ContainsFunc(rec.Account(), func(s crdt.Slot) bool { return s.Writer != r.Writer && s.P != s.N })
 	if isShared && r.isUpgraded() { // an older node would discard the surplus
-		change.Until = rec.KeptUntil() * 1000
+		change.Until = rec.rememberedUntil() * 1000
 	}
 	return more != 0 && change.TakenAt != math.MaxInt64 && change.Apply(r.Takes)
 }

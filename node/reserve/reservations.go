@@ -59,6 +59,8 @@ type Reservations struct {
 	watched   map[bucketName]watch // see surplus.go
 	awaiting  map[Part]struct{}    // see reviewLater
 
+	caughtUpAt int64 // in Unix seconds; 0: this node is still starting
+
 	term        uint64 // in which this node has last decided as the coordinator
 	undecidedAt int64  // Refill.Local when it last reached none
 
@@ -196,7 +198,7 @@ func (r *Reservations) getOrCreate(id reservations.ID, request reservations.Requ
 	*rec = reservation{Reservation: reservations.Reservation{ID: id, Request: request}, state: reservationWaiting}
 	rec.MoveInto(rec.slots[:])
 	if now > rec.KeptUntil() {
-		rec.keptUntil = now + int64(lateFor/time.Second)
+		rec.keptUntil = now + lateFor
 	}
 	if n := len(r.free); n > 0 {
 		rec.place = r.free[n-1]
@@ -223,7 +225,7 @@ func (r *Reservations) schedule(rec *reservation, now int64) {
 		at = rec.lastChance()
 	}
 	if at <= now {
-		at = max(rec.KeptUntil()+1, rec.keptUntil+1)
+		at = rec.rememberedUntil() + 1
 	}
 	at = max(at, r.second) // the wall clock was set back
 	r.due[at] = append(r.due[at], rec.place)
@@ -251,7 +253,7 @@ func (r *Reservations) age(now int64, most int) {
 			if rec == nil { // it was erased. If its place was reused, another record is looked at once more
 				continue
 			}
-			if now > rec.KeptUntil() && now > rec.keptUntil {
+			if now > rec.rememberedUntil() {
 				r.expire(rec, at)
 				continue
 			}
