@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// A window has a fixed number of generations. In the last one, a quota's bucket is compacted by folding, which can be repeated without end.
+// A quota's bucket is compacted by folding, which keeps what other nodes change at the same time.
 // Its slots belong to numbered rounds, and compactions alternate between two steps:
 //
 //  1. Start a round. Each writer that hears of it leaves its slot, and opens one whose serial is tagged with the round.
@@ -14,7 +14,7 @@ import (
 // Join folds both copies up to the same round first. Their totals then cover the same rounds and merge by their maximum, so nothing counts twice.
 // Nothing is lost either, as long as one copy has all of the rounds that are folded.
 //
-// Releases up to 58d0024 read a folded bucket correctly, but count usage twice if they merge it with a copy from before the fold. Join repairs
+// Releases up to d343fc4 read a folded bucket correctly, but can count usage twice if they merge it with a copy from before the fold. Join repairs
 // what they send. The slots that they open after the first fold have no tag, and are never folded.
 var (
 	foldSteps    = SlotID{Serial: 16} // a note: the number of steps so far
@@ -38,9 +38,12 @@ const (
 // Results of roundOf that are not rounds.
 const alreadyFolded, neverFolded = -1, math.MaxInt64
 
-// Folds reports whether the bucket is in the last generation of a window, where Regenerate folds its slots instead of replacing it. That must
-// wait until no member runs release 58d0024 or an earlier one.
-func (b *Bucket) Folds() bool { return b.Gen%Generations == Generations-1 && b.IsQuota() }
+// Folds reports whether Regenerate folds the bucket's slots instead of replacing it, as it does for quotas. That must wait until no member runs
+// release d343fc4 or an earlier one.
+func (b *Bucket) Folds() bool { return b.IsQuota() }
+
+// isCompacted reports whether a quota's bucket has begun a fold or a second generation.
+func (b *Bucket) isCompacted() bool { return b.Gen%Generations > 0 || b.foldStep() > 0 }
 
 // DeadSlots returns how many slots a compaction would save: those of takes and top-ups that it removes, less one for each live writer.
 func (b *Bucket) DeadSlots(live []Writer) (dead int) {
@@ -107,17 +110,16 @@ func (b *Bucket) hasWitness() bool {
 	return ok && slices.ContainsFunc(b.slots, func(s Slot) bool { return s.hash() == witness.P })
 }
 
-// fold takes the next step, and returns false if there is nothing to fold.
-func (b *Bucket) fold() bool {
-	if b.DeadSlots(nil) == 0 {
-		return false
+// fold takes the next step.
+func (b *Bucket) fold() {
+	if !b.isCompacted() {
+		b.noteAncestors(b)
 	}
 	step := b.foldStep() + 1
 	if oldest := slices.IndexFunc(b.slots, func(s Slot) bool { return s.roundOf(0, false) == 0 }); step == 2 && oldest >= 0 {
 		b.addToTotal(foldWitness, b.slots[oldest].hash(), b.slots[oldest].hash())
 	}
 	*b, _ = b.atStep(step)
-	return true
 }
 
 // atStep returns the bucket as it is after a step that is not before its own, without any slots that an older node has brought back. If that is

@@ -13,7 +13,7 @@ func lastGeneration(runs int) *quotaCopy {
 	h := &quotaCopy{quota: Definition{Capacity: MaxCapacity, Window: Lifetime, Present: Present{First: Generations, Count: Generations}}, writer: 1}
 	h.charge(Token)
 	for range Generations - 1 {
-		h.Regenerate(&h.quota, 0)
+		h.nextGeneration(&h.quota)
 	}
 	for range runs {
 		h.writer++
@@ -177,5 +177,52 @@ func TestDeadSlotsAreThoseThatCompactionRemoves(t *testing.T) {
 		if live, dead := h.DeadSlots([]Writer{h.writer}), h.DeadSlots(nil); live != 0 || dead != 1 {
 			t.Errorf("%d dead slots while the writer runs and %d afterwards, want 0 and 1", live, dead)
 		}
+	}
+}
+
+func TestCompactionKeepsConcurrentChanges(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*quotaCopy)
+		used   Milli
+	}{
+		"take":   {func(h *quotaCopy) { h.charge(7 * Token) }, 47},
+		"credit": {func(h *quotaCopy) { h.Credit(&h.quota, 0, 7*Token, SlotID{h.writer, 1}) }, 33},
+		"reset":  {func(h *quotaCopy) { h.Reset(&h.quota, 0) }, 0},
+	} {
+		for concurrentStep := range 2 {
+			h := newQuotaCopy(1)
+			for range 40 {
+				h = h.peer(h.writer + 1)
+				h.charge(Token)
+			}
+			other := h.peer(100)
+			for step := range 2 {
+				h.Regenerate(&h.quota, 0)
+				if step == concurrentStep {
+					c.change(other)
+				}
+				h.Join(&other.Bucket)
+				other.Join(&h.Bucket)
+			}
+			h.want(t, name, c.used*Token, 0)
+			other.want(t, name, c.used*Token, 0)
+			if dead := h.DeadSlots(nil); dead > 1 {
+				t.Errorf("%s: %d slots are left", name, dead)
+			}
+		}
+	}
+}
+
+func TestCorrectionOfAQuotaCountsOnceAndKeepsConcurrentUsage(t *testing.T) {
+	h := newQuotaCopy(1)
+	for round := range Milli(2 * Generations) {
+		h.charge(5000 * Token)
+		twin, busy := h.peer(2), h.peer(3)
+		h.Refund(&h.quota, 0, 5000*Token, SlotID{h.writer, 1})
+		twin.Refund(&h.quota, 0, 5000*Token, SlotID{twin.writer, 1})
+		busy.charge(Token)
+		h.Join(&twin.Bucket)
+		h.Join(&busy.Bucket)
+		h.want(t, "after the correction", (round+1)*Token, 0)
 	}
 }

@@ -71,7 +71,7 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	}
 
 	// The slots are copied where they can be, so that they count once if the origin's data arrives in another way, as from a store that is back.
-	if b.Gen == backup.Gen && b.Gen%Generations == 0 {
+	if b.Gen == backup.Gen && !b.isCompacted() && !backup.isCompacted() {
 		theirs := backup.Clone()
 		if len(b.slots) > 0 { // what all nodes of the origin have written does not apply to this bucket
 			theirs.PNCounter = backup.filter(func(s Slot) bool { return s.rules().restore == withTakes })
@@ -159,7 +159,7 @@ func (b *Bucket) untraced() bool {
 	return b.Gen%Generations > 0 && !slices.ContainsFunc(b.slots, func(s Slot) bool { return s.Serial == ancestorSerial })
 }
 
-// noteAncestors notes the first writers of a quota's first generation in the second.
+// noteAncestors notes the first writers of a quota before its first compaction removes their slots.
 func (b *Bucket) noteAncestors(first *Bucket) {
 	writers := first.writers()
 	for _, w := range writers[:min(len(writers), maxAncestors)] {

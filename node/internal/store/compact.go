@@ -2,7 +2,6 @@ package store
 
 import (
 	"slices"
-	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
@@ -15,14 +14,10 @@ const (
 	maxSlotsApart  = 3072 // while a member is unreachable, whose takes may then be lost. Every release decodes 4,096
 )
 
-// chainRest is how long the cluster and a bucket must have been at rest before an allowance in a chain is compacted, unless it has maxStrictSlots.
-// If the compaction lost a concurrent reset or refund, the customer would pay for that from the next quota.
-const chainRest = time.Hour
+// foldsSince is the gossip version from which nodes merge folded buckets of any generation correctly.
+const foldsSince = 7
 
-// foldsSince is the gossip version from which nodes merge folded buckets correctly.
-const foldsSince = 5
-
-// regenerates reports whether this node compacts a bucket. That discards the takes that it has not heard of, so it waits until every member has
+// regenerates reports whether this node compacts a bucket. That can discard the takes of a member that is cut off, so it waits until every member has
 // been reachable for two leases.
 func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool) bool {
 	a := s.cfg.Refill.State.Load()
@@ -36,11 +31,7 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 	case l.Strict:
 		return coordinates && e.DeadSlots(nil) > maxStrictSlots
 	case s.ReachedAllFor() >= 2*s.cfg.Lease:
-		most := maxDeadSlots
-		if l.Then != "" && min(s.ReachedAllFor(), time.Duration(l.Reading()-e.Touched)) < chainRest {
-			most = maxStrictSlots
-		}
-		return owner(a.Expected(v), e.key) == s.cfg.Node && e.DeadSlots(live) > most
+		return owner(a.Expected(v), e.key) == s.cfg.Node && e.DeadSlots(live) > maxDeadSlots
 	}
 	reached := slices.DeleteFunc(slices.Clone(v.Members), func(m gossip.Member) bool { return !a.Reaches(m.Node) })
 	return a.Majority && owner(reached, e.key) == s.cfg.Node && e.DeadSlots(live) > maxSlotsApart
