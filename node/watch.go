@@ -31,6 +31,8 @@ type reloader struct {
 	certs *certificates  // nil: none; read again together with the file
 	envoy *envoy.Service // told the file's rules; nil: nobody
 
+	poller filePoller // watch owns it
+
 	mu      sync.Mutex    // one reload at a time
 	text    []byte        // as last read, good or bad: editors and config maps raise many events for one change
 	applied config.Config // what the node goes by, but for limits and Envoy's rules
@@ -196,9 +198,10 @@ func (r *reloader) watcher() func(context.Context) error {
 		if w, err := watchDirs(files); err == nil {
 			events, failures, closeDir = w.Events, w.Errors, w.Close
 		} else {
-			r.node.log.Warn("config: cannot watch the file for changes; reload with SIGHUP or POST /-/reload", "err", err)
+			r.node.log.Warn("config: cannot watch the directory for changes; polling the file instead", "err", err)
 		}
 	}
+	r.poller = newFilePoller(files)
 	return func(ctx context.Context) error {
 		defer signal.Stop(hangup)
 		defer closeDir()
@@ -209,6 +212,10 @@ func (r *reloader) watcher() func(context.Context) error {
 func (r *reloader) watch(ctx context.Context, hangup <-chan os.Signal, events <-chan fsnotify.Event, failures <-chan error) error {
 	quiet := time.NewTimer(0) // the first look catches what changed during the start
 	defer quiet.Stop()
+	var polls <-chan time.Time
+	if len(r.poller.paths) > 0 {
+		polls = time.Tick(pollEvery)
+	}
 	var first time.Time // event since the last look
 	for {
 		select {
@@ -232,6 +239,10 @@ func (r *reloader) watch(ctx context.Context, hangup <-chan os.Signal, events <-
 				failures = nil
 			}
 			quiet.Reset(settle)
+		case <-polls:
+			if r.poller.poll() {
+				r.changed()
+			}
 		case <-quiet.C:
 			first = time.Time{}
 			r.changed()
