@@ -32,7 +32,7 @@ var layers = map[string][]string{
 	"gossip/protocol": {},
 
 	"node/api":       {"node/internal/key", "node/internal/forwarded", "node/internal/param"},
-	"node/config":    {"node/internal/key", "crdt/...", "gossip", "persist/...", "node/api"},
+	"node/config":    {"node/internal/key", "crdt/...", "gossip", "persist/...", "node/api", "node/internal/ratetext"},
 	"node/access":    {"node/api", "node/config"},
 	"node/refill":    {"crdt/...", "gossip"},
 	"node/agreement": {"crdt/...", "gossip", "node/api"},
@@ -59,7 +59,7 @@ var layers = map[string][]string{
 
 	"node/middleware": {"node/api", "node/internal/forwarded"},
 
-	"node/internal/decision":        {"node/internal/audit", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match"},
+	"node/internal/decision":        {"node/internal/audit", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match", "node/internal/ratetext"},
 	"node/internal/store":           {"crdt", "gossip", "node/agreement", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal"},
 	"node/internal/view":            {"crdt", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
 	"node/internal/headers":         {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
@@ -78,6 +78,7 @@ var layers = map[string][]string{
 	"node/internal/forwarded":       {"node/internal/key"},
 	"node/internal/plancsv":         {"crdt", "node/api"},
 	"node/internal/match":           {"crdt", "node/api", "node/internal/key", "node/internal/param"},
+	"node/internal/ratetext":        {"crdt"},
 	"node/internal/param":           {},
 	"node/internal/inbound":         {"node/internal/forwarded", "node/internal/key", "node/internal/match", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/webhook":         {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve"},

@@ -36,7 +36,7 @@ const (
 	integerPattern  = `[0-9][0-9_]*(\.[0-9]+)?([eE][+-]?[0-9]+)?[kK]?`
 	durationPattern = `(([0-9]+\.?[0-9]*|\.[0-9]+) *(ns|us|µs|ms|` + unitPattern + `) *)+`
 	unitPattern     = `[smhdw]|(sec|second|min|minute|hr|hour|day|week)s?`
-	ratePattern     = `[0-9]{1,12}(\.[0-9]{1,9})?(( ?r?/ ?| per )((` + unitPattern + `)s?|` + durationPattern + `))?`
+	ratePattern     = `[0-9]{1,12}(\.[0-9]{1,9})?([eE][+-]?[0-9]{1,3})?(( ?r?/ ?| per )((` + unitPattern + `)s?|` + durationPattern + `))?`
 	percentPattern  = `(100|[1-9][0-9]?)(\.0+)? *%|0?\.[0-9]+`
 )
 

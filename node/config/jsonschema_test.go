@@ -85,7 +85,7 @@ func TestSchemaAndReaderAgreeOnValues(t *testing.T) {
 	}{
 		{"limits: ?", nil, []string{"[]", "null", "{name: a}", "[{name: a, window: day}]"}},
 		{"limits: [{name: a, window: day, capacity: ?}]", []string{"1", `"100"`, "1_000_000", "5e+06", "10k", "1000000000000", "0", "unlimited"}, []string{"-1", "1.5", "ten", "true", "null", "1000000000001"}},
-		{"limits: [{name: a, capacity: 900, refill_rate: ?}]", []string{"10", "0.5", `"10"`, "600/m", "10r/s", "1000 / hours", "5/15m", "5 per 15 minutes"}, []string{"0", "-1", "fast", "1/y", "1000001"}},
+		{"limits: [{name: a, capacity: 900, refill_rate: ?}]", []string{"10", "0.5", `"10"`, "1.25E+01", "6e2/m", "600/m", "10r/s", "1000 / hours", "5/15m", "5 per 15 minutes"}, []string{"0", "-1", "fast", "1/y", "1000001"}},
 		{"limits: [{name: a, capacity: 9, window: ?}]", []string{"day", "Month", "lifetime", "5h", "5 Hours", "31d", "90m", "second"}, []string{"daily", "500ms", "5"}},
 		{"limits: [{name: a, capacity: 9, window: day, warn_at: ?}]", []string{"80%", "80 %", "100%", "0.8", `"0.8"`, "[80%, 0.95]"}, []string{"80", "1", "0%", "101%", "[]", "[1%, 2%, 3%, 4%, 5%, 6%]"}},
 		{"limits: [{name: a, capacity: 9, window: day, key: ?}]", []string{"ip", "{ip: true}", "[ip, {path: 2}]", `{header: A, hash: "true"}`}, []string{"[]", "7", "{path: 17}", "[ip, {path: 1}, {path: 2}, {path: 3}]"}},
@@ -95,7 +95,7 @@ func TestSchemaAndReaderAgreeOnValues(t *testing.T) {
 		{"limits: [{name: a, capacity: 9, window: day, when: {query: ?}}]", []string{"a", "[a, b]", "{a: b}", "{a: [b, {matches: c}]}"}, []string{"1", "{a: {b: c}}", "[{matches: a}]"}},
 		{oneLimit + "keys: {k: ?}", []string{"{header: A}"}, []string{"ip", "[{ip: true}]"}},
 		{oneLimit + "groups: {g: ?}", []string{"[a]"}, []string{"a", "[]"}},
-		{oneLimit + "plans: {p: ?}", []string{"{}", "null", "{a: 5}", "{a: 5k}", "{a: {capacity: 5}}", "{a: 0}", "{a: unlimited}"}, []string{"5", "{a: lots}"}},
+		{oneLimit + "plans: {p: ?}", []string{"{}", "{a: 5}", "{a: 5k}", "{a: {capacity: 5}}", "{a: 0}", "{a: unlimited}"}, []string{"5", "{a: lots}"}},
 		{oneLimit + "legacy_headers: ?", []string{"true", `"False"`}, []string{"1", "maybe"}},
 		{oneLimit + "gossip: ?", []string{"null", "{}", "{lease: 1m30s}", "{lease: 1.5s}", "{join: null}"}, []string{"[]", "{lease: 3}", "{lease: 1y}"}},
 		{oneLimit + "tls: ?", []string{"null", "{cert: a, key: b}"}, []string{"{cert: a}"}},

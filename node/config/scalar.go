@@ -15,6 +15,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/ratetext"
 )
 
 // at is a scalar of the file, and where it stood.
@@ -98,7 +99,7 @@ func (a *at[T]) parse(n ast.Node) (err error) {
 	case *time.Duration:
 		*v, err = parseDuration(text, a.tag)
 	case *crdt.Rate:
-		if *v, err = crdt.ParseRate(text); err != nil || !quoted && !number {
+		if *v, err = ratetext.Parse(text); err != nil || !quoted && !number {
 			err = fmt.Errorf("invalid rate %q; use tokens per second, such as `10`, or per unit or duration, such as `600/m` or `5/15m` (above 0 and at most %d per second)", text, crdt.MaxRate)
 		}
 	case *percent:

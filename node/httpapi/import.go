@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/plancsv"
+	"github.com/openclaw/edge/node/internal/ratetext"
 )
 
 // maxImport is the size of the largest import, in bytes.
@@ -102,7 +102,7 @@ func changeOf(row *plancsv.Row) (c account.Change, err error) {
 			err = numbers.SetCapacity(o.Capacity)
 		}
 		if err == nil && o.Rate != "" {
-			if numbers.Rate, err = crdt.ParseRate(o.Rate); err != nil {
+			if numbers.Rate, err = ratetext.Parse(o.Rate); err != nil {
 				err = errors.New(api.Redact(err.Error()))
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/ledger"
+	"github.com/openclaw/edge/node/internal/ratetext"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -116,7 +117,7 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 			err = o.SetCapacity(string(*numbers.Capacity))
 		}
 		if err == nil && numbers.RefillRate != nil {
-			o.Rate, err = crdt.ParseRate(string(*numbers.RefillRate))
+			o.Rate, err = ratetext.Parse(string(*numbers.RefillRate))
 		}
 		if err != nil {
 			return api.Refuse("overrides.%.64s: %v", api.Redact(f.name), err)

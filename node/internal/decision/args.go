@@ -9,6 +9,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/ratetext"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -116,7 +117,7 @@ func ParseTokens(name, text string, least int64) (int64, error) {
 // ParseSize reads the capacity and the refill rate that a caller supplies for a limit.
 func ParseSize(name, capacity, refillRate string) (limit.Size, error) {
 	tokens, err := ParseTokens("capacity", capacity, 0)
-	rate, rateErr := crdt.ParseRate(refillRate)
+	rate, rateErr := ratetext.Parse(refillRate)
 	if err != nil || rateErr != nil {
 		return limit.Size{}, api.Refuse("%s requires a valid capacity and refill_rate together, as in capacity=100&refill_rate=10 or capacity=100&refill_rate=600/m", name)
 	}

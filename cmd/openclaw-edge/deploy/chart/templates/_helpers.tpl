@@ -40,7 +40,7 @@ have an IP address. Without their names, one that starts first with a new volume
 {{- include "openclaw-edge.internal.decimalRates" (toYaml (merge $config (dict "cluster" (include "openclaw-edge.internal.cluster" .)))) -}}
 {{- end }}
 
-{{- /* decimalRates rewrites the rates in a config file that have an exponent. toYaml writes 0.00001 as 1e-05, which a node rejects. */}}
+{{- /* decimalRates rewrites the rates in a config file that have an exponent. toYaml writes 0.00001 as 1e-05, which older nodes reject. */}}
 {{- define "openclaw-edge.internal.decimalRates" -}}
 {{- $pattern := `^([ -]*refill_rate: )"?(\d+(?:\.(\d+))?[eE]([-+]?\d{1,2}))"?$` -}}
 {{- range $i, $line := splitList "\n" . -}}
