@@ -69,8 +69,13 @@ func newCounts(n *Node) *prometheus.Registry {
 		Help: "1 if the last reload of the config file succeeded, 0 if it failed and the previous limits remain active.",
 	})
 	n.reloaded.Set(1)
+	n.mistakes = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "openclaw_config_mistakes",
+		Help: "Invalid or empty values in the config file, as of the start or the last successful reload.",
+	})
+	n.mistakes.Set(float64(len(n.cfg.Mistakes)))
 	counts := prometheus.NewRegistry()
-	counts.MustRegister(n.reloaded, n.dropped, build, n.stores.operations, n.stores.took, statsCollector{n}, n.strict, n.waits)
+	counts.MustRegister(n.reloaded, n.mistakes, n.dropped, build, n.stores.operations, n.stores.took, statsCollector{n}, n.strict, n.waits)
 	counts.MustRegister(n.webhooks.Metrics()...)
 	if n.journal != nil {
 		counts.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{

@@ -58,4 +58,10 @@ func (p testParts) FrontEnds() (api *httpapi.API, rls *envoy.Service, metrics ht
 	return s.API, s.envoy, s.metrics.handler(), s.serveRedis, nil
 }
 
+func (p testParts) ReloadFrom(path string, force bool) (warnings []string, err error) {
+	r := &reloader{node: p.n, file: path}
+	done, err := r.onRequest(force)
+	return done.Warnings.List(), err
+}
+
 func (p testParts) Handler() (http.Handler, error) { return newServer(p.n) }

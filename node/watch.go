@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -17,10 +18,14 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/access"
+	"github.com/openclaw/edge/node/agreement"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/internal/mistake"
+	"github.com/openclaw/edge/node/limiter"
 )
 
 // reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its
@@ -28,6 +33,7 @@ import (
 // Limits, gossip keys, Envoy's rules and the webhook are reloaded; other changes need a restart, and are logged as such.
 type reloader struct {
 	node  *Node
+	file  string         // "": there is none
 	certs *certificates  // nil: none; read again together with the file
 	envoy *envoy.Service // told the file's rules; nil: nobody
 
@@ -50,11 +56,11 @@ const fileChanged = "file changed" // as a cause
 var errNoFile = &api.Refusal{Status: 409, Detail: "this node was started without a config file; start it with --config FILE"}
 
 func newReloader(n *Node) (*reloader, error) {
-	r := &reloader{node: n}
+	r := &reloader{node: n, file: n.cfg.File}
 	if n.cfg.File == "" {
 		return r, nil
 	}
-	c, err := r.read()
+	c, _, err := r.read()
 	r.applied = c
 	if c.LimitsVersion != n.cfg.LimitsVersion || !reflect.DeepEqual(c.Limits, n.cfg.Limits) {
 		r.text = nil // it has changed since the node was configured: changed will see that
@@ -69,15 +75,14 @@ func (r *reloader) withoutGRPC() {
 }
 
 // read reads and checks the file.
-func (r *reloader) read() (config.Config, error) {
-	text, err := config.ReadFile(r.node.cfg.File)
+func (r *reloader) read() (c config.Config, warnings []string, err error) {
+	text, err := config.ReadFile(r.file)
 	if err != nil {
 		r.text = nil // it may come back unchanged
-		return config.Config{}, fmt.Errorf("config: %w", err)
+		return c, nil, fmt.Errorf("config: %w", err)
 	}
 	r.text = text
-	c, _, err := config.Parse(r.node.cfg.File, text)
-	return c, err
+	return config.Parse(r.file, text)
 }
 
 // now reloads, whether or not the files have changed. With force the limits hold whatever the cluster's version is.
@@ -85,7 +90,7 @@ func (r *reloader) now(cause string, force bool) (api.Reloaded, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.certs.reload(cause)
-	if r.node.cfg.File == "" {
+	if r.file == "" {
 		return api.Reloaded{}, errNoFile
 	}
 	return r.reload(cause, force)
@@ -95,7 +100,7 @@ func (r *reloader) now(cause string, force bool) (api.Reloaded, error) {
 func (r *reloader) onRequest(force bool) (api.Reloaded, error) {
 	done, err := r.now("POST /-/reload", force)
 	if err == nil {
-		done.Warnings = api.LinesOf(r.node.history.TakeWarnings())
+		done.Warnings = api.LinesOf(append(done.Warnings.List(), r.node.history.TakeWarnings()...))
 	}
 	return done, err
 }
@@ -105,28 +110,24 @@ func (r *reloader) changed() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.certs.reload(fileChanged)
-	if r.node.cfg.File == "" {
+	if r.file == "" {
 		return
 	}
-	if text, err := config.ReadFile(r.node.cfg.File); err != nil || !bytes.Equal(text, r.text) {
+	if text, err := config.ReadFile(r.file); err != nil || !bytes.Equal(text, r.text) {
 		_, _ = r.reload(fileChanged, false) // it logs
 	}
 }
 
 // reload reads the configuration file again. Caller holds mu.
 func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err error) {
-	c, err := r.read()
-	if keys := r.applied.GossipKeys; err == nil && len(keys) > 0 && len(c.GossipKeys) > 0 && !reflect.DeepEqual(keys, c.GossipKeys) {
-		if err = r.node.gossip.SetKeys(c.GossipKeys); err == nil {
-			r.applied.GossipKeys = c.GossipKeys
-		}
-	}
+	c, warnings, err := r.read()
 	if err == nil {
-		replace := r.node.Replace
-		if force {
-			replace = r.node.Force
-		}
-		err = replace(c.Limits, c.LimitsVersion)
+		err = r.apply(&c, force)
+	} else if len(c.Mistakes) > 0 { // one may have caused the error, as in the counts of a chain
+		err = fmt.Errorf("%w\n%s", err, strings.Join(warnings, "\n"))
+	}
+	for _, warning := range warnings {
+		r.node.log.Warn(warning)
 	}
 	if err != nil {
 		r.node.reloaded.Set(0)
@@ -150,13 +151,53 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.applied.Webhook = c.Webhook
 	}
 	r.node.reloaded.Set(1)
+	r.node.mistakes.Set(float64(len(c.Mistakes)))
 	r.fault.Store(nil)
 	r.node.log.Info("config: reloaded", "cause", cause, "file", c.File, "version", c.LimitsVersion, "limits", len(c.Limits))
 	done = api.Reloaded{Reloaded: true, Version: c.LimitsVersion, Restart: !config.SameButLimits(r.applied, c) || r.noGRPC && c.Envoy != nil}
+	done.Warnings = withoutLabels(warnings)
 	if done.Restart {
 		r.node.log.Warn("config: settings other than limits have changed; restart to apply them", "file", c.File)
 	}
 	return done, nil
+}
+
+// apply activates the gossip keys and the limits of a file. Caller holds mu.
+func (r *reloader) apply(c *config.Config, force bool) error {
+	if err := r.rotateKeys(c); err != nil {
+		return err
+	}
+	file := agreement.File{Limits: c.Limits, Version: c.LimitsVersion, Mistakes: c.Mistakes}
+	return limiter.AgreementOf(r.node.Limiter).Reload(file, force)
+}
+
+// rotateKeys activates the gossip keys of a file, even if its version is outdated, but not if it is rejected for a mistake. Caller holds mu.
+func (r *reloader) rotateKeys(c *config.Config) error {
+	keys := r.applied.GossipKeys
+	if len(keys) == 0 || len(c.GossipKeys) == 0 || reflect.DeepEqual(keys, c.GossipKeys) {
+		return nil
+	}
+	file, err := crdt.NewSet(0, c.LimitsVersion, c.Limits)
+	if err != nil {
+		return err
+	}
+	if err := mistake.Check(c.Mistakes, r.node.InForce().Set, file); err != nil {
+		return err
+	}
+	if err := r.node.gossip.SetKeys(c.GossipKeys); err != nil {
+		return err
+	}
+	r.applied.GossipKeys = c.GossipKeys
+	return nil
+}
+
+// withoutLabels removes the label "warning:" from the parser's warnings, because clients add their own.
+func withoutLabels(warnings []string) api.Lines {
+	var lines []string
+	for _, warning := range warnings {
+		lines = append(lines, strings.Replace(warning, ": warning: ", ": ", 1))
+	}
+	return api.LinesOf(lines)
 }
 
 // warnOfOpenCharges warns if whoever reaches the gRPC port can put a customer into debt. Over HTTP a charge needs the API token, but Envoy
@@ -191,8 +232,8 @@ func (r *reloader) watcher() func(context.Context) error {
 	if r.certs != nil {
 		files = r.certs.files.Paths()
 	}
-	if r.node.cfg.File != "" {
-		files = append(files, r.node.cfg.File)
+	if r.file != "" {
+		files = append(files, r.file)
 	}
 	if len(files) > 0 {
 		if w, err := watchDirs(files); err == nil {

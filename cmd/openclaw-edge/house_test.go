@@ -32,10 +32,10 @@ var layers = map[string][]string{
 	"gossip/protocol": {},
 
 	"node/api":       {"node/internal/key", "node/internal/forwarded", "node/internal/param"},
-	"node/config":    {"node/internal/key", "crdt/...", "gossip", "persist/...", "node/api", "node/internal/ratetext"},
+	"node/config":    {"node/internal/key", "crdt/...", "gossip", "persist/...", "node/api", "node/internal/mistake", "node/internal/ratetext"},
 	"node/access":    {"node/api", "node/config"},
 	"node/refill":    {"crdt/...", "gossip"},
-	"node/agreement": {"crdt/...", "gossip", "node/api"},
+	"node/agreement": {"crdt/...", "gossip", "node/api", "node/config", "node/internal/mistake"},
 	"node/timeofday": {"gossip", "node/refill"},
 	"node/items":     {"node/internal/bitset"},
 	"node/plan":      {"node/internal/key", "crdt/...", "node/api", "node/internal/bitset", "node/internal/dropped", "node/internal/ledger", "node/internal/plancsv", "node/items"},
@@ -55,7 +55,7 @@ var layers = map[string][]string{
 	"node/redis":     {"crdt/...", "node/internal/...", "node/access", "node/api", "node/httpapi", "node/limit", "node/limiter", "node/reserve"},
 	"node/client":    {"node/api", "node/middleware", "node/internal/forwarded"},
 	"node": {"crdt/...", "node/limit", "node/internal/...", "gossip", "persist/...", "node/access", "node/api", "node/config", "node/envoy", "node/httpapi", "node/lane", "node/limiter", "node/listen", "node/middleware", "node/plan", "node/rating",
-		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller"},
+		"node/redis", "node/refill", "node/replica", "node/reserve", "node/caller", "node/agreement"},
 
 	"node/middleware": {"node/api", "node/internal/forwarded"},
 
@@ -79,6 +79,7 @@ var layers = map[string][]string{
 	"node/internal/plancsv":         {"crdt", "node/api"},
 	"node/internal/match":           {"crdt", "node/api", "node/internal/key", "node/internal/param"},
 	"node/internal/ratetext":        {"crdt"},
+	"node/internal/mistake":         {"crdt"},
 	"node/internal/param":           {},
 	"node/internal/inbound":         {"node/internal/forwarded", "node/internal/key", "node/internal/match", "node/api", "node/caller", "node/internal/decision", "node/limit"},
 	"node/internal/webhook":         {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve"},

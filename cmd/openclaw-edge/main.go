@@ -78,16 +78,18 @@ openclaw-edge run --config edge.yaml --gossip 10.0.0.2:7946 --join 10.0.0.1:7946
 
 type checkCmd struct {
 	File    string `arg:"" help:"Config file to validate."`
+	Strict  bool   `help:"Also fail if the file has an invalid or empty value that a node would ignore. Recommended before every deployment."`
 	Against string `placeholder:"OLD" help:"Compare with this earlier config file, and warn about changes that reset or orphan customer data."`
 }
 
 func (*checkCmd) Help() string {
-	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code.
+	return `Errors are reported with their line and column, and the exit code is 1. Warnings do not change the exit code,
+except those about ignored values with --strict.
 Environment variables and files that the config refers to must be present.`
 }
 
 func (*checkCmd) Examples() string {
-	return `openclaw-edge check edge.yaml
+	return `openclaw-edge check --strict edge.yaml
 openclaw-edge check new.yaml --against edge.yaml`
 }
 
@@ -166,7 +168,7 @@ func start(args []string) int {
 	}
 	switch c := command.Struct.(type) {
 	case *checkCmd:
-		err = check(c.File, c.Against)
+		err = check(c.File, c.Against, c.Strict)
 	case *convertCmd:
 		err = c.run()
 	case *schemaCmd:
@@ -204,7 +206,7 @@ func hint(at *cli.Command, args []string) string {
 }
 
 // check validates a config file as a starting node does, and compares it with the file against, if that is given.
-func check(file, against string) error {
+func check(file, against string, strict bool) error {
 	c, warnings, err := config.Read(file)
 	for _, w := range warnings {
 		fmt.Fprintln(os.Stderr, w)
@@ -214,6 +216,9 @@ func check(file, against string) error {
 	}
 	if err != nil {
 		return err
+	}
+	if strict && len(c.Mistakes) > 0 {
+		return fmt.Errorf("%s: invalid with --strict: a node would ignore %s", file, ctl.Plural(len(c.Mistakes), "value"))
 	}
 	verdict := "valid"
 	if against != "" {

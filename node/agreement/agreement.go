@@ -12,6 +12,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/mistake"
 )
 
 // Config is set before the first use.
@@ -31,10 +32,12 @@ type Agreement struct {
 	offered  atomic.Pointer[crdt.Set]
 	offers   chan struct{} // wakes Run
 	rejected atomic.Pointer[Rejected]
+	standIn  atomic.Pointer[standIn] // nil: there is no trial
 
-	mu      sync.Mutex // guards file and upgrade, and is held while a set is applied
+	mu      sync.Mutex // guards what follows, and is held while a set is applied
 	file    *crdt.Set  // this node's own limits
 	upgrade upgrade
+	trial   *trial // nil: none
 }
 
 // New begins with the limits of this node's file, which are in force.
@@ -50,7 +53,19 @@ func New(cfg Config, file *crdt.Set) *Agreement {
 //
 // A node that knows no other member takes any version: nobody but its file told it what to apply. (One that is cut off does know some.)
 func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool) error {
-	a.awaitVersions(limits)
+	return a.Reload(File{Limits: limits, Version: version}, force)
+}
+
+// File is the limits of a config file.
+type File struct {
+	Limits   []crdt.Definition
+	Version  uint64
+	Mistakes []mistake.Mistake
+}
+
+// Reload is like Replace, but fails if a mistake would replace a value that is in force, even with force.
+func (a *Agreement) Reload(f File, force bool) error {
+	a.awaitVersions(f.Limits)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	current := a.InForce()
@@ -62,9 +77,12 @@ func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool
 	if force {
 		forced++
 	}
-	file, err := crdt.NewSet(forced, version, limits)
+	file, err := crdt.NewSet(forced, f.Version, f.Limits)
 	if err != nil {
 		return fmt.Errorf("node: %w", err)
+	}
+	if err := mistake.Check(f.Mistakes, a.Newest(), file); err != nil {
+		return err
 	}
 	a.file = file
 	if err := a.checkMembers(file); err != nil {
@@ -72,17 +90,19 @@ func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool
 	}
 	switch held := newest.Version(); {
 	case force || len(a.View().Members) <= 1:
-	case version <= held && file.Same(current):
+	case f.Version <= held && file.Same(current):
+		a.reloadedInTrial(current, f.Mistakes)
 		return nil
-	case version <= held:
+	case f.Version <= held:
 		return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("the cluster uses different limits (version %d), and this file's version (%d) is not higher; set version: %d, "+
-			"or reload with --force (force=true) to replace the cluster's limits with this file's", held, version, held+1)}
+			"or reload with --force (force=true) to replace the cluster's limits with this file's", held, f.Version, held+1)}
 	}
 	if file.Edition != current.Edition {
 		if err := a.apply(file); err != nil {
 			return err
 		}
 	}
+	a.reloadedInTrial(file, f.Mistakes)
 	a.stopWithholding()
 	return nil
 }
@@ -116,7 +136,9 @@ func (a *Agreement) Follow(set *crdt.Set) {
 	if set.Newer(a.InForce()) {
 		a.adopt(set)
 	}
+	a.heardInTrial(set)
 	a.heard(set)
+	a.reviewTrial(0)
 }
 
 // adopt applies a peer's set. Caller holds mu.

@@ -39,7 +39,14 @@ type upgrade struct {
 
 // ForPeer returns the set to send to a peer of a gossip version, or nil if there is none.
 func (a *Agreement) ForPeer(version int) *crdt.Set {
+	instead := a.standIn.Load() // first, because a trial ends after the set in force has changed
 	set := a.Newest()
+	if instead != nil {
+		set = instead.set
+	}
+	if set == nil {
+		return nil
+	}
 	if needs := set.NeedsVersion(); version < needs || a.upgrade.withheld.Load() && needs > a.versionInUse() {
 		return nil
 	}
@@ -149,6 +156,7 @@ func (a *Agreement) reviewMembers() {
 		older, _ := a.unfit(a.View(), a.versionInUse())
 		a.report(older, "older nodes cannot read the cluster's limits, so they enforce their own and do not share usage; upgrade them")
 	}
+	a.reviewTrial(1)
 }
 
 // decideOnFile publishes the withheld file, gives way to the cluster's limits, or waits. Caller holds mu.

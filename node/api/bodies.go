@@ -279,7 +279,7 @@ type Reloaded struct {
 	Reloaded bool   `json:"reloaded"`
 	Version  uint64 `json:"version"`
 	Restart  bool   `json:"restart,omitempty"`  // something else has changed, for which the node must start again
-	Warnings Lines  `json:"warnings,omitempty"` // how the last change of the limits affects customer data
+	Warnings Lines  `json:"warnings,omitempty"` // those of the file, and how the last change of the limits affects customer data
 }
 
 // Spent is what each quota of a spending chain has paid, without zeros. In the response for a group, it covers all chains. Comparable types hold

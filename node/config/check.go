@@ -12,6 +12,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/mistake"
 )
 
 // What a file says of /v1/check: where limits find their keys, and which proxies to believe.
@@ -30,6 +31,10 @@ func IsHeaderName(text string) bool { return headerName.MatchString(text) }
 // keySpec is the canonical text of a limit's key (node/httpapi), "" if it has none. Nodes compare
 // definitions by it.
 func (r *reader) keySpec(l *limitSchema, path string) string {
+	if pos, isEmpty := r.empty[path]; isEmpty {
+		p := pos.problem("%s: empty, so callers must pass the bucket key; use `key: ip` to limit by client address, or remove it", path)
+		r.ignore(mistake.Key{Limit: l.Name.value}, p, "")
+	}
 	var parts []string
 	for i := range l.Key {
 		k, at := &l.Key[i], path

@@ -28,6 +28,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/mistake"
 )
 
 // Config is everything that flags, environment and file say about a node. Start from
@@ -52,6 +53,10 @@ type Config struct {
 	File          string // "": built-in limits, nothing to reload
 	Limits        []crdt.Definition
 	LimitsVersion uint64 // 0 with the built-in limits: any file in the cluster wins over them
+
+	// Mistakes has an item for each value of the file that Limits lacks because it is invalid or empty. Copy it together with Limits: a node
+	// keeps its last working limits if a mistake would replace one of their values.
+	Mistakes []mistake.Mistake
 
 	GossipKeys       [][]byte          // first one encrypts, all decrypt; none: plain text
 	GossipEncryption gossip.Encryption // with keys: whether plain text still passes; "": it does not

@@ -13,6 +13,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/mistake"
 )
 
 // What a limit counts, in whose numbers, whom it lets pass, and when it warns.
@@ -43,7 +44,7 @@ func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usab
 		l.inFlight = true
 		return true
 	}
-	return r.tolerate(answers501(d), func() {
+	return r.tolerate(mistake.Measure{Limit: d.Name}, answers501(d), func() {
 		on := l.InFlight.decode(r, path)
 		if l.inFlight = on.good && on.value; on.good && !on.value {
 			r.fail(on.pos, "%s: false, but the limit has no refill_rate or window either; use `in_flight: true`, `refill_rate: 10` or `window: day`", path)
@@ -58,14 +59,16 @@ func (r *reader) measure(l *limitSchema, d *crdt.Definition, path string) {
 		return
 	}
 	path += ".counts"
+	in := mistake.Measure{Limit: d.Name}
 	switch l.Counts.node.(type) {
 	case *ast.NullNode:
-		r.warn(l.Counts.pos(), "%s: empty, so it is ignored; name a unit, such as `counts: tokens`, or remove it", path)
+		r.ignore(in, l.Counts.pos().problem("%s: empty, so it is ignored; name a unit, such as `counts: tokens`, or remove it", path), "")
 	case *ast.MappingNode, *ast.MappingValueNode:
 		d.Settings = crdt.Settings{UnknownWords: unsupportedCounts}
-		r.warn(l.Counts.pos(), "%s: weighted units are not supported; name one unit, such as `counts: tokens`, and let callers send the weighted sum. %s", path, answers501(d))
+		p := l.Counts.pos().problem("%s: weighted units are not supported; name one unit, such as `counts: tokens`, and let callers send the weighted sum", path)
+		r.ignore(in, p, answers501(d))
 	default:
-		if d.UnknownWords != unsupportedInFlight && !r.tolerate(answers501(d), func() { r.amount(l, d, path) }) {
+		if d.UnknownWords != unsupportedInFlight && !r.tolerate(in, answers501(d), func() { r.amount(l, d, path) }) {
 			d.Settings = crdt.Settings{UnknownWords: unsupportedCounts}
 		}
 	}
@@ -79,7 +82,8 @@ func (r *reader) amount(l *limitSchema, d *crdt.Definition, path string) {
 	case l.inFlight:
 		r.fail(c.pos, "%s: does not apply to a concurrency limit; remove it", path)
 	case c.value == "cost":
-		r.warn(c.pos, "%s: cost has no effect, because a limit consumes the cost of a request by default; name a separate unit, such as `counts: usd_micros`, or remove it", path)
+		p := c.pos.problem("%s: cost has no effect, because a limit consumes the cost of a request by default; name a separate unit, such as `counts: usd_micros`, or remove it", path)
+		r.ignore(mistake.Measure{Limit: d.Name}, p, "")
 	case !amountName.MatchString(c.value) || len(c.value) > maxAmountName:
 		r.fail(c.pos, "%s: invalid unit name %q; use 1 to %d letters, digits, '.', '_' or '-', starting with a letter, such as `tokens`", path, c.text, maxAmountName)
 	case key || c.value != "tokens" && slices.Contains(reserved, c.value) || c.value == "capacity" || c.value == "refill_rate":

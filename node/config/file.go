@@ -132,6 +132,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	r.envoy(&f, &c)
 	c.Webhook = r.webhook(f.Webhook)
 	c.Limits = append(c.Limits, r.plans(f.Plans, c.Limits)...)
+	c.Mistakes = r.mistakes
 	r.exposed(&f)
 	if len(r.problems) == 0 { // the bounds of the whole set, which a node checks when it starts
 		if _, err := crdt.NewSet(0, c.LimitsVersion, c.Limits); err != nil {
@@ -164,7 +165,7 @@ func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
 func SameButLimits(a, b Config) bool {
 	for _, c := range []*Config{&a, &b} {
 		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
-		c.Webhook = nil
+		c.Webhook, c.Mistakes = nil, nil
 	}
 	return reflect.DeepEqual(a, b)
 }

@@ -4,10 +4,13 @@ import (
 	"reflect"
 
 	"github.com/goccy/go-yaml/ast"
+
+	"github.com/openclaw/edge/node/internal/mistake"
 )
 
 // The first release accepted any value for counts, in_flight and the entries of a plan, as it did not implement them. Its configs must
 // still start, so a mistake in these settings is a warning, and the setting then behaves as it did in that release.
+// Each mistake names the setting that it affects, so that a node can reject the file if that setting has a working value.
 
 // lenient is a setting whose mistakes are not reported when the file is decoded. The code that interprets it decides what they mean.
 // Conditions use it too, and report their mistakes as errors.
@@ -37,15 +40,24 @@ func (l *lenient[T]) decode(r *reader, path string) (value T) {
 	return value
 }
 
-// tolerate calls read, and turns the errors that it reports into warnings that end with consequence. It returns true if there were none.
-func (r *reader) tolerate(consequence string, read func()) bool {
+// ignore records a mistake in a setting, and warns of it. The consequence may be empty.
+func (r *reader) ignore(in mistake.Setting, p problemAt, consequence string) {
+	r.mistakes = append(r.mistakes, mistake.New(r.say(p.position, "%s", p.text), in))
+	if consequence != "" {
+		p.text += ". " + consequence
+	}
+	r.warn(p.position, "%s", p.text)
+}
+
+// tolerate calls read, and turns the errors that it reports into mistakes in a setting. It returns true if there were none.
+func (r *reader) tolerate(in mistake.Setting, consequence string, read func()) bool {
 	earlier := r.problems
 	r.problems = nil
 	read()
 	found := r.problems
 	r.problems = earlier
 	for _, p := range found {
-		r.warn(p.position, "%s. %s", p.text, consequence)
+		r.ignore(in, p, consequence)
 	}
 	return len(found) == 0
 }

@@ -7,12 +7,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/mistake"
 )
 
 // plans reads the numbers that some customers have in the place of a limit's own. They travel as further definitions.
 func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
 	names, full := namesOf(limits), false
-	for _, plan := range plans {
+	for i, plan := range plans {
 		for _, numbers := range plan.Value {
 			r.refer(numbers.Name, numbers.Name.pos, "plans."+plan.Name.value, names)
 		}
@@ -21,7 +22,8 @@ func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (def
 		}
 		more := r.plan(plan, limits)
 		if full = len(more) > 0 && len(limits)+len(defs)+len(more) > crdt.MaxLimits; full {
-			r.warn(plan.Name.pos, "plans.%s: too many limits and plan entries; the maximum is %d in total. This plan and all later plans are ignored", plan.Name.value, crdt.MaxLimits)
+			p := plan.Name.pos.problem("plans.%s: too many limits and plan entries; the maximum is %d in total", plan.Name.value, crdt.MaxLimits)
+			r.ignore(mistake.Plans{Names: planNames(plans[i:])}, p, "This plan and all later plans are ignored")
 			continue
 		}
 		defs = append(defs, more...)
@@ -29,13 +31,25 @@ func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (def
 	return defs
 }
 
+func planNames(plans mapping[planSchema]) (names []string) {
+	for _, plan := range plans {
+		names = append(names, plan.Name.value)
+	}
+	return names
+}
+
 // plan returns the definitions of one plan, or none if its name cannot be used.
 func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
 	name := plan.Name.value
 	empty := crdt.EmptyPlan(name)
 	if strings.TrimSpace(name) == "" || len(empty.Name) > crdt.MaxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
-		r.warn(plan.Name.pos, "plans: invalid name %q; use 1 to %d bytes without control characters. This plan is ignored", name, crdt.MaxName-1)
+		p := plan.Name.pos.problem("plans: invalid name %q; use 1 to %d bytes without control characters", name, crdt.MaxName-1)
+		r.ignore(mistake.PlanName{}, p, "This plan is ignored")
 		return nil
+	}
+	if plan.Value == nil {
+		p := plan.Name.pos.problem("plans.%s: empty; add its entries, or write `{}` for a plan with the default limits", name)
+		r.ignore(mistake.Plans{Names: []string{name}}, p, "")
 	}
 	for _, numbers := range plan.Value {
 		i := slices.IndexFunc(limits, func(d crdt.Definition) bool { return d.Name == numbers.Name.value })
@@ -44,14 +58,20 @@ func (r *reader) plan(plan entry[planSchema], limits []crdt.Definition) (defs []
 		}
 		path := "plans." + name + "." + limits[i].Name
 		var d crdt.Definition
-		usable := r.tolerate("This entry is ignored", func() {
-			n := numbers.Value.decode(r, path)
+		var n planNumbers
+		in := mistake.Entry{Plan: name, Limit: limits[i].Name}
+		usable := r.tolerate(in, "This entry is ignored", func() {
+			n = numbers.Value.decode(r, path)
 			if d = r.planned(&n, limits[i], path).ForPlan(name); len(d.Name) > crdt.MaxName {
 				r.fail(numbers.Name.pos, "%s: the plan name and the limit name have %d bytes together; shorten them to at most %d", path, len(d.Name)-1, crdt.MaxName-1)
 			}
 		})
 		if limits[i].MaxRate != (crdt.Rate{}) {
 			r.fail(numbers.Value.pos(), "%s: a plan cannot override a limit with sized_by: caller; remove it", path)
+		}
+		if usable && !n.Capacity.set && !n.RefillRate.set {
+			p := numbers.Name.pos.problem("%s: empty; set a capacity or a refill rate, or remove it", path)
+			r.ignore(in, p, "The plan gets the default values of the limit")
 		}
 		if usable {
 			defs = append(defs, d)

@@ -19,6 +19,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/mistake"
 )
 
 // A strict reading of YAML into a struct: every mistake is reported, each with line, column
@@ -42,7 +43,9 @@ type reader struct {
 	file     string
 	problems []problemAt
 	warnings []string
-	called   map[string]string // by name: what the section keys says of it, as crdt.Definition.Key has it
+	mistakes []mistake.Mistake   // each is also a warning
+	empty    map[string]position // by path: lists and mappings without a value
+	called   map[string]string   // by name: what the section keys says of it, as crdt.Definition.Key has it
 
 	tag reflect.StructTag // of the setting that is being read
 }
@@ -52,11 +55,15 @@ type problemAt struct {
 	text string
 }
 
+func (p position) problem(format string, args ...any) problemAt {
+	return problemAt{p, fmt.Sprintf(format, args...)}
+}
+
 const maxProblems = 20
 
 func (r *reader) fail(pos position, format string, args ...any) {
 	if len(r.problems) < maxProblems {
-		r.problems = append(r.problems, problemAt{pos, fmt.Sprintf(format, args...)})
+		r.problems = append(r.problems, pos.problem(format, args...))
 	}
 }
 
@@ -88,6 +95,7 @@ const maxShown = 500 // bytes of each end of a message
 
 // read parses text into the struct that v points to. An empty document leaves it alone.
 func (r *reader) read(text []byte, v any) {
+	r.empty = map[string]position{}
 	if bytes.IndexByte(text, 0) >= 0 && bytes.IndexByte(comment.ReplaceAll(text, nil), 0) >= 0 { // a comment may contain anything
 		r.fail(position{1, 1}, "the file contains zero bytes and is not UTF-8 text; save it as UTF-8")
 		return
@@ -162,9 +170,7 @@ func (r *reader) value(n ast.Node, v reflect.Value, path string) {
 		return
 	}
 	if _, null := n.(*ast.NullNode); null {
-		if v.Type() == reflect.TypeFor[oneOrMore[keySchema]]() {
-			r.warn(positionOf(n.GetToken()), "%s: empty, so callers must pass the bucket key; use `key: ip` to limit by client address, or remove it", path)
-		}
+		r.empty[path] = positionOf(n.GetToken())
 		if v.Type() == reflect.TypeFor[oneOrMore[at[time.Duration]]]() {
 			r.fail(positionOf(n.GetToken()), "%s: the value is missing", path)
 		}

@@ -13,21 +13,35 @@ import (
 const Segments = limit.Segments
 
 // Buckets is all buckets as a collection (node/replica), as gossip and the stores see them.
-type Buckets struct{ collection }
+type Buckets struct {
+	collection
+	limiter *Limiter
+}
 
 type collection = store.Collection
 
 // Buckets makes the collection.
-func (n *Limiter) Buckets() *Buckets { return &Buckets{n.store.Collection(n.limits, n.hear)} }
+func (n *Limiter) Buckets() *Buckets { return &Buckets{n.store.Collection(n.limits, n.hear), n} }
+
+// Load merges a batch that Save made.
+func (b *Buckets) Load(batch []byte, made time.Time, clock crdt.Readings) error {
+	n := b.limiter
+	if !n.CaughtUp() {
+		n.following.Add(1)
+		n.limits.Loading(batch)
+		n.following.Add(-1)
+	}
+	return b.collection.Load(batch, made, clock)
+}
 
 // hear handles a set of limits from a peer. While this node starts, it applies the set at once, as the buckets that follow in the batch need it.
 func (n *Limiter) hear(set *crdt.Set) {
 	if n.CaughtUp() {
 		n.limits.Offer(set)
 	} else {
-		n.following.Store(true)
+		n.following.Add(1)
 		n.limits.Follow(set)
-		n.following.Store(false)
+		n.following.Add(-1)
 	}
 }
 

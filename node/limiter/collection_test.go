@@ -81,7 +81,7 @@ func TestAnIdleCopyIsNotRefilledAtANewRate(t *testing.T) {
 	deliver(t, b, a, "alice")
 	def := a.Find("bench").Definition
 	def.Rate = mustRate(t, "1/m")
-	b.following.Store(true) // it does not adopt its buckets
+	b.following.Add(1) // it does not adopt its buckets
 	for _, n := range []*Limiter{a, b} {
 		n.refill.Shown[crdt.Quorum].Store(int64(10 * time.Minute))
 		redefine(t, n, 2, def)

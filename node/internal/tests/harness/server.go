@@ -48,6 +48,8 @@ type Parts interface {
 	Hears(node string, writer uint64) bool
 	// Commit makes a write durable, as an administrative request does.
 	Commit(context.Context, []durable.Batch) (durable.Receipt, error)
+	// ReloadFrom does what POST /-/reload does, with any file. A node in virtual time has none, because watching it would stop the clock.
+	ReloadFrom(path string, force bool) (warnings []string, err error)
 	// FrontEnds creates the node's front ends without listeners. Tests call NewServer instead.
 	FrontEnds() (api *httpapi.API, rls *envoy.Service, metrics http.Handler, redis func(context.Context, net.Listener) error, err error)
 }

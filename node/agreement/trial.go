@@ -1,0 +1,174 @@
+package agreement
+
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/mistake"
+)
+
+// quietReviews is how long a trial waits for the limits of reachable peers. They send none if they are new, and in a trial themselves.
+const quietReviews = 3
+
+// trial is the state of a node that has started with mistakes in its file. A reload compares such a file with the limits in force, but a
+// starting node has to find those first. Meanwhile, it does not send the file to any peer.
+type trial struct {
+	file     *crdt.Set
+	mistakes []mistake.Mistake
+
+	working    *crdt.Set // the newest limits from the disk, a store or a peer; nil: none
+	isRejected bool      // the file would replace a value of working, so working is in force
+	usesStores bool      // the disk has no limits
+	stored     *crdt.Set // the newest limits in the stores; nil: none
+	heardPeer  bool      // a peer has sent its limits
+	reviews    int       // since the node has synced and has had a peer
+}
+
+// standIn names the set that peers get in place of a file on trial.
+type standIn struct {
+	set *crdt.Set // nil: none
+}
+
+// Start must be called before gossip runs, if the file has mistakes. saved is the limits of the previous run, and before is those that they
+// replaced. Each may be nil.
+func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
+	if len(mistakes) == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.trial = &trial{file: a.file, mistakes: mistakes, usesStores: saved == nil}
+	a.updateStandIn()
+	if saved == nil {
+		return
+	}
+	if before == nil && saved.Same(a.file) {
+		return // the node has only ever had this file, and may never have met its cluster
+	}
+	a.compareFile(saved)
+}
+
+// Loading is called with each stored batch of buckets before a starting node loads it. On a new disk, its limits stand for the previous run.
+func (a *Agreement) Loading(batch []byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	t := a.trial
+	if t == nil || !t.usesStores || t.heardPeer {
+		return
+	}
+	var reader crdt.Unpacker
+	if reader.Open(batch) != nil || reader.Set == nil {
+		return
+	}
+	if t.stored == nil || reader.Set.Newer(t.stored) {
+		t.stored = reader.Set
+		a.compareFile(reader.Set)
+	}
+}
+
+// heardInTrial notes a set that a peer sent. Caller holds mu.
+func (a *Agreement) heardInTrial(set *crdt.Set) {
+	t := a.trial
+	if t == nil {
+		return
+	}
+	t.heardPeer = true
+	switch {
+	case set.Newer(t.file): // the file cannot win any more
+		a.endTrial()
+	case t.working == nil || set.Newer(t.working):
+		a.compareFile(set)
+	}
+}
+
+// compareFile applies working if a mistake in the file would replace one of its values, and otherwise the file. Caller holds mu.
+func (a *Agreement) compareFile(working *crdt.Set) {
+	t := a.trial
+	wasRejected := t.isRejected
+	reason := mistake.Check(t.mistakes, working, t.file)
+	t.working, t.isRejected = working, reason != nil && !isBuiltIn(working)
+	if !t.isRejected && working.Newer(t.file) {
+		t.working = nil // a restart may go back to an older file, so the saved limits must not spread
+	}
+	a.updateStandIn()
+
+	var err error
+	switch {
+	case t.isRejected:
+		a.Log.Error("config: the limits in the file are rejected; keeping the last working limits", "version", working.Edition.Version(), "err", reason)
+		a.stopWithholding()
+		err = a.apply(working)
+	case wasRejected:
+		a.Log.Info("config: the file replaces no value of the newest limits; applying it", "version", t.file.Edition.Version())
+		a.upgrade.withheld.Store(t.file.NeedsVersion() > 0)
+		err = a.apply(t.file)
+	}
+	if err != nil {
+		a.Log.Error("config: cannot apply the limits", "err", err)
+	}
+}
+
+// isBuiltIn reports whether a set is that of a node without a config file. Nobody chose its values, so any file may replace them.
+func isBuiltIn(set *crdt.Set) bool {
+	builtIn, err := crdt.NewSet(0, 0, config.Default().Limits)
+	return err == nil && set.Edition == builtIn.Edition
+}
+
+// reloadedInTrial notes an accepted reload. If that was compared only with the file on trial, the new file takes its place. Caller holds mu.
+func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) {
+	t := a.trial
+	if t == nil {
+		return
+	}
+	if t.isRejected || len(mistakes) == 0 {
+		a.endTrial()
+		return
+	}
+	t.file, t.mistakes = file, mistakes
+}
+
+// reviewTrial ends the trial once the peers have had time to send their limits. elapsed is the number of reviews since the last call.
+// A node without peers stays in its trial, because its cluster may still find it. Caller holds mu.
+func (a *Agreement) reviewTrial(elapsed int) {
+	t := a.trial
+	if t == nil || a.upgrade.withheld.Load() {
+		return
+	}
+	v := a.View()
+	heard, silent := countPeers(v)
+	if v.Phase != gossip.Synced || heard == 0 {
+		return
+	}
+	t.reviews += elapsed
+	hasAnswer := t.heardPeer || t.reviews > quietReviews
+	if hasAnswer && silent == 0 || t.reviews > maxReviews {
+		a.endTrial()
+	}
+}
+
+// countPeers returns how many other members this node has heard from since it started, and how many it has not.
+func countPeers(v *gossip.View) (heard, silent int) {
+	for _, m := range v.Members {
+		switch {
+		case m.Node == v.Self:
+		case m.HeardAt.IsZero():
+			silent++
+		default:
+			heard++
+		}
+	}
+	return heard, silent
+}
+
+// updateStandIn publishes the state of the trial to ForPeer. Caller holds mu.
+func (a *Agreement) updateStandIn() {
+	a.standIn.Store(&standIn{a.trial.working})
+	a.changed.Store(true)
+}
+
+// endTrial lets peers have the limits in force. Caller holds mu.
+func (a *Agreement) endTrial() {
+	a.trial = nil
+	a.standIn.Store(nil)
+	a.changed.Store(true)
+}

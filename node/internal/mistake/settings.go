@@ -1,0 +1,125 @@
+package mistake
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// Setting is the part of the limits that a mistake affects.
+type Setting interface {
+	// isReplaced reports whether the setting has a value in working that it does not have in file.
+	isReplaced(working, file *crdt.Set) bool
+}
+
+// Key is the key of a limit.
+type Key struct{ Limit string }
+
+func (k Key) isReplaced(working, _ *crdt.Set) bool {
+	old := working.Find(k.Limit)
+	return old != nil && old.Key != ""
+}
+
+// Measure is the counts or in_flight of a limit. A mistake in them changes the unit, or turns the limit off.
+type Measure struct{ Limit string }
+
+func (m Measure) isReplaced(working, file *crdt.Set) bool {
+	old, next := working.Find(m.Limit), file.Find(m.Limit)
+	if next == nil {
+		return false
+	}
+	if next.Unknown() == "" {
+		return old != nil && old.Amount != next.Amount
+	}
+	return slices.ContainsFunc(namesThatReach(file, next), func(name string) bool { return isEnforced(working, name) })
+}
+
+// namesThatReach returns the limits and groups whose requests need d.
+func namesThatReach(set *crdt.Set, d *crdt.Definition) []string {
+	names := append([]string{d.Name}, d.Groups...)
+	for i := range set.Limits {
+		if set.Limits[i].Then == d.Name {
+			names = append(names, namesThatReach(set, &set.Limits[i])...)
+		}
+	}
+	return names
+}
+
+// isEnforced reports whether a limit or group exists, and needs no limit that is turned off.
+func isEnforced(set *crdt.Set, name string) bool {
+	exists := false
+	for i := range set.Limits {
+		d := &set.Limits[i]
+		if d.Name != name && !slices.Contains(d.Groups, name) {
+			continue
+		}
+		exists = true
+		for ; d != nil; d = set.Find(d.Then) {
+			if d.Unknown() != "" {
+				return false
+			}
+		}
+	}
+	return exists
+}
+
+// Entry is the capacity and the rate that a plan gives a limit. After a mistake, the plan's customers get the limit's defaults.
+type Entry struct{ Plan, Limit string }
+
+func (e Entry) isReplaced(working, file *crdt.Set) bool {
+	oldDefault, nextDefault := working.Find(e.Limit), file.Find(e.Limit)
+	if oldDefault == nil || nextDefault == nil {
+		return false
+	}
+	name := oldDefault.ForPlan(e.Plan).Name
+	if old := working.Find(name); old != nil {
+		// An empty entry is stored as a copy of the defaults, and may go on following them.
+		isCopy := old.Capacity == oldDefault.Capacity && old.Rate == oldDefault.Rate
+		if !isCopy || file.Find(name) == nil {
+			return true
+		}
+	}
+	// The edit may move an allowance from the limit into the plan. The next quota of the chain would pay the difference.
+	spendsNextSooner := nextDefault.Then != "" && nextDefault.Capacity < oldDefault.Capacity
+	return spendsNextSooner && plansOf(working)[e.Plan]
+}
+
+// Plans is all entries of some plans.
+type Plans struct{ Names []string }
+
+func (p Plans) isReplaced(working, file *crdt.Set) bool {
+	kept := plansOf(file)
+	for i := range working.Limits {
+		limit, plan, ok := working.Limits[i].OfPlan()
+		if !ok || !slices.Contains(p.Names, plan) {
+			continue
+		}
+		if !kept[plan] || file.Find(limit) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// PlanName is the name of a plan. An invalid name may stand for any plan that the file lacks.
+type PlanName struct{}
+
+func (PlanName) isReplaced(working, file *crdt.Set) bool {
+	kept := plansOf(file)
+	for plan := range plansOf(working) {
+		if !kept[plan] {
+			return true
+		}
+	}
+	return false
+}
+
+func plansOf(set *crdt.Set) map[string]bool {
+	plans := map[string]bool{}
+	for i := range set.Limits {
+		if _, plan, ok := set.Limits[i].OfPlan(); ok {
+			plans[plan] = true
+		}
+	}
+	return plans
+}
