@@ -208,6 +208,19 @@ groups:
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawreloadfailed
 
+      - alert: OpenClawConfigMistake
+        expr: |
+          (min_over_time(openclaw_config_mistakes[1m]) > 0)
+            * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The config file of {{ $labels.node }} has a mistake"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) runs with a config file that has invalid or empty values. It ignores them, or keeps its last working limits. Its log has the lines."
+          promised: 2m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawconfigmistake
+
       # The threshold is two days, so that seven-day certificates renewed on schedule do not fire.
       # The metric exists only with TLS.
       - alert: OpenClawCertificateExpiring
