@@ -1,6 +1,6 @@
 # Limits and settings of this node. After you edit this file, run:
 #
-#   openclaw-edge check /etc/openclaw-edge/edge.yaml
+#   openclaw-edge check --strict /etc/openclaw-edge/edge.yaml
 #   systemctl reload openclaw-edge
 #
 # Set listen addresses, the node name and secrets in /etc/openclaw-edge/environment.
