@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,6 +18,9 @@ import (
 // confirmWithin is how long members have to confirm that they lack a reservation.
 const confirmWithin = time.Second
 
+// estimateOnly before an ID asks a member to disregard placeholders. An older member rejects that as an invalid ID, and so confirms nothing.
+const estimateOnly = "estimate:"
+
 var (
 	errLost = &api.Refusal{Status: http.StatusGone,
 		Detail: "no node has a record of this reservation, possibly because of a crash or an erasure; the settlement was not counted; unless the customer was erased, record the usage with POST /v1/charge/LIMIT/KEY"}
@@ -26,13 +30,16 @@ var (
 )
 
 // SettleUnlessLost is SettleTogether, except that it returns 410 and records nothing if all members confirm that they lack the reservation. It may
-// wait a second for them.
+// wait a second for them. A repeated settlement also gets 410 once it has been withdrawn: see withdraw.go.
 func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (int64, error)) ([]Settled, error) {
 	out, err := r.settle(id, used, false)
+	if err == nil && out[0].Again && r.withdrawIfLost(id) {
+		return nil, errLost
+	}
 	if !errors.Is(err, errUnknown) {
 		return out, err
 	}
-	lost := r.caughtUp() && r.othersLack(id)
+	lost := r.caughtUp() && r.othersLack(id, confirmWithin)
 	if out, err = r.settle(id, used, !lost); errors.Is(err, errUnknown) { // it may have arrived meanwhile
 		return nil, errLost
 	}
@@ -48,7 +55,7 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 
 // othersLack reports whether all other members confirm that they lack a reservation. It does not wait for members that are known to be silent.
 // Confirm fails at once for an older member, and waits for a version that is not known yet.
-func (r *Reservations) othersLack(id string) bool {
+func (r *Reservations) othersLack(id string, within time.Duration) bool {
 	v := r.View()
 	others := slices.DeleteFunc(slices.Clone(r.Refill.State.Load().Expected(v)), func(m gossip.Member) bool { return m.Node == v.Self })
 	if slices.ContainsFunc(others, func(m gossip.Member) bool {
@@ -56,7 +63,7 @@ func (r *Reservations) othersLack(id string) bool {
 	}) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), confirmWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
 	for _, m := range others {
@@ -65,8 +72,8 @@ func (r *Reservations) othersLack(id string) bool {
 	return g.Wait() == nil
 }
 
-// ConfirmLack returns nil if this node has caught up, and has no record of a reservation. An earlier settlement counts as a record: it was
-// accepted, so its retry must not be told to charge.
+// ConfirmLack returns nil if this node has caught up, and has no record of a reservation. An earlier settlement counts as a record, unless
+// the caller is about to withdraw it: it was accepted, so it may still count.
 func (r *Reservations) ConfirmLack(id string) error {
 	if !r.caughtUp() {
 		return errMayExist
@@ -74,7 +81,15 @@ func (r *Reservations) ConfirmLack(id string) error {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.lacks(id, now)
+	id, withdrawing := strings.CutPrefix(id, estimateOnly)
+	if !withdrawing {
+		return r.lacks(id, now)
+	}
+	parts, err := r.findParts(nil, id, now)
+	if hasEstimate(parts) {
+		return errMayExist
+	}
+	return err
 }
 
 // lacks returns nil if an id is valid, and this node has no record of it. Caller holds mu.
@@ -84,6 +99,10 @@ func (r *Reservations) lacks(id string, now int64) error {
 		return errMayExist
 	}
 	return err
+}
+
+func hasEstimate(parts []part) bool {
+	return slices.ContainsFunc(parts, func(p part) bool { return p.rec != nil && p.rec.Known() })
 }
 
 func hasRecord(parts []part) bool {

@@ -279,9 +279,7 @@ func (r *Reservations) remove(at uint32) {
 		rec = r.scratch.empty()
 		r.frozen.take(r.places[at].call, at, rec)
 	}
-	if used, settled := rec.Used(); settled && !rec.Known() {
-		r.Dropped.Record(dropped.SettlementUnmatched, "id", idText(rec.ID), "used", used)
-	}
+	r.reportUnmatched(rec)
 	if rec.Request != reservations.Reserve {
 		r.keyed[budgetOf(rec.Request)]--
 	}

@@ -48,8 +48,11 @@ type Recorder struct {
 	log   *slog.Logger
 	total atomic.Uint64
 
-	mu     sync.Mutex // guards logged
+	mu     sync.Mutex // guards the rest
 	logged map[Cause]time.Time
+
+	usageSince time.Time // see LogUsage
+	usageLines int
 }
 
 // New returns a Recorder with all series at zero.

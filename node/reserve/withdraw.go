@@ -1,0 +1,114 @@
+package reserve
+
+import (
+	"crypto/sha256"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/dropped"
+)
+
+// A settlement that got 202 waits in a placeholder for its reservation. If the caller repeats it and the reservation is lost, the node withdraws
+// the settlement and returns 410, so that the caller charges the usage. The withdrawal is a record of its own, which is replicated and stored.
+// It makes the reservation void if that appears after all.
+
+// reconfirmWithin replaces confirmWithin for a repeated settlement. It is below the clients' timeout, or they would skip a healthy node.
+const reconfirmWithin = 150 * time.Millisecond
+
+// withdrawalID returns the ID of a part's withdrawal, which outlasts the part by a second.
+func withdrawalID(id Part) Part {
+	sum := sha256.Sum256(append([]byte("withdrawn "), id[:]...))
+	return reservations.NewID([12]byte(sum[:]), id.Deadline(), id.Deadline()+1)
+}
+
+// isWithdrawn reports whether a part's settlement has been withdrawn. Caller holds mu.
+func (r *Reservations) isWithdrawn(id Part) bool { return r.placeOf(withdrawalID(id)) != 0 }
+
+// withdrawIfLost handles a repeated settlement, and reports whether it is withdrawn.
+func (r *Reservations) withdrawIfLost(id string) bool {
+	lost := r.isLost(id)
+	now := r.Wall().Unix()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	parts, err := r.findParts(nil, id, now)
+	if err != nil {
+		return false
+	}
+	lost = lost && !hasEstimate(parts) // it may have arrived meanwhile
+	if !lost && !slices.ContainsFunc(parts, func(p part) bool { return r.isWithdrawn(p.id) }) {
+		return false
+	}
+	for i := range parts {
+		r.withdraw(id, &parts[i], now)
+	}
+	return true
+}
+
+// isLost reports whether a settlement should stop waiting for its reservation.
+func (r *Reservations) isLost(id string) bool {
+	lastChance, overdue := r.isOverdue(id)
+	if !overdue || !r.caughtUp() || !r.isUpgraded() { // an older node cannot read a void record
+		return false
+	}
+	if r.Wall().Unix() < lastChance {
+		return r.othersLack(estimateOnly+id, reconfirmWithin)
+	}
+	// The missing member has not returned. Once the placeholder expires, nobody can tell whether the settlement has counted.
+	state := r.Refill.State.Load()
+	return state.Majority || 2*state.Reachable == state.Members
+}
+
+// isOverdue reports whether a settlement has waited for its reservation for a lease, after which a crashed member is known to be silent.
+func (r *Reservations) isOverdue(id string) (lastChance int64, overdue bool) {
+	now := r.Wall().Unix()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	parts, err := r.findParts(nil, id, now)
+	if err != nil || hasEstimate(parts) || parts[0].rec == nil {
+		return 0, false
+	}
+	placeholder := parts[0].rec
+	return placeholder.lastChance(), r.local()-placeholder.changed >= int64(r.Refill.Lease)
+}
+
+// withdraw records and logs the withdrawal of one part of the reservation id. Caller holds mu.
+func (r *Reservations) withdraw(id string, p *part, now int64) {
+	used, settled := p.usedBefore()
+	if !settled {
+		return
+	}
+	if !r.isWithdrawn(p.id) {
+		withdrawal := r.getOrCreate(withdrawalID(p.id), reservations.Reserve, now)
+		r.end(withdrawal, 0, now)
+		attrs := []any{"id", id, "used", used}
+		if p.limit != "" {
+			attrs = append(attrs, "limit", p.limit)
+		}
+		dropped.LogUsage(r.Dropped, "a reservation was lost; its caller is told to charge the usage", attrs...)
+	}
+	r.voidIfWithdrawn(p.rec, now)
+}
+
+// voidIfWithdrawn cancels a reservation whose caller has been told to charge its usage. Caller holds mu.
+func (r *Reservations) voidIfWithdrawn(rec *reservation, now int64) {
+	if !rec.Known() || rec.Void || !r.isWithdrawn(rec.ID) {
+		return
+	}
+	rec.Void = true
+	r.restate(rec, now)
+	r.touch(rec, false)
+	r.note(rec, r.local())
+}
+
+// reportUnmatched counts and logs a record that is being forgotten, if it is a placeholder whose usage nobody bills. Caller holds mu.
+func (r *Reservations) reportUnmatched(rec *reservation) {
+	used, _ := rec.Used()
+	if rec.Known() || used <= 0 || r.isWithdrawn(rec.ID) {
+		return
+	}
+	made, _ := rec.ID.Made()
+	attrs := []any{"id", idText(rec.ID), "used", used, "reserved_at", time.Unix(made, 0).UTC()}
+	r.Dropped.Record(dropped.SettlementUnmatched, attrs...)
+	dropped.LogUsage(r.Dropped, "a reservation was lost, and its usage is not billed", attrs...)
+}
