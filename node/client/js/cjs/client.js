@@ -14,12 +14,14 @@ const release_js_1 = require("./release.js");
 const request_js_1 = require("./request.js");
 const result_js_1 = require("./result.js");
 const symbols_js_1 = require("./symbols.js");
+const unread_js_1 = require("./unread.js");
 const waiting_js_1 = require("./waiting.js");
 class Client {
     #cluster;
     #undo = new WeakMap();
     #learned = new Map();
     #streams = new drain_js_1.OpenStreams();
+    #unread = new unread_js_1.UnreadResponses((error) => this.#onError(error));
     #open;
     #onError;
     #backlog = new backlog_js_1.Backlog((error) => this.#onError(error));
@@ -105,7 +107,10 @@ class Client {
                 strict = Boolean(call.strict);
             return result;
         };
-        const result = await (0, waiting_js_1.repeat)(attempt, { deadline, signal, queued: Boolean(queue) }, ({ body: { id }, again }) => {
+        const bucket = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key);
+        const waits = Boolean(queue) || maxWait > 0;
+        const reserve = waits ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
+        const result = await (0, waiting_js_1.repeat)(reserve, { deadline, signal, queued: Boolean(queue) }, ({ body: { id }, again }) => {
             const shared = again && options.idempotencyKey;
             if (id && !shared)
                 this.#backlog.add(() => (0, release_js_1.release)(this.#cluster, { id, strict }, amounts));
@@ -116,15 +121,18 @@ class Client {
         const reservation = { ...result, report: (used) => meter.report(used) };
         if (!result.allowed || !result.body.id)
             return work(reservation);
-        const charge = (cost) => this.charge(limit, key, cost);
+        const customer = typeof key === "object" ? { ...key } : key;
+        const charge = (cost) => this.charge(limit, customer, cost);
         const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, meter, ttl, onError: this.#onError, charge });
         const end = lease.start();
         let outcome;
         try {
             outcome = await work(reservation);
             const streamed = this.#streams.follow(outcome, ttl, end);
+            if (streamed?.body)
+                this.#unread.add(bucket, streamed.body, streamed.ended);
             if (streamed)
-                return streamed;
+                return streamed.copy;
         }
         catch (error) {
             await end();

@@ -13,10 +13,11 @@ class OpenStreams {
             start();
             return ended;
         }
-        const copy = (0, stream_js_1.untilStreamed)(value, idle, finish);
-        if (copy)
-            this.#open.set(finish, ended);
-        return copy;
+        const streamed = (0, stream_js_1.untilStreamed)(value, idle, finish);
+        if (!streamed)
+            return;
+        this.#open.set(finish, ended);
+        return { ...streamed, ended };
     }
     get size() {
         return this.#open.size;

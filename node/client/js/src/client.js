@@ -11,6 +11,7 @@ import { release, releaseJob } from "./release.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
 import { degradedResult, isDecision, resultOf } from "./result.js";
 import { connectWith, takeDescribed } from "./symbols.js";
+import { UnreadResponses } from "./unread.js";
 import { deadlineOf, repeat } from "./waiting.js";
 
 /**
@@ -41,6 +42,7 @@ export class Client {
   /** @type {import("./decide.js").Learned} */
   #learned = new Map();
   #streams = new OpenStreams();
+  #unread = new UnreadResponses((error) => this.#onError(error));
   #open;
   #onError;
   #backlog = new Backlog((error) => this.#onError(error));
@@ -164,7 +166,10 @@ export class Client {
       if (result.allowed) strict = Boolean(call.strict);
       return result;
     };
-    const result = await repeat(attempt, { deadline, signal, queued: Boolean(queue) }, ({ body: { id }, again }) => {
+    const bucket = await pathOf(prefixOf("reserve", limit), key);
+    const waits = Boolean(queue) || maxWait > 0;
+    const reserve = waits ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
+    const result = await repeat(reserve, { deadline, signal, queued: Boolean(queue) }, ({ body: { id }, again }) => {
       const shared = again && options.idempotencyKey; // an earlier scope may be using it
       if (id && !shared) this.#backlog.add(() => release(this.#cluster, { id, strict }, amounts));
     }).finally(() => {
@@ -174,14 +179,16 @@ export class Client {
     const reservation = { ...result, report: (used) => meter.report(used) };
     if (!result.allowed || !result.body.id) return work(reservation);
 
-    const charge = (/** @type {Cost} */ cost) => this.charge(limit, key, cost);
+    const customer = typeof key === "object" ? { ...key } : key; // the caller may reuse the object before a charge in the background
+    const charge = (/** @type {Cost} */ cost) => this.charge(limit, customer, cost);
     const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, meter, ttl, onError: this.#onError, charge });
     const end = lease.start();
     let outcome;
     try {
       outcome = await work(reservation);
       const streamed = this.#streams.follow(outcome, ttl, end);
-      if (streamed) return streamed;
+      if (streamed?.body) this.#unread.add(bucket, streamed.body, streamed.ended);
+      if (streamed) return streamed.copy;
     } catch (error) {
       await end();
       throw error;

@@ -8,7 +8,7 @@ export class OpenStreams {
   /** @type {Map<() => Promise<void>, Promise<void>>} The function that ends each scope, and a promise of its end. */
   #open = new Map();
 
-  /** @type {typeof untilStreamed} */
+  /** Calls untilStreamed, and adds a promise of the scope's end. @template T @param {T} value @param {number} idle @param {() => Promise<void>} end */
   follow(value, idle, end) {
     let start = () => {};
     const ended = new Promise((resolve) => (start = () => resolve(undefined))).then(end).finally(() => this.#open.delete(finish));
@@ -17,9 +17,10 @@ export class OpenStreams {
       start();
       return ended;
     }
-    const copy = untilStreamed(value, idle, finish);
-    if (copy) this.#open.set(finish, ended);
-    return copy;
+    const streamed = untilStreamed(value, idle, finish);
+    if (!streamed) return;
+    this.#open.set(finish, ended);
+    return { ...streamed, ended };
   }
 
   get size() {
