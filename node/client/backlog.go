@@ -33,14 +33,18 @@ func isTemporary(err error) bool {
 	return errors.Is(err, ErrUnavailable) || errors.Is(err, errUnconfirmed)
 }
 
-func (b *backlog) add(attempt func() error) {
+func (b *backlog) add(attempt func() error) { b.addFor(rememberedFor, attempt) }
+
+// addFor repeats attempt while its error is temporary, but no longer than lifetime.
+func (b *backlog) addFor(lifetime time.Duration, attempt func() error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.jobs) >= maxBacklog {
 		b.giveUp(errors.New("too many are waiting"))
 		return
 	}
-	if b.jobs = append(b.jobs, job{attempt, time.Now().Add(rememberedFor)}); b.drained == nil {
+	b.jobs = append(b.jobs, job{attempt, time.Now().Add(lifetime)})
+	if b.drained == nil {
 		b.drained = make(chan struct{})
 		go func() {
 			for b.round() {

@@ -129,7 +129,8 @@ func TestWaiting(t *testing.T) {
 			calls: "a/wait/reserve#1 a/replay#1 a/replay#1 a/replay#1"},
 		"an older node rejects a replay": {script: script{hangs, responds(400, `{"detail":"unknown parameter"}`)}, scope: true, want: "degraded", took: 65 * s,
 			calls: "a/wait/reserve#1 a/replay#1"},
-		"an ordinary settlement is sent once": {script: script{grants, accepts, grants}, scope: true, want: "allowed", calls: "a/wait/reserve#1 a/settle"},
+		"an ordinary settlement is repeated after its scope": {script: script{grants, accepts, accepts, grants}, scope: true, want: "allowed",
+			calls: "a/wait/reserve#1 a/settle a/settle a/settle"},
 		"a lost strict reservation is charged": {script: script{grantsStrict, accepts, responds(410, `{"detail":"lost"}`), grants}, scope: true, want: "allowed",
 			calls: "a/wait/reserve#1 a/settle b/settle a/charge"},
 	} {

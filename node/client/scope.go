@@ -60,6 +60,7 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 		return d, work(&Scope{Decision: *d})
 	}
 
+	r.Keys = maps.Clone(r.Keys) // the caller may reuse the map before a charge in the background
 	s := newScope(*d, r)
 	l := &lease{client: c, scope: s, request: r, strict: got.strict, id: got.id, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
 	ctx = context.WithoutCancel(ctx)
@@ -260,22 +261,35 @@ func (l *lease) settleOnce(ctx context.Context, last bool) error {
 		}
 	}
 	if l.settling != nil {
-		settlement := call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(l.settling), failover: true, progress: &progress{strict: l.strict}}
-		switch got, err := ask(ctx, l.client, settlement, func(_ *http.Response, s *api.Settled) bool { return s.ID == l.id }); {
+		switch status, err := l.sendSettlement(ctx, l.settling); {
 		case l.pending != nil && isForgotten(err):
 			l.client.cfg.Logger.Warn("the nodes no longer know whether a renewal has counted, so its usage is not charged", "limit", l.request.Limit, "usage", l.pending)
 			l.deduct()
 		case hasStatus(err, http.StatusGone):
 		case err != nil:
 			return err
-		case l.strict && !got.Applied:
-			return errUnconfirmed
+		case status == http.StatusAccepted:
+			l.confirmLater(ctx, l.settling)
+			l.deduct()
 		default:
 			l.deduct()
 		}
 		l.settling = nil
 	}
-	return l.charge(ctx)
+	return l.charge(ctx, l.rest, l.chargeKey)
+}
+
+// sendSettlement returns the HTTP status of a successful settlement. That of a strict limit must have been applied.
+func (l *lease) sendSettlement(ctx context.Context, usage map[string]int64) (status int, err error) {
+	settlement := call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(usage), failover: true, progress: &progress{strict: l.strict}}
+	got, err := ask(ctx, l.client, settlement, func(resp *http.Response, s *api.Settled) bool {
+		status = resp.StatusCode
+		return s.ID == l.id
+	})
+	if err == nil && l.strict && !got.Applied {
+		return 0, errUnconfirmed
+	}
+	return status, err
 }
 
 // deduct notes that the usage in the settlement needs no charge.
@@ -291,10 +305,13 @@ func isForgotten(err error) bool {
 	return ok && refused.Status == http.StatusGone && strings.Contains(refused.Detail, "reservation expired")
 }
 
+func hasUsage(amounts map[string]int64) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(amounts)), func(n int64) bool { return n > 0 })
+}
+
 // charge records the rest of the usage without the reservation.
-func (l *lease) charge(ctx context.Context) error {
-	rest := l.rest
-	if !slices.ContainsFunc(slices.Collect(maps.Values(rest)), func(n int64) bool { return n > 0 }) {
+func (l *lease) charge(ctx context.Context, rest map[string]int64, idempotencyKey string) error {
+	if !hasUsage(rest) {
 		return nil
 	}
 	r, suffix := l.request, ""
@@ -304,7 +321,7 @@ func (l *lease) charge(ctx context.Context) error {
 	}
 	path, err := r.path("charge")
 	if err == nil {
-		_, err = l.client.charge(ctx, call{path: path + suffix, failover: true, progress: &progress{key: l.chargeKey}})
+		_, err = l.client.charge(ctx, call{path: path + suffix, failover: true, progress: &progress{key: idempotencyKey}})
 	}
 	if errors.Is(err, ErrOutcomeUnknown) && l.client.keys.Load() == keysHonored {
 		return errors.Join(err, ErrUnavailable) // it can be repeated

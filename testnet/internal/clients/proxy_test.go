@@ -40,6 +40,8 @@ const (
 	deposed   fault = "deposed"   // forward, then respond with undecided instead of 200
 	forgotten fault = "forgotten" // respond to renewals and settlements with the 410 for a reservation that is too old
 	unapplied fault = "unapplied" // accept a settlement, and lose it
+	accepted  fault = "accepted"  // respond to a settlement with a node's 202
+	orphaned  fault = "orphaned"  // like gone for settlements, and like drop for other requests
 	blocked   fault = "blocked"   // respond with a node's 403 for a blocked customer
 	exhausted fault = "exhausted" // respond with a node's 429
 )
@@ -120,6 +122,12 @@ func (p *proxy) note(r *http.Request) (_ fault, hold <-chan struct{}) {
 	if p.fault == forgotten && endpoint != "renew" && endpoint != "settle" {
 		return "", hold
 	}
+	if p.fault == orphaned {
+		if endpoint == "settle" {
+			return gone, hold
+		}
+		return drop, hold
+	}
 	if f, only, _ := strings.Cut(string(p.fault), " "); only == "" || only == endpoint {
 		return fault(f), hold
 	}
@@ -156,6 +164,9 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		api.Problem{Status: 410, Detail: "this reservation expired at 2030-01-01T00:00:00Z and its estimate was refunded"}.Write(w)
 	case unapplied:
 		json.NewEncoder(w).Encode(api.Settled{ID: strings.TrimPrefix(r.URL.Path, "/v1/settle/")})
+	case accepted:
+		w.WriteHeader(http.StatusAccepted)
+		json.NewEncoder(w).Encode(object{"id": strings.TrimPrefix(r.URL.Path, "/v1/settle/"), "known": false})
 	case website:
 		io.WriteString(w, "<html>Welcome</html>")
 	case noQuorum:

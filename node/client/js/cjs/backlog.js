@@ -13,12 +13,12 @@ class Backlog {
     constructor(onError) {
         this.#onError = onError;
     }
-    add(attempt) {
+    add(attempt, lifetime = idempotency_js_1.rememberedFor) {
         if (this.#jobs.length >= maxJobs)
             return this.#giveUp(new Error("too many are waiting"));
         this.#added = Date.now();
         this.#timer?.ref?.();
-        if (this.#jobs.push({ attempt, until: this.#added + idempotency_js_1.rememberedFor }) === 1)
+        if (this.#jobs.push({ attempt, until: this.#added + lifetime }) === 1)
             void this.#round();
     }
     async #round() {

@@ -81,12 +81,12 @@ class Lease {
         const used = this.#unconfirmed ?? this.#config.meter.since(this.#counted, false);
         const call = { ...this.#call("renew", [...(0, request_js_1.amountParams)(used), `ttl=${Math.min(this.#config.ttl, maxRenewal)}ms`]), inDoubt };
         this.#overdue = true;
-        const id = await this.#send(call).finally(() => (this.#unconfirmed = call.inDoubt ? used : undefined));
+        const renewed = await this.#send(call).finally(() => (this.#unconfirmed = call.inDoubt ? used : undefined));
         this.#overdue = false;
-        if (!id)
+        if (!renewed)
             return;
         this.#unconfirmed = undefined;
-        this.#id = id;
+        this.#id = renewed.id;
         for (const name in used)
             this.#counted[name] = (this.#counted[name] ?? 0) + used[name];
     }
@@ -107,7 +107,7 @@ class Lease {
         }
     }
     async #settleOnce(last) {
-        const { meter, charge, cluster, onError } = this.#config;
+        const { meter, onError } = this.#config;
         if (!this.#final) {
             if (this.#unconfirmed && !this.#lost) {
                 await this.#renew().catch((error) => {
@@ -120,6 +120,8 @@ class Lease {
         }
         const { rest, settling, chargeKey } = this.#final;
         const settled = settling && !this.#lost && (await this.#send(this.#call("settle", (0, request_js_1.amountParams)(settling))));
+        if (settled && settled.status === 202)
+            this.#confirmLater(settling);
         const unknown = this.#forgotten && this.#unconfirmed;
         if (settling && (settled || unknown)) {
             if (unknown)
@@ -128,6 +130,26 @@ class Lease {
                 rest[name] = Math.max(0, rest[name] - settling[name]);
         }
         this.#final.settling = undefined;
+        await this.#charge(rest, chargeKey);
+    }
+    #confirmLater(usage) {
+        if (!Object.values(usage).some(Boolean))
+            return;
+        const { backlog, ttl } = this.#config;
+        const key = `openclaw-lost-${this.#id.split(".")[0]}`;
+        const confirm = async () => {
+            const settled = await this.#send(this.#call("settle", (0, request_js_1.amountParams)(usage)));
+            if (settled?.status === 202)
+                throw new errors_js_1.UnavailableError("openclaw-edge: the reservation has not reached the node");
+            if (this.#forgotten)
+                throw new errors_js_1.OutcomeUnknownError(`the usage may have counted, so it is not charged: ${JSON.stringify(usage)}`);
+            if (this.#lost)
+                backlog.add(() => this.#charge(usage, key));
+        };
+        backlog.add(confirm, 2 * Math.min(ttl, maxRenewal) + idempotency_js_1.rememberedFor);
+    }
+    async #charge(rest, chargeKey) {
+        const { meter, charge, cluster } = this.#config;
         if (!Object.values(rest).some(Boolean) || (!meter.named && this.#id.includes(".")))
             return;
         await charge({ ...(meter.named ? { cost: 0, amounts: rest } : { cost: rest.used }), idempotencyKey: chargeKey }).catch((error) => {
@@ -140,10 +162,10 @@ class Lease {
     }
     async #send(call) {
         try {
-            const { body } = await this.#config.cluster.ask(call, (body, status) => status < 300 && typeof body.id === "string");
+            const { status, body } = await this.#config.cluster.ask(call, (body, status) => status < 300 && typeof body.id === "string");
             if (call.strict && !body.applied)
                 throw new errors_js_1.UnavailableError("openclaw-edge: the coordinator of strict limits has not confirmed the settlement");
-            return (body.id);
+            return { status, id: (body.id) };
         }
         catch (error) {
             if (!(error instanceof errors_js_1.RequestError && error.status === 410))

@@ -18,12 +18,12 @@ export class Backlog {
     this.#onError = onError;
   }
 
-  /** @param {() => Promise<unknown>} attempt  It is repeated while it throws an UnavailableError. */
-  add(attempt) {
+  /** @param {() => Promise<unknown>} attempt  It is repeated while it throws an UnavailableError. @param {number} [lifetime]  In ms. */
+  add(attempt, lifetime = rememberedFor) {
     if (this.#jobs.length >= maxJobs) return this.#giveUp(new Error("too many are waiting"));
     this.#added = Date.now();
     this.#timer?.ref?.();
-    if (this.#jobs.push({ attempt, until: this.#added + rememberedFor }) === 1) void this.#round();
+    if (this.#jobs.push({ attempt, until: this.#added + lifetime }) === 1) void this.#round();
   }
 
   async #round() {

@@ -1,5 +1,5 @@
 import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
-import { generateKey } from "./idempotency.js";
+import { generateKey, rememberedFor } from "./idempotency.js";
 import { encode } from "./protocol.js";
 import { amountParams, whole } from "./request.js";
 import { finishesWithin, sleep } from "./sleep.js";
@@ -108,11 +108,11 @@ export class Lease {
     const used = this.#unconfirmed ?? this.#config.meter.since(this.#counted, false);
     const call = { ...this.#call("renew", [...amountParams(used), `ttl=${Math.min(this.#config.ttl, maxRenewal)}ms`]), inDoubt };
     this.#overdue = true;
-    const id = await this.#send(call).finally(() => (this.#unconfirmed = call.inDoubt ? used : undefined));
+    const renewed = await this.#send(call).finally(() => (this.#unconfirmed = call.inDoubt ? used : undefined));
     this.#overdue = false;
-    if (!id) return;
+    if (!renewed) return;
     this.#unconfirmed = undefined;
-    this.#id = id;
+    this.#id = renewed.id;
     for (const name in used) this.#counted[name] = (this.#counted[name] ?? 0) + used[name];
   }
 
@@ -138,7 +138,7 @@ export class Lease {
    * @param {boolean} last
    */
   async #settleOnce(last) {
-    const { meter, charge, cluster, onError } = this.#config;
+    const { meter, onError } = this.#config;
     if (!this.#final) {
       if (this.#unconfirmed && !this.#lost) {
         await this.#renew().catch((error) => {
@@ -150,12 +150,33 @@ export class Lease {
     }
     const { rest, settling, chargeKey } = this.#final;
     const settled = settling && !this.#lost && (await this.#send(this.#call("settle", amountParams(settling))));
+    if (settled && settled.status === 202) this.#confirmLater(settling);
     const unknown = this.#forgotten && this.#unconfirmed;
     if (settling && (settled || unknown)) {
       if (unknown) onError(new OutcomeUnknownError(`openclaw-edge: a renewal may have counted, so it is not charged: ${JSON.stringify(unknown)}`));
       for (const name in settling) rest[name] = Math.max(0, rest[name] - settling[name]);
     }
     this.#final.settling = undefined;
+    await this.#charge(rest, chargeKey);
+  }
+
+  /** Repeats a settlement that got 202 until a node has the reservation, or reports it lost. In that case it charges. @param {Amounts} usage */
+  #confirmLater(usage) {
+    if (!Object.values(usage).some(Boolean)) return;
+    const { backlog, ttl } = this.#config;
+    const key = `openclaw-lost-${this.#id.split(".")[0]}`; // the same for all scopes that share the reservation
+    const confirm = async () => {
+      const settled = await this.#send(this.#call("settle", amountParams(usage)));
+      if (settled?.status === 202) throw new UnavailableError("openclaw-edge: the reservation has not reached the node");
+      if (this.#forgotten) throw new OutcomeUnknownError(`the usage may have counted, so it is not charged: ${JSON.stringify(usage)}`);
+      if (this.#lost) backlog.add(() => this.#charge(usage, key)); // a job of its own, which ends before the nodes forget the key
+    };
+    backlog.add(confirm, 2 * Math.min(ttl, maxRenewal) + rememberedFor); // a renewed reservation lasts up to twice its ttl
+  }
+
+  /** Records usage without the reservation. @param {Amounts} rest @param {string} chargeKey */
+  async #charge(rest, chargeKey) {
+    const { meter, charge, cluster } = this.#config;
     if (!Object.values(rest).some(Boolean) || (!meter.named && this.#id.includes("."))) return; // a group has counted the request already
     await charge({ ...(meter.named ? { cost: 0, amounts: rest } : { cost: rest.used }), idempotencyKey: chargeKey }).catch((error) => {
       throw error instanceof OutcomeUnknownError && cluster.honorsKeys ? new UnavailableError(error.message) : error;
@@ -168,12 +189,12 @@ export class Lease {
     return { method: "POST", path: `/v1/${operation}/${encode(this.#id)}?${params.join("&")}`, strict };
   }
 
-  /** Returns the ID in the response, or nothing if the reservation is lost. @param {import("./transport.js").Call} call */
+  /** Returns the status and the ID of the response, or nothing if the reservation is lost. @param {import("./transport.js").Call} call */
   async #send(call) {
     try {
-      const { body } = await this.#config.cluster.ask(call, (body, status) => status < 300 && typeof body.id === "string");
+      const { status, body } = await this.#config.cluster.ask(call, (body, status) => status < 300 && typeof body.id === "string");
       if (call.strict && !body.applied) throw new UnavailableError("openclaw-edge: the coordinator of strict limits has not confirmed the settlement");
-      return /** @type {string} */ (body.id);
+      return { status, id: /** @type {string} */ (body.id) };
     } catch (error) {
       if (!(error instanceof RequestError && error.status === 410)) throw error;
       this.#lost = true;

@@ -34,7 +34,7 @@ class Scripted(Client):
     def __init__(self, outcomes):
         super().__init__("http://a,http://b", on_failure="open")
         self.outcomes, self.sent, self.cleanups, self.now = list(outcomes), [], [], 0
-        self._cluster.later = self.cleanups.append
+        self._cluster.later = lambda operation, *_: self.cleanups.append(operation)
 
     def _run(self, steps, cancel=None):
         outcome = None
@@ -141,6 +141,7 @@ def test_only_a_strict_limits_settlement_is_repeated_until_it_is_applied(scripte
         with client.reserve("llm", "k", queue={}):
             pass
         assert len(client.sent) == requests
+    assert len(client.cleanups) == 1  # the ordinary one continues in the background
 
 
 def test_pause_needs_one_node_with_queues(scripted):

@@ -26,12 +26,12 @@ class Backlog:
     def busy(self) -> bool:
         return os.getpid() in self._workers
 
-    def add(self, attempt: Callable[[], None]) -> None:
-        """Calls `attempt` until it raises no UnavailableError."""
+    def add(self, attempt: Callable[[], None], seconds: float = REMEMBERED_SECONDS) -> None:
+        """Calls `attempt` until it raises no UnavailableError, for at most so many seconds."""
         if len(self._jobs) >= MAX_JOBS:
             self._give_up("too many are waiting")
         else:
-            self._jobs.append((attempt, time.monotonic() + REMEMBERED_SECONDS))
+            self._jobs.append((attempt, time.monotonic() + seconds))
         self._start()
 
     def wait(self) -> None:

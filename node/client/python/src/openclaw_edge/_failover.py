@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, TypeVar
 from urllib.parse import urlencode, urlsplit
 
-from ._backlog import Backlog
+from ._backlog import REMEMBERED_SECONDS, Backlog
 from ._liveness import Liveness
 from ._types import OutcomeUnknownError, RequestError, UnavailableError
 
@@ -218,9 +218,9 @@ class Cluster:
         self.warned: set[str] = set()
         self.honors_keys: bool | None = None  # whether the cluster has used the latest idempotency key
 
-    def later(self, operation: Callable[[], Steps[None]]) -> None:
+    def later(self, operation: Callable[[], Steps[None]], seconds: float = REMEMBERED_SECONDS) -> None:
         """Repeats an operation in the background while it raises UnavailableError."""
-        self.backlog.add(lambda: self._run_blocking(operation()))
+        self.backlog.add(lambda: self._run_blocking(operation()), seconds)
 
     def send(self, call: Call) -> Steps[Response]:
         """Returns the first response that is not a failure of its node. A call with a key gets a second attempt, even on the same node."""

@@ -1,11 +1,13 @@
 """The accounting of one reservation."""
 
+import os
 import threading
 from collections.abc import Mapping
 from functools import partial
 from urllib.parse import quote, urlencode
 
 from . import _calls
+from ._backlog import REMEMBERED_SECONDS
 from ._failover import Call, Cluster, Response, Steps, generate_key, log
 from ._queue import Waiter
 from ._types import Amounts, Error, Key, OutcomeUnknownError, Queue, RequestError, Result, UnavailableError
@@ -14,6 +16,11 @@ MAX_RENEWAL_TTL = 1800.0
 MAX_USED = 10**12
 EXIT_SECONDS = 3.0  # for which a scope waits for its settlement
 SETTLE_PAUSES = (0.1, 1.0, 1.0)  # together longer than a failed node is skipped
+
+
+def _is_forgotten(response: Response) -> bool:
+    """Reports whether a reservation is too old to be remembered. Unlike one that a crash has lost, it may have counted."""
+    return response.status == 410 and "reservation expired" in response.detail
 
 
 class Ledger:
@@ -166,29 +173,59 @@ class Ledger:
             if response.status < 300 and call.strict and not response.body.get("applied"):
                 self.settled = self._settling == self._rest
                 raise UnavailableError("the coordinator of strict limits has not confirmed the settlement")
+            if response.status == 202:
+                self._confirm_later(self._settling)
             if response.status < 300 or self._may_have_renewed(response):
                 self._rest = {name: max(0, amount - self._settling[name]) for name, amount in self._rest.items()}
             elif response.status != 410:
                 raise response.error()
             self._settling = {}
-        rest = dict(self._rest)
+        self._charging = True
+        try:
+            yield from self._charge(self._rest, self._charge_key)
+        except Error:
+            self._charging = False
+            raise
+        self.settled = True
+
+    def _confirm_later(self, usage: Amounts) -> None:
+        """Repeats a settlement that got 202 until a node has the reservation, or reports it lost. In that case it charges the usage."""
+        key = "openclaw-lost-" + self._id.partition(".")[0]  # the same for all scopes that share the reservation
+        owner = os.getpid()
+
+        def confirm() -> Steps[None]:
+            if os.getpid() != owner:  # a forked child could charge after the nodes have forgotten the parent's charge
+                return
+            response = yield from self._cluster.send(self._call("settle", usage))
+            if response.status == 202:
+                raise UnavailableError("the reservation has not reached the node")
+            if _is_forgotten(response):
+                raise OutcomeUnknownError(f"usage of {self._limit} may have counted, so it is not charged: {usage}")
+            if response.status == 410:
+                self._cluster.later(partial(self._charge, usage, key))  # a job of its own, which ends before the nodes forget the key
+            elif response.status >= 400:
+                raise response.error()
+
+        if any(usage.values()):
+            self._cluster.later(confirm, 2 * self._renewal_ttl + REMEMBERED_SECONDS)  # a renewed reservation lasts up to twice its ttl
+
+    def _charge(self, usage: Amounts, idempotency_key: str) -> Steps[None]:
+        """Records usage without the reservation."""
+        rest = dict(usage)
         cost = rest.pop("used", 0)
         if "." in self._id:  # a group has counted the request already
             cost = 0
         if cost or any(rest.values()):
-            self._charging = True
             try:
-                yield from _calls.charge(self._cluster, self._limit, self._key, cost, rest, self._charge_key)
-            except Error as error:
-                self._charging = False
-                if isinstance(error, OutcomeUnknownError) and self._cluster.honors_keys:
+                yield from _calls.charge(self._cluster, self._limit, self._key, cost, rest, idempotency_key)
+            except OutcomeUnknownError as error:
+                if self._cluster.honors_keys:
                     raise UnavailableError(str(error)) from error
                 raise
-        self.settled = True
 
     def _may_have_renewed(self, response: Response) -> bool:
         """Reports and logs that the nodes have forgotten a reservation with an unconfirmed renewal, which a charge could repeat."""
-        if not (self._unconfirmed and response.status == 410 and "reservation expired" in response.detail):
+        if not (self._unconfirmed and _is_forgotten(response)):
             return False
         log.warning("a renewal of %s may have counted, so it is not charged: %s", self._limit, self._unconfirmed)
         return True
