@@ -147,3 +147,21 @@ def test_stopping_settles_open_streams(node, options, key, stop):
     code = f"node, options, key = {(node, options, key)!r}{STOPPING}{stop}"
     subprocess.run([sys.executable, "-c", code], cwd=ROOT / "node/client/python/src", check=True, timeout=PATIENCE)
     assert Client(node, **options).usage("many", key)[0].used == 7
+
+
+def test_reading_settled_during_an_outage_warns_once_against_charging(binary, tmp_path, options, monkeypatch, caplog):
+    def warnings():
+        return sum("would bill it twice" in message for message in caplog.messages)
+
+    monkeypatch.setattr(_sync, "EXIT_SECONDS", 0.2)
+    with running_node(binary, tmp_path / "edge") as (process, address, _):
+        with Client(f"http://{address}", **options).reserve("many", "ann", cost=50, ttl=10 * PATIENCE) as reservation:
+            assert not reservation.settled
+            process.send_signal(signal.SIGSTOP)
+            os.waitpid(process.pid, os.WUNTRACED)
+        before = warnings()
+        seen = [reservation.settled, reservation.settled]
+        process.send_signal(signal.SIGCONT)
+        eventually(lambda: reservation.settled)
+        assert seen == [False, False]
+        assert (before, warnings()) == (0, 1)

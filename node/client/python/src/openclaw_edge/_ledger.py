@@ -59,6 +59,7 @@ class Ledger:
         self._lock = threading.Lock()  # owns _users
         self._users = 1  # the block and the streams that have not ended
         self._warned_late = False
+        self._warn_on_read = False  # the settlement has outlasted its scope, and the application has not read `settled` since
         self.rejection: RequestError | None = None  # of the settlement
         self.ttl = ttl
         self.renew_every = self._renewal_ttl / 3
@@ -152,7 +153,16 @@ class Ledger:
         self._cluster.later(self._settle_once)
 
     def warn_unsettled(self, cause: object) -> None:
+        self._warn_on_read = True
         log.warning("a settlement of %s continues in the background: %s: %s", self._limit, self._rest, cause)
+
+    def read_settled(self) -> bool:
+        """Returns `settled`. It warns an application that may charge the usage itself, as earlier releases required."""
+        settled = self.settled
+        if self._warn_on_read and not settled:
+            self._warn_on_read = False
+            log.warning("settled is false, but the client keeps settling the usage of %s; charging it would bill it twice", self._limit)
+        return settled
 
     def _settle_once(self, last: bool = True) -> Steps[None]:
         """Continues where the previous attempt has failed.
@@ -260,8 +270,8 @@ class BaseReservation:
 
     @property
     def settled(self) -> bool:
-        """Whether a node has accepted the final usage."""
-        return self._ledger.settled
+        """Whether a node has accepted the final usage. In an outage the client keeps trying, so do not charge that usage yourself."""
+        return self._ledger.read_settled()
 
     def __bool__(self) -> bool:
         return self.allowed
