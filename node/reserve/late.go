@@ -29,6 +29,8 @@ func (r *Reservations) takesLate(in *reservations.Reservation, now int64, stored
 	case !r.caughtUp(): // it is not known yet whether other nodes were running
 		r.setAside(in, now)
 		return false
+	case r.isWithdrawn(in.ID): // the other nodes never had it
+		return true
 	case in.Target(now) == in.Net(): // nodes that start later must learn that it was applied
 		return wasTakenOver(in)
 	}

@@ -16,10 +16,11 @@ import (
 // reconfirmWithin replaces confirmWithin for a repeated settlement. It is below the clients' timeout, or they would skip a healthy node.
 const reconfirmWithin = 150 * time.Millisecond
 
-// withdrawalID returns the ID of a part's withdrawal, which outlasts the part by a second.
+// withdrawalID returns the ID of a part's withdrawal, which outlasts the part by as much as every release accepts.
 func withdrawalID(id Part) Part {
 	sum := sha256.Sum256(append([]byte("withdrawn "), id[:]...))
-	return reservations.NewID([12]byte(sum[:]), id.Deadline(), id.Deadline()+1)
+	made, _ := id.Made()
+	return reservations.NewID([12]byte(sum[:]), id.Deadline(), max(id.Deadline()+1, made+int64(MaxTTL/time.Second)))
 }
 
 // isWithdrawn reports whether a part's settlement has been withdrawn. Caller holds mu.
@@ -95,6 +96,7 @@ func (r *Reservations) voidIfWithdrawn(rec *reservation, now int64) {
 	if !rec.Known() || rec.Void || !r.isWithdrawn(rec.ID) {
 		return
 	}
+	rec.Settle(0) // the format has no void record without a settlement
 	rec.Void = true
 	r.restate(rec, now)
 	r.touch(rec, false)

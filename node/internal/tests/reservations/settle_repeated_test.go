@@ -115,3 +115,17 @@ func TestMinorityDoesNotRejectASettlement(t *testing.T) {
 		}
 	})
 }
+
+func TestWithdrawnEstimateIsRefundedIfItsOwnerReturnsLate(t *testing.T) {
+	withUnreplicated(t, func(_ *testing.T, u unreplicated) {
+		u.owner.Stop()
+		time.Sleep(4*time.Minute + 12*time.Second)
+		u.first.Want(u.settle, "^410")
+		u.first.OK("POST /v1/charge/a-tokens?org=acme&tokens=30")
+		time.Sleep(3 * time.Minute)
+		u.owner.Net.HealAll()
+		u.owner.Start()
+		u.heal()
+		u.first.WantUsage("org=acme", 30, 0)
+	})
+}
