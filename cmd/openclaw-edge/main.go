@@ -17,6 +17,7 @@ import (
 	"github.com/openclaw/edge/cmd/cli"
 	"github.com/openclaw/edge/cmd/openclaw-edge/ctl"
 	"github.com/openclaw/edge/cmd/openclaw-edge/exporter"
+	"github.com/openclaw/edge/cmd/openclaw-edge/internal/impact"
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/node/access"
 	"github.com/openclaw/edge/node/api"
@@ -79,7 +80,7 @@ openclaw-edge run --config edge.yaml --gossip 10.0.0.2:7946 --join 10.0.0.1:7946
 type checkCmd struct {
 	File    string `arg:"" help:"Config file to validate."`
 	Strict  bool   `help:"Also fail if the file has an invalid or empty value that a node would ignore. Recommended before every deployment."`
-	Against string `placeholder:"OLD" help:"Compare with this earlier config file, and warn about changes that reset or orphan customer data."`
+	Against string `placeholder:"OLD" help:"Compare with this earlier config file, and warn about lower limits, skipped quotas, and changes that reset or orphan customer data."`
 }
 
 func (*checkCmd) Help() string {
@@ -226,7 +227,7 @@ func check(file, against string, strict bool) error {
 		if err != nil {
 			return fmt.Errorf("--against: %w", err)
 		}
-		warnings := config.DataWarnings(old, c.Limits)
+		warnings := append(config.DataWarnings(old, c.Limits), impact.Warnings(old, c.Limits)...)
 		for _, w := range warnings {
 			fmt.Printf("%s: warning: %s\n", file, w)
 		}

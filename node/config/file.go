@@ -48,6 +48,7 @@ func ReadLimits(path string) ([]crdt.Definition, error) {
 	r.read(text, &f)
 	r.names(f.Keys)
 	limits := r.limits(f.Limits)
+	r.groups(f.Groups, limits)
 	limits = append(limits, r.plans(f.Plans, limits)...)
 	return limits, r.err()
 }

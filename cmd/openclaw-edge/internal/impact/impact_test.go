@@ -1,0 +1,60 @@
+package impact
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/config"
+)
+
+const base = `
+limits:
+  - {name: api, capacity: 100, refill_rate: 10}
+  - {name: burst, capacity: 20, window: 2s}
+  - {name: monthly, capacity: 50, window: month, then: credits}
+  - {name: credits, capacity: 0, window: lifetime, then: overage}
+  - {name: overage, capacity: unlimited, window: lifetime}
+groups: {chat: [api, monthly]}
+plans:
+  pro: {monthly: 5000, api: {capacity: 500, refill_rate: 50}}
+  team: {burst: 40}
+`
+
+func TestWarnings(t *testing.T) {
+	const chain = ": the spending chain changes from monthly -> credits -> overage to "
+	for _, c := range []struct {
+		edit []string
+		want string
+	}{
+		{[]string{"capacity: 100", "capacity: 101", "refill_rate: 10", "refill_rate: 11", "5000", "unlimited"}, ""},
+		{[]string{"capacity: 100", "capacity: 90"}, "limit api: capacity falls from 100 to 90"},
+		{[]string{"refill_rate: 10", "refill_rate: 10/m"}, "limit api: rate falls from 10/s to 10/m"},
+		{[]string{"capacity: 20", "capacity: 10"}, "limit burst: capacity falls from 20 to 10"},
+		{[]string{"2s", "4s"}, "limit burst: rate falls from 10/s to 5/s\nlimit burst in plan team: rate falls from 20/s to 10/s"},
+		{[]string{"unlimited", "9"}, "limit overage: capacity falls from unlimited to 9"},
+		{[]string{"5000", "600"}, "limit monthly in plan pro: capacity falls from 5000 to 600"},
+		{[]string{"monthly: 5000, ", ""}, "limit monthly in plan pro: capacity falls from 5000 to 50"},
+		{[]string{"burst: 40", "burst: 40, monthly: 0"}, "limit monthly in plan team: capacity falls from 50 to 0"},
+		{[]string{"refill_rate: 50", "refill_rate: 5"}, "limit api in plan pro: rate falls from 50/s to 5/s"},
+		{[]string{"then: credits", "then: overage"}, "limit monthly" + chain + "monthly -> overage: it skips credits, even for customers who have a balance there"},
+		{[]string{"api, monthly", "api, credits"}, "group chat" + chain + "credits -> overage: it skips monthly, even for customers who have a balance there"},
+		{[]string{"then: credits", "then: overage", ", then: overage", "", "lifetime}", "lifetime, then: credits}"},
+			"limit credits: the spending chain changes from credits -> overage to credits: it skips overage, even for customers who have a balance there\n" +
+				"limit monthly" + chain + "monthly -> overage -> credits: its quotas are spent in another order"},
+	} {
+		got := strings.Join(Warnings(parse(t, base), parse(t, strings.NewReplacer(c.edit...).Replace(base))), "\n")
+		if got != c.want {
+			t.Errorf("%q:\ngot  %s\nwant %s", c.edit, got, c.want)
+		}
+	}
+}
+
+func parse(t *testing.T, text string) []crdt.Definition {
+	t.Helper()
+	c, _, err := config.Parse("edge.yaml", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c.Limits
+}
