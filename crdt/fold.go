@@ -42,8 +42,8 @@ const alreadyFolded, neverFolded = -1, math.MaxInt64
 // release d343fc4 or an earlier one.
 func (b *Bucket) Folds() bool { return b.IsQuota() }
 
-// isCompacted reports whether a quota's bucket has begun a fold or a second generation.
-func (b *Bucket) isCompacted() bool { return b.Gen%Generations > 0 || b.foldStep() > 0 }
+// IsCompacted reports whether a quota's bucket has begun a fold or a second generation.
+func (b *Bucket) IsCompacted() bool { return b.Gen%Generations > 0 || b.foldStep() > 0 }
 
 // DeadSlots returns how many slots a compaction would save: those of takes and top-ups that it removes, less one for each live writer.
 func (b *Bucket) DeadSlots(live []Writer) (dead int) {
@@ -112,7 +112,7 @@ func (b *Bucket) hasWitness() bool {
 
 // fold takes the next step.
 func (b *Bucket) fold() {
-	if !b.isCompacted() {
+	if !b.IsCompacted() {
 		b.noteAncestors(b)
 	}
 	step := b.foldStep() + 1

@@ -71,7 +71,7 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	}
 
 	// The slots are copied where they can be, so that they count once if the origin's data arrives in another way, as from a store that is back.
-	if b.Gen == backup.Gen && !b.isCompacted() && !backup.isCompacted() {
+	if b.Gen == backup.Gen && !b.IsCompacted() && !backup.IsCompacted() {
 		theirs := backup.Clone()
 		if len(b.slots) > 0 { // what all nodes of the origin have written does not apply to this bucket
 			theirs.PNCounter = backup.filter(func(s Slot) bool { return s.rules().restore == withTakes })

@@ -2,11 +2,13 @@ package store
 
 import (
 	"testing"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/timeofday"
 )
 
 func TestFoldingWaitsForOlderMembers(t *testing.T) {
@@ -25,5 +27,20 @@ func TestFoldingWaitsForOlderMembers(t *testing.T) {
 		if got := n.regenerates(v, strict, e, true); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
+	}
+}
+
+// The peers' copies would count the takes from a new bucket as folded already.
+func TestFoldedQuotaIsNotEvicted(t *testing.T) {
+	s := New(Config{Registry: &limit.Registry{Time: &timeofday.Clock{Config: timeofday.Config{Wall: time.Now}}}})
+	l := &Limit{Definition: crdt.Definition{Capacity: 10 * crdt.Token, Window: crdt.Lifetime, Present: crdt.Present{First: crdt.Generations}}}
+	var b crdt.Bucket
+	b.Charge(&l.Definition, 0, crdt.Token, crdt.SlotID{Writer: 1, Serial: 1})
+	if !s.mayDrop(l, &b, 0, crdt.Token) {
+		t.Fatal("a bucket with one used token stays")
+	}
+	b.Regenerate(&l.Definition, 0)
+	if s.mayDrop(l, &b, 0, crdt.Token) {
+		t.Error("a folded bucket may be evicted")
 	}
 }

@@ -29,10 +29,13 @@ func hasAccountRoom(l *Limit) bool { return l.Held.Load() < int64(l.MaxBuckets)+
 func isFull(l *Limit) bool { return l.Held.Load() >= int64(l.MaxBuckets) }
 
 // mayDrop reports whether a bucket may be evicted if its key may gain so much by that. Peers that still hold the bucket add what is taken from
-// the new one, which has another slot (retireSlot). A bucket stays if it has a later generation, which would hide the new one; a top-up; a surplus
+// the new one, which has another slot (retireSlot). A bucket stays if it has been compacted, which would hide the new one; a top-up; a surplus
 // of credits, which would pay for new takes in the peers' copies; or a reset that an open reservation has to be compared with.
 func (s *Store) mayDrop(l *Limit, b *crdt.Bucket, r crdt.Instant, gain crdt.Milli) bool {
-	return b.Gen <= l.First && b.LevelAt(&l.Definition, r) >= l.Capacity-l.Withheld-gain && b.ToppedUp() == 0 && !b.HasSurplus() && !b.RetainedAt(s.now())
+	if b.Gen > l.First || b.IsCompacted() {
+		return false
+	}
+	return b.LevelAt(&l.Definition, r) >= l.Capacity-l.Withheld-gain && b.ToppedUp() == 0 && !b.HasSurplus() && !b.RetainedAt(s.now())
 }
 
 // hasExpired reports whether a bucket holds nothing that could still matter.
@@ -107,7 +110,7 @@ func (s *Store) asideCount(b *crdt.Bucket) *atomic.Int64 { return &s.aside[min(1
 // hides what slots there were before it: first is the one that a new bucket would have.
 func (s *Store) retireSlot(e *entry, first uint32) {
 	last := s.slot()
-	if e.Gen > first || slices.ContainsFunc(e.Slots(), func(s crdt.Slot) bool { return s.Opener() == last }) {
+	if e.Gen > first || e.IsCompacted() || slices.ContainsFunc(e.Slots(), func(s crdt.Slot) bool { return s.Opener() == last }) {
 		s.serial.CompareAndSwap(last.Serial, last.Serial+1)
 	}
 }
