@@ -113,6 +113,10 @@ func (r *reloader) changed() {
 	if r.file == "" {
 		return
 	}
+	if isBeingWritten(r.file) { // a part of it may be valid, too
+		r.poller.isChanging = true // so that the next poll comes back
+		return
+	}
 	if text, err := config.ReadFile(r.file); err != nil || !bytes.Equal(text, r.text) {
 		_, _ = r.reload(fileChanged, false) // it logs
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -192,11 +194,18 @@ func (a *Agreement) warnOfDrift() {
 func (a *Agreement) Drift(limit string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	file, set := a.file.Find(limit), a.InForce().Find(limit)
-	if file == nil || set == nil {
-		return file != set
+	return !slices.EqualFunc(withPlanEntries(a.file, limit), withPlanEntries(a.InForce(), limit), (*crdt.Definition).Same)
+}
+
+// withPlanEntries returns a limit and the entries that plans have for it.
+func withPlanEntries(set *crdt.Set, limit string) (all []*crdt.Definition) {
+	for i := range set.Limits {
+		d := &set.Limits[i]
+		if name, _, _ := strings.Cut(d.Name, "@"); name == limit || d.Name == limit {
+			all = append(all, d)
+		}
 	}
-	return !file.Same(set)
+	return all
 }
 
 // Rejected is a set that holds in the cluster, and that this node cannot apply.

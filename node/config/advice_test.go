@@ -56,7 +56,7 @@ func adviceCases() (cases []string) {
 	for _, section := range []string{
 		"«http: 127.0.0.1:8080»", "node: «7»", "trusted_proxies: [«proxy.example»]",
 		"keys: {«cost»: {ip: true}}", "keys: {user: «X-User-ID»}", "keys: {user: «ip»}", "keys: {all: «global»}", "keys: {user: «{}»}",
-		"plans: {p: «null»}", "plans: {p: {«a: null»}}",
+		"«plans: null»", "plans: {p: «null»}", "plans: {p: {«a: null»}}",
 		"groups: {g: [a, «a»]}", "plans: {p: {a: {capacity: 5, «refill_rate: 1»}}}",
 		"«»\ngossip: {join: [edge-2:7946]}", "version: 1\ngossip: {join: [«edge-2»]}", "gossip: {«encryption: send»}",
 		"gossip: {keys: [MDEyMzQ1Njc4OWFiY2RlZg==], encryption: «true»}", "gossip: {«lease: 100ms»}", "gossip: {max_extrapolation: 10s, «»}",

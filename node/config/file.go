@@ -14,6 +14,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/mistake"
 )
 
 const maxFile = 1 << 20 // a thousand limits have some 200 kB
@@ -121,6 +122,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.NoFastPath = !f.FastPath.or(true)
 	r.names(f.Keys)
 	c.Limits = r.limits(f.Limits)
+	r.ignoreIfEmpty("groups", mistake.Groups{})
 	r.groups(f.Groups, c.Limits)
 	r.api(&f, &c)
 	r.gossip(&f, &c)

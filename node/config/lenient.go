@@ -49,6 +49,13 @@ func (r *reader) ignore(in mistake.Setting, p problemAt, consequence string) {
 	r.warn(p.position, "%s", p.text)
 }
 
+// ignoreIfEmpty records a mistake if a section has a heading and nothing else.
+func (r *reader) ignoreIfEmpty(section string, in mistake.Setting) {
+	if pos, isEmpty := r.empty[section]; isEmpty {
+		r.ignore(in, pos.problem("%s: empty; add its entries, or remove it", section), "")
+	}
+}
+
 // tolerate calls read, and turns the errors that it reports into mistakes in a setting. It returns true if there were none.
 func (r *reader) tolerate(in mistake.Setting, consequence string, read func()) bool {
 	earlier := r.problems

@@ -12,9 +12,14 @@ import (
 
 // plans reads the numbers that some customers have in the place of a limit's own. They travel as further definitions.
 func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (defs []crdt.Definition) {
+	r.ignoreIfEmpty("plans", mistake.PlanName{})
 	names, full := namesOf(limits), false
 	for i, plan := range plans {
 		for _, numbers := range plan.Value {
+			if isDigitGroup(numbers.Name.value) && !slices.Contains(names, numbers.Name.value) {
+				r.fail(numbers.Name.pos, "plans.%s: a comma has split a number; write it without separators, as in 60000", plan.Name.value)
+				continue
+			}
 			r.refer(numbers.Name, numbers.Name.pos, "plans."+plan.Name.value, names)
 		}
 		if full {
@@ -30,6 +35,9 @@ func (r *reader) plans(plans mapping[planSchema], limits []crdt.Definition) (def
 	}
 	return defs
 }
+
+// isDigitGroup reports whether a name may be the rest of a number, as in {monthly: 60,000}.
+func isDigitGroup(name string) bool { return len(name) == 3 && strings.Trim(name, "0123456789") == "" }
 
 func planNames(plans mapping[planSchema]) (names []string) {
 	for _, plan := range plans {

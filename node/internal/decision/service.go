@@ -222,6 +222,9 @@ func (s *Service) notALimit(req *Request) error {
 	if members == nil {
 		return fmt.Errorf("%w %.64q; GET /v1/limits lists the active limits", limiter.ErrUnknownLimit, api.Redact(req.Name))
 	}
+	if req.Op == Reserve {
+		return api.Refuse("the group %q has nothing to settle; give one of its limits counts or in_flight, or reserve one of: %s", req.Name, strings.Join(members, ", "))
+	}
 	return api.Refuse("%q is a group, but this operation requires a single limit; use one of: %s", req.Name, strings.Join(members, ", "))
 }
 

@@ -68,8 +68,11 @@ type Entry struct{ Plan, Limit string }
 
 func (e Entry) isReplaced(working, file *crdt.Set) bool {
 	oldDefault, nextDefault := working.Find(e.Limit), file.Find(e.Limit)
-	if oldDefault == nil || nextDefault == nil {
+	if nextDefault == nil {
 		return false
+	}
+	if oldDefault == nil { // it may be an allowance under a new name, for which a working quota would pay
+		return nextDefault.Then != "" && working.Find(nextDefault.Then) != nil && plansOf(working)[e.Plan]
 	}
 	name := oldDefault.ForPlan(e.Plan).Name
 	if old := working.Find(name); old != nil {
@@ -99,6 +102,13 @@ func (p Plans) isReplaced(working, file *crdt.Set) bool {
 		}
 	}
 	return false
+}
+
+// Groups is all groups.
+type Groups struct{}
+
+func (Groups) isReplaced(working, _ *crdt.Set) bool {
+	return slices.ContainsFunc(working.Limits, func(d crdt.Definition) bool { return len(d.Groups) > 0 })
 }
 
 // PlanName is the name of a plan. An invalid name may stand for any plan that the file lacks.

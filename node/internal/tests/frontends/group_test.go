@@ -95,7 +95,7 @@ func TestAGroupIsAskedAsALimitIs(t *testing.T) {
 		{"POST", "/v1/take/gpus/ann", nil, 400, `gpu is a concurrency limit; acquire it with /v1/reserve`, "1 1 0"},
 		{"POST", "/v1/take/gpu/ann", nil, 400, `gpu is a concurrency limit; acquire it with /v1/reserve`, "1 1 0"},
 		{"GET", "/v1/check/gpus", ann, 400, `gpu is a concurrency limit; acquire it with /v1/reserve`, "1 1 0"},
-		{"POST", "/v1/reserve/api/ann", nil, 400, `is a group, but this operation requires a single limit; use one of: all, daily`, "1 1 0"},
+		{"POST", "/v1/reserve/api/ann", nil, 400, `has nothing to settle; .* reserve one of: all, daily`, "1 1 0"},
 		{"POST", "/v1/take/nope/ann", nil, 404, `unknown limit`, "1 1 0"},
 	} {
 		a := n.Call(t, c.method, c.path, "", c.headers...)

@@ -291,3 +291,20 @@ func TestBuiltInLimitsDoNotOverruleAFileWithAMistake(t *testing.T) {
 		second.ExpectLevel("after joining", "per-user", "ann", 5, 0)
 	})
 }
+
+func TestLostSectionsAndRenamedAllowancesAreRejected(t *testing.T) {
+	const groups = "groups: {chat: [monthly]}\n"
+	withBilledCluster(t, workingLimits+groups, func(c *billedCluster) {
+		for _, yaml := range []string{
+			workingLimits + "groups:\n",
+			workingLimitsWith("monthly", "allowance", "50000", "60,000"),
+			workingLimitsWith("  pro:\n    monthly: 50000\n", "") + groups,
+		} {
+			c.rollOut(2, yaml, false)
+			c.expect(1, 50000)
+		}
+		if !c.nodes[0].Drift("monthly") {
+			c.t.Error("a file that differs in a plan entry has no drift")
+		}
+	})
+}
