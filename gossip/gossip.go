@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -82,6 +83,8 @@ type Gossip struct {
 	counts  counters
 	runner  atomic.Pointer[runner] // set by Run
 	keysMu  sync.Mutex             // serialises SetKeys
+
+	accept atomic.Pointer[func(net.Conn) bool] // see AcceptStreams
 }
 
 // New validates cfg. It starts nothing and opens nothing.

@@ -51,7 +51,8 @@ func (r *runner) open(ctx context.Context) error {
 		c.AdvertisePort = cmp.Or(c.AdvertisePort, int(t.addr().Port()))
 	}
 	t := newTransport(inner, r.g.counts.drop)
-	c.Transport = t
+	t.streams.acceptRaw = r.g.acceptRaw
+	c.Transport, r.transport = t, t
 	if r.ml, err = memberlist.Create(c); err != nil {
 		_ = t.Shutdown()
 		return fmt.Errorf("gossip: %w", err)

@@ -40,6 +40,8 @@ var (
 
 // streams are the open ones.
 type streams struct {
+	acceptRaw func(net.Conn) bool // see Gossip.AcceptStreams
+
 	mu     sync.Mutex // guards the rest, and usage in each stream
 	open   map[*stream]bool
 	closed bool
@@ -54,6 +56,8 @@ type stream struct {
 	r       *bufio.Reader
 	started bool
 	read    int
+
+	handedOver bool // it is a rawStream now, which memberlist must not close
 }
 
 // register takes in a connection that an address has opened, or that we have opened if there is none. It closes c if that is too much.
@@ -122,6 +126,13 @@ func (l *streams) closeAll() {
 }
 
 func (s *stream) Close() error {
+	if s.handedOver {
+		return nil
+	}
+	return s.release()
+}
+
+func (s *stream) release() error {
 	s.streams.mu.Lock()
 	delete(s.streams.open, s)
 	s.streams.mu.Unlock()
@@ -148,11 +159,16 @@ func (s *stream) hold(n int) error {
 func (s *stream) Read(b []byte) (int, error) {
 	if !s.started {
 		s.started = true
-		if _, err := s.r.Peek(1); err != nil {
+		first, err := s.r.Peek(1)
+		if err != nil {
 			if s.from.IsValid() {
 				return 0, errEmptyStream
 			}
 			return 0, err
+		}
+		if first[0] == streamRaw && s.from.IsValid() {
+			s.handOver()
+			return 0, errEmptyStream
 		}
 		n, err := announcedBytes(s.r)
 		if err == nil {

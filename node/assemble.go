@@ -16,6 +16,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/accountlog"
 	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/dropped"
@@ -63,15 +64,22 @@ func New(cfg config.Config) (*Node, error) {
 		return nil, fmt.Errorf("node: %w", err)
 	}
 	n.committer = n.newCommitter()
+	n.newStrictStorage()
 	n.decisions = decision.Service{Limiter: n.Limiter, Reservations: n.Reservations}
 	n.accounts = &account.Service{
 		Limiter: n.Limiter, Customers: n.customers, Reservations: n.Reservations, Commit: n.committer.Commit, Starting: n.starting,
 		Members: n.members, VersionKnown: n.gossip.VersionKnown, LacksMajority: n.lacksMajority,
 	}
+	accountLog := accountlog.New(accountlog.Config{Accounts: n.accounts, Strict: n.strict, Send: n.sendEntry})
+	account.UseLog(n.accounts, accountLog)
+	handlers[accountlog.Method] = accountLog.Answer
 	n.webhooks = n.newWebhooks()
 	n.waits = n.newWaits()
 
-	n.strict.Attach(strict.Data{Limiter: n.Limiter, Reservations: n.Reservations, Journal: n.committer})
+	n.strict.Attach(strict.Data{
+		Limiter: n.Limiter, Reservations: n.Reservations, Journal: n.committer, Store: n.logStore, Copier: n.copier,
+		MergeAccounts: accountLog.Merge,
+	})
 	*state = *replica.New(n.replicated())
 	maps.Copy(handlers, n.handlers())
 
@@ -201,6 +209,7 @@ func (n *Node) confirmLack(ctx context.Context, member gossip.Member, id string)
 // handlers returns the calls that this node answers for other members.
 func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all := n.strict.Handlers()
+	maps.Copy(all, n.copier.Handlers())
 	all[methodIsStopping] = n.answerIsStopping
 	all[methodRelayCommit] = n.answerRelayCommit
 	all[methodCommit] = n.committer.Receive

@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/accountlog"
 	"github.com/openclaw/edge/node/internal/backup"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/replica"
@@ -116,6 +117,7 @@ func (n *Node) restoreBackup(ctx context.Context, file []byte) (api.Restored, er
 	}
 	if n.HasStrict() {
 		n.strict.SendAll(ctx)
+		accountlog.CommitGrants(ctx, n.strict, n.customers)
 	}
 	done.Dropped = int(n.dropped.Total() - before)
 	if done.Stored = n.keeper.Load() != nil; done.Stored {

@@ -9,13 +9,16 @@ import (
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/raftlog"
+	"github.com/openclaw/edge/node/internal/strict/statecopy"
 	"github.com/openclaw/edge/persist/datafile"
 )
 
 const (
 	journalDir = "journal" // under the data directory
+	logDir     = "log"     // beside it
 
-	earlySnapshotPause = 5 * time.Second // between snapshots that a large journal asks for
+	earlySnapshotPause = 5 * time.Second // between snapshots that a large journal or log asks for
 )
 
 // newCommitter also creates the journal, if the node has a data directory and takes snapshots: nothing else would ever truncate it.
@@ -35,6 +38,18 @@ func (n *Node) newCommitter() *durable.Committer {
 	})
 }
 
+// newStrictStorage creates the log of strict limits and its copier. The log stays in memory unless Run opens the journal.
+func (n *Node) newStrictStorage() {
+	n.copier = statecopy.New(statecopy.Config{
+		Call: n.gossip.Call, Limiter: n.Limiter, Reservations: n.Reservations, Customers: n.customers, Refill: n.refill, Journal: n.committer,
+	})
+	n.logStore = raftlog.NewStore(n.cfg.DataFile(logDir), n.log.With("part", "persist"))
+	n.logStore.SetExtra(n.copier.Clocks)
+}
+
+// hasJournal reports whether this run writes its journal and its log. A disk that has failed at the start leaves both closed.
+func (k *keeper) hasJournal() bool { return k != nil && k.n.journal != nil && k.n.cfg.DataDir != "" }
+
 // dropStaleManifest removes the journal's manifest if an older release has run since it was written.
 func (n *Node) dropStaleManifest() {
 	var f clockFile
@@ -43,15 +58,16 @@ func (n *Node) dropStaleManifest() {
 	}
 }
 
-// boundJournal takes a snapshot whenever the journal is large, until ctx ends.
+// boundJournal takes a snapshot whenever the journal or the log is large, until ctx ends.
 func (k *keeper) boundJournal(ctx context.Context) {
 	for k.n.journal != nil {
 		select {
 		case <-k.n.journal.Large():
-			_ = k.snapshots.Snapshot(ctx) // it logs the stores that fail
+		case <-k.n.logStore.Large():
 		case <-ctx.Done():
 			return
 		}
+		_ = k.snapshots.Snapshot(ctx) // it logs the stores that fail
 		select {
 		case <-time.After(earlySnapshotPause):
 		case <-ctx.Done():
@@ -59,15 +75,17 @@ func (k *keeper) boundJournal(ctx context.Context) {
 	}
 }
 
-// checkpoint is the journal's Checkpoint for a snapshot of this run.
+// checkpoint lets a snapshot of this run truncate the log and the journal.
 func (k *keeper) checkpoint() (saved func()) {
-	truncate, writer := k.n.journal.Checkpoint(), uint64(k.n.writer)
+	truncateLog, truncateJournal := k.n.logStore.Checkpoint(), k.n.journal.Checkpoint()
+	writer := uint64(k.n.writer)
 	return func() {
 		values, ok := k.snapshots.LocalValues(writer)
 		if !ok {
 			values = math.MaxInt32 // no restart finds that many
 		}
-		truncate(durable.Snapshot{Writer: writer, Values: values})
+		truncateLog(raftlog.Snapshot{Writer: writer, Values: values}) // first, because the journal may hold a copy that the log builds on
+		truncateJournal()
 	}
 }
 
@@ -76,6 +94,16 @@ func (k *keeper) checkSnapshot() {
 	_, needed := k.n.committer.Mark()
 	found, ok := k.snapshots.LocalValues(needed.Writer)
 	k.intact.Store(ok && found >= needed.Values)
+}
+
+// loadLog reads the log after the restore. It counts as lost unless the journal and the snapshot that it builds on are complete.
+func (k *keeper) loadLog() {
+	clocks := k.n.logStore.Load(func(needed raftlog.Snapshot) bool {
+		found, usable := k.snapshots.LocalValues(needed.Writer)
+		restored := usable && found >= needed.Values && len(k.n.unreadStores(true)) == 0
+		return k.n.committer.Intact() && (restored || needed.Values == 0)
+	})
+	k.n.copier.RaiseClocks(clocks)
 }
 
 func (n *Node) snapshotIntact() bool {

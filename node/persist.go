@@ -191,10 +191,13 @@ func (k *keeper) run(ctx context.Context) error {
 
 func (k *keeper) restore(ctx context.Context) {
 	defer k.restored.Store(true)
-	ctx, cancel := context.WithTimeout(ctx, restoreLimit)
+	limited, cancel := context.WithTimeout(ctx, restoreLimit)
 	defer cancel()
-	_, _ = k.snapshots.Restore(ctx) // it logs what it did not read, and Run reads on
+	_, _ = k.snapshots.Restore(limited) // it logs what it did not read, and Run reads on
 	k.checkSnapshot()
+	if k.hasJournal() && ctx.Err() == nil { // an interrupted restore says nothing about the snapshot
+		k.loadLog()
+	}
 	if k.snapshots.Stats().Restored.Bytes > muchRead {
 		debug.FreeOSMemory()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/raftlog"
 	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/internal/testhook"
 	"github.com/openclaw/edge/node/plan"
@@ -32,6 +33,7 @@ func (p testParts) Customers() *plan.Customers       { return p.n.customers }
 func (p testParts) Decisions() *decision.Service     { return &p.n.decisions }
 func (p testParts) Dropped() *dropped.Recorder       { return p.n.dropped }
 func (p testParts) Gossip() *gossip.Gossip           { return p.n.gossip }
+func (p testParts) LogStore() *raftlog.Store         { return p.n.logStore }
 func (p testParts) Refill() *refill.Clock            { return p.n.refill }
 func (p testParts) Replicated() replica.Config       { return p.n.replicated() }
 func (p testParts) Strict() *strict.Service          { return p.n.strict }

@@ -81,7 +81,8 @@ func (n *Node) tick(now time.Time) {
 	if n.refill.Tick(now, v) {
 		n.logRefill()
 	}
-	restored := n.CaughtUp() || v.Phase == gossip.Synced && n.refill.Informed() && n.KnowsTime() && n.keeper.Load().hasRestored()
+	loaded := n.keeper.Load().hasRestored() && n.strict.Replayed()
+	restored := n.CaughtUp() || loaded && v.Phase == gossip.Synced && n.refill.Informed() && n.KnowsTime()
 	if restored && !n.CaughtUp() {
 		n.refill.StartSteady(n.Now())
 	}

@@ -42,8 +42,8 @@ var layers = map[string][]string{
 	"node/limit":     {"node/internal/key", "crdt/...", "node/api", "node/internal/ledger", "node/plan", "node/refill", "node/timeofday", "node/internal/match"},
 	"node/hotkeys":   {"crdt", "node/limit"},
 	"node/refusal":   {"crdt", "node/limit"},
-	"node/limiter":   {"node/internal/store", "node/internal/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
-	"node/reserve":   {"crdt/...", "gossip", "node/api", "node/internal/dropped", "node/limit", "node/limiter", "node/refill"},
+	"node/limiter":   {"node/internal/private", "node/internal/store", "node/internal/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
+	"node/reserve":   {"node/internal/private", "node/internal/store", "crdt/...", "gossip", "node/api", "node/internal/dropped", "node/limit", "node/limiter", "node/refill"},
 	"node/rating":    {"node/internal/key", "crdt/...", "node/api", "node/internal/decision", "node/internal/dropped", "node/items", "node/limiter", "node/refill"},
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
 	"node/page":      {},
@@ -59,34 +59,37 @@ var layers = map[string][]string{
 
 	"node/middleware": {"node/api", "node/internal/forwarded"},
 
-	"node/internal/decision":        {"node/internal/audit", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match", "node/internal/ratetext"},
-	"node/internal/store":           {"crdt", "gossip", "node/agreement", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal"},
-	"node/internal/view":            {"crdt", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
-	"node/internal/headers":         {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
-	"node/internal/ledger":          {"crdt/..."},
-	"node/internal/account":         {"node/internal/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
-	"node/internal/strict":          {"crdt/...", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/strict/election", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
-	"node/internal/strict/election": {},
-	"node/internal/testhook":        {},
-	"node/internal/audit":           {},
-	"node/internal/bitset":          {},
-	"node/internal/dropped":         {},
-	"node/internal/durable":         {"crdt/...", "gossip", "node/api", "node/internal/dropped", "node/refill", "node/replica", "persist/datafile"},
-	"node/internal/history":         {"crdt", "node/config", "persist/datafile"},
-	"node/internal/backup":          {"crdt"},
-	"node/internal/key":             {},
-	"node/internal/forwarded":       {"node/internal/key"},
-	"node/internal/plancsv":         {"crdt", "node/api"},
-	"node/internal/match":           {"crdt", "node/api", "node/internal/key", "node/internal/param"},
-	"node/internal/ratetext":        {"crdt"},
-	"node/internal/mistake":         {"crdt"},
-	"node/internal/param":           {},
-	"node/internal/inbound":         {"node/internal/forwarded", "node/internal/key", "node/internal/match", "node/api", "node/caller", "node/internal/decision", "node/limit"},
-	"node/internal/webhook":         {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve"},
-	"node/internal/waiting":         {"crdt", "gossip", "node/api", "node/internal/decision", "node/internal/waiting/fair", "node/limiter", "node/refill", "node/reserve"},
-	"node/internal/waiting/fair":    {},
-	"node/internal/model":           {},
-	"node/internal/tests":           {"crdt/...", "gossip", "persist/...", "node/...", "testnet/..."},
+	"node/internal/decision":     {"node/internal/audit", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match", "node/internal/private", "node/internal/ratetext"},
+	"node/internal/store":        {"crdt", "gossip", "node/agreement", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal"},
+	"node/internal/accountlog":   {"crdt", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/ledger", "node/internal/strict/...", "node/plan"},
+	"node/internal/view":         {"crdt", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
+	"node/internal/headers":      {"crdt", "node/api", "node/internal/decision", "node/limit", "node/limiter"},
+	"node/internal/ledger":       {"crdt/..."},
+	"node/internal/account":      {"node/internal/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
+	"node/internal/strict":       {"crdt/...", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/strict/...", "node/internal/private", "node/internal/raftlog/...", "node/internal/stream", "node/plan", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
+	"node/internal/private":      {"crdt/...", "node/internal/store"},
+	"node/internal/raftlog":      {"crdt/...", "persist/datafile"},
+	"node/internal/testhook":     {},
+	"node/internal/audit":        {},
+	"node/internal/bitset":       {},
+	"node/internal/dropped":      {},
+	"node/internal/durable":      {"crdt/...", "gossip", "node/api", "node/internal/dropped", "node/refill", "node/replica", "persist/datafile"},
+	"node/internal/history":      {"crdt", "node/config", "persist/datafile"},
+	"node/internal/backup":       {"crdt"},
+	"node/internal/key":          {},
+	"node/internal/forwarded":    {"node/internal/key"},
+	"node/internal/plancsv":      {"crdt", "node/api"},
+	"node/internal/match":        {"crdt", "node/api", "node/internal/key", "node/internal/param"},
+	"node/internal/ratetext":     {"crdt"},
+	"node/internal/mistake":      {"crdt"},
+	"node/internal/param":        {},
+	"node/internal/inbound":      {"node/internal/forwarded", "node/internal/key", "node/internal/match", "node/api", "node/caller", "node/internal/decision", "node/limit"},
+	"node/internal/stream":       {"gossip"},
+	"node/internal/webhook":      {"crdt", "gossip", "node/config", "node/limit", "node/limiter", "node/plan", "node/refill", "node/reserve"},
+	"node/internal/waiting":      {"crdt", "gossip", "node/api", "node/internal/decision", "node/internal/waiting/fair", "node/limiter", "node/refill", "node/reserve"},
+	"node/internal/waiting/fair": {},
+	"node/internal/model":        {},
+	"node/internal/tests":        {"crdt/...", "gossip", "persist/...", "node/...", "testnet/..."},
 
 	"testnet": {"crdt/...", "gossip", "persist/...", "node/...", "testnet/...", "alerts/..."},
 	"alerts":  {"node/..."},
@@ -154,12 +157,12 @@ func TestTheClientBringsNoModulesOfTheNode(t *testing.T) {
 	}
 }
 
-// crdt, gossip/protocol and the election of strict limits are values alone: no I/O, no clock, no goroutine, no lock. The protocol returns log records, and has a random generator of its own.
+// crdt, gossip/protocol and the founding of logs are values alone: no I/O, no clock, no goroutine, no lock. The protocol returns log records, and has a random generator of its own.
 func TestTheCoreIsPure(t *testing.T) {
 	impure := []string{"os", "io", "io/fs", "net", "net/http", "sync", "sync/atomic", "context", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "runtime"}
 	for name, file := range sources(t) {
 		protocol := strings.HasPrefix(name, "gossip/protocol/")
-		if !strings.HasPrefix(name, "crdt/") && !strings.HasPrefix(name, "node/internal/strict/election/") && !protocol || strings.HasSuffix(name, "_test.go") {
+		if !strings.HasPrefix(name, "crdt/") && !strings.HasPrefix(name, "node/internal/strict/founding/") && !protocol || strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		for _, spec := range file.Imports {

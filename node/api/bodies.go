@@ -25,6 +25,9 @@ type Take struct {
 	// Again reports whether the request had been carried out before. It is nil without an idempotency key, or if the key was ignored.
 	Again *bool `json:"again,omitempty"`
 
+	// Applied is set if a strict limit is unlimited for the customer. See Charged.Applied.
+	Applied *bool `json:"applied,omitempty"`
+
 	// UnusedKey is set for a described take that was counted by the client's address, although the config gives a limit another key. It says which.
 	UnusedKey string `json:"unused_key,omitempty"`
 
@@ -124,6 +127,10 @@ type Charged struct {
 	ChargedPart
 	Limits []ChargedPart `json:"limits,omitempty"`
 	Again  *bool         `json:"again,omitempty"` // see Take.Again
+
+	// Applied reports whether the usage is in the log of strict limits. If not, it counts later, unless the node loses its disk first.
+	// It is nil if no strict limit is involved.
+	Applied *bool `json:"applied,omitempty"`
 
 	Spent Spent `json:"spent,omitempty"`
 }

@@ -82,7 +82,7 @@ func (b *backlog) round() bool {
 func (b *backlog) giveUp(err error) {
 	if b.lost++; time.Since(b.logged) >= 10*time.Second {
 		b.logged = time.Now()
-		b.logger.Error("gave up on a refund or settlement", "total", b.lost, "err", err)
+		b.logger.Error("gave up on a refund, settlement or charge", "total", b.lost, "err", err)
 	}
 }
 

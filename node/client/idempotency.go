@@ -26,7 +26,7 @@ const (
 	keysIgnored
 )
 
-// errUnconfirmed marks a response that a further attempt may improve: undecided, or a strict settlement that is not applied yet.
+// errUnconfirmed marks a response that a further attempt may improve: undecided, or a strict settlement or charge that is not applied yet.
 var errUnconfirmed = errors.New("client: the coordinator of strict limits has not confirmed the call")
 
 // progress is what the attempts of one call share.
@@ -85,13 +85,13 @@ func (c *Client) review(call call, resp *http.Response, body []byte) error {
 	}
 	var got struct {
 		Again   *bool
-		Applied bool
+		Applied *bool
 		Reason  api.Reason
 	}
 	_ = json.Unmarshal(body, &got) // it has been validated
 	call.honored = got.Again != nil
 	switch {
-	case settles && !got.Applied:
+	case settles && (got.Applied == nil || !*got.Applied):
 		return errUnconfirmed
 	case settles:
 	case call.honored:
@@ -102,8 +102,14 @@ func (c *Client) review(call call, resp *http.Response, body []byte) error {
 	if got.Reason == api.ReasonUndecided && call.honored {
 		return errUnconfirmed
 	}
+	if call.operation() == "charge" && needsRepeat(got.Applied, got.Again) {
+		return errUnconfirmed
+	}
 	return nil
 }
+
+// needsRepeat reports whether a response says that usage is not applied yet, and that its key makes a repeat safe.
+func needsRepeat(applied, again *bool) bool { return applied != nil && !*applied && again != nil }
 
 // mayRetry reports whether a call's key makes a further attempt safe. A take needs a decision, so it does not wait for proof.
 func (c *Client) mayRetry(call call) bool {

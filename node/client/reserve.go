@@ -151,6 +151,7 @@ func query(amounts map[string]int64) string {
 // Charge counts cost tokens that key has used already, say those of a call of a language model that has ended. It is never refused for
 // want of tokens. The error is as Take's: sent again, it counts again. With Config.Nodes, an error that
 // matches [ErrUnavailable] means that nothing was counted, and [ErrOutcomeUnknown] that it may have been.
+// If Applied is false, the client repeats the charge in the background.
 func (c *Client) Charge(ctx context.Context, limit, key string, cost int64) (*api.Charged, error) {
 	return c.charge(ctx, call{path: onKey("charge", limit, key, cost)})
 }
@@ -179,5 +180,20 @@ func (c *Client) charge(ctx context.Context, call call) (*api.Charged, error) {
 	if call.once = true; call.progress == nil || call.key == "" {
 		call.progress = &progress{key: generateKey()}
 	}
-	return ask(ctx, c, call, func(_ *http.Response, charged *api.Charged) bool { return charged.Limit != "" })
+	valid := func(_ *http.Response, charged *api.Charged) bool { return charged.Limit != "" }
+	charged, err := ask(ctx, c, call, valid)
+	if err != nil || !needsRepeat(charged.Applied, charged.Again) {
+		return charged, err
+	}
+	ctx = context.WithoutCancel(ctx)
+	c.backlog.add(func() error {
+		call.failover, call.progress = true, &progress{key: call.key}
+		got, err := ask(ctx, c, call, valid)
+		mayRepeat := errors.Is(err, ErrOutcomeUnknown) && c.mayRetry(call)
+		if mayRepeat || err == nil && needsRepeat(got.Applied, got.Again) {
+			return errUnconfirmed
+		}
+		return err
+	})
+	return charged, nil
 }

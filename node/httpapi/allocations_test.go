@@ -53,11 +53,11 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 		call func()
 	}{
 		{"a take", 0, func() { post("/v1/take/per-user/ann", "cost=1") }},
-		{"a reservation and its settlement", 4, func() { // the key, the ID, the frozen call, and the path below
+		{"a reservation and its settlement", 5, func() { // the key, the ID, the frozen call, the result, and the path below
 			post("/v1/reserve/per-user/bob", "cost=2&ttl=60s")
 			post("/v1/settle/"+string(w.body[len(`{"id":"`):][:32]), "used=0")
 		}},
-		{"the same with an idempotency key", 9, func() { // also the key, and four for the body below
+		{"the same with an idempotency key", 18, func() { // also nine to parse the form, and four for the body below
 			keys++
 			body := strconv.AppendInt([]byte("idempotency_key=openclaw-generated-"), keys, 10)
 			r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))

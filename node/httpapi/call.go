@@ -118,9 +118,6 @@ var amountsHeader = http.CanonicalHeaderKey(api.HeaderAmounts)
 // parse completes a request from the query and the body.
 func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 	r, req := c.request, &c.req
-	if req.Op == decision.Reserve && s.parsePlainReserve(r, req, body) {
-		return nil
-	}
 	args, err := appendQueryArgs(c.args[:0], r)
 	switch {
 	case req.Op == decision.Read && req.Key != "": // what a read does not need may be wrong
@@ -128,7 +125,7 @@ func (s *API) parse(w http.ResponseWriter, c *call, body received) error {
 		args, _ = splitKnown(args, s.decisions.ArgNames(req))
 	case err != nil:
 		return err
-	case r.ContentLength == 0, s.addLoneKey(req, &args, body):
+	case r.ContentLength == 0:
 	case req.Op == decision.Take || req.Op == decision.Reserve || req.Op == decision.Credit:
 		args, err = s.addBody(w, body, args, bodyRules{
 			route: req.Op.String(), known: s.decisions.ArgNames(req), amounts: s.amountArgs(req),

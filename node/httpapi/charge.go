@@ -20,7 +20,7 @@ func (s *API) charge(w http.ResponseWriter, c *call) (int, error) {
 		}
 	}
 	s.setRateLimit(w.Header(), &c.res)
-	out := api.Charged{ChargedPart: parts[c.res.TightestIndex()], Again: c.res.Key.Again(), Spent: c.res.Spent(asks)}
+	out := api.Charged{ChargedPart: parts[c.res.TightestIndex()], Again: c.res.Key.Again(), Applied: decision.Applied(&c.res), Spent: c.res.Spent(asks)}
 	if len(parts) > 1 {
 		out.Limits = parts
 	}

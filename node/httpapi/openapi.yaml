@@ -62,6 +62,7 @@ components:
     cost: {name: cost, in: query, description: Tokens to consume from each limit that counts requests. The default is 1., schema: {type: integer, minimum: 0}}
     tokens: {name: tokens, in: query, description: Tokens to add., schema: {type: integer, minimum: 0}}
     used: {x-go-name: UsedTokens, name: used, in: query, description: "Tokens that were used. For a group, name each amount instead.", schema: {type: integer, minimum: 0}}
+    confirm: {name: confirm, in: query, description: "With the value majority, returns 503 unless a majority of the voters, and the leader of strict limits, have the change.", schema: {type: string}}
     idempotency_key:
       name: idempotency_key
       in: query
@@ -209,6 +210,7 @@ components:
         reason: {$ref: "#/components/schemas/Reason"}
         locked: {type: boolean, description: The key is locked out.}
         again: &repeated {type: boolean, description: "The request had been carried out before. Absent without an idempotency key, or if it was ignored."}
+        applied: &applied {type: boolean, description: "The usage is in the log of strict limits. Present for a charge of a strict limit, and for a take of one that is unlimited for the customer. If it is false and again is present, repeat the request."}
         retry_after_ms: {type: integer, maximum: 2147483647, description: The maximum also means never.}
         backup: {type: boolean, description: The backup bucket served the request.}
         unused_key: {type: string, description: "For a described take that was counted by address: which limit has another key in the config."}
@@ -253,6 +255,7 @@ components:
         <<: *charged
         limits: {type: array, items: {$ref: "#/components/schemas/ChargedLimit"}}
         again: *repeated
+        applied: *applied
     CreditedLimit:
       type: object
       required: [limit, key, tokens, remaining]
@@ -823,12 +826,12 @@ paths:
       <<: &topUpOp
         tags: [customers]
         security: *write
-        parameters: [*tokens, *named, &once {$ref: "#/components/parameters/idempotencyKey"}]
+        parameters: [*tokens, *named, &once {$ref: "#/components/parameters/idempotencyKey"}, &confirm {$ref: "#/components/parameters/confirm"}]
         responses: &toppedUp {"200": {description: The change is stored., content: {application/json: {schema: {$ref: "#/components/schemas/ToppedUp"}}}}, default: *error}
       operationId: topUp
       summary: Add to a quota until its window ends
     delete:
-      <<: &revokeOp {tags: [customers], security: *write, parameters: [{$ref: "#/components/parameters/topUpID"}, *named], responses: *toppedUp}
+      <<: &revokeOp {tags: [customers], security: *write, parameters: [{$ref: "#/components/parameters/topUpID"}, *named, *confirm], responses: *toppedUp}
       operationId: revokeTopUp
       summary: Revoke a top-up
     get:
@@ -959,12 +962,13 @@ paths:
       responses: &customerResponse {"200": {description: The customer., content: {application/json: {schema: {$ref: "#/components/schemas/Customer"}}}}, default: *error}
     put:
       operationId: setCustomer
+      parameters: [*confirm]
       summary: Change a customer's plan, block or overrides
       tags: [customers]
       security: *operator
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/CustomerChange"}}}}
       responses: *customerResponse
-    delete: {operationId: clearCustomer, summary: "Remove a customer's plan, block and overrides", tags: [customers], security: *operator, responses: *customerResponse}
+    delete: {operationId: clearCustomer, parameters: [*confirm], summary: "Remove a customer's plan, block and overrides", tags: [customers], security: *operator, responses: *customerResponse}
   /-/plans:
     get:
       operationId: listCustomers
@@ -979,6 +983,7 @@ paths:
         default: *error
     post:
       operationId: importCustomers
+      parameters: [*confirm]
       summary: Import plans, blocks and overrides from CSV
       description: |-
         All rows are applied or none. `openclaw-edge plan import --help` describes the file.
@@ -998,6 +1003,7 @@ paths:
     parameters: *customer
     post:
       operationId: eraseCustomer
+      parameters: [*confirm]
       summary: Erase the data of a customer, except for votes
       tags: [customers]
       security: *operator

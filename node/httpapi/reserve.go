@@ -42,10 +42,6 @@ func (s *API) reserveOrReplay() handler {
 // settle is POST /v1/settle/{id}?used=N, or with the names of amounts: 200 with what is known of the reservation; 202 if this node has not
 // heard of it yet, and has noted the settlement for when it has; 410 if no member has it.
 func (s *API) settle(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
-	var one [1]reserve.Settled
-	if s.trySettle(r, rest, &one[0]) {
-		return s.writeSettled(w, rest, one[:]), nil
-	}
 	c := calls.Get().(*call)
 	defer calls.Put(c)
 	id, p, err := s.readUsage(w, r, rest, "settle", c.args[:0])

@@ -67,6 +67,9 @@ func (s *API) appendTake(b []byte, res *decision.Result) []byte {
 	if again := res.Key.Again(); again != nil {
 		b = strconv.AppendBool(append(b, `,"again":`...), *again)
 	}
+	if applied := decision.Applied(res); applied != nil {
+		b = strconv.AppendBool(append(b, `,"applied":`...), *applied)
+	}
 	if d.LockedFor > 0 {
 		b = append(b, `,"locked":true`...)
 	}

@@ -112,22 +112,6 @@ type drawnChain struct {
 // maxSplits bounds the attempts of one take. Each failed one means that another take has emptied a quota.
 const maxSplits = 100
 
-// tryTakeChain is the fast path for a take that one ordinary quota pays in full. If it returns false, it has done nothing.
-func (n *Limiter) tryTakeChain(a *Ask) bool {
-	if a.capCost(); a.Cost == 0 || a.Blocked || a.Exempt || a.TooLarge || a.Undecided {
-		return false
-	}
-	var c balances
-	c.n = len(n.store.InForce().AppendChain(c.limits[:0], a.Limit))
-	payer, ok := n.store.TryTakeChain(c.limits[:c.n], c.levels[:], a.Key, a.want())
-	if ok {
-		a.Allowed, a.Chain.Spent = true, [crdt.MaxChain]int64{}
-		a.Chain.Spent[payer] = a.Cost
-		n.conclude(a, &c)
-	}
-	return ok
-}
-
 // drawChains is DrawHere for asks with chains. If another take gets in between the split and the draw, it splits again.
 func (n *Limiter) drawChains(asks []Ask) bool {
 	parts, chains := make([]Ask, 0, crdt.MaxChain), make([]drawnChain, 0, 1)

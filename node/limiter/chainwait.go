@@ -50,7 +50,7 @@ func (c *balances) missingAt(at time.Time, a *Ask) int64 {
 // freedInChain is Config.FreedBy for the sum of a chain's quotas. Of k quotas with estimates, the one that first frees a k-th of the missing
 // tokens cannot do so later than the result. Each round counts those tokens, so the number of rounds is logarithmic.
 func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.Time, ok bool) {
-	if n.cfg.FreedBy == nil {
+	if n.freedBy == nil {
 		return at, false
 	}
 	var counted [crdt.MaxChain]int64
@@ -59,7 +59,7 @@ func (n *Limiter) freedInChain(c *balances, key string, missing int64) (at time.
 		if c.left(i)+tokens > l.Effective().Whole() { // no refund raises a bucket above its capacity
 			return time.Time{}, false
 		}
-		return n.cfg.FreedBy(l, key, tokens+max(0, -c.levels[i]).Whole())
+		return n.freedBy(l, key, tokens+max(0, -c.levels[i]).Whole())
 	}
 	holders := make([]int, 0, crdt.MaxChain)
 	for i := range c.n {

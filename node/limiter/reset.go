@@ -76,8 +76,8 @@ const reservedAtMost = time.Hour + time.Minute
 // reset clears a bucket, and records when. It does that even if nothing is used, as an open reservation could still refund later usage.
 func (n *Limiter) reset(l *Limit, key string) {
 	now, mode := n.ChangeTime().UnixMilli(), store.Find
-	if n.cfg.FreedBy != nil && !l.InFlight {
-		if _, reserved := n.cfg.FreedBy(l, key, 1); reserved { // its bucket may have been evicted
+	if n.freedBy != nil && !l.InFlight {
+		if _, reserved := n.freedBy(l, key, 1); reserved { // its bucket may have been evicted
 			mode = store.Admit
 		}
 	}

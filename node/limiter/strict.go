@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/store"
 )
 
 // Operations on strict limits are carried out by one node of the cluster: see node/internal/strict. Methods that end in Here are for that node.
@@ -188,7 +189,9 @@ func (n *Limiter) Coordinates() (here, available bool) {
 	return c != nil && c.Coordinates(), c != nil && c.Available()
 }
 
-// AfterStored is Coordinator.AfterStored. Call it only if this node coordinates.
+// AfterStored is Coordinator.AfterStored.
+//
+// Deprecated: A refund and its record are committed together.
 func (n *Limiter) AfterStored(id reservations.ID, refund func()) {
 	n.cfg.Coordinator.AfterStored(id, refund)
 }
@@ -213,4 +216,6 @@ func (n *Limiter) PackStrict(part, parts int, cursor uint32, size int) (batch []
 }
 
 // StoreStrict merges a batch. Unlike a merge from gossip, it returns an error if it drops a bucket that a strict limit needs.
-func (n *Limiter) StoreStrict(batch []byte) error { return n.store.MergeStrict(batch) }
+func (n *Limiter) StoreStrict(batch []byte) error {
+	return n.store.MergeCommitted(store.Committed{Batch: batch, Made: n.Now()})
+}

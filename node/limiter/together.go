@@ -58,7 +58,7 @@ func (n *Limiter) Draw(asks []Ask) (ok bool) {
 // make NeedsCoordinator true.
 func (n *Limiter) DrawHere(asks []Ask) (ok bool) {
 	if hasChain(asks) {
-		return len(asks) == 1 && n.tryTakeChain(&asks[0]) || n.drawChains(asks)
+		return n.drawChains(asks)
 	}
 	if len(asks) == 1 {
 		if a := &asks[0]; a.usesBucket() && a.Limit == a.Limit.Default() && n.TryTake(&a.Decision, a.Key) {

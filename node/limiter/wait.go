@@ -20,7 +20,7 @@ func (n *Limiter) waitFor(d *Decision, key string) {
 	if d.Limit.Expires() && !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided {
 		n.waitPastOverride(d, key)
 	}
-	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided && !d.Limit.InFlight && d.want() <= d.Limit.Effective() && n.cfg.FreedBy != nil {
+	if !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided && !d.Limit.InFlight && d.want() <= d.Limit.Effective() && n.freedBy != nil {
 		n.untilSettled(d, key)
 	}
 }
@@ -105,7 +105,7 @@ func (n *Limiter) RetryAfter(l *Limit, m crdt.Milli) time.Duration {
 // untilSettled shortens a wait: if estimates hold what is missing, it is there when enough of them have ended.
 func (n *Limiter) untilSettled(d *Decision, key string) {
 	missing := d.want() - d.Level
-	at, ok := n.cfg.FreedBy(d.Limit, key, int64((missing+crdt.Token-1)/crdt.Token))
+	at, ok := n.freedBy(d.Limit, key, int64((missing+crdt.Token-1)/crdt.Token))
 	if !ok || d.want() > d.Limit.Effective() { // no refund raises a bucket above its capacity
 		return
 	}

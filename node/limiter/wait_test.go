@@ -33,7 +33,7 @@ func TestWhatNeverComesBackHasNoWait(t *testing.T) {
 func TestEstimatesShortenAWait(t *testing.T) {
 	q := newQuotas(t, crdt.Quorum)
 	held, until := int64(0), q.Now().Add(7*time.Second)
-	q.cfg.FreedBy = func(_ *Limit, _ string, tokens int64) (time.Time, bool) { return until, tokens <= held }
+	q.freedBy = func(_ *Limit, _ string, tokens int64) (time.Time, bool) { return until, tokens <= held }
 	q.take(100, true, 0)
 	for _, c := range []struct {
 		held, cost int64

@@ -104,22 +104,49 @@ func (c *Customers) WriteGrant(g *ledger.Grant) error {
 	now := crdt.StampAt(c.Now())
 	c.table.Lock()
 	defer c.table.Unlock()
-	known := c.grants.get(g.GrantName)
-	copies := known.copies()
-	if !g.Revoked {
-		if known == nil && len(c.grants.places) >= c.mostGrants {
-			return &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf("the maximum of %d top-ups has been reached; wait until some expire, or give frequent buyers an override instead", c.mostGrants)}
-		}
-		g.At = max(now, c.grantErasedAt(g)+1)
-		copies = ledger.Copies{*g}
-	}
+	copies, err := c.copiesToWrite(g, now)
 	for i := range copies {
-		copies[i].Revoked = g.Revoked
 		if item, changed := c.mergeGrant(&copies[i]); changed {
 			c.touch(item)
 		}
 	}
-	return nil
+	return err
+}
+
+// StageGrant returns the batch of Records that has the effect of WriteGrant, and changes nothing. It is for use within this module.
+func StageGrant(c *Customers, g *ledger.Grant) ([]byte, error) {
+	now := crdt.StampAt(c.Now())
+	c.table.RLock()
+	defer c.table.RUnlock()
+	written, err := c.copiesToWrite(g, now)
+	if len(written) == 0 {
+		return nil, err
+	}
+	copies := c.unerased(c.grants.get(g.GrantName))
+	for i := range written {
+		copies, _ = copies.Add(&written[i])
+	}
+	var p ledger.Packer
+	p.AddAll(c.appendGrant(nil, &grant{Grant: copies.Merged(), apart: &copies}), 0)
+	return p.Take(nil), nil
+}
+
+// copiesToWrite returns what WriteGrant merges. Caller holds the lock.
+func (c *Customers) copiesToWrite(g *ledger.Grant, now crdt.Stamp) (ledger.Copies, error) {
+	known := c.grants.get(g.GrantName)
+	if g.Revoked {
+		copies := c.unerased(known)
+		for i := range copies {
+			copies[i].Revoked = true
+		}
+		return copies, nil
+	}
+	if known == nil && len(c.grants.places) >= c.mostGrants {
+		return nil, &api.Refusal{Status: http.StatusInsufficientStorage, Detail: fmt.Sprintf(
+			"the maximum of %d top-ups has been reached; wait until some expire, or give frequent buyers an override instead", c.mostGrants)}
+	}
+	g.At = max(now, c.grantErasedAt(g)+1)
+	return ledger.Copies{*g}, nil
 }
 
 // grantErasedAt returns the latest erasure of a grant's owners, also under the names that its limit's keys have now. Caller holds the lock.

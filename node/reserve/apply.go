@@ -93,13 +93,38 @@ func (r *Reservations) ownership() ownership {
 
 // review charges or credits the bucket for a reservation, if this node is its owner. Caller holds mu.
 func (r *Reservations) review(rec *reservation, now int64) {
+	if r.draft != nil && rec.isUnpaid() {
+		rec = r.adopt(rec, now)
+	}
 	if r.resolveChain(rec, now, false) {
-		if r.pay(rec, now, false); !r.isProvisional(rec) { // otherwise this node may become the coordinator
-			return
-		}
+		r.pay(rec, now, false)
+		return
 	}
 	r.restate(rec, now)
 	r.unapplied[rec] = struct{}{}
+}
+
+// correct reviews records and their other attempts. Charges come first, because a credit stops at a usage of zero. Caller holds mu.
+func (r *Reservations) correct(parts []Part, now int64) {
+	parts = slices.Clip(parts)
+	for _, id := range parts {
+		for _, rec := range r.activeAttempts(id) {
+			if rec.isUnpaid() {
+				r.review(rec, now)
+			}
+			r.resolveChain(rec, now, false)
+			parts = rec.appendRelatives(parts)
+		}
+	}
+	for _, credits := range []bool{false, true} {
+		for _, id := range parts {
+			for _, rec := range r.activeAttempts(id) {
+				if more := rec.Target(now) - rec.Net(); more != 0 && more < 0 == credits {
+					r.review(rec, now)
+				}
+			}
+		}
+	}
 }
 
 // pay brings the bucket to the target of a record, if this node is its owner or has just split it. Caller holds mu.
@@ -111,21 +136,17 @@ func (r *Reservations) pay(rec *reservation, now int64, hasSplit bool) {
 		return
 	}
 	l := r.Takes.Find(rec.Limit)
-	pays := (hasSplit || r.mayApply(rec, more)) && r.canAdjust(l, rec, now) && (more > 0 || !r.awaitsBucket(l, rec))
+	pays := (hasSplit || r.mayApply(rec)) && r.canAdjust(l, rec, now) && (more > 0 || !r.awaitsBucket(l, rec))
 	if pays && more < 0 && r.holds > 0 && rec.Split == nil {
 		pays, r.later = false, append(r.later, rec)
 	}
-	pays = pays && r.apply(rec, more)
+	pays = pays && rec.Apply(r.Writer, more)
 	if r.restate(rec, now); !pays {
 		r.unapplied[rec] = struct{}{}
 		return
 	}
 	delete(r.unapplied, rec)
-	if l != nil && l.Strict && more < 0 && !rec.Unconfirmed() {
-		r.refundStrict(rec, more)
-	} else {
-		r.adjust(l, rec, rec.Net(), more)
-	}
+	r.adjust(l, rec, rec.Net(), more)
 	if _, settled := rec.Used(); !settled && more < 0 {
 		r.counts.freed.Add(1)
 	}
@@ -139,8 +160,9 @@ func (r *Reservations) awaitsBucket(l *limiter.Limit, rec *reservation) bool {
 	if rec.AppliedBy(r.Writer) || l == nil || l.Window != crdt.NoWindow || l.Strict || r.local()-rec.linkedAt >= int64(linkDelay) {
 		return false
 	}
+	_, b := r.Takes.CopyBucket(l, rec.Key)
 	isMissing := slices.ContainsFunc(rec.Account(), func(s crdt.Slot) bool {
-		return s.N > s.P && r.movedInBucket(bucketWriter{l, rec.Key, s.Writer}).taken < s.N
+		return s.N > s.P && takenBy(&b, s.Writer) < s.N
 	})
 	if isMissing {
 		r.reviewLater(rec)
@@ -148,12 +170,14 @@ func (r *Reservations) awaitsBucket(l *limiter.Limit, rec *reservation) bool {
 	return isMissing
 }
 
-// apply records in the account that this node charges the bucket with so many more tokens, unless the account is full. Caller holds mu.
-func (r *Reservations) apply(rec *reservation, more int64) bool {
-	r.track(rec)
-	applied := rec.Apply(r.Writer, more)
-	r.listUnconfirmed(rec, rec.Unconfirmed())
-	return applied
+// takenBy returns the whole tokens that a writer has taken from a bucket.
+func takenBy(b *crdt.Bucket, w crdt.Writer) (tokens int64) {
+	for _, s := range b.Slots() {
+		if s.Writer == w && s.Opener() == s.SlotID && !s.IsNote() {
+			tokens += s.N / int64(crdt.Token)
+		}
+	}
+	return tokens
 }
 
 // adjust charges the bucket with so many more tokens, which have brought the reservation's account to net. l may be nil. Caller holds mu.
@@ -170,7 +194,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		r.Takes.Refund(l, rec.Key, -more, &rec.refunds)
 		return
 	}
-	ended := !r.isInWindow(l.For(rec.Key), rec.made(), rec.source()) || cancelsInPrevious(l, rec)
+	ended := !r.isInWindow(l.For(rec.Key), rec.made(), rec.source())
 	if ended || !r.isCounted(l, rec.Key, rec.source()) {
 		excess := beyond(rec, net) - beyond(rec, net-more)
 		if ended && l.Previous() != nil && r.isCounted(l.Previous(), rec.Key, rec.source()) {
@@ -208,7 +232,7 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 func (r *Reservations) adjustExactly(l *limiter.Limit, rec *reservation, more int64) bool {
 	change := limiter.Exact{Limit: l, Key: rec.Key, Tokens: more, TakenAt: rec.TakenAt()}
 	isShared := slices.ContainsFunc(rec.Account(), func(s crdt.Slot) bool { return s.Writer != r.Writer && s.P != s.N })
-	if isShared && r.isUpgraded() { // an older node would discard the surplus
+	if isShared && !l.Strict && r.isUpgraded() { // an older node would discard the surplus
 		change.Until = rec.rememberedUntil() * 1000
 	}
 	return more != 0 && change.TakenAt != math.MaxInt64 && change.Apply(r.Takes)

@@ -15,15 +15,15 @@ import (
 // This file finds the attempts of a request with an idempotency key, and decides which of them counts.
 
 // recordsOf returns the records of an operation, and whether they stand for all of it. After a config edit, a limit without one has joined the
-// group since, unless its record may have been lost with an earlier coordinator. Caller holds mu.
-func (r *Reservations) recordsOf(op *limiter.Operation, term uint64) (known []*reservation, complete bool) {
-	missing, missingStrict := false, false
+// group since. Caller holds mu.
+func (r *Reservations) recordsOf(op *limiter.Operation) (known []*reservation, complete bool) {
+	missing := false
 	for i := range op.Asks {
 		if a := &op.Asks[i]; op.Kind != limiter.OpReserve || hasPart(op.Group, a.Limit) {
 			if rec := r.recordOf(op, a); rec != nil {
 				known = append(known, rec)
 			} else {
-				missing, missingStrict = true, missingStrict || a.Limit.Strict
+				missing = true
 			}
 		}
 	}
@@ -34,7 +34,7 @@ func (r *Reservations) recordsOf(op *limiter.Operation, term uint64) (known []*r
 		}
 	}
 	return known, len(known) > 0 && !slices.ContainsFunc(known, func(rec *reservation) bool {
-		return missing && (!edited || rec.made() > r.limitsChanged) || missingStrict && rec.term != term ||
+		return missing && (!edited || rec.made() > r.limitsChanged) ||
 			op.Kind == limiter.OpReserve && !bytes.Equal(rec.ID[12:20], known[0].ID[12:20])
 	})
 }
@@ -88,7 +88,7 @@ func forBucket(id reservations.ID, op *limiter.Operation, a *limiter.Ask) reserv
 	return xorLimit(id, "bucket "+strconv.Itoa(earlier)) // no limit has such a name
 }
 
-// compareAttempts puts the attempt that counts last: a refund or a settled reservation, or else the latest of the highest term,
+// compareAttempts puts the attempt that counts last: a refund or a settled reservation, or else the latest with the highest stamp,
 // whose response the caller has.
 func compareAttempts(a, b *reservation) int {
 	usedA, _ := a.Used()
@@ -100,53 +100,18 @@ func compareAttempts(a, b *reservation) int {
 		cmp.Compare(a.made(), b.made()), bytes.Compare(a.ID[:], b.ID[:]))
 }
 
-// inTerm returns the ID of an attempt in a term. The term replaces the check, because no caller sees this ID.
-func inTerm(id Part, term uint64) Part {
-	binary.BigEndian.PutUint32(id[len(family{}):], uint32(term))
+// withStamp returns the ID of an attempt. The stamp replaces the check, because no caller sees this ID.
+func withStamp(id Part, stamp uint64) Part {
+	binary.BigEndian.PutUint32(id[len(family{}):], uint32(stamp))
 	return id
 }
 
-// stamp returns the term in the ID of an attempt, or 0 if no coordinator has made it.
+// stamp returns 0 unless a leader has made an attempt. The coordinators of older releases stamp it with their term.
 func (rec *reservation) stamp() uint64 {
 	if rec.Request == reservations.Reserve {
 		return 0
 	}
 	return uint64(binary.BigEndian.Uint32(rec.ID[len(family{}):]))
-}
-
-// restamp replaces the strict attempts of earlier terms by equal ones in this term, and returns those. Otherwise an attempt of a term in between
-// could appear later, and void the one that the caller was told of. No bucket changes. Caller holds mu.
-func (r *Reservations) restamp(known []*reservation, term uint64) (parts []Part) {
-	for _, old := range known {
-		if old.stamp() >= term || !r.isStrict(old) && !r.hasStrictShare(old) {
-			continue
-		}
-		for _, id := range old.appendRelatives([]Part{old.ID}) {
-			if rec := r.find(id); rec != nil && r.moveToTerm(rec, term) {
-				parts = append(parts, inTerm(id, term))
-			}
-		}
-		r.voidDuplicates(old)
-		r.follow(old, r.Wall().Unix(), false, false)
-	}
-	return parts
-}
-
-// moveToTerm copies a record, and moves its tokens to the copy.
-func (r *Reservations) moveToTerm(old *reservation, term uint64) bool {
-	net := old.Net()
-	if net != 0 && !r.apply(old, -net) {
-		return false
-	}
-	r.touch(old, false)
-	rec := r.getOrCreate(inTerm(old.ID, term), old.Request, r.Wall().Unix())
-	used, _ := old.Used()
-	rec.Estimate, rec.Split, rec.term = old.Estimate, old.Split, term
-	if rec.Settle(used); net == 0 && !rec.Apart {
-		rec.Cost = 0 // an account cannot be empty
-	}
-	r.open(rec, old.source(), net, rec.made())
-	return true
 }
 
 // voidDuplicates leaves one attempt of a request in force. A key that is used again after its record has expired is a new request. Caller holds mu.

@@ -36,7 +36,6 @@ type shape struct {
 	limitName, node    string
 	writers            string // of the account, 8 bytes each
 	limit              *limiter.Limit
-	term               uint64
 	mask               hash // the ID xor the family
 	request            reservations.Request
 	apart, void, fresh bool
@@ -84,7 +83,7 @@ func (c *compact) shapeOf(rec *reservation, f family) shape {
 	if c.writers != string(writers) {
 		c.writers = string(writers)
 	}
-	return shape{limitName: rec.Limit, node: rec.Node, writers: c.writers, limit: rec.limit, term: rec.term,
+	return shape{limitName: rec.Limit, node: rec.Node, writers: c.writers, limit: rec.limit,
 		mask: xor(hash(rec.ID[:]), hash(f[:])), request: rec.Request, apart: rec.Apart, void: rec.Void, fresh: rec.fresh}
 }
 
@@ -123,7 +122,7 @@ func (c *compact) read(number, place uint32, rec *reservation) (header, frozenPa
 
 func (rec *reservation) decode(h *header, s *shape, body cursor) {
 	rec.Limit, rec.Node, rec.Apart, rec.Request, rec.Void = s.limitName, s.node, s.apart, s.request, s.void
-	rec.limit, rec.term, rec.fresh, rec.state = s.limit, s.term, s.fresh, reservationWaiting
+	rec.limit, rec.fresh, rec.state = s.limit, s.fresh, reservationWaiting
 	if rec.Known() {
 		rec.linked, rec.family, rec.state = true, h.family, reservationSettled
 	}

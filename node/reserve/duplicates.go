@@ -63,8 +63,12 @@ func (r *Reservations) recordRequests(op *limiter.Operation, base reservations.I
 	now, _ := base.Made()
 	for i := range op.Asks {
 		if a := &op.Asks[i]; !hasPart(op.Group, a.Limit) && a.Limit.Window != crdt.NoWindow && !r.isApart(a) {
-			rec := r.getOrCreate(inTerm(xorLimit(base, a.Limit.Name), 0), reservations.Reserve, now)
-			r.record(rec, a, r.sourceOf(a.Limit, a.Key, now), a.Cost)
+			rec := r.getOrCreate(withStamp(xorLimit(base, a.Limit.Name), 0), reservations.Reserve, now)
+			if r.isUnpaidTake(a) {
+				r.recordUnpaid(rec, a, r.sourceOf(a.Limit, a.Key, now))
+			} else {
+				r.record(rec, a, r.sourceOf(a.Limit, a.Key, now), a.Cost)
+			}
 			r.expireDuplicates(rec)
 			parts = append(parts, rec.ID)
 		}
@@ -73,4 +77,4 @@ func (r *Reservations) recordRequests(op *limiter.Operation, base reservations.I
 }
 
 // countsRequests reports whether recordRequests has made a part. Its ID has no check, because no caller settles it.
-func (rec *reservation) countsRequests() bool { return rec.ID == inTerm(rec.ID, 0) }
+func (rec *reservation) countsRequests() bool { return rec.ID == withStamp(rec.ID, 0) }

@@ -17,7 +17,6 @@ func (r *Reservations) PurgeErased() {
 		r.erased = r.Wall().Unix() + erasureAhead
 		for place := from; place < min(from+lookedAtOnce, len(r.places)); place++ {
 			if rec := r.at(uint32(place)); rec != nil && (r.isErased(&rec.Reservation) || r.isErasedAsMade(rec)) {
-				r.listUnconfirmed(rec, false)
 				r.remove(rec.place)
 			}
 		}

@@ -42,12 +42,9 @@ func (rec *reservation) isFinished() bool {
 	return settled && rec.isFinal()
 }
 
-// isIdle reports whether a record only waits to be forgotten.
-func (rec *reservation) isIdle() bool { return rec.isFinished() && !rec.Unconfirmed() }
-
 // freeze compacts a record if nothing is left to do for it, and reports whether it did. Caller holds mu, and has called restate.
 func (r *Reservations) freeze(rec *reservation) bool {
-	if rec.queued || !rec.isIdle() || r.isProvisional(rec) {
+	if rec.queued || !rec.isFinished() {
 		return false
 	}
 	p := &r.places[rec.place]
@@ -62,7 +59,7 @@ const maxSpare = 256
 // retire freezes an idle record without waiting for the tick, while it is in the CPU's cache, and keeps its memory for newRecord. A list that
 // still has it may cause one more review of the next record. Caller holds mu, and does not use rec again.
 func (r *Reservations) retire(rec *reservation, now int64) {
-	if rec.place == 0 || !rec.Known() || !rec.isIdle() || rec.Split != nil {
+	if rec.place == 0 || !rec.Known() || !rec.isFinished() || rec.Split != nil {
 		return
 	}
 	r.restate(rec, now)
@@ -121,12 +118,20 @@ func (r *Reservations) at(at uint32) *reservation {
 // prefixOf returns the start of an ID's hash. Maps are faster with a key of this size.
 func prefixOf(id *reservations.ID) uint64 { return binary.LittleEndian.Uint64(id[:]) }
 
+// active returns a record of this table that is not frozen, or nil. Caller holds mu.
+func (r *Reservations) active(id reservations.ID) *reservation {
+	rec := r.byHash[prefixOf(&id)]
+	for rec != nil && rec.ID != id {
+		rec = rec.attempt
+	}
+	return rec
+}
+
 // placeOf returns the place of a record, or 0. Caller holds mu.
 func (r *Reservations) placeOf(id reservations.ID) uint32 {
-	for rec := r.byHash[prefixOf(&id)]; rec != nil; rec = rec.attempt {
-		if rec.ID == id {
-			return rec.place
-		}
+	r.load(id)
+	if rec := r.active(id); rec != nil {
+		return rec.place
 	}
 	for _, at := range r.frozen.attempts(hash(id[:])) {
 		if r.at(at).ID == id {
@@ -157,6 +162,7 @@ func (r *Reservations) attempts(id reservations.ID) []*reservation {
 
 // activeAttempts is attempts without those that are frozen.
 func (r *Reservations) activeAttempts(id reservations.ID) (all []*reservation) {
+	r.load(id)
 	for rec := r.byHash[prefixOf(&id)]; rec != nil; rec = rec.attempt {
 		if hash(rec.ID[:]) == hash(id[:]) {
 			all = append(all, rec)
@@ -167,6 +173,7 @@ func (r *Reservations) activeAttempts(id reservations.ID) (all []*reservation) {
 
 // partsOf returns the first record of a family, or nil. Caller holds mu.
 func (r *Reservations) partsOf(f family) *reservation {
+	r.loadFamily(f)
 	for _, at := range r.frozen.partsOf(f) {
 		r.thaw(at)
 	}

@@ -271,7 +271,7 @@ func TestCompactKeepsEveryField(t *testing.T) {
 		if rec.Settle(number()); at%10 != 0 {
 			rec.Estimate = crdt.Estimate{Limit: fmt.Sprint(at % 3), Key: "acme/models"[random.IntN(2) : 1+random.IntN(10)], Node: "n", Cost: number(), Apart: at&4 == 0}
 			rec.state, rec.linked, rec.family, rec.linkedAt = reservationSettled, true, family(rec.ID[:]), number()
-			rec.Request, rec.Void, rec.fresh, rec.term, rec.limit = reservations.Request(at%6), at&8 == 0, at&16 == 0, uint64(at%5), limits[at%2]
+			rec.Request, rec.Void, rec.fresh, rec.limit = reservations.Request(at%6), at&8 == 0, at&16 == 0, limits[at%2]
 			rec.ID = xorLimit(rec.ID, rec.Limit)
 			rec.ID[23] = byte(at)
 			for _, field := range rec.refunds.Fields() {

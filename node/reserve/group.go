@@ -116,6 +116,13 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 	if err := CheckTTL(ttl); err != nil {
 		return out, err
 	}
+	if !limiter.NeedsCoordinator(asks) && hasStrict(asks) { // the customer is unlimited, and is served without a leader too
+		op := &limiter.Operation{Kind: limiter.OpReserve, Group: group, TTL: ttl, Asks: slices.Clone(asks)}
+		if limiter.Forward(r.Takes, op) {
+			copy(asks, op.Asks)
+			return Reserved{ID: op.ID, Expires: op.Expires}, nil
+		}
+	}
 	if !limiter.NeedsCoordinator(asks) {
 		if out, _, err = r.ReserveHere(group, asks, ttl); !limiter.NeedsCoordinator(asks) {
 			return out, err
@@ -142,7 +149,7 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 // reserveAs makes a reservation with an ID. Caller holds mu.
 func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limiter.Ask) (out Reserved, parts []Part, err error) {
 	now, _ := base.Made()
-	if err := r.hasRoom(asks, r.bounds); err != nil && !slices.ContainsFunc(asks, isDenied) {
+	if err := r.committed().hasRoom(asks, r.bounds); err != nil && !slices.ContainsFunc(asks, isDenied) {
 		return out, nil, err
 	}
 	sources := make([]source, 0, 8)
@@ -153,7 +160,7 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 			a.Cost, a.Level = max(1, a.Cost), crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key))*crdt.Token
 		}
 	}
-	if isForwarded := limiter.NeedsCoordinator(asks); !r.Takes.DrawHere(asks) {
+	if isForwarded := limiter.NeedsCoordinator(asks); !r.draw(asks) {
 		if isForwarded == limiter.NeedsCoordinator(asks) { // otherwise the coordinator decides
 			r.counts.refused.Add(1)
 		}
@@ -166,7 +173,7 @@ func (r *Reservations) reserveAs(base reservations.ID, group string, asks []limi
 			if !rec.linked {
 				rec.family = family(base[:])
 			}
-			r.begin(rec, now, sources[i], crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: ownCost(a, split), Apart: r.isApart(a)})
+			r.begin(rec, now, sources[i], crdt.Estimate{Limit: a.Limit.Name, Key: partKey(a), Node: r.Node, Cost: r.ownCost(a, split), Apart: r.isApart(a)})
 			r.openLinks(rec, split, now)
 			if rec.limit == nil || !a.Limit.Sized() { // keep no copy that was made for one customer
 				rec.limit = a.Limit.Default() // another may be in force by now
@@ -244,7 +251,7 @@ func (r *Reservations) begin(rec *reservation, now int64, from source, e crdt.Es
 
 // open publishes a new record, whose bucket has been charged so many tokens.
 func (r *Reservations) open(rec *reservation, from source, tokens, now int64) {
-	if isNew := len(rec.Account()) == 0; !rec.Apart && r.apply(rec, tokens) && isNew {
+	if isNew := len(rec.Account()) == 0; !rec.Apart && rec.Apply(r.Writer, tokens) && isNew {
 		rec.SetTakenAt(from.takenAt)
 		rec.SetCounter(from.counter)
 	}

@@ -5,31 +5,45 @@ import (
 	"sync/atomic"
 
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/dropped"
 )
 
-// Only a coordinator can finish the records of strict limits, so they do not expire while there is none. Each node has a horizon, which follows the
-// clock while it reaches a coordinator, and forgets only records that end before it. A new coordinator adopts the latest horizon of a majority.
-// Records before that have been finished. Of later ones, no member of that majority has forgotten anything, so the coordinator can finish them.
+// The records of strict limits are not forgotten by the clock, but when they end before the horizon, which the leader advances through the log.
+// So they outlast an outage. A record from after the horizon is paid unless the leader knows that it has been, and one from before it is dropped.
 
-// maxGrace is the most seconds for which the horizon stays after an outage, so that the coordinator and callers can catch up.
-const maxGrace = 60
+const (
+	// maxGrace is the most seconds for which the horizon stays after an outage, so that gossip and callers can catch up.
+	maxGrace = 60
+	// maxAbsence is for how many seconds the horizon waits for an unreachable member, which may hold unpaid records.
+	maxAbsence = 24 * 60 * 60
+)
 
 // horizon is guarded by Reservations.mu. Its times are Unix seconds.
 type horizon struct {
 	at      atomic.Int64 // 0: this node has started without data
+	next    atomic.Int64 // where this node would move it
+	isDue   atomic.Bool  // a record is overdue
 	checked atomic.Int64
-	grace   int64    // seconds of service that are left until it moves again
+	grace   int64    // seconds of service that are left until next moves again
 	overdue []uint32 // places of records that only the horizon keeps
 }
 
 // Horizon returns the time before which this node may have forgotten records of strict limits.
 func (s Strict) Horizon() int64 { return s.R.horizon.at.Load() }
 
-// RaiseHorizon adopts the horizon of this node's last run, or of a peer whose state it has copied.
+// RaiseHorizon adopts the horizon of this node's last run, of the log, or of a peer whose state it has copied.
 func (s Strict) RaiseHorizon(to int64) {
+	if to <= s.Horizon() {
+		return
+	}
 	s.R.mu.Lock()
 	defer s.R.mu.Unlock()
 	s.R.raiseHorizon(to)
+}
+
+func (s state) NextHorizon() (at int64, isDue bool) {
+	h := &s.r.horizon
+	return max(h.at.Load(), h.next.Load()), h.isDue.Load()
 }
 
 func (r *Reservations) raiseHorizon(to int64) {
@@ -40,6 +54,7 @@ func (r *Reservations) raiseHorizon(to int64) {
 	h.at.Store(to)
 	overdue, now := h.overdue, r.Wall().Unix()
 	h.overdue = nil
+	h.isDue.Store(false)
 	for _, at := range overdue {
 		if rec := r.at(at); rec != nil && now > rec.KeptUntil() { // otherwise its place has been reused
 			r.expire(rec, at)
@@ -47,7 +62,7 @@ func (r *Reservations) raiseHorizon(to int64) {
 	}
 }
 
-// followClock moves the horizon, once a second. A pause of this node counts as an outage.
+// followClock sets the next horizon, once a second. A pause of this node counts as an outage.
 func (r *Reservations) followClock(now int64) {
 	h := &r.horizon
 	before := h.checked.Swap(now)
@@ -55,38 +70,75 @@ func (r *Reservations) followClock(now int64) {
 		return
 	}
 	_, available := r.Takes.Coordinates()
+	reachesAll := r.Refill.State.Load().ReachesAll(r.View())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.noteLimits(r.Takes.InForce())
 	h.at.Store(min(h.at.Load(), now)) // the clock may have been set back
-	switch before = cmp.Or(before, h.at.Load(), now); {
+	h.next.Store(min(h.next.Load(), now))
+	before = cmp.Or(before, h.at.Load(), now)
+	extendGrace := func() { h.grace = min(h.grace+max(0, now-before), maxGrace) }
+	switch {
 	case r.caughtUp() && !r.Takes.HasStrict():
 		r.raiseHorizon(now)
 	case !r.caughtUp() || !available || now > before+2:
-		h.grace = min(h.grace+max(0, now-before), maxGrace)
+		extendGrace()
+	case !reachesAll && !r.isHalfFull():
+		extendGrace()
+		h.next.Store((now - maxAbsence) / maxGrace * maxGrace) // in steps, because each one visits all overdue records
 	case h.grace > 0:
 		h.grace--
 	default:
-		r.raiseHorizon(now)
+		h.next.Store(now)
 	}
+}
+
+// isHalfFull reports whether half of a budget is used. Caller holds mu.
+func (r *Reservations) isHalfFull() bool {
+	return r.size() > r.bounds.all/2 || r.requests(keysBudget) > r.bounds.keys/2
 }
 
 // endsByHorizon reports whether the horizon decides when a record is forgotten.
 func (r *Reservations) endsByHorizon(rec *reservations.Reservation) bool {
-	if !rec.Tracked() {
-		return false
-	}
-	l := r.Takes.Find(rec.Limit)
-	return l != nil && l.Strict
+	return r.Takes.HasStrict() && (!rec.Known() || r.leadsToStrict(rec.Limit))
 }
 
-// expire forgets a record whose time is over, unless the horizon keeps it. Caller holds mu.
+// keepsOverdue reports whether a reservation can be settled after its time, because the horizon has kept it. Caller holds mu.
+func (r *Reservations) keepsOverdue(id reservations.ID) bool {
+	rec := r.partsOf(family(id[:]))
+	if rec == nil {
+		rec = r.peek(id)
+	}
+	return rec != nil && r.endsByHorizon(&rec.Reservation) && !id.Absent(r.committed().horizon.at.Load())
+}
+
+// expire forgets a record whose time is over, unless the horizon keeps it. An outage of the log must not fill the table with those of ordinary
+// limits. Caller holds mu.
 func (r *Reservations) expire(rec *reservation, at uint32) {
-	if !r.endsByHorizon(&rec.Reservation) || rec.KeptUntil() < r.horizon.at.Load() {
+	isKept := r.endsByHorizon(&rec.Reservation) && rec.KeptUntil() >= r.horizon.at.Load()
+	if !isKept || !r.mayBeStrict(rec) && r.isHalfFull() {
+		r.reportUnpaid(rec)
 		r.remove(at)
 		return
 	}
-	if r.horizon.overdue = append(r.horizon.overdue, at); r.places[at].rec != nil {
+	r.listOverdue(at)
+	if r.places[at].rec != nil {
 		r.enqueue(rec)
 	}
+}
+
+func (r *Reservations) listOverdue(at uint32) {
+	r.horizon.overdue = append(r.horizon.overdue, at)
+	r.horizon.isDue.Store(true)
+}
+
+// reportUnpaid counts and logs usage that has waited for the leader until the horizon passed it.
+func (r *Reservations) reportUnpaid(rec *reservation) {
+	used, _ := rec.Used()
+	if used <= 0 || !rec.Known() || rec.isFinal() || !r.endsByHorizon(&rec.Reservation) {
+		return
+	}
+	attrs := []any{"limit", rec.Limit, "key", rec.Key, "used", used, "id", idText(rec.ID)}
+	r.Dropped.Record(dropped.ChargeLate, "limit", rec.Limit)
+	dropped.LogUsage(r.Dropped, "usage has reached the log of strict limits too late, and is not billed unless its caller has repeated it", attrs...)
 }

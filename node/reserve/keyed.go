@@ -87,10 +87,10 @@ func (r *Reservations) knows(op *limiter.Operation) bool {
 	return slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return r.recordOf(op, &a) != nil })
 }
 
-// Do carries an operation out, on the coordinator if a limit is strict, and sets its result. Without a coordinator, a charge is counted here.
+// Do carries an operation out, on the leader if a limit is strict, and sets its result. Without a leader, usage is recorded here as unpaid.
 func (k Keyed) Do(op *limiter.Operation) error {
 	r, asks := k.R, op.Asks
-	isStrict := slices.ContainsFunc(asks, func(a limiter.Ask) bool { return a.Limit.Strict && !a.Exempt || a.Chain.ReachesStrict })
+	isStrict := hasStrict(asks)
 	switch {
 	case isStrict && op.Kind.Takes() && limiter.NeedsCoordinator(asks):
 		r.Takes.Coordinate(op, asks)
@@ -102,14 +102,14 @@ func (k Keyed) Do(op *limiter.Operation) error {
 	}
 	op.Asks = asks
 	for i := range asks {
-		asks[i].Chain.ReachesStrict = isStrict && op.Kind == limiter.OpCharge // there is no coordinator to leave it to
+		asks[i].Chain.ReachesStrict = isStrict && op.Kind == limiter.OpCharge && r.leadsToStrict(asks[i].Limit.Name) // there is no leader to forward it to
 	}
 	parts, err := k.DoHere(op, 0)
 	if (!isStrict || op.Kind.Takes()) && limiter.NeedsCoordinator(asks) && !op.Allowed { // a chain has reached a strict quota
 		return k.Do(op)
 	}
-	// Gossip withholds a strict charge, and nobody repeats the reset of an allowance that has been paid for.
-	if err == nil && (isStrict && op.Kind == limiter.OpCharge || resetsQuota(op)) && r.Journal != nil {
+	// Unpaid usage may be on no other node, and nobody repeats the reset of an allowance that has been paid for.
+	if err == nil && (isStrict || resetsQuota(op)) && r.Journal != nil {
 		r.Journal(parts)
 	}
 	if !op.Kind.Takes() && op.Kind != limiter.OpCharge && slices.ContainsFunc(asks, func(a limiter.Ask) bool { return r.leadsToStrict(a.Limit.Name) }) {
@@ -118,7 +118,7 @@ func (k Keyed) Do(op *limiter.Operation) error {
 	return err
 }
 
-// DoHere is Do on this node. It returns the records that the response relies on. term is the number of the coordinator's term, or 0.
+// DoHere is Do on this node. It returns the records that the response relies on. term is ignored.
 func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err error) {
 	r, now := k.R, k.R.Wall()
 	op.Key = markSlot(op.Key, op.Group, op.Asks)
@@ -130,7 +130,7 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 	if r.needsCoordinator(op) {
 		return nil, nil
 	}
-	known, complete := r.recordsOf(op, term)
+	known, complete := r.recordsOf(op)
 	for _, rec := range known {
 		parts = append(parts, rec.ID)
 	}
@@ -146,9 +146,7 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 		return parts, nil
 	case complete && !slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.Blocked && op.Kind.Takes() }):
 		r.correct(parts, now.Unix())
-		if r.replay(op, known, term); op.Allowed && op.Kind != limiter.OpReserve {
-			parts = append(parts, r.restamp(known, term)...)
-		}
+		r.replay(op, known)
 		return parts, nil
 	case op.Kind == limiter.OpReserve:
 		var out Reserved
@@ -157,18 +155,13 @@ func (k Keyed) DoHere(op *limiter.Operation, term uint64) (parts []Part, err err
 			parts = append(parts, r.recordRequests(op, base)...)
 		}
 	default:
-		parts = r.attempt(op, base, term)
-	}
-	for _, id := range parts {
-		r.find(id).term = term
+		parts = r.attempt(op, base)
 	}
 	return parts, err
 }
 
-// replay sets the result of a request that has been carried out. The coordinator of an earlier term may have allowed a take after it was replaced,
-// with tokens that its successor has given to others. Its bucket is then in debt, and the take is denied.
-func (r *Reservations) replay(op *limiter.Operation, known []*reservation, term uint64) {
-	isEarlier := op.Kind.Takes() && term != 0 && slices.ContainsFunc(known, func(rec *reservation) bool { return rec.term != term })
+// replay sets the result of a request that has been carried out.
+func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 	op.Allowed = true
 	for i := range op.Asks {
 		a := &op.Asks[i]
@@ -178,21 +171,14 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation, term 
 				a.Cost, _ = known[at].Used()
 			}
 		}
-		a.Allowed, a.TooLarge = !isEarlier || !a.Limit.Strict || a.Exempt || a.Level >= 0, false
+		a.TooLarge = false
 		r.Takes.Waits(&a.Decision)
 		if rec := r.recordOf(op, a); rec != nil && rec.Request <= reservations.Charge {
 			if a.Chain.Former = r.formerShares(rec); a.IsChain() {
-				a.Allowed, a.Chain.Spent = !isEarlier || !r.overdraws(rec), r.spentBy(rec)
+				a.Chain.Spent = r.spentBy(rec)
 				limiter.ReadChain(r.Takes, a)
 			}
 		}
-		op.Allowed = op.Allowed && a.Allowed
-	}
-	if !op.Allowed {
-		return
-	}
-	for _, rec := range known {
-		rec.term = term
 	}
 	if op.Repeat = limiter.Again; op.Kind == limiter.OpReserve {
 		base := known[0].ID
@@ -212,13 +198,13 @@ func (r *Reservations) read(a *limiter.Ask) {
 }
 
 // attempt carries out a take, a charge, a credit or a reset, and records it. A denial is not recorded. Caller holds mu.
-func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID, term uint64) (parts []Part) {
+func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID) (parts []Part) {
 	now, _ := base.Made()
 	sources := make([]source, len(op.Asks))
 	for i := range op.Asks {
 		sources[i] = r.sourceOf(op.Asks[i].Limit, op.Asks[i].Key, now)
 	}
-	if op.Allowed = op.Kind != limiter.OpTake || r.Takes.DrawHere(op.Asks); !op.Allowed {
+	if op.Allowed = op.Kind != limiter.OpTake || r.draw(op.Asks); !op.Allowed {
 		return nil
 	}
 	for i := range op.Asks {
@@ -226,10 +212,13 @@ func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID, term
 		rec := r.recordOf(op, a)
 		if rec != nil && op.Kind != limiter.OpTake { // only some parts of an earlier attempt have arrived
 			a.Cost, _ = rec.Used()
-			parts = append(parts, r.restamp([]*reservation{rec}, term)...)
 		} else {
-			rec = r.getOrCreate(inTerm(r.partID(forBucket(base, op, a), op.Group, a.Limit.Name), term), requestOf(op.Kind, a.Limit), now)
-			r.record(rec, a, sources[i], r.move(rec, a))
+			rec = r.getOrCreate(withStamp(r.partID(forBucket(base, op, a), op.Group, a.Limit.Name), r.ownStamp()), requestOf(op.Kind, a.Limit), now)
+			if op.Kind == limiter.OpCharge && r.leavesUnpaid(a) || op.Kind == limiter.OpTake && r.isUnpaidTake(a) {
+				r.recordUnpaid(rec, a, sources[i])
+			} else {
+				r.record(rec, a, sources[i], r.move(rec, a))
+			}
 		}
 		if parts = append(parts, rec.ID); op.Kind != limiter.OpTake {
 			r.read(a)
@@ -292,7 +281,7 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 		last, id := r.recordOf(op, a), r.partID(forBucket(base, op, a), op.Group, a.Limit.Name)
 		repeat := limiter.Again
 		if a.Cost = 0; last == nil || last.Request != reservations.Refund {
-			refund := inTerm(id, math.MaxUint32)
+			refund := withStamp(id, math.MaxUint32)
 			r.recordShortfalls(refund, last, now)
 			last = r.getOrCreate(refund, reservations.Refund, now)
 			r.record(last, a, source{}, 0)

@@ -95,7 +95,10 @@ func (r *Reservations) splitOf(a *limiter.Ask, request reservations.Request, mad
 }
 
 // ownCost returns what the limit of an ask has paid itself.
-func ownCost(a *limiter.Ask, split *reservations.Split) int64 {
+func (r *Reservations) ownCost(a *limiter.Ask, split *reservations.Split) int64 {
+	if r.isUnpaidTake(a) {
+		return 0
+	}
 	if split == nil {
 		return a.Cost
 	}
@@ -279,17 +282,6 @@ func (r *Reservations) needsCoordinator(op *limiter.Operation) bool {
 			a.Chain.ReachesStrict = limiter.ChargeReachesStrict(r.Takes, a)
 		}
 		if a.Chain.ReachesStrict {
-			return true
-		}
-	}
-	return false
-}
-
-// overdraws reports whether a strict quota on which a record has spent tokens is in debt.
-func (r *Reservations) overdraws(rec *reservation) bool {
-	spent := r.spentBy(rec)
-	for i, l := range r.chainOf(rec.Limit) {
-		if spent[i] > 0 && l.Strict && r.Takes.LookAt(l, rec.Key).Level < 0 {
 			return true
 		}
 	}

@@ -28,7 +28,7 @@ func (r *Reservations) collectBounds(gauge func(d *prometheus.Desc, v float64, l
 
 // Collect tells what the table of reservations counts.
 func (r *Reservations) Collect(gauge, counter func(d *prometheus.Desc, v float64, labels ...string)) {
-	held, n := r.inStates(), &r.counts
+	held, n := r.inStates(), r.counts
 	for state, name := range [reservationStates]string{"open", "settled", "freed", "waiting"} {
 		gauge(descReservationsHeld, float64(held[state]), name)
 	}

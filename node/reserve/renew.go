@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/limiter"
@@ -21,19 +20,31 @@ const MaxRenewal = 30 * time.Minute
 // can have a short ttl: if its client dies, what it reported stays counted, and the rest comes back soon. A running call is
 // never refused for want of tokens. Sent again, it returns the same new id on every node that has heard of it.
 func (r *Reservations) Renew(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error)) (out Reserved, err error) {
-	var ids []Part
-	if out, err = r.renewHere(id, ttl, used, &ids); err != nil {
+	var rest renewalRest
+	if out, err = r.renewHere(id, ttl, used, &rest); err != nil {
 		return out, err
 	}
-	if tried, confirmed := r.share(ids); tried && !confirmed {
+	if forward := rest.forward; forward != nil {
+		if !limiter.Forward(r.Takes, forward) {
+			return out, errRenewalUndecided
+		}
+		return Reserved{ID: forward.ID, Expires: forward.Expires}, nil
+	}
+	if tried, confirmed := r.share(rest.changed); tried && !confirmed {
 		return Reserved{}, errRenewalUndecided
 	}
 	return out, nil
 }
 
-// renewHere appends the parts that it has changed to ids. Each new one comes before the one that it replaces, here and in gossip, so that no
+// renewalRest is what is left to do for a renewal once the table is unlocked.
+type renewalRest struct {
+	changed []Part
+	forward *limiter.Operation // if it is not nil, nothing has changed
+}
+
+// renewHere renews a reservation in this table, unless that is up to the leader. Each new part comes before the one that it replaces, here and in gossip, so that no
 // node sees a slot of a concurrency limit free in between.
-func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error), ids *[]Part) (out Reserved, err error) {
+func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limiter.Limit) (int64, error), todo *renewalRest) (out Reserved, err error) {
 	if ttl < MinTTL || ttl > MaxRenewal {
 		return out, api.Refuse("ttl %v is out of range for a renewal (%v to %v); use a value such as ttl=60s", ttl, MinTTL, MaxRenewal)
 	}
@@ -68,7 +79,7 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 			missing++
 		}
 	}
-	if r.size()+missing > most.all {
+	if r.committed().size()+missing > most.all {
 		r.counts.full.Add(1)
 		return out, errFull
 	}
@@ -77,62 +88,31 @@ func (r *Reservations) renewHere(id string, ttl time.Duration, used func(l *limi
 			return out, err
 		}
 	}
+	if r.renewsOnLeader(parts) {
+		todo.forward = renewalFor(id, ttl, parts)
+		return out, nil
+	}
 	for i := range parts {
 		p := &parts[i]
 		if to := r.partID(next, group, p.limit); r.find(to) == nil || !r.find(to).Known() {
-			e := p.rec.Estimate
-			own, rest := r.restOf(p.rec, p.used)
-			e.Node, e.Cost = r.Node, own
-			l := r.Takes.Find(e.Limit)
-			if l != nil && !l.InFlight {
-				e.Key = l.Stored(e.Key) // the key setting may have been edited
-			}
-			from := r.sourceOf(l, e.Key, now)
-			if l == nil {
-				from = p.rec.source() // the estimate stays where it is: see carryOver
-			}
-			rec := r.getOrCreate(to, reservations.Reserve, now)
-			r.begin(rec, now, from, e)
-			rec.limit, rec.fresh, r.places[rec.place].charged = p.reservedOn, true, !e.Apart
-			if !e.Apart {
-				r.Takes.Adjust(e.Limit, e.Key, e.Cost-r.carryOver(p, e.Cost))
-			}
-			for _, s := range rest.All() {
-				if s.Limit != e.Limit {
-					r.Takes.Adjust(s.Limit, e.Key, s.Reserved)
-				}
-			}
-			r.openLinks(rec, rest, now)
+			r.reserveRemainder(p, to, now)
 		}
 		r.end(p.rec, p.used, now)
-		*ids = append(*ids, r.partID(next, group, p.limit), p.id)
+		todo.changed = append(todo.changed, r.partID(next, group, p.limit), p.id)
 	}
 	r.counts.renewed.Add(1)
 	out.ID, out.Expires = r.clientID(next, group), time.Unix(next.Deadline(), 0).UTC()
 	return out, nil
 }
 
-// mayArrive reports whether missing parts of a reservation may still be on their way, given one that is here. Gossip withholds a strict part
-// until a coordinator has confirmed it. Caller holds mu.
+// mayArrive reports whether missing parts of a reservation may still be on their way, given one that is here. A strict part may wait for
+// the end of an election. Caller holds mu.
 func (r *Reservations) mayArrive(missing []part, here *reservation) bool {
 	since := here.linkedAt
 	if slices.ContainsFunc(missing, func(p part) bool { return p.reservedOn != nil && p.reservedOn.Strict }) {
 		since = max(since, r.undecidedAt)
 	}
 	return r.local()-since < int64(r.Quiet)
-}
-
-// carryOver releases up to so many tokens from a part that is being renewed, without crediting its bucket, and returns how many. It does that
-// where the new part cannot be charged in full: while the limit is missing, and for a token bucket in shadow mode, which has no debt.
-func (r *Reservations) carryOver(p *part, tokens int64) int64 {
-	l := r.Takes.Find(p.rec.Limit)
-	if l != nil && (!l.Shadow || l.Window != crdt.NoWindow || p.rec.made() < l.Start().Unix() || !r.isCounted(l, p.rec.Key, p.rec.source())) {
-		return 0
-	}
-	if tokens = min(tokens, p.rec.Net()-p.used); tokens <= 0 || !r.apply(p.rec, -tokens) {
-		return 0
-	}
-	return tokens
 }
 
 // renewable refuses a renewal if this node has not heard of the reservation, or of what became of it. It cannot tell a call that has ended from
@@ -162,7 +142,9 @@ func (r *Reservations) renewalID(old reservations.ID, group string, parts []part
 			continue
 		}
 		for _, l := range r.chainOf(p.rec.Limit) {
-			made = max(made, l.Start().Unix())
+			if !r.staysAside(r.shareRecord(p.rec, l.Name)) {
+				made = max(made, l.Start().Unix())
+			}
 		}
 	}
 	next = reservations.NewID([12]byte(next[:12]), made, next.Deadline())

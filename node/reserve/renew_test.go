@@ -106,10 +106,11 @@ func TestARenewalLastsItsTTLDespiteAStaleClock(t *testing.T) {
 type remoteCoordinator struct {
 	limiter.Coordinator
 	elected bool
+	parts   int // of the last operation
 }
 
 func (c *remoteCoordinator) Forward(op *limiter.Operation) bool {
-	op.Allowed = c.elected
+	op.Allowed, c.parts = c.elected, len(op.Reservations)
 	return c.elected
 }
 
@@ -154,14 +155,14 @@ func TestARenewalWaitsForAStrictPartUntilAfterAnElection(t *testing.T) {
 			wantRefusal(t, renewAfter(3*n.Quiet), 503, "has not reached this node")
 			coordinator.elected = true
 			wantRefusal(t, renewAfter(n.Quiet/2), 503, "has not reached this node")
-			var want int64 // a part that never arrives does not hold up the others
+			var want int // a part that never arrives does not hold up the others
 			if arrives {
 				deliver("credits")
-				want = 70
+				want = 2
 			}
 			err = renewAfter(n.Quiet)
-			if held := n.Reserved(n.Find("credits"), "ann"); err != nil || held != want {
-				t.Errorf("%d credits are reserved, want %d (%v)", held, want, err)
+			if err != nil || coordinator.parts != want {
+				t.Errorf("the leader renews %d parts, want %d (%v)", coordinator.parts, want, err)
 			}
 		})
 	}

@@ -31,20 +31,20 @@ type Reservations struct {
 	held   atomic.Int64 // how many
 	shares shares
 	bounds bounds
+	draft  *draft // nil unless this is the table of a working copy
 
-	mu          sync.Mutex                           // guards what follows, and that bucket and account change as one; taken before a shard's lock, never held across I/O
-	byHash      map[uint64]*reservation              // those that are not frozen, by prefixOf, linked by attempt
-	keyed       [budgets]int                         // records of idempotency keys
-	unconfirmed map[bucketName]map[Part]*reservation // see confirm.go
-	families    map[family]*reservation              // those whose limit is known, linked by sibling
-	frozen      compact                              // see finished.go
-	spare       []*reservation                       // see retire
-	checked     checkedID
-	scratch     scratch
-	places      []place  // 0 is not used
-	free        []uint32 // places to reuse
-	states      [reservationStates]int
-	dirty       []uint32 // places that were changed here since the last drain
+	mu       sync.Mutex              // guards what follows, and that bucket and account change as one; taken before a shard's lock, never held across I/O
+	byHash   map[uint64]*reservation // those that are not frozen, by prefixOf, linked by attempt
+	keyed    [budgets]int            // records of idempotency keys
+	families map[family]*reservation // those whose limit is known, linked by sibling
+	frozen   compact                 // see finished.go
+	spare    []*reservation          // see retire
+	checked  checkedID
+	scratch  scratch
+	places   []place  // 0 is not used
+	free     []uint32 // places to reuse
+	states   [reservationStates]int
+	dirty    []uint32 // places that were changed here since the last drain
 
 	due       map[int64][]uint32        // places, by the second in which something is to be done about them
 	second    int64                     // all before it is done
@@ -61,8 +61,7 @@ type Reservations struct {
 
 	caughtUpAt int64 // in Unix seconds; 0: this node is still starting
 
-	term        uint64 // in which this node has last decided as the coordinator
-	undecidedAt int64  // Refill.Local when it last reached none
+	undecidedAt int64 // Refill.Local when it last reached no leader
 
 	limits        *limit.InForce // see noteLimits
 	limitsBefore  *limit.InForce // nil: there was no edit
@@ -70,7 +69,7 @@ type Reservations struct {
 	erased        int64          // the latest erasure covers nothing that was made after this Unix second; 0: there was none
 
 	changed [2]atomic.Uint64 // segments, as a set: of reservations, and of keys
-	counts  counters
+	counts  *counters
 }
 
 // counters is for the metrics.
@@ -110,7 +109,6 @@ type reservation struct {
 	slots   [2]crdt.Slot // memory for the usual account
 
 	attempt *reservation   // the next one whose ID has the same start
-	term    uint64         // in which this node, as the coordinator, has last allowed the request
 	sibling *reservation   // the next one of its family
 	limit   *limiter.Limit // as it was when this node learned of the reservation; nil: it was not in force
 
@@ -173,7 +171,7 @@ type Config struct {
 func New(cfg Config) *Reservations {
 	return &Reservations{
 		Config: cfg, bounds: defaultBounds,
-		byHash: map[uint64]*reservation{}, unconfirmed: map[bucketName]map[Part]*reservation{},
+		byHash: map[uint64]*reservation{}, counts: new(counters),
 		families: make(map[family]*reservation), shares: shares{of: map[string]*limitShares{}},
 		due: make(map[int64][]uint32), unapplied: make(map[*reservation]struct{}), places: make([]place, 1),
 	}
@@ -279,14 +277,16 @@ func (r *Reservations) remove(at uint32) {
 		rec = r.scratch.empty()
 		r.frozen.take(r.places[at].call, at, rec)
 	}
-	r.reportUnmatched(rec)
+	if r.draft == nil {
+		r.reportUnmatched(rec)
+	}
 	if rec.Request != reservations.Reserve {
 		r.keyed[budgetOf(rec.Request)]--
 	}
 	r.states[rec.state]--
 	r.places[at], r.free = place{}, append(r.free, at)
 	r.held.Add(-1)
-	if r.held.Load() == 0 { // a flood is over: do not keep its memory
+	if r.held.Load() == 0 && r.draft == nil { // a flood is over: do not keep its memory
 		r.places, r.free, r.frozen, r.scratch = make([]place, 1), nil, compact{}, scratch{}
 		r.dirty, r.queue, r.families = nil, nil, make(map[family]*reservation)
 		r.byHash, r.unapplied = map[uint64]*reservation{}, make(map[*reservation]struct{})
@@ -336,7 +336,7 @@ func (r *Reservations) restate(rec *reservation, now int64) {
 		r.shares.count(rec, state == reservationOpen && rec.Cost > 0 && !r.isSkipped(rec))
 		rec.listUnsettled(!rec.isFinal())
 	}
-	if r.listUnconfirmed(rec, rec.Unconfirmed()); rec.Known() && !rec.linked {
+	if rec.Known() && !rec.linked {
 		r.link(rec, now)
 	}
 	r.states[rec.state]--

@@ -138,7 +138,7 @@ func TestASettlementReplacesTheEstimate(t *testing.T) {
 		time.Sleep(7 * time.Minute)
 		n.Reservations.Tick()
 		wantLevel(t, n, "alice", 20)
-		if c := &n.Reservations.counts; c.reserved.Load() != 3 || c.settled.Load() != 3 || c.repeated.Load() != 2 || c.contradicted.Load() != 1 || c.refused.Load() != 1 || c.freed.Load() != 0 {
+		if c := n.Reservations.counts; c.reserved.Load() != 3 || c.settled.Load() != 3 || c.repeated.Load() != 2 || c.contradicted.Load() != 1 || c.refused.Load() != 1 || c.freed.Load() != 0 {
 			t.Errorf("%+v", c)
 		}
 	})
@@ -260,7 +260,7 @@ func TestReservationsAreBounded(t *testing.T) {
 		mustReserve(t, peer, "alice", 10, time.Minute)
 	}
 	replicatest.Exchange(t, newReplica(peer), newReplica(n), 1200)
-	if held, c := n.Reservations.count(), &n.Reservations.counts; held != 12 || c.noMemory.Load() != 3 || c.full.Load() != 2 {
+	if held, c := n.Reservations.count(), n.Reservations.counts; held != 12 || c.noMemory.Load() != 3 || c.full.Load() != 2 {
 		t.Errorf("%d held, %d not kept, %d times full", held, c.noMemory.Load(), c.full.Load())
 	}
 	wantLevel(t, n, "alice", 870) // its bucket came all the same

@@ -20,28 +20,27 @@ func (r *Reservations) SettleTogether(id string, used func(l *limiter.Limit) (in
 	return r.settle(id, used, true)
 }
 
-// TrySettle is the fast path of SettleTogether, for an open reservation of one limit in a cluster without strict limits. name is "used", or the
-// limit's amount. It returns false if it has done nothing. It is for use within this module.
+// TrySettle settles a known reservation of one limit. name is "used", or the limit's amount. It returns false if it has done nothing.
+//
+// Deprecated: Use [Reservations.SettleTogether].
 func TrySettle(r *Reservations, id, name string, used int64, out *Settled) bool {
-	if len(id) != idLength || r.Takes.HasStrict() {
+	if len(id) != idLength {
 		return false
 	}
 	base, ok := decodeID(id)
-	if !ok {
+	if !ok || isSlot(base) {
 		return false
 	}
-	now := r.Wall().Unix()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	rec := r.running(base)
-	if rec == nil || !rec.fresh || rec.limit == nil || rec.limit.InFlight || name != "used" && name != rec.limit.Amount || early(&base, now) || base.Absent(now) {
+	parts, err := r.SettleTogether(id, func(l *limiter.Limit) (int64, error) {
+		if l == nil || name != "used" && name != l.Amount {
+			return 0, errUnknown
+		}
+		return used, nil
+	})
+	if err != nil {
 		return false
 	}
-	r.counts.settled.Add(1)
-	r.end(rec, used, now)
-	*out = Settled{ID: id, Used: used}
-	r.describe(out, rec, now)
-	r.retire(rec, now)
+	*out = parts[0]
 	return true
 }
 

@@ -216,7 +216,7 @@ func (r *Reservations) EachRunningKey(visit func(limit, key string, calls int64)
 
 // FreedBy is when so many tokens have come back from open reservations, if nobody settles them.
 func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at time.Time, ok bool) {
-	if r.held.Load() == 0 { // most refused takes end here
+	if r.held.Load()+r.committed().held.Load() == 0 { // most refused takes end here
 		return at, false
 	}
 	r.walkOpen(l, key, func(h hold) bool {
@@ -228,17 +228,19 @@ func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at t
 }
 
 func (r *Reservations) walkOpen(l *limiter.Limit, key string, visit func(h hold) (more bool)) {
-	if r.shares.held(l.Name, key) == 0 {
+	if r.shares.held(l.Name, key) == 0 && (r.draft == nil || r.draft.base.shares.held(l.Name, key) == 0) {
 		return
 	}
 	own, resetAt, editedAt := l.For(key), r.Takes.ResetAt(l, key), r.editedAt()
 	r.shares.mu.RLock()
 	defer r.shares.mu.RUnlock()
-	k := r.shares.find(l.Name, key)
-	if k == nil {
-		return
+	var open []hold
+	if r.draft != nil {
+		open = r.draft.openHolds(l.Name, key)
+	} else if k := r.shares.find(l.Name, key); k != nil {
+		open = k.open
 	}
-	for _, h := range k.open {
+	for _, h := range open {
 		if !h.apart && (h.takenAt <= resetAt || (h.counter != 0 || h.takenAt <= editedAt) && r.isSetAside(l, h.source)) {
 			continue
 		}

@@ -23,26 +23,14 @@ func (r *Reservations) awaitsSplit(rec *reservation) bool {
 	return l != nil && l.Then != ""
 }
 
-// termShift is the position of the coordinator's term in the version of a split.
-const termShift = 42
-
-// isProvisional reports whether a node without a coordinator has put usage on a strict quota. Its balances may have been out of date, so the
-// coordinator divides that usage again.
-func (r *Reservations) isProvisional(rec *reservation) bool {
-	s := rec.Split
-	return s != nil && !s.Link && !rec.Void && s.Version > 0 && s.Version>>termShift == 0 && rec.Request != reservations.Take && r.hasStrictShare(rec)
-}
+// leaderVersion is set in the version of a split that the leader of strict limits has made.
+const leaderVersion = 1 << 62
 
 // resolveChain divides a record's usage if that is up to this node, and updates its links. It returns false if the record has to wait.
 // settledHere says that the settlement has just arrived from its caller.
 func (r *Reservations) resolveChain(rec *reservation, now int64, settledHere bool) bool {
 	if r.awaitsSplit(rec) {
 		return r.trySplit(rec, now, settledHere)
-	}
-	if r.isProvisional(rec) && now < rec.lastChance() {
-		if coordinates, _ := r.Takes.Coordinates(); coordinates {
-			return r.trySplit(rec, now, false)
-		}
 	}
 	if rec.Void && rec.Split != nil && !rec.isLink() {
 		r.payReplacement(rec, now)
@@ -75,19 +63,28 @@ type portion struct {
 	past  int64          // of the estimate, in a bucket that has ended, or was reset
 }
 
-// trySplit leaves a chain with a strict quota to the coordinator, unless there is none, or the owner's own settlement does not reach that quota.
-func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) bool {
-	coordinates, available := r.Takes.Coordinates()
-	isCoordinated := available && (r.leadsToStrict(head.Limit) || r.hasStrictShare(head))
-	if isCoordinated && !coordinates && (!settledHere || r.hasStrictShare(head)) || !r.Takes.KnowsTime() {
-		return false
+// maySplit reports whether this table may try to divide a head's usage. The leader does that for a chain with a strict quota. The owner tries
+// if it has the settlement first, or reaches no leader, because the ordinary quotas may cover it.
+func (r *Reservations) maySplit(head *reservation, settledHere bool) bool {
+	isStrict := r.isStrict(head) || r.hasStrictShare(head) || head.isUnpaid()
+	if !r.leadsToStrict(head.Limit) && !r.hasStrictShare(head) {
+		return r.answersFor(head)
 	}
-	if (!isCoordinated || !coordinates) && (!r.answersFor(head) || r.isStrict(head) && now > head.KeptUntil()) {
+	if r.draft != nil || isStrict {
+		return r.draft != nil
+	}
+	_, hasLeader := r.Takes.Coordinates()
+	return (settledHere || !hasLeader) && r.answersFor(head)
+}
+
+// trySplit divides a head's usage and pays the shares. It returns false if that has to wait, or is up to another node.
+func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) bool {
+	if !r.Takes.KnowsTime() || !r.maySplit(head, settledHere) {
 		return false
 	}
 	portions, complete := r.portionsOf(head)
 	used, _ := head.Used()
-	if strict := r.divide(portions, head.Key, used); strict && isCoordinated && !coordinates || !complete && now <= head.ID.Deadline() {
+	if strict := r.divide(portions, head.Key, used); strict && r.draft == nil || !complete && now <= head.ID.Deadline() {
 		return false
 	}
 	if head.Split != nil || portions[0].Used != used {
@@ -105,17 +102,17 @@ func (r *Reservations) trySplit(head *reservation, now int64, settledHere bool) 
 	}
 	for _, id := range head.appendRelatives([]Part{head.ID}) {
 		if rec := r.find(id); rec != nil {
-			r.pay(rec, now, !r.isStrict(rec) || rec.Target(now) > rec.Net())
+			r.pay(rec, now, true)
 		}
 	}
 	return true
 }
 
-// splitVersion orders splits by the coordinator's term, and then by time. The writer breaks a tie.
+// splitVersion puts the leader's splits last, and orders the others by time. The writer breaks a tie.
 func (r *Reservations) splitVersion(made int64) uint64 {
 	version := uint64(min(max(1, r.Wall().UnixMilli()-made*1000), 1<<26-1))<<16 | crdt.Mix(uint64(r.Writer), 1)&0xffff
-	if coordinates, _ := r.Takes.Coordinates(); coordinates {
-		version |= min(r.term+1, 1<<20) << termShift
+	if r.draft != nil {
+		version |= leaderVersion
 	}
 	return version
 }
@@ -169,39 +166,4 @@ func (r *Reservations) divide(portions []portion, key string, used int64) (stric
 	}
 	last.Used += used
 	return strict
-}
-
-// restOf returns what is left of a head's estimate after some usage, which empties its shares in order: the first quota's share, and a split
-// unless that is all. A share that its bucket no longer holds, as after the end of a window, is divided like a charge from its quota on.
-func (r *Reservations) restOf(head *reservation, used int64) (own int64, rest *reservations.Split) {
-	if l := r.Takes.Find(head.Limit); head.Split == nil && (l == nil || l.Then == "" || head.Apart) {
-		return max(0, head.Cost-used), nil
-	}
-	rest = new(reservations.Split)
-	portions, complete := r.portionsOf(head)
-	var unplaced int64
-	for _, p := range portions {
-		left := max(0, p.Reserved-used)
-		used = max(0, used-p.Reserved)
-		if p.limit != nil && p.held == 0 && (complete || p.past > 0) {
-			left, unplaced = 0, unplaced+left
-		}
-		if unplaced > 0 && p.limit != nil {
-			fits := unplaced
-			if b := r.Takes.LookAt(p.limit, head.Key); p.limit.Then != "" && !b.Limit.Unlimited {
-				fits = min(fits, max(0, (b.Level+b.Limit.Withheld).Whole()))
-			}
-			left, unplaced = left+fits, unplaced-fits
-		}
-		if p.Limit == head.Limit {
-			own = left
-		}
-		if left > 0 && r.Takes.Find(p.Limit) != nil {
-			rest.Shares = append(rest.Shares, reservations.Share{Limit: p.Limit, Reserved: left})
-		}
-	}
-	if rest.Total().Reserved == rest.Of(head.Limit).Reserved {
-		return own, nil
-	}
-	return own, rest
 }

@@ -2,23 +2,21 @@ package reserve
 
 import (
 	"errors"
-	"net/http"
 	"slices"
 
 	"github.com/openclaw/edge/crdt/reservations"
-	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// The coordinator of strict limits makes their reservations and owns them: see node/internal/strict. A settlement or a renewal is recorded
-// where it arrives, and then shared with the coordinator.
+// Only the working copy of the leader moves the tokens of a strict limit: see draft.go. A settlement is recorded where it arrives, and then
+// shared with the leader.
 
 // Part identifies one limit's part of a reservation.
 type Part = reservations.ID
 
 // share sends parts to the coordinator if they may belong to a strict limit, and tells whether it has tried, and whether that was confirmed.
 func (r *Reservations) share(parts []Part) (tried, confirmed bool) {
-	if !r.Takes.HasStrict() {
+	if !r.Takes.HasStrict() || r.draft != nil {
 		return false, false
 	}
 	r.mu.Lock()
@@ -27,9 +25,17 @@ func (r *Reservations) share(parts []Part) (tried, confirmed bool) {
 	return strict, strict && r.Takes.Share(nil, parts)
 }
 
-// errRenewalUndecided keeps a client from relying on a renewal that the coordinator does not know: it would let the reservation expire.
-var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
-	Detail: "the coordinator of strict limits did not confirm this renewal; retry it with the same ttl, and stop the work if the reservation expires first"}
+func (r *Reservations) isUpgraded() bool { return r.Upgraded != nil && r.Upgraded() }
+
+// hasStrict reports whether asks use a strict limit, even one that cannot deny them.
+func hasStrict(asks []limiter.Ask) bool {
+	for i := range asks {
+		if a := &asks[i]; a.Limit.Strict && !a.Exempt || a.Chain.ReachesStrict {
+			return true
+		}
+	}
+	return false
+}
 
 // shareSettled is share for a settlement. It updates out with what the coordinator knows and has applied.
 func (r *Reservations) shareSettled(parts []Part, out []Settled) {
@@ -76,27 +82,12 @@ func (r *Reservations) mayBeStrict(rec *reservation) bool {
 	return !rec.Known() || r.isStrict(rec) || r.hasStrictShare(rec) || (rec.Request == reservations.Refund || r.awaitsSplit(rec)) && r.leadsToStrict(rec.Limit)
 }
 
-// mayApply tells whether this node is the one to charge a reservation's bucket with so many more tokens. Only the coordinator refunds to a strict
-// limit, or two nodes could both do it. Without a coordinator, usage above the estimate is charged as for any other limit.
-func (r *Reservations) mayApply(rec *reservation, more int64) bool {
-	if !r.isStrict(rec) {
-		return r.answersFor(rec)
+// mayApply reports whether this table is the one to change a reservation's bucket.
+func (r *Reservations) mayApply(rec *reservation) bool {
+	if r.isStrict(rec) {
+		return r.draft != nil
 	}
-	here, available := r.Takes.Coordinates()
-	return here || !available && more > 0 && r.Wall().Unix() <= rec.KeptUntil() && r.answersFor(rec)
-}
-
-// refundStrict serves clusters with older members, whose gossip does not withhold buckets. It credits the bucket once
-// a majority has stored the reservation, whose account already shows the refund. Caller holds mu.
-func (r *Reservations) refundStrict(rec *reservation, more int64) {
-	id, net := rec.ID, rec.Net()
-	r.Takes.AfterStored(id, func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if rec := r.find(id); rec != nil {
-			r.adjust(r.Takes.Find(rec.Limit), rec, net, more)
-		}
-	})
+	return r.answersFor(rec)
 }
 
 // PackParts returns reservations as one batch, and the buckets that they belong to.

@@ -77,7 +77,7 @@ func (r *Reservations) readSurplus(name bucketName) (isKept, unexplained bool) {
 		return false, false
 	}
 	used := b.Used() - b.Surplus()
-	for rec := r.shares.firstUnsettled(name.limit, name.key); rec != nil; rec = rec.nextUnsettled {
+	for rec := range r.unsettled(name.limit, name.key) {
 		if !rec.isFinal() && rec.TakenAt() > b.ResetAt() && r.isInWindow(l.For(name.key), rec.made(), rec.source()) {
 			used += crdt.Milli(rec.Target(math.MaxInt64)-rec.Net()) * crdt.Token
 		}

@@ -19,7 +19,7 @@ func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.M
 	_, b := r.Takes.CopyBucket(l, key)
 	used, final = b.Used(), true
 	own := l.For(key)
-	for rec := r.shares.firstUnsettled(l.Name, key); rec != nil; rec = rec.nextUnsettled {
+	for rec := range r.unsettled(l.Name, key) {
 		if !r.isInWindow(own, rec.made(), rec.source()) || rec.isFinal() || rec.TakenAt() <= b.ResetAt() || r.isSetAside(l, rec.source()) {
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -31,6 +32,9 @@ const ledgerYAML = strictYAML + `
   - {name: paid, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
   - {name: owed, key: user, capacity: 1000000, window: lifetime, counts: tokens, strict: true}
   - {name: seats, key: user, capacity: 1000, in_flight: true, strict: true}
+  - {name: monthly, key: user, capacity: 500, window: lifetime, counts: tokens, strict: true, then: prepaid}
+  - {name: prepaid, key: user, capacity: 0, window: lifetime, counts: tokens, strict: true, then: metered}
+  - {name: metered, key: user, capacity: 800, window: lifetime, counts: tokens, strict: true}
 groups:
   seated: [seats, plain]
   both: [credits, overage]
@@ -40,7 +44,10 @@ groups:
 var ledgerGroups = map[string][]string{"both": {"credits", "overage"}, "mixed": {"credits", "plain"}, "seated": {"plain"}}
 
 // ledgerChains has the later quotas of each chain. The ledger has only their total, because the shares depend on the order of concurrent calls.
-var ledgerChains = map[string][]string{"plan": {"packs", "extra"}, "free": {"paid"}, "ended": {"owed"}}
+var ledgerChains = map[string][]string{"plan": {"packs", "extra"}, "free": {"paid"}, "ended": {"owed"}, "monthly": {"prepaid", "metered"}}
+
+// creditsOf returns the quota of a chain that is topped up.
+func creditsOf(chain string) string { return ledgerChains[chain][0] }
 
 // isOrdinary reports whether a limit keeps usage in an ordinary quota.
 func isOrdinary(limit string) bool { return limit == "plain" || limit == "free" }
@@ -51,14 +58,13 @@ type ledger struct {
 	running  atomic.Int64 // calls
 	underWay atomic.Int64 // requests
 	closed   atomic.Bool  // callers wait before their next request
-	invoices atomic.Bool  // a reset is under way
 	lossy    bool         // some responses are lost
 
 	// strictCluster.mu guards what follows.
 	handlers map[*node.Node]http.Handler
 	paused   map[*node.Node]time.Duration // until when
 	calls    []*call
-	unshared []period // a node has crashed, and may not have shared what it did in this time
+	unshared []period // what a node did to ordinary quotas in this time may be lost, or arrive after its records have expired
 }
 
 type period struct{ from, to time.Duration }
@@ -81,7 +87,10 @@ type reply struct {
 	Applied, Again        bool
 	Used, Tokens, Cleared int64
 	Expires               time.Time `json:"expires_at"`
+	ToppedUp              int64     `json:"topped_up"`
+	Spent                 map[string]int64
 	Limits                []reply
+	pending               bool // the response says "applied":false, which differs from having no such field
 }
 
 func (l *ledger) serve(n *node.Node, r *http.Request) *httptest.ResponseRecorder {
@@ -102,9 +111,21 @@ func (l *ledger) handler(n *node.Node) http.Handler {
 	return l.handlers[n]
 }
 
+// newRequest moves the idempotency key of a top-up into its header, so that a path describes any request.
+func newRequest(method, path string) *http.Request {
+	r := httptest.NewRequest(method, path, nil)
+	if method == "POST" && strings.HasPrefix(path, "/v1/topup/") {
+		query := r.URL.Query()
+		r.Header.Set("Idempotency-Key", query.Get("idempotency_key"))
+		query.Del("idempotency_key")
+		r.URL.RawQuery = query.Encode()
+	}
+	return r
+}
+
 func (l *ledger) ask(n *node.Node, method, path string) reply {
-	w := l.serve(n, httptest.NewRequest(method, path, nil))
-	r := reply{status: w.Code}
+	w := l.serve(n, newRequest(method, path))
+	r := reply{status: w.Code, pending: strings.Contains(w.Body.String(), `"applied":false`)}
 	if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil {
 		l.t.Errorf("%s: %d %s: %v", path, w.Code, w.Body, err)
 	}
@@ -137,10 +158,11 @@ func (l *ledger) finish() {
 	l.sleep(2 * time.Second)
 }
 
-// audit is the oracle. Gossip may need its audit, every three minutes, to deliver what was lost in a fault.
+// audit is the oracle. Strict quotas must be right at once. For ordinary ones, gossip may need its own audit, every three minutes, to deliver
+// what was lost in a fault.
 func (l *ledger) audit() {
 	wrong := l.differences()
-	for end := l.Now() + 4*time.Minute; len(wrong) > 0 && l.Now() < end; wrong = l.differences() {
+	for end := l.Now() + 4*time.Minute; onlyOrdinary(wrong) && l.Now() < end; wrong = l.differences() {
 		l.sleep(2 * time.Second)
 	}
 	for b, difference := range wrong {
@@ -151,6 +173,16 @@ func (l *ledger) audit() {
 			}
 		}
 	}
+}
+
+// onlyOrdinary reports whether there are differences, and none of them in a strict quota.
+func onlyOrdinary(wrong map[strictBucket]string) bool {
+	for b := range wrong {
+		if !isOrdinary(b.limit) {
+			return false
+		}
+	}
+	return len(wrong) > 0
 }
 
 func (l *ledger) differences() map[strictBucket]string {
@@ -174,6 +206,24 @@ func (l *ledger) differences() map[strictBucket]string {
 		}
 		if slices.Min(got) != slices.Max(got) || max(got[0]-want, want-got[0]) > atRisk[b] {
 			wrong[b] = fmt.Sprintf("the nodes count %v, the ledger %d, and crashes explain %d", got, want, atRisk[b])
+		}
+	}
+	maps.Copy(wrong, l.wrongTopUps())
+	return wrong
+}
+
+func (l *ledger) wrongTopUps() map[strictBucket]string {
+	bought, wrong := map[strictBucket]int64{}, map[strictBucket]string{}
+	for _, c := range l.calls {
+		if c.isTopUp {
+			bought[strictBucket{c.name, c.customer}] += c.bought
+		}
+	}
+	for b, want := range bought {
+		for _, m := range l.roles() {
+			if got := l.ask(m.Node, "GET", "/v1/buckets/"+creditsOf(b.limit)+"/"+b.key).ToppedUp; got != want {
+				wrong[b] = fmt.Sprintf("%s has top-ups of %d, the ledger of %d", m.Name, got, want)
+			}
 		}
 	}
 	return wrong

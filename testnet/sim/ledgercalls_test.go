@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node"
@@ -12,8 +13,12 @@ import (
 const (
 	callerTimeout = 4 * time.Second
 	callTTL       = 2 * time.Second
+	keyTTL        = 10 * time.Second
 	manyTries     = 100 // which outlast every fault
 )
+
+// invoiced is the customer whose quotas are reset during its calls.
+const invoiced = "invoiced"
 
 // call is one entry of the ledger, and the caller that makes it. It retries as the guide to strict limits says.
 type call struct {
@@ -24,9 +29,11 @@ type call struct {
 	cost           int64
 	next           *node.Node // gets the next request; nil: any
 
-	used   int64  // negative for a credit or a reset
-	active period // in which it may change a bucket
-	trace  []string
+	used    int64 // negative for a credit or a reset
+	bought  int64 // by a top-up that was not revoked
+	isTopUp bool
+	active  period // in which it may change a bucket
+	trace   []string
 }
 
 func (l *ledger) newCall(name, customer string, cost int64) *call {
@@ -65,26 +72,36 @@ func (c *call) amount(single string, tokens int64) string {
 }
 
 func (c *call) path(operation string) string {
-	path := fmt.Sprintf("/v1/%s/%s/%s?idempotency_key=%d", operation, c.name, c.customer, c.key)
+	name := c.name
+	if operation == "topup" {
+		name = creditsOf(name)
+	}
+	path := fmt.Sprintf("/v1/%s/%s/%s?idempotency_key=%d", operation, name, c.customer, c.key)
 	switch operation {
 	case "reset":
 		return path
-	case "credit":
+	case "credit", "topup":
 		return path + "&" + c.amount("tokens", c.cost)
 	case "reserve":
 		path += "&ttl=" + callTTL.String()
+	default:
+		path += "&ttl=" + keyTTL.String()
 	}
 	return path + "&" + c.amount("cost", c.cost)
 }
 
-// post sends one request. A paused node handles it when it resumes, even if the caller has given up.
+// post sends one request, with DELETE if the path begins with that. A paused node handles it when it resumes, even if the caller has given up.
 func (c *call) post(path string) (r reply) {
 	l, n, response := c.l, c.next, make(chan reply, 1)
 	for ; l.closed.Load(); n = nil {
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(500 * time.Millisecond)
 	}
 	if c.next = nil; n == nil {
 		n = l.anyNode(c.random)
+	}
+	method, target, hasMethod := strings.Cut(path, " ")
+	if !hasMethod {
+		method, target = "POST", path
 	}
 	sent := l.Now()
 	l.underWay.Add(1)
@@ -92,7 +109,7 @@ func (c *call) post(path string) (r reply) {
 		defer l.underWay.Add(-1)
 		var r reply
 		if l.awaitResume(n); !l.isKilled(n) {
-			r = l.ask(n, "POST", path)
+			r = l.ask(n, method, target)
 		}
 		if l.awaitResume(n); l.isKilled(n) {
 			r = reply{}
@@ -105,8 +122,8 @@ func (c *call) post(path string) (r reply) {
 	case <-time.After(callerTimeout):
 	}
 	lost := l.lossy && c.random.IntN(8) == 0
-	c.trace = append(c.trace, fmt.Sprintf("%8.3f to %.3f %s %s: %d %s%.40s applied=%v again=%v lost=%v",
-		sent.Seconds(), l.Now().Seconds(), n.Reservations.Node, path, r.status, r.Reason, r.Detail, r.Applied, r.Again, lost))
+	c.trace = append(c.trace, fmt.Sprintf("%8.3f to %.3f %s %s: %d %s%.40s applied=%v again=%v tokens=%d lost=%v",
+		sent.Seconds(), l.Now().Seconds(), n.Reservations.Node, path, r.status, r.Reason, r.Detail, r.Applied, r.Again, r.Tokens, lost))
 	if lost {
 		return reply{}
 	}
@@ -126,6 +143,8 @@ func (r reply) isDecided() bool {
 	return r.status != 0 && r.status != http.StatusServiceUnavailable && r.Reason != "undecided"
 }
 
+func (r reply) isApplied() bool { return r.isDecided() && !r.pending }
+
 // retry repeats a request until the response is final, or so many times.
 func (c *call) retry(path string, tries int, isFinal func(reply) bool) reply {
 	for try := 1; ; try++ {
@@ -143,7 +162,7 @@ func (c *call) retry(path string, tries int, isFinal func(reply) bool) reply {
 }
 
 func (c *call) insist(operation string) reply {
-	return c.retry(c.path(operation), manyTries, reply.isDecided)
+	return c.retry(c.path(operation), manyTries, reply.isApplied)
 }
 
 func (c *call) take() { c.takeWithin(1 + c.random.IntN(4)) }
@@ -151,11 +170,43 @@ func (c *call) take() { c.takeWithin(1 + c.random.IntN(4)) }
 // takeWithin refunds a take that does not get 200 in so many tries.
 func (c *call) takeWithin(tries int) {
 	if c.retry(c.path("take"), tries, reply.isDecided).status != http.StatusOK {
-		c.insist("refund")
+		c.refund()
 		return
 	}
 	c.used = c.cost
 	c.grant(&grant{start: c.active.from, end: c.l.Now(), tokens: c.cost})
+}
+
+// refund cancels a take. What an invoice has cleared meanwhile stays billed, and the response says so.
+func (c *call) refund() reply {
+	r := c.insist("refund")
+	c.used = 0
+	if c.customer == invoiced && r.status == http.StatusOK {
+		c.used = c.cost - r.Tokens
+	}
+	return r
+}
+
+// takeAndRefund is a call that was allowed, and has then failed.
+func (c *call) takeAndRefund() {
+	allowed := c.insist("take").status == http.StatusOK
+	time.Sleep(time.Duration(c.random.IntN(500)) * time.Millisecond)
+	if r := c.refund(); allowed && r.status != http.StatusOK {
+		c.l.t.Errorf("misbilled: the refund of an allowed take got %d\n%s", r.status, strings.Join(c.trace, "\n"))
+	}
+}
+
+func (c *call) topUp() {
+	c.isTopUp, c.bought = true, c.cost
+	c.insist("topup")
+}
+
+func (c *call) topUpAndRevoke() {
+	c.topUp()
+	time.Sleep(time.Duration(c.random.IntN(500)) * time.Millisecond)
+	c.bought = 0
+	path := fmt.Sprintf("DELETE /v1/topup/%s/%s?id=%d", creditsOf(c.name), c.customer, c.key)
+	c.retry(path, manyTries, func(r reply) bool { return r.status == http.StatusOK })
 }
 
 // grant passes what was allowed to the oracle of strictCluster. Only budget is small enough to run out.
@@ -201,6 +252,7 @@ func (c *call) reserve() {
 		c.used += used
 		r = c.retry(fmt.Sprintf("/v1/renew/%s?ttl=%v&%s", r.ID, callTTL, c.amount("used", used)), manyTries, reply.isDecided)
 		if r.status != http.StatusOK {
+			c.chargeIfGone(r, used)
 			return
 		}
 	}
@@ -223,5 +275,16 @@ func (c *call) settlement(id string, used int64) string {
 
 func (c *call) settle(id string, used int64) {
 	c.used += used
-	c.retry(c.settlement(id, used), manyTries, func(r reply) bool { return r.Applied || isOrdinary(c.name) && r.isDecided() })
+	isFinal := func(r reply) bool {
+		return r.Applied || r.status == http.StatusGone || isOrdinary(c.name) && r.isDecided()
+	}
+	c.chargeIfGone(c.retry(c.settlement(id, used), manyTries, isFinal), used)
+}
+
+// chargeIfGone charges usage whose reservation has been forgotten, as the API reference says.
+func (c *call) chargeIfGone(r reply, used int64) {
+	if r.status == http.StatusGone && used > 0 {
+		path := fmt.Sprintf("/v1/charge/%s/%s?idempotency_key=%d&%s", c.name, c.customer, c.key, c.amount("cost", used))
+		c.retry(path, manyTries, reply.isApplied)
+	}
 }

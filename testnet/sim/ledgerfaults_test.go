@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node"
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
@@ -19,32 +20,10 @@ func TestUsageEqualsTheLedger(t *testing.T) {
 		count = 100
 	}
 	seeds.Run(t, count, func(t *testing.T, seed uint64) {
-		nodes := 3
-		if seed%7 == 0 {
-			nodes = 5
-		}
-		playLedger(t, seed, nodes, func(l *ledger) {
-			c := l.strictCluster
-			h := &history{ledger: l, link: memnet.Link{Delay: oneOf[time.Duration](c, 1, 10, 40) * time.Millisecond,
-				Jitter: oneOf[time.Duration](c, 0, 5, 20) * time.Millisecond, Loss: oneOf(c, 0, 0, 0.05), Duplicate: oneOf(c, 0, 0.1), Reorder: oneOf(c, 0, 0.1)}}
-			l.newCall("mixed", "hot", 100_000).charge() // so that no credit stops at zero
-			l.sleep(time.Second)
-			l.lossy = true
-			l.Net.Default(h.link)
-			l.note("%+v", h.link)
-			faults := []func(*sim.Machine){h.loseDisk, h.restoreOntoEmptyDisks, h.blip, h.blip, h.suspend, h.suspend, h.split, h.split, h.handOver,
-				h.crashOne, h.crashAlone, h.crashAll, h.restore}
-			// Disks are lost only in a healthy cluster: a charge that has found no coordinator is on one disk.
-			for _, choices := range [][]func(*sim.Machine){faults, faults[2:]} {
-				m := l.victim()
-				h.load(8, 400*time.Millisecond, nil)
-				h.load(6, 2*h.link.Delay, m.Node)
-				oneOf(c, choices...)(m)
-				l.note("heal")
-				l.HealAll()
-				h.load(6, time.Second, nil)
-				l.recover()
-			}
+		playHistory(t, seed, func(h *history) {
+			h.newCall("mixed", "hot", 100_000).charge() // so that no credit stops at zero
+			h.sleep(time.Second)
+			h.run(h.randomCall)
 		})
 	})
 }
@@ -52,13 +31,57 @@ func TestUsageEqualsTheLedger(t *testing.T) {
 // history is random calls and faults.
 type history struct {
 	*ledger
-	link memnet.Link
+	seed     uint64
+	link     memnet.Link
+	nextCall func() (*call, func(*call))
+}
+
+func playHistory(t *testing.T, seed uint64, story func(h *history)) {
+	nodes := 3
+	if seed%7 == 0 {
+		nodes = 5
+	}
+	playLedger(t, seed, nodes, func(l *ledger) {
+		c := l.strictCluster
+		link := memnet.Link{Delay: oneOf[time.Duration](c, 1, 10, 40) * time.Millisecond, Jitter: oneOf[time.Duration](c, 0, 5, 20) * time.Millisecond,
+			Loss: oneOf(c, 0, 0, 0.05), Duplicate: oneOf(c, 0, 0.1), Reorder: oneOf(c, 0, 0.1)}
+		story(&history{ledger: l, seed: seed, link: link})
+	})
+}
+
+// run injects two faults. Each begins while its victim has requests in flight.
+func (h *history) run(nextCall func() (*call, func(*call))) {
+	h.nextCall, h.lossy = nextCall, true
+	h.Net.Default(h.link)
+	h.note("%+v", h.link)
+	for _, fault := range h.chooseFaults() {
+		m := h.victim()
+		h.load(8, 400*time.Millisecond, nil)
+		h.load(6, 2*h.link.Delay, m.Node)
+		fault(m)
+		h.note("heal")
+		h.HealAll()
+		h.load(6, time.Second, nil)
+		h.recover()
+	}
+}
+
+func (h *history) chooseFaults() []func(*sim.Machine) {
+	c := h.strictCluster
+	faults := []func(*sim.Machine){h.blip, h.blip, h.suspend, h.suspend, h.split, h.split, h.handOver, h.crashOne, h.crashAlone, h.crashAll,
+		h.blackout, h.longOutage, h.loseDisk, h.loseDiskInPartition, h.replaceMember, h.restore}
+	// A backup has all ordinary usage only before the first fault.
+	first, second := oneOf(c, append(faults, h.restoreOntoEmptyDisks)...), oneOf(c, faults...)
+	if h.seed%25 == 5 { // it costs as much as ten other histories
+		second = h.longAbsence
+	}
+	return []func(*sim.Machine){first, second}
 }
 
 // load starts so many calls in about so much time. If first is not nil, it gets their first requests.
 func (h *history) load(calls int, within time.Duration, first *node.Node) {
 	for range calls {
-		c, run := h.randomCall()
+		c, run := h.nextCall()
 		c.next = first
 		h.begin(func() { run(c) })
 		h.pause(2 * within / time.Duration(calls))
@@ -69,23 +92,22 @@ func (h *history) randomCall() (*call, func(*call)) {
 	c, cost := h.strictCluster, 10+h.random.Int64N(990)
 	name, spend := oneOf(c, "credits", "both", "mixed", "plain"), oneOf(c, (*call).reserve, (*call).reserve, (*call).take, (*call).charge)
 	recent := fmt.Sprint("c", len(h.calls)/24)
-	invoiced := oneOf(c, "credits", "plan")
-	switch h.random.IntN(16) {
-	case 12, 13, 14, 15:
-		return h.newCall(oneOf(c, "plan", "free", "ended"), recent, cost), spend
+	billed := oneOf(c, "credits", "credits", "plan")
+	switch h.random.IntN(22) {
 	case 0, 1, 2: // a balance that is about to run out
 		return h.newCall("budget", recent, 8+cost%12), oneOf(c, (*call).reserve, (*call).take)
 	case 3, 4: // a usage near zero, at which a refund could stop
 		return h.newCall(name, oneOf(c, recent, fmt.Sprint("single", len(h.calls))), cost), spend
 	case 5:
 		return h.newCall(oneOf(c, "credits", "plain"), "hot", cost), (*call).credit
-	case 6:
-		if h.invoices.CompareAndSwap(false, true) {
-			return h.newCall(invoiced, "invoiced", 0), func(c *call) { c.reset(); h.invoices.Store(false) }
-		}
-		fallthrough
-	case 7: // no takes, whose refund after a reset stops at zero
-		return h.newCall(invoiced, "invoiced", cost), oneOf(c, (*call).reserve, (*call).charge)
+	case 6, 7, 8:
+		return h.newCall(billed, invoiced, 0), (*call).reset
+	case 9, 10, 11, 12:
+		return h.newCall(billed, invoiced, cost), oneOf(c, spend, spend, (*call).takeAndRefund)
+	case 13, 14:
+		return h.newCall("plan", oneOf(c, recent, invoiced), cost), oneOf(c, (*call).topUp, (*call).topUp, (*call).topUpAndRevoke)
+	case 15, 16, 17, 18:
+		return h.newCall(oneOf(c, "plan", "free", "ended"), recent, cost), spend
 	}
 	return h.newCall(name, "hot", cost), spend
 }
@@ -129,18 +151,37 @@ func (l *ledger) awaitResume(n *node.Node) {
 }
 
 func (h *history) handOver(m *sim.Machine) {
-	h.mu.Lock()
-	h.killed = append(h.killed, m.Node) // its listener closes
-	h.mu.Unlock()
-	h.stop(m)
+	h.shutDown(m)
 	h.load(4, 300*time.Millisecond, nil)
 	h.start(m)
 }
 
-// crashAfter kills a node that has been cut off for so long.
+func (h *history) shutDown(m *sim.Machine) {
+	h.mu.Lock()
+	h.killed = append(h.killed, m.Node) // its listener closes
+	h.mu.Unlock()
+	h.stop(m)
+}
+
+// replaceMember adds a node, and stops another for good once the new one is ready.
+func (h *history) replaceMember(m *sim.Machine) {
+	added := h.AddNamed(fmt.Sprintf("%c%02d", oneOf(h.strictCluster, 'a', 'z'), len(h.Machines)), "r")
+	h.startWith(added, h.roles()...)
+	h.load(6, time.Second, nil)
+	h.awaitReady(added)
+	h.load(6, 2*h.link.Delay, m.Node)
+	h.shutDown(m)
+}
+
+// risk notes that ordinary usage of the last d may be lost.
+func (h *history) risk(d time.Duration) {
+	h.unshared = append(h.unshared, period{h.Now() - d - 2*time.Second, h.Now()}) // an expiry takes up to 2 s
+}
+
+// crashAfter kills a node that has been cut off for so long, or cuts its power.
 func (h *history) crashAfter(m *sim.Machine, cutOff time.Duration) {
-	h.unshared = append(h.unshared, period{h.Now() - cutOff - 2*time.Second, h.Now()}) // an expiry takes up to 2 s
-	h.kill(m)
+	h.risk(cutOff)
+	oneOf(h.strictCluster, h.kill, h.cutPower)(m)
 }
 
 func (h *history) crashOne(m *sim.Machine) {
@@ -156,18 +197,73 @@ func (h *history) crashAlone(m *sim.Machine) {
 	h.start(m)
 }
 
-func (h *history) crashAll(*sim.Machine) {
-	for _, m := range h.Machines {
-		h.crashAfter(m, h.Now()) // there may be no snapshot
+// crashEvery ends all nodes at the same moment, and returns them in a random order.
+func (h *history) crashEvery(crash func(*sim.Machine)) []*sim.Machine {
+	h.risk(h.Now()) // there may be no snapshot
+	all := h.shuffled()
+	for _, m := range all {
+		crash(m)
 	}
-	for _, m := range h.Machines {
-		h.start(m)
+	return all
+}
+
+func (c *strictCluster) startEach(machines []*sim.Machine) {
+	for _, m := range machines {
+		c.start(m)
 	}
+}
+
+func (h *history) crashAll(*sim.Machine) { h.startEach(h.crashEvery(h.kill)) }
+
+// blackout cuts the power of all nodes. A bare majority returns first.
+func (h *history) blackout(*sim.Machine) {
+	all := h.crashEvery(h.cutPower)
+	majority := len(all)/2 + 1
+	h.startEach(all[:majority])
+	h.load(6, oneOf[time.Duration](h.strictCluster, 1, 8)*time.Second, nil)
+	h.startEach(all[majority:])
+}
+
+// outlastsRecords is longer than a healthy cluster remembers a key or a reservation.
+const outlastsRecords = keyTTL + reservations.Kept + 70*time.Second
+
+// longOutage leaves all nodes down, and their callers waiting, for longer than records last.
+func (h *history) longOutage(*sim.Machine) {
+	all := h.crashEvery(h.cutPower)
+	h.closed.Store(true)
+	time.Sleep(outlastsRecords)
+	h.startEach(all)
+	h.closed.Store(false)
+}
+
+// longAbsence keeps a node away, with what it has accepted alone, for longer than records last.
+func (h *history) longAbsence(m *sim.Machine) {
+	since := h.Now()
+	h.blip(m)
+	h.risk(h.Now() - since)
+	if oneOf(h.strictCluster, true, false) {
+		h.kill(m)
+		defer h.start(m)
+	}
+	h.sleep(time.Second)
+	time.Sleep(outlastsRecords)
+}
+
+// loseDiskInPartition loses the disk of a node on either side of a partition.
+func (h *history) loseDiskInPartition(m *sim.Machine) {
+	since := h.Now()
+	h.blip(m)
+	lost := oneOf(h.strictCluster, m, h.victim())
+	h.crashAfter(lost, h.Now()-since)
+	h.wipe(lost)
+	h.HealAll()
+	h.load(3, time.Second, nil)
+	h.start(lost)
 }
 
 func (h *history) loseDisk(m *sim.Machine) {
 	h.crashAfter(m, 0)
-	m.Wipe()
+	h.wipe(m)
 	h.load(6, 1500*time.Millisecond, nil)
 	h.start(m)
 }

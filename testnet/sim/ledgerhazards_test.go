@@ -23,12 +23,19 @@ func (c *call) on(m *sim.Machine) *call {
 	return c
 }
 
+// chargeOnce is a caller that is content with a charge that is not applied yet.
+func (c *call) chargeOnce() {
+	c.used = c.cost
+	c.retry(c.path("charge"), manyTries, reply.isDecided)
+}
+
 // strand cuts the coordinator off, and has it carry out requests that it cannot confirm.
 func (l *ledger) strand(coordinator *sim.Machine, paths ...string) {
 	l.sleep(300 * time.Millisecond)
 	l.isolate(coordinator)
 	for _, path := range paths {
 		l.clients.Go(func() { l.ask(coordinator.Node, "POST", path) })
+		time.Sleep(time.Millisecond) // keeps their order
 	}
 	l.clients.Wait()
 	l.sleep(time.Second)
@@ -75,7 +82,7 @@ func TestTheResetThatWasReportedCounts(t *testing.T) {
 func TestAChargeWithoutACoordinatorSurvivesACrash(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, _, _, third *sim.Machine) {
 		l.isolate(third)
-		l.newCall("credits", "ann", 100).on(third).charge()
+		l.newCall("credits", "ann", 100).on(third).chargeOnce()
 		l.kill(third)
 		l.start(third)
 	})
@@ -93,7 +100,7 @@ func TestACoordinatorReturnsAfterItsRecordsHaveExpired(t *testing.T) {
 				settled, taken, charged := l.newCall("credits", "ann", 1500), l.newCall("credits", "ann", 300), l.newCall("credits", "ann", 7)
 				id := settled.on(coordinator).insist("reserve").ID
 				l.strand(coordinator, settled.settlement(id, 20), taken.path("take"), l.newCall("credits", "ann", 50).path("reserve"))
-				if charged.on(coordinator).charge(); tc.crashes {
+				if charged.on(coordinator).chargeOnce(); tc.crashes {
 					l.kill(coordinator)
 				}
 				settled.on(successor).settle(id, 20)
@@ -220,7 +227,7 @@ func TestADuplicateChargeIsNotInvoicedTwice(t *testing.T) {
 				l.strand(coordinator, c.path("charge"))
 				l.isolate(successor)
 				l.sleep(2 * time.Second)
-				c.on(successor).charge()
+				c.on(successor).chargeOnce()
 				l.kill(coordinator)
 				l.HealAll()
 				l.sleep(8 * time.Second)
@@ -245,8 +252,8 @@ func TestAChargeWithoutACoordinatorIsSplitAgain(t *testing.T) {
 		l.strand(third)
 		l.newCall("plan", "ann", 50).on(coordinator).take()
 		l.newCall("free", "ann", 100).on(coordinator).credit()
-		l.newCall("plan", "ann", 50).on(third).charge()
-		l.newCall("free", "ann", 60).on(third).charge()
+		l.newCall("plan", "ann", 50).on(third).chargeOnce()
+		l.newCall("free", "ann", 60).on(third).chargeOnce()
 		l.finish()
 		l.sleep(10 * time.Second)
 		l.wantUsed(coordinator, "extra", 50)

@@ -14,10 +14,11 @@ import (
 )
 
 // The promise: when more than half of the voters are intact, have loaded their data, and have reached each other for promiseAfter, each of them is
-// ready, refills, and decides every strict request. It does not apply while the members change.
+// ready, refills, and decides every strict request. A voter stays intact through any crash or power failure, until it leaves or loses its disk.
+// The promise does not apply while the members change.
 const (
 	promiseAfter = 10 * time.Second
-	outageBefore = 5 * time.Second // a restart leaves a voter intact if another one was unreachable for so long
+	outageBefore = 5 * time.Second // the others have noticed that a voter is unreachable
 	copiedWithin = 3 * time.Second // a node that follows a coordinator for so long has its data and its voters
 )
 
@@ -27,10 +28,8 @@ type promise struct {
 	voters []*sim.Machine // nil: the members are changing
 
 	intact    since[*sim.Machine]
-	running   since[*sim.Machine]
 	following since[*sim.Machine]
 	together  since[[2]*sim.Machine]
-	apart     since[[2]*sim.Machine]
 	proposed  []*sim.Machine // the voters of the coordinator
 	unchanged time.Duration  // since when
 	looked    time.Duration
@@ -61,8 +60,8 @@ func (s since[K]) lasted(key K, d time.Duration) bool {
 // watchPromise makes sleep and take check the promise. The story must not lose packets, break disks or start a second cluster.
 func (c *strictCluster) watchPromise() {
 	c.clients.Wait()
-	c.promise = &promise{c: c, intact: since[*sim.Machine]{}, running: since[*sim.Machine]{}, following: since[*sim.Machine]{},
-		together: since[[2]*sim.Machine]{}, apart: since[[2]*sim.Machine]{}, covered: since[*node.Node]{}}
+	c.promise = &promise{c: c, intact: since[*sim.Machine]{}, following: since[*sim.Machine]{},
+		together: since[[2]*sim.Machine]{}, covered: since[*node.Node]{}}
 	c.sleep(copiedWithin + time.Second)
 }
 
@@ -73,10 +72,8 @@ func (p *promise) tick() {
 	c := p.c
 	loaded := func(m *sim.Machine) bool { return m.Node != nil && m.Node.CaughtUp() }
 	for _, a := range c.Machines {
-		p.running.set(a, a.Node != nil)
 		for _, b := range c.Machines {
 			p.together.set([2]*sim.Machine{a, b}, loaded(a) && loaded(b) && c.Linked(a, b))
-			p.apart.set([2]*sim.Machine{a, b}, b.Ended() || !c.Linked(a, b))
 		}
 	}
 	look := c.Now()-p.looked >= 200*time.Millisecond
@@ -174,16 +171,9 @@ func (p *promise) majorities() (covered []*sim.Machine) {
 	return covered
 }
 
-// survives tells whether a running voter would stay intact through a restart.
-func (p *promise) survives(m *sim.Machine) bool {
-	return p.intact.lasted(m, 0) && p.running.lasted(m, outageBefore) &&
-		slices.ContainsFunc(p.voters, func(o *sim.Machine) bool { return p.apart.lasted([2]*sim.Machine{m, o}, outageBefore) })
-}
-
 // ends is called when a node has crashed, or has begun to stop.
 func (p *promise) ends(m *sim.Machine) {
 	if p != nil {
-		p.intact.set(m, p.survives(m))
 		p.following.set(m, false)
 		p.tick()
 	}

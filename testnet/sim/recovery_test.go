@@ -58,19 +58,14 @@ func (c *strictCluster) loseMinority(ways ...func(*sim.Machine)) (majority []*si
 	return majority
 }
 
-// restartsInAnOutage restarts some or all of a bare majority, in every way.
+// restartsInAnOutage restarts some or all of a bare majority, in every way, and whether or not it has noticed the outage.
 func (c *strictCluster) restartsInAnOutage() {
 	majority := c.loseMinority(c.kill, c.isolate)
-	c.sleep(outageBefore + 100*time.Millisecond)
 	for range 1 + c.random.IntN(2) {
-		c.pause(2 * time.Second)
+		c.pause(oneOf(c, time.Millisecond, 2*time.Second, 2*outageBefore))
 		restarted := majority[c.random.IntN(len(majority)):]
 		for _, m := range restarted {
-			if c.promise.survives(m) {
-				oneOf(c, c.kill, c.cutPower, c.cutPower, c.stop)(m)
-			} else {
-				c.kill(m) // a power failure of several such nodes may lose takes
-			}
+			oneOf(c, c.kill, c.cutPower, c.cutPower, c.stop)(m)
 		}
 		for _, m := range restarted {
 			c.pause(time.Second)

@@ -18,7 +18,7 @@ import (
 
 // In all stories, the oracle of playStrict reports what was allowed above a limit.
 
-// threeRoles runs a story on three nodes: the coordinator, the node that would take over from it, and the third.
+// threeRoles runs a story on three nodes: the leader and its two followers. Either of them may win the next election.
 func threeRoles(t *testing.T, story func(c *strictCluster, coordinator, successor, third *sim.Machine)) {
 	playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 		all := c.roles()

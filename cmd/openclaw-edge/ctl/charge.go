@@ -31,6 +31,7 @@ func (c *chargeCmd) Run(s *session) error {
 		debt = ", in debt by " + number(t.Debt)
 	}
 	s.say("charged: %s has %d of %s tokens left, %s%s", bucketName(t.Limit, t.Key), t.Remaining, number(t.Capacity+t.ToppedUp), paidOrRefills(t.Spent, t.RefillRate, &t.Quota), debt)
+	s.warnUnapplied(t.Applied, t.Again)
 	return nil
 }
 

@@ -6,7 +6,10 @@ import (
 	"github.com/openclaw/edge/node/api"
 )
 
-type eraseCmd struct{ customerArg }
+type eraseCmd struct {
+	customerArg
+	confirmFlag
+}
 
 func (*eraseCmd) Help() string {
 	return `Deletes the customer's usage, plan, overrides, top-ups and block on all nodes. This cannot be undone. The customer's name is removed from
@@ -20,6 +23,7 @@ func (*eraseCmd) Examples() string {
 }
 
 func (c *eraseCmd) Run(s *session) error {
+	s.confirm = c.Confirm
 	var got api.Erased
 	if _, err := s.ask("POST", "/-/erase/"+url.PathEscape(c.Customer), &got); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 type planImportCmd struct {
 	File string `arg:"" help:"CSV file to import, or - for standard input."`
+	confirmFlag
 }
 
 func (*planImportCmd) Help() string {
@@ -41,6 +42,7 @@ func (*planImportCmd) Examples() string {
 }
 
 func (c *planImportCmd) Run(s *session) error {
+	s.confirm = c.Confirm
 	var got api.Imported
 	if err := s.upload("/-/plans", c.File, &got); err != nil {
 		return err

@@ -18,6 +18,7 @@ type planOverrideCmd struct {
 	Numbers []string `arg:"" name:"limit=value" complete:"limits" help:"LIMIT=CAPACITY, LIMIT.refill_rate=RATE, or LIMIT=none to remove the override."`
 	For     *string  `placeholder:"DURATION" help:"End the overrides after this long, such as 30m, 24h or 7d."`
 	Until   *string  `placeholder:"TIME" help:"End the overrides at this time, such as 2030-01-31T18:00:00Z."`
+	confirmFlag
 }
 
 func (*planOverrideCmd) Help() string {
@@ -36,6 +37,7 @@ openclaw-edge plan override org=acme daily=none`
 }
 
 func (c *planOverrideCmd) Run(s *session) error {
+	s.confirm = c.Confirm
 	overrides, err := parseOverrides(c.Numbers)
 	if err == nil {
 		err = c.addExpiry(overrides)

@@ -98,6 +98,7 @@ func (s *session) sayBlockedBy(c *api.Customer) {
 type planSetCmd struct {
 	customerArg
 	Plan string `arg:"" complete:"plans" help:"Name of a plan in the config."`
+	confirmFlag
 }
 
 func (*planSetCmd) Examples() string {
@@ -105,25 +106,33 @@ func (*planSetCmd) Examples() string {
 }
 
 func (c *planSetCmd) Run(s *session) error {
+	s.confirm = c.Confirm
 	if strings.TrimSpace(c.Plan) == "" {
 		return usageError{errors.New("the plan name is empty; to remove a plan, run: openclaw-edge plan remove CUSTOMER")}
 	}
 	return c.put(s, "PUT", url.Values{"plan": {c.Plan}})
 }
 
-type planRemoveCmd struct{ customerArg }
+type planRemoveCmd struct {
+	customerArg
+	confirmFlag
+}
 
 func (*planRemoveCmd) Examples() string {
 	return `openclaw-edge plan remove org=acme`
 }
 
-func (c *planRemoveCmd) Run(s *session) error { return c.put(s, "PUT", url.Values{"plan": {""}}) }
+func (c *planRemoveCmd) Run(s *session) error {
+	s.confirm = c.Confirm
+	return c.put(s, "PUT", url.Values{"plan": {""}})
+}
 
 type planBlockCmd struct {
 	customerArg
 	Reason []string `arg:"" help:"Reason for the block. The customer sees it in every denied response."`
 	For    *string  `placeholder:"DURATION" help:"End the block after this long, such as 30m, 24h or 7d."`
 	Until  *string  `placeholder:"TIME" help:"End the block at this time, such as 2030-01-31T18:00:00Z."`
+	confirmFlag
 }
 
 func (*planBlockCmd) Help() string {
@@ -137,6 +146,7 @@ openclaw-edge plan block ip=203.0.113.0/24 abuse --for 24h`
 }
 
 func (c *planBlockCmd) Run(s *session) error {
+	s.confirm = c.Confirm
 	reason := strings.TrimSpace(strings.Join(c.Reason, " "))
 	if reason == "" {
 		return usageError{errors.New("a block needs a reason; to remove a block, run: openclaw-edge plan unblock CUSTOMER")}
@@ -154,21 +164,33 @@ func (c *planBlockCmd) Run(s *session) error {
 	return c.put(s, "PUT", params)
 }
 
-type planUnblockCmd struct{ customerArg }
+type planUnblockCmd struct {
+	customerArg
+	confirmFlag
+}
 
 func (*planUnblockCmd) Examples() string {
 	return `openclaw-edge plan unblock org=acme`
 }
 
-func (c *planUnblockCmd) Run(s *session) error { return c.put(s, "PUT", url.Values{"blocked": {""}}) }
+func (c *planUnblockCmd) Run(s *session) error {
+	s.confirm = c.Confirm
+	return c.put(s, "PUT", url.Values{"blocked": {""}})
+}
 
-type planClearCmd struct{ customerArg }
+type planClearCmd struct {
+	customerArg
+	confirmFlag
+}
 
 func (*planClearCmd) Examples() string {
 	return `openclaw-edge plan clear org=acme`
 }
 
-func (c *planClearCmd) Run(s *session) error { return c.put(s, "DELETE", nil) }
+func (c *planClearCmd) Run(s *session) error {
+	s.confirm = c.Confirm
+	return c.put(s, "DELETE", nil)
+}
 
 type planShowCmd struct{ customerArg }
 

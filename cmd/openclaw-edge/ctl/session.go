@@ -32,6 +32,7 @@ type session struct {
 
 	liveErrs bool        // errs is a terminal, and shows progress
 	header   http.Header // for every request
+	confirm  bool        // see confirmFlag
 	actor    string
 
 	base    string // http://HOST:PORT
@@ -144,6 +145,9 @@ func (s *session) do(r request) (status int, body []byte, err error) {
 
 // send sends a request with its token.
 func (s *session) send(ctx context.Context, r request) (*http.Response, error) {
+	if s.confirm && r.method != http.MethodGet {
+		r.path = withConfirm(r.path)
+	}
 	req, err := http.NewRequestWithContext(ctx, r.method, s.base+r.path, r.body)
 	if err != nil {
 		return nil, err

@@ -123,6 +123,7 @@ func (c *takeCmd) Run(s *session) error {
 		return err
 	}
 	s.say("%s", taken(t))
+	s.warnUnapplied(t.Applied, t.Again)
 	if refused {
 		return errRefused
 	}

@@ -12,6 +12,7 @@ type topupCmd struct {
 	bucketArgs
 	Tokens int64  `required:"" placeholder:"N" help:"Number of tokens to add."`
 	ID     string `name:"id" placeholder:"ID" help:"Idempotency key, such as an invoice number. Top-ups with the same ID are applied once."`
+	confirmFlag
 }
 
 func (*topupCmd) Help() string {
@@ -23,6 +24,7 @@ func (*topupCmd) Examples() string {
 }
 
 func (c *topupCmd) Run(s *session) error {
+	s.confirm = c.Confirm
 	if c.ID != "" {
 		s.header = http.Header{"Idempotency-Key": {c.ID}}
 	}
@@ -76,6 +78,7 @@ func warnOfTopUp(s *session, t *api.ToppedUp) {
 type revokeCmd struct {
 	bucketArgs
 	ID string `name:"id" required:"" placeholder:"ID" help:"ID of the top-up to revoke."`
+	confirmFlag
 }
 
 func (*revokeCmd) Help() string {
@@ -87,6 +90,7 @@ func (*revokeCmd) Examples() string {
 }
 
 func (c *revokeCmd) Run(s *session) error {
+	s.confirm = c.Confirm
 	var t api.ToppedUp
 	if _, err := c.ask(s, "DELETE", "/v1/topup/", &t, "id", c.ID); err != nil {
 		return err

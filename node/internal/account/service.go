@@ -8,6 +8,7 @@
 //	network.go  customers that are networks
 //	hashed.go   customers that are named by a hash
 //	topup.go    grants
+//	log.go      writes that need the log of strict limits, or a majority
 //	erase.go    erasures
 package account
 
@@ -47,6 +48,8 @@ type Service struct {
 	VersionKnown  func(gossip.Member) bool
 	Starting      func() bool // the node runs, and has not caught up
 	LacksMajority func() bool
+
+	log Log // see UseLog
 
 	mu sync.Mutex // serializes writes in memory, which check what is there first. It is not held during Commit
 
@@ -126,6 +129,7 @@ func waitUntil(ctx context.Context, done func() bool) bool {
 type write struct {
 	batches []durable.Batch
 	records ledger.Packer
+	isInLog bool // it is committed already
 }
 
 // addBuckets adds buckets to a write, with the reservations for their keys.
@@ -157,5 +161,9 @@ func (s *Service) commit(ctx context.Context, w *write) (durable.Receipt, error)
 	if w.flush(); s.Commit == nil {
 		return durable.Receipt{Nodes: 1}, nil
 	}
-	return s.Commit(ctx, w.batches)
+	receipt, err := s.Commit(ctx, w.batches)
+	if err != nil {
+		return receipt, err
+	}
+	return receipt, s.confirm(ctx, w)
 }

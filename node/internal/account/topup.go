@@ -49,24 +49,27 @@ func (s *Service) TopUp(ctx context.Context, t TopUp) (Granted, error) {
 	if len(t.ID) > ledger.MaxGrantID {
 		return Granted{}, api.Refuse("the Idempotency-Key is too long (%d bytes, maximum %d)", len(t.ID), ledger.MaxGrantID)
 	}
-	return s.writeGrant(ctx, t, s.grant)
+	return s.writeGrant(ctx, GrantWrite{TopUp: t})
 }
 
 // Revoke takes a grant back. What was used of it becomes a debt. t.Tokens is ignored.
 func (s *Service) Revoke(ctx context.Context, t TopUp) (Granted, error) {
-	return s.writeGrant(ctx, t, s.revoke)
+	return s.writeGrant(ctx, GrantWrite{TopUp: t, Revoke: true})
 }
 
-func (s *Service) writeGrant(ctx context.Context, t TopUp, apply func(TopUp, versions, *write) (Granted, error)) (Granted, error) {
+func (s *Service) writeGrant(ctx context.Context, g GrantWrite) (Granted, error) {
 	if err := s.awaitStart(ctx); err != nil {
 		return Granted{}, err
 	}
 	var w write
 	var out Granted
 	err := s.withVersions(ctx, func(v versions) (err error) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		out, err = apply(t, v, &w)
+		if s.isStrictQuota(g.Limit) && v.older == nil {
+			if out, err = s.writeToLog(ctx, g, &w); !errors.Is(err, ErrNoLog) {
+				return err
+			}
+		}
+		out, err = s.writeHere(g, v, &w)
 		return err
 	})
 	if err != nil {
@@ -83,45 +86,90 @@ func (s *Service) writeGrant(ctx context.Context, t TopUp, apply func(TopUp, ver
 	return out, err
 }
 
-func (s *Service) grant(t TopUp, v versions, w *write) (Granted, error) {
-	name := ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: cmp.Or(t.ID, rand.Text())}
-	if g, known := s.Customers.Grant(name); known {
-		if g.Amount.Whole() != t.Tokens {
-			return Granted{}, s.conflict(&g)
-		}
-		err := s.repeat(&g)
-		s.addGrant(w, name)
-		return Granted{ID: g.ID, Tokens: t.Tokens, Again: true, Idempotent: true, Revoked: g.Revoked}, err
-	}
-	set := s.Limiter.InForce()
-	if t.Set != nil && t.Set != set {
-		return Granted{}, ErrReloaded
-	}
-	l := set.Find(t.Limit)
-	if l == nil {
-		return Granted{}, fmt.Errorf("%w %.64q", limiter.ErrUnknownLimit, t.Limit)
-	}
-	upgraded, err := v.upgraded()
+// writeHere applies a write in memory, and adds it to w.
+func (s *Service) writeHere(g GrantWrite, v versions, w *write) (Granted, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d, err := s.decide(g)
 	if err != nil {
 		return Granted{}, err
 	}
-	before := s.Limiter.LookAt(l, t.Key)
-	debtPaid := min(before.Debt.Tokens(), float64(t.Tokens))
-	if !upgraded {
-		err := limiter.StoreTopUp(s.Limiter, l, t.Key, t.Tokens)
-		s.addBuckets(w, s.Limiter.Batch(l, t.Key), map[string]bool{t.Key: true})
-		return Granted{Tokens: t.Tokens, DebtPaid: debtPaid}, err
+	if d.quota != nil {
+		upgraded, err := v.upgraded()
+		if err != nil {
+			return Granted{}, err
+		}
+		if !upgraded {
+			err := limiter.StoreTopUp(s.Limiter, d.quota, g.Key, g.Tokens)
+			s.addBuckets(w, s.Limiter.Batch(d.quota, g.Key), map[string]bool{g.Key: true})
+			return Granted{Tokens: g.Tokens, DebtPaid: d.DebtPaid}, err
+		}
 	}
+	if d.grant != nil {
+		if err := s.Customers.WriteGrant(d.grant); err != nil {
+			return Granted{}, err
+		}
+	}
+	s.unmute(&d)
+	w.batches = append(w.batches, durable.Batch{Kind: RecordsKind, Data: plan.GrantBatch(s.Customers, d.name)})
+	return d.Granted, nil
+}
+
+// grantDecision is what a GrantWrite is going to change.
+type grantDecision struct {
+	Granted
+	name    ledger.GrantName
+	grant   *ledger.Grant // to write, or nil
+	quota   *limit.Limit  // only for a new top-up
+	isMuted bool          // see markersCover
+}
+
+// decide checks a write against this node's grants, and changes nothing.
+func (s *Service) decide(w GrantWrite) (d grantDecision, err error) {
+	d.name = ledger.GrantName{Limit: w.Limit, Key: w.Key, ID: cmp.Or(w.ID, rand.Text())}
+	g, known := s.Customers.Grant(d.name)
+	switch {
+	case w.Revoke && !known:
+		return d, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf(
+			"top-up %.64q was not found on this node for this limit and key; use the id from the top-up response", api.Redact(w.ID))}
+	case w.Revoke:
+		d.Granted = Granted{ID: g.ID, Tokens: g.Amount.Whole(), Again: g.Revoked, Idempotent: true, Revoked: true}
+		g.Revoked = true
+		d.grant = &g
+	case !known:
+		return s.decideNew(w.TopUp, d.name)
+	case g.Amount.Whole() != w.Tokens:
+		return d, s.conflict(&g)
+	default:
+		d.Granted = Granted{ID: g.ID, Tokens: w.Tokens, Again: true, Idempotent: true, Revoked: g.Revoked}
+		d.grant = s.repeat(&g)
+	}
+	return d, nil
+}
+
+func (s *Service) decideNew(t TopUp, name ledger.GrantName) (grantDecision, error) {
+	set := s.Limiter.InForce()
+	if t.Set != nil && t.Set != set {
+		return grantDecision{}, ErrReloaded
+	}
+	l := set.Find(t.Limit)
+	if l == nil {
+		return grantDecision{}, fmt.Errorf("%w %.64q", limiter.ErrUnknownLimit, t.Limit)
+	}
+	before := s.Limiter.LookAt(l, t.Key)
 	if err := s.Limiter.CheckTopUp(before.Limit, t.Tokens); err != nil {
-		return Granted{}, err
+		return grantDecision{}, err
 	}
 	g := s.newGrant(l, name, t.Tokens)
-	isMuted := s.markersCover(l, t.Key, g.Amount)
-	if err = s.Customers.WriteGrant(&g); err == nil && isMuted {
-		limiter.StartEpoch(s.Limiter, l, t.Key)
+	out := Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != "", DebtPaid: min(before.Debt.Tokens(), float64(t.Tokens))}
+	return grantDecision{Granted: out, name: name, grant: &g, quota: l, isMuted: s.markersCover(l, t.Key, g.Amount)}, nil
+}
+
+// unmute lets webhooks be sent again after a top-up that has been written.
+func (s *Service) unmute(d *grantDecision) {
+	if d.isMuted {
+		limiter.StartEpoch(s.Limiter, d.quota, d.name.Key)
 	}
-	s.addGrant(w, name)
-	return Granted{ID: g.ID, Tokens: t.Tokens, Idempotent: t.ID != "", DebtPaid: debtPaid}, err
 }
 
 // markersCover reports whether webhooks that were sent at a higher capacity would suppress quota.exhausted, or all warn_at events, after a top-up.
@@ -164,28 +212,12 @@ func (s *Service) newGrant(l *limit.Limit, name ledger.GrantName, tokens int64) 
 	return g
 }
 
-// repeat records a retry as a copy of its grant, which counts once. The customer may have been erased without this node's knowledge. The
+// repeat returns the copy of a grant that records a retry, or nil. It counts once. The customer may have been erased without this node's knowledge. The
 // request is then a new top-up, and the copy outlasts the tombstone. Without one, a revoked grant stays revoked.
-func (s *Service) repeat(g *ledger.Grant) error {
+func (s *Service) repeat(g *ledger.Grant) *ledger.Grant {
 	l := s.Limiter.Find(g.Limit)
 	if l == nil || l.Window == crdt.NoWindow || l.First < g.Window { // after an edit, an earlier window would move the grant
 		return nil
 	}
-	return s.Customers.WriteGrant(new(s.newGrant(l, g.GrantName, g.Amount.Whole())))
-}
-
-func (s *Service) revoke(t TopUp, _ versions, w *write) (Granted, error) {
-	g, known := s.Customers.Grant(ledger.GrantName{Limit: t.Limit, Key: t.Key, ID: t.ID})
-	if !known {
-		return Granted{}, &api.Refusal{Status: http.StatusNotFound, Detail: fmt.Sprintf("top-up %.64q was not found on this node for this limit and key; use the id from the top-up response", api.Redact(t.ID))}
-	}
-	out := Granted{ID: g.ID, Tokens: g.Amount.Whole(), Again: g.Revoked, Idempotent: true, Revoked: true}
-	g.Revoked = true
-	err := s.Customers.WriteGrant(&g)
-	s.addGrant(w, g.GrantName)
-	return out, err
-}
-
-func (s *Service) addGrant(w *write, name ledger.GrantName) {
-	w.batches = append(w.batches, durable.Batch{Kind: RecordsKind, Data: plan.GrantBatch(s.Customers, name)})
+	return new(s.newGrant(l, g.GrantName, g.Amount.Whole()))
 }

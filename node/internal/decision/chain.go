@@ -22,7 +22,9 @@ func (s *Service) charge(req *Request, res *Result) error {
 		}
 	}
 	s.ChargeHere(req, res)
-	s.Limiter.Share(res.Asks(), nil)
+	if res.HasStrict() {
+		res.applied = new(s.Limiter.Share(res.Asks(), nil))
+	}
 	return nil
 }
 
@@ -48,10 +50,13 @@ func (s *Service) sumChains(res *Result) {
 	for i := range asks {
 		if a, sum := &asks[i], &res.Buckets[i]; a.IsChain() {
 			limiter.ReadChain(s.Limiter, a)
+			left := max(0, sum.Level)
 			for _, next := range limiter.AppendFollowers(s.Limiter, nil, asks[i:i+1]) {
 				b := s.Bucket(next.Limit, next.Key)
 				sum.Used, sum.Debt = sum.Used+b.Used, sum.Debt+b.Debt
+				left += max(0, b.Level)
 			}
+			a.Level = min(a.Level, left) // ReadChain leaves out unpaid usage
 			sum.Level = a.Level
 		}
 	}

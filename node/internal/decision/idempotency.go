@@ -150,6 +150,7 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 	copy(asks, decided)
 	res.Key, res.ID, res.Expires = [...]KeyStatus{limiter.First: KeyFirst, limiter.Again: KeyAgain, limiter.Unknown: KeyUnknown}[op.Repeat], op.ID, op.Expires
 	res.conclude(op.Allowed)
+	s.noteApplied(op, res)
 	return true, nil
 }
 

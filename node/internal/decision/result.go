@@ -33,7 +33,8 @@ type Result struct {
 	skipped int    // limits whose conditions did not match
 	keys    []byte // storage keys of sized limits
 
-	resets *resetState // only of a reset
+	applied *bool       // see Applied
+	resets  *resetState // only of a reset
 
 	assumedSecret bool // see AssumedSecret
 	unusedSecret  bool // see UnusedSecret

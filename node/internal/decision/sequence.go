@@ -18,6 +18,7 @@ func (s *Service) TakeEach(parts []Result) {
 	for i := range parts {
 		parts[i].conclude(parts[i].Allowed)
 	}
+	s.commitAllUnlimited(parts)
 }
 
 // HasStrict reports whether one of the limits is strict.

@@ -60,9 +60,6 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 func (s *Service) Do(req *Request, res *Result) error {
 	l := s.Limit(req)
 	isPlain := l != nil && req.Keys == nil && req.Amounts == nil && !req.HasSize && !req.Preflight && l.Plain(req.cost())
-	if isPlain && req.Op == Reserve && s.preparePlain(req, res, l) {
-		return s.execute(req, res)
-	}
 	if isPlain && req.Op == Take && req.IdempotencyKey == "" {
 		if req.hasConditions(l) && !l.Rule.Applies(&match.Request{Attributes: req.Attributes}) {
 			res.reset(0)
@@ -87,21 +84,6 @@ func (s *Service) Do(req *Request, res *Result) error {
 		return err
 	}
 	return s.Execute(req, res)
-}
-
-// preparePlain is Prepare for a plain limit and a key that needs no normalizing. It returns false if Prepare is needed.
-func (s *Service) preparePlain(req *Request, res *Result, l *limiter.Limit) bool {
-	if req.Source != nil || req.Attributes != nil || len(l.Keys) != 1 || !key.IsBucket(&l.KeySpec, req.Key) {
-		return false
-	}
-	own, blocked := l.ForCustomer(req.Key, []string{req.Key})
-	if blocked || req.cost() > own.Capacity.Whole() {
-		return false
-	}
-	res.reset(1)
-	a := &res.one[0]
-	res.set, a.Limit, a.Cost, a.Key = req.Set, own, req.cost(), req.Key
-	return true
 }
 
 // Prepare applies all steps before the take, and overwrites res. It changes nothing else, so a front end can validate several requests before
@@ -250,6 +232,7 @@ func (s *Service) execute(req *Request, res *Result) error {
 	case done:
 	case op == Take:
 		res.conclude(s.Limiter.Draw(asks))
+		s.commitUnlimited(res)
 		return nil
 	case op == Reserve:
 		return s.reserve(req, res)
@@ -288,6 +271,7 @@ func (s *Service) TakeAll(parts []Result) Result {
 			p.Reason = all.Reason
 		}
 	}
+	s.commitAllUnlimited(parts)
 	return all
 }
 
@@ -318,8 +302,11 @@ func (s *Service) Refresh(res *Result) {
 	}
 }
 
-// Bucket reads one bucket. A concurrency limit has none, so its running calls are shown as used tokens.
+// Bucket reads one bucket, with the usage that waits for a leader. A concurrency limit has none, so its running calls are shown as used tokens.
 func (s *Service) Bucket(l *limiter.Limit, key string) limiter.Bucket {
+	if !l.InFlight && s.Reservations != nil && s.Limiter.HasStrict() {
+		return s.unpaid().LookWithUnpaid(l, key)
+	}
 	if !l.InFlight || s.Reservations == nil {
 		return s.Limiter.LookAt(l, key)
 	}

@@ -18,6 +18,7 @@ var (
 	BucketNoMemory      = cause("bucket", "no_memory")      // from a peer or a store, at max_buckets
 	BucketInvalid       = cause("bucket", "invalid")        // values that no node can have written
 	BucketLimitRemoved  = cause("bucket", "limit_removed")  // an edit set it aside 30 days ago, or too many are set aside
+	ChargeLate          = cause("charge", "late")           // it waited for the log of strict limits for too long
 	ChargeNoMemory      = cause("charge", "no_memory")      // counted in a shared overflow bucket instead of the customer's own
 	ClockInvalid        = cause("clock", "invalid")         // the file with the refill clock is damaged
 	CustomerNoMemory    = cause("customer", "no_memory")    // from a peer or a store, while the table is full

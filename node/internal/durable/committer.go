@@ -40,7 +40,8 @@ type Config struct {
 type Committer struct {
 	cfg     Config
 	opened  atomic.Bool
-	stuck   atomic.Pointer[error] // see Bypass
+	intact  atomic.Bool
+	stuck   atomic.Pointer[error] // see removeMark
 	loading sync.Mutex            // guards cfg.Kinds
 }
 
@@ -68,14 +69,16 @@ func (c *Committer) Open() {
 			"unless a peer or a store has the rest, strict limits can allow those takes again, and you have to repeat the top-ups, plan changes and erasures since the last snapshot", "file", file)
 		c.cfg.Dropped.Record(dropped.JournalInvalid)
 	}
+	c.removeMark(c.cfg.Journal.dir)
+	c.intact.Store(!unusable && len(incomplete) == 0)
 	c.opened.Store(true)
-	if unusable {
-		c.SetMark(nil)
-	}
 	if count > 0 {
 		c.cfg.Logger.Info("journal replayed", "entries", count)
 	}
 }
+
+// Intact reports whether Open has loaded everything that earlier runs had synced.
+func (c *Committer) Intact() bool { return c.intact.Load() }
 
 // Commit implements the type Commit.
 func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error) {
@@ -121,20 +124,23 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	return receipt, nil
 }
 
-// Record starts to journal batches that have been applied in memory, without sending them to peers. The result waits until they are written, or
-// synced if there is a mark. On a node that runs without a journal, it does nothing.
+// Record starts to journal batches that have been applied in memory, without sending them to peers. The result waits until they are written.
+// On a node that runs without a journal, it does nothing.
 func (c *Committer) Record(batches []Batch) (wait func(context.Context) error) {
 	if !c.opened.Load() || len(batches) == 0 {
 		return func(context.Context) error { return nil }
 	}
-	j := c.cfg.Journal
-	written := j.startWrite(entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()...)
-	return func(ctx context.Context) error {
-		if err := written.Wait(ctx); err != nil || !j.syncsEach() {
-			return err
-		}
-		return j.startSync().Wait(ctx)
+	return c.cfg.Journal.startWrite(entry{at: c.cfg.Wall(), clock: c.cfg.Refill.Readings(), batches: batches}.encode()...).Wait
+}
+
+// Sync waits until everything that has been written is synced. On a node that runs without a journal, it does nothing.
+func (c *Committer) Sync(ctx context.Context) error {
+	if !c.opened.Load() {
+		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, syncHungAfter)
+	defer cancel()
+	return c.cfg.Journal.startSync().Wait(ctx)
 }
 
 // Err returns why the journal is failing. It is nil on a node that runs without one, unless Bypass has failed.

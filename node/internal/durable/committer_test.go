@@ -12,7 +12,7 @@ import (
 
 func TestAWriteThatAPeerHasConfirmedDoesNotWaitForAHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, j := markedCommitter(t)
+		c, j := openCommitter(t, t.TempDir())
 		repaired := make(chan struct{})
 		defer close(repaired)
 		j.syncFile = func(*os.File) error { <-repaired; return nil }

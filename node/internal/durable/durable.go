@@ -1,4 +1,4 @@
-// Package durable makes administrative writes and strict decisions survive a crash before they are acknowledged.
+// Package durable makes administrative writes and copies of strict state survive a crash before they are acknowledged.
 package durable
 
 import "context"

@@ -37,7 +37,8 @@ type Journal struct {
 	log   *slog.Logger
 	large chan struct{}
 
-	manifest manifest
+	manifest  manifest
+	inherited mark // set by open
 
 	syncFile func(*os.File) error // tests replace these two
 	syncDir  func(string) error
@@ -48,7 +49,6 @@ type Journal struct {
 	syncs   stage
 	syncDue *time.Timer // nil: all that was written is synced, or about to be
 	probed  time.Time
-	marking marking
 
 	files    sync.Mutex // held while files are written or deleted, and guards the rest
 	current  uint64     // number of the file to append to
@@ -57,8 +57,7 @@ type Journal struct {
 	sizes    map[uint64]int64 // of the files that a snapshot can make obsolete
 	first    uint64           // the files before it are from earlier runs, or are in the snapshot
 	synced   map[uint64]int64 // the bytes of each file that a restart must find
-	snapshot Snapshot
-	limit    int64 // maxJournal, except in tests
+	limit    int64            // maxJournal, except in tests
 }
 
 // NewJournal returns a journal in a directory. Appends fail until it is opened.
@@ -66,7 +65,7 @@ func NewJournal(dir string, log *slog.Logger) *Journal {
 	j := &Journal{dir: dir, log: log, large: make(chan struct{}, 1), closed: errClosed, sizes: map[uint64]int64{}, synced: map[uint64]int64{}, limit: maxJournal}
 	j.manifest.path, j.manifest.sizes = dir+ManifestSuffix, map[uint64]int64{}
 	j.syncFile, j.syncDir = (*os.File).Sync, datafile.SyncDir
-	j.writes, j.syncs = stage{do: j.flush, hungAfter: writeHungAfter}, stage{do: j.syncAndMark, hungAfter: syncHungAfter}
+	j.writes, j.syncs = stage{do: j.flush, hungAfter: writeHungAfter}, stage{do: func([]byte) error { return j.syncFiles() }, hungAfter: syncHungAfter}
 	return j
 }
 
@@ -102,10 +101,10 @@ func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 		}
 	}
 	j.first = j.current
-	inherited := j.inheritMark(intact)
+	j.inherited = j.readMark(intact)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.closed, j.marking = closed, inherited
+	j.closed = closed
 	return incomplete
 }
 
@@ -226,20 +225,21 @@ func (j *Journal) writeProbe() error {
 func (j *Journal) Large() <-chan struct{} { return j.large }
 
 // Checkpoint is called before a snapshot reads the state, which has all that was appended so far. Call truncate once that snapshot is safe.
-func (j *Journal) Checkpoint() (truncate func(Snapshot)) {
+func (j *Journal) Checkpoint() (truncate func()) {
 	j.files.Lock()
 	defer j.files.Unlock()
 	if j.sizes[j.current] > 0 {
 		j.nextFile()
 	}
 	end := j.current
-	return func(s Snapshot) {
-		j.replaceInMark(end, s)
+	return func() {
 		if err := j.manifest.release(end); err != nil {
 			j.log.Warn("cannot update the journal's manifest; the next start may report a loss by mistake", "err", err)
 		}
 		j.files.Lock()
 		defer j.files.Unlock()
+		j.first = max(j.first, end)
+		maps.DeleteFunc(j.synced, func(number uint64, _ int64) bool { return number < end })
 		for _, number := range slices.Sorted(maps.Keys(j.sizes)) {
 			if number >= end {
 				break

@@ -84,7 +84,7 @@ func TestTruncationKeepsLaterEntriesAndNewerFormats(t *testing.T) {
 	must(t, j.append([]byte("before")))
 	truncate := j.Checkpoint()
 	must(t, j.append([]byte("during")))
-	truncate(Snapshot{})
+	truncate()
 	wantEntries(t, dir, "during")
 	_, err := os.Stat(newer)
 	must(t, err)
@@ -107,6 +107,6 @@ func TestFullJournalAsksForSnapshotAndRejectsAppends(t *testing.T) {
 	if err := j.append(make([]byte, 60)); !errors.Is(err, errFull) || len(j.Large()) != 1 {
 		t.Fatalf("error %v, %d requests for a snapshot", err, len(j.Large()))
 	}
-	j.Checkpoint()(Snapshot{})
+	j.Checkpoint()()
 	must(t, j.append(make([]byte, 60)))
 }

@@ -2,13 +2,11 @@ package durable
 
 import (
 	"encoding/hex"
-	"errors"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"reflect"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/openclaw/edge/node/refill"
@@ -40,55 +38,28 @@ func FuzzMark(f *testing.F) {
 	})
 }
 
-func markedCommitter(t *testing.T) (*Committer, *Journal) {
+func openCommitter(t *testing.T, dir string) (*Committer, *Journal) {
 	log := slog.New(slog.DiscardHandler)
-	j := NewJournal(t.TempDir(), log)
+	j := NewJournal(dir, log)
 	c := New(Config{Journal: j, Refill: refill.New(refill.Config{}), Wall: time.Now, Logger: log})
 	c.Open()
 	t.Cleanup(j.Close)
-	must(t, c.SetMark([]byte("n")).Wait(t.Context()))
 	return c, j
 }
 
-func TestRecordsAreSyncedUntilTheMarkIsDurablyRemoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, j := markedCommitter(t)
-		var syncs atomic.Int32
-		j.syncFile = func(*os.File) error { syncs.Add(1); return nil }
-		confirmsUnsynced := func() bool {
-			before := syncs.Load()
-			return c.Record([]Batch{{Data: []byte("a")}})(t.Context()) == nil && syncs.Load() == before
-		}
-		if confirmsUnsynced() {
-			t.Error("no sync with a mark")
-		}
-		j.syncDir = func(string) error { time.Sleep(time.Second); return errors.New("broken") }
-		if c.SetMark(nil); confirmsUnsynced() {
-			t.Error("no sync, although a power failure could bring the mark back")
-		}
-		j.syncDir = func(string) error { return nil }
-		must(t, c.SetMark(nil).Wait(t.Context()))
-		if !confirmsUnsynced() {
-			t.Error("a record waits for a sync without a mark")
-		}
-		if c.PrepareMark(); confirmsUnsynced() {
-			t.Error("no sync while a mark is being prepared")
-		}
-	})
-}
-
-func TestAMarkSurvivesATornWriteButNotADeletedFile(t *testing.T) {
+func TestAMarkIsReadOnceAndOnlyWithItsFiles(t *testing.T) {
 	for _, deleted := range []bool{false, true} {
-		_, j := markedCommitter(t)
-		must(t, j.append([]byte("first")))
-		if deleted {
-			must(t, os.Remove(j.path(0)))
+		dir := t.TempDir()
+		m := mark{aMark.note, aMark.snapshot, map[uint64]int64{7: int64(len(fileMagic))}}
+		must(t, os.WriteFile(filepath.Join(dir, markFile), m.encode(), 0o600))
+		if !deleted {
+			must(t, os.WriteFile(filepath.Join(dir, "00000007"), []byte(fileMagic+"torn"), 0o600))
 		}
-		must(t, j.append([]byte("longer than the first")))
-		b, err := os.ReadFile(j.path(0))
-		must(t, errors.Join(err, os.WriteFile(j.path(0), append(b, "torn"...), 0o600)))
-		if next, _ := reopen(j.dir); (next.marking.note == nil) != deleted {
-			t.Errorf("deleted: %v, note: %q", deleted, next.marking.note)
+		for _, valid := range []bool{!deleted, false} {
+			c, _ := openCommitter(t, dir)
+			if note, needs := c.Mark(); (note != nil) != valid || (needs == m.snapshot) != valid {
+				t.Errorf("deleted: %v, valid: %v, but the mark is %q, %v", deleted, valid, note, needs)
+			}
 		}
 	}
 }

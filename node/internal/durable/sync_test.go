@@ -170,7 +170,7 @@ func TestAnIdleJournalRewritesWhatAFailedSyncDropped(t *testing.T) {
 		time.Sleep(probeEvery)
 		must(t, j.Err())
 		wantEntries(t, disk.afterPowerFailure(t), "confirmed before its sync")
-		j.Checkpoint()(Snapshot{})
+		j.Checkpoint()()
 		wantEntries(t, j.dir)
 	})
 }

@@ -138,7 +138,7 @@ func (m *Model) restByPart(res Reservation, used map[string]int64) []int64 {
 		n, unplaced := res.Parts[i].usage(used), int64(0)
 		for k, p := range res.Parts[i:][:1+res.Parts[i].followers] {
 			rest[i+k], n = max(0, p.Estimate-n), max(0, n-p.Estimate)
-			if res.Expired || p.cleared || m.WindowEnded(p) {
+			if (res.Expired || p.cleared || m.WindowEnded(p)) && !m.staysAside(p) {
 				rest[i+k], unplaced = 0, unplaced+rest[i+k]
 			}
 			fits := unplaced

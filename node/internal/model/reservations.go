@@ -122,8 +122,13 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 			p.Estimate = rest[j]
 		}
 		l := m.Config.Limit(p.Limit.Name)
+		aside := m.staysAside(p)
 		switch {
-		case l == nil && !old.Expired, l != nil && l.Shadow && l.UsesRefillClock() && !old.Expired && !p.cleared && !m.WindowEnded(p):
+		case aside && old.Expired:
+			if !p.cleared {
+				m.adjustPrevious(p, p.Estimate)
+			}
+		case aside, l == nil && !old.Expired, l != nil && l.Shadow && l.UsesRefillClock() && !old.Expired && !p.cleared && !m.WindowEnded(p):
 			old.Parts[j].Estimate -= p.Estimate // the rest stays in the bucket, which is set aside or has no room for it twice
 		case l == nil:
 			if late := p; !p.cleared {
@@ -133,13 +138,22 @@ func (m *Model) Renew(i int, used map[string]int64, id string, ttl time.Duration
 		default:
 			m.adjustPart(p, p.Estimate)
 		}
-		if l != nil {
+		if l != nil && !aside {
 			p.Made, p.counted, p.cleared = m.Now, l.placeAt(m.Now), false
 		}
 		next.Parts = append(next.Parts, p)
 	}
 	m.Settle(i, used)
 	m.Reservations = append(m.Reservations, next)
+}
+
+// staysAside reports whether an edit of its limit, and not the end of a window, has taken a part out of the current bucket.
+func (m *Model) staysAside(p Part) bool {
+	l := m.Config.Limit(p.Bucket.Limit)
+	if l == nil || !p.taken {
+		return false
+	}
+	return p.counted != l.placeAt(m.Now) && p.counted.byMinute() != l.placeAt(p.Made).byMinute()
 }
 
 // Reserved returns the sum of a bucket's open estimates in the current window, in tokens.

@@ -224,6 +224,7 @@ func (s *Store) OpenAside(name string, first uint32, key string, holds func(seco
 	if b.entry == nil || first == 0 {
 		return Handle{row: b}
 	}
+	b = s.view(b, nil, key)
 	return Handle{Bucket: &b.Bucket, store: s, row: b, opened: stateOf(&b.Bucket)}
 }
 
@@ -234,5 +235,6 @@ func (s *Store) OpenAsideTokenBucket(name string, clock crdt.Policy, key string)
 	if b.entry == nil {
 		return Handle{row: b}
 	}
+	b = s.view(b, nil, key)
 	return Handle{Bucket: &b.Bucket, store: s, row: b, opened: stateOf(&b.Bucket)}
 }

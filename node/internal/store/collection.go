@@ -12,10 +12,10 @@ import (
 // Collection is all buckets (see node/replica), as gossip and the stores see them. Item 0 is the set of limits, every
 // other one a bucket, by its place in the table. Buckets are reached under their shard's lock.
 type Collection struct {
-	// Withholds reports whether a strict bucket has to wait for a later round. It may be nil, and is for use within this module.
+	// Deprecated: Withholds is not called.
 	Withholds func(limit, key string) bool
 
-	// Owed returns the estimates in a bucket that is being restored. The same applies.
+	// Owed returns the estimates in a bucket that is being restored. It may be nil, and is for use within this module.
 	Owed func(limit, key string, b *crdt.Bucket) crdt.Owed
 
 	// Joined is told of each restored quota that has the history of the live one. The same applies.
@@ -176,10 +176,6 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 		r := c.store.recordOf(e)
 		return version < asideSince || !c.store.isReplicated(&r) || r.pack(&c.packer, max)
 	} else if before := c.store.active.Load().before; l.Stale(&e.Bucket) || before != nil && before.bySeries[e.series] == nil { // it is not in use yet
-		return true
-	}
-	if l.Strict && c.Withholds != nil && c.Withholds(l.Name, e.key) {
-		e.touch(dirtyBucket)
 		return true
 	}
 	l = c.store.resolve(e, l)

@@ -10,7 +10,7 @@ import (
 // How many slots that nobody writes to any more a bucket may keep before it is compacted.
 const (
 	maxDeadSlots   = 32
-	maxStrictSlots = 1024 // a coordinator that compacts just as it is replaced would discard the takes of its successor
+	maxStrictSlots = 1024 // its leader does not wait for unreachable members, whose charges without a key may then be lost
 	maxSlotsApart  = 3072 // while a member is unreachable, whose takes may then be lost. Every release decodes 4,096
 )
 
@@ -28,8 +28,8 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 		}
 	}
 	switch {
-	case l.Strict:
-		return coordinates && e.DeadSlots(nil) > maxStrictSlots
+	case l.Strict: // a new generation could replace changes that are not committed yet, so only Draft.Pack starts one
+		return coordinates && e.Folds() && e.DeadSlots(nil) > maxStrictSlots
 	case s.ReachedAllFor() >= 2*s.cfg.Lease:
 		return owner(a.Expected(v), e.key) == s.cfg.Node && e.DeadSlots(live) > maxDeadSlots
 	}

@@ -21,7 +21,7 @@ func TestFoldingWaitsForOlderMembers(t *testing.T) {
 		gen     uint32
 		version int
 		want    bool
-	}{{1, 6, true}, {64, 6, false}, {64, 7, true}} {
+	}{{64, 6, false}, {64, 7, true}} {
 		e.Gen = c.gen
 		v := &gossip.View{Members: []gossip.Member{{Node: "edge-2", Version: c.version}}}
 		if got := n.regenerates(v, strict, e, true); got != c.want {

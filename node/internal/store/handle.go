@@ -48,6 +48,7 @@ func (s *Store) Open(l *Limit, key string, m Mode) Handle {
 	if b.entry == nil && m != Find {
 		b = s.create(b.shard, l, key, m)
 	}
+	b = s.view(b, l, key)
 	if b.entry == nil || m == Find && l.Stale(&b.Bucket) { // a quota's bucket is stale until its first use
 		return Handle{Limit: l, row: b}
 	}
@@ -93,7 +94,7 @@ func (h *Handle) markChange() {
 func (h *Handle) Key() string { return h.row.key }
 
 // OwnSlot returns the slot that this node opens if it has none in the bucket.
-func (h *Handle) OwnSlot() crdt.SlotID { return h.store.slot() }
+func (h *Handle) OwnSlot() crdt.SlotID { return h.store.slotIn(h.Bucket) }
 
 // Pack adds the bucket to a batch of at most size bytes, and reports whether it fits.
 func (h *Handle) Pack(p *crdt.Packer, size int) bool {

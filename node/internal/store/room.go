@@ -82,6 +82,14 @@ func (s *Store) create(sh *shard, l *Limit, key string, m Mode) row {
 // slot is what a bucket's new slot is to be called.
 func (s *Store) slot() crdt.SlotID { return crdt.SlotID{Writer: s.cfg.Writer, Serial: s.serial.Load()} }
 
+// slotIn returns the slot that a change opens if a bucket has none of its own.
+func (s *Store) slotIn(b *crdt.Bucket) crdt.SlotID {
+	if s.draft != nil {
+		return s.draft.slotIn(b)
+	}
+	return s.slot()
+}
+
 // evict forgets a bucket, and with it the value of this node's slot in it. first and counts are those of its series.
 func (s *Store) evict(b row, first uint32, counts *limit.Counts) {
 	if counts.Held.Add(-1); b.aside {
@@ -110,7 +118,8 @@ func (s *Store) asideCount(b *crdt.Bucket) *atomic.Int64 { return &s.aside[min(1
 // hides what slots there were before it: first is the one that a new bucket would have.
 func (s *Store) retireSlot(e *entry, first uint32) {
 	last := s.slot()
-	if e.Gen > first || e.IsCompacted() || slices.ContainsFunc(e.Slots(), func(s crdt.Slot) bool { return s.Opener() == last }) {
+	drafted := crdt.SlotID{Writer: DraftWriter(last.Writer), Serial: last.Serial}
+	if e.Gen > first || e.IsCompacted() || slices.ContainsFunc(e.Slots(), func(s crdt.Slot) bool { return s.Opener() == last || s.Opener() == drafted }) {
 		s.serial.CompareAndSwap(last.Serial, last.Serial+1)
 	}
 }

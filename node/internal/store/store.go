@@ -35,6 +35,12 @@ type Config struct {
 
 // Store is safe for concurrent use, except that calls of Activate and Roll must not overlap.
 type Store struct {
+	*table
+	draft *Draft // nil: changes go to the table
+}
+
+// table is what a Store shares with its drafts.
+type table struct {
 	shards [Shards]shard // first, so that each begins a cache line
 	seed   maphash.Seed
 	serial atomic.Uint32 // of this process's new slots; see retireSlot
@@ -57,7 +63,7 @@ type Store struct {
 
 // New returns a Store without limits or buckets.
 func New(cfg Config) *Store {
-	s := &Store{cfg: cfg, seed: maphash.MakeSeed(), catalog: catalog{byID: map[uint32]*series{}, byWindow: map[window][]*series{}}}
+	s := &Store{table: &table{cfg: cfg, seed: maphash.MakeSeed(), catalog: catalog{byID: map[uint32]*series{}, byWindow: map[window][]*series{}}}}
 	cfg.NewSlots, cfg.SeriesOf = func() { s.serial.Add(1) }, s.seriesOf
 	s.serial.Store(1)
 	s.publish(holdersOf(new(limit.InForce)))

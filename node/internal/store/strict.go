@@ -2,7 +2,6 @@ package store
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/openclaw/edge/crdt"
 )
@@ -62,55 +61,4 @@ func refillTo(l *Limit, mine *crdt.Bucket, mark, at crdt.Instant) crdt.Instant {
 		return mark
 	}
 	return max(mine.Mark, mark)
-}
-
-// MergeStrict merges a batch. Unlike a merge from gossip, it returns an error if it drops a bucket that a strict limit needs.
-func (s *Store) MergeStrict(batch []byte) (err error) {
-	if len(batch) == 0 {
-		return nil
-	}
-	var reader crdt.Unpacker
-	invalid := eachEntry(&reader, batch, func(in *crdt.Entry) {
-		if why := s.mergeStrict(in, reader.Edition); why != "" && err == nil {
-			err = fmt.Errorf("limiter: a bucket of a strict limit was not kept: %s: %s", in.Limit, why)
-		}
-	})
-	return cmp.Or(invalid, err)
-}
-
-// mergeStrict merges one bucket, and returns why it could not.
-func (s *Store) mergeStrict(in *crdt.Entry, of crdt.Edition) (why string) {
-	if _, isAside := s.mergeNoted(in); isAside {
-		return ""
-	}
-	force := s.InForce()
-	l := force.Of(in.Limit, in.Policy)
-	switch {
-	case in.Taken != nil:
-		return "not a whole bucket"
-	case l == nil && of.Compare(force.Set.Edition) > 0:
-		return "the limit is not known yet"
-	case l == nil:
-		return "" // it has been removed
-	}
-	holding := l.Holding(in.Bucket.Gen)
-	switch {
-	case holding == nil && in.Bucket.Gen < l.First && of == force.Set.Edition:
-		return "" // its window is over
-	case holding == nil && (l.Strict || of != force.Set.Edition):
-		return "it is of another window"
-	case holding == nil:
-		return ""
-	case !in.Bucket.WithinBounds(l.Window != crdt.NoWindow, maxStrictReading):
-		return "it is invalid"
-	case isOutdated(l, keyOf(in)):
-		return "" // its sender sets it aside with the same edit
-	case of != force.Set.Edition && isLocks(l) && s.catalog.has(window{name: l.Name}, func(other *series) bool { return other.id != l.Series }):
-		return "" // it may be of another definition. Otherwise gossip delivers it, once both nodes have the same limits
-	}
-	l = holding.For(string(in.Key))
-	if id, _ := s.merge(l, in, fromPeer); id == 0 && l.Strict && !hasAccountRoom(l) {
-		return "there is no memory for it"
-	}
-	return ""
 }

@@ -10,7 +10,11 @@ const rememberEvery = 32
 
 // TryTake opens a bucket, takes from it, counts the outcome and closes it. It returns the limit with the customer's numbers, and what is left.
 // The outcome is NoRoom, and nothing has happened, if there is no memory for the bucket or the amount exceeds the customer's capacity.
+// A draft always returns that, because it cannot use the shard's last denial.
 func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left crdt.Milli, o Outcome) {
+	if s.draft != nil {
+		return l, 0, NoRoom
+	}
 	r, hash := l.Reading(), s.hash(key)
 	sh := s.shard(hash)
 	if sh.refused.Is(hash) {
@@ -56,7 +60,7 @@ func (s *Store) take(b row, l *Limit, r crdt.Instant, want crdt.Milli) (crdt.Mil
 		b.touch(dirtyBucket)
 	}
 	slots, rested := len(b.Slots()), r-b.Touched > l.Idle/2 // peers may have evicted a bucket that nobody used for so long
-	left, ok := b.Take(&l.Definition, r, want, s.slot())
+	left, ok := b.Take(&l.Definition, r, want, s.slotIn(&b.Bucket))
 	switch {
 	case ok && rested:
 		return left, Allowed, dirtyBucket
@@ -95,6 +99,7 @@ func (s *Store) OpenAll(draws []Draw) {
 	}
 	for i := range draws {
 		if d := &draws[i]; d.IsOpen() {
+			d.row = s.view(d.row, d.Limit, d.Key)
 			d.Limit = s.resolve(d.row, d.Limit)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/strict/codec"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -16,7 +17,7 @@ func hasFormerShares(asks []limiter.Ask) bool {
 	return slices.ContainsFunc(asks, func(a limiter.Ask) bool { return a.Chain.Former != nil })
 }
 
-// packOrdinaryQuotas returns the ordinary buckets of an operation with a spending chain. Without this node's latest takes, the coordinator would
+// packOrdinaryQuotas returns the ordinary buckets of an operation with a spending chain. Without this node's latest takes, the leader would
 // spend their tokens again.
 func (s *Service) packOrdinaryQuotas(asks []limiter.Ask) []byte {
 	if !hasChain(asks) || s.Coordinates() {
@@ -26,42 +27,42 @@ func (s *Service) packOrdinaryQuotas(asks []limiter.Ask) []byte {
 	return s.Limiter.PackAsks(slices.DeleteFunc(all, func(a limiter.Ask) bool { return a.Limit.Strict || a.Limit.InFlight }))
 }
 
-// chains appends, for each ask: flags, the quota that renews first, capacity, top-ups, and four pairs of spent tokens and a warning.
+// appendChains appends, for each ask: flags, the quota that renews first, capacity, top-ups, and four pairs of spent tokens and a warning.
 // The shares of former quotas follow as a list of the ask's position, a name and tokens.
-func (w writer) chains(asks []limiter.Ask) writer {
+func appendChains(w codec.Writer, asks []limiter.Ask) codec.Writer {
 	for i := range asks {
 		c := &asks[i].Chain
-		w = w.flags(&c.Unlimited, &c.Summed).uint(uint64(c.RenewsFirst)).int(int64(c.Capacity)).int(int64(c.ToppedUp))
+		w = w.Flags(&c.Unlimited, &c.Summed).Uint(uint64(c.RenewsFirst)).Int(int64(c.Capacity)).Int(int64(c.ToppedUp))
 		for k := range c.Spent {
-			w = w.int(c.Spent[k]).uint(uint64(c.WarnsAt[k]))
+			w = w.Int(c.Spent[k]).Uint(uint64(c.WarnsAt[k]))
 		}
 	}
 	var former [][]byte
 	for i := range asks {
 		if shares := asks[i].Chain.Former; shares != nil {
 			for name, tokens := range *shares {
-				former = append(former, writer(nil).uint(uint64(i)).string(name).int(tokens))
+				former = append(former, codec.Writer(nil).Uint(uint64(i)).String(name).Int(tokens))
 			}
 		}
 	}
-	return w.list(former)
+	return w.List(former)
 }
 
-func (r *reader) chains(asks []limiter.Ask) {
+func readChains(r *codec.Reader, asks []limiter.Ask) {
 	for i := range asks {
 		c := &asks[i].Chain
-		r.flags(&c.Unlimited, &c.Summed)
-		c.RenewsFirst = uint8(r.upTo(crdt.MaxChain - 1))
-		c.Capacity, c.ToppedUp = crdt.Milli(r.int()), crdt.Milli(r.int())
+		r.Flags(&c.Unlimited, &c.Summed)
+		c.RenewsFirst = uint8(r.UpTo(crdt.MaxChain - 1))
+		c.Capacity, c.ToppedUp = crdt.Milli(r.Int()), crdt.Milli(r.Int())
 		for k := range c.Spent {
-			c.Spent[k], c.WarnsAt[k] = r.int(), uint8(r.upTo(100))
+			c.Spent[k], c.WarnsAt[k] = r.Int(), uint8(r.UpTo(100))
 		}
 	}
-	for _, item := range r.list() {
-		share := reader{b: item}
-		i, name, tokens := share.uint(), share.bytes(), share.int()
-		if share.err != nil || i >= uint64(len(asks)) {
-			r.fail()
+	for _, item := range r.List() {
+		share := codec.NewReader(item)
+		i, name, tokens := share.Uint(), share.Bytes(), share.Int()
+		if share.Err() != nil || i >= uint64(len(asks)) {
+			r.Fail()
 			return
 		}
 		c := &asks[i].Chain

@@ -9,7 +9,7 @@ import (
 )
 
 // A node repeats a denial for one gossip round, so a flood against an empty bucket sends almost nothing. After that, one request asks the
-// coordinator again, and the others wait for its result for as long as the bucket is not expected to have refilled.
+// leader again, and the others wait for its result for as long as the bucket is not expected to have refilled.
 
 // maxDenials bounds the remembered denials. With more, all are forgotten.
 const maxDenials = 10_000

@@ -1,64 +1,30 @@
 package strict
 
 import (
+	"errors"
 	"slices"
 
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// state is some buckets and reservations, each in the format that gossip uses.
-type state struct{ buckets, reservations []byte }
-
-func (st state) isEmpty() bool { return len(st.buckets)+len(st.reservations) == 0 }
-
-func (s *Service) records() reserve.Strict { return reserve.Strict{R: s.Reservations} }
-
-// store merges state. It returns an error if any of it that belongs to a strict limit was not kept.
-func (s *Service) store(st state) error {
-	s.deciding.Lock()
-	defer s.deciding.Unlock()
-	_, err := s.records().Merge(st.buckets, st.reservations)
-	return err
-}
-
-// changes is what operations have changed.
-type changes struct {
-	buckets      []limiter.Ask
-	reservations []reserve.Part
-}
-
-func (s *Service) pack(c changes) (st state) {
-	st.buckets, st.reservations = s.records().Pack(c.buckets, c.reservations)
-	return st
-}
-
-// execute carries out the operations of a batch on this node's limiter. The results are nil if it cannot do that yet.
-func (s *Service) execute(b *batch) (results [][]byte, c changes) {
+// decodeOperations returns the operations of a batch, with nil for those that stay undecided. It returns false if the origin has limits that are
+// still on their way to this node.
+func (s *Service) decodeOperations(b *batch) ([]*operation, bool) {
 	operations, set := make([]*operation, len(b.operations)), s.Limiter.InForce()
 	for i, encoded := range b.operations {
 		op, err := decodeOperation(encoded)
-		if err == nil && resolve(set, op) {
+		switch {
+		case err != nil:
+		case op.Kind == private.OpRenew || resolve(set, op):
 			operations[i] = op
-		} else if err == nil && b.edition > set.Set.Edition.Number {
-			return nil, c // the origin's limits are on their way
+		case b.edition > set.Set.Edition.Number:
+			return nil, false
 		}
 	}
-	s.Refill.SteadyNow()
-	s.deciding.Lock()
-	defer s.deciding.Unlock()
-	if s.corrected != b.term {
-		s.corrected = b.term
-		s.records().Correct(b.term.Number)
-	}
-	results = make([][]byte, len(operations))
-	for i, op := range operations {
-		if op != nil && s.apply(op, &c) {
-			results[i] = encodeResult(&op.Operation)
-		}
-	}
-	return results, c
+	return operations, true
 }
 
 // resolve finds the limits of an operation, with the plans and blocks that this node knows. It returns false if one is not in force.
@@ -79,38 +45,66 @@ func resolve(set *limit.InForce, op *operation) bool {
 
 func hasKey(op *limiter.Operation) bool { return op.Key != [12]byte{} }
 
-// apply carries out one operation, and adds what it has changed to c. It returns false if it has no result.
-func (s *Service) apply(op *operation, c *changes) bool {
-	if op.Kind != limiter.OpShare {
-		_ = s.Limiter.StoreStrict(op.shared.buckets) // they are ordinary
+// mergeShared merges what the origin has sent along: settlements, charges without a key, and ordinary buckets. Gossip would deliver the same, so
+// it need not wait for the commit. An operation whose state is not kept stays undecided.
+func (s *Service) mergeShared(operations []*operation) {
+	for i, op := range operations {
+		if op == nil || op.shared.IsEmpty() {
+			continue
+		}
+		var err error
+		op.parts, err = s.records().Merge(op.shared.Buckets, op.shared.Records)
+		if err != nil {
+			operations[i] = nil
+		}
+		s.Reservations.Review(op.parts) // it pays the ordinary parts that this node owns
 	}
+}
+
+// execute carries out operations in the working copy, and returns their encoded results.
+func execute(r *reserve.Reservations, operations []*operation) [][]byte {
+	results := make([][]byte, len(operations))
+	for i, op := range operations {
+		if op != nil && op.execute(r) == nil {
+			results[i] = encodeResult(&op.Operation)
+		}
+	}
+	return results
+}
+
+func (op *operation) execute(r *reserve.Reservations) (err error) {
+	var reserved reserve.Reserved
 	switch kind := op.Kind; {
 	case hasKey(&op.Operation):
-		parts, err := reserve.Keyed{R: s.Reservations}.DoHere(&op.Operation, s.corrected.Number)
-		if err != nil {
-			return false
-		}
-		c.reservations = append(c.reservations, parts...)
+		_, err = reserve.Keyed{R: r}.DoHere(&op.Operation, 0)
 	case kind == limiter.OpTake:
-		op.Allowed = s.Limiter.DrawHere(op.Asks)
+		op.Allowed = r.Takes.DrawHere(op.Asks)
 	case kind == limiter.OpReserve:
-		out, parts, err := s.Reservations.ReserveHere(op.Group, op.Asks, op.TTL)
-		if err != nil {
-			return false
-		}
-		op.Allowed, op.ID, op.Expires, c.reservations = out.ID != "", out.ID, out.Expires, append(c.reservations, parts...)
+		reserved, _, err = r.ReserveHere(op.Group, op.Asks, op.TTL)
+	case kind == private.OpRenew:
+		reserved, err = r.Renew(op.ID, op.TTL, op.usageOf)
 	case kind == limiter.OpCredit, kind == limiter.OpReset:
-		s.Limiter.GiveBackHere(op.Kind, op.Asks)
+		r.Takes.GiveBackHere(op.Kind, op.Asks)
 		op.Allowed = true
 	case kind == limiter.OpShare:
-		parts, err := s.records().Merge(op.shared.buckets, op.shared.reservations)
-		if err != nil && parts == nil {
-			return false
+		r.Review(op.parts)
+		r.Takes.PackAsks(limiter.AppendFollowers(r.Takes, slices.Clip(op.Asks), op.Asks)) // reading the buckets puts them into the entry
+		op.Allowed = true
+	}
+	if reserved.ID != "" {
+		op.Allowed, op.ID, op.Expires = true, reserved.ID, reserved.Expires
+	}
+	return err
+}
+
+var errUnreported = errors.New("strict: the renewal has no usage for a limit")
+
+// usageOf returns what a renewal reports for a limit.
+func (op *operation) usageOf(l *limiter.Limit) (int64, error) {
+	for i, name := range op.names {
+		if l == nil || name.limit == l.Name {
+			return op.Asks[i].Cost, nil
 		}
-		op.Allowed, c.reservations = err == nil, append(c.reservations, parts...)
 	}
-	if op.Allowed || slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.LockedFor > 0 }) {
-		c.buckets = append(c.buckets, op.Asks...)
-	}
-	return true
+	return 0, errUnreported
 }

@@ -5,10 +5,11 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// The coordinator executes the operations of a batch in order, but batches can overtake each other. So a sequence of takes goes into one batch.
+// The leader executes the operations of a batch in order, but batches can overtake each other. So a sequence of takes goes into one batch.
 // If that would be too large for a call, each part waits for the one before it.
 
 const (
@@ -18,7 +19,7 @@ const (
 	askOverhead = 150
 )
 
-// ForwardTakes has the coordinator decide takes in order, and reports which it has decided by began plus Deadline.
+// ForwardTakes has the leader decide takes in order, and reports which it has decided by began plus Deadline.
 func (s *Service) ForwardTakes(ops []*limiter.Operation, began time.Time) (decided []bool) {
 	encoded, decided := make([][]byte, len(ops)), make([]bool, len(ops))
 	for i, op := range ops {
@@ -58,7 +59,7 @@ func (s *Service) forwardPart(ops []*limiter.Operation, encoded [][]byte, decide
 	if !local {
 		// Gossip may not have delivered what this node has just taken from the ordinary buckets, perhaps earlier in the same sequence.
 		if ordinary := slices.DeleteFunc(asksOf(ops), isStrict); len(ordinary) > 0 {
-			share := encodeShare(state{buckets: s.Limiter.PackAsks(ordinary)})
+			share := encodeShare(private.Effects{Buckets: s.Limiter.PackAsks(ordinary)})
 			r.operations, r.weight = append([][]byte{share}, encoded...), r.weight+len(share)
 		}
 	}

@@ -1,357 +1,147 @@
 package strict
 
 import (
+	"errors"
 	"math"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/strict/election"
-	"github.com/openclaw/edge/node/limiter"
-	"github.com/openclaw/edge/node/reserve"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/strict/codec"
+	"github.com/openclaw/edge/node/internal/strict/group"
 )
 
-// Every message is a sequence of varints and byte strings (codec.go):
+// Every message is a sequence of varints and byte strings (package codec):
 //
-//	term       number, writer, node                  epoch  term, changes
-//	saved      term, epoch, [voter…]                 state  buckets, reservations
-//	more       flags, id, [origin…], [unmerged…]     unmerged  epoch, [voter…], [origin…]
-//	file       format 1, saved, more
-//	mark       writer, synced, [origin…]
-//	status     member, saved, serial, synced, flags, clock, floor, more
-//	copy       part, cursor, state                   store  term, state
-//	summary    8 × (count, sum)
-//	compare    part, cursor, size, sums (8 bytes each)     differences  cursor, state, pending state
-//	batch      origin, id, floor, coordinator, term, edition, flags, [operation…]
-//	verdict    outcome, term, [result…], state
-//	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], state, hash of the idempotency key if any
-//	result     flags, id, expires, [flags, cost, level, retry, reset, locked …], repeat unless 0
+//	node     hash of its name, writer
+//	effects  buckets, records
+//	writes   [kind, batch …]
+//	batch    origin node, id, floor, leader node, term, leader's writer, hash of its name, edition, flags, [operation…], log, after, writes
+//	verdict  outcome, term, leader's writer, hash of its name, [result…], effects, number
+//	entry    format 1, leader's writer, number, time, clock, horizon, origin's writer, id, [result…], effects, writes
 //
-// Nodes before version 4 neither write nor read more, and ignore the flag of a usage report in an operation.
-const savedFormat = 1
+// Older releases end a batch after its operations, and a verdict after its effects.
+const entryFormat = 1
 
-func (w writer) term(t election.Term) writer { return w.uint(t.Number, t.Writer, uint64(t.Node)) }
+// batchID identifies a batch, also when it is sent again.
+type batchID struct{ origin, serial uint64 }
 
-func (r *reader) term() election.Term {
-	return election.Term{Number: r.upTo(math.MaxInt64), Writer: r.uint(), Node: election.ID(r.uint())}
-}
+// batch is what a node sends to the leader in one message.
+type batch struct {
+	batchID
+	floor      uint64     // the origin has finished all its batches with lower serials
+	term       group.Term // in which it may be executed
+	edition    uint64     // of the origin's limits
+	operations [][]byte
+	writes     []durable.Batch // go into the entry unchanged
+	after      uint64          // the number of an entry that the leader must have applied first
 
-func (w writer) epoch(e election.Epoch) writer { return w.term(e.Term).uint(e.Changes) }
+	originName, leader, leaderName uint64 // only older releases use these
 
-func (r *reader) epoch() election.Epoch { return election.Epoch{Term: r.term(), Changes: r.uint()} }
-
-func (w writer) member(m election.Member) writer { return w.uint(uint64(m.ID), m.Writer) }
-
-func (r *reader) member() election.Member {
-	return election.Member{ID: election.ID(r.uint()), Writer: r.uint()}
-}
-
-func (w writer) state(st state) writer { return w.bytes(st.buckets).bytes(st.reservations) }
-
-func (r *reader) state() state { return state{r.bytes(), r.bytes()} }
-
-func (w writer) voters(ids []election.ID) writer {
-	w = w.uint(uint64(len(ids)))
-	for _, id := range ids {
-		w = w.uint(uint64(id))
-	}
-	return w
-}
-
-func (r *reader) voters() (ids []election.ID) {
-	for range r.count() {
-		id := election.ID(r.uint())
-		if n := len(ids); n > 0 && ids[n-1] >= id {
-			r.fail()
-			break
-		}
-		ids = append(ids, id)
-	}
-	return ids
-}
-
-func (w writer) origins(h *election.History) writer {
-	return w.uint(uint64(len(h.Origins))).uint(h.Origins...)
-}
-
-func (r *reader) origins(h *election.History) {
-	for range r.upTo(election.MaxOrigins) {
-		h.Origins = append(h.Origins, r.uint())
-	}
-	if (len(h.Origins) == 0) != (h.Epoch == election.Epoch{}) {
-		r.fail()
-	}
-}
-
-func (w writer) saved(s *election.Saved) writer {
-	return w.term(s.Term).epoch(s.Epoch).voters(s.Voters)
-}
-
-func (r *reader) saved() election.Saved {
-	return election.Saved{Term: r.term(), History: election.History{Epoch: r.epoch(), Voters: r.voters()}}
-}
-
-func (w writer) more(s *election.Saved) writer {
-	w = w.flags(&s.Used, &s.Established, &s.Enrolled).uint(uint64(s.StoppedAs)).origins(&s.History).uint(uint64(len(s.Unmerged)))
-	for _, h := range s.Unmerged {
-		w = w.epoch(h.Epoch).voters(h.Voters).origins(&h)
-	}
-	return w
-}
-
-func (r *reader) more(s *election.Saved) {
-	if len(r.b) == 0 { // from an older node
-		s.Established, s.Enrolled = true, true
-		if s.Epoch != (election.Epoch{}) {
-			s.Origins, s.Used = []uint64{election.Unnamed}, true
-		}
-		return
-	}
-	r.flags(&s.Used, &s.Established, &s.Enrolled)
-	s.StoppedAs = election.ID(r.uint())
-	r.origins(&s.History)
-	for n := r.count(); n > 0 && r.err == nil; n-- {
-		h := election.History{Epoch: r.epoch(), Voters: r.voters(), Used: true}
-		if r.origins(&h); len(h.Origins) == 0 {
-			r.fail()
-		}
-		s.Unmerged = append(s.Unmerged, h)
-	}
-}
-
-func encodeSaved(s *election.Saved) []byte { return writer{savedFormat}.saved(s).more(s) }
-
-func decodeSaved(b []byte) (election.Saved, error) {
-	r := reader{b: b}
-	format, s := r.uint(), r.saved()
-	if r.more(&s); format != savedFormat || r.err != nil {
-		return election.Saved{}, errMalformed
-	}
-	return s, nil
-}
-
-func (m *markNote) encode() []byte {
-	return writer{}.uint(m.writer).epoch(m.synced).origins(&election.History{Origins: m.origins})
-}
-
-func decodeMarkNote(b []byte) (markNote, error) {
-	r := reader{b: b}
-	run, h := r.uint(), election.History{Epoch: r.epoch()}
-	r.origins(&h)
-	return markNote{run, h.Epoch, h.Origins}, r.err
-}
-
-func (m *statusMessage) flags() []*bool {
-	return []*bool{&m.Serving, &m.Working, &m.Relays, &m.Fit, &m.Leaving, &m.Failing}
-}
-
-func (m *statusMessage) encode() []byte {
-	return writer{}.member(m.from).saved(&m.Saved).uint(m.Serial).epoch(m.Synced).flags(m.flags()...).uint(uint64(m.clock), m.floor).more(&m.Saved)
-}
-
-func decodeStatus(b []byte) (m statusMessage, err error) {
-	r := reader{b: b}
-	m.from, m.Saved, m.Serial, m.Synced = r.member(), r.saved(), r.uint(), r.epoch()
-	r.flags(m.flags()...)
-	m.clock, m.floor = crdt.Instant(r.upTo(1<<61)), r.uint()
-	r.more(&m.Saved)
-	return m, r.err
-}
-
-// copyPage is the request for a page of a copy, and the response. The cursor of the first request and of the last response is 0.
-type copyPage struct {
-	part, cursor uint64 // parts below copyParts are buckets, and the last is reservations
-	state        state
-}
-
-func (p *copyPage) encode() []byte { return writer{}.uint(p.part, p.cursor).state(p.state) }
-
-func decodeCopyPage(b []byte) (copyPage, error) {
-	r := reader{b: b}
-	p := copyPage{r.upTo(copyParts), r.upTo(math.MaxUint32), r.state()}
-	return p, r.err
-}
-
-// overview is what a copy starts with.
-type overview struct {
-	summary summary
-	horizon uint64 // see node/reserve/horizon.go
-}
-
-func (o *overview) encode() []byte {
-	var w writer
-	for _, part := range o.summary {
-		w = w.uint(part.count, part.sum)
-	}
-	return w.uint(o.horizon)
-}
-
-func decodeOverview(b []byte) (o overview, err error) {
-	r := reader{b: b}
-	for i := range o.summary {
-		o.summary[i].count, o.summary[i].sum = r.uint(), r.uint()
-	}
-	o.horizon = r.uint()
-	return o, r.err
-}
-
-// comparison asks for the items of a part that are in ranges with other checksums than the sender's.
-type comparison struct {
-	part   uint64
-	cursor uint64   // the lowest name to send
-	size   uint64   // of the response in bytes, at most, unless its only item is larger
-	sums   []uint64 // of each range
-}
-
-func (c *comparison) encode() []byte { return writer{}.uint(c.part, c.cursor, c.size).sums(c.sums) }
-
-func decodeComparison(b []byte) (comparison, error) {
-	r := reader{b: b}
-	c := comparison{r.upTo(copyParts - 1), r.uint(), r.upTo(pageSize), r.sums()}
-	return c, r.err
-}
-
-// differences is the response to a comparison.
-type differences struct {
-	cursor  uint64 // for the next request; 0: there is no more
-	state   state
-	pending state // what is unconfirmed, which is merged first
-}
-
-func (d *differences) encode() []byte { return writer{}.uint(d.cursor).state(d.state).state(d.pending) }
-
-func decodeDifferences(b []byte) (differences, error) {
-	r := reader{b: b}
-	d := differences{r.uint(), r.state(), r.state()}
-	return d, r.err
-}
-
-func encodeStore(t election.Term, st state) []byte { return writer{}.term(t).state(st) }
-
-func decodeStore(b []byte) (election.Term, state, error) {
-	r := reader{b: b}
-	t, st := r.term(), r.state()
-	return t, st, r.err
+	arrived time.Time // not sent
 }
 
 func (b *batch) encode() []byte {
-	return make(writer, 0, 512).member(b.origin).uint(b.id, b.floor).member(b.to).term(b.term).uint(b.edition).flags(&b.canStore).list(b.operations)
+	w := make(codec.Writer, 0, 512).Uint(b.originName, b.origin, b.serial, b.floor, b.leaderName, b.leader)
+	w = w.Uint(b.term.Number, b.leader, b.leaderName, b.edition).Flags().List(b.operations)
+	return appendWrites(w.Uint(b.term.Log, b.after), b.writes)
 }
 
-func decodeBatch(encoded []byte) (batch, error) {
-	r := reader{b: encoded}
-	b := batch{origin: r.member(), id: r.uint(), floor: r.uint(), to: r.member(), term: r.term(), edition: r.uint()}
-	r.flags(&b.canStore)
-	b.operations = r.list()
-	return b, r.err
-}
-
-func (v *verdict) encode() []byte {
-	return make(writer, 0, 1024).uint(uint64(v.outcome)).term(v.term).list(v.results).state(v.changed)
-}
-
-func decodeVerdict(b []byte) (verdict, error) {
-	r := reader{b: b}
-	v := verdict{outcome(r.upTo(uint64(outcomeConfirmed))), r.term(), r.list(), r.state()}
-	return v, r.err
-}
-
-// operation is a limiter.Operation as the coordinator receives it.
-type operation struct {
-	limiter.Operation
-	names  []askName // for each of Asks
-	shared state
-}
-
-type askName struct {
-	limit    string
-	capacity crdt.Milli // that the caller supplied
-}
-
-func (s *Service) encodeOperation(op *limiter.Operation) []byte {
-	w := make(writer, 0, 64).uint(uint64(op.Kind)).string(op.Group).uint(uint64(op.TTL), uint64(len(op.Asks)))
-	for i := range op.Asks {
-		a, capacity := &op.Asks[i], uint64(0)
-		if a.Limit.Sized() {
-			capacity = uint64(a.Limit.Capacity)
-		}
-		w = w.string(a.Limit.Name).string(a.Key).uint(uint64(a.Cost), capacity).flags(&a.Exempt, &a.TooLarge, &a.Report)
+func decodeBatch(encoded []byte) (b batch, err error) {
+	r := codec.NewReader(encoded)
+	b.originName, b.origin, b.serial, b.floor, b.leaderName, b.leader = r.Uint(), r.Uint(), r.Uint(), r.Uint(), r.Uint(), r.Uint()
+	b.term.Number, _, _, b.edition = r.Uint(), r.Uint(), r.Uint(), r.Uint()
+	r.Flags()
+	b.operations = r.List()
+	if len(r.Rest()) > 0 {
+		b.term.Log, b.after, b.writes = r.Uint(), r.Uint(), readWrites(r)
 	}
-	if op.Kind == limiter.OpShare {
-		buckets, records := s.records().PackShared(op.Asks, op.Reservations)
-		return w.state(state{buckets, records})
+	return b, r.Err()
+}
+
+// outcome is what has become of one attempt to send a batch. The numbers are part of the wire format.
+type outcome uint8
+
+const (
+	refused   outcome = 0 // it has not been executed, and never will be
+	unknown   outcome = 1
+	committed outcome = 3
+)
+
+// verdict is the response to a batch.
+type verdict struct {
+	outcome outcome
+	results [][]byte
+	effects private.Effects
+	number  uint64 // of its entry
+}
+
+func (v *verdict) encode(to *batch) []byte {
+	w := make(codec.Writer, 0, 1024).Uint(uint64(v.outcome), to.term.Number, to.leader, to.leaderName).List(v.results)
+	return appendEffects(w, v.effects).Uint(v.number)
+}
+
+func decodeVerdict(encoded []byte) (v verdict, err error) {
+	r := codec.NewReader(encoded)
+	v.outcome, _, _, _ = outcome(r.UpTo(uint64(committed))), r.Uint(), r.Uint(), r.Uint()
+	v.results, v.effects = r.List(), readEffects(r)
+	if len(r.Rest()) > 0 {
+		v.number = r.Uint()
 	}
-	if w = w.state(state{buckets: s.packOrdinaryQuotas(op.Asks)}); hasKey(op) {
-		w = w.bytes(op.Key[:])
+	return v, r.Err()
+}
+
+// entry is the data of an entry of the log.
+type entry struct {
+	leader  uint64
+	number  uint64       // ascends in each run of a leader
+	madeMS  int64        // Unix time
+	clock   crdt.Instant // the refill clock of strict limits
+	horizon int64        // see node/reserve/horizon.go
+	batch   batchID      // zero if the leader has made it on its own
+	results [][]byte
+	effects private.Effects
+	writes  []durable.Batch
+}
+
+func (e *entry) encode() []byte {
+	w := make(codec.Writer, 0, 96+24*len(e.results)+len(e.effects.Buckets)+len(e.effects.Records))
+	w = w.Uint(entryFormat, e.leader, e.number).Int(e.madeMS).Uint(uint64(e.clock)).Int(e.horizon)
+	w = w.Uint(e.batch.origin, e.batch.serial).List(e.results)
+	return appendWrites(appendEffects(w, e.effects), e.writes)
+}
+
+func decodeEntry(encoded []byte) (e entry, err error) {
+	r := codec.NewReader(encoded)
+	if r.Uint() != entryFormat {
+		return e, errors.New("strict: the log has an entry of a later release; upgrade this node")
+	}
+	e.leader, e.number, e.madeMS, e.clock, e.horizon = r.Uint(), r.Uint(), r.Int(), crdt.Instant(r.UpTo(1<<61)), r.Int()
+	e.batch, e.results = batchID{r.Uint(), r.Uint()}, r.List()
+	e.effects, e.writes = readEffects(r), readWrites(r)
+	return e, r.Err()
+}
+
+func appendEffects(w codec.Writer, e private.Effects) codec.Writer {
+	return w.Bytes(e.Buckets).Bytes(e.Records)
+}
+
+func readEffects(r *codec.Reader) private.Effects {
+	return private.Effects{Buckets: r.Bytes(), Records: r.Bytes()}
+}
+
+func appendWrites(w codec.Writer, writes []durable.Batch) codec.Writer {
+	w = w.Uint(uint64(len(writes)))
+	for _, b := range writes {
+		w = w.Uint(uint64(b.Kind)).Bytes(b.Data)
 	}
 	return w
 }
 
-// encodeShare returns an operation that only merges state. It has no asks, so the response does not include that state.
-func encodeShare(st state) []byte {
-	return writer{}.uint(uint64(limiter.OpShare)).string("").uint(0, 0).state(st)
-}
-
-func decodeOperation(b []byte) (*operation, error) {
-	r, op := reader{b: b}, new(operation)
-	op.Kind, op.Group, op.TTL = limiter.OpKind(r.upTo(uint64(limiter.OpRefund))), string(r.bytes()), time.Duration(r.upTo(uint64(reserve.MaxTTL)))
-	for n := r.count(); n > 0 && r.err == nil; n-- {
-		name, a := askName{limit: string(r.bytes())}, limiter.Ask{Key: string(r.bytes())}
-		a.Cost, name.capacity = int64(r.upTo(uint64(crdt.MaxUsed)+1)), crdt.Milli(r.upTo(uint64(crdt.MaxCapacity)))
-		if r.flags(&a.Exempt, &a.TooLarge, &a.Report); len(a.Key) > crdt.MaxKey {
-			r.fail()
-		}
-		op.names, op.Asks = append(op.names, name), append(op.Asks, a)
+func readWrites(r *codec.Reader) (writes []durable.Batch) {
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		writes = append(writes, durable.Batch{Kind: uint8(r.UpTo(math.MaxUint8)), Data: r.Bytes()})
 	}
-	if op.shared = r.state(); len(r.b) > 0 && int(r.b[0]) == len(op.Key) && op.Kind != limiter.OpShare && len(op.Asks) > 0 {
-		copy(op.Key[:], r.bytes())
-	}
-	return op, r.err
-}
-
-func resultFlags(d *limiter.Decision) [8]*bool {
-	return [...]*bool{&d.Allowed, &d.Backup, &d.Shared, &d.Untaken, &d.Blocked, &d.Exempt, &d.TooLarge, &d.Undecided}
-}
-
-func encodeResult(op *limiter.Operation) []byte {
-	w := make(writer, 0, 32).flags(&op.Allowed).string(op.ID)
-	if op.ID != "" {
-		w = w.int(op.Expires.Unix())
-	}
-	for i := range op.Asks {
-		d := &op.Asks[i].Decision
-		flags := resultFlags(d)
-		w = w.flags(flags[:]...).int(d.Cost).int(int64(d.Level)).int(int64(d.RetryAfter)).int(int64(d.ResetAfter)).int(int64(d.LockedFor))
-	}
-	if hasChain(op.Asks) || hasFormerShares(op.Asks) {
-		return w.uint(uint64(op.Repeat)).chains(op.Asks)
-	} else if op.Repeat != limiter.First {
-		w = w.uint(uint64(op.Repeat))
-	}
-	return w
-}
-
-// decodeResult sets the result of an operation, and returns false if there is none.
-func decodeResult(b []byte, op *limiter.Operation) bool {
-	if len(b) == 0 {
-		return false
-	}
-	r := reader{b: b}
-	r.flags(&op.Allowed)
-	if op.ID = string(r.bytes()); op.ID != "" {
-		op.Expires = time.Unix(r.int(), 0).UTC()
-	}
-	for i := range op.Asks {
-		d := &op.Asks[i].Decision
-		flags := resultFlags(d)
-		r.flags(flags[:]...)
-		d.Cost, d.Level = r.int(), crdt.Milli(r.int())
-		d.RetryAfter, d.ResetAfter, d.LockedFor = time.Duration(r.int()), time.Duration(r.int()), time.Duration(r.int())
-	}
-	if (hasKey(op) || hasChain(op.Asks)) && len(r.b) > 0 {
-		op.Repeat = limiter.Repeat(r.upTo(uint64(limiter.Ended)))
-	}
-	if (hasKey(op) || hasChain(op.Asks)) && len(r.b) > 0 {
-		r.chains(op.Asks)
-	}
-	return r.err == nil
+	return writes
 }

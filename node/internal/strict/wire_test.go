@@ -8,18 +8,19 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/node/internal/strict/election"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/strict/codec"
+	"github.com/openclaw/edge/node/internal/strict/group"
 	"github.com/openclaw/edge/node/limiter"
 )
 
 var (
-	aTerm   = election.Term{Number: 7, Writer: 300, Node: 2}
-	anEpoch = election.Epoch{Term: election.Term{Number: 6, Writer: 301, Node: 3}, Changes: 1}
-	aSaved  = election.Saved{Term: aTerm, History: election.History{Origins: []uint64{5, 9}, Epoch: anEpoch, Voters: []election.ID{2, 3, 200}, Used: true},
-		Unmerged: []election.History{{Origins: []uint64{8}, Epoch: election.Epoch{Term: aTerm}, Voters: []election.ID{4}, Used: true}}, Enrolled: true, StoppedAs: 3}
-	aMember = election.Member{ID: 3, Writer: 301}
-	aState  = state{[]byte("b"), []byte("rs")}
-	aLimit  = &limiter.Limit{Definition: crdt.Definition{Name: "l"}}
+	someEffects = private.Effects{Buckets: []byte("b"), Records: []byte("rs")}
+	someWrites  = []durable.Batch{{Kind: 4, Data: []byte("w")}}
+	aBatch      = batch{batchID: batchID{301, 5}, floor: 4, term: group.Term{Log: 9, Number: 7}, edition: 8, operations: [][]byte{{1}, {}},
+		writes: someWrites, after: 6, originName: 3, leader: 300, leaderName: 2}
+	aLimit = &limiter.Limit{Definition: crdt.Definition{Name: "l"}}
 )
 
 // message is one format, with an example and its bytes.
@@ -34,48 +35,17 @@ func format[T any](name, golden string, example T, encode func(*T) []byte, decod
 	return message{name, golden, example, func(v any) []byte { m := v.(T); return encode(&m) }, func(b []byte) (any, error) { return decode(b) }}
 }
 
-type storeMessage struct {
-	term  election.Term
-	state state
-}
-
-// The formats of gossip version 3, and what version 4 appends to both.
+// What older releases send.
 const (
-	releasedFile   = "0107ac020206ad020301030203c801"
-	releasedStatus = "03ad0207ac020206ad020301030203c8010906ad02030115e80704"
-	more           = "05030205090107ac02020001040108"
+	releasedBatch   = "03ad02050402ac0207ac0202080002010100"
+	releasedVerdict = "0307ac0202020101000162027273"
 )
 
-func TestAnOlderNodeIsEstablishedAndHasDecided(t *testing.T) {
-	want := election.Saved{Term: aTerm, Established: true, Enrolled: true,
-		History: election.History{Origins: []uint64{election.Unnamed}, Epoch: anEpoch, Voters: aSaved.Voters, Used: true}}
-	file, _ := hex.DecodeString(releasedFile)
-	if got, err := decodeSaved(file); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("file: %+v, %v", got, err)
-	}
-	status, _ := hex.DecodeString(releasedStatus)
-	if got, err := decodeStatus(status); err != nil || !reflect.DeepEqual(got.Saved, want) {
-		t.Errorf("status: %+v, %v", got, err)
-	}
-}
-
-// messages must keep their bytes: nodes of different versions exchange them.
+// messages must keep their bytes: nodes of different versions exchange them, and entries are stored.
 var messages = []message{
-	format("file", releasedFile+more, aSaved, encodeSaved, decodeSaved),
-	format("status", releasedStatus+more,
-		statusMessage{election.Status{Saved: aSaved, Serial: 9, Synced: anEpoch, Serving: true, Relays: true, Leaving: true}, aMember, 1000, 4},
-		(*statusMessage).encode, decodeStatus),
-	format("mark", "ad0206ad020301020509", markNote{301, anEpoch, []uint64{5, 9}}, (*markNote).encode, decodeMarkNote),
-	format("copy", "03f4030162027273", copyPage{3, 500, aState}, (*copyPage).encode, decodeCopyPage),
-	format("overview", "0209000000000000000000000000"+"01ac02"+"05", overview{summary{0: {2, 9}, 7: {1, 300}}, 5}, (*overview).encode, decodeOverview),
-	format("comparison", "03f4034010"+"0000000000000001"+"0000000000000102", comparison{3, 500, 64, []uint64{1, 258}}, (*comparison).encode, decodeComparison),
-	format("differences", "f40301620272730162027273", differences{500, aState, aState}, (*differences).encode, decodeDifferences),
-	format("store", "07ac02020162027273", storeMessage{aTerm, aState}, func(m *storeMessage) []byte { return encodeStore(m.term, m.state) },
-		func(b []byte) (m storeMessage, err error) { m.term, m.state, err = decodeStore(b); return m, err }),
-	format("batch", "03ad02050402ac0207ac0202080102010100",
-		batch{origin: aMember, id: 5, floor: 4, to: election.Member{ID: 2, Writer: 300}, term: aTerm, edition: 8, canStore: true, operations: [][]byte{{1}, {}}},
-		(*batch).encode, decodeBatch),
-	format("verdict", "0207ac0202020101000162027273", verdict{outcomeStoreToConfirm, aTerm, [][]byte{{1}, {}}, aState}, (*verdict).encode, decodeVerdict),
+	format("batch", releasedBatch+"090601040177", aBatch, (*batch).encode, decodeBatch),
+	format("verdict", releasedVerdict+"06", verdict{committed, [][]byte{{1}, {}}, someEffects, 6}, func(v *verdict) []byte { return v.encode(&aBatch) }, decodeVerdict),
+	format("entry", "01ac0206020206ad0205010101016202727301040177", entry{300, 6, 1, 2, 3, batchID{301, 5}, [][]byte{{1}}, someEffects, someWrites}, (*entry).encode, decodeEntry),
 	format("operation", "0101678094ebdc0301016c016b0300010000",
 		limiter.Operation{Kind: limiter.OpReserve, Group: "g", TTL: time.Second, Asks: []limiter.Ask{{Key: "k", Decision: limiter.Decision{Limit: aLimit, Cost: 3, Exempt: true}}}},
 		new(Service).encodeOperation, func(b []byte) (limiter.Operation, error) {
@@ -92,7 +62,7 @@ var messages = []message{
 		encodeResult, func(b []byte) (limiter.Operation, error) {
 			op := limiter.Operation{Asks: make([]limiter.Ask, 1)}
 			if !decodeResult(b, &op) {
-				return op, errMalformed
+				return op, codec.ErrMalformed
 			}
 			return op, nil
 		}),
@@ -110,8 +80,9 @@ func TestMessagesKeepTheirBytes(t *testing.T) {
 			}
 		}
 		for size := range encoded {
-			if _, err := m.decode(encoded[:size]); err == nil && m.golden[2*size:] != more {
-				t.Errorf("%s: accepted when truncated to %d bytes", m.name, size)
+			isReleased := m.golden[:2*size] == releasedBatch || m.golden[:2*size] == releasedVerdict
+			if _, err := m.decode(encoded[:size]); (err == nil) != isReleased {
+				t.Errorf("%s: truncated to %d bytes: %v", m.name, size, err)
 			}
 		}
 	}
@@ -134,26 +105,7 @@ func FuzzMessages(f *testing.F) {
 	})
 }
 
-// No operation makes the coordinator panic, or respond with something that does not decode.
-func FuzzOperations(f *testing.F) {
-	for kind := range uint64(limiter.OpShare) + 1 {
-		f.Add([]byte(writer{}.uint(kind).string("").uint(uint64(time.Minute), 1).string("ten").string("k").uint(3, 0, 0).state(state{})))
-	}
-	f.Fuzz(func(t *testing.T, operation []byte) {
-		s := newScripted(t)
-		b := s.take(1, 1)
-		b.operations = append(b.operations, operation)
-		response, err := s.answerDecide(b.encode())
-		if err == nil {
-			_, err = decodeVerdict(response)
-		}
-		if err != nil {
-			t.Error(err)
-		}
-	})
-}
-
-// A named key of "Bearer " normalizes to nothing, and must not make the coordinator reject a batch.
+// A named key of "Bearer " normalizes to nothing, and must not make the leader reject a batch.
 func TestAnOperationMayHaveAnEmptyKey(t *testing.T) {
 	sent := &limiter.Operation{Kind: limiter.OpTake, Asks: []limiter.Ask{{Decision: limiter.Decision{Limit: aLimit, Cost: 1}}}}
 	if op, err := decodeOperation(new(Service).encodeOperation(sent)); err != nil || len(op.Asks) != 1 {

@@ -40,6 +40,8 @@ const (
 	deposed   fault = "deposed"   // forward, then respond with undecided instead of 200
 	forgotten fault = "forgotten" // respond to renewals and settlements with the 410 for a reservation that is too old
 	unapplied fault = "unapplied" // accept a settlement, and lose it
+	unpaid    fault = "unpaid"    // accept a charge like a node without a leader, and lose it
+	keyless   fault = "keyless"   // the same, and ignore its key
 	accepted  fault = "accepted"  // respond to a settlement with a node's 202
 	orphaned  fault = "orphaned"  // like gone for settlements, and like drop for other requests
 	blocked   fault = "blocked"   // respond with a node's 403 for a blocked customer
@@ -164,6 +166,10 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		api.Problem{Status: 410, Detail: "this reservation expired at 2030-01-01T00:00:00Z and its estimate was refunded"}.Write(w)
 	case unapplied:
 		json.NewEncoder(w).Encode(api.Settled{ID: strings.TrimPrefix(r.URL.Path, "/v1/settle/")})
+	case unpaid:
+		json.NewEncoder(w).Encode(api.Charged{ChargedPart: api.ChargedPart{Limit: "exact"}, Applied: new(false), Again: new(false)})
+	case keyless:
+		json.NewEncoder(w).Encode(api.Charged{ChargedPart: api.ChargedPart{Limit: "exact"}, Applied: new(false)})
 	case accepted:
 		w.WriteHeader(http.StatusAccepted)
 		json.NewEncoder(w).Encode(object{"id": strings.TrimPrefix(r.URL.Path, "/v1/settle/"), "known": false})

@@ -49,7 +49,7 @@ class Backlog {
         });
     }
     #giveUp(cause) {
-        this.#onError(new Error(`openclaw-edge: gave up on a refund or settlement: ${cause.message}`, { cause }));
+        this.#onError(new Error(`openclaw-edge: gave up on a refund, settlement or charge: ${cause.message}`, { cause }));
     }
 }
 exports.Backlog = Backlog;

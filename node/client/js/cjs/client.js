@@ -143,7 +143,18 @@ class Client {
     }
     async charge(limit, key, options) {
         const call = await callOf("charge", limit, key, options);
-        return this.#fetch({ ...call, key: call.key ?? (0, idempotency_js_1.generateKey)(), once: true });
+        call.key ??= (0, idempotency_js_1.generateKey)();
+        const body = await this.#fetch({ ...call, once: true });
+        if ((0, idempotency_js_1.needsRepeat)(body))
+            this.#backlog.add(() => this.#repeatCharge(call));
+        return body;
+    }
+    async #repeatCharge(call) {
+        const body = await this.#fetch({ ...call, once: true }).catch((error) => {
+            throw error instanceof errors_js_1.OutcomeUnknownError && this.#cluster.honorsKeys ? new errors_js_1.UnavailableError(error.message) : error;
+        });
+        if ((0, idempotency_js_1.needsRepeat)(body))
+            throw new errors_js_1.UnavailableError("openclaw-edge: the charge is not applied yet");
     }
     async reset(limit, key, options = {}) {
         const body = await this.#fetch({ method: "POST", path: await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reset", limit), key), key: (0, idempotency_js_1.ownKey)(options), once: true });

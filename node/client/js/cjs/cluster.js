@@ -139,7 +139,13 @@ function subjectOf({ path }) {
     const [, , operation, name] = path.split(/[/?]/, 4);
     return operation === "settle" || operation === "renew" ? "" : name;
 }
-const isUnconfirmed = (call, body) => (call.path.startsWith("/v1/settle/") ? call.strict && !body.applied : body.reason === "undecided" && "again" in body);
+function isUnconfirmed(call, body) {
+    if (call.path.startsWith("/v1/settle/"))
+        return call.strict && !body.applied;
+    if (call.path.startsWith("/v1/charge/"))
+        return (0, idempotency_js_1.needsRepeat)(body);
+    return body.reason === "undecided" && "again" in body;
+}
 function parseObject(text) {
     try {
         return Object(JSON.parse(text));

@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.takes = exports.isGenerated = exports.generateKey = exports.rememberedFor = void 0;
+exports.takes = exports.needsRepeat = exports.isGenerated = exports.generateKey = exports.rememberedFor = void 0;
 exports.ownKey = ownKey;
 exports.placeKey = placeKey;
 const errors_js_1 = require("./errors.js");
@@ -16,6 +16,8 @@ function ownKey({ idempotencyKey: key }) {
         return key;
     throw new errors_js_1.RequestError(400, "idempotencyKey must have 1 to 255 printable ASCII characters, and no space at either end");
 }
+const needsRepeat = (body) => body.applied === false && "again" in body;
+exports.needsRepeat = needsRepeat;
 const takes = ({ path }) => path.startsWith("/v1/take/") || path.startsWith("/v1/reserve/");
 exports.takes = takes;
 function placeKey(call) {

@@ -52,6 +52,6 @@ export class Backlog {
 
   /** @param {Error} cause */
   #giveUp(cause) {
-    this.#onError(new Error(`openclaw-edge: gave up on a refund or settlement: ${cause.message}`, { cause }));
+    this.#onError(new Error(`openclaw-edge: gave up on a refund, settlement or charge: ${cause.message}`, { cause }));
   }
 }

@@ -2,8 +2,8 @@ import { Backlog } from "./backlog.js";
 import { Cluster } from "./cluster.js";
 import { decideRequest } from "./decision.js";
 import { OpenStreams } from "./drain.js";
-import { RequestError, UnavailableError } from "./errors.js";
-import { generateKey, isGenerated, ownKey, rememberedFor } from "./idempotency.js";
+import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+import { generateKey, isGenerated, needsRepeat, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
 import { clientOptions, warnOfUnknown } from "./options.js";
 import { pauseQueue, Waiter } from "./queue.js";
@@ -200,7 +200,18 @@ export class Client {
   /** Records usage that has already happened. Returns the node's response. @param {string} limit @param {Key} key @param {Cost} options */
   async charge(limit, key, options) {
     const call = await callOf("charge", limit, key, options);
-    return this.#fetch({ ...call, key: call.key ?? generateKey(), once: true });
+    call.key ??= generateKey();
+    const body = await this.#fetch({ ...call, once: true });
+    if (needsRepeat(body)) this.#backlog.add(() => this.#repeatCharge(call));
+    return body;
+  }
+
+  /** Throws UnavailableError until a charge is applied. @param {import("./transport.js").Call} call */
+  async #repeatCharge(call) {
+    const body = await this.#fetch({ ...call, once: true }).catch((error) => {
+      throw error instanceof OutcomeUnknownError && this.#cluster.honorsKeys ? new UnavailableError(error.message) : error;
+    });
+    if (needsRepeat(body)) throw new UnavailableError("openclaw-edge: the charge is not applied yet");
   }
 
   /**

@@ -1,6 +1,6 @@
 import { connect } from "#transport";
 import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
-import { generateKey, placeKey, takes } from "./idempotency.js";
+import { generateKey, needsRepeat, placeKey, takes } from "./idempotency.js";
 import { Liveness } from "./liveness.js";
 import { denialOf, Health } from "./protocol.js";
 
@@ -167,7 +167,11 @@ function subjectOf({ path }) {
 }
 
 /** Reports whether a further attempt may improve a response. @param {import("./transport.js").Call} call @param {any} body */
-const isUnconfirmed = (call, body) => (call.path.startsWith("/v1/settle/") ? call.strict && !body.applied : body.reason === "undecided" && "again" in body);
+function isUnconfirmed(call, body) {
+  if (call.path.startsWith("/v1/settle/")) return call.strict && !body.applied;
+  if (call.path.startsWith("/v1/charge/")) return needsRepeat(body);
+  return body.reason === "undecided" && "again" in body;
+}
 
 /** @param {string} text @returns {any} */
 function parseObject(text) {

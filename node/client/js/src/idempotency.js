@@ -19,6 +19,9 @@ export function ownKey({ idempotencyKey: key }) {
   throw new RequestError(400, "idempotencyKey must have 1 to 255 printable ASCII characters, and no space at either end");
 }
 
+/** Reports whether usage is not applied yet, and its key makes a repeat safe. @param {Record<string, any>} body */
+export const needsRepeat = (body) => body.applied === false && "again" in body;
+
 /** @param {Call} call */
 export const takes = ({ path }) => path.startsWith("/v1/take/") || path.startsWith("/v1/reserve/");
 

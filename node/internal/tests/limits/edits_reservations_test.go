@@ -80,24 +80,76 @@ func TestAReservationThatEndsWhileItsLimitIsRemovedIsRefunded(t *testing.T) {
 	})
 }
 
-// A renewal takes the rest of its estimate like a new reservation, so a revert sets that part aside with the rest of the edited quota.
-func TestARenewalBetweenAnEditAndItsRevertCountsInTheEditedQuota(t *testing.T) {
-	for _, strict := range []string{"false", "true"} {
-		before, after := limitA("capacity: 1000, window: lifetime, strict: "+strict), limitA("capacity: 1000, window: day, strict: "+strict)
-		harness.Story(t, 1, before, func(_ *memnet.Network, nodes []*harness.Operator) {
-			n := &editor{Operator: nodes[0]}
-			id := n.idOf("POST /v1/reserve/a/ann?cost=500&ttl=10m")
-			n.Reload(2, after)
-			id = n.idOf("POST /v1/renew/" + id + "?used=1&ttl=10m")
-			n.Reload(3, before)
-			id = n.idOf("POST /v1/renew/" + id + "?used=20&ttl=10m")
-			n.OK("POST /v1/settle/" + id + "?used=300")
-			time.Sleep(time.Second)
-			n.ExpectLevel("reverted", "a", "ann", 699, 0)
-			n.Reload(4, after)
-			n.ExpectLevel("edited again", "a", "ann", 980, 0)
-		})
+func TestARenewalLeavesAnEstimateThatIsSetAside(t *testing.T) {
+	seeds.SkipSlow(t)
+	const ann = "2001:db8::1"
+	for _, c := range []struct{ before, after string }{
+		{"window: lifetime", "window: month"},
+		{"window: lifetime", "window: minute"},
+		{"window: lifetime", "window: 10s"},
+		{"window: lifetime", "refill_rate: 1/d"},
+		{"window: lifetime", "in_flight: true"},
+		{"window: lifetime", "window: lifetime, key: ip"},
+		{"window: day", "window: day, time_zone: Asia/Tokyo"},
+		{"refill_rate: 1/d", "window: lifetime"},
+	} {
+		for _, common := range []string{"capacity: 1000, ", "capacity: 1000, strict: true, "} {
+			t.Run(common+c.before+" to "+c.after, func(t *testing.T) {
+				harness.Story(t, 1, limitA(common+c.before), func(_ *memnet.Network, nodes []*harness.Operator) {
+					n := &editor{Operator: nodes[0]}
+					open := n.idOf("POST /v1/reserve/a/" + ann + "?cost=500&ttl=10m")
+					expired := n.idOf("POST /v1/reserve/a/" + ann + "?cost=100&ttl=10s")
+					n.Reload(2, limitA(common+c.after))
+					for range 2 {
+						time.Sleep(70 * time.Second)
+						open = n.idOf("POST /v1/renew/" + open + "?used=1&ttl=10m")
+						expired = n.idOf("POST /v1/renew/" + expired + "?used=2&ttl=10m")
+					}
+					n.Reload(3, limitA(common+c.before))
+					time.Sleep(time.Second)
+					n.ExpectLevel("reverted", "a", ann, 400, 0.1)
+					open = n.idOf("POST /v1/renew/" + open + "?used=20&ttl=10m")
+					n.OK("POST /v1/settle/"+open+"?used=300", "POST /v1/settle/"+expired+"?used=50")
+					time.Sleep(time.Second)
+					n.ExpectLevel("settled", "a", ann, 624, 0.1)
+				})
+			})
+		}
 	}
+}
+
+func TestARenewalLeavesTheSharesOfAChainThatAreSetAside(t *testing.T) {
+	for _, strict := range []string{"false", "true"} {
+		chain := func(first, second string) string {
+			return "limits: [{name: a, key: user, capacity: 100, then: b, strict: " + strict + ", window: " + first + "}, " +
+				"{name: b, key: user, capacity: 1000, strict: " + strict + ", window: " + second + "}]"
+		}
+		before := chain("lifetime", "lifetime")
+		for _, after := range []string{chain("day", "lifetime"), chain("lifetime", "day"), chain("day", "day")} {
+			harness.Story(t, 1, before, func(_ *memnet.Network, nodes []*harness.Operator) {
+				n := &editor{Operator: nodes[0]}
+				id := n.idOf("POST /v1/reserve/a/ann?cost=500&ttl=10m")
+				n.Reload(2, after)
+				id = n.idOf("POST /v1/renew/" + id + "?used=60&ttl=10m")
+				id = n.idOf("POST /v1/renew/" + id + "?used=60&ttl=10m")
+				n.Reload(3, before)
+				n.OK("POST /v1/settle/" + id + "?used=200")
+				time.Sleep(time.Second)
+				n.Want("GET /v1/buckets/a/ann", `"used":100,`)
+				n.Want("GET /v1/buckets/b/ann", `"used":220,`)
+			})
+		}
+	}
+}
+
+func TestARenewalMovesToTheNextDayOfItsTimeZone(t *testing.T) {
+	harness.Story(t, 1, limitA("capacity: 1000, window: day, time_zone: Atlantic/Azores"), func(_ *memnet.Network, nodes []*harness.Operator) {
+		n := &editor{Operator: nodes[0]}
+		id := n.idOf("POST /v1/reserve/a/ann?cost=500&ttl=1h") // at 23:00 there
+		time.Sleep(61 * time.Minute)
+		n.idOf("POST /v1/renew/" + id + "?used=100&ttl=10m")
+		n.ExpectLevel("after midnight", "a", "ann", 600, 0)
+	})
 }
 
 func TestATokenBucketThatIsSetAsideGetsItsRefund(t *testing.T) {

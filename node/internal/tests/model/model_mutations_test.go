@@ -41,7 +41,7 @@ var mutations = []mutation{
 	{"capacity of the caller", costFile, "case req.HasSize:", "case false:"},
 	{"cost of amounts", costFile, "return req.Amounts[at].Value, nil", "return req.cost(), nil"},
 	{"cost above the capacity", drawFile, "a.TooLarge = cost >", "a.TooLarge = false && cost >"},
-	{"take", takeFile, "b.Take(&l.Definition, r, want, s.slot())", "b.LevelAt(&l.Definition, r)-want, b.LevelAt(&l.Definition, r) >= want"},
+	{"take", takeFile, "b.Take(&l.Definition, r, want, s.slotIn(&b.Bucket))", "b.LevelAt(&l.Definition, r)-want, b.LevelAt(&l.Definition, r) >= want"},
 	{"take all or nothing", takeFile, "d.row.Undo(want, d.touched)", ""},
 	{"count allowed", takeFile, "sh.counting(l.Index).allowed++", ""},
 	{"count rejected", "internal/store/tally.go", "s.counting(l.Index).denied++", ""},

@@ -70,4 +70,4 @@ class Backlog:
         return bool(self._jobs)
 
     def _give_up(self, cause: object) -> None:
-        self._complain(f"gave up on a refund or settlement: {cause}")
+        self._complain(f"gave up on a refund, settlement or charge: {cause}")

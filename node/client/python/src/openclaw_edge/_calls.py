@@ -8,8 +8,8 @@ from dataclasses import replace
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
-from ._failover import Call, Cluster, Node, Response, Steps, generate_key
-from ._types import Amounts, Key, RequestError, Result, UnavailableError, Usage
+from ._failover import Call, Cluster, Node, Response, Steps, generate_key, needs_repeat
+from ._types import Amounts, Key, OutcomeUnknownError, RequestError, Result, UnavailableError, Usage
 
 MAX_KEY = 255
 MAX_QUERY = 16 << 10  # a node accepts a request head of about 30 kB
@@ -222,15 +222,34 @@ def poll(attempt: Callable[[], Steps[Result]], timeout: float) -> Steps[Result]:
         yield delay
 
 
-def _buckets(cluster: Cluster, operation: str, path: str, idempotency_key: str | None = None) -> Steps[list[Usage]]:
+def _fetch(cluster: Cluster, operation: str, path: str, idempotency_key: str | None) -> Steps[Response]:
     response = yield from cluster.send(Call(operation, path, ("limit", "limits"), key=idempotency_key))
     if response.status >= 400:
         raise response.error()
-    again = response.body.get("again") is True
+    return response
+
+
+def _buckets(cluster: Cluster, operation: str, path: str, idempotency_key: str | None = None) -> Steps[list[Usage]]:
+    body = (yield from _fetch(cluster, operation, path, idempotency_key)).body
+    if operation == "charge" and needs_repeat(body):
+        cluster.later(lambda: _repeat_charge(cluster, path, idempotency_key))
+    again, applied = body.get("again") is True, body.get("applied") is not False
     return [
-        Usage(part["limit"], part["used"], part.get("remaining", part.get("tokens")), part["capacity"], part.get("debt", 0), part, again)
-        for part in response.body.get("limits", [response.body])
+        Usage(p["limit"], p["used"], p.get("remaining", p.get("tokens")), p["capacity"], p.get("debt", 0), p, again, applied)
+        for p in body.get("limits", [body])
     ]
+
+
+def _repeat_charge(cluster: Cluster, path: str, idempotency_key: str | None) -> Steps[None]:
+    """Raises UnavailableError until a charge is applied."""
+    try:
+        response = yield from _fetch(cluster, "charge", path, idempotency_key)
+    except OutcomeUnknownError as error:
+        if cluster.honors_keys:
+            raise UnavailableError(str(error)) from error
+        raise
+    if needs_repeat(response.body):
+        raise UnavailableError("the charge is not applied yet")
 
 
 def charge(cluster: Cluster, limit: str, key: Key, cost: int | None, amounts: Amounts | None, own_key: str | None) -> Steps[list[Usage]]:

@@ -357,4 +357,11 @@ def _is_unconfirmed(call: Call, body: Mapping[str, Any], status: int) -> bool:
     """Reports whether a further attempt may improve a response."""
     if call.operation == "settle":
         return call.strict and status < 300 and not body.get("applied")
+    if call.operation == "charge":
+        return needs_repeat(body)
     return body.get("reason") == "undecided" and "again" in body
+
+
+def needs_repeat(body: Mapping[str, Any]) -> bool:
+    """Reports whether usage is not applied yet, and its key makes a repeat safe."""
+    return body.get("applied") is False and "again" in body

@@ -67,6 +67,8 @@ class Usage:
     """All fields that the node returned for this bucket."""
     again: bool = False
     """An earlier charge or reset with the same idempotency key was applied, so this one changed nothing."""
+    applied: bool = True
+    """False for a charge that is not in the log of strict limits yet. The client repeats it in the background."""
 
     @property
     def spent(self) -> Mapping[str, int]:

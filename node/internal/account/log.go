@@ -1,0 +1,107 @@
+package account
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/plan"
+)
+
+// Log connects accounts to the log of strict limits. Package accountlog implements it.
+type Log interface {
+	// WriteGrant has the leader call DecideGrant, and merges the committed record.
+	WriteGrant(ctx context.Context, w GrantWrite) (Committed, error)
+	// Confirm reports whether a majority of the voters, and the leader if there is a log, have a write.
+	Confirm(ctx context.Context, batches []durable.Batch) bool
+}
+
+// UseLog must be called before the first write. As a field, the log would be part of the public API.
+func UseLog(s *Service, log Log) { s.log = log }
+
+// Errors of Log.WriteGrant.
+var (
+	ErrNoLog   = errors.New("account: an older release coordinates strict limits")
+	ErrInDoubt = errors.New("account: the write may or may not be committed")
+)
+
+// GrantWrite is a top-up or a revocation.
+type GrantWrite struct {
+	TopUp
+	Revoke bool
+}
+
+// Committed is a GrantWrite that is in the log.
+type Committed struct {
+	Granted
+	Record []byte // a batch of RecordsKind
+}
+
+// isStrictQuota reports whether the grants of a limit belong in the log.
+func (s *Service) isStrictQuota(limit string) bool {
+	l := s.Limiter.Find(limit)
+	return s.log != nil && l != nil && l.Strict && l.Window != crdt.NoWindow
+}
+
+// writeToLog commits a write, and adds its record to w.
+func (s *Service) writeToLog(ctx context.Context, g GrantWrite, w *write) (Granted, error) {
+	hasID, advice := g.ID != "", "repeat the request"
+	if !hasID {
+		g.ID = rand.Text()
+		advice += " with the header Idempotency-Key: " + g.ID
+	}
+	out, err := s.log.WriteGrant(ctx, g)
+	if errors.Is(err, ErrInDoubt) {
+		return Granted{ID: g.ID, Tokens: g.Tokens}, &api.Refusal{Status: http.StatusServiceUnavailable, Again: hasID,
+			Detail: "the leader of strict limits did not confirm this request, so it may or may not have been applied; " + advice}
+	}
+	if err != nil {
+		return Granted{}, err
+	}
+	w.batches = append(w.batches, durable.Batch{Kind: RecordsKind, Data: out.Record})
+	w.isInLog = true
+	out.ID, out.Idempotent = g.ID, hasID
+	return out.Granted, nil
+}
+
+// DecideGrant decides a write on the leader. It changes nothing itself until commit has applied the record. The caller must serialize the
+// writes of one grant.
+func DecideGrant(s *Service, w GrantWrite, commit func(record []byte) error) (Committed, error) {
+	d, err := s.decide(w)
+	if err != nil {
+		return Committed{}, err
+	}
+	out := Committed{Granted: d.Granted, Record: plan.GrantBatch(s.Customers, d.name)}
+	if d.grant != nil {
+		if out.Record, err = plan.StageGrant(s.Customers, d.grant); err != nil {
+			return Committed{}, err
+		}
+	}
+	if err := commit(out.Record); err != nil {
+		return Committed{}, err
+	}
+	s.unmute(&d)
+	return out, nil
+}
+
+type confirmKey struct{}
+
+// WithConfirm makes the writes of a request fail unless Log.Confirm succeeds.
+func WithConfirm(ctx context.Context) context.Context {
+	return context.WithValue(ctx, confirmKey{}, true)
+}
+
+var errUnconfirmed = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+	Detail: "the write is in effect on this node, but a majority of the nodes, or the leader of strict limits, did not confirm it; repeat the request"}
+
+func (s *Service) confirm(ctx context.Context, w *write) error {
+	isWanted := s.log != nil && ctx.Value(confirmKey{}) != nil
+	if isWanted && !w.isInLog && !s.log.Confirm(ctx, w.batches) {
+		return errUnconfirmed
+	}
+	return nil
+}

@@ -1,0 +1,81 @@
+package decision
+
+import (
+	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// A strict limit cannot deny a charge, or the take of an unlimited customer, so these succeed without a leader. Their responses say whether
+// the usage is in the log.
+
+// Applied returns the field applied of a response. It is nil for all other requests.
+func Applied(res *Result) *bool { return res.applied }
+
+// unpaidRecords is implemented in reserve/owed.go.
+type unpaidRecords interface {
+	IsUnpaid(op *limiter.Operation) bool
+	LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket
+}
+
+func (s *Service) unpaid() unpaidRecords { return private.StateOf(s.Reservations).(unpaidRecords) }
+
+// noteApplied completes the result of an operation with a key.
+func (s *Service) noteApplied(op *limiter.Operation, res *Result) {
+	if !op.Allowed || !s.Limiter.HasStrict() {
+		return
+	}
+	isCharge := op.Kind == limiter.OpCharge && res.HasStrict()
+	if isCharge || op.Kind == limiter.OpTake && unlimitedBuckets(res) != nil {
+		res.applied = new(!s.unpaid().IsUnpaid(op))
+	}
+}
+
+// unlimitedBuckets returns the strict buckets that have counted a take, although they have no cap for its customer.
+func unlimitedBuckets(res *Result) (buckets []limiter.Ask) {
+	asks := res.Asks()
+	for i := range asks {
+		if a := &asks[i]; a.Limit.Strict && a.Limit.Unlimited && !a.Exempt {
+			buckets = append(buckets, limiter.Ask{Key: a.Key, Decision: limiter.Decision{Limit: a.Limit}})
+		}
+	}
+	return buckets
+}
+
+// commitUnlimited puts takes without a key into the log, if this node has counted them for unlimited customers. It sends the buckets, which
+// merge. A forwarded take that got no response could be neither counted here nor dropped.
+func (s *Service) commitUnlimited(takes ...*Result) {
+	if !s.Limiter.HasStrict() {
+		return
+	}
+	var buckets []limiter.Ask
+	var applied *bool
+	for _, res := range takes {
+		own := unlimitedBuckets(res)
+		switch {
+		case own == nil || !res.Allowed:
+		case limiter.NeedsCoordinator(res.Asks()): // the leader has decided all of it
+			res.applied = new(true)
+		default:
+			if applied == nil {
+				applied = new(bool)
+			}
+			res.applied = applied
+			buckets = append(buckets, own...)
+		}
+	}
+	if applied != nil {
+		*applied = s.Limiter.Share(buckets, nil)
+	}
+}
+
+// commitAllUnlimited is commitUnlimited for the takes of a batch.
+func (s *Service) commitAllUnlimited(parts []Result) {
+	if !s.Limiter.HasStrict() {
+		return
+	}
+	takes := make([]*Result, 0, 8)
+	for i := range parts {
+		takes = append(takes, &parts[i])
+	}
+	s.commitUnlimited(takes...)
+}

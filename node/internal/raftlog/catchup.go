@@ -1,0 +1,94 @@
+package raftlog
+
+import (
+	"context"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// A follower that needs truncated entries gets a Raft snapshot without state. It copies the leader's state, and then asks whether the leader
+// still leads in the same term: one that has restarted meanwhile may have served less than it had applied. Only then does the library see the
+// snapshot, and acknowledge it.
+
+const offerTicks = 10 // between a leader's offers of a snapshot, which can be lost
+
+// catchUp is a follower's copy.
+type catchUp struct {
+	offer  *pb.Message // nil: there is no copy
+	from   string
+	cancel context.CancelFunc // nil: Config.Copy has returned
+	done   chan error
+}
+
+func (c *catchUp) index() uint64 { return c.offer.GetSnapshot().GetMetadata().GetIndex() }
+
+func (c *catchUp) isComplete() bool { return c.offer != nil && c.cancel == nil }
+
+func (s *session) startCopy(ctx context.Context, from string, offer *pb.Message) {
+	c := &s.catchUp
+	if c.offer != nil || offer.GetTerm() < s.hard.term {
+		return
+	}
+	c.offer, c.from = offer, from
+	ctx, c.cancel = context.WithCancel(ctx)
+	s.tasks.Go(func() { c.done <- s.copyFrom(ctx, from) })
+}
+
+func (r *Replica) copyFrom(ctx context.Context, node string) (err error) {
+	defer recoverAsLost(&err)
+	return r.cfg.Copy(ctx, node)
+}
+
+func (s *session) finishCopy(err error) {
+	c := &s.catchUp
+	c.cancel()
+	c.cancel = nil
+	if err != nil {
+		s.cfg.Logger.Debug("cannot copy the state of strict limits", "peer", c.from, "err", err)
+		c.offer = nil
+	}
+	s.reportCopy()
+}
+
+func (s *session) reportCopy() {
+	if c := &s.catchUp; c.isComplete() {
+		s.send(c.from, message{kind: kindCopied, term: c.offer.GetTerm(), index: c.index()})
+	}
+}
+
+func (s *session) validateCopy(m message) {
+	if s.leads() && m.term == s.hard.term {
+		s.send(m.from.Node, message{kind: kindCopyValid, term: m.term, index: m.index})
+	}
+}
+
+func (s *session) installCopy(m message) {
+	c := &s.catchUp
+	if c.isComplete() && m.term == c.offer.GetTerm() && m.index == c.index() {
+		s.hearLeader(c.offer)
+		s.step(c.offer)
+		c.offer = nil
+	}
+}
+
+func (s *session) tickCatchUp() {
+	c := &s.catchUp
+	switch {
+	case c.offer == nil:
+	case c.offer.GetTerm() >= s.hard.term:
+		s.reportCopy()
+	case c.isComplete():
+		c.offer = nil
+	default:
+		c.cancel()
+	}
+	if s.leads() && s.ticks%offerTicks == 0 {
+		s.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+			if p.State == tracker.StateSnapshot {
+				s.node.ReportSnapshot(id, raft.SnapshotFailure)
+			}
+		})
+	}
+}

@@ -1,0 +1,160 @@
+package raftlog
+
+import (
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// entryOverhead is about what an entry takes in memory beyond its data. Sizes include it, so that they also bound a log of small entries.
+const entryOverhead = 160
+
+// position is a place in a log, with the members at that place.
+type position struct {
+	index, term uint64
+	members     []Member
+}
+
+// after returns the position of the entry that follows p.
+func (p position) after(e *pb.Entry) position {
+	p.index, p.term = e.GetIndex(), e.GetTerm()
+	if isChange(e) {
+		_, p.members, _ = decodeChange(e.Data) // validated when it was received or read
+	}
+	return p
+}
+
+// header is the part of a log that changes only when its file is replaced.
+type header struct {
+	log          uint64
+	self         Member
+	ballot       Ballot
+	note         []byte
+	sealed, lost bool
+	extra        []byte // see Store.SetExtra
+	needs        Snapshot
+	base         position // the entries up to it are in the node's snapshot or journal
+}
+
+// isReplica reports whether both headers belong to the same replica of the same log.
+func (h header) isReplica(other header) bool { return h.log == other.log && h.self == other.self }
+
+// hardState is Raft's state of that name.
+type hardState struct{ term, vote, commit uint64 }
+
+// update is an atomic change of a log. Its entries replace those from the same index on.
+type update struct {
+	copied *position // not nil: a copy replaces the whole log first
+	hardState
+	entries []*pb.Entry
+}
+
+// contents is a log in memory. Elements of entries are never overwritten, so a copy of the struct stays valid.
+type contents struct {
+	header
+	hardState
+	start   position // precedes entries[0]; it may precede base too, for the sake of slow followers
+	entries []*pb.Entry
+	size    int    // of the entries after base
+	unused  uint64 // the entries up to this index may leave memory
+}
+
+func newContents(h header) contents {
+	return contents{header: h, hardState: hardState{term: h.base.term, commit: h.base.index}, start: h.base}
+}
+
+func (c *contents) lastIndex() uint64 { return c.start.index + uint64(len(c.entries)) }
+
+func (c *contents) termAt(index uint64) uint64 {
+	if index == c.start.index {
+		return c.start.term
+	}
+	return c.entries[index-c.start.index-1].GetTerm()
+}
+
+// between returns the entries after one index, up to and including another.
+func (c *contents) between(after, last uint64) []*pb.Entry {
+	return slices.Clip(c.entries[after-c.start.index : last-c.start.index])
+}
+
+// stored returns the entries that belong in the file.
+func (c *contents) stored() []*pb.Entry { return c.between(c.base.index, c.lastIndex()) }
+
+// membersAt returns the members at an index, given an earlier position.
+func (c *contents) membersAt(index uint64, from position) []Member {
+	for _, e := range slices.Backward(c.between(from.index, index)) {
+		if isChange(e) {
+			return from.after(e).members
+		}
+	}
+	return from.members
+}
+
+// accepts reports whether an update from a file leaves no gap and replaces no committed entry.
+func (c *contents) accepts(u update) bool {
+	if len(u.entries) == 0 {
+		return u.commit <= c.lastIndex()
+	}
+	previous := u.entries[0].GetIndex() - 1
+	return previous >= c.commit && previous <= c.lastIndex() && u.commit <= previous+uint64(len(u.entries))
+}
+
+func (c *contents) update(u update) {
+	if u.copied != nil {
+		c.base = *u.copied
+		*c = newContents(c.header)
+	}
+	c.hardState = hardState{u.term, u.vote, max(c.commit, u.commit)}
+	if len(u.entries) == 0 {
+		return
+	}
+	if previous := u.entries[0].GetIndex() - 1; previous < c.lastIndex() {
+		c.size -= sizeOf(c.between(previous, c.lastIndex())...)
+		c.entries = c.between(c.start.index, previous)
+	}
+	c.entries = append(c.entries, u.entries...)
+	c.size += sizeOf(u.entries...)
+}
+
+// rebase truncates the log up to an applied position. Up to keep bytes of the truncated entries stay in memory until the next call.
+func (c *contents) rebase(to position, keep int) {
+	if to.index < c.base.index {
+		return
+	}
+	c.unused = to.index
+	for _, e := range slices.Backward(c.between(c.base.index, to.index)) {
+		c.size -= sizeOf(e)
+		keep -= sizeOf(e)
+		if keep >= 0 {
+			c.unused--
+		}
+	}
+	c.base = to
+}
+
+// trim frees the unused entries up to an index.
+func (c *contents) trim(index uint64) {
+	index = min(index, c.unused)
+	if index <= c.start.index {
+		return
+	}
+	start := position{index: index, term: c.termAt(index)}
+	c.entries = slices.Clone(c.between(index, c.lastIndex()))
+	c.start = start
+}
+
+func sizeOf(entries ...*pb.Entry) (size int) {
+	for _, e := range entries {
+		size += entryOverhead + len(e.Data)
+	}
+	return size
+}
+
+func isChange(e *pb.Entry) bool { return e.GetType() == pb.EntryConfChange }
+
+func exported(e *pb.Entry) Entry {
+	if isChange(e) {
+		return Entry{Index: e.GetIndex(), Term: e.GetTerm()}
+	}
+	return Entry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.Data}
+}

@@ -1,0 +1,141 @@
+package raftlog
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A log file is fileMagic, a record with the header, and a record for each update. The manifest is one record. Records are framed like those of
+// the journal: integers are big endian, and the checksum covers length and body.
+//
+//	┌─────────────┬────────────┬──────┐
+//	│ CRC-32C (4) │ length (4) │ body │
+//	└─────────────┴────────────┴──────┘
+//
+//	header:   log | self | ballot number | founder | note | extra | sealed | lost | snapshot writer | values | base index | term | members
+//	update:   term | vote | commit | count | (index | term | is change | data)...
+//	manifest: file number | synced size
+const (
+	fileMagic    = "OCL1"
+	recordHeader = 8
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func appendRecord(b []byte, appendBody func([]byte) []byte) []byte {
+	start := len(b)
+	b = appendBody(append(b, make([]byte, recordHeader)...))
+	binary.BigEndian.PutUint32(b[start+4:], uint32(len(b)-start-recordHeader))
+	binary.BigEndian.PutUint32(b[start:], crc32.Checksum(b[start+4:], castagnoli))
+	return b
+}
+
+// cutRecord returns the body of the record at the start of b. It is empty if the record is incomplete or damaged.
+func cutRecord(b []byte) (body, rest []byte) {
+	if len(b) < recordHeader {
+		return nil, b
+	}
+	end := recordHeader + uint64(binary.BigEndian.Uint32(b[4:]))
+	if end > uint64(len(b)) || crc32.Checksum(b[4:end], castagnoli) != binary.BigEndian.Uint32(b) {
+		return nil, b
+	}
+	return b[recordHeader:end], b[end:]
+}
+
+func (h header) appendTo(b []byte) []byte {
+	b = appendMember(appendUints(b, h.log), h.self)
+	b = appendBytes(appendUints(b, h.ballot.Number), h.ballot.Founder)
+	b = appendBytes(b, h.note)
+	b = appendBytes(b, h.extra)
+	b = appendUints(b, bit(h.sealed), bit(h.lost), h.needs.Writer, uint64(h.needs.Values), h.base.index, h.base.term)
+	return appendMembers(b, h.base.members)
+}
+
+func decodeHeader(b []byte) (header, error) {
+	r := reader{rest: b}
+	h := header{log: r.uint(), self: r.member()}
+	h.ballot = Ballot{r.uint(), string(r.bytes())}
+	h.note, h.extra = r.bytes(), r.bytes()
+	h.sealed, h.lost = r.bool(), r.bool()
+	h.needs = Snapshot{r.uint(), int(r.uint())}
+	h.base = position{r.uint(), r.uint(), r.members()}
+	return h, r.end()
+}
+
+func (u update) appendTo(b []byte) []byte {
+	b = appendUints(b, u.term, u.vote, u.commit, uint64(len(u.entries)))
+	for _, e := range u.entries {
+		b = appendUints(b, e.GetIndex(), e.GetTerm(), bit(isChange(e)))
+		b = appendBytes(b, e.Data)
+	}
+	return b
+}
+
+func decodeUpdate(b []byte) (update, error) {
+	r := reader{rest: b}
+	u := update{hardState: hardState{r.uint(), r.uint(), r.uint()}}
+	for i := range r.count() {
+		e := &pb.Entry{Index: new(r.uint()), Term: new(r.uint())}
+		if r.bool() {
+			e.Type = pb.EntryConfChange.Enum()
+		}
+		e.Data = r.bytes()
+		u.entries = append(u.entries, e)
+		if !r.require(isValid(e) && e.GetIndex() == u.entries[0].GetIndex()+uint64(i)) {
+			break
+		}
+	}
+	return u, r.end()
+}
+
+// encodeFile gives each entry its own record, so that damage leaves the longest possible prefix.
+func encodeFile(c *contents) []byte {
+	b := appendRecord([]byte(fileMagic), c.header.appendTo)
+	b = appendRecord(b, update{hardState: hardState{c.term, c.vote, c.base.index}}.appendTo)
+	entries := c.stored()
+	for i, e := range entries {
+		u := update{hardState: hardState{c.term, c.vote, min(c.commit, e.GetIndex())}, entries: entries[i : i+1]}
+		b = appendRecord(b, u.appendTo)
+	}
+	return b
+}
+
+// decodeFile returns what precedes the first unusable record, and its size. The size is 0 if the header is unusable.
+func decodeFile(b []byte) (c contents, intact int64) {
+	rest, ok := bytes.CutPrefix(b, []byte(fileMagic))
+	body, rest := cutRecord(rest)
+	h, err := decodeHeader(body)
+	if !ok || err != nil {
+		return contents{}, 0
+	}
+	c = newContents(h)
+	for {
+		intact = int64(len(b) - len(rest))
+		body, rest = cutRecord(rest)
+		u, err := decodeUpdate(body)
+		if err != nil || !c.accepts(u) {
+			return c, intact
+		}
+		c.update(u)
+	}
+}
+
+// manifest is a lower bound of what is synced. It distinguishes damage from a write that a power failure interrupted.
+type manifest struct {
+	number uint64
+	size   int64
+}
+
+func (m manifest) encode() []byte {
+	return appendRecord(nil, func(b []byte) []byte { return appendUints(b, m.number, uint64(m.size)) })
+}
+
+// decodeManifest returns the zero value for a damaged manifest.
+func decodeManifest(b []byte) manifest {
+	body, _ := cutRecord(b)
+	r := reader{rest: body}
+	return manifest{r.uint(), int64(r.uint())}
+}

@@ -1,0 +1,76 @@
+package raftlog
+
+import (
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+type kind uint64
+
+const (
+	kindRaft      kind = iota
+	kindHello          // announces the sender's ID and flags
+	kindInvite         // from the leader, which the recipient may not know: asks for a hello
+	kindRemoved        // from the leader: the recipient is not a member
+	kindKept           // from the leader: the recipient has to keep its vote when it stops
+	kindCopied         // to the leader: the copy for index is complete
+	kindCopyValid      // the response, if the leader still leads in that term
+	kinds
+)
+
+// message is what replicas send to each other. The data of a Raft snapshot has the members.
+//
+//	kind | log | from | leaving | impaired | term | index | raftpb.Message (kindRaft only)
+type message struct {
+	kind        kind
+	log         uint64
+	from        Member
+	leaving     bool
+	impaired    bool   // the sender cannot lead
+	term, index uint64 // 0 for kindRaft
+	raft        *pb.Message
+}
+
+func (m *message) encode() []byte {
+	b := appendUints(make([]byte, 0, 96), uint64(m.kind), m.log)
+	b = appendMember(b, m.from)
+	b = appendUints(b, bit(m.leaving), bit(m.impaired), m.term, m.index)
+	if m.kind == kindRaft {
+		b, _ = proto.MarshalOptions{}.MarshalAppend(b, m.raft) // it has no field that can be invalid
+	}
+	return b
+}
+
+func decodeMessage(b []byte) (message, error) {
+	r := reader{rest: b}
+	m := message{kind: kind(r.uint()), log: r.uint(), from: r.member(), leaving: r.bool(), impaired: r.bool(), term: r.uint(), index: r.uint()}
+	r.require(m.kind < kinds && m.from.ID != 0)
+	if r.err != nil || m.kind != kindRaft {
+		return m, r.end()
+	}
+	m.raft = &pb.Message{}
+	if err := proto.Unmarshal(r.rest, m.raft); err != nil {
+		return m, err
+	}
+	r.require(m.raft.GetFrom() == m.from.ID && m.raft.GetTerm() != 0 && isPeerMessage(m.raft))
+	return m, r.err
+}
+
+// isPeerMessage reports whether a replica could have sent m.
+func isPeerMessage(m *pb.Message) bool {
+	switch m.GetType() {
+	case pb.MsgApp:
+		for i, e := range m.Entries {
+			if !isValid(e) || e.GetIndex() != m.GetIndex()+1+uint64(i) {
+				return false
+			}
+		}
+		return true
+	case pb.MsgSnap:
+		_, err := decodeMembers(m.GetSnapshot().GetData())
+		return err == nil
+	case pb.MsgAppResp, pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgTimeoutNow:
+		return true
+	}
+	return false
+}

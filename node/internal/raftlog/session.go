@@ -1,0 +1,318 @@
+package raftlog
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// session is one run of the Raft library on the store. One goroutine owns it, and never waits for the disk, the network or Config.Apply.
+type session struct {
+	*Replica
+	node  *raft.RawNode
+	tasks sync.WaitGroup
+	ticks int
+
+	// As of the last Ready:
+	hard       hardState
+	role       raft.StateType
+	leader     uint64
+	lastChange uint64 // no change of members in the log has a higher index
+
+	applied  position      // as far as the library knows
+	applying []*pb.Message // its requests to apply entries, oldest first
+	impaired error         // why this replica cannot lead
+	resign   bool          // ends the session
+
+	writer     writer
+	election   election
+	catchUp    catchUp
+	membership membership
+}
+
+// runSession returns nil when ctx ends or the leader resigns. After a resignation, the other voters get the first chance to campaign.
+func runSession(ctx context.Context, r *Replica, resigned bool) (err error) {
+	defer recoverAsLost(&err)
+	c, applied := r.store.view()
+	if applied.index < c.base.index {
+		applied = c.base
+	}
+	s := &session{Replica: r, hard: c.hardState, applied: applied}
+	s.noteChanges(c.stored())
+	s.node, err = newRawNode(r.self.ID, r.store, &s.applied)
+	if err != nil {
+		return err
+	}
+	defer s.tasks.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.catchUp.done = make(chan error, 1)
+	s.membership.peers = map[string]peer{}
+	s.startWriter(ctx)
+	s.startElectionTimer(resigned)
+	return s.run(ctx)
+}
+
+func (s *session) run(ctx context.Context) (err error) {
+	ticker := time.NewTicker(tickEvery)
+	defer ticker.Stop()
+	for err == nil {
+		s.process(ctx)
+		if s.resign {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.wake:
+		case result := <-s.writer.done:
+			err = s.finishWrite(result)
+		case result := <-s.catchUp.done:
+			s.finishCopy(result)
+		case <-ticker.C:
+			s.ticks++
+			s.tickElection()
+			s.tickCatchUp()
+			s.tickMembers()
+			err = s.tickWriter()
+		}
+	}
+	return err
+}
+
+// process passes all input to the library, and acts on its output.
+func (s *session) process(ctx context.Context) {
+	s.followStore()
+	s.drain()
+	for _, m := range s.takeInbox() {
+		s.receive(ctx, m)
+		s.drain()
+	}
+	s.campaignIfDue()
+	s.manageMembers()
+	if s.writer.current == nil { // proposals that arrive during a write share the next one, and one message
+		s.appendProposals()
+	}
+	s.drain()
+	s.startWrite()
+	s.updateStatus()
+}
+
+func (s *session) leads() bool { return s.role == raft.StateLeader }
+
+// step ignores errors, which only say that the sender is not a member.
+func (s *session) step(m *pb.Message) { _ = s.node.Step(m) }
+
+func (s *session) receive(ctx context.Context, m message) {
+	s.notePeer(m)
+	switch m.kind {
+	case kindRaft:
+		if m.raft.GetTo() == s.self.ID { // and not an earlier replica on this node
+			s.receiveRaft(ctx, m.from.Node, m.raft)
+		}
+	case kindInvite:
+		s.send(m.from.Node, message{kind: kindHello})
+	case kindRemoved, kindKept:
+		s.receiveVerdict(m)
+	case kindCopied:
+		s.validateCopy(m)
+	case kindCopyValid:
+		s.installCopy(m)
+	}
+}
+
+func (s *session) receiveRaft(ctx context.Context, from string, m *pb.Message) {
+	switch m.GetType() {
+	case pb.MsgHeartbeat:
+		s.hearLeader(m)
+	case pb.MsgApp:
+		s.hearLeader(m)
+		if s.isFull() {
+			return
+		}
+		s.commitEarly(m)
+	case pb.MsgSnap:
+		if m.GetSnapshot().GetMetadata().GetIndex() > s.hard.commit {
+			s.startCopy(ctx, from, m)
+			return
+		}
+	case pb.MsgTimeoutNow:
+		if s.impaired != nil {
+			return
+		}
+	}
+	s.step(m)
+}
+
+// commitEarly raises the commit index of an append if the leader and this follower are a majority. The leader has synced the entries, and this
+// follower applies them only after its own sync.
+func (s *session) commitEarly(m *pb.Message) {
+	if len(m.Entries) == 0 || s.changePending() || slices.ContainsFunc(m.Entries, isChange) {
+		return
+	}
+	members := s.applied.members
+	majority := countVoters(members) <= 3 && isVoter(members, s.self.ID) && isVoter(members, m.GetFrom())
+	last := m.Entries[len(m.Entries)-1]
+	if majority && last.GetTerm() == m.GetTerm() {
+		m.Commit = new(max(m.GetCommit(), last.GetIndex()))
+	}
+}
+
+func (s *session) noteChanges(entries []*pb.Entry) {
+	for _, e := range entries {
+		if isChange(e) {
+			s.lastChange = max(s.lastChange, e.GetIndex())
+		}
+	}
+}
+
+func (s *session) changePending() bool { return s.lastChange > s.applied.index }
+
+func (s *session) appendProposals() {
+	term, proposals := s.takeProposals()
+	if len(proposals) == 0 || term != s.hard.term || !s.leads() {
+		return
+	}
+	m := &pb.Message{Type: pb.MsgProp.Enum(), From: new(s.self.ID)}
+	for _, data := range proposals {
+		m.Entries = append(m.Entries, &pb.Entry{Data: data})
+	}
+	if s.node.Step(m) != nil {
+		s.resign = true
+	}
+}
+
+// drain handles the library's output until there is none.
+func (s *session) drain() {
+	for s.node.HasReady() {
+		ready := s.node.Ready()
+		s.noteState(ready)
+		for _, m := range ready.Messages {
+			switch m.GetType() {
+			case pb.MsgStorageAppend:
+				s.queueWrite(m, ready.MustSync)
+			case pb.MsgStorageApply:
+				s.queueApply(m)
+			case pb.MsgApp:
+				s.writer.held = append(s.writer.held, m)
+			default:
+				s.deliver(m)
+			}
+		}
+		s.followStore()
+	}
+	s.sendSynced()
+}
+
+func (s *session) noteState(ready raft.Ready) {
+	if h := ready.HardState; h != nil {
+		voted := h.GetVote() != 0 && (h.GetVote() != s.hard.vote || h.GetTerm() != s.hard.term)
+		s.hard = hardState{h.GetTerm(), h.GetVote(), h.GetCommit()}
+		if voted {
+			s.postponeCampaign()
+		}
+	}
+	if !raft.IsEmptySnap(ready.Snapshot) {
+		s.applied = positionOf(ready.Snapshot)
+	}
+	if len(ready.Entries) > 0 {
+		s.lastChange = min(s.lastChange, ready.Entries[0].GetIndex()-1) // later entries are replaced
+		s.noteChanges(ready.Entries)
+	}
+	if ready.SoftState != nil {
+		s.role, s.leader = ready.RaftState, ready.Lead
+		s.closeTerm()
+		s.resetMembership()
+	}
+}
+
+// queueApply releases synced entries of the current term at once. An older entry may owe its commit to an early commit that is not synced yet,
+// so it waits until the writer has saved the commit index.
+func (s *session) queueApply(m *pb.Message) {
+	s.applying = append(s.applying, m)
+	if last := m.Entries[len(m.Entries)-1]; last.GetTerm() == s.hard.term {
+		s.store.commitTo(last.GetIndex())
+	}
+}
+
+// followStore tells the library what has been applied, and frees the entries that it no longer reads.
+func (s *session) followStore() {
+	c, applied := s.store.view()
+	for len(s.applying) > 0 {
+		m := s.applying[0]
+		if m.Entries[len(m.Entries)-1].GetIndex() > applied.index {
+			break
+		}
+		s.applying = slices.Delete(s.applying, 0, 1)
+		for _, e := range m.Entries {
+			s.advance(e)
+		}
+		s.deliver(m.Responses...)
+	}
+	if c.unused > c.start.index {
+		s.store.edit(func(c *contents) { c.trim(s.applied.index) })
+	}
+	s.impaired = nil
+	if err := s.applyErr.Load(); err != nil {
+		s.impaired = *err
+	} else if c.size >= s.store.limits.full {
+		s.impaired = errFull
+	}
+}
+
+func (s *session) isFull() bool {
+	c, _ := s.store.view()
+	return c.size >= s.store.limits.full
+}
+
+func (s *session) advance(e *pb.Entry) {
+	if e.GetIndex() <= s.applied.index { // a copy has replaced it
+		return
+	}
+	s.applied = s.applied.after(e)
+	if isChange(e) {
+		cc, _, _ := decodeChange(e.Data)
+		s.node.ApplyConfChange(cc)
+		s.membership.due = true
+	}
+}
+
+func (s *session) deliver(messages ...*pb.Message) {
+	for _, m := range messages {
+		if m.GetTo() == s.self.ID {
+			s.step(m)
+		} else {
+			s.send(s.nodeOf(m.GetTo()), message{raft: m})
+		}
+	}
+}
+
+func (s *session) send(node string, m message) {
+	if node == "" || node == s.self.Node {
+		return
+	}
+	m.log, m.from = s.logID, s.self
+	m.leaving, m.impaired = s.membership.leaving, s.impaired != nil
+	s.cfg.Send(node, m.encode())
+}
+
+func (s *session) updateStatus() {
+	_, applied := s.store.view()
+	status := s.idleStatus(s.impaired)
+	status.Term, status.Leader = s.hard.term, s.nodeOf(s.leader)
+	current := applied.term == s.hard.term
+	if s.leads() && current {
+		status.Leading = s.membership.handoverEnds == 0 && s.open(s.hard.term)
+		if !status.Leading {
+			status.Leader = ""
+			s.resign = s.resign || s.membership.handoverEnds == 0 // Propose has dropped an entry
+		}
+	}
+	_, member := findMember(applied.members, s.self.ID)
+	status.CaughtUp = member && current && status.Leader != "" && s.catchUp.offer == nil
+	s.publish(status)
+}

@@ -1,0 +1,133 @@
+package raftlog
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A disk counts as hung when a write takes four times as long as the previous one, within these bounds. A disk that is always slow keeps working.
+const (
+	minHungAfter = 2 * time.Second
+	maxHungAfter = 10 * time.Second
+)
+
+// write is the updates that share one system call and at most one sync.
+type write struct {
+	updates   []update
+	needed    bool // false: only the commit index has changed, which can be written later
+	sync      bool
+	responses []*pb.Message // to deliver afterwards
+}
+
+// writer is a session's queue for the disk.
+type writer struct {
+	next    write
+	current *write // nil: the disk is idle
+	began   int    // the tick at which current started
+	start   chan *write
+	done    chan error
+	held    []*pb.Message // appends whose entries the leader has not synced yet
+}
+
+func (s *session) startWriter(ctx context.Context) {
+	start, done := make(chan *write, 1), make(chan error, 1)
+	s.writer.start, s.writer.done = start, done
+	go func() {
+		for {
+			select {
+			case w := <-start:
+				done <- s.store.locked(ctx, func() error { return s.store.save(w.updates, w.sync) })
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+}
+
+func (s *session) queueWrite(m *pb.Message, mustSync bool) {
+	u := update{hardState: s.hard, entries: m.Entries}
+	if m.Snapshot != nil {
+		u.copied = new(positionOf(m.Snapshot))
+	}
+	w := &s.writer.next
+	w.updates = append(w.updates, u)
+	w.responses = append(w.responses, m.Responses...)
+	if mustSync || u.copied != nil {
+		w.needed = true
+		w.sync = w.sync || !s.maySyncLater()
+	}
+}
+
+// maySyncLater reports whether no other node could ever notice that a power failure has shortened this log.
+func (s *session) maySyncLater() bool {
+	onlyMember := s.leads() && len(s.applied.members) == 1 && !s.changePending()
+	return onlyMember && s.cfg.Alone != nil && s.cfg.Alone()
+}
+
+func (s *session) startWrite() {
+	w := &s.writer
+	for w.current == nil && (w.next.needed || len(w.next.updates) > 0) {
+		next := w.next
+		w.next = write{}
+		if next.needed {
+			w.current, w.began = &next, s.ticks
+			w.start <- &next
+			return
+		}
+		s.store.commitTo(next.updates[len(next.updates)-1].commit)
+		s.deliver(next.responses...)
+		s.drain()
+	}
+}
+
+// writeTime counts ticks, so that a pause of the whole process is not blamed on the disk.
+func (s *session) writeTime() time.Duration { return time.Duration(s.ticks-s.writer.began) * tickEvery }
+
+func (s *session) finishWrite(err error) error {
+	if err != nil {
+		return err
+	}
+	if s.writer.current.sync {
+		s.lastWrite = s.writeTime()
+	}
+	s.sendSynced()
+	s.deliver(s.writer.current.responses...)
+	s.writer.current = nil
+	return nil
+}
+
+// sendSynced sends the appends whose entries are on this leader's disk. Early commit depends on that order.
+func (s *session) sendSynced() {
+	if len(s.writer.held) == 0 {
+		return
+	}
+	c, _ := s.store.view()
+	last := c.lastIndex()
+	s.writer.held = slices.DeleteFunc(s.writer.held, func(m *pb.Message) bool {
+		synced := c.termAt(last) == m.GetTerm() && m.GetIndex()+uint64(len(m.Entries)) <= last
+		if synced {
+			s.deliver(m)
+		}
+		return synced || m.GetTerm() < s.hard.term
+	})
+}
+
+// tickWriter schedules what was postponed, and detects a hung disk.
+func (s *session) tickWriter() error {
+	w := &s.writer
+	if write, sync := s.store.backlog(); write || sync {
+		w.next.needed = true
+		w.next.sync = w.next.sync || sync
+	}
+	hungAfter := min(max(4*s.lastWrite, minHungAfter), maxHungAfter)
+	if countVoters(s.applied.members) < 3 { // the others cannot continue without this replica
+		hungAfter = maxHungAfter
+	}
+	if w.current != nil && s.writeTime() > hungAfter {
+		return errHung
+	}
+	return nil
+}

@@ -1,0 +1,67 @@
+package store
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// Committed is a batch of buckets from the log of strict limits, or from a node that has applied it.
+type Committed struct {
+	Batch  []byte
+	Made   time.Time
+	Spread bool // this node gossips what it learns
+}
+
+// MergeCommitted merges a batch that may have been packed under earlier or later limits. A bucket that no limit holds now is set aside, as a
+// stored one is. It returns an error if it could not keep a bucket.
+func (s *Store) MergeCommitted(c Committed) (err error) {
+	if len(c.Batch) == 0 {
+		return nil
+	}
+	var reader crdt.Unpacker
+	invalid := eachEntry(&reader, c.Batch, func(in *crdt.Entry) {
+		if why := s.mergeCommitted(in, reader.Edition, &c); why != "" && err == nil {
+			err = fmt.Errorf("limiter: a bucket of a strict limit was not kept: %s: %s", in.Limit, why)
+		}
+	})
+	return cmp.Or(invalid, err)
+}
+
+// mergeCommitted merges one bucket, and returns why it could not.
+func (s *Store) mergeCommitted(in *crdt.Entry, of crdt.Edition, c *Committed) (why string) {
+	if in.Taken != nil || !in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading) {
+		return "it is invalid"
+	}
+	var l *Limit
+	var r record
+	if hasNote(in) {
+		r = unpack(in)
+	}
+	if r.since == 0 {
+		l, r = s.sortStored(s.active.Load(), in, c.Made, of)
+	}
+	switch {
+	case l == nil:
+		s.receive(r, source(c.Spread))
+	case isOutdated(l, keyOf(in)):
+		r = unpack(in)
+		s.describe(&r, nil, 0)
+		s.receive(r, source(c.Spread))
+	case s.CaughtUp() && s.mayBeOtherLockout(l, of):
+	default:
+		l = l.For(string(in.Key))
+		if id, _ := s.merge(l, in, source(c.Spread)); id == 0 && l.Strict && !hasAccountRoom(l) {
+			return "there is no memory for it"
+		}
+	}
+	return ""
+}
+
+// mayBeOtherLockout reports whether a bucket from a batch of an edition may be the lockout of another definition. If it is not, gossip delivers
+// it once both nodes have the same limits.
+func (s *Store) mayBeOtherLockout(l *Limit, of crdt.Edition) bool {
+	return of != s.InForce().Set.Edition && isLocks(l) && s.catalog.has(window{name: l.Name}, func(other *series) bool { return other.id != l.Series })
+}

@@ -1,0 +1,133 @@
+package store
+
+import (
+	"maps"
+	"math"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// Draft holds the buckets in the working copy of the leader of strict limits. A Store with a Draft shares the table, its locks and its counters
+// with the node's Store, but opens a private copy of each bucket. So nothing that it changes is read, gossiped or saved until the result of
+// Pack has been committed and merged.
+//
+// The zero value is empty. A Draft and its Store are for one goroutine at a time.
+type Draft struct {
+	store   *Store
+	buckets map[draftKey]*draftBucket
+	opened  []*draftBucket // since the last Pack
+}
+
+type draftKey struct {
+	series uint32
+	key    string
+}
+
+type draftBucket struct {
+	entry
+	limit    *Limit // nil: it is set aside
+	setAside record // its series and note, if it is
+	merged   state  // of the table's bucket when that was last merged
+	isOpened bool
+	packedAs uint64
+}
+
+// WithDraft returns a view of the store that keeps its changes in d. Only opening buckets and taking from them goes through the draft.
+func (s *Store) WithDraft(d *Draft) *Store {
+	d.store, d.buckets = &Store{table: s.table, draft: d}, map[draftKey]*draftBucket{}
+	return d.store
+}
+
+// DraftWriter returns the writer of a run's drafts. It needs slots of its own, because the run writes to the same buckets meanwhile.
+func DraftWriter(w crdt.Writer) crdt.Writer { return w ^ 1 }
+
+// view returns the bucket to work on, given a key's row in the table. Caller holds the shard's lock.
+func (s *Store) view(b row, l *Limit, key string) row {
+	if s.draft == nil {
+		return b
+	}
+	return s.draft.open(b, l, key)
+}
+
+// open returns a row whose entry is the private copy, with all that the table knows. l is nil for a bucket that is set aside.
+func (d *Draft) open(b row, l *Limit, key string) row {
+	if b.entry == nil && l != nil && d.buckets[draftKey{l.Series, key}] != nil { // the table has evicted it as unused
+		b = d.store.create(b.shard, l, key, Admit)
+	}
+	if b.entry == nil {
+		return b
+	}
+	if l != nil {
+		l = d.store.resolve(b, l)
+	}
+	own := d.buckets[draftKey{b.series, key}]
+	switch {
+	case own == nil:
+		// An entry that is already dirty is never put on the shard's list of changes.
+		own = &draftBucket{entry: entry{key: strings.Clone(key), series: b.series, segment: b.segment, dirty: dirtyBucket, Bucket: b.Clone()}}
+		d.buckets[draftKey{own.series, own.key}] = own
+	case own.merged != stateOf(&b.Bucket):
+		own.merge(l, b.Clone())
+	}
+	own.limit, own.merged = l, stateOf(&b.Bucket)
+	if l == nil {
+		own.setAside = d.store.recordOf(b)
+	}
+	if !own.isOpened {
+		own.isOpened, d.opened = true, append(d.opened, own)
+	}
+	return row{&own.entry, b.shard, b.place}
+}
+
+func (b *draftBucket) merge(l *Limit, committed crdt.Bucket) {
+	if l != nil && l.Window == crdt.NoWindow {
+		at := max(b.Mark, committed.Mark)
+		b.Advance(&l.Definition, at)
+		committed.Advance(&l.Definition, at)
+	}
+	b.Join(&committed)
+}
+
+// slotIn returns the slot that the draft writes to. A private copy does not remember that from one entry to the next, and the serial of new
+// slots keeps growing.
+func (d *Draft) slotIn(b *crdt.Bucket) crdt.SlotID {
+	id := crdt.SlotID{Writer: DraftWriter(d.store.cfg.Writer)}
+	for _, s := range b.Slots() {
+		if s.Writer == id.Writer && s.N > 0 && !s.IsNote() {
+			id.Serial = max(id.Serial, s.Serial)
+		}
+	}
+	if id.Serial == 0 {
+		id.Serial = d.store.serial.Load()
+	}
+	return id
+}
+
+// Pack returns all buckets that were opened since the last call. The draft keeps them until Release is called with this number or a higher one.
+func (d *Draft) Pack(number uint64) []byte {
+	var packer crdt.Packer
+	packer.Reset(d.store.InForce().Set.Edition)
+	for _, b := range d.opened {
+		b.isOpened, b.packedAs = false, number
+		switch l := b.limit; {
+		case l == nil:
+			b.setAside.Bucket = &b.Bucket
+			b.setAside.pack(&packer, math.MaxInt32)
+		case !l.Stale(&b.Bucket):
+			if l.Strict && !b.Folds() && len(b.Slots()) > maxStrictSlots {
+				b.Regenerate(&l.Definition, l.Reading())
+			}
+			d.store.prepare(row{entry: &b.entry}, l)
+			packer.Add(&l.Definition, b.key, &b.Bucket, l.Reading(), math.MaxInt32)
+		}
+	}
+	clear(d.opened)
+	d.opened = d.opened[:0]
+	return packer.Take(nil)
+}
+
+// Release forgets the buckets whose latest version is in the table.
+func (d *Draft) Release(number uint64) {
+	maps.DeleteFunc(d.buckets, func(_ draftKey, b *draftBucket) bool { return !b.isOpened && b.packedAs <= number })
+}

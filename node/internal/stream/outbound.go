@@ -1,0 +1,152 @@
+package stream
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	maxQueued      = 16384 // messages for one peer
+	maxQueuedBytes = 4 * MaxMessage
+	redialDelay    = 100 * time.Millisecond
+	idleTimeout    = time.Minute
+)
+
+// outbound is the queue for one peer. It exists while it has a connection or something to send.
+type outbound struct {
+	t         *Transport
+	to        uint64
+	wake      chan struct{}
+	connected atomic.Bool
+
+	// Transport.mu guards these.
+	queue [][]byte
+	bytes int
+}
+
+// push requires Transport.mu.
+func (o *outbound) push(msg []byte) {
+	full := len(o.queue) >= maxQueued || o.bytes+len(msg) > maxQueuedBytes
+	if full || len(msg) > MaxMessage {
+		o.t.dropped.Add(1)
+		return
+	}
+	o.queue = append(o.queue, msg)
+	o.bytes += len(msg)
+	signal(o.wake)
+}
+
+// take empties the queue, which reuses the memory of spare.
+func (o *outbound) take(spare [][]byte) [][]byte {
+	o.t.mu.Lock()
+	defer o.t.mu.Unlock()
+	taken := o.queue
+	o.queue, o.bytes = spare[:0], 0
+	return taken
+}
+
+func (o *outbound) removeIfEmpty() bool {
+	o.t.mu.Lock()
+	defer o.t.mu.Unlock()
+	if len(o.queue) > 0 {
+		return false
+	}
+	delete(o.t.out, o.to)
+	return true
+}
+
+func (o *outbound) run(ctx context.Context) {
+	for !o.removeIfEmpty() {
+		err := o.connect(ctx)
+		if err == nil {
+			continue
+		}
+		o.connected.Store(false)
+		o.t.dropped.Add(uint64(len(o.take(nil))))
+		o.t.cfg.Log.Debug("stream to a peer failed", "writer", o.to, "err", err)
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(redialDelay):
+		}
+	}
+}
+
+// connect serves one connection. It returns nil if this node ended it on purpose.
+func (o *outbound) connect(ctx context.Context) error {
+	t := o.t
+	peer, ok := t.member(o.to)
+	if !ok {
+		return errNotMember
+	}
+	raw, err := t.cfg.Gossip.DialStream(ctx, peer, silenceTimeout)
+	if err != nil {
+		return err
+	}
+	c := t.watch(ctx, raw)
+	defer c.abort(nil)
+	cfg := t.cfg.Gossip.Config()
+	if err := c.secureClient(cfg); err != nil {
+		return err
+	}
+
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		c.abort(o.readKeepalives(c))
+	}()
+	err = o.write(c, hello{cluster: cfg.Cluster, from: cfg.Writer, to: o.to, number: t.dials.Add(1)})
+	if err != nil {
+		c.abort(err)
+	}
+	<-closed // after an end frame, the peer closes once it has received everything
+	return err
+}
+
+func (o *outbound) readKeepalives(c *conn) error {
+	var buf [16]byte
+	for {
+		if _, err := c.rw.Read(buf[:]); err != nil {
+			return err
+		}
+		o.connected.Store(true)
+	}
+}
+
+// write sends all that is queued with one flush, again and again. It ends the connection when that is idle, or its key is no longer the first.
+func (o *outbound) write(c *conn, h hello) error {
+	w := bufio.NewWriterSize(c.rw, bufferSize) // Flush reports the errors of earlier writes
+	_, _ = w.Write(h.encode())
+	var batch [][]byte
+	var idle time.Duration
+	for {
+		batch = o.take(batch)
+		for _, msg := range batch {
+			writeFrame(w, msg)
+			idle = 0
+		}
+		clear(batch)
+		if err := w.Flush(); err != nil {
+			return err
+		}
+
+		select {
+		case <-c.ctx.Done():
+			return context.Cause(c.ctx)
+		case <-o.wake:
+		case <-c.tick:
+			rotated := !bytes.Equal(c.key, sendingKey(o.t.cfg.Gossip.Config()))
+			if rotated || idle >= idleTimeout {
+				writeLength(w, endOfStream)
+				return w.Flush()
+			}
+			if idle > 0 {
+				writeFrame(w, nil)
+			}
+			idle += keepaliveInterval
+		}
+	}
+}

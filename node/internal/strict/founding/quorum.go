@@ -1,0 +1,111 @@
+package founding
+
+import "slices"
+
+// isQuorum reports whether the seals of the members stop every earlier log, and their data includes every decision that still exists.
+func (s *survey) isQuorum() bool {
+	voting := without(s.view.Members, func(m Member) bool { return !m.Votes })
+	if !isMajority(voting, func(m Member) bool { return s.isDurable(m.Name) }) {
+		return false
+	}
+	knowsDecisions := len(s.latest) > 0 || s.view.Excused
+	return knowsDecisions && s.hasMajority(s.configs) || s.hasEveryone()
+}
+
+// hasMajority reports whether more than half of each set of voters is intact.
+func (s *survey) hasMajority(configs [][]Voter) bool {
+	return !slices.ContainsFunc(configs, func(voters []Voter) bool { return !isMajority(voters, s.isIntact) })
+}
+
+// hasEveryone is the condition when too few voters are intact. It goes by the cluster's members, so that forgetting one ends the wait.
+func (s *survey) hasEveryone() bool {
+	if len(s.missingMembers()) > 0 || len(s.missingLeavers()) > 0 {
+		return false
+	}
+	mayVoteAgain := func(v Voter) bool { return s.isPresent(v) && !s.isDurable(v.Name) }
+	return !slices.ContainsFunc(s.configs, func(voters []Voter) bool { return isMajority(voters, mayVoteAgain) })
+}
+
+func (s *survey) isPresent(v Voter) bool { return s.statuses[v.Name] != nil }
+
+func (s *survey) isDurable(name string) bool {
+	return s.statuses[name] != nil && !s.statuses[name].Failing
+}
+
+// isIntact reports whether a voter has all that it has acknowledged, and can add to it.
+func (s *survey) isIntact(v Voter) bool { return s.isDurable(v.Name) && s.statuses[v.Name].Self == v }
+
+// needs reports whether a member may have decisions that no other one has. Moving a vote does not move data, so that includes a replaced
+// member while a log lists it, or if a majority may have added it and lost the record of that.
+func (s *survey) needs(m Member) bool {
+	if m.Votes || m.Awaited && len(s.latest) == 0 {
+		return true
+	}
+	lostRecords := func(v Voter) bool { return s.isPresent(v) && s.statuses[v.Name].Self != v && !s.statuses[v.Name].Left }
+	return slices.ContainsFunc(s.configs, func(voters []Voter) bool {
+		return Lists(voters, m.Name) || m.Replaced && isMajority(voters, lostRecords)
+	})
+}
+
+func (s *survey) missingMembers() (missing []string) {
+	for _, m := range s.view.Members {
+		if s.statuses[m.Name] == nil && s.needs(m) {
+			missing = append(missing, m.Name)
+		}
+	}
+	return missing
+}
+
+// missingLeavers returns the absent voters of each set that stopped together, unless a majority of it has returned. Each of them may have
+// seen the others leave, and must not start again as the whole cluster.
+func (s *survey) missingLeavers() (missing []string) {
+	returned := func(v Voter) bool { return s.isPresent(v) && s.statuses[v.Name].Left && !s.statuses[v.Name].Leaving }
+	left := func(v Voter) bool { return slices.Contains(s.view.Left, v.Name) }
+	forgotten := func(v Voter) bool {
+		return !left(v) && !slices.ContainsFunc(s.view.Members, func(m Member) bool { return m.Name == v.Name })
+	}
+	for _, voters := range s.configs {
+		stoppedTogether := s.view.Self.Status.Left || slices.ContainsFunc(voters, returned)
+		if !stoppedTogether || !slices.ContainsFunc(voters, left) {
+			continue
+		}
+		remaining := without(voters, forgotten)
+		if isMajority(remaining, s.isPresent) {
+			continue
+		}
+		for _, v := range without(remaining, s.isPresent) {
+			missing = append(missing, v.Name)
+		}
+	}
+	return missing
+}
+
+// Obstacles says why there is no leader. It has no names if the members can get one by themselves.
+type Obstacles struct {
+	Met     bool     // two clusters have met
+	Missing []string // unreachable members
+	Leavers []string // voters that stopped together with those that have returned
+	Failing []string // members that cannot write to their disks
+}
+
+// Obstacles returns what an operator has to repair.
+func (v *View) Obstacles() Obstacles {
+	s := v.survey(Member.isReachable)
+	o := Obstacles{Met: len(s.latest) > 1 || len(v.Self.Status.Met) > 0}
+	if !s.needsNewLog() || s.isQuorum() {
+		return o
+	}
+	o.Missing, o.Leavers = s.missingMembers(), s.missingLeavers()
+	for _, m := range s.members {
+		if m.Status.Failing && s.needs(m) {
+			o.Failing = append(o.Failing, m.Name)
+		}
+	}
+	return o
+}
+
+// Needs reports whether a founder may have to wait for a member.
+func (v *View) Needs(name string) bool {
+	s := v.survey(Member.isReachable)
+	return slices.ContainsFunc(v.Members, func(m Member) bool { return m.Name == name && s.needs(m) })
+}

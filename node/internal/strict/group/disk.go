@@ -1,0 +1,147 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/raftlog"
+	"github.com/openclaw/edge/node/internal/strict/founding"
+)
+
+const (
+	saveHungAfter  = 2 * time.Second
+	saveRetryAfter = 250 * time.Millisecond
+)
+
+var errSaveHung = errors.New("the disk does not respond")
+
+// disk is the progress of writing Group.saved, which the store keeps as the note of its log.
+type disk struct {
+	dirty   bool
+	origin  *raftlog.Origin // of a replica that has yet to replace the stored one
+	writing bool
+	began   time.Time // of the last write
+	err     error     // of the last write
+}
+
+func (d *disk) isClean() bool { return !d.dirty && !d.writing }
+
+func (g *Group) diskFailure() error {
+	if g.disk.writing && time.Since(g.disk.began) > saveHungAfter {
+		return errSaveHung
+	}
+	return cmp.Or(g.disk.err, g.replicaStatus().Err, g.data.Journal.Err(), g.advice.Failure)
+}
+
+// load continues from what the previous run has stored.
+func (g *Group) load(ctx context.Context) {
+	defer g.replayed.Store(true)
+	info := g.data.Store.Info()
+	var replayedTo uint64
+	if !g.predecessor.void {
+		replayedTo, _ = g.replay(ctx, info.Commit) // the replica retries the rest, and reports the error
+	}
+	saved, err := decodeSaved(info.Note)
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.running, g.replayedTo = true, replayedTo
+	if err != nil || g.predecessor.void {
+		g.forget()
+		g.disk.dirty = info.Log != 0 || info.Sealed
+		return
+	}
+	g.saved = saved
+	renamed := saved.Self.Name != g.cfg.Node
+	if renamed { // it stands for the node whose disk it has, which will not return
+		g.saved.Self.Name, g.saved.Left = g.cfg.Node, false
+	}
+	lost := info.Lost || info.Log != logID(saved.Log)
+	if renamed || lost || g.cfg.NonVoter {
+		g.retire()
+	}
+}
+
+// forget makes this a node that has never been part of a log.
+func (g *Group) forget() {
+	g.saved = founding.Saved{Self: founding.Voter{Name: g.cfg.Node, ID: raftlog.NewID()}}
+	g.disk.dirty = true
+}
+
+// retire gives up this node's Raft ID, if it has used it.
+func (g *Group) retire() {
+	if g.saved.Log.Exists() || len(g.saved.Seals) > 0 {
+		g.saved.Retire(raftlog.NewID())
+		g.disk.dirty = true
+	}
+}
+
+// updateSaved records what this node has learned since the last tick.
+func (g *Group) updateSaved() {
+	if g.evicted.Swap(false) {
+		g.retire()
+	}
+	if !g.saved.Log.Exists() {
+		return
+	}
+	used := func(s *status) bool { return s.Log.Used && s.Log.Ballot == g.saved.Log.Ballot }
+	if !g.saved.Log.Used && (g.used.Load() || g.hears(used)) {
+		g.saved.Log.Used = true
+		g.disk.dirty = true
+	}
+	for _, p := range g.peers {
+		if p.isHeard() && g.saved.Meet(&p.status.Status) {
+			g.disk.dirty = true
+		}
+	}
+	continuesWithout := func(s *status) bool {
+		return s.route.appliesLog() && g.saved.CanJoin(s.Log) && !founding.Lists(s.Current().Voters, g.cfg.Node)
+	}
+	if g.cfg.NonVoter && g.hears(continuesWithout) {
+		g.forget()
+	}
+}
+
+// save starts the next write, if one is due. The loop never waits for the disk.
+func (g *Group) save(ctx context.Context) {
+	d := &g.disk
+	if !d.dirty || d.writing || d.err != nil && time.Since(d.began) < saveRetryAfter {
+		return
+	}
+	if r := g.replica.Load(); r != nil && r.stopping.Load() {
+		return
+	}
+	saved, origin := g.saved, d.origin
+	d.dirty, d.writing, d.began = false, true, time.Now()
+	g.background(func() error { return g.write(ctx, saved, origin) }, func(err error) {
+		switch {
+		case err != nil && d.err == nil && ctx.Err() == nil:
+			g.cfg.Log.Error("cannot write the log of strict limits, so this node does not vote on them; repair the disk", "err", err)
+		case err == nil && d.err != nil:
+			g.cfg.Log.Info("the log of strict limits can be written again")
+		}
+		d.writing, d.err = false, err
+		if err != nil {
+			d.dirty = true
+		} else if d.origin == origin {
+			d.origin = nil
+		}
+	})
+}
+
+func (g *Group) write(ctx context.Context, saved founding.Saved, origin *raftlog.Origin) error {
+	store, note := g.data.Store, encodeSaved(&saved)
+	switch {
+	case origin != nil:
+		o := *origin
+		o.Note = note
+		return store.Create(ctx, o)
+	case saved.Runs():
+		return store.SetNote(ctx, note)
+	case !saved.Log.Exists() && len(saved.Seals) == 0:
+		return store.Discard(ctx)
+	}
+	return store.Seal(ctx, raftlog.Ballot{}, note)
+}

@@ -1,0 +1,154 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/strict/codec"
+)
+
+// A node without data cannot tell "nothing was used" from "I have not seen the data". So it founds a log only once it is established: it has
+// copied from an established node, or has made sure that there is no such node and nothing in its stores. A cluster without strict limits does
+// this too, so that a limit that is added years later does not depend on a join list that was right at the first start.
+
+// establishedSince is the gossip version from which nodes answer methodEstablished. Older ones count as established.
+const establishedSince = 4
+
+var errStarting = errors.New("strict: this node has not loaded its data yet")
+
+// establishment is what this node has found out since it started.
+type establishment struct {
+	established bool
+	checked     bool            // whether the member list survived the restart
+	joined      bool            // this run has copied the state of a log
+	isNew       map[uint64]bool // the answers of members, by writer
+	asking      map[uint64]bool
+	askedAt     time.Time
+	copying     bool
+	copiedAt    time.Time // when the last attempt ended
+}
+
+// answerEstablished responds with 1 if this node is established, and with 0 if it is new.
+func (g *Group) answerEstablished([]byte) ([]byte, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.establishment.checked {
+		return nil, errStarting
+	}
+	return codec.Writer{}.Flags(&g.establishment.established), nil
+}
+
+// hasData reports whether this node is established, and has loaded or replaced what it had.
+func (g *Group) hasData() bool {
+	e := &g.establishment
+	return e.joined || e.established && len(g.cfg.Unread(true)) == 0
+}
+
+// establish takes the next step toward being established. It returns what this node waits for, or "".
+func (g *Group) establish(ctx context.Context) (why string) {
+	if !g.data.Limiter.CaughtUp() {
+		return ""
+	}
+	e := &g.establishment
+	if !e.checked {
+		e.established = g.saved.Runs() || e.established && !g.cfg.Peers.View().Founded
+		e.checked, e.isNew, e.asking = true, map[uint64]bool{}, map[uint64]bool{}
+	}
+	if g.cfg.NonVoter || g.hasData() {
+		return ""
+	}
+	if e.established {
+		return "it could not read the snapshots in its data directory; repair the disk"
+	}
+	if !g.cfg.Isolated {
+		why = g.cfg.Peers.Searching() // before the view is read, which then has all nodes that were found
+	}
+	unanswered, source := g.askMembers(ctx)
+	unread := g.cfg.Unread(false)
+	switch {
+	case source != nil:
+		g.copyToEstablish(ctx, *source)
+		return "it is copying the data from " + source.Node
+	case why != "":
+		return why
+	case len(unread) > 0:
+		return fmt.Sprintf("it has not read the store %s yet, which may have earlier usage; repair the store, or correct its settings and restart the node", strings.Join(unread, " and "))
+	case len(unanswered) > 0:
+		return fmt.Sprintf("it has no answer from %s, which may have earlier usage; %s", names(unanswered), g.startOrForget(unanswered))
+	}
+	e.established = true
+	return ""
+}
+
+// askMembers asks the members whether they are established. It returns those that have not answered as new, and a reachable one that is established.
+func (g *Group) askMembers(ctx context.Context) (unanswered []string, source *gossip.Member) {
+	v, e := g.cfg.Peers.View(), &g.establishment
+	due := time.Since(e.askedAt) >= statusEvery
+	if due {
+		e.askedAt = time.Now()
+		maps.DeleteFunc(e.isNew, func(writer uint64, _ bool) bool {
+			_, ok := g.member(writer)
+			return !ok
+		})
+	}
+	for _, m := range g.cfg.Refill.State.Load().Expected(v) {
+		if m.Node == v.Self || m.NonVoter {
+			continue
+		}
+		isNew, answered := e.isNew[m.Writer]
+		if !isNew {
+			unanswered = append(unanswered, m.Node)
+		}
+		switch {
+		case v.At.Sub(m.ProvenAt) > silence:
+		case answered && !isNew, m.Version < establishedSince && g.cfg.Peers.VersionKnown(m):
+			source = &m
+		case due && !e.asking[m.Writer]:
+			g.ask(ctx, m)
+		}
+	}
+	return unanswered, source
+}
+
+func (g *Group) ask(ctx context.Context, m gossip.Member) {
+	e := &g.establishment
+	e.asking[m.Writer] = true
+	var established bool
+	g.background(func() error {
+		ctx, cancel := context.WithTimeout(ctx, max(silence, 3*m.RTT))
+		defer cancel()
+		response, err := g.cfg.Peers.Call(ctx, m, methodEstablished, nil)
+		r := codec.NewReader(response)
+		r.Flags(&established)
+		return cmp.Or(err, r.Err())
+	}, func(err error) {
+		delete(e.asking, m.Writer)
+		if err == nil {
+			e.isNew[m.Writer] = !established
+		}
+	})
+}
+
+// copyToEstablish copies the data of an established member, unless this node is about to join a log, which copies it too.
+func (g *Group) copyToEstablish(ctx context.Context, from gossip.Member) {
+	e := &g.establishment
+	if !g.data.Limiter.HasStrict() { // gossip has brought what there is
+		e.established = true
+		return
+	}
+	joining := g.hears(func(s *status) bool { return s.Led || s.Founding })
+	if joining || e.copying || g.own.Failing || time.Since(e.copiedAt) < silence {
+		return
+	}
+	e.copying = true
+	g.background(func() error { return g.data.Copier.Copy(ctx, from) }, func(err error) {
+		e.copying, e.copiedAt = false, time.Now()
+		e.established = e.established || err == nil
+	})
+}

@@ -1,0 +1,66 @@
+package group
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/strict/founding"
+)
+
+// Leave hands over if this node is the leader, and gives up its vote unless the others need it. Gossip must still be running.
+func (g *Group) Leave() {
+	g.mu.Lock()
+	g.leaving = true
+	g.mu.Unlock()
+	g.Wake()
+	if r := g.replica.Load(); r != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), Deadline)
+		defer cancel()
+		r.Leave(ctx)
+	}
+}
+
+// Retire gives up this node's Raft ID, and reports whether that is on the disk. Only then may the node leave the cluster: the others may
+// found a log without it, and those that have left must not form a second majority in the old one.
+func (g *Group) Retire() bool {
+	g.mu.Lock()
+	if !g.running { // the store may hold a vote
+		g.mu.Unlock()
+		return g.cfg.NonVoter || !g.data.Limiter.HasStrict()
+	}
+	if g.saved.Log.Exists() && !g.isOnlyVoter() {
+		g.saved.Left = true
+		g.retire()
+	} else if len(g.saved.Seals) > 0 {
+		g.retire()
+	}
+	g.mu.Unlock()
+	g.Wake()
+	err := g.awaitSaved()
+	if err != nil {
+		g.cfg.Log.Error("stopping without leaving the cluster, because the log of strict limits cannot be written", "err", err)
+	}
+	return err == nil
+}
+
+// isOnlyVoter reports whether no other node can continue without this one.
+func (g *Group) isOnlyVoter() bool {
+	if !slices.Equal(votersOf(g.data.Store.Info().LastMembers), []founding.Voter{g.saved.Self}) {
+		return false
+	}
+	return !slices.ContainsFunc(g.cfg.Peers.View().Members, func(m gossip.Member) bool { return m.Node != g.cfg.Node && !m.NonVoter })
+}
+
+func (g *Group) awaitSaved() error {
+	for end := time.Now().Add(saveHungAfter); time.Now().Before(end); time.Sleep(time.Millisecond) {
+		g.mu.Lock()
+		d := g.disk
+		g.mu.Unlock()
+		if d.isClean() || d.err != nil {
+			return d.err
+		}
+	}
+	return errSaveHung
+}

@@ -1,0 +1,189 @@
+package group
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+)
+
+var (
+	errInactive = errors.New("strict: this node has no strict limits, or has not loaded its data yet")
+	errNoMember = errors.New("strict: the node is not a member")
+)
+
+// peer is one run of another member. Group.mu guards it.
+type peer struct {
+	gossip.Member
+	status *status // nil: none has arrived; never changed in place
+	serial uint64  // of status
+	knows  uint64  // the serial of this node's status that it has
+	told   uint64  // the serial of this node's status that was last sent to it
+
+	calls        int // under way
+	calledAt     time.Time
+	waitingSince time.Time // of the first call after its last response; zero: none
+	respondedAt  time.Time
+	heardAt      time.Time // of its last request or response
+	polledAt     time.Time // of its last regular call
+}
+
+// isReachable reports whether the link to the peer has lately worked both ways.
+func (p *peer) isReachable() bool { return p.status != nil && time.Since(p.respondedAt) < silence }
+
+// isSilent reports whether the peer is unreachable although this node has called it.
+func (p *peer) isSilent() bool {
+	return !p.isReachable() && !p.waitingSince.IsZero() && time.Since(p.waitingSince) > silence-statusEvery
+}
+
+func (p *peer) isHeard() bool { return p.status != nil && time.Since(p.heardAt) < silence }
+
+// hears reports whether a recent status meets a condition.
+func (g *Group) hears(condition func(*status) bool) bool {
+	for _, p := range g.peers {
+		if p.isHeard() && condition(p.status) {
+			return true
+		}
+	}
+	return false
+}
+
+// updatePeers forgets the peers that have left or restarted.
+func (g *Group) updatePeers() {
+	for writer, p := range g.peers {
+		p.Member, _ = g.memberNamed(p.Node)
+		if p.Writer != writer {
+			delete(g.peers, writer)
+		}
+	}
+}
+
+func (g *Group) peerOf(m gossip.Member) *peer {
+	if g.peers[m.Writer] == nil {
+		g.peers[m.Writer] = &peer{Member: m}
+	}
+	return g.peers[m.Writer]
+}
+
+// publish makes the changes of this node's status visible to its peers.
+func (g *Group) publish() {
+	encoded := g.own.encode()
+	if !bytes.Equal(encoded, g.encoded) {
+		g.encoded = encoded
+		g.serial++
+	}
+}
+
+// sendStatuses calls the peers that this node watches regularly. Changes go at once to them, and to those that watch this node.
+func (g *Group) sendStatuses(ctx context.Context) {
+	settled := g.isSettled()
+	for _, m := range g.cfg.Peers.View().Members {
+		if m.Node == g.cfg.Node || g.isOlder(m) {
+			continue
+		}
+		p := g.peerOf(m)
+		watched := g.watches(p, settled)
+		due := watched && time.Since(p.calledAt) >= statusEvery
+		interested := watched || time.Since(p.polledAt) < silence
+		if due || interested && p.told != g.serial && p.calls < 2 {
+			g.sendStatus(ctx, p, watched)
+		}
+	}
+}
+
+// watches reports whether this node calls a peer regularly. In an idle cluster, each node calls only the one to which its route leads.
+func (g *Group) watches(p *peer, settled bool) bool {
+	switch {
+	case p.NonVoter:
+		return !settled && !g.cfg.NonVoter && !g.own.route.isAvailable()
+	case !settled, p.Writer == g.own.route.To:
+		return true
+	case time.Since(p.HeardAt) > silence: // gossip notices its return
+		return false
+	case g.own.route.Way == Local: // it may not know of the log
+		return !p.isHeard()
+	case g.cfg.NonVoter && g.own.route.To == g.own.route.Leader: // it may become a better relay
+		return true
+	}
+	return p.status == nil // it may belong to another cluster
+}
+
+func (g *Group) sendStatus(ctx context.Context, p *peer, watched bool) {
+	request, to := g.messageFor(p, watched), p.Member
+	p.calls++
+	p.calledAt = time.Now()
+	if p.waitingSince.IsZero() {
+		p.waitingSince = p.calledAt
+	}
+	g.tasks.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, max(silence/2, 4*to.RTT))
+		defer cancel()
+		response, err := g.cfg.Peers.Call(ctx, to, methodStatus, request)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		p.calls--
+		if err == nil {
+			_, err = g.hear(response)
+		}
+		if err != nil {
+			return
+		}
+		if !p.isReachable() || p.told != g.serial {
+			g.Wake()
+		}
+		p.respondedAt, p.waitingSince = time.Now(), time.Time{}
+	})
+}
+
+func (g *Group) messageFor(p *peer, watched bool) []byte {
+	m := message{from: g.cfg.Writer, serial: g.serial, knows: p.serial, clock: g.cfg.Refill.SteadyNow(), watches: watched}
+	if p.knows != g.serial {
+		m.status = g.encoded
+	}
+	p.told = g.serial
+	return m.encode()
+}
+
+func (g *Group) answerStatus(request []byte) ([]byte, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p, err := g.hear(request)
+	if err != nil {
+		return nil, err
+	}
+	if !g.active {
+		return nil, errInactive
+	}
+	return g.messageFor(p, false), nil
+}
+
+func (g *Group) hear(encoded []byte) (*peer, error) {
+	m, err := decodeMessage(encoded)
+	if err != nil {
+		return nil, err
+	}
+	sender, ok := g.member(m.from)
+	if !ok || sender.Node == g.cfg.Node {
+		return nil, errNoMember
+	}
+	p := g.peerOf(sender)
+	if m.serial > p.serial && len(m.status) > 0 {
+		s, err := decodeStatus(m.status)
+		if err != nil {
+			return nil, err
+		}
+		if p.status == nil { // it has just started to answer
+			p.calledAt = time.Time{}
+		}
+		p.status, p.serial = s, m.serial
+		g.Wake()
+	}
+	p.knows, p.heardAt = m.knows, time.Now()
+	if m.watches {
+		p.polledAt = p.heardAt
+	}
+	g.cfg.Refill.SetSteady(m.clock)
+	return p, nil
+}

@@ -1,0 +1,176 @@
+package group
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/openclaw/edge/node/internal/raftlog"
+	"github.com/openclaw/edge/node/internal/strict/founding"
+)
+
+// The first byte of a message on a stream says whom it is for.
+const (
+	forReplica byte = iota
+	forMachine
+)
+
+// replica is one run of this node's replica.
+type replica struct {
+	*raftlog.Replica
+	log      uint64
+	cancel   context.CancelFunc
+	stopping atomic.Bool
+	voters   []string // as last passed to SetVoters; Group.mu guards it
+}
+
+// Propose appends an entry, and returns false unless this node leads the term.
+func (g *Group) Propose(t Term, data []byte) bool {
+	r := g.replica.Load()
+	return r != nil && r.log == t.Log && r.Propose(t.Number, data) == nil
+}
+
+// Send sends a message to the Machine of a peer, on the stream of the log. It does not block.
+func (g *Group) Send(to uint64, msg []byte) {
+	g.streams.Send(to, slices.Concat([]byte{forMachine}, msg))
+}
+
+func (g *Group) sendToReplica(node string, msg []byte) {
+	m, ok := g.memberNamed(node)
+	if ok && !m.NonVoter && !g.isOlder(m) {
+		g.streams.Send(m.Writer, slices.Concat([]byte{forReplica}, msg))
+	}
+}
+
+func (g *Group) receive(from uint64, msg []byte) {
+	r := g.replica.Load()
+	switch {
+	case len(msg) == 0:
+	case msg[0] == forMachine:
+		g.machine.Receive(from, msg[1:])
+	case msg[0] == forReplica && r != nil:
+		r.Receive(msg[1:])
+	}
+}
+
+func (g *Group) replicaStatus() raftlog.Status {
+	r := g.replica.Load()
+	if r == nil || r.stopping.Load() {
+		return raftlog.Status{}
+	}
+	return r.Status()
+}
+
+// Replayed reports whether the committed entries of the stored log have been applied, as far as they can be.
+func (g *Group) Replayed() bool {
+	select {
+	case <-g.data.Store.Loaded():
+		return g.replayed.Load() || g.data.Store.Info().Log == 0
+	default:
+		return false
+	}
+}
+
+// replay applies the stored entries up to an index, and returns the last one that it has applied. No replica may be running.
+func (g *Group) replay(ctx context.Context, upTo uint64) (applied uint64, err error) {
+	select {
+	case g.applying <- struct{}{}:
+		defer func() { <-g.applying }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	log := g.data.Store.Info().Log
+	for _, e := range g.data.Store.Entries() {
+		if e.Index > upTo {
+			break
+		}
+		if err := g.machine.Apply(Term{Log: log, Number: e.Term}, e.Data); err != nil {
+			return applied, err
+		}
+		applied = e.Index
+	}
+	return applied, nil
+}
+
+// superviseReplica runs the replica while the saved state allows it, and tells it who should vote.
+func (g *Group) superviseReplica(ctx context.Context) {
+	r := g.replica.Load()
+	allowed := g.active && g.saved.Runs() && g.disk.origin == nil
+	switch {
+	case r == nil && allowed:
+		g.startReplica(ctx)
+	case r == nil:
+	case allowed:
+		g.setVoters(r)
+	default:
+		r.stopping.Store(true)
+		r.cancel()
+	}
+}
+
+func (g *Group) startReplica(ctx context.Context) {
+	select {
+	case g.applying <- struct{}{}:
+	default:
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	r, replayedTo := &replica{log: logID(g.saved.Log), cancel: cancel}, g.replayedTo
+	r.Replica = raftlog.New(raftlog.Config{
+		Store: g.data.Store, Logger: g.cfg.Log, Send: g.sendToReplica, Copy: g.copyFromNode, Changed: g.Wake,
+		Apply: func(e raftlog.Entry) error {
+			if e.Index <= replayedTo {
+				return nil
+			}
+			return g.machine.Apply(Term{Log: r.log, Number: e.Term}, e.Data)
+		},
+		Skipped: func(_, _ uint64) { g.machine.Skipped() },
+		Alone:   func() bool { return len(g.cfg.Peers.View().Members) == 1 },
+	})
+	g.setVoters(r)
+	g.replica.Store(r)
+	g.background(func() error {
+		defer g.machine.Skipped()
+		return r.Run(ctx)
+	}, func(err error) {
+		cancel()
+		<-g.applying
+		g.replica.Store(nil)
+		if err != nil {
+			g.cfg.Log.Error("the log of strict limits has failed on this node, which will join it again", "err", err)
+			g.retire()
+		}
+	})
+}
+
+// setVoters makes the voters of the log follow those of the cluster. Without a majority, this node's idea of those may be out of date.
+func (g *Group) setVoters(r *replica) {
+	var voters []string
+	majority := g.cfg.Refill.State.Load().Majority
+	for _, m := range g.view.Members {
+		if majority && m.Votes && !m.NonVoter {
+			voters = append(voters, m.Name)
+		}
+	}
+	if !slices.Equal(voters, r.voters) {
+		r.voters = voters
+		r.SetVoters(voters)
+	}
+}
+
+func (g *Group) copyFromNode(ctx context.Context, node string) error {
+	m, ok := g.memberNamed(node)
+	if !ok {
+		return errNoMember
+	}
+	return g.data.Copier.Copy(ctx, m)
+}
+
+func votersOf(members []raftlog.Member) (voters []founding.Voter) {
+	for _, m := range members {
+		if !m.Learner {
+			voters = append(voters, founding.Voter{Name: m.Node, ID: m.ID})
+		}
+	}
+	return voters
+}

@@ -1,0 +1,182 @@
+package group
+
+import (
+	"context"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/strict/founding"
+)
+
+// Way says how a request reaches the leader.
+type Way uint8
+
+// The ways.
+const (
+	Wait    Way = iota // a leader may be ready soon
+	Fail               // no majority is reachable
+	Local              // this node is the leader, and has applied an entry of its term
+	Direct             // this node applies the log, and has a stream to the leader
+	Relayed            // through a peer whose way is Local or Direct
+	Legacy             // to the coordinator of an older release
+)
+
+// Term is a Raft term of one log. That of an older coordinator has the log 0.
+type Term struct{ Log, Number uint64 }
+
+// Route is where a request goes. Nodes are gossip writers.
+type Route struct {
+	Way    Way
+	Term   Term
+	Leader uint64
+	To     uint64 // the leader, or the peer that relays
+}
+
+func (r Route) isAvailable() bool { return r.Way >= Local }
+
+func (r Route) appliesLog() bool { return r.Way == Local || r.Way == Direct }
+
+type currentRoute struct {
+	Route
+	ctx context.Context
+	end context.CancelFunc
+}
+
+func newCurrentRoute(r Route) *currentRoute {
+	ctx, end := context.WithCancel(context.Background())
+	return &currentRoute{r, ctx, end}
+}
+
+// Route returns where a request goes now, and a context that ends when that changes. It is cheap, and may be called under any lock of the node.
+func (g *Group) Route() (Route, context.Context) {
+	r := g.route.Load()
+	return r.Route, r.ctx
+}
+
+func (g *Group) setRoute(r Route) {
+	before := g.route.Load()
+	if r == before.Route {
+		return
+	}
+	g.own.route = r
+	g.route.Store(newCurrentRoute(r))
+	before.end()
+	switch {
+	case r.Way == Local:
+		g.takeovers.Inc()
+		g.cfg.Log.Info("this node is now the coordinator of strict limits", "term", r.Term.Number, "voters", len(g.own.Current().Voters))
+	case before.Way == Local && g.own.Failing:
+		g.cfg.Log.Warn("this node stops coordinating strict limits, because it cannot write to its disk")
+	}
+}
+
+func (g *Group) findRoute() Route {
+	if len(g.saved.Met) == 0 { // otherwise the leader lacks the usage of another cluster
+		if r, ok := g.replicaRoute(); ok {
+			return r
+		}
+		if r, ok := g.relayedRoute(); ok {
+			return r
+		}
+	}
+	switch {
+	case g.advice.Route.Way == Legacy:
+		return g.advice.Route
+	case g.own.Attends:
+		return Route{Way: Wait}
+	case g.isBlocked(), g.lacksMajority():
+		return Route{Way: Fail}
+	}
+	return Route{Way: Wait}
+}
+
+func (g *Group) replicaRoute() (Route, bool) {
+	s := g.replicaStatus()
+	term := Term{Log: logID(g.saved.Log), Number: s.Term}
+	if s.Leading {
+		return Route{Way: Local, Term: term, Leader: g.cfg.Writer, To: g.cfg.Writer}, true
+	}
+	if !s.CaughtUp || s.Err != nil {
+		return Route{}, false
+	}
+	leader, _ := g.memberNamed(s.Leader)
+	p := g.peers[leader.Writer]
+	if p == nil || p.isSilent() || !g.streams.Connected(leader.Writer) {
+		return Route{}, false
+	}
+	return Route{Way: Direct, Term: term, Leader: leader.Writer, To: leader.Writer}, true
+}
+
+func (g *Group) relayedRoute() (Route, bool) {
+	var best *peer
+	for _, m := range g.view.Members {
+		p := g.peers[m.Writer]
+		if p != nil && g.canRelay(p) && (best == nil || g.isBetterRelay(p, best)) {
+			best = p
+		}
+	}
+	if best == nil {
+		return Route{}, false
+	}
+	r := best.status.route
+	r.Way, r.To = Relayed, best.Writer
+	return r, true
+}
+
+func (g *Group) canRelay(p *peer) bool {
+	if !p.isReachable() || !p.status.route.appliesLog() {
+		return false
+	}
+	return p.status.route.Leader != g.cfg.Writer && p.status.Log.Covers(g.saved.Log)
+}
+
+// isBetterRelay prefers a follower, which can tell what became of a batch if the leader fails.
+func (g *Group) isBetterRelay(p, other *peer) bool {
+	a, b, current := p.status, other.status, g.own.route.To
+	switch {
+	case a.route.Term.Number != b.route.Term.Number:
+		return a.route.Term.Number > b.route.Term.Number
+	case a.Leaving != b.Leaving:
+		return b.Leaving
+	case a.route.Way != b.route.Way:
+		return a.route.Way == Direct
+	case p.Writer == current:
+		return p.RTT <= 2*other.RTT+time.Millisecond
+	case other.Writer == current:
+		return other.RTT > 2*p.RTT+time.Millisecond
+	}
+	return p.RTT < other.RTT
+}
+
+// lacksMajority reports whether waiting is pointless, because neither the voters of the log nor those of the cluster have a working majority.
+func (g *Group) lacksMajority() bool {
+	if time.Since(g.resumedAt) < silence {
+		return false
+	}
+	a, voters := g.cfg.Refill.State.Load(), g.own.Current().Voters
+	var inLog, inCluster int
+	for _, m := range g.cfg.Peers.View().Members {
+		if !g.works(m) {
+			continue
+		}
+		if founding.Lists(voters, m.Node) {
+			inLog++
+		}
+		if a.HasVote(m.Node) {
+			inCluster++
+		}
+	}
+	votes, _ := a.Votes()
+	return 2*inLog <= len(voters) && 2*inCluster <= votes
+}
+
+// works reports whether a member is alive, and not known to have a failing disk. Gossip vouches for those that this node has not called.
+func (g *Group) works(m gossip.Member) bool {
+	if m.Writer == g.cfg.Writer {
+		return !g.own.Failing
+	}
+	if p := g.peers[m.Writer]; p != nil && p.isReachable() {
+		return !p.status.Failing
+	}
+	return time.Since(m.ProvenAt) < silence+m.RTT
+}

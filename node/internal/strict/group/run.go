@@ -1,0 +1,194 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/raftlog"
+	"github.com/openclaw/edge/node/internal/strict/founding"
+)
+
+const (
+	silence     = time.Second // after which a peer counts as unreachable
+	statusEvery = 200 * time.Millisecond
+	tickEvery   = 50 * time.Millisecond // while this node has no route of its own
+	idleEvery   = time.Second           // without strict limits; Wake ends the wait
+
+	logSince = 7 // the gossip version from which nodes use the log
+)
+
+// Run replays the stored log, and keeps this node in the group until ctx ends. It starts goroutines for the streams, the replica, and each
+// call, copy and write, and waits for them.
+func (g *Group) Run(ctx context.Context) {
+	defer g.stop()
+	g.tasks.Go(func() { _ = g.streams.Run(ctx) }) // it ends only with ctx
+	select {
+	case <-g.data.Store.Loaded():
+	case <-ctx.Done():
+		return
+	}
+	g.load(ctx)
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-g.wake:
+		case <-timer.C:
+		}
+		timer.Reset(g.tick(ctx))
+	}
+}
+
+func (g *Group) stop() {
+	g.mu.Lock()
+	g.running, g.active = false, false
+	g.setRoute(Route{Way: Fail})
+	g.mu.Unlock()
+	g.tasks.Wait()
+}
+
+// tick does all that is due, and returns the time until the next tick.
+func (g *Group) tick(ctx context.Context) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	waitsFor := g.establish(ctx)
+	g.updatePeers()
+	g.updateSaved()
+	g.updateActive()
+	g.consultPredecessor(ctx)
+	if g.active {
+		g.updateStatus()
+		g.takeStep(ctx)
+	}
+	g.superviseReplica(ctx)
+	g.save(ctx)
+	g.noteOutage(cmp.Or(waitsFor, g.advice.Why))
+	if !g.active {
+		g.setRoute(Route{Way: Wait})
+		return idleEvery
+	}
+	g.setRoute(g.findRoute())
+	g.publish()
+	g.sendStatuses(ctx)
+	if g.isSettled() {
+		return statusEvery
+	}
+	return tickEvery
+}
+
+// isReady reports whether this node has loaded its data, and knows the time.
+func (g *Group) isReady() bool { return g.establishment.checked && g.data.Limiter.KnowsTime() }
+
+func (g *Group) updateActive() {
+	if !g.active || time.Since(g.tickedAt) > silence {
+		g.resumedAt = time.Now()
+	}
+	g.tickedAt = time.Now()
+	needed := g.data.Limiter.HasStrict() || g.saved.Log.Exists() || g.hears(func(s *status) bool { return s.Log.Exists() && !g.cfg.NonVoter })
+	g.active = needed && (g.active || g.isReady())
+}
+
+// isSettled reports whether this node has the best route that it can get, and waits for nothing from its other peers.
+func (g *Group) isSettled() bool {
+	if g.hears(func(s *status) bool {
+		return len(s.Seals) > 0 || s.Log.Exists() && g.own.Led && !g.own.Log.Covers(s.Log)
+	}) {
+		return false
+	}
+	if g.cfg.NonVoter {
+		return g.own.route.isAvailable()
+	}
+	return g.own.route.appliesLog()
+}
+
+// updateStatus brings this node's status and its view of the members up to date.
+func (g *Group) updateStatus() {
+	own := &g.own
+	own.Failing = g.diskFailure() != nil
+	own.Leaving = g.leaving
+	own.Led = g.replicaStatus().Leader != ""
+	if g.canShowSaved() {
+		g.showSaved()
+	}
+	own.Founding = len(own.Seals) > 0 && own.Seal().Ballot == g.proposed
+	g.updateView()
+	own.Term = max(own.Term, g.advice.Term)
+	for _, m := range g.view.Members {
+		if m.Status != nil {
+			own.Term = max(own.Term, m.Status.Term)
+		}
+	}
+	own.Attends = g.view.Attends()
+	own.Fit = !g.isSettled() && g.data.Limiter.HasStrict() && g.view.IsFit()
+}
+
+// canShowSaved reports whether the replica obeys the saved state, and that is either on the disk or cannot be written.
+func (g *Group) canShowSaved() bool {
+	if r := g.replica.Load(); r != nil && (r.stopping.Load() || !g.saved.Runs()) {
+		return false
+	}
+	return g.disk.isClean() || g.own.Failing
+}
+
+func (g *Group) showSaved() {
+	own, info := &g.own, g.data.Store.Info()
+	own.Saved = g.saved
+	own.Last, own.Configs = founding.Position{}, nil
+	own.Term = max(own.Term, info.Term, own.Log.Base)
+	if info.Log != logID(own.Log) {
+		return
+	}
+	if !own.Led { // otherwise each entry would change the status
+		own.Last = founding.Position{Term: info.LastTerm, Index: info.LastIndex}
+	}
+	for _, members := range [][]raftlog.Member{info.Members, info.LastMembers} {
+		if voters := votersOf(members); len(voters) > 0 {
+			own.Configs = append(own.Configs, voters)
+		}
+	}
+	own.Configs = slices.CompactFunc(own.Configs, slices.Equal)
+}
+
+func (g *Group) updateView() {
+	a, v := g.cfg.Refill.State.Load(), &g.view
+	*v = founding.View{
+		Self:     founding.Member{Name: g.cfg.Node, Writer: g.cfg.Writer, Status: &g.own.Status, NonVoter: g.cfg.NonVoter},
+		Members:  v.Members[:0],
+		Eligible: a.Majority && g.hasData(),
+		Excused:  g.advice.Excused,
+	}
+	cluster := g.cfg.Peers.View()
+	for _, m := range cluster.Members {
+		if g.isOlder(m) {
+			continue
+		}
+		member := founding.Member{
+			Name: m.Node, Writer: m.Writer, NonVoter: m.NonVoter,
+			Votes: a.HasVote(m.Node), Replaced: a.IsReplaced(m.Node), Awaited: slices.Contains(g.advice.Await, xxhash.Sum64String(m.Node)),
+		}
+		if m.Writer == g.cfg.Writer {
+			member.Status = v.Self.Status
+			v.Self = member
+		} else if p := g.peers[m.Writer]; p != nil && p.isReachable() {
+			member.Status = &p.status.Status
+		}
+		v.Members = append(v.Members, member)
+	}
+	for _, m := range cluster.Known {
+		if m.State == gossip.Left {
+			v.Left = append(v.Left, m.Node)
+		}
+	}
+}
+
+// isOlder reports whether a member is known to run a release without the log.
+func (g *Group) isOlder(m gossip.Member) bool {
+	return m.Version < logSince && m.Writer != g.cfg.Writer && g.cfg.Peers.VersionKnown(m)
+}

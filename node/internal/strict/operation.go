@@ -1,0 +1,130 @@
+package strict
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/strict/codec"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// Older releases use the same formats, except for renewals:
+//
+//	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], effects, hash of the idempotency key or ID to renew
+//	result     flags, id, expires, [flags, cost, level, retry, reset, locked …], repeat unless 0, chains
+
+// operation is a limiter.Operation as the leader receives it.
+type operation struct {
+	limiter.Operation
+	names  []askName // for each of Asks
+	shared private.Effects
+	parts  []reserve.Part // in shared, once the leader has merged it
+}
+
+type askName struct {
+	limit    string
+	capacity crdt.Milli // that the caller supplied
+}
+
+func (s *Service) encodeOperation(op *limiter.Operation) []byte {
+	w := make(codec.Writer, 0, 64).Uint(uint64(op.Kind)).String(op.Group).Uint(uint64(op.TTL), uint64(len(op.Asks)))
+	for i := range op.Asks {
+		a, capacity := &op.Asks[i], uint64(0)
+		if a.Limit.Sized() {
+			capacity = uint64(a.Limit.Capacity)
+		}
+		w = w.String(a.Limit.Name).String(a.Key).Uint(uint64(a.Cost), capacity).Flags(&a.Exempt, &a.TooLarge, &a.Report)
+	}
+	var shared private.Effects
+	switch op.Kind {
+	case limiter.OpShare:
+		shared.Buckets, shared.Records = s.records().Pack(op.Asks, op.Reservations)
+	case private.OpRenew:
+		shared.Buckets, shared.Records = s.records().Pack(nil, op.Reservations)
+		return appendEffects(w, shared).String(op.ID)
+	default:
+		shared.Buckets = s.packOrdinaryQuotas(op.Asks)
+	}
+	w = appendEffects(w, shared)
+	if hasKey(op) {
+		w = w.Bytes(op.Key[:])
+	}
+	return w
+}
+
+// encodeShare returns an operation that only merges buckets and records.
+func encodeShare(e private.Effects) []byte {
+	return appendEffects(codec.Writer{}.Uint(uint64(limiter.OpShare)).String("").Uint(0, 0), e)
+}
+
+func decodeOperation(b []byte) (*operation, error) {
+	r, op := codec.NewReader(b), new(operation)
+	op.Kind, op.Group, op.TTL = limiter.OpKind(r.UpTo(private.OpRenew)), string(r.Bytes()), time.Duration(r.UpTo(uint64(reserve.MaxTTL)))
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		name, a := askName{limit: string(r.Bytes())}, limiter.Ask{Key: string(r.Bytes())}
+		a.Cost, name.capacity = int64(r.UpTo(uint64(crdt.MaxUsed)+1)), crdt.Milli(r.UpTo(uint64(crdt.MaxCapacity)))
+		if r.Flags(&a.Exempt, &a.TooLarge, &a.Report); len(a.Key) > crdt.MaxKey {
+			r.Fail()
+		}
+		op.names, op.Asks = append(op.names, name), append(op.Asks, a)
+	}
+	op.shared = readEffects(r)
+	switch rest := r.Rest(); {
+	case op.Kind == private.OpRenew:
+		op.ID = string(r.Bytes())
+	case op.Kind == limiter.OpShare || len(op.Asks) == 0:
+	case len(rest) > 0 && int(rest[0]) == len(op.Key):
+		copy(op.Key[:], r.Bytes())
+	}
+	return op, r.Err()
+}
+
+func resultFlags(d *limiter.Decision) [8]*bool {
+	return [...]*bool{&d.Allowed, &d.Backup, &d.Shared, &d.Untaken, &d.Blocked, &d.Exempt, &d.TooLarge, &d.Undecided}
+}
+
+func encodeResult(op *limiter.Operation) []byte {
+	w := make(codec.Writer, 0, 32).Flags(&op.Allowed).String(op.ID)
+	if op.ID != "" {
+		w = w.Int(op.Expires.Unix())
+	}
+	for i := range op.Asks {
+		d := &op.Asks[i].Decision
+		flags := resultFlags(d)
+		w = w.Flags(flags[:]...).Int(d.Cost).Int(int64(d.Level)).Int(int64(d.RetryAfter)).Int(int64(d.ResetAfter)).Int(int64(d.LockedFor))
+	}
+	if hasChain(op.Asks) || hasFormerShares(op.Asks) {
+		return appendChains(w.Uint(uint64(op.Repeat)), op.Asks)
+	} else if op.Repeat != limiter.First {
+		w = w.Uint(uint64(op.Repeat))
+	}
+	return w
+}
+
+// decodeResult sets the result of an operation, and returns false if there is none.
+func decodeResult(b []byte, op *limiter.Operation) bool {
+	if len(b) == 0 {
+		return false
+	}
+	r := codec.NewReader(b)
+	r.Flags(&op.Allowed)
+	if op.ID = string(r.Bytes()); op.ID != "" {
+		op.Expires = time.Unix(r.Int(), 0).UTC()
+	}
+	for i := range op.Asks {
+		d := &op.Asks[i].Decision
+		flags := resultFlags(d)
+		r.Flags(flags[:]...)
+		d.Cost, d.Level = r.Int(), crdt.Milli(r.Int())
+		d.RetryAfter, d.ResetAfter, d.LockedFor = time.Duration(r.Int()), time.Duration(r.Int()), time.Duration(r.Int())
+	}
+	if (hasKey(op) || hasChain(op.Asks)) && len(r.Rest()) > 0 {
+		op.Repeat = limiter.Repeat(r.UpTo(uint64(limiter.Ended)))
+	}
+	if (hasKey(op) || hasChain(op.Asks)) && len(r.Rest()) > 0 {
+		readChains(r, op.Asks)
+	}
+	return r.Err() == nil
+}

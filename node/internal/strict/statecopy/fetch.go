@@ -1,0 +1,161 @@
+package statecopy
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/openclaw/edge/gossip"
+)
+
+// attempt is one call of Copy.
+type attempt struct {
+	*Copier
+	from gossip.Member
+}
+
+func (a *attempt) request(ctx context.Context, method gossip.Method, request []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+	defer cancel()
+	return a.Call(ctx, a.from, method, request)
+}
+
+// compares assumes that a peer of an unknown version is recent. The opposite would silently leave out its top-ups.
+func (a *attempt) compares() bool { return a.from.Version == 0 || a.from.Version >= comparesSince }
+
+func (a *attempt) fetchOverview(ctx context.Context) (overview, error) {
+	if !a.compares() { // such a node forgets records by the clock
+		return overview{horizon: uint64(a.Limiter.Now().Unix())}, nil
+	}
+	response, err := a.request(ctx, methodSummary, nil)
+	if err != nil {
+		return overview{}, err
+	}
+	return decodeOverview(response)
+}
+
+func (a *attempt) fetch(ctx context.Context, o overview) (err error) {
+	if a.compares() {
+		err = a.fetchDifferences(ctx, o.summary)
+	}
+	if !a.compares() || errors.Is(err, errSameName) {
+		err = a.fetchAll(ctx)
+	}
+	if err == nil && o.hasLog {
+		err = a.fetchTopUps(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return a.Journal.Sync(ctx)
+}
+
+// keep merges and journals a page.
+func (a *attempt) keep(ctx context.Context, page state) error {
+	if _, err := a.records().Merge(page.buckets, page.reservations); err != nil {
+		return err
+	}
+	return a.journal(ctx, page.batches()...)
+}
+
+func (a *attempt) fetchDifferences(ctx context.Context, theirs summary) error {
+	own := a.index(time.Second) // what an older one lacks is only fetched in vain
+	var reservations [copyParts][][]byte
+	g, parts := errgroup.WithContext(ctx)
+	for part := range uint64(copyParts) {
+		if theirs[part] == own.summary[part] || theirs[part].count == 0 {
+			continue
+		}
+		g.Go(func() (err error) {
+			ranges := int(min(1+theirs[part].count/rangeSize, maxRanges))
+			reservations[part], err = a.fetchPart(parts, comparison{part: part, size: pageSize / 4, sums: own.sums(part, ranges)})
+			return err
+		})
+	}
+	g.Go(func() error { return a.journalMatching(parts, own) })
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	for _, batch := range slices.Concat(reservations[:]...) {
+		if err := a.keep(ctx, state{reservations: batch}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// journalMatching journals what the peer need not send, once for all copies that share an index.
+func (a *attempt) journalMatching(ctx context.Context, own *index) (err error) {
+	if done := <-own.journaled; !done {
+		err = a.journalAll(ctx)
+	}
+	own.journaled <- err == nil
+	return err
+}
+
+// fetchPart keeps the differing buckets of a part. It returns the reservations, which must not be merged before their buckets in other parts.
+func (a *attempt) fetchPart(ctx context.Context, next comparison) (reservations [][]byte, err error) {
+	for {
+		began := time.Now()
+		response, err := a.request(ctx, methodDifferences, next.encode())
+		if errors.Is(err, context.DeadlineExceeded) && next.size > minPageSize {
+			next.size = minPageSize
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if time.Since(began) < pageTimeout/3 {
+			next.size = min(2*next.size, pageSize)
+		}
+		page, err := decodeDifferences(response)
+		if err == nil && !page.pending.isEmpty() {
+			err = a.keep(ctx, page.pending)
+		}
+		if err == nil {
+			err = a.keep(ctx, state{buckets: page.state.buckets})
+		}
+		if len(page.state.reservations) > 0 {
+			reservations = append(reservations, page.state.reservations)
+		}
+		switch {
+		case err != nil || page.cursor == 0:
+			return reservations, err
+		case page.cursor == next.cursor:
+			return nil, errSameName
+		}
+		next.cursor = page.cursor
+	}
+}
+
+// fetchAll copies everything, which also works with a node that is older than comparesSince. Buckets come first: a reservation that records a refund must not be
+// missing if the refund is here.
+func (a *attempt) fetchAll(ctx context.Context) error {
+	g, parts := errgroup.WithContext(ctx)
+	for part := range uint64(copyParts) {
+		g.Go(func() error { return a.fetchPages(parts, part) })
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return a.fetchPages(ctx, copyParts)
+}
+
+func (a *attempt) fetchPages(ctx context.Context, part uint64) error {
+	for page := (copyPage{part: part}); ; {
+		response, err := a.request(ctx, methodCopy, page.encode())
+		if err == nil {
+			page, err = decodeCopyPage(response)
+		}
+		if err == nil {
+			err = a.keep(ctx, page.state)
+		}
+		page.state = state{}
+		if err != nil || page.cursor == 0 {
+			return err
+		}
+	}
+}

@@ -1,0 +1,132 @@
+// Package statecopy copies the state of strict limits from a peer. It takes the place of a Raft snapshot, and merges states when a log is founded.
+//
+// Gossip has usually delivered most of a peer's state, and each large call opens a TCP connection, which starts slowly. So a copy fetches a summary
+// in one packet, and then sends its own checksums for each part that differs. The peer responds with the items in the ranges that do not match.
+// Top-ups are copied whole. The peer keeps applying entries meanwhile, which is harmless because all state is merged.
+package statecopy
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/strict/codec"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/plan"
+	"github.com/openclaw/edge/node/refill"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// The first three methods are also those of releases without a log.
+const (
+	methodCopy        gossip.Method = 9
+	methodSummary     gossip.Method = 14
+	methodDifferences gossip.Method = 15
+	methodTopUps      gossip.Method = 18
+)
+
+const (
+	comparesSince = 5 // the gossip version from which nodes send only differences
+
+	copyParts = 8       // that are fetched in parallel
+	rangeSize = 16      // items that share a checksum
+	maxRanges = 1 << 16 // in one request
+
+	minCopyPause = 100 * time.Millisecond
+	maxCopyPause = 4 * time.Second
+	pageTimeout  = 5 * time.Second
+	pageSize     = gossip.MaxCall - 64
+	minPageSize  = pageSize / 64 // on a link that is too slow for larger ones
+)
+
+var errSameName = errors.New("strict: more keys have the same hash than fit into a page")
+
+// Config is what a Copier needs.
+type Config struct {
+	Call         func(ctx context.Context, to gossip.Member, method gossip.Method, request []byte) ([]byte, error)
+	Limiter      *limiter.Limiter
+	Reservations *reserve.Reservations
+	Customers    *plan.Customers
+	Refill       *refill.Clock
+	Journal      *durable.Committer
+}
+
+// Copier makes and serves copies. It is safe for concurrent use.
+type Copier struct {
+	Config
+	indexes indexes
+	pause   atomic.Int64 // the time.Duration for which the last failed copy has waited
+}
+
+// New returns a Copier.
+func New(cfg Config) *Copier { return &Copier{Config: cfg} }
+
+// Handlers returns the calls that serve copies to peers.
+func (c *Copier) Handlers() map[gossip.Method]gossip.Handler {
+	return map[gossip.Method]gossip.Handler{
+		methodCopy:        c.whenLoaded(c.answerCopy),
+		methodSummary:     c.whenLoaded(c.answerSummary),
+		methodDifferences: c.whenLoaded(c.answerDifferences),
+		methodTopUps:      c.whenLoaded(c.answerTopUps),
+	}
+}
+
+// Copy merges the strict buckets, records and top-ups that a peer had at the call, and syncs them to the journal, including those that gossip had
+// already delivered. It also adopts the peer's horizon and strict clock, which the log stores: see Clocks.
+func (c *Copier) Copy(ctx context.Context, from gossip.Member) error {
+	if err := c.Journal.Err(); err != nil {
+		return err
+	}
+	a := &attempt{c, from}
+	o, err := a.fetchOverview(ctx)
+	if err != nil {
+		return err
+	}
+	c.Refill.SetSteady(o.clock)
+	if err := a.fetch(ctx, o); err != nil {
+		c.backOff(ctx)
+		return err
+	}
+	c.pause.Store(0)
+	c.records().RaiseHorizon(int64(o.horizon))
+	return nil
+}
+
+// Sync makes this node's own strict state durable. Gossip journals nothing, so some of it may be only in memory.
+func (c *Copier) Sync(ctx context.Context) error {
+	if err := c.journalAll(ctx); err != nil {
+		return err
+	}
+	return c.Journal.Sync(ctx)
+}
+
+// Clocks encodes the horizon and the strict clock, for which journals and snapshots have no field.
+func (c *Copier) Clocks() []byte {
+	return codec.Writer{}.Int(c.records().Horizon()).Int(c.Refill.Steady.Load())
+}
+
+// RaiseClocks merges the result of Clocks. It ignores anything else.
+func (c *Copier) RaiseClocks(b []byte) {
+	r := codec.NewReader(b)
+	horizon, clock := r.Int(), r.Int()
+	if r.Err() == nil {
+		c.records().RaiseHorizon(horizon)
+		c.Refill.SetSteady(crdt.Instant(clock))
+	}
+}
+
+// backOff delays the next attempt, because each one costs both nodes a walk over their state, and this one room in its journal.
+func (c *Copier) backOff(ctx context.Context) {
+	pause := min(max(2*time.Duration(c.pause.Load()), minCopyPause), maxCopyPause)
+	c.pause.Store(int64(pause))
+	select {
+	case <-time.After(pause):
+	case <-ctx.Done():
+	}
+}
+
+func (c *Copier) records() reserve.Strict { return reserve.Strict{R: c.Reservations} }

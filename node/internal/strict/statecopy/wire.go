@@ -1,0 +1,120 @@
+package statecopy
+
+import (
+	"math"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/strict/codec"
+)
+
+// Each message has its fields in order, as package codec writes them.
+
+// state is a batch of buckets and a batch of records.
+type state struct{ buckets, reservations []byte }
+
+func (st state) isEmpty() bool { return len(st.buckets)+len(st.reservations) == 0 }
+
+func (st state) appendTo(w codec.Writer) codec.Writer {
+	return w.Bytes(st.buckets).Bytes(st.reservations)
+}
+
+func readState(r *codec.Reader) state { return state{r.Bytes(), r.Bytes()} }
+
+// copyPage is the request for a page of a copy, and the response. The cursor of the first request and of the last response is 0.
+type copyPage struct {
+	part, cursor uint64 // parts below copyParts are buckets, and the last is reservations
+	state        state
+}
+
+func (p *copyPage) encode() []byte { return p.state.appendTo(codec.Writer{}.Uint(p.part, p.cursor)) }
+
+func decodeCopyPage(b []byte) (copyPage, error) {
+	r := codec.NewReader(b)
+	p := copyPage{r.UpTo(copyParts), r.UpTo(math.MaxUint32), readState(r)}
+	return p, r.Err()
+}
+
+// overview is what a copy starts with.
+type overview struct {
+	summary summary
+	horizon uint64 // see node/reserve/horizon.go
+	hasLog  bool   // the sender's release appends its strict clock, and serves top-ups
+	clock   crdt.Instant
+}
+
+func (o *overview) encode() []byte {
+	var w codec.Writer
+	for _, part := range o.summary {
+		w = w.Uint(part.count, part.sum)
+	}
+	w = w.Uint(o.horizon)
+	if o.hasLog {
+		w = w.Int(int64(o.clock))
+	}
+	return w
+}
+
+func decodeOverview(b []byte) (o overview, err error) {
+	r := codec.NewReader(b)
+	for i := range o.summary {
+		o.summary[i].count, o.summary[i].sum = r.Uint(), r.Uint()
+	}
+	o.horizon = r.Uint()
+	if len(r.Rest()) > 0 {
+		o.hasLog, o.clock = true, crdt.Instant(r.Int())
+	}
+	return o, r.Err()
+}
+
+// comparison asks for the items of a part that are in ranges with other checksums than the sender's.
+type comparison struct {
+	part   uint64
+	cursor uint64   // the lowest name to send
+	size   uint64   // of the response in bytes, at most, unless its only item is larger
+	sums   []uint64 // of each range
+}
+
+func (c *comparison) encode() []byte {
+	return codec.Writer{}.Uint(c.part, c.cursor, c.size).Sums(c.sums)
+}
+
+func decodeComparison(b []byte) (comparison, error) {
+	r := codec.NewReader(b)
+	c := comparison{r.UpTo(copyParts - 1), r.Uint(), r.UpTo(pageSize), r.Sums()}
+	return c, r.Err()
+}
+
+// differences is the response to a comparison.
+type differences struct {
+	cursor  uint64 // for the next request; 0: there is no more
+	state   state
+	pending state // what a release without a log has not confirmed; it is merged first
+}
+
+func (d *differences) encode() []byte {
+	return d.pending.appendTo(d.state.appendTo(codec.Writer{}.Uint(d.cursor)))
+}
+
+func decodeDifferences(b []byte) (differences, error) {
+	r := codec.NewReader(b)
+	d := differences{r.Uint(), readState(r), readState(r)}
+	return d, r.Err()
+}
+
+// topUpPage is the request for a page of top-ups, and the response. The cursor of the first request and of the last response is 0.
+type topUpPage struct {
+	cursor uint32
+	batch  []byte
+}
+
+func (p *topUpPage) encode() []byte { return codec.Writer{}.Uint(uint64(p.cursor)).Bytes(p.batch) }
+
+func decodeTopUpPage(b []byte) (topUpPage, error) {
+	r := codec.NewReader(b)
+	p := topUpPage{uint32(r.UpTo(math.MaxUint32)), r.Bytes()}
+	if len(p.batch) > durable.MaxBatch {
+		r.Fail()
+	}
+	return p, r.Err()
+}

@@ -1,0 +1,78 @@
+package strict
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/account"
+	"github.com/openclaw/edge/node/internal/durable"
+	"github.com/openclaw/edge/node/internal/strict/group"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/reserve"
+)
+
+// Commit appends batches of up to durable.MaxBatch bytes in total to the log. If it returns true, this node and the leader have applied them, so
+// every later decision counts them. Otherwise they may still be committed.
+func (s *Service) Commit(writes []durable.Batch) bool { return s.CommitIn(group.Term{}, writes) }
+
+// CommitIn is Commit for writes that were checked against the state of one term, and must not be appended in another.
+func (s *Service) CommitIn(term group.Term, writes []durable.Batch) bool {
+	began, wasLeader := time.Now(), s.Coordinates()
+	r := &request{writes: writes, isIdempotent: true, term: term, weight: streamWeight + 1}
+	if s.enqueue(r, began) == nil || r.entry == 0 { // an older coordinator has no log
+		return false
+	}
+	s.denials.clear()
+	if wasLeader && s.Coordinates() {
+		return true
+	}
+	// A follower can know of a commit before the leader does, and a node without a log has applied nothing.
+	merged := s.merge(&entry{writes: writes, madeMS: s.Limiter.Now().UnixMilli()}) == nil
+	return merged && s.enqueue(&request{after: r.entry, isIdempotent: true}, began) != nil
+}
+
+// SendAll commits all strict buckets and records of this node. After a restore, the leader would otherwise decide without them until gossip arrives.
+func (s *Service) SendAll(ctx context.Context) {
+	send := func(kind uint8, pack func(cursor uint32) ([]byte, uint32)) bool {
+		for cursor := uint32(0); ctx.Err() == nil; {
+			var page []byte
+			page, cursor = pack(cursor)
+			if len(page) > 0 && !s.Commit([]durable.Batch{{Kind: kind, Data: page}}) {
+				return false
+			}
+			if cursor == 0 {
+				return true
+			}
+		}
+		return false
+	}
+	buckets := func(cursor uint32) ([]byte, uint32) { return s.Limiter.PackStrict(0, 1, cursor, durable.MaxBatch) }
+	records := func(cursor uint32) ([]byte, uint32) { return s.Reservations.PackStrict(cursor, durable.MaxBatch) }
+	if !send(account.BucketsKind, buckets) || !send(account.ReservationsKind, records) {
+		s.Config.Log.Warn("the restored state of strict limits is not in their log; gossip delivers it")
+	}
+}
+
+// diskPatience is how long usage that cannot be denied waits for the journal.
+const diskPatience = 250 * time.Millisecond
+
+// JournalParts writes records that are not in the log to the journal, with their buckets.
+func (s *Service) JournalParts(parts []reserve.Part) { s.journal(nil, parts) }
+
+func (s *Service) journal(asks []limiter.Ask, parts []reserve.Part) {
+	buckets, records := s.records().Pack(asks, parts)
+	var plain, tagged reservations.Packer                              // a node that is rolled back must still read the former
+	_ = reservations.Each(records, func(r *reservations.Reservation) { // they were just packed
+		if r.Tagged() {
+			tagged.Add(r, durable.MaxBatch)
+		} else {
+			plain.Add(r, durable.MaxBatch)
+		}
+	})
+	batches := []durable.Batch{{Kind: account.BucketsKind, Data: buckets}, {Kind: account.ReservationsKind, Data: plain.Take(nil)}, {Kind: account.KeysKind, Data: tagged.Take(nil)}}
+	ctx, cancel := context.WithTimeout(context.Background(), diskPatience)
+	defer cancel()
+	_ = s.Journal.Record(slices.DeleteFunc(batches, func(b durable.Batch) bool { return len(b.Data) == 0 }))(ctx) // the journal logs a failure
+}

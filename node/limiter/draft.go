@@ -1,0 +1,15 @@
+package limiter
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/store"
+)
+
+func init() {
+	private.Store = func(n any) *store.Store { return n.(*Limiter).store }
+	private.LimiterOn = func(n any, s *store.Store, freedBy func(*Limit, string, int64) (time.Time, bool)) any {
+		return &Limiter{shared: n.(*Limiter).shared, store: s, freedBy: freedBy}
+	}
+}

@@ -1,0 +1,104 @@
+package reserve
+
+import (
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Responses and reads show the usage that waits for a leader. Package decision calls these methods through private.StateOf.
+
+// IsUnpaid reports whether an operation with a key has left a record that the leader has yet to pay.
+func (s state) IsUnpaid(op *limiter.Operation) bool {
+	s.r.mu.Lock()
+	defer s.r.mu.Unlock()
+	for i := range op.Asks {
+		if rec := s.r.recordOf(op, &op.Asks[i]); rec != nil && rec.isUnpaid() {
+			return true
+		}
+	}
+	return false
+}
+
+// LookWithUnpaid reads a bucket as if the leader had paid the usage in this node's records. Refunds show only once they are committed.
+func (s state) LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket {
+	r := s.r
+	payers := r.limitsOwing(l, key)
+	if payers == nil {
+		return r.Takes.LookAt(l, key)
+	}
+	r.mu.Lock() // a bucket and an account change as one
+	defer r.mu.Unlock()
+	var tokens int64
+	for _, first := range payers {
+		own, undivided := r.unpaidUsage(first, key)
+		if first == l {
+			tokens += own
+		}
+		tokens += r.shareOf(l, first, key, undivided)
+	}
+	b := r.Takes.LookAt(l, key)
+	unpaid := crdt.Milli(min(tokens, crdt.MaxUsed)) * crdt.Token
+	b.Used += unpaid
+	if unpaid > 0 && !b.Limit.Unlimited {
+		b.Level -= unpaid
+		b.Debt = max(b.Debt, b.Used-b.Limit.Effective())
+	}
+	return b
+}
+
+// limitsOwing returns the limits whose records for a key may hold unpaid usage of l: l itself, and the quotas before it in a chain.
+func (r *Reservations) limitsOwing(l *limiter.Limit, key string) (all []*limiter.Limit) {
+	if r.shares.held(l.Name, key) > 0 && r.leadsToStrict(l.Name) {
+		all = append(all, l)
+	}
+	if l.Window == crdt.NoWindow || !l.IsPresent() {
+		return all
+	}
+	isTarget := func(next *limiter.Limit) bool { return next.Name == l.Name }
+	for _, first := range r.Takes.InForce().All {
+		if first.Then == "" || isTarget(first) || r.shares.held(first.Name, key) == 0 {
+			continue
+		}
+		if slices.ContainsFunc(r.chainOf(first.Name), isTarget) && r.leadsToStrict(first.Name) {
+			all = append(all, first)
+		}
+	}
+	return all
+}
+
+// unpaidUsage returns what the records of a limit owe to its own bucket, and what has yet to be divided along its chain. Caller holds mu.
+func (r *Reservations) unpaidUsage(l *limiter.Limit, key string) (own, undivided int64) {
+	numbers, resetAt := l.For(key), r.Takes.ResetAt(l, key)
+	for rec := range r.unsettled(l.Name, key) {
+		used, settled := rec.Used()
+		if !settled || rec.Void || rec.TakenAt() <= resetAt {
+			continue
+		}
+		if !r.isInWindow(numbers, rec.made(), rec.source()) || r.isSetAside(l, rec.source()) {
+			continue
+		}
+		if r.awaitsSplit(rec) && !rec.isLink() {
+			undivided += max(0, used-rec.estimate().Cost)
+		} else if l.Strict {
+			own += max(0, rec.Target(0)-rec.Net())
+		}
+	}
+	return own, undivided
+}
+
+// shareOf returns what l would pay of a charge to the chain that begins with first.
+func (r *Reservations) shareOf(l, first *limiter.Limit, key string, tokens int64) int64 {
+	if tokens == 0 || !l.IsPresent() {
+		return 0
+	}
+	for _, quota := range r.chainOf(first.Name) {
+		share := r.fitting(quota, key, tokens)
+		if quota.Name == l.Name {
+			return share
+		}
+		tokens -= share
+	}
+	return 0
+}

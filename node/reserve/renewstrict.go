@@ -1,0 +1,51 @@
+package reserve
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// errRenewalUndecided keeps a client from relying on a renewal that the leader does not know: it would let the reservation expire.
+var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
+	Detail: "the coordinator of strict limits did not confirm this renewal; retry it with the same ttl, and stop the work if the reservation expires first"}
+
+// logSince is the gossip version from which strict limits use a log.
+const logSince = 7
+
+// renewsOnLeader reports whether a renewal changes a strict limit, and so has to be forwarded. The coordinator of an older release cannot execute
+// one, so during an upgrade it is made here and then shared. Caller holds mu.
+func (r *Reservations) renewsOnLeader(parts []part) bool {
+	if r.draft != nil || !r.Takes.HasStrict() {
+		return false
+	}
+	if slices.ContainsFunc(r.View().Members, func(m gossip.Member) bool { return m.Version > 0 && m.Version < logSince && !m.NonVoter }) {
+		return false
+	}
+	isStrict := func(rest remainder) bool {
+		l := r.Takes.Find(rest.limit)
+		return l != nil && l.Strict
+	}
+	return slices.ContainsFunc(parts, func(p part) bool {
+		return r.isStrict(p.rec) || r.hasStrictShare(p.rec) || slices.ContainsFunc(r.remainders(p.rec, p.used), isStrict)
+	})
+}
+
+// renewalFor returns the operation that has the leader renew a reservation.
+func renewalFor(id string, ttl time.Duration, parts []part) *limiter.Operation {
+	op := &limiter.Operation{Kind: private.OpRenew, ID: id, TTL: ttl}
+	for _, p := range parts {
+		op.Reservations = append(op.Reservations, p.id)
+		if !p.unreported {
+			named := &limiter.Limit{Definition: crdt.Definition{Name: p.rec.Limit}} // it may have been removed
+			op.Asks = append(op.Asks, limiter.Ask{Decision: limiter.Decision{Limit: named, Cost: p.used}})
+		}
+	}
+	return op
+}

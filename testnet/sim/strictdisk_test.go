@@ -1,0 +1,163 @@
+package sim_test
+
+import (
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/testnet/sim"
+)
+
+// onlyOnOneDisk allows offers during an outage, and ends one of the two voters that have them. After change, that voter starts again
+// and reaches only the one that has missed them. The offer "saved" is only in its snapshot, and "last" is the last entry of its log.
+func (c *strictCluster) onlyOnOneDisk(role int, end, change func(*sim.Machine)) (lagging, unreachable *sim.Machine) {
+	all := c.roles()
+	m, unreachable, lagging := all[role], all[1-role], all[2]
+	c.isolate(lagging)
+	c.sleep(outageBefore)
+	c.mustRedeem(m, "saved")
+	c.sleep(time.Second)
+	must(c.t, m.Node.Snapshot(c.t.Context()))
+	c.mustRedeem(m, "last")
+	c.isolate(unreachable)
+	end(m)
+	change(m)
+	c.connect(m, lagging)
+	c.start(m)
+	c.keepTrying(lagging, "last", promiseAfter)
+	c.keepTrying(lagging, "saved", time.Second)
+	return lagging, unreachable
+}
+
+func TestAVoterCountsAfterARestartInAnOutage(t *testing.T) {
+	for i := range 6 {
+		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
+			lagging, _ := c.onlyOnOneDisk(i%2, []func(*sim.Machine){c.cutPower, c.kill, c.stop}[i/2], func(*sim.Machine) {})
+			c.mustRedeem(lagging, "unused")
+		})
+	}
+}
+
+func TestAnyMajorityDecidesAfterAPowerFailureOfAllNodes(t *testing.T) {
+	for missing := range 3 {
+		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
+			all := c.roles()
+			c.mustRedeem(all[missing], "ann")
+			for _, m := range all {
+				c.cutPower(m)
+			}
+			majority := slices.Delete(all, missing, missing+1)
+			c.startEach(majority)
+			c.keepTrying(majority[0], "ann", promiseAfter)
+			c.mustRedeem(majority[1], "unused")
+		})
+	}
+}
+
+func TestAVoterCountsAfterACrashLoopInAnOutage(t *testing.T) {
+	playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
+		lagging, _ := c.onlyOnOneDisk(0, c.kill, func(m *sim.Machine) {
+			for _, runs := range []time.Duration{1, 4, 20} { // before it has joined, before it has caught up, and after
+				c.start(m)
+				if c.sleep(runs * time.Second); m.Node.CaughtUp() {
+					must(t, m.Node.Snapshot(c.t.Context()))
+				}
+				c.cutPower(m)
+			}
+		})
+		c.mustRedeem(lagging, "unused")
+	})
+}
+
+func TestAVoterWithDamagedDataDoesNotCount(t *testing.T) {
+	edit := func(change func([]byte) []byte) func(string) error {
+		return func(path string) error {
+			b, err := os.ReadFile(path)
+			must(t, err)
+			return os.WriteFile(path, change(b), 0o600)
+		}
+	}
+	cut, flip := edit(func(b []byte) []byte { return b[:len(b)-1] }), edit(func(b []byte) []byte { b[len(b)/2] ^= 1; return b })
+	for name, tc := range map[string]struct {
+		files  string
+		damage func(string) error
+	}{
+		"no journal file": {"journal/0*", os.Remove}, "a short journal": {"journal/0*", cut}, "a damaged journal": {"journal/0*", flip},
+		"no snapshot": {"snapshots", os.RemoveAll}, "a missing segment": {"snapshots/*", os.Remove}, "a damaged segment": {"snapshots/*", flip},
+		"no term": {"term", os.Remove}, "a damaged mark": {"journal/mark", flip},
+	} {
+		t.Run(name, func(t *testing.T) {
+			playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
+				lagging, unreachable := c.onlyOnOneDisk(1, c.kill, func(m *sim.Machine) {
+					paths, _ := filepath.Glob(filepath.Join(m.Dir(), tc.files))
+					must(c.t, tc.damage(paths[0]))
+				})
+				c.wantAdvice(lagging, "forget "+unreachable.Name)
+				c.recover()
+			})
+		})
+	}
+}
+
+func TestTheLastNodeIsAwaitedAlthoughTheOthersHaveLogs(t *testing.T) {
+	threeRoles(t, func(c *strictCluster, first, second, last *sim.Machine) {
+		c.isolate(last)
+		c.sleep(outageBefore)
+		c.recover()
+		c.Stop(first)
+		c.stop(second)
+		c.stop(first)
+		c.awaitDecision(last)
+		c.mustRedeem(last, "ann")
+		c.isolate(last)
+		c.start(first)
+		c.start(second)
+		c.keepTrying(first, "ann", 20*time.Second)
+		c.recover()
+	})
+}
+
+type portInUse struct{ memberlist.NodeAwareTransport }
+
+func (portInUse) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return nil, 0, errors.New("address already in use")
+}
+
+func TestAVoterCountsAfterAFailedStartInAnOutage(t *testing.T) {
+	playStrict(t, 1, 3, startsYAML, func(c *strictCluster) {
+		lagging, _ := c.onlyOnOneDisk(0, c.kill, func(m *sim.Machine) {
+			c.retune = func(cfg *config.Config) { cfg.Transport = portInUse{cfg.Transport} }
+			c.start(m)
+			if c.sleep(10 * time.Second); c.Failed() == nil {
+				t.Error("the start has not failed")
+			}
+			c.stop(m)
+		})
+		c.mustRedeem(lagging, "unused")
+	})
+}
+
+// A run from memory may confirm offers that the log on its disk lacks. That log must not then make a majority with a voter that has missed them.
+func TestARunFromMemoryLosesNoDecision(t *testing.T) {
+	threeRoles(t, func(c *strictCluster, leader, m, lagging *sim.Machine) {
+		c.isolate(lagging)
+		c.sleep(outageBefore)
+		c.kill(m)
+		c.retune = func(cfg *config.Config) { cfg.Persist.Backend = config.BackendNone }
+		c.start(m)
+		c.keepTrying(leader, "ann", promiseAfter)
+		c.isolate(leader)
+		c.kill(m)
+		c.connect(m, lagging)
+		c.start(m)
+		c.keepTrying(lagging, "ann", promiseAfter)
+		c.recover()
+	})
+}
