@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"os"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
@@ -42,6 +43,10 @@ func (p testParts) RestoredAll() bool                { return p.n.restoredAll() 
 func (p testParts) Hears(node string, w uint64) bool { return p.n.hears(node, w) }
 
 func (p testParts) SyncedJournal() map[string]int64 { return p.n.journal.Synced() }
+
+func (p testParts) SyncedLog() map[string]int64 { return p.n.logStore.Synced() }
+
+func (p testParts) SetLogSync(sync func(*os.File) error) { p.n.logStore.SetSync(sync) }
 
 func (p testParts) Commit(ctx context.Context, batches []durable.Batch) (durable.Receipt, error) {
 	return p.n.committer.Commit(ctx, batches)

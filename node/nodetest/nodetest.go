@@ -55,6 +55,16 @@ func SyncedJournal(n Node) map[string]int64 {
 	return testhook.Parts(n).(interface{ SyncedJournal() map[string]int64 }).SyncedJournal()
 }
 
+// SyncedLog is SyncedJournal for the log of strict limits.
+func SyncedLog(n Node) map[string]int64 {
+	return testhook.Parts(n).(interface{ SyncedLog() map[string]int64 }).SyncedLog()
+}
+
+// SetLogSync replaces the function that syncs a file of the log of strict limits, to simulate a slow or failing disk. It may sleep.
+func SetLogSync(n Node, sync func(*os.File) error) {
+	testhook.Parts(n).(interface{ SetLogSync(func(*os.File) error) }).SetLogSync(sync)
+}
+
 // Handler returns the HTTP API of a node that has no listeners.
 func Handler(n Node) (http.Handler, error) {
 	return testhook.Parts(n).(interface{ Handler() (http.Handler, error) }).Handler()

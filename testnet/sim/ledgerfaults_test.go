@@ -54,6 +54,7 @@ func (h *history) run(nextCall func() (*call, func(*call))) {
 	h.nextCall, h.lossy = nextCall, true
 	h.Net.Default(h.link)
 	h.note("%+v", h.link)
+	h.useSlowDisks()
 	for _, fault := range h.chooseFaults() {
 		m := h.victim()
 		h.load(8, 400*time.Millisecond, nil)

@@ -4,12 +4,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -317,14 +319,16 @@ func TestACopySurvivesACrashOfTheNodeThatReplacedAllOthers(t *testing.T) {
 	})
 }
 
-// breakDisk makes the writes of a node's journal and term fail.
+// breakDisk makes the writes of a node's journal, log and term fail.
 func (c *strictCluster) breakDisk(m *sim.Machine) (repair func()) {
 	journal, term := filepath.Join(m.Dir(), "journal"), filepath.Join(m.Dir(), "term.new", "blocked")
 	must(c.t, os.MkdirAll(journal, 0o700))
 	must(c.t, os.Rename(journal, journal+".kept"))
 	must(c.t, os.WriteFile(journal, nil, 0o600))
 	must(c.t, os.MkdirAll(term, 0o700))
+	nodetest.SetLogSync(m.Node, func(*os.File) error { return syscall.EIO })
 	return func() {
+		setSyncTime(m, 0)
 		must(c.t, os.RemoveAll(filepath.Dir(term)))
 		must(c.t, os.Remove(journal))
 		must(c.t, os.Rename(journal+".kept", journal))

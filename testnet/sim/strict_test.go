@@ -25,6 +25,7 @@ func TestStrictLimitsHoldUnderRandomFaults(t *testing.T) {
 				Loss: oneOf(c, 0, 0.02, 0.1, 0.2), Duplicate: oneOf(c, 0, 0.1), Reorder: oneOf(c, 0, 0.1)}
 			c.Net.Default(link)
 			c.note("%+v", link)
+			c.useSlowDisks()
 			c.loaded = true
 			c.pause(time.Second)
 			for range 2 {
@@ -99,6 +100,9 @@ func (c *strictCluster) kill(m *sim.Machine) {
 func (c *strictCluster) start(m *sim.Machine) {
 	c.note("start %s", m.Name)
 	must(c.t, c.Start(m))
+	if c.slowDisks {
+		c.slowDown(m)
+	}
 }
 
 func (c *strictCluster) stop(m *sim.Machine) {

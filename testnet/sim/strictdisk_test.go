@@ -7,13 +7,71 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/sim"
 )
+
+// cutPower is a crash that also loses the parts of the journal and of the log that are not synced yet.
+func (c *strictCluster) cutPower(m *sim.Machine) {
+	synctest.Wait()
+	synced := map[string]map[string]int64{"journal": nodetest.SyncedJournal(m.Node), "log": nodetest.SyncedLog(m.Node)}
+	c.note("power failure")
+	c.kill(m)
+	for dir, sizes := range synced {
+		for name, size := range sizes {
+			must(c.t, os.Truncate(filepath.Join(m.Dir(), dir, name), size))
+		}
+	}
+}
+
+// setSyncTime sets how long a running node needs to sync its log. By default that takes no virtual time, so no fault can fall between a write
+// and its sync.
+func setSyncTime(m *sim.Machine, d time.Duration) {
+	nodetest.SetLogSync(m.Node, func(*os.File) error {
+		time.Sleep(d)
+		return nil
+	})
+}
+
+func (c *strictCluster) useSlowDisks() {
+	c.slowDisks = true
+	for _, m := range c.roles() {
+		c.slowDown(m)
+	}
+}
+
+func (c *strictCluster) slowDown(m *sim.Machine) {
+	d := oneOf[time.Duration](c, 1, 5, 60) * time.Millisecond
+	c.note("%s syncs in %v", m.Name, d)
+	setSyncTime(m, d)
+}
+
+// Two voters allow an offer, and the one with the slow disk loses power right after the response. It then makes a majority with the third.
+func TestADecisionIsOnTwoDisksBeforeItsResponse(t *testing.T) {
+	for role, name := range []string{"a slow leader", "a slow follower"} {
+		t.Run(name, func(t *testing.T) {
+			playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
+				all := c.roles()
+				slow, fast, lagging := all[role], all[1-role], all[2]
+				c.isolate(lagging)
+				setSyncTime(slow, 200*time.Millisecond)
+				c.mustRedeem(fast, "ann")
+				c.isolate(fast)
+				c.cutPower(slow)
+				c.connect(slow, lagging)
+				c.start(slow)
+				c.keepTrying(lagging, "ann", promiseAfter)
+				c.mustRedeem(lagging, "unused")
+			})
+		})
+	}
+}
 
 // onlyOnOneDisk allows offers during an outage, and ends one of the two voters that have them. After change, that voter starts again
 // and reaches only the one that has missed them. The offer "saved" is only in its snapshot, and "last" is the last entry of its log.
@@ -89,13 +147,12 @@ func TestAVoterWithDamagedDataDoesNotCount(t *testing.T) {
 		files  string
 		damage func(string) error
 	}{
-		"no journal file": {"journal/0*", os.Remove}, "a short journal": {"journal/0*", cut}, "a damaged journal": {"journal/0*", flip},
+		"no log": {"log", os.RemoveAll}, "no log file": {"log/0*", os.Remove}, "a short log": {"log/0*", cut}, "a damaged log": {"log/0*", flip},
 		"no snapshot": {"snapshots", os.RemoveAll}, "a missing segment": {"snapshots/*", os.Remove}, "a damaged segment": {"snapshots/*", flip},
-		"no term": {"term", os.Remove}, "a damaged mark": {"journal/mark", flip},
 	} {
 		t.Run(name, func(t *testing.T) {
 			playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
-				lagging, unreachable := c.onlyOnOneDisk(1, c.kill, func(m *sim.Machine) {
+				lagging, unreachable := c.onlyOnOneDisk(1, c.cutPower, func(m *sim.Machine) {
 					paths, _ := filepath.Glob(filepath.Join(m.Dir(), tc.files))
 					must(c.t, tc.damage(paths[0]))
 				})

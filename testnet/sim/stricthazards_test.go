@@ -3,16 +3,12 @@ package sim_test
 import (
 	"fmt"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/openclaw/edge/node"
-	"github.com/openclaw/edge/node/nodetest"
 	"github.com/openclaw/edge/testnet/sim"
 )
 
@@ -32,17 +28,6 @@ func (c *strictCluster) isolate(m *sim.Machine) {
 }
 
 func (c *strictCluster) connect(a, b *sim.Machine) { c.Heal([]*sim.Machine{a}, []*sim.Machine{b}) }
-
-// cutPower is a crash that also loses the part of the journal that is not synced yet.
-func (c *strictCluster) cutPower(m *sim.Machine) {
-	synctest.Wait()
-	synced := nodetest.SyncedJournal(m.Node)
-	c.note("power failure")
-	c.kill(m)
-	for name, size := range synced {
-		must(c.t, os.Truncate(filepath.Join(m.Dir(), "journal", name), size))
-	}
-}
 
 func (c *strictCluster) mustRedeem(m *sim.Machine, key string) {
 	c.t.Helper()

@@ -43,6 +43,7 @@ type strictCluster struct {
 	joins     map[string][]string  // the join lists of machines that do not list all others, by name
 	store     *sharedStore         // nil: nodes have only their disks
 	snapshots bool                 // are taken while nodes run; at their random times, they would hide a missing journal from a story
+	slowDisks bool                 // each start gets a disk of a random speed
 	retune    func(*config.Config) // changes the config of the next start
 	outside   []*sim.Machine       // that the load balancer does not know yet
 
