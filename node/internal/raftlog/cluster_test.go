@@ -286,8 +286,7 @@ func (c *cluster) setVoters(names ...string) {
 	}
 }
 
-// await returns how much virtual time has passed.
-func (c *cluster) await(what string, done func() bool) time.Duration {
+func (c *cluster) await(what string, done func() bool) {
 	c.t.Helper()
 	began := time.Now()
 	for synctest.Wait(); !done(); synctest.Wait() {
@@ -299,7 +298,6 @@ func (c *cluster) await(what string, done func() bool) time.Duration {
 		}
 		time.Sleep(time.Millisecond + time.Since(began)/50)
 	}
-	return time.Since(began)
 }
 
 func (c *cluster) leader() (leader *testNode) {
@@ -331,11 +329,11 @@ func (c *cluster) propose(n *testNode, count int) {
 }
 
 // commit proposes entries, and waits until a node has applied them.
-func (c *cluster) commit(count int, on *testNode) time.Duration {
+func (c *cluster) commit(count int, on *testNode) {
 	c.t.Helper()
 	leader := c.leader()
 	c.propose(leader, count)
-	return c.await("a commit", func() bool { return read(c, &on.state) >= leader.number })
+	c.await("a commit", func() bool { return read(c, &on.state) >= leader.number })
 }
 
 // settle waits until exactly the wanted nodes vote, and have all that was ever applied.

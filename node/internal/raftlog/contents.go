@@ -28,7 +28,6 @@ func (p position) after(e *pb.Entry) position {
 type header struct {
 	log          uint64
 	self         Member
-	ballot       Ballot
 	note         []byte
 	sealed, lost bool
 	extra        []byte // see Store.SetExtra

@@ -16,7 +16,7 @@ const (
 	heartbeatTicks = 2
 	leaseTicks     = 12 // of silence, after which a follower grants votes
 	electionTicks  = 14 // of silence, after which the first follower campaigns; also the period of CheckQuorum
-	turnTicks      = 2  // between the campaigns of two voters: longer than a message takes
+	turnTicks      = 3  // between the campaigns of two voters: a message between regions, and a tick of skew
 	orderedTurns   = 3  // the other voters take random turns, so that many dead voters do not add up
 	retryTicks     = 4  // at least, between two rounds of PreVote
 	impairedTicks  = 10 // after which an impaired leader resigns

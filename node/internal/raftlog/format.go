@@ -15,7 +15,7 @@ import (
 //	│ CRC-32C (4) │ length (4) │ body │
 //	└─────────────┴────────────┴──────┘
 //
-//	header:   log | self | ballot number | founder | note | extra | sealed | lost | snapshot writer | values | base index | term | members
+//	header:   log | self | note | extra | sealed | lost | snapshot writer | values | base index | term | members
 //	update:   term | vote | commit | count | (index | term | is change | data)...
 //	manifest: file number | synced size
 const (
@@ -47,7 +47,6 @@ func cutRecord(b []byte) (body, rest []byte) {
 
 func (h header) appendTo(b []byte) []byte {
 	b = appendMember(appendUints(b, h.log), h.self)
-	b = appendBytes(appendUints(b, h.ballot.Number), h.ballot.Founder)
 	b = appendBytes(b, h.note)
 	b = appendBytes(b, h.extra)
 	b = appendUints(b, bit(h.sealed), bit(h.lost), h.needs.Writer, uint64(h.needs.Values), h.base.index, h.base.term)
@@ -57,7 +56,6 @@ func (h header) appendTo(b []byte) []byte {
 func decodeHeader(b []byte) (header, error) {
 	r := reader{rest: b}
 	h := header{log: r.uint(), self: r.member()}
-	h.ballot = Ballot{r.uint(), string(r.bytes())}
 	h.note, h.extra = r.bytes(), r.bytes()
 	h.sealed, h.lost = r.bool(), r.bool()
 	h.needs = Snapshot{r.uint(), int(r.uint())}

@@ -15,8 +15,8 @@ const MaxEntry = 7 << 20
 var (
 	// ErrDropped means that a proposal was not appended. Every later proposal for the same term is dropped too.
 	ErrDropped = errors.New("this node does not lead the log in that term")
-	// ErrSealed means that the store has a seal with a higher ballot.
-	ErrSealed = errors.New("the log is sealed with a higher ballot")
+	// ErrSealed means that the replica must not vote in this log again.
+	ErrSealed = errors.New("the log is sealed")
 	// ErrLost means that the replica must not vote under its Raft ID again.
 	ErrLost = errors.New("this node's replica of the log is lost")
 )
@@ -37,26 +37,11 @@ type Entry struct {
 	Data        []byte
 }
 
-// Ballot orders attempts to found a log. The zero value is the lowest.
-type Ballot struct {
-	Number  uint64
-	Founder string
-}
-
-// Less reports whether b is lower than other.
-func (b Ballot) Less(other Ballot) bool {
-	if b.Number != other.Number {
-		return b.Number < other.Number
-	}
-	return b.Founder < other.Founder
-}
-
 // Origin is the start of a replica.
 type Origin struct {
-	Log    uint64 // the log's ID
-	Self   Member // with an ID that has never been used in this log
-	Ballot Ballot // that founded the log
-	Note   []byte // stored for the caller
+	Log  uint64 // the log's ID
+	Self Member // with an ID that has never been used in this log
+	Note []byte // stored for the caller, which keeps its ballot there
 
 	// Voters and Term are the same on all founding voters, each of which must have the founding state on its disk. The first leader has a
 	// higher term. Without Voters, the replica starts empty and gets the state by Config.Copy. It then asks the leader to add it, unless Self
@@ -69,7 +54,6 @@ type Origin struct {
 type Info struct {
 	Log    uint64 // 0: no log, or one whose header is damaged
 	Self   Member
-	Ballot Ballot // of the last Seal or Create
 	Note   []byte // of the last Seal, Create or SetNote
 	Sealed bool
 	Lost   bool // the log or its snapshot is damaged, or Raft has panicked; the other fields describe the intact prefix

@@ -115,7 +115,7 @@ func (s *Store) Info() Info {
 	}
 	last := c.lastIndex()
 	return Info{
-		Log: c.log, Self: c.self, Ballot: c.ballot, Note: c.note, Sealed: c.sealed, Lost: c.lost,
+		Log: c.log, Self: c.self, Note: c.note, Sealed: c.sealed, Lost: c.lost,
 		Term: c.term, LastTerm: c.termAt(last), LastIndex: last, Commit: c.commit,
 		Members: c.membersAt(c.commit, from), LastMembers: c.membersAt(last, from),
 	}
@@ -130,31 +130,21 @@ func (s *Store) Entries() (entries []Entry) {
 	return entries
 }
 
-// Create durably replaces the log and its seal. It returns ErrSealed if the store is sealed with a higher ballot.
+// Create durably replaces the log and its seal.
 func (s *Store) Create(ctx context.Context, o Origin) error {
-	h := header{log: o.Log, self: o.Self, ballot: o.Ballot, note: slices.Clone(o.Note)}
+	h := header{log: o.Log, self: o.Self, note: slices.Clone(o.Note)}
 	if len(o.Voters) > 0 {
 		// Index 1 stands for the founding state, so an empty replica always begins with a copy.
 		h.base = position{index: 1, term: max(o.Term, 1), members: slices.Clone(o.Voters)}
 	}
-	return s.await(ctx, func() error {
-		old, _ := s.view()
-		if old.sealed && o.Ballot.Less(old.ballot) {
-			return ErrSealed
-		}
-		return s.reset(h)
-	})
+	return s.await(ctx, func() error { return s.reset(h) })
 }
 
-// Seal durably stops the replica from voting. It also works without a log. It returns ErrSealed if Info.Ballot is higher.
-func (s *Store) Seal(ctx context.Context, b Ballot, note []byte) error {
+// Seal durably stops the replica from voting, and replaces Info.Note in the same step. It also works without a log.
+func (s *Store) Seal(ctx context.Context, note []byte) error {
 	note = slices.Clone(note)
 	return s.await(ctx, func() error {
-		old, _ := s.view()
-		if b.Less(old.ballot) {
-			return ErrSealed
-		}
-		return s.rewrite(func(c *contents) { c.sealed, c.ballot, c.note = true, b, note })
+		return s.rewrite(func(c *contents) { c.sealed, c.note = true, note })
 	})
 }
 

@@ -143,5 +143,5 @@ func (g *Group) write(ctx context.Context, saved founding.Saved, origin *raftlog
 	case !saved.Log.Exists() && len(saved.Seals) == 0:
 		return store.Discard(ctx)
 	}
-	return store.Seal(ctx, raftlog.Ballot{}, note)
+	return store.Seal(ctx, note)
 }
