@@ -1,0 +1,110 @@
+package legacy
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/persist/datafile"
+)
+
+// Opened is what the previous run has left in the file `term`.
+type Opened struct {
+	Established bool
+	Term        uint64
+	Void        bool // an older release wrote the file last, so a log in this directory must be discarded
+}
+
+// Open reads the file `term`, and creates it if necessary. An empty path means that there is no data directory. ranBefore says that the
+// directory has a member list. Call it once, before gossip starts.
+func (b *Bridge) Open(path string, ranBefore bool) Opened {
+	if path == "" {
+		return Opened{}
+	}
+	var s saved
+	var stamped bool
+	content, err := datafile.Read(path, gossip.MaxCall)
+	if err == nil {
+		s, stamped, err = decodeFile(content)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // early releases wrote none without strict limits
+		s.established = true
+	case err != nil:
+		b.cfg.Log.Warn("cannot read the saved term of strict limits; continuing as a node without a disk", "file", path, "err", err)
+	}
+	s.established = s.established && ranBefore
+	void := err == nil && !stamped
+
+	b.mu.Lock()
+	b.file.path, b.file.saved = path, content
+	b.saved, b.void = s, void
+	b.save()
+	b.mu.Unlock()
+	// The file has to exist before the member list does, or the next run would take this one for an early release.
+	_ = b.file.wait() // a failure is logged, and Step retries
+	return Opened{Established: s.established, Term: s.term.number, Void: void}
+}
+
+// Discarded records that the void log is gone. A new one may be created once it has returned nil, or Failure does.
+func (b *Bridge) Discarded() error {
+	b.mu.Lock()
+	b.void = false
+	b.save()
+	b.mu.Unlock()
+	return b.file.wait()
+}
+
+// Failure returns why the file `term` cannot be written, or nil.
+func (b *Bridge) Failure() error { return b.file.failure() }
+
+// SetMark takes the note of the journal's mark, provided that all data on which it depends is loaded. Gossip must have joined.
+// Nil withdraws it.
+func (b *Bridge) SetMark(note []byte) {
+	m, err := decodeMark(note)
+	if err != nil || m.writer != b.cfg.Peers.View().Resumes {
+		m = mark{}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mark = m
+}
+
+// synced returns the epoch of the mark, unless this node has heard of another cluster's decisions since.
+func (b *Bridge) synced() epoch {
+	isNew := func(origin uint64) bool { return !slices.Contains(b.mark.origins, origin) }
+	if !b.saved.enrolled || slices.ContainsFunc(b.saved.origins, isNew) {
+		return epoch{}
+	}
+	return b.mark.synced
+}
+
+// record keeps the file such that an older release could continue from it.
+func (b *Bridge) record() {
+	s, own := &b.saved, &b.own
+	s.established = own.Established
+	if own.Led || own.HasLog && !s.exists() {
+		b.recordLog()
+	}
+	switch {
+	case own.Strict && own.Leaving:
+		s.stoppedAs = b.id
+	case own.Led || !own.Strict:
+		s.stoppedAs = 0
+	}
+	b.save()
+}
+
+func (b *Bridge) recordLog() {
+	s := &b.saved
+	if s.term.node != placeholder {
+		s.term.number++
+	}
+	s.term = term{number: max(s.term.number, b.own.Term), node: placeholder}
+	voters := slices.Compact(slices.Sorted(slices.Values(b.own.Voters)))
+	s.history = history{origins: s.allOrigins(), epoch: epoch{term: s.term}, voters: voters, used: true}
+	s.unmerged, s.enrolled = nil, b.own.HasLog
+}
+
+func (b *Bridge) save() { b.file.set(encodeFile(&b.saved, !b.void)) }

@@ -1,0 +1,160 @@
+package legacy
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+const (
+	// placeholder is the coordinator in every term that an upgraded node begins. No member has this ID, so older nodes never copy from it,
+	// and never count toward a majority again.
+	placeholder = 1
+
+	unnamed    = 0 // the origin of a history that has none of its own
+	maxOrigins = 16
+)
+
+// idOf identifies a member across restarts.
+func idOf(node string) uint64 { return xxhash.Sum64String(node) }
+
+// term is the period of one coordinator. The highest term wins.
+type term struct{ number, writer, node uint64 }
+
+func (t term) compare(o term) int {
+	return cmp.Or(cmp.Compare(t.number, o.number), cmp.Compare(t.writer, o.writer))
+}
+
+// epoch orders lists of voters.
+type epoch struct {
+	term    term
+	changes uint64
+}
+
+func (e epoch) compare(o epoch) int {
+	return cmp.Or(e.term.compare(o.term), cmp.Compare(e.changes, o.changes))
+}
+
+// history says who has the decisions of one cluster. Its slices are never changed in place.
+type history struct {
+	origins []uint64 // the writers of its first coordinator, and of those of the clusters that it has absorbed
+	epoch   epoch
+	voters  []uint64 // sorted IDs
+	used    bool     // something was decided
+}
+
+func (h history) exists() bool { return h.epoch != epoch{} }
+
+// isLog reports whether an upgraded node has chosen the voters.
+func (h history) isLog() bool { return h.epoch.term.node == placeholder }
+
+// isElected reports whether an older coordinator has chosen the voters.
+func (h history) isElected() bool { return h.exists() && !h.isLog() }
+
+func (h history) lists(id uint64) bool { return slices.Contains(h.voters, id) }
+
+func (h history) isUnnamed() bool { return slices.Equal(h.origins, []uint64{unnamed}) }
+
+// isSame reports whether two values describe one cluster. A log succeeds every cluster. The other rules are those of older nodes.
+func (h history) isSame(o history) bool {
+	if h.isLog() || o.isLog() {
+		return true
+	}
+	if h.isUnnamed() != o.isUnnamed() && (h.epoch.term == o.epoch.term || count(h.voters, o.lists) > 1) {
+		return true
+	}
+	return slices.ContainsFunc(h.origins, func(origin uint64) bool { return slices.Contains(o.origins, origin) })
+}
+
+// join returns the later of two values of one cluster, with the origins of both.
+func (h history) join(o history) history {
+	if o.epoch.compare(h.epoch) > 0 {
+		h, o = o, h
+	}
+	switch {
+	case h.isUnnamed():
+		h.origins = o.origins
+	case !o.isUnnamed():
+		h.origins = addOrigins(h.origins, o.origins)
+	}
+	h.used = h.used || o.used
+	return h
+}
+
+func addOrigins(origins, more []uint64) []uint64 {
+	for _, origin := range more {
+		if len(origins) < maxOrigins && !slices.Contains(origins, origin) {
+			origins = append(slices.Clip(origins), origin)
+		}
+	}
+	return origins
+}
+
+// saved is the content of the file `term`.
+type saved struct {
+	term term
+	history
+	unmerged []history // of other clusters that this one has met
+
+	established bool   // the node has the data of a cluster, or has made sure that there is none
+	enrolled    bool   // it has forgotten no term that it accepted as a voter
+	stoppedAs   uint64 // its ID if it has stopped cleanly, and has not caught up since
+}
+
+// histories returns all that a node knows, its own first.
+func (s *saved) histories() []history {
+	if !s.exists() {
+		return nil
+	}
+	return append([]history{s.history}, s.unmerged...)
+}
+
+// allOrigins returns the origins that a history needs to succeed all that the node knows.
+func (s *saved) allOrigins() (origins []uint64) {
+	for _, h := range s.histories() {
+		origins = addOrigins(origins, h.origins)
+	}
+	if len(origins) == 0 {
+		return []uint64{unnamed}
+	}
+	return origins
+}
+
+// learn merges a history that a peer knows. One without decisions is dropped in favor of another.
+func (s *saved) learn(heard history) {
+	var known []history
+	joined := heard
+	for _, h := range s.histories() {
+		if h.isSame(heard) {
+			joined = h.join(joined)
+		} else {
+			known = append(known, h)
+		}
+	}
+	if s.isSame(heard) {
+		known = slices.Insert(known, 0, joined)
+	} else {
+		known = append(known, joined)
+	}
+	latest := slices.MaxFunc(known, func(a, b history) int { return a.epoch.compare(b.epoch) })
+	known = slices.DeleteFunc(known, func(h history) bool { return !h.used })
+	if len(known) == 0 {
+		known = []history{latest}
+	}
+	s.enrolled = s.enrolled && s.isSame(known[0])
+	s.history, s.unmerged = known[0], known[1:]
+}
+
+func count[T any](all []T, counts func(T) bool) (n int) {
+	for _, v := range all {
+		if counts(v) {
+			n++
+		}
+	}
+	return n
+}
+
+func isMajority(voters []uint64, counts func(uint64) bool) bool {
+	return 2*count(voters, counts) > len(voters)
+}

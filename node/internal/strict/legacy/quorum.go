@@ -1,0 +1,147 @@
+package legacy
+
+import (
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+)
+
+// member is a node of the cluster.
+type member struct {
+	gossip.Member
+	id     uint64
+	status *status // nil: it is unreachable
+
+	older    bool // it does not use the log, or its version is unknown
+	tooOld   bool
+	votes    bool
+	replaced bool
+	waived   bool
+}
+
+// isRunning reports whether gossip has heard the member lately.
+func (m *member) isRunning() bool { return time.Since(m.HeardAt) < silence }
+
+// survey is what this node knows at one moment. Its rules are those of a takeover in the election.
+type survey struct {
+	self    status
+	hasLog  bool
+	members []*member // including this node
+	left    []string  // former members that stopped cleanly
+}
+
+func (s *survey) member(id uint64) *member {
+	i := slices.IndexFunc(s.members, func(m *member) bool { return m.id == id })
+	if i < 0 {
+		return nil
+	}
+	return s.members[i]
+}
+
+// statusOf returns nil unless a member is reachable, and can save a term.
+func (s *survey) statusOf(id uint64) *status {
+	m := s.member(id)
+	if m == nil || m.status == nil || m.status.failing {
+		return nil
+	}
+	return m.status
+}
+
+func (s *survey) isPresent(id uint64) bool { return s.statusOf(id) != nil }
+
+func (s *survey) reachableOlder() []*member {
+	return slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return !m.older || m.status == nil })
+}
+
+func (s *survey) olderVoters() int {
+	return count(s.members, func(m *member) bool { return m.older && m.votes })
+}
+
+// isInformed reports whether a node is present, and has all that it has confirmed in a history.
+func (s *survey) isInformed(id uint64, h history) bool {
+	peer := s.statusOf(id)
+	return peer != nil && peer.synced != epoch{} && peer.isElected() && peer.isSame(h)
+}
+
+// olderCanElect reports whether the older nodes can get a coordinator by themselves.
+func (s *survey) olderCanElect() bool {
+	if !slices.ContainsFunc(s.members, func(m *member) bool { return m.votes && !m.older }) {
+		return true
+	}
+	return isMajority(s.self.voters, func(id uint64) bool { return s.isInformed(id, s.self.history) && s.member(id).older })
+}
+
+func (s *survey) hasInformedMajority() bool {
+	for _, h := range s.self.histories() {
+		if !isMajority(h.voters, func(id uint64) bool { return s.isInformed(id, h) }) {
+			return false
+		}
+	}
+	return s.self.isElected()
+}
+
+// needs reports whether a member may have decisions of the election. Moving a vote does not move data, so that includes a replaced voter.
+func (s *survey) needs(m *member) bool {
+	if !m.older && !s.self.isElected() {
+		return false
+	}
+	mayList := func(h history) bool { return h.lists(m.id) || m.replaced && s.mayLackVoter(h) }
+	return m.votes || !m.waived && slices.ContainsFunc(s.self.histories(), mayList)
+}
+
+// mayLackVoter reports whether the last coordinator may have added a voter, decided with it alone, and lost the record of both with its disk.
+func (s *survey) mayLackVoter(h history) bool {
+	keptDisk := func(id uint64) bool { return !s.isPresent(id) || s.statusOf(id).enrolled }
+	return !keptDisk(h.epoch.term.node) && !isMajority(h.voters, keptDisk)
+}
+
+// obstacles returns the nodes that a takeover waits for.
+func (s *survey) obstacles() (missing, tooOld []string) {
+	if s.hasLog && s.self.isLog() || s.hasInformedMajority() {
+		return nil, nil
+	}
+	for _, m := range s.members {
+		switch {
+		case !s.needs(m) || s.isPresent(m.id):
+		case m.tooOld && m.isRunning():
+			tooOld = append(tooOld, m.Node)
+		default:
+			missing = append(missing, m.Node)
+		}
+	}
+	for _, h := range s.self.histories() {
+		missing = append(missing, s.missingLeavers(h)...)
+	}
+	slices.Sort(missing)
+	return slices.Compact(missing), tooOld
+}
+
+// missingLeavers returns the voters that stopped together with one that is back, unless a majority is. Each may have seen the others leave,
+// and must not start again as the whole cluster.
+func (s *survey) missingLeavers(h history) []string {
+	returned := func(id uint64) bool {
+		peer := s.statusOf(id)
+		return peer != nil && peer.stoppedAs == id && !peer.leaving
+	}
+	stoppedTogether := returned(s.self.id) || slices.ContainsFunc(h.voters, returned)
+	if !h.isElected() || !stoppedTogether {
+		return nil
+	}
+	leavers := slices.DeleteFunc(slices.Clone(s.left), func(node string) bool { return !h.lists(idOf(node)) })
+	remaining := len(leavers) + count(s.members, func(m *member) bool { return h.lists(m.id) && !m.waived })
+	if 2*count(h.voters, s.isPresent) > remaining {
+		return nil
+	}
+	return leavers
+}
+
+func (s *survey) isQuorum() bool {
+	missing, tooOld := s.obstacles()
+	return len(missing)+len(tooOld) == 0
+}
+
+// sources returns the peers that a takeover fences and copies from.
+func (s *survey) sources() []*member {
+	return slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return m.id == s.self.id || !s.needs(m) || !s.isPresent(m.id) })
+}
