@@ -1,4 +1,4 @@
-// Package release checks compatibility with the released commits, 667cf90, c8671d2, 4ab249f and 58d0024. Programs written against any of them keep
+// Package release checks compatibility with the released commits, 667cf90, c8671d2, 4ab249f, 58d0024 and d343fc4. Programs written against any of them keep
 // working, and the data that they stored opens completely.
 //
 //	what must keep working              test                                       what was released
@@ -11,6 +11,7 @@
 //	configs                             TestConfigsAreAccepted                     testdata/configs.txtar
 //	clusters during an upgrade          TestRollingUpgrade                         the commit itself, built from the git history
 //	                                    TestRollingUpgradeKeepsAccounts
+//	                                    TestStrictLimitsSurviveUpgradesAndRollbacks
 //	                                    TestUncheckedSettingsWorkInAMixedCluster
 //
 // These tests only look for what was released. TestAdditionsAreListed also requires that additions.txt lists each new name in the Go, npm

@@ -20,9 +20,10 @@ const (
 	secondRelease = "c8671d2"
 	thirdRelease  = "4ab249f"
 	fourthRelease = "58d0024"
+	fifthRelease  = "d343fc4"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease} // oldest first
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease} // oldest first
 
 const patience = time.Minute // for what takes seconds on a quiet machine
 

@@ -41,6 +41,7 @@ type fixture struct {
 	limits  string    // the config, without the section persist
 	clock   time.Time // at which the nodes start; zero: now
 	lost    string    // a file that is deleted from each data directory before the start; "": none
+	absent  string    // a node that is not started
 	env     []string  // variables that the config refers to
 }
 
@@ -85,6 +86,12 @@ func TestWhatWasStoredOpensWhole(t *testing.T) {
 		t.Run(secondRelease+"/"+store, func(t *testing.T) {
 			t.Parallel()
 			checkSecondRelease(t, store, time.Minute)
+		})
+	}
+	for _, archive := range []string{"solo-killed", "trio-killed", "trio-stopped", "trio-outage"} {
+		t.Run(fifthRelease+"/"+archive, func(t *testing.T) {
+			t.Parallel()
+			checkFifthRelease(t, archive)
 		})
 	}
 	t.Run(secondRelease+"/a year later", func(t *testing.T) {
@@ -138,6 +145,9 @@ func (f fixture) startOnDisks(t *testing.T, archive string) (nodes []*process.No
 	run(t, ".", "tar", "-xzmf", f.path(archive+".tar.gz"), "-C", dir)
 	homes, _ := filepath.Glob(dir + "/*")
 	for i, home := range homes {
+		if filepath.Base(home) == f.absent {
+			continue
+		}
 		replaceRosterAddresses(t, filepath.Join(home, "roster"))
 		if f.lost != "" {
 			run(t, home, "rm", f.lost)

@@ -12,7 +12,7 @@ const prepaidConfig = `version: %d
 keys: {org: {header: X-Org}}
 limits:
   - {name: credits, key: org, capacity: 0}
-  - {name: exact, key: org, capacity: 0, strict: true}
+  - {name: exact, key: org, capacity: 0, strict: %t}
   - {name: %s, key: org, capacity: 0}
 persist: {snapshot_every: 3s}
 `
@@ -23,9 +23,14 @@ func TestRollingUpgradeKeepsPrepaidBalances(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	before, today := releasedBinary(t, thirdRelease), process.Binary(t)
+	t.Run(thirdRelease, func(t *testing.T) { upgradePrepaidBalances(t, thirdRelease, false) }) // it cannot share strict limits with today's version
+	t.Run(fifthRelease, func(t *testing.T) { upgradePrepaidBalances(t, fifthRelease, true) })
+}
+
+func upgradePrepaidBalances(t *testing.T, release string, strict bool) {
+	before, today := releasedBinary(t, release), process.Binary(t)
 	version, third := 1, "spare"
-	config := func() string { return fmt.Sprintf(prepaidConfig, version, third) }
+	config := func() string { return fmt.Sprintf(prepaidConfig, version, strict, third) }
 	var nodes []*process.Node
 	for i, region := range regions {
 		o := process.Options{Node: fmt.Sprint("edge-", i+1), Region: region, Binary: before, Config: config()}

@@ -1,0 +1,118 @@
+package release_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/process"
+)
+
+const strictConfig = `version: 1
+limits: [{name: budget, capacity: 1000, window: lifetime, strict: true}]
+persist: {snapshot_every: 1h}
+`
+
+// strictCluster is three nodes that spend one strict budget.
+type strictCluster struct {
+	t     *testing.T
+	nodes []*process.Node
+	spent int
+}
+
+func startStrictCluster(t *testing.T, binary string) *strictCluster {
+	c := &strictCluster{t: t}
+	for i := range 3 {
+		o := process.Options{Node: fmt.Sprint("edge-", i+1), Binary: binary, Config: strictConfig}
+		if i > 0 {
+			o.Join = []string{c.nodes[0].Gossip}
+		}
+		c.nodes = append(c.nodes, process.Start(t, o))
+	}
+	whole(c.nodes, 1)
+	awaitCoordinator(c.nodes...)
+	c.spend(c.nodes...)
+	return c
+}
+
+// spend takes a token on each node. The response must count exactly the earlier takes.
+func (c *strictCluster) spend(nodes ...*process.Node) {
+	c.t.Helper()
+	for _, n := range nodes {
+		c.spent++
+		var body []byte
+		n.Eventually(patience, "allows a strict take", func() bool {
+			_, body, _ = ask(n, fmt.Sprint("POST /v1/take/budget/ann?idempotency_key=", c.spent))
+			return strings.Contains(string(body), `"allowed":true`)
+		})
+		if !strings.Contains(string(body), fmt.Sprintf(`"remaining":%d,`, 1000-c.spent)) {
+			c.t.Fatalf("%s: take %d: %s", n.Node, c.spent, body)
+		}
+	}
+}
+
+func restartAs(n *process.Node, binary string) {
+	n.Binary = binary
+	n.Restart()
+	n.Ready(patience)
+}
+
+func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	before, today := releasedBinary(t, fifthRelease), process.Binary(t)
+	c := startStrictCluster(t, before)
+	replace := func(stop func(*process.Node), binary string, nodes ...*process.Node) {
+		for _, n := range nodes {
+			began := time.Now()
+			stop(n)
+			restartAs(n, binary)
+			c.spend(c.nodes...)
+			t.Logf("%s was replaced within %v", n.Node, time.Since(began).Round(time.Second/10))
+		}
+	}
+	first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
+	replace((*process.Node).Stop, today, first, second, last)
+	replace((*process.Node).Stop, before, first, second)
+
+	// The older nodes are a majority, but must not decide without the only voter of the log.
+	for _, absence := range []struct{ begin, end func() }{
+		{last.Pause, last.Resume},
+		{last.Stop, func() { restartAs(last, before) }},
+	} {
+		absence.begin()
+		time.Sleep(3 * time.Second)
+		expect(t, first, "POST /v1/take/budget/bob", http.StatusTooManyRequests)
+		absence.end()
+		c.spend(c.nodes...)
+	}
+
+	// The last node still has a log in which it could elect itself.
+	replace((*process.Node).Kill, today, last)
+	if last.Metric("openclaw_strict_coordinator") != 0 {
+		t.Error("the log from before the rollback has a leader")
+	}
+	replace((*process.Node).Kill, today, second, first)
+}
+
+func TestDirectUpgradeOfStrictLimitsWaitsForTheLastNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	today := process.Binary(t)
+	c := startStrictCluster(t, releasedBinary(t, fourthRelease))
+	for _, n := range c.nodes[:2] {
+		n.Stop()
+		restartAs(n, today)
+	}
+	first, last := c.nodes[0], c.nodes[2]
+	first.Eventually(patience, "names the node to upgrade", func() bool { return strings.Contains(first.Logs(), "upgrade edge-3") })
+	expect(t, first, "POST /v1/take/budget/ann", http.StatusTooManyRequests)
+	c.spend(last)
+	last.Stop()
+	restartAs(last, today)
+	c.spend(c.nodes...)
+}
