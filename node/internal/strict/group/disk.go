@@ -32,7 +32,7 @@ func (g *Group) diskFailure() error {
 	if g.disk.writing && time.Since(g.disk.began) > saveHungAfter {
 		return errSaveHung
 	}
-	return cmp.Or(g.disk.err, g.replicaStatus().Err, g.data.Journal.Err(), g.advice.Failure)
+	return cmp.Or(g.disk.err, g.replicaStatus().Err, g.data.Journal.Err(), g.upgrade.Failure())
 }
 
 // load continues from what the previous run has stored.
@@ -40,7 +40,7 @@ func (g *Group) load(ctx context.Context) {
 	defer g.replayed.Store(true)
 	info := g.data.Store.Info()
 	var replayedTo uint64
-	if !g.predecessor.void {
+	if !g.upgrade.void.Load() {
 		replayedTo, _ = g.replay(ctx, info.Commit) // the replica retries the rest, and reports the error
 	}
 	saved, err := decodeSaved(info.Note)
@@ -48,7 +48,7 @@ func (g *Group) load(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.running, g.replayedTo = true, replayedTo
-	if err != nil || g.predecessor.void {
+	if err != nil || g.upgrade.void.Load() {
 		g.forget()
 		g.disk.dirty = info.Log != 0 || info.Sealed
 		return
@@ -132,6 +132,9 @@ func (g *Group) save(ctx context.Context) {
 }
 
 func (g *Group) write(ctx context.Context, saved founding.Saved, origin *raftlog.Origin) error {
+	if err := g.discardVoidLog(ctx); err != nil {
+		return err
+	}
 	store, note := g.data.Store, encodeSaved(&saved)
 	switch {
 	case origin != nil:

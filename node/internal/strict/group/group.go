@@ -9,7 +9,7 @@
 //	disk.go         saving seals, and creating logs
 //	leave.go        a graceful stop
 //	establish.go    making sure that a new node has not missed the data
-//	predecessor.go  the election of older releases
+//	upgrade.go      the election of older releases
 //	outage.go       why there is no leader
 //	metrics.go      the metrics of the group
 //	wire.go         the formats of statuses and of the saved state
@@ -30,6 +30,7 @@ import (
 	"github.com/openclaw/edge/node/internal/raftlog"
 	"github.com/openclaw/edge/node/internal/stream"
 	"github.com/openclaw/edge/node/internal/strict/founding"
+	"github.com/openclaw/edge/node/internal/strict/legacy"
 	"github.com/openclaw/edge/node/internal/strict/statecopy"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/refill"
@@ -47,6 +48,8 @@ type Machine interface {
 	Skipped()
 	// Receive gets what a peer has passed to Send. It does not block, and keeps msg.
 	Receive(from uint64, msg []byte)
+	// Floor returns the lowest ID of a batch that this node has not finished. An older coordinator waits for it before it stops.
+	Floor() uint64
 }
 
 // Config is what the group needs of the node.
@@ -117,8 +120,8 @@ type Group struct {
 	resumedAt     time.Time // when the ticks began, also after a pause of the process
 	replayedTo    uint64    // the next replica skips the entries up to this index
 	establishment establishment
-	predecessor   predecessor
-	advice        advice
+	upgrade       upgrade
+	advice        legacy.Advice
 	outage        outage
 }
 
@@ -129,6 +132,7 @@ func New(cfg Config, m Machine) *Group {
 		wake: make(chan struct{}, 1), applying: make(chan struct{}, 1), peers: map[uint64]*peer{},
 	}
 	g.streams = stream.New(stream.Config{Gossip: cfg.Peers, Receive: g.receive, Log: cfg.Log})
+	g.upgrade.Bridge = g.newBridge()
 	g.route.Store(newCurrentRoute(Route{}))
 	return g
 }
@@ -138,9 +142,11 @@ func (g *Group) Attach(d Data) { g.data = d }
 
 // Handlers returns the calls that the group answers.
 func (g *Group) Handlers() map[gossip.Method]gossip.Handler {
-	return map[gossip.Method]gossip.Handler{
-		methodEstablished: g.answerEstablished, methodStatus: g.answerStatus, methodApplyAll: g.answerApplyAll,
-	}
+	handlers := g.upgrade.Handlers()
+	handlers[methodEstablished] = g.answerEstablished
+	handlers[methodStatus] = g.answerStatus
+	handlers[methodApplyAll] = g.answerApplyAll
+	return handlers
 }
 
 // Wake makes the group look at the limits and the members at once.
@@ -168,6 +174,9 @@ func (g *Group) Rejoin() {
 // Counts reports whether this node is a voter that has caught up. If a node were ready before that, a rollout could stop the next one and
 // leave no majority.
 func (g *Group) Counts() bool {
+	if g.route.Load().Way == Legacy { // it gets no vote until more nodes are upgraded
+		return g.upgrade.settled.Load()
+	}
 	return g.route.Load().appliesLog() && g.replicaStatus().Voter
 }
 
@@ -175,7 +184,7 @@ func (g *Group) Counts() bool {
 func (g *Group) CanGetVote() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.own.Led || g.own.Attends {
+	if g.own.Led || g.own.Attends || g.isUpgrading() {
 		return true
 	}
 	leader := g.peers[g.own.route.Leader]
@@ -189,7 +198,7 @@ func (g *Group) Needs(node string) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.active || g.view.Needs(node)
+	return !g.active || g.view.Needs(node) || g.upgrade.Needs(node)
 }
 
 // Coordinator returns the name of the leader, or "" if this node reaches none.

@@ -25,6 +25,10 @@ func (g *Group) Leave() {
 // Retire gives up this node's Raft ID, and reports whether that is on the disk. Only then may the node leave the cluster: the others may
 // found a log without it, and those that have left must not form a second majority in the old one.
 func (g *Group) Retire() bool {
+	if !g.upgrade.MayLeave() {
+		g.cfg.Log.Info("stopping without leaving the cluster, because the nodes of an older release need this node's strict decisions")
+		return false
+	}
 	g.mu.Lock()
 	if !g.running { // the store may hold a vote
 		g.mu.Unlock()

@@ -80,8 +80,8 @@ func (g *Group) findRoute() Route {
 		}
 	}
 	switch {
-	case g.advice.Route.Way == Legacy:
-		return g.advice.Route
+	case g.advice.Coordinator != 0:
+		return g.legacyRoute()
 	case g.own.Attends:
 		return Route{Way: Wait}
 	case g.isBlocked(), g.lacksMajority():

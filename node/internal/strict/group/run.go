@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/internal/raftlog"
 	"github.com/openclaw/edge/node/internal/strict/founding"
@@ -52,6 +50,7 @@ func (g *Group) stop() {
 	g.setRoute(Route{Way: Fail})
 	g.mu.Unlock()
 	g.tasks.Wait()
+	g.upgrade.Wait()
 }
 
 // tick does all that is due, and returns the time until the next tick.
@@ -62,19 +61,20 @@ func (g *Group) tick(ctx context.Context) time.Duration {
 	g.updatePeers()
 	g.updateSaved()
 	g.updateActive()
-	g.consultPredecessor(ctx)
+	g.updateAdvice(ctx)
 	if g.active {
 		g.updateStatus()
 		g.takeStep(ctx)
 	}
 	g.superviseReplica(ctx)
 	g.save(ctx)
-	g.noteOutage(cmp.Or(waitsFor, g.advice.Why))
+	g.noteOutage(cmp.Or(waitsFor, g.upgradeObstacle()))
 	if !g.active {
 		g.setRoute(Route{Way: Wait})
 		return idleEvery
 	}
 	g.setRoute(g.findRoute())
+	g.wakeForNewRole()
 	g.publish()
 	g.sendStatuses(ctx)
 	if g.isSettled() {
@@ -171,7 +171,7 @@ func (g *Group) updateView() {
 		}
 		member := founding.Member{
 			Name: m.Node, Writer: m.Writer, NonVoter: m.NonVoter,
-			Votes: a.HasVote(m.Node), Replaced: a.IsReplaced(m.Node), Awaited: slices.Contains(g.advice.Await, xxhash.Sum64String(m.Node)),
+			Votes: a.HasVote(m.Node), Replaced: a.IsReplaced(m.Node),
 		}
 		if m.Writer == g.cfg.Writer {
 			member.Status = v.Self.Status

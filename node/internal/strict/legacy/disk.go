@@ -47,7 +47,7 @@ func (b *Bridge) Open(path string, ranBefore bool) Opened {
 	return Opened{Established: s.established, Term: s.term.number, Void: void}
 }
 
-// Discarded records that the void log is gone. A new one may be created once it has returned nil, or Failure does.
+// Discarded records that the void log is gone. A new one may be created once it has returned nil.
 func (b *Bridge) Discarded() error {
 	b.mu.Lock()
 	b.void = false
@@ -60,21 +60,21 @@ func (b *Bridge) Discarded() error {
 func (b *Bridge) Failure() error { return b.file.failure() }
 
 // SetMark takes the note of the journal's mark, provided that all data on which it depends is loaded. Gossip must have joined.
-// Nil withdraws it.
 func (b *Bridge) SetMark(note []byte) {
 	m, err := decodeMark(note)
 	if err != nil || m.writer != b.cfg.Peers.View().Resumes {
-		m = mark{}
+		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.mark = m
+	b.mark, b.rejoins = m, b.cfg.Peers.View().Rejoins
 }
 
-// synced returns the epoch of the mark, unless this node has heard of another cluster's decisions since.
+// synced returns the epoch of the mark, unless this node has been evicted, or has heard of another cluster's decisions since.
 func (b *Bridge) synced() epoch {
 	isNew := func(origin uint64) bool { return !slices.Contains(b.mark.origins, origin) }
-	if !b.saved.enrolled || slices.ContainsFunc(b.saved.origins, isNew) {
+	evicted := b.cfg.Peers.View().Rejoins != b.rejoins
+	if evicted || !b.saved.enrolled || slices.ContainsFunc(b.saved.origins, isNew) {
 		return epoch{}
 	}
 	return b.mark.synced

@@ -63,8 +63,16 @@ type Config struct {
 	Wake  func()                                     // asks for a Step, and does not block
 }
 
+// Role is this node's part in the log.
+type Role struct {
+	Led     bool // it has a route to the leader
+	Leads   bool
+	Founder bool // it would found a log now, or is doing so
+}
+
 // Own is the state of this node.
 type Own struct {
+	Role
 	Votes  Votes
 	Term   uint64   // of the log
 	Voters []uint64 // of the log, as hashes of their names
@@ -72,9 +80,6 @@ type Own struct {
 	Strict      bool // the cluster has strict limits
 	Established bool
 	HasLog      bool
-	Led         bool // it has a route to the leader of a log
-	Leads       bool
-	Founder     bool // it would found a log now, or is doing so
 	Leaving     bool
 }
 
@@ -106,6 +111,7 @@ type Bridge struct {
 	saved     saved
 	void      bool // see Opened
 	mark      mark
+	rejoins   int // when the mark was read
 	serial    uint64
 	peers     map[uint64]*peer // by writer
 	waived    map[uint64]bool  // writers that were replaced while no limit was strict

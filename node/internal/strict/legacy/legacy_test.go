@@ -53,7 +53,7 @@ func run(t *testing.T, name string, f func(*testing.T, *cluster)) {
 			c := &cluster{t: t}
 			c.b = &fake{version: upgradesFrom, status: status{id: idOf("b"), writer: 2, saved: s, synced: e, relays: true}}
 			c.c = &fake{version: upgradesFrom, status: status{id: idOf("c"), writer: 3, saved: s, synced: e, serving: true, working: true}}
-			c.own = Own{Votes: c, Strict: true, Established: true, Founder: true}
+			c.own = Own{Votes: c, Strict: true, Established: true, Role: Role{Founder: true}}
 			c.Bridge = New(Config{Node: "a", Writer: 1, Peers: c, Clock: c, Log: slog.New(slog.DiscardHandler),
 				Copy: c.copy, Floor: func() uint64 { return 1 }, Wake: func() {}})
 			c.saved = s
@@ -190,7 +190,7 @@ func TestTakeover(t *testing.T) {
 }
 
 func TestOlderNodesGetNoVote(t *testing.T) {
-	for name, own := range map[string]Own{"forwarder": {}, "candidate": {HasLog: true}, "follower": {Led: true}, "leader": {Led: true, Leads: true}} {
+	for name, own := range map[string]Own{"forwarder": {}, "candidate": {HasLog: true}, "follower": {Role: Role{Led: true}}, "leader": {Role: Role{Led: true, Leads: true}}} {
 		run(t, name, func(t *testing.T, c *cluster) {
 			own.Votes, own.Strict, own.Voters = c, true, ids("a", "b", "c")
 			c.own = own
@@ -215,7 +215,7 @@ func TestTermFile(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "term")
 		os.WriteFile(path, unhex(releasedFile+more), 0o600)
 		c.Open(path, true)
-		c.Step(t.Context(), Own{Votes: c, Strict: true, Established: true, Led: true, Term: 20, Voters: ids("a")})
+		c.Step(t.Context(), Own{Votes: c, Strict: true, Established: true, Role: Role{Led: true}, Term: 20, Voters: ids("a")})
 		c.Wait()
 		if !New(c.cfg).Open(path, true).Void {
 			t.Error("the log is valid again")

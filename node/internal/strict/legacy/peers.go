@@ -42,8 +42,8 @@ func (b *Bridge) survey() *survey {
 		}
 		m := &member{Member: known, id: idOf(known.Node), waived: b.waived[known.Writer]}
 		m.votes, m.replaced = b.own.Votes.HasVote(m.Node), b.own.Votes.IsReplaced(m.Node)
-		m.older = m.id != b.id && m.Version < logSince
-		m.tooOld = m.older && m.Version < upgradesFrom && b.cfg.Peers.VersionKnown(known)
+		m.older = m.id != b.id && m.Version < logSince && b.cfg.Peers.VersionKnown(known)
+		m.tooOld = m.older && m.Version < upgradesFrom
 		p := b.peers[m.Writer]
 		switch {
 		case m.id == b.id:
@@ -97,7 +97,7 @@ func (b *Bridge) poll(ctx context.Context, s *survey) {
 // call exchanges statuses with an older node. An upgraded one gets an empty request, and responds with its report.
 func (b *Bridge) call(ctx context.Context, m *member, p *peer) {
 	var request []byte
-	if m.older && b.cfg.Peers.VersionKnown(m.Member) {
+	if m.older {
 		b.mu.Lock()
 		own := b.statusFor(&p.status)
 		b.mu.Unlock()

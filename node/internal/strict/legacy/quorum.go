@@ -13,7 +13,7 @@ type member struct {
 	id     uint64
 	status *status // nil: it is unreachable
 
-	older    bool // it does not use the log, or its version is unknown
+	older    bool // it is known not to use the log; the founding protocol waits for the others
 	tooOld   bool
 	votes    bool
 	replaced bool

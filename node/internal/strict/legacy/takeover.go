@@ -22,12 +22,13 @@ const (
 
 // takeover is a founder's attempt to end the election.
 type takeover struct {
-	term    term // zero: there is no older node to fence
-	phase   phase
-	cancel  context.CancelFunc
-	sources []*member // fixed at the end of fencing, like what follows
-	epoch   epoch     // the last of the election
-	excused bool
+	term        term // zero: there is no older node to fence
+	phase       phase
+	olderVoters int // at the start
+	cancel      context.CancelFunc
+	sources     []*member // fixed at the end of fencing, like what follows
+	epoch       epoch     // the last of the election
+	excused     bool
 }
 
 // awaits reports whether a reachable older node has yet to save what the phase requires. It announces only what is on its disk.
@@ -75,7 +76,7 @@ func (b *Bridge) isDue(s *survey) bool {
 }
 
 func (b *Bridge) begin(s *survey) {
-	b.takeover = &takeover{cancel: func() {}}
+	b.takeover = &takeover{olderVoters: s.olderVoters(), cancel: func() {}}
 	if len(s.reachableOlder()) == 0 {
 		return
 	}
@@ -90,6 +91,8 @@ func (b *Bridge) hasFailed(s *survey) bool {
 	overtaken := slices.ContainsFunc(s.reachableOlder(), func(m *member) bool { return m.status.term.compare(t.term) > 0 })
 	lost := func(m *member) bool { return !s.isPresent(m.id) || s.member(m.id).Writer != m.Writer }
 	switch {
+	case s.olderVoters() > t.olderVoters: // the founding protocol does not wait for the new one
+		return true
 	case t.phase == fencing:
 		return !b.own.Founder || overtaken || !s.isQuorum()
 	case b.saved.isElected() && b.saved.epoch != t.epoch:
