@@ -24,34 +24,87 @@ func (s *Service) deliver(b *batch, requests []*request) {
 		b.operations, b.writes, b.after = append(b.operations, r.operations...), append(b.writes, r.writes...), max(b.after, r.after)
 	}
 	b.edition = s.Limiter.Edition().Number
-	var inDoubt group.Term // in which the batch may have been executed
-	for ctx.Err() == nil {
+	for {
 		route, routeCtx := s.Route()
-		if route.Way == group.Fail {
+		only := requests[0].term
+		switch {
+		case route.Way == group.Fail:
 			return
-		}
-		if route.Way != group.Wait {
-			if only := requests[0].term; only != (group.Term{}) && only != route.Term {
-				return
-			}
-			if inDoubt != (group.Term{}) && inDoubt != route.Term {
-				b.operations = repeatable(requests)
-			}
-			b.term, b.floor = route.Term, s.floor()
-			v := s.attempt(ctx, b)
+		case route.Way == group.Wait:
+		case only != (group.Term{}) && only != route.Term:
+			return
+		default:
+			b.term = route.Term
+			v := s.deliverInTerm(ctx, b)
 			if v.outcome == committed && len(v.results) == len(b.operations) {
 				handOut(&v, requests)
 				return
 			}
 			if v.outcome != refused {
-				inDoubt = route.Term
+				b.operations = repeatable(requests)
 			}
 		}
-		select {
-		case <-routeCtx.Done():
-		case <-time.After(retryAfter):
+		if !awaitRetry(ctx, routeCtx) {
+			return
 		}
 	}
+}
+
+// deliverInTerm repeats a batch until it is committed, or its term has no route any more. It watches the log throughout: when a leader dies, a
+// follower first tries a relay, and only its own log can then show that the batch was never executed.
+func (s *Service) deliverInTerm(ctx context.Context, b *batch) verdict {
+	w := s.applied.watch(b)
+	if w == nil {
+		return verdict{outcome: refused}
+	}
+	defer s.applied.unwatch(b.batchID, w)
+	inDoubt := false
+	for {
+		route, routeCtx := s.Route()
+		switch {
+		case route.Way == group.Fail:
+			return verdict{outcome: unknown}
+		case route.Way == group.Wait:
+		case route.Term != b.term && inDoubt:
+			return s.resolveDoubt(ctx, w)
+		case route.Term != b.term:
+			return verdict{outcome: refused}
+		default:
+			b.floor = s.floor()
+			v := s.attempt(ctx, b)
+			if v.outcome == committed {
+				return v
+			}
+			inDoubt = inDoubt || v.outcome != refused
+		}
+		if !awaitRetry(ctx, routeCtx) {
+			return verdict{outcome: unknown}
+		}
+	}
+}
+
+// resolveDoubt returns what this node's log says of a batch whose term has ended. A peer may have told of the next term just before its entry.
+func (s *Service) resolveDoubt(ctx context.Context, w *waiter) verdict {
+	if s.NonVoter || w.term.Log == 0 {
+		return verdict{outcome: unknown}
+	}
+	select {
+	case v := <-w.verdict:
+		return v
+	case <-time.After(resendAfter):
+	case <-ctx.Done():
+	}
+	return verdict{outcome: unknown}
+}
+
+// awaitRetry pauses, at most until the route changes. It returns false if ctx has ended.
+func awaitRetry(ctx, routeCtx context.Context) bool {
+	select {
+	case <-ctx.Done():
+	case <-routeCtx.Done():
+	case <-time.After(retryAfter):
+	}
+	return ctx.Err() == nil
 }
 
 // repeatable returns the operations of requests, with a gap for each that could count twice. Those stay undecided.
