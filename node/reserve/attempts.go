@@ -114,7 +114,14 @@ func (rec *reservation) stamp() uint64 {
 	return uint64(binary.BigEndian.Uint32(rec.ID[len(family{}):]))
 }
 
-// voidDuplicates leaves one attempt of a request in force. A key that is used again after its record has expired is a new request. Caller holds mu.
+// isSameRequest returns false if a key was used again after its record had expired. The leader's refund also cancels a take that only the
+// horizon has kept, because its response reports that take.
+func (r *Reservations) isSameRequest(rec, last *reservation) bool {
+	leaderRefunds := r.draft != nil && last.Request == reservations.Refund
+	return rec.made() <= last.KeptUntil() && (leaderRefunds || last.made() <= rec.KeptUntil())
+}
+
+// voidDuplicates leaves one attempt of a request in force. Caller holds mu.
 func (r *Reservations) voidDuplicates(of *reservation) {
 	if of.Request == reservations.Reserve || of.isLink() {
 		return
@@ -122,7 +129,7 @@ func (r *Reservations) voidDuplicates(of *reservation) {
 	all := r.attempts(of.ID)
 	last := slices.MaxFunc(all, compareAttempts)
 	for _, rec := range all {
-		if rec != last && !rec.Void && rec.Request != reservations.Reserve && last.made() <= rec.KeptUntil() && rec.made() <= last.KeptUntil() {
+		if rec != last && !rec.Void && rec.Request != reservations.Reserve && r.isSameRequest(rec, last) {
 			rec.Void = true
 			r.touch(rec, false)
 			r.note(rec, r.local())

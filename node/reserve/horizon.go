@@ -51,8 +51,10 @@ func (r *Reservations) raiseHorizon(to int64) {
 	if to <= h.at.Load() {
 		return
 	}
-	h.at.Store(to)
 	overdue, now := h.overdue, r.Wall().Unix()
+	if h.at.Swap(to) == 0 { // this node had saved none, so it learns only now how long the outage was
+		h.grace = max(h.grace, min(now-to, maxGrace))
+	}
 	h.overdue = nil
 	h.isDue.Store(false)
 	for _, at := range overdue {

@@ -184,7 +184,7 @@ func TestAReturningNodeDoesNotRepeatARefund(t *testing.T) {
 
 func TestARestoreCountsForTheNextStrictDecision(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, coordinator, _, _ *sim.Machine) {
-		l.newCall("budget", "ann", 30).take()
+		l.newCall("budget", "ann", 30).on(coordinator).take() // a follower responds before the leader has applied the take
 		file := l.operate(coordinator, "GET", "/-/backup", nil)
 		for _, m := range l.Machines {
 			l.kill(m)
