@@ -17,7 +17,7 @@ type Status struct {
 	Configs [][]Voter // the replica's voters, and those after each change that it has not applied; none: it has not learned them yet
 	Term    uint64    // the highest that it knows
 
-	Led      bool // it leads a log, or reaches the leader directly
+	Led      bool // its replica has a leader
 	Fit      bool // it could found a log now
 	Founding bool // it is founding the log of its last seal
 	Attends  bool // it reaches the founder of its last seal, which is still at work
@@ -48,7 +48,6 @@ type Member struct {
 	Votes    bool // it counts for the cluster's majority
 	Replaced bool // the voters have agreed that it is dead
 	NonVoter bool // this run of it never has a replica
-	Awaited  bool // it may have decisions from before the first log
 }
 
 // View is what one node knows at a moment.

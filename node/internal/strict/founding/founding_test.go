@@ -109,7 +109,6 @@ func TestNextStep(t *testing.T) {
 		{"a first start", fresh(), Propose},
 		{"a first start needs every voter", fresh().with("c", down), Rest},
 		{"or a majority with marks", excused, Propose},
-		{"and the voters of an older release", fresh().with("c", replaced).with("c", func(m *Member) { m.Awaited = true }), Rest},
 		{"only an eligible node founds", ineligible, Rest},
 		{"the first name founds", later, Rest},
 		{"a founder that a peer reaches is not replaced", fresh().with("b", func(m *Member) { m.Status.Attends = true }), Rest},

@@ -38,7 +38,7 @@ func (s *survey) isIntact(v Voter) bool { return s.isDurable(v.Name) && s.status
 // needs reports whether a member may have decisions that no other one has. Moving a vote does not move data, so that includes a replaced
 // member while a log lists it, or if a majority may have added it and lost the record of that.
 func (s *survey) needs(m Member) bool {
-	if m.Votes || m.Awaited && len(s.latest) == 0 {
+	if m.Votes {
 		return true
 	}
 	lostRecords := func(v Voter) bool { return s.isPresent(v) && s.statuses[v.Name].Self != v && !s.statuses[v.Name].Left }

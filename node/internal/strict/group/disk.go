@@ -32,7 +32,11 @@ func (g *Group) diskFailure() error {
 	if g.disk.writing && time.Since(g.disk.began) > saveHungAfter {
 		return errSaveHung
 	}
-	return cmp.Or(g.disk.err, g.replicaStatus().Err, g.data.Journal.Err(), g.upgrade.Failure())
+	replicaErr := g.replicaStatus().Err
+	if errors.Is(replicaErr, errCannotApply) {
+		replicaErr = nil
+	}
+	return cmp.Or(g.disk.err, replicaErr, g.data.Journal.Err(), g.upgrade.Failure())
 }
 
 // load continues from what the previous run has stored.

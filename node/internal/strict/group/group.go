@@ -5,6 +5,7 @@
 //	peers.go        exchanging statuses
 //	route.go        where a request goes
 //	replica.go      replaying, running and stopping the replica
+//	transport.go    messages on the streams, and their way around a broken link
 //	steps.go        carrying out the steps of package founding
 //	disk.go         saving seals, and creating logs
 //	leave.go        a graceful stop
@@ -90,6 +91,7 @@ type Group struct {
 	data      Data
 	machine   Machine
 	streams   *stream.Transport
+	detours   detours
 	takeovers prometheus.Counter
 	wake      chan struct{}
 	tasks     sync.WaitGroup
@@ -133,6 +135,7 @@ func New(cfg Config, m Machine) *Group {
 	}
 	g.streams = stream.New(stream.Config{Gossip: cfg.Peers, Receive: g.receive, Log: cfg.Log})
 	g.upgrade.Bridge = g.newBridge()
+	g.detours.via = map[uint64]detour{}
 	g.route.Store(newCurrentRoute(Route{}))
 	return g
 }
@@ -184,7 +187,7 @@ func (g *Group) Counts() bool {
 func (g *Group) CanGetVote() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.own.Led || g.own.Attends || g.isUpgrading() {
+	if g.own.Led && g.own.route.Way != Relayed || g.own.Attends || g.isUpgrading() {
 		return true
 	}
 	leader := g.peers[g.own.route.Leader]

@@ -82,7 +82,7 @@ func (g *Group) explain(waitsFor string) reason {
 	if len(gone) > 0 { // forget rejects the others, which may only be slow
 		o.Missing = gone
 	}
-	err := g.diskFailure()
+	err, replicaErr := g.diskFailure(), g.replicaStatus().Err
 	switch {
 	case o.Met && len(o.Missing) > 0:
 		return reason{fmt.Sprintf("two clusters have met, and it needs the usage from %s; %s", names(o.Missing), g.startOrForget(o.Missing)), true}
@@ -92,6 +92,8 @@ func (g *Group) explain(waitsFor string) reason {
 		return reason{"two clusters have met, and " + g.missingVoters(o), true}
 	case err != nil:
 		return reason{text: fmt.Sprintf("they have no coordinator, and it cannot write to its data directory (%v); repair the disk", err)}
+	case replicaErr != nil:
+		return reason{text: fmt.Sprintf("they have no coordinator, and %v; check that all nodes have the same limits", replicaErr)}
 	}
 	return reason{text: g.missingVoters(o)}
 }

@@ -38,6 +38,11 @@ func (p *peer) isSilent() bool {
 	return !p.isReachable() && !p.waitingSince.IsZero() && time.Since(p.waitingSince) > silence-statusEvery
 }
 
+// isOverdue reports whether the peer has missed a response, so that this node should prepare to do without it.
+func (p *peer) isOverdue() bool {
+	return !p.waitingSince.IsZero() && time.Since(p.waitingSince) > statusEvery+p.RTT
+}
+
 func (p *peer) isHeard() bool { return p.status != nil && time.Since(p.heardAt) < silence }
 
 // hears reports whether a recent status meets a condition.
@@ -69,6 +74,8 @@ func (g *Group) peerOf(m gossip.Member) *peer {
 
 // publish makes the changes of this node's status visible to its peers.
 func (g *Group) publish() {
+	next := g.peers[g.own.route.To]
+	g.own.overdue = next != nil && next.isOverdue()
 	encoded := g.own.encode()
 	if !bytes.Equal(encoded, g.encoded) {
 		g.encoded = encoded
@@ -86,6 +93,9 @@ func (g *Group) sendStatuses(ctx context.Context) {
 		p := g.peerOf(m)
 		watched := g.watches(p, settled)
 		due := watched && time.Since(p.calledAt) >= statusEvery
+		if due && !settled && g.saved.Runs() && !p.NonVoter {
+			g.streams.Send(p.Writer, nil) // so that an election does not have to connect first
+		}
 		interested := watched || time.Since(p.polledAt) < silence
 		if due || interested && p.told != g.serial && p.calls < 2 {
 			g.sendStatus(ctx, p, watched)
@@ -130,7 +140,7 @@ func (g *Group) sendStatus(ctx context.Context, p *peer, watched bool) {
 		if err != nil {
 			return
 		}
-		if !p.isReachable() || p.told != g.serial {
+		if !p.isReachable() || p.isOverdue() || p.told != g.serial {
 			g.Wake()
 		}
 		p.respondedAt, p.waitingSince = time.Now(), time.Time{}

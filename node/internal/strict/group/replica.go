@@ -2,6 +2,8 @@ package group
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 
@@ -9,11 +11,7 @@ import (
 	"github.com/openclaw/edge/node/internal/strict/founding"
 )
 
-// The first byte of a message on a stream says whom it is for.
-const (
-	forReplica byte = iota
-	forMachine
-)
+var errCannotApply = errors.New("it cannot apply an entry of their log")
 
 // replica is one run of this node's replica.
 type replica struct {
@@ -28,29 +26,6 @@ type replica struct {
 func (g *Group) Propose(t Term, data []byte) bool {
 	r := g.replica.Load()
 	return r != nil && r.log == t.Log && r.Propose(t.Number, data) == nil
-}
-
-// Send sends a message to the Machine of a peer, on the stream of the log. It does not block.
-func (g *Group) Send(to uint64, msg []byte) {
-	g.streams.Send(to, slices.Concat([]byte{forMachine}, msg))
-}
-
-func (g *Group) sendToReplica(node string, msg []byte) {
-	m, ok := g.memberNamed(node)
-	if ok && !m.NonVoter && !g.isOlder(m) {
-		g.streams.Send(m.Writer, slices.Concat([]byte{forReplica}, msg))
-	}
-}
-
-func (g *Group) receive(from uint64, msg []byte) {
-	r := g.replica.Load()
-	switch {
-	case len(msg) == 0:
-	case msg[0] == forMachine:
-		g.machine.Receive(from, msg[1:])
-	case msg[0] == forReplica && r != nil:
-		r.Receive(msg[1:])
-	}
 }
 
 func (g *Group) replicaStatus() raftlog.Status {
@@ -122,7 +97,10 @@ func (g *Group) startReplica(ctx context.Context) {
 			if e.Index <= replayedTo {
 				return nil
 			}
-			return g.machine.Apply(Term{Log: r.log, Number: e.Term}, e.Data)
+			if err := g.machine.Apply(Term{Log: r.log, Number: e.Term}, e.Data); err != nil {
+				return fmt.Errorf("%w: %w", errCannotApply, err)
+			}
+			return nil
 		},
 		Skipped: func(_, _ uint64) { g.machine.Skipped() },
 		Alone:   func() bool { return len(g.cfg.Peers.View().Members) == 1 },

@@ -123,11 +123,22 @@ func (g *Group) relayedRoute() (Route, bool) {
 	return r, true
 }
 
+// canRelay excludes a peer that is only slower to notice that the leader is gone, because a replica that waits learns what became of its batches.
 func (g *Group) canRelay(p *peer) bool {
 	if !p.isReachable() || !p.status.route.appliesLog() {
 		return false
 	}
-	return p.status.route.Leader != g.cfg.Writer && p.status.Log.Covers(g.saved.Log)
+	if p.status.overdue && g.saved.Runs() && p.Writer != g.own.route.To {
+		return false
+	}
+	own, theirs := g.replicaStatus(), p.status.route
+	if theirs.Term.Log == logID(g.saved.Log) && theirs.Term.Number < own.Term {
+		return false
+	}
+	if theirs.Way == Local && own.CaughtUp && own.Err == nil { // the stream is about to connect, or the leader has just failed
+		return false
+	}
+	return theirs.Leader != g.cfg.Writer && p.status.Log.Covers(g.saved.Log)
 }
 
 // isBetterRelay prefers a follower, which can tell what became of a batch if the leader fails.
@@ -136,6 +147,8 @@ func (g *Group) isBetterRelay(p, other *peer) bool {
 	switch {
 	case a.route.Term.Number != b.route.Term.Number:
 		return a.route.Term.Number > b.route.Term.Number
+	case p.isOverdue() != other.isOverdue():
+		return other.isOverdue()
 	case a.Leaving != b.Leaving:
 		return b.Leaving
 	case a.route.Way != b.route.Way:

@@ -75,6 +75,7 @@ func (g *Group) tick(ctx context.Context) time.Duration {
 	}
 	g.setRoute(g.findRoute())
 	g.wakeForNewRole()
+	g.updateDetour()
 	g.publish()
 	g.sendStatuses(ctx)
 	if g.isSettled() {
@@ -97,9 +98,8 @@ func (g *Group) updateActive() {
 
 // isSettled reports whether this node has the best route that it can get, and waits for nothing from its other peers.
 func (g *Group) isSettled() bool {
-	if g.hears(func(s *status) bool {
-		return len(s.Seals) > 0 || s.Log.Exists() && g.own.Led && !g.own.Log.Covers(s.Log)
-	}) {
+	cannotJoin := func(s *status) bool { return len(s.Seals) > 0 || g.own.Led && !g.own.Log.Covers(s.Log) }
+	if g.own.overdue || g.hears(cannotJoin) {
 		return false
 	}
 	if g.cfg.NonVoter {
@@ -126,7 +126,7 @@ func (g *Group) updateStatus() {
 		}
 	}
 	own.Attends = g.view.Attends()
-	own.Fit = !g.isSettled() && g.data.Limiter.HasStrict() && g.view.IsFit()
+	own.Fit = !g.isSettled() && g.view.IsFit()
 }
 
 // canShowSaved reports whether the replica obeys the saved state, and that is either on the disk or cannot be written.

@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math"
 	"slices"
 	"time"
@@ -94,7 +95,11 @@ func (g *Group) startTransfer(ctx context.Context, step founding.Step) {
 		case err == nil:
 			t.done, g.retryPause = true, 0
 		default:
-			g.cfg.Log.Debug("cannot copy the state of strict limits", "err", err)
+			level := slog.LevelDebug
+			if pause < maxRetryPause && 2*pause >= maxRetryPause { // once, when it has lasted
+				level = slog.LevelWarn
+			}
+			g.cfg.Log.Log(ctx, level, "cannot copy the state of strict limits; retrying", "err", err)
 			g.transfer, g.retryPause = nil, min(max(2*pause, tickEvery), maxRetryPause)
 		}
 	})

@@ -44,11 +44,12 @@ func decodeMessage(b []byte) (message, error) {
 
 type status struct {
 	founding.Status
-	route Route // peers do not get its field To
+	route   Route // peers do not get its field To
+	overdue bool  // the node to which the route leads has not responded in time
 }
 
 func (s *status) flags() []*bool {
-	return []*bool{&s.Led, &s.Fit, &s.Founding, &s.Attends, &s.Leaving, &s.Failing}
+	return []*bool{&s.Led, &s.Fit, &s.Founding, &s.Attends, &s.Leaving, &s.Failing, &s.overdue}
 }
 
 func (s *status) encode() []byte {

@@ -1,0 +1,100 @@
+package group
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/strict/codec"
+)
+
+// The first byte of a message on a stream says whom it is for.
+const (
+	forReplica byte = iota
+	forMachine
+	toForward // for the replica of the writer that follows
+	forwarded // from the replica of the writer that follows
+)
+
+// detours lead Raft's messages around a broken link to the leader. Without them, the follower would fall behind, and after the leader's
+// failure nothing could be committed until it had caught up.
+type detours struct {
+	mu  sync.Mutex
+	via map[uint64]detour // by the writer at the other end
+}
+
+type detour struct {
+	relay uint64
+	until time.Time
+}
+
+func (d *detours) renew(to, relay uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(d.via, func(_ uint64, old detour) bool { return now.After(old.until) })
+	d.via[to] = detour{relay, now.Add(3 * statusEvery)}
+}
+
+func (d *detours) find(to uint64) (relay uint64, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	found, ok := d.via[to]
+	return found.relay, ok && time.Now().Before(found.until)
+}
+
+// updateDetour uses this node's relay while the leader does not respond. The leader answers the same way.
+func (g *Group) updateDetour() {
+	route := g.own.route
+	leader := g.peers[route.Leader]
+	if route.Way == Relayed && leader != nil && leader.isSilent() {
+		g.detours.renew(route.Leader, route.To)
+	}
+}
+
+// Send sends a message to the Machine of a peer, on the stream of the log. It does not block.
+func (g *Group) Send(to uint64, msg []byte) {
+	g.streams.Send(to, slices.Concat([]byte{forMachine}, msg))
+}
+
+func (g *Group) sendToReplica(node string, msg []byte) {
+	m, ok := g.memberNamed(node)
+	if !ok || m.NonVoter || g.isOlder(m) {
+		return
+	}
+	if relay, ok := g.detours.find(m.Writer); ok {
+		g.streams.Send(relay, append(codec.Writer{toForward}.Uint(m.Writer), msg...))
+		return
+	}
+	g.streams.Send(m.Writer, slices.Concat([]byte{forReplica}, msg))
+}
+
+func (g *Group) receive(from uint64, msg []byte) {
+	if len(msg) == 0 {
+		return
+	}
+	r := codec.NewReader(msg[1:])
+	switch msg[0] {
+	case forMachine:
+		g.machine.Receive(from, r.Rest())
+	case forReplica:
+		g.deliver(r.Rest())
+	case toForward:
+		if to, ok := g.member(r.Uint()); ok {
+			g.streams.Send(to.Writer, append(codec.Writer{forwarded}.Uint(from), r.Rest()...))
+		}
+	case forwarded:
+		sender, ok := g.member(r.Uint())
+		if ok && g.route.Load().Way == Local {
+			g.detours.renew(sender.Writer, from)
+		}
+		g.deliver(r.Rest())
+	}
+}
+
+func (g *Group) deliver(msg []byte) {
+	if r := g.replica.Load(); r != nil {
+		r.Receive(msg)
+	}
+}
