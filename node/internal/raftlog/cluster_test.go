@@ -190,6 +190,9 @@ func (c *cluster) wipe(n *testNode) {
 func (c *cluster) send(from, to *testNode, msg []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.t.Failed() { // replicas that have diverged would reject each other's entries forever
+		return
+	}
 	if from.cut || to.cut || from.replica == nil {
 		return
 	}
