@@ -12,7 +12,10 @@ import (
 // still leads in the same term: one that has restarted meanwhile may have served less than it had applied. Only then does the library see the
 // snapshot, and acknowledge it.
 
-const offerTicks = 10 // between a leader's offers of a snapshot, which can be lost
+const (
+	offerTicks      = 10 // between a leader's offers of a snapshot, which can be lost
+	warnAfterCopies = 5  // that have failed in a row
+)
 
 // catchUp is a follower's copy.
 type catchUp struct {
@@ -20,6 +23,7 @@ type catchUp struct {
 	from   string
 	cancel context.CancelFunc // nil: Config.Copy has returned
 	done   chan error
+	failed int // copies in a row
 }
 
 func (c *catchUp) index() uint64 { return c.offer.GetSnapshot().GetMetadata().GetIndex() }
@@ -45,11 +49,16 @@ func (s *session) finishCopy(err error) {
 	c := &s.catchUp
 	c.cancel()
 	c.cancel = nil
-	if err != nil {
-		s.cfg.Logger.Debug("cannot copy the state of strict limits", "peer", c.from, "err", err)
-		c.offer = nil
+	if err == nil {
+		c.failed = 0
+		s.reportCopy()
+		return
 	}
-	s.reportCopy()
+	c.offer = nil
+	c.failed++
+	if c.failed == warnAfterCopies {
+		s.cfg.Logger.Warn("cannot copy the state of strict limits from their leader; this node confirms no decisions until a retry succeeds", "peer", c.from, "err", err)
+	}
 }
 
 func (s *session) reportCopy() {
