@@ -215,6 +215,7 @@ func TestEnvoySendsStrictChargesAndCreditsTogether(t *testing.T) {
 			if took := time.Since(began); took > 2*oneCall { // a charge also asks whether anything was left
 				t.Errorf("%s took %v", c.hits, took)
 			}
+			time.Sleep(roundTrip) // a follower applies an entry before the leader does
 			coordinator.Want("GET /v1/buckets/strict/u0", `"used":`+c.used+",")
 			coordinator.Want("GET /v1/buckets/strict/u29", `"used":`+c.used+",")
 		}
