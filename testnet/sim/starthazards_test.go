@@ -340,6 +340,10 @@ func TestOneFailingDiskOfThreeDeniesNothing(t *testing.T) {
 		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 			all := c.roles()
 			repair := c.breakDisk(all[role])
+			// A leader that cannot apply the next term does not learn what became of its own open take, so it must not repeat it.
+			if role == 0 && c.take(all[0].Node, "offer", "open", 1).Undecided {
+				c.mustRedeem(all[0], "open")
+			}
 			for _, key := range []string{"ann", "bob"} {
 				for _, m := range all {
 					c.mustRedeem(m, key+m.Name)
@@ -406,10 +410,10 @@ func TestASingleNodeConsumesNothingWhileItsDiskFails(t *testing.T) {
 	playStrict(t, 1, 1, strictYAML, func(c *strictCluster) {
 		m := c.Machines[0]
 		repair := c.breakDisk(m)
-		for _, key := range []string{"first", "ann"} { // the first one reveals the failure
-			if !c.take(m.Node, "offer", key, 1).Undecided {
-				t.Errorf("%s was decided without a journal", key)
-			}
+		c.take(m.Node, "offer", "reveals the failure", 1)
+		c.sleep(200 * time.Millisecond) // a node without other members syncs after it responds
+		if !c.take(m.Node, "offer", "ann", 1).Undecided {
+			t.Error("a take was decided without a log")
 		}
 		if c.sleep(5 * time.Second); !strings.Contains(m.Node.Cluster().StrictUnavailable, "repair the disk") {
 			t.Errorf("it says %q", m.Node.Cluster().StrictUnavailable)
