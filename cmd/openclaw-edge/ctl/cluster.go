@@ -161,7 +161,7 @@ func (*membersCmd) Help() string {
 CLOCK SKEW is how far the member's clock is ahead.
 
 Below the table are the refill speed of each partition policy on this node (0% means that refill has stopped) and the time of the last snapshot.
-If the cluster has strict limits and this node reaches their coordinator, its name is shown too.`
+If the cluster has strict limits and this node reaches their Raft leader, its name is shown too.`
 }
 
 func (*membersCmd) Examples() string {
@@ -203,7 +203,7 @@ func (*membersCmd) Run(s *session) error {
 	}
 	table(s.out, "NODE|REGION|STATE|LAG|ROUND TRIP|CLOCK SKEW", rows)
 	if c.Coordinator != "" {
-		s.say("coordinator of strict limits: %s", name(c.Coordinator))
+		s.say("leader of strict limits: %s", name(c.Coordinator))
 	}
 	if c.StrictUnavailable != "" {
 		s.say("%s", c.StrictUnavailable)
