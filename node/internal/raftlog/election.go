@@ -14,8 +14,8 @@ const (
 	tickEvery = 100 * time.Millisecond
 
 	heartbeatTicks = 2
-	leaseTicks     = 12 // of silence, after which a follower grants votes
-	electionTicks  = 14 // of silence, after which the first follower campaigns; also the period of CheckQuorum
+	leaseTicks     = 10 // of silence, after which a follower grants votes
+	electionTicks  = 12 // of silence, after which the first follower campaigns; also the period of CheckQuorum
 	turnTicks      = 3  // between the campaigns of two voters: a message between regions, and a tick of skew
 	orderedTurns   = 3  // the other voters take random turns, so that many dead voters do not add up
 	retryTicks     = 4  // at least, between two rounds of PreVote
@@ -63,6 +63,17 @@ func (s *session) hearLeader(m *pb.Message) {
 	}
 	s.election.lastLeader, s.election.silence = m.GetFrom(), 0
 	s.election.wait = electionTicks + s.turn()
+}
+
+// hearCandidate takes over the turn of a voter whose log is too short to get this replica's vote.
+func (s *session) hearCandidate(m *pb.Message) {
+	c, _ := s.store.view()
+	last := c.lastIndex()
+	behind := m.GetLogTerm() == c.termAt(last) && m.GetIndex() < last
+	isNext := s.role == raft.StateFollower && s.leader == raft.None && s.election.wait <= turnTicks
+	if behind && isNext {
+		s.election.wait = 0
+	}
 }
 
 func (s *session) tickElection() {

@@ -140,6 +140,8 @@ func (s *session) receiveRaft(ctx context.Context, from string, m *pb.Message) {
 			s.startCopy(ctx, from, m)
 			return
 		}
+	case pb.MsgPreVote:
+		s.hearCandidate(m)
 	case pb.MsgTimeoutNow:
 		if s.impaired != nil {
 			return
