@@ -118,3 +118,32 @@ func TestSurvivorOfTwoRestartsAlone(t *testing.T) {
 		c.commit(1, leader)
 	})
 }
+
+func TestCopyThatOutlastsSeveralSnapshotsCatchesUp(t *testing.T) {
+	simulate(t, func(c *cluster) {
+		leader, slow, _ := startCopying(c)
+		for range 30 {
+			c.commit(1, leader)
+			time.Sleep(time.Second)
+			c.snapshot(leader)
+		}
+		if copies := read(c, &slow.copies); copies != 1 || !slow.replica.Status().CaughtUp {
+			c.t.Errorf("%d copies, %+v", copies, slow.replica.Status())
+		}
+		if log, _ := leader.store.view(); len(log.entries) > 1 {
+			c.t.Errorf("the leader still holds %d entries", len(log.entries))
+		}
+	})
+}
+
+func TestEntriesKeptForCopyAreBounded(t *testing.T) {
+	simulate(t, func(c *cluster) {
+		leader, _, _ := startCopying(c)
+		c.commit(c.limits.full/2/entryOverhead, leader)
+		c.snapshot(leader)
+		time.Sleep(2 * time.Second)
+		if log, _ := leader.store.view(); len(log.entries) > 0 {
+			c.t.Errorf("the leader still holds %d entries", len(log.entries))
+		}
+	})
+}

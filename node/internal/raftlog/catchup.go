@@ -62,9 +62,11 @@ func (s *session) finishCopy(err error) {
 }
 
 func (s *session) reportCopy() {
-	if c := &s.catchUp; c.isComplete() {
-		s.send(c.from, message{kind: kindCopied, term: c.offer.GetTerm(), index: c.index()})
+	c, progress := &s.catchUp, kindCopying
+	if c.isComplete() {
+		progress = kindCopied
 	}
+	s.send(c.from, message{kind: progress, term: c.offer.GetTerm(), index: c.index()})
 }
 
 func (s *session) validateCopy(m message) {
@@ -92,6 +94,9 @@ func (s *session) tickCatchUp() {
 		c.offer = nil
 	default:
 		c.cancel()
+	}
+	if s.ticks%offerTicks == 0 {
+		s.expirePins()
 	}
 	if s.leads() && s.ticks%offerTicks == 0 {
 		s.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {

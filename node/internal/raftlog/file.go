@@ -24,6 +24,7 @@ type file struct {
 	out      *os.File // nil: the file has to be replaced before the next append
 	manifest *os.File // nil: it could not be opened
 	size     int64
+	unsynced bool                     // read has found records that may be only in the page cache
 	synced   atomic.Pointer[manifest] // may be read without the lock
 }
 
@@ -50,11 +51,21 @@ func (f *file) read() (contents, error) {
 	}
 	b, err = os.ReadFile(f.path())
 	c, intact := decodeFile(b)
+	f.unsynced = intact > 0 && synced != manifest{f.number, intact}
 	damaged := intact == 0 || f.number == synced.number && intact < synced.size
 	if err == nil && damaged {
 		err = fmt.Errorf("%s is damaged or truncated at offset %d", f.path(), intact)
 	}
 	return c, err
+}
+
+// syncInherited syncs the file that read has found.
+func (f *file) syncInherited() error {
+	out, err := os.OpenFile(f.path(), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.syncFile(out), out.Close())
 }
 
 // replace atomically and durably starts a new file, and deletes the others.

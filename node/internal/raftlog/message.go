@@ -15,6 +15,7 @@ const (
 	kindKept           // from the leader: the recipient has to keep its vote when it stops
 	kindCopied         // to the leader: the copy for index is complete
 	kindCopyValid      // the response, if the leader still leads in that term
+	kindCopying        // to the leader: the copy for index is under way
 	kinds
 )
 

@@ -32,6 +32,7 @@ type session struct {
 	election   election
 	catchUp    catchUp
 	membership membership
+	pins       map[string]pin // by follower
 }
 
 // runSession returns nil when ctx ends or the leader resigns. After a resignation, the other voters get the first chance to campaign.
@@ -41,7 +42,7 @@ func runSession(ctx context.Context, r *Replica, resigned bool) (err error) {
 	if applied.index < c.base.index {
 		applied = c.base
 	}
-	s := &session{Replica: r, hard: c.hardState, applied: applied}
+	s := &session{Replica: r, hard: c.hardState, applied: applied, pins: map[string]pin{}}
 	s.noteChanges(c.stored())
 	s.node, err = newRawNode(r.self.ID, r.store, &s.applied)
 	if err != nil {
@@ -118,6 +119,8 @@ func (s *session) receive(ctx context.Context, m message) {
 		s.send(m.from.Node, message{kind: kindHello})
 	case kindRemoved, kindKept:
 		s.receiveVerdict(m)
+	case kindCopying:
+		s.pinEntries(m)
 	case kindCopied:
 		s.validateCopy(m)
 	case kindCopyValid:
@@ -256,7 +259,7 @@ func (s *session) followStore() {
 		s.deliver(m.Responses...)
 	}
 	if c.unused > c.start.index {
-		s.store.edit(func(c *contents) { c.trim(s.applied.index) })
+		s.store.edit(func(c *contents) { c.trim(min(s.applied.index, s.lastUnpinned())) })
 	}
 	s.impaired = nil
 	if err := s.applyErr.Load(); err != nil {

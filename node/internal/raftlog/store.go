@@ -78,6 +78,7 @@ func (s *Store) Load(intact func(Snapshot) bool) (extra []byte) {
 		return nil
 	}
 	c, err := s.file.read()
+	s.syncInherited()
 	if !intact(c.needs) {
 		c.needs = Snapshot{} // a later log does not build on it
 		if c.log != 0 {
@@ -93,6 +94,16 @@ func (s *Store) Load(intact func(Snapshot) bool) (extra []byte) {
 	defer s.mu.Unlock()
 	s.contents, s.applied, s.writtenCommit = c, c.base, c.commit
 	return c.extra
+}
+
+// syncInherited precedes the replay. A process that crashed before its sync may have left an early commit, which holds only once it is synced.
+func (s *Store) syncInherited() {
+	if !s.file.unsynced {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), minHungAfter)
+	defer cancel()
+	_ = s.await(ctx, s.file.syncInherited) // the node has to start anyway, and the replica reports a failing disk
 }
 
 // Loaded is closed when Load has returned.

@@ -96,3 +96,19 @@ func TestSnapshotDoesNotTruncateLaterLog(t *testing.T) {
 		t.Errorf("%+v", c.header)
 	}
 }
+
+func TestLoadSyncsWhatACrashedProcessHasOnlyWritten(t *testing.T) {
+	s := filledStore(t)
+	for _, want := range []int{1, 0} {
+		next, syncs := NewStore(s.file.dir, s.log), 0
+		next.SetSync(func(*os.File) error {
+			syncs++
+			return nil
+		})
+		next.Load(func(Snapshot) bool { return true })
+		if syncs != want {
+			t.Errorf("%d syncs, want %d", syncs, want)
+		}
+		must(t, s.sync(t.Context()))
+	}
+}
