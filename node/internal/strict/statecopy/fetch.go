@@ -11,10 +11,11 @@ import (
 	"github.com/openclaw/edge/gossip"
 )
 
-// attempt is one call of Copy.
+// attempt is one call of Copy or Merge.
 type attempt struct {
 	*Copier
-	from gossip.Member
+	from     gossip.Member
+	journals bool
 }
 
 func (a *attempt) request(ctx context.Context, method gossip.Method, request []byte) ([]byte, error) {
@@ -47,7 +48,7 @@ func (a *attempt) fetch(ctx context.Context, o overview) (err error) {
 	if err == nil && o.hasLog {
 		err = a.fetchTopUps(ctx)
 	}
-	if err != nil {
+	if err != nil || !a.journals {
 		return err
 	}
 	return a.Journal.Sync(ctx)
@@ -55,7 +56,8 @@ func (a *attempt) fetch(ctx context.Context, o overview) (err error) {
 
 // keep merges and journals a page.
 func (a *attempt) keep(ctx context.Context, page state) error {
-	if _, err := a.records().Merge(page.buckets, page.reservations); err != nil {
+	_, err := a.records().Merge(page.buckets, page.reservations)
+	if err != nil || !a.journals {
 		return err
 	}
 	return a.journal(ctx, page.batches()...)
@@ -75,7 +77,9 @@ func (a *attempt) fetchDifferences(ctx context.Context, theirs summary) error {
 			return err
 		})
 	}
-	g.Go(func() error { return a.journalMatching(parts, own) })
+	if a.journals {
+		g.Go(func() error { return a.journalMatching(parts, own) })
+	}
 	if err := g.Wait(); err != nil {
 		return err
 	}

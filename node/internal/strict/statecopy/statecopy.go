@@ -78,10 +78,18 @@ func (c *Copier) Handlers() map[gossip.Method]gossip.Handler {
 // Copy merges the strict buckets, records and top-ups that a peer had at the call, and syncs them to the journal, including those that gossip had
 // already delivered. It also adopts the peer's horizon and strict clock, which the log stores: see Clocks.
 func (c *Copier) Copy(ctx context.Context, from gossip.Member) error {
+	return c.run(ctx, &attempt{Copier: c, from: from, journals: true})
+}
+
+// Merge is like Copy, but journals nothing. A founder merges many peers and then calls Sync, because their copies could fill its journal.
+func (c *Copier) Merge(ctx context.Context, from gossip.Member) error {
+	return c.run(ctx, &attempt{Copier: c, from: from})
+}
+
+func (c *Copier) run(ctx context.Context, a *attempt) error {
 	if err := c.Journal.Err(); err != nil {
 		return err
 	}
-	a := &attempt{c, from}
 	o, err := a.fetchOverview(ctx)
 	if err != nil {
 		return err

@@ -169,6 +169,29 @@ func TestACopyIsCompleteAndSynced(t *testing.T) {
 	}
 }
 
+func TestMergeLeavesTheJournalToSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		from, to := withReservations(t, 50), withReservations(t, 0)
+		var packer ledger.Packer
+		name := ledger.GrantName{Limit: "credits", Key: "alice", ID: "payment"}
+		packer.Add(&ledger.Grant{GrantName: name, Amount: crdt.Token, At: crdt.StampAt(time.Now()), Until: time.Now().Unix() + 3600}, 1<<30)
+		must(t, from.Customers.Records().Join(packer.Take(nil), func(uint32) {}))
+		to.Call = func(_ context.Context, _ gossip.Member, method gossip.Method, request []byte) ([]byte, error) {
+			return from.Handlers()[method](request)
+		}
+		must(t, to.Merge(t.Context(), gossip.Member{}))
+		if files := to.files.Synced(); len(files) > 0 {
+			t.Errorf("the journal has the files %v", files)
+		}
+		must(t, to.Sync(t.Context()))
+		next := to.afterPowerFailure()
+		topUps, _ := next.Customers.Records().Scan(0, nil, 2)
+		if next.index(0).summary != from.index(0).summary || len(topUps) != 1 {
+			t.Error("buckets, records or top-ups are missing")
+		}
+	})
+}
+
 func TestSyncSavesOwnState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := withReservations(t, 50)

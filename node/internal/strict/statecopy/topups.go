@@ -50,7 +50,7 @@ func (a *attempt) fetchTopUps(ctx context.Context) error {
 		if err == nil && len(page.batch) > 0 {
 			err = a.Customers.Records().Join(page.batch, func(uint32) {})
 		}
-		if err == nil {
+		if err == nil && a.journals {
 			err = a.journal(ctx, page.batches()...)
 		}
 		if err != nil || page.cursor == 0 {
