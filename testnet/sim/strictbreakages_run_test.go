@@ -15,11 +15,7 @@ func TestStrictBreakagesAreCaught(t *testing.T) {
 	for _, b := range strictBreakages {
 		t.Run(b.name, func(t *testing.T) {
 			replaced := overlay(t, root, b)
-			pkg := "./testnet/sim"
-			if strings.HasPrefix(b.name, "no fence") {
-				pkg = "./node/internal/strict"
-			}
-			cmd := exec.Command("go", "test", "-overlay", replaced, "-vet=off", "-count=1", "-timeout=30m", "-run", b.story, pkg)
+			cmd := exec.Command("go", "test", "-overlay", replaced, "-vet=off", "-count=1", "-timeout=30m", "-run", b.story, "./testnet/sim")
 			cmd.Dir = root
 			if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), b.law) {
 				t.Errorf("%s does not report %q:\n%s", b.story, b.law, out)

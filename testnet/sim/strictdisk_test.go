@@ -66,9 +66,21 @@ func TestADecisionIsOnTwoDisksBeforeItsResponse(t *testing.T) {
 				c.cutPower(slow)
 				c.connect(slow, lagging)
 				c.start(slow)
-				c.keepTrying(lagging, "ann", promiseAfter)
-				c.mustRedeem(lagging, "unused")
+				c.awaitDecision(lagging) // an undecided take could use up the offer unnoticed
+				c.take(lagging.Node, "offer", "ann", 1)
 			})
+		})
+	}
+}
+
+func TestTheOthersDecideBesideAHungDisk(t *testing.T) {
+	for role := range 2 {
+		playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
+			m := c.roles()[role]
+			setSyncTime(m, time.Minute)
+			c.take(m.Node, "offer", "ann", 1)
+			c.recover()
+			c.take(m.Node, "offer", "ann", 1)
 		})
 	}
 }

@@ -51,7 +51,43 @@ func TestAStrictCoordinatorReleasesNothingAlone(t *testing.T) {
 	})
 }
 
-func TestAStrictTakeoverCopiesWhatTheSuccessorMissed(t *testing.T) {
+func TestTwoOfFiveVotersReleaseNothing(t *testing.T) {
+	playStrict(t, 1, 5, strictYAML, func(c *strictCluster) {
+		all := c.roles()
+		c.Cut(all[:2], all[2:])
+		c.take(all[1].Node, "offer", "ann", 1)
+		c.mustRedeem(all[2], "ann")
+	})
+}
+
+// The follower sends its batch again, because the entry is late or because the leader has changed.
+func TestATakeWithoutAKeyCountsOnce(t *testing.T) {
+	for name, fault := range map[string]func(c *strictCluster, leader, origin *sim.Machine){
+		"a slow leader": func(_ *strictCluster, leader, _ *sim.Machine) { setSyncTime(leader, 600*time.Millisecond) },
+		"only the other follower gets the entry": func(c *strictCluster, leader, origin *sim.Machine) {
+			setSyncTime(leader, 100*time.Millisecond)
+			c.sleep(50 * time.Millisecond)
+			c.Cut([]*sim.Machine{leader}, []*sim.Machine{origin})
+			c.sleep(100 * time.Millisecond)
+			c.kill(leader)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			threeRoles(t, func(c *strictCluster, leader, origin, _ *sim.Machine) {
+				var allowed bool
+				c.clients.Go(func() { allowed = c.take(origin.Node, "budget", "ann", 7).Allowed })
+				fault(c, leader, origin)
+				c.clients.Wait()
+				c.recover()
+				if b, err := origin.Node.Look("budget", "ann"); err != nil || !allowed || b.Used.Whole() != 7 {
+					c.t.Errorf("a take of 7 counts %d; allowed: %v (%v)", b.Used.Whole(), allowed, err)
+				}
+			})
+		})
+	}
+}
+
+func TestAFailoverKeepsWhatOneFollowerMissed(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
 		c.isolate(successor)
 		c.mustRedeem(third, "ann")
@@ -62,7 +98,7 @@ func TestAStrictTakeoverCopiesWhatTheSuccessorMissed(t *testing.T) {
 	})
 }
 
-func TestARestartedNodeMakesNoStrictMajority(t *testing.T) {
+func TestARestartedVoterRemembersItsDecisions(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
 		c.isolate(successor)
 		c.mustRedeem(third, "ann")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node"
+	"github.com/openclaw/edge/node/nodetest"
 )
 
 const roundTrip = 80 * time.Millisecond
@@ -41,21 +42,30 @@ func TestAStrictLimitIsServedUnderOverload(t *testing.T) {
 	}
 }
 
+// bytesReplicated returns what gossip has sent, and what the followers have written to their logs. Stats does not count the log's streams.
+func (c *strictCluster) bytesReplicated() int {
+	bytes := int(bytesSent(c.Cluster))
+	for _, m := range c.roles()[1:] {
+		for _, size := range nodetest.SyncedLog(m.Node) {
+			bytes += int(size)
+		}
+	}
+	return bytes
+}
+
+// Followers repeat a denial. The leader does not: each of its own batches gets an entry.
 func TestAFloodOnAnEmptyStrictBucketSendsAlmostNothing(t *testing.T) {
 	farApart(t, func(c *strictCluster) {
-		sent := func(during func()) (bytes int) {
-			for _, m := range c.Machines {
-				bytes -= int(m.Node.Stats().BytesSent)
-			}
+		sent := func(during func()) int {
+			before := c.bytesReplicated()
 			during()
-			for _, m := range c.Machines {
-				bytes += int(m.Node.Stats().BytesSent)
-			}
-			return bytes
+			return c.bytesReplicated() - before
 		}
 		const lasts, interval = 2 * time.Second, 100 * time.Microsecond
 		c.overload(time.Second, 100*time.Millisecond, c.takes("offer"))
-		idle, flood := sent(func() { c.sleep(lasts) }), sent(func() { c.overload(lasts, interval, c.takes("offer")) })
+		followers := c.roles()[1:]
+		take := func(_ *node.Node, i int) bool { return c.take(followers[i%2].Node, "offer", "k", 1).Allowed }
+		idle, flood := sent(func() { c.sleep(lasts) }), sent(func() { c.overload(lasts, interval, take) })
 		if t.Logf("%d bytes with %d requests, %d without", flood, lasts/interval, idle); flood-idle > int(lasts/interval) {
 			t.Error("more than a byte for each request")
 		}
