@@ -10,7 +10,7 @@ import (
 )
 
 // Source extracts a commit below dir, once, and returns its directory. It skips the test if the commit is missing.
-func Source(t *testing.T, dir, commit string) string {
+func Source(t testing.TB, dir, commit string) string {
 	t.Helper()
 	if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
 		// testnet/test.sh counts these skips by the end of the message.
@@ -26,7 +26,7 @@ func Source(t *testing.T, dir, commit string) string {
 }
 
 // Binary builds a commit's openclaw-edge below dir, once, and returns its path.
-func Binary(t *testing.T, dir, commit string) string {
+func Binary(t testing.TB, dir, commit string) string {
 	t.Helper()
 	source := Source(t, dir, commit)
 	binary := filepath.Join(source, "openclaw-edge")
@@ -37,7 +37,7 @@ func Binary(t *testing.T, dir, commit string) string {
 }
 
 // run runs a command in a directory, and returns its output.
-func run(t *testing.T, dir, name string, args ...string) string {
+func run(t testing.TB, dir, name string, args ...string) string {
 	t.Helper()
 	var stderr strings.Builder
 	cmd := exec.Command(name, args...)
