@@ -149,11 +149,15 @@ func (d *draft) merge(from *reservation) {
 func (d *draft) openHolds(limit, key string) []hold {
 	var sum keyShare
 	if k := d.base.shares.find(limit, key); k != nil {
-		sum.open = slices.Clone(k.open)
+		sum.open = k.open
 	}
+	isCopy := false
 	for _, p := range d.table.places {
 		if p.rec == nil || p.rec.Key != key || p.rec.Limit != limit {
 			continue
+		}
+		if !isCopy {
+			sum.open, isCopy = slices.Clone(sum.open), true
 		}
 		if earlier := d.base.active(p.rec.ID); earlier != nil && earlier.open.tokens > 0 {
 			undone := earlier.open

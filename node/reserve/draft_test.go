@@ -137,3 +137,13 @@ func TestUnpaidAttemptsOfSeveralNodesArePaidOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestAFullTableStillAppliesTheLog(t *testing.T) {
+	leader := newTestLeader(t)
+	leader.edit(func(r *Reservations) { r.ReserveHere("", leader.asks("bench", 70), time.Minute) })
+	leader.bounds = bounds{}
+	leader.commit(1)
+	if held := leader.Reserved(leader.Find("bench"), "ann"); held != 70 {
+		t.Errorf("%d tokens are reserved, want 70", held)
+	}
+}

@@ -143,7 +143,11 @@ func (r *Reservations) ReserveHere(group string, asks []limiter.Ask, ttl time.Du
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.reserveAs(base, group, asks)
+	out, parts, err = r.reserveAs(base, group, asks)
+	if out.ID != "" && r.draft == nil && hasStrict(asks) { // the leader has to pay for the request, too
+		parts = append(parts, r.recordRequests(&limiter.Operation{Group: group, Asks: slices.Clone(asks)}, base)...)
+	}
+	return out, parts, err
 }
 
 // reserveAs makes a reservation with an ID. Caller holds mu.

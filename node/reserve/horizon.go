@@ -57,6 +57,10 @@ func (r *Reservations) raiseHorizon(to int64) {
 	}
 	h.overdue = nil
 	h.isDue.Store(false)
+	if len(overdue) > reviewMost { // the ticks do the rest, so that the log does not wait
+		r.due[r.second] = append(r.due[r.second], overdue[reviewMost:]...)
+		overdue = overdue[:reviewMost]
+	}
 	for _, at := range overdue {
 		if rec := r.at(at); rec != nil && now > rec.KeptUntil() { // otherwise its place has been reused
 			r.expire(rec, at)
@@ -95,9 +99,10 @@ func (r *Reservations) followClock(now int64) {
 	}
 }
 
-// isHalfFull reports whether half of a budget is used. Caller holds mu.
+// isHalfFull reports whether half of a budget is used. For idempotency keys, that is the smaller budget of callers without a token.
+// Caller holds mu.
 func (r *Reservations) isHalfFull() bool {
-	return r.size() > r.bounds.all/2 || r.requests(keysBudget) > r.bounds.keys/2
+	return r.size() > r.bounds.all/2 || r.requests(keysBudget) > r.bounds.keys/4
 }
 
 // endsByHorizon reports whether the horizon decides when a record is forgotten.

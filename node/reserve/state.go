@@ -17,7 +17,7 @@ func init() { private.StateOf = func(r any) private.State { return state{r.(*Res
 type state struct{ r *Reservations }
 
 func (s state) Apply(e private.Effects, made time.Time, spread bool) error {
-	_, err := s.r.merge(e, made, origin{isStored: true, spreads: spread})
+	_, err := s.r.merge(e, made, origin{isStored: true, spreads: spread, isLogged: true})
 	return err
 }
 
@@ -39,7 +39,7 @@ func (s state) Owed(most int) (parts []Part) {
 	return parts
 }
 
-// merge merges buckets and records in one step, and returns the IDs of the records. It returns an error if any that still counts was not kept.
+// merge merges buckets and records in one step, and returns the IDs of the records. It returns an error if a bucket was not kept.
 func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (parts []Part, err error) {
 	buckets := store.Committed{Batch: e.Buckets, Made: made, Spread: from.spreads}
 	if len(e.Records) == 0 {
@@ -57,11 +57,9 @@ func (r *Reservations) merge(e private.Effects, made time.Time, from origin) (pa
 	}
 	for _, in := range all {
 		parts = append(parts, in.ID)
-		if !r.joinLocked(in, now, from, func(uint32) {}) {
-			err = errNotKept
-		}
+		r.joinLocked(in, now, from, func(uint32) {})
 	}
-	return parts, err
+	return parts, nil
 }
 
 // Strict is the access of node/internal/strict to the records. It is for use within this module.
@@ -70,7 +68,7 @@ type Strict struct{ R *Reservations }
 // Merge merges the result of Pack in one step, and returns the records in it. It returns an error if anything that belongs to a strict limit was
 // not kept.
 func (s Strict) Merge(buckets, records []byte) (parts []Part, err error) {
-	return s.R.merge(private.Effects{Buckets: buckets, Records: records}, s.R.Wall(), origin{})
+	return s.R.merge(private.Effects{Buckets: buckets, Records: records}, s.R.Wall(), origin{isLogged: true})
 }
 
 // Pack returns buckets and records as of one moment. Each record brings its bucket.

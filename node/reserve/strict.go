@@ -1,7 +1,6 @@
 package reserve
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/openclaw/edge/crdt/reservations"
@@ -133,9 +132,7 @@ func (c *Items) StrictSums(each func(id uint32, name, state uint64)) {
 	c.r.sums(place.isUsed, c.r.mayBeStrict, each)
 }
 
-var errNotKept = errors.New("reserve: a reservation of a strict limit was not kept")
-
-// StoreStrict merges a batch, and returns the reservations in it. Unlike a merge from gossip, it returns an error if it drops one.
+// StoreStrict merges a batch, and returns the reservations in it. Unlike a merge from gossip, it keeps them even if the table is full.
 func (r *Reservations) StoreStrict(batch []byte) (parts []Part, err error) {
 	return Strict{r}.Merge(nil, batch)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/plan"
 )
 
 // Draft holds the buckets in the working copy of the leader of strict limits. A Store with a Draft shares the table, its locks and its counters
@@ -67,6 +68,8 @@ func (d *Draft) open(b row, l *Limit, key string) row {
 		// An entry that is already dirty is never put on the shard's list of changes.
 		own = &draftBucket{entry: entry{key: strings.Clone(key), series: b.series, segment: b.segment, dirty: dirtyBucket, Bucket: b.Clone()}}
 		d.buckets[draftKey{own.series, own.key}] = own
+	case l != nil && b.customer.Flags&plan.WasErased != 0 && d.store.isErased(l.Erasure(key), l, &own.Bucket):
+		own.Bucket = b.Clone() // purges do not reach the draft
 	case own.merged != stateOf(&b.Bucket):
 		own.merge(l, b.Clone())
 	}

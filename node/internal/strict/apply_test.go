@@ -63,3 +63,11 @@ func FuzzOperations(f *testing.F) {
 		}
 	})
 }
+
+func TestARelayDoesNotRefuseWhatItHasCommitted(t *testing.T) {
+	s := new(Service)
+	s.recall(&aBatch, verdict{outcome: committed})
+	if v := s.recall(&aBatch, verdict{outcome: refused}); v.outcome != committed {
+		t.Errorf("a repeated call got the outcome %d", v.outcome)
+	}
+}

@@ -237,5 +237,22 @@ func (s *Service) answerDecide(request []byte) ([]byte, error) {
 		defer cancel()
 		v = s.sendToLeader(ctx, &b)
 	}
+	v = s.recall(&received, v)
 	return v.encode(&received), nil
+}
+
+// recall returns the verdict on a relayed batch, given that of the latest attempt. Gossip repeats a call whose response was lost. If the term has
+// ended meanwhile, a refusal would make the sender repeat what was committed.
+func (s *Service) recall(b *batch, latest verdict) verdict {
+	key := struct {
+		batchID
+		group.Term
+	}{b.batchID, b.term}
+	if latest.outcome != refused {
+		s.relayed.Store(key, latest)
+		time.AfterFunc(Deadline, func() { s.relayed.Delete(key) })
+	} else if earlier, ok := s.relayed.Load(key); ok {
+		return earlier.(verdict)
+	}
+	return latest
 }

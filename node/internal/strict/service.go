@@ -48,6 +48,7 @@ type Service struct {
 	metrics metrics
 	denials denials
 	applied applied
+	relayed sync.Map    // see recall
 	inbox   chan *batch // of the leader
 	tasks   sync.WaitGroup
 	life    context.Context // ends with Run
