@@ -3,6 +3,7 @@ package strict
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/openclaw/edge/node/limiter"
@@ -15,6 +16,8 @@ import (
 const maxDenials = 10_000
 
 type denials struct {
+	refunds atomic.Uint64 // how often this node, as the leader, may have given tokens back
+
 	mu sync.Mutex
 	by map[string]*denial // by the encoded operation
 }
@@ -31,7 +34,11 @@ type denial struct {
 type limitsVersion struct {
 	edition   uint64
 	customers uint32
+	refunds   uint64 // see denials
 }
+
+// repeatsDenials reports whether a denial would cost messages. A single node decides each request.
+func (s *Service) repeatsDenials() bool { return len(s.Peers.View().Members) > 1 }
 
 func (d *denials) clear() {
 	d.mu.Lock()
@@ -64,7 +71,7 @@ func (s *Service) repeatOrSubmit(op *limiter.Operation, encoded []byte, began ti
 }
 
 func (s *Service) versionOf(op *limiter.Operation) limitsVersion {
-	return limitsVersion{s.Limiter.Edition().Hash, op.Asks[0].Limit.PlanChanges()}
+	return limitsVersion{s.Limiter.Edition().Hash, op.Asks[0].Limit.PlanChanges(), s.denials.refunds.Load()}
 }
 
 // remember completes and keeps d if its result is a denial, and otherwise forgets the last denial of the operation.

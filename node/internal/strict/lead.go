@@ -161,6 +161,9 @@ func (l *leader) tryBatch(b *batch) bool {
 	}
 	e := &entry{batch: b.batchID, writes: b.writes}
 	l.mergeShared(operations)
+	if slices.ContainsFunc(operations, func(op *operation) bool { return op != nil && !op.Kind.Takes() }) {
+		l.denials.refunds.Add(1)
+	}
 	e.effects, _ = l.edit(func(r *reserve.Reservations) { e.results = execute(r, operations) })
 	o.executed[b.serial] = e
 	l.propose(e)
@@ -193,6 +196,7 @@ func (l *leader) payOwed() {
 	}
 	effects, changed := l.edit(func(r *reserve.Reservations) { r.Review(owed) })
 	if changed || isDue {
+		l.denials.refunds.Add(1)
 		l.propose(&entry{effects: effects})
 	}
 }

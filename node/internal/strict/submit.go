@@ -62,7 +62,7 @@ func (s *Service) Forward(op *limiter.Operation) bool {
 	began := time.Now()
 	encoded := s.encodeOperation(op)
 	var result []byte
-	if op.Kind.Takes() && !s.Coordinates() && (!hasKey(op) || !(reserve.Keyed{R: s.Reservations}).Knows(op)) {
+	if op.Kind.Takes() && s.repeatsDenials() && (!hasKey(op) || !(reserve.Keyed{R: s.Reservations}).Knows(op)) {
 		var repeated bool
 		if result, repeated = s.repeatOrSubmit(op, encoded, began); repeated {
 			s.metrics.count("repeated", began)
