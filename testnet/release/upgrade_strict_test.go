@@ -15,7 +15,7 @@ limits: [{name: budget, capacity: 1000, window: lifetime, strict: true}]
 persist: {snapshot_every: 1h}
 `
 
-// strictCluster is three nodes that spend one strict budget.
+// strictCluster spends one strict budget.
 type strictCluster struct {
 	t     *testing.T
 	nodes []*process.Node
@@ -44,7 +44,7 @@ func (c *strictCluster) spend(nodes ...*process.Node) {
 		c.spent++
 		var body []byte
 		n.Eventually(patience, "allows a strict take", func() bool {
-			_, body, _ = ask(n, fmt.Sprint("POST /v1/take/budget/ann?idempotency_key=", c.spent))
+			_, body, _ = askWith(n, "POST /v1/take/budget/ann", http.Header{"Idempotency-Key": {fmt.Sprint(c.spent)}})
 			return strings.Contains(string(body), `"allowed":true`)
 		})
 		if !strings.Contains(string(body), fmt.Sprintf(`"remaining":%d,`, 1000-c.spent)) {
@@ -65,6 +65,11 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 	}
 	before, today := releasedBinary(t, fifthRelease), process.Binary(t)
 	c := startStrictCluster(t, before)
+	for i, binary := range []string{before, today} {
+		o := process.Options{Node: fmt.Sprint("sidecar-", i), Binary: binary, Join: []string{c.nodes[0].Gossip}}
+		o.Config = strictConfig + "gossip: {vote: false}\n"
+		c.nodes = append(c.nodes, process.Start(t, o))
+	}
 	replace := func(stop func(*process.Node), binary string, nodes ...*process.Node) {
 		for _, n := range nodes {
 			began := time.Now()
@@ -75,6 +80,8 @@ func TestStrictLimitsSurviveUpgradesAndRollbacks(t *testing.T) {
 		}
 	}
 	first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
+	replace((*process.Node).Stop, today, first)
+	replace((*process.Node).Stop, before, first) // before there is a log
 	replace((*process.Node).Stop, today, first, second, last)
 	replace((*process.Node).Stop, before, first, second)
 
