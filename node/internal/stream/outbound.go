@@ -12,6 +12,7 @@ const (
 	maxQueued      = 16384 // messages for one peer
 	maxQueuedBytes = 4 * MaxMessage
 	redialDelay    = 100 * time.Millisecond
+	maxRedialDelay = 2 * time.Second
 	idleTimeout    = time.Minute
 )
 
@@ -21,6 +22,7 @@ type outbound struct {
 	to        uint64
 	wake      chan struct{}
 	connected atomic.Bool
+	minDelay  time.Duration // of the next backOff
 
 	// Transport.mu guards these.
 	queue [][]byte
@@ -64,15 +66,34 @@ func (o *outbound) run(ctx context.Context) {
 		if err == nil {
 			continue
 		}
-		o.connected.Store(false)
+		if o.connected.Swap(false) {
+			o.minDelay = 0
+		}
 		o.t.dropped.Add(uint64(len(o.take(nil))))
 		o.t.cfg.Log.Debug("stream to a peer failed", "writer", o.to, "err", err)
-		select {
-		case <-ctx.Done():
+		if !o.backOff(ctx) {
 			return
-		case <-time.After(redialDelay):
 		}
 	}
+}
+
+// backOff waits until gossip has seen the link work since the failure, or for maxRedialDelay. The wait grows while gossip works and
+// connections still fail. It returns false if ctx ends.
+func (o *outbound) backOff(ctx context.Context) bool {
+	failedAt := time.Now()
+	for time.Since(failedAt) < maxRedialDelay {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(redialDelay):
+		}
+		peer, _ := o.t.member(o.to)
+		if peer.ProvenAt.After(failedAt) && time.Since(failedAt) >= o.minDelay {
+			o.minDelay += redialDelay
+			break
+		}
+	}
+	return true
 }
 
 // connect serves one connection. It returns nil if this node ended it on purpose.

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -175,6 +176,16 @@ func TestRevokedPeerIsDisconnected(t *testing.T) {
 			b.expect(t, 0)
 		})
 	}
+}
+
+func TestRefusedConnectionsBackOff(t *testing.T) {
+	withPair(t, "", "", func(t *testing.T, _ *memnet.Network, a, b peer) {
+		b.gossip.AcceptStreams(func(net.Conn) bool { return false })
+		a.count(2, 0, 6000)
+		if dials := a.dials.Load(); dials > 50 {
+			t.Errorf("%d connections in a minute", dials)
+		}
+	})
 }
 
 func TestIdleConnectionClosesAndReopens(t *testing.T) {
