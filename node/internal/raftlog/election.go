@@ -70,8 +70,9 @@ func (s *session) hearCandidate(m *pb.Message) {
 	c, _ := s.store.view()
 	last := c.lastIndex()
 	behind := m.GetLogTerm() == c.termAt(last) && m.GetIndex() < last
-	isNext := s.role == raft.StateFollower && s.leader == raft.None && s.election.wait <= turnTicks
-	if behind && isNext {
+	leaderless := s.role == raft.StateFollower && s.leader == raft.None
+	isNext := s.turn() == turnTicks && s.election.wait <= 2*turnTicks // the timers of two voters differ by less than a turn
+	if behind && leaderless && isNext {
 		s.election.wait = 0
 	}
 }

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -29,12 +30,19 @@ type writer struct {
 	began   int    // the tick at which current started
 	start   chan *write
 	done    chan error
-	held    []*pb.Message // appends whose entries the leader has not synced yet
+	held    []*pb.Message         // appends whose entries the leader has not synced yet
+	large   map[uint64]sentAppend // the last large append to each follower
+}
+
+type sentAppend struct {
+	term, index uint64
+	tick        int
 }
 
 func (s *session) startWriter(ctx context.Context) {
 	start, done := make(chan *write, 1), make(chan error, 1)
 	s.writer.start, s.writer.done = start, done
+	s.writer.large = map[uint64]sentAppend{}
 	go func() {
 		for {
 			select {
@@ -108,11 +116,31 @@ func (s *session) sendSynced() {
 	last := c.lastIndex()
 	s.writer.held = slices.DeleteFunc(s.writer.held, func(m *pb.Message) bool {
 		synced := c.termAt(last) == m.GetTerm() && m.GetIndex()+uint64(len(m.Entries)) <= last
-		if synced {
+		if synced && !s.repeatsLargeAppend(m) {
 			s.deliver(m)
 		}
 		return synced || m.GetTerm() < s.hard.term
 	})
+}
+
+// repeatsLargeAppend reports whether an append is probably still on its way, and otherwise records it. The library repeats a probe after each
+// heartbeat, and on a slow link the duplicates would delay the entries behind them.
+func (s *session) repeatsLargeAppend(m *pb.Message) bool {
+	const large, repeatTicks = 32 << 10, 6
+	size := 0
+	for _, e := range m.Entries {
+		size += len(e.Data)
+	}
+	if size < large {
+		return false
+	}
+	maps.DeleteFunc(s.writer.large, func(_ uint64, sent sentAppend) bool { return s.ticks-sent.tick >= repeatTicks })
+	last := s.writer.large[m.GetTo()]
+	if last.term == m.GetTerm() && last.index == m.GetIndex() {
+		return true
+	}
+	s.writer.large[m.GetTo()] = sentAppend{m.GetTerm(), m.GetIndex(), s.ticks}
+	return false
 }
 
 // tickWriter schedules what was postponed, and detects a hung disk.
