@@ -55,6 +55,7 @@ type View struct {
 	Self    Member
 	Members []Member // sorted by node name, including Self
 	Left    []string // former members that stopped cleanly
+	Attempt uint64   // counts the copies, so that a node tries another source after a failure
 
 	Eligible bool // this node is established, and reaches a majority of the members that vote
 	Excused  bool // a majority is known to have all decisions from before the first log
@@ -152,6 +153,8 @@ func (v *View) joinSource() (source Member, ok bool) {
 	if v.Self.NonVoter || own.Leaving || own.Failing {
 		return Member{}, false
 	}
+	var sources []Member
+	var highest Ballot
 	for _, m := range v.Members {
 		if !m.isReachable() || !m.Status.Runs() || !own.CanJoin(m.Status.Log) {
 			continue
@@ -161,11 +164,17 @@ func (v *View) joinSource() (source Member, ok bool) {
 		if joined || !m.Status.Led && !own.isInitialVoter(l) {
 			continue
 		}
-		if !ok || l.Ballot.Compare(source.Status.Log.Ballot) > 0 {
-			source, ok = m, true
+		if l.Ballot.Compare(highest) > 0 {
+			sources, highest = nil, l.Ballot
+		}
+		if l.Ballot == highest {
+			sources = append(sources, m)
 		}
 	}
-	return source, ok
+	if len(sources) == 0 {
+		return Member{}, false
+	}
+	return sources[(v.Self.Writer+v.Attempt)%uint64(len(sources))], true
 }
 
 // proposal returns a log that succeeds all that the reachable members know.
@@ -204,10 +213,13 @@ func (v *View) continueFounding() Step {
 	if !sealed.supports(l) {
 		return Step{}
 	}
-	step := Step{Action: Merge, Log: l, Latest: sealed.latest}
+	step := Step{Action: Merge, Log: l, Latest: slices.Clone(sealed.latest)}
 	for _, m := range sealed.members {
 		step.Log.Base = max(step.Log.Base, m.Status.Term)
 		step.Log.Used = step.Log.Used || m.Status.Log.Used
+		if slices.ContainsFunc(sealed.latest, m.completes) {
+			step.Latest = append(step.Latest, m)
+		}
 		if m.Name != v.Self.Name && (m.canSeal() || sealed.needs(m)) {
 			step.Sources = append(step.Sources, m)
 		}

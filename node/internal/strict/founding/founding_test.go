@@ -175,6 +175,22 @@ func TestTheFounderMergesAllStatesAndTheLatestReplicaOfEachCluster(t *testing.T)
 	}
 }
 
+func TestAnIntactPrefixCompletesADamagedReplica(t *testing.T) {
+	c := newCluster("abc").with("a", at(3, 7)).with("a", damaged).with("b", at(3, 7)).with("c", at(2, 9))
+	if got := namesOf(c.propose("bc").next().Latest); got != "ab" {
+		t.Errorf("it applies %q", got)
+	}
+}
+
+func TestAnotherAttemptJoinsThroughAnotherSource(t *testing.T) {
+	c := newCluster("abc").with("a", wiped).with("bc", led)
+	first := namesOf(c.next().Sources)
+	c.Attempt++
+	if namesOf(c.next().Sources) == first {
+		t.Errorf("it copies from %q again", first)
+	}
+}
+
 func TestOnlyAnInitialVoterKeepsItsID(t *testing.T) {
 	l := logOf(1, 2, "ab")
 	for _, m := range newCluster("abc").with("abc", sealed(l)).with("b", damaged).Members {

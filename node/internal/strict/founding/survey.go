@@ -52,6 +52,13 @@ func (m Member) isAsRecentAs(o Member) bool {
 	return m.Status.Log.Covers(o.Status.Log)
 }
 
+// completes reports whether m has an intact prefix of a replica that may have lost its own start with its snapshot.
+func (m Member) completes(latest Member) bool {
+	own, other := m.Status, latest.Status
+	isPrefix := own.Log.Ballot == other.Log.Ballot && own.Last.Term == other.Last.Term
+	return isPrefix && other.Retired && !own.Retired
+}
+
 func (s *survey) addClaim(l Log) {
 	covered := slices.ContainsFunc(s.latest, func(m Member) bool { return m.Status.Log.Covers(l) })
 	known := slices.ContainsFunc(s.claims, func(o Log) bool { return o.Ballot == l.Ballot })

@@ -54,6 +54,11 @@ func (g *Group) replay(ctx context.Context, upTo uint64) (applied uint64, err er
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
+	defer func() { // as a replica does, or the entry would end the process at every start
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%w: panic: %v", errCannotApply, p)
+		}
+	}()
 	log := g.data.Store.Info().Log
 	for _, e := range g.data.Store.Entries() {
 		if e.Index > upTo {

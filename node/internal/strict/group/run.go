@@ -162,6 +162,7 @@ func (g *Group) updateView() {
 		Self:     founding.Member{Name: g.cfg.Node, Writer: g.cfg.Writer, Status: &g.own.Status, NonVoter: g.cfg.NonVoter},
 		Members:  v.Members[:0],
 		Eligible: a.Majority && g.hasData(),
+		Attempt:  v.Attempt,
 		Excused:  g.advice.Excused,
 	}
 	cluster := g.cfg.Peers.View()

@@ -81,6 +81,7 @@ func (g *Group) startTransfer(ctx context.Context, step founding.Step) {
 	ctx, cancel := context.WithCancel(ctx)
 	t, pause := &transfer{step: step, cancel: cancel}, g.retryPause
 	g.transfer = t
+	g.view.Attempt++
 	g.background(func() error {
 		defer cancel()
 		select {
@@ -118,6 +119,9 @@ func (g *Group) collect(ctx context.Context, step founding.Step) error {
 			m, ok := g.member(source.Writer)
 			if !ok {
 				return errNoMember
+			}
+			if step.Action == founding.Merge { // one sync covers all sources
+				return g.data.Copier.Merge(copying, m)
 			}
 			return g.data.Copier.Copy(copying, m)
 		})
