@@ -33,7 +33,7 @@ var strictBreakages = []breakage{
 	// Batches and records.
 	{name: "a batch is executed again in its term", law: "counts ", story: "TestATakeWithoutAKeyCountsOnce/a_slow",
 		file: "node/internal/strict/lead.go", from: "o.executed[b.serial] = e", to: ""},
-	{name: "a batch that was never executed is not sent again", law: "denies the unused offer", story: "TestStrictDecisionsResumeSoonAfterACrash",
+	{name: "a batch that was never executed is not sent again", law: "allowed: false", story: "TestATakeWithoutAKeyCountsOnce/the_leader_dies",
 		file: "node/internal/strict/deliver.go", from: "return s.resolveDoubt(ctx, w)", to: "return verdict{outcome: unknown}"},
 	{name: "a refund misses a take that the horizon has kept", law: "misbilled: ", story: "TestALongOutageBillsACallOnce",
 		file: "node/reserve/attempts.go", from: "leaderRefunds := ", to: "leaderRefunds := false && "},

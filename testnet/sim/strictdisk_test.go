@@ -59,7 +59,7 @@ func TestADecisionIsOnTwoDisksBeforeItsResponse(t *testing.T) {
 			playStrict(t, 1, 3, strictYAML, func(c *strictCluster) {
 				all := c.roles()
 				slow, fast, lagging := all[role], all[1-role], all[2]
-				c.isolate(lagging)
+				c.leaveBehind(lagging)
 				setSyncTime(slow, 200*time.Millisecond)
 				c.mustRedeem(fast, "ann")
 				c.isolate(fast)

@@ -27,6 +27,12 @@ func (c *strictCluster) isolate(m *sim.Machine) {
 	c.Cut([]*sim.Machine{m}, c.Machines)
 }
 
+// leaveBehind isolates a node until its streams have closed. Otherwise they would deliver later entries as soon as the link is healed.
+func (c *strictCluster) leaveBehind(m *sim.Machine) {
+	c.isolate(m)
+	c.sleep(outageBefore)
+}
+
 func (c *strictCluster) connect(a, b *sim.Machine) { c.Heal([]*sim.Machine{a}, []*sim.Machine{b}) }
 
 func (c *strictCluster) mustRedeem(m *sim.Machine, key string) {
@@ -64,6 +70,11 @@ func TestTwoOfFiveVotersReleaseNothing(t *testing.T) {
 func TestATakeWithoutAKeyCountsOnce(t *testing.T) {
 	for name, fault := range map[string]func(c *strictCluster, leader, origin *sim.Machine){
 		"a slow leader": func(_ *strictCluster, leader, _ *sim.Machine) { setSyncTime(leader, 600*time.Millisecond) },
+		"the leader dies behind a relay": func(c *strictCluster, leader, origin *sim.Machine) {
+			c.Cut([]*sim.Machine{leader}, []*sim.Machine{origin})
+			c.sleep(600 * time.Millisecond)
+			c.kill(leader)
+		},
 		"only the other follower gets the entry": func(c *strictCluster, leader, origin *sim.Machine) {
 			setSyncTime(leader, 100*time.Millisecond)
 			c.sleep(50 * time.Millisecond)
@@ -89,7 +100,7 @@ func TestATakeWithoutAKeyCountsOnce(t *testing.T) {
 
 func TestAFailoverKeepsWhatOneFollowerMissed(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
-		c.isolate(successor)
+		c.leaveBehind(successor)
 		c.mustRedeem(third, "ann")
 		c.kill(coordinator)
 		c.HealAll()
@@ -100,7 +111,7 @@ func TestAFailoverKeepsWhatOneFollowerMissed(t *testing.T) {
 
 func TestARestartedVoterRemembersItsDecisions(t *testing.T) {
 	threeRoles(t, func(c *strictCluster, coordinator, successor, third *sim.Machine) {
-		c.isolate(successor)
+		c.leaveBehind(successor)
 		c.mustRedeem(third, "ann")
 		c.isolate(coordinator)
 		c.cutPower(third)
