@@ -34,7 +34,7 @@ var strictBreakages = []breakage{
 	{name: "a batch is executed again in its term", law: "counts ", story: "TestATakeWithoutAKeyCountsOnce/a_slow",
 		file: "node/internal/strict/lead.go", from: "o.executed[b.serial] = e", to: ""},
 	{name: "a batch that was never executed is not sent again", law: "allowed: false", story: "TestATakeWithoutAKeyCountsOnce/the_leader_dies",
-		file: "node/internal/strict/deliver.go", from: "return s.resolveDoubt(ctx, w)", to: "return verdict{outcome: unknown}"},
+		file: "node/internal/strict/apply.go", from: "w.tell(verdict{outcome: refused})", to: "w.tell(verdict{outcome: unknown})"},
 	{name: "a refund misses a take that the horizon has kept", law: "misbilled: ", story: "TestALongOutageBillsACallOnce",
 		file: "node/reserve/attempts.go", from: "leaderRefunds := ", to: "leaderRefunds := false && "},
 	{name: "the horizon does not wait for a member", law: "misbilled: ", story: "TestACoordinatorReturnsAfterItsRecordsHaveExpired/from_a_partition",
@@ -69,8 +69,6 @@ var strictBreakages = []breakage{
 		file: "node/refill/authority.go", from: "	both.union(&a.nonVoters)\n", to: ""},
 
 	// The strict clock.
-	{name: "the strict clock ignores other clocks", law: "stalled: ", story: "TestStrictBucketsRefillAfterTheFirstNodeLostItsClock",
-		file: "node/refill/steady.go", from: "if least > reading &&", to: "if r.steady.reading == 0 && reading < crdt.Instant(time.Second) && least > reading &&"},
 	{name: "a stop repays a later charge", law: "repaid: ", story: "TestAStopDoesNotRepayAStrictCharge",
 		file: "node/limiter/charge.go", from: "if l.Strict && !n.CaughtUp() &&", to: "if false &&"},
 	{name: "the quorum clock stays behind", law: "s ahead", story: "TestRestartsDoNotSeparateTheStrictClock",

@@ -53,7 +53,6 @@ func (c *strictCluster) bytesReplicated() int {
 	return bytes
 }
 
-// Followers repeat a denial. The leader does not: each of its own batches gets an entry.
 func TestAFloodOnAnEmptyStrictBucketSendsAlmostNothing(t *testing.T) {
 	farApart(t, func(c *strictCluster) {
 		sent := func(during func()) int {
@@ -63,9 +62,7 @@ func TestAFloodOnAnEmptyStrictBucketSendsAlmostNothing(t *testing.T) {
 		}
 		const lasts, interval = 2 * time.Second, 100 * time.Microsecond
 		c.overload(time.Second, 100*time.Millisecond, c.takes("offer"))
-		followers := c.roles()[1:]
-		take := func(_ *node.Node, i int) bool { return c.take(followers[i%2].Node, "offer", "k", 1).Allowed }
-		idle, flood := sent(func() { c.sleep(lasts) }), sent(func() { c.overload(lasts, interval, take) })
+		idle, flood := sent(func() { c.sleep(lasts) }), sent(func() { c.overload(lasts, interval, c.takes("offer")) })
 		if t.Logf("%d bytes with %d requests, %d without", flood, lasts/interval, idle); flood-idle > int(lasts/interval) {
 			t.Error("more than a byte for each request")
 		}
