@@ -274,6 +274,8 @@ func (r *Reservations) needsCoordinator(op *limiter.Operation) bool {
 			continue
 		}
 		switch rec := r.recordOf(op, a); {
+		case rec != nil && op.Kind == limiter.OpCharge && rec.isUnpaid(): // it has no shares until the leader divides it
+			a.Chain.ReachesStrict = r.leadsToStrict(a.Limit.Name)
 		case rec != nil && rec.Request != reservations.Refund:
 			a.Chain.ReachesStrict = r.hasStrictShare(rec)
 		case op.Kind == limiter.OpRefund:

@@ -88,6 +88,22 @@ func TestALostDiskLosesNoTopUpOrCharge(t *testing.T) {
 	})
 }
 
+func TestARepeatedChargeIsNotAppliedWithoutALeader(t *testing.T) {
+	ledgerRoles(t, func(l *ledger, _, _, third *sim.Machine) {
+		l.leaveBehind(third)
+		for _, name := range []string{"credits", "mixed", "plan", "ended"} {
+			c := l.newCall(name, "ann", 70)
+			c.used = c.cost
+			for attempt := range 2 {
+				if r := c.on(third).post(c.path("charge")); !r.pending {
+					l.t.Errorf("attempt %d of a charge of %s does not say that it is not applied", attempt+1, name)
+				}
+			}
+		}
+		l.rejoin()
+	})
+}
+
 func TestACrashLosesNoTakeOfAnUnlimitedCustomer(t *testing.T) {
 	ledgerRoles(t, func(l *ledger, leader, next, third *sim.Machine) {
 		l.operate(leader, "PUT", "/-/plans/user=ann", []byte(`{"overrides":{"credits":"unlimited"}}`))

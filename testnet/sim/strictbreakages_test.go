@@ -39,6 +39,8 @@ var strictBreakages = []breakage{
 		file: "node/reserve/attempts.go", from: "leaderRefunds := ", to: "leaderRefunds := false && "},
 	{name: "the horizon does not wait for a member", law: "misbilled: ", story: "TestACoordinatorReturnsAfterItsRecordsHaveExpired/from_a_partition",
 		file: "node/reserve/horizon.go", from: "case !reachesAll && ", to: "case false && !reachesAll && "},
+	{name: "a repeated unpaid charge looks ordinary", law: "does not say", story: "TestARepeatedChargeIsNotApplied",
+		file: "node/reserve/links.go", from: "limiter.OpCharge && rec.isUnpaid()", to: "limiter.OpCharge && false"},
 	{name: "unpaid usage is not journaled", law: "misbilled: ", story: "TestACrashLosesNoTakeOfAnUnlimitedCustomer",
 		file: "node/reserve/keyed.go", from: "r.Journal(parts)", to: "r.Journal(parts[:0])"},
 
