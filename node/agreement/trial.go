@@ -1,6 +1,8 @@
 package agreement
 
 import (
+	"slices"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/config"
@@ -86,7 +88,7 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 	t := a.trial
 	wasRejected := t.isRejected
 	reason := mistake.Check(t.mistakes, working, t.file)
-	t.working, t.isRejected = working, reason != nil && !isBuiltIn(working)
+	t.working, t.isRejected = working, reason != nil && !isBuiltIn(working) && !a.hasFirstRelease()
 	if !t.isRejected && working.Newer(t.file) {
 		t.working = nil // a restart may go back to an older file, so the saved limits must not spread
 	}
@@ -106,6 +108,11 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 	if err != nil {
 		a.Log.Error("config: cannot apply the limits", "err", err)
 	}
+}
+
+// hasFirstRelease reports whether a member runs the first release. That sends invalid values as if they worked, although it enforces none of them.
+func (a *Agreement) hasFirstRelease() bool {
+	return slices.ContainsFunc(a.View().Members, func(m gossip.Member) bool { return m.Version == 0 && a.VersionKnown != nil && a.VersionKnown(m) })
 }
 
 // isBuiltIn reports whether a set is that of a node without a config file. Nobody chose its values, so any file may replace them.
@@ -134,8 +141,11 @@ func (a *Agreement) reviewTrial(elapsed int) {
 	if t == nil || a.upgrade.withheld.Load() {
 		return
 	}
+	if t.isRejected && a.hasFirstRelease() { // its version was not known when its limits arrived
+		a.compareFile(t.working)
+	}
 	v := a.View()
-	heard, silent := countPeers(v)
+	heard, silent := a.countPeers(v)
 	if v.Phase != gossip.Synced || heard == 0 {
 		return
 	}
@@ -146,12 +156,12 @@ func (a *Agreement) reviewTrial(elapsed int) {
 	}
 }
 
-// countPeers returns how many other members this node has heard from since it started, and how many it has not.
-func countPeers(v *gossip.View) (heard, silent int) {
+// countPeers returns how many other members this node has heard from since it started, with their versions, and how many it has not.
+func (a *Agreement) countPeers(v *gossip.View) (heard, silent int) {
 	for _, m := range v.Members {
 		switch {
 		case m.Node == v.Self:
-		case m.HeardAt.IsZero():
+		case m.HeardAt.IsZero(), a.VersionKnown != nil && !a.VersionKnown(m):
 			silent++
 		default:
 			heard++
