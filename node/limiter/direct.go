@@ -50,7 +50,9 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 			a.Exempt = true
 		}
 		asks := [1]Ask{a}
-		n.Draw(asks[:])
+		if n.Draw(asks[:]) && a.Limit.Strict && !a.Exempt && !NeedsCoordinator(asks[:]) { // an unlimited customer's take was counted here
+			n.Share(asks[:], nil)
+		}
 		a = asks[0]
 	}
 	return a.Decision, a.refusal(&k)

@@ -66,8 +66,9 @@ func (d *draft) Edit(number uint64, change func(any)) (e private.Effects, change
 // reviewQueued does what the next tick would.
 func (d *draft) reviewQueued() {
 	r := d.table
-	for i := 0; i < len(r.queue); i++ { // a review can queue more
-		r.review(r.queue[i], r.Wall().Unix())
+	for reviewed := 0; reviewed < len(r.queue); { // a review can queue more
+		r.review(r.queue[reviewed], r.Wall().Unix())
+		reviewed++
 	}
 	for _, rec := range r.queue {
 		rec.queued = false

@@ -47,7 +47,7 @@ func TestAFoundingSurvivesAPowerFailure(t *testing.T) {
 func TestASingleNodeFoundsALogForItsFirstStrictLimit(t *testing.T) {
 	playStrict(t, 1, 0, strictYAML, func(c *strictCluster) {
 		m, strict := c.Add("r"), c.Limits()
-		c.retune = func(cfg *config.Config) { cfg.Limits = append(strict[:0:0], limit("plain", 1, "1")) }
+		c.retune = func(cfg *config.Config) { cfg.Limits = append(cfg.Limits[:0:0], limit("plain", 1, "1")) }
 		c.startWith(m)
 		c.sleep(10 * time.Second)
 		if _, err := os.Stat(filepath.Join(m.Dir(), "log")); err == nil {

@@ -48,7 +48,7 @@ var mutations = []mutation{
 
 	{"capacity of the override", plansFile, ".with(override, bought)", ".with([]ledger.Override{override, {}}[1], bought)"},
 	{"add grants", plansFile, "bought.granted = l.plans", "_ = l.plans"},
-	{"count a grant once", "internal/account/topup.go", "s.Customers.Grant(name); known {", "s.Customers.Grant(name); known && false {"},
+	{"count a grant once", "internal/account/topup.go", "g, known := s.Customers.Grant(d.name)", "g, known := s.Customers.Grant(d.name); known = known && w.Revoke"},
 	{"forgive on a downgrade", "limiter/replan.go", "b.Limit.Adopt(b.Bucket, was)", ""},
 	{"admit accounts at max_buckets", "internal/store/room.go", "return hasAccountRoom(l) && l.HasAccount(key)", "return false"},
 	{"settle in the previous window", "reserve/apply.go", "more-excess, time.Unix", "0, time.Unix"},
