@@ -52,9 +52,10 @@ func (s *session) turn() int {
 	return ahead * turnTicks
 }
 
-// postponeCampaign leaves time for an election, in which the voters and then the winner have to sync.
+// postponeCampaign leaves time for an election, in which the voters and then the winner have to sync. Voters can disagree on the last leader,
+// and so have the same turn. Without the random part, they would split the vote again and again.
 func (s *session) postponeCampaign() {
-	s.election.wait = electionTicks + s.turn() + int(s.lastWrite/tickEvery)
+	s.election.wait = electionTicks + s.turn() + rand.IntN(2*turnTicks) + int(s.lastWrite/tickEvery)
 }
 
 func (s *session) hearLeader(m *pb.Message) {
