@@ -25,16 +25,18 @@ import (
 
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/envoy"
+	"github.com/openclaw/edge/node/internal/strict"
 	"github.com/openclaw/edge/node/listen"
 )
 
 // The gRPC face: Envoy's rate limit service (node/envoy) and health. There is no
 // reflection: Envoy needs none, and each of its streams stays open as long as the client likes.
 type grpcDoor struct {
-	server   *grpc.Server
-	health   *health.Server
-	listener net.Listener
-	ready    func() (bool, string)
+	server    *grpc.Server
+	health    *health.Server
+	listener  net.Listener
+	ready     func() (bool, string)
+	hasStrict func() bool
 }
 
 // Bounds of one connection. A message has room for the largest headers that Envoy accepts by
@@ -62,7 +64,7 @@ func (s *server) listenGRPC() (*grpcDoor, error) {
 	case err != nil:
 		return nil, err
 	}
-	d := &grpcDoor{listener: l, health: health.NewServer(), ready: s.node.Ready}
+	d := &grpcDoor{listener: l, health: health.NewServer(), ready: s.node.Ready, hasStrict: s.node.HasStrict}
 	options := []grpc.ServerOption{
 		grpc.UnaryInterceptor(unary(s.metrics.grpc, s.metrics.panics.WithLabelValues("grpc"), s.log)), grpc.InTapHandle(endInTime), grpc.ForceServerCodecV2(envoy.Codec()),
 		grpc.MaxRecvMsgSize(maxMessage), grpc.MaxHeaderListSize(maxHeader), grpc.MaxConcurrentStreams(maxStreams),
@@ -109,7 +111,11 @@ func (d *grpcDoor) watch(ctx context.Context) {
 		case <-tick.C:
 		case <-ctx.Done():
 			d.health.Shutdown()
-			late := time.AfterFunc(grpcStopAfter, d.server.Stop)
+			patience := grpcStopAfter
+			if d.hasStrict() { // a call may be waiting for an election
+				patience += strict.Deadline
+			}
+			late := time.AfterFunc(patience, d.server.Stop)
 			d.server.GracefulStop()
 			late.Stop()
 			return

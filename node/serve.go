@@ -89,7 +89,7 @@ func (s *server) shown() api.Stats {
 //	socket           a listener            with api; absent without --http-socket
 //	stop             the two shutdowns     when they are done
 //	redis            a listener            when it has answered what had come; absent without --redis
-//	grpc             a listener            on GracefulStop, at most grpcStopAfter after ctx
+//	grpc             a listener            on GracefulStop, at most grpcStopAfter after ctx, plus the deadline of strict limits
 //	grpc watch       health, that stop     when it is done
 //	watch            the file, SIGHUP      with ctx
 //	watchdog         systemd's timer       with ctx; absent without systemd
