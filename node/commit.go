@@ -41,7 +41,7 @@ func (n *Node) newCommitter() *durable.Committer {
 // newStrictStorage creates the log of strict limits and its copier. The log stays in memory unless Run opens the journal.
 func (n *Node) newStrictStorage() {
 	n.copier = statecopy.New(statecopy.Config{
-		Call: n.gossip.Call, Limiter: n.Limiter, Reservations: n.Reservations, Customers: n.customers, Refill: n.refill, Journal: n.committer,
+		Call: n.strict.CallForCopy, Limiter: n.Limiter, Reservations: n.Reservations, Customers: n.customers, Refill: n.refill, Journal: n.committer,
 	})
 	n.logStore = raftlog.NewStore(n.cfg.DataFile(logDir), n.log.With("part", "persist"))
 	n.logStore.SetExtra(n.copier.Clocks)

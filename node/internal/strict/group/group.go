@@ -149,6 +149,7 @@ func (g *Group) Handlers() map[gossip.Method]gossip.Handler {
 	handlers[methodEstablished] = g.answerEstablished
 	handlers[methodStatus] = g.answerStatus
 	handlers[methodApplyAll] = g.answerApplyAll
+	handlers[methodForward] = g.answerForward
 	return handlers
 }
 

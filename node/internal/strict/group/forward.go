@@ -1,0 +1,43 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/internal/strict/codec"
+)
+
+// methodForward asks a peer to make one call of a copy. The request has the target's writer and the method, and then that call's request.
+const methodForward gossip.Method = 19
+
+const forwardTimeout = 5 * time.Second
+
+var errNotForwarded = errors.New("strict: only the calls of a copy are forwarded")
+
+// CallForCopy calls a peer along the path of Raft's messages, so that a replica with a broken link to the leader can catch up.
+func (g *Group) CallForCopy(ctx context.Context, to gossip.Member, method gossip.Method, request []byte) ([]byte, error) {
+	writer, hasDetour := g.detours.find(to.Writer)
+	relay, isMember := g.member(writer)
+	if !hasDetour || !isMember {
+		return g.cfg.Peers.Call(ctx, to, method, request)
+	}
+	return g.cfg.Peers.Call(ctx, relay, methodForward, append(codec.Writer{}.Uint(to.Writer, uint64(method)), request...))
+}
+
+func (g *Group) answerForward(request []byte) ([]byte, error) {
+	r := codec.NewReader(request)
+	to, isMember := g.member(r.Uint())
+	method := gossip.Method(r.UpTo(math.MaxUint8))
+	switch {
+	case r.Err() != nil || g.data.Copier.Handlers()[method] == nil:
+		return nil, errNotForwarded
+	case !isMember:
+		return nil, errNoMember
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
+	defer cancel()
+	return g.cfg.Peers.Call(ctx, to, method, r.Rest())
+}
