@@ -325,7 +325,7 @@ func TestNoLogDecidesWithoutTheDecisionsOfAnother(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tc.long && os.Getenv("OPENCLAW_LONG") == "" {
-				t.Skip("set OPENCLAW_LONG=1")
+				t.Skip("it explores many more states; set OPENCLAW_LONG=1")
 			}
 			explore(t, tc.founded, tc.budget)
 		})
