@@ -34,9 +34,18 @@ func (r *Reservation) SetCounter(counter uint32) {
 func (r *Reservation) RefundedTwice() int64 {
 	var all, largest int64
 	for _, s := range r.Account() {
-		if s.SlotID != takenSlot && s.SlotID != confirmedSlot && s.Writer != zeroMark && !isCounter(s) {
+		if !isMark(s) {
 			all, largest = all+s.P, max(largest, s.P)
 		}
 	}
 	return all - largest
+}
+
+// isMark reports whether a slot records something other than tokens that a writer has moved.
+func isMark(s crdt.Slot) bool {
+	switch s.Writer {
+	case takenSlot.Writer, confirmedSlot.Writer, zeroMark, finalMark:
+		return true
+	}
+	return isCounter(s)
 }

@@ -58,7 +58,7 @@ const (
 
 // Reservation is an estimate that was taken from a bucket, and what was really used. Join merges two copies:
 //
-//   - Of two settlements, on two sides of a partition, the larger one counts.
+//   - Of two settlements, on two sides of a partition, the larger one counts, unless the other is finalized.
 //   - The estimate is known, or not yet: a settlement may arrive before it.
 //   - The account is a PN-counter of tokens. Each writer has a slot: N is what it has taken from the bucket for this reservation, P what it
 //     has given back. So Net is what the bucket has paid.
@@ -79,8 +79,11 @@ type Reservation struct {
 // Known tells whether the estimate is known.
 func (r *Reservation) Known() bool { return r.Limit != "" }
 
-// Settle records how many tokens were used, unless it was settled with more.
+// Settle records how many tokens were used, unless it was settled with more, or is finalized.
 func (r *Reservation) Settle(used int64) (changed bool) {
+	if r.isFinalized() {
+		return false
+	}
 	changed = used+1 > r.used
 	r.used = max(r.used, used+1)
 	return changed
@@ -168,8 +171,9 @@ func (r *Reservation) MoveInto(room []crdt.Slot) { r.account.MoveInto(room) }
 
 // Join adds to r what another copy of the reservation knows.
 func (r *Reservation) Join(o *Reservation) (learnt bool) {
-	learnt = o.used > r.used || o.Request > r.Request || o.Void && !r.Void
-	r.used, r.Request, r.Void = max(r.used, o.used), max(r.Request, o.Request), r.Void || o.Void
+	used := joinedUsed(r, o)
+	learnt = used != r.used || o.Request > r.Request || o.Void && !r.Void
+	r.used, r.Request, r.Void = used, max(r.Request, o.Request), r.Void || o.Void
 	if !o.Known() {
 		return learnt
 	}

@@ -166,6 +166,9 @@ func draw(t *rapid.T) *Reservation {
 			r.Apply(crdt.Writer(w*w+1), -rapid.Int64Range(0, crdt.MaxUsed).Draw(t, "p"))
 		}
 	}
+	if rapid.Bool().Draw(t, "finalized") {
+		r.Finalize()
+	}
 	return r
 }
 

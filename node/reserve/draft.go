@@ -77,11 +77,13 @@ func (d *draft) reviewQueued() {
 }
 
 // packRecords packs the records that this edit has looked up. It opens their buckets, so that no node gets an account without its tokens.
+// A settlement in an entry is finalized, because a node that returns may bring another amount.
 func (d *draft) packRecords(number uint64) []byte {
 	var packer reservations.Packer
 	var asks []limiter.Ask
 	for _, h := range d.order {
 		for _, rec := range d.table.activeAttempts(reservations.NewID(h, 0, 0)) {
+			rec.Finalize()
 			packer.Add(&rec.Reservation, math.MaxInt32)
 			d.packedAs[rec.ID] = number
 			asks = d.table.appendBucket(asks, rec)

@@ -48,9 +48,12 @@ func TrySettle(r *Reservations, id, name string, used int64, out *Settled) bool 
 func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, error), placeholder bool) ([]Settled, error) {
 	out, ids, err := r.settleHere(id, used, placeholder, make([]Part, 0, usualParts))
 	if err == nil && r.Takes.HasStrict() {
-		r.shareSettled(slices.Clone(ids), out) // so that ids stays on the stack
+		err = r.shareSettled(slices.Clone(ids), out) // so that ids stays on the stack
 	}
-	return out, err
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 // settleHere appends the parts that it has settled to ids.

@@ -36,14 +36,14 @@ func hasStrict(asks []limiter.Ask) bool {
 	return false
 }
 
-// shareSettled is share for a settlement. It updates out with what the coordinator knows and has applied.
-func (r *Reservations) shareSettled(parts []Part, out []Settled) {
+// shareSettled is share for a settlement. It updates out with what the leader knows and has applied, and returns an error if that is another amount.
+func (r *Reservations) shareSettled(parts []Part, out []Settled) error {
 	tried, confirmed := r.share(parts)
 	if !tried {
 		if slices.ContainsFunc(out, r.freesAllowance) {
 			r.Takes.Share(nil, parts)
 		}
-		return
+		return nil
 	}
 	if !confirmed && r.Journal != nil { // the outage may outlast this node, and the caller's retries
 		r.Journal(parts)
@@ -52,11 +52,19 @@ func (r *Reservations) shareSettled(parts []Part, out []Settled) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, id := range parts[:len(out)] {
-		if rec := r.peek(id); rec != nil {
-			r.describe(&out[i], rec, now)
-			out[i].Applied = out[i].Applied && confirmed
+		rec := r.peek(id)
+		if rec == nil {
+			continue
 		}
+		used, _ := rec.Used()
+		if used != out[i].Used && r.isStrict(rec) && !rec.Apart {
+			r.counts.contradicted.Add(1)
+			return r.settledBefore(rec, used, out[i].Used)
+		}
+		r.describe(&out[i], rec, now)
+		out[i].Applied = out[i].Applied && confirmed
 	}
+	return nil
 }
 
 // freesAllowance reports whether a settlement has given tokens back to a quota that was nearly used up. Until the coordinator knows that, it would

@@ -1,10 +1,13 @@
 package reservations
 
 import (
+	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/internal/tests/fixture"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -40,6 +43,49 @@ func TestErasureReachesABucketThatStaysInTheWorkingCopy(t *testing.T) {
 		takes.Wait()
 		if left := nodes[1].Level("meter", "ann"); left < 99500 {
 			t.Errorf("%v tokens are left, so the erased usage is back", left)
+		}
+	})
+}
+
+func TestAnAppliedSettlementOutranksAnotherAmount(t *testing.T) {
+	const yaml = `limits:
+  - {name: meter, key: org, capacity: 1000, window: lifetime, strict: true}
+  - {name: allowance, key: org, capacity: 10, window: lifetime, strict: true, then: meter}`
+	for limit, want := range map[string]string{"meter": "20", "allowance": "10"} {
+		harness.Story(t, 3, yaml, func(net *memnet.Network, nodes []*harness.Operator) {
+			settle := "POST /v1/settle/" + fixture.IDOf(nodes[0].Do("POST /v1/reserve/"+limit+"/ann?cost=100", ""))
+			time.Sleep(time.Second)
+			harness.Partition(net, true, nodes[2].Machine, nodes[0].Machine, nodes[1].Machine)
+			time.Sleep(5 * time.Second)
+			nodes[2].Want(settle+"?used=500", `"applied":false`)
+			nodes[0].Want(settle+"?used=20", `"applied":true`)
+			net.HealAll()
+			time.Sleep(15 * time.Second)
+			for _, n := range nodes {
+				n.Want("GET /v1/buckets/meter/ann", `"used":`+want+`\b`)
+				n.Want(settle+"?used=500", "^409 .*settled with 20")
+			}
+		})
+	}
+}
+
+func TestConcurrentSettlementsApplyOneAmount(t *testing.T) {
+	harness.Story(t, 3, "limits: [{name: meter, key: org, capacity: 1000, window: lifetime, strict: true}]", func(net *memnet.Network, nodes []*harness.Operator) {
+		net.Default(memnet.Link{Delay: 40 * time.Millisecond})
+		settle := "POST /v1/settle/" + fixture.IDOf(nodes[0].Do("POST /v1/reserve/meter/ann?cost=100", ""))
+		time.Sleep(time.Second)
+		var responses [3]string
+		var settlements sync.WaitGroup
+		for i, n := range nodes {
+			settlements.Go(func() { responses[i] = n.Send(fmt.Sprint(settle, "?used=", 10*(i+1))) })
+		}
+		settlements.Wait()
+		time.Sleep(5 * time.Second)
+		used := 1000 - int(nodes[0].Level("meter", "ann"))
+		for i, response := range responses {
+			if counts := used == 10*(i+1); counts != strings.HasPrefix(response, "200") {
+				t.Errorf("%d tokens are used, and the settlement of %d got %s", used, 10*(i+1), response)
+			}
 		}
 	})
 }
