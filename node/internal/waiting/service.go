@@ -96,16 +96,23 @@ func (s *Service) Run(ctx context.Context) {
 	close(s.stopping)
 	s.unlock()
 	s.waits.Wait()
-	for end, closed := time.Now().Add(time.Second), false; !closed; {
-		s.mu.Lock()
-		closed = len(s.links)+len(s.underWay)+int(s.undoing.Load()) == 0 || time.Now().After(end)
-		s.closed = closed
-		if s.unlock(); !closed {
-			time.Sleep(tickEvery)
-		}
+	for end := time.Now().Add(executeWithin); !s.tryClose(end); {
+		time.Sleep(tickEvery)
 	}
 	s.endCalls()
 	s.running.Wait()
+}
+
+// tryClose closes the service once all messages are sent, and each grant is either delivered or undone. After end, it closes it anyway.
+func (s *Service) tryClose(end time.Time) bool {
+	s.mu.Lock()
+	defer s.unlock()
+	isBusy := len(s.links) > 0
+	for _, j := range s.jobs {
+		isBusy = isBusy || j.state != jobQueued
+	}
+	s.closed = !isBusy || time.Now().After(end)
+	return s.closed
 }
 
 func (s *Service) isStopping() bool {

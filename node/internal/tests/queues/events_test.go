@@ -146,3 +146,17 @@ func TestNothingStaysCountedWhenTheCoordinatorIsCutOffDuringAGrant(t *testing.T)
 		c.wantUsed("strict-quota", 0)
 	})
 }
+
+func TestAnOwnerThatStopsUndoesItsLastGrant(t *testing.T) {
+	play(t, func(c *cluster) {
+		owner, a, b := c.roles("quota")
+		gone := start(a, "take/quota/acme", "Wait: 1m")
+		time.Sleep(50 * time.Millisecond)
+		harness.Partition(c.net, true, a.Machine, owner.Machine, b.Machine) // the first message about the cancellation is lost
+		gone.cancel()
+		time.Sleep(time.Millisecond)
+		c.net.HealAll()
+		owner.Restart()
+		c.wantUsed("quota", 0)
+	})
+}
