@@ -33,12 +33,18 @@ func resultOf(reply []byte) outcome {
 		return resultUnauthorized
 	case has("-"):
 		return resultError
-	case has("*5\r\n:1"), has("*6\r\n$0\r\n\r\n:1"): // limited, or a reservation without an id
+	case has("*") && isLimited(reply):
 		return resultDenied
 	case (has("*") || has("%")) && bytes.Contains(reply, []byte("\nallowed\r\n:0\r\n")): // a decision as a map
 		return resultDenied
 	}
 	return resultOK
+}
+
+// isLimited reports whether an array of any length is a denial: it begins with 1, or with the empty ID of a reservation.
+func isLimited(array []byte) bool {
+	_, elements, _ := strings.Cut(view(array), "\r\n")
+	return strings.HasPrefix(strings.TrimPrefix(elements, "$0\r\n\r\n"), ":1\r\n")
 }
 
 // metrics are the request metrics of one port.

@@ -284,6 +284,20 @@ func TestAPipelineDoesNotAllocate(t *testing.T) {
 	}
 }
 
+func TestAReplyWithOptionalElementsIsClassified(t *testing.T) {
+	for reply, want := range map[string]outcome{
+		"*6\r\n:1\r\n":                   resultDenied,
+		"*7\r\n:1\r\n":                   resultDenied,
+		"*7\r\n:0\r\n:1\r\n":             resultOK,
+		"*8\r\n$0\r\n\r\n:1\r\n":         resultDenied,
+		"*8\r\n$2\r\nid\r\n:0\r\n:1\r\n": resultOK,
+	} {
+		if got := resultOf([]byte(reply)); got != want {
+			t.Errorf("%q: %s, want %s", reply, resultLabels[got], resultLabels[want])
+		}
+	}
+}
+
 func TestADecisionAsAMapIsClassified(t *testing.T) {
 	for reply, want := range map[string]outcome{
 		"%7\r\n$7\r\nallowed\r\n:0\r\n":  resultDenied,
