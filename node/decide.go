@@ -67,6 +67,11 @@ type Result struct {
 	Warnings   []Warning
 	Spent      api.Spent // by the quotas of spending chains
 
+	// Applied reports whether a charge, or the take of an unlimited customer, is in the log of strict limits. If not, it counts later, unless
+	// the node loses its disk first: repeat the request if its idempotency key was honored. It is nil for requests that a strict limit can
+	// deny, and without a strict limit.
+	Applied *bool
+
 	ID      string // of a reservation
 	Expires time.Time
 
@@ -145,6 +150,7 @@ func resultOf(op Op, res *decision.Result) Result {
 	for _, w := range res.Warnings() {
 		out.Warnings = append(out.Warnings, Warning(w))
 	}
+	out.Applied = decision.Applied(res)
 	out.ID, out.Expires, out.Again, out.KeyIgnored = res.ID, res.Expires, res.Key == decision.KeyAgain, res.Key == decision.KeyIgnored
 	if (op == OpCredit || op == OpRefund || op == OpReset) && res.Key.Again() != nil {
 		out.Returned = map[string]int64{}

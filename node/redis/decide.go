@@ -69,16 +69,18 @@ const throttled = "throttle"
 
 // take is TAKE limit key [cost], or TAKE chat org=acme user=ann tokens=900.
 func (t *session) take(words [][]byte) {
+	words, withApplied := cutWithApplied(words)
 	if len(words) < 2 {
 		t.fail("usage: TAKE LIMIT KEY [COST], or TAKE GROUP org=acme user=ann tokens=900")
 	} else if t.decideWords(decision.Take, words) {
-		t.head('*', t.withAgain(5))
-		t.numbers()
+		t.head('*', t.replyLength(5, withApplied))
+		t.numbers(withApplied)
 	}
 }
 
 // describe is DECIDE: a TAKE whose reply has names, the reason for a denial, and warnings.
 func (t *session) describe(words [][]byte) {
+	words, withApplied := cutWithApplied(words)
 	if len(words) < 2 {
 		t.fail("usage: DECIDE LIMIT KEY [COST], or DECIDE GROUP org=acme user=ann tokens=900")
 		return
@@ -93,7 +95,7 @@ func (t *session) describe(words [][]byte) {
 		}
 	}
 	spent := t.res.Spent(t.res.Asks())
-	t.mapHead(t.withAgain(7 + min(1, len(spent))))
+	t.mapHead(t.replyLength(7+min(1, len(spent)), withApplied))
 	number := func(name string, n int64) { t.text(name); t.number(n) }
 	text := func(name, value string) { t.text(name); t.text(value) }
 	number("allowed", allowed)
@@ -106,6 +108,9 @@ func (t *session) describe(words [][]byte) {
 	if t.res.Key != decision.NoKey {
 		number("again", t.again())
 	}
+	if withApplied {
+		number("applied", appliedNumber(decision.Applied(&t.res)))
+	}
 	if spent != nil {
 		t.text("spent")
 		t.mapHead(len(spent))
@@ -117,22 +122,24 @@ func (t *session) describe(words [][]byte) {
 
 // reserve is RESERVE chat org=acme user=ann tokens=4000 ttl=2m.
 func (t *session) reserve(words [][]byte) {
+	words, withApplied := cutWithApplied(words)
 	if len(words) == 0 {
 		t.fail("usage: RESERVE GROUP org=acme tokens=4000 ttl=2m")
 	} else if t.decideWords(decision.Reserve, words) {
-		t.head('*', t.withAgain(6))
+		t.head('*', t.replyLength(6, withApplied))
 		t.text(t.res.ID)
-		t.numbers()
+		t.numbers(withApplied)
 	}
 }
 
 // charge is CHARGE tokens org=acme tokens=900.
 func (t *session) charge(words [][]byte) {
+	words, withApplied := cutWithApplied(words)
 	if len(words) == 0 {
 		t.fail("usage: CHARGE LIMIT org=acme tokens=900")
 	} else if t.decideWords(decision.Charge, words) {
-		t.head('*', t.withAgain(5))
-		t.numbers()
+		t.head('*', t.replyLength(5, withApplied))
+		t.numbers(withApplied)
 	}
 }
 
@@ -175,9 +182,32 @@ func (t *session) givenBack(name string) {
 	}
 }
 
-// withAgain returns the length of a reply, which has one more element if the command has an idempotency key.
-func (t *session) withAgain(length int) int {
+// cutWithApplied removes the option WITHAPPLIED, which adds applied to a reply. It precedes the limit or the ID, because any later word can be
+// a customer's key. It is in upper case, and the names of limits are not.
+func cutWithApplied(words [][]byte) (rest [][]byte, found bool) {
+	if len(words) > 0 && view(words[0]) == "WITHAPPLIED" {
+		return words[1:], true
+	}
+	return words, false
+}
+
+// appliedNumber encodes the field applied of the HTTP API: 1 for true, 0 for false, and -1 if there is none.
+func appliedNumber(applied *bool) int64 {
+	switch {
+	case applied == nil:
+		return -1
+	case *applied:
+		return 1
+	}
+	return 0
+}
+
+// replyLength adds the optional elements to the length of a reply: again if the command has an idempotency key, and applied.
+func (t *session) replyLength(length int, withApplied bool) int {
 	if t.res.Key != decision.NoKey {
+		length++
+	}
+	if withApplied {
 		length++
 	}
 	return length
@@ -300,25 +330,31 @@ func (t *session) throttle(words [][]byte) {
 		d.ResetAfter = max(d.ResetAfter, d.LockedFor)
 	}
 	t.head('*', 5)
-	t.numbers()
+	t.numbers(false)
 }
 
 // settle is SETTLE id tokens=1152.
 func (t *session) settle(words [][]byte) {
+	words, withApplied := cutWithApplied(words)
 	if len(words) == 0 {
 		t.fail("usage: SETTLE ID tokens=1152")
 		return
 	}
+	var parts []reserve.Settled
 	service := t.decisions()
 	args, err := decision.Pairs(texts(words[1:]))
 	if err == nil {
-		_, err = service.Settle(string(words[0]), args)
+		parts, err = service.Settle(string(words[0]), args)
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		t.refuse(err)
-		return
+	case withApplied:
+		applied := !slices.ContainsFunc(parts, func(p reserve.Settled) bool { return !p.Applied })
+		t.number(appliedNumber(&applied))
+	default:
+		t.say("OK")
 	}
-	t.say("OK")
 }
 
 // renew is RENEW id tokens=230 ttl=60s.
@@ -341,7 +377,8 @@ func (t *session) renew(words [][]byte) {
 }
 
 // numbers is a decision: limited (0 or 1), capacity, remaining, seconds to wait or -1, seconds until nothing is used any more.
-func (t *session) numbers() {
+// The optional elements of replyLength follow.
+func (t *session) numbers(withApplied bool) {
 	d, limited, wait := t.res.Tightest(), int64(0), int64(-1)
 	if !t.res.Allowed {
 		if limited = 1; !d.Never() {
@@ -355,6 +392,9 @@ func (t *session) numbers() {
 	t.number(seconds(d.FullAfter()))
 	if t.res.Key != decision.NoKey {
 		t.number(t.again())
+	}
+	if withApplied {
+		t.number(appliedNumber(decision.Applied(&t.res)))
 	}
 }
 
