@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -44,7 +45,7 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	}
 	keys, next := s.Limiter.BucketKeys(listed, from, usagePageSize)
 	if next == 0 {
-		keys = append(keys, s.Limiter.IdleGrantees(listed)...)
+		keys = append(keys, decision.KeysWithoutBucket(&s.decisions, listed)...)
 	}
 	page := api.UsagePage{Keys: append([]string{}, l.Keys...), Usage: make([]api.Used, 0, len(keys))}
 	for _, key := range keys {

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/internal/store"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -46,6 +48,24 @@ func (s state) LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket {
 		b.Debt = max(b.Debt, b.Used-b.Limit.Effective())
 	}
 	return b
+}
+
+// KeysOnlyInRecords returns the keys for which LookWithUnpaid may find usage of l, although they have no bucket in its window.
+// A key can appear more than once.
+func (s state) KeysOnlyInRecords(l *limiter.Limit) (keys []string) {
+	r := s.r
+	isTarget := func(next *limiter.Limit) bool { return next.Name == l.Name }
+	for _, first := range r.Takes.InForce().All {
+		if slices.ContainsFunc(r.chainOf(first.Name), isTarget) && r.leadsToStrict(first.Name) {
+			keys = r.shares.appendKeys(keys, first.Name)
+		}
+	}
+	buckets := private.Store(r.Takes)
+	return slices.DeleteFunc(keys, func(key string) bool {
+		b := buckets.Open(l, key, store.Find)
+		defer b.Close()
+		return b.Bucket != nil
+	})
 }
 
 // limitsOwing returns the limits whose records for a key may hold unpaid usage of l: l itself, and the quotas before it in a chain.

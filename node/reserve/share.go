@@ -2,6 +2,7 @@ package reserve
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -155,6 +156,16 @@ func (s *shares) held(limit, key string) int {
 		return k.held
 	}
 	return 0
+}
+
+// appendKeys appends the keys of a limit that have unfinished reservations.
+func (s *shares) appendKeys(keys []string, limit string) []string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if l := s.of[limit]; l != nil {
+		return slices.AppendSeq(keys, maps.Keys(l.keys))
+	}
+	return keys
 }
 
 // largest returns the maximum of held over all keys.

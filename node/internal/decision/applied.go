@@ -1,6 +1,8 @@
 package decision
 
 import (
+	"slices"
+
 	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -15,9 +17,20 @@ func Applied(res *Result) *bool { return res.applied }
 type unpaidRecords interface {
 	IsUnpaid(op *limiter.Operation) bool
 	LookWithUnpaid(l *limiter.Limit, key string) limiter.Bucket
+	KeysOnlyInRecords(l *limiter.Limit) []string
 }
 
 func (s *Service) unpaid() unpaidRecords { return private.StateOf(s.Reservations).(unpaidRecords) }
+
+// KeysWithoutBucket returns the keys that have no bucket in the window of l, but may have top-ups or unpaid usage there.
+func KeysWithoutBucket(s *Service, l *limiter.Limit) []string {
+	keys := s.Limiter.IdleGrantees(l)
+	if s.Reservations != nil {
+		keys = append(keys, s.unpaid().KeysOnlyInRecords(l)...)
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
 
 // noteApplied completes the result of an operation with a key.
 func (s *Service) noteApplied(op *limiter.Operation, res *Result) {

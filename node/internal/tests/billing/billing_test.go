@@ -2,6 +2,7 @@
 package billing
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/tests/harness"
 	"github.com/openclaw/edge/testnet/memnet"
 )
@@ -220,6 +222,38 @@ func TestReadsDivideAnUnpaidChargeAlongItsChain(t *testing.T) {
 		c.isolate(c.third, false)
 		c.wantEverywhere("credits/ann", `"tokens":800,"used":200,`)
 		c.third.Want(charge, `"again":true,"applied":true`)
+	})
+}
+
+func TestAnExportListsKeysWithOnlyUnpaidUsage(t *testing.T) {
+	withCluster(t, quotas, func(c *cluster) {
+		c.leader.OK("POST /v1/take/meter/bob?cost=1", "POST /v1/topup/credits/kim?tokens=1000")
+		time.Sleep(time.Second)
+		c.isolate(c.third, true)
+		time.Sleep(10 * time.Second)
+		for _, charge := range []string{"meter/ann?cost=7", "meter/bob?cost=7", "monthly/eve?cost=700", "monthly/kim?cost=600", "monthly/joe?cost=5"} {
+			c.third.Want("POST /v1/charge/"+charge+"&idempotency_key=k", `"applied":false`)
+		}
+		wantExports := func() {
+			for limit, want := range map[string]string{"meter": "ann=7 bob=8", "monthly": "eve=500 joe=5 kim=500", "credits": "eve=200 kim=100"} {
+				var page api.UsagePage
+				if err := json.Unmarshal([]byte(c.third.Do("GET /-/usage?limit="+limit, "")), &page); err != nil {
+					t.Fatal(err)
+				}
+				var rows []string
+				for _, row := range page.Usage {
+					rows = append(rows, fmt.Sprint(row.Key, "=", row.Used))
+				}
+				slices.Sort(rows)
+				if got := strings.Join(rows, " "); got != want {
+					t.Errorf("%s: got %q, want %q", limit, got, want)
+				}
+			}
+		}
+		wantExports()
+		c.isolate(c.third, false)
+		time.Sleep(40 * time.Second)
+		wantExports()
 	})
 }
 
