@@ -67,6 +67,7 @@ var labelValues = map[string]string{
 	"cluster_members state":                   "`alive`; `unreachable`",
 	"cluster_refill_speed policy":             "`quorum`; `share`; `open`",
 	"gossip_bytes_total direction":            "`sent`; `received`",
+	"strict_stream_bytes_total direction":     "`sent`; `received`",
 	"gossip_frames_dropped_total reason": "Normal in small numbers: `backlog`, `later`, `receipt`, `send`, `stale_writer`, `unknown`. " +
 		"Explained in the [runbook](../../../../alerts/RUNBOOK.md#openclawgossipframesdropped): `cluster`, `garbage`, `impossible`, `key`, `label`, `no_memory`, `outbox`, `oversize`, `queue`, `refused`, `roster`, `streams`",
 	"store_operations_total store": "`kv` (Cloudflare KV, or the `local` backend); `redis`; `disk` (the local copy that a node keeps in addition to KV or Redis)",

@@ -23,6 +23,7 @@ var (
 // conn is a connection that is closed when its context ends, or when the peer is silent.
 type conn struct {
 	net.Conn
+	t     *Transport
 	ctx   context.Context
 	abort context.CancelCauseFunc
 	heard atomic.Bool   // since the last tick
@@ -35,7 +36,7 @@ type conn struct {
 
 // watch wraps a connection and starts its watchdog. The caller must call abort.
 func (t *Transport) watch(ctx context.Context, raw net.Conn) *conn {
-	c := &conn{Conn: raw, tick: make(chan struct{}, 1)}
+	c := &conn{Conn: raw, t: t, tick: make(chan struct{}, 1)}
 	c.rw = c
 	c.ctx, c.abort = context.WithCancelCause(ctx)
 	t.wg.Go(c.watchdog)
@@ -46,7 +47,14 @@ func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.heard.Store(true)
+		c.t.received.Add(uint64(n))
 	}
+	return n, err
+}
+
+func (c *conn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.t.sent.Add(uint64(n))
 	return n, err
 }
 

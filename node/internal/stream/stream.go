@@ -30,6 +30,8 @@ type Transport struct {
 	dropped atomic.Uint64
 	wg      sync.WaitGroup
 
+	sent, received atomic.Uint64 // bytes
+
 	mu       sync.Mutex      // guards the rest, and the queues of out
 	ctx      context.Context // nil before Run
 	out      map[uint64]*outbound
@@ -90,6 +92,9 @@ func (t *Transport) Connected(to uint64) bool {
 
 // Dropped counts the messages that were discarded before they were written.
 func (t *Transport) Dropped() uint64 { return t.dropped.Load() }
+
+// Bytes counts what all connections have written and read, including handshakes, keepalives and the overhead of TLS.
+func (t *Transport) Bytes() (sent, received uint64) { return t.sent.Load(), t.received.Load() }
 
 func (t *Transport) member(writer uint64) (gossip.Member, bool) {
 	members := t.cfg.Gossip.View().Members

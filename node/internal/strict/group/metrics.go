@@ -12,6 +12,7 @@ var (
 	waitingDesc     = prometheus.NewDesc("openclaw_strict_waiting_for_data", "1 if this node denies all requests to strict limits because it may have missed their data.", nil, nil)
 	termDesc        = prometheus.NewDesc("openclaw_strict_term", "The highest election term that this node knows. It increases with every takeover.", nil, nil)
 	votersDesc      = prometheus.NewDesc("openclaw_strict_voters", "Nodes of which a majority must store each decision on a strict limit.", nil, nil)
+	streamBytesDesc = prometheus.NewDesc("openclaw_strict_stream_bytes_total", "Bytes of Raft streams sent and received. They use the gossip port, but are not part of openclaw_gossip_bytes_total.", []string{"direction"}, nil)
 )
 
 func newTakeovers() prometheus.Counter {
@@ -23,7 +24,7 @@ func newTakeovers() prometheus.Counter {
 // Describe implements prometheus.Collector.
 func (g *Group) Describe(ch chan<- *prometheus.Desc) {
 	g.takeovers.Describe(ch)
-	for _, d := range []*prometheus.Desc{availableDesc, coordinatorDesc, waitingDesc, termDesc, votersDesc} {
+	for _, d := range []*prometheus.Desc{availableDesc, coordinatorDesc, waitingDesc, termDesc, votersDesc, streamBytesDesc} {
 		ch <- d
 	}
 }
@@ -35,6 +36,9 @@ func (g *Group) Collect(ch chan<- prometheus.Metric) {
 	term := max(g.own.Term, g.advice.Term, route.Term.Number)
 	g.mu.Unlock()
 	g.takeovers.Collect(ch)
+	sent, received := g.streams.Bytes()
+	ch <- prometheus.MustNewConstMetric(streamBytesDesc, prometheus.CounterValue, float64(sent), "sent")
+	ch <- prometheus.MustNewConstMetric(streamBytesDesc, prometheus.CounterValue, float64(received), "received")
 	bit := map[bool]float64{true: 1}
 	for d, value := range map[*prometheus.Desc]float64{
 		availableDesc: bit[route.isAvailable()], coordinatorDesc: bit[route.Way == Local], waitingDesc: bit[g.waitsForData()],
