@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/refill"
 	"github.com/openclaw/edge/persist/datafile"
 )
 
@@ -39,9 +40,12 @@ func (d *diskWriter) stalled() time.Duration {
 	return 0
 }
 
-// saveSoon wakes the writer if a vote or a change of the limits waits for it.
-func (n *Node) saveSoon() {
-	if n.refill.Unsaved() || n.history.Unsaved() {
+// saveSoon wakes the writer if a vote or a change of the limits waits for it, or the number of voters has changed. The log of strict limits
+// saves its voters at once, and after a crash the refill clock must find the same. before is the state of the previous tick.
+func (n *Node) saveSoon(before *refill.Authority) {
+	had, _ := before.Votes()
+	voters, _ := n.refill.State.Load().Votes()
+	if voters != had || n.refill.Unsaved() || n.history.Unsaved() {
 		select {
 		case n.disk.wake <- struct{}{}:
 		default:

@@ -103,7 +103,7 @@ func (n *Node) tick(now time.Time) {
 	n.logNoMajority(now)
 	n.forgetSilent(now, v)
 	n.followVotes(v, before)
-	n.saveSoon()
+	n.saveSoon(before)
 	n.customers.Tick()
 	if n.customers.HasExpired() && (starting || hasJumped(readings, n.refill.Readings())) {
 		n.customers.Invalidate() // more buckets may turn out to be from before an expiry: see limit.Limit.EndOverrides

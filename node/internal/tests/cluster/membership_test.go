@@ -70,3 +70,33 @@ func TestALostMajorityShowsInTheReadyMetric(t *testing.T) {
 		}
 	})
 }
+
+// With the earlier voters, the two nodes would refill at half the rate, or report no_majority although strict limits decide.
+func TestACrashRightAfterARejoinKeepsTheVotes(t *testing.T) {
+	seeds.SkipSlow(t)
+	const yaml = "limits: [{name: offer, capacity: 1, window: lifetime, strict: true}, {name: rate, capacity: 10, refill_rate: 1}]"
+	for _, rejoining := range []int{1, 2} {
+		harness.Story(t, 3, yaml, func(net *memnet.Network, nodes []*harness.Operator) {
+			ms := []*harness.Machine{nodes[0].Machine, nodes[1].Machine, nodes[2].Machine}
+			net.Default(memnet.Link{Delay: 5 * time.Millisecond})
+			time.Sleep(5 * time.Second)
+			harness.StopAll(ms[3-rejoining:]...)
+			time.Sleep(10 * time.Second)
+			for _, m := range ms[3-rejoining:] {
+				m.Start()
+			}
+			synctest.Wait()
+			harness.Kill(ms...)
+			ms[1].Launch()
+			ms[2].Launch()
+			time.Sleep(30 * time.Second)
+			for _, o := range nodes[1:] {
+				o.OK("POST /v1/take/offer/"+o.Config.Node, "GET /readyz")
+				if refill := harness.PartsOf(o.Node).Refill().State.Load(); !refill.Majority {
+					t.Errorf("%d rejoined: %s has no majority, and the refill speeds %v", rejoining, o.Config.Node, refill.Speeds)
+				}
+			}
+			ms[0].Launch() // the story stops all nodes
+		})
+	}
+}
