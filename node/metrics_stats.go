@@ -30,7 +30,7 @@ var (
 	descDrift      = desc("config_drift", "1 if the limit in this node's config file differs from the one that is active in the cluster.", "bucket")
 
 	descMaxBuckets = desc("strict_max_buckets", "The max_buckets of a strict limit. With so many buckets in use, it denies new keys. Not exported in shadow mode or for concurrency limits.", "bucket")
-	descNoRoom     = desc("strict_no_room_total", "Requests that this node denied as the coordinator because a strict limit had reached max_buckets.", "bucket")
+	descNoRoom     = desc("strict_no_room_total", "Requests that this node denied as the leader because a strict limit had reached max_buckets.", "bucket")
 
 	descEntries      = desc("customer_entries", "Number of entries in each table of customer data.", "table")
 	descEntriesLimit = desc("customer_entries_limit", "Maximum number of entries in each table of customer data.", "table")

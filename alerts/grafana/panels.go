@@ -105,10 +105,10 @@ var panels = []panel{
 			legend: "{{outcome}}"}}},
 
 	{kind: "timeseries", title: "Strict limits: operations", unit: "reqps", width: 12, height: 8, from0: true,
-		says:    "Operations on strict limits per second, by result. Undecided requests were denied because no coordinator confirmed them. Empty without strict limits.",
+		says:    "Operations on strict limits per second, by result. Undecided requests were denied because no leader confirmed them. Empty without strict limits.",
 		queries: []query{{expr: `sum by (result) (` + onNode(`rate(openclaw_strict_request_duration_seconds_count{job="$job"}[$__rate_interval])`) + `)`, legend: "{{result}}"}}},
 	{kind: "timeseries", title: "Strict limits: latency", unit: "s", width: 12, height: 8, from0: true,
-		says: "99th percentile of the time that each node waits for the coordinator's decision.",
+		says: "99th percentile of the time that each node waits for the leader's decision.",
 		queries: []query{{expr: onNode(`histogram_quantile(0.99, rate(openclaw_strict_request_duration_seconds_bucket{job="$job",result="decided"}[$__rate_interval]))`),
 			legend: "{{node}}"}}},
 

@@ -13,7 +13,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.node }} is denying all requests to strict limits"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not reached a coordinator for a minute. It denies every request to a strict limit with the reason undecided."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not reached a leader for a minute. It denies every request to a strict limit with the reason undecided."
           promised: 2m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictunavailable
 
@@ -49,7 +49,7 @@ groups:
           promised: 4m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictlimitfull
 
-      # Takeovers are too short for the rule above. A rolling restart makes a node the coordinator once or twice.
+      # Takeovers are too short for the rule above. A rolling restart makes a node the leader once or twice.
       - alert: OpenClawStrictCoordinatorUnstable
         expr: |
           (increase(openclaw_strict_takeovers_total[10m]) > 3.5)
@@ -58,7 +58,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The coordinator of strict limits keeps changing"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has taken over as coordinator at least four times in ten minutes. Each takeover delays requests to strict limits, and may deny some."
+          summary: "The leader of strict limits keeps changing"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has taken over as leader at least four times in ten minutes. Each takeover delays requests to strict limits, and may deny some."
           promised: 10m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictcoordinatorunstable

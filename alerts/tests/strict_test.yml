@@ -28,7 +28,7 @@ tests:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: critical}
             exp_annotations:
               summary: "edge-1 is denying all requests to strict limits"
-              description: "Node edge-1 (n1) has not reached a coordinator for a minute. It denies every request to a strict limit with the reason undecided."
+              description: "Node edge-1 (n1) has not reached a leader for a minute. It denies every request to a strict limit with the reason undecided."
               promised: 2m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictunavailable
 
@@ -55,8 +55,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
             exp_annotations:
-              summary: "The coordinator of strict limits keeps changing"
-              description: "Node edge-1 (n1) has taken over as coordinator at least four times in ten minutes. Each takeover delays requests to strict limits, and may deny some."
+              summary: "The leader of strict limits keeps changing"
+              description: "Node edge-1 (n1) has taken over as leader at least four times in ten minutes. Each takeover delays requests to strict limits, and may deny some."
               promised: 10m
               runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawstrictcoordinatorunstable
 

@@ -27,7 +27,7 @@ const (
 )
 
 // errUnconfirmed marks a response that a further attempt may improve: undecided, or a strict settlement or charge that is not applied yet.
-var errUnconfirmed = errors.New("client: the coordinator of strict limits has not confirmed the call")
+var errUnconfirmed = errors.New("client: the leader of strict limits has not confirmed the call")
 
 // progress is what the attempts of one call share.
 type progress struct {

@@ -108,7 +108,7 @@ type gossipSchema struct {
 	Lease            at[time.Duration] `yaml:"lease" default:"3s" range:"100ms..5m" doc:"Failure-detection timeout: a peer that is silent for this long is unreachable. It must be at least 'max_extrapolation' and twice the longer gossip interval."`
 	MaxExtrapolation at[time.Duration] `yaml:"max_extrapolation" default:"600ms" range:"10ms..10s" doc:"How long a peer can be silent before refilling slows down. A higher value tolerates more jitter but admits more requests at the start of a partition."`
 	ForgetAfter      at[time.Duration] `yaml:"forget_after" unset:"never" range:"10s..8760h" doc:"Time after which the majority removes an unreachable node from the cluster. If the node returns within 35 days, it rejoins with its data."`
-	Vote             at[bool]          `yaml:"vote" default:"true" doc:"Whether this node counts for the majority. Set it to 'false' on short-lived nodes in a cluster of permanent ones. Such a node never coordinates strict limits, and is removed automatically after it dies."`
+	Vote             at[bool]          `yaml:"vote" default:"true" doc:"Whether this node counts for the majority. Set it to 'false' on short-lived nodes in a cluster of permanent ones. Such a node is never the leader of strict limits, and is removed automatically after it dies."`
 	Round            struct {
 		Region at[time.Duration] `yaml:"region" default:"50ms" range:"1ms..10s" doc:"Gossip interval for peers in the same region."`
 		WAN    at[time.Duration] `yaml:"wan" default:"200ms" range:"1ms..10s" doc:"Gossip interval for peers in other regions."`

@@ -530,7 +530,7 @@ components:
           type: object
           additionalProperties: {type: object, properties: {speed: *number, clock_ms: *number, own_ms: *number}}
         refill_paused: *boolean
-        coordinator: {type: string, description: "The node that decides strict limits, if there are any and this node reaches it."}
+        coordinator: {type: string, description: "The leader of strict limits, if there are any and this node reaches it."}
         strict_unavailable: &strictUnavailable {type: string, description: "Why this node denies all requests to strict limits, and what to do about it."}
         ready: *boolean
         state: {$ref: "#/components/schemas/State"}
@@ -723,7 +723,7 @@ paths:
           - *once
           - name: X-RateLimit-Replay
             in: header
-            description: Finds the reservation with this idempotency key. A node without a record of it counts nothing and returns 404, or 503 if a strict limit has no coordinator.
+            description: Finds the reservation with this idempotency key. A node without a record of it counts nothing and returns 404, or 503 if a strict limit has no leader.
             schema: {type: string, enum: [only]}
         responses: &reserveResponses
           "200": {description: "The estimate is reserved. After a wait, the header X-RateLimit-Timeout marks a strict limit.", headers: *headers, content: {application/json: {schema: {$ref: "#/components/schemas/Reserved"}}}}

@@ -149,7 +149,7 @@ func (n *Limiter) Repeat(asks []Ask, passed time.Duration) {
 }
 
 var errUndecided = &api.Refusal{Status: http.StatusServiceUnavailable,
-	Detail: "the coordinator of strict limits did not confirm this request, so it may or may not have been applied; check the usage before you retry"}
+	Detail: "the leader of strict limits did not confirm this request, so it may or may not have been applied; check the usage before you retry"}
 
 // GiveBack credits or resets the buckets of asks, on the coordinator if one is strict. A credit sets each Cost to what it has given back.
 func (n *Limiter) GiveBack(kind OpKind, asks []Ask) error {

@@ -15,12 +15,12 @@ func TestThePageShowsTheCoordinatorWhileThereIsOne(t *testing.T) {
 	w := testnet(t, local.Config{Seed: 1, Regions: []local.Region{{Name: "eu", Nodes: 1}, {Name: "us", Nodes: 1}}, Limits: limits})
 	enter(b, "http://"+w.Machines()[0].HTTP+"/")
 	const coordinators = `[...document.querySelectorAll(".member .policy")].filter((e) => e.checkVisibility()).length`
-	b.Until("one member is the coordinator", coordinators+" === 1")
+	b.Until("one member is the leader", coordinators+" === 1")
 	b.Until("the limit is marked", chromium.Says(".limit .policy", "strict"))
 	eu, us := []string{"eu-1"}, []string{"us-1"}
 	if err := errors.Join(w.Cut(eu, us), w.Cut(us, eu)); err != nil {
 		t.Fatal(err)
 	}
 	b.Until("it reports the outage", chromium.Says("#wrong", "denies all requests to per-user")+" && "+coordinators+" === 0")
-	b.Until("it gives the node's reason", chromium.Says("#wrong", "The reason is that they have no coordinator"))
+	b.Until("it gives the node's reason", chromium.Says("#wrong", "The reason is that they have no leader"))
 }

@@ -26,7 +26,7 @@ var (
 	errCannotRefund = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
 		Detail: "idempotency keys are unavailable, because a member runs an older release or this node has no room; nothing was changed; if the take was allowed and its key was ignored, refund it without the key, and otherwise retry"}
 	errKeyUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
-		Detail: "the coordinator of strict limits did not confirm this request; retry it with the same idempotency key"}
+		Detail: "the leader of strict limits did not confirm this request; retry it with the same idempotency key"}
 )
 
 // requestOf returns what is recorded for one limit of an operation.

@@ -127,7 +127,7 @@ func standing(u *api.Used) (text string) {
 		text += ", blocked"
 	}
 	if u.Next != nil && u.Next.Reason == api.ReasonUndecided {
-		text += ", denied because this node reaches no coordinator"
+		text += ", denied because this node reaches no leader"
 	}
 	if u.Then != "" {
 		text += ", then " + name(u.Then)

@@ -12,7 +12,7 @@ var (
 	errNoRecord = &api.Refusal{Status: http.StatusNotFound,
 		Detail: "this node has no record of a reservation with this idempotency key; nothing was taken"}
 	errReplayUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
-		Detail: "the coordinator of strict limits may have this reservation, but is unavailable; nothing was taken; retry later"}
+		Detail: "the leader of strict limits may have this reservation, but is unavailable; nothing was taken; retry later"}
 )
 
 // Replay is Do for a reservation that this node has a record of. Any other is an error, and counts nothing.

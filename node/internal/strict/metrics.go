@@ -15,7 +15,7 @@ func newMetrics() metrics {
 	m := metrics{
 		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "openclaw_strict_request_duration_seconds",
-			Help:    "Latency of operations on strict limits, by result: decided by the coordinator, repeated from its last denial, or undecided.",
+			Help:    "Latency of operations on strict limits, by result: decided by the leader, repeated from its last denial, or undecided.",
 			Buckets: []float64{.0005, .002, .01, .05, .1, .2, .5, 1, 3},
 		}, []string{"result"}),
 		byResult: map[string]prometheus.Observer{},

@@ -60,7 +60,7 @@ func (c chain) why() string {
 	left := func(k *Key) float64 { return (k.Numbers.Effective() - k.Bucket.Used).Tokens() }
 	switch {
 	case first.Next.Undecided:
-		return fmt.Sprintf("The balance of %s needs a strict quota, and this node reaches no coordinator", name)
+		return fmt.Sprintf("The balance of %s needs a strict quota, and this node reaches no leader", name)
 	case slices.ContainsFunc(c, func(k *Key) bool { return left(k) >= 1 }):
 		return fmt.Sprintf("The cluster is partitioned, and this node may spend no more of %s, although a balance is left", name)
 	case slices.ContainsFunc(c, func(k *Key) bool { return left(k)+k.Reserved >= 1 }):

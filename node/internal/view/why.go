@@ -47,7 +47,7 @@ func (k *Key) why() string {
 	case a.Blocked:
 		return l.Customer(a.Key).Name + " is blocked"
 	case a.Undecided:
-		return fmt.Sprintf("The strict limit %s denies all requests on this node, which reaches no coordinator", name)
+		return fmt.Sprintf("The strict limit %s denies all requests on this node, which reaches no leader", name)
 	case a.LockedFor > 0 && a.RetryAfter == a.LockedFor:
 		return fmt.Sprintf("The customer exceeded %s and is locked out for another %s%s", name, span(a.LockedFor), k.step())
 	case a.LockedFor > 0:

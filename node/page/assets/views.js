@@ -23,7 +23,7 @@ export function members(root, all, forget) {
 
 function member({ node }, forget) {
   const sign = h("span", { class: "sign", "aria-hidden": "true" }), word = h("span", { class: "word" }), hears = h("small");
-  const role = h("span", { class: "policy", title: "Makes the decisions of strict limits" }, "coordinator");
+  const role = h("span", { class: "policy", title: "Makes the decisions of strict limits" }, "leader");
   const vote = h("span", { class: "policy", title: "Has gossip.vote: false, and is removed automatically when it is unreachable" }, "never votes");
   const button = h("button", { type: "button", "aria-label": "Forget " + node, click: () => forget(node) }, "Forget");
   const root = h("div", { "data-node": node }, sign, h("span", {}, h("b", {}, node), " ", role, vote, " ", word, " ", hears), button);

@@ -71,7 +71,7 @@ function where(s, gone) {
 function strict(s, say) {
   const denying = s.limits.filter((l) => l.strict && !l.inShadow).map((l) => l.name);
   if (denying.length > 0 && !s.cluster.coordinator)
-    say("strict", "bad", `This node reaches no coordinator of strict limits, so it denies all requests to ${names(denying)}.`,
+    say("strict", "bad", `This node reaches no leader of strict limits, so it denies all requests to ${names(denying)}.`,
       s.cluster.strict_unavailable?.replace(/^.*?, because (.*)/, "The reason is that $1.").replace(/(run: .*)\.$/, "$1") ?? "Start the missing members or repair the network.",
       "OpenClawStrictUnavailable", { after: 3000 }); // a takeover is shorter
 }

@@ -164,7 +164,7 @@ class Lease {
         try {
             const { status, body } = await this.#config.cluster.ask(call, (body, status) => status < 300 && typeof body.id === "string");
             if (call.strict && !body.applied)
-                throw new errors_js_1.UnavailableError("openclaw-edge: the coordinator of strict limits has not confirmed the settlement");
+                throw new errors_js_1.UnavailableError("openclaw-edge: the leader of strict limits has not confirmed the settlement");
             return { status, id: (body.id) };
         }
         catch (error) {

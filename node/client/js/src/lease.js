@@ -193,7 +193,7 @@ export class Lease {
   async #send(call) {
     try {
       const { status, body } = await this.#config.cluster.ask(call, (body, status) => status < 300 && typeof body.id === "string");
-      if (call.strict && !body.applied) throw new UnavailableError("openclaw-edge: the coordinator of strict limits has not confirmed the settlement");
+      if (call.strict && !body.applied) throw new UnavailableError("openclaw-edge: the leader of strict limits has not confirmed the settlement");
       return { status, id: /** @type {string} */ (body.id) };
     } catch (error) {
       if (!(error instanceof RequestError && error.status === 410)) throw error;

@@ -7,8 +7,8 @@ import (
 )
 
 var (
-	availableDesc   = prometheus.NewDesc("openclaw_strict_available", "1 if this node reaches a coordinator, 0 if it denies all requests to strict limits.", nil, nil)
-	coordinatorDesc = prometheus.NewDesc("openclaw_strict_coordinator", "1 if this node is the coordinator of strict limits.", nil, nil)
+	availableDesc   = prometheus.NewDesc("openclaw_strict_available", "1 if this node reaches a leader, 0 if it denies all requests to strict limits.", nil, nil)
+	coordinatorDesc = prometheus.NewDesc("openclaw_strict_coordinator", "1 if this node is the leader of strict limits.", nil, nil)
 	waitingDesc     = prometheus.NewDesc("openclaw_strict_waiting_for_data", "1 if this node denies all requests to strict limits because it may have missed their data.", nil, nil)
 	termDesc        = prometheus.NewDesc("openclaw_strict_term", "The highest election term that this node knows. It increases with every takeover.", nil, nil)
 	votersDesc      = prometheus.NewDesc("openclaw_strict_voters", "Nodes of which a majority must store each decision on a strict limit.", nil, nil)
@@ -17,7 +17,7 @@ var (
 
 func newTakeovers() prometheus.Counter {
 	return prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "openclaw_strict_takeovers_total", Help: "Times that this node became the coordinator of strict limits.",
+		Name: "openclaw_strict_takeovers_total", Help: "Times that this node became the leader of strict limits.",
 	})
 }
 

@@ -47,7 +47,7 @@ func (g *Group) noteOutage(waitsFor string) {
 	idle := !g.data.Limiter.HasStrict() || !g.data.Limiter.CaughtUp()
 	if idle || g.own.route.isAvailable() {
 		if o.warned != "" && !idle {
-			g.cfg.Log.Info("strict limits have a coordinator again", "coordinator", g.Coordinator())
+			g.cfg.Log.Info("strict limits have a leader again", "coordinator", g.Coordinator())
 		}
 		*o = outage{}
 		g.why.Store(nil)
@@ -91,9 +91,9 @@ func (g *Group) explain(waitsFor string) reason {
 	case o.Met:
 		return reason{"two clusters have met, and " + g.missingVoters(o), true}
 	case err != nil:
-		return reason{text: fmt.Sprintf("they have no coordinator, and it cannot write to its data directory (%v); repair the disk", err)}
+		return reason{text: fmt.Sprintf("they have no leader, and it cannot write to its data directory (%v); repair the disk", err)}
 	case replicaErr != nil:
-		return reason{text: fmt.Sprintf("they have no coordinator, and %v; check that all nodes have the same limits", replicaErr)}
+		return reason{text: fmt.Sprintf("they have no leader, and %v; check that all nodes have the same limits", replicaErr)}
 	}
 	return reason{text: g.missingVoters(o)}
 }
@@ -103,10 +103,11 @@ func (g *Group) missingVoters(o founding.Obstacles) string {
 	switch {
 	case g.hears(func(s *status) bool { return s.Fit }):
 	case len(o.Failing) > 0:
-		return fmt.Sprintf("they have no coordinator: %s cannot write to the data directory; repair the disk", names(o.Failing))
+		return fmt.Sprintf("they have no leader: %s cannot write to the data directory; repair the disk", names(o.Failing))
 	case len(o.Missing) > 0:
-		return fmt.Sprintf("they have no coordinator: it does not reach %s, which may have usage that the other voters lack; %s", names(o.Missing), g.startOrForget(o.Missing))
+		return fmt.Sprintf("they have no leader: it does not reach %s, which may have usage that the other voters lack; %s", names(o.Missing), g.startOrForget(o.Missing))
 	}
+	// The check of rolling upgrades matches the start of this text.
 	return "they have no coordinator yet: the voters are still loading or copying their data"
 }
 

@@ -64,9 +64,9 @@ func (g *Group) setRoute(r Route) {
 	switch {
 	case r.Way == Local:
 		g.takeovers.Inc()
-		g.cfg.Log.Info("this node is now the coordinator of strict limits", "term", r.Term.Number, "voters", len(g.own.Current().Voters))
+		g.cfg.Log.Info("this node is now the leader of strict limits", "term", r.Term.Number, "voters", len(g.own.Current().Voters))
 	case before.Way == Local && g.own.Failing:
-		g.cfg.Log.Warn("this node stops coordinating strict limits, because it cannot write to its disk")
+		g.cfg.Log.Warn("this node steps down as the leader of strict limits, because it cannot write to its disk")
 	}
 }
 

@@ -180,7 +180,7 @@ def release_later(cluster: Cluster, call: Call, amounts: Iterable[str]) -> None:
             replay.only = targets[0]
             response = yield from cluster.send(replay)
             if response.body.get("reason") == "undecided":
-                raise UnavailableError("the coordinator of strict limits has not confirmed the reservation")
+                raise UnavailableError("the leader of strict limits has not confirmed the reservation")
             if response.status in (409, 400):  # it has ended, or the node is too old
                 return
             if response.status not in (200, 404, 429):
@@ -194,7 +194,7 @@ def release_later(cluster: Cluster, call: Call, amounts: Iterable[str]) -> None:
             if response.status >= 400:
                 raise response.error()
             if replay.strict and not response.body.get("applied"):
-                raise UnavailableError("the coordinator of strict limits has not confirmed the settlement")
+                raise UnavailableError("the leader of strict limits has not confirmed the settlement")
 
     cluster.later(release)
 

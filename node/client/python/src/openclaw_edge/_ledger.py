@@ -182,7 +182,7 @@ class Ledger:
             response = yield from self._cluster.send(call)
             if response.status < 300 and call.strict and not response.body.get("applied"):
                 self.settled = self._settling == self._rest
-                raise UnavailableError("the coordinator of strict limits has not confirmed the settlement")
+                raise UnavailableError("the leader of strict limits has not confirmed the settlement")
             if response.status == 202:
                 self._confirm_later(self._settling)
             if response.status < 300 or self._may_have_renewed(response):
