@@ -25,7 +25,7 @@ func (s *Service) unpaid() unpaidRecords { return private.StateOf(s.Reservations
 // KeysWithoutBucket returns the keys that have no bucket in the window of l, but may have top-ups or unpaid usage there.
 func KeysWithoutBucket(s *Service, l *limiter.Limit) []string {
 	keys := s.Limiter.IdleGrantees(l)
-	if s.Reservations != nil {
+	if !l.InFlight && s.Reservations != nil {
 		keys = append(keys, s.unpaid().KeysOnlyInRecords(l)...)
 	}
 	slices.Sort(keys)

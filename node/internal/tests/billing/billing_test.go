@@ -257,6 +257,13 @@ func TestAnExportListsKeysWithOnlyUnpaidUsage(t *testing.T) {
 	})
 }
 
+func TestAnExportOmitsRunningCalls(t *testing.T) {
+	harness.Story(t, 1, "limits: [{name: calls, key: org, capacity: 2, in_flight: true, strict: true}]", func(_ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].OK("POST /v1/reserve/calls/ann")
+		nodes[0].Want("GET /-/usage?limit=calls", `"usage":\[\]`)
+	})
+}
+
 func TestReadsAddTheExcessOfAnUnpaidSettlement(t *testing.T) {
 	withCluster(t, quotas, func(c *cluster) {
 		id := strings.Split(c.third.Do("POST /v1/reserve/meter/ann?cost=100&ttl=5m", ""), `"`)[3]
