@@ -7,6 +7,9 @@ type UsagePage struct {
 	Keys  []string `json:"keys"` // the names of the parts of each key; see Values
 	Usage []Used   `json:"usage"`
 	Next  string   `json:"next,omitempty"` // ask the same node for ?from=NEXT to continue; "": this is the last page
+
+	// StrictUnavailable says why this node reaches no leader, if the limit needs one. The usage may then be out of date.
+	StrictUnavailable string `json:"strict_unavailable,omitempty"`
 }
 
 // Imported is the response to an import of plans.

@@ -53,6 +53,9 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 			page.Usage = append(page.Usage, k.Row())
 		}
 	}
+	if (l.Strict || l.Then != "") && s.Cluster != nil {
+		page.StrictUnavailable = s.Cluster().StrictUnavailable
+	}
 	if next != 0 {
 		page.Next = scope + strconv.FormatUint(uint64(next), 10)
 	}

@@ -1019,12 +1019,12 @@ paths:
       description: |-
         Each page has up to 10,000 rows in `usage`, and the last page also lists customers who have only a top-up. While a response
         has a `next` field, repeat the request to the same node with `&from=NEXT`, even if the page was empty. A cursor returns 409 on another node, after a restart,
-        or after the window has ended.
+        or after the window has ended. With `strict_unavailable`, the node reaches no leader, and the usage may be out of date.
       tags: [customers]
       security: *operator
       parameters: [{name: limit, in: query, required: true, schema: *string}, *window, *from]
       responses:
-        "200": {description: One page., content: {application/json: {schema: {type: object, required: [keys, usage], properties: {keys: *strings, usage: *usage, next: *string}}}}}
+        "200": {description: One page., content: {application/json: {schema: {type: object, required: [keys, usage], properties: {keys: *strings, usage: *usage, next: *string, strict_unavailable: *string}}}}}
         default: *error
   /-/backup:
     get:

@@ -39,7 +39,7 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 	if !errors.Is(err, errUnknown) {
 		return out, err
 	}
-	lost := r.caughtUp() && r.othersLack(id, confirmWithin)
+	lost := r.mayDeclareLost() && r.othersLack(id, confirmWithin)
 	if out, err = r.settle(id, used, !lost); errors.Is(err, errUnknown) { // it may have arrived meanwhile
 		return nil, errLost
 	}
@@ -51,6 +51,13 @@ func (r *Reservations) SettleUnlessLost(id string, used func(l *limiter.Limit) (
 		}
 	}
 	return out, err
+}
+
+// mayDeclareLost reports whether this node knows who could have a reservation. Without the leader of strict limits, it may be a new node that has
+// not found its cluster.
+func (r *Reservations) mayDeclareLost() bool {
+	_, hasLeader := r.Takes.Coordinates()
+	return r.caughtUp() && (hasLeader || !r.Takes.HasStrict())
 }
 
 // othersLack reports whether all other members confirm that they lack a reservation. It does not wait for members that are known to be silent.

@@ -14,7 +14,7 @@ import (
 
 // errRenewalUndecided keeps a client from relying on a renewal that the leader does not know: it would let the reservation expire.
 var errRenewalUndecided = &api.Refusal{Status: http.StatusServiceUnavailable, Again: true,
-	Detail: "the leader of strict limits did not confirm this renewal; retry it with the same ttl, and stop the work if the reservation expires first"}
+	Detail: "the leader of strict limits did not confirm this renewal; retry it with the same amounts and ttl, and stop the work if the reservation expires first"}
 
 // logSince is the gossip version from which strict limits use a log.
 const logSince = 7

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -86,13 +87,21 @@ func (r *Reservations) Settle(id string, used int64) (Settled, error) {
 	return out[0], nil
 }
 
-// settledBefore refuses another figure.
-func (r *Reservations) settledBefore(rec *reservation, before, used int64) error {
-	what := "tokens"
-	if l := r.Takes.Find(rec.Limit); l != nil && l.Amount != "" {
+// settledBefore refuses another figure for a part of the reservation id.
+func (r *Reservations) settledBefore(id string, rec *reservation, used int64) error {
+	before, _ := rec.Used()
+	what, advice := "tokens", correction(rec, used-before)
+	l := r.Takes.Find(rec.Limit)
+	if l != nil && l.Amount != "" {
 		what = l.Amount
 	}
-	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("this reservation was already settled with %d %s; if that was wrong, %s; if it was renewed, settle its newest id", before, what, correction(rec, used-before))}
+	if used < before && l != nil && l.Then != "" {
+		advice = "refund the difference with POST /v1/credit to each quota that has paid it, the last one first; repeating the first settlement lists them under spent"
+	}
+	if strings.Contains(id, ".") {
+		advice += ", and likewise correct each limit of the group"
+	}
+	return &api.Refusal{Status: http.StatusConflict, Detail: fmt.Sprintf("this reservation was already settled with %d %s; if that was wrong, %s; if it was renewed, settle its newest id", before, what, advice)}
 }
 
 // correction is the call that makes up for a settlement with a wrong figure.

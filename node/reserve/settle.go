@@ -48,7 +48,7 @@ func TrySettle(r *Reservations, id, name string, used int64, out *Settled) bool 
 func (r *Reservations) settle(id string, used func(l *limiter.Limit) (int64, error), placeholder bool) ([]Settled, error) {
 	out, ids, err := r.settleHere(id, used, placeholder, make([]Part, 0, usualParts))
 	if err == nil && r.Takes.HasStrict() {
-		err = r.shareSettled(slices.Clone(ids), out) // so that ids stays on the stack
+		err = r.shareSettled(id, slices.Clone(ids), out) // so that ids stays on the stack
 	}
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (r *Reservations) settleHere(id string, used func(l *limiter.Limit) (int64,
 			p.used = p.rec.Cost // the estimate stands
 		case again && before != p.used:
 			r.counts.contradicted.Add(1)
-			return nil, nil, r.settledBefore(p.rec, before, p.used)
+			return nil, nil, r.settledBefore(id, p.rec, p.used)
 		}
 	}
 	if missing == len(parts) && r.states[reservationWaiting]+missing > r.bounds.waiting { // more than a peer can have issued

@@ -37,7 +37,7 @@ func hasStrict(asks []limiter.Ask) bool {
 }
 
 // shareSettled is share for a settlement. It updates out with what the leader knows and has applied, and returns an error if that is another amount.
-func (r *Reservations) shareSettled(parts []Part, out []Settled) error {
+func (r *Reservations) shareSettled(id string, parts []Part, out []Settled) error {
 	tried, confirmed := r.share(parts)
 	if !tried {
 		if slices.ContainsFunc(out, r.freesAllowance) {
@@ -51,15 +51,16 @@ func (r *Reservations) shareSettled(parts []Part, out []Settled) error {
 	now := r.Wall().Unix()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i, id := range parts[:len(out)] {
-		rec := r.peek(id)
+	for i, part := range parts[:len(out)] {
+		rec := r.peek(part)
 		if rec == nil {
 			continue
 		}
-		used, _ := rec.Used()
-		if used != out[i].Used && r.isStrict(rec) && !rec.Apart {
+		l := r.Takes.Find(rec.Limit)
+		hasAmount := l != nil && !l.Shadow && !rec.Apart
+		if used, _ := rec.Used(); hasAmount && used != out[i].Used {
 			r.counts.contradicted.Add(1)
-			return r.settledBefore(rec, used, out[i].Used)
+			return r.settledBefore(id, rec, out[i].Used)
 		}
 		r.describe(&out[i], rec, now)
 		out[i].Applied = out[i].Applied && confirmed

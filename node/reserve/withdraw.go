@@ -49,7 +49,7 @@ func (r *Reservations) withdrawIfLost(id string) bool {
 // isLost reports whether a settlement should stop waiting for its reservation.
 func (r *Reservations) isLost(id string) bool {
 	lastChance, overdue := r.isOverdue(id)
-	if !overdue || !r.caughtUp() || !r.isUpgraded() { // an older node cannot read a void record
+	if !overdue || !r.mayDeclareLost() || !r.isUpgraded() { // an older node cannot read a void record
 		return false
 	}
 	if r.Wall().Unix() < lastChance {

@@ -87,7 +87,7 @@ func (c *settleCmd) Run(s *session) error {
 	}
 	note := ""
 	if !t.Applied {
-		note += "; forwarding to the node that made the reservation"
+		note += "; not applied yet, so repeat the command if a limit is strict"
 	}
 	if t.Again {
 		note += "; already settled"

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -159,7 +160,7 @@ func exportUsage(s *session, query url.Values) error {
 		if err := s.unmarshal(body, &page); err != nil {
 			return err
 		}
-		all.Keys = page.Keys
+		all.Keys, all.StrictUnavailable = page.Keys, cmp.Or(all.StrictUnavailable, page.StrictUnavailable)
 		for i := range page.Usage {
 			received = append(received, usageRow{page.Usage[i].Key, &page.Usage[i]})
 		}
@@ -169,6 +170,9 @@ func exportUsage(s *session, query url.Values) error {
 	}
 	slices.SortFunc(received, func(a, b usageRow) int { return strings.Compare(a.key, b.key) })
 	stop()
+	if all.StrictUnavailable != "" {
+		s.warn("this export may lack usage, so do not bill from it: %s", all.StrictUnavailable)
+	}
 	if s.csv {
 		return writeUsageCSV(s.out, all.Keys, received)
 	}

@@ -2,6 +2,7 @@ package reservations
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -85,6 +86,62 @@ func TestConcurrentSettlementsApplyOneAmount(t *testing.T) {
 		for i, response := range responses {
 			if counts := used == 10*(i+1); counts != strings.HasPrefix(response, "200") {
 				t.Errorf("%d tokens are used, and the settlement of %d got %s", used, 10*(i+1), response)
+			}
+		}
+	})
+}
+
+func TestANodeWithoutALeaderCallsNoReservationLost(t *testing.T) {
+	harness.Story(t, 3, "limits: [{name: meter, key: org, capacity: 1000, window: lifetime, strict: true}]", func(net *memnet.Network, nodes []*harness.Operator) {
+		settle := "POST /v1/settle/" + fixture.IDOf(nodes[0].Do("POST /v1/reserve/meter/ann?cost=100", "")) + "?used=160"
+		nodes[0].Want(settle, `"applied":true`)
+		empty := nodes[2]
+		empty.Crash()
+		harness.Partition(net, true, empty.Machine, nodes[0].Machine, nodes[1].Machine)
+		empty.Config.DataDir, empty.Config.Join = t.TempDir(), []string{nodes[0].Addr, nodes[1].Addr, empty.Addr}
+		empty.Launch()
+		time.Sleep(3 * time.Second)
+		for range 3 {
+			empty.Want(settle, "^202 ")
+			time.Sleep(15 * time.Second)
+		}
+		empty.Want("GET /-/usage?limit=meter", `"strict_unavailable":"`)
+		net.HealAll()
+		time.Sleep(30 * time.Second)
+		for _, n := range nodes {
+			n.Want("GET /v1/buckets/meter/ann", `"used":160\b`)
+			n.Want(settle, `"applied":true`)
+		}
+	})
+}
+
+func TestAConflictNamesOnlyACorrectionThatIsComplete(t *testing.T) {
+	const yaml = `limits:
+  - {name: meter, key: org, capacity: 1000, window: lifetime, strict: true, counts: tokens}
+  - {name: usd, key: org, capacity: 1000, window: lifetime, counts: usd}
+  - {name: allowance, key: org, capacity: 10, window: lifetime, counts: tokens, then: meter}
+groups: {llm: [meter, usd]}`
+	harness.Story(t, 3, yaml, func(net *memnet.Network, nodes []*harness.Operator) {
+		reserve := func(path string) string {
+			return "POST /v1/settle/" + fixture.IDOf(nodes[0].Do("POST /v1/reserve/"+path, ""))
+		}
+		chain, group := reserve("allowance/ann?tokens=5"), reserve("llm/bob?tokens=5&usd=5")
+		nodes[0].OK(chain + "?tokens=200")
+		nodes[0].Want(chain+"?tokens=20", "^409 .*each quota that has paid")
+
+		time.Sleep(time.Second)
+		net.Default(memnet.Link{Delay: 40 * time.Millisecond})
+		var responses [3]string
+		var settlements sync.WaitGroup
+		for i, n := range nodes {
+			settlements.Go(func() { responses[i] = n.Send(fmt.Sprint(group, "?tokens=7&usd=", 10*(i+1))) })
+		}
+		settlements.Wait()
+		time.Sleep(5 * time.Second)
+		used := 1000 - int(nodes[0].Level("usd", "bob"))
+		for i, response := range responses {
+			if used != 10*(i+1) && !regexp.MustCompile("^409 .*each limit of the group").MatchString(response) {
+				t.Errorf("%d are used, and the settlement of %d got %s", used, 10*(i+1), response)
 			}
 		}
 	})
