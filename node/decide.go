@@ -72,6 +72,8 @@ type Result struct {
 	// deny, and without a strict limit.
 	Applied *bool
 
+	Queue api.QueueState // of a wait that was denied before its time was up
+
 	ID      string // of a reservation
 	Expires time.Time
 

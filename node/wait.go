@@ -22,7 +22,10 @@ func (n *Node) Wait(ctx context.Context, r Request, queue api.Queue) (Result, er
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return Result{}, err
 	}
-	o := waiting.Options{Queue: queue, Wait: waiting.MaxWait}
+	o := waiting.Options{Queue: queue, Wait: waiting.MaxWait, Bytes: len(r.Key)}
+	for name, value := range r.Keys {
+		o.Bytes += len(name) + len(value)
+	}
 	if deadline, ok := ctx.Deadline(); ok {
 		o.Wait = min(max(time.Millisecond, time.Until(deadline)), o.Wait)
 	}
@@ -34,10 +37,13 @@ func (n *Node) Wait(ctx context.Context, r Request, queue api.Queue) (Result, er
 		}
 	})()
 	var res decision.Result
-	if err := n.waits.Wait(canceled, &req, o, &res); err != nil {
+	state, err := n.waits.Wait(canceled, &req, o, &res)
+	if err != nil {
 		return Result{}, err
 	}
-	return resultOf(r.Op, &res), nil
+	out := resultOf(r.Op, &res)
+	out.Queue = state
+	return out, nil
 }
 
 // Pause holds all waiters for the limit and key of a request, on every node, for up to ten minutes. If a pause already ends later, that one stays.
@@ -48,6 +54,16 @@ func (n *Node) Pause(r Request, length time.Duration) (time.Duration, error) {
 		return 0, err
 	}
 	return n.waits.Pause(req, waiting.Options{Wait: min(max(time.Millisecond, length), waiting.MaxWait)})
+}
+
+// ReportRemaining lowers the bucket of a request to the tokens that its provider has left, and returns by how much. It never raises the
+// bucket, so it is safe to repeat. A negative number puts the bucket in debt.
+func (n *Node) ReportRemaining(r Request, remaining int64) (int64, error) {
+	req, err := n.requestOf(&r)
+	if err != nil {
+		return 0, err
+	}
+	return n.waits.Report(req, "", remaining)
 }
 
 func (n *Node) newWaits() *waiting.Service {

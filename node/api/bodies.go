@@ -22,6 +22,8 @@ type Take struct {
 	Reason       Reason  `json:"reason,omitempty"` // why it was not allowed
 	Locked       bool    `json:"locked,omitempty"` // the key is locked out
 
+	Queue QueueState `json:"queue,omitempty"` // of a wait that was denied
+
 	// Again reports whether the request had been carried out before. It is nil without an idempotency key, or if the key was ignored.
 	Again *bool `json:"again,omitempty"`
 

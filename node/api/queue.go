@@ -29,3 +29,17 @@ const (
 type Paused struct {
 	PausedForMS int64 `json:"paused_for_ms"` // the time left, which an earlier pause may have made longer
 }
+
+// Reported is the response to a report of a provider's remaining tokens.
+type Reported struct {
+	LoweredBy int64 `json:"lowered_by"` // tokens; 0 if the bucket held no more than that
+}
+
+// QueueState says that a wait was denied because of the queue, before its time was up. The request may be repeated.
+type QueueState string
+
+// The states.
+const (
+	QueueFull        QueueState = "full"        // there is no room, or a better claim has displaced the request
+	QueueUnavailable QueueState = "unavailable" // the node is stopping or cannot refill the limit, so try another
+)

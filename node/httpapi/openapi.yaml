@@ -209,6 +209,7 @@ components:
         allowed: &boolean {type: boolean}
         reason: {$ref: "#/components/schemas/Reason"}
         locked: {type: boolean, description: The key is locked out.}
+        queue: {type: string, enum: [full, unavailable], description: A wait was denied before its time was up. Repeat it; after unavailable on another node.}
         again: &repeated {type: boolean, description: "The request had been carried out before. Absent without an idempotency key, or if it was ignored."}
         applied: &applied {type: boolean, description: "The usage is in the log of strict limits. Present for a charge of a strict limit, and for a take of one that is unlimited for the customer. If it is false and again is present, repeat the request."}
         retry_after_ms: {type: integer, maximum: 2147483647, description: The maximum also means never.}
@@ -780,6 +781,26 @@ paths:
   /v1/wait/pause/{limit}:
     parameters: *byName
     post: {<<: *pauseOp, operationId: pauseNamed, summary: "Hold all waiters of a queue, with named keys"}
+  /v1/wait/report/{limit}/{key}:
+    parameters: *byKey
+    post:
+      <<: &reportOp
+        tags: [waiting]
+        security: *write
+        parameters:
+          - *named
+          - *queue
+          - {name: X-RateLimit-Remaining, in: header, required: true, description: The tokens that the provider has left. A negative number puts the bucket in debt., schema: *integer}
+        responses:
+          "200":
+            description: The tokens that were removed from the bucket.
+            content: {application/json: {schema: {type: object, required: [lowered_by], properties: {lowered_by: *integer}}}}
+          default: *error
+      operationId: reportRemaining
+      summary: Lower a bucket to what its provider has left
+  /v1/wait/report/{limit}:
+    parameters: *byName
+    post: {<<: *reportOp, operationId: reportRemainingNamed, summary: "Lower a bucket to what its provider has left, with named keys"}
   /v1/settle/{id}:
     post:
       operationId: settle

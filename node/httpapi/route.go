@@ -73,6 +73,7 @@ func (s *API) buildRoutes() {
 		{"POST", "/v1/wait/take/{limit}/{key}", access.Authorized, s.wait(decision.Take, s.take)},
 		{"POST", "/v1/wait/reserve/{limit}/{key}", access.Authorized, s.wait(decision.Reserve, s.reserve)},
 		{"POST", "/v1/wait/pause/{limit}/{key}", access.Authorized, s.pause},
+		{"POST", "/v1/wait/report/{limit}/{key}", access.Authorized, s.report},
 		{"POST", "/v1/ratings/{subject}", access.Authorized, s.rate},
 		{"GET", "/v1/ratings/{subject}", access.Reads, s.rating},
 		{"DELETE", "/v1/ratings/{subject}", access.Operator, s.removeRating},

@@ -1,8 +1,11 @@
 package httpapi
 
 import (
+	"io"
+	"net"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -24,14 +27,15 @@ func (s *API) wait(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 		if err != nil {
 			return 0, err
 		}
-		return s.callWith(op, func(_ *decision.Service, req *decision.Request, res *decision.Result) error {
-			release, ok := listen.Hold(r.Context())
-			defer release()
-			if o.Crowded = !ok; o.Crowded && r.ProtoMajor == 1 {
-				w.Header().Set("Connection", "close")
-			}
+		body := &countedBody{ReadCloser: r.Body}
+		r.Body = body
+		var state api.QueueState
+		wait := func(_ *decision.Service, req *decision.Request, res *decision.Result) error {
+			o.Bytes = headerBytes(r) + body.bytes
+			o.Source, _, _ = net.SplitHostPort(r.RemoteAddr)
+			o.Hold = func() (func(), bool) { return listen.Hold(r.Context()) }
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(max(0, o.Wait) + answerTimeout)) // not every server has one
-			err := s.waits.Wait(r.Context(), req, o, res)
+			state, err = s.waits.Wait(r.Context(), req, o, res)
 			if err != nil && r.Context().Err() != nil {
 				return errCallerGone
 			}
@@ -39,8 +43,40 @@ func (s *API) wait(op decision.Op, encode func(w http.ResponseWriter, c *call) (
 				w.Header()[api.HeaderTimeout] = []string{strconv.Itoa(strictTimeout)}
 			}
 			return err
-		}, false, encode)(w, r, rest)
+		}
+		return s.callWith(op, wait, false, func(w http.ResponseWriter, c *call) (int, error) {
+			if state == "" {
+				return encode(w, c)
+			}
+			if state == api.QueueFull && r.ProtoMajor == 1 { // its address may need the connection for a settlement
+				w.Header().Set("Connection", "close")
+			}
+			return s.writeTake(w, []byte(`"queue":"`+state+`",`), &c.res), nil
+		})(w, r, rest)
 	}
+}
+
+type countedBody struct {
+	io.ReadCloser
+	bytes int
+}
+
+func (b *countedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.bytes += n
+	return n, err
+}
+
+// headerBytes estimates the memory of a request's URL and header.
+func headerBytes(r *http.Request) int {
+	const perLine = 100
+	size := len(r.RequestURI)
+	for name, values := range r.Header {
+		for _, value := range values {
+			size += perLine + len(name) + len(value)
+		}
+	}
+	return size
 }
 
 // pause is POST /v1/wait/pause/{limit}/{key}.
@@ -49,23 +85,49 @@ func (s *API) pause(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	if err != nil {
 		return 0, err
 	}
-	c := &call{request: r, req: decision.Request{Example: pathExample}}
-	if c.req.Name, c.req.Key, err = bucketPath(r, rest); err != nil {
+	req, err := s.queueRequest(w, r, rest)
+	if err != nil {
 		return 0, err
 	}
-	if r.URL.RawQuery != "" || r.ContentLength != 0 {
-		if err := s.parse(w, c, receive(w, r, nil)); err != nil {
-			return 0, err
-		}
-	}
-	left, err := s.waits.Pause(c.req, o)
+	left, err := s.waits.Pause(req, o)
 	if err != nil {
 		return 0, err
 	}
 	return reply(w, api.Paused{PausedForMS: api.Millis(left)})
 }
 
-// waitOptions reads the headers of a wait or a pause. Package waiting checks their values.
+// report is POST /v1/wait/report/{limit}/{key}.
+func (s *API) report(w http.ResponseWriter, r *http.Request, rest string) (int, error) {
+	o, err := s.waitOptions(r)
+	if err != nil {
+		return 0, err
+	}
+	remaining, err := strconv.ParseInt(strings.Join(r.Header.Values(api.HeaderLegacyRemaining), ","), 10, 64)
+	if err != nil {
+		return 0, api.Refuse("%s must be sent once, with the provider's remaining tokens as an integer", api.HeaderLegacyRemaining)
+	}
+	req, err := s.queueRequest(w, r, rest)
+	if err != nil {
+		return 0, err
+	}
+	lowered, err := s.waits.Report(req, o.Limit, remaining)
+	if err != nil {
+		return 0, err
+	}
+	return reply(w, api.Reported{LoweredBy: lowered})
+}
+
+// queueRequest reads the limit and the keys that name a queue.
+func (s *API) queueRequest(w http.ResponseWriter, r *http.Request, rest string) (_ decision.Request, err error) {
+	c := &call{request: r, req: decision.Request{Example: pathExample}}
+	c.req.Name, c.req.Key, err = bucketPath(r, rest)
+	if err == nil && (r.URL.RawQuery != "" || r.ContentLength != 0) {
+		err = s.parse(w, c, receive(w, r, nil))
+	}
+	return c.req, err
+}
+
+// waitOptions reads the headers of a wait, a pause or a report. Package waiting checks their values.
 func (s *API) waitOptions(r *http.Request) (o waiting.Options, err error) {
 	if s.waits == nil {
 		return o, errNoRoute

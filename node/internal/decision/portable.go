@@ -20,6 +20,7 @@ type Portable struct {
 	Cost           int64         `msgpack:"c,omitempty"`
 	HasCost        bool          `msgpack:"C,omitempty"`
 	Amounts        []Amount      `msgpack:"a,omitempty"`
+	Missing        Missing       `msgpack:"m,omitempty"`
 	HasSize        bool          `msgpack:"S,omitempty"`
 	Capacity       crdt.Milli    `msgpack:"s,omitempty"`
 	Rate           string        `msgpack:"R,omitempty"`
@@ -30,7 +31,7 @@ type Portable struct {
 // Detach copies a request that has neither a Source nor Attributes.
 func Detach(req *Request) Portable {
 	p := Portable{Reserves: req.Op == Reserve, Name: req.Name, Key: req.Key, Keys: slices.Clone(req.Keys), AnyParts: req.AnyParts, Cost: req.Cost,
-		HasCost: req.HasCost, Amounts: slices.Clone(req.Amounts), HasSize: req.HasSize, IdempotencyKey: req.IdempotencyKey, TTL: req.TTL}
+		HasCost: req.HasCost, Amounts: slices.Clone(req.Amounts), Missing: req.Missing, HasSize: req.HasSize, IdempotencyKey: req.IdempotencyKey, TTL: req.TTL}
 	if req.HasSize {
 		p.Capacity, p.Rate = req.Size.Capacity, string(req.Size.Rate.AppendExact(nil))
 	}
@@ -40,7 +41,7 @@ func Detach(req *Request) Portable {
 // Request reverses Detach. The result uses the limits that are in force when it is prepared.
 func (p *Portable) Request() Request {
 	req := Request{Name: p.Name, Key: p.Key, Keys: p.Keys, AnyParts: p.AnyParts, Cost: p.Cost, HasCost: p.HasCost, Amounts: p.Amounts,
-		HasSize: p.HasSize, IdempotencyKey: p.IdempotencyKey, TTL: p.TTL}
+		Missing: p.Missing, HasSize: p.HasSize, IdempotencyKey: p.IdempotencyKey, TTL: p.TTL}
 	if p.Reserves {
 		req.Op = Reserve
 	}

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
-	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/reserve"
 )
@@ -29,6 +28,11 @@ type caller struct {
 	joined            time.Time
 	last              bool // its time is up
 	busy              bool // see kindBusy
+	seat              seat
+	policies          []crdt.Policy // see prepared.policies
+
+	cut    chan struct{} // closed when this node ends the wait before its deadline
+	cutFor ending
 
 	answered chan struct{}
 	answer   *message
@@ -40,54 +44,86 @@ func (c *caller) owner() uint64 { return c.owners[len(c.owners)-1] }
 
 func (c *caller) isAnswered() bool { return c.answer != nil || c.err != nil }
 
-// Wait decides a take or a reservation when it is its turn, and overwrites res. A request that gets no turn is denied. If ctx ends first, Wait
-// returns its error, and nothing is consumed.
-func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, res *decision.Result) error {
+// cutShort makes a caller's deadline pass now. Its owner still has the last word, so that no grant has to be undone. Caller holds mu.
+func (c *caller) cutShort(why ending) {
+	if c.cutFor == "" {
+		c.cutFor = why
+		close(c.cut)
+	}
+}
+
+// Wait decides a take or a reservation when it is its turn, and overwrites res. A request that gets no turn is denied, and the state says if
+// the queue itself was the reason. If ctx ends first, Wait returns its error, and nothing is consumed.
+func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, res *decision.Result) (api.QueueState, error) {
 	if err := cmp.Or(o.check(), reserve.CheckTTL(cmp.Or(req.TTL, reserve.DefaultTTL)), ctx.Err()); err != nil {
-		return err
+		return "", err
 	}
 	p, err := s.prepare(*req, o.Limit)
 	if err != nil {
-		return err
+		return "", err
 	}
-	r := &request{Call: decision.Detach(req), Queue: bucketOf(p.ask()), Tenant: o.Tenant, Priority: priorities[o.Priority], Generated: req.IdempotencyKey == ""}
-	if r.Generated { // so that two owners count it once, and a grant can be undone
-		r.Call.IdempotencyKey = rand.Text()
-	}
-	now := time.Now()
-	c := &caller{request: r, arrived: now, deadline: now.Add(o.Wait), answered: make(chan struct{})}
+	c := newCaller(req, p, o)
+	r := c.request
 	var how ending
 	if p.isHopeless() {
 		err = s.cfg.Decisions.Execute(&p.req, &p.res)
 		how = endingOf(&p.res, err)
-	} else if how = s.enter(c, o.Crowded); how != "" {
+	} else if how = s.enter(c); how != "" {
 		s.deny(p, retryAfter)
 	} else {
 		s.await(ctx, c)
 		how, err = s.conclude(c, p, s.leave(ctx, c))
 	}
-	s.metrics.took.WithLabelValues(r.Queue.Limit, string(how)).Observe(time.Since(now).Seconds())
-	if *res = p.res; r.Generated {
+	s.metrics.took.WithLabelValues(r.Queue.Limit, string(how)).Observe(time.Since(c.arrived).Seconds())
+	*res = p.res
+	if r.Generated {
 		res.Key = decision.NoKey
 	}
-	return err
+	return queueStates[how], err
+}
+
+func newCaller(req *decision.Request, p *prepared, o Options) *caller {
+	r := &request{Call: decision.Detach(req), Queue: p.queue, Tenant: o.Tenant, Priority: priorities[o.Priority], Generated: req.IdempotencyKey == ""}
+	if r.Generated { // so that two owners count it once, and a grant can be undone
+		r.Call.IdempotencyKey = rand.Text()
+	}
+	now := time.Now()
+	return &caller{
+		request: r, arrived: now, deadline: now.Add(o.Wait), policies: p.policies(),
+		seat:     seat{batchID: batchID{r.Queue, r.Tenant, o.Source, r.Priority}, places: min(1+o.Bytes/placeBytes, maxPlaces), hold: o.Hold},
+		answered: make(chan struct{}), cut: make(chan struct{}),
+	}
 }
 
 // enter registers a caller, or returns why it cannot wait.
-func (s *Service) enter(c *caller, crowded bool) ending {
+func (s *Service) enter(c *caller) ending {
 	s.mu.Lock()
 	defer s.unlock()
-	if s.isStopping() {
+	if s.isStopping {
 		return endShutdown
-	} else if crowded || len(s.callers) >= maxCallers {
+	}
+	displaced, ok := s.room.enter(c)
+	for _, other := range displaced {
+		other.cutShort(endFull)
+	}
+	if !ok {
 		return endFull
 	}
 	s.followOwners()
 	s.waits.Add(1)
 	s.lastID++
 	c.id, s.callers[s.lastID] = s.lastID, c
+	s.cutIfStalled(c)
 	s.join(c)
 	return ""
+}
+
+// cutIfStalled ends a wait for a bucket that this node cannot refill, so that the client can try another node. Caller holds mu.
+func (s *Service) cutIfStalled(c *caller) {
+	speeds := s.cfg.Refill.Speeds()
+	if slices.ContainsFunc(c.policies, func(p crdt.Policy) bool { return speeds[p] == 0 }) {
+		c.cutShort(endStalled)
+	}
 }
 
 // await returns when a caller has an answer, or will get none. At the deadline it asks the owner for one, because a grant may be on its way.
@@ -103,7 +139,7 @@ func (s *Service) await(ctx context.Context, c *caller) {
 		}
 		return true
 	}
-	if endsWithin(time.Until(c.deadline), s.stopping) {
+	if endsWithin(time.Until(c.deadline), c.cut) {
 		return
 	}
 	s.mu.Lock()
@@ -127,6 +163,7 @@ func (s *Service) leave(ctx context.Context, c *caller) error {
 	s.mu.Lock()
 	defer s.unlock()
 	delete(s.callers, c.id)
+	s.room.leave(c)
 	gone := ctx.Err()
 	granted := gone == nil && c.answer != nil && c.answer.Ending == endGranted
 	for _, owner := range c.owners {
@@ -155,9 +192,9 @@ func (s *Service) conclude(c *caller, p *prepared, gone error) (ending, error) {
 		return endError, c.err
 	case m.Refusal != nil:
 		return endError, m.Refusal
-	case m.Ending == endTimeout && s.isStopping():
+	case m.Ending == endTimeout && c.cutFor != "":
 		s.deny(p, retryAfter)
-		return endShutdown, nil
+		return c.cutFor, nil
 	case m.Outcome == nil:
 		s.deny(p, retryAfter)
 	default:
@@ -188,32 +225,7 @@ func (s *Service) join(c *caller) {
 	}
 	c.owners, c.joined = append(slices.DeleteFunc(c.owners, func(w uint64) bool { return w == owner }), owner), time.Now()
 	s.tell(c, owner, message{Kind: kindJoin, Request: c.request, Arrived: c.arrived.Sub(s.started), Until: c.deadline.Sub(s.started),
-		Last: c.last, Moved: moved, Pause: s.pauses.left(c.request.Queue, c.joined)})
-}
-
-// ownerOf returns the writer of a queue's owner. A node that reaches no candidate owns its queues itself.
-func (s *Service) ownerOf(b bucket) uint64 {
-	name := crdt.Rendezvous(crdt.HashKey(b.Limit, b.Key), len(s.owners), func(i int) string { return s.owners[i].Node })
-	if i := slices.IndexFunc(s.owners, func(m gossip.Member) bool { return m.Node == name }); i >= 0 {
-		return s.owners[i].Writer
-	}
-	return s.cfg.Writer
-}
-
-// followOwners moves the callers whose queues have a new owner, the most urgent first. Caller holds mu.
-func (s *Service) followOwners() {
-	owners := slices.DeleteFunc(s.reachable(), func(m gossip.Member) bool { return m.NonVoter })
-	if slices.EqualFunc(owners, s.owners, func(a, b gossip.Member) bool { return a.Writer == b.Writer }) {
-		return
-	}
-	s.owners = owners
-	for _, c := range slices.SortedFunc(maps.Values(s.callers), func(a, b *caller) int {
-		return cmp.Or(cmp.Compare(a.request.Priority, b.request.Priority), cmp.Compare(a.id, b.id))
-	}) {
-		if c.owner() != s.ownerOf(c.request.Queue) {
-			s.join(c)
-		}
-	}
+		Last: c.last, Moved: moved, Pause: s.pauses.left(c.request.Queue.hash(), c.joined)})
 }
 
 // renew tells the owners who is still waiting. Caller holds mu.
@@ -254,7 +266,7 @@ func (s *Service) rejoin(c *caller) {
 	if c.err = err; err != nil {
 		close(c.answered)
 	} else if time.Since(c.joined) >= renewEvery/2 { // otherwise the next renewal gets here again
-		r.Queue, c.request = bucketOf(p.ask()), &r
+		r.Queue, c.request = p.queue, &r
 		s.join(c)
 	}
 }

@@ -29,7 +29,11 @@ const (
 	kindBusy    // the time is up, but the request is being executed
 	kindMissing // the owner does not have the caller
 
-	kindPause // to all members
+	// Each of these is alone in its call, and has a response.
+	kindPause  // to all members: the time left, or 0 without room for it
+	kindPauses // from a node that starts: the time left of each pause
+	kindReport // to the owner: see onReport
+	kindRelay  // to a peer that reaches To: the response to Body
 )
 
 // message is encoded as a msgpack map, so later versions can add fields. Each may be lost, repeated or overtaken.
@@ -45,6 +49,10 @@ type message struct {
 	Moved   bool          `msgpack:"m,omitempty"` // it has waited at another owner
 	Pause   time.Duration `msgpack:"p,omitempty"`
 
+	Remaining int64  `msgpack:"n,omitempty"`
+	To        uint64 `msgpack:"t,omitempty"` // a writer
+	Body      []byte `msgpack:"b,omitempty"`
+
 	Outcome *decision.Outcome `msgpack:"o,omitempty"`
 	Refusal *api.Refusal      `msgpack:"e,omitempty"`
 	Ending  ending            `msgpack:"w,omitempty"`
@@ -58,7 +66,7 @@ type envelope struct {
 
 const (
 	maxCalls  = 64   // to one member at once
-	batchSize = 1050 // bytes, so that a call fits into a packet
+	batchSize = 1050 // bytes, so that a call fits into a packet, also if it is relayed
 )
 
 // link holds the messages for another member. It exists only while there are some.
@@ -108,6 +116,9 @@ func (s *Service) envelope() []byte {
 	return encode(&envelope{From: s.cfg.Writer, Clock: time.Since(s.started)})
 }
 
+// requestOf returns a call with one message.
+func (s *Service) requestOf(m *message) []byte { return append(s.envelope(), encode(m)...) }
+
 // flush starts calls with the pending messages of a link. It drops those that have waited for forgetAfter. Caller holds mu.
 func (s *Service) flush(l *link) {
 	to, isMember := s.member(l.writer)
@@ -122,7 +133,7 @@ func (s *Service) flush(l *link) {
 		s.spawn(func() {
 			ctx, cancel := context.WithTimeout(s.calls, forgetAfter)
 			defer cancel()
-			_, _ = s.cfg.Call(ctx, to, batch) // the next renewal repairs a loss
+			_, _ = s.call(ctx, to, batch) // the next renewal repairs a loss
 			s.mu.Lock()
 			defer s.unlock()
 			l.calls--
@@ -133,27 +144,40 @@ func (s *Service) flush(l *link) {
 	}
 }
 
-// Receive handles a call from another member. It never waits for a turn. Only a pause has a response: the time left, or 0 without room for it.
+// Receive handles a call from another member. It never waits for a turn.
 func (s *Service) Receive(call []byte) ([]byte, error) {
-	rest := bytes.NewReader(call)
-	d := msgpack.NewDecoder(rest)
-	var from envelope
-	if err := d.Decode(&from); err != nil {
+	from, messages, err := decodeCall(call)
+	if err != nil || len(messages) == 0 {
 		return nil, err
+	}
+	switch m := &messages[0]; {
+	case m.Kind == kindRelay:
+		return s.relay(m)
+	case m.Kind == kindPauses:
+		return encode(s.allPauses()), nil
+	case m.Kind == kindPause && m.Request != nil:
+		return encode(s.pause(m.Request.Queue, m.Pause)), nil
+	case m.Kind == kindReport && m.Request != nil:
+		return s.onReport(m), nil
 	}
 	s.mu.Lock()
 	defer s.unlock()
-	for rest.Len() > 0 && !s.closed {
-		var m message
-		if err := d.Decode(&m); err != nil {
-			return nil, err
-		}
-		if m.Kind == kindPause && m.Request != nil {
-			return encode(s.pause(m.Request.Queue, m.Pause)), nil
-		}
-		s.handle(&from, &m)
+	for i := 0; i < len(messages) && !s.closed; i++ {
+		s.handle(&from, &messages[i])
 	}
 	return nil, nil
+}
+
+func decodeCall(call []byte) (from envelope, messages []message, err error) {
+	rest := bytes.NewReader(call)
+	d := msgpack.NewDecoder(rest)
+	err = d.Decode(&from)
+	for err == nil && rest.Len() > 0 {
+		var m message
+		err = d.Decode(&m)
+		messages = append(messages, m)
+	}
+	return from, messages, err
 }
 
 func (s *Service) handle(from *envelope, m *message) {

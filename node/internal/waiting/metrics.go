@@ -3,6 +3,7 @@ package waiting
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 )
 
@@ -16,8 +17,11 @@ const (
 	endCanceled ending = "canceled"
 	endFull     ending = "full"
 	endShutdown ending = "shutdown"
+	endStalled  ending = "stalled" // this node cannot refill the limit
 	endError    ending = "error"
 )
+
+var queueStates = map[ending]api.QueueState{endFull: api.QueueFull, endShutdown: api.QueueUnavailable, endStalled: api.QueueUnavailable}
 
 func endingOf(res *decision.Result, err error) ending {
 	if err != nil {

@@ -17,6 +17,8 @@ const gatherFor = 300 * time.Millisecond
 type queue struct {
 	fair.Queue[*job]
 	bucket    bucket
+	head      head     // as of the last look
+	listed    []bucket // see Service.list
 	executing int
 	due       time.Time // of the next look at its first job
 	heldUntil time.Time
@@ -85,9 +87,7 @@ func (s *Service) onJoin(from *envelope, m *message) {
 	}
 	now := t.heard
 	t.deadline, t.last = now.Add(m.Until-from.Clock), m.Last
-	if left := s.pauses.left(r.Queue, now); m.Pause > 0 && (left == 0 || m.Pause > left+time.Second) { // this node has missed it
-		s.pause(r.Queue, m.Pause)
-	}
+	s.pauses.learn(r.Queue.hash(), now, m.Pause)
 	if t.job == nil && !s.admit(t, r, s.arrival(from, m.Arrived)) {
 		return
 	}
@@ -148,7 +148,7 @@ func (s *Service) admit(t *ticket, r *request, arrival int64) bool {
 
 // prepareHere returns nil if a request does not lead to its queue under this node's limits. The caller's node decides what follows.
 func (s *Service) prepareHere(r *request) *prepared {
-	if p, err := s.prepare(r.Call.Request(), r.Queue.Limit); err == nil && bucketOf(p.ask()) == r.Queue {
+	if p, err := s.prepare(r.Call.Request(), r.Queue.Limit); err == nil && p.queue == r.Queue {
 		return p
 	}
 	return nil
@@ -170,6 +170,9 @@ func (s *Service) onLeave(from uint64, m *message) {
 	if t != nil && t.job != nil && (m.Kind != kindMoved || t.job.state == jobQueued) {
 		t.job.mayBeUsed = t.job.mayBeUsed || m.Kind == kindDelivered
 		t.job.superseded = t.job.superseded || m.Kind == kindSuperseded
+		if t.job.state == jobAnswered && t.job.answer.Ending == endGranted {
+			delete(s.undelivered, t.job.id)
+		}
 		s.detach(t)
 	}
 	if t != nil && t.job == nil && from == s.cfg.Writer { // local messages are never late
@@ -191,6 +194,7 @@ func (s *Service) sweep(now time.Time) {
 			delete(s.tickets, id)
 		}
 	}
+	s.forgetOldGrants(now)
 	maps.DeleteFunc(s.epochs, func(writer uint64, _ time.Time) bool {
 		_, isMember := s.member(writer)
 		return !isMember

@@ -2,34 +2,34 @@ package waiting
 
 import (
 	"context"
+	"iter"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/limiter"
 )
 
-// pauseWithin is how long Pause waits for the other members.
-const pauseWithin = time.Second
+// tellWithin is how long a pause or a report waits for other members.
+const tellWithin = time.Second
 
 var errTooManyPauses = &api.Refusal{Status: http.StatusTooManyRequests, Again: true, Reason: api.ReasonRateLimited,
 	Detail: "this node has reached its maximum of 10,000 paused queues; retry when a pause has ended"}
 
 // pauses holds the end of each pause. Ended ones are removed only to make room, so they need no timer.
 type pauses struct {
-	until    map[bucket]time.Time
-	firstEnd time.Time // no pause ends earlier
+	until    map[uint64]time.Time // by the hash of the queue, so that all fit into one call
+	firstEnd time.Time            // no pause ends earlier
 }
 
-func (p *pauses) left(b bucket, now time.Time) time.Duration { return max(0, p.until[b].Sub(now)) }
+func (p *pauses) left(b uint64, now time.Time) time.Duration { return max(0, p.until[b].Sub(now)) }
 
 // extend returns the time left, or 0 if there is no room.
-func (p *pauses) extend(b bucket, now time.Time, length time.Duration) time.Duration {
+func (p *pauses) extend(b uint64, now time.Time, length time.Duration) time.Duration {
 	if len(p.until) >= maxPauses && !now.Before(p.firstEnd) {
 		p.firstEnd = now.Add(MaxWait)
 		for other, end := range p.until {
@@ -50,9 +50,18 @@ func (p *pauses) extend(b bucket, now time.Time, length time.Duration) time.Dura
 	return length
 }
 
-// pause is Pause on this node alone. Caller holds mu.
+// learn adopts a pause that a peer knows. It ignores what the delay of the message explains, or a pause would grow with each one.
+func (p *pauses) learn(b uint64, now time.Time, theirs time.Duration) {
+	if left := p.left(b, now); theirs > 0 && (left == 0 || theirs > left+time.Second) {
+		p.extend(b, now, min(theirs, MaxWait))
+	}
+}
+
+// pause is Pause on this node alone.
 func (s *Service) pause(b bucket, length time.Duration) time.Duration {
-	return s.pauses.extend(b, time.Now(), min(length, MaxWait))
+	s.mu.Lock()
+	defer s.unlock()
+	return s.pauses.extend(b.hash(), time.Now(), min(length, MaxWait))
 }
 
 // Pause holds the waiters of a request's queue for o.Wait, unless a pause already ends later. It returns the time left.
@@ -60,35 +69,72 @@ func (s *Service) Pause(req decision.Request, o Options) (time.Duration, error) 
 	if err := o.check(); err != nil {
 		return 0, err
 	}
-	req.Op, req.Missing = decision.Take, decision.MissingIsZero
-	if slices.ContainsFunc(s.cfg.Decisions.Limits(&req), func(l *limiter.Limit) bool { return l.InFlight }) {
-		req.Op = decision.Reserve
-	}
-	p, err := s.prepare(req, o.Limit)
+	p, err := s.prepareQueue(req, o.Limit)
 	if err != nil {
 		return 0, err
 	}
-	b := bucketOf(p.ask())
-	s.mu.Lock()
-	left := s.pause(b, o.Wait)
-	if s.unlock(); left == 0 {
+	left := s.pause(p.queue, o.Wait)
+	if left == 0 {
 		return 0, errTooManyPauses
 	}
-	ctx, cancel := context.WithTimeout(s.calls, pauseWithin)
-	defer cancel()
-	call := append(s.envelope(), encode(&message{Kind: kindPause, Request: &request{Queue: b}, Pause: o.Wait})...)
-	members := s.reachable()
-	theirs := make([]time.Duration, len(members))
-	var calls sync.WaitGroup
-	for i, m := range members {
-		if m.Writer != s.cfg.Writer {
-			calls.Go(func() {
-				if response, err := s.cfg.Call(ctx, m, call); err == nil {
-					_ = msgpack.Unmarshal(response, &theirs[i]) // a node that is stopping sends nothing
-				}
-			})
+	for response := range s.ask(s.reachable(), &message{Kind: kindPause, Request: &request{Queue: p.queue}, Pause: o.Wait}) {
+		var theirs time.Duration
+		if msgpack.Unmarshal(response, &theirs) == nil {
+			left = max(left, theirs)
 		}
 	}
-	calls.Wait()
-	return slices.Max(append(theirs, left)), nil
+	return left, nil
+}
+
+// allPauses returns the time left of each pause.
+func (s *Service) allPauses() map[uint64]time.Duration {
+	s.mu.Lock()
+	defer s.unlock()
+	all, now := map[uint64]time.Duration{}, time.Now()
+	for b, end := range s.pauses.until {
+		if end.After(now) {
+			all[b] = end.Sub(now)
+		}
+	}
+	return all
+}
+
+// fetchPauses copies the pauses of the other members. This node starts to grant as soon as one of them has responded.
+func (s *Service) fetchPauses() {
+	adopt := func(theirs map[uint64]time.Duration) {
+		s.mu.Lock()
+		defer s.unlock()
+		for b, left := range theirs {
+			s.pauses.learn(b, time.Now(), left)
+		}
+		s.hasStarted = true
+	}
+	for response := range s.ask(s.cfg.View().Members, &message{Kind: kindPauses}) {
+		var theirs map[uint64]time.Duration
+		if msgpack.Unmarshal(response, &theirs) == nil { // an older node sends nothing
+			adopt(theirs)
+		}
+	}
+	adopt(nil)
+}
+
+// ask sends a message to the others among some members, and yields their responses as they arrive, for at most tellWithin.
+func (s *Service) ask(members []gossip.Member, m *message) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		ctx, cancel := context.WithTimeout(s.calls, tellWithin)
+		defer cancel()
+		others := slices.DeleteFunc(slices.Clone(members), func(m gossip.Member) bool { return m.Writer == s.cfg.Writer })
+		request, responses := s.requestOf(m), make(chan []byte, len(others))
+		for _, to := range others {
+			go func() {
+				response, _ := s.call(ctx, to, request) // nil after an error
+				responses <- response
+			}()
+		}
+		for range others {
+			if !yield(<-responses) {
+				return
+			}
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/limiter"
@@ -23,7 +24,10 @@ type Options struct {
 	api.Queue
 	Wait time.Duration // or the length of a pause
 
-	Crowded bool // the front end has no room for another waiter
+	// A front end describes what the waiting request occupies.
+	Bytes  int                              // that it keeps in memory
+	Source string                           // the client's address
+	Hold   func() (release func(), ok bool) // counts its connection as waiting, unless too many are
 }
 
 func (o *Options) check() error {
@@ -41,6 +45,8 @@ func (o *Options) check() error {
 
 // bucket names a queue. The buckets that a caller-sized limit has for one key share it.
 type bucket struct{ Limit, Key string }
+
+func (b bucket) hash() uint64 { return crdt.HashKey(b.Limit, b.Key) }
 
 func bucketOf(a *limiter.Ask) bucket {
 	return bucket{a.Limit.Name, strings.Clone(a.Limit.Shown(a.Key))}
@@ -60,6 +66,7 @@ type prepared struct {
 	req    decision.Request
 	res    decision.Result
 	queued int // the position of the queue's limit among the asks
+	queue  bucket
 }
 
 func (p *prepared) ask() *limiter.Ask { return &p.res.Asks()[p.queued] }
@@ -77,7 +84,47 @@ func (s *Service) prepare(req decision.Request, queue string) (*prepared, error)
 	if p.queued = slices.IndexFunc(p.res.Asks(), func(a limiter.Ask) bool { return a.Limit.Name == cmp.Or(queue, req.Name) }); p.queued < 0 {
 		return nil, api.Refuse("%s must name the limit whose bucket has the queue; use one of: %s", api.HeaderQueue, strings.Join(names, ", "))
 	}
+	p.queue = bucketOf(p.ask())
 	return p, nil
+}
+
+// prepareQueue is prepare for a request that only names a queue, and so needs no amounts.
+func (s *Service) prepareQueue(req decision.Request, queue string) (*prepared, error) {
+	req.Op, req.Missing = decision.Take, decision.MissingIsZero
+	if slices.ContainsFunc(s.cfg.Decisions.Limits(&req), func(l *limiter.Limit) bool { return l.InFlight }) {
+		req.Op = decision.Reserve
+	}
+	return s.prepare(req, queue)
+}
+
+// claim is what a request waits for in one bucket.
+type claim struct {
+	bucket bucket
+	ask    limiter.Ask
+}
+
+// claims returns those of the shared limits.
+func (p *prepared) claims() (all []claim) {
+	for _, a := range p.res.Asks() {
+		if p.isShared(&a) {
+			all = append(all, claim{bucketOf(&a), a})
+		}
+	}
+	return all
+}
+
+// policies returns the refill clocks on which the request waits. A strict limit needs a majority, as quorum does.
+func (p *prepared) policies() (all []crdt.Policy) {
+	for _, c := range p.claims() {
+		switch l := c.ask.Limit; {
+		case l.Shadow || c.ask.Exempt:
+		case l.Strict:
+			all = append(all, crdt.Quorum)
+		default:
+			all = append(all, l.Policy)
+		}
+	}
+	return all
 }
 
 // isShared reports whether all requests of the queue use the same bucket of a limit.

@@ -1,12 +1,18 @@
 // Package waiting lets takes and reservations wait for their turn in one queue per bucket, across the cluster. DESIGN.md describes the protocol.
 //
-//	request.go  options, and which queue a request is for
-//	caller.go   the node that has the caller's connection
-//	owner.go    the node that has the queue: who is waiting
-//	turn.go     the same node: grants and denials
-//	undo.go     the same node: grants that nobody has received
-//	pause.go    pauses
-//	link.go     messages between the two
+//	request.go    options, and which queue a request is for
+//	caller.go     the node that has the caller's connection
+//	room.go       the same node: who may wait when it is full
+//	ownership.go  the same node: where a queue is
+//	owner.go      the node that has the queue: who is waiting
+//	turn.go       the same node: grants and denials
+//	rivals.go     the same node: queues that share a bucket
+//	undo.go       the same node: grants that nobody has received
+//	late.go       the same node: grants that are received late
+//	pause.go      pauses
+//	report.go     lowering a bucket to what a provider has left
+//	link.go       messages between the nodes
+//	relay.go      their way around a failed link
 package waiting
 
 import (
@@ -25,8 +31,7 @@ const (
 	// Since is the gossip version from which nodes own queues.
 	Since = 6
 
-	maxCallers = 4096   // on one node
-	maxPauses  = 10_000 // on one node
+	maxPauses = 10_000 // on one node
 
 	tickEvery   = 10 * time.Millisecond
 	renewEvery  = 2 * time.Second
@@ -50,26 +55,28 @@ type Service struct {
 	cfg      Config
 	started  time.Time
 	metrics  metrics
-	stopping chan struct{}
 	calls    context.Context // ends when Run returns
 	endCalls context.CancelFunc
 	waits    sync.WaitGroup // calls of Wait
 	running  sync.WaitGroup // goroutines
 	undoing  atomic.Int64   // calls of undo
 
-	mu      sync.Mutex // guards what follows; release it with unlock
-	closed  bool
-	ticking bool
-	ticked  time.Time
-	resumed time.Time // see mayGrant
-	pauses  pauses
-	local   []message        // to this node itself
-	links   map[uint64]*link // by writer
+	mu         sync.Mutex // guards what follows; release it with unlock
+	hasStarted bool       // this node has caught up, and knows the pauses
+	isStopping bool
+	closed     bool
+	ticking    bool
+	ticked     time.Time
+	resumed    time.Time // see mayGrant
+	pauses     pauses
+	local      []message        // to this node itself
+	links      map[uint64]*link // by writer
 
-	callers map[uint64]*caller
-	lastID  uint64
-	owners  []gossip.Member // that may own a queue
-	renewed time.Time
+	callers   map[uint64]*caller
+	lastID    uint64
+	room      room
+	ownership ownership
+	renewed   time.Time
 
 	queues   map[bucket]*queue
 	jobs     map[jobID]*job
@@ -77,23 +84,36 @@ type Service struct {
 	underWay map[bucket]int64     // costs that wait for the coordinator of strict limits
 	epochs   map[uint64]time.Time // see arrival
 	swept    time.Time
+
+	claimants   map[bucket]map[*queue]bool // see rivals.go
+	undelivered map[jobID]time.Time        // when each was granted; see late.go
 }
 
 // New returns a Service without waiters.
 func New(cfg Config) *Service {
-	s := &Service{cfg: cfg, started: time.Now(), metrics: newMetrics(), stopping: make(chan struct{}),
-		pauses: pauses{until: map[bucket]time.Time{}}, links: map[uint64]*link{}, callers: map[uint64]*caller{}, queues: map[bucket]*queue{},
-		jobs: map[jobID]*job{}, tickets: map[ticketID]*ticket{}, underWay: map[bucket]int64{}, epochs: map[uint64]time.Time{}}
+	s := &Service{
+		cfg: cfg, started: time.Now(), metrics: newMetrics(), pauses: pauses{until: map[uint64]time.Time{}}, links: map[uint64]*link{},
+		callers: map[uint64]*caller{}, room: room{batches: map[batchID]*batch{}, queues: map[bucket]int{}},
+		queues: map[bucket]*queue{}, jobs: map[jobID]*job{}, tickets: map[ticketID]*ticket{}, underWay: map[bucket]int64{},
+		epochs: map[uint64]time.Time{}, claimants: map[bucket]map[*queue]bool{}, undelivered: map[jobID]time.Time{},
+	}
 	s.calls, s.endCalls = context.WithCancel(context.Background())
 	return s
 }
 
-// Run waits until ctx ends. Then it stops granting, denies this node's callers, and waits for the timer, the calls to other members and the
+// Run fetches the pauses once the node has caught up. When ctx ends, it stops granting, denies this node's callers, and waits for the timer, the calls to other members and the
 // strict requests, which are started on demand. Gossip must run until it returns.
 func (s *Service) Run(ctx context.Context) {
+	for ctx.Err() == nil && !s.cfg.Decisions.Limiter.CaughtUp() {
+		time.Sleep(tickEvery)
+	}
+	s.running.Go(s.fetchPauses)
 	<-ctx.Done()
 	s.mu.Lock()
-	close(s.stopping)
+	s.isStopping = true
+	for _, c := range s.callers {
+		c.cutShort(endShutdown)
+	}
 	s.unlock()
 	s.waits.Wait()
 	for end := time.Now().Add(executeWithin); !s.tryClose(end); {
@@ -113,15 +133,6 @@ func (s *Service) tryClose(end time.Time) bool {
 	}
 	s.closed = !isBusy || time.Now().After(end)
 	return s.closed
-}
-
-func (s *Service) isStopping() bool {
-	select {
-	case <-s.stopping:
-		return true
-	default:
-		return false
-	}
 }
 
 // spawn runs f on a goroutine that Run waits for. Caller holds mu.
@@ -167,6 +178,11 @@ func (s *Service) tick() bool {
 	}
 	s.ticked = now
 	s.followOwners()
+	if speeds := s.cfg.Refill.Speeds(); slices.Contains(speeds[:], 0) {
+		for _, c := range s.callers {
+			s.cutIfStalled(c)
+		}
+	}
 	s.renew(now)
 	s.sweep(now)
 	for _, q := range s.queues {
@@ -176,10 +192,4 @@ func (s *Service) tick() bool {
 	}
 	s.ticking = s.hasWaiters()
 	return s.ticking
-}
-
-// reachable returns the members that this node reaches and that have queues, including itself once it has joined.
-func (s *Service) reachable() []gossip.Member {
-	state := s.cfg.Refill.State.Load()
-	return slices.DeleteFunc(slices.Clone(s.cfg.View().Members), func(m gossip.Member) bool { return m.Version < Since || !state.Reaches(m.Node) })
 }

@@ -17,57 +17,85 @@ const looksPerTick = 32
 // refundWithin is how long a refund may take to follow the record of its settlement.
 const refundWithin = time.Second
 
-// serve executes the jobs of a queue in order, for as long as they fit. Caller holds mu.
+// head is a job that is prepared for its turn.
+type head struct {
+	job *job
+	*prepared
+	claims []claim
+	isLate bool // see late.go
+}
+
+// serve executes the jobs of a queue, and those of its rivals that go first, for as long as they fit. Caller holds mu.
 func (s *Service) serve(q *queue, now time.Time) {
-	for q.First() != nil {
-		if !s.mayGrant() || now.Before(q.heldUntil) {
-			q.due = q.heldUntil
+	for s.look(q, now) {
+		next := s.nextOf(q, now)
+		if next == nil {
+			q.due = now.Add(s.lookEvery())
 			return
 		}
-		j := q.First().Value
-		p := s.screen(j, now)
-		if p == nil {
+		s.takeTurn(next)
+		s.execute(next.head)
+	}
+	if q.First() == nil && q.executing == 0 && s.queues[q.bucket] == q {
+		delete(s.queues, q.bucket)
+		s.unlist(q)
+	}
+}
+
+// look prepares the first job of a queue, and reports whether it fits.
+func (s *Service) look(q *queue, now time.Time) bool {
+	for q.First() != nil {
+		h, waits := s.screen(q.First().Value, now)
+		if !waits {
 			continue
 		}
-		if wait := max(s.pausedFor(p, now), s.untilFits(p)); wait > 0 {
-			q.due = now.Add(min(wait, tickEvery*time.Duration(len(s.queues)/looksPerTick)))
-			return
-		}
-		q.Pop()
-		s.execute(j, p)
+		q.head = h
+		s.list(q)
+		wait := s.untilFits(q, now)
+		q.due = now.Add(min(wait, s.lookEvery()))
+		return wait == 0 && s.mayGrant()
 	}
-	if q.executing == 0 && s.queues[q.bucket] == q {
-		delete(s.queues, q.bucket)
-	}
+	return false
+}
+
+func (s *Service) lookEvery() time.Duration {
+	return tickEvery * time.Duration(len(s.queues)/looksPerTick)
 }
 
 // mayGrant is also false just after the process was suspended: its callers may have left, and another owner may have served them.
 func (s *Service) mayGrant() bool {
 	wasSuspended := s.ticking && time.Since(s.ticked) > renewEvery || time.Since(s.resumed) < time.Second
-	return !wasSuspended && !s.isStopping() && s.cfg.Decisions.Limiter.CaughtUp()
+	return !wasSuspended && !s.isStopping && s.hasStarted
 }
 
-// screen prepares a queued job. If the job needs no turn or cannot get one in time, screen takes it out of the queue and returns nil.
-func (s *Service) screen(j *job, now time.Time) *prepared {
+// screen prepares a queued job. If the job needs no turn or cannot get one in time, screen takes it out of the queue and returns false.
+func (s *Service) screen(j *job, now time.Time) (h head, waits bool) {
 	p := s.prepareHere(j.request)
-	switch {
-	case p == nil || !slices.ContainsFunc(j.tickets, s.canAnswer):
+	if p == nil || !slices.ContainsFunc(j.tickets, s.canAnswer) {
 		for _, t := range slices.Clone(j.tickets) {
 			s.reply(t, message{Kind: kindMissing})
 			s.detach(t)
 		}
+		return head{}, false
+	}
+	h = head{job: j, prepared: p, claims: p.claims()}
+	isRetry := decision.IsRetry(s.cfg.Decisions, &p.req, &p.res)
+	if age := s.lateBy(j, now); age > 0 && isRetry {
+		h.claims, h.isLate = refilledSince(h.claims, age), true
+	}
+	switch {
 	case !s.mayGrant() || now.Before(j.queue.heldUntil):
-		return p
-	case p.isHopeless() || decision.IsRetry(s.cfg.Decisions, &p.req, &p.res):
+		return h, true
+	case p.isHopeless() || isRetry && !h.isLate || len(h.claims) == 0:
 		j.queue.Remove(&j.Item)
-		s.execute(j, p)
-	case s.mayFitInTime(j, p, now):
-		return p
+		s.execute(h)
+	case h.isLate || s.mayFitInTime(j, p, now):
+		return h, true
 	default:
 		j.queue.Remove(&j.Item)
 		s.finish(j, s.denial(p, now))
 	}
-	return nil
+	return head{}, false
 }
 
 // mayFitInTime reports whether a job could be granted by its deadline if it were first.
@@ -86,7 +114,7 @@ func (s *Service) pausedFor(p *prepared, now time.Time) time.Duration {
 	if p.ask().Limit.Shadow {
 		return 0
 	}
-	return s.pauses.left(bucketOf(p.ask()), now)
+	return s.pauses.left(p.queue.hash(), now)
 }
 
 // canAnswer reports whether a caller's node is still running, as far as gossip knows.
@@ -95,12 +123,11 @@ func (s *Service) canAnswer(t *ticket) bool {
 	return t.id.writer == s.cfg.Writer || isMember && min(time.Since(m.HeardAt), time.Since(t.heard)) < s.cfg.Refill.Lease
 }
 
-// untilFits returns how long the shared limits need for a request, after those under way.
-func (s *Service) untilFits(p *prepared) (wait time.Duration) {
-	for _, a := range p.res.Asks() {
-		if p.isShared(&a) {
-			wait = max(wait, decision.Forecast(s.cfg.Decisions, a, s.underWay[bucketOf(&a)]))
-		}
+// untilFits returns how long the first job of a queue has to wait for its claims, after the requests under way, and for any pause.
+func (s *Service) untilFits(q *queue, now time.Time) time.Duration {
+	wait := max(s.pausedFor(q.head.prepared, now), q.heldUntil.Sub(now))
+	for _, c := range q.head.claims {
+		wait = max(wait, decision.Forecast(s.cfg.Decisions, c.ask, s.underWay[c.bucket]))
 	}
 	return wait
 }
@@ -145,8 +172,15 @@ func (s *Service) expire(j *job, now time.Time) {
 }
 
 // execute carries out a job that has left its queue. Strict requests run concurrently, because each takes a round trip.
-func (s *Service) execute(j *job, p *prepared) {
+func (s *Service) execute(h head) {
+	j, p := h.job, h.prepared
 	j.state = jobExecuting
+	if h.isLate {
+		delete(s.undelivered, j.id)
+		for _, c := range h.claims {
+			s.charge(c.ask)
+		}
+	}
 	if !s.cfg.Decisions.MayBeStrict(&p.req) {
 		s.executed(j, p, s.cfg.Decisions.Execute(&p.req, &p.res))
 		return
@@ -185,6 +219,9 @@ func (s *Service) executed(j *job, p *prepared, err error) {
 		m.Outcome = decision.OutcomeOf(&p.res)
 	} else if !errors.As(err, &m.Refusal) {
 		m.Refusal = &api.Refusal{Status: http.StatusServiceUnavailable, Detail: err.Error()}
+	}
+	if m.Ending == endGranted && len(j.tickets) > 0 {
+		s.undelivered[j.id] = time.Now()
 	}
 	s.finish(j, m)
 }

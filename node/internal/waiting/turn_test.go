@@ -30,7 +30,7 @@ func untimedService(t *testing.T) *Service {
 	takes.Begin()
 	records := reserve.New(reserve.Config{Node: "edge-1", Writer: writer, Takes: takes, Refill: clock, View: view, Settled: takes.CaughtUp, Wall: time.Now})
 	s := New(Config{Writer: uint64(writer), Decisions: &decision.Service{Limiter: takes, Reservations: records}, Refill: clock, View: view})
-	s.ticking, s.ticked = true, time.Now()
+	s.hasStarted, s.ticking, s.ticked = true, true, time.Now()
 	return s
 }
 

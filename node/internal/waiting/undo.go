@@ -28,7 +28,7 @@ func (j *job) isWasted() bool {
 // undo gives back what a job has consumed. Only a refund with a key can be repeated.
 func (s *Service) undo(j *job) {
 	o, end := j.answer.Outcome, time.Now().Add(undoWithin)
-	mayRetry := s.undoing.Add(1) <= maxCallers && o.Key != decision.KeyIgnored
+	mayRetry := s.undoing.Add(1) <= maxPlaces && o.Key != decision.KeyIgnored
 	defer s.undoing.Add(-1)
 	for o.Undo(s.cfg.Decisions, j.request.Call.Request()) != nil && mayRetry && time.Now().Before(end) {
 		select {

@@ -1,6 +1,8 @@
 package queues
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +11,8 @@ import (
 	"github.com/openclaw/edge/testnet/memnet"
 	"github.com/openclaw/edge/testnet/seeds"
 )
+
+const unavailable = `^429 1 {"queue":"unavailable",.*"reason":"rate_limited"`
 
 func TestWaitersKeepTheirOrderAndPauseWhenTheOwnerGoes(t *testing.T) {
 	seeds.SkipSlow(t)
@@ -48,23 +52,99 @@ func TestANodeThatStopsDeniesItsCallers(t *testing.T) {
 			c.pause("quota", "10s")
 			waiter := start(n, "take/quota/acme", "Wait: 1m")
 			n.Restart()
-			waiter.want(`^429 1 .*rate_limited`).after(0, 0.1)
+			waiter.want(unavailable).after(0, 0.1)
 			time.Sleep(12 * time.Second)
 		}
 		c.wantUsed("quota", 0)
 	})
 }
 
-func TestANodeThatStartsLearnsPausesFromWaiters(t *testing.T) {
+func TestARollingRestartKeepsPauses(t *testing.T) {
 	play(t, func(c *cluster) {
-		owner, a, _ := c.roles("rate")
 		c.pause("rate", "5m")
-		owner.Restart()
+		for _, n := range c.nodes {
+			n.Restart()
+			start(n, "take/rate/acme", "Wait: 5s").want(`^429 (2\d\d|300) `)
+		}
+	})
+}
+
+func TestAnOwnerLearnsAMissedPauseFromWaiters(t *testing.T) {
+	play(t, func(c *cluster) {
+		owner, a, b := c.roles("rate")
+		harness.Partition(c.net, true, owner.Machine, a.Machine, b.Machine)
+		start(a, "pause/rate/acme", "Wait: 5m").want("^200")
+		c.net.HealAll()
 		time.Sleep(3 * time.Second)
-		start(owner, "take/rate/acme", "Wait: 1s").want("^200")
 		start(a, "take/rate/acme", "Wait: 1s").want(`^429 2\d\d `)
 		start(owner, "take/rate/acme", "Wait: 1s").want(`^429 2\d\d `)
 	})
+}
+
+func TestAQueueKeepsOneOwnerWhenALinkFails(t *testing.T) {
+	play(t, func(c *cluster) {
+		owner, a, _ := c.roles("rate")
+		harness.Partition(c.net, true, owner.Machine, a.Machine)
+		defer c.net.HealAll()
+		time.Sleep(8 * time.Second)
+		for range 100 {
+			defer start(owner, "take/rate/acme", "Wait: 1m", "Priority: low").cancel()
+		}
+		start(a, "take/rate/acme?cost=10", "Wait: 1m", "Priority: high").want("^200").after(1, 1.3)
+		start(a, "report/rate/acme", "Remaining: -100").want(`^200  {"lowered_by":10\d}`)
+		start(a, "pause/rate/acme", "Wait: 5m").want("^200")
+		start(owner, "take/rate/acme", "Wait: 1m").want("^429 300 ")
+	})
+}
+
+func TestANodeThatCannotRefillSendsItsWaitersAway(t *testing.T) {
+	play(t, func(c *cluster) {
+		_, alone, b := c.roles("rate")
+		c.pause("rate", "30s")
+		c.pause("open-rate", "10s")
+		early, open := start(alone, "take/rate/acme", "Wait: 1m"), start(alone, "take/open-rate/acme", "Wait: 1m")
+		for _, other := range c.nodes {
+			if other != alone {
+				harness.Partition(c.net, true, alone.Machine, other.Machine)
+			}
+		}
+		defer c.net.HealAll()
+		early.want(unavailable).after(2, 3.5)
+		start(alone, "take/rate/acme", "Wait: 1m").want(unavailable).after(0, 0)
+		open.want("^200")
+		start(b, "take/rate/acme", "Wait: 1m").want("^200")
+	})
+}
+
+func TestWaitersThatLeaveADeadNodeGetNoBurst(t *testing.T) {
+	for _, limit := range []string{"billed", "strict-billed"} {
+		play(t, func(c *cluster) {
+			_, a, b := c.roles("rate")
+			wait := func(on *harness.Operator, i int) *call {
+				return start(on, fmt.Sprint("take/", limit, "/acme?idempotency_key=", i), "Wait: 1m", "Queue: rate")
+			}
+			c.pause("rate", "1s")
+			for i := range 50 {
+				wait(a, i)
+			}
+			time.Sleep(500 * time.Millisecond)
+			a.Crash()
+			time.Sleep(7 * time.Second)
+			var calls []*call
+			for i := range 50 {
+				calls = append(calls, wait(b, i))
+			}
+			for _, one := range calls {
+				one.want("^200")
+			}
+			slices.SortFunc(calls, func(a, b *call) int { return a.ended.Compare(b.ended) })
+			for i, one := range calls[10:] {
+				one.after(float64(i+1)/10-0.05, float64(i+1)/10+0.4)
+			}
+			a.Start()
+			c.wantUsed(strings.Replace(limit, "billed", "quota", 1), 50)
+		})
+	}
 }
 
 func TestTheCallersOfACrashedNodeAreForgotten(t *testing.T) {
@@ -93,7 +173,7 @@ func TestEachSideOfAPartitionHasAQueue(t *testing.T) {
 			start(alone, "take/open-rate/acme?cost=10", "Wait: 2s").want("^200")
 		}
 		start(alone, "take/rate/acme?cost=10", "Wait: 5s").want("^200")
-		start(alone, "take/rate/acme?cost=10", "Wait: 5s").want("^429 .*rate_limited")
+		start(alone, "take/rate/acme?cost=10", "Wait: 5s").want(unavailable)
 		start(alone, "take/strict-rate/acme", "Wait: 1m").want("^429 .*undecided").after(0, 3)
 	})
 }

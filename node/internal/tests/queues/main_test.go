@@ -35,7 +35,9 @@ limits:
   - {name: strict-quota, capacity: 100000, window: month, key: org, strict: true}
   - {name: allowance, capacity: 5, window: month, key: org, then: strict-quota}
   - {name: per-user, capacity: 1, refill_rate: 1, key: user}
-groups: {chat: [tokens, slots, per-user], billed: [rate, quota], strict-billed: [rate, strict-quota], chained: [rate, allowance]}
+  - {name: model, capacity: 20, refill_rate: 20, key: org}
+  - {name: account, capacity: 10, refill_rate: 10, key: global}
+groups: {llm: [model, account], chat: [tokens, slots, per-user], billed: [rate, quota], strict-billed: [rate, strict-quota], chained: [rate, allowance]}
 `
 
 // cluster is three nodes with round trips of 80 ms, in virtual time.
@@ -104,7 +106,11 @@ func (c *call) id() string { return fixture.IDOf(c.response.Body.String()) }
 
 // roles returns the owner of the queue of the key acme, and the other nodes.
 func (c *cluster) roles(limit string) (owner, a, b *harness.Operator) {
-	name := crdt.Rendezvous(crdt.HashKey(limit, "acme"), 3, func(i int) string { return c.nodes[i].Config.Node })
+	hash := crdt.HashKey(limit, "acme")
+	if len(c.nodes[0].Find(limit).Groups) > 0 {
+		hash = 0
+	}
+	name := crdt.Rendezvous(hash, 3, func(i int) string { return c.nodes[i].Config.Node })
 	i := slices.IndexFunc(c.nodes, func(o *harness.Operator) bool { return o.Config.Node == name })
 	return c.nodes[i], c.nodes[(i+1)%3], c.nodes[(i+2)%3]
 }

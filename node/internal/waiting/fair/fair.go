@@ -5,6 +5,7 @@
 package fair
 
 import (
+	"cmp"
 	"container/heap"
 	"slices"
 	"sort"
@@ -80,6 +81,37 @@ func (q *Queue[T]) First() *Item[T] {
 		}
 	}
 	return nil
+}
+
+// Lead returns how much cost the queue's rivals may be served before its first item. The queue must not be empty.
+func (q *Queue[T]) Lead() int64 {
+	it := q.First()
+	if it.turn != 0 {
+		return 0
+	}
+	l := &q.levels[it.Priority]
+	return max(0, l.heap[0].finish()-l.counter)
+}
+
+// Compare orders queues that compete for the same tokens by their first items. An empty queue is last.
+func (q *Queue[T]) Compare(rival *Queue[T]) int {
+	a, b := q.First(), rival.First()
+	switch {
+	case a == b:
+		return 0
+	case a == nil:
+		return 1
+	case b == nil:
+		return -1
+	}
+	return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(q.Lead(), rival.Lead()), cmp.Compare(a.Arrival, b.Arrival))
+}
+
+// Advance records that a rival has served an item with this priority and lead. So the tenants of all rivals get equal shares.
+func (q *Queue[T]) Advance(priority int, lead int64) {
+	if it := q.First(); it != nil && it.Priority == priority {
+		q.levels[priority].counter += min(lead, q.Lead()) // a queue that cannot use its turn saves up no more
+	}
 }
 
 // Pop removes the first item, and charges its tenant. The queue must not be empty.

@@ -1,0 +1,75 @@
+package waiting
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/gossip"
+)
+
+// relaysSince is the gossip version from which nodes relay messages, take reports, and give the queues of groups one owner.
+const relaysSince = 7
+
+// ownership is what decides who owns a queue.
+type ownership struct {
+	candidates []gossip.Member
+	edition    crdt.Edition // of the limits
+	isMixed    bool         // an older member must come to the same result
+}
+
+func (o *ownership) equal(other *ownership) bool {
+	sameRun := func(a, b gossip.Member) bool { return a.Writer == b.Writer }
+	return o.edition == other.edition && o.isMixed == other.isMixed && slices.EqualFunc(o.candidates, other.candidates, sameRun)
+}
+
+// ownerOf returns the writer of a queue's owner. The limits of groups all have the same one, because their queues can share buckets. A node that
+// has no candidate owns its queues itself.
+func (s *Service) ownerOf(b bucket) uint64 {
+	candidates, hash := s.ownership.candidates, b.hash()
+	if l := s.cfg.Decisions.Limiter.Find(b.Limit); l != nil && len(l.Groups) > 0 && !s.ownership.isMixed {
+		hash = 0
+	}
+	name := crdt.Rendezvous(hash, len(candidates), func(i int) string { return candidates[i].Node })
+	if i := slices.IndexFunc(candidates, func(m gossip.Member) bool { return m.Node == name }); i >= 0 {
+		return candidates[i].Writer
+	}
+	return s.cfg.Writer
+}
+
+// followOwners moves the callers whose queues have a new owner, the most urgent first. Caller holds mu.
+func (s *Service) followOwners() {
+	current := ownership{
+		candidates: slices.DeleteFunc(s.reachable(), func(m gossip.Member) bool { return m.NonVoter }),
+		edition:    s.cfg.Decisions.Limiter.Edition(),
+		isMixed:    s.isMixed(),
+	}
+	if current.equal(&s.ownership) {
+		return
+	}
+	s.ownership = current
+	for _, c := range slices.SortedFunc(maps.Values(s.callers), func(a, b *caller) int {
+		return cmp.Or(cmp.Compare(a.request.Priority, b.request.Priority), cmp.Compare(a.id, b.id))
+	}) {
+		if c.owner() != s.ownerOf(c.request.Queue) {
+			s.join(c)
+		}
+	}
+}
+
+// reachable returns the members with queues that this node reaches, directly or through a peer, including itself once it has joined. Any two
+// nodes that reach a majority have a peer in common, so each is in the other's list.
+func (s *Service) reachable() []gossip.Member {
+	state := s.cfg.Refill.State.Load()
+	reaches := state.HasLinkTo
+	if s.isMixed() {
+		reaches = state.Reaches
+	}
+	return slices.DeleteFunc(slices.Clone(s.cfg.View().Members), func(m gossip.Member) bool { return m.Version < Since || !reaches(m.Node) })
+}
+
+// isMixed ignores the version 0, which a member has until it has announced its own.
+func (s *Service) isMixed() bool {
+	return slices.ContainsFunc(s.cfg.View().Members, func(m gossip.Member) bool { return m.Version > 0 && m.Version < relaysSince })
+}

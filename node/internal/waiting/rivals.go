@@ -1,0 +1,108 @@
+package waiting
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/node/internal/decision"
+)
+
+// Queues are rivals if their first jobs claim the same bucket, as two models do under one account's limit. Rivals are served in the order of
+// priorities and fair shares, as if they were one queue. But a job may overtake one that it does not delay, so a paused model holds up no other.
+// In this file, callers hold mu.
+
+// list makes a queue the rival of those that claim the same buckets.
+func (s *Service) list(q *queue) {
+	for _, c := range q.head.claims {
+		if slices.Contains(q.listed, c.bucket) {
+			continue
+		}
+		if s.claimants[c.bucket] == nil {
+			s.claimants[c.bucket] = map[*queue]bool{}
+		}
+		s.claimants[c.bucket][q] = true
+		q.listed = append(q.listed, c.bucket)
+	}
+}
+
+func (s *Service) unlist(q *queue) {
+	for _, b := range q.listed {
+		delete(s.claimants[b], q)
+		if len(s.claimants[b]) == 0 {
+			delete(s.claimants, b)
+		}
+	}
+	q.listed = nil
+}
+
+// rivals visits each rival of a queue once.
+func (s *Service) rivals(q *queue) iter.Seq[*queue] {
+	claims := q.head.claims
+	return func(yield func(*queue) bool) {
+		for i, c := range claims {
+			for rival := range s.claimants[c.bucket] {
+				isVisited := slices.ContainsFunc(claims[:i], func(earlier claim) bool { return slices.Contains(rival.listed, earlier.bucket) })
+				if rival != q && !isVisited && !yield(rival) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// nextOf returns the queue whose turn it is, given that the first job of q fits. It returns nil if the tokens have to accumulate for a rival.
+func (s *Service) nextOf(q *queue, now time.Time) *queue {
+	fitting, mayGo := s.rivalsAhead(q, now)
+	if !mayGo {
+		return nil
+	}
+	slices.SortFunc(fitting, func(a, b *queue) int { return a.Compare(&b.Queue) })
+	for _, rival := range fitting {
+		if _, mayGo := s.rivalsAhead(rival, now); mayGo && s.look(rival, now) {
+			return rival
+		}
+	}
+	return q
+}
+
+// rivalsAhead returns the rivals that go before q and whose first jobs fit, and whether q leaves enough for the others.
+func (s *Service) rivalsAhead(q *queue, now time.Time) (fitting []*queue, mayGo bool) {
+	for rival := range s.rivals(q) {
+		if first := rival.First(); first != nil && first.Value != rival.head.job {
+			s.look(rival, now)
+		}
+		if rival.Compare(&q.Queue) >= 0 {
+			continue
+		}
+		wait := s.untilFits(rival, now)
+		if wait == 0 {
+			fitting = append(fitting, rival)
+		} else if s.waitAfter(rival, q) >= wait {
+			return nil, false
+		}
+	}
+	return fitting, true
+}
+
+// waitAfter returns how long the first job of q would wait for the buckets that it has in common with a rival, if the rival's went first.
+func (s *Service) waitAfter(q, rival *queue) (wait time.Duration) {
+	for _, ours := range q.head.claims {
+		for _, theirs := range rival.head.claims {
+			if ours.bucket == theirs.bucket {
+				wait = max(wait, decision.Forecast(s.cfg.Decisions, ours.ask, s.underWay[ours.bucket]+theirs.ask.Cost))
+			}
+		}
+	}
+	return wait
+}
+
+// takeTurn removes the first job of a queue, and brings the rivals of its priority that much closer to their turns.
+func (s *Service) takeTurn(q *queue) {
+	priority, lead := q.First().Priority, q.Lead()
+	for rival := range s.rivals(q) {
+		rival.Advance(priority, lead)
+	}
+	q.Pop()
+	q.due = time.Time{}
+}

@@ -1,0 +1,163 @@
+package waiting
+
+import (
+	"cmp"
+	"slices"
+)
+
+const (
+	maxPlaces  = 4096    // on one node
+	placeBytes = 4 << 10 // a larger request takes several places, so their number bounds the memory
+)
+
+// room has the places of this node's callers. When it is full, a better claim displaces the last caller of the largest batch.
+type room struct {
+	places  int
+	batches map[batchID]*batch
+	queues  map[bucket]int // places
+}
+
+type batchID struct {
+	queue          bucket
+	tenant, source string
+	priority       int
+}
+
+// batch is the callers that differ only in their order.
+type batch struct {
+	batchID
+	callers []*caller // by arrival; never empty
+	places  int
+}
+
+// seat is what a caller occupies.
+type seat struct {
+	batchID
+	places  int
+	hold    func() (release func(), ok bool) // see Options.Hold; nil: it has no connection
+	release func()                           // nil: it holds none
+	isTaken bool
+}
+
+func (s *seat) holdConnection() bool {
+	if s.hold == nil {
+		return true
+	}
+	release, ok := s.hold()
+	if ok {
+		s.release = release
+	}
+	return ok
+}
+
+func (s *seat) releaseConnection() {
+	if s.release != nil {
+		s.release()
+		s.release = nil
+	}
+}
+
+// standing is how much a batch already has. The smaller one has the better claim to another place.
+type standing struct{ priority, batch, queue int }
+
+func (s standing) compare(o standing) int {
+	return cmp.Or(cmp.Compare(s.priority, o.priority), cmp.Compare(s.batch, o.batch), cmp.Compare(s.queue, o.queue))
+}
+
+// enter reports whether a caller has got its places. It returns the callers that have lost theirs.
+func (r *room) enter(c *caller) (displaced []*caller, ok bool) {
+	if !c.seat.holdConnection() {
+		victim := r.takeConnection(c)
+		if victim == nil {
+			return nil, false
+		}
+		r.leave(victim)
+		displaced = append(displaced, victim)
+	}
+	for r.places+c.seat.places > maxPlaces {
+		victim := r.victimFor(c, false)
+		if victim == nil {
+			c.seat.releaseConnection()
+			return displaced, false
+		}
+		r.leave(victim)
+		displaced = append(displaced, victim)
+	}
+	id := c.seat.batchID
+	if r.batches[id] == nil {
+		r.batches[id] = &batch{batchID: id}
+	}
+	r.batches[id].callers = append(r.batches[id].callers, c)
+	r.count(id, c.seat.places)
+	c.seat.isTaken = true
+	return displaced, true
+}
+
+// takeConnection gives c another caller's share of the connections, and returns that caller. If c's address has used up its own share, only a
+// caller from that address can make room.
+func (r *room) takeConnection(c *caller) *caller {
+	for _, sameSource := range []bool{false, true} {
+		victim := r.victimFor(c, sameSource)
+		if victim == nil {
+			continue
+		}
+		victim.seat.releaseConnection()
+		if c.seat.holdConnection() {
+			return victim
+		}
+		victim.seat.holdConnection()
+	}
+	return nil
+}
+
+// victimFor returns the caller with the worst claim, or nil if c's is no better. The first caller of a queue may displace a higher priority
+// too, since its bucket may be idle.
+func (r *room) victimFor(c *caller, sameSource bool) *caller {
+	var worst *batch
+	var theirs standing
+	for _, b := range r.batches {
+		if sameSource && b.source != c.seat.source {
+			continue
+		}
+		if s := (standing{b.priority, b.places, r.queues[b.queue]}); worst == nil || s.compare(theirs) > 0 {
+			worst, theirs = b, s
+		}
+	}
+	if worst == nil {
+		return nil
+	}
+	ours := standing{c.seat.priority, c.seat.places, c.seat.places + r.queues[c.seat.queue]}
+	if b := r.batches[c.seat.batchID]; b != nil {
+		ours.batch += b.places
+	}
+	opensQueue := r.queues[c.seat.queue] == 0 && theirs.queue > ours.queue
+	if ours.compare(theirs) >= 0 && !opensQueue {
+		return nil
+	}
+	return worst.callers[len(worst.callers)-1]
+}
+
+// leave frees a caller's places, unless it was displaced.
+func (r *room) leave(c *caller) {
+	if !c.seat.isTaken {
+		return
+	}
+	c.seat.isTaken = false
+	c.seat.releaseConnection()
+	b := r.batches[c.seat.batchID]
+	at := slices.Index(b.callers, c)
+	b.callers = slices.Delete(b.callers, at, at+1)
+	r.count(b.batchID, -c.seat.places)
+}
+
+func (r *room) count(id batchID, places int) {
+	r.places += places
+	r.batches[id].places += places
+	r.queues[id.queue] += places
+	if r.batches[id].places == 0 {
+		delete(r.batches, id)
+	}
+	if r.queues[id.queue] == 0 {
+		delete(r.queues, id.queue)
+	}
+}
