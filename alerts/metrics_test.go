@@ -86,7 +86,7 @@ var labelValues = map[string]string{
 // labelNotes explains labels whose values are not listed.
 var labelNotes = map[string]string{
 	"data_dropped_total kind":              "The [runbook](../../../../alerts/RUNBOOK.md#openclawdatadropped) explains each kind and reason",
-	"wait_duration_seconds outcome":        "`granted`; `timeout` (no turn by the deadline); `denied` (by a block, or a limit that is not waited for); `canceled`; `full` (too many waiters); `shutdown`; `error`",
+	"wait_duration_seconds outcome":        "`granted`; `timeout` (no turn by the deadline); `denied` (by a block, or a limit that is not waited for); `canceled`; `full` (too many waiters, or displaced); `shutdown`; `stalled` (the node cannot refill the limit); `error`",
 	"http_requests_total route":            "The route pattern, such as `/v1/take/{limit}/{key}`, or `other`",
 	"http_request_duration_seconds status": "The status class, such as `2xx`",
 	"grpc_request_duration_seconds route":  "The full gRPC method name",

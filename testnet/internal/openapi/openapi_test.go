@@ -84,6 +84,8 @@ var exchanges = []struct {
 	{"POST /v1/wait/reserve/burst/w", "", 200},
 	{"POST /v1/wait/pause/burst/w", "", 200},
 	{"POST /v1/wait/pause/burst?org=w", "", 200},
+	{"POST /v1/wait/report/burst/w", "", 200},
+	{"POST /v1/wait/report/burst?org=w", "", 200},
 	{"POST /v1/wait/take/burst?org=w&cost=5", "", 429},
 	{"POST /v1/wait/reserve/burst?org=w&cost=5", "", 429},
 	{"POST /v1/topup/daily/b?tokens=50", "", 200},
@@ -146,6 +148,7 @@ func TestResponsesMatchTheDocument(t *testing.T) {
 		req.Header.Set("Authorization", "Bearer "+os.Getenv("TEST_ADMIN_TOKEN"))
 		req.Header.Set("X-Org", "proxied")
 		req.Header.Set("X-RateLimit-Wait", "5s")
+		req.Header.Set("X-RateLimit-Remaining", "1000")
 		if e.body != "" {
 			req.Header.Set("Content-Type", map[byte]string{'{': "application/json", 'o': "text/csv", 'B': "application/octet-stream"}[e.body[0]])
 		}
