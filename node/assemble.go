@@ -19,6 +19,7 @@ import (
 	"github.com/openclaw/edge/node/internal/accountlog"
 	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/internal/history"
 	"github.com/openclaw/edge/node/internal/strict"
@@ -45,6 +46,7 @@ import (
 //	services        decisions and accounts, which the front ends call
 //	webhooks        usage events
 //	waits           queues for shared limits
+//	denials         who is denied
 //
 // The first two must exist before the data that they work on, and get it in the last step.
 func New(cfg config.Config) (*Node, error) {
@@ -75,6 +77,7 @@ func New(cfg config.Config) (*Node, error) {
 	handlers[accountlog.Method] = accountLog.Answer
 	n.webhooks = n.newWebhooks()
 	n.waits = n.newWaits()
+	n.denials = n.newDenials()
 
 	n.strict.Attach(strict.Data{
 		Limiter: n.Limiter, Reservations: n.Reservations, Journal: n.committer, Store: n.logStore, Copier: n.copier,
@@ -216,6 +219,7 @@ func (n *Node) handlers() map[gossip.Method]gossip.Handler {
 	all[methodConfirmLack] = func(id []byte) ([]byte, error) { return nil, n.ConfirmLack(string(id)) }
 	all[methodSendsWebhooks] = n.webhooks.Answer
 	all[methodWait] = n.waits.Receive
+	all[denials.Method] = n.denials.Answer
 	all[methodWillSave] = n.answerWillSave
 	return all
 }

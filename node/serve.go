@@ -65,7 +65,7 @@ func newServer(n *Node) (*server, error) {
 		TrustedProxies: n.cfg.TrustedProxies, LegacyHeaders: n.cfg.LegacyHeaders, Metrics: m.registry, Panics: m.panics.WithLabelValues("http"), Logger: n.log,
 		Cluster: n.Cluster, Stats: s.shown, State: n.State, Forget: n.Forget, PauseRefill: n.SetRefillPaused, Snapshot: n.Snapshot,
 		Reload: reload.onRequest, EnvoyJSONContext: s.envoy.DecideJSONContext, Audit: n.audit,
-		Backup: n.writeBackup, Restore: n.restoreBackup, Waits: n.waits,
+		Backup: n.writeBackup, Restore: n.restoreBackup, Waits: n.waits, Denials: n.denials,
 	})
 	s.envoy.Replace(n.cfg.Envoy)
 	reload.certs, reload.envoy = certs, s.envoy

@@ -154,6 +154,10 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 		r.node.webhooks.Configure(c.Webhook)
 		r.applied.Webhook = c.Webhook
 	}
+	if c.LogDenials != r.applied.LogDenials { // likewise
+		r.node.denials.SetLogging(c.LogDenials)
+		r.applied.LogDenials = c.LogDenials
+	}
 	r.node.reloaded.Set(1)
 	r.node.mistakes.Set(float64(len(c.Mistakes)))
 	r.fault.Store(nil)

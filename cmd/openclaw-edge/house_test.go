@@ -42,7 +42,7 @@ var layers = map[string][]string{
 	"node/limit":     {"node/internal/key", "crdt/...", "node/api", "node/internal/ledger", "node/plan", "node/refill", "node/timeofday", "node/internal/match"},
 	"node/hotkeys":   {"crdt", "node/limit"},
 	"node/refusal":   {"crdt", "node/limit"},
-	"node/limiter":   {"node/internal/private", "node/internal/store", "node/internal/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
+	"node/limiter":   {"node/internal/denials", "node/internal/private", "node/internal/store", "node/internal/key", "crdt/...", "gossip", "node/agreement", "node/api", "node/hotkeys", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal", "node/timeofday"},
 	"node/reserve":   {"node/internal/private", "node/internal/store", "crdt/...", "gossip", "node/api", "node/internal/dropped", "node/limit", "node/limiter", "node/refill"},
 	"node/rating":    {"node/internal/key", "crdt/...", "node/api", "node/internal/decision", "node/internal/dropped", "node/items", "node/limiter", "node/refill"},
 	"node/replica":   {"crdt/...", "gossip", "persist/...", "node/refill", "node/replica"},
@@ -59,7 +59,7 @@ var layers = map[string][]string{
 
 	"node/middleware": {"node/api", "node/internal/forwarded"},
 
-	"node/internal/decision":     {"node/internal/audit", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match", "node/internal/private", "node/internal/ratetext"},
+	"node/internal/decision":     {"node/internal/audit", "node/internal/denials", "node/internal/key", "crdt", "node/api", "node/limit", "node/limiter", "node/reserve", "node/internal/match", "node/internal/private", "node/internal/ratetext"},
 	"node/internal/store":        {"crdt", "gossip", "node/agreement", "node/internal/dropped", "node/internal/ledger", "node/limit", "node/plan", "node/refill", "node/refusal"},
 	"node/internal/accountlog":   {"crdt", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/ledger", "node/internal/strict/...", "node/plan"},
 	"node/internal/view":         {"crdt", "node/api", "node/hotkeys", "node/internal/decision", "node/limiter"},
@@ -67,7 +67,8 @@ var layers = map[string][]string{
 	"node/internal/ledger":       {"crdt/..."},
 	"node/internal/account":      {"node/internal/key", "crdt", "gossip", "node/api", "node/internal/durable", "node/internal/ledger", "node/limit", "node/limiter", "node/plan", "node/reserve"},
 	"node/internal/strict":       {"crdt/...", "gossip", "node/api", "node/internal/account", "node/internal/durable", "node/internal/strict/...", "node/internal/private", "node/internal/raftlog/...", "node/internal/stream", "node/plan", "node/limit", "node/limiter", "node/refill", "node/reserve", "persist/datafile"},
-	"node/internal/private":      {"crdt/...", "node/internal/store"},
+	"node/internal/private":      {"crdt/...", "node/internal/denials", "node/internal/store"},
+	"node/internal/denials":      {"gossip", "node/api", "node/internal/key", "node/internal/match", "node/limit"},
 	"node/internal/raftlog":      {"crdt/...", "persist/datafile"},
 	"node/internal/testhook":     {},
 	"node/internal/audit":        {},

@@ -74,6 +74,7 @@ type Config struct {
 
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too; costs three header lines an answer
+	LogDenials     bool           // write who is denied to the log, with at most 100 lines a second
 	NoFastPath     bool           // fast_path: false. net/http serves all requests, at a higher CPU cost
 
 	TLS   TLS

@@ -119,6 +119,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.AdminTokenEnv = f.Admin.TokenEnv.or("")
 	c.TrustedProxies = r.proxies(f.TrustedProxies, c.TrustedProxies)
 	c.LegacyHeaders = f.LegacyHeaders.or(false)
+	c.LogDenials = f.LogDenials.or(false)
 	c.NoFastPath = !f.FastPath.or(true)
 	r.names(f.Keys)
 	c.Limits = r.limits(f.Limits)
@@ -168,7 +169,7 @@ func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
 func SameButLimits(a, b Config) bool {
 	for _, c := range []*Config{&a, &b} {
 		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
-		c.Webhook, c.Mistakes = nil, nil
+		c.Webhook, c.Mistakes, c.LogDenials = nil, nil, false
 	}
 	return reflect.DeepEqual(a, b)
 }

@@ -19,6 +19,7 @@ type fileSchema struct {
 
 	TrustedProxies []at[string] `yaml:"trusted_proxies" default:"[127.0.0.1, \"::1\"]" items:"0..512" apply:"restart" doc:"IP addresses and CIDR ranges of the proxies whose 'X-Forwarded-For' header is trusted. List every proxy that runs on another host, or all of its clients share one bucket."`
 	LegacyHeaders  at[bool]     `yaml:"legacy_headers" default:"false" apply:"restart" doc:"Also send the 'X-RateLimit-Limit', 'X-RateLimit-Remaining' and 'X-RateLimit-Reset' response headers."`
+	LogDenials     at[bool]     `yaml:"log_denials" default:"false" apply:"reload" doc:"Write [who is denied](../operations/denials.md#write-denials-to-the-log) to the log: one line for each limit, key and reason, at most every 10 s."`
 	FastPath       at[bool]     `yaml:"fast_path" default:"true" apply:"restart" doc:"Serve simple HTTP/1.1 requests, such as takes, checks, reservations and settlements, with the built-in HTTP parser, which needs less CPU. With 'false', Go's standard HTTP server handles every request. The responses are the same. Turn it off to rule out the parser when you debug a client or proxy."`
 
 	Limits []limitSchema         `yaml:"limits" required:"true" items:"1..1000" apply:"cluster" doc:"The limits that the cluster enforces. Each limit needs exactly one of 'refill_rate' (a token bucket), 'window' (a fixed-window quota) and 'in_flight' (a concurrency limit), but may omit all three if its capacity is 0 or 'unlimited'."`

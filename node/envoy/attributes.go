@@ -17,6 +17,9 @@ func (p *part) Host() string { return p.single("host") }
 // Target implements decision.Attributes.
 func (p *part) Target() string { return p.single("path") }
 
+// ClientAddress implements denials.Client.
+func (p *part) ClientAddress() string { return p.single("remote_address") }
+
 // Header implements decision.Attributes.
 func (p *part) Header(name string) (values []string, known bool) {
 	for _, e := range p.descriptor.GetEntries() {

@@ -202,7 +202,7 @@ func (e *Service) match(set *limit.InForce, q *ratelimitv3.RateLimitRequest) []p
 // prepare translates a descriptor. Its take is left empty for a credit, and for a charge it only asks whether anything was left.
 func (e *Service) prepare(set *limit.InForce, p *part, hits int64) error {
 	d := p.descriptor
-	req := decision.Request{Set: set, Name: p.rule.Limit, Source: p, Attributes: p, Cost: hits, HasCost: true, Missing: decision.MissingIsCost, Clamp: true}
+	req := decision.Request{Set: set, Name: p.rule.Limit, Source: p, Attributes: p, Client: p, Cost: hits, HasCost: true, Missing: decision.MissingIsCost, Clamp: true}
 	if d.GetLimit() != nil {
 		req.Size, req.HasSize = sizeOf(d.GetLimit())
 		if !req.HasSize || slices.ContainsFunc(set.Named(req.Name), func(l *limiter.Limit) bool { return !l.Sized() }) {

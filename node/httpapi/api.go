@@ -59,6 +59,7 @@ type Config struct {
 	Customers      *plan.Customers
 	Accounts       *account.Service // nil: writes to customers stay in memory
 	Waits          any              // for use within this module; nil: there are no queues
+	Denials        any              // for use within this module; nil: there is no denial log
 	Gate           *access.Gate
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too

@@ -543,6 +543,30 @@ components:
         tokens: *integer
         debt: *debt
         taken_per_second: {type: number, format: double, description: Across the cluster.}
+    Denials:
+      type: object
+      required: [denials, dropped, missing]
+      properties:
+        denials: {type: array, items: {$ref: "#/components/schemas/Denial"}}
+        dropped: {type: integer, description: Denials whose rows were replaced for lack of room.}
+        missing: {type: array, items: *string, description: Members whose denials are not included.}
+    Denial:
+      type: object
+      required: [limit, key, reason, shadow, locked, count, cost, first_at, last_at]
+      properties:
+        limit: *string
+        key: *string
+        reason: {type: string, enum: [rate_limited, blocked, exceeds_capacity, undecided, no_key]}
+        shadow: {type: boolean, description: "The requests were allowed, because the limit is in shadow mode."}
+        locked: {type: boolean, description: The key was locked out at the last denial.}
+        count: *integer
+        cost: {type: integer, description: That of the last denial.}
+        first_at: {type: string, format: date-time}
+        last_at: {type: string, format: date-time}
+        request:
+          type: object
+          description: "A recent request, if the caller has described it."
+          properties: {method: *string, host: *string, path: *string, ip: *string}
     Top:
       type: object
       required: [node, hot, dry, debts]
@@ -1140,6 +1164,18 @@ paths:
       security: *operator
       parameters: [{name: "n", in: query, description: Rows per list., schema: {type: integer, minimum: 1, default: 20}}]
       responses: {"200": {description: The lists., content: {application/json: {schema: {$ref: "#/components/schemas/Top"}}}}, default: *error}
+  /v1/denials:
+    get:
+      operationId: getDenials
+      summary: List the keys that are denied
+      description: Adds up the denials of all members, most denied first. A row ends after an hour without a denial.
+      tags: [operations]
+      security: *operator
+      parameters:
+        - {name: limit, in: query, description: A limit or a group., schema: *string}
+        - {name: key, in: query, description: "A key, one of its parts, or a customer such as org=acme.", schema: *string}
+        - {name: "n", in: query, description: Rows., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses: {"200": {description: The denials., content: {application/json: {schema: {$ref: "#/components/schemas/Denials"}}}}, default: *error}
   /v1/stats:
     get:
       operationId: getStats

@@ -45,7 +45,9 @@ func (n *Limiter) TakeFrom(d *Decision, bucket string) {
 		asks := [1]Ask{{Key: bucket, Decision: *d}}
 		n.TakeTogether(asks[:])
 		*d = asks[0].Decision
+		return
 	}
+	LogDenials(n, []Ask{{Key: bucket, Decision: *d}}, nil)
 }
 
 // TakeTogether is Draw, after Screen for each ask.
@@ -55,7 +57,9 @@ func (n *Limiter) TakeTogether(asks []Ask) (ok bool) {
 	for i := range asks {
 		asks[i].Screen()
 	}
-	return n.Draw(asks)
+	ok = n.Draw(asks)
+	LogDenials(n, asks, nil)
+	return ok
 }
 
 // Screen sets Blocked and Exempt from the bucket's key. It misses an address that was hashed because the key was long, and the customer of

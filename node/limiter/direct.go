@@ -6,6 +6,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 )
@@ -23,6 +24,9 @@ func (n *Limiter) Take(name, text string, cost int64) (d Decision, err error) {
 	d.Limit, d.Cost = set.Find(name), cost
 	if d.Limit == nil || !key.IsBucket(&d.Limit.KeySpec, text) || !n.TryTake(&d, text) {
 		return n.takeSlowly(set, name, text, cost)
+	}
+	if !d.Allowed || d.Untaken {
+		n.logDenial(&d, text, denials.Request{})
 	}
 	if d.Blocked {
 		return d, d.Limit.Blocked(text)
@@ -55,6 +59,7 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 		}
 		a = asks[0]
 	}
+	LogDenials(n, []Ask{a}, nil)
 	return a.Decision, a.refusal(&k)
 }
 

@@ -3,12 +3,14 @@ package limiter
 import (
 	"time"
 
+	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/internal/store"
 )
 
 func init() {
 	private.Store = func(n any) *store.Store { return n.(*Limiter).store }
+	private.Denials = func(n any) *denials.Table { return n.(*Limiter).denials }
 	private.LimiterOn = func(n any, s *store.Store, freedBy func(*Limit, string, int64) (time.Time, bool)) any {
 		return &Limiter{shared: n.(*Limiter).shared, store: s, freedBy: freedBy}
 	}

@@ -99,7 +99,16 @@ func (r *Reservations) ReserveTogether(group string, asks []limiter.Ask, ttl tim
 	for i := range asks {
 		asks[i].Screen() //nolint:staticcheck // the asks come from Go programs, and have only the keys of their buckets
 	}
-	return r.ReserveScreened(group, asks, ttl)
+	return r.reserveForProgram(group, asks, ttl)
+}
+
+// reserveForProgram is ReserveScreened for the calls that bypass the decision service.
+func (r *Reservations) reserveForProgram(group string, asks []limiter.Ask, ttl time.Duration) (Reserved, error) {
+	out, err := r.ReserveScreened(group, asks, ttl)
+	if err == nil {
+		limiter.LogDenials(r.Takes, asks, nil)
+	}
+	return out, err
 }
 
 // CheckTTL rejects a time for which nothing can be reserved.

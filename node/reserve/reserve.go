@@ -71,7 +71,7 @@ func (r *Reservations) ReserveFor(ask *limiter.Ask, ttl time.Duration) (Reserved
 
 func (r *Reservations) reserveOne(ask limiter.Ask, ttl time.Duration) (Reserved, error) {
 	asks := []limiter.Ask{ask}
-	out, err := r.ReserveScreened("", asks, ttl)
+	out, err := r.reserveForProgram("", asks, ttl)
 	out.Take = asks[0].Decision
 	return out, err
 }

@@ -71,7 +71,9 @@ func onThisMachine(base string) bool {
 
 // operators tells whether a call is the operator's alone.
 func operators(method, path string) bool {
-	return method == http.MethodDelete && strings.HasPrefix(path, "/v1/ratings") || strings.HasPrefix(path, "/-/") || path == "/v1/top" || strings.HasPrefix(path, "/v1/top?")
+	route, _, _ := strings.Cut(path, "?")
+	removesRatings := method == http.MethodDelete && strings.HasPrefix(route, "/v1/ratings")
+	return removesRatings || strings.HasPrefix(route, "/-/") || route == "/v1/top" || route == "/v1/denials"
 }
 
 // of is the token for a call. The operator may do everything: for want of another, his will do.

@@ -23,7 +23,7 @@ func (*topCmd) Help() string {
     DEBT    usage beyond the limit, which refill repays first
     LOCKED  keys that are locked out, the longest lockout first
 
-Denied takes are not counted, so a client that keeps retrying an empty bucket appears under EMPTY with the rate that refill allows.
+Denied takes are not counted, and an empty bucket may be idle. "openclaw-edge denials" shows who is denied.
 Hashed keys, such as API keys, are shown as their hash.`
 }
 

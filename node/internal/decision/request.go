@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/internal/audit"
+	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -49,8 +50,9 @@ type Request struct {
 
 	// Attributes describes the HTTP request that is being limited. Limits whose conditions do not select it are skipped. nil: all limits apply.
 	Attributes Attributes
-	Middleware bool // the application itself describes the request, so the cost may be 0
-	Preflight  bool // limits whose keys the request lacks are skipped
+	Client     denials.Client // of that request, for the denial log; may be nil
+	Middleware bool           // the application itself describes the request, so the cost may be 0
+	Preflight  bool           // limits whose keys the request lacks are skipped
 
 	Cost    int64 // requests; for a single limit that counts an amount, it may stand for that amount
 	HasCost bool  // otherwise the cost is 1

@@ -7,6 +7,7 @@ import (
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 )
@@ -33,8 +34,9 @@ type Result struct {
 	skipped int    // limits whose conditions did not match
 	keys    []byte // storage keys of sized limits
 
-	applied *bool       // see Applied
-	resets  *resetState // only of a reset
+	request denials.Request // for the denial log
+	applied *bool           // see Applied
+	resets  *resetState     // only of a reset
 
 	assumedSecret bool // see AssumedSecret
 	unusedSecret  bool // see UnusedSecret

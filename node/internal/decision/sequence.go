@@ -17,6 +17,7 @@ func (s *Service) TakeEach(parts []Result) {
 	})
 	for i := range parts {
 		parts[i].conclude(parts[i].Allowed)
+		LogDenials(s, &parts[i])
 	}
 	s.commitAllUnlimited(parts)
 }

@@ -16,7 +16,7 @@
 //
 // args.go parses the named arguments that HTTP and Redis share, reservation.go settles and renews, reset.go resets, and refund.go undoes a take.
 // shadow.go has the exceptions for limits in shadow mode, and audit.go describes credits and resets for the audit log.
-// idempotency.go makes a retry count once. sequence.go executes several requests with one call to the coordinator of strict limits.
+// denials.go writes to the denial log. idempotency.go makes a retry count once. sequence.go executes several requests with one call to the coordinator of strict limits.
 package decision
 
 import (
@@ -68,6 +68,7 @@ func (s *Service) Do(req *Request, res *Result) error {
 		}
 		bucket, lossy, err := req.bucketFor(l)
 		if err != nil && !l.Shadow {
+			s.logMissingKey(req, err)
 			return err
 		}
 		res.reset(1)
@@ -77,13 +78,22 @@ func (s *Service) Do(req *Request, res *Result) error {
 				res.noteBlock(a.Limit.Customer(bucket))
 			}
 			res.conclude(a.Allowed)
+			if !a.Allowed || a.Untaken {
+				res.request = req.described()
+				LogDenials(s, res)
+			}
 			return nil
 		}
 	}
 	if err := s.Prepare(req, res); err != nil {
+		s.logMissingKey(req, err)
 		return err
 	}
-	return s.Execute(req, res)
+	err := s.Execute(req, res)
+	if err == nil && req.Op.takes() {
+		LogDenials(s, res)
+	}
+	return err
 }
 
 // Prepare applies all steps before the take, and overwrites res. It changes nothing else, so a front end can validate several requests before
@@ -97,7 +107,7 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 	named := len(limits)
 	limits = req.applying(limits, selected[:0])
 	res.reset(len(limits))
-	res.set, res.skipped = req.Set, named-len(limits)
+	res.set, res.skipped, res.request = req.Set, named-len(limits), req.described()
 	asks := res.Asks()
 	for i, l := range limits {
 		asks[i].Limit, asks[i].Report = l, req.Report
@@ -272,6 +282,7 @@ func (s *Service) TakeAll(parts []Result) Result {
 		}
 	}
 	s.commitAllUnlimited(parts)
+	s.logDenialsOfAll(&all, parts)
 	return all
 }
 

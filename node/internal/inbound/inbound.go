@@ -31,7 +31,8 @@ type Source struct {
 // setting. req must have its Name.
 func (s *Source) Bind(req *decision.Request, r caller.Request, trusted caller.Proxies, ownKeys bool) {
 	*s = Source{request: r, trusted: trusted, name: req.Name, keys: s.keys[:0]}
-	if req.Attributes = &s.request; ownKeys {
+	req.Attributes, req.Client = &s.request, s
+	if ownKeys {
 		req.Source, s.defaultKey, req.Key = s, req.Key, ""
 	}
 }
@@ -82,6 +83,15 @@ func (s *Source) Key(l *limit.Limit) (key.Key, error) {
 		return key.Key{}, api.Refuse("the key for %s is empty", l.Name)
 	}
 	return k, nil
+}
+
+// ClientAddress implements denials.Client.
+func (s *Source) ClientAddress() string {
+	values, err := caller.Extract(byAddress, &s.request, s.trusted, make([]string, 0, 1), &s.keys)
+	if err != nil {
+		return ""
+	}
+	return values[0]
 }
 
 // OwnKeys reports whether a middleware without a key function takes the keys of these limits from the request. Otherwise it keys them all

@@ -1,4 +1,4 @@
-// Package private gives the log of strict limits access to the packages limiter and reserve. Those can be imported by users, so any name that
+// Package private gives internal packages, mainly the log of strict limits, access to the packages limiter and reserve. Those can be imported by users, so any name that
 // they exported for this purpose would have to be kept forever. Each sets its variables when it is initialized.
 package private
 
@@ -6,12 +6,15 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/crdt/reservations"
+	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/store"
 )
 
 var (
 	// Store returns the buckets of a *limiter.Limiter.
 	Store func(limiter any) *store.Store
+	// Denials returns the denial log of a *limiter.Limiter.
+	Denials func(limiter any) *denials.Table
 	// LimiterOn returns a *limiter.Limiter with the limits and clocks of another one, which works on other buckets and reservations.
 	LimiterOn func(limiter any, s *store.Store, freedBy func(*store.Limit, string, int64) (time.Time, bool)) any
 	// StateOf returns the strict state of a *reserve.Reservations and its limiter.

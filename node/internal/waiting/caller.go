@@ -75,6 +75,9 @@ func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, re
 		how, err = s.conclude(c, p, s.leave(ctx, c))
 	}
 	s.metrics.took.WithLabelValues(r.Queue.Limit, string(how)).Observe(time.Since(c.arrived).Seconds())
+	if err == nil {
+		decision.LogDenials(s.cfg.Decisions, &p.res)
+	}
 	*res = p.res
 	if r.Generated {
 		res.Key = decision.NoKey

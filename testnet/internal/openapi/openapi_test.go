@@ -114,6 +114,7 @@ var exchanges = []struct {
 	{"GET /v1/ratings?top=3&prefix=t", "", 200},
 	{"DELETE /v1/ratings/tea", "", 200},
 	{"DELETE /v1/ratings?prefix=spam-", "", 200},
+	{"GET /v1/denials?n=5", "", 200},
 	{"GET /v1/top?n=5", "", 200},
 	{"GET /v1/stats", "", 200},
 	{"GET /v1/cluster", "", 200},

@@ -1,0 +1,35 @@
+package api
+
+import "time"
+
+// ReasonNoKey appears only in the denial log: the request lacked a usable key for a limit, and got 400 unless that is in shadow mode.
+const ReasonNoKey Reason = "no_key"
+
+// Denials is the response of GET /v1/denials.
+type Denials struct {
+	Denials []Denial `json:"denials"` // most denied first
+	Dropped uint64   `json:"dropped"` // denials whose rows were replaced for lack of room
+	Missing []string `json:"missing"` // members whose denials are not included
+}
+
+// Denial is the recent denials of one limit, key and reason.
+type Denial struct {
+	Limit   string         `json:"limit"`
+	Key     string         `json:"key"` // empty for ReasonNoKey
+	Reason  Reason         `json:"reason"`
+	Shadow  bool           `json:"shadow"` // the requests were allowed, because the limit is in shadow mode
+	Locked  bool           `json:"locked"` // the key was locked out at the last denial
+	Count   uint64         `json:"count"`
+	Cost    int64          `json:"cost"` // of the last denial
+	FirstAt time.Time      `json:"first_at"`
+	LastAt  time.Time      `json:"last_at"`
+	Request *DeniedRequest `json:"request,omitempty"` // a recent one; nil if the caller has not described it
+}
+
+// DeniedRequest is a sample of an HTTP request. Each field has at most 128 bytes, and is empty if it is unknown or secret.
+type DeniedRequest struct {
+	Method string `json:"method"`
+	Host   string `json:"host"`
+	Path   string `json:"path"` // without the query
+	IP     string `json:"ip"`
+}

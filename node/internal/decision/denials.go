@@ -1,0 +1,51 @@
+package decision
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/denials"
+	"github.com/openclaw/edge/node/internal/private"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// Do, TakeAll and TakeEach write to the denial log. Execute does not, because a queue's owner calls it for requests that other nodes have received.
+
+// LogDenials adds the final result of a take or a reservation to the denial log.
+func LogDenials(s *Service, res *Result) {
+	limiter.LogDenials(s.Limiter, res.Asks(), func(int) denials.Request { return res.request })
+}
+
+// logDenialsOfAll is LogDenials for takes that were decided as one.
+func (s *Service) logDenialsOfAll(all *Result, parts []Result) {
+	limiter.LogDenials(s.Limiter, all.Asks(), func(ask int) denials.Request {
+		i := 0
+		for ; ask >= parts[i].n; i++ {
+			ask -= parts[i].n
+		}
+		return parts[i].request
+	})
+}
+
+func (req *Request) described() denials.Request {
+	return denials.Request{Attributes: req.Attributes, Client: req.Client}
+}
+
+// logMissingKey adds a take that was rejected to the denial log, if it lacks a usable key for a limit.
+func (s *Service) logMissingKey(req *Request, rejection error) {
+	isBadRequest := func(err error) bool {
+		refusal, ok := errors.AsType[*api.Refusal](err)
+		return ok && refusal.Status == http.StatusBadRequest
+	}
+	if !req.Op.takes() || !isBadRequest(rejection) {
+		return
+	}
+	for _, l := range req.applying(s.Limits(req), nil) {
+		if _, err := req.keyFor(l); !l.Shadow && isBadRequest(err) {
+			table := private.Denials(s.Limiter)
+			table.Record(&denials.Denial{Limit: l, Reason: api.ReasonNoKey, Cost: req.cost()}, req.described())
+			return
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package denials
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+)
+
+const (
+	rowEvery       = 10 * time.Second // at most one line
+	linesPerSecond = 100
+)
+
+// logged is what the log has said of a row. Only Run uses it.
+type logged struct {
+	count uint64
+	at    time.Time
+}
+
+// SetLogging turns the log lines on or off.
+func (s *Service) SetLogging(on bool) { s.logs.Store(on) }
+
+// Run writes the log lines, and frees the rows that have ended, until ctx ends. Denials do not log themselves, because a log can block.
+func (s *Service) Run(ctx context.Context) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	var dropped uint64
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		before := dropped
+		dropped = s.cfg.Table.dropped.Load()
+		due := s.sweep(time.Now())
+		if s.logs.Load() {
+			s.write(due, dropped-before)
+		}
+	}
+}
+
+// line is the denials of a row since its last line.
+type line struct {
+	*row
+	news uint64
+}
+
+// sweep removes the rows that have ended, and returns the lines that are due.
+func (s *Service) sweep(now time.Time) (due []line) {
+	for r := range s.cfg.Table.rows() {
+		if s.hasEnded(r) {
+			s.cfg.Table.remove(r)
+			continue
+		}
+		if count := r.count.Load(); count > r.logged.count && now.Sub(r.logged.at) >= rowEvery {
+			due = append(due, line{r, count - r.logged.count})
+			r.logged = logged{count, now}
+		}
+	}
+	return due
+}
+
+// write logs the most denied rows, and sums up the others.
+func (s *Service) write(due []line, dropped uint64) {
+	slices.SortFunc(due, func(a, b line) int { return cmp.Compare(b.news, a.news) })
+	shown := min(len(due), linesPerSecond)
+	for _, l := range due[:shown] {
+		d := l.read()
+		attrs := []any{"limit", d.Limit, "key", d.Key, "reason", string(d.Reason), "shadow", d.Shadow, "locked", d.Locked, "count", l.news, "cost", d.Cost}
+		if r := l.sample.read(); r != nil {
+			attrs = append(attrs, "method", r.Method, "host", r.Host, "path", r.Path, "ip", r.IP)
+		}
+		s.cfg.Log.Info("denied", attrs...)
+	}
+	var omitted uint64
+	for _, l := range due[shown:] {
+		omitted += l.news
+	}
+	if omitted+dropped > 0 {
+		s.cfg.Log.Info("more denials than the log shows", "rows", len(due)-shown, "count", omitted, "dropped", dropped)
+	}
+}

@@ -1,0 +1,76 @@
+package denials
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// MaxRows is how many rows a node reports, so that they fit into one call. A query can ask for no more.
+const MaxRows = 1000
+
+// Query selects rows. It is a wire format, in msgpack.
+type Query struct {
+	Limit string `msgpack:"l"` // a limit or a group; "": all
+	Key   string `msgpack:"k"` // a key, one of its parts, or NAME=VALUE, as requests have it or as responses show it; "": all
+	Rows  int    `msgpack:"-"`
+}
+
+// filter is a Query under a set of limits.
+type filter struct {
+	Query
+	set      *limit.InForce
+	readings map[string][]reading // of Key, by limit
+}
+
+// reading is a value that Key stands for in one part of a limit's key, or in the whole key if part is negative.
+type reading struct {
+	part  int
+	value string
+}
+
+func (f *filter) matches(r *row) bool {
+	l := f.set.Find(r.limit)
+	if f.Limit != "" && r.limit != f.Limit && (l == nil || !slices.Contains(l.Groups, f.Limit)) {
+		return false
+	}
+	if f.Key == "" || f.Key == r.key {
+		return true
+	}
+	if l == nil {
+		return false
+	}
+	if f.readings[r.limit] == nil {
+		f.readings[r.limit] = readingsOf(l, f.Key)
+	}
+	parts := key.Split(len(l.Keys), r.key, nil)
+	return slices.ContainsFunc(f.readings[r.limit], func(it reading) bool {
+		if it.part < 0 {
+			return it.value == r.key
+		}
+		return it.part < len(parts) && it.value == parts[it.part]
+	})
+}
+
+func readingsOf(l *limit.Limit, text string) []reading {
+	all := []reading{{-1, text}}
+	if len(key.Parts(l.KeySpec)) == 0 {
+		return all
+	}
+	all = append(all, reading{-1, key.Rewrite(l.KeySpec, text)})
+	name, named, _ := strings.Cut(text, "=")
+	for i := range min(len(l.Keys), len(key.Parts(l.KeySpec))) {
+		value := text
+		if strings.EqualFold(name, l.Keys[i]) && named != "" {
+			value = named
+		}
+		normal, _ := key.Value(l.KeySpec, i, value, nil)
+		all = append(all, reading{i, value}, reading{i, normal})
+		if hash, _ := key.ParseHash(value); hash != "" {
+			all = append(all, reading{i, hash})
+		}
+	}
+	return all
+}

@@ -1,0 +1,115 @@
+package denials
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/limit"
+)
+
+const (
+	maxField      = 128 // bytes
+	sampleEveryMS = 1000
+)
+
+// Request is the HTTP request that was denied. The zero value stands for a caller that has not described it.
+type Request struct {
+	Attributes match.Attributes
+	Client     Client // may be nil
+}
+
+// Client knows where a request comes from.
+type Client interface {
+	// ClientAddress returns "" if it is unknown. The text need not outlive the request.
+	ClientAddress() string
+}
+
+// sample is a recent request of a row.
+type sample struct {
+	takenMS atomic.Int64
+
+	mu     sync.Mutex // guards fields
+	fields *fields    // nil: there is no sample
+}
+
+type fields struct{ method, host, path, ip field }
+
+type field struct {
+	text [maxField]byte
+	n    uint8
+}
+
+func (f *field) set(text string) { f.n = uint8(copy(f.text[:], text)) }
+
+// String drops a character that the cut has split.
+func (f *field) String() string { return strings.ToValidUTF8(string(f.text[:f.n]), "") }
+
+// refresh takes a sample, at most once a second. It leaves out what the limit's key hashes.
+func (s *sample) refresh(r Request, l *limit.Limit, nowMS int64) {
+	before := s.takenMS.Load()
+	if nowMS-before < sampleEveryMS || !s.takenMS.CompareAndSwap(before, nowMS) {
+		return
+	}
+	isSecret := func(source key.Source) bool {
+		return slices.ContainsFunc(key.Parts(l.KeySpec), func(p key.Part) bool { return p.Hash && p.Source == source })
+	}
+	var f fields
+	f.method.set(r.Attributes.Method())
+	if !isSecret(key.Host) {
+		f.host.set(r.Attributes.Host())
+	}
+	if !isSecret(key.Path) {
+		f.path.set(pathOf(r.Attributes.Target()))
+	}
+	if !isSecret(key.IP) && r.Client != nil {
+		f.ip.set(r.Client.ClientAddress())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.fields == nil {
+		s.fields = new(fields)
+	}
+	*s.fields = f
+}
+
+// pathOf removes the parts of a request target that can hold credentials: the query, parameters, and the authority of an absolute URL.
+func pathOf(target string) string {
+	if end := strings.IndexAny(target, "?#;"); end >= 0 {
+		target = target[:end]
+	}
+	_, rest, isAbsolute := strings.Cut(target, "://")
+	if !isAbsolute || strings.HasPrefix(target, "/") {
+		return target
+	}
+	if start := strings.IndexByte(rest, '/'); start >= 0 {
+		return rest[start:]
+	}
+	return "/"
+}
+
+func (s *sample) read() *api.DeniedRequest {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := s.fields
+	if f == nil || *f == (fields{}) {
+		return nil
+	}
+	return &api.DeniedRequest{Method: f.method.String(), Host: f.host.String(), Path: redactPath(f.path.String()), IP: f.ip.String()}
+}
+
+// redactPath shortens the segments that look like secret keys. Long names without a digit stay.
+func redactPath(path string) string {
+	segments := strings.Split(path, "/")
+	for i, segment := range segments {
+		hasKeyPrefix := strings.HasPrefix(segment, "sk-") || strings.HasPrefix(segment, "sk_")
+		if short := key.Redact(segment); len(short) < len(segment) && (hasKeyPrefix || strings.ContainsAny(segment, "0123456789")) {
+			segments[i] = short
+		}
+	}
+	return strings.Join(segments, "/")
+}

@@ -1,0 +1,156 @@
+package denials
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/openclaw/edge/gossip"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/limit"
+)
+
+const (
+	// Method is the gossip call for a member's rows. Its number is part of the wire format.
+	Method gossip.Method = 33
+	since                = 7 // the gossip version from which nodes answer it
+
+	askWithin = 2 * time.Second
+	idleFor   = time.Hour // then a row ends
+)
+
+// Config is what a Service needs from its node.
+type Config struct {
+	Node    string
+	Table   *Table
+	Limits  func() *limit.InForce
+	Erased  func(limit, key string) time.Time // when the key's customer was last erased
+	Members func() []gossip.Member
+	Reaches func(node string) bool
+	Call    func(ctx context.Context, to gossip.Member, method gossip.Method, request []byte) ([]byte, error)
+	Log     *slog.Logger
+}
+
+// Service reports denials. It is safe for concurrent use.
+type Service struct {
+	cfg  Config
+	logs atomic.Bool // see SetLogging
+}
+
+// New returns a service for a node's table.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }
+
+// Cluster adds up the rows of all members that respond.
+func (s *Service) Cluster(ctx context.Context, q Query) api.Denials {
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	peers := slices.DeleteFunc(slices.Clone(s.cfg.Members()), func(m gossip.Member) bool { return m.Node == s.cfg.Node })
+	theirs := make([]*api.Denials, len(peers))
+	var calls sync.WaitGroup
+	for i, m := range peers {
+		calls.Go(func() { theirs[i] = s.ask(ctx, m, q) })
+	}
+	all := s.local(q)
+	calls.Wait()
+	for i, one := range theirs {
+		if one == nil {
+			all.Missing = append(all.Missing, peers[i].Node)
+			continue
+		}
+		all.Denials = append(all.Denials, one.Denials...)
+		all.Dropped += one.Dropped
+	}
+	all.Denials = addUp(all.Denials)
+	slices.SortFunc(all.Denials, mostDeniedFirst)
+	all.Denials = all.Denials[:min(len(all.Denials), q.Rows)]
+	return all
+}
+
+// ask returns nil if a member is silent or too old.
+func (s *Service) ask(ctx context.Context, m gossip.Member, q Query) *api.Denials {
+	if m.Version < since || !s.cfg.Reaches(m.Node) {
+		return nil
+	}
+	request, err := msgpack.Marshal(&q)
+	if err != nil {
+		return nil
+	}
+	response, err := s.cfg.Call(ctx, m, Method, request)
+	var theirs api.Denials
+	if err != nil || msgpack.Unmarshal(response, &theirs) != nil {
+		return nil
+	}
+	return &theirs
+}
+
+// Answer handles Method.
+func (s *Service) Answer(request []byte) ([]byte, error) {
+	var q Query
+	if err := msgpack.Unmarshal(request, &q); err != nil {
+		return nil, err
+	}
+	return msgpack.Marshal(s.local(q))
+}
+
+// local returns the most denied rows of this node.
+func (s *Service) local(q Query) api.Denials {
+	type found struct {
+		api.Denial
+		sample *sample
+	}
+	var rows []found
+	f := filter{Query: q, set: s.cfg.Limits(), readings: map[string][]reading{}}
+	for r := range s.cfg.Table.rows() {
+		if f.matches(r) && !s.hasEnded(r) {
+			rows = append(rows, found{r.read(), &r.sample})
+		}
+	}
+	slices.SortFunc(rows, func(a, b found) int { return mostDeniedFirst(a.Denial, b.Denial) })
+	out := api.Denials{Denials: []api.Denial{}, Dropped: s.cfg.Table.dropped.Load(), Missing: []string{}}
+	for _, r := range rows[:min(len(rows), MaxRows)] {
+		r.Request = r.sample.read()
+		out.Denials = append(out.Denials, r.Denial)
+	}
+	return out
+}
+
+// hasEnded reports whether a row has been idle for too long, or is from before its customer's erasure.
+func (s *Service) hasEnded(r *row) bool {
+	isIdle := s.cfg.Table.nowMS.Load()-r.lastMS.Load() > idleFor.Milliseconds()
+	return isIdle || r.key != "" && s.cfg.Erased(r.limit, r.key).UnixMilli() >= r.firstMS
+}
+
+// addUp combines the rows that several nodes have. The latest of each supplies the cost and the sample.
+func addUp(rows []api.Denial) []api.Denial {
+	slices.SortFunc(rows, func(a, b api.Denial) int { return b.LastAt.Compare(a.LastAt) })
+	sums, at := []api.Denial{}, map[rowID]int{}
+	for _, r := range rows {
+		r.FirstAt, r.LastAt = r.FirstAt.UTC(), r.LastAt.UTC()
+		id := rowID{r.Limit, r.Key, r.Reason, r.Shadow}
+		i, isKnown := at[id]
+		if !isKnown {
+			at[id], sums = len(sums), append(sums, r)
+			continue
+		}
+		sum := &sums[i]
+		sum.Count += r.Count
+		sum.Request = cmp.Or(sum.Request, r.Request)
+		if r.FirstAt.Before(sum.FirstAt) {
+			sum.FirstAt = r.FirstAt
+		}
+	}
+	return sums
+}
+
+func mostDeniedFirst(a, b api.Denial) int {
+	if a.Count != b.Count {
+		return cmp.Compare(b.Count, a.Count)
+	}
+	return cmp.Or(b.LastAt.Compare(a.LastAt), cmp.Compare(a.Limit, b.Limit), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Reason, b.Reason))
+}
