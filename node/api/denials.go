@@ -26,7 +26,7 @@ type Denial struct {
 	Request *DeniedRequest `json:"request,omitempty"` // a recent one; nil if the caller has not described it
 }
 
-// DeniedRequest is a sample of an HTTP request. Each field has at most 128 bytes, and is empty if it is unknown or secret.
+// DeniedRequest is a sample of an HTTP request. Each field has at most 128 bytes, and is empty if it is unknown.
 type DeniedRequest struct {
 	Method string `json:"method"`
 	Host   string `json:"host"`

@@ -1,7 +1,6 @@
 package denials
 
 import (
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -9,7 +8,6 @@ import (
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/match"
-	"github.com/openclaw/edge/node/limit"
 )
 
 const (
@@ -49,24 +47,17 @@ func (f *field) set(text string) { f.n = uint8(copy(f.text[:], text)) }
 // String drops a character that the cut has split.
 func (f *field) String() string { return strings.ToValidUTF8(string(f.text[:f.n]), "") }
 
-// refresh takes a sample, at most once a second. It leaves out what the limit's key hashes.
-func (s *sample) refresh(r Request, l *limit.Limit, nowMS int64) {
+// refresh takes a sample, at most once a second.
+func (s *sample) refresh(r Request, nowMS int64) {
 	before := s.takenMS.Load()
 	if nowMS-before < sampleEveryMS || !s.takenMS.CompareAndSwap(before, nowMS) {
 		return
 	}
-	isSecret := func(source key.Source) bool {
-		return slices.ContainsFunc(key.Parts(l.KeySpec), func(p key.Part) bool { return p.Hash && p.Source == source })
-	}
 	var f fields
 	f.method.set(r.Attributes.Method())
-	if !isSecret(key.Host) {
-		f.host.set(r.Attributes.Host())
-	}
-	if !isSecret(key.Path) {
-		f.path.set(pathOf(r.Attributes.Target()))
-	}
-	if !isSecret(key.IP) && r.Client != nil {
+	f.host.set(r.Attributes.Host())
+	f.path.set(pathOf(r.Attributes.Target()))
+	if r.Client != nil {
 		f.ip.set(r.Client.ClientAddress())
 	}
 	s.mu.Lock()

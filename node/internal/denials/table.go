@@ -96,7 +96,7 @@ func (t *Table) Record(d *Denial, request Request) {
 		r.locked.Store(d.Locked)
 	}
 	if request.Attributes != nil {
-		r.sample.refresh(request, d.Limit, now)
+		r.sample.refresh(request, now)
 	}
 }
 

@@ -1,0 +1,2 @@
+// Package denials tests the denial log of whole nodes.
+package denials
