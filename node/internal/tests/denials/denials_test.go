@@ -206,7 +206,7 @@ func TestRowsEndWithAnErasureOrAnIdleHour(t *testing.T) {
 }
 
 func TestAFloodOfKeysDisplacesNoSteadyCustomer(t *testing.T) {
-	seeds.SkipSlow(t)
+	fixture.SkipIfShort(t)
 	play(t, 1, func(t *testing.T, _ *memnet.Network, nodes []*harness.Operator) {
 		n := nodes[0]
 		for i := range 1_000_000 {

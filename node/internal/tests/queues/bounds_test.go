@@ -66,7 +66,7 @@ func TestWaitersAreBounded(t *testing.T) {
 }
 
 func TestTheMemoryOfWaitersIsBoundedWhateverTheirKeys(t *testing.T) {
-	seeds.SkipSlow(t)
+	fixture.SkipIfShort(t)
 	const yaml = "version: 1\nkeys: {secret: {header: X-Key, hash: true}}\nlimits: [{name: slots, capacity: 1, in_flight: true, key: secret}]"
 	for _, size := range []int{10, 30_000} {
 		harness.Bubble(t, func(t *testing.T, net *memnet.Network) {
