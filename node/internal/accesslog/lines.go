@@ -1,0 +1,96 @@
+package accesslog
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+
+	"golang.org/x/text/encoding/unicode"
+)
+
+const (
+	maxLine    = 1 << 20 // bytes, without the line ending
+	bufferSize = 64 << 10
+)
+
+// otherArchives are the first bytes of compressed files that are not gzip.
+var otherArchives = map[string]string{"\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ": "xz", "BZh": "bzip2", "PK\x03\x04": "zip"}
+
+// lineReader reads the lines of a text that may be gzipped, and may be in UTF-16.
+type lineReader struct {
+	in   *bufio.Reader
+	long []byte // a line that does not fit the buffer of in
+}
+
+func newLineReader(r io.Reader) (*lineReader, error) {
+	in := bufio.NewReaderSize(r, bufferSize)
+	for magic, name := range otherArchives {
+		if startsWith(in, magic) {
+			return nil, fmt.Errorf("it is compressed with %s, but only gzip is supported; decompress it, or pipe it to standard input", name)
+		}
+	}
+	if startsWith(in, "\x1f\x8b") {
+		unzipped, err := gzip.NewReader(in)
+		if err != nil {
+			return nil, describe(err)
+		}
+		in = bufio.NewReaderSize(unzipped, bufferSize)
+	}
+	if startsWith(in, "\xff\xfe") || startsWith(in, "\xfe\xff") {
+		decoder := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder()
+		in = bufio.NewReaderSize(decoder.Reader(in), bufferSize)
+	}
+	return &lineReader{in: in}, nil
+}
+
+// startsWith ignores an error, which the next read gets again.
+func startsWith(in *bufio.Reader, prefix string) bool {
+	head, _ := in.Peek(len(prefix))
+	return string(head) == prefix
+}
+
+// next returns a line without its ending, or io.EOF. With errTooLong, the line is skipped and reading can go on.
+func (r *lineReader) next() (string, error) {
+	line, err := r.in.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		line, err = r.finishLong(line)
+	}
+	isLast := errors.Is(err, io.EOF) && len(line) > 0
+	if err != nil && !isLast {
+		return "", describe(err)
+	}
+	line = bytes.TrimRight(line, "\r\n")
+	line = bytes.TrimPrefix(line, []byte("\ufeff")) // on any line, as files may have been concatenated
+	if len(line) > maxLine {
+		return "", errTooLong
+	}
+	return string(line), nil
+}
+
+// finishLong reads the rest of a line. It keeps only enough to tell that the line is too long.
+func (r *lineReader) finishLong(start []byte) ([]byte, error) {
+	r.long = append(r.long[:0], start...)
+	for {
+		more, err := r.in.ReadSlice('\n')
+		if len(r.long) <= maxLine+bufferSize {
+			r.long = append(r.long, more...)
+		}
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return r.long, err
+		}
+	}
+}
+
+// describe explains the errors of gzip.
+func describe(err error) error {
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("the gzip data is truncated; copy the file again, or pipe the output of gzip -dc to standard input to use what it has")
+	case errors.Is(err, gzip.ErrHeader), errors.Is(err, gzip.ErrChecksum):
+		return fmt.Errorf("the file is damaged: %w", err)
+	}
+	return err
+}

@@ -1,0 +1,165 @@
+package accesslog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+	"unsafe"
+)
+
+const (
+	// sortWindow is how far a line may be behind the newest one of its log.
+	sortWindow = int64(5 * time.Minute)
+
+	// maxWaiting bounds the bytes of the entries that wait to be sorted. In a log that is busier than that, the window is shorter.
+	maxWaiting = 256 << 20
+
+	maxSamples = 3
+)
+
+// Log reads one access log. Its counts are complete when Merge has returned.
+type Log struct {
+	Name        string
+	Lines       int
+	Skipped     int           // lines without a request
+	Samples     []SkippedLine // the first of those that are not blank
+	Late        int           // requests that came too late to be sorted, and are left out
+	FirstLate   int           // the number of the first such line
+	FirstLateBy time.Duration // how far it is behind the newest line before it
+
+	lines  *lineReader
+	parser *parser
+	ended  bool
+
+	newest   int64    // the latest time so far
+	released int64    // the time of the last entry that has left waiting
+	waiting  []second // in ascending order
+	size     int      // of waiting, in bytes
+	maxSize  int
+	ready    []Entry // sorted; Merge takes them from the front
+	expected int     // entries of the next new second: as many as the last released one had
+}
+
+// SkippedLine is a line without a request. Its text is raw, and may contain secrets and control characters.
+type SkippedLine struct {
+	Number       int
+	Text, Reason string
+}
+
+// second is the entries of one second, in the order of their lines.
+type second struct {
+	start   int64
+	entries []Entry
+}
+
+// Open detects the compression and the encoding of a log. The name is for messages.
+func Open(name string, r io.Reader, cfg Config) (*Log, error) {
+	lines, err := newLineReader(r)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return &Log{Name: name, lines: lines, parser: newParser(cfg), maxSize: maxWaiting}, nil
+}
+
+// fill reads until there are ready entries. There are none only at the end of the log.
+func (l *Log) fill(ctx context.Context) error {
+	for len(l.ready) == 0 {
+		switch {
+		case l.isDue():
+			l.release()
+		case l.ended:
+			return nil
+		default:
+			if err := cmp.Or(ctx.Err(), l.readLine()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// isDue reports whether the oldest waiting second should wait no longer.
+func (l *Log) isDue() bool {
+	if len(l.waiting) == 0 {
+		return false
+	}
+	isComplete := l.waiting[0].start+int64(time.Second) <= l.newest-sortWindow
+	return isComplete || l.ended || l.size > l.maxSize
+}
+
+// release makes the oldest waiting second ready.
+func (l *Log) release() {
+	entries := l.waiting[0].entries
+	l.waiting = slices.Delete(l.waiting, 0, 1)
+	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Time, b.Time) })
+	for i := range entries {
+		l.size -= sizeOf(&entries[i])
+	}
+	l.ready, l.expected, l.released = entries, len(entries), entries[len(entries)-1].Time
+}
+
+func (l *Log) readLine() error {
+	line, err := l.lines.next()
+	if errors.Is(err, io.EOF) {
+		l.ended = true
+		return nil
+	}
+	l.Lines++
+	if errors.Is(err, errTooLong) {
+		l.skip("", err)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("%s, line %d: %w", l.Name, l.Lines, err)
+	}
+	if e, reason := l.parser.parse(line); reason != nil {
+		l.skip(line, reason)
+	} else {
+		l.add(e)
+	}
+	return nil
+}
+
+func (l *Log) skip(line string, reason error) {
+	l.Skipped++
+	isBlank := strings.TrimSpace(line) == "" && !errors.Is(reason, errTooLong)
+	if !isBlank && len(l.Samples) < maxSamples {
+		l.Samples = append(l.Samples, SkippedLine{Number: l.Lines, Text: line, Reason: reason.Error()})
+	}
+}
+
+// add puts an entry among the waiting ones, unless it is late.
+func (l *Log) add(e Entry) {
+	if e.Time < max(l.newest-sortWindow, l.released) {
+		if l.Late == 0 {
+			l.FirstLate, l.FirstLateBy = l.Lines, time.Duration(l.newest-e.Time)
+		}
+		l.Late++
+		return
+	}
+	l.newest = max(l.newest, e.Time)
+	start := e.Time - e.Time%int64(time.Second)
+	i, found := slices.BinarySearchFunc(l.waiting, start, func(s second, start int64) int { return cmp.Compare(s.start, start) })
+	if !found {
+		l.waiting = slices.Insert(l.waiting, i, second{start, make([]Entry, 0, l.expected)})
+		l.expected = 0
+	}
+	l.waiting[i].entries = append(l.waiting[i].entries, e)
+	l.size += sizeOf(&e)
+}
+
+func sizeOf(e *Entry) int {
+	size := int(unsafe.Sizeof(*e)) + len(e.Method) + len(e.Host) + len(e.Target)
+	for _, h := range e.Headers {
+		size += int(unsafe.Sizeof(h))
+		for _, value := range h.Values {
+			size += int(unsafe.Sizeof(value)) + len(value)
+		}
+	}
+	return size
+}

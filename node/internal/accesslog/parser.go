@@ -1,0 +1,208 @@
+// Package accesslog reads the requests in the access logs of web servers and proxies, in the order of their times.
+//
+//	lines.go   a file's compression, encoding and lines
+//	parser.go  a line's request, in any format
+//	text.go    the common and combined formats
+//	json.go    the JSON formats
+//	object.go  paths in a JSON object
+//	time.go    the notations of a time
+//	log.go     one log, sorted within five minutes
+//	merge.go   several logs as one
+//
+// The format is detected for each line. What a line does not state is unknown, and is never filled in.
+package accesslog
+
+import (
+	"errors"
+	"net/netip"
+	"strings"
+
+	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/key"
+)
+
+// Formats names the supported formats, for messages.
+const Formats = "the common and combined formats of Apache and nginx, with an optional virtual host, " +
+	"and the JSON of Caddy, Traefik, Envoy Gateway and nginx's variable names"
+
+// RemoteUser is the field that holds the authenticated user, in every format.
+const RemoteUser = "remote_user"
+
+// The reasons for which a line is skipped.
+var (
+	errFormat    = errors.New("unknown format")
+	errJSON      = errors.New("invalid JSON")
+	errTime      = errors.New("no valid time")
+	errNoRequest = errors.New("no HTTP request")
+	errTooLong   = errors.New("longer than 1 MB")
+)
+
+// Entry is a logged request. An attribute is zero if the line lacks it, or if Config does not ask for it.
+type Entry struct {
+	Time    int64 // in Unix nanoseconds
+	Client  netip.Addr
+	Method  string
+	Host    string
+	Target  string   // as in the request line
+	Headers []Header // in the order of Config.Headers
+}
+
+// Header is what a line says about a request header. A header that is known to be absent has no values.
+type Header struct {
+	Values []string
+	Known  bool
+}
+
+// Config says which attributes to read, and where they are. Each one that is read costs memory while its line waits to be sorted.
+type Config struct {
+	Method, Host, Target bool
+	Headers              []string // canonical names
+
+	// Fields maps time, ip, method, host, uri or the canonical name of a header to a dotted JSON path, or to RemoteUser.
+	Fields map[string]string
+
+	// Trusted are the proxies whose X-Forwarded-For names the client, if the log has that header.
+	Trusted []netip.Prefix
+}
+
+// record is a line in one of the formats.
+type record interface {
+	// request returns the line's attributes, which may refer to the line's memory.
+	request() (request, error)
+	header(name string) Header
+}
+
+// request is the attributes that all formats have. "" is unknown.
+type request struct {
+	time                          int64
+	address, method, host, target string
+}
+
+// parser turns lines into entries. It is for one goroutine.
+type parser struct {
+	cfg  Config
+	text textRecord
+	json jsonRecord
+}
+
+func newParser(cfg Config) *parser {
+	return &parser{cfg: cfg, text: textRecord{fields: cfg.Fields}, json: newJSONRecord(cfg.Fields)}
+}
+
+// parse returns the entry of a line, which shares no memory with it. The error says why the line has no request.
+func (p *parser) parse(line string) (Entry, error) {
+	rec, err := p.detect(line)
+	if err != nil {
+		return Entry{}, err
+	}
+	r, err := rec.request()
+	if err != nil {
+		return Entry{}, err
+	}
+	e := Entry{Time: r.time, Client: p.client(r.address, rec)}
+	if p.cfg.Method {
+		e.Method = strings.Clone(r.method)
+	}
+	if p.cfg.Host {
+		e.Host = strings.Clone(hostOf(r))
+	}
+	if p.cfg.Target {
+		e.Target = strings.Clone(r.target)
+	}
+	e.Headers = make([]Header, len(p.cfg.Headers))
+	for i, name := range p.cfg.Headers {
+		h := rec.header(name)
+		for j, value := range h.Values {
+			h.Values[j] = strings.Clone(value)
+		}
+		e.Headers[i] = h
+	}
+	return e, nil
+}
+
+// detect returns the line as a record of its format, which is valid until the next call.
+func (p *parser) detect(line string) (record, error) {
+	unquoted, _, _ := strings.Cut(line, `"`)
+	brace := strings.IndexByte(unquoted, '{')
+	switch {
+	case brace >= 0 && p.json.set(line[brace:]):
+		return &p.json, nil
+	case p.text.set(line):
+		return &p.text, nil
+	case brace >= 0:
+		return nil, errJSON
+	}
+	return nil, errFormat
+}
+
+// client returns the client's address by the rule of a node: the rightmost one that is not a trusted proxy. Some servers log a whole
+// X-Forwarded-For list as the address.
+func (p *parser) client(address string, rec record) netip.Addr {
+	comma := strings.LastIndexByte(address, ',')
+	peer, ok := key.ParseAddr(strings.TrimSpace(address[comma+1:]))
+	switch {
+	case !ok:
+		return netip.Addr{}
+	case !forwarded.Trusts(p.cfg.Trusted, peer):
+		return peer
+	case comma >= 0:
+		return forwarded.Walk(peer, []string{address[:comma]}, p.cfg.Trusted)
+	}
+	return forwarded.Walk(peer, rec.header("X-Forwarded-For").Values, p.cfg.Trusted)
+}
+
+// hostOf returns the logged host, or else that of an absolute target.
+func hostOf(r request) string {
+	if r.host != "" || strings.HasPrefix(r.target, "/") {
+		return r.host
+	}
+	_, rest, _ := strings.Cut(r.target, "://")
+	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
+		return rest[:end]
+	}
+	return rest
+}
+
+// splitRequestLine returns the parts of "GET /path HTTP/1.1". Servers also log what scanners and TLS clients send instead.
+func splitRequestLine(line string) (method, target string, ok bool) {
+	method, target, _ = strings.Cut(line, " ")
+	space := strings.LastIndexByte(target, ' ')
+	if space > 0 && strings.HasPrefix(target[space+1:], "HTTP/") {
+		target, ok = target[:space], true
+	} else {
+		ok = space < 0 && strings.HasPrefix(target, "/") // HTTP/0.9 has no version
+	}
+	if !ok || !isMethod(method) {
+		return "", "", false
+	}
+	return method, target, true
+}
+
+func isMethod(text string) bool {
+	for _, c := range []byte(text) {
+		isLetter := 'A' <= c && c <= 'Z' || 'a' <= c && c <= 'z'
+		if !isLetter && c != '-' && c != '_' {
+			return false
+		}
+	}
+	return stated(text) != ""
+}
+
+// stated returns a logged value, or "" for the dash that stands for none.
+func stated(value string) string {
+	if value == "-" {
+		return ""
+	}
+	return value
+}
+
+// headerOf returns the header that has a logged value.
+func headerOf(value string) Header {
+	switch stated(value) {
+	case "":
+		return Header{Known: true}
+	case "REDACTED":
+		return Header{}
+	}
+	return Header{Values: []string{value}, Known: true}
+}

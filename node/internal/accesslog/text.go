@@ -1,0 +1,154 @@
+package accesslog
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/openclaw/edge/node/internal/key"
+)
+
+// textRecord is a line in the common or the combined format. Further fields at its end are ignored.
+//
+//	[HOST] ADDRESS IDENT USER [02/Jan/2006:15:04:05 -0700] "REQUEST" STATUS SIZE ["REFERER" "USER-AGENT"]
+type textRecord struct {
+	fields map[string]string // see Config.Fields
+	times  timeParser
+	words  []string // before the time
+
+	host, address, user, time string
+	rest                      string // from the quote that opens the request
+}
+
+// set splits a line, and reports whether it has this format.
+func (t *textRecord) set(line string) bool {
+	end := strings.Index(line, `] "`)
+	start := end - len(commonTime)
+	if start < 2 || line[start-2:start] != " [" {
+		return false
+	}
+	t.time, t.rest = line[start:end], line[end+2:]
+	return t.setClient(line[:start-2])
+}
+
+// setClient reads the fields before the time. A user can have spaces and a log collector can add a prefix, so it looks for IDENT, which is
+// almost always a dash.
+func (t *textRecord) setClient(text string) bool {
+	t.words = t.words[:0]
+	for word := range strings.SplitSeq(text, " ") {
+		if word != "" {
+			t.words = append(t.words, word)
+		}
+	}
+	words := t.words
+	if len(words) < 2 {
+		return false
+	}
+	ident := 1 + slices.Index(words[1:], "-")
+	dashIsUser := ident > 1 && ident == len(words)-1 && !isAddress(words[ident-1])
+	if ident == 0 || dashIsUser {
+		ident = len(words) - 2
+	}
+	if ident == 0 {
+		return false
+	}
+	first := ident - 1
+	for first > 0 && strings.HasSuffix(words[first-1], ",") {
+		first--
+	}
+	t.host, t.address, t.user = "", strings.Join(words[first:ident], ""), strings.Join(words[ident+1:], " ")
+	if first == 1 {
+		t.host = stated(words[0])
+	}
+	if t.user == `""` { // Apache's empty user
+		t.user = ""
+	}
+	return true
+}
+
+func isAddress(text string) bool {
+	_, ok := key.ParseAddr(text)
+	return ok
+}
+
+func (t *textRecord) request() (request, error) {
+	at, ok := t.times.parse(t.time)
+	if !ok {
+		return request{}, errTime
+	}
+	line, _, _ := cutQuoted(t.rest)
+	method, target, ok := splitRequestLine(unescape(line))
+	if !ok {
+		return request{}, errNoRequest
+	}
+	return request{
+		time: at, address: t.mapped("ip", t.address), host: t.mapped("host", t.host),
+		method: t.mapped("method", method), target: t.mapped("uri", target),
+	}, nil
+}
+
+// mapped returns the user if an attribute is mapped to that, and otherwise its own value. JSON paths do not apply to this format.
+func (t *textRecord) mapped(name, own string) string {
+	if t.fields[name] == RemoteUser {
+		return stated(unescape(t.user))
+	}
+	return own
+}
+
+func (t *textRecord) header(name string) Header {
+	if t.fields[name] == RemoteUser {
+		return headerOf(unescape(t.user))
+	}
+	position := slices.Index([]string{"Referer", "User-Agent"}, name)
+	if position < 0 {
+		return Header{}
+	}
+	_, rest, _ := cutQuoted(t.rest)
+	for range 2 { // the status and the size
+		_, rest, _ = strings.Cut(strings.TrimPrefix(rest, " "), " ")
+	}
+	referer, rest, _ := cutQuoted(rest)
+	agent, _, hasAgent := cutQuoted(strings.TrimPrefix(rest, " "))
+	switch {
+	case position == 0 && strings.HasPrefix(rest, ` "`): // a single quoted field could be anything
+		return headerOf(unescape(referer))
+	case position == 1 && hasAgent:
+		return headerOf(unescape(agent))
+	}
+	return Header{}
+}
+
+// cutQuoted returns the content of the quoted field that text starts with, and what follows it. ok is false if there is none, or it is cut off.
+func cutQuoted(text string) (field, rest string, ok bool) {
+	if !strings.HasPrefix(text, `"`) {
+		return "", "", false
+	}
+	for i := 1; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '"':
+			return text[1:i], text[i+1:], true
+		}
+	}
+	return "", "", false
+}
+
+// unescape decodes the escapes of Apache and nginx, such as \" and \x16. It keeps any other backslash.
+func unescape(text string) string {
+	if !strings.Contains(text, `\`) {
+		return text
+	}
+	decoded := make([]byte, 0, len(text))
+	for text != "" {
+		c, rest := text[0], text[1:]
+		if c == '\\' {
+			value, multibyte, tail, err := strconv.UnquoteChar(text, '"')
+			if err == nil && !multibyte {
+				c, rest = byte(value), tail
+			}
+		}
+		decoded, text = append(decoded, c), rest
+	}
+	return string(decoded)
+}
