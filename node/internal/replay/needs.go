@@ -1,0 +1,108 @@
+package replay
+
+import (
+	"net/textproto"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/accesslog"
+	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/match"
+)
+
+// firstWindow is the time, in Unix nanoseconds, from which crdt.Generation tells windows apart.
+var firstWindow = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()
+
+// need is an attribute that a limit reads.
+type need struct {
+	isMet  func(*accesslog.Entry) bool
+	reason string // for a request that does not meet it
+}
+
+// unmet returns why an entry does not meet all needs, or "".
+func unmet(needs []need, e *accesslog.Entry) string {
+	for _, n := range needs {
+		if !n.isMet(e) {
+			return n.reason
+		}
+	}
+	return ""
+}
+
+// conditionNeeds returns what a limit's when and unless read, and adds it to wanted. A node applies a limit whose conditions it cannot
+// evaluate, which would be a guess here.
+func conditionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need) {
+	sources := map[string]key.Source{
+		api.AttrMethod: key.Method, api.AttrHost: key.Host, api.AttrPath: key.Path,
+		api.AttrHeader: key.Header, api.AttrQuery: key.Query, api.AttrCookie: key.Cookie,
+	}
+	for _, attribute := range match.Compile(d).Needs() {
+		kind := strings.SplitAfterN(attribute, ".", 2)[0]
+		needs = append(needs, needOf(sources[kind], attribute[len(kind):], wanted))
+	}
+	return needs
+}
+
+// decisionNeeds returns what a limit reads once it applies, and adds it to wanted.
+func decisionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need) {
+	switch {
+	case d.InFlight:
+		return []need{never("a concurrency limit cannot be replayed")}
+	case d.Amount != "":
+		return []need{never("the log lacks the amount of " + d.Amount)}
+	case d.MaxRate != crdt.Rate{}:
+		return []need{never("the log lacks the capacity and the rate that callers set")}
+	}
+	if d.Window != crdt.NoWindow {
+		needs = append(needs, need{func(e *accesslog.Entry) bool { return e.Time >= firstWindow }, "a node has no windows before the year 2000"})
+	}
+	for _, p := range keyParts(d) {
+		needs = append(needs, needOf(p.Source, p.Field, wanted))
+	}
+	return needs
+}
+
+func keyParts(d *crdt.Definition) []key.Part {
+	_, places := d.KeyNames()
+	return key.Parts(key.Parse(places))
+}
+
+func needOf(source key.Source, field string, wanted *accesslog.Config) need {
+	switch source {
+	case key.IP:
+		return need{func(e *accesslog.Entry) bool { return e.Client.IsValid() }, lacks("the client's IP address", "ip")}
+	case key.Method:
+		wanted.Method = true
+		return need{func(e *accesslog.Entry) bool { return e.Method != "" }, lacks("the method", "method")}
+	case key.Host:
+		wanted.Host = true
+		return need{func(e *accesslog.Entry) bool { return e.Host != "" }, lacks("the host", "host")}
+	case key.Path, key.Query:
+		wanted.Target = true
+		return need{func(e *accesslog.Entry) bool { return e.Target != "" }, lacks("the URI", "uri")}
+	case key.Cookie:
+		return headerNeed("Cookie", wanted)
+	case key.Header:
+		return headerNeed(textproto.CanonicalMIMEHeaderKey(field), wanted)
+	case key.Global:
+		return need{isMet: func(*accesslog.Entry) bool { return true }}
+	}
+	return never("its callers pass the key; give it a key setting, such as key: ip")
+}
+
+func headerNeed(name string, wanted *accesslog.Config) need {
+	if !slices.Contains(wanted.Headers, name) {
+		wanted.Headers = append(wanted.Headers, name)
+	}
+	i := slices.Index(wanted.Headers, name)
+	return need{func(e *accesslog.Entry) bool { return e.Headers[i].Known }, lacks("the header "+name, name)}
+}
+
+func never(reason string) need { return need{func(*accesslog.Entry) bool { return false }, reason} }
+
+func lacks(what, name string) string {
+	return "the log lacks " + what + "; if a field has it, add --field " + name + "=FIELD"
+}

@@ -1,0 +1,211 @@
+package replay
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/caller"
+	"github.com/openclaw/edge/node/internal/accesslog"
+	"github.com/openclaw/edge/node/internal/decision"
+	"github.com/openclaw/edge/node/internal/inbound"
+	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+const reasonNoKey = "the request lacks the key, repeats it or has an invalid one, so a node would answer 400"
+
+// player decides the requests of a log. It takes the steps of decision.Service itself, because it must leave out the limits of a group that
+// it cannot evaluate.
+type player struct {
+	limits  []crdt.Definition // all of the config, as they are enforced
+	tallies []*tally          // of the limits that are played, by name
+	groups  []group
+	wanted  accesslog.Config
+
+	node        *node // nil until the first request tells the time
+	twins       *limiter.Limiter
+	err         error // of starting the node
+	hasFraction bool  // some time is not a whole second
+
+	// The current request. The memory is reused.
+	http    http.Request
+	request decision.Request
+	source  inbound.Source
+	asks    []limiter.Ask
+	askers  []*tally // for each of asks
+}
+
+// group is the limits that a request has to pass together. A limit that is played alone is a group of one.
+type group struct {
+	members []*tally
+	limiter *limiter.Limiter
+}
+
+// newPlayer plays the limit or group with a name, or each limit alone if the name is empty.
+func newPlayer(limits []crdt.Definition, name string) (*player, error) {
+	set, err := crdt.NewSet(0, 0, limits)
+	if err != nil {
+		return nil, err
+	}
+	p := &player{http: http.Request{Header: http.Header{}}}
+	var names []string
+	for _, d := range set.Limits {
+		p.limits = append(p.limits, enforced(d))
+		if d.PlanEntry {
+			continue
+		}
+		own := append([]string{d.Name}, d.Groups...)
+		names = append(names, own...)
+		if name == "" || slices.Contains(own, name) {
+			p.tallies = append(p.tallies, newTally(&d, &p.wanted))
+		}
+	}
+	if p.tallies == nil {
+		return nil, fmt.Errorf("unknown limit or group %.64q; %s", name, api.DidYouMean(name, names, "omit --limit to replay all limits"))
+	}
+	size := len(p.tallies)
+	if name == "" {
+		size = 1
+	}
+	for members := range slices.Chunk(p.tallies, size) {
+		p.groups = append(p.groups, group{members: members})
+	}
+	return p, nil
+}
+
+// start creates the limiters at the time of the first request.
+func (p *player) start(now time.Time) (err error) {
+	p.node = newNode(now)
+	var twins []crdt.Definition
+	for _, t := range p.tallies {
+		twins = append(twins, twin(t.limit))
+	}
+	if p.twins, err = p.node.addLimiter(twins); err != nil {
+		return err
+	}
+	shared, err := p.node.addLimiter(p.limits)
+	if err != nil {
+		return err
+	}
+	for i := range p.groups {
+		g := &p.groups[i]
+		g.limiter = shared
+		if g.members[0].limit.Then == "" {
+			continue
+		}
+		if g.limiter, err = p.node.addLimiter(p.limits); err != nil { // a chain spends quotas that are also played alone
+			return err
+		}
+	}
+	return nil
+}
+
+// play decides one request for all groups.
+func (p *player) play(e *accesslog.Entry) {
+	now := time.Unix(0, e.Time)
+	if p.node == nil {
+		p.err = p.start(now)
+	}
+	if p.err != nil {
+		return
+	}
+	p.node.advance(now)
+	p.hasFraction = p.hasFraction || now.Nanosecond() != 0
+	p.bind(e)
+	subject := match.Request{Attributes: p.request.Attributes}
+	for i := range p.groups {
+		p.decide(&p.groups[i], e, &subject)
+	}
+	keys := 0
+	for _, t := range p.tallies {
+		keys += len(t.keys)
+	}
+	p.node.sweep(keys)
+}
+
+// bind makes an entry the current request. Its target is not parsed, so that an unusual spelling reaches the conditions unchanged.
+func (p *player) bind(e *accesslog.Entry) {
+	r := &p.http
+	r.Method, r.Host, r.RequestURI = e.Method, e.Host, e.Target
+	r.RemoteAddr = netip.AddrPortFrom(e.Client, 0).String()
+	for i, name := range p.wanted.Headers {
+		r.Header[name] = e.Headers[i].Values
+	}
+	noProxies := []netip.Prefix{} // the entry's address is already the client's
+	p.source.Bind(&p.request, caller.DirectBehind(r, noProxies), nil, true)
+}
+
+// decide takes from all limits of a group that apply to the current request, or from none.
+func (p *player) decide(g *group, e *accesslog.Entry, subject *match.Request) {
+	p.asks, p.askers = p.asks[:0], p.askers[:0]
+	for _, t := range g.members {
+		if reason := unmet(t.conditionNeeds, e); reason != "" {
+			t.unknown[reason]++
+			continue
+		}
+		l := g.limiter.Find(t.limit.Name)
+		if !l.Rule.Applies(subject) {
+			continue
+		}
+		if reason := unmet(t.decisionNeeds, e); reason != "" {
+			t.unknown[reason]++
+			continue
+		}
+		k, err := p.source.Key(l)
+		if err != nil {
+			t.unknown[reasonNoKey]++
+			continue
+		}
+		t.requests++
+		p.ask(g, t, &k)
+		for _, other := range key.Others(&k) { // of a repeated cookie
+			p.ask(g, t, &other)
+		}
+	}
+	if len(p.asks) > 0 {
+		g.limiter.Draw(p.asks)
+		p.count()
+	}
+}
+
+// ask adds a take for one key, unless the key is exempt.
+func (p *player) ask(g *group, t *tally, k *key.Key) {
+	a := limiter.Ask{Key: k.Bucket, Decision: limiter.Decision{Limit: g.limiter.Find(t.limit.Name), Cost: 1}}
+	a.Prepare(g.limiter, k)
+	if !a.Exempt {
+		p.asks, p.askers = append(p.asks, a), append(p.askers, t)
+	}
+}
+
+// count records the decided asks.
+func (p *player) count() {
+	var lastDenied *tally // a request with several keys is one denial
+	for i, t := range p.askers {
+		a := &p.asks[i]
+		k := t.getOrCreate(a.Key)
+		k.needed = max(k.needed, p.needed(a))
+		if a.Allowed {
+			continue
+		}
+		k.denied++
+		if t != lastDenied {
+			t.denied++
+		}
+		lastDenied = t
+	}
+}
+
+// needed repeats an ask on the limit's twin, and returns the smallest capacity that would allow it.
+func (p *player) needed(a *limiter.Ask) int64 {
+	l := p.twins.Find(a.Limit.Name)
+	asks := []limiter.Ask{{Key: a.Key, Decision: limiter.Decision{Limit: l, Cost: 1}}}
+	p.twins.DrawHere(asks)
+	used := l.Capacity - asks[0].Level - a.Limit.Early // a node lets a take spend that much refill in advance
+	return (used + crdt.Token - 1).Whole()
+}

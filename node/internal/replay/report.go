@@ -1,0 +1,147 @@
+package replay
+
+import (
+	"cmp"
+	"fmt"
+	"math/bits"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/accesslog"
+)
+
+// Report is the result of a replay.
+type Report struct {
+	Lines   int           `json:"lines"`
+	Skipped int           `json:"skipped"` // lines without a request
+	Late    int           `json:"late"`    // requests that were too far out of order to be played
+	Limits  []LimitReport `json:"limits"`
+
+	SkippedLines []string `json:"-"` // the first three, with their places, and safe to print
+	Warnings     []string `json:"-"`
+}
+
+// LimitReport is what one limit would have done.
+type LimitReport struct {
+	Limit      string      `json:"limit"`
+	Requests   int         `json:"requests"` // that the limit decided
+	Denied     int         `json:"denied"`
+	Unknown    int         `json:"unknown"` // further requests, for which the log lacks something
+	Keys       int         `json:"keys"`    // without exempt ones
+	DeniedKeys int         `json:"denied_keys"`
+	Needed     Needed      `json:"needed"`
+	Top        []DeniedKey `json:"top"`
+}
+
+// Needed describes the smallest capacities that would have denied each key nothing, by nearest-rank percentiles. It is zero without keys.
+type Needed struct {
+	P50 int64 `json:"p50"`
+	P99 int64 `json:"p99"`
+	Max int64 `json:"max"`
+
+	// Histogram counts the keys that need 1, 2, 3 to 4, 5 to 8, and so on.
+	Histogram []int `json:"-"`
+}
+
+// DeniedKey is a key as a node shows it, with its secret parts hashed.
+type DeniedKey struct {
+	Key    string `json:"key"`
+	Denied int    `json:"denied"`
+}
+
+const maxSkippedLines = 3
+
+// newReport returns a report with the counts of the logs.
+func newReport(logs []*accesslog.Log, secrets redactor) *Report {
+	r := &Report{}
+	for _, log := range logs {
+		r.Lines += log.Lines
+		r.Skipped += log.Skipped
+		r.Late += log.Late
+		for _, s := range log.Samples {
+			line := fmt.Sprintf("%s:%d: %s", log.Name, s.Number, s.Reason)
+			if text := secrets.redact(s.Text); text != "" {
+				line += ": " + text
+			}
+			r.SkippedLines = append(r.SkippedLines, line)
+		}
+	}
+	r.SkippedLines = r.SkippedLines[:min(len(r.SkippedLines), maxSkippedLines)]
+	return r
+}
+
+// tally counts what one limit does.
+type tally struct {
+	limit                         *crdt.Definition
+	conditionNeeds, decisionNeeds []need
+
+	requests, denied int
+	unknown          map[string]int // by reason
+	keys             map[string]*keyTally
+}
+
+type keyTally struct {
+	denied int
+	needed int64
+}
+
+// newTally adds the attributes that a limit reads to wanted.
+func newTally(d *crdt.Definition, wanted *accesslog.Config) *tally {
+	return &tally{
+		limit: d, conditionNeeds: conditionNeeds(d, wanted), decisionNeeds: decisionNeeds(d, wanted),
+		unknown: map[string]int{}, keys: map[string]*keyTally{},
+	}
+}
+
+func (t *tally) getOrCreate(key string) *keyTally {
+	k := t.keys[key]
+	if k == nil {
+		k = &keyTally{}
+		t.keys[strings.Clone(key)] = k
+	}
+	return k
+}
+
+// deniedKeys returns the keys that were denied, the most denied first.
+func (t *tally) deniedKeys() []DeniedKey {
+	all := []DeniedKey{}
+	for key, k := range t.keys {
+		if k.denied > 0 {
+			all = append(all, DeniedKey{key, k.denied})
+		}
+	}
+	slices.SortFunc(all, func(a, b DeniedKey) int { return cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(a.Key, b.Key)) })
+	return all
+}
+
+func (t *tally) report(top int) LimitReport {
+	denied := t.deniedKeys()
+	r := LimitReport{
+		Limit: t.limit.Name, Requests: t.requests, Denied: t.denied, Keys: len(t.keys), DeniedKeys: len(denied),
+		Needed: t.needed(), Top: denied[:min(len(denied), max(0, top))],
+	}
+	for _, count := range t.unknown {
+		r.Unknown += count
+	}
+	return r
+}
+
+func (t *tally) needed() Needed {
+	if len(t.keys) == 0 {
+		return Needed{}
+	}
+	all := make([]int64, 0, len(t.keys))
+	for _, k := range t.keys {
+		all = append(all, k.needed)
+	}
+	slices.Sort(all)
+	percentile := func(p int) int64 { return all[(p*len(all)+99)/100-1] }
+	bin := func(needed int64) int { return bits.Len64(uint64(needed - 1)) }
+	n := Needed{P50: percentile(50), P99: percentile(99), Max: percentile(100)}
+	n.Histogram = make([]int, bin(n.Max)+1)
+	for _, needed := range all {
+		n.Histogram[bin(needed)]++
+	}
+	return n
+}

@@ -1,0 +1,75 @@
+package replay
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/accesslog"
+	"github.com/openclaw/edge/node/internal/key"
+)
+
+// quickFill is the time to fill up to which a second's requests are a large part of a bucket.
+const quickFill = 10 * time.Second
+
+// warnings returns what may make a report misleading.
+func warnings(logs []*accesslog.Log, p *player) (all []string) {
+	for _, log := range logs {
+		if log.Lines > 0 && log.Skipped == log.Lines {
+			all = append(all, fmt.Sprintf("no line of %s has a request; %s", log.Name, formatAdvice))
+		}
+		if log.Late > 0 {
+			all = append(all, fmt.Sprintf("%s: late lines were not played (%d); the first is line %d, which is %v behind an earlier line; "+
+				"pass each log as a file of its own, or sort it", log.Name, log.Late, log.FirstLate, log.FirstLateBy))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.wanted.Fields)) {
+		isHeader := name != strings.ToLower(name)
+		if isHeader && name != "X-Forwarded-For" && !slices.Contains(p.wanted.Headers, name) {
+			all = append(all, fmt.Sprintf("--field %s has no effect, as no limit reads that header; the other names are time, ip, method, host and uri", name))
+		}
+	}
+	for _, t := range p.tallies {
+		all = append(all, t.warnings(p.hasFraction)...)
+	}
+	return all
+}
+
+func (t *tally) warnings(hasFraction bool) (all []string) {
+	d := t.limit
+	for _, reason := range slices.Sorted(maps.Keys(t.unknown)) {
+		all = append(all, fmt.Sprintf("%s: %d unknown: %s", d.Name, t.unknown[reason], reason))
+	}
+	fillsQuickly := d.Window == crdt.NoWindow && d.Capacity > 0 && d.Rate.Time(d.Capacity) <= quickFill
+	if fillsQuickly && !hasFraction && t.requests > 0 {
+		all = append(all, d.Name+": its bucket fills within 10 s, but the log's times are whole seconds, so denials and needed capacities are approximate")
+	}
+	if address, ok := t.mostDeniedAddress(); ok && isPrivate(address) {
+		all = append(all, fmt.Sprintf("%s: the most denied address, %s, is private; it may be your own proxy or health check", d.Name, address))
+	}
+	return all
+}
+
+// mostDeniedAddress returns the address in the most denied key, if there is one. Of an IPv6 network, it is the first address.
+func (t *tally) mostDeniedAddress() (netip.Addr, bool) {
+	parts := keyParts(t.limit)
+	at := slices.IndexFunc(parts, func(p key.Part) bool { return p.Source == key.IP })
+	if at < 0 || t.denied == 0 {
+		return netip.Addr{}, false
+	}
+	values := key.Split(len(parts), t.deniedKeys()[0].Key, nil)
+	if at >= len(values) {
+		return netip.Addr{}, false
+	}
+	address, _, _ := strings.Cut(values[at], "/")
+	return key.ParseAddr(address)
+}
+
+// isPrivate includes the unspecified address, which is what the network of ::1 starts with.
+func isPrivate(a netip.Addr) bool {
+	return a.IsPrivate() || a.IsLoopback() || a.IsLinkLocalUnicast() || a.IsUnspecified()
+}
