@@ -68,6 +68,7 @@ type flags struct {
 
 	Keygen     keygenCmd     `cmd:"" group:"Set up and run" help:"Generate a gossip encryption key."`
 	Explain    explainCmd    `cmd:"" help:"Show which limits and keys apply to a request, and why."`
+	Replay     replayCmd     `cmd:"" help:"Show whom limits would deny in access logs."`
 	Completion completionCmd `cmd:"" help:"Print a completion script for bash, zsh or fish."`
 }
 
