@@ -34,6 +34,7 @@ var (
 	errJSON      = errors.New("invalid JSON")
 	errTime      = errors.New("no valid time")
 	errNoRequest = errors.New("no HTTP request")
+	errCR        = errors.New("it contains a carriage return; convert the line endings to LF or CRLF")
 	errTooLong   = errors.New("longer than 1 MB")
 )
 
@@ -125,6 +126,8 @@ func (p *parser) detect(line string) (record, error) {
 	unquoted, _, _ := strings.Cut(line, `"`)
 	brace := strings.IndexByte(unquoted, '{')
 	switch {
+	case strings.Contains(line, "\r"): // servers escape it, so these are several lines
+		return nil, errCR
 	case brace >= 0 && p.json.set(line[brace:]):
 		return &p.json, nil
 	case p.text.set(line):

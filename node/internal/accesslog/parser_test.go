@@ -59,6 +59,7 @@ var textCases = []lineCase{
 	{line: `192.0.2.1 ident - ` + get, want: "0s 192.0.2.1 GET ? /a ? ?"},
 	{line: `2030-06-01T10:00:01Z stdout F 192.0.2.1 - - ` + get, want: "0s 192.0.2.1 GET ? /a ? ?"},
 	{line: `192.0.2.9, 192.0.2.1, 10.9.0.1 - - ` + get, want: "0s 192.0.2.1 GET ? /a ? ?"},
+	{line: `::1 - - ` + get + "\r::1 - - " + get, want: errCR.Error()},
 	{line: `unix: - - ` + get, want: "0s ? GET ? /a ? ?"},
 	{line: `client.example - - ` + get, want: "0s ? GET ? /a ? ?"},
 	{line: `::1 - - ` + stamp + ` "OPTIONS * HTTP/1.0" - -`, want: "0s ::1 OPTIONS ? * ? ?"},
@@ -85,6 +86,7 @@ var jsonCases = []lineCase{
 	},
 	{line: `{"ts":1906538400,"request":{"uri":"/","headers":{"Authorization":["REDACTED"]}}}`, want: "0s ? ? ? / [] ?"},
 	{line: `{"ts":1906538400,"request":{"uri":"/"}}`, want: "0s ? ? ? / ? ?"},
+	{line: `{"ts":1.90653840025e+09,"request":{"uri":"/"}}`, want: "250ms ? ? ? / ? ?"},
 	{line: `{"logger":"http.log.error","ts":1906538400,"request":{"uri":"/"}}`, want: "no HTTP request"},
 	{
 		line: `{"ClientHost":"192.0.2.9,192.0.2.1","RequestHost":"h","RequestMethod":"GET","RequestPath":"/a","StartUTC":"2030-06-01T10:00:00.5Z","request_User-Agent":"x","request_Authorization":"REDACTED","time":"2030-06-01T10:00:09Z"}`,

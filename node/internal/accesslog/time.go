@@ -50,6 +50,10 @@ func (p *timeParser) parseAny(text string) (time.Time, bool) {
 
 // parseUnix reads a decimal number of seconds, milliseconds, microseconds or nanoseconds. A float64 would round it.
 func parseUnix(text string) (time.Time, bool) {
+	if strings.ContainsAny(text, "eE") { // its writer has already rounded it
+		number, _ := strconv.ParseFloat(text, 64) // an error leaves no valid time
+		text = strconv.FormatFloat(number, 'f', -1, 64)
+	}
 	whole, fraction, _ := strings.Cut(text, ".")
 	const secondsDigits, nanosDigits = 10, 19
 	missing := nanosDigits - len(whole)

@@ -81,6 +81,17 @@ func TestSettingsOfALimit(t *testing.T) {
 	}
 }
 
+// A node allows a take that is a few milliseconds early, so such a take needs no more capacity.
+func TestNeededAgreesWithTheDecisionOnAnEarlyTake(t *testing.T) {
+	const line = `{"msec":%s,"remote_addr":"192.0.2.1"}` + "\n"
+	for second, want := range map[string]string{"1906538400.970": "a 0/2 unknown 0 needs 1", "1906538400.950": "a 1/2 unknown 0 needs 2"} {
+		log := fmt.Sprintf(line+line, "1906538400", second)
+		if got := counts(mustRun(t, "limits: [{name: a, key: ip, capacity: 1, refill_rate: 1}]", Options{}, log)); got != want {
+			t.Errorf("at %s: got %s, want %s", second, got, want)
+		}
+	}
+}
+
 func TestAGroupIsPlayedWithoutItsUnknownLimits(t *testing.T) {
 	const cfg = `
 limits:
