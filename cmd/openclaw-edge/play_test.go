@@ -161,6 +161,7 @@ var variable = []struct {
 	{regexp.MustCompile(`"id":"[\w-]{32}`), `"id":"ID`},
 	{regexp.MustCompile(`"expires_at":"[\d-]{10}T[\d:]{8}Z"`), `"expires_at":"THEN"`},
 	{regexp.MustCompile(`(resets_at":"|resets at )[\dT:Z-]+`), "${1}THEN"},
+	{regexp.MustCompile(`\d+s ago +`), "Ns ago "},
 	{regexp.MustCompile(`(?m)^ *(\d+ \d{3})$`), "$1"}, // of uniq -c
 	{regexp.MustCompile(`(?m) +$`), ""},               // of a table's empty last column
 }
