@@ -92,6 +92,7 @@ type Config struct {
 
 	// MaxConns is the maximum number of connections to each node. The default is 128.
 	// If all are in use, a call waits for one, and that wait counts toward Timeout. Queued requests are exempt.
+	// Settlements, renewals, pauses and reports use at most half of them, and at most 48. Their Timeout starts when it is their turn.
 	MaxConns int
 
 	// TLS configures connections to https nodes. By default, the client trusts the system's certificate authorities and presents no certificate.
@@ -105,6 +106,10 @@ type Config struct {
 
 	// Nodes lists the URLs of one or more nodes or load balancers, nearest first. Calls fail over between them.
 	Nodes []string
+
+	// MaxWaits is the maximum number of queued requests that wait on the nodes, each with a connection. The default is 96.
+	// The others wait in memory. Some of these places are kept for higher priorities and for other queues.
+	MaxWaits int
 }
 
 // Client calls the nodes of a cluster. Create it with [New]. It is safe for concurrent use.
@@ -116,7 +121,9 @@ type Client struct {
 	cfg     Config
 	nodes   []*node
 	http    *http.Client
-	queues  *http.Client // for waits and pauses
+	queues  *http.Client // for waits
+	jobs    *scheduler
+	gate    gate
 	breaker *gobreaker.CircuitBreaker[struct{}]
 	guard   *guard   // of Middleware
 	needs   sync.Map // guard.needs for DecideRequest, by limitUse; only limits that a node knows are in it
@@ -148,6 +155,8 @@ func New(cfg Config) (*Client, error) {
 		return nil, errors.New("client: TLS requires an https Addr and cannot be combined with Transport, which has its own TLS settings")
 	case cfg.Cost < 0 || cfg.Timeout < 0 || cfg.MaxConns < 0:
 		return nil, errors.New("client: Cost, Timeout and MaxConns must be positive, or 0 for the default")
+	case cfg.MaxWaits < 0:
+		return nil, errors.New("client: MaxWaits must be positive, or 0 for the default")
 	}
 	adaptive := cfg.Timeout == 0
 	cfg.Cost, cfg.Timeout, cfg.MaxConns = cmp.Or(cfg.Cost, 1), cmp.Or(cfg.Timeout, defaultTimeout), cmp.Or(cfg.MaxConns, 128)
@@ -162,12 +171,16 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Key != nil && cfg.Keys != nil {
 		return nil, errors.New("client: Key and Keys are mutually exclusive")
 	}
+	gated := maxGated
 	if cfg.Transport == nil {
+		gated = min(gated, max(1, cfg.MaxConns/2))
 		cfg.Transport = &http.Transport{ // no proxy of the environment: it is for the world, not for a neighbour
 			MaxConnsPerHost: cfg.MaxConns, MaxIdleConnsPerHost: cfg.MaxConns, IdleConnTimeout: time.Minute, TLSClientConfig: cfg.TLS,
 		}
 	}
 	c := &Client{cfg: cfg, nodes: nodes, adaptive: adaptive, slow: slowCalls{calls: map[string]slowCall{}}, backlog: backlog{logger: cfg.Logger}}
+	c.jobs = newScheduler(cmp.Or(cfg.MaxWaits, defaultMaxWaits))
+	c.gate.slots = make(chan struct{}, gated)
 	c.guard = c.newGuard(middleware.Config{Limit: cfg.Limit, Key: cfg.Key, Keys: cfg.Keys, Cost: cfg.Cost, Amounts: cfg.Amounts, Size: cfg.Size})
 	c.http = &http.Client{Transport: cfg.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	c.queues = &http.Client{Transport: queueTransport(cfg), CheckRedirect: c.http.CheckRedirect}
@@ -180,8 +193,10 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Close waits up to five seconds for refunds and settlements that are being retried, and closes idle connections.
+// Close denies the queued requests that wait in memory, waits up to five seconds for refunds and settlements that are being retried, and
+// closes idle connections.
 func (c *Client) Close() {
+	c.jobs.endHeld()
 	c.backlog.wait()
 	c.http.CloseIdleConnections()
 	c.queues.CloseIdleConnections()
@@ -270,8 +285,9 @@ type call struct {
 	takenAt time.Time // of the take that a refund undoes, if known
 
 	// Of a call to a queue. Its path lacks "/wait"; see route.
-	queue *api.Queue
-	wait  time.Duration
+	queue     *api.Queue
+	wait      time.Duration
+	remaining int64 // of a report
 
 	// failover is set by the methods that never use the breaker, even if Config.Addr is set.
 	failover bool
@@ -317,8 +333,15 @@ func ask[T any](ctx context.Context, c *Client, call call, valid func(resp *http
 	if call.failover {
 		try = c.tryNodes
 	}
+	send := func() error { return try(ctx, call, attempt) }
+	var err error
+	if call.namesReservation() {
+		err = c.gate.pass(ctx, send)
+	} else {
+		err = send()
+	}
 	// An unconfirmed response stands if no better one follows: undecided must not fail open.
-	if err := try(ctx, call, attempt); err != nil && (out == nil || errors.Is(err, errAbandoned) || isRejection(err)) {
+	if err != nil && (out == nil || errors.Is(err, errAbandoned) || isRejection(err)) {
 		return nil, err
 	}
 	return out, nil
@@ -359,8 +382,10 @@ func (c *Client) send(ctx context.Context, base string, call call, timeout, anno
 	}
 	pool := c.http
 	if call.queue != nil {
-		pool = c.queues
 		call.setQueueHeaders(req.Header)
+	}
+	if call.queue != nil && call.takes() {
+		pool = c.queues
 	}
 	resp, err := pool.Do(req)
 	if err != nil {

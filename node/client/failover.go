@@ -39,6 +39,8 @@ type node struct {
 
 	checking   bool          // a health check is running
 	unanswered time.Duration // how long abandoned attempts have waited since any other ended
+
+	avoidUntil time.Time // by calls to queues
 }
 
 func parseNodes(cfg Config) ([]*node, error) {

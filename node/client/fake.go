@@ -32,12 +32,12 @@ type Fake struct {
 
 // FakeCall is a call that a Fake has received.
 type FakeCall struct {
-	Operation string     // as in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets
+	Operation string     // as in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets
 	Limit     string     // of a renewal or settlement, that of its reservation
 	Key       string     // "" with named keys
-	Params    url.Values // such as cost, amounts, named keys and the application's own idempotency_key
+	Params    url.Values // such as cost, amounts, named keys and the application's own idempotency_key; a report has remaining
 
-	Queue *api.Queue    // of a pause, or of a take or reservation that waits in a queue; otherwise nil
+	Queue *api.Queue    // of a pause or a report, or of a take or reservation that waits in a queue; otherwise nil
 	Wait  time.Duration // the longest wait, or the length of a pause, which the Fake only records
 }
 
@@ -80,6 +80,9 @@ func (f *Fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	if key != "" && !strings.HasPrefix(key, generatedPrefix) {
 		call.Params.Set(keyParam, key)
 	}
+	if call.Operation == "report" {
+		call.Params.Set("remaining", r.Header.Get(api.HeaderLegacyRemaining))
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.calls = append(f.calls, call)
@@ -117,6 +120,7 @@ func (c FakeCall) check(described bool) string {
 			}
 		case name == "refill_rate" && value == "":
 			return "capacity and refill_rate are required together"
+		case name == "remaining" && c.Operation == "report":
 		case name == "refill_rate", name == keyParam, name == "only", namedKeys && name != "cost" && name != "capacity":
 		default:
 			if n, err := strconv.ParseInt(value, 10, 64); err != nil || n < least || n > forwarded.MaxCost {
@@ -148,6 +152,8 @@ func (f *Fake) respond(w http.ResponseWriter, call FakeCall) {
 		return
 	case call.Operation == "pause":
 		body["paused_for_ms"] = api.Millis(call.Wait)
+	case call.Operation == "report":
+		body["lowered_by"] = 0
 	case call.Operation == "settle":
 		body["applied"] = true
 	case call.Operation == "reset":

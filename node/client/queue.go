@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 )
 
 // Calls to a queue read the nodes' health, but never change it. Otherwise a proxy that cuts off a long wait would make plain takes fail open.
+// A node that cannot serve waits is only avoided: it is asked last.
 
 const (
 	longestWait = 10 * time.Minute // that a node accepts, also for a pause
@@ -26,39 +28,15 @@ const (
 	pauseWithin   = time.Second     // for a node to tell the others, in addition to Config.Timeout
 	heldAfter     = time.Second     // a wait that fails later than this was probably in a queue
 	pollFor       = 5 * time.Second // then a waiter checks whether a node has been upgraded
+	avoidFor      = 30 * time.Second
+
+	maxIdleWaits = 16 // connections to each node
 )
 
-var errNoQueues = errors.New("client: only nodes without queues have responded")
-
-// Pause holds all queued requests for the bucket of r, on every node, as after a provider's 429. For a group, set r.Queue.Limit.
-// The length is clamped to the range from 1 ms to ten minutes. Requests without a Queue are not held.
-//
-// It returns the time left, which is longer if an earlier pause ends later, or 0 if only nodes without queues respond.
-// It can be repeated after any error. In an outage, the error matches [ErrUnavailable].
-func (c *Client) Pause(ctx context.Context, r Request, length time.Duration) (time.Duration, error) {
-	r.Cost, r.Amounts = 0, nil
-	path, err := r.path("pause")
-	queue := api.Queue{}
-	if r.Queue != nil {
-		queue.Limit = r.Queue.Limit
-	}
-	if err = cmp.Or(err, checkQueue(queue)); err != nil {
-		return 0, err
-	}
-	pause := call{path: path, queue: &queue, wait: clampWait(length), progress: new(progress)}
-	var got api.Paused
-	err = tryQueues(ctx, c.healthyFirst(), func(n *node) error {
-		resp, err := c.sendQueued(ctx, n, pause, &got)
-		if err == nil && (resp.StatusCode != http.StatusOK || got.PausedForMS <= 0) {
-			return unexpected(n.base, resp)
-		}
-		return err
-	})
-	if errors.Is(err, errNoQueues) {
-		return 0, nil
-	}
-	return time.Duration(got.PausedForMS) * time.Millisecond, err
-}
+var (
+	errNoQueues         = errors.New("client: only nodes without queues have responded")
+	errQueueUnavailable = errors.New("client: the node cannot serve this queue")
+)
 
 // waiter is what the attempts of one queued request share.
 type waiter struct {
@@ -72,7 +50,7 @@ type waiter struct {
 
 func (c *Client) newWaiter(r Request, call call, left func() time.Duration) (*waiter, error) {
 	call.queue, call.progress = r.Queue, &progress{key: cmp.Or(r.IdempotencyKey, generateKey())}
-	return &waiter{client: c, request: r, call: call, left: left, nodes: c.healthyFirst()}, checkQueue(*r.Queue)
+	return &waiter{client: c, request: r, call: call, left: left, nodes: c.nodes}, checkQueue(*r.Queue)
 }
 
 // attempt waits in the queue once, or calls poll if there is none. An outage is a denial, because failing open would release all waiters at once.
@@ -107,6 +85,8 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 		}
 	})()
 	var failure, cutOff error
+	var declined outcome // by a node that cannot serve the queue
+	w.nodes = preferredFirst(w.nodes)
 	err = tryQueues(open, slices.Clone(w.nodes), func(n *node) error {
 		if failure != nil && w.left() <= 0 {
 			return failure
@@ -117,11 +97,19 @@ func (w *waiter) join(ctx context.Context) (got outcome, err error) {
 			w.call.progress = &progress{key: generateKey()} // a node has undone a grant that it could not deliver
 			got, failure = w.ask(open, n)
 		}
+		if failure == nil && got.Queue == api.QueueUnavailable {
+			declined, failure = got, errQueueUnavailable
+		}
+		n.noteWait(failure, w.call.unsent)
 		if time.Since(began) >= heldAfter && !w.call.unsent && !lacksQueues(failure) && !errors.Is(failure, errSilent) {
 			cutOff = failure
 		}
 		return failure
 	})
+	noneDecided := errors.Is(err, ErrUnavailable) || errors.Is(err, errNoQueues)
+	if noneDecided && declined.Decision != nil {
+		return declined, nil
+	}
 	if cutOff != nil && errors.Is(err, errNoQueues) { // polling would bypass that node's queue
 		err = fmt.Errorf("%w: %w", ErrUnavailable, cutOff)
 	}
@@ -182,19 +170,45 @@ func lacksQueues(err error) bool {
 	return ok && refused.Status == http.StatusNotFound && strings.HasPrefix(refused.Detail, "nothing is at this path")
 }
 
-func (c *Client) healthyFirst() []*node {
-	var healthy, failed []*node
-	for _, n := range c.nodes {
-		if n.latestFailure() == nil {
-			healthy = append(healthy, n)
+// preferredFirst returns a copy of nodes, with those that have failed or are avoided last.
+func preferredFirst(nodes []*node) []*node {
+	var preferred, others []*node
+	for _, n := range nodes {
+		if n.latestFailure() == nil && !n.isAvoided() {
+			preferred = append(preferred, n)
 		} else {
-			failed = append(failed, n)
+			others = append(others, n)
 		}
 	}
-	return append(healthy, failed...)
+	return append(preferred, others...)
 }
 
-// sendQueued sends a wait or a pause to one node, and decodes the response into out.
+// noteWait records how a wait on the node has ended.
+func (n *node) noteWait(failure error, unsent bool) {
+	switch {
+	case failure == nil:
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.avoidUntil = time.Time{}
+	case errors.Is(failure, context.Canceled):
+	case unsent, errors.Is(failure, errSilent), errors.Is(failure, errQueueUnavailable):
+		n.avoid()
+	}
+}
+
+func (n *node) avoid() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.avoidUntil = time.Now().Add(avoidFor)
+}
+
+func (n *node) isAvoided() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Now().Before(n.avoidUntil)
+}
+
+// sendQueued sends a wait, a pause or a report to one node, and decodes the response into out.
 func (c *Client) sendQueued(ctx context.Context, n *node, call call, out any) (*http.Response, error) {
 	timeout := c.cfg.Timeout + pauseWithin
 	if call.failover = true; call.takes() {
@@ -219,7 +233,11 @@ func (c call) route() string {
 }
 
 func (c call) setQueueHeaders(h http.Header) {
-	h.Set(api.HeaderWait, fmt.Sprint(api.Millis(c.wait), "ms"))
+	if c.operation() == "report" {
+		h.Set(api.HeaderLegacyRemaining, strconv.FormatInt(c.remaining, 10))
+	} else {
+		h.Set(api.HeaderWait, fmt.Sprint(api.Millis(c.wait), "ms"))
+	}
 	for name, value := range map[string]string{api.HeaderQueue: c.queue.Limit, api.HeaderTenant: c.queue.Tenant, api.HeaderPriority: string(c.queue.Priority)} {
 		if value != "" {
 			h.Set(name, value)
@@ -248,7 +266,7 @@ func checkQueue(q api.Queue) error {
 	return &CallError{Status: http.StatusBadRequest, Detail: detail}
 }
 
-// queueTransport returns a pool without a bound, so that settlements never wait behind waiters. Connecting has its own timeout, or an
+// queueTransport returns the pool for waits, which only the scheduler bounds, so that settlements never wait behind them. Connecting has its own timeout, or an
 // unreachable node would use up the whole wait.
 func queueTransport(cfg Config) http.RoundTripper {
 	pool, ok := cfg.Transport.(*http.Transport)
@@ -261,6 +279,7 @@ func queueTransport(cfg Config) http.RoundTripper {
 	}
 	timeout := max(cfg.Timeout, connectWithin)
 	pool.MaxConnsPerHost, pool.TLSHandshakeTimeout = 0, cmp.Or(pool.TLSHandshakeTimeout, timeout)
+	pool.MaxIdleConnsPerHost = min(pool.MaxIdleConnsPerHost, maxIdleWaits)
 	//lint:ignore SA1019 DialContext would override an application's Dial
 	if pool.DialContext == nil && pool.Dial == nil { //nolint:staticcheck // as above
 		pool.DialContext = (&net.Dialer{Timeout: timeout}).DialContext

@@ -76,6 +76,9 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 		if failed := errors.Join(s.misuse(), l.finish(ctx, &renewing)); failed != nil {
 			err = errors.Join(err, failed)
 		}
+		if r.Queue != nil {
+			c.jobs.settled(got.line, time.Now())
+		}
 	}()
 	return d, work(s)
 }
@@ -212,14 +215,13 @@ func (l *lease) finish(ctx context.Context, renewing *sync.WaitGroup) error {
 		err = l.settle(ctx)
 	}()
 	cause := ErrUnavailable
-	select {
-	case <-done:
-		if cause = err; err == nil {
+	if l.client.gate.await(done, exitWithin) {
+		cause = err
+		if err == nil {
 			return nil
 		} else if !isTemporary(err) {
 			return fmt.Errorf("client: the reservation was not settled: %w", err)
 		}
-	case <-time.After(exitWithin):
 	}
 	l.client.backlog.add(func() error {
 		select {

@@ -32,10 +32,10 @@ type slowCall struct {
 
 // subject returns the key of a call in slowCalls.
 func (c call) subject() string {
-	operation, rest, _ := strings.Cut(strings.TrimPrefix(c.path, "/v1/"), "/")
-	if operation == "settle" || operation == "renew" {
+	if c.namesReservation() {
 		return ""
 	}
+	_, rest, _ := strings.Cut(strings.TrimPrefix(c.path, "/v1/"), "/")
 	return rest[:strings.IndexAny(rest+"?", "/?")]
 }
 
@@ -44,6 +44,8 @@ func (c call) operation() string {
 	operation, _, _ := strings.Cut(strings.TrimPrefix(c.path, "/v1/"), "/")
 	return operation
 }
+
+func (c call) namesReservation() bool { return c.operation() == "settle" || c.operation() == "renew" }
 
 func (c call) takes() bool { return c.operation() == "take" || c.operation() == "reserve" }
 

@@ -1,9 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/node/api"
@@ -19,6 +22,7 @@ const firstBackoff = 50 * time.Millisecond
 //
 // With r.Queue it waits for its turn in the cluster's queue, or polls if only nodes without queues respond. It retries outages, and never fails open.
 // At the deadline the node decides, which takes a round trip, or five seconds if the node hangs. Cancellation takes effect immediately.
+// Beyond [Config.MaxWaits], requests wait in memory, and are denied at their deadline without a call.
 func (c *Client) Wait(ctx context.Context, r Request) (*Decision, error) {
 	take, err := r.call("take")
 	if err != nil {
@@ -37,41 +41,125 @@ type outcome struct {
 
 	id     string // of the reservation
 	strict bool   // a node has said that the limit is strict
+	line   lineID // of a queued request
 }
 
 // wait repeats a take or a reservation until it is allowed or its time is up. poll makes the call once, without a queue.
 func (c *Client) wait(ctx context.Context, r Request, plain call, poll func() (outcome, error)) (outcome, error) {
-	left := timeLeft(ctx, r.MaxWait)
-	attempt := poll
 	if r.Queue != nil {
-		w, err := c.newWaiter(r, plain, left)
-		if err != nil {
-			return outcome{}, err
-		}
-		defer w.leave(ctx)
-		attempt = func() (outcome, error) { return w.attempt(ctx, poll) }
+		return c.waitInQueue(ctx, r, plain, poll)
 	}
+	left := timeLeft(ctx, r.MaxWait)
 	var denial outcome
-	for backoff := firstBackoff; ; {
-		got, err := attempt()
+	for {
+		got, err := poll()
 		if denial.Decision != nil && errors.Is(err, context.DeadlineExceeded) {
 			return denial, nil
 		}
-		if err != nil || got.Allowed || got.RetryAfterMS >= never {
+		if err != nil || got.isFinal() {
 			return got, err
 		}
 		denial = got
-		delay := time.Duration(max(got.RetryAfterMS, 1)) * time.Millisecond
-		if r.Queue != nil && got.Degraded {
-			delay, backoff = min(backoff, max(left()/2, firstBackoff)), min(2*backoff, time.Second)
-		}
-		spare := left() - delay
-		if spare <= 0 {
+		delay, ok := withJitter(got.retryAfter(), left())
+		if !ok {
 			return got, nil
 		}
-		jitter := min(delay/5+20*time.Millisecond, time.Second, spare/2+1)
-		sleep(ctx, delay+rand.N(jitter)) // if ctx ends, the next attempt reports it
+		sleep(ctx, delay) // if ctx ends, the next attempt reports it
 	}
+}
+
+// waitInQueue is wait for a request with a Queue. Each attempt needs a place from the scheduler.
+func (c *Client) waitInQueue(ctx context.Context, r Request, plain call, poll func() (outcome, error)) (got outcome, err error) {
+	left := timeLeft(ctx, r.MaxWait)
+	w, err := c.newWaiter(r, plain, left)
+	if err != nil {
+		return outcome{}, err
+	}
+	if ctx.Err() != nil {
+		return outcome{}, fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
+	}
+	defer w.leave(ctx)
+	j := newQueuedJob(r, time.Now().Add(left()))
+	c.jobs.add(j, time.Now())
+	defer func() { c.jobs.remove(j, err == nil && got.Allowed) }()
+
+	var denial outcome // the latest
+	for backoff := firstBackoff; ; {
+		placed, retryAfter := c.awaitPlace(ctx, j)
+		if placed {
+			got, err = w.attempt(ctx, poll)
+		}
+		switch {
+		case !placed && errors.Is(ctx.Err(), context.Canceled):
+			return outcome{}, fmt.Errorf("%w: %w", errAbandoned, ctx.Err())
+		case !placed, errors.Is(err, context.DeadlineExceeded):
+			return cmp.Or(denial, heldDenial(r, retryAfter)), nil
+		case err != nil, got.isFinal():
+			got.line = j.id
+			return got, err
+		}
+		denial = got
+		delay := got.retryAfter()
+		if got.Degraded {
+			delay, backoff = min(backoff, max(left()/2, firstBackoff)), min(2*backoff, time.Second)
+		}
+		delay, ok := withJitter(delay, left())
+		if !ok {
+			return got, nil
+		}
+		c.jobs.retry(j, time.Now(), delay)
+	}
+}
+
+// newQueuedJob takes the largest amount as the cost, because only the nodes know which one the queue's limit counts.
+func newQueuedJob(r Request, deadline time.Time) *queuedJob {
+	cost := max(1, r.Cost)
+	for _, n := range r.Amounts {
+		cost = max(cost, n)
+	}
+	rank := slices.Index([]api.Priority{api.PriorityHigh, api.PriorityNormal, api.PriorityLow}, cmp.Or(r.Queue.Priority, api.PriorityNormal))
+	bucket := fmt.Sprintf("%q %q %q %q", r.Limit, r.Queue.Limit, r.Key, r.Keys) // maps are printed in order
+	return &queuedJob{id: lineID{tenantID{r.Queue.Tenant, rank}, bucket}, cost: float64(cost), deadline: deadline, woken: make(chan struct{}, 1)}
+}
+
+// awaitPlace blocks while a job is held. If it gets no place, retryAfter is how long its line holds back, if that is the reason.
+func (c *Client) awaitPlace(ctx context.Context, j *queuedJob) (placed bool, retryAfter time.Duration) {
+	for ctx.Err() == nil {
+		state, wait := c.jobs.check(j, time.Now())
+		if state != jobHeld {
+			return state == jobPlaced, wait
+		}
+		select {
+		case <-j.woken:
+		case <-time.After(wait):
+		case <-ctx.Done():
+		}
+	}
+	return false, 0
+}
+
+// heldDenial is the result of a job that no node has seen.
+func heldDenial(r Request, retryAfter time.Duration) outcome {
+	retryAfter = max(retryAfter, time.Second)
+	d := new(Decision)
+	d.Limit, d.Reason, d.RetryAfterMS = r.Limit, api.ReasonRateLimited, api.Millis(retryAfter)
+	return outcome{Decision: d}
+}
+
+// isFinal reports whether a request is allowed, or waiting cannot help.
+func (o outcome) isFinal() bool { return o.Allowed || o.RetryAfterMS >= never }
+
+func (o outcome) retryAfter() time.Duration {
+	return time.Duration(max(o.RetryAfterMS, 1)) * time.Millisecond
+}
+
+// withJitter lengthens a delay at random, so that waiters do not return together. It returns false if the delay would use up the time left.
+func withJitter(delay, left time.Duration) (time.Duration, bool) {
+	spare := left - delay
+	if spare <= 0 {
+		return 0, false
+	}
+	return delay + rand.N(min(delay/5+20*time.Millisecond, time.Second, spare/2+1)), true
 }
 
 // timeLeft returns a function that counts down to the deadline of ctx or the end of maxWait, whichever comes first.

@@ -146,14 +146,18 @@ func eachDriver(t *testing.T, test func(t *testing.T, command []string)) {
 	for name, command := range drivers {
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {
-				if _, err := exec.LookPath(command[0]); err != nil {
-					t.Skip(err)
-				}
+				requireProgram(t, command[0])
 				test(t, command)
 			})
 		})
 	}
 	wg.Wait()
+}
+
+func requireProgram(t *testing.T, name string) {
+	if _, err := exec.LookPath(name); err != nil {
+		t.Skip(err)
+	}
 }
 
 func playAll(t *testing.T, command []string, nodes []*process.Node, scenarios []scenario) {

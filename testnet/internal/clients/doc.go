@@ -17,6 +17,7 @@
 //	take     REQUEST                                       DECISION
 //	wait     REQUEST, deadline_ms, cancel_ms, queue        DECISION
 //	pause    limit, key or keys, pause_ms                  {"paused_for_ms": 900}
+//	remaining  limit, key or keys, remaining               {"lowered_by": 3}
 //	charge   REQUEST                                       {}
 //	refund   REQUEST                                       {}
 //	reset    limit, key or keys                            {}
@@ -25,6 +26,8 @@
 //	reserve  REQUEST, ttl_ms, deadline_ms, queue           DECISION
 //	report   cost or amounts                               {}
 //	exit     how                                           {}
+//	start    as reserve, and count, label, work_ms         {}
+//	progress                                               {"served": ["LABEL"], "denied": 0, "errors": 0, "ended": 1}
 //
 //	REQUEST   limit, key or keys (an object), and optionally cost, amounts (an object) and idempotency_key
 //	DECISION  {"allowed": false, "reason": "rate_limited", "degraded": false, "remaining": 0, "retry_after_ms": 900, "again": false, "spent": {}}
@@ -38,6 +41,9 @@
 //
 // load makes count takes, concurrency at a time, with one client. Each take adds to one counter: a degraded result only to "degraded".
 // With queue (an object with limit, tenant and priority) and deadline_ms, it makes waits instead.
+//
+// start begins count reservation scopes in the background, each of which works for work_ms. progress lists the labels of those that were
+// allowed so far, in order, and counts the others and those that have ended.
 //
 // reserve enters a reservation scope. If the result is not allowed, the driver leaves the scope before it replies. Otherwise it replies from
 // inside the scope and stays there, while renewals run in the background, to read report lines and then one exit line.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,22 +20,28 @@ type goDriver struct {
 	in     *json.Decoder
 	out    *json.Encoder
 	client *client.Client
+
+	mu                    sync.Mutex // guards the progress of the scopes that start has begun
+	served                []string
+	denied, failed, ended int
 }
 
 const goDriverArg = "go-driver"
 
 type goLine struct {
 	client.Request
-	Op, How, Token     string
-	Nodes              []string
-	Count, Concurrency int
-	OwnKey             string       `json:"idempotency_key"`
-	OnFailure          string       `json:"on_failure"`
-	Timeout            milliseconds `json:"timeout_ms"`
-	Deadline           milliseconds `json:"deadline_ms"`
-	Cancel             milliseconds `json:"cancel_ms"`
-	Pause              milliseconds `json:"pause_ms"`
-	TTL                milliseconds `json:"ttl_ms"`
+	Remaining             int64
+	Work                  milliseconds `json:"work_ms"`
+	Op, How, Token, Label string
+	Nodes                 []string
+	Count, Concurrency    int
+	OwnKey                string       `json:"idempotency_key"`
+	OnFailure             string       `json:"on_failure"`
+	Timeout               milliseconds `json:"timeout_ms"`
+	Deadline              milliseconds `json:"deadline_ms"`
+	Cancel                milliseconds `json:"cancel_ms"`
+	Pause                 milliseconds `json:"pause_ms"`
+	TTL                   milliseconds `json:"ttl_ms"`
 }
 
 type milliseconds float64
@@ -95,6 +102,20 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 	case "pause":
 		left, err := d.client.Pause(ctx, l.Request, l.Pause.duration())
 		return object{"paused_for_ms": left.Milliseconds()}, err
+	case "remaining":
+		lowered, err := d.client.ReportRemaining(ctx, l.Request, l.Remaining)
+		return object{"lowered_by": lowered}, err
+	case "start":
+		var started sync.WaitGroup
+		started.Add(l.Count)
+		for range l.Count {
+			go d.runScope(l, started.Done)
+		}
+		started.Wait()
+	case "progress":
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		return object{"served": slices.Clone(d.served), "denied": d.denied, "errors": d.failed, "ended": d.ended}, nil
 	case "refund":
 		err = d.client.Refund(ctx, l.Request)
 	case "charge":
@@ -128,6 +149,25 @@ func (d *goDriver) call(l goLine) (_ any, err error) {
 		log.Panic("unknown op ", l.Op)
 	}
 	return object{}, err
+}
+
+func (d *goDriver) runScope(l goLine, started func()) {
+	started()
+	decision, err := d.client.WithReservation(context.Background(), l.Request, l.TTL.duration(), func(*client.Scope) error {
+		d.mu.Lock()
+		d.served = append(d.served, l.Label)
+		d.mu.Unlock()
+		time.Sleep(l.Work.duration())
+		return nil
+	})
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.ended++
+	if err != nil {
+		d.failed++
+	} else if !decision.Allowed {
+		d.denied++
+	}
 }
 
 func (d *goDriver) load(ctx context.Context, l goLine) object {

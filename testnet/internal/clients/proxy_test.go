@@ -46,6 +46,9 @@ const (
 	orphaned  fault = "orphaned"  // like gone for settlements, and like drop for other requests
 	blocked   fault = "blocked"   // respond with a node's 403 for a blocked customer
 	exhausted fault = "exhausted" // respond with a node's 429
+
+	full        fault = "full"        // respond with the 429 for a full queue
+	unavailable fault = "unavailable" // respond with the 429 of a node that cannot serve the queue
 )
 
 // proxy stands between one client and one node.
@@ -160,6 +163,9 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case exhausted:
 		w.WriteHeader(http.StatusTooManyRequests)
 		json.NewEncoder(w).Encode(api.Take{Limit: "hundred", RetryAfterMS: 1000, Reason: api.ReasonRateLimited, Again: new(bool)})
+	case full, unavailable:
+		w.WriteHeader(http.StatusTooManyRequests)
+		json.NewEncoder(w).Encode(api.Take{Limit: "hundred", RetryAfterMS: 1000, Reason: api.ReasonRateLimited, Queue: api.QueueState(f)})
 	case gone:
 		api.Problem{Status: 410, Detail: "no node has this reservation"}.Write(w)
 	case forgotten:

@@ -114,6 +114,7 @@ limits:
 			{Call: queued("reserve", "fast", 30_000), Want: allowed},
 			{Call: object{"op": "exit", "how": "return"}, Requests: map[string][]any{"reserve": some, "settle": {1.0}}},
 			{Call: object{"op": "pause", "limit": "once", "key": "$K", "pause_ms": 60_000}, Want: object{"paused_for_ms": 0.0}},
+			{Call: object{"op": "remaining", "limit": "once", "key": "$K", "remaining": 0}, Want: object{"lowered_by": 0.0}},
 			{Call: queued("wait", "once", 30_000), Want: allowed},
 			{Call: queued("wait", "once", 30_000), Want: object{"allowed": false, "reason": "rate_limited"}},
 			{Call: queued("wait", "unknown", 30_000), Want: object{"error": "invalid"}},

@@ -13,11 +13,13 @@ const queue_js_1 = require("./queue.js");
 const release_js_1 = require("./release.js");
 const request_js_1 = require("./request.js");
 const result_js_1 = require("./result.js");
+const scheduler_js_1 = require("./scheduler.js");
 const symbols_js_1 = require("./symbols.js");
 const unread_js_1 = require("./unread.js");
 const waiting_js_1 = require("./waiting.js");
 class Client {
     #cluster;
+    #scheduler;
     #undo = new WeakMap();
     #learned = new Map();
     #streams = new drain_js_1.OpenStreams();
@@ -26,7 +28,7 @@ class Client {
     #onError;
     #backlog = new backlog_js_1.Backlog((error) => this.#onError(error));
     constructor(config) {
-        const { nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning() } = config;
+        const { nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning(), maxWaits = 96 } = config;
         if (!Array.isArray(nodes) || nodes.length === 0)
             throw new TypeError("openclaw-edge: nodes must be an array of at least one URL");
         if (onFailure !== "open" && onFailure !== "closed")
@@ -35,9 +37,12 @@ class Client {
             throw new TypeError("openclaw-edge: timeout must be a positive number of milliseconds");
         if (/[^ -~]/.test(token))
             throw new TypeError("openclaw-edge: token must be printable ASCII; remove any trailing newline");
+        if (!Number.isInteger(maxWaits) || maxWaits < 1)
+            throw new TypeError("openclaw-edge: maxWaits must be a positive integer");
         (0, options_js_1.warnOfUnknown)(config, options_js_1.clientOptions);
         const options = { token, timeout: Math.ceil(timeout), adaptive: config.timeout === undefined };
         this.#cluster = new cluster_js_1.Cluster(nodes.map(nodeURL), options, Reflect.get(config, symbols_js_1.connectWith));
+        this.#scheduler = new scheduler_js_1.Scheduler(maxWaits);
         this.#open = onFailure === "open";
         this.#onError = (error) => {
             new Promise((resolve) => resolve(onError((error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
@@ -59,6 +64,7 @@ class Client {
         if (!queue)
             return (0, waiting_js_1.repeat)(() => this.take(limit, key, options), { deadline, signal }, discard);
         const plain = await callOf("take", limit, key, options);
+        const bucket = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key);
         const call = { ...plain };
         const waiter = new queue_js_1.Waiter(call, { cluster: this.#cluster, queue, deadline, signal });
         const attempt = async () => {
@@ -70,7 +76,8 @@ class Client {
             return result ?? this.#take(limit, { ...plain }, { open: false });
         };
         try {
-            return await (0, waiting_js_1.repeat)(attempt, { deadline, signal, queued: true }, discard);
+            const claim = (0, waiting_js_1.claimOf)(bucket, options, deadline);
+            return await (0, waiting_js_1.repeatInLine)(attempt, { scheduler: this.#scheduler, limit, claim, signal }, discard);
         }
         finally {
             if (call.inDoubt && (0, idempotency_js_1.isGenerated)(call.key))
@@ -79,6 +86,9 @@ class Client {
     }
     async pause(limit, key, duration) {
         return (0, queue_js_1.pauseQueue)(this.#cluster, await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("wait/pause", limit), key), duration);
+    }
+    async reportRemaining(limit, key, remaining) {
+        return (0, queue_js_1.reportToQueue)(this.#cluster, await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("wait/report", limit), key), remaining);
     }
     async reserve(limit, key, options, work) {
         if (typeof work !== "function")
@@ -108,13 +118,15 @@ class Client {
             return result;
         };
         const bucket = await (0, request_js_1.pathOf)((0, request_js_1.prefixOf)("reserve", limit), key);
-        const waits = Boolean(queue) || maxWait > 0;
-        const reserve = waits ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
-        const result = await (0, waiting_js_1.repeat)(reserve, { deadline, signal, queued: Boolean(queue) }, ({ body: { id }, again }) => {
+        const discard = ({ body: { id }, again }) => {
             const shared = again && options.idempotencyKey;
             if (id && !shared)
                 this.#backlog.add(() => (0, release_js_1.release)(this.#cluster, { id, strict }, amounts));
-        }).finally(() => {
+        };
+        const claim = queue && (0, waiting_js_1.claimOf)(bucket, options, deadline);
+        const poll = maxWait > 0 ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
+        const decided = claim ? (0, waiting_js_1.repeatInLine)(attempt, { scheduler: this.#scheduler, limit, claim, signal }, discard) : (0, waiting_js_1.repeat)(poll, { deadline, signal }, discard);
+        const result = await decided.finally(() => {
             if (queued?.inDoubt && (0, idempotency_js_1.isGenerated)(queued.key))
                 this.#backlog.add((0, release_js_1.releaseJob)(this.#cluster, queued, amounts));
         });
@@ -124,7 +136,12 @@ class Client {
         const customer = typeof key === "object" ? { ...key } : key;
         const charge = (cost) => this.charge(limit, customer, cost);
         const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, meter, ttl, onError: this.#onError, charge });
-        const end = lease.start();
+        const settle = lease.start();
+        const end = async () => {
+            await settle();
+            if (claim)
+                this.#scheduler.settled(claim, performance.now());
+        };
         let outcome;
         try {
             outcome = await work(reservation);
@@ -166,6 +183,7 @@ class Client {
         return body.limits ?? [body];
     }
     async close() {
+        this.#scheduler.endHeld();
         if (this.#streams.size > 0)
             await this.#streams.settle(this.#onError);
         this.#cluster.close();

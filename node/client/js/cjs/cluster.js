@@ -3,15 +3,19 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Cluster = void 0;
 const _transport_1 = require("./pool.js");
 const errors_js_1 = require("./errors.js");
+const gate_js_1 = require("./gate.js");
 const idempotency_js_1 = require("./idempotency.js");
 const liveness_js_1 = require("./liveness.js");
 const protocol_js_1 = require("./protocol.js");
 const slowFor = 60_000;
 const maxTimeout = 60_000;
 const probeTimeout = 250;
+const avoidFor = 30_000;
 class Cluster {
     honorsKeys;
     #adaptive;
+    #avoidUntil = [];
+    #gate = new gate_js_1.Gate();
     #health = new protocol_js_1.Health();
     #liveness;
     #nodes;
@@ -59,7 +63,16 @@ class Cluster {
         if (reached.length === 1 && mayRetry())
             yield reached[0];
     }
-    async ask(call, valid) {
+    ask(call, valid) {
+        return namesReservation(call) ? this.gated(() => this.#ask(call, valid)) : this.#ask(call, valid);
+    }
+    gated(send) {
+        return this.#gate.pass(send);
+    }
+    get draining() {
+        return this.#gate.draining;
+    }
+    async #ask(call, valid) {
         const failures = [];
         const reached = [];
         let unconfirmed;
@@ -115,19 +128,25 @@ class Cluster {
             throw new errors_js_1.OutcomeUnknownError(`openclaw-edge: the outcome is unknown: ${failures.join("; ")}`);
         throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
     }
-    healthyFirst() {
-        const failed = this.#nodes.map(({ name }) => Number(!this.#health.available(name)));
-        return [...failed.keys()].sort((a, b) => failed[a] - failed[b]);
+    preferredFirst(positions = [...this.#nodes.keys()]) {
+        const last = this.#nodes.map(({ name }, at) => Number(!this.#health.available(name) || Date.now() < this.#avoidUntil[at]));
+        return positions.toSorted((a, b) => last[a] - last[b]);
     }
     async sendTo(position, call) {
-        const { name, transport } = this.#nodes[position];
+        const { transport } = this.#nodes[position];
         const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : transport;
         const { status, headers, text } = await sender.send(call).catch((error) => {
-            if (error.unsent && !call.signal?.aborted)
-                this.#health.end(name, false);
+            const unreachable = error.unsent || error.silent || !call.key;
+            if (unreachable && !call.signal?.aborted)
+                this.#avoidUntil[position] = Date.now() + avoidFor;
             throw error;
         });
-        return { status, headers, body: parseObject(text) };
+        const body = parseObject(text);
+        if (body.queue === "unavailable")
+            this.#avoidUntil[position] = Date.now() + avoidFor;
+        else if ("allowed" in body)
+            this.#avoidUntil[position] = 0;
+        return { status, headers, body };
     }
     close() {
         for (const { transport } of this.#nodes)
@@ -135,10 +154,8 @@ class Cluster {
     }
 }
 exports.Cluster = Cluster;
-function subjectOf({ path }) {
-    const [, , operation, name] = path.split(/[/?]/, 4);
-    return operation === "settle" || operation === "renew" ? "" : name;
-}
+const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
+const subjectOf = (call) => (namesReservation(call) ? "" : call.path.split(/[/?]/, 4)[3]);
 function isUnconfirmed(call, body) {
     if (call.path.startsWith("/v1/settle/"))
         return call.strict && !body.applied;

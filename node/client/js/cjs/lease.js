@@ -52,14 +52,17 @@ class Lease {
         this.#config = config;
     }
     start() {
-        const { meter, onError } = this.#config;
+        const { cluster, meter, onError } = this.#config;
         const done = new AbortController();
         const renewals = this.#keepAlive(done.signal);
         return async () => {
             meter.ended = true;
             done.abort();
-            if (!(await (0, sleep_js_1.finishesWithin)(maxExit, renewals.then(() => this.#settle()).catch(onError))))
-                this.#detach("openclaw-edge: no node has responded in time");
+            const settled = renewals.then(() => this.#settle()).catch(onError);
+            while (!(await (0, sleep_js_1.finishesWithin)(maxExit, settled))) {
+                if (!cluster.draining)
+                    return this.#detach("openclaw-edge: no node has responded in time");
+            }
         };
     }
     #detach(cause) {

@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Liveness = void 0;
+const sleep_js_1 = require("./sleep.js");
 const tick = 1_000;
 const probeTimeout = 1_800;
 const maxMisses = 2;
@@ -17,7 +18,7 @@ class Liveness {
         const cancel = () => stop.abort(call.signal?.reason);
         if (call.signal?.aborted)
             cancel();
-        call.signal?.addEventListener("abort", cancel);
+        const forget = call.signal && (0, sleep_js_1.onAbort)(call.signal, cancel);
         const outages = this.#outages;
         let ticks = 0;
         const timer = setInterval(() => {
@@ -34,7 +35,7 @@ class Liveness {
         }
         finally {
             clearInterval(timer);
-            call.signal?.removeEventListener("abort", cancel);
+            forget?.();
         }
     }
     async #probe() {

@@ -16,7 +16,7 @@ const hints = {
     windowMs: "set it in the nodes' config, or use capacity and refillRate",
     passOnStoreError: "use onFailure",
 };
-exports.clientOptions = ["nodes", "onFailure", "token", "timeout", "onError"];
+exports.clientOptions = ["nodes", "onFailure", "token", "timeout", "onError", "maxWaits"];
 const warned = new Set();
 function warnOnce(message) {
     if (warned.has(message))

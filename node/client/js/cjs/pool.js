@@ -8,8 +8,11 @@ exports.connect = void 0;
 const node_net_1 = __importDefault(require("node:net"));
 const node_tls_1 = __importDefault(require("node:tls"));
 const response_js_1 = require("./response.js");
+const sleep_js_1 = require("./sleep.js");
 const maxPipeline = 32;
+const maxBusy = 96;
 const maxIdle = 64;
+const maxIdleWaits = 16;
 const idleTimeout = 30_000;
 const strictTimeout = 3_000;
 const slices = 10;
@@ -21,7 +24,10 @@ exports.connect = connect;
 const repeatable = (call) => !call.once && !call.waiting;
 class Pool {
     idle = [];
+    idleWaits = [];
     #queue = [];
+    #busy = new Set();
+    #blocked = [];
     #prefix;
     #head;
     #adaptive;
@@ -52,11 +58,30 @@ class Pool {
         const [{ call, reject }] = jobs;
         if (call.signal?.aborted)
             return reject(Object.assign(new Error("canceled"), { unsent: true }));
-        const last = this.idle.at(-1);
+        const idle = this.idleFor(call);
+        if (idle === this.idle && this.#busy.size >= maxBusy)
+            return void this.#blocked.push(jobs);
+        const last = idle.at(-1);
         const reuse = last && (repeatable(call) || Date.now() - last.idleSince <= recent);
         if (reuse)
-            this.idle.pop();
-        (reuse ? last : new Connection(this)).start(jobs);
+            idle.pop();
+        (reuse ? last : new Connection(this, idle)).start(jobs);
+    }
+    occupy(connection, call) {
+        if (this.idleFor(call) === this.idle)
+            this.#busy.add(connection);
+    }
+    release(connection) {
+        this.#busy.delete(connection);
+        while (this.#busy.size < maxBusy && this.#blocked.length > 0)
+            this.#start((this.#blocked.shift()));
+    }
+    failBlocked(cause) {
+        for (const { reject } of this.#blocked.splice(0).flat())
+            reject(Object.assign(new Error(cause.message, { cause }), { unsent: true }));
+    }
+    idleFor(call) {
+        return call.waiting && call.key ? this.idleWaits : this.idle;
     }
     format({ method, path, description, announced, header, waiting, body = "", timeout = this.timeout }) {
         const described = description ? `X-RateLimit-Amounts: optional\r\nX-RateLimit-Request: ${description}\r\n` : "";
@@ -68,7 +93,7 @@ class Pool {
     }
     close() {
         this.closed = true;
-        for (const connection of this.idle.splice(0))
+        for (const connection of [...this.idle, ...this.idleWaits])
             connection.drop();
     }
 }
@@ -81,13 +106,15 @@ class Connection {
     #timeout = 0;
     #slicesLeft = 0;
     #pool;
+    #idle;
     #socket;
     #timer;
-    constructor(pool) {
+    constructor(pool, idle) {
         const secure = pool.url.protocol === "https:";
         const host = pool.url.hostname.replace(/^\[|\]$/g, "");
         const port = Number(pool.url.port || (secure ? 443 : 80));
         this.#pool = pool;
+        this.#idle = idle;
         this.#socket = secure ? node_tls_1.default.connect({ host, port, servername: node_net_1.default.isIP(host) ? undefined : host }) : node_net_1.default.connect({ host, port });
         this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref();
         this.#socket.on(secure ? "secureConnect" : "connect", () => {
@@ -103,6 +130,7 @@ class Connection {
     }
     start(jobs) {
         this.#jobs = jobs;
+        this.#pool.occupy(this, jobs[0].call);
         const { waiting, timeout = this.#pool.timeout } = jobs[0].call;
         if (waiting)
             this.#watch(jobs[0]);
@@ -118,9 +146,9 @@ class Connection {
             this.#setTimeout(handshakeTimeout);
         };
         this.#socket.setKeepAlive(true, keepAliveDelay);
-        signal?.addEventListener("abort", cancel);
-        job.resolve = (reply) => (signal?.removeEventListener("abort", cancel), resolve(reply));
-        job.reject = (error) => (signal?.removeEventListener("abort", cancel), reject(error));
+        const forget = signal && (0, sleep_js_1.onAbort)(signal, cancel);
+        job.resolve = (reply) => (forget?.(), resolve(reply));
+        job.reject = (error) => (forget?.(), reject(error));
     }
     #setTimeout(timeout = this.#pool.timeout) {
         if (timeout !== this.#timeout) {
@@ -133,9 +161,9 @@ class Connection {
     drop() {
         clearTimeout(this.#timer);
         this.#socket.destroy();
-        const at = this.#pool.idle.indexOf(this);
+        const at = this.#idle.indexOf(this);
         if (at >= 0)
-            this.#pool.idle.splice(at, 1);
+            this.#idle.splice(at, 1);
         return this.#jobs.splice(0);
     }
     #read(chunk, ended) {
@@ -162,15 +190,20 @@ class Connection {
         if (this.#jobs.length > 0) {
             if (this.#jobs.length < waiting)
                 this.#restartTimeout();
+            return;
         }
-        else if (this.#data !== "" || this.#socket.writableEnded || this.#pool.closed || this.#pool.idle.length >= maxIdle) {
+        if (this.#data !== "" || this.#socket.writableEnded || this.#pool.closed)
             this.drop();
-        }
-        else {
-            this.#timer?.unref();
-            this.idleSince = Date.now();
-            this.#pool.idle.push(this);
-        }
+        else
+            this.#becomeIdle();
+        this.#pool.release(this);
+    }
+    #becomeIdle() {
+        this.#timer?.unref();
+        this.idleSince = Date.now();
+        const most = this.#idle === this.#pool.idleWaits ? maxIdleWaits : maxIdle;
+        if (this.#idle.push(this) > most)
+            this.#idle[0].drop();
     }
     #restartTimeout() {
         this.#slicesLeft = slices;
@@ -184,14 +217,19 @@ class Connection {
         setImmediate(() => this.#slicesLeft === 0 && this.#jobs.length > 0 && this.#fail(new Error(`no response within ${this.#timeout} ms`), false));
     }
     #fail(cause, stale) {
-        for (const job of this.drop()) {
+        const jobs = this.drop();
+        const nodeFailed = !stale && jobs.some(({ call }) => !call.waiting);
+        if (nodeFailed)
+            this.#pool.failBlocked(cause);
+        for (const job of jobs) {
             if (this.#connected)
                 job.call.inDoubt = true;
             if (stale && repeatable(job.call))
-                new _a(this.#pool).start([job]);
+                new _a(this.#pool, this.#idle).start([job]);
             else
                 job.reject(Object.assign(new Error(cause.message || String(cause), { cause }), { unsent: !this.#connected }));
         }
+        this.#pool.release(this);
     }
 }
 _a = Connection;

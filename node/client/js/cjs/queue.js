@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Waiter = void 0;
 exports.pauseQueue = pauseQueue;
+exports.reportToQueue = reportToQueue;
 const errors_js_1 = require("./errors.js");
 const idempotency_js_1 = require("./idempotency.js");
 const protocol_js_1 = require("./protocol.js");
@@ -20,7 +21,6 @@ class Waiter {
         this.#call = call;
         this.#config = config;
         this.#headers = headersOf(config.queue);
-        this.#nodes = config.cluster.healthyFirst();
     }
     async attempt() {
         this.#cutOff = false;
@@ -30,7 +30,8 @@ class Waiter {
         return answer;
     }
     *#rotation() {
-        const { deadline, signal } = this.#config;
+        const { cluster, deadline, signal } = this.#config;
+        this.#nodes = cluster.preferredFirst(this.#nodes);
         const end = Math.max(deadline, performance.now()) + grace / 2;
         for (const node of this.#nodes.slice()) {
             signal?.throwIfAborted();
@@ -70,20 +71,35 @@ exports.Waiter = Waiter;
 async function pauseQueue(cluster, path, duration) {
     if (typeof duration !== "number")
         throw new TypeError("openclaw-edge: pause requires a duration, in milliseconds");
-    const call = { method: "POST", path, waiting: { "X-RateLimit-Wait": `${clamp(duration)}ms` }, timeout: grace };
-    const answer = await firstAnswer(cluster.healthyFirst(), (node) => cluster.sendTo(node, call), (body, status) => status === 429 || typeof body.paused_for_ms === "number");
+    return control(cluster, { path, waiting: { "X-RateLimit-Wait": `${clamp(duration)}ms` } }, "paused_for_ms");
+}
+async function reportToQueue(cluster, path, remaining) {
+    if (typeof remaining !== "number" || !Number.isSafeInteger(Math.floor(remaining))) {
+        throw new TypeError("openclaw-edge: reportRemaining requires a finite number of tokens; parse the provider's header first");
+    }
+    return control(cluster, { path, waiting: { "X-RateLimit-Remaining": `${Math.floor(remaining)}` } }, "lowered_by");
+}
+async function control(cluster, request, field) {
+    const send = (node) => cluster.sendTo(node, { ...request, method: "POST", timeout: grace });
+    const valid = (body, status) => status === 429 || typeof body[field] === "number";
+    const answer = await cluster.gated(() => firstAnswer(cluster.preferredFirst(), send, valid));
     if (answer && answer.status !== 200)
         throw new errors_js_1.RequestError(answer.status, detailOf(answer), answer.headers);
-    return Number(answer?.body.paused_for_ms ?? 0);
+    return Number(answer?.body[field] ?? 0);
 }
 async function firstAnswer(nodes, send, valid) {
     const failures = [];
     let older = false;
+    let declined;
     for (const node of nodes) {
         const answer = await send(node).catch((error) => void failures.push(`nodes[${node}]: ${error.message}`));
         if (!answer)
             continue;
         const { status, headers, body } = answer;
+        if (body.queue === "unavailable") {
+            declined = answer;
+            continue;
+        }
         const detail = detailOf(answer);
         const rejected = status >= 400 && status < 500 && status !== 429;
         if (valid(body, status) || (rejected && (0, protocol_js_1.denialOf)({ reason: body.reason, status, detail })))
@@ -95,6 +111,8 @@ async function firstAnswer(nodes, send, valid) {
         else
             failures.push(`nodes[${node}]: ${status}: ${detail}`);
     }
+    if (declined)
+        return declined;
     if (!older)
         throw new errors_js_1.UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
 }

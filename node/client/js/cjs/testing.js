@@ -30,7 +30,9 @@ class FakeClient extends client_js_1.Client {
         if (call.key && !(0, idempotency_js_1.isGenerated)(call.key))
             params.idempotency_key = call.key;
         const duration = operation === "pause" && call.waiting?.["X-RateLimit-Wait"];
-        this.calls.push({ operation, limit, key, params, ...(duration ? { params: { ...params, duration } } : call.waiting && { queue: queueOf(call.waiting) }) });
+        const remaining = call.waiting?.["X-RateLimit-Remaining"];
+        const queued = call.waiting && !duration && !remaining && { queue: queueOf(call.waiting) };
+        this.calls.push({ operation, limit, key, params: { ...params, ...(duration && { duration }), ...(remaining && { remaining }) }, ...queued });
         if (this.#failing)
             return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
         const detail = problemOf({ operation, limit, key, params }, Boolean(call.description));
@@ -38,6 +40,8 @@ class FakeClient extends client_js_1.Client {
             return reply(400, { detail });
         if (duration)
             return reply(200, { paused_for_ms: parseInt(duration) });
+        if (remaining)
+            return reply(200, { lowered_by: 0 });
         if (operation === "refund")
             return reply(204, {});
         const body = { allowed: true, id: limit, limit, key, remaining: 1, tokens: 1, used: 0, reserved: 0, capacity: 1, debt: 0 };

@@ -2,6 +2,9 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.deadlineOf = deadlineOf;
 exports.repeat = repeat;
+exports.claimOf = claimOf;
+exports.repeatInLine = repeatInLine;
+const result_js_1 = require("./result.js");
 const sleep_js_1 = require("./sleep.js");
 const outageDelay = 250;
 function deadlineOf(maxWait) {
@@ -9,20 +12,64 @@ function deadlineOf(maxWait) {
         throw new TypeError("openclaw-edge: a wait requires maxWait, in milliseconds");
     return performance.now() + maxWait;
 }
-async function repeat(attempt, { deadline, signal, queued }, discard) {
+async function repeat(attempt, { deadline, signal }, discard) {
     for (;;) {
         signal?.throwIfAborted();
-        const pending = attempt();
-        const result = await (0, sleep_js_1.abortable)(pending, signal).catch((error) => {
-            pending.then(discard, () => { });
-            throw error;
-        });
+        const result = await outcomeOf(attempt(), signal, discard);
         const left = deadline - performance.now();
-        const outage = queued && result.degraded;
-        const delay = outage ? outageDelay : result.retryAfterMs;
-        if (result.allowed || left <= (outage ? 0 : delay))
+        if (result.allowed || left <= result.retryAfterMs)
             return result;
-        const jitter = Math.random() * Math.min(delay / 5 + 10, 1000);
-        await (0, sleep_js_1.sleep)(Math.min(delay + jitter, left), signal);
+        await (0, sleep_js_1.sleep)(Math.min(withJitter(result.retryAfterMs), left), signal);
     }
 }
+function claimOf(bucket, { cost = 1, amounts, queue = {} }, deadline) {
+    const { limit = "", tenant = "", priority = "normal" } = queue;
+    return { bucket: `${limit}\n${bucket}`, tenant, priority, cost: Math.max(1, cost, ...Object.values(amounts ?? {})), deadline };
+}
+async function repeatInLine(attempt, { scheduler, limit, claim, signal }, discard) {
+    const job = scheduler.add(claim, performance.now());
+    let pending;
+    let result;
+    try {
+        for (;;) {
+            signal?.throwIfAborted();
+            const { state, wait } = scheduler.check(job, performance.now());
+            if (state === "ended")
+                return result ?? (0, result_js_1.heldResult)(limit, wait);
+            if (state === "held") {
+                await hold(job, wait, signal);
+                continue;
+            }
+            pending = attempt();
+            result = await outcomeOf(pending, signal, discard);
+            pending = undefined;
+            const left = claim.deadline - performance.now();
+            if (result.allowed || left <= (result.degraded ? 0 : result.retryAfterMs))
+                return result;
+            const delay = withJitter(result.degraded ? outageDelay : result.retryAfterMs);
+            scheduler.retry(job, performance.now(), Math.min(delay, left));
+        }
+    }
+    finally {
+        const remove = () => scheduler.remove(job, Boolean(result?.allowed));
+        if (pending)
+            pending.then(remove, remove);
+        else
+            remove();
+    }
+}
+function hold(job, ms, signal) {
+    let timer;
+    const woken = new Promise((resolve) => {
+        job.wake = () => resolve(undefined);
+        timer = setTimeout(resolve, Math.min(Math.ceil(ms), 2 ** 31 - 1));
+    });
+    return (0, sleep_js_1.abortable)(woken, signal).finally(() => clearTimeout(timer));
+}
+function outcomeOf(pending, signal, discard) {
+    return (0, sleep_js_1.abortable)(pending, signal).catch((error) => {
+        pending.then(discard, () => { });
+        throw error;
+    });
+}
+const withJitter = (delay) => delay + Math.random() * Math.min(delay / 5 + 10, 1000);

@@ -6,13 +6,14 @@ import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js
 import { generateKey, isGenerated, needsRepeat, ownKey, rememberedFor } from "./idempotency.js";
 import { Lease, Meter } from "./lease.js";
 import { clientOptions, warnOfUnknown } from "./options.js";
-import { pauseQueue, Waiter } from "./queue.js";
+import { pauseQueue, reportToQueue, Waiter } from "./queue.js";
 import { release, releaseJob } from "./release.js";
 import { costParams, pathOf, prefixOf, whole } from "./request.js";
 import { degradedResult, isDecision, resultOf } from "./result.js";
+import { Scheduler } from "./scheduler.js";
 import { connectWith, takeDescribed } from "./symbols.js";
 import { UnreadResponses } from "./unread.js";
-import { deadlineOf, repeat } from "./waiting.js";
+import { claimOf, deadlineOf, repeat, repeatInLine } from "./waiting.js";
 
 /**
  * @typedef {import("./request.js").Key} Key
@@ -27,6 +28,7 @@ import { deadlineOf, repeat } from "./waiting.js";
  * @property {number} [timeout]  Milliseconds for each node's attempt. Default: 250, or what a strict limit needs
  * @property {(error: Error) => void} [onError]  Receives errors that are not thrown: outages, and failed renewals and
  *   settlements. Default: console.warn, at most every 10 seconds
+ * @property {number} [maxWaits]  The most queued calls that wait on the nodes, each with a connection. The others wait in memory. Default: 96
  *
  * @typedef {Result & {report(used: number | import("./request.js").Amounts): void}} Reservation
  *   `report` sets the total usage so far.
@@ -37,6 +39,7 @@ import { deadlineOf, repeat } from "./waiting.js";
 /** A client for a cluster. Create one and share it: it pools connections and tracks failed nodes. */
 export class Client {
   #cluster;
+  #scheduler;
   /** @type {WeakMap<Result, () => void>} Refunds an allowed take that has a generated key. */
   #undo = new WeakMap();
   /** @type {import("./decide.js").Learned} */
@@ -49,14 +52,16 @@ export class Client {
 
   /** @param {Config} config */
   constructor(config) {
-    const { nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning() } = config;
+    const { nodes, onFailure, token = defaultToken(), timeout = 250, onError = throttledWarning(), maxWaits = 96 } = config;
     if (!Array.isArray(nodes) || nodes.length === 0) throw new TypeError("openclaw-edge: nodes must be an array of at least one URL");
     if (onFailure !== "open" && onFailure !== "closed") throw new TypeError('openclaw-edge: onFailure must be "open" or "closed"');
     if (typeof timeout !== "number" || !(timeout > 0 && timeout < 2 ** 31 - 1)) throw new TypeError("openclaw-edge: timeout must be a positive number of milliseconds");
     if (/[^ -~]/.test(token)) throw new TypeError("openclaw-edge: token must be printable ASCII; remove any trailing newline");
+    if (!Number.isInteger(maxWaits) || maxWaits < 1) throw new TypeError("openclaw-edge: maxWaits must be a positive integer");
     warnOfUnknown(config, clientOptions);
     const options = { token, timeout: Math.ceil(timeout), adaptive: config.timeout === undefined };
     this.#cluster = new Cluster(nodes.map(nodeURL), options, Reflect.get(config, connectWith));
+    this.#scheduler = new Scheduler(maxWaits);
     this.#open = onFailure === "open";
     this.#onError = (/** @type {unknown} */ error) => { // a failure must not prevent a decision or a settlement
       new Promise((resolve) => resolve(onError(/** @type {Error} */ (error)))).catch((thrown) => console.warn("openclaw-edge: onError threw", thrown));
@@ -90,7 +95,7 @@ export class Client {
 
   /**
    * Repeats a take until it is allowed. Returns the denial at once if waiting cannot help, or would exceed `maxWait`.
-   * With `queue`, it waits for its turn on a node, and never fails open.
+   * With `queue`, it waits for its turn on a node, and never fails open. Beyond `maxWaits`, calls wait in memory.
    * @param {string} limit @param {Key} key
    * @param {Cost & {maxWait: number, queue?: Queue, signal?: AbortSignal}} options  `maxWait` is in milliseconds, and may be Infinity.
    * @returns {Promise<Result>}
@@ -102,6 +107,7 @@ export class Client {
     if (!queue) return repeat(() => this.take(limit, key, options), { deadline, signal }, discard);
 
     const plain = await callOf("take", limit, key, options);
+    const bucket = await pathOf(prefixOf("reserve", limit), key); // takes and reservations share a line
     const call = { ...plain };
     const waiter = new Waiter(call, { cluster: this.#cluster, queue, deadline, signal });
     const attempt = async () => {
@@ -113,7 +119,8 @@ export class Client {
       return result ?? this.#take(limit, { ...plain }, { open: false });
     };
     try {
-      return await repeat(attempt, { deadline, signal, queued: true }, discard);
+      const claim = claimOf(bucket, options, deadline);
+      return await repeatInLine(attempt, { scheduler: this.#scheduler, limit, claim, signal }, discard);
     } finally {
       if (call.inDoubt && isGenerated(call.key)) this.#refundLater(call);
     }
@@ -128,6 +135,17 @@ export class Client {
    */
   async pause(limit, key, duration) {
     return pauseQueue(this.#cluster, await pathOf(prefixOf("wait/pause", limit), key), duration);
+  }
+
+  /**
+   * Lowers a bucket to the tokens that a provider says are left. It never raises the bucket, and can be repeated.
+   * @param {string} limit  The limit that has the queue, or another limit of its group.
+   * @param {Key} key
+   * @param {number} remaining  It is rounded down. A negative figure, such as the provider's minus some headroom, puts the bucket into debt.
+   * @returns {Promise<number>} The tokens by which the bucket was lowered, or 0 if the nodes are too old for reports.
+   */
+  async reportRemaining(limit, key, remaining) {
+    return reportToQueue(this.#cluster, await pathOf(prefixOf("wait/report", limit), key), remaining);
   }
 
   /**
@@ -167,12 +185,14 @@ export class Client {
       return result;
     };
     const bucket = await pathOf(prefixOf("reserve", limit), key);
-    const waits = Boolean(queue) || maxWait > 0;
-    const reserve = waits ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
-    const result = await repeat(reserve, { deadline, signal, queued: Boolean(queue) }, ({ body: { id }, again }) => {
+    const discard = (/** @type {Result} */ { body: { id }, again }) => {
       const shared = again && options.idempotencyKey; // an earlier scope may be using it
       if (id && !shared) this.#backlog.add(() => release(this.#cluster, { id, strict }, amounts));
-    }).finally(() => {
+    };
+    const claim = queue && claimOf(bucket, options, deadline);
+    const poll = maxWait > 0 ? attempt : () => this.#unread.reserve(bucket, attempt, signal);
+    const decided = claim ? repeatInLine(attempt, { scheduler: this.#scheduler, limit, claim, signal }, discard) : repeat(poll, { deadline, signal }, discard);
+    const result = await decided.finally(() => {
       if (queued?.inDoubt && isGenerated(queued.key)) this.#backlog.add(releaseJob(this.#cluster, queued, amounts));
     });
     /** @type {Reservation} */
@@ -182,7 +202,11 @@ export class Client {
     const customer = typeof key === "object" ? { ...key } : key; // the caller may reuse the object before a charge in the background
     const charge = (/** @type {Cost} */ cost) => this.charge(limit, customer, cost);
     const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, meter, ttl, onError: this.#onError, charge });
-    const end = lease.start();
+    const settle = lease.start();
+    const end = async () => {
+      await settle();
+      if (claim) this.#scheduler.settled(claim, performance.now());
+    };
     let outcome;
     try {
       outcome = await work(reservation);
@@ -234,8 +258,9 @@ export class Client {
     return body.limits ?? [body];
   }
 
-  /** Settles open streams, and closes idle connections. Await it before `process.exit`. */
+  /** Denies the queued calls that wait in memory, settles open streams, and closes idle connections. Await it before `process.exit`. */
   async close() {
+    this.#scheduler.endHeld();
     if (this.#streams.size > 0) await this.#streams.settle(this.#onError);
     this.#cluster.close();
   }

@@ -1,5 +1,6 @@
 import { connect } from "#transport";
 import { OutcomeUnknownError, RequestError, UnavailableError } from "./errors.js";
+import { Gate } from "./gate.js";
 import { generateKey, needsRepeat, placeKey, takes } from "./idempotency.js";
 import { Liveness } from "./liveness.js";
 import { denialOf, Health } from "./protocol.js";
@@ -9,12 +10,16 @@ import { denialOf, Health } from "./protocol.js";
 const slowFor = 60_000; // ms; then the client asks again, as the limit may no longer be strict
 const maxTimeout = 60_000; // ms that a node can ask for
 const probeTimeout = 250; // ms; too short for a strict limit
+const avoidFor = 30_000; // ms for which a node that cannot serve waits is asked last
 
 /** Sends each call to the first node that serves it. */
 export class Cluster {
   /** @type {boolean | undefined} Whether the cluster has used the latest idempotency key. */
   honorsKeys;
   #adaptive;
+  /** @type {number[]} By position, until when calls to queues avoid a node. */
+  #avoidUntil = [];
+  #gate = new Gate();
   #health = new Health();
   #liveness;
   #nodes;
@@ -83,7 +88,22 @@ export class Cluster {
    * @param {(body: any, status: number) => boolean} valid  Whether a node can have sent this result.
    * @returns {Promise<Answer>}
    */
-  async ask(call, valid) {
+  ask(call, valid) {
+    return namesReservation(call) ? this.gated(() => this.#ask(call, valid)) : this.#ask(call, valid);
+  }
+
+  /** Runs a call that may be one of a burst, when it is its turn. @template T @param {() => Promise<T>} send @returns {Promise<T>} */
+  gated(send) {
+    return this.#gate.pass(send);
+  }
+
+  /** Whether such calls are delayed by a burst that the nodes are serving. */
+  get draining() {
+    return this.#gate.draining;
+  }
+
+  /** @param {import("./transport.js").Call} call @param {(body: any, status: number) => boolean} valid @returns {Promise<Answer>} */
+  async #ask(call, valid) {
     /** @type {string[]} */
     const failures = [];
     /** @type {{name: string, transport: import("./transport.js").Transport}[]} The nodes that may have applied the call. */
@@ -135,24 +155,28 @@ export class Cluster {
     throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
   }
 
-  /** Returns the positions of all nodes, with those that failed recently last. */
-  healthyFirst() {
-    const failed = this.#nodes.map(({ name }) => Number(!this.#health.available(name)));
-    return [...failed.keys()].sort((a, b) => failed[a] - failed[b]);
+  /** Returns the positions of the nodes, with those that failed recently or are avoided last. @param {number[]} [positions]  Default: all, in order */
+  preferredFirst(positions = [...this.#nodes.keys()]) {
+    const last = this.#nodes.map(({ name }, at) => Number(!this.#health.available(name) || Date.now() < this.#avoidUntil[at]));
+    return positions.toSorted((a, b) => last[a] - last[b]);
   }
 
   /**
-   * Sends a call unchanged to one node. Only a failure to connect counts against the node's health.
+   * Sends a call to a queue unchanged to one node. A node that cannot serve it is avoided by such calls, but stays healthy for all others.
    * @param {number} position @param {import("./transport.js").Call} call @returns {Promise<Answer>}
    */
   async sendTo(position, call) {
-    const { name, transport } = this.#nodes[position];
+    const { transport } = this.#nodes[position];
     const sender = this.#nodes.length > 1 && call.key ? this.#liveness[position] : transport; // a pause has no key, and is not held
     const { status, headers, text } = await sender.send(call).catch((error) => {
-      if (error.unsent && !call.signal?.aborted) this.#health.end(name, false);
+      const unreachable = error.unsent || error.silent || !call.key; // a wait may have been cut off by a proxy
+      if (unreachable && !call.signal?.aborted) this.#avoidUntil[position] = Date.now() + avoidFor;
       throw error;
     });
-    return { status, headers, body: parseObject(text) };
+    const body = parseObject(text);
+    if (body.queue === "unavailable") this.#avoidUntil[position] = Date.now() + avoidFor;
+    else if ("allowed" in body) this.#avoidUntil[position] = 0;
+    return { status, headers, body };
   }
 
   close() {
@@ -160,11 +184,11 @@ export class Cluster {
   }
 }
 
+/** @param {import("./transport.js").Call} call */
+const namesReservation = ({ path }) => path.startsWith("/v1/settle/") || path.startsWith("/v1/renew/");
+
 /** Returns a call's limit, or "" if it names a reservation. @param {import("./transport.js").Call} call */
-function subjectOf({ path }) {
-  const [, , operation, name] = path.split(/[/?]/, 4);
-  return operation === "settle" || operation === "renew" ? "" : name;
-}
+const subjectOf = (call) => (namesReservation(call) ? "" : call.path.split(/[/?]/, 4)[3]);
 
 /** Reports whether a further attempt may improve a response. @param {import("./transport.js").Call} call @param {any} body */
 function isUnconfirmed(call, body) {

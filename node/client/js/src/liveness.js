@@ -1,5 +1,7 @@
 // A node that freezes or loses power closes no connection, so only a probe tells it from one that is holding a wait.
 
+import { onAbort } from "./sleep.js";
+
 const tick = 1_000; // ms
 const probeTimeout = 1_800; // ms; just under two ticks, so that a probe ends before the next one is due
 const maxMisses = 2; // in a row
@@ -21,7 +23,7 @@ export class Liveness {
     const stop = new AbortController();
     const cancel = () => stop.abort(call.signal?.reason);
     if (call.signal?.aborted) cancel();
-    call.signal?.addEventListener("abort", cancel);
+    const forget = call.signal && onAbort(call.signal, cancel);
     const outages = this.#outages;
     let ticks = 0;
     const timer = setInterval(() => {
@@ -34,7 +36,7 @@ export class Liveness {
       throw stop.signal.reason?.silent ? stop.signal.reason : error;
     } finally {
       clearInterval(timer);
-      call.signal?.removeEventListener("abort", cancel);
+      forget?.();
     }
   }
 

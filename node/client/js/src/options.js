@@ -14,7 +14,7 @@ const hints = {
   passOnStoreError: "use onFailure",
 };
 
-export const clientOptions = ["nodes", "onFailure", "token", "timeout", "onError"];
+export const clientOptions = ["nodes", "onFailure", "token", "timeout", "onError", "maxWaits"];
 
 /** @type {Set<string>} */
 const warned = new Set();

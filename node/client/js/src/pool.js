@@ -6,9 +6,12 @@
 import net from "node:net";
 import tls from "node:tls";
 import { maxResponse, parseResponse } from "./response.js";
+import { onAbort } from "./sleep.js";
 
 const maxPipeline = 32; // takes per write; a full one is sent at once, so the node works while this process reads more requests
+const maxBusy = 96; // connections, apart from those of waits; further calls queue, and their timeout starts when they are sent
 const maxIdle = 64; // connections
+const maxIdleWaits = 16; // connections for waits, which a client may have to every node
 const idleTimeout = 30_000; // ms
 
 // A node answers pipelined takes one by one, and a strict limit may need this many milliseconds for each.
@@ -37,8 +40,14 @@ const repeatable = (call) => !call.once && !call.waiting;
 class Pool {
   /** @type {Connection[]} The most recently used one is last. */
   idle = [];
+  /** @type {Connection[]} The same for waits, so that they never take away the connections of other calls. */
+  idleWaits = [];
   /** @type {Job[]} Takes that wait for the end of this turn of the event loop. */
   #queue = [];
+  /** @type {Set<Connection>} */
+  #busy = new Set();
+  /** @type {Job[][]} The writes that wait for one of those. */
+  #blocked = [];
   #prefix;
   #head;
   #adaptive;
@@ -72,10 +81,33 @@ class Pool {
   #start(jobs) {
     const [{ call, reject }] = jobs;
     if (call.signal?.aborted) return reject(Object.assign(new Error("canceled"), { unsent: true }));
-    const last = this.idle.at(-1);
+    const idle = this.idleFor(call);
+    if (idle === this.idle && this.#busy.size >= maxBusy) return void this.#blocked.push(jobs);
+    const last = idle.at(-1);
     const reuse = last && (repeatable(call) || Date.now() - last.idleSince <= recent);
-    if (reuse) this.idle.pop();
-    (reuse ? last : new Connection(this)).start(jobs);
+    if (reuse) idle.pop();
+    (reuse ? last : new Connection(this, idle)).start(jobs);
+  }
+
+  /** @param {Connection} connection @param {Call} call */
+  occupy(connection, call) {
+    if (this.idleFor(call) === this.idle) this.#busy.add(connection);
+  }
+
+  /** Notes that a connection has no more jobs. @param {Connection} connection */
+  release(connection) {
+    this.#busy.delete(connection);
+    while (this.#busy.size < maxBusy && this.#blocked.length > 0) this.#start(/** @type {Job[]} */ (this.#blocked.shift()));
+  }
+
+  /** Lets the blocked calls go on to the next node, or each would wait for a timeout of its own. @param {Error} cause */
+  failBlocked(cause) {
+    for (const { reject } of this.#blocked.splice(0).flat()) reject(Object.assign(new Error(cause.message, { cause }), { unsent: true }));
+  }
+
+  /** Of the calls to /v1/wait, only waits have a key. @param {Call} call */
+  idleFor(call) {
+    return call.waiting && call.key ? this.idleWaits : this.idle;
   }
 
   /** @param {Call} call */
@@ -89,7 +121,7 @@ class Pool {
 
   close() {
     this.closed = true;
-    for (const connection of this.idle.splice(0)) connection.drop();
+    for (const connection of [...this.idle, ...this.idleWaits]) connection.drop();
   }
 }
 
@@ -103,16 +135,18 @@ class Connection {
   #timeout = 0; // of the jobs
   #slicesLeft = 0; // of the oldest job's timeout
   #pool;
+  #idle;
   #socket;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
 
-  /** @param {Pool} pool */
-  constructor(pool) {
+  /** @param {Pool} pool @param {Connection[]} idle  The pool's list that it returns to. */
+  constructor(pool, idle) {
     const secure = pool.url.protocol === "https:";
     const host = pool.url.hostname.replace(/^\[|\]$/g, "");
     const port = Number(pool.url.port || (secure ? 443 : 80));
     this.#pool = pool;
+    this.#idle = idle;
     this.#socket = secure ? tls.connect({ host, port, servername: net.isIP(host) ? undefined : host }) : net.connect({ host, port });
     this.#socket.setNoDelay(true).setTimeout(idleTimeout).unref(); // only the timer keeps the process alive
     this.#socket.on(secure ? "secureConnect" : "connect", () => {
@@ -129,6 +163,7 @@ class Connection {
   /** @param {Job[]} jobs */
   start(jobs) {
     this.#jobs = jobs;
+    this.#pool.occupy(this, jobs[0].call);
     const { waiting, timeout = this.#pool.timeout } = jobs[0].call;
     if (waiting) this.#watch(jobs[0]);
     this.#setTimeout(waiting && !this.#connected ? Math.min(timeout, Math.max(handshakeTimeout, this.#pool.timeout)) : timeout);
@@ -144,9 +179,9 @@ class Connection {
       this.#setTimeout(handshakeTimeout);
     };
     this.#socket.setKeepAlive(true, keepAliveDelay);
-    signal?.addEventListener("abort", cancel);
-    job.resolve = (reply) => (signal?.removeEventListener("abort", cancel), resolve(reply));
-    job.reject = (error) => (signal?.removeEventListener("abort", cancel), reject(error));
+    const forget = signal && onAbort(signal, cancel);
+    job.resolve = (reply) => (forget?.(), resolve(reply));
+    job.reject = (error) => (forget?.(), reject(error));
   }
 
   #setTimeout(timeout = this.#pool.timeout) {
@@ -162,8 +197,8 @@ class Connection {
   drop() {
     clearTimeout(this.#timer);
     this.#socket.destroy();
-    const at = this.#pool.idle.indexOf(this);
-    if (at >= 0) this.#pool.idle.splice(at, 1);
+    const at = this.#idle.indexOf(this);
+    if (at >= 0) this.#idle.splice(at, 1);
     return this.#jobs.splice(0);
   }
 
@@ -186,13 +221,18 @@ class Connection {
     if (ended) return this.#fail(new Error("the node closed the connection"), this.#used);
     if (this.#jobs.length > 0) {
       if (this.#jobs.length < waiting) this.#restartTimeout(); // the next take's attempt begins
-    } else if (this.#data !== "" || this.#socket.writableEnded || this.#pool.closed || this.#pool.idle.length >= maxIdle) {
-      this.drop();
-    } else {
-      this.#timer?.unref();
-      this.idleSince = Date.now();
-      this.#pool.idle.push(this);
+      return;
     }
+    if (this.#data !== "" || this.#socket.writableEnded || this.#pool.closed) this.drop();
+    else this.#becomeIdle();
+    this.#pool.release(this);
+  }
+
+  #becomeIdle() {
+    this.#timer?.unref();
+    this.idleSince = Date.now();
+    const most = this.#idle === this.#pool.idleWaits ? maxIdleWaits : maxIdle;
+    if (this.#idle.push(this) > most) this.#idle[0].drop();
   }
 
   #restartTimeout() {
@@ -209,10 +249,14 @@ class Connection {
 
   /** @param {Error} cause @param {boolean} stale  The connection worked before, so a new one may work too. */
   #fail(cause, stale) {
-    for (const job of this.drop()) {
+    const jobs = this.drop();
+    const nodeFailed = !stale && jobs.some(({ call }) => !call.waiting);
+    if (nodeFailed) this.#pool.failBlocked(cause);
+    for (const job of jobs) {
       if (this.#connected) job.call.inDoubt = true;
-      if (stale && repeatable(job.call)) new Connection(this.#pool).start([job]);
+      if (stale && repeatable(job.call)) new Connection(this.#pool, this.#idle).start([job]);
       else job.reject(Object.assign(new Error(cause.message || String(cause), { cause }), { unsent: !this.#connected }));
     }
+    this.#pool.release(this);
   }
 }

@@ -17,6 +17,7 @@ const heldAfter = 1_000; // ms; a wait that fails later than this was probably i
 
 /** A take or a reservation that waits in a queue. All of its attempts have one idempotency key. */
 export class Waiter {
+  /** @type {number[] | undefined} The next one to try is first. */
   #nodes;
   #headers;
   #call;
@@ -32,7 +33,6 @@ export class Waiter {
     this.#call = call;
     this.#config = config;
     this.#headers = headersOf(config.queue);
-    this.#nodes = config.cluster.healthyFirst();
   }
 
   /** Waits once, beginning with the node after the previous attempt's. Returns nothing if only older nodes answer. */
@@ -44,7 +44,8 @@ export class Waiter {
   }
 
   *#rotation() {
-    const { deadline, signal } = this.#config;
+    const { cluster, deadline, signal } = this.#config;
+    this.#nodes = cluster.preferredFirst(this.#nodes);
     const end = Math.max(deadline, performance.now()) + grace / 2; // even the shortest wait gets past nodes that fail quickly
     for (const node of this.#nodes.slice()) {
       signal?.throwIfAborted();
@@ -83,25 +84,47 @@ export class Waiter {
 /** Returns the milliseconds left, or 0 if only older nodes answer. @param {Cluster} cluster @param {string} path @param {number} duration */
 export async function pauseQueue(cluster, path, duration) {
   if (typeof duration !== "number") throw new TypeError("openclaw-edge: pause requires a duration, in milliseconds");
-  /** @type {Call} */
-  const call = { method: "POST", path, waiting: { "X-RateLimit-Wait": `${clamp(duration)}ms` }, timeout: grace };
-  const answer = await firstAnswer(cluster.healthyFirst(), (node) => cluster.sendTo(node, call), (body, status) => status === 429 || typeof body.paused_for_ms === "number");
-  if (answer && answer.status !== 200) throw new RequestError(answer.status, detailOf(answer), answer.headers);
-  return Number(answer?.body.paused_for_ms ?? 0);
+  return control(cluster, { path, waiting: { "X-RateLimit-Wait": `${clamp(duration)}ms` } }, "paused_for_ms");
+}
+
+/** Returns the tokens by which the bucket was lowered, or 0 if only older nodes answer. @param {Cluster} cluster @param {string} path @param {number} remaining */
+export async function reportToQueue(cluster, path, remaining) {
+  if (typeof remaining !== "number" || !Number.isSafeInteger(Math.floor(remaining))) {
+    throw new TypeError("openclaw-edge: reportRemaining requires a finite number of tokens; parse the provider's header first");
+  }
+  return control(cluster, { path, waiting: { "X-RateLimit-Remaining": `${Math.floor(remaining)}` } }, "lowered_by");
 }
 
 /**
- * Returns the first success or denial, or nothing if only older nodes answer.
+ * Makes a call that concerns a queue as a whole, and returns a field of the response, or 0 if only older nodes answer.
+ * @param {Cluster} cluster @param {Pick<Call, "path" | "waiting">} request @param {string} field
+ */
+async function control(cluster, request, field) {
+  const send = (/** @type {number} */ node) => cluster.sendTo(node, { ...request, method: "POST", timeout: grace });
+  /** @type {typeof isDecision} */
+  const valid = (body, status) => status === 429 || typeof body[field] === "number";
+  const answer = await cluster.gated(() => firstAnswer(cluster.preferredFirst(), send, valid));
+  if (answer && answer.status !== 200) throw new RequestError(answer.status, detailOf(answer), answer.headers);
+  return Number(answer?.body[field] ?? 0);
+}
+
+/**
+ * Returns the first success or denial, or nothing if only older nodes answer. A denial by a node that cannot serve the queue is the last resort.
  * @param {Iterable<number>} nodes @param {(node: number) => Promise<Answer>} send @param {typeof isDecision} valid
  */
 async function firstAnswer(nodes, send, valid) {
   /** @type {string[]} */
   const failures = [];
   let older = false;
+  let declined;
   for (const node of nodes) {
     const answer = await send(node).catch((error) => void failures.push(`nodes[${node}]: ${error.message}`));
     if (!answer) continue;
     const { status, headers, body } = answer;
+    if (body.queue === "unavailable") {
+      declined = answer;
+      continue;
+    }
     const detail = detailOf(answer);
     const rejected = status >= 400 && status < 500 && status !== 429;
     if (valid(body, status) || (rejected && denialOf({ reason: body.reason, status, detail }))) return answer;
@@ -109,6 +132,7 @@ async function firstAnswer(nodes, send, valid) {
     else if (rejected) throw new RequestError(status, detail, headers);
     else failures.push(`nodes[${node}]: ${status}: ${detail}`);
   }
+  if (declined) return declined;
   if (!older) throw new UnavailableError(`openclaw-edge: no node is available: ${failures.join("; ")}`);
 }
 

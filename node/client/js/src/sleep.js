@@ -6,14 +6,40 @@ export function sleep(ms, signal) {
   return abortable(elapsed, signal).finally(() => clearTimeout(timer));
 }
 
+/** @type {WeakMap<AbortSignal, Set<() => void>>} */
+const listeners = new WeakMap();
+
+/**
+ * Calls `listener` when the signal aborts, and returns a function that removes it. All listeners of a signal share one of its own, because
+ * adding one takes linear time, and a whole batch may have one signal.
+ * @param {AbortSignal} signal @param {() => void} listener
+ */
+export function onAbort(signal, listener) {
+  const all = listeners.get(signal) ?? new Set();
+  if (all.size === 0) signal.addEventListener("abort", notify);
+  listeners.set(signal, all.add(listener));
+  return () => {
+    all.delete(listener);
+    if (all.size === 0) signal.removeEventListener("abort", notify);
+  };
+}
+
+/** @this {AbortSignal} */
+function notify() {
+  for (const listener of listeners.get(this) ?? []) listener();
+}
+
 /** Stops waiting for a promise when the signal aborts. @template T @param {Promise<T>} promise @param {AbortSignal} [signal] @returns {Promise<T>} */
 export function abortable(promise, signal) {
   if (!signal) return promise;
   return new Promise((resolve, reject) => {
-    const abort = () => reject(signal.reason);
+    const abort = () => {
+      forget();
+      reject(signal.reason);
+    };
+    const forget = onAbort(signal, abort);
     if (signal.aborted) abort();
-    signal.addEventListener("abort", abort);
-    promise.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+    promise.then(resolve, reject).finally(forget);
   });
 }
 

@@ -4,10 +4,10 @@ import { connectWith, isFake } from "./symbols.js";
 
 /**
  * @typedef {object} FakeCall
- * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets.
+ * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets.
  * @property {string} limit  Of a renewal or settlement, that of its reservation.
  * @property {string} key  "" with named keys.
- * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms".
+ * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms", and a report has remaining.
  * @property {import("./request.js").Queue} [queue]  Of a take or a reservation that has this option.
  */
 
@@ -53,11 +53,14 @@ export class FakeClient extends Client {
     const params = Object.fromEntries(new URLSearchParams(query));
     if (call.key && !isGenerated(call.key)) params.idempotency_key = call.key;
     const duration = operation === "pause" && call.waiting?.["X-RateLimit-Wait"];
-    this.calls.push({ operation, limit, key, params, ...(duration ? { params: { ...params, duration } } : call.waiting && { queue: queueOf(call.waiting) }) });
+    const remaining = call.waiting?.["X-RateLimit-Remaining"];
+    const queued = call.waiting && !duration && !remaining && { queue: queueOf(call.waiting) };
+    this.calls.push({ operation, limit, key, params: { ...params, ...(duration && { duration }), ...(remaining && { remaining }) }, ...queued });
     if (this.#failing) return reply(503, { detail: "the fake was told to fail, so nothing was counted" });
     const detail = problemOf({ operation, limit, key, params }, Boolean(call.description));
     if (detail) return reply(400, { detail });
     if (duration) return reply(200, { paused_for_ms: parseInt(duration) });
+    if (remaining) return reply(200, { lowered_by: 0 });
     if (operation === "refund") return reply(204, {});
     const body = { allowed: true, id: limit, limit, key, remaining: 1, tokens: 1, used: 0, reserved: 0, capacity: 1, debt: 0 };
     if (!this.#denial || (operation !== "take" && operation !== "reserve")) {

@@ -1,6 +1,11 @@
+import { heldResult } from "./result.js";
 import { abortable, sleep } from "./sleep.js";
 
-/** @typedef {import("./result.js").Result} Result */
+/**
+ * @typedef {import("./result.js").Result} Result
+ * @typedef {import("./scheduler.js").Claim} Claim
+ * @typedef {import("./scheduler.js").Scheduler} Scheduler
+ */
 
 const outageDelay = 250; // ms between a queued request's attempts while no node answers
 
@@ -13,22 +18,83 @@ export function deadlineOf(maxWait) {
 /**
  * Repeats an attempt until it is allowed, or until waiting cannot help before the deadline.
  * @param {() => Promise<Result>} attempt
- * @param {{deadline: number, signal?: AbortSignal, queued?: boolean}} options
+ * @param {{deadline: number, signal?: AbortSignal}} options
  * @param {(late: Result) => void} discard  Receives a result that arrives after the signal has aborted.
  */
-export async function repeat(attempt, { deadline, signal, queued }, discard) {
+export async function repeat(attempt, { deadline, signal }, discard) {
   for (;;) {
     signal?.throwIfAborted();
-    const pending = attempt();
-    const result = await abortable(pending, signal).catch((error) => {
-      pending.then(discard, () => {});
-      throw error;
-    });
+    const result = await outcomeOf(attempt(), signal, discard);
     const left = deadline - performance.now();
-    const outage = queued && result.degraded;
-    const delay = outage ? outageDelay : result.retryAfterMs;
-    if (result.allowed || left <= (outage ? 0 : delay)) return result;
-    const jitter = Math.random() * Math.min(delay / 5 + 10, 1000); // so that waiters do not return together
-    await sleep(Math.min(delay + jitter, left), signal);
+    if (result.allowed || left <= result.retryAfterMs) return result;
+    await sleep(Math.min(withJitter(result.retryAfterMs), left), signal);
   }
 }
+
+/**
+ * Returns what the scheduler needs to know of a job. The largest amount is its cost, because only the nodes know which one the queue's limit counts.
+ * @param {string} bucket  The path of the limit and the keys.
+ * @param {import("./request.js").Cost & {queue?: import("./request.js").Queue}} options @param {number} deadline @returns {Claim}
+ */
+export function claimOf(bucket, { cost = 1, amounts, queue = {} }, deadline) {
+  const { limit = "", tenant = "", priority = "normal" } = queue;
+  return { bucket: `${limit}\n${bucket}`, tenant, priority, cost: Math.max(1, cost, ...Object.values(amounts ?? {})), deadline };
+}
+
+/**
+ * Like `repeat`, for a queued job. Each attempt needs a place from the scheduler, and outages are retried.
+ * @param {() => Promise<Result>} attempt
+ * @param {{scheduler: Scheduler, limit: string, claim: Claim, signal?: AbortSignal}} options
+ * @param {(late: Result) => void} discard
+ */
+export async function repeatInLine(attempt, { scheduler, limit, claim, signal }, discard) {
+  const job = scheduler.add(claim, performance.now());
+  /** @type {Promise<Result> | undefined} The attempt in progress. */
+  let pending;
+  /** @type {Result | undefined} The latest one. */
+  let result;
+  try {
+    for (;;) {
+      signal?.throwIfAborted();
+      const { state, wait } = scheduler.check(job, performance.now());
+      if (state === "ended") return result ?? heldResult(limit, wait);
+      if (state === "held") {
+        await hold(job, wait, signal);
+        continue;
+      }
+      pending = attempt();
+      result = await outcomeOf(pending, signal, discard);
+      pending = undefined;
+      const left = claim.deadline - performance.now();
+      if (result.allowed || left <= (result.degraded ? 0 : result.retryAfterMs)) return result;
+      const delay = withJitter(result.degraded ? outageDelay : result.retryAfterMs);
+      scheduler.retry(job, performance.now(), Math.min(delay, left));
+    }
+  } finally {
+    const remove = () => scheduler.remove(job, Boolean(result?.allowed));
+    if (pending) pending.then(remove, remove); // a canceled wait keeps its place until its connection is closed
+    else remove();
+  }
+}
+
+/** Sleeps until the scheduler wakes the job, or for at most `ms`. @param {{wake: () => void}} job @param {number} ms @param {AbortSignal} [signal] */
+function hold(job, ms, signal) {
+  /** @type {ReturnType<typeof setTimeout>} */
+  let timer;
+  const woken = new Promise((resolve) => {
+    job.wake = () => resolve(undefined);
+    timer = setTimeout(resolve, Math.min(Math.ceil(ms), 2 ** 31 - 1));
+  });
+  return abortable(woken, signal).finally(() => clearTimeout(timer));
+}
+
+/** @param {Promise<Result>} pending @param {AbortSignal | undefined} signal @param {(late: Result) => void} discard */
+function outcomeOf(pending, signal, discard) {
+  return abortable(pending, signal).catch((error) => {
+    pending.then(discard, () => {});
+    throw error;
+  });
+}
+
+/** Lengthens a delay at random, so that waiters do not return together. @param {number} delay */
+const withJitter = (delay) => delay + Math.random() * Math.min(delay / 5 + 10, 1000);

@@ -1,6 +1,7 @@
 // Plays the shared scenarios. The package comment of testnet/internal/clients defines the protocol.
 
 import readline from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Client, OutcomeUnknownError, RequestError, UnavailableError } from "openclaw-edge";
 
 const lines = readline.createInterface({ input: process.stdin })[Symbol.asyncIterator]();
@@ -11,6 +12,7 @@ const waiting = ({ queue, deadline_ms: maxWait }) => ({ queue, maxWait });
 const decision = ({ allowed, reason, degraded, remaining, again, spent, retryAfterMs }) =>
   ({ allowed, reason, degraded, remaining, again, spent, retry_after_ms: Math.min(retryAfterMs, 2 ** 31 - 1) });
 let client;
+const progress = { served: [], denied: 0, errors: 0, ended: 0 };
 
 async function read() {
   const { value, done } = await lines.next();
@@ -27,6 +29,8 @@ const operations = {
   refund: (call) => client.refund(...target(call), cost(call)),
   reset: (call) => client.reset(...target(call), cost(call)),
   pause: async (call) => ({ paused_for_ms: await client.pause(...target(call), call.pause_ms) }),
+  remaining: async (call) => ({ lowered_by: await client.reportRemaining(...target(call), call.remaining) }),
+  progress: () => progress,
   usage: async (call) => ({ used: Object.fromEntries((await client.usage(...target(call))).map(({ limit, used }) => [limit, used])) }),
 
   async wait(call) {
@@ -42,6 +46,17 @@ const operations = {
       while (left-- > 0) counts[await operations[call.queue ? "wait" : "take"](call).then(outcome, () => "errors")]++;
     }));
     return counts;
+  },
+
+  start(call) {
+    async function work({ allowed }) {
+      if (!allowed) return void progress.denied++;
+      progress.served.push(call.label);
+      await sleep(call.work_ms ?? 0);
+    }
+    for (let i = 0; i < call.count; i++) {
+      client.reserve(...target(call), { ...cost(call), ...waiting(call), ttl: call.ttl_ms }, work).catch(() => progress.errors++).finally(() => progress.ended++);
+    }
   },
 
   async reserve(call) {

@@ -32,6 +32,14 @@ test("a timeout for strict limits turns pipelining off", async (t) => {
   assert.equal(sockets.size, keys.length);
 });
 
+test("a burst of calls has a bounded number of connections, and leaves a hung node together", async (t) => {
+  const burst = (client) => Promise.all(Array.from({ length: 300 }, (_, i) => client.usage("l", `k${i}`)));
+  let connections = 0;
+  const hung = await listen(t, net.createServer(() => connections++));
+  await burst(new Client({ nodes: [hung, await fakeNode(t)], onFailure: "closed", timeout: 2_000 }));
+  assert.ok(connections <= 96, `${connections} connections`);
+});
+
 test("takes survive a server that closes each connection after one response", async (t) => {
   const node = await fakeNode(t, (req, res) => allow(req, res.setHeader("Connection", "close")));
   await takeAll(pipelining([node]));

@@ -25,6 +25,10 @@ export type Config = {
      * settlements. Default: console.warn, at most every 10 seconds
      */
     onError?: (error: Error) => void;
+    /**
+     * The most queued calls that wait on the nodes, each with a connection. The others wait in memory. Default: 96
+     */
+    maxWaits?: number;
 };
 export type Reservation = Result & {
     report(used: number | import("./request.js").Amounts): void;
@@ -51,6 +55,7 @@ export type Bucket = {
  * @property {number} [timeout]  Milliseconds for each node's attempt. Default: 250, or what a strict limit needs
  * @property {(error: Error) => void} [onError]  Receives errors that are not thrown: outages, and failed renewals and
  *   settlements. Default: console.warn, at most every 10 seconds
+ * @property {number} [maxWaits]  The most queued calls that wait on the nodes, each with a connection. The others wait in memory. Default: 96
  *
  * @typedef {Result & {report(used: number | import("./request.js").Amounts): void}} Reservation
  *   `report` sets the total usage so far.
@@ -79,7 +84,7 @@ export declare class Client {
     refund(limit: string, key: Key, options?: Cost): Promise<void>;
     /**
      * Repeats a take until it is allowed. Returns the denial at once if waiting cannot help, or would exceed `maxWait`.
-     * With `queue`, it waits for its turn on a node, and never fails open.
+     * With `queue`, it waits for its turn on a node, and never fails open. Beyond `maxWaits`, calls wait in memory.
      * @param {string} limit @param {Key} key
      * @param {Cost & {maxWait: number, queue?: Queue, signal?: AbortSignal}} options  `maxWait` is in milliseconds, and may be Infinity.
      * @returns {Promise<Result>}
@@ -97,6 +102,14 @@ export declare class Client {
      * @returns {Promise<number>} The milliseconds left, or 0 if the nodes are too old to have queues.
      */
     pause(limit: string, key: Key, duration: number): Promise<number>;
+    /**
+     * Lowers a bucket to the tokens that a provider says are left. It never raises the bucket, and can be repeated.
+     * @param {string} limit  The limit that has the queue, or another limit of its group.
+     * @param {Key} key
+     * @param {number} remaining  It is rounded down. A negative figure, such as the provider's minus some headroom, puts the bucket into debt.
+     * @returns {Promise<number>} The tokens by which the bucket was lowered, or 0 if the nodes are too old for reports.
+     */
+    reportRemaining(limit: string, key: Key, remaining: number): Promise<number>;
     /**
      * Reserves an estimate, and calls `work`, which must check `allowed`. The reservation is renewed while `work` runs, and
      * settled when it returns or throws: with the usage that it reported, or else with the estimate. If it returns a Response or
@@ -122,7 +135,7 @@ export declare class Client {
     }): Promise<Record<string, any>>;
     /** Reads a key's bucket for a limit, or for each limit of a group. @param {string} limit @param {Key} key @returns {Promise<Bucket[]>} */
     usage(limit: string, key: Key): Promise<Bucket[]>;
-    /** Settles open streams, and closes idle connections. Await it before `process.exit`. */
+    /** Denies the queued calls that wait in memory, settles open streams, and closes idle connections. Await it before `process.exit`. */
     close(): Promise<void>;
     /**
      * Returns a result, and how to undo it. That never throws.

@@ -27,10 +27,14 @@ export declare class Cluster {
      * @returns {Promise<Answer>}
      */
     ask(call: import("./transport.js").Call, valid: (body: any, status: number) => boolean): Promise<Answer>;
-    /** Returns the positions of all nodes, with those that failed recently last. */
-    healthyFirst(): number[];
+    /** Runs a call that may be one of a burst, when it is its turn. @template T @param {() => Promise<T>} send @returns {Promise<T>} */
+    gated<T>(send: () => Promise<T>): Promise<T>;
+    /** Whether such calls are delayed by a burst that the nodes are serving. */
+    get draining(): boolean;
+    /** Returns the positions of the nodes, with those that failed recently or are avoided last. @param {number[]} [positions]  Default: all, in order */
+    preferredFirst(positions?: number[]): number[];
     /**
-     * Sends a call unchanged to one node. Only a failure to connect counts against the node's health.
+     * Sends a call to a queue unchanged to one node. A node that cannot serve it is avoided by such calls, but stays healthy for all others.
      * @param {number} position @param {import("./transport.js").Call} call @returns {Promise<Answer>}
      */
     sendTo(position: number, call: import("./transport.js").Call): Promise<Answer>;

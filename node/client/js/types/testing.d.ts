@@ -1,7 +1,7 @@
 import { Client } from "./client.js";
 export type FakeCall = {
     /**
-     * As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets.
+     * As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets.
      */
     operation: string;
     /**
@@ -13,7 +13,7 @@ export type FakeCall = {
      */
     key: string;
     /**
-     * Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms".
+     * Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms", and a report has remaining.
      */
     params: Record<string, string>;
     /**
@@ -23,10 +23,10 @@ export type FakeCall = {
 };
 /**
  * @typedef {object} FakeCall
- * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets.
+ * @property {string} operation  As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets.
  * @property {string} limit  Of a renewal or settlement, that of its reservation.
  * @property {string} key  "" with named keys.
- * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms".
+ * @property {Record<string, string>} params  Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "500ms", and a report has remaining.
  * @property {import("./request.js").Queue} [queue]  Of a take or a reservation that has this option.
  */
 /** A client for an application's tests. It counts nothing: it allows every request until it is told to deny or to fail, and records the calls. */

@@ -7,6 +7,7 @@ import json
 import logging
 import sys
 import threading
+import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "src"))
@@ -44,6 +45,8 @@ class Driver:
     def __init__(self, blocking):
         self.blocking = blocking
         self.client = None
+        self.events = {"served": [], "denied": [], "errors": [], "ended": []}  # labels; threads may append to lists
+        self.tasks = []
 
     async def call(self, method, line, **options):
         options |= {name: line[name] for name in ("cost", "amounts", "idempotency_key", "queue") if name in line}
@@ -85,6 +88,41 @@ class Driver:
 
     async def pause(self, line):
         return {"paused_for_ms": await self.call("pause", line, duration=line["pause_ms"] / 1000) * 1000}
+
+    async def remaining(self, line):
+        return {"lowered_by": await self.call("report_remaining", line, remaining=line["remaining"])}
+
+    async def progress(self, _line):
+        return {name: len(labels) for name, labels in self.events.items()} | {"served": list(self.events["served"])}
+
+    async def start(self, line):
+        label, seconds = line["label"], line.get("work_ms", 0) / 1000
+
+        @contextlib.contextmanager
+        def recorded():
+            try:
+                yield
+            except edge.Error:
+                self.events["errors"].append(label)
+            self.events["ended"].append(label)
+
+        def run_blocking(scope):
+            with recorded(), scope:
+                self.events["served" if scope else "denied"].append(label)
+                time.sleep(seconds)
+
+        async def run(scope):
+            with recorded():
+                async with scope:
+                    self.events["served" if scope else "denied"].append(label)
+                    await asyncio.sleep(seconds)
+
+        for _ in range(line["count"]):
+            scope = await self.call("reserve", line, ttl=line["ttl_ms"] / 1000)
+            if self.blocking:
+                threading.Thread(target=run_blocking, args=(scope,), daemon=True).start()
+            else:
+                self.tasks.append(asyncio.create_task(run(scope)))
 
     async def load(self, line):
         counts = dict.fromkeys(("allowed", "denied", "degraded", "errors"), 0)

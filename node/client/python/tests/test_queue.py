@@ -13,6 +13,7 @@ from conftest import PATIENCE
 
 from openclaw_edge import AsyncClient, Client, RequestError, UnavailableError, _calls, _failover, _queue
 from openclaw_edge._failover import Failure, Response, Send
+from openclaw_edge._wakeup import Hold
 from openclaw_edge.testing import FakeAsyncClient, FakeCall, FakeClient
 
 GRANTED = Response(200, {}, {"allowed": True, "id": "r1", "applied": True})
@@ -48,7 +49,7 @@ class Scripted(Client):
                 self.now += self.latency
                 outcome = self.outcomes.pop(0) if self.outcomes[1:] else self.outcomes[0]
             else:
-                self.now += step
+                self.now += step.seconds if isinstance(step, Hold) else step
 
     def routes(self):
         return [send.origin[-1] + send.target.removeprefix("/v1").partition("/llm")[0] for send in self.sent]

@@ -20,16 +20,21 @@ from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
 from ._request import Request
+from ._scheduler import DEFAULT_MAX_WAITS
 from ._stream import CUT_SHORT, DRAIN_SECONDS, AsyncRelay, AsyncStream
 from ._sync import cork, run_unpooled
 from ._types import Amounts, Key, Queue, Result, Usage
+from ._wakeup import Hold
 
 TIMEOUT_SLICES = 25  # more than the turns of the event loop that a request needs, with a new TLS connection
 
 
 @asynccontextmanager
-async def _running_timeout(seconds: float) -> AsyncIterator[None]:
-    """Like asyncio.timeout, but made of consecutive timers. Blocking code uses up only one, so it does not count against a healthy node."""
+async def _running_timeout(seconds: float, extend: Callable[[], bool] = bool) -> AsyncIterator[None]:
+    """Like asyncio.timeout, but made of consecutive timers. Blocking code uses up only one, so it does not count against a healthy node.
+
+    If `extend` returns true when the time is up, it starts again.
+    """
     loop = asyncio.get_running_loop()
     timer: asyncio.TimerHandle
 
@@ -37,6 +42,8 @@ async def _running_timeout(seconds: float) -> AsyncIterator[None]:
         nonlocal timer
         if slices:
             timer = loop.call_later(seconds / TIMEOUT_SLICES, wait, slices - 1)
+        elif extend():
+            wait(TIMEOUT_SLICES)
         else:
             scope.reschedule(loop.time())
 
@@ -95,6 +102,7 @@ class LoopPool:
             return aiohttp.ClientSession(connector=connector, cookie_jar=jar, trace_configs=[trace], request_class=CorkedRequest)
 
         self._pooled, self._fresh = session(keepalive_timeout=MAX_IDLE_SECONDS), session(force_close=True)
+        self._waits = session(keepalive_timeout=MAX_IDLE_SECONDS)
         self.settling: set[asyncio.Task[None]] = set()
         self.relays: set[asyncio.Task[None]] = set()
         self.lifetime = self._lifetime()
@@ -107,6 +115,7 @@ class LoopPool:
             await asyncio.gather(*self.settling, return_exceptions=True)
             await self._pooled.close()
             await self._fresh.close()
+            await self._waits.close()
 
     async def end_streams(self) -> None:
         if self.relays and (unfinished := (await asyncio.wait(self.relays, timeout=DRAIN_SECONDS))[1]):
@@ -118,7 +127,8 @@ class LoopPool:
     async def send(self, send: Send) -> Response | Failure:
         progress = Progress()
         options: dict[str, Any] = {"headers": send.headers, "data": send.body, "allow_redirects": False, "trace_request_ctx": progress}
-        session, url = self._fresh if send.fresh else self._pooled, URL(send.origin + send.target, encoded=True)
+        pooled = self._waits if send.waits else self._pooled
+        session, url = self._fresh if send.fresh else pooled, URL(send.origin + send.target, encoded=True)
         if send.hold:
             options["timeout"] = aiohttp.ClientTimeout(connect=send.timeout)  # the default ends a request after five minutes
         watch = send.liveness.watch_task() if send.liveness else nullcontext()
@@ -148,8 +158,9 @@ class AsyncClient:
         token: str | None = None,
         timeout: float = 0.25,
         tls: ssl.SSLContext | None = None,
+        max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
-        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls))
+        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), max_waits)
         self._tls = tls
         # By process and loop. A forked child keeps its parent's pools untouched: closing them would change the parent's epoll set.
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop], LoopPool] = {}
@@ -224,10 +235,10 @@ class AsyncClient:
     ) -> Result:
         """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds.
 
-        With `queue`, it waits for its turn on the nodes instead of polling, and never fails open.
+        With `queue`, it waits for its turn on the nodes instead of polling, and never fails open. Beyond `max_waits`, it waits in memory.
         """
         call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key)
-        return await self._run(_queue.wait(self._cluster, limit, call, timeout, queue))
+        return await self._run(_queue.wait(self._cluster, limit, key, call, _queue.cost_of(cost, amounts), timeout, queue))
 
     async def pause(self, limit: str, key: Key, duration: float) -> float:
         """Holds a bucket's queue for `duration` seconds, at most 600, as after a provider's 429. Plain takes are not held.
@@ -235,6 +246,14 @@ class AsyncClient:
         Returns the seconds left of the pause that ends last, or 0 if the nodes are too old to have queues.
         """
         return await self._run(_queue.pause(self._cluster, limit, key, duration))
+
+    async def report_remaining(self, limit: str, key: Key, remaining: float) -> int:
+        """Lowers a bucket to the tokens that a provider says are left. It never raises the bucket, and can be repeated.
+
+        A negative figure, such as the provider's minus some headroom, puts the bucket into debt.
+        Returns the tokens by which the bucket was lowered, or 0 if the nodes are too old for reports.
+        """
+        return await self._run(_queue.report_remaining(self._cluster, limit, key, remaining))
 
     def reserve(
         self,
@@ -269,7 +288,11 @@ class AsyncClient:
         return await self._run(_calls.usage(self._cluster, limit, key))
 
     async def aclose(self) -> None:
-        """Settles open streams, waits for settlements in progress, and closes the running loop's connections."""
+        """Settles open streams, waits for settlements in progress, and closes the running loop's connections.
+
+        That loop's queued calls that wait in memory are denied.
+        """
+        self._cluster.locals.current().scheduler.end_held()
         owner = (os.getpid(), asyncio.get_running_loop())
         if pool := self._pools.get(owner):
             await pool.end_streams()
@@ -310,6 +333,8 @@ class AsyncClient:
                     return result
                 if isinstance(step, Send):
                     outcome = await self._send(step)
+                elif isinstance(step, Hold):
+                    await step.wakeup.sleep_async(step.seconds)
                 else:
                     await asyncio.sleep(step)
 
@@ -365,8 +390,9 @@ class AsyncReservation(BaseReservation):
                 await self._client._run(self._ledger.renew())
 
     async def _settle(self) -> None:
+        gate = self._client._cluster.locals.current().gate
         try:
-            async with _running_timeout(EXIT_SECONDS):
+            async with _running_timeout(EXIT_SECONDS, extend=lambda: gate.draining):
                 await asyncio.gather(self._renewer, return_exceptions=True)  # a renewal in progress changes the ID; a timeout cancels it
                 await self._client._run(self._ledger.settle())
         except TimeoutError:

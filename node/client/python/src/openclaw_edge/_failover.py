@@ -15,7 +15,10 @@ from urllib.parse import urlencode, urlsplit
 
 from ._backlog import REMEMBERED_SECONDS, Backlog
 from ._liveness import Liveness
+from ._local import Locals
+from ._scheduler import DEFAULT_MAX_WAITS
 from ._types import OutcomeUnknownError, RequestError, UnavailableError
+from ._wakeup import Hold
 
 log = logging.getLogger("openclaw_edge")
 
@@ -23,6 +26,7 @@ DEFAULT_TIMEOUT = 0.25
 MAX_TIMEOUT = 60.0  # that a node can ask for
 SLOW_SECONDS = 60.0  # then the client asks again, as the limit may no longer be strict
 SKIP_SECONDS = 2.0
+AVOID_SECONDS = 30.0  # for which a node that cannot serve waits is asked last
 CONNECT_SECONDS = 1.0  # for a request that the node holds; many waiters may connect at once
 MAX_BODY = 1 << 20
 MAX_IDLE_SECONDS = 30.0  # of a pooled connection; less than the idle timeout of nodes and of common load balancers
@@ -58,6 +62,10 @@ class Call:
         return self.operation in ("take", "reserve")
 
     @property
+    def names_reservation(self) -> bool:
+        return self.operation in ("settle", "renew")
+
+    @property
     def once(self) -> bool:
         """Whether the call must not be repeated if it may have counted, unless the cluster honors its key."""
         return self.operation in ("charge", "reset") or (self.operation == "refund" and not self.key)
@@ -86,7 +94,7 @@ class Call:
     @property
     def subject(self) -> str:
         """The call's limit, or "" if it names a reservation."""
-        return "" if self.operation in ("settle", "renew") else self.path.partition("?")[0].partition("/")[0]
+        return "" if self.names_reservation else self.path.partition("?")[0].partition("/")[0]
 
 
 @dataclass(frozen=True)
@@ -102,6 +110,7 @@ class Send:
     body: bytes | None = None
     hold: float = 0  # if set, the seconds that the response may take; `timeout` then limits only connecting
     liveness: Liveness | None = None  # ends the attempt if the node stops responding
+    waits: bool = False  # it waits in a queue, so it has a connection pool of its own
 
 
 @dataclass(frozen=True)
@@ -122,6 +131,11 @@ class Response:
     def detail(self) -> str:
         return str(self.body.get("detail", ""))
 
+    @property
+    def queue_unavailable(self) -> bool:
+        """Whether the node cannot serve the queue, so that another node should be asked."""
+        return self.body.get("queue") == "unavailable"
+
     def error(self) -> RequestError:
         return RequestError(self.status, self.detail or "the request was rejected; check that the URL is that of a node's HTTP API")
 
@@ -139,8 +153,8 @@ SILENT = Failure("the node has stopped responding", sent=True)
 
 T = TypeVar("T")
 
-Steps = Generator[Send | float, Any, T]
-"""An operation. It yields a Send and receives a Response or Failure, or yields a number of seconds to sleep."""
+Steps = Generator[Send | Hold | float, Any, T]
+"""An operation. It yields a Send and receives a Response or Failure, or yields a Hold or a number of seconds to sleep."""
 
 
 class Node:
@@ -151,6 +165,7 @@ class Node:
         self.origin = f"{parts.scheme}://{parts.netloc}"
         self.prefix = parts.path.rstrip("/")
         self.down = False
+        self.avoid_until = -math.inf  # by calls to queues
         # While the node is down, this holds the time of the next probe, and is empty during a probe. list.pop is atomic, so exactly
         # one thread gets to probe, and there is no lock that a fork could leave held.
         self._next_probe: list[float] = []
@@ -184,6 +199,10 @@ class Node:
     def failed_recently(self) -> bool:
         return self.down and all(time.monotonic() < due for due in self._next_probe)
 
+    def avoided(self) -> bool:
+        """Whether calls to queues ask this node last."""
+        return self.failed_recently() or time.monotonic() < self.avoid_until
+
     def responded(self) -> None:
         if self.down:
             log.info("rate limiter node %s has recovered", self.origin)
@@ -194,7 +213,13 @@ class Cluster:
     """A client's options, and the health of its nodes. Threads may share it."""
 
     def __init__(
-        self, nodes: str | Sequence[str], on_failure: str, token: str | None, timeout: float, run_blocking: Callable[[Steps[None]], None]
+        self,
+        nodes: str | Sequence[str],
+        on_failure: str,
+        token: str | None,
+        timeout: float,
+        run_blocking: Callable[[Steps[None]], None],
+        max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
         self.nodes = [Node(url.strip()) for url in (nodes.split(",") if isinstance(nodes, str) else nodes)]
         if not self.nodes:
@@ -213,6 +238,7 @@ class Cluster:
         self._slow: dict[str, tuple[float, float]] = {}  # by Call.subject, a longer timeout that a node has asked for, and its expiry
         self._run_blocking = run_blocking
         self._liveness = {node: Liveness(partial(_responds, run_blocking, node)) for node in self.nodes if len(self.nodes) > 1}
+        self.locals = Locals(max_waits)
         self.backlog = Backlog(self.complain)
         self.needs: dict[object, list[str]] = {}  # the request attributes that a node last asked for, by limit and kind of guard
         self.warned: set[str] = set()
@@ -224,6 +250,11 @@ class Cluster:
 
     def send(self, call: Call) -> Steps[Response]:
         """Returns the first response that is not a failure of its node. A call with a key gets a second attempt, even on the same node."""
+        local = self.locals.current()
+        gate = local.gate if call.names_reservation else local.others
+        return (yield from gate.run(self._send(call)))
+
+    def _send(self, call: Call) -> Steps[Response]:
         causes = []
         reached: list[Node] = []  # that may have applied the call
         unconfirmed = None
@@ -259,22 +290,25 @@ class Cluster:
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
 
     def send_held(self, node: Node, call: Call, hold: float) -> Steps[Response | Failure]:
-        """Makes one attempt at the call's route under /v1/wait. Only a failure to connect counts against the node's health."""
+        """Makes one attempt at the call's route under /v1/wait. A node that cannot serve it is avoided, but never marked as down."""
         path, headers, body = call.encode()
         target, connect = f"{node.prefix}/v1/wait/{call.operation}/{path}", min(hold, max(self._timeout or 0, CONNECT_SECONDS))
         liveness = self._liveness.get(node) if call.takes else None
-        send = Send(node.origin, "POST", target, {**self._headers, **headers}, connect, False, body, hold, liveness)
+        fresh = call.takes and node is not min(self.nodes, key=Node.avoided)  # or retries would leave idle connections to every node
+        send = Send(node.origin, "POST", target, {**self._headers, **headers}, connect, fresh, body, hold, liveness, call.takes)
         started = time.monotonic()
         outcome: Response | Failure = yield send
         if isinstance(outcome, Failure) and outcome.stale and time.monotonic() < started + DEFAULT_TIMEOUT:  # later, the wait is outdated
             outcome = yield replace(send, fresh=True)
         if isinstance(outcome, Failure):
-            if not outcome.sent:
-                node.failed(outcome.cause)
+            if not outcome.sent or outcome is SILENT or not call.takes:  # a wait may have been cut off by a proxy
+                node.avoid_until = time.monotonic() + AVOID_SECONDS
             return outcome
         status = outcome.status
         if 400 <= status < 500 or (status < 300 and any(name in outcome.body for name in call.expect)):
             node.responded()
+            if "allowed" in outcome.body:
+                node.avoid_until = time.monotonic() + AVOID_SECONDS if outcome.queue_unavailable else -math.inf
             if "again" in outcome.body:
                 self.honors_keys = True
             return outcome

@@ -9,7 +9,7 @@ from urllib.parse import quote, urlencode
 from . import _calls
 from ._backlog import REMEMBERED_SECONDS
 from ._failover import Call, Cluster, Response, Steps, generate_key, log
-from ._queue import Waiter
+from ._queue import Waiter, cost_of
 from ._types import Amounts, Error, Key, OutcomeUnknownError, Queue, RequestError, Result, UnavailableError
 
 MAX_RENEWAL_TTL = 1800.0
@@ -42,7 +42,7 @@ class Ledger:
         path = _calls.bucket_path(limit, key, cost, {**(amounts or {}), "ttl": f"{ttl:.3f}s"})
         self._reserve = Call("reserve", path, ("id",), key=idempotency_key)
         self._timeout = timeout
-        self._waiter = None if queue is None else Waiter(cluster, limit, self._reserve, queue)
+        self._waiter = None if queue is None else Waiter(cluster, limit, key, self._reserve, queue)
         self._key: Key = dict(key) if isinstance(key, Mapping) else key
         self._estimate = dict(amounts or {"used": 1 if cost is None else cost})
         self._renewal_ttl = min(ttl, MAX_RENEWAL_TTL)
@@ -77,7 +77,7 @@ class Ledger:
             attempt = partial(_calls.reserve, self._cluster, self._limit, self._reserve, self._estimate)
             self.result = yield from (attempt() if self._timeout is None else _calls.poll(attempt, self._timeout))
         else:
-            self.result = yield from self._waiter.wait(self._timeout, self._estimate)
+            self.result = yield from self._waiter.wait(self._timeout, cost_of(None, self._estimate), self._estimate)
         if self.result.allowed:
             self._id = self.result.body.get("id", "")
 
@@ -144,6 +144,9 @@ class Ledger:
             self.rejection = error if isinstance(error, RequestError) else None
             fate = "may be" if isinstance(error, OutcomeUnknownError) else "is probably"
             log.error("usage of %s %s lost: %s: %s", self._limit, fate, self._rest, error)
+        finally:
+            if self._waiter:
+                self._waiter.settled()
 
     def settle_later(self, cause: object) -> None:
         if self._charging and not self._cluster.honors_keys:

@@ -1,4 +1,4 @@
-"""Waits in the nodes' queue for a bucket, and pauses that queue."""
+"""Waits in the nodes' queue for a bucket, pauses that queue, and reports to it."""
 
 import math
 import random
@@ -11,7 +11,9 @@ from typing import SupportsFloat
 
 from . import _calls
 from ._failover import SILENT, Call, Cluster, Failure, Node, Response, Steps, generate_key
-from ._types import Key, Queue, RequestError, Result, UnavailableError
+from ._scheduler import Job, LineID, Scheduler
+from ._types import Amounts, Key, Queue, RequestError, Result, UnavailableError
+from ._wakeup import Hold, Wakeup
 
 MAX_WAIT = 600.0  # of one request, and of a pause
 GRACE_SECONDS = 5.0  # for the response, after the wait has ended
@@ -47,53 +49,90 @@ def _has_no_queues(response: Response) -> bool:
     return response.status == 404 and response.detail.startswith("nothing is at this path")
 
 
+def cost_of(cost: int | None, amounts: Amounts | None) -> float:
+    """Returns the largest amount, because only the nodes know which one the queue's limit counts. They also reject invalid ones."""
+    return max(amount for amount in (1, cost, *(amounts or {}).values()) if isinstance(amount, int))
+
+
+def _held_denial(limit: str, seconds: float) -> Result:
+    """Returns the result of a job that no node has seen."""
+    seconds = max(1.0, seconds)
+    headers = {"Retry-After": str(math.ceil(seconds)), "X-RateLimit-Reason": "rate_limited"}
+    return Result(False, reason="rate_limited", limit=limit, retry_after=seconds, headers=headers)
+
+
 class Waiter:
     """A take or reservation that waits for its turn. It never fails open, which would release all waiters at once."""
 
-    def __init__(self, cluster: Cluster, limit: str, call: Call, queue: Queue) -> None:
+    def __init__(self, cluster: Cluster, limit: str, key: Key, call: Call, queue: Queue) -> None:
         self._cluster, self._limit = cluster, limit
         self._call = call
         self._headers = _headers(queue)
+        bucket = f"{queue.get('limit') or ''}\n{_calls.bucket_path(limit, key)}"
+        self._line = LineID(queue.get("priority") or "normal", queue.get("tenant") or "", bucket)
+        self._scheduler: Scheduler  # of the process or loop that waits
         self._nodes = deque(cluster.nodes)  # the next to ask is first
         self._older: dict[Node, float] = {}  # nodes without queues, and when to ask them again
 
-    def wait(self, timeout: float | None, amounts: Iterable[str] = ()) -> Steps[Result]:
+    def wait(self, timeout: float | None, cost: float, amounts: Iterable[str] = ()) -> Steps[Result]:
         """`amounts` are the names in a reservation's estimate."""
         self._call.key = self._call.key or generate_key()
-        result = None
+        self._scheduler = self._cluster.locals.current().scheduler
+        wakeup, result = Wakeup(), None
+        job = Job(self._line, cost, math.inf if timeout is None else time.monotonic() + timeout, wakeup.wake)
+        self._scheduler.add(job, time.monotonic())
         try:
-            result = yield from self._retry(math.inf if timeout is None else time.monotonic() + timeout)
+            result = yield from self._retry(job, wakeup)
             return result
         finally:
+            self._scheduler.remove(job, granted=bool(result))
             if not result and self._call.has_generated_key:
                 self._abandon(amounts)
 
-    def _retry(self, deadline: float) -> Steps[Result]:
+    def settled(self) -> None:
+        """Tells the jobs that are held that the reservation has ended."""
+        self._scheduler.settled(self._line, time.monotonic())
+
+    def _retry(self, job: Job, wakeup: Wakeup) -> Steps[Result]:
+        result, outage = None, ""  # of the latest attempt
         while True:
-            try:
-                response = yield from self._ask(deadline)
-                if response.status == 409 and self._call.has_generated_key:
-                    self._replace_key()
-                    raise UnavailableError("a grant was undone, as it could not be delivered")
-                if response.status == 429 and "allowed" not in response.body:
-                    raise UnavailableError("status 429 without a decision")
-            except UnavailableError as error:
-                left = deadline - time.monotonic()
-                if not left > 0:
-                    self._cluster.complain(f"queued requests are rejected: {error}")
-                    return Result(False, degraded=True, limit=self._limit, retry_after=1.0)
-                yield min(left, random.uniform(OUTAGE_SECONDS / 5, OUTAGE_SECONDS))
+            state, seconds = self._scheduler.check(job, time.monotonic())
+            if state == "ended":
+                break
+            if state == "held":
+                yield Hold(wakeup, seconds)
                 continue
-            result = _calls.decision(self._limit, response)
-            if (delay := _calls.retry_delay(result, deadline)) is None:
-                return result
-            yield delay
+            try:
+                result = yield from self._attempt(job.deadline)
+                delay = _calls.retry_delay(result, job.deadline)
+            except UnavailableError as error:
+                result, outage = Result(False, degraded=True, limit=self._limit, retry_after=1.0), str(error)
+                left = job.deadline - time.monotonic()
+                delay = min(left, random.uniform(OUTAGE_SECONDS / 5, OUTAGE_SECONDS)) if left > 0 else None
+            if delay is None:
+                break
+            self._scheduler.retry(job, time.monotonic(), delay)
+        if result is None:
+            return _held_denial(self._limit, seconds)
+        if result.degraded:
+            self._cluster.complain(f"queued requests are rejected: {outage}")
+        return result
+
+    def _attempt(self, deadline: float) -> Steps[Result]:
+        response = yield from self._ask(deadline)
+        if response.status == 409 and self._call.has_generated_key:
+            self._replace_key()
+            raise UnavailableError("a grant was undone, as it could not be delivered")
+        if response.status == 429 and "allowed" not in response.body:
+            raise UnavailableError("status 429 without a decision")
+        return _calls.decision(self._limit, response)
 
     def _ask(self, deadline: float) -> Steps[Response]:
-        """Returns the first response of a node with queues. If only older nodes respond, it polls once."""
+        """Returns the first response of a node that serves the queue. If only older nodes respond, it polls once."""
         causes = []
         cut_off = False  # a node has held the wait, so polling would bypass its queue
-        for node in sorted(self._nodes, key=Node.failed_recently):
+        declined = None  # by a node that cannot serve the queue
+        for node in sorted(self._nodes, key=Node.avoided):
             if time.monotonic() < self._older.get(node, -math.inf):
                 continue
             self._older.pop(node, None)
@@ -106,18 +145,22 @@ class Waiter:
             self._call.in_doubt = before or (outcome.sent if isinstance(outcome, Failure) else outcome.body.get("reason") == "undecided")
             if isinstance(outcome, Failure):
                 causes.append(f"{node.origin}: {outcome.cause}")
-                cut_off |= time.monotonic() >= held_at and outcome is not SILENT and (outcome.sent or not node.failed_recently())
+                cut_off |= time.monotonic() >= held_at and outcome is not SILENT and (outcome.sent or not node.avoided())
                 if time.monotonic() > deadline + OUTAGE_SECONDS:  # the margin lets a timeout of 0 get past a stopped node
                     break
             elif _has_no_queues(outcome):
                 self._older[node] = time.monotonic() + RECHECK_SECONDS
+            elif outcome.queue_unavailable:
+                declined = outcome
             else:
                 self._call.strict = "x-ratelimit-timeout" in outcome.headers
                 return outcome
         else:
-            if self._older and not cut_off:
+            if self._older and not cut_off and not declined:
                 self._call.only = tuple(node for node in self._cluster.nodes if node in self._older)
                 return (yield from self._cluster.send(self._call))
+        if declined:
+            return declined
         raise UnavailableError("no rate limiter node is available: " + "; ".join(causes))
 
     def _abandon(self, amounts: Iterable[str]) -> None:
@@ -134,23 +177,35 @@ class Waiter:
         self._call.in_doubt = False
 
 
-def wait(cluster: Cluster, limit: str, call: Call, timeout: float, queue: Queue | None) -> Steps[Result]:
+def wait(cluster: Cluster, limit: str, key: Key, call: Call, cost: float, timeout: float, queue: Queue | None) -> Steps[Result]:
     if queue is None:
         return _calls.poll(lambda: _calls.decide(cluster, limit, replace(call)), timeout)
-    return Waiter(cluster, limit, call, queue).wait(timeout)
+    return Waiter(cluster, limit, key, call, queue).wait(timeout, cost)
 
 
 def pause(cluster: Cluster, limit: str, key: Key, duration: float) -> Steps[float]:
     if not isinstance(duration, SupportsFloat):
         raise TypeError(f"duration must be a number of seconds, not {type(duration).__name__}; parse a Retry-After header first")
     call = Call("pause", _calls.bucket_path(limit, key), ("paused_for_ms",), {"X-RateLimit-Wait": f"{_milliseconds(duration)}ms"})
+    return (yield from cluster.locals.current().gate.run(_control(cluster, call))) / 1000
+
+
+def report_remaining(cluster: Cluster, limit: str, key: Key, remaining: float) -> Steps[int]:
+    if not isinstance(remaining, SupportsFloat) or not math.isfinite(remaining):
+        raise TypeError("remaining must be a finite number of tokens; parse the provider's header first")
+    call = Call("report", _calls.bucket_path(limit, key), ("lowered_by",), {"X-RateLimit-Remaining": str(math.floor(remaining))})
+    return int((yield from cluster.locals.current().gate.run(_control(cluster, call))))
+
+
+def _control(cluster: Cluster, call: Call) -> Steps[float]:
+    """Makes a call that concerns a queue as a whole. Returns the field that it expects, or 0 if only older nodes respond."""
     causes = []
-    for node in sorted(cluster.nodes, key=Node.failed_recently):
+    for node in sorted(cluster.nodes, key=Node.avoided):
         outcome = yield from cluster.send_held(node, call, GRACE_SECONDS)
         if isinstance(outcome, Failure):
             causes.append(f"{node.origin}: {outcome.cause}")
         elif outcome.status < 300:
-            return float(outcome.body["paused_for_ms"]) / 1000
+            return float(outcome.body[call.expect[0]])
         elif not _has_no_queues(outcome):
             raise outcome.error()
     if len(causes) == len(cluster.nodes):

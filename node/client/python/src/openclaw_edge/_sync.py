@@ -24,10 +24,13 @@ from ._guard import Guard, RequestKey, Rule
 from ._ledger import EXIT_SECONDS, BaseReservation, Ledger
 from ._liveness import SilentError
 from ._request import Request
+from ._scheduler import DEFAULT_MAX_WAITS
 from ._stream import CUT_SHORT, DRAIN_SECONDS, Relay, Stream
 from ._types import Amounts, Key, Queue, Result, UnavailableError, Usage
+from ._wakeup import Hold
 
 MAX_IDLE_CONNECTIONS = 128
+MAX_IDLE_WAITS = 16  # connections for waits
 
 _Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)  # select fails on high file descriptors
 
@@ -63,10 +66,11 @@ def _disconnect_on(cancel: threading.Event, sock: socket.socket) -> Iterator[Non
 class Pool:
     """Connections to one node. The deque's atomic operations make it safe for threads without a lock that a fork could leave held."""
 
-    def __init__(self, origin: str, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, origin: str, tls: ssl.SSLContext | None, max_idle: int = MAX_IDLE_CONNECTIONS) -> None:
         url = urlsplit(origin)
+        self._max_idle = max_idle
         self._address = url.netloc
-        self._tls = (tls or ssl.create_default_context()) if url.scheme == "https" else None
+        self.tls = (tls or ssl.create_default_context()) if url.scheme == "https" else None
         self._idle: deque[tuple[http.client.HTTPConnection, int, float]] = deque()  # with the process that owns it, and its expiry
 
     def send(self, send: Send, cancel: threading.Event | None = None) -> Response | Failure:
@@ -92,7 +96,7 @@ class Pool:
                 content = response.read(MAX_BODY)
                 if response.length:
                     raise http.client.IncompleteRead(content)
-                keep = response.isclosed() and not response.will_close and len(self._idle) < MAX_IDLE_CONNECTIONS
+                keep = response.isclosed() and not response.will_close and len(self._idle) < self._max_idle
                 return Response.parse(response.status, {name.lower(): value for name, value in response.getheaders()}, content)
         except SilentError:
             return SILENT
@@ -108,8 +112,8 @@ class Pool:
                 connection.close()
 
     def _new_connection(self, timeout: float) -> http.client.HTTPConnection:
-        if self._tls:
-            return http.client.HTTPSConnection(self._address, timeout=timeout, context=self._tls)
+        if self.tls:
+            return http.client.HTTPSConnection(self._address, timeout=timeout, context=self.tls)
         return http.client.HTTPConnection(self._address, timeout=timeout)
 
     def _take_idle(self) -> http.client.HTTPConnection | None:
@@ -141,6 +145,8 @@ def run(steps: Steps[T], send: Callable[[Send], Response | Failure], cancel: thr
                 return result
             if isinstance(step, Send):
                 outcome = send(step)
+            elif isinstance(step, Hold):
+                step.wakeup.sleep(step.seconds, cancel)
             elif (cancel or threading.Event()).wait(step):
                 raise CancelledError
 
@@ -163,6 +169,7 @@ class Client:
     token: the API token. The default is the first value of OPENCLAW_API_TOKEN.
     timeout: seconds to wait for each node. At its default, a call waits longer if a strict limit needs that.
     tls: the settings for https nodes. The default trusts the system's certificate authorities.
+    max_waits: the most queued calls that wait on the nodes, each with a connection. The others wait in memory.
     """
 
     def __init__(
@@ -173,10 +180,12 @@ class Client:
         token: str | None = None,
         timeout: float = 0.25,
         tls: ssl.SSLContext | None = None,
+        max_waits: int = DEFAULT_MAX_WAITS,
     ) -> None:
-        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls))
+        self._cluster = Cluster(nodes, on_failure, token, timeout, partial(run_unpooled, tls), max_waits)
         self._pools = {node.origin: Pool(node.origin, tls) for node in self._cluster.nodes}
-        for pool in self._pools.values():
+        self._wait_pools = {origin: Pool(origin, pool.tls, MAX_IDLE_WAITS) for origin, pool in self._pools.items()}
+        for pool in (*self._pools.values(), *self._wait_pools.values()):
             weakref.finalize(self, pool.close)
 
     def decide_request(
@@ -250,11 +259,11 @@ class Client:
     ) -> Result:
         """Repeats a take until it is allowed. Returns the denial as soon as it cannot succeed within `timeout` seconds.
 
-        With `queue`, it waits for its turn on the nodes instead of polling, and never fails open.
+        With `queue`, it waits for its turn on the nodes instead of polling, and never fails open. Beyond `max_waits`, it waits in memory.
         Raises concurrent.futures.CancelledError if `cancel` is set.
         """
         call = _calls.take_call(limit, key, cost, _calls.sized(amounts, capacity, refill_rate), idempotency_key)
-        return self._run(_queue.wait(self._cluster, limit, call, timeout, queue), cancel)
+        return self._run(_queue.wait(self._cluster, limit, key, call, _queue.cost_of(cost, amounts), timeout, queue), cancel)
 
     def pause(self, limit: str, key: Key, duration: float) -> float:
         """Holds a bucket's queue for `duration` seconds, at most 600, as after a provider's 429. Plain takes are not held.
@@ -262,6 +271,14 @@ class Client:
         Returns the seconds left of the pause that ends last, or 0 if the nodes are too old to have queues.
         """
         return self._run(_queue.pause(self._cluster, limit, key, duration))
+
+    def report_remaining(self, limit: str, key: Key, remaining: float) -> int:
+        """Lowers a bucket to the tokens that a provider says are left. It never raises the bucket, and can be repeated.
+
+        A negative figure, such as the provider's minus some headroom, puts the bucket into debt.
+        Returns the tokens by which the bucket was lowered, or 0 if the nodes are too old for reports.
+        """
+        return self._run(_queue.report_remaining(self._cluster, limit, key, remaining))
 
     def reserve(
         self,
@@ -297,10 +314,15 @@ class Client:
         return self._run(_calls.usage(self._cluster, limit, key))
 
     def close(self) -> None:
-        """Settles open streams, waits up to five seconds for calls that are being retried, and closes the idle connections."""
+        """Settles open streams, waits up to five seconds for calls that are being retried, and closes the idle connections.
+
+        Queued calls that wait in memory are denied.
+        """
+        for local in self._cluster.locals.of_process():
+            local.scheduler.end_held()
         _settle_open(self)
         self._cluster.backlog.wait()
-        for pool in self._pools.values():
+        for pool in (*self._pools.values(), *self._wait_pools.values()):
             pool.close()
 
     def __enter__(self) -> Self:
@@ -310,7 +332,8 @@ class Client:
         self.close()
 
     def _send(self, send: Send, cancel: threading.Event | None = None) -> Response | Failure:
-        return self._pools[send.origin].send(send, cancel)
+        pools = self._wait_pools if send.waits else self._pools
+        return pools[send.origin].send(send, cancel)
 
     def _run(self, steps: Steps[T], cancel: threading.Event | None = None) -> T:
         if cancel is None:
@@ -358,6 +381,8 @@ class Reservation(BaseReservation):
         if self._ledger.release() and self._ledger.held:
             self._ended.set()
             self._worker.join(EXIT_SECONDS)
+            while self._worker.is_alive() and self._client._cluster.locals.current().gate.draining:
+                self._worker.join(EXIT_SECONDS)
             if self._worker.is_alive():
                 self._ledger.warn_unsettled("no node has responded in time")
                 self._client._cluster.backlog.add(self._check_done)  # so that close and the interpreter's exit wait for it

@@ -22,13 +22,16 @@ class FakeCall:
     """A call that a fake has received."""
 
     operation: str
-    """As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause or buckets."""
+    """As in the HTTP API: take, refund, reserve, renew, settle, charge, reset, pause, report or buckets."""
     limit: str
     """Of a renewal or settlement, that of its reservation."""
     key: str
     """Empty with named keys."""
     params: dict[str, str]
-    """Such as the cost, amounts, named keys and the application's own idempotency_key. A pause has a duration, such as "5000ms"."""
+    """Such as the cost, amounts, named keys and the application's own idempotency_key.
+
+    A pause has a duration, such as "5000ms", and a report has remaining.
+    """
     queue: dict[str, str] | None = None
     """The `queue` option of a take or reservation."""
 
@@ -81,9 +84,11 @@ class _Fake:
         path, _, query = send.target.replace("/v1/wait/", "/v1/", 1).partition("?")
         operation, limit, key, *_ = *map(unquote, path.split("/")[2:]), ""
         queue = {name: send.headers[header] for name, header in HEADERS.items() if header in send.headers}
-        call = FakeCall(operation, limit, key, dict(parse_qsl(query)), queue if send.hold and operation != "pause" else None)
+        call = FakeCall(operation, limit, key, dict(parse_qsl(query)), queue if send.waits else None)
         if operation == "pause":
             call.params["duration"] = send.headers["X-RateLimit-Wait"]
+        if operation == "report":
+            call.params["remaining"] = send.headers["X-RateLimit-Remaining"]
         own_key = dict(parse_qsl((send.body or b"").decode())).get("idempotency_key") or send.headers.get("Idempotency-Key")
         if own_key and not own_key.startswith(GENERATED):
             call.params["idempotency_key"] = own_key
@@ -92,6 +97,8 @@ class _Fake:
             return Response(503, {}, {"detail": "the fake was told to fail, so nothing was counted"})
         if operation == "pause":
             return Response(200, {}, {"paused_for_ms": int(call.params["duration"].removesuffix("ms"))})
+        if operation == "report":
+            return Response(200, {}, {"lowered_by": 0})
         description = send.headers.get("X-RateLimit-Request", "")
         if detail := _fault(call, description):
             return Response(400, {}, {"detail": detail})

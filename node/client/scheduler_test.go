@@ -1,0 +1,113 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+const highRank, normalRank, lowRank = 0, 1, 2
+
+// bench is a scheduler and its jobs, at a time that the test sets.
+type bench struct {
+	*scheduler
+	now  time.Time
+	jobs []*queuedJob
+}
+
+func newBench(places int) *bench {
+	return &bench{scheduler: newScheduler(places), now: time.Unix(1e9, 0)}
+}
+
+// arrive adds jobs that can wait for an hour, and returns them.
+func (b *bench) arrive(count int, tenant string, rank int, cost float64) []*queuedJob {
+	for range count {
+		j := &queuedJob{id: lineID{tenant: tenantID{tenant, rank}}, cost: cost, deadline: b.now.Add(time.Hour)}
+		b.add(j, b.now)
+		b.jobs = append(b.jobs, j)
+	}
+	return b.jobs[len(b.jobs)-count:]
+}
+
+// placed returns the positions of the jobs that have a place.
+func (b *bench) placed() (positions []int) {
+	for i, j := range b.jobs {
+		if j.state == jobPlaced {
+			positions = append(positions, i)
+		}
+	}
+	return positions
+}
+
+func TestEachPriorityLeavesPlacesForTheNext(t *testing.T) {
+	for places, want := range map[int][3][2]int{96: {{16, 48}, {24, 56}, {32, 64}}, 3: {{0, 1}, {0, 1}, {1, 2}}, 1: {{0, 1}, {0, 1}, {0, 1}}} {
+		for i, rank := range []int{lowRank, normalRank, highRank} {
+			b := newBench(places)
+			b.arrive(100, "", rank, 1)
+			for tenant := range 100 {
+				b.arrive(1, fmt.Sprint(tenant), rank, 1)
+			}
+			if got := [2]int{b.furtherOpen, b.firstOpen}; got != want[i] {
+				t.Errorf("rank %d has %v of %d places, want %v", rank, got, places, want[i])
+			}
+		}
+	}
+}
+
+func TestTenantsShareAPlaceByCost(t *testing.T) {
+	b := newBench(1)
+	b.arrive(100, "small", normalRank, 1)
+	b.arrive(100, "large", normalRank, 10)
+	served := map[string]float64{}
+	for turn := range 80 {
+		if turn == 55 {
+			b.arrive(100, "late", normalRank, 1)
+		}
+		j := b.jobs[b.placed()[0]]
+		served[j.id.tenant.name] += j.cost
+		b.remove(j, true)
+	}
+	if got := fmt.Sprint(served); got != "map[large:70 late:11 small:62]" {
+		t.Error(got)
+	}
+}
+
+func TestADeniedLineSendsOnlyItsFirstJob(t *testing.T) {
+	b := newBench(96)
+	jobs := b.arrive(3, "acme", normalRank, 1)
+	expect := func(when string, want ...int) {
+		if got := b.placed(); !slices.Equal(got, want) {
+			t.Fatalf("%s, the jobs %v have places, want %v", when, got, want)
+		}
+	}
+	for _, j := range slices.Backward(jobs) {
+		b.retry(j, b.now, time.Second)
+	}
+	b.arrive(1, "globex", normalRank, 1)
+	expect("after the denials", 3)
+	b.now = b.now.Add(time.Second)
+	b.check(jobs[0], b.now)
+	expect("after Retry-After", 0, 3)
+	b.retry(jobs[0], b.now, time.Second)
+	b.settled(lineID{tenant: tenantID{"acme", lowRank}}, b.now)
+	expect("after a settlement", 0, 3)
+	b.retry(jobs[0], b.now, time.Second)
+	if _, wait := b.check(jobs[0], b.now); wait != quickestRetry {
+		t.Error("while the settlement travels, the line waits for", wait)
+	}
+}
+
+func TestManyHeldJobsLeaveNothingBehind(t *testing.T) {
+	b := newBench(96)
+	b.arrive(50_000, "", normalRank, 1)
+	for tenant := range 50_000 {
+		b.arrive(1, fmt.Sprint(tenant), normalRank, 1)
+	}
+	for _, j := range b.jobs {
+		b.remove(j, false)
+	}
+	if len(b.lines)+len(b.tenants)+b.firstOpen+b.furtherOpen != 0 {
+		t.Error(len(b.lines), len(b.tenants), b.firstOpen, b.furtherOpen)
+	}
+}

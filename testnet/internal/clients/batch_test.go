@@ -1,0 +1,170 @@
+package clients
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/openclaw/edge/testnet/process"
+)
+
+const batchConfig = `
+version: 1
+api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
+keys: {model: {header: X-Model}, org: {header: X-Org}}
+limits:
+  - {name: batch, key: model, capacity: %d, window: lifetime}
+  - {name: closed, key: model, capacity: 0}
+  - {name: provider, key: model, capacity: 1000, refill_rate: 1000}
+  - {name: own, key: org, capacity: 1, in_flight: true}
+groups:
+  llm: [provider, own]
+`
+
+// batch is a driver with 256 open files, and a node that it calls without a proxy.
+type batch struct {
+	*driver
+	t    *testing.T
+	node *process.Node
+}
+
+// eachBatch runs a subtest for one driver after the other. The limit named batch has the given capacity.
+func eachBatch(t *testing.T, capacity func(driver string) int, test func(t *testing.T, b *batch, capacity int)) {
+	if testing.Short() {
+		t.Skip("starts real processes")
+	}
+	for name, command := range drivers {
+		t.Run(name, func(t *testing.T) {
+			requireProgram(t, command[0])
+			n := process.Start(t, process.Options{Config: fmt.Sprintf(batchConfig, capacity(name)), Env: []string{"OPENCLAW_API_TOKEN=" + token}})
+			n.Ready(patience)
+			limited := append([]string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh"}, command...)
+			b := &batch{startDriver(t, limited, nil), t, n}
+			defer b.stop(t)
+			b.call(object{"op": "new", "nodes": []string{"http://" + n.HTTP}, "on_failure": "open", "timeout_ms": 20_000}, nil)
+			test(t, b, capacity(name))
+		})
+	}
+}
+
+func (b *batch) call(line, want object) object {
+	b.t.Helper()
+	b.send(b.t, line)
+	got := b.receive(b.t)
+	expect(b.t, fmt.Sprint(line["op"]), got, want)
+	return got
+}
+
+// start begins scopes that can wait for ten minutes.
+func (b *batch) start(line object) {
+	line["op"], line["deadline_ms"], line["ttl_ms"] = "start", 600_000, 600_000
+	b.call(line, nil)
+}
+
+// awaitEnded returns the labels of the jobs that were served, once so many have ended. None may have failed.
+func (b *batch) awaitEnded(jobs int) (served []string) {
+	b.t.Helper()
+	var got object
+	b.node.Eventually(3*patience, fmt.Sprint(jobs, " jobs end"), func() bool {
+		time.Sleep(100 * time.Millisecond) // the reply may be long
+		got = b.call(object{"op": "progress"}, object{"denied": 0.0, "errors": 0.0})
+		return got["ended"].(float64) >= float64(jobs)
+	})
+	for _, label := range got["served"].([]any) {
+		served = append(served, label.(string))
+	}
+	return served
+}
+
+// hold makes a reservation, and returns a function that releases it.
+func (b *batch) hold(bucket string, cost int) (release func()) {
+	var reserved struct{ ID string }
+	_, body, err := b.node.Do(http.MethodPost, fmt.Sprintf("/v1/reserve/%s?ttl=10m&cost=%d", bucket, cost), token)
+	if err != nil || json.Unmarshal(body, &reserved) != nil || reserved.ID == "" {
+		b.t.Fatalf("%s, %v", body, err)
+	}
+	return func() {
+		if status := b.node.Post("/v1/settle/" + url.PathEscape(reserved.ID) + "?used=0"); status != http.StatusOK {
+			b.t.Fatal("a settlement got", status)
+		}
+	}
+}
+
+func (b *batch) awaitWaiters(want float64) {
+	b.node.Eventually(patience, fmt.Sprint(want, " waits are open"), func() bool { return b.node.Metric(`openclaw_waiters{bucket="batch"}`) == want })
+}
+
+func TestABatchWaitsInTheClient(t *testing.T) { runBatch(t, 500, 500) }
+
+func TestABatchOf10000WaitsInTheClient(t *testing.T) {
+	if os.Getenv("OPENCLAW_LONG") == "" {
+		t.Skip("it runs 32,000 jobs; set OPENCLAW_LONG=1")
+	}
+	runBatch(t, 10_000, 2_000)
+}
+
+// runBatch queues jobs for 50 tenants while the test holds all tokens, and then an urgent job. The blocking client needs a thread for each.
+func runBatch(t *testing.T, jobs, threads int) {
+	const tenants, further = 50, 24
+	capacity := func(driver string) int {
+		if strings.HasSuffix(driver, "-sync") {
+			return threads + 1
+		}
+		return jobs + 1
+	}
+	eachBatch(t, capacity, func(t *testing.T, b *batch, total int) {
+		releaseOne, releaseRest := b.hold("batch/m", 1), b.hold("batch/m", total-1)
+		for i := range tenants {
+			tenant := fmt.Sprint("tenant", i)
+			b.start(object{"limit": "batch", "key": "m", "count": total / tenants, "label": tenant, "queue": object{"tenant": tenant}})
+		}
+		b.awaitWaiters(tenants + further)
+		b.start(object{"limit": "batch", "key": "m", "count": 1, "label": "urgent", "queue": object{"priority": "high"}})
+		b.awaitWaiters(tenants + further + 1)
+		releaseOne()
+		if served := b.awaitEnded(1); !slices.Equal(served, []string{"urgent"}) {
+			t.Fatal("the first token went to", served)
+		}
+
+		began := time.Now()
+		releaseRest()
+		b.call(object{"op": "load", "limit": "closed", "key": "m", "count": 300, "concurrency": 300}, object{"denied": 300.0})
+		served := b.awaitEnded(total)
+		t.Logf("%d jobs were served in %v", len(served), time.Since(began))
+		var bucket struct{ Used, Reserved int }
+		b.node.Eventually(patience, "every settlement arrives", func() bool {
+			return b.node.Get("/v1/buckets/batch/m", &bucket) && bucket.Used == total && bucket.Reserved == 0
+		})
+	})
+}
+
+func TestATenantsOwnSlotKeepsItsOrderAndHoldsUpNobodyElse(t *testing.T) {
+	const jobs = 30
+	const slack = 5 // goroutines and threads may reach the client in another order than they were started in
+	eachBatch(t, func(string) int { return 1 }, func(t *testing.T, b *batch, _ int) {
+		start := func(org, label string) {
+			queue := object{"limit": "provider", "tenant": org}
+			b.start(object{"limit": "llm", "keys": object{"org": org, "model": "m"}, "count": 1, "label": label, "work_ms": 20, "queue": queue})
+		}
+		release := b.hold("own/acme", 1)
+		for i := range jobs {
+			start("acme", strconv.Itoa(i))
+		}
+		start("globex", "other")
+		b.awaitEnded(1)
+		release()
+		served := b.awaitEnded(jobs + 1)[1:]
+		for i := range jobs {
+			if at := slices.Index(served, strconv.Itoa(i)); at < i-slack || at > i+slack {
+				t.Fatal("the order is", served)
+			}
+		}
+	})
+}
