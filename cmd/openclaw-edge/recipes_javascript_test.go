@@ -25,7 +25,9 @@ func TestJavaScriptRecipes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		config = append(config, regexp.MustCompile(`  - \{name: (login-account|provider).*\n`).Find(guide)...)
+		for _, limit := range regexp.MustCompile(`  - \{name: (login-account|provider).*\n`).FindAll(guide, -1) {
+			config = append(config, limit...)
+		}
 	}
 	token := "OPENCLAW_API_TOKEN=" + apiToken
 	n := process.Start(t, process.Options{Region: "eu", Node: "edge-1", Binary: process.Command(t, "openclaw-edge"), Config: string(config), Env: []string{token}})
@@ -39,6 +41,8 @@ func TestJavaScriptRecipes(t *testing.T) {
 		cmd.Env = append(os.Environ(), token, "OPENCLAW_TEST_NODE=http://"+n.HTTP)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%v\n%s", err, out)
+		} else {
+			t.Logf("%s", out)
 		}
 	}
 	t.Run("libraries", func(t *testing.T) { runIn(t, recipes) })

@@ -1,8 +1,8 @@
-# TestJavaScriptRecipes appends the limits login-account and provider from their guides.
+# TestJavaScriptRecipes appends the limits login-account, provider-tokens and provider-requests from their guides.
 version: 1
 api: {token_env: OPENCLAW_API_TOKEN, require_token: true}
 keys: {user: {header: X-User-ID}, org: {header: X-Org}}
-groups: {site: [per-ip, orders, home], chat: [tokens, money, gpu]}
+groups: {site: [per-ip, orders, home], chat: [tokens, money, gpu], provider: [provider-tokens, provider-requests]}
 limits:
   - {name: per-ip, key: ip, capacity: 1000, refill_rate: 1/d}
   - {name: orders, key: user, capacity: 2, refill_rate: 1/d, when: {path: [/orders, /mcp]}}
