@@ -72,11 +72,13 @@ func (b *batch) start(line object) {
 func (b *batch) awaitEnded(jobs int) (served []string) {
 	b.t.Helper()
 	var got object
-	b.node.Eventually(3*patience, fmt.Sprint(jobs, " jobs end"), func() bool {
-		time.Sleep(100 * time.Millisecond) // the reply may be long
-		got = b.call(object{"op": "progress"}, object{"denied": 0.0, "errors": 0.0})
-		return got["ended"].(float64) >= float64(jobs)
-	})
+	for ended := 0.0; ended < float64(jobs); ended = got["ended"].(float64) {
+		b.node.Eventually(patience, fmt.Sprintf("more than %v of %d jobs end", ended, jobs), func() bool {
+			time.Sleep(250 * time.Millisecond) // the reply may be long
+			got = b.call(object{"op": "progress"}, object{"denied": 0.0, "errors": 0.0})
+			return got["ended"].(float64) > ended
+		})
+	}
 	for _, label := range got["served"].([]any) {
 		served = append(served, label.(string))
 	}

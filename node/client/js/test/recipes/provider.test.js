@@ -79,7 +79,7 @@ test("the provider's remaining tokens and requests lower the buckets", options, 
 });
 
 /**
- * Runs 20 workers for two minutes against a provider with a bucket of 100,000 tokens per minute, whose calls take a second and use 400 tokens.
+ * Runs 40 workers for two minutes against a provider with a bucket of 100,000 tokens per minute, whose calls take a second and use 400 tokens.
  * `other` is the share of the limit that another program takes. The bucket then starts at a fifth, as it would be after a few minutes.
  */
 async function measure(t, { kind, other = 0, reports = true }) {
@@ -112,7 +112,7 @@ async function measure(t, { kind, other = 0, reports = true }) {
     return { headers, used: 400 };
   });
   const signal = AbortSignal.timeout(125_000);
-  await Promise.all(Array.from({ length: 20 }, async (_, worker) => {
+  await Promise.all(Array.from({ length: 40 }, async (_, worker) => {
     while (!signal.aborted) await chat("Is this review positive?", { tenant: `t${worker % 4}`, signal }).catch(() => sleep(100));
   }));
   const shares = minutes.slice(0, 2).map((tokens) => tokens / limit);
