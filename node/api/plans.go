@@ -83,7 +83,7 @@ type Usage struct {
 	Limits    []Used     `json:"limits"`
 
 	Shared []Used `json:"shared,omitempty"` // limits with a global key, which all customers share
-	Why    string `json:"why,omitempty"`    // one sentence on why requests are denied; "": they are not
+	Why    string `json:"why,omitempty"`    // a sentence for each block and limit that denies requests; "": they are not
 
 	Chains []Chain            `json:"chains,omitempty"`
 	TopUps map[string][]TopUp `json:"latest_top_ups,omitempty"` // by limit, up to ten of the current window, newest first

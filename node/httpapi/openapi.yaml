@@ -931,7 +931,7 @@ paths:
                   shared: {type: array, items: {$ref: "#/components/schemas/Used"}, description: "Limits with a global key, which all customers share."}
                   chains: {type: array, items: {$ref: "#/components/schemas/Chain"}}
                   latest_top_ups: {type: object, additionalProperties: *topUps, description: "By limit, up to ten top-ups of the current window, newest first."}
-                  why: {type: string, description: One sentence on why requests are denied. Absent if they are allowed. Its wording may change.}
+                  why: {type: string, description: A sentence for each block and limit that denies requests. Absent if they are allowed. Its wording may change.}
         default: *error
   /v1/limits:
     get:

@@ -50,13 +50,15 @@ func (c chain) balance() (b api.Chain) {
 	return b
 }
 
+func (c chain) name() string { return strings.Join(c.balance().Quotas, ", then ") + c[0].scope() }
+
 // why explains the denial of a request to the first quota.
 func (c chain) why() string {
 	first := c[0]
 	if len(c) == 1 || first.Next.Blocked {
 		return first.why()
 	}
-	name := strings.Join(c.balance().Quotas, ", then ") + first.scope()
+	name := c.name()
 	left := func(k *Key) float64 { return (k.Numbers.Effective() - k.Bucket.Used).Tokens() }
 	switch {
 	case first.Next.Undecided:

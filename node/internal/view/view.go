@@ -2,7 +2,7 @@
 // format what it returns.
 //
 //	view.go    the state of one key in one limit
-//	why.go     the reason for a customer's denials, in one sentence
+//	why.go     the reasons for a customer's denials, in words
 //	chain.go   quotas that are spent in order, as one balance
 //	limits.go  the settings of limits, and the rankings of their keys
 //

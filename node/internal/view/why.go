@@ -2,6 +2,7 @@ package view
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,31 +12,61 @@ import (
 	"github.com/openclaw/edge/node/limiter"
 )
 
-// Why returns one sentence on why requests of these customers are denied, or "" if all limits allow the next one. Of several reasons it gives
-// the one that a request to all limits would get. A chain counts as one limit.
+// Why explains why requests of these customers are denied, or returns "" if all limits allow the next one. It has a sentence for each block,
+// and for each limit that is used up or denies. The first is the reason that a request to all limits would get. A chain counts as one limit.
 func Why(customers []api.Customer, keys []Key) string {
+	sentences := blocks(customers)
+	namesBlock := len(sentences) > 0
+	for _, c := range denying(chainsOf(keys)) {
+		if !c[0].Next.Blocked {
+			sentences = append(sentences, c.why())
+			continue
+		}
+		if !namesBlock {
+			sentences, namesBlock = append(sentences, c.why()), true
+		}
+		if b := c.balance(); b.Left == 0 && !b.Unlimited { // lifting the block would not be enough
+			sentences = append(sentences, "Nothing is left of "+c.name())
+		}
+	}
+	if len(sentences) == 0 {
+		return ""
+	}
+	return strings.Join(sentences, ". ") + "."
+}
+
+// blocks returns a sentence for each customer who is blocked.
+func blocks(customers []api.Customer) (sentences []string) {
 	for _, c := range customers {
 		switch {
 		case c.Blocked != "" && c.BlockedUntil != nil:
-			return fmt.Sprintf("%s is blocked until %s (%s).", c.Customer, instant(*c.BlockedUntil), c.Blocked)
+			sentences = append(sentences, fmt.Sprintf("%s is blocked until %s (%s)", c.Customer, instant(*c.BlockedUntil), c.Blocked))
 		case c.Blocked != "":
-			return fmt.Sprintf("%s is blocked (%s).", c.Customer, c.Blocked)
+			sentences = append(sentences, fmt.Sprintf("%s is blocked (%s)", c.Customer, c.Blocked))
 		case c.BlockedBy != "":
-			return fmt.Sprintf("%s is in the blocked network %s.", c.Customer, c.BlockedBy)
+			sentences = append(sentences, fmt.Sprintf("%s is in the blocked network %s", c.Customer, c.BlockedBy))
 		}
 	}
-	chains := chainsOf(keys)
+	return sentences
+}
+
+// denying returns the chains that would deny the next request, the tightest first.
+func denying(chains []chain) (all []chain) {
 	asks := make([]limiter.Ask, len(chains))
 	for i, c := range chains {
 		asks[i] = c[0].Next
 	}
 	tightest := limiter.Tightest(asks)
-	for i := range asks {
-		if tightest == &asks[i] && !tightest.Allowed {
-			return chains[i].why() + "."
+	for i, c := range chains {
+		switch {
+		case asks[i].Allowed:
+		case tightest == &asks[i]:
+			all = slices.Insert(all, 0, c)
+		default:
+			all = append(all, c)
 		}
 	}
-	return ""
+	return all
 }
 
 // why explains a denial.

@@ -110,3 +110,19 @@ func TestAnImportWarnsOfTwoSpellingsOfACustomer(t *testing.T) {
 		nodes[0].Want("POST /-/plans ip,blocked\n192.0.2.4,abuse\n192.0.2.5,abuse\n::ffff:192.0.2.4,no\n", `^200 .*"line 4: this is the customer of line 2 in another spelling`)
 	})
 }
+
+const twoQuotas = `
+limits:
+  - {name: domains, key: org, capacity: 1, window: lifetime}
+  - {name: emails, key: org, capacity: 50, window: month}
+  - {name: seats, key: org, capacity: 5, window: lifetime}`
+
+func TestWhyNamesEveryLimitThatIsUsedUp(t *testing.T) {
+	harness.Story(t, 1, twoQuotas, func(_ *memnet.Network, nodes []*harness.Operator) {
+		a := nodes[0]
+		a.OK("POST /v1/take/domains/acme", "POST /v1/take/emails/acme?cost=50", "POST /v1/take/seats/acme")
+		a.Want("GET /v1/usage?org=acme", `"why":"The quota domains is used up [^.]*\. The quota emails is used up [^.]*\."`)
+		a.OK("PUT /-/plans/org=acme?blocked=fraud")
+		a.Want("GET /v1/usage?org=acme", `"why":"org=acme is blocked \(fraud\)\. Nothing is left of domains\. Nothing is left of emails\."`)
+	})
+}
