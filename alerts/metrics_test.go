@@ -63,6 +63,7 @@ var labelValues = map[string]string{
 	"http_ignored_parameters_total operation": "`take`; `charge`; `credit`; `reset`; `reserve`; `settle`; `renew`",
 	"envoy_descriptors_total result":          "`ok`; `over_limit`; `credited`; `charged`",
 	"envoy_requests_total result":             "`ok`; `over_limit`",
+	"envoy_unlimited_requests_total reason":   "`no_rule` (no descriptor matches a rule); `exempt` (one matches, but its rule or a condition exempts the request)",
 	"envoy_unmatched_total missing":           "`domain`; `descriptor` (no rule matches); `limit`",
 	"redis_requests_total result":             "`ok`; `denied`; `unauthorized`; `error`",
 	"cluster_members state":                   "`alive`; `unreachable`",

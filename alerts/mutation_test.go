@@ -41,6 +41,8 @@ var survivor = map[string]string{
 	"OpenClawWatchdog: 1 is 1.5 (0)":                    "nobody reads its value",
 	"OpenClawWatchdog: 1 is 0.666667 (0)":               "the same",
 	"OpenClawTokenBucketEmpty: [30s] is 1s":             "the last sample has to do then",
+
+	`OpenClawEnvoyNoRuleMatches: reason="no_rule" is  (0)`: "the only other reason silences the alert",
 }
 
 // A rule that does not do what it says is worse than none. So each rule is removed, each number,

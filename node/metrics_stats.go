@@ -29,6 +29,9 @@ var (
 	descEvicted    = desc("token_bucket_evicted_total", "Buckets evicted from memory, by limit and reason.", "bucket", "reason")
 	descDrift      = desc("config_drift", "1 if the limit in this node's config file differs from the one that is active in the cluster.", "bucket")
 
+	descSpendable = desc("token_bucket_spendable_tokens", "Like openclaw_token_bucket_current_tokens, but including the quotas that follow the limit in a spending chain.", "bucket")
+	descExhausted = desc("token_bucket_exhausted_keys", "Number of keys that have no token left in the limit, nor in the rest of its spending chain. Not exported for a quota that follows another.", "bucket")
+
 	descMaxBuckets = desc("strict_max_buckets", "The max_buckets of a strict limit. With so many buckets in use, it denies new keys. Not exported in shadow mode or for concurrency limits.", "bucket")
 	descNoRoom     = desc("strict_no_room_total", "Requests that this node denied as the leader because a strict limit had reached max_buckets.", "bucket")
 
@@ -65,6 +68,10 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) { send(d, prometheus.GaugeValue, v, labels) }
 	counter := func(d *prometheus.Desc, v float64, labels ...string) { send(d, prometheus.CounterValue, v, labels) }
+	follows := map[string]bool{}
+	for _, l := range c.node.Limiter.InForce().All {
+		follows[l.Then] = true
+	}
 	for i := range s.Limits {
 		l := &s.Limits[i]
 		if !l.Quota { // otherwise it would look like refill that has stopped
@@ -77,6 +84,10 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(descDebt, l.Debt.Tokens(), l.Name)
 		gauge(descLive, float64(l.Live), l.Name)
 		gauge(descDry, float64(l.Dry), l.Name)
+		gauge(descSpendable, float64(l.SpendableTokens), l.Name)
+		if !follows[l.Name] {
+			gauge(descExhausted, float64(l.ChainDry), l.Name)
+		}
 		gauge(descLocked, float64(l.Locked), l.Name)
 		counter(descTakes, float64(l.Allowed), l.Name, "allowed")
 		counter(descTakes, float64(l.Rejected), l.Name, "rejected")

@@ -6,6 +6,7 @@ import (
 	"github.com/openclaw/edge/gossip"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/private"
 	"github.com/openclaw/edge/node/refill"
 )
 
@@ -59,9 +60,18 @@ func (n *Node) shown() api.Stats {
 		l := &l.Limits[i]
 		s.Limits[i] = api.LimitStats{Name: l.Name, Refill: l.OfferedRate, Allowed: l.Allowed + l.Overflow + l.Backup + l.Shadow,
 			Backup: l.Backup, Shadow: l.Shadow, Refused: l.Rejected, Live: l.Live, Dry: l.Dry, Left: l.CurrentTokens, Reserved: n.Reservations.OfLimit(l.Name),
-			Used: l.Used, Locked: l.Locked, Waiters: waiters[l.Name]}
+			Used: l.Used, Locked: l.Locked, Waiters: waiters[l.Name], Denied: n.denied(l.Name), ChainLive: l.ChainLive, ChainDry: l.ChainDry}
 	}
 	return s
+}
+
+// denied returns how many requests a limit has denied on this node, for any reason.
+func (n *Node) denied(limit string) (sum uint64) {
+	table := private.Denials(n.Limiter)
+	for _, reason := range []api.Reason{api.ReasonRateLimited, api.ReasonBlocked, api.ReasonExceedsCapacity, api.ReasonUndecided, api.ReasonNoKey} {
+		sum += table.Total(limit, reason)
+	}
+	return sum
 }
 
 // hearings is which members hear which.

@@ -1,4 +1,4 @@
-# Token bucket alerts: low refill, denied requests and overflow buckets.
+# Token bucket alerts: low refill, denied requests, overflow buckets, and Envoy requests that nothing limits.
 #
 # The annotation "promised" is the longest delay before an alert fires: its window plus its "for".
 groups:
@@ -27,28 +27,36 @@ groups:
       - alert: OpenClawTokenBucketRejectionSpike
         expr: |
           (
-            openclaw:node:denial_rate / openclaw:node:request_rate > 0.05
+            openclaw:node:caller_denial_rate / openclaw:node:caller_request_rate > 0.05
               and
-            openclaw:node:denial_rate > 0.1
+            openclaw:node:caller_denial_rate > 0.1
           ) * on (job, instance) group_left (node, region) openclaw:node:info
         for: 2m
         labels:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests are denied on {{ $labels.node }}"
-          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is denying {{ $value | humanizePercentage }} of its requests. Limit with the most denials: {{ with printf \"topk(1, sum by (bucket) (rate(openclaw_token_bucket_takes_total{job='%s',instance='%s',result='rejected'}[3m])))\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ else }}unknown{{ end }}."
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) is denying {{ $value | humanizePercentage }} of its requests. Limit with the most denials: {{ with printf \"topk(1, openclaw:bucket:denial_rate{job='%[1]s',instance='%[2]s'} or on (bucket) rate(openclaw_token_bucket_takes_total{job='%[1]s',instance='%[2]s',result='rejected'}[3m]))\" $labels.job $labels.instance | query }}{{ . | first | label \"bucket\" }}{{ with . | first | label \"reason\" }} ({{ . }}){{ end }}{{ else }}unknown{{ end }}."
           promised: 5m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketrejectionspike
 
-      # A sum below one token means that every bucket in use is empty. The second condition ignores limits
-      # without traffic, and the third rules that deny by design.
+      # A sum below one token means that every bucket in use is empty, with the rest of its spending chain. The second
+      # condition ignores limits that nobody runs into, and the third rules that deny by design.
+      # Older nodes have only current_tokens and takes_total.
       # With a scrape interval above 30s the window can be empty, so the last sample is the fallback.
       - alert: OpenClawTokenBucketEmpty
         expr: |
           (
-            (max_over_time(openclaw_token_bucket_current_tokens[30s]) or openclaw_token_bucket_current_tokens) < 1
+            (
+              max_over_time(openclaw_token_bucket_spendable_tokens[30s]) or openclaw_token_bucket_spendable_tokens
+                or max_over_time(openclaw_token_bucket_current_tokens[30s]) or openclaw_token_bucket_current_tokens
+            ) < 1
             and
-            sum without (result) (rate(openclaw_token_bucket_takes_total{result=~"rejected|backup"}[2m])) > 0
+            sum without (reason, result) (
+              rate(openclaw_denials_total{reason="rate_limited"}[2m])
+                or ignoring (reason, result) rate(openclaw_token_bucket_takes_total{result="rejected"}[2m])
+                or rate(openclaw_token_bucket_takes_total{result="backup"}[2m])
+            ) > 0
             unless
             last_over_time(openclaw_token_bucket_capacity_tokens[2m]) == 0
           ) * on (job, instance) group_left (node, region) openclaw:node:info
@@ -74,3 +82,21 @@ groups:
           description: "Limit {{ $labels.bucket }} has reached max_buckets on node {{ $labels.node }} ({{ $labels.instance }}). New keys share overflow buckets ({{ printf \"%.3g\" $value }} requests per second) and limit each other. Either clients are sending a flood of distinct keys, or max_buckets is too small."
           promised: 4m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketoverflowinuse
+
+      # Some requests without a rule are normal, so one match of any kind silences the alert. Evaluated per instance,
+      # because each node reads the rules from its own file. "for" is longer than the window, so a stray request does not fire it.
+      - alert: OpenClawEnvoyNoRuleMatches
+        expr: |
+          (
+            sum by (job, instance) (rate(openclaw_envoy_unlimited_requests_total{reason="no_rule"}[3m])) > 0
+              unless on (job, instance)
+            (rate(openclaw_envoy_descriptors_total[3m]) or rate(openclaw_envoy_unlimited_requests_total{reason="exempt"}[3m])) > 0
+          ) * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 4m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No Envoy request matches a rule on {{ $labels.node }}"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) receives {{ printf \"%.3g\" $value }} requests per second from Envoy, and none matches a rule of its config. All of them are allowed without a limit."
+          promised: 7m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawenvoynorulematches

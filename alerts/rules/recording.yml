@@ -83,3 +83,21 @@ groups:
               or rate(openclaw_envoy_requests_total{result="over_limit"}[3m])
               or rate(openclaw_redis_requests_total{result="denied"}[3m])
           ) or sum by (job, instance) (rate(openclaw_token_bucket_takes_total{result="rejected"}[3m]))
+
+      # Like `openclaw:node:request_rate`, but including the requests that waited in a queue and got a response.
+      - record: openclaw:node:caller_request_rate
+        expr: |
+          sum by (job, instance) (
+            openclaw:node:request_rate or rate(openclaw_wait_duration_seconds_count{outcome!="canceled"}[3m])
+          )
+
+      # The part of `openclaw:node:caller_request_rate` that was denied. A wait that gets no turn is a denial.
+      - record: openclaw:node:caller_denial_rate
+        expr: |
+          sum by (job, instance) (
+            openclaw:node:denial_rate or rate(openclaw_wait_duration_seconds_count{outcome!~"granted|canceled|error"}[3m])
+          )
+
+      # Denials per second on each node, by limit and reason, over three minutes.
+      - record: openclaw:bucket:denial_rate
+        expr: rate(openclaw_denials_total[3m])

@@ -119,6 +119,8 @@ func TestShadowModeCountsAndSaysOK(t *testing.T) {
 		`openclaw_envoy_descriptors_total{bucket="per-user",result="credited"} 1`,
 		`openclaw_envoy_unmatched_total{missing="domain"} 1`,
 		`openclaw_envoy_unmatched_total{missing="descriptor"} 1`,
+		`openclaw_envoy_unlimited_requests_total{reason="no_rule"} 1`,
+		`openclaw_envoy_unlimited_requests_total{reason="exempt"} 0`,
 		`openclaw_token_bucket_takes_total{bucket="trial",result="shadow"} 1`,
 		`openclaw_grpc_request_duration_seconds_count{route="envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit",status="OK"} 4`,
 	} {

@@ -71,6 +71,18 @@ func TestPatternsCountEachValueUnlessShared(t *testing.T) {
 	a.Expect("OK: OK 8/9", a.Ask("edge", fixture.Descriptor("path", "/star/*")))
 }
 
+func TestAnExemptRequestHasMatchedARule(t *testing.T) {
+	n := harness.StartNode(t, withRules(t, fixture.Config(t), treeRules))
+	a := fixture.NewEnvoyClient(t, n.GRPCAddr)
+	a.Ask("edge", fixture.Descriptor("unknown", "x"), fixture.Descriptor("user", "admin"))
+	body := fixture.Call(t, "GET", "http://"+n.MetricsAddr+"/metrics", "").Text
+	for _, want := range []string{`{reason="exempt"} 1`, `{reason="no_rule"} 0`} {
+		if !strings.Contains(body, "\nopenclaw_envoy_unlimited_requests_total"+want+"\n") {
+			t.Errorf("openclaw_envoy_unlimited_requests_total lacks %s", want)
+		}
+	}
+}
+
 func TestExemptAndUnlimitedRulesCountNothing(t *testing.T) {
 	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), treeRules)).GRPCAddr)
 	a.Expect("OK: OK OK OK 4/5", a.Ask("edge", fixture.Hits(99, fixture.Descriptor("user", "admin")), fixture.Descriptor("user", "admin", "path", "/"), fixture.Descriptor("user", "bob", "path", "/")))

@@ -49,6 +49,8 @@ type Service struct {
 	overridden prometheus.Counter
 	allowed    prometheus.Counter // requests
 	denied     prometheus.Counter
+	noRule     prometheus.Counter // requests to which no limit applies
+	exempt     prometheus.Counter
 	limits     *limit.Derived[*ratelimitv3.RateLimitResponse_RateLimit]
 }
 
@@ -90,7 +92,12 @@ func New(cfg Config, registry prometheus.Registerer) *Service {
 		Help: "Envoy requests, by result. Requests that only charge or credit are not counted.",
 	}, []string{"result"})
 	e.allowed, e.denied = requests.WithLabelValues("ok"), requests.WithLabelValues("over_limit")
-	registry.MustRegister(e.results, requests, missing, e.overridden)
+	unlimited := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "openclaw_envoy_unlimited_requests_total",
+		Help: "Envoy requests that were allowed because no limit applies to any of their descriptors, by reason.",
+	}, []string{"reason"})
+	e.noRule, e.exempt = unlimited.WithLabelValues("no_rule"), unlimited.WithLabelValues("exempt")
+	registry.MustRegister(e.results, requests, missing, unlimited, e.overridden)
 	return e
 }
 
@@ -156,6 +163,9 @@ func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, c
 		parts[i].count()
 	}
 	e.countRequest(parts, denied)
+	if len(all.Asks()) == 0 {
+		e.countUnlimited(parts)
+	}
 	if unconfirmed != nil && !denied {
 		return nil, statusOf(unconfirmed)
 	}
@@ -170,6 +180,16 @@ func (e *Service) countRequest(parts []part, denied bool) {
 		e.denied.Inc()
 	default:
 		e.allowed.Inc()
+	}
+}
+
+// countUnlimited counts a request to which no limit applies.
+func (e *Service) countUnlimited(parts []part) {
+	hasMatched := func(p part) bool { return p.descriptor != nil }
+	if slices.ContainsFunc(parts, hasMatched) {
+		e.exempt.Inc()
+	} else {
+		e.noRule.Inc()
 	}
 }
 

@@ -599,7 +599,7 @@ components:
           items:
             type: object
             properties: {name: *string, refill: *number, allowed: *integer, backup: *integer, shadow: *integer, refused: *integer, live: *integer, dry: *integer, left: *integer, reserved: *integer,
-              used: *number, locked: *integer, waiters: *integer}
+              used: *number, locked: *integer, waiters: *integer, denied: *integer, chain_live: *integer, chain_dry: *integer}
 
 paths:
   /v1/take/{limit}/{key}:

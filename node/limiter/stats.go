@@ -21,6 +21,10 @@ type LimitStats struct {
 	Used           float64    // tokens, by all keys
 	Locked         int        // keys that are locked out
 
+	// CurrentTokens, Live and Dry as requests to this limit find them: with the quotas that follow it in a spending chain.
+	SpendableTokens     int64
+	ChainLive, ChainDry int
+
 	Allowed, Rejected, Backup, Overflow, Shadow uint64 // takes by result
 	NoRoom                                      uint64 // of Rejected: by a strict limit at max_buckets
 	EvictedFull, EvictedMemory                  uint64
@@ -40,7 +44,12 @@ func (n *Limiter) Stats() Stats {
 	speeds, force := n.refill.Speeds(), n.store.InForce()
 	tallies, invalid, noMemory := n.store.Tallies(force)
 	out, of := Stats{Impossible: invalid, NotKept: noMemory}, make([]LimitStats, force.Names())
-	n.survey(force, func(b *store.Handle, now limit.Balance) { of[b.Limit.Index].add(now) }, func(l *Limit, _ string, _ time.Duration) { of[l.Index].Locked++ })
+	chains := newChainTotals(force)
+	addBucket := func(b *store.Handle, now limit.Balance) {
+		of[b.Limit.Index].add(now)
+		chains.add(n.store, b)
+	}
+	n.survey(force, addBucket, func(l *Limit, _ string, _ time.Duration) { of[l.Index].Locked++ })
 	addRunning := func(name, key string, calls int64) {
 		if l := force.Find(name); l != nil && l.InFlight {
 			running := crdt.Milli(calls) * crdt.Token
@@ -62,6 +71,7 @@ func (n *Limiter) Stats() Stats {
 		if st.Live == 0 {
 			st.CurrentTokens = int64(l.Capacity / crdt.Token)
 		}
+		chains.fill(st, l)
 		t := &tallies[l.Index]
 		st.Allowed, st.Backup, st.Overflow, st.Shadow = t[store.Allowed], t[store.Backup], t[store.Overflow], t[store.Shadow]
 		st.Rejected, st.NoRoom = t[store.Denied]+t[store.Blocked]+t[store.NoRoom], t[store.NoRoom]

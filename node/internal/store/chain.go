@@ -1,6 +1,9 @@
 package store
 
-import "github.com/openclaw/edge/crdt"
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
 
 // ReadChain reads a key's quotas at one instant. It sets their levels, and gives the limits the customer's numbers.
 func (s *Store) ReadChain(limits []*Limit, levels []crdt.Milli, key string) {
@@ -18,4 +21,27 @@ func (s *Store) ReadChain(limits []*Limit, levels []crdt.Milli, key string) {
 		}
 		limits[i] = l
 	}
+}
+
+// ChainBalance adds up what the key of an open bucket has in the quotas of a chain. A debt in one quota takes nothing from the others.
+// isFirst says that no earlier quota has a bucket for the key, so that a walk of the table can count each key once.
+func (s *Store) ChainBalance(h *Handle, chain []*Limit) (sum limit.Balance, isFirst bool) {
+	key, buckets := h.Key(), 0
+	hash := s.hash(key)
+	for _, l := range chain {
+		b := h.row.shard.find(hash, l.Series, key) // all buckets of a key are in one shard
+		if b.entry == nil || l.Stale(&b.Bucket) {
+			l = l.For(key)
+			sum.Level += max(0, l.Capacity-l.Withheld)
+			continue
+		}
+		if buckets == 0 {
+			isFirst = b.entry == h.row.entry
+		}
+		buckets++
+		one := s.resolve(b, l).BalanceOf(&b.Bucket, l.Reading())
+		sum.Level += max(0, one.Level)
+		sum.Used += one.Used
+	}
+	return sum, isFirst
 }
