@@ -91,7 +91,10 @@ func (d desk) denied(reason string) {
 	d.Until("it says why", fmt.Sprintf(`document.querySelector("#why.bad")?.textContent.search(/%s/i) >= 0`, reason))
 }
 
-func (d desk) allowed() { d.t.Helper(); d.Until("the next request is allowed", visible("#why.good")) }
+func (d desk) allowed() {
+	d.t.Helper()
+	d.Until("the next request is allowed", visible("#why:not(.bad)")+" && "+chromium.Says("#why", "The limits below allow"))
+}
 
 // inspect checks that the page fits on a phone. If OPENCLAW_SCREENSHOTS names a directory, it saves screenshots there.
 func (d desk) inspect(name string) {
@@ -164,6 +167,7 @@ func TestSupportFindsOutWhyACustomerIsDeniedAndFixesIt(t *testing.T) {
 	d.Do(chromedp.Navigate(page), chromedp.SendKeys("#token", readToken+"\r"))
 	d.lookUp("org", "acme")
 	d.allowed()
+	d.Until("without the denial log, nothing is certain", chromium.Says("#history-note", "operator token")+" && !"+visible("#why.good"))
 	d.Until("it names the limits that need more keys", chromium.Says("#unchecked", "login")+" && "+visible(`#shared [data-usage="site"]`))
 	d.lookUp("api_key", "9f86d081884c7d659a2feaa0c55ad015")
 	d.Until("it warns that the digits may be a hash", visible("#read-as")+" && "+chromium.Says("#read-as", "sha256:"))

@@ -4,7 +4,8 @@
 //	page.js     asks the node once a second while somebody looks, and does what its buttons say
 //	wrong.js    says in words what is wrong, and what to do
 //	views.js    members, limits, keys, stores
-//	customer.js the customer page, actions.js the changes that it offers
+//	denials.js  the denial log
+//	customer.js the customer page, verdict.js its first lines, actions.js the changes that it offers
 //	confirm.js  the dialog that confirms a change
 //	api.js      the token and requests, format.js numbers and times
 //	look.css    the look, dom.js how elements are made: the testnet's page has them, too

@@ -44,8 +44,8 @@ func TestThePageIsSmallAndLoadsNothingFromElsewhere(t *testing.T) {
 		}
 	}
 	t.Logf("%d bytes", size)
-	if size > 80_000 {
-		t.Errorf("%d bytes over the wire, want at most 80,000", size)
+	if size > 90_000 {
+		t.Errorf("%d bytes over the wire, want at most 90,000", size)
 	}
 }
 

@@ -19,8 +19,9 @@ const healthy = `self.healthy = () => {
 	return { answers: true, ready: true, reason: "", members: [member("eu-1"), member("us-1"), member("ap-1")],
 		cluster: { time_ms: now, store: { fallback_active: false, pending_segments: 0, last_snapshot: "2026-12-23T02:59:55Z" } },
 		stats: { failover: false, join: ["eu-1:7946", "us-1:7946"], stores: ["kv", "redis"], snapshot_every: 10 },
-		limits: [{ name: "per-user", refill_rate: 10, refill: 10, allowed: 5, refused: 0, backup: 0, live: 2, dry: 0 }] };
-}`
+		limits: [{ name: "per-user", keys: ["user"], refill_rate: 10, refill: 10, allowed: 5, refused: 0, backup: 0, chain_live: 2, chain_dry: 0 }] };
+};
+self.log = (...rows) => ({ denials: rows.map((row) => ({ limit: "per-user", key: "x", reason: "rate_limited", recent: true, ...row })) })`
 
 // What the page says is read by somebody who was woken up. It must neither be false nor contradict itself.
 func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
@@ -55,12 +56,14 @@ func TestWhatIsWrongIsSaidInTrueWords(t *testing.T) {
 		{"KV is down", `s.cluster.store.fallback_active = true`, "Cloudflare KV is failing|Snapshots go to Redis", "old"},
 		{"both stores are down", `Object.assign(s.cluster.store, { fallback_active: true, last_snapshot: "2026-12-23T02:50:00Z" })`, "Cloudflare KV or Redis accepts writes", "Snapshots go to"},
 		{"a mistake in the file", `s.stats.file_error = "edge.yaml:4:32: limits[0].capacity: …"`, "remains active: edge.yaml:4:32", "well"},
-		{"a quota is used up", `Object.assign(s.limits[0], { window: "day", refill_rate: 0, refill: 0, refused: 9, dry: 2 })`, "raise its capacity", "refill"},
-		{"a shadow limit counts a blocked customer", `Object.assign(s.limits[0], { inShadow: true, refused: 9 })`, "", "."},
-		{"several limits deny", `s.limits = ["a", "b", "c"].map((name) => ({ ...s.limits[0], name, refused: 9 })); s.top = { dry: [{ limit: "a", key: "x" }, { limit: "b", key: "x" }] }`,
+		{"a quota is used up", `Object.assign(s.limits[0], { window: "day", refill_rate: 0, refill: 0, refused: 9, chain_dry: 2 }); s.denials = log({})`, "raise its capacity", "refill"},
+		{"only the first quota of a chain is used up", `Object.assign(s.limits[0], { window: "day", refused: 9, live: 2, dry: 2, chain_dry: 1 }); s.denials = log({})`, "for “x”", "empty"},
+		{"empty buckets and old denials", `s.limits[0].refused = 9; s.top = { dry: [{ limit: "per-user", key: "idle" }] }; s.denials = log({ recent: false })`, "", "."},
+		{"a shadow limit counts a blocked customer", `Object.assign(s.limits[0], { inShadow: true, refused: 9 }); s.denials = log({ reason: "blocked" })`, "", "."},
+		{"several limits deny", `s.limits = ["a", "b", "c"].map((name) => ({ ...s.limits[0], name, refused: 9 })); s.denials = log({ limit: "a" }, { limit: "b" }, { limit: "c" })`,
 			"a, b and c are denying requests for “x”.", "\n"},
 		{"backup without the button", `s.limits[0].backup = 1`, "They activate automatically", "hour"},
-		{"a key that turns the line around", `s.limits[0].refused = 9; s.top = { dry: [{ limit: "per-user", key: "a\u202eb" }] }`, "“a�b”", "\u202e"},
+		{"a key that turns the line around", `s.denials = log({ key: "a\u202eb" })`, "“a�b”", "\u202e"},
 	} {
 		said, err := chromedp.Run(b.Context, chromedp.Evaluate[string](`{ const s = healthy(); `+c.state+`; wrong(s).map((f) => [f.text, f.todo, f.lost].join(" ")).join("\n") }`))
 		if err != nil {

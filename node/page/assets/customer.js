@@ -1,10 +1,12 @@
-// The customer page. It formats GET /v1/usage, which decides whether and why requests are denied.
+// The customer page. It formats GET /v1/usage, which predicts the next request, and the denial log.
 
 import * as actions from "./actions.js";
 import { ask, session } from "./api.js";
 import { confirm } from "./confirm.js";
+import { denialTable, gaps, readDenials, rowID } from "./denials.js";
 import { attribute, h, number, text } from "./dom.js";
 import { conditions, date, duration, exactRate, few, rate } from "./format.js";
+import { headline, shortfalls, unseen } from "./verdict.js";
 import { each } from "./views.js";
 import { names, visible } from "./wrong.js";
 
@@ -14,11 +16,14 @@ const never = 2147483647; // as retry_after_ms
 let config = { limits: [] }; // GET /v1/limits
 let asked = null; // the [key, value] pairs of the open customer
 let latest = 0; // counts requests, so that a late response does not replace a newer one
+let log = null; // the denials of the open customer; null while they are unknown
+let isReadingLog = false;
 
 const same = (a, b) => a.toLowerCase() === b.toLowerCase(); // key names ignore case
 const valueOf = (key) => asked?.find(([name]) => same(name, key))?.[1];
 const split = (customer) => customer.split(/=(.*)/s, 2);
-const listed = () => config.limits.filter((l) => !l.shadow && !l.sized_by); // the limits that /v1/usage reports
+const listed = () => config.limits.filter((l) => !l.sized_by); // the limits that this page reports
+const hasKey = (limit, name) => config.limits.some((l) => l.name === limit && l.keys?.some((key) => same(key, name)));
 
 // configure offers one search field for each key name.
 export function configure(limits) {
@@ -32,6 +37,7 @@ export function configure(limits) {
 
 function open(pairs) {
   asked = pairs.length > 0 ? pairs : null;
+  log = null;
   for (const input of $("lookup").querySelectorAll("input")) input.value = valueOf(input.dataset.key) ?? "";
   $("customer").hidden = $("lookup-error").hidden = $("receipt").hidden = true;
   return refresh();
@@ -60,13 +66,39 @@ $("close").onclick = () => {
   open([]);
 };
 
+// readLog reads the rows that fit all keys of the open customer. It runs beside refresh, because a silent member delays it.
+async function readLog() {
+  if (isReadingLog || session.role !== "operator") return;
+  isReadingLog = true;
+  const pairs = asked, isFirst = !log;
+  const logs = await Promise.all(pairs.map(([name, value]) => readDenials({ key: `${name}=${value}` })));
+  isReadingLog = false;
+  if (pairs !== asked) return;
+  if (logs.includes(null)) return void (log = null);
+  const fits = (row) => {
+    const applying = logs.filter((_, i) => hasKey(row.limit, pairs[i][0]));
+    return applying.length > 0 && applying.every((one) => one.denials.some((other) => rowID(other) === rowID(row)));
+  };
+  const rows = new Map(logs.flatMap((one) => one.denials).filter(fits).map((row) => [rowID(row), row]));
+  log = { ...logs[0], denials: [...rows.values()], truncated: logs.some((one) => one.truncated) };
+  if (isFirst) refresh();
+}
+
+// readShadows returns the usage of the shadow limits whose keys are all given. GET /v1/usage leaves them out.
+async function readShadows() {
+  const limits = listed().filter((l) => l.shadow && l.keys?.length && l.keys.every(valueOf));
+  const replies = await Promise.all(limits.map((l) => ask(`/v1/buckets/${l.name}?` + new URLSearchParams(l.keys.map((key) => [key, valueOf(key)])))));
+  return replies.filter((r) => r.ok).map(({ body }) => ({ ...body, remaining: body.tokens }));
+}
+
 // refresh reads the open customer again.
 export async function refresh() {
   const mine = ++latest;
   if (!asked || !session.role) return void ($("customer").hidden = true);
+  readLog();
   const path = "/v1/usage?" + new URLSearchParams(asked);
-  const hasPrevious = listed().some((l) => l.window) && !config.limits.some((l) => l.keys?.some((key) => same(key, "window"))); // such a key takes the parameter
-  const [now, before] = await Promise.all([ask(path), hasPrevious && ask(path + "&window=previous")])
+  const hasPrevious = listed().some((l) => l.window && !l.shadow) && !config.limits.some((l) => l.keys?.some((key) => same(key, "window"))); // such a key takes the parameter
+  const [now, before, shadows] = await Promise.all([ask(path), hasPrevious && ask(path + "&window=previous"), readShadows()])
     .catch(() => [{ body: { detail: "The node is not responding." } }]);
   if (mine !== latest) return;
   text($("lookup-error"), now.ok ? "" : now.body.detail);
@@ -74,29 +106,48 @@ export async function refresh() {
   $("customer").classList.toggle("stale", !now.ok);
   if (!now.ok) return;
   history.replaceState(null, "", address(now.body.customers));
-  show(now.body, before.ok ? [...before.body.limits, ...(before.body.shared ?? [])] : []);
+  show(now.body, before.ok ? [...before.body.limits, ...(before.body.shared ?? [])] : [], shadows);
 }
 
 const readAsSecret = "The hex digits matched no known customer, and were read as the secret key. If they are a hash, put sha256: before them.";
 
-function show({ customers, limits, shared = [], why, chains = [], latest_top_ups = {} }, previous) {
+function show(body, previous, shadows) {
+  const { customers, limits, shared = [], chains = [], latest_top_ups = {} } = body;
+  const denials = log?.denials ?? [], short = shortfalls(body, denials);
   const missing = listed().filter((l) => l.keys?.some((key) => !valueOf(key)));
   const needed = [...new Set(missing.flatMap((l) => l.keys).filter((key) => !valueOf(key)))];
   const terms = new Map(config.limits.map((l) => [l.name, l]));
-  const rows = (list) => list.map((u) => ({ ...u, customers, topUps: latest_top_ups[u.limit] ?? [], terms: terms.get(u.limit) ?? {}, previous: previous.find((p) => p.limit === u.limit) }));
+  const rows = (list) => list.map((u) => ({ ...u, customers, topUps: latest_top_ups[u.limit] ?? [], terms: terms.get(u.limit) ?? {},
+    previous: previous.find((p) => p.limit === u.limit), short: short.some((s) => s.limit === u.limit) }));
+  const strangers = unseen(customers, rows([...limits, ...shadows]), denials, (limit, c) => hasKey(limit, split(c.customer)[0]));
+  const [tone, words] = headline(body, log, short, strangers);
+  const shadowTag = (u) => (denials.some((d) => d.shadow && d.limit === u.limit && d.recent) ? "would deny" : "shadow");
   text($("customer-name"), customers.map((c) => visible(c.customer)).join(", "));
-  text($("why"), why ? visible(why) : limits.length > 0 ? "The limits below allow this customer’s next request." : "No limit can be checked with these keys alone.");
-  attribute($("why"), "class", "line " + (why ? "bad" : limits.length > 0 ? "good" : "note"));
+  text($("why"), words);
+  attribute($("why"), "class", "line " + tone);
+  showLog();
   text($("read-as"), readAsSecret);
   $("read-as").hidden = !customers.some((c) => c.read_as);
   text($("unchecked"), missing.length > 0 ? `Not checked: ${names(missing.map((l) => l.name))}. Enter ${names(needed)} to include ${missing.length > 1 ? "them" : "it"}.` : "");
   each($("accounts"), customers, (c) => c.customer, account);
   cards($("usage"), rows(limits), chains, true);
   cards($("shared"), rows(shared), chains, false);
+  cards($("shadows"), rows(shadows).map((u) => ({ ...u, turn: shadowTag(u), counts: u.terms.counts })), [], false);
+  $("shadows-title").hidden = shadows.length === 0;
   $("shared-title").hidden = shared.length === 0;
   $("read-only").hidden = session.role === "operator";
   $("customer").hidden = false;
 }
+
+function showLog() {
+  const unknown = session.role === "operator" ? "not read yet" : "shown only with the operator token";
+  text($("history-note"), !log ? unknown : log.denials.length > 0 ? "on all nodes" : "none in the last hour");
+  denialTable($("history"), log?.denials ?? [], config.limits);
+  text($("history-gaps"), log ? gaps(log) : "");
+}
+
+// passes says whether a limit allows the customer's next request, at the cost of the last denied one.
+const passes = (u) => u.next.allowed && !u.short;
 
 // cards shows a balance for each chain among the rows, and then the other limits.
 function cards(root, rows, chains, own) {
@@ -110,12 +161,12 @@ function balance({ quotas }, own) {
   const tag = h("span"), total = h("b"), wait = h("span"), list = h("div", { class: "parts" });
   const root = h("section", { "data-chain": quotas[0] }, h("h3", {}, quotas.join(" → "), tag), h("p", { class: "figures" }, total, wait), list);
   return { root, show({ parts, left, unlimited }) {
-    const [first] = parts, { allowed } = first.next, funded = parts.filter((u) => u.unlimited || u.remaining > 0);
+    const [first] = parts, allowed = passes(first), funded = parts.filter((u) => u.unlimited || u.remaining > 0);
     attribute(root, "class", "usage chain" + (allowed ? "" : " denies"));
     attribute(tag, "class", "status " + (allowed ? "good" : "bad"));
     text(tag, verdict(first));
     text(total, unlimited ? "Unlimited" : `${number(left)}${first.counts ? " " + first.counts : ""} left in total`);
-    text(wait, allowed ? "" : outlook(first));
+    text(wait, first.next.allowed ? "" : outlook(first));
     const turn = (u) => (u === funded[0] ? "spent next" : funded.includes(u) ? "spent later" : "empty");
     each(list, parts.map((u) => ({ ...u, turn: turn(u) })), (u) => u.limit, (u) => usage(u, own));
   } };
@@ -163,7 +214,8 @@ function account({ customer }) {
 }
 
 // verdict is the label of a limit: what the node says about the next request.
-function verdict({ next, blocked, locked_for_ms, terms }) {
+function verdict({ next, blocked, locked_for_ms, terms, short }) {
+  if (short) return "too little left";
   if (next.allowed) return "allows";
   if (blocked) return "blocked";
   if (locked_for_ms) return "locked";
@@ -191,7 +243,7 @@ function details(u) {
   ].filter(Boolean).join("\n");
 }
 
-// usage shows one limit as a bar. A limit that all customers share has no actions. A part of a chain has a turn in place of a verdict.
+// usage shows one limit as a bar. A limit that all customers share has no actions. A part of a chain or a shadow limit has a turn in place of a verdict.
 function usage({ limit }, own) {
   let u;
   const who = () => ({
@@ -210,8 +262,8 @@ function usage({ limit }, own) {
   return { root, show(now) {
     u = now;
     const total = u.capacity + (u.topped_up ?? 0), width = (tokens) => `${total ? Math.min(100, (100 * tokens) / total) : 0}%`, unit = u.counts ? " " + u.counts : "";
-    attribute(root, "class", "usage" + (u.turn || u.next.allowed ? "" : " denies"));
-    attribute(tag, "class", "status " + (u.turn ? "turn" : u.next.allowed ? "good" : "bad"));
+    attribute(root, "class", "usage" + (u.turn || passes(u) ? "" : " denies"));
+    attribute(tag, "class", "status " + (u.turn ? "turn" : passes(u) ? "good" : "bad"));
     text(tag, u.turn ?? verdict(u));
     text(figures, `${few(u.used)}${u.unlimited ? "" : " of " + number(total)}${unit} used`);
     text(left, outlook(u.turn ? { ...u, next: { allowed: true } } : u));

@@ -3,6 +3,7 @@
 import { ask, roleOf, session, setToken } from "./api.js";
 import { confirm } from "./confirm.js";
 import * as customer from "./customer.js";
+import { denialTable, gaps, readDenials, setClock, urgency } from "./denials.js";
 import { attribute, h, number, text } from "./dom.js";
 import { wrong } from "./wrong.js";
 import { each, keys, limits, members, span, stores } from "./views.js";
@@ -11,13 +12,15 @@ const $ = (id) => document.getElementById(id);
 
 const runbook = "https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#"; // opened by who presses it alone
 const shown = 30; // limits at once
+const shownDenials = 15; // rows, until somebody asks for all
 const moment = { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", second: "2-digit", timeZoneName: "short" };
 
 const s = { answers: true, ready: true, state: "ready", reason: "" }; // all that is known
 const past = new Map(); // by limit: a point for each second, see join
 const since = new Map(); // by finding: when it began, or early: the page found it so
-const again = { limits: 0, top: 0 }; // when to ask for what changes seldom, or costs more
+const again = { limits: 0, top: 0, denials: 0 }; // when to ask for what changes seldom, or costs more
 let busiest = []; // names of limits
+let allDenials = false;
 let opened = Date.now(); // or since when there is a token
 
 async function look() {
@@ -53,10 +56,20 @@ function learn(terms, stats, cluster) {
   }
   if (!stats) return;
   Object.assign(s, { stats: stats.body, cluster: cluster.body });
+  setClock(s.cluster.time_ms);
   join(Boolean(terms));
+  if (Date.now() >= again.denials) learnDenials();
   if (Date.now() < again.top) return;
   again.top = Infinity;
   ask("/v1/top?n=10").then(({ ok, body }) => ok && (s.top = body), () => {}).finally(() => (again.top = Date.now() + 4000)); // it takes a second
+}
+
+// learnDenials runs beside the other calls, because a silent member delays its response.
+async function learnDenials() {
+  again.denials = Infinity;
+  s.denials = await readDenials();
+  again.denials = Date.now() + 1500;
+  show();
 }
 
 // join brings together what several calls say of a member and of a limit, and notes what each limit did.
@@ -65,7 +78,10 @@ function join(choose) {
   const self = s.cluster.node, others = s.stats.members.filter((m) => m.node !== self && m.misses);
   s.members = s.cluster.members.map((m) => ({ ...m, ...hearing.get(m.node), self: m.node === self,
     witness: others.find((o) => o.node !== m.node && !o.misses.includes(m.node))?.node })); // who reaches it
-  s.limits = s.terms.filter((l) => stats.has(l.name)).map((l) => note({ ...l, ...stats.get(l.name), inShadow: Boolean(l.shadow) })); // in stats, shadow is a counter
+  // A chain counts an allowed request under the quotas that pay for it, and a denied one under its first.
+  const allowedBy = (l) => (stats.get(l?.name)?.allowed ?? 0) + (l?.then ? allowedBy(s.terms.find((next) => next.name === l.then)) : 0);
+  const counters = (l) => ({ ...stats.get(l.name), allowed: allowedBy(l), refused: stats.get(l.name).denied });
+  s.limits = s.terms.filter((l) => stats.has(l.name)).map((l) => note({ ...l, ...counters(l), inShadow: Boolean(l.shadow) })); // in stats, shadow is a counter
   if (choose) busiest = [...s.limits].sort((a, b) => b.refused - a.refused || b.allowed - a.allowed).slice(0, shown).map((l) => l.name);
 }
 
@@ -103,7 +119,33 @@ function show() {
     column.hidden = !s.cluster;
     column.classList.toggle("stale", !s.answers);
   }
+  $("denials-card").hidden = !s.cluster;
+  $("denials-card").classList.toggle("stale", !s.answers);
   if (s.cluster && s.answers) showMore();
+}
+
+function showDenials() {
+  const log = s.denials, rows = log?.denials ?? [];
+  const none = log ? `No denials in the last hour${log.missing.length > 0 ? " on the nodes that respond" : ""}.` : log === null ? "The denial log could not be read." : "Loading…";
+  text($("denials-none"), rows.length > 0 ? "" : none);
+  denialTable($("denials"), rows, s.terms, allDenials ? Infinity : shownDenials);
+  $("denials-more").hidden = rows.length <= shownDenials;
+  text($("denials-more"), allDenials ? "Show fewer" : `Show all ${rows.length} rows`);
+  text($("denials-gaps"), log ? gaps(log) : "");
+}
+
+$("denials-more").onclick = () => {
+  allDenials = !allDenials;
+  showDenials();
+};
+
+// chooseLimits returns the limits to show. Those in the denial log come first.
+function chooseLimits(asked) {
+  const rank = new Map();
+  for (const row of s.denials?.denials ?? []) rank.set(row.limit, Math.max(rank.get(row.limit) ?? 0, urgency(row)));
+  const isWanted = (l) => (asked ? l.name.includes(asked) : rank.has(l.name) || busiest.includes(l.name));
+  const wanted = s.limits.length > shown ? s.limits.filter(isWanted) : [...s.limits];
+  return wanted.sort((a, b) => (rank.get(b.name) ?? 0) - (rank.get(a.name) ?? 0)).slice(0, shown);
 }
 
 // finding is one line about what is wrong.
@@ -122,16 +164,16 @@ function finding() {
 }
 
 function showMore() {
-  const find = $("find"), many = s.limits.length > shown, asked = find.value.trim();
-  find.hidden = !many;
-  const chosen = !many ? s.limits : s.limits.filter((l) => (asked ? l.name.includes(asked) : busiest.includes(l.name))).slice(0, shown);
+  showDenials();
+  const many = s.limits.length > shown, chosen = chooseLimits($("find").value.trim());
+  $("find").hidden = !many;
   text($("chosen"), `requests on this node${many ? `, ${chosen.length} of ${s.limits.length} limits` : ""}`);
   limits($("limits"), chosen);
   members($("members"), s.members.map((m) => ({ ...m, coordinates: m.node === s.cluster.coordinator })), forget);
   stores($("stores"), s);
   if (s.top) {
     keys($("keys"), s.top, s.terms);
-    text($("keys-sum"), `${number(s.top.live_keys)} not full, ${number(s.top.dry_keys)} empty, ${number(s.top.locked)} locked. Rates include all reachable nodes.`);
+    text($("keys-sum"), `${number(s.top.live_keys)} not full, ${number(s.top.locked)} locked. Rates include all reachable nodes.`);
   }
   text($("pause"), s.cluster.refill_paused ? "Resume refill" : "Pause refill");
   text($("failover"), s.stats.failover ? "Disable backup buckets" : "Enable backup buckets");

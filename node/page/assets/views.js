@@ -6,10 +6,10 @@ import { ago, called, names, visible } from "./wrong.js";
 
 // each keeps one element for each item, by its key, so that nobody loses the focus or a selection. make returns {root, show}.
 export function each(root, items, key, make) {
-  const old = root.rows ?? new Map();
-  root.rows = new Map(items.map((item) => [key(item), old.get(key(item)) ?? make(item)]));
-  if ([...root.rows.keys()].join("\n") !== [...old.keys()].join("\n")) root.replaceChildren(...[...root.rows.values()].map((r) => r.root));
-  for (const item of items) root.rows.get(key(item)).show(item);
+  const old = root.made ?? new Map();
+  root.made = new Map(items.map((item) => [key(item), old.get(key(item)) ?? make(item)]));
+  if ([...root.made.keys()].join("\n") !== [...old.keys()].join("\n")) root.replaceChildren(...[...root.made.values()].map((r) => r.root));
+  for (const item of items) root.made.get(key(item)).show(item);
 }
 
 // members shows them by region, and who hears whom.
@@ -68,17 +68,18 @@ function limit({ name }) {
       text(offers.label, "in flight");
       say(offers, number(l.reserved), "across all keys", "");
     } else if (l.window) {
-      text(offers.label, "used by all keys");
-      say(offers, number(l.used), l.window === "lifetime" ? "never resets" : "resets in " + duration(Date.parse(l.resets_at) - Date.now()), "");
+      text(offers.label, "used");
+      say(offers, number(l.used), "by all keys, " + (l.window === "lifetime" ? "never resets" : "resets in " + duration(Date.parse(l.resets_at) - Date.now())), "");
     } else {
       const share = l.refill_rate ? l.refill / l.refill_rate : 1;
       say(offers, share >= 0.95 ? exactRate(l) : rate(l.refill), share >= 0.95 ? "per key, full rate" : share >= 0.01 ? `per key, ${number(100 * share)} %` : "▼ refill stopped", share >= 0.95 ? "" : share >= 0.2 ? "note" : "bad");
     }
-    say(allows, few(l.allowed) + "/s", l.backup > 0 ? few(l.backup) + "/s from backup" : "", "");
+    say(allows, few(l.allowed) + "/s", l.backup > 0 ? few(l.backup) + "/s from backup" : l.then ? "whole chain" : "", "");
     text(refuses.label, l.inShadow ? "would deny" : "denied");
     if (l.inShadow) say(refuses, few(l.shadowed) + "/s", "not enforced", "");
-    else say(refuses, few(l.refused) + "/s", l.refused > 0 ? `${number((100 * l.refused) / (l.allowed + l.refused))} % of requests` : "", l.refused > 0 ? "note" : "");
-    say(keys, number(l.live), [l.dry && `${number(l.dry)} empty`, l.locked && `${number(l.locked)} locked`].filter(Boolean).join(", ") || "not full", "");
+    // A share of the requests would mislead: another node counts the allowed ones of strict limits and queues.
+    else say(refuses, few(l.refused) + "/s", l.denied > 0 ? `${number(l.denied)} since start` : "", l.refused > 0 ? "note" : "");
+    say(keys, number(l.chain_live), [l.chain_dry && `${number(l.chain_dry)} empty`, l.locked && `${number(l.locked)} locked`].filter(Boolean).join(", ") || "not full", "");
     if (l.reserved && !l.in_flight) text(keys.word, `${keys.word.textContent}, ${number(l.reserved)} reserved`);
     if (l.waiters) text(keys.word, `${keys.word.textContent}, ${number(l.waiters)} waiting on this node`);
     slow.hidden = !l.past.some((p) => p.low);
@@ -107,9 +108,9 @@ function draw(lines, past, top) {
   text(top, `last ${ago(1000 * shown)}, peak ${few(most)}/s`);
 }
 
-// keys shows those that take most, those that are empty, and those that are locked.
+// keys shows those that take most, and those that are locked.
 export function keys(root, top, terms) {
-  const lists = [["Highest usage", top.hot], ["Empty", top.dry], ["Locked", top.locked_keys ?? []]].map(([title, rows]) => ({ title, rows }));
+  const lists = [["Highest usage", top.hot], ["Locked", top.locked_keys ?? []]].map(([title, rows]) => ({ title, rows }));
   each(root, lists, (l) => l.title, ({ title }) => {
     const list = h("div"), none = h("p", { class: "aside" }, "none");
     return { root: h("div", {}, h("h3", {}, title), none, list), show({ rows }) {
@@ -119,13 +120,15 @@ export function keys(root, top, terms) {
   });
 }
 
-// keyName links a key to its customer page, if the key can be split into its named parts.
-function keyName({ key, limit, terms: { keys = [], shadow, sized_by } }) {
-  const parts = keys.length > 1 ? key.split("|").map((part) => part.replace(/%7C|%25/g, decodeURIComponent)) : [key], name = h("b", {}, visible(key) || "(new keys sharing a bucket)");
-  const linked = key && parts.length === keys.length && !shadow && !sized_by;
-  return h("span", { class: "key" }, linked ? h("a", { href: "#" + new URLSearchParams(keys.map((k, i) => [k, parts[i]])) }, name) : name,
-    " ", h("small", {}, limit + (shadow ? " (shadow, not enforced)" : "")));
+// keyLink links a key to its customer page, if the key can be split into its named parts.
+export function keyLink(key, { keys = [], sized_by }) {
+  const parts = keys.length > 1 ? key.split("|").map((part) => part.replace(/%7C|%25/g, decodeURIComponent)) : [key];
+  const name = h("b", { dir: "ltr" }, visible(key) || "(new keys sharing a bucket)");
+  const linked = key && parts.length === keys.length && !sized_by;
+  return linked ? h("a", { href: "#" + new URLSearchParams(keys.map((k, i) => [k, parts[i]])) }, name) : name;
 }
+
+const keyName = ({ key, limit, terms }) => h("span", { class: "key" }, keyLink(key, terms), " ", h("small", {}, limit + (terms.shadow ? " (shadow, not enforced)" : "")));
 
 function taken(k) {
   const left = h("small"), speed = h("span"), bar = h("span", { class: "bar" });

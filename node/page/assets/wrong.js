@@ -125,19 +125,22 @@ function stores({ ready, cluster: { store, time_ms: now }, stats }, say) {
     say("fallback", "note", `${sentence(first + " is failing or still catching up")} Snapshots go to ${second}. Requests are not affected.`, `Repair ${first} or wait for it to recover. The data in ${second} is then copied back automatically.`, "OpenClawStoreFallbackActive");
 }
 
-// denials is one notice for all limits that deny requests. A shadow limit counts only those of blocked customers, which are not its doing.
+// denials is one notice for all limits that the denial log has lately. A shadow limit has only blocked customers there, which are not its doing.
 function denials(s, say) {
-  const denying = s.limits.filter((l) => !l.inShadow && l.refused > 0.1 && l.refused > 0.05 * (l.allowed + l.refused)).sort((a, b) => b.refused - a.refused);
-  if (denying.length === 0) return;
-  const named = (list) => names(list.map((l) => l.name), 4);
-  const keys = new Set([...(s.top?.locked_keys ?? []), ...(s.top?.dry ?? [])].filter((k) => denying.some((l) => l.name === k.limit)).map((k) => (k.key ? quoted(k.key) : "new keys that share a bucket")));
-  const stopped = denying.filter((l) => !l.window && l.refill < 0.2 * l.refill_rate), empty = denying.filter((l) => l.live > 1 && l.dry === l.live && !stopped.includes(l));
+  const limitOf = (row) => s.limits.find((l) => l.name === row.limit && !l.inShadow);
+  const rows = (s.denials?.denials ?? []).filter((row) => row.recent && !row.shadow && limitOf(row));
+  if (rows.length === 0) return;
+  const denying = [...new Set(rows.map(limitOf))], named = (list) => names(list.map((l) => l.name), 4);
+  const keys = new Set(rows.filter((row) => row.key && limitOf(row).keys?.length).map((row) => quoted(row.key)));
+  const short = denying.filter((l) => l.refused > 0.1 && rows.some((row) => row.limit === l.name && row.reason === "rate_limited"));
+  const stopped = short.filter((l) => !l.window && l.refill < 0.2 * l.refill_rate);
+  const empty = short.filter((l) => l.chain_live > 1 && l.chain_dry === l.chain_live && !stopped.includes(l));
   const todo = [
     stopped.length && `The refill of ${named(stopped)} has almost stopped on this node; see above.`,
-    empty.length && `All buckets of ${named(empty)} are empty because traffic exceeds the limit. If the traffic is legitimate, raise ${empty.length > 1 ? "their" : "its"} ${[...new Set(empty.map((l) => (l.window ? "capacity" : "refill_rate")))].join(" or ")}.`,
+    empty.length && `All buckets of ${named(empty)} that are in use are empty. If the traffic is legitimate, raise ${empty.length > 1 ? "their" : "its"} ${[...new Set(empty.map((l) => (l.window ? "capacity" : "refill_rate")))].join(" or ")}.`,
   ].filter(Boolean).join(" ");
   say("refused", todo ? "note" : "", `${named(denying)} ${denying.length > 1 ? "are" : "is"} denying requests${keys.size ? " for " + names([...keys], 3) : ""}.`,
-    todo || "The limits are working as configured. Look up a customer below to see why its requests are denied.",
+    todo || "Click a key in the denial log, or look up a customer below, to see why.",
     empty.length ? "OpenClawTokenBucketEmpty" : "OpenClawTokenBucketRejectionSpike", { after: 3000 });
 }
 
