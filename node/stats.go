@@ -60,18 +60,9 @@ func (n *Node) shown() api.Stats {
 		l := &l.Limits[i]
 		s.Limits[i] = api.LimitStats{Name: l.Name, Refill: l.OfferedRate, Allowed: l.Allowed + l.Overflow + l.Backup + l.Shadow,
 			Backup: l.Backup, Shadow: l.Shadow, Refused: l.Rejected, Live: l.Live, Dry: l.Dry, Left: l.CurrentTokens, Reserved: n.Reservations.OfLimit(l.Name),
-			Used: l.Used, Locked: l.Locked, Waiters: waiters[l.Name], Denied: n.denied(l.Name), ChainLive: l.ChainLive, ChainDry: l.ChainDry}
+			Used: l.Used, Locked: l.Locked, Waiters: waiters[l.Name], Denied: private.Denials(n.Limiter).Total(l.Name), ChainLive: l.ChainLive, ChainDry: l.ChainDry}
 	}
 	return s
-}
-
-// denied returns how many requests a limit has denied on this node, for any reason.
-func (n *Node) denied(limit string) (sum uint64) {
-	table := private.Denials(n.Limiter)
-	for _, reason := range []api.Reason{api.ReasonRateLimited, api.ReasonBlocked, api.ReasonExceedsCapacity, api.ReasonUndecided, api.ReasonNoKey} {
-		sum += table.Total(limit, reason)
-	}
-	return sum
 }
 
 // hearings is which members hear which.

@@ -29,7 +29,7 @@ func (s *Service) logDenialsOfAll(all *Result, parts []Result) {
 }
 
 func (req *Request) described() denials.Request {
-	return denials.Request{Attributes: req.Attributes, Client: req.Client}
+	return denials.RequestOf(req.Attributes, req.Client)
 }
 
 // logMissingKey adds a take that was rejected to the denial log, if it lacks a usable key for a limit.

@@ -29,8 +29,15 @@ func (t *Table) totalOf(s series) *atomic.Uint64 {
 	return t.totals[s]
 }
 
-// Total returns how many requests a limit has denied on this node for a reason, apart from shadow mode.
-func (t *Table) Total(limit string, reason api.Reason) uint64 {
+// Total returns how many requests a limit has denied on this node, apart from shadow mode.
+func (t *Table) Total(limit string) (sum uint64) {
+	for _, reason := range reasons {
+		sum += t.totalFor(limit, reason)
+	}
+	return sum
+}
+
+func (t *Table) totalFor(limit string, reason api.Reason) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.totalOf(series{limit: limit, reason: reason}).Load()
@@ -43,7 +50,7 @@ func (s *Service) Describe(ch chan<- *prometheus.Desc) { ch <- descDenials }
 func (s *Service) Collect(ch chan<- prometheus.Metric) {
 	for _, l := range s.cfg.Limits().All {
 		for _, reason := range reasons {
-			ch <- prometheus.MustNewConstMetric(descDenials, prometheus.CounterValue, float64(s.cfg.Table.Total(l.Name, reason)), l.Name, string(reason))
+			ch <- prometheus.MustNewConstMetric(descDenials, prometheus.CounterValue, float64(s.cfg.Table.totalFor(l.Name, reason)), l.Name, string(reason))
 		}
 	}
 }

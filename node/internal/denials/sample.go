@@ -17,8 +17,13 @@ const (
 
 // Request is the HTTP request that was denied. The zero value stands for a caller that has not described it.
 type Request struct {
-	Attributes match.Attributes
-	Client     Client // may be nil
+	attributes match.Attributes
+	client     Client
+}
+
+// RequestOf returns the request with these attributes. Both arguments may be nil.
+func RequestOf(attributes match.Attributes, client Client) Request {
+	return Request{attributes, client}
 }
 
 // Client knows where a request comes from.
@@ -54,11 +59,11 @@ func (s *sample) refresh(r Request, nowMS int64) {
 		return
 	}
 	var f fields
-	f.method.set(r.Attributes.Method())
-	f.host.set(r.Attributes.Host())
-	f.path.set(pathOf(r.Attributes.Target()))
-	if r.Client != nil {
-		f.ip.set(r.Client.ClientAddress())
+	f.method.set(r.attributes.Method())
+	f.host.set(r.attributes.Host())
+	f.path.set(pathOf(r.attributes.Target()))
+	if r.client != nil {
+		f.ip.set(r.client.ClientAddress())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -95,7 +95,7 @@ func (t *Table) Record(d *Denial, request Request) {
 		r.cost.Store(d.Cost)
 		r.locked.Store(d.Locked)
 	}
-	if request.Attributes != nil {
+	if request.attributes != nil {
 		r.sample.refresh(request, now)
 	}
 }
