@@ -31,18 +31,20 @@ type Log struct {
 	Late        int           // requests that came too late to be sorted, and are left out
 	FirstLate   int           // the number of the first such line
 	FirstLateBy time.Duration // how far it is behind the newest line before it
+	FirstAhead  int           // the number of that newest line, whose time may be the wrong one
 
 	lines  *lineReader
 	parser *parser
 	ended  bool
 
-	newest   int64    // the latest time so far
-	released int64    // the time of the last entry that has left waiting
-	waiting  []second // in ascending order
-	size     int      // of waiting, in bytes
-	maxSize  int
-	ready    []Entry // sorted; Merge takes them from the front
-	expected int     // entries of the next new second: as many as the last released one had
+	newest     int64 // the latest time so far
+	newestLine int
+	released   int64    // the time of the last entry that has left waiting
+	waiting    []second // in ascending order
+	size       int      // of waiting, in bytes
+	maxSize    int
+	ready      []Entry // sorted; Merge takes them from the front
+	expected   int     // entries of the next new second: as many as the last released one had
 }
 
 // SkippedLine is a line without a request. Its text is raw, and may contain secrets and control characters.
@@ -137,12 +139,14 @@ func (l *Log) skip(line string, reason error) {
 func (l *Log) add(e Entry) {
 	if e.Time < max(l.newest-sortWindow, l.released) {
 		if l.Late == 0 {
-			l.FirstLate, l.FirstLateBy = l.Lines, time.Duration(l.newest-e.Time)
+			l.FirstLate, l.FirstAhead, l.FirstLateBy = l.Lines, l.newestLine, time.Duration(l.newest-e.Time)
 		}
 		l.Late++
 		return
 	}
-	l.newest = max(l.newest, e.Time)
+	if e.Time > l.newest {
+		l.newest, l.newestLine = e.Time, l.Lines
+	}
 	start := e.Time - e.Time%int64(time.Second)
 	i, found := slices.BinarySearchFunc(l.waiting, start, func(s second, start int64) int { return cmp.Compare(s.start, start) })
 	if !found {

@@ -55,8 +55,8 @@ func TestLogsAreMergedAndSortedWithinFiveMinutes(t *testing.T) {
 	if want := "/b1/a2/a1/a4/b2/a3/a6/b3"; got != want || err != nil {
 		t.Errorf("got %s, %v, want %s", got, err, want)
 	}
-	if a := logs[0]; a.Late != 1 || a.FirstLate != 5 {
-		t.Errorf("%d late from line %d, want only line 5", a.Late, a.FirstLate)
+	if a := logs[0]; a.Late != 1 || a.FirstLate != 5 || a.FirstAhead != 3 {
+		t.Errorf("%d late from line %d, behind line %d; want only line 5, behind line 3", a.Late, a.FirstLate, a.FirstAhead)
 	}
 }
 

@@ -17,6 +17,8 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/key"
 )
@@ -123,6 +125,9 @@ func (p *parser) parse(line string) (Entry, error) {
 
 // detect returns the line as a record of its format, which is valid until the next call.
 func (p *parser) detect(line string) (record, error) {
+	if strings.HasPrefix(line, `{"log":"`) { // Docker's json-file driver
+		line = strings.TrimRight(gjson.Get(line, "log").Str, "\r\n")
+	}
 	unquoted, _, _ := strings.Cut(line, `"`)
 	brace := strings.IndexByte(unquoted, '{')
 	switch {

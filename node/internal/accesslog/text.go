@@ -8,9 +8,10 @@ import (
 	"github.com/openclaw/edge/node/internal/key"
 )
 
-// textRecord is a line in the common or the combined format. Further fields at its end are ignored.
+// textRecord is a line in the common or the combined format. Further fields at its end are ignored, except for the addresses that nginx's
+// default format has next.
 //
-//	[HOST] ADDRESS IDENT USER [02/Jan/2006:15:04:05 -0700] "REQUEST" STATUS SIZE ["REFERER" "USER-AGENT"]
+//	[HOST] ADDRESS IDENT USER [02/Jan/2006:15:04:05 -0700] "REQUEST" STATUS SIZE ["REFERER" "USER-AGENT" ["X-FORWARDED-FOR"]]
 type textRecord struct {
 	fields map[string]string // see Config.Fields
 	times  timeParser
@@ -99,7 +100,7 @@ func (t *textRecord) header(name string) Header {
 	if t.fields[name] == RemoteUser {
 		return headerOf(unescape(t.user))
 	}
-	position := slices.Index([]string{"Referer", "User-Agent"}, name)
+	position := slices.Index([]string{"Referer", "User-Agent", "X-Forwarded-For"}, name)
 	if position < 0 {
 		return Header{}
 	}
@@ -108,12 +109,16 @@ func (t *textRecord) header(name string) Header {
 		_, rest, _ = strings.Cut(strings.TrimPrefix(rest, " "), " ")
 	}
 	referer, rest, _ := cutQuoted(rest)
-	agent, _, hasAgent := cutQuoted(strings.TrimPrefix(rest, " "))
+	agent, afterAgent, hasAgent := cutQuoted(strings.TrimPrefix(rest, " "))
+	hops, _, _ := cutQuoted(strings.TrimPrefix(afterAgent, " "))
+	lastHop := strings.TrimSpace(hops[strings.LastIndexByte(hops, ',')+1:])
 	switch {
 	case position == 0 && strings.HasPrefix(rest, ` "`): // a single quoted field could be anything
 		return headerOf(unescape(referer))
 	case position == 1 && hasAgent:
 		return headerOf(unescape(agent))
+	case position == 2 && isAddress(lastHop):
+		return headerOf(unescape(hops))
 	}
 	return Header{}
 }
