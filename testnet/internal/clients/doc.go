@@ -7,7 +7,15 @@
 //
 //	go test ./testnet/internal/clients -run 'TestClients/scenarios/js/a_block'
 //
-// # Driver protocol
+// The protocol of the drivers is described below the package clause.
+//
+// # Scenarios
+//
+// A scenario has a name, overrides for the fields of new (with "nodes" as a number), and steps. The type step describes a step, and the type
+// fault lists the faults. In a call, $K stands for a key that no other run uses.
+package clients
+
+// The protocol of the drivers
 //
 // A driver translates calls and has no logic of its own. It reads one JSON object per line from stdin, and prints one for each.
 // The next line is sent only after the reply. The driver exits at the end of its input. "op" selects the call:
@@ -56,9 +64,3 @@
 //	unknown      a charge or reset may or may not have been applied
 //	unavailable  a charge, reset or usage call reached no node that could serve it, and nothing was applied
 //	canceled     the wait was canceled
-//
-// # Scenarios
-//
-// A scenario has a name, overrides for the fields of new (with "nodes" as a number), and steps. The type step describes a step, and the type
-// fault lists the faults. In a call, $K stands for a key that no other run uses.
-package clients
