@@ -1,8 +1,6 @@
 package node
 
 import (
-	"time"
-
 	"github.com/openclaw/edge/node/internal/denials"
 	"github.com/openclaw/edge/node/internal/private"
 )
@@ -10,7 +8,6 @@ import (
 func (n *Node) newDenials() *denials.Service {
 	s := denials.New(denials.Config{
 		Node: n.cfg.Node, Table: private.Denials(n.Limiter), Limits: n.Limiter.InForce, Members: n.members, Call: n.gossip.Call, Log: n.log,
-		Erased:  func(limit, key string) time.Time { return n.Limiter.Erasure(limit, key).At.Time() },
 		Reaches: func(node string) bool { return n.refill.State.Load().Reaches(node) },
 	})
 	s.SetLogging(n.cfg.LogDenials)

@@ -42,6 +42,7 @@ func (s *API) takeBatch(w http.ResponseWriter, r *http.Request, _ string) (int, 
 			err = s.decisions.Prepare(&reqs[i], &results[i])
 		}
 		if err != nil {
+			decision.LogMissingKey(&s.decisions, &reqs[i], err)
 			return 0, fmt.Errorf("takes[%d]: %w", i, err)
 		}
 		if limits += len(results[i].Asks()); limits > maxTakes {

@@ -11,9 +11,9 @@ import (
 )
 
 type denialsCmd struct {
-	Limit string `placeholder:"LIMIT" help:"Show only this limit, or the limits of this group."`
-	Key   string `placeholder:"KEY" help:"Show only this key. It may be one part of a composite key, or a customer such as org=acme."`
-	N     int    `short:"n" default:"100" placeholder:"N" help:"Number of rows, from 1 to 1000 (default ${default})."`
+	Limit string   `placeholder:"LIMIT" help:"Show only this limit, or the limits of this group."`
+	Key   []string `sep:"none" placeholder:"KEY" help:"Show only this key. It may be one part of a composite key, or a customer such as org=acme."`
+	N     int      `short:"n" default:"100" placeholder:"N" help:"Number of rows, from 1 to 1000 (default ${default})."`
 }
 
 func (*denialsCmd) Help() string {
@@ -29,7 +29,7 @@ openclaw-edge denials --limit daily --key ann -o json`
 }
 
 func (c *denialsCmd) Run(s *session) error {
-	query := url.Values{"limit": {c.Limit}, "key": {c.Key}, "n": {strconv.Itoa(c.N)}}
+	query := url.Values{"limit": {c.Limit}, "key": c.Key, "n": {strconv.Itoa(c.N)}}
 	var all api.Denials
 	if _, err := s.ask("GET", "/v1/denials?"+query.Encode(), &all); err != nil {
 		return err
@@ -41,7 +41,7 @@ func (c *denialsCmd) Run(s *session) error {
 		return nil
 	}
 	if len(all.Denials) == 0 {
-		s.say("No denials in the last hour.")
+		s.say("%s", c.nothingFound(len(all.Missing) > 0))
 		return nil
 	}
 	var rows [][]string
@@ -53,6 +53,17 @@ func (c *denialsCmd) Run(s *session) error {
 		s.say("\n%d more denials of rarely denied keys were dropped for lack of room.", all.Dropped)
 	}
 	return nil
+}
+
+func (c *denialsCmd) nothingFound(isIncomplete bool) string {
+	text := "No denials in the last hour"
+	if isIncomplete {
+		text += " on the members that responded"
+	}
+	if len(c.Key) == 0 {
+		return text + "."
+	}
+	return text + " for " + name(api.Redact(c.Key[0])) + `. Check the spelling: --key takes one value, or one NAME=VALUE with a name from "openclaw-edge limits".`
 }
 
 func denialRow(d *api.Denial) []string {

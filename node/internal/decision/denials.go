@@ -32,8 +32,8 @@ func (req *Request) described() denials.Request {
 	return denials.RequestOf(req.Attributes, req.Client)
 }
 
-// logMissingKey adds a take that was rejected to the denial log, if it lacks a usable key for a limit.
-func (s *Service) logMissingKey(req *Request, rejection error) {
+// LogMissingKey adds a take that was rejected to the denial log, if it lacks a usable key for a limit.
+func LogMissingKey(s *Service, req *Request, rejection error) {
 	isBadRequest := func(err error) bool {
 		refusal, ok := errors.AsType[*api.Refusal](err)
 		return ok && refusal.Status == http.StatusBadRequest

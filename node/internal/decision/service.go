@@ -68,7 +68,7 @@ func (s *Service) Do(req *Request, res *Result) error {
 		}
 		bucket, lossy, err := req.bucketFor(l)
 		if err != nil && !l.Shadow {
-			s.logMissingKey(req, err)
+			LogMissingKey(s, req, err)
 			return err
 		}
 		res.reset(1)
@@ -86,7 +86,7 @@ func (s *Service) Do(req *Request, res *Result) error {
 		}
 	}
 	if err := s.Prepare(req, res); err != nil {
-		s.logMissingKey(req, err)
+		LogMissingKey(s, req, err)
 		return err
 	}
 	err := s.Execute(req, res)

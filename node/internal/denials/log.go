@@ -26,15 +26,15 @@ func (s *Service) Run(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	var dropped uint64
-	for {
+	for stopping := false; !stopping; {
 		select {
 		case <-ctx.Done():
-			return
+			stopping = true
 		case <-tick.C:
 		}
 		before := dropped
 		dropped = s.cfg.Table.dropped.Load()
-		due := s.sweep(time.Now())
+		due := s.sweep(time.Now(), stopping)
 		if s.logs.Load() {
 			s.write(due, dropped-before)
 		}
@@ -47,14 +47,15 @@ type line struct {
 	news uint64
 }
 
-// sweep removes the rows that have ended, and returns the lines that are due.
-func (s *Service) sweep(now time.Time) (due []line) {
+// sweep removes the rows that have ended, and returns the lines that are due. If the node is stopping, all changed rows are.
+func (s *Service) sweep(now time.Time, stopping bool) (due []line) {
 	for r := range s.cfg.Table.rows() {
 		if s.hasEnded(r) {
 			s.cfg.Table.remove(r)
 			continue
 		}
-		if count := r.count.Load(); count > r.logged.count && now.Sub(r.logged.at) >= rowEvery {
+		isDue := stopping || now.Sub(r.logged.at) >= rowEvery
+		if count := r.count.Load(); count > r.logged.count && isDue {
 			due = append(due, line{r, count - r.logged.count})
 			r.logged = logged{count, now}
 		}

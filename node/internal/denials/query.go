@@ -1,6 +1,7 @@
 package denials
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -22,7 +23,7 @@ type Query struct {
 type filter struct {
 	Query
 	set      *limit.InForce
-	readings map[string][]reading // of Key, by limit
+	readings map[string][]reading // of Key, by the key setting of a limit
 }
 
 // reading is a value that Key stands for in one part of a limit's key, or in the whole key if part is negative.
@@ -39,19 +40,27 @@ func (f *filter) matches(r *row) bool {
 	if f.Key == "" || f.Key == r.key {
 		return true
 	}
-	if l == nil {
-		return false
+	if f.readings[r.of.Key] == nil {
+		f.readings[r.of.Key] = readingsOf(r.of, f.Key)
 	}
-	if f.readings[r.limit] == nil {
-		f.readings[r.limit] = readingsOf(l, f.Key)
-	}
-	parts := key.Split(len(l.Keys), r.key, nil)
-	return slices.ContainsFunc(f.readings[r.limit], func(it reading) bool {
+	parts := key.Split(len(r.of.Keys), r.key, nil)
+	return slices.ContainsFunc(f.readings[r.of.Key], func(it reading) bool {
 		if it.part < 0 {
 			return it.value == r.key
 		}
-		return it.part < len(parts) && it.value == parts[it.part]
+		return it.part < len(parts) && (it.value == parts[it.part] || isInNetwork(parts[it.part], it.value))
 	})
+}
+
+// isInNetwork reports whether a part of a key is an address in a network, or a smaller network.
+func isInNetwork(part, network string) bool {
+	if !strings.Contains(network, "/") {
+		return false
+	}
+	prefix, err := netip.ParsePrefix(network)
+	text, _, _ := strings.Cut(part, "/")
+	address, _ := netip.ParseAddr(text)
+	return err == nil && prefix.Contains(address)
 }
 
 func readingsOf(l *limit.Limit, text string) []reading {
@@ -68,6 +77,7 @@ func readingsOf(l *limit.Limit, text string) []reading {
 		}
 		normal, _ := key.Value(l.KeySpec, i, value, nil)
 		all = append(all, reading{i, value}, reading{i, normal})
+		all = append(all, reading{i, string(key.AppendHash(nil, normal))}) // all parts of a long key are hashed
 		if hash, _ := key.ParseHash(value); hash != "" {
 			all = append(all, reading{i, hash})
 		}

@@ -30,7 +30,6 @@ type Config struct {
 	Node    string
 	Table   *Table
 	Limits  func() *limit.InForce
-	Erased  func(limit, key string) time.Time // when the key's customer was last erased
 	Members func() []gossip.Member
 	Reaches func(node string) bool
 	Call    func(ctx context.Context, to gossip.Member, method gossip.Method, request []byte) ([]byte, error)
@@ -123,7 +122,7 @@ func (s *Service) local(q Query) api.Denials {
 // hasEnded reports whether a row has been idle for too long, or is from before its customer's erasure.
 func (s *Service) hasEnded(r *row) bool {
 	isIdle := s.cfg.Table.nowMS.Load()-r.lastMS.Load() > idleFor.Milliseconds()
-	return isIdle || r.key != "" && s.cfg.Erased(r.limit, r.key).UnixMilli() >= r.firstMS
+	return isIdle || r.key != "" && r.of.Erasure(r.key).At.Time().UnixMilli() >= r.firstMS
 }
 
 // addUp combines the rows that several nodes have. The latest of each supplies the cost and the sample.

@@ -57,6 +57,7 @@ type rowID struct {
 
 type row struct {
 	rowID
+	of      *limit.Limit // as it was defined then, which says whose the key is
 	hash    uint64
 	firstMS int64
 	total   *atomic.Uint64 // of its series
@@ -80,7 +81,7 @@ func NewTable(now time.Time) *Table {
 // SetTime sets the time of the next denials. Reading a clock would cost as much as the decision.
 func (t *Table) SetTime(now time.Time) { t.nowMS.Store(now.UnixMilli()) }
 
-// Record counts a denial. It keeps none of its arguments.
+// Record counts a denial. It copies the key and the request.
 func (t *Table) Record(d *Denial, request Request) {
 	hash := maphash.String(t.seed, d.Key) + 31*maphash.String(t.seed, d.Limit.Name)
 	r := t.find(d, hash)
@@ -108,7 +109,10 @@ func (t *Table) find(d *Denial, hash uint64) *row {
 	set := t.setOf(hash)
 	for i := range set {
 		r := set[i].Load()
-		if r != nil && r.hash == hash && r.rowID == (rowID{d.Limit.Name, d.Key, d.Reason, d.Shadow}) {
+		if r == nil || r.hash != hash {
+			continue
+		}
+		if r.rowID == (rowID{d.Limit.Name, d.Key, d.Reason, d.Shadow}) && r.of.Key == d.Limit.Key {
 			return r
 		}
 	}
@@ -122,8 +126,8 @@ func (t *Table) add(d *Denial, hash uint64) *row {
 	if r := t.find(d, hash); r != nil {
 		return r
 	}
-	id := rowID{strings.Clone(d.Limit.Name), strings.Clone(d.Key), api.Reason(strings.Clone(string(d.Reason))), d.Shadow}
-	r := &row{rowID: id, hash: hash, firstMS: t.nowMS.Load(), total: t.totalOf(series{id.limit, id.reason, id.shadow})}
+	id := rowID{d.Limit.Name, strings.Clone(d.Key), d.Reason, d.Shadow}
+	r := &row{rowID: id, of: d.Limit, hash: hash, firstMS: t.nowMS.Load(), total: t.totalOf(series{id.limit, id.reason, id.shadow})}
 	r.lastMS.Store(r.firstMS)
 	set := t.setOf(hash)
 	weakest := &set[0]

@@ -60,6 +60,7 @@ func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, re
 	}
 	p, err := s.prepare(*req, o.Limit)
 	if err != nil {
+		decision.LogMissingKey(s.cfg.Decisions, req, err)
 		return "", err
 	}
 	c := newCaller(req, p, o)

@@ -8,7 +8,7 @@ export function shortfalls({ limits, chains = [] }, denials) {
   return limits.filter((u) => u.next.allowed).flatMap((u) => {
     const { left, unlimited } = chains.find((c) => c.quotas[0] === u.limit) ?? { left: u.remaining, unlimited: u.unlimited };
     const row = denials.find((d) => !d.shadow && d.limit === u.limit && d.key === u.key && d.cost > left && d.reason !== "blocked");
-    return row && !unlimited ? [{ limit: u.limit, left, cost: row.cost }] : [];
+    return row && !unlimited ? [{ limit: u.limit, left, cost: row.cost, never: row.reason === "exceeds_capacity" }] : [];
   });
 }
 
@@ -25,7 +25,8 @@ export function unseen(customers, rows, denials, hasKey) {
 // headline returns a tone and a text. It is green only if the whole denial log was read, and has nothing recent. log is null if it is unknown.
 export function headline({ why, limits }, log, short, strangers) {
   const latest = log?.denials.filter((d) => !d.shadow).sort((a, b) => a.age - b.age)[0];
-  const reasons = short.map((s) => `The last denied request cost ${number(s.cost)}, but ${s.limit} has only ${number(s.left)} left.`);
+  const reasons = short.map((s) => `The last denied request cost ${number(s.cost)}, but ${s.limit} ` +
+    (s.never ? "can never hold that much, so waiting does not help." : `has only ${number(s.left)} left.`));
   if (why) reasons.unshift(visible(why));
   if (strangers.length > 0) {
     const stranger = `${names(strangers)} ${strangers.length > 1 ? "have" : "has"} never been seen by the limits below, or any usage has expired. Check the spelling.`;

@@ -35,6 +35,7 @@ limits:
   - {name: login, key: user, capacity: 1, refill_rate: 1/h, lockout: 1h}
   - {name: watched, key: user, capacity: 1, refill_rate: 1/h, shadow: true}
   - {name: pair, key: [org, user], capacity: 0}
+  - {name: address, key: ip, capacity: 0}
   - {name: api-key, key: secret, capacity: 0}
   - {name: trial, key: org, capacity: 1, window: lifetime, then: credits}
   - {name: credits, key: org, capacity: 1, window: lifetime}
@@ -159,9 +160,40 @@ func TestAQuerySelectsByLimitAndByAnyFormOfAKey(t *testing.T) {
 		for _, form := range []string{"sk-secret", hash, "sha256:" + hash, "secret=sk-secret"} {
 			want(n, "key="+url.QueryEscape(form), "1 api-key "+hash+" rate_limited 1")
 		}
+		long := strings.Repeat("x", 300)
+		for query, path := range map[string]string{"org=" + long: "closed?org=" + long, "user=cat": "pair?user=cat&org=y" + long, "ip=203.0.113.0/24": "address/203.0.113.7"} {
+			send(n, "/v1/take/"+path)
+			if rows := read(n, "key="+query).Denials; len(rows) != 1 {
+				t.Errorf("%.20s has %d rows, want 1", query, len(rows))
+			}
+		}
 		n.Want("GET /v1/denials?limit=typo", "^404 .*unknown limit")
 		n.Want("GET /v1/denials?lmit=daily", "^400 .*lmit")
 		n.Want("GET /v1/denials?n=1001", "^400 .*1000")
+	})
+}
+
+func TestARowStaysWithItsCustomerAfterAnEdit(t *testing.T) {
+	play(t, 1, func(t *testing.T, _ *memnet.Network, nodes []*harness.Operator) {
+		n := nodes[0]
+		send(n, "/v1/take/pair?org=acme&user=bob")
+		send(n, "/v1/take/closed/acme")
+		edited := strings.NewReplacer("[org, user]", "[user, org]", "closed", "renamed").Replace(file)
+		if err := n.Replace(fixture.WithFile(t, n.Config, edited).Limits, 2); err != nil {
+			t.Fatal(err)
+		}
+		want(n, "key=org=acme", "1 pair acme|bob rate_limited 1", "1 closed acme rate_limited 1")
+		want(n, "key=org=bob")
+		n.OK("POST /-/erase/org=acme")
+		want(n, "")
+	})
+}
+
+func TestBatchesAndWaitsWithoutAKeyCount(t *testing.T) {
+	play(t, 1, func(_ *testing.T, _ *memnet.Network, nodes []*harness.Operator) {
+		nodes[0].Want(`POST /v1/take {"takes":[{"limit":"daily"}]}`, "^400")
+		send(nodes[0], "/v1/wait/take/daily", "X-RateLimit-Wait: 1s")
+		want(nodes[0], "", "2 daily  no_key 1")
 	})
 }
 
@@ -272,5 +304,8 @@ func TestTheLogHasBoundedLinesWithAllCounts(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		wantLines(`limit=closed key="<b>\\n\\x1b\[2J" reason=rate_limited shadow=false locked=false count=[53] `, 2)
 		wantLines("key=before", 0)
+		deny("<b>\n\x1b[2J", 7)
+		n.Restart()
+		wantLines(" count=7 ", 1)
 	})
 }
