@@ -24,6 +24,7 @@ type caller struct {
 	request           *request // replaced, never changed
 	arrived, deadline time.Time
 	serial            uint64
+	lateSerial        uint64   // of the join that has asked for a late grant again
 	owners            []uint64 // that it has joined; the current one is last
 	joined            time.Time
 	last              bool // its time is up
@@ -73,6 +74,7 @@ func (s *Service) Wait(ctx context.Context, req *decision.Request, o Options, re
 		s.deny(p, retryAfter)
 	} else {
 		s.await(ctx, c)
+		s.awaitDue(ctx, c)
 		how, err = s.conclude(c, p, s.leave(ctx, c))
 	}
 	s.metrics.took.WithLabelValues(r.Queue.Limit, string(how)).Observe(time.Since(c.arrived).Seconds())
@@ -253,6 +255,8 @@ func (s *Service) renew(now time.Time) {
 func (s *Service) onReply(from uint64, m *message) {
 	switch c := s.callers[m.ID]; {
 	case c == nil || c.isAnswered() || from != c.owner() && m.Ending != endGranted:
+	case m.Kind == kindAnswer && from == c.owner() && s.isOutdated(c, m):
+		s.join(c)
 	case m.Kind == kindAnswer:
 		c.answer, c.answerer = m, from
 		close(c.answered)

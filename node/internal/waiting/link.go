@@ -40,7 +40,7 @@ const (
 type message struct {
 	Kind    kind          `msgpack:"k"`
 	ID      uint64        `msgpack:"i,omitempty"` // of the caller
-	Serial  uint64        `msgpack:"s,omitempty"` // orders the messages from one caller
+	Serial  uint64        `msgpack:"s,omitempty"` // orders the messages from one caller; a grant has that of the latest one
 	IDs     []uint64      `msgpack:"l,omitempty"`
 	Request *request      `msgpack:"r,omitempty"`
 	Arrived time.Duration `msgpack:"a,omitempty"` // on envelope.Clock
@@ -56,6 +56,7 @@ type message struct {
 	Outcome *decision.Outcome `msgpack:"o,omitempty"`
 	Refusal *api.Refusal      `msgpack:"e,omitempty"`
 	Ending  ending            `msgpack:"w,omitempty"`
+	Due     time.Duration     `msgpack:"d,omitempty"` // when a grant is to be used, on the clock of the caller's node
 }
 
 // envelope starts a call. The messages follow it.

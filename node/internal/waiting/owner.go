@@ -62,8 +62,9 @@ type ticket struct {
 	serial          uint64
 	job             *job
 	heard, deadline time.Time
-	last            bool // see message.Last
-	again           bool // it has joined the job of an earlier attempt
+	epoch           time.Time // of the clock of the caller's node
+	last            bool      // see message.Last
+	again           bool      // it has joined the job of an earlier attempt
 }
 
 type ticketID struct{ writer, caller uint64 }
@@ -86,13 +87,15 @@ func (s *Service) onJoin(from *envelope, m *message) {
 		return
 	}
 	now := t.heard
-	t.deadline, t.last = now.Add(m.Until-from.Clock), m.Last
+	t.epoch = now.Add(-from.Clock)
+	t.deadline, t.last = t.epoch.Add(m.Until), m.Last
 	s.pauses.learn(r.Queue.hash(), now, m.Pause)
 	if t.job == nil && !s.admit(t, r, s.arrival(from, m.Arrived)) {
 		return
 	}
 	j := t.job
 	if j.state == jobAnswered {
+		s.postponeIfLate(j, now)
 		s.answer(t)
 		return
 	}
@@ -235,6 +238,9 @@ func (s *Service) answer(t *ticket) {
 	if t.again && m.Ending == endGranted && m.Outcome.Key == decision.KeyFirst {
 		m.Outcome = new(*m.Outcome)
 		m.Outcome.Key = decision.KeyAgain
+	}
+	if due, ok := s.undelivered[t.job.id]; ok && m.Ending == endGranted {
+		m.Serial, m.Due = t.serial, due.Sub(t.epoch)
 	}
 	s.reply(t, m)
 }

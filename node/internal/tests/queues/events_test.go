@@ -147,6 +147,37 @@ func TestWaitersThatLeaveADeadNodeGetNoBurst(t *testing.T) {
 	}
 }
 
+func TestGrantsThatAFailedLinkDelaysAreNoBurst(t *testing.T) {
+	for _, limit := range []string{"billed", "strict-billed"} {
+		play(t, func(c *cluster) {
+			owner, a, _ := c.roles("rate")
+			c.pause("rate", "1s")
+			var calls []*call
+			for range 60 {
+				calls = append(calls, start(a, "take/"+limit+"/acme", "Wait: 1m", "Queue: rate"))
+			}
+			time.Sleep(1500 * time.Millisecond)
+			harness.Partition(c.net, true, owner.Machine, a.Machine)
+			defer c.net.HealAll()
+			for _, one := range calls {
+				one.want("^200").after(0, 12)
+			}
+			slices.SortFunc(calls, func(a, b *call) int { return a.ended.Compare(b.ended) })
+			for i, first := range calls {
+				for more, last := range calls[i:] {
+					if span := last.ended.Sub(first.ended); float64(more+1) > 2*10+10*span.Seconds() {
+						c.Errorf("%s: %d grants within %v", limit, more+1, span)
+						return
+					}
+				}
+			}
+			c.net.HealAll()
+			time.Sleep(5 * time.Second)
+			c.wantUsed(strings.Replace(limit, "billed", "quota", 1), 60)
+		})
+	}
+}
+
 func TestTheCallersOfACrashedNodeAreForgotten(t *testing.T) {
 	play(t, func(c *cluster) {
 		_, a, b := c.roles("quota")

@@ -26,6 +26,7 @@ func TestPrioritiesHoldAcrossQueuesThatShareALimit(t *testing.T) {
 func TestTenantsOfRivalQueuesGetEqualShares(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.nodes[0].OK("POST /v1/charge/account/global?cost=30")
+		time.Sleep(500 * time.Millisecond) // until the owner knows of that debt
 		var large, small []*call
 		for range 3 {
 			large = append(large, c.ask(0, "a", 9, "Tenant: large"))
