@@ -292,6 +292,9 @@ type call struct {
 	// failover is set by the methods that never use the breaker, even if Config.Addr is set.
 	failover bool
 
+	// first, if set, is asked before the other nodes. A queue's owner may never hear of a settlement on a node that its waits have left.
+	first *node
+
 	// Of a call by middleware: the value of api.HeaderRequest, and where to note what a node needs in it.
 	description string
 	needs       *atomic.Pointer[[]string]

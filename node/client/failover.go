@@ -122,6 +122,10 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base stri
 	var failures []error
 	var reached []*node // that may have applied the call
 	unconfirmed := 0
+	nodes := c.nodes
+	if at := slices.Index(nodes, call.first); at > 0 {
+		nodes = slices.Concat(nodes[at:at+1], nodes[:at], nodes[at+1:])
+	}
 	for i := 0; i <= len(c.nodes) && unconfirmed < 2 && ctx.Err() == nil; i++ {
 		extra := i == len(c.nodes)
 		if extra && len(reached) != 1 || (extra || call.once && call.inDoubt) && !c.mayRetry(call) {
@@ -133,7 +137,7 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base stri
 		if extra {
 			n = reached[0]
 		} else {
-			if n = c.nodes[i]; len(call.only) > 0 && !slices.Contains(call.only, n) {
+			if n = nodes[i]; len(call.only) > 0 && !slices.Contains(call.only, n) {
 				continue
 			}
 			c.recheck(n)

@@ -131,7 +131,7 @@ func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 		return outcome{}, err
 	}
 	w.call.inDoubt = !res.Allowed && (w.call.inDoubt || res.Reason == api.ReasonUndecided)
-	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, strict: resp.Header.Get(api.HeaderTimeout) != ""}, nil
+	return outcome{Decision: &Decision{Result: res.Result}, id: res.ID, node: n, strict: resp.Header.Get(api.HeaderTimeout) != ""}, nil
 }
 
 // leave undoes a grant that may have been lost.

@@ -123,6 +123,8 @@ func TestWaiting(t *testing.T) {
 			calls: "a/wait/take#1 b/wait/take#1 a/take a/take a/wait/take#1"},
 		"a wait that is cut off does not poll": {script: script{responds(504, "").after(3 * s), isOlder, grants}, want: "allowed", took: 3 * s,
 			calls: "a/wait/take#1 b/wait/take#1 a/wait/take#1"},
+		"a scope is settled where it was granted": {script: script{responds(429, `{"limit":"uploads","queue":"unavailable"}`), grants}, scope: true, want: "allowed",
+			calls: "a/wait/reserve#1 b/wait/reserve#1 b/settle"},
 		"a lost scope is released": {script: script{hangs, hasNoRecord, grants}, scope: true, want: "degraded", took: 65 * s,
 			calls: "a/wait/reserve#1 a/replay#1 a/replay#1 a/settle"},
 		"a lost scope was never granted": {script: script{hangs, hasNoRecord}, scope: true, want: "degraded", took: 65 * s,

@@ -15,6 +15,7 @@ const (
 
 	unsentGrace    = time.Second           // for which a job that was never sent is held, even beyond its deadline
 	earlyDenial    = time.Second           // a job ends at once if its line holds back this much longer than the job can wait
+	longestHold    = 5 * time.Second       // then a line asks again, because a config edit or a reset may have made room
 	settlementLag  = time.Second           // that a settlement may need to reach the queue's owner
 	quickestRetry  = 20 * time.Millisecond // during that time
 	grantsPerPlace = 8                     // after a denial, so many grants let a line open one more wait
@@ -74,7 +75,8 @@ type line struct {
 	charged float64 // to the tenant for it
 
 	denied  *queuedJob // if set, the line holds back
-	retryAt time.Time  // until then
+	retryAt time.Time  // by Retry-After
+	askAt   time.Time  // when it stops holding back
 
 	freed     int // settlements that no grant has followed yet
 	settledAt time.Time
@@ -91,6 +93,7 @@ type tenant struct {
 type tier struct {
 	first, further       minHeap[*line] // without an open wait, and with one
 	maxFirst, maxFurther int            // open waits of each kind, in all tiers, at which this one gets no more
+	waiting, minFirst    int            // its lines with an open wait, and how many it may have even beyond maxFirst
 	clock                float64        // the latest tag that got a place
 }
 
@@ -109,6 +112,7 @@ func newScheduler(places int) *scheduler {
 	for rank := range s.tiers {
 		s.tiers[rank].maxFirst = max(1, places-further-rank*headroom)
 		s.tiers[rank].maxFurther = further - rank*headroom
+		s.tiers[rank].minFirst = headroom / 2
 	}
 	return s
 }
@@ -139,8 +143,8 @@ func (s *scheduler) check(j *queuedJob, now time.Time) (state jobState, wait tim
 		return jobEnded, 0
 	case l.denied == nil || l.held.first() != j: // the first job keeps the line's time
 		return jobHeld, j.expires.Sub(now)
-	case now.Before(l.retryAt):
-		return jobHeld, min(l.retryAt.Sub(now), j.expires.Sub(now))
+	case now.Before(l.askAt):
+		return jobHeld, min(l.askAt.Sub(now), j.expires.Sub(now))
 	}
 	l.denied = nil
 	s.update(l)
@@ -163,7 +167,7 @@ func (s *scheduler) retry(j *queuedJob, now time.Time, delay time.Duration) {
 		delay = min(delay, max(sinceSettled, quickestRetry))
 	}
 	if l.denied == nil || l.held.first() == j {
-		l.denied, l.retryAt = j, now.Add(delay)
+		l.denied, l.retryAt, l.askAt = j, now.Add(delay), now.Add(min(delay, longestHold))
 	}
 	l.window = 1
 	s.update(l)
@@ -312,7 +316,7 @@ func (t *tier) enqueue(l *line, ready *minHeap[*line]) {
 func (s *scheduler) nextOf(t *tier) *line {
 	l := t.first.first()
 	switch {
-	case l != nil && s.firstOpen < t.maxFirst:
+	case l != nil && (s.firstOpen < t.maxFirst || t.waiting < t.minFirst && s.firstOpen < s.tiers[0].maxFirst):
 		return l
 	case l == nil && s.furtherOpen < t.maxFurther:
 		return t.further.first()
@@ -329,6 +333,7 @@ func (s *scheduler) place(l *line) {
 	l.tagged, l.charged = false, 0
 	if l.open == 0 {
 		s.firstOpen++
+		t.waiting++
 	} else {
 		s.furtherOpen++
 	}
@@ -340,6 +345,7 @@ func (s *scheduler) vacate(l *line) {
 	l.open--
 	if l.open == 0 {
 		s.firstOpen--
+		s.tiers[l.id.tenant.rank].waiting--
 	} else {
 		s.furtherOpen--
 	}

@@ -55,6 +55,28 @@ func TestEachPriorityLeavesPlacesForTheNext(t *testing.T) {
 	}
 }
 
+func TestALowerPriorityKeepsSomePlaces(t *testing.T) {
+	b := newBench(96)
+	for i, rank := range []int{normalRank, lowRank, highRank} {
+		for tenant := range 100 {
+			b.arrive(1, fmt.Sprint(tenant), rank, 1)
+		}
+		if want := []int{56, 60, 64}[i]; len(b.placed()) != want {
+			t.Errorf("with rank %d, %d jobs have places, want %d", rank, len(b.placed()), want)
+		}
+	}
+}
+
+func TestALineAsksAgainBeforeALongRetryAfter(t *testing.T) {
+	b := newBench(96)
+	j := b.arrive(1, "acme", normalRank, 1)[0]
+	b.retry(j, b.now, 30*time.Minute)
+	_, wait := b.check(j, b.now)
+	if state, _ := b.check(j, b.now.Add(wait)); wait != 5*time.Second || state != jobPlaced {
+		t.Errorf("after %v, the job has the state %v", wait, state)
+	}
+}
+
 func TestTenantsShareAPlaceByCost(t *testing.T) {
 	b := newBench(1)
 	b.arrive(100, "small", normalRank, 1)

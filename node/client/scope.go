@@ -62,7 +62,7 @@ func (c *Client) WithReservation(ctx context.Context, r Request, ttl time.Durati
 
 	r.Keys = maps.Clone(r.Keys) // the caller may reuse the map before a charge in the background
 	s := newScope(*d, r)
-	l := &lease{client: c, scope: s, request: r, strict: got.strict, id: got.id, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
+	l := &lease{client: c, scope: s, request: r, strict: got.strict, granter: got.node, id: got.id, ttl: min(ttl, maxRenewalTTL), counted: map[string]int64{}}
 	ctx = context.WithoutCancel(ctx)
 	working, stop := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
@@ -167,6 +167,7 @@ type lease struct {
 	scope   *Scope
 	request Request
 	strict  bool
+	granter *node // of a queued reservation
 	ttl     time.Duration
 
 	id      string
@@ -188,7 +189,7 @@ func (l *lease) renew(ctx context.Context) {
 	if l.pending == nil {
 		l.pending = l.scope.beyond(l.counted, false)
 	}
-	next, err := ask(ctx, l.client, call{path: renewPath(l.id, l.pending, l.ttl), failover: true, progress: renewal}, renewed)
+	next, err := ask(ctx, l.client, call{path: renewPath(l.id, l.pending, l.ttl), failover: true, first: l.granter, progress: renewal}, renewed)
 	switch {
 	case err == nil:
 		l.id = next.ID
@@ -283,7 +284,7 @@ func (l *lease) settleOnce(ctx context.Context, last bool) error {
 
 // sendSettlement returns the HTTP status of a successful settlement. That of a strict limit must have been applied.
 func (l *lease) sendSettlement(ctx context.Context, usage map[string]int64) (status int, err error) {
-	settlement := call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(usage), failover: true, progress: &progress{strict: l.strict}}
+	settlement := call{path: "/v1/settle/" + url.PathEscape(l.id) + "?" + query(usage), failover: true, first: l.granter, progress: &progress{strict: l.strict}}
 	got, err := ask(ctx, l.client, settlement, func(resp *http.Response, s *api.Settled) bool {
 		status = resp.StatusCode
 		return s.ID == l.id

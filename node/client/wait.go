@@ -42,6 +42,7 @@ type outcome struct {
 	id     string // of the reservation
 	strict bool   // a node has said that the limit is strict
 	line   lineID // of a queued request
+	node   *node  // that has decided a queued request
 }
 
 // wait repeats a take or a reservation until it is allowed or its time is up. poll makes the call once, without a queue.

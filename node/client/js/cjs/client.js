@@ -135,7 +135,7 @@ class Client {
             return work(reservation);
         const customer = typeof key === "object" ? { ...key } : key;
         const charge = (cost) => this.charge(limit, customer, cost);
-        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, meter, ttl, onError: this.#onError, charge });
+        const lease = new lease_js_1.Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, granter: waiter?.node, meter, ttl, onError: this.#onError, charge });
         const settle = lease.start();
         const end = async () => {
             await settle();

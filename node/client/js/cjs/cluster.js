@@ -76,7 +76,8 @@ class Cluster {
         const failures = [];
         const reached = [];
         let unconfirmed;
-        for (const node of this.#candidates(this.#nodes, call, { reached, failures })) {
+        const nodes = call.first ? [this.#nodes[call.first], ...this.#nodes.toSpliced(call.first, 1)] : this.#nodes;
+        for (const node of this.#candidates(nodes, call, { reached, failures })) {
             const { name, transport } = node;
             const fail = (message, uncounted = false) => {
                 failures.push(`${name}: ${message}`);

@@ -161,7 +161,7 @@ class Lease {
     }
     #call(operation, params) {
         const strict = operation === "settle" && this.#config.strict;
-        return { method: "POST", path: `/v1/${operation}/${(0, protocol_js_1.encode)(this.#id)}?${params.join("&")}`, strict };
+        return { method: "POST", path: `/v1/${operation}/${(0, protocol_js_1.encode)(this.#id)}?${params.join("&")}`, strict, first: this.#config.granter };
     }
     async #send(call) {
         try {

@@ -29,6 +29,9 @@ class Waiter {
             throw new errors_js_1.UnavailableError("openclaw-edge: a wait was cut off, and no other node with queues is available");
         return answer;
     }
+    get node() {
+        return this.#nodes?.at(-1);
+    }
     *#rotation() {
         const { cluster, deadline, signal } = this.#config;
         this.#nodes = cluster.preferredFirst(this.#nodes);

@@ -5,6 +5,7 @@ const heap_js_1 = require("./heap.js");
 const priorities = ["high", "normal", "low"];
 const unsentGrace = 1_000;
 const earlyDenial = 1_000;
+const longestHold = 5_000;
 const settlementLag = 1_000;
 const quickestRetry = 20;
 const grantsPerPlace = 8;
@@ -35,6 +36,7 @@ class Line extends Entry {
     charged = 0;
     denied;
     retryAt = 0;
+    askAt = 0;
     freed = 0;
     settledAt = -Infinity;
     constructor(id, tier, tenant) {
@@ -56,12 +58,14 @@ class Tier {
     tenants = new Map();
     first = new heap_js_1.Heap();
     further = new heap_js_1.Heap();
+    waiting = 0;
     clock = 0;
     constructor(places, rank) {
         const further = Math.floor(places / 3);
         const headroom = rank * Math.ceil(places / 12);
         this.maxFirst = Math.max(1, places - further - headroom);
         this.maxFurther = further - headroom;
+        this.minFirst = Math.floor(Math.ceil(places / 12) / 2);
     }
     enqueue(line, job) {
         if (line.tag === undefined) {
@@ -97,8 +101,8 @@ class Scheduler {
         if (now >= expires)
             return { state: "ended", wait: 0 };
         if (line.denied && line.held.first === job) {
-            if (now < line.retryAt)
-                return { state: "held", wait: Math.min(line.retryAt, expires) - now };
+            if (now < line.askAt)
+                return { state: "held", wait: Math.min(line.askAt, expires) - now };
             line.denied = undefined;
             this.#update(line);
         }
@@ -118,6 +122,7 @@ class Scheduler {
         if (!line.denied || line.held.first === job) {
             line.denied = job;
             line.retryAt = now + delay;
+            line.askAt = now + Math.min(delay, longestHold);
         }
         line.window = 1;
         this.#update(line);
@@ -208,9 +213,10 @@ class Scheduler {
             line.tier.enqueue(line, job);
         }
     }
-    #nextOf({ first, further, maxFirst, maxFurther }) {
+    #nextOf({ first, further, maxFirst, maxFurther, waiting, minFirst }) {
+        const bound = waiting < minFirst ? this.#tiers[0].maxFirst : maxFirst;
         if (first.first)
-            return this.#open.first < maxFirst ? first.first : undefined;
+            return this.#open.first < bound ? first.first : undefined;
         return this.#open.further < maxFurther ? further.first : undefined;
     }
     #place(line) {
@@ -223,11 +229,15 @@ class Scheduler {
         line.tag = undefined;
         line.charged = 0;
         this.#open[line.open === 0 ? "first" : "further"]++;
+        if (line.open === 0)
+            line.tier.waiting++;
         line.open++;
         this.#file(line);
     }
     #vacate(line) {
         line.open--;
+        if (line.open === 0)
+            line.tier.waiting--;
         this.#open[line.open === 0 ? "first" : "further"]--;
     }
 }

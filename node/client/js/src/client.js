@@ -201,7 +201,7 @@ export class Client {
 
     const customer = typeof key === "object" ? { ...key } : key; // the caller may reuse the object before a charge in the background
     const charge = (/** @type {Cost} */ cost) => this.charge(limit, customer, cost);
-    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, meter, ttl, onError: this.#onError, charge });
+    const lease = new Lease(result.body.id, { cluster: this.#cluster, backlog: this.#backlog, strict, granter: waiter?.node, meter, ttl, onError: this.#onError, charge });
     const settle = lease.start();
     const end = async () => {
       await settle();

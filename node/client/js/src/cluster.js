@@ -109,7 +109,8 @@ export class Cluster {
     /** @type {{name: string, transport: import("./transport.js").Transport}[]} The nodes that may have applied the call. */
     const reached = [];
     let unconfirmed;
-    for (const node of this.#candidates(this.#nodes, call, { reached, failures })) {
+    const nodes = call.first ? [this.#nodes[call.first], ...this.#nodes.toSpliced(call.first, 1)] : this.#nodes;
+    for (const node of this.#candidates(nodes, call, { reached, failures })) {
       const { name, transport } = node;
       const fail = (/** @type {string} */ message, uncounted = false) => {
         failures.push(`${name}: ${message}`);

@@ -65,6 +65,7 @@ export class Lease {
    * @param {import("./cluster.js").Cluster} config.cluster
    * @param {import("./backlog.js").Backlog} config.backlog
    * @param {boolean} [config.strict]
+   * @param {number} [config.granter]  The position of the node that has granted a queued reservation.
    * @param {Meter} config.meter
    * @param {number} config.ttl
    * @param {(cost: import("./request.js").Cost) => Promise<unknown>} config.charge
@@ -189,7 +190,7 @@ export class Lease {
   /** @param {string} operation @param {string[]} params @returns {import("./transport.js").Call} */
   #call(operation, params) {
     const strict = operation === "settle" && this.#config.strict;
-    return { method: "POST", path: `/v1/${operation}/${encode(this.#id)}?${params.join("&")}`, strict };
+    return { method: "POST", path: `/v1/${operation}/${encode(this.#id)}?${params.join("&")}`, strict, first: this.#config.granter };
   }
 
   /** Returns the status and the ID of the response, or nothing if the reservation is lost. @param {import("./transport.js").Call} call */

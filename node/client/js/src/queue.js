@@ -43,6 +43,11 @@ export class Waiter {
     return answer;
   }
 
+  /** The position of the node that was asked last. */
+  get node() {
+    return this.#nodes?.at(-1);
+  }
+
   *#rotation() {
     const { cluster, deadline, signal } = this.#config;
     this.#nodes = cluster.preferredFirst(this.#nodes);

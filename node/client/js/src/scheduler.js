@@ -7,6 +7,7 @@ const priorities = ["high", "normal", "low"];
 
 const unsentGrace = 1_000; // ms for which a job that was never sent is held, even beyond its deadline
 const earlyDenial = 1_000; // ms; a job ends at once if its line holds back this much longer than the job can wait
+const longestHold = 5_000; // ms; then a line asks again, because a config edit or a reset may have made room
 const settlementLag = 1_000; // ms that a settlement may need to reach the queue's owner
 const quickestRetry = 20; // ms, during that time
 const grantsPerPlace = 8; // after a denial, so many grants let a line open one more wait
@@ -60,7 +61,8 @@ class Line extends Entry {
   charged = 0; // to the tenant for that turn
   /** @type {Job | undefined} If set, the line holds back. */
   denied;
-  retryAt = 0; // until then
+  retryAt = 0; // by Retry-After
+  askAt = 0; // when it stops holding back
   freed = 0; // settlements that no grant has followed yet
   settledAt = -Infinity;
 
@@ -94,6 +96,7 @@ class Tier {
   first = new Heap();
   /** @type {Heap<Line>} The ready lines with one. */
   further = new Heap();
+  waiting = 0; // its lines with an open wait
   clock = 0; // the latest tag that got a place
 
   /** @param {number} places @param {number} rank  0 is the highest. */
@@ -103,6 +106,7 @@ class Tier {
     // The open waits of each kind, in all tiers, at which this one gets no more.
     this.maxFirst = Math.max(1, places - further - headroom);
     this.maxFurther = further - headroom;
+    this.minFirst = Math.floor(Math.ceil(places / 12) / 2); // the lines that may have an open wait even beyond maxFirst
   }
 
   /** Gives a line's next job a turn, by start-time fair queueing. A retry is not charged again. @param {Line} line @param {Job} job */
@@ -148,7 +152,7 @@ export class Scheduler {
     if (line.denied && line.retryAt - expires > earlyDenial) return { state: "ended", wait: line.retryAt - now };
     if (now >= expires) return { state: "ended", wait: 0 };
     if (line.denied && line.held.first === job) { // the first job keeps the line's time
-      if (now < line.retryAt) return { state: "held", wait: Math.min(line.retryAt, expires) - now };
+      if (now < line.askAt) return { state: "held", wait: Math.min(line.askAt, expires) - now };
       line.denied = undefined;
       this.#update(line);
     }
@@ -168,6 +172,7 @@ export class Scheduler {
     if (!line.denied || line.held.first === job) {
       line.denied = job;
       line.retryAt = now + delay;
+      line.askAt = now + Math.min(delay, longestHold);
     }
     line.window = 1;
     this.#update(line);
@@ -264,8 +269,9 @@ export class Scheduler {
   }
 
   /** No line gets a further wait while another lacks its first, or it could keep its place forever. @param {Tier} tier */
-  #nextOf({ first, further, maxFirst, maxFurther }) {
-    if (first.first) return this.#open.first < maxFirst ? first.first : undefined;
+  #nextOf({ first, further, maxFirst, maxFurther, waiting, minFirst }) {
+    const bound = waiting < minFirst ? this.#tiers[0].maxFirst : maxFirst;
+    if (first.first) return this.#open.first < bound ? first.first : undefined;
     return this.#open.further < maxFurther ? further.first : undefined;
   }
 
@@ -280,6 +286,7 @@ export class Scheduler {
     line.tag = undefined;
     line.charged = 0;
     this.#open[line.open === 0 ? "first" : "further"]++;
+    if (line.open === 0) line.tier.waiting++;
     line.open++;
     this.#file(line);
   }
@@ -287,6 +294,7 @@ export class Scheduler {
   /** @param {Line} line */
   #vacate(line) {
     line.open--;
+    if (line.open === 0) line.tier.waiting--;
     this.#open[line.open === 0 ? "first" : "further"]--;
   }
 }

@@ -14,6 +14,7 @@ import { isRateLimitHeader } from "./protocol.js";
  * @property {boolean} [replayOnly]  The call finds the reservation with its key, and makes none.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
  * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
+ * @property {number} [first]  The position of a node to ask before the others. A queue's owner may never hear of a settlement on a node that its waits have left.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {[string, string]} [header]

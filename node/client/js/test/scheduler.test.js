@@ -26,6 +26,36 @@ test("each priority leaves places for the next", () => {
   }
 });
 
+test("a lower priority keeps some places", () => {
+  const scheduler = new Scheduler(96);
+  const got = ["normal", "low", "high"].map((priority) => placed(Array.from({ length: 100 }, (_, tenant) => scheduler.add(claim(`${tenant}`, priority), 0))).length);
+  assert.deepEqual(got, [56, 4, 4]);
+});
+
+test("a line asks again before a long Retry-After", () => {
+  const scheduler = new Scheduler(96);
+  const job = scheduler.add(claim("acme"), 0);
+  scheduler.retry(job, 0, 1_800_000);
+  assert.equal(scheduler.check(job, 0).wait, 5_000);
+  assert.equal(scheduler.check(job, 5_000).state, "placed");
+});
+
+test("a queued reservation is settled on the node that has granted it", async () => {
+  const unavailable = { status: 429, headers: {}, text: '{"allowed": false, "queue": "unavailable"}' };
+  const settledOn = [];
+  const connect = ({ hostname }) => ({
+    async send({ path }) {
+      if (path.startsWith("/v1/settle/")) settledOn.push(hostname);
+      return path.startsWith("/v1/wait/") && hostname === "a.invalid" ? unavailable : granted;
+    },
+    close() {},
+  });
+  const client = new Client({ nodes: ["http://a.invalid", "http://b.invalid"], onFailure: "open", [Symbol.for("openclaw-edge.connectWith")]: connect });
+  await client.reserve("l", "k", { queue: {} }, () => {});
+  await client.reserve("l", "k", {}, () => {});
+  assert.deepEqual(settledOn, ["b.invalid", "a.invalid"]);
+});
+
 test("tenants share a place by cost", () => {
   const scheduler = new Scheduler(1);
   const jobs = [...arrive(scheduler, 100, claim("small")), ...arrive(scheduler, 100, claim("large", "normal", 10))];

@@ -37,6 +37,10 @@ export type Call = {
      */
     silent?: string[];
     /**
+     * The position of a node to ask before the others. A queue's owner may never hear of a settlement on a node that its waits have left.
+     */
+    first?: number;
+    /**
      * If there are any, the call goes to no other nodes.
      */
     only?: string[];
@@ -85,6 +89,7 @@ export type Transport = {
  * @property {boolean} [replayOnly]  The call finds the reservation with its key, and makes none.
  * @property {boolean} [inDoubt]  An attempt may have had an effect that no response has confirmed.
  * @property {string[]} [silent]  The nodes that may have applied the call, and have not confirmed it.
+ * @property {number} [first]  The position of a node to ask before the others. A queue's owner may never hear of a settlement on a node that its waits have left.
  * @property {string[]} [only]  If there are any, the call goes to no other nodes.
  * @property {number} [announced]  The value of X-RateLimit-Timeout, if the transport is not adaptive.
  * @property {[string, string]} [header]

@@ -68,11 +68,11 @@ def scripted(monkeypatch):
 
 
 def test_retries_go_to_the_next_node_with_one_key_and_the_time_left(scripted):
-    client = scripted(LOST, denied(200), Response(500, {}, {}), denied(1), GRANTED)
-    assert client.wait("llm", "k", timeout=700, queue={})
+    client = scripted(LOST, denied(4), Response(500, {}, {}), denied(1), GRANTED)
+    assert client.wait("llm", "k", timeout=602, queue={})
     assert client.routes() == [f"{node}/wait/take" for node in "ababa"]
     waits = [(send.headers["X-RateLimit-Wait"], send.hold) for send in client.sent]
-    assert waits == [(f"{left}000ms", left + 5) for left in (600, 600, 500, 500, 499)]
+    assert waits == [(f"{left}000ms", left + 5) for left in (600, 600, 598, 598, 597)]
     (body,) = {send.body for send in client.sent}
     assert body.startswith(b"idempotency_key=")
     assert not client.cleanups
@@ -132,7 +132,7 @@ def test_scope_waits(scripted, waiting, route):
     client = scripted(denied(1000), GRANTED)
     with client.reserve("llm", "k", **waiting) as reservation:
         assert reservation.allowed
-    assert client.routes()[1:] == [route, "a/settle/r1?used=1"]
+    assert client.routes()[1:] == [route, f"{route[0]}/settle/r1?used=1"]
 
 
 def test_only_a_strict_limits_settlement_is_repeated_until_it_is_applied(scripted):
@@ -235,3 +235,10 @@ def test_wait_that_is_cut_off_returns_to_the_queue(scripted, failure, route):
 def test_pause_requires_a_number(duration):
     with pytest.raises(TypeError, match="number of seconds"):
         FakeClient().pause("llm", "k", duration)
+
+
+def test_reservation_is_settled_on_the_node_that_has_granted_it(scripted):
+    client = scripted(Response(429, {}, {"allowed": False, "queue": "unavailable"}), GRANTED)
+    with client.reserve("llm", "k", queue={}):
+        pass
+    assert client.routes() == ["a/wait/reserve", "b/wait/reserve", "b/settle/r1?used=1"]

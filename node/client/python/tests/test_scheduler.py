@@ -121,3 +121,17 @@ def test_fake_records_reports_which_need_a_number():
         with pytest.raises(TypeError, match="number of tokens"):
             client.report_remaining("l", "k", remaining)
     assert client.calls == [FakeCall("report", "l", "k", {"remaining": "-5"})]
+
+
+def test_a_lower_priority_keeps_some_places():
+    scheduler = Scheduler(96)
+    tiers = [[arrive(scheduler, 1, str(tenant), priority)[0] for tenant in range(100)] for priority in ("normal", "low", "high")]
+    assert [len(placed(jobs)) for jobs in tiers] == [56, 4, 4]
+
+
+def test_a_line_asks_again_before_a_long_retry_after():
+    scheduler = Scheduler(96)
+    [job] = arrive(scheduler, 1, "acme")
+    scheduler.retry(job, 0, 1800)
+    assert scheduler.check(job, 0) == ("held", 5)
+    assert scheduler.check(job, 5)[0] == "placed"

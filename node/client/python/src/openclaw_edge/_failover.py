@@ -50,6 +50,7 @@ class Call:
     in_doubt: bool = False  # an attempt may have had an effect that no response has confirmed
     silent: tuple["Node", ...] = ()  # may have applied the call, and have not confirmed it
     only: tuple["Node", ...] = ()  # if there are any, the call goes to no others
+    first: "Node | None" = None  # asked before the others: a queue's owner may never hear of a settlement on a node that its waits have left
     replay_only: bool = False  # it finds the reservation with its key, and makes none
 
     def __post_init__(self) -> None:
@@ -258,7 +259,7 @@ class Cluster:
         causes = []
         reached: list[Node] = []  # that may have applied the call
         unconfirmed = None
-        for listed in (*(call.only or self.nodes), None):
+        for listed in (*sorted(call.only or self.nodes, key=lambda node: node is not call.first), None):
             # A take needs a decision, so it does not wait for proof.
             may_retry = call.key and (not call.once if self.honors_keys is None else self.honors_keys)
             if (call.once and call.in_doubt and not may_retry) or not (listed or (may_retry and len(reached) == 1)):

@@ -89,6 +89,11 @@ class Waiter:
             if not result and self._call.has_generated_key:
                 self._abandon(amounts)
 
+    @property
+    def node(self) -> Node:
+        """The one that was asked last."""
+        return self._nodes[-1]
+
     def settled(self) -> None:
         """Tells the jobs that are held that the reservation has ended."""
         self._scheduler.settled(self._line, time.monotonic())

@@ -18,6 +18,7 @@ PRIORITIES = ("high", "normal", "low")
 
 UNSENT_GRACE = 1.0  # seconds for which a job that was never sent is held, even beyond its deadline
 EARLY_DENIAL = 1.0  # a job ends at once if its line holds back this much longer than the job can wait
+LONGEST_HOLD = 5.0  # then a line asks again, because a config edit or a reset may have made room
 SETTLEMENT_LAG = 1.0  # that a settlement may need to reach the queue's owner
 QUICKEST_RETRY = 0.02  # during that time
 GRANTS_PER_PLACE = 8  # after a denial, so many grants let a line open one more wait
@@ -70,7 +71,8 @@ class Line:
     tag: float | None = None  # the turn of its next job, by the tier's clock
     charged: float = 0  # to the tenant for that turn
     denied: Job | None = None  # if set, the line holds back
-    retry_at: float = 0  # until then
+    retry_at: float = 0  # by Retry-After
+    ask_at: float = 0  # when it stops holding back
     freed: int = 0  # settlements that no grant has followed yet
     settled_at: float = -math.inf
 
@@ -83,6 +85,8 @@ class Tier:
         # The open waits of each kind, in all tiers, at which this one gets no more.
         self.max_first = max(1, places - further - headroom)
         self.max_further = further - headroom
+        self.min_first = math.ceil(places / 12) // 2  # the lines that may have an open wait even beyond max_first
+        self.waiting = 0  # its lines with an open wait
         self.first: Heap[Line] = Heap()  # the ready lines without an open wait
         self.further: Heap[Line] = Heap()  # and those with one
         self.tenants: dict[str, Tenant] = {}
@@ -125,8 +129,8 @@ class Scheduler:
             if now >= job.expires:
                 return "ended", 0
             if line.denied and line.held.first() is job:  # the first job keeps the line's time
-                if now < line.retry_at:
-                    return "held", min(line.retry_at, job.expires) - now
+                if now < line.ask_at:
+                    return "held", min(line.ask_at, job.expires) - now
                 line.denied = None
                 self._update(line)
             return job.state, job.expires - now
@@ -144,7 +148,7 @@ class Scheduler:
             if line.freed:
                 delay = min(delay, max(since_settled, QUICKEST_RETRY))
             if not line.denied or line.held.first() is job:
-                line.denied, line.retry_at = job, now + delay
+                line.denied, line.retry_at, line.ask_at = job, now + delay, now + min(delay, LONGEST_HOLD)
             line.window = 1
             self._update(line)
 
@@ -240,7 +244,8 @@ class Scheduler:
     def _next_of(self, tier: Tier) -> Line | None:
         """No line gets a further wait while another lacks its first, or it could keep its place forever."""
         if line := tier.first.first():
-            return line if self._open["first"] < tier.max_first else None
+            bound = self._tiers["high"].max_first if tier.waiting < tier.min_first else tier.max_first
+            return line if self._open["first"] < bound else None
         return tier.further.first() if self._open["further"] < tier.max_further else None
 
     def _place(self, line: Line) -> None:
@@ -252,9 +257,13 @@ class Scheduler:
         line.tier.clock = max(line.tier.clock, line.tag)
         line.tag, line.charged = None, 0
         self._open["further" if line.open else "first"] += 1
+        if not line.open:
+            line.tier.waiting += 1
         line.open += 1
         self._file(line)
 
     def _vacate(self, line: Line) -> None:
         line.open -= 1
+        if not line.open:
+            line.tier.waiting -= 1
         self._open["further" if line.open else "first"] -= 1
