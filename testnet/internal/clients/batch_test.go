@@ -153,7 +153,7 @@ func TestATenantsOwnSlotKeepsItsOrderAndHoldsUpNobodyElse(t *testing.T) {
 	eachBatch(t, func(string) int { return 1 }, func(t *testing.T, b *batch, _ int) {
 		start := func(org, label string) {
 			queue := object{"limit": "provider", "tenant": org}
-			b.start(object{"limit": "llm", "keys": object{"org": org, "model": "m"}, "count": 1, "label": label, "work_ms": 20, "queue": queue})
+			b.start(object{"limit": "llm", "keys": object{"org": org, "model": "m"}, "count": 1, "label": label, "work_ms": 60, "queue": queue})
 		}
 		release := b.hold("own/acme", 1)
 		for i := range jobs {
