@@ -16,10 +16,11 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
+// Method is the gossip call for a member's rows. Its number is part of the wire format.
+const Method gossip.Method = 33
+
 const (
-	// Method is the gossip call for a member's rows. Its number is part of the wire format.
-	Method gossip.Method = 33
-	since                = 7 // the gossip version from which nodes answer it
+	since = 7 // the gossip version from which nodes answer Method
 
 	askWithin = 2 * time.Second
 	idleFor   = time.Hour // then a row ends

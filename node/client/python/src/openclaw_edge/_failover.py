@@ -50,7 +50,7 @@ class Call:
     in_doubt: bool = False  # an attempt may have had an effect that no response has confirmed
     silent: tuple["Node", ...] = ()  # may have applied the call, and have not confirmed it
     only: tuple["Node", ...] = ()  # if there are any, the call goes to no others
-    first: "Node | None" = None  # asked before the others: a queue's owner may never hear of a settlement on a node that its waits have left
+    first: "Node | None" = None  # is asked first: a queue's owner may never hear of a settlement on a node that its waits have left
     replay_only: bool = False  # it finds the reservation with its key, and makes none
 
     def __post_init__(self) -> None:
