@@ -153,7 +153,7 @@ func (d *drill) program(path string, args ...string) (addr string) {
 
 // faster divides all times of a rule file.
 func faster(t *testing.T, text string) string {
-	return regexp.MustCompile(`(\[|\b(?:for|interval): |\boffset )(\d\w*)`).ReplaceAllStringFunc(text, func(at string) string {
+	return regexp.MustCompile(`(\[|\b(?:for|interval): |\boffset )(\d+[smhd]\w*)`).ReplaceAllStringFunc(text, func(at string) string {
 		lead := strings.TrimRight(at, "0123456789smhd")
 		return lead + strconv.FormatInt((duration(t, at[len(lead):])/speed).Milliseconds(), 10) + "ms"
 	})
@@ -270,6 +270,7 @@ func (d *drill) backup(node string) bool {
 func (d *drill) metricsExist() {
 	d.t.Helper()
 	exported := map[string]bool{"up": true,
+		"openclaw_envoy_descriptors_total":    true,                                                            // only with Envoy rules
 		"openclaw_redis_requests_total":       true,                                                            // only with --redis
 		"openclaw_tls_last_reload_successful": true, "openclaw_tls_certificate_expiry_timestamp_seconds": true} // only with TLS
 	for name := range declaredFamilies(d.t) {
