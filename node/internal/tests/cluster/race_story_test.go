@@ -23,6 +23,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
+// untilQuiet lets debts refill, and the sweep compact every bucket with many dead slots. Nodes differ while a compaction is being gossiped.
+const untilQuiet = time.Minute
+
 // Everything at once on three nodes: takes, batches, credits, looks, scrapes, floods that evict, failover, pauses, reloads
 // that change, remove and bring back limits, and a fourth node that is asked while it starts. The race detector is one
 // judge. The other is that all hold the same once it is quiet.
@@ -75,13 +78,13 @@ func TestEverythingAtOnce(t *testing.T) {
 		if err := ms[0].Replace(someLimits(t, nil), version.Add(1)); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(untilQuiet)
 		for i := range 30 {
 			for _, m := range ms { // the node that takes last tells what it has
 				m.MustTake("hot", fmt.Sprint("key-", i), 1)
 			}
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(untilQuiet)
 		for i := range 30 {
 			first := slotsOf(ms[0], fmt.Sprint("key-", i))
 			for _, m := range ms[1:] {
