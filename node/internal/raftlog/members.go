@@ -64,7 +64,7 @@ func (s *session) notePeer(from message) {
 	}
 	m.peers[from.from.Node] = peer{id: from.from.ID, heard: s.ticks, round: m.round, leaving: from.leaving, impaired: from.impaired}
 	acknowledges := from.raft.GetType() == pb.MsgAppResp
-	if from.kind == kindHello || m.unsettled && (acknowledges || old.round != m.round) {
+	if from.isHello() || m.unsettled && (acknowledges || old.round != m.round) {
 		m.due = true
 	}
 }
@@ -116,7 +116,10 @@ func (s *session) manageMembers() {
 		m.leaving, m.helloDue = true, true
 		s.beginRound()
 	}
-	if m.helloDue && (m.leaving || s.leader == raft.None) {
+	switch {
+	case m.helloDue && s.leader == raft.None:
+		s.announce()
+	case m.helloDue && m.leaving:
 		s.broadcast(message{kind: kindHello})
 	}
 	m.helloDue = false

@@ -8,14 +8,16 @@ import (
 type kind uint64
 
 const (
-	kindRaft      kind = iota
-	kindHello          // announces the sender's ID and flags
-	kindInvite         // from the leader, which the recipient may not know: asks for a hello
-	kindRemoved        // from the leader: the recipient is not a member
-	kindKept           // from the leader: the recipient has to keep its vote when it stops
-	kindCopied         // to the leader: the copy for index is complete
-	kindCopyValid      // the response, if the leader still leads in that term
-	kindCopying        // to the leader: the copy for index is under way
+	kindRaft       kind = iota
+	kindHello           // announces the sender's ID and flags
+	kindInvite          // from the leader, which the recipient may not know: asks for a hello
+	kindRemoved         // from the leader: the recipient is not a member
+	kindKept            // from the leader: the recipient has to keep its vote when it stops
+	kindCopied          // to the leader: the copy for index is complete
+	kindCopyValid       // the response, if the leader still leads in that term
+	kindCopying         // to the leader: the copy for index is under way
+	kindLeaderless      // a hello from a replica without a leader; term and index are those of candidate
+	kindCandidate       // the same, if the sender is ready to campaign
 	kinds
 )
 
@@ -30,6 +32,10 @@ type message struct {
 	impaired    bool   // the sender cannot lead
 	term, index uint64 // 0 for kindRaft
 	raft        *pb.Message
+}
+
+func (m *message) isHello() bool {
+	return m.kind == kindHello || m.kind == kindLeaderless || m.kind == kindCandidate
 }
 
 func (m *message) encode() []byte {

@@ -114,6 +114,33 @@ func TestFailoverTakesOneElection(t *testing.T) {
 	}
 }
 
+// The voters that fail have the first names, and the last voter alone has the last entry.
+func TestFailoverWaitsForNoFailedVoterOrShortLog(t *testing.T) {
+	for name, test := range map[string]struct {
+		drops  func(from, to bool) bool // by whether the sender and the recipient have failed
+		within time.Duration
+	}{
+		"cut off":   {func(from, to bool) bool { return from || to }, 2000 * time.Millisecond},
+		"only send": {func(from, to bool) bool { return !from && to }, 2400 * time.Millisecond},
+	} {
+		simulate(t, func(c *cluster) {
+			c.delay = 75 * time.Millisecond
+			leader, followers := c.found("a", "b", "c", "d", "e")
+			failed := map[string]bool{leader.name: true, followers[0].name: true}
+			term, last := leader.replica.Status().Term, followers[3]
+			set(c, &c.drop, func(from, to string, m message) bool {
+				return test.drops(failed[from], failed[to]) && (len(m.raft.GetEntries()) == 0 || to != last.name) ||
+					from == leader.name && len(m.raft.GetEntries()) > 0 && !failed[to] && to != last.name
+			})
+			c.propose(leader, 1)
+			time.Sleep(test.within)
+			if s := last.replica.Status(); !s.Leading || s.Term != term+1 {
+				c.t.Errorf("%s: after term %d, the voter with the longest log has the status %+v", name, term, s)
+			}
+		})
+	}
+}
+
 func TestLeaderOutlastsSlowDisksSlowLinksAndReturningVoter(t *testing.T) {
 	simulate(t, func(c *cluster) {
 		c.delay = 150 * time.Millisecond

@@ -93,8 +93,8 @@ func (s *session) process(ctx context.Context) {
 		s.receive(ctx, m)
 		s.drain()
 	}
-	s.campaignIfDue()
 	s.manageMembers()
+	s.campaignIfDue()
 	if s.writer.current == nil { // proposals that arrive during a write share the next one, and one message
 		s.appendProposals()
 	}
@@ -115,6 +115,8 @@ func (s *session) receive(ctx context.Context, m message) {
 		if m.raft.GetTo() == s.self.ID { // and not an earlier replica on this node
 			s.receiveRaft(ctx, m.from.Node, m.raft)
 		}
+	case kindLeaderless, kindCandidate:
+		s.hearAnnouncement(m)
 	case kindInvite:
 		s.send(m.from.Node, message{kind: kindHello})
 	case kindRemoved, kindKept:
@@ -143,8 +145,6 @@ func (s *session) receiveRaft(ctx context.Context, from string, m *pb.Message) {
 			s.startCopy(ctx, from, m)
 			return
 		}
-	case pb.MsgPreVote:
-		s.hearCandidate(m)
 	case pb.MsgTimeoutNow:
 		if s.impaired != nil {
 			return
