@@ -119,6 +119,23 @@ func (c *strictCluster) shiftingFaults() {
 	}
 }
 
+// A voter that does not reach the leader stays a member when it stops. The log must then count it too, before it has caught up again.
+func TestAVoterThatStopsWithoutLeavingKeepsItsVoteInTheLog(t *testing.T) {
+	playStrict(t, 1, 3, startsYAML, func(c *strictCluster) {
+		all := c.roles()
+		leader, other, stopped := all[0], all[1], all[2]
+		c.Cut(all[:1], all[2:])
+		c.sleep(promiseAfter)
+		c.stop(stopped)
+		c.kill(other)
+		c.HealAll()
+		c.start(stopped)
+		c.awaitDecision(leader)
+		c.start(other)
+		c.recover()
+	})
+}
+
 const largeYAML = startsYAML + `  - {name: tokens, key: user, capacity: 1000000, window: lifetime, strict: true}
   - {name: slow, key: user, capacity: 10, refill_rate: 1/h, strict: true}
 `

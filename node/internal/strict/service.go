@@ -100,12 +100,12 @@ func (s *Service) Run(ctx context.Context) {
 	s.tasks.Wait()
 }
 
-// Leave lets waiting requests finish, and then hands over the leadership and the vote. Gossip must still be running.
-func (s *Service) Leave() {
+// Leave lets waiting requests finish, and then calls Group.Leave.
+func (s *Service) Leave(givesUpVote bool) {
 	for end := time.Now().Add(Deadline); s.hasRequests() && time.Now().Before(end); {
 		time.Sleep(5 * time.Millisecond)
 	}
-	s.Group.Leave()
+	s.Group.Leave(givesUpVote)
 }
 
 func (s *Service) hasRequests() bool {

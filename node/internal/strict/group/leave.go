@@ -10,12 +10,13 @@ import (
 )
 
 // Leave hands over if this node is the leader, and gives up its vote unless the others need it. Gossip must still be running.
-func (g *Group) Leave() {
+// A node that keeps its vote in the cluster passes false, and keeps that in the log too, so that both have the same majorities.
+func (g *Group) Leave(givesUpVote bool) {
 	g.mu.Lock()
 	g.leaving = true
 	g.mu.Unlock()
 	g.Wake()
-	if r := g.replica.Load(); r != nil {
+	if r := g.replica.Load(); r != nil && givesUpVote {
 		ctx, cancel := context.WithTimeout(context.Background(), Deadline)
 		defer cancel()
 		r.Leave(ctx)
