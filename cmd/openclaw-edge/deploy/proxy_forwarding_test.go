@@ -180,7 +180,7 @@ func (w *proxiedAPI) ignoresNamesInConnection(node, api *headerRecorder) {
 		if connection := fmt.Sprint(received.Values("Connection")); strings.Contains(connection, "X-") {
 			w.Errorf("with %q: the API received Connection: %s, which its own proxy would obey", headers, connection)
 		}
-		if upgrades := slices.Contains(headers, "websocket") && w.program != "nginx"; upgrades != strings.EqualFold(received.Get("Connection"), "upgrade") {
+		if upgrades := slices.Contains(headers, "websocket"); upgrades != strings.EqualFold(received.Get("Connection"), "upgrade") {
 			w.Errorf("with %q: the API received Connection: %q", headers, received.Values("Connection"))
 		}
 		want := map[string]string{"X-User-ID": "alice", "X-Forwarded-For": "127.0.0.2", w.hostHeader(): "shop.example", "X-Tier": received.Get("X-Tier")}
