@@ -27,7 +27,7 @@ static_resources:
   listeners:
     - name: ai
       address: {socket_address: {address: 127.0.0.1, port_value: 8000}}
-      per_connection_buffer_limit_bytes: 67108864 # JSON responses are buffered, and a larger one fails with 500
+      per_connection_buffer_limit_bytes: 67108864 # JSON is buffered; a larger request gets 413, and a larger response 500
       filter_chains:
         - filters:
             - name: envoy.filters.network.http_connection_manager
@@ -52,8 +52,23 @@ static_resources:
                           append_action: OVERWRITE_IF_EXISTS_OR_ADD
                       request_headers_to_remove: [accept-encoding] # the filters cannot read compressed responses
                       routes:
+                        # The usage of a background response appears only when it is read, which is free.
+                        - match:
+                            prefix: /
+                            dynamic_metadata:
+                              - {filter: ai, path: [{key: background}], value: {bool_match: true}}
+                          direct_response: {status: 400, body: {inline_string: "background responses cannot be counted\n"}}
+                        # Reading or changing a stored response repeats its usage, so these two routes have no rate_limits.
+                        - match:
+                            prefix: /
+                            headers:
+                              - {name: ":method", string_match: {safe_regex: {regex: "GET|HEAD|DELETE"}}}
+                          route: &api {cluster: api, timeout: 0s, idle_timeout: 3600s} # a response may take minutes
+                        - match:
+                            safe_regex: {regex: '/v1/(responses/resp_[\w=-]+/cancel|chat/completions/chatcmpl-[\w-]+)'}
+                          route: *api
                         - match: {prefix: /}
-                          route: {cluster: api, timeout: 0s, idle_timeout: 3600s} # a response may take minutes
+                          route: *api
                           typed_per_filter_config: # Envoy ignores hits_addend in the rate_limits of a route
                             envoy.filters.http.ratelimit:
                               "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
@@ -66,12 +81,25 @@ static_resources:
                                   hits_addend: {format: "%DYNAMIC_METADATA(ai:tokens)%"}
                                   apply_on_stream_done: true
                 http_filters:
+                  # Finds background requests for the first route.
+                  - name: background
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.json_to_metadata.v3.JsonToMetadata
+                      request_rules:
+                        allow_content_types_regex: {regex: "(?i).*json.*"}
+                        allow_empty_content_type: true
+                        rules:
+                          - selectors: [{key: background}]
+                            on_present: {metadata_namespace: ai, key: background}
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: ai
                       timeout: 0.05s
                       failure_mode_deny: false # true rejects requests while no node responds
+                      # OpenAI's SDK for JavaScript would sleep until the next day. Remove this for limits of up to a minute.
+                      response_headers_to_add:
+                        - header: {key: x-should-retry, value: "false"}
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:
@@ -135,6 +163,8 @@ static_resources:
           unhealthy_threshold: 2
           healthy_threshold: 1
           grpc_health_check: {service_name: envoy.service.ratelimit.v3.RateLimitService}
+      common_lb_config:
+        healthy_panic_threshold: {value: 0} # by default, Envoy uses all nodes once most are not ready
       load_assignment:
         cluster_name: openclaw_edge
         endpoints:

@@ -141,6 +141,8 @@ static_resources:
           unhealthy_threshold: 2
           healthy_threshold: 1
           grpc_health_check: {service_name: envoy.service.ratelimit.v3.RateLimitService}
+      common_lb_config:
+        healthy_panic_threshold: {value: 0} # by default, Envoy uses all nodes once most are not ready
       load_assignment:
         cluster_name: openclaw_edge
         endpoints:

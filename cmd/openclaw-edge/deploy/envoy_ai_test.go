@@ -76,9 +76,8 @@ func TestEnvoyChargesTokensAfterTheAnswer(t *testing.T) {
 // aiDescriptors checks the file as Envoy does, and is what it asks for: before a call, and after the answer.
 func aiDescriptors(t *testing.T, text string) (before, after *routev3.RateLimit) {
 	t.Helper()
-	var manager managerv3.HttpConnectionManager
-	unpack(t, envoyConfig(t, text).StaticResources.Listeners[0].FilterChains[0].Filters[0].GetTypedConfig(), &manager)
-	route := manager.GetRouteConfig().VirtualHosts[0].Routes[0]
+	manager := aiManager(t, text)
+	route := routeOf(t, manager, "POST", "/v1/chat/completions", false)
 	var limits filterv3.RateLimitPerRoute
 	unpack(t, route.TypedPerFilterConfig["envoy.filters.http.ratelimit"], &limits)
 	before, after = limits.RateLimits[0], limits.RateLimits[1]
@@ -90,10 +89,10 @@ func aiDescriptors(t *testing.T, text string) (before, after *routev3.RateLimit)
 	var fixed metadatav3.Config
 	var answer jsonv3.JsonToMetadata
 	var stream ssev3.SseToMetadata
-	unpack(t, manager.HttpFilters[0].GetTypedConfig(), &filterv3.RateLimit{})
-	unpack(t, manager.HttpFilters[1].GetTypedConfig(), &fixed)
-	unpack(t, manager.HttpFilters[2].GetTypedConfig(), &answer)
-	unpack(t, manager.HttpFilters[3].GetTypedConfig(), &stream)
+	unpack(t, manager.HttpFilters[1].GetTypedConfig(), &filterv3.RateLimit{})
+	unpack(t, manager.HttpFilters[2].GetTypedConfig(), &fixed)
+	unpack(t, manager.HttpFilters[3].GetTypedConfig(), &answer)
+	unpack(t, manager.HttpFilters[4].GetTypedConfig(), &stream)
 	var events parserv3.JsonContentParser
 	unpack(t, stream.ResponseRules.ContentParser.TypedConfig, &events)
 	if len(events.Rules) != 2 || events.Rules[1].Rule.Selectors[0].GetKey() != "response" || stream.ResponseRules.MaxEventSize.GetValue() < 1<<20 {
@@ -114,6 +113,79 @@ func aiDescriptors(t *testing.T, text string) (before, after *routev3.RateLimit)
 		t.Errorf("%v does not stand in for %v", m, told)
 	}
 	return before, after
+}
+
+func aiManager(t *testing.T, text string) *managerv3.HttpConnectionManager {
+	t.Helper()
+	manager := new(managerv3.HttpConnectionManager)
+	unpack(t, envoyConfig(t, text).StaticResources.Listeners[0].FilterChains[0].Filters[0].GetTypedConfig(), manager)
+	return manager
+}
+
+// routeOf returns the first route that matches a request. It knows the kinds of matchers that envoy-ai.yaml has.
+func routeOf(t *testing.T, manager *managerv3.HttpConnectionManager, method, path string, background bool) *routev3.Route {
+	t.Helper()
+	matches := func(pattern, text string) bool { return regexp.MustCompile("^(?:" + pattern + ")$").MatchString(text) }
+	for _, route := range manager.GetRouteConfig().VirtualHosts[0].Routes {
+		m := route.Match
+		fits := strings.HasPrefix(path, m.GetPrefix())
+		if m.GetSafeRegex() != nil {
+			fits = matches(m.GetSafeRegex().Regex, path)
+		}
+		for _, header := range m.Headers {
+			fits = fits && header.Name == ":method" && matches(header.GetStringMatch().GetSafeRegex().GetRegex(), method)
+		}
+		for _, metadata := range m.DynamicMetadata {
+			fits = fits && background == metadata.Value.GetBoolMatch()
+		}
+		if fits {
+			return route
+		}
+	}
+	t.Fatalf("no route for %s %s", method, path)
+	return nil
+}
+
+func TestEnvoyBillsOnlyRequestsThatGenerate(t *testing.T) {
+	manager := aiManager(t, deployed(t, "envoy-ai.yaml"))
+	for request, want := range map[string]bool{
+		"POST /v1/responses":                              true,
+		"POST /v1/responses/compact":                      true,
+		"POST /v1/embeddings":                             true,
+		"POST /v1/chat/completions/":                      true,
+		"POST /v1/chat/completions/chatcmpl-1/../../chat": true,
+		"GET /v1/responses/resp_1":                        false,
+		"GET /v1/chat/completions/chatcmpl-1":             false,
+		"DELETE /v1/responses/resp_1":                     false,
+		"POST /v1/responses/resp_1/cancel":                false,
+		"POST /v1/chat/completions/chatcmpl-1":            false,
+	} {
+		method, path, _ := strings.Cut(request, " ")
+		route := routeOf(t, manager, method, path, false)
+		if billed := route.TypedPerFilterConfig != nil; billed != want || route.GetRoute().GetCluster() != "api" {
+			t.Errorf("%s: billed = %v, want %v from the API", request, billed, want)
+		}
+	}
+
+	var finder jsonv3.JsonToMetadata
+	unpack(t, manager.HttpFilters[0].GetTypedConfig(), &finder)
+	found, route := finder.RequestRules.Rules[0].OnPresent, routeOf(t, manager, "POST", "/v1/responses", true)
+	if route.GetDirectResponse().GetStatus() != 400 {
+		t.Fatalf("a background request takes the route %v", route)
+	}
+	if wanted := route.Match.DynamicMetadata[0]; wanted.Filter != found.MetadataNamespace || wanted.Path[0].GetKey() != found.Key {
+		t.Errorf("the filter writes %v, but the route reads %v", found, wanted)
+	}
+}
+
+func TestEnvoyNeverUsesNodesThatAreNotReady(t *testing.T) {
+	for _, file := range []string{"envoy.yaml", "envoy-ai.yaml"} {
+		nodes := envoyConfig(t, deployed(t, file)).StaticResources.Clusters[1]
+		threshold := nodes.GetCommonLbConfig().GetHealthyPanicThreshold()
+		if len(nodes.HealthChecks) == 0 || threshold == nil || threshold.Value != 0 {
+			t.Errorf("%s: %d health checks, and the panic threshold %v", file, len(nodes.HealthChecks), threshold)
+		}
+	}
 }
 
 func unpack(t *testing.T, packed *anypb.Any, into proto.Message) {

@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,6 +25,7 @@ import (
 	managerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
+	servicev3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/goccy/go-yaml"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -315,4 +318,43 @@ func matched(rules []config.EnvoyRule, d []config.EnvoyEntry) bool {
 		}
 	}
 	return false
+}
+
+// The manual's check runs against a stand-in for the gateway, which asks a node and returns its headers, as Envoy does.
+func TestTheIstioCheckFailsIfNothingIsLimited(t *testing.T) {
+	page, err := os.ReadFile("../docs/integrations/envoy.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "## Set up Istio")
+	withRules := blocks(string(page), "yaml")[0]
+	withoutRules, _, _ := strings.Cut(withRules, "envoy:")
+	for limits, want := range map[string]bool{withRules: true, withoutRules: false} {
+		n := process.Start(t, process.Options{Config: limits})
+		n.Ready(patience)
+		gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			for _, h := range askForAddress(t, n.HTTP).ResponseHeadersToAdd {
+				w.Header().Add(h.Key, h.Value)
+			}
+		}))
+		check := exec.CommandContext(t.Context(), "sh", "-c", blocks(section, "sh")[1])
+		check.Env = append(os.Environ(), "GATEWAY="+gateway.URL)
+		if out, err := check.CombinedOutput(); (err == nil) != want {
+			t.Errorf("with the config %s the check prints %q and returns %v", limits, out, err)
+		}
+		gateway.Close()
+	}
+}
+
+func askForAddress(t *testing.T, node string) *servicev3.RateLimitResponse {
+	const body = `{"domain":"edge","descriptors":[{"entries":[{"key":"remote_address","value":"203.0.113.7"}]}]}`
+	response := new(servicev3.RateLimitResponse)
+	out, err := exec.CommandContext(t.Context(), "curl", "-s", "-d", body, node+"/json").Output()
+	if err == nil {
+		err = protojson.Unmarshal(out, response)
+	}
+	if err != nil {
+		t.Error(err)
+	}
+	return response
 }
