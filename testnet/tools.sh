@@ -70,7 +70,7 @@ install_debian() {
 	/usr/bin/python3 -c 'import redis' 2>/dev/null || packages+=(python3-redis)
 	php -r 'new Redis;' &>/dev/null || packages+=(php-cli php-redis)
 	ruby -rredis -e 0 2>/dev/null || packages+=(ruby ruby-redis)
-	has_python_tools || packages+=(python3-{aiohttp,django,djangorestframework,fastapi,flask,httpx,pip,pytest,setuptools,uvicorn,wheel} flake8 gunicorn mypy)
+	has_python_tools || packages+=(python3-{aiohttp,django,djangorestframework,fastapi,flask,httpx,pip,pytest,setuptools,tornado,uvicorn,wheel} flake8 gunicorn mypy)
 	((${#packages[@]})) || return 0
 	if [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null && apt-get update -q >/dev/null &&
 		DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends "${packages[@]}" >/dev/null; then
@@ -83,7 +83,7 @@ install_debian() {
 # has_python_tools: whether Debian's Python has what the Python client's checks need.
 has_python_tools() {
 	/usr/bin/python3 -c 'import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))' \
-		aiohttp django fastapi flake8 flask gunicorn httpx mypy pip pytest rest_framework setuptools uvicorn wheel 2>/dev/null
+		aiohttp django fastapi flake8 flask gunicorn httpx mypy pip pytest rest_framework setuptools tornado uvicorn wheel 2>/dev/null
 }
 
 # install_conda NAME SPEC… installs a program that Debian lacks from conda-forge.

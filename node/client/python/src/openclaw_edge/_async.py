@@ -181,7 +181,7 @@ class AsyncClient:
     ) -> AsyncDecision:
         """Decides an HTTP request with the options of ASGIMiddleware. Unlike take, it applies conditions and configured keys.
 
-        Given an ASGI scope or a WSGI environ, the functions get a Request. Given a request of Django, Flask or Starlette, they get that.
+        Given an ASGI scope or a WSGI environ, the functions get a Request. Given the request of a framework, they get that.
         """
         rule = Rule(limit, key, cost, amounts, capacity, refill_rate, skip, None, trusted_proxies, skip_preflight)
         guard = Guard(self._cluster, rule, refundable=True)

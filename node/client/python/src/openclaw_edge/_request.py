@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote, unquote_to_bytes
 
-from . import _calls, _param
+from . import _calls, _param, _scopes
 
 
 @dataclass(frozen=True)
@@ -38,9 +38,9 @@ class Request:
             from .django import _request_of  # Django is optional
 
             return _request_of(source), source
-        raw = getattr(source, "environ", None) or getattr(source, "scope", source)
+        raw = _scopes.scope_of(source) or getattr(source, "environ", None) or getattr(source, "scope", source)
         if not (isinstance(raw, Mapping) and ("REQUEST_METHOD" in raw or raw.get("type") in ("http", "websocket"))):
-            raise TypeError("the request must be an ASGI scope, a WSGI environ, or a request of Django, Flask or Starlette")
+            raise TypeError("the request must be an ASGI scope, a WSGI environ, or that of aiohttp, Django, Flask, Starlette or Tornado")
         request = cls._from_wsgi(raw) if "REQUEST_METHOD" in raw else cls._from_asgi(raw)
         return request, request if raw is source else source
 
