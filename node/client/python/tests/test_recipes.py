@@ -224,7 +224,7 @@ def test_streamed_answers_are_billed_their_usage(serve, model, framework, stoppe
     for connection, _ in streams[:2]:
         connection.close()
     status, headers, _ = fetch(app, "GET", "/m1")
-    assert (status, headers["Retry-After"]) == (429, "1")  # the model is still busy with all four
+    assert (status, headers["Retry-After"], headers["x-should-retry"]) == (429, "1", "true")  # the model is still busy with all four
     if stopped:
         for connection, _ in streams[2:]:
             connection.close()
@@ -237,5 +237,8 @@ def test_streamed_answers_are_billed_their_usage(serve, model, framework, stoppe
     model.resume.set()
     assert [response.read() for _, response in streams[2:]] == [b"word" * 199] * 2
     eventually(lambda: client.usage("gpu", "m1")[0].used == 0 and client.usage("tokens", "acme")[0].used == 4 * 500)
+    client.charge("money", "acme", amounts={"usd_micros": 5_000_000})
+    status, headers, _ = fetch(app, "GET", "/m1")
+    assert (status, headers["x-should-retry"]) == (429, "false" if int(headers["Retry-After"]) > 60 else "true")
     stop_node()
     assert fetch(app, "GET", "/m1")[0] == 503

@@ -5,6 +5,7 @@ import http from "node:http";
 import test from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getRequestListener } from "@hono/node-server";
+import OpenAI from "openai";
 import { listen } from "../helpers.js";
 import { connect, recipe, run } from "./harness.js";
 
@@ -29,7 +30,7 @@ for (const disconnects of [false, true]) {
 
     const [[, served], [response]] = await Promise.all([once(server, "request"), once(http.get(url), "response")]);
     const second = await fetch(url);
-    assert.deepEqual([second.status, second.headers.get("retry-after")], [429, "1"]);
+    assert.deepEqual([second.status, second.headers.get("retry-after"), second.headers.get("x-should-retry")], [429, "1", "true"]);
     if (disconnects) {
       response.destroy();
       await once(served, "close");
@@ -42,3 +43,15 @@ for (const disconnects of [false, true]) {
     assert.equal((await fetch(url)).status, 503);
   });
 }
+
+test("OpenAI's SDK does not retry a spent budget", { timeout: 120_000 }, async (t) => {
+  process.env.OPENAI_API_KEY = "test";
+  const { client } = await connect(t);
+  const chat = await run(recipe("guides/llm-budgets", "JavaScript", Infinity), { client }, "chat");
+  const org = randomUUID();
+  await client.charge("tokens", org, { amounts: { tokens: 1_000_000 } });
+  let requests = 0;
+  const baseURL = await listen(t, http.createServer(getRequestListener(() => (requests++, chat({ org }, [])))));
+  await assert.rejects(new OpenAI({ baseURL }).chat.completions.create({ model: "m", messages: [] }), { status: 429 });
+  assert.equal(requests, 1);
+});
