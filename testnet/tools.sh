@@ -35,6 +35,9 @@ install_tools() {
 	command -v traefik >/dev/null || install_conda traefik traefik || echo 'not installed: traefik; its tests will be skipped' >&2
 	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/openai/bin/python ]] || install_conda openai openai=2 aiohttp fastapi-core flask gunicorn uvicorn ||
 		echo "not installed: Python's openai; its tests will be skipped" >&2
+	[[ -z ${OPENCLAW_LONG-} || -x $tool_cache/litellm/bin/litellm ]] || install_conda litellm python=3.12 litellm=1.82.6 apscheduler backoff boto3 \
+		cryptography email-validator fastapi orjson pyjwt pynacl python-multipart pyyaml redis-py rich uvicorn uvloop websockets ||
+		echo 'not installed: LiteLLM; its test will be skipped' >&2
 	[[ -x $tool_cache/ruff/bin/ruff ]] || install_conda ruff ruff=0.16 || true # flake8 lints instead
 	[[ -x $golangci_program ]] || install_conda golangci-lint-$golangci_version golangci-lint=$golangci_version || true # lint.sh compiles it instead
 	(install_npm cmd/openclaw-edge/deploy/worker) || echo 'not installed: workerd; its tests will be skipped' >&2

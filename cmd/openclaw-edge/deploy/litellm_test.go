@@ -33,7 +33,7 @@ func TestLiteLLMReservesAndSettles(t *testing.T) {
 		}
 	}
 	cmd := exec.CommandContext(t.Context(), python, "-B", "testdata/litellm/calls.py")
-	cmd.Env = append(os.Environ(), "NODE=http://"+node.HTTP, "BLOCKING_NODES="+blocking, "CALLBACK=litellm/openclaw.py")
+	cmd.Env = append(os.Environ(), "NODE=http://"+node.HTTP, "BLOCKING_NODES="+blocking)
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", out); err != nil {
 		t.Error(err)

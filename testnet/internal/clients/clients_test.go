@@ -63,6 +63,8 @@ type scenario struct {
 	Name   string
 	Client object
 	Steps  []step
+
+	NotForLiteLLM string `json:"not_for_litellm"` // why the callback differs; see TestLiteLLMCallback
 }
 
 // A step's fields apply in this order. All are optional.
@@ -81,7 +83,7 @@ type step struct {
 	Counted, Reserved object
 }
 
-func TestClients(t *testing.T) {
+func readScenarios(t *testing.T) []scenario {
 	text, err := os.ReadFile(filepath.Join(clientDir, "testdata", "scenarios.json"))
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +94,11 @@ func TestClients(t *testing.T) {
 	if err := in.Decode(&scenarios); err != nil {
 		t.Fatal(err)
 	}
-	nodes := startCluster(t)
+	return scenarios
+}
+
+func TestClients(t *testing.T) {
+	scenarios, nodes := readScenarios(t), startCluster(t, config)
 	t.Run("scenarios", func(t *testing.T) {
 		eachDriver(t, func(t *testing.T, command []string) { playAll(t, command, nodes, scenarios) })
 	})
@@ -128,7 +134,7 @@ func reserveWhileFrozen(t *testing.T, nodes []*process.Node) {
 	awaitUsage(t, "resumed", nodes, key, object{"counted": object{"requests": requests, "tokens": tokens}, "reserved": object{"tokens": 0.0, "slots": 0.0}})
 }
 
-func startCluster(t *testing.T) (nodes []*process.Node) {
+func startCluster(t *testing.T, config string) (nodes []*process.Node) {
 	var gossip []string
 	for i := range 3 {
 		n := process.Start(t, process.Options{Node: fmt.Sprint("edge-", i+1), Join: gossip, Config: config, Env: []string{"OPENCLAW_API_TOKEN=" + token}})

@@ -13,7 +13,7 @@ import (
 // Each client, set to fail open, has waiters on the owner, which must fail over, and on another node, which must rejoin.
 func TestWaitersSurviveTheCrashOfTheOwner(t *testing.T) {
 	const waiters, deadline, grace = 6, 12 * time.Second, 5 * time.Second
-	nodes, key := startCluster(t), newKey()
+	nodes, key := startCluster(t, config), newKey()
 	owner := findOwner(t, nodes, key)
 	others := slices.DeleteFunc(slices.Clone(nodes), func(n *process.Node) bool { return n == owner })
 	running := map[string]*driver{}

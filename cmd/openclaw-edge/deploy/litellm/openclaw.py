@@ -10,11 +10,15 @@ reservation while the request runs, and then settles it with the actual usage:
                                                                 ▲              ▲
                                   LiteLLM's report, or else the usage so far   a report that comes later
 
-Renewals report no usage, so the estimate stays reserved and the settlement alone decides what a call costs.
+Renewals report no usage, so the estimate stays reserved and the settlement alone decides what a call costs. The end of
+a response waits for the settlement, so that the client's next request finds the slot of a concurrency limit free.
+
+Limiter has LiteLLM's hooks, and knows what a call costs. Reservation and Cluster record that, and know nothing of LiteLLM.
 """
 
 from __future__ import annotations
 
+import ast
 import asyncio
 import contextlib
 import http.client
@@ -36,14 +40,22 @@ from litellm.integrations.custom_logger import CustomLogger
 log = logging.getLogger("openclaw")
 
 MARK = "openclaw_call"  # metadata field that identifies a call; litellm_call_id is client-controlled
-KEY = "idempotency_key"
 PAUSE = 2.0  # seconds to skip a node after it fails
+REMEMBERED = 300.0  # seconds for which the nodes keep the record of a request, so that it can be repeated
+MAX_RETRYING = 10_000  # requests that wait for a node in an outage
+CONFIRMATIONS = (3.0, 3.0, 3.0, 3.0)  # seconds between repeats of a settlement; together more than the snapshot interval
+REPORT_WAIT = 0.25  # seconds for which the end of a response waits for LiteLLM's report
+LONGEST_RETRY = 60  # seconds; SDKs are told not to sleep for a longer Retry-After
 LONGEST = 3600.0  # seconds after which a call is settled even if LiteLLM never reports its end
 PATIENCE = 5.0  # seconds to wait for LiteLLM's report after a request has ended
 LONGEST_KEY = 1024  # bytes; a much longer URL would look like a failure of the node
 MOST = 10**12  # the largest amount that is sent to a node
+PRICES = ("input_cost_per_token", "output_cost_per_token")
+# The models in LiteLLM's price list. It loads callbacks first, and then adds the models of its config, with a price of 0.
+LISTED = frozenset(getattr(sys.modules["litellm"], "model_cost", ()))
 METADATA = ("litellm_metadata", "metadata")  # the route decides which of these LiteLLM uses
 PASS_THROUGH = "pass_through_endpoint"
+PASSING = (PASS_THROUGH, "allm_passthrough_route")
 COMPLETIONS = ("completion", "acompletion", "text_completion", "atext_completion")
 GENERATIONS = (*COMPLETIONS, "responses", "aresponses", "anthropic_messages")
 # Call types that read or remove an earlier result. LiteLLM repeats the usage of that result in their reports.
@@ -67,10 +79,17 @@ class Amounts(NamedTuple):
     usd_micros: int
 
 
+NOTHING = Amounts(0, 0)
+
+
 class Answer(NamedTuple):
     status: int
     headers: dict[str, str]
     body: dict[str, Any]
+
+    @property
+    def detail(self) -> str:
+        return str(self.body.get("detail", ""))
 
     @property
     def unconfirmed(self) -> bool:
@@ -78,17 +97,262 @@ class Answer(NamedTuple):
         undecided = self.body.get("reason") == "undecided" and "again" in self.body
         return undecided or self.status == 202 or self.body.get("applied") is False
 
+    @property
+    def declined(self) -> bool:
+        """Whether this error says that the node has counted nothing."""
+        return self.status == 503 and ("nothing was " in self.detail or "has reached its maximum" in self.detail)
+
+
+class Request:
+    """A POST request that any node can serve."""
+
+    def __init__(self, operation: str, subject: str, query: Mapping[str, Any], key: str | None = None) -> None:
+        self.operation = operation
+        self.url = f"/v1/{operation}/{quote(subject, safe='')}?{urlencode(query)}"
+        self.key = key  # the idempotency key
+        self.replay_only = False  # it finds the reservation with its key, and makes none
+        self.silent: list[str] = []  # the nodes that may have applied it, and have not confirmed that
+
+    def encode(self) -> tuple[str, bytes | None, dict[str, str]]:
+        """Returns the URL, the body and the headers. Older nodes ignore the key, but reject that of a replay."""
+        if not self.key:
+            return self.url, None, {}
+        if self.replay_only:
+            return f"{self.url}&idempotency_key={self.key}", None, {"X-RateLimit-Replay": "only"}
+        if self.operation == "reserve":
+            return self.url, f"idempotency_key={self.key}".encode(), {"Content-Type": "application/x-www-form-urlencoded"}
+        return self.url, None, {"Idempotency-Key": self.key}
+
 
 class NotSent(OSError):
     """No connection was made, so the node has not counted the request."""
 
 
+class Cluster:
+    """The nodes and their health. Only the event loop changes its state."""
+
+    def __init__(self, settings: Limiter) -> None:
+        self._settings = settings
+        self._down: dict[str, float] = {}  # failed nodes, and when to try each again
+        self._honors_keys = False  # whether the cluster has used the latest idempotency key
+        self._retrying = 0
+        self._threads = ThreadPoolExecutor(32, "openclaw-edge")
+        self._retry_threads = ThreadPoolExecutor(4, "openclaw-edge-retry")  # so that a backlog delays no new call
+
+    async def send(self, request: Request, only: Sequence[str] = (), retry: bool = False) -> Answer | None:
+        """Returns the first confirmed response from a node, or else any response, or None.
+
+        Usage is often applied a moment after its first response, so only a retry takes it to further nodes for that reason.
+        """
+        nodes = [node for node in only or self._settings.nodes if self._is_up(node)]
+        threads, unconfirmed = self._retry_threads if retry else self._threads, None
+        for node in nodes:
+            if request.silent and request.operation in ("charge", "credit") and not self._honors_keys:
+                return Answer(504, {}, {"detail": f"it is unknown whether {request.silent[0]} counted it"})
+            answer = await self._attempt(node, request, threads, self._settings.timeout / len(nodes))
+            if answer and not (answer.unconfirmed and (retry or request.operation == "reserve")):
+                return answer
+            unconfirmed = answer or unconfirmed
+        return unconfirmed
+
+    async def insist(self, request: Request, only: Sequence[str] = (), delayed: asyncio.Event | None = None) -> Answer | None:
+        """Repeats a request every second, until a node confirms it or could have forgotten it.
+
+        If a response is waiting for it, delayed is given. It is set if the first attempt fails.
+        """
+        answer = await self.send(request, only, retry=delayed is None)
+        deadline = time.monotonic() + (REMEMBERED if self._retrying < MAX_RETRYING else 0)
+        self._retrying += 1
+        try:
+            while (not answer or answer.unconfirmed) and time.monotonic() < deadline:
+                if delayed:
+                    delayed.set()
+                await asyncio.sleep(1)
+                answer = await self.send(request, only, retry=True) or answer
+        finally:
+            self._retrying -= 1
+        return answer
+
+    def _is_up(self, node: str) -> bool:
+        return self._down.get(node, 0) <= time.monotonic()
+
+    async def _attempt(self, node: str, request: Request, threads: ThreadPoolExecutor, timeout: float) -> Answer | None:
+        if not self._is_up(node):
+            return None
+        if node in self._down:  # only one request finds out whether it is back
+            self._down[node] = time.monotonic() + timeout
+        was_silent = node in request.silent
+        if not was_silent:
+            request.silent.append(node)
+        answer = None
+        try:
+            answer = await asyncio.get_running_loop().run_in_executor(threads, self._post, node, request, timeout)
+            self._down.pop(node, None)
+            known = answer.declined or answer.status < 500 and not answer.unconfirmed
+        except (OSError, http.client.HTTPException, ValueError) as reason:
+            if node not in self._down:
+                log.warning("request to %s failed: %s", node, reason)
+            self._down[node] = time.monotonic() + PAUSE
+            known = isinstance(reason, NotSent)
+        if known and not was_silent:
+            request.silent.remove(node)
+        if answer and request.key and answer.status == 200:
+            self._honors_keys = "again" in answer.body
+        if answer and answer.status == 503:  # it may concern only this key, so the node still serves other requests
+            log.warning("%s could not serve a request: %s", node, answer.detail)
+            return None
+        return answer
+
+    def _post(self, node: str, request: Request, timeout: float) -> Answer:
+        url, form, headers = request.encode()
+        if self._settings.token:
+            headers["Authorization"] = f"Bearer {self._settings.token}"
+        to = urlsplit(node)
+        secure = to.scheme == "https"
+        connection = (http.client.HTTPSConnection if secure else http.client.HTTPConnection)(to.netloc, timeout=timeout)
+        try:
+            try:
+                connection.connect()
+            except OSError as reason:
+                raise NotSent(reason) from reason
+            connection.request("POST", to.path.rstrip("/") + url, form, headers)
+            response = connection.getresponse()
+            body = json.loads(response.read())
+        finally:
+            connection.close()
+        expected = ("id", "limit", "limits") if response.status < 300 else ("allowed", "detail")
+        from_node = isinstance(body, dict) and any(name in body for name in expected)
+        if not from_node or response.status >= 500 and response.status not in (501, 503):
+            raise ValueError(f"{response.status} {body}")
+        names = ("retry-after", "ratelimit", "ratelimit-policy")
+        return Answer(response.status, {name: response.headers[name] for name in names if name in response.headers}, body)
+
+
+class Reservation:
+    """What the nodes hold and count for one call. Only one of its methods may run at a time."""
+
+    def __init__(self, settings: Limiter, cluster: Cluster, who: dict[str, str]) -> None:
+        self.who = who  # the keys to charge, by name
+        self.sent = asyncio.Event()  # the usage is recorded, or that takes too long for a response to wait
+        self._settings, self._cluster = settings, cluster
+        self._id = ""  # each renewal replaces it
+        self._previous_id = ""
+        self._renewing = False  # a renewal has an unknown outcome, so _id may be outdated
+        self._in_doubt: Request | None = None  # a request to reserve that a node may have applied
+        self._request_counted = False  # by the limits that count requests
+        self._settled = NOTHING  # the usage in the settlement
+        self._counted = NOTHING  # the same, with corrections
+
+    async def reserve(self, estimate: Amounts) -> Answer | None:
+        """Returns the decision, or None if no node has responded."""
+        query = {**self.who, **self._named(estimate), "ttl": f"{self._settings.ttl}s"}
+        request = self._in_doubt = Request("reserve", self._settings.limit, query, secrets.token_hex(16))
+        answer = await self._cluster.send(request)
+        if answer and answer.status == 200:
+            self._id, self._request_counted = str(answer.body["id"]), True
+        if self._id or not request.silent:
+            self._in_doubt = None
+        return answer
+
+    async def recover(self) -> None:
+        """Finds a reservation whose response was lost. Otherwise it would hold its estimate and its slot until it expires."""
+        request, self._in_doubt = self._in_doubt, None
+        if not request:
+            return
+        self.sent.set()  # a response does not wait for a failed node
+        request.replay_only = True
+        # Gossip may still bring the record, and a silent node may still read the request. So these are asked in turn; [] is any node.
+        for only in ([], [], *([node] for node in request.silent), []):
+            answer = await self._cluster.insist(request, only)
+            if not answer or answer.status not in (404, 429):
+                self._id = str(answer.body.get("id", "")) if answer else ""
+                self._request_counted = bool(answer and answer.status in (200, 409))  # 409: it has ended
+                return
+            await asyncio.sleep(0.5)
+
+    async def renew(self) -> bool:
+        """Continues the reservation with a new ID, and returns False if that has to be repeated. A repeat gets the same ID."""
+        if not self._id:
+            return True
+        request = Request("renew", self._id, {**self._named(NOTHING), "ttl": f"{self._settings.ttl}s"})
+        answer = await self._cluster.send(request)
+        renewed = answer is not None and answer.status == 200
+        if answer and renewed:
+            self._previous_id, self._id = self._id, str(answer.body["id"])
+        self._renewing = not renewed and (self._renewing or bool(request.silent))
+        return renewed
+
+    async def settle(self, used: Amounts) -> bool:
+        """Records the usage, and returns whether there is a settlement to confirm."""
+        self._counted = self._settled = used
+        if self._renewing:
+            await self.renew()
+        if self._renewing:  # only without usage does the old ID count the same, whether or not it was renewed
+            await self._release(self._id)
+            if await self.renew():
+                await self._release(self._id)
+            self._id = ""
+        if not self._id:
+            await self._adjust("charge", used)
+            return False
+        return await self._send_settlement(self.sent)
+
+    async def confirm(self) -> bool:
+        """Repeats the settlement, and returns whether a node still has it."""
+        return await self._send_settlement(None)
+
+    async def _send_settlement(self, delayed: asyncio.Event | None) -> bool:
+        """Charges the usage instead if the reservation is lost."""
+        request = Request("settle", self._id, self._named(self._settled))
+        answer = await self._cluster.insist(request, delayed=delayed)
+        if answer and answer.status == 200:
+            return True
+        may_have_counted = bool(request.silent) or delayed is None
+        if answer and answer.status == 410 and not (may_have_counted and "reservation expired" in answer.detail):
+            await self._release(self._previous_id)  # a crash may have lost only the last renewal
+            await self._adjust("charge", self._settled)
+        else:
+            self._complain(self._settled, answer)
+        return False
+
+    async def correct(self, used: Amounts) -> None:
+        """Brings the count of a settled call to another usage."""
+        more = Amounts(*(max(0, new - old) for new, old in zip(used, self._counted)))
+        less = Amounts(*(max(0, old - new) for new, old in zip(used, self._counted)))
+        self._counted = used
+        await self._adjust("charge", more)
+        await self._adjust("credit", less)
+
+    async def _release(self, reservation_id: str) -> None:
+        if reservation_id:
+            await self._cluster.insist(Request("settle", reservation_id, self._named(NOTHING)), delayed=self.sent)
+
+    async def _adjust(self, operation: str, amounts: Amounts) -> None:
+        """Charges or credits without the reservation."""
+        query: dict[str, Any] = self._named(amounts)
+        if not any(query.values()):
+            return
+        if operation == "charge" and self._request_counted:
+            query["cost"] = 0
+        self._request_counted = True
+        request = Request(operation, self._settings.limit, {**self.who, **query}, secrets.token_hex(16))
+        answer = await self._cluster.insist(request, delayed=self.sent)
+        if not answer or answer.status >= 300:
+            self._complain(amounts, answer)
+
+    def _complain(self, used: Amounts, answer: Answer | None) -> None:
+        reason = answer.detail or "no node has confirmed it" if answer else "no node responded"
+        log.error("usage %s of the limit %s may not have been recorded: %s", self._named(used), self._settings.limit, reason)
+
+    def _named(self, amounts: Amounts) -> dict[str, int]:
+        return {name: min(n, MOST) for name, n in amounts._asdict().items() if name in self._settings.amounts}
+
+
 class Call:
     """A call and what is known of its usage. Not a dataclass, because those break when LiteLLM loads this file."""
 
-    def __init__(self, who: dict[str, str], model: str) -> None:
-        self.id: str | None = None  # the reservation ID, if there is one; each renewal replaces it
-        self.who = who  # the keys to charge, by name
+    def __init__(self, reservation: Reservation, model: str) -> None:
+        self.reservation = reservation
         self.model = model
         self.prompt = 0  # estimated tokens
         self.output = 0  # bytes of text received so far
@@ -96,11 +360,13 @@ class Call:
         self.guess: Amounts | None = None  # the usage without a report, if it does not follow from the fields above
         self.blind = False  # a stream whose chunks LiteLLM shows to no hook
         self.reports: dict[str, Amounts] = {}  # by response ID; a call that runs tools has several
-        self.counted = Amounts(0, 0)  # what has been sent to the nodes
         self.task = asyncio.current_task()  # the task that serves the client
         self.deadline = time.monotonic() + LONGEST  # when to stop waiting for a report
         self.ended = asyncio.Event()
-        self.lock = asyncio.Lock()  # held while a task talks to the nodes about this call
+        self.lock = asyncio.Lock()  # held while a task uses the reservation
+
+    def is_answered(self) -> bool:
+        return self.ended.is_set() or bool(self.task and self.task.done())
 
 
 class Mark(str):
@@ -154,10 +420,9 @@ class Limiter(CustomLogger):
         self.nodes, self.limit, self.keys, self.amounts = list(nodes), limit, dict(keys), amounts
         self.on_failure, self.token, self.timeout, self.ttl, self.answer = on_failure, token, timeout, ttl, answer
         self._default_price = usd_per_million_tokens  # equal to micro-dollars per token
-        self._down: dict[str, float] = {}  # failed nodes, and when to retry each
-        self._honors_keys = False  # whether the cluster has used the latest idempotency key
+        self._cluster = Cluster(self)
+        self._passing: set[Call] = set()  # pass-through calls that are not settled; no hook can hold back their responses
         self._tasks: set[asyncio.Task[None]] = set()  # asyncio holds only weak references to tasks
-        self._threads = ThreadPoolExecutor(32, "openclaw-edge")
 
     # LiteLLM's hooks.
 
@@ -168,14 +433,16 @@ class Limiter(CustomLogger):
             return
         sanitize(data, kind, route)
         call = self._new_call(user_api_key_dict, str(data.get("model") or "unknown"))
-        if any(len(key.encode()) > LONGEST_KEY for key in call.who.values()):
+        if any(len(key.encode()) > LONGEST_KEY for key in call.reservation.who.values()):
             raise HTTPException(400, f"rate limiter: a key, such as the model name, is longer than {LONGEST_KEY} bytes")
         if data.get("model") or any(data.get(name) for name in PROMPT):  # other calls are charged if they report usage
             call.prompt = letters({name: data.get(name) for name in PROMPT}) // 4 + 1  # about four bytes per token
             estimate = self._priced(call.model, call.prompt, 0 if "embedding" in kind else most_output(data, self.answer))
-            if kind in (PASS_THROUGH, "allm_passthrough_route"):  # no hook sees the output, so assume all of it
+            if kind in PASSING:  # no hook sees the output, so assume all of it
                 call.guess, call.blind = estimate, bool(data.get("stream")) or "stream" in route.lower()
-            call.id = await self._reserve(call, estimate)
+            await self._admit(call, estimate)
+            if kind in PASSING:
+                self._passing.add(call)
 
         mark = mark_of(call)
         for name in METADATA:
@@ -192,23 +459,28 @@ class Limiter(CustomLogger):
             details[MARK] = mark
         self._start(self._hold(call))
 
-    async def async_pre_call_deployment_hook(self, kwargs: dict[str, Any], call_type: Any) -> None:
-        """Rejects overrides on routes without async_pre_call_hook.
+    async def async_pre_call_deployment_hook(self, kwargs: dict[str, Any], call_type: Any) -> dict[str, Any]:
+        """Asks for the usage of streams, and rejects overrides on routes without async_pre_call_hook.
 
-        It is too late to remove them, as they are mixed with the model's settings. Nor can this hook reserve: LiteLLM
+        It is too late to remove those, as they are mixed with the model's settings. Nor can this hook reserve: LiteLLM
         would take a 429 for the provider's, and pause the model for all customers.
         """
-        if self._call(kwargs) or READS.search(str(getattr(call_type, "value", call_type))):
-            return
+        kind = str(getattr(call_type, "value", call_type))
+        if kind in COMPLETIONS and kwargs.get("stream"):  # other routes are translated to this one
+            ask_for_usage(kwargs)
+            asyncio.get_running_loop().call_soon(ask_for_usage, kwargs)  # some add their logging object only after this hook
+        if self._call(kwargs) or READS.search(kind):
+            return kwargs
         body = fields(fields(kwargs.get("proxy_server_request")).get("body"))
         if any(overrides({name: value for name, value in body.items() if name not in METADATA})):
             raise HTTPException(400, "rate limiter: a request cannot set prices or logging options on this route")
+        return kwargs
 
     async def async_post_call_streaming_iterator_hook(
         self, user_api_key_dict: Any, response: Any, request_data: dict[str, Any]
     ) -> AsyncGenerator[Any, None]:
         """Forwards and counts a stream. Also ends the call if the stream breaks or the client disconnects."""
-        call, patience = self._call(request_data), 0.0
+        call = self._call(request_data)
         try:
             follow(call)
             async for chunk in response:
@@ -216,26 +488,26 @@ class Limiter(CustomLogger):
                     observe(call, events(chunk) if isinstance(chunk, (str, bytes)) else [chunk])
                 yield chunk
                 follow(call)
-            patience = PATIENCE
+            if call:
+                await self._finish(call, REPORT_WAIT)
         except Exception:
-            if call and not call.output and not any(call.seen):  # the provider failed before it produced anything
-                call.guess = Amounts(0, 0)
+            await self._fail(call)
             raise
         finally:
-            self._end(call, patience)
+            self._end(call)
 
     async def async_post_call_success_hook(self, data: dict[str, Any], user_api_key_dict: Any, response: Any) -> None:
-        """Notes the usage in a response, in case no report follows."""
+        """Settles with the usage in a response. LiteLLM's report may come only after the response has been sent."""
         call = self._call(data)
         if not call:
             return
         observe(call, [response])
         usage, usd = usage_in(response), fields(getattr(response, "_hidden_params", None)).get("response_cost")
         if usage or usd:
-            call.guess = self._figure(call.model, usage, usd)
+            call.guess = self._figure(call.model, usage, usd or None)  # only the report tells why a call has no price
         elif not call.prompt:  # not an LLM call
-            call.guess = Amounts(0, 0)
-        self._end(call, PATIENCE)
+            call.guess = NOTHING
+        await self._finish(call, 0 if usage and usd else REPORT_WAIT)
 
     async def async_post_call_failure_hook(
         self,
@@ -245,10 +517,7 @@ class Limiter(CustomLogger):
         traceback_str: str | None = None,
     ) -> None:
         """Ends a call that failed after all retries and fallbacks."""
-        call = self._call(request_data)
-        if call and not call.output and not any(call.seen):
-            call.guess = Amounts(0, 0)
-        self._end(call)
+        await self._fail(self._call(request_data))
 
     async def async_logging_hook(self, kwargs: dict[str, Any], result: Any, call_type: str) -> tuple[dict[str, Any], Any]:
         """Receives LiteLLM's report. Unlike the success event, no-log and x-litellm-disable-callbacks do not skip it."""
@@ -282,106 +551,78 @@ class Limiter(CustomLogger):
         # For providers whose pass-through responses LiteLLM cannot read, the usage is only in the body.
         body = fields(report.get("passthrough_logging_payload")).get("response_body")
         usage = logged if count(logged.get("total_tokens")) else usage_in(response) or usage_in(body)
+        observe(call, unparsed_events(response))
+        if not usage and call.blind and all(call.seen):
+            usage = dict(zip(("prompt_tokens", "completion_tokens"), call.seen))
         if not usage and not usd and (call.blind or call.output and usd is None):
             self._end(call)  # the report is empty, although there was output
             return
-        call.reports[str(logged.get("id"))] = self._figure(call.model, usage, usd if usage is logged else usd or None)
+        if not usd and (usage is not logged or not is_free(report)):  # LiteLLM also reports 0 if it has no price
+            usd = None
+        call.reports[str(logged.get("id"))] = self._figure(call.model, usage, usd)
         if call.ended.is_set():
             self._start(self._correct(call))
         self._end(call)
 
-    async def _reserve(self, call: Call, estimate: Amounts) -> str | None:
-        """Returns the reservation ID, or None if the call is allowed without one. Raises if it is denied."""
-        query = {**call.who, **self._named(estimate), "ttl": f"{self.ttl}s", KEY: secrets.token_hex(16)}
-        answer = await self._ask(f"/v1/reserve/{quote(self.limit, safe='')}", query)
-        if answer is None:
-            if self.on_failure == "open":
-                return None
-            raise HTTPException(503, "the rate limiter is unavailable; try again", {"retry-after": "1"})
-        if answer.status == 429:
-            wait = answer.headers.get("retry-after")
-            advice = f"try again in {wait} s" if wait else "retrying will not help"
-            raise HTTPException(429, f'rate limit "{answer.body.get("limit")}" exceeded; {advice}', answer.headers)
-        # Return 403, as callers would retry a 500. Older nodes send no reason. The detail is for operators only.
-        if answer.status == 403 and (answer.body.get("reason") == "blocked" or " is blocked: " in str(answer.body.get("detail"))):
-            raise HTTPException(403, "rate limiter: this customer is blocked")
-        if answer.status != 200:  # failing open on a wrong token or limit would silently allow everything
-            log.error("rate limit check failed: %s", answer.body.get("detail"))
-            raise HTTPException(400 if answer.status == 400 else 500, f"rate limiter: {answer.body.get('detail')}")
-        return str(answer.body["id"])
+    async def _admit(self, call: Call, estimate: Amounts) -> None:
+        """Reserves an estimate. Raises if the call is denied."""
+        answered = [other for other in self._passing if other.model == call.model and other.is_answered()]
+        await asyncio.gather(*(self._finish(other, REPORT_WAIT) for other in answered))  # they may still hold slots
+        try:
+            answer = await call.reservation.reserve(estimate)
+            if answer is None and self.on_failure == "closed":
+                raise HTTPException(503, "the rate limiter is unavailable; try again", {"retry-after": "1"})
+            if answer is not None and answer.status != 200:
+                raise denial(answer)
+        except BaseException:  # a node that has not responded may hold the estimate
+            call.guess = NOTHING
+            self._end(call)
+            self._start(self._hold(call))
+            raise
 
     async def _hold(self, call: Call) -> None:
         """Owns a call: renews its reservation until it has ended, and settles it."""
+        reservation = call.reservation
         async with call.lock:
-            renewed, due = True, time.monotonic() + self.ttl / 2
-            while not call.ended.is_set():
-                with contextlib.suppress(asyncio.TimeoutError):
-                    await asyncio.wait_for(call.ended.wait(), min(1, self.ttl / 10))
+            due = time.monotonic() + self.ttl / 2
+            await reservation.recover()
+            while not await wait(call.ended, min(1, self.ttl / 10)):
                 if call.task and call.task.done():  # on some routes, the only sign that the client has left
                     self._end(call, PATIENCE)
                 if time.monotonic() >= call.deadline:
                     self._end(call)
-                if call.id and not call.ended.is_set() and time.monotonic() >= due:
-                    renewed = await self._renew(call)
+                elif time.monotonic() >= due:
+                    renewed = await reservation.renew()
                     due = time.monotonic() + self.ttl / (2 if renewed else 10)
             call.task = None
-            if not renewed:  # a lost response may have carried a new ID
-                renewed = await self._renew(call, patiently=True)
-            await self._settle(call, renewed)
-
-    async def _renew(self, call: Call, patiently: bool = False) -> bool:
-        """Continues the reservation with a new ID. A retry returns the same ID."""
-        ask = self._retry if patiently else self._ask
-        answer = await ask(f"/v1/renew/{call.id}", {**self._named(Amounts(0, 0)), "ttl": f"{self.ttl}s"})
-        if not answer or answer.status != 200:
-            return False
-        call.id = answer.body["id"]
-        return True
-
-    async def _settle(self, call: Call, renewed: bool) -> None:
-        """After a renewal with an unknown outcome, the old ID can only be settled with that renewal's usage: none."""
-        call.counted = used = self._used(call)
-        if call.id:
-            answer = await self._record(call, f"/v1/settle/{call.id}", self._named(used if renewed else Amounts(0, 0)))
-            if not renewed or answer and answer.status == 410:  # the request itself was already counted
-                await self._adjust(call, "charge", used, cost=0)
-        elif any(used):
-            await self._adjust(call, "charge", used)
+            settled = await reservation.settle(self._used(call))
+            reservation.sent.set()
+            self._passing.discard(call)
+        # A node that crashes before it has saved or replicated a settlement would hold the slot again after its restart.
+        for pause in CONFIRMATIONS if settled else ():
+            await asyncio.sleep(pause)
+            async with call.lock:
+                if not await reservation.confirm():
+                    return
 
     async def _correct(self, call: Call) -> None:
         """Brings the count of a settled call to what LiteLLM has reported since."""
         async with call.lock:
-            used = self._used(call)
-            more = Amounts(*(max(0, new - old) for new, old in zip(used, call.counted)))
-            less = Amounts(*(max(0, old - new) for new, old in zip(used, call.counted)))
-            call.counted = used
-            if any(self._named(more).values()):
-                await self._adjust(call, "charge", more, cost=0)
-            if any(self._named(less).values()):
-                await self._adjust(call, "credit", less)
+            await call.reservation.correct(self._used(call))
 
-    async def _adjust(self, call: Call, operation: str, amounts: Amounts, **query: int) -> None:
-        path = f"/v1/{operation}/{quote(self.limit, safe='')}"
-        await self._record(call, path, {**call.who, **self._named(amounts), **query, KEY: secrets.token_hex(16)})
+    async def _finish(self, call: Call, patience: float) -> None:
+        """Ends a call once LiteLLM has reported it, or after patience seconds, and waits for the first attempt to settle it."""
+        if patience:
+            await wait(call.ended, patience)
+        self._end(call)
+        await wait(call.reservation.sent, self.timeout)
 
-    async def _retry(self, path: str, query: Mapping[str, Any]) -> Answer | None:
-        """Repeats a request for half a minute, until a node confirms it."""
-        answer = None
-        for pause in (1, 2, 4, 8, 16, 0):
-            answer = await self._ask(path, query) or answer
-            if answer and not answer.unconfirmed:
-                break
-            await asyncio.sleep(pause)
-        return answer
-
-    async def _record(self, call: Call, path: str, query: Mapping[str, Any]) -> Answer | None:
-        """Sends usage to the nodes, and logs a failure."""
-        answer = await self._retry(path, query)
-        if not answer or answer.status >= 300 and answer.status != 410:
-            reason = answer.body.get("detail") if answer else "no node responded"
-            usage = {name: n for name, n in query.items() if name in self.amounts}
-            log.error("could not record usage %s of a call to %s: %s", usage, call.model, reason)
-        return answer
+    async def _fail(self, call: Call | None) -> None:
+        if not call:
+            return
+        if not call.output and not any(call.seen):  # the provider failed before it produced anything
+            call.guess = NOTHING
+        await self._finish(call, 0)
 
     def _end(self, call: Call | None, patience: float = 0) -> None:
         """Ends a call with its usage so far, unless LiteLLM reports the actual usage within patience seconds."""
@@ -397,7 +638,8 @@ class Limiter(CustomLogger):
 
     def _new_call(self, auth: Any, model: str) -> Call:
         model = model.encode(errors="replace").decode()  # JSON can carry lone surrogates, and a URL cannot
-        return Call({key: self._who(names, auth, model) for key, names in self.keys.items()}, model)
+        who = {key: self._who(names, auth, model) for key, names in self.keys.items()}
+        return Call(Reservation(self, self._cluster, who), model)
 
     def _start(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
@@ -427,59 +669,32 @@ class Limiter(CustomLogger):
         prices = list_prices(model) or (self._default_price, self._default_price)
         return Amounts(prompt + output, micros(prompt * prices[0] + output * prices[1]))
 
-    def _named(self, amounts: Amounts) -> dict[str, int]:
-        return {name: min(n, MOST) for name, n in amounts._asdict().items() if name in self.amounts}
-
     def _who(self, names: Sequence[str], auth: Any, model: str) -> str:
         values = (model if name == "model" else getattr(auth, name, None) for name in names)
         return next((str(value) for value in values if value), "nobody")
 
-    # The nodes.
 
-    async def _ask(self, path: str, query: Mapping[str, Any]) -> Answer | None:
-        """Returns the first confirmed response from a node, or else any response, or None."""
-        params, answer = dict(query), None
-        key = params.pop(KEY, None)
-        loop, url = asyncio.get_running_loop(), f"{path}?{urlencode(params)}"
-        up = [node for node in self.nodes if self._down.get(node, 0) <= time.monotonic()]
-        repeatable = self._honors_keys or not path.startswith(("/v1/charge/", "/v1/credit/"))
-        for node in up:
-            try:
-                answer = await loop.run_in_executor(self._threads, self._post, node, url, key, self.timeout / len(up))
-                if key and answer.status == 200:
-                    self._honors_keys = "again" in answer.body
-                if not answer.unconfirmed:
-                    break
-            except (OSError, http.client.HTTPException, ValueError) as reason:
-                log.warning("request to %s failed: %s", node, reason)
-                self._down[node] = time.monotonic() + PAUSE
-                if not repeatable and not isinstance(reason, NotSent):
-                    return Answer(504, {}, {"detail": f"it is unknown whether {node} counted it: {reason}"})
-        return answer
+def denial(answer: Answer) -> HTTPException:
+    """Returns the client's error for a reservation that was not allowed."""
+    if answer.status == 429:
+        headers, seconds = dict(answer.headers), answer.headers.get("retry-after")
+        if not seconds or count(seconds) > LONGEST_RETRY:  # OpenAI's SDK for JavaScript would sleep for days
+            headers["x-should-retry"] = "false"
+        advice = f"try again in {seconds} s" if seconds else "retrying will not help"
+        return HTTPException(429, f'rate limit "{answer.body.get("limit")}" exceeded; {advice}', headers)
+    # Return 403, as callers would retry a 500. Older nodes send no reason. The detail is for operators only.
+    if answer.status == 403 and (answer.body.get("reason") == "blocked" or " is blocked: " in answer.detail):
+        return HTTPException(403, "rate limiter: this customer is blocked")
+    log.error("rate limit check failed: %s", answer.detail)  # failing open on a wrong token or limit would silently allow everything
+    return HTTPException(400 if answer.status == 400 else 500, f"rate limiter: {answer.detail}")
 
-    def _post(self, node: str, url: str, key: str | None, timeout: float) -> Answer:
-        headers, form = {"Authorization": f"Bearer {self.token}"} if self.token else {}, None
-        if key and url.startswith("/v1/reserve/"):  # the key goes where older nodes ignore it
-            headers["Content-Type"], form = "application/x-www-form-urlencoded", f"{KEY}={key}".encode()
-        elif key:
-            headers["Idempotency-Key"] = key
-        to = urlsplit(node)
-        secure = to.scheme == "https"
-        connection = (http.client.HTTPSConnection if secure else http.client.HTTPConnection)(to.netloc, timeout=timeout)
-        try:
-            try:
-                connection.connect()
-            except OSError as reason:
-                raise NotSent(reason) from reason
-            connection.request("POST", url, form, headers)
-            response = connection.getresponse()
-            body = json.loads(response.read())
-        finally:
-            connection.close()
-        if response.status >= 500 and response.status != 501 or not isinstance(body, dict):
-            raise ValueError(f"{response.status} {body}")
-        names = ("retry-after", "ratelimit", "ratelimit-policy")
-        return Answer(response.status, {name: response.headers[name] for name in names if name in response.headers}, body)
+
+async def wait(event: asyncio.Event, seconds: float) -> bool:
+    """Returns whether an event is set within so many seconds."""
+    if not event.is_set():
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(event.wait(), seconds)
+    return event.is_set()
 
 
 def sanitize(data: dict[str, Any], kind: str, route: str) -> None:
@@ -506,11 +721,17 @@ def sanitize(data: dict[str, Any], kind: str, route: str) -> None:
         data.pop("custom_llm_provider", None)  # LiteLLM would look for the price under that provider
     openai = kind == PASS_THROUGH and re.search(r"/(openai|openai_passthrough|azure|vllm)/.*completions$", route)
     if data.get("stream") and (kind in COMPLETIONS or openai):
-        # Without the provider's figure, LiteLLM counts the visible text, which leaves out reasoning.
-        data["stream_options"] = {**fields(data.get("stream_options")), "include_usage": True}
-        extra = data.get("extra_body")
-        if isinstance(extra, dict):
-            extra.pop("stream_options", None)
+        ask_for_usage(data)
+
+
+def ask_for_usage(data: dict[str, Any]) -> None:
+    """Makes a stream state its usage. Otherwise LiteLLM counts the visible text, which leaves out reasoning."""
+    data["stream_options"] = {**fields(data.get("stream_options")), "include_usage": True}
+    extra, logging_object = data.get("extra_body"), data.get("litellm_logging_obj")
+    if isinstance(extra, dict):
+        extra.pop("stream_options", None)
+    if hasattr(logging_object, "stream_options"):  # most providers' streams read this copy, which predates the hooks
+        logging_object.stream_options = data["stream_options"]
 
 
 def overrides(value: Any, nested: bool = False) -> Iterator[tuple[dict[str, Any], str]]:
@@ -538,15 +759,41 @@ def most_output(data: Mapping[str, Any], default: int) -> int:
     return each * max(1, *(count(place.get(name)) for place in settings for name in ("n", "best_of", "candidateCount")))
 
 
+def router() -> Any:
+    return getattr(sys.modules.get("litellm.proxy.proxy_server"), "llm_router", None)
+
+
 def list_prices(model: str) -> tuple[float, float] | None:
     """Returns LiteLLM's prices for a model's input and output, in micro-dollars per token."""
-    router: Any = getattr(sys.modules.get("litellm.proxy.proxy_server"), "llm_router", None)
     info: Mapping[str, Any] = {}
+    deployments: list[Any] = []
     with contextlib.suppress(Exception):  # no router, or not one of its models
-        info = fields(router.get_model_group_info(model))
+        info = fields(router().get_model_group_info(model))
+        deployments = router().get_model_list(model) or []
     info = info or fields(fields(getattr(sys.modules.get("litellm"), "model_cost", None)).get(model))
-    prompt, output = (float(info.get(name) or 0) * 1e6 for name in ("input_cost_per_token", "output_cost_per_token"))
-    return (prompt, output) if prompt or output else None
+    prompt, output = (float(info.get(name) or 0) * 1e6 for name in PRICES)
+    free = bool(deployments) and all(map(has_price, deployments))
+    return (prompt, output) if prompt or output or free else None
+
+
+def has_price(deployment: Any) -> bool:
+    """Whether the config or the price list states a price for an entry of model_list, which may be 0."""
+    params, info = (fields(fields(deployment).get(name)) for name in ("litellm_params", "model_info"))
+    if any(place.get(name) is not None for place in (params, info) for name in PRICES):
+        return True
+    model = str(info.get("base_model") or params.get("model"))
+    return model in LISTED or model.partition("/")[2] in LISTED and model.startswith("openai/")
+
+
+def is_free(report: Mapping[str, Any]) -> bool:
+    """Whether a price of 0 in a report is meant."""
+    logged = fields(report.get("standard_logging_object"))
+    if report.get("cache_hit") or logged.get("cache_hit"):
+        return True
+    deployment = None
+    with contextlib.suppress(Exception):  # no router
+        deployment = router().get_deployment(logged.get("model_id"))
+    return deployment is None or has_price(deployment)  # for other unknown models, LiteLLM reports no price at all
 
 
 def mark_of(call: Call) -> Mark:
@@ -638,6 +885,14 @@ def events(piece: str | bytes) -> list[Any]:
         with contextlib.suppress(ValueError):  # an incomplete line
             found += [json.loads(line[5:])] if line.startswith("data:") else []
     return found
+
+
+def unparsed_events(response: Any) -> list[Any]:
+    """Returns the events of a pass-through stream from a host that LiteLLM does not know. Its report has them only in a message."""
+    _, found, lines = str(fields(response).get("response")).partition("to standard response object. Chunks=")
+    with contextlib.suppress(ValueError, SyntaxError, TypeError):
+        return events("\n".join(ast.literal_eval(lines))) if found else []
+    return []
 
 
 limiter = Limiter(

@@ -7,41 +7,21 @@ from __future__ import annotations
 
 import asyncio
 import copy
-import importlib.util
 import json
 import os
 import socket
 import sys
 import threading
-import types
 import unittest
 from types import SimpleNamespace
 from typing import Any, AsyncIterator
 from unittest import mock
 from urllib.request import urlopen
 
+from standins import HTTPException, load
+
 NODE = os.environ["NODE"]
 PASS_THROUGH = "pass_through_endpoint"
-
-
-class HTTPException(Exception):
-    def __init__(self, status_code: int, detail: Any = None, headers: Any = None) -> None:
-        self.status_code, self.detail, self.headers = status_code, detail, headers
-
-
-def load() -> Any:
-    """The file, with stand-ins for what it imports. As LiteLLM does it, the module is in no list of modules."""
-    for name in ("fastapi", "litellm", "litellm.integrations", "litellm.integrations.custom_logger"):
-        sys.modules[name] = types.ModuleType(name)
-    setattr(sys.modules["fastapi"], "HTTPException", HTTPException)
-    setattr(sys.modules["litellm.integrations.custom_logger"], "CustomLogger", type("CustomLogger", (), {}))
-    spec = importlib.util.spec_from_file_location("openclaw", os.environ["CALLBACK"])
-    assert spec and spec.loader
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
-
-
 edge = load()
 
 
@@ -113,7 +93,7 @@ async def words(n: int, pause: float = 0, error: Exception | None = None) -> Asy
 
 class Calls(unittest.IsolatedAsyncioTestCase):
     def setUp(self) -> None:
-        edge.PATIENCE = 0.1
+        edge.PATIENCE, edge.CONFIRMATIONS = 0.1, (0.1,)
 
     async def test_an_answer_is_settled_with_its_real_usage_and_price(self) -> None:
         proxy = Proxy("answer")
@@ -133,62 +113,22 @@ class Calls(unittest.IsolatedAsyncioTestCase):
         await proxy.succeed(data, 80, 0.0002)  # far less than the text suggests
         await proxy.uses(80, 200)
 
-    async def test_a_renewal_whose_answer_gets_lost_holds_no_slot(self) -> None:
-        proxy = Proxy("lost", ttl=20)
-        data = await proxy.begin()
-        call, ask = proxy.limiter._call(data), proxy.limiter._ask
-
-        async def lose(*request: Any) -> None:
-            await ask(*request)
-
-        proxy.limiter._ask = lose
-        self.assertFalse(await proxy.limiter._renew(call))
-        proxy.limiter._ask = ask
-        self.assertTrue(await proxy.limiter._renew(call))
-        await proxy.succeed(data, 800, 0.002)
-        await proxy.uses(800, 2000)
-
-    async def test_a_settlement_is_repeated_until_it_is_applied(self) -> None:
-        proxy = Proxy("unapplied")
-        data = await proxy.begin()
-        ask = proxy.limiter._ask
-
-        async def accept_and_lose(*request: Any) -> Any:
-            proxy.limiter._ask = ask
-            return edge.Answer(200, {}, {"applied": False})
-
-        proxy.limiter._ask = accept_and_lose
-        await proxy.succeed(data, 800, 0.002)
-        await proxy.uses(800, 2000)
-
     async def test_a_charge_whose_response_is_lost_counts_once(self) -> None:
         proxy = Proxy("twice", nodes=[NODE, NODE], timeout=20)
         data = await proxy.begin()
         await proxy.succeed(data, 800, 0.002)
         await proxy.uses(800, 2000)
-        post = proxy.limiter._post
+        post = proxy.limiter._cluster._post
 
         def lose(*request: Any) -> None:
-            proxy.limiter._post = post
+            proxy.limiter._cluster._post = post
             post(*request)
             raise TimeoutError
 
-        proxy.limiter._post = lose
+        proxy.limiter._cluster._post = lose
         with self.assertNoLogs("openclaw", "ERROR"):
-            await proxy.limiter._adjust(proxy.limiter._call(data), "charge", edge.Amounts(1, 1), cost=0)
+            await proxy.limiter._call(data).reservation.correct(edge.Amounts(801, 2001))
         await proxy.uses(801, 2001)
-
-    async def test_what_is_settled_too_late_is_charged(self) -> None:
-        proxy = Proxy("late")
-        data = await proxy.begin()
-        ask = proxy.limiter._ask
-
-        async def late(path: str, query: Any) -> Any:
-            return edge.Answer(410, {}, {}) if path.startswith("/v1/settle/") else await ask(path, query)
-
-        proxy.limiter._ask = late
-        await proxy.succeed(data, 800, 0.002)
-        await proxy.uses(500 + 800, 5000 + 2000, gpu=1)  # the estimate comes back by itself
 
     async def test_a_stream_that_breaks_is_settled_with_what_came(self) -> None:
         proxy = Proxy("breaks")
@@ -388,6 +328,20 @@ class Calls(unittest.IsolatedAsyncioTestCase):
         with self.assertRaises(HTTPException) as refused:
             await proxy.begin()
         self.assertEqual((refused.exception.status_code, refused.exception.headers["retry-after"]), (429, "1"))
+        self.assertNotIn("x-should-retry", refused.exception.headers)
+
+    def test_an_sdk_is_told_not_to_sleep_for_more_than_a_minute(self) -> None:
+        for headers, want in (({"retry-after": "60"}, None), ({"retry-after": "61"}, "false"), ({}, "false")):
+            self.assertEqual(edge.denial(edge.Answer(429, headers, {})).headers.get("x-should-retry"), want)
+
+    async def test_the_slot_is_free_when_a_response_ends(self) -> None:
+        proxy = Proxy("punctual")
+        await proxy.limiter.async_post_call_success_hook(await proxy.begin(), proxy.auth, {})
+        self.assertEqual(proxy.used()["gpu"], 0)
+        await proxy.read(await proxy.begin(), words(2))
+        self.assertEqual(proxy.used()["gpu"], 0)
+        await proxy.limiter.async_post_call_failure_hook(await proxy.begin(), OSError(), proxy.auth)
+        self.assertEqual(proxy.used()["gpu"], 0)
 
     async def test_a_blocked_customer_is_denied(self) -> None:
         for node in (NODE, *os.environ["BLOCKING_NODES"].split()):

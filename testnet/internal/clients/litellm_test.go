@@ -1,0 +1,32 @@
+package clients
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The callback for LiteLLM has a client of its own, because it must work as one copied file. It plays all scenarios that only reserve.
+func TestLiteLLMCallback(t *testing.T) {
+	requireProgram(t, "python3")
+	scenarios := slices.DeleteFunc(readScenarios(t), func(s scenario) bool {
+		return s.NotForLiteLLM != "" || slices.ContainsFunc(s.Steps, needsWholeClient)
+	})
+	if len(scenarios) == 0 {
+		t.Fatal("no scenario only reserves")
+	}
+	// The callback knows only the amounts tokens and usd_micros, so its driver sends a cost as tokens, and cents as usd_micros.
+	nodes := startCluster(t, strings.NewReplacer("counts: cents", "counts: usd_micros",
+		"name: hundred,", "name: hundred, counts: tokens,", "name: exact,", "name: exact, counts: tokens,", ", then: exact", "").Replace(config))
+	playAll(t, []string{"python3", "../../cmd/openclaw-edge/deploy/testdata/litellm/driver.py"}, nodes, scenarios)
+}
+
+func needsWholeClient(s step) bool {
+	switch s.Call["op"] {
+	case nil, "report", "exit":
+		return false
+	case "reserve":
+		return s.Call["queue"] != nil || s.Call["deadline_ms"] != nil || s.Call["idempotency_key"] != nil
+	}
+	return true
+}
