@@ -44,13 +44,15 @@ javascript() (cd node/client/js && npm run --silent check && npm test --silent)
 
 python() (
 	cd node/client/python || exit
-	failed=0
+	failed=0 callback=../../../cmd/openclaw-edge/deploy
 	if [[ -x $tool_cache/ruff/bin/ruff ]]; then
 		"$tool_cache/ruff/bin/ruff" check . || failed=1
+		"$tool_cache/ruff/bin/ruff" check --config pyproject.toml --target-version py39 "$callback/litellm" "$callback/testdata/litellm" || failed=1
 	else
 		/usr/bin/python3 -m flake8 --max-line-length 140 --extend-ignore E203,E402 src tests || failed=1
 	fi
 	/usr/bin/python3 -m mypy --strict || failed=1
+	/usr/bin/python3 -m mypy --strict --python-version 3.9 --ignore-missing-imports --allow-subclassing-any "$callback/litellm/openclaw.py" || failed=1
 	/usr/bin/python3 -m pytest -q || failed=1
 	exit $failed
 )

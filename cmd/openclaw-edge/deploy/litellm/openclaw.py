@@ -30,8 +30,9 @@ import re
 import secrets
 import sys
 import time
+from collections.abc import AsyncGenerator, Coroutine, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, AsyncGenerator, Coroutine, Iterable, Iterator, Mapping, NamedTuple, Sequence
+from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode, urlsplit
 
 from fastapi import HTTPException  # also raised by LiteLLM's built-in limits
@@ -188,7 +189,7 @@ class Cluster:
         try:
             answer = await asyncio.get_running_loop().run_in_executor(threads, self._post, node, request, timeout)
             self._down.pop(node, None)
-            known = answer.declined or answer.status < 500 and not answer.unconfirmed
+            known = answer.declined or (answer.status < 500 and not answer.unconfirmed)
         except (OSError, http.client.HTTPException, ValueError) as reason:
             if node not in self._down:
                 log.warning("request to %s failed: %s", node, reason)
@@ -222,7 +223,7 @@ class Cluster:
             connection.close()
         expected = ("id", "limit", "limits") if response.status < 300 else ("allowed", "detail")
         from_node = isinstance(body, dict) and any(name in body for name in expected)
-        if not from_node or response.status >= 500 and response.status not in (501, 503):
+        if not from_node or (response.status >= 500 and response.status not in (501, 503)):
             raise ValueError(f"{response.status} {body}")
         names = ("retry-after", "ratelimit", "ratelimit-policy")
         return Answer(response.status, {name: response.headers[name] for name in names if name in response.headers}, body)
@@ -245,7 +246,7 @@ class Reservation:
 
     async def reserve(self, estimate: Amounts) -> Answer | None:
         """Returns the decision, or None if no node has responded."""
-        query = {**self.who, **self._named(estimate), "ttl": f"{self._settings.ttl}s"}
+        query: dict[str, Any] = {**self.who, **self._named(estimate), "ttl": f"{self._settings.ttl}s"}
         request = self._in_doubt = Request("reserve", self._settings.limit, query, secrets.token_hex(16))
         answer = await self._cluster.send(request)
         if answer and answer.status == 200:
@@ -262,7 +263,8 @@ class Reservation:
         self.sent.set()  # a response does not wait for a failed node
         request.replay_only = True
         # Gossip may still bring the record, and a silent node may still read the request. So these are asked in turn; [] is any node.
-        for only in ([], [], *([node] for node in request.silent), []):
+        targets: list[list[str]] = [[], [], *([node] for node in request.silent), []]
+        for only in targets:
             answer = await self._cluster.insist(request, only)
             if not answer or answer.status not in (404, 429):
                 self._id = str(answer.body.get("id", "")) if answer else ""
@@ -554,7 +556,7 @@ class Limiter(CustomLogger):
         observe(call, unparsed_events(response))
         if not usage and call.blind and all(call.seen):
             usage = dict(zip(("prompt_tokens", "completion_tokens"), call.seen))
-        if not usage and not usd and (call.blind or call.output and usd is None):
+        if not usage and not usd and (call.blind or (call.output and usd is None)):
             self._end(call)  # the report is empty, although there was output
             return
         if not usd and (usage is not logged or not is_free(report)):  # LiteLLM also reports 0 if it has no price
@@ -700,7 +702,7 @@ async def wait(event: asyncio.Event, seconds: float) -> bool:
 def sanitize(data: dict[str, Any], kind: str, route: str) -> None:
     """Removes the fields that would make a request cheaper, and rejects a request whose usage would not be reported."""
     problem = None
-    if data.get("background") and (kind in (*GENERATIONS, "acreate_interaction") or kind == PASS_THROUGH and data.get("input")):
+    if data.get("background") and (kind in (*GENERATIONS, "acreate_interaction") or (kind == PASS_THROUGH and data.get("input"))):
         problem = "background responses cannot be counted; remove background"
     elif kind in ("create_batch", "acreate_batch"):
         problem = "batches cannot be counted; send the requests one by one"
@@ -727,11 +729,11 @@ def sanitize(data: dict[str, Any], kind: str, route: str) -> None:
 def ask_for_usage(data: dict[str, Any]) -> None:
     """Makes a stream state its usage. Otherwise LiteLLM counts the visible text, which leaves out reasoning."""
     data["stream_options"] = {**fields(data.get("stream_options")), "include_usage": True}
-    extra, logging_object = data.get("extra_body"), data.get("litellm_logging_obj")
+    extra = data.get("extra_body")
     if isinstance(extra, dict):
         extra.pop("stream_options", None)
-    if hasattr(logging_object, "stream_options"):  # most providers' streams read this copy, which predates the hooks
-        logging_object.stream_options = data["stream_options"]
+    if hasattr(data.get("litellm_logging_obj"), "stream_options"):  # most providers' streams read this copy, which predates the hooks
+        data["litellm_logging_obj"].stream_options = data["stream_options"]
 
 
 def overrides(value: Any, nested: bool = False) -> Iterator[tuple[dict[str, Any], str]]:
@@ -782,7 +784,7 @@ def has_price(deployment: Any) -> bool:
     if any(place.get(name) is not None for place in (params, info) for name in PRICES):
         return True
     model = str(info.get("base_model") or params.get("model"))
-    return model in LISTED or model.partition("/")[2] in LISTED and model.startswith("openai/")
+    return model in LISTED or (model.partition("/")[2] in LISTED and model.startswith("openai/"))
 
 
 def is_free(report: Mapping[str, Any]) -> bool:

@@ -13,8 +13,9 @@ import socket
 import sys
 import threading
 import unittest
+from collections.abc import AsyncIterator
 from types import SimpleNamespace
-from typing import Any, AsyncIterator
+from typing import Any
 from unittest import mock
 from urllib.request import urlopen
 

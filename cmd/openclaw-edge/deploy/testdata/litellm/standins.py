@@ -18,8 +18,8 @@ def load() -> Any:
     """The file, with stand-ins for what it imports. As LiteLLM does it, the module is in no list of modules."""
     for name in ("fastapi", "litellm", "litellm.integrations", "litellm.integrations.custom_logger"):
         sys.modules[name] = types.ModuleType(name)
-    setattr(sys.modules["fastapi"], "HTTPException", HTTPException)
-    setattr(sys.modules["litellm.integrations.custom_logger"], "CustomLogger", type("CustomLogger", (), {}))
+    sys.modules["fastapi"].HTTPException = HTTPException
+    sys.modules["litellm.integrations.custom_logger"].CustomLogger = type("CustomLogger", (), {})
     spec = importlib.util.spec_from_file_location("openclaw", Path(__file__).parents[2] / "litellm/openclaw.py")
     assert spec and spec.loader
     module = importlib.util.module_from_spec(spec)
