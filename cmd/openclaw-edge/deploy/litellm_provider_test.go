@@ -56,6 +56,10 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+	if request.Model == "down" {
+		http.Error(w, "this model always fails", http.StatusInternalServerError)
+		return
+	}
 	if slow := slowInPrompt.FindSubmatch(body); slow != nil {
 		pause, _ := time.ParseDuration(string(slow[1]) + "ms")
 		time.Sleep(pause)

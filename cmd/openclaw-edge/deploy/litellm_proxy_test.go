@@ -26,12 +26,14 @@ var liteLLMFiles = map[string]string{
 	"config.yaml": `
 general_settings: {custom_auth: orgs.auth}
 litellm_settings: {telemetry: false, callbacks: openclaw.limiter, cache: true, cache_params: {type: local, mode: default_off}}
+router_settings: {num_retries: 0, fallbacks: [free-but-down: [unpriced]]}
 model_list:
   - {model_name: openai, litellm_params: {<<: &at {api_key: none, api_base: PROVIDER/v1}, model: openai/gpt-4o-mini}}
   - {model_name: vllm, litellm_params: {<<: *at, model: hosted_vllm/llama, input_cost_per_token: 0.000001, output_cost_per_token: 0.000002}}
   - {model_name: openai-embed, litellm_params: {<<: *at, model: openai/text-embedding-3-small}}
   - {model_name: vllm-embed, litellm_params: {<<: *at, model: hosted_vllm/embed}}
   - {model_name: unpriced, litellm_params: {<<: *at, model: hosted_vllm/mistral}}
+  - {model_name: free-but-down, litellm_params: {<<: *at, model: hosted_vllm/down, input_cost_per_token: 0, output_cost_per_token: 0}}
   - {model_name: new, litellm_params: {<<: *at, model: openai/a-model-of-next-year}}
   - {model_name: free, litellm_params: {<<: *at, model: hosted_vllm/mistral, input_cost_per_token: 0, output_cost_per_token: 0}}
   - {model_name: free-by-info, litellm_params: {<<: *at, model: hosted_vllm/qwen}, model_info: {input_cost_per_token: 0, output_cost_per_token: 0}}
@@ -71,6 +73,7 @@ var (
 		{name: "google", path: "/v1beta/models/MODEL:generateContent", streamPath: "/v1beta/models/MODEL:streamGenerateContent",
 			body: contents, models: chatModels, unlimited: true},
 		{name: "pass-openai", path: "/openai/v1/chat/completions", body: messages, models: []string{"gpt-4o-mini"}},
+		{name: "pass-embeddings", path: "/openai/v1/embeddings", body: `"input": "PROMPT"`, models: []string{"text-embedding-3-small"}},
 		{name: "pass-anthropic", path: "/anthropic/v1/messages", body: `"max_tokens": 1000, ` + messages, models: []string{"claude-haiku-4-5"}},
 	}
 )
@@ -196,7 +199,7 @@ func eachCall(visit func(route liteLLMRoute, name, model string, stream bool)) {
 	for _, route := range liteLLMRoutes {
 		for _, model := range route.models {
 			visit(route, route.name+"-"+model, model, false)
-			if route.name != "embeddings" {
+			if !strings.HasSuffix(route.name, "embeddings") {
 				visit(route, route.name+"-"+model+"-stream", model, true)
 			}
 		}
@@ -220,14 +223,14 @@ func (l *liteLLM) billsTheProvidersTokens(t *testing.T) {
 
 func (l *liteLLM) billsPrices(t *testing.T) {
 	// In micro-dollars, for 100 input and 400 output tokens. The default price is 10 per token.
-	prices := map[string]int{"openai": 255, "vllm": 900, "unpriced": 5000, "new": 5000, "free": 0, "free-by-info": 0}
+	prices := map[string]int{"openai": 255, "vllm": 900, "unpriced": 5000, "new": 5000, "free": 0, "free-by-info": 0, "free-but-down": 5000}
 	want := map[string]int{}
 	for model, price := range prices {
 		for _, route := range liteLLMRoutes[:4] {
 			for _, stream := range []bool{false, true} {
 				org := fmt.Sprint("price-", route.name, "-", model, "-", stream)
 				l.call(t, route, org, model, stream)
-				want[org] = price
+				want[org] = price * l.provider.used(org) / 500 // a stream of /v1/completions does not fall back
 			}
 		}
 		for _, stream := range []bool{false, true} {
@@ -263,7 +266,9 @@ func (l *liteLLM) saysWhenToRetry(t *testing.T) {
 		}
 		r := l.call(t, route, "spent", model, stream)
 		hasHeaders := r.header.Get("Retry-After") != "" && r.header.Get("X-Should-Retry") == "false"
-		if r.status != 429 || hasHeaders == strings.Contains(dropped, "`"+route.path+"`") {
+		prefix, _, _ := strings.Cut(route.path, "/v1/")
+		isNamed := strings.Contains(dropped, "`"+route.path+"`") || strings.Contains(dropped, "`"+prefix+"/...`")
+		if r.status != 429 || hasHeaders == isNamed {
 			t.Errorf("%s: %+v", name, r)
 		}
 	})

@@ -355,7 +355,8 @@ class Call:
 
     def __init__(self, reservation: Reservation, model: str) -> None:
         self.reservation = reservation
-        self.model = model
+        self.model = model  # for prices; a fallback replaces it
+        self.details: Mapping[str, Any] = {}  # what LiteLLM records of the call, while it runs
         self.prompt = 0  # estimated tokens
         self.output = 0  # bytes of text received so far
         self.seen = (0, 0)  # input and output tokens that the provider has stated so far
@@ -439,7 +440,8 @@ class Limiter(CustomLogger):
             raise HTTPException(400, f"rate limiter: a key, such as the model name, is longer than {LONGEST_KEY} bytes")
         if data.get("model") or any(data.get(name) for name in PROMPT):  # other calls are charged if they report usage
             call.prompt = letters({name: data.get(name) for name in PROMPT}) // 4 + 1  # about four bytes per token
-            estimate = self._priced(call.model, call.prompt, 0 if "embedding" in kind else most_output(data, self.answer))
+            embeds = "embedding" in kind or route.endswith("/embeddings")
+            estimate = self._priced(call.model, call.prompt, 0 if embeds else most_output(data, self.answer))
             if kind in PASSING:  # no hook sees the output, so assume all of it
                 call.guess, call.blind = estimate, bool(data.get("stream")) or "stream" in route.lower()
             await self._admit(call, estimate)
@@ -458,11 +460,11 @@ class Limiter(CustomLogger):
             data[name][MARK] = mark
         details = getattr(data.get("litellm_logging_obj"), "model_call_details", None)
         if isinstance(details, dict):  # becomes the report, also on routes that drop the metadata
-            details[MARK] = mark
+            details[MARK], call.details = mark, details
         self._start(self._hold(call))
 
     async def async_pre_call_deployment_hook(self, kwargs: dict[str, Any], call_type: Any) -> dict[str, Any]:
-        """Asks for the usage of streams, and rejects overrides on routes without async_pre_call_hook.
+        """Notes a fallback, asks for the usage of streams, and rejects overrides on routes without async_pre_call_hook.
 
         It is too late to remove those, as they are mixed with the model's settings. Nor can this hook reserve: LiteLLM
         would take a 429 for the provider's, and pause the model for all customers.
@@ -471,6 +473,10 @@ class Limiter(CustomLogger):
         if kind in COMPLETIONS and kwargs.get("stream"):  # other routes are translated to this one
             ask_for_usage(kwargs)
             asyncio.get_running_loop().call_soon(ask_for_usage, kwargs)  # some add their logging object only after this hook
+        for place in places(kwargs):
+            name = place.get("deployment_model_name")  # the router sets it for each attempt
+            if name and isinstance(place.get(MARK), Mark):
+                place[MARK].call.model = str(place.get("deployment") if "*" in name else name)
         if self._call(kwargs) or READS.search(kind):
             return kwargs
         body = fields(fields(kwargs.get("proxy_server_request")).get("body"))
@@ -551,8 +557,7 @@ class Limiter(CustomLogger):
             self._start(self._hold(call))
 
         # For providers whose pass-through responses LiteLLM cannot read, the usage is only in the body.
-        body = fields(report.get("passthrough_logging_payload")).get("response_body")
-        usage = logged if count(logged.get("total_tokens")) else usage_in(response) or usage_in(body)
+        usage = logged if count(logged.get("total_tokens")) else usage_in(response) or passed_usage(report)
         observe(call, unparsed_events(response))
         if not usage and call.blind and all(call.seen):
             usage = dict(zip(("prompt_tokens", "completion_tokens"), call.seen))
@@ -596,7 +601,9 @@ class Limiter(CustomLogger):
                 elif time.monotonic() >= due:
                     renewed = await reservation.renew()
                     due = time.monotonic() + self.ttl / (2 if renewed else 10)
-            call.task = None
+            if usage := passed_usage(call.details):  # some pass-through routes get no report
+                call.guess = self._figure(call.model, usage, None)
+            call.task, call.details = None, {}
             settled = await reservation.settle(self._used(call))
             reservation.sent.set()
             self._passing.discard(call)
@@ -836,6 +843,11 @@ def usage_in(response: Any) -> Mapping[str, Any]:
     parents = (top, fields(top.get("message")), fields(top.get("response")))
     found = (fields(parent.get(name)) for parent in parents for name in ("usage", "usageMetadata"))
     return next((usage for usage in found if any(tokens_in(usage)) or count(usage.get("total_tokens"))), {})
+
+
+def passed_usage(details: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Returns the usage in the response of a pass-through call that is not streamed."""
+    return usage_in(fields(details.get("passthrough_logging_payload")).get("response_body"))
 
 
 def tokens_in(usage: Mapping[str, Any]) -> tuple[int, int]:

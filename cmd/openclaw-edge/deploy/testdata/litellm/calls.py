@@ -127,8 +127,9 @@ class Calls(unittest.IsolatedAsyncioTestCase):
             raise TimeoutError
 
         proxy.limiter._cluster._post = lose
-        with self.assertNoLogs("openclaw", "ERROR"):
+        with mock.patch.object(edge.log, "error") as error:
             await proxy.limiter._call(data).reservation.correct(edge.Amounts(801, 2001))
+        error.assert_not_called()
         await proxy.uses(801, 2001)
 
     async def test_a_stream_that_breaks_is_settled_with_what_came(self) -> None:
