@@ -274,7 +274,8 @@ func (d *drill) metricsExist() {
 		"openclaw_redis_requests_total":       true,                                                            // only with --redis
 		"openclaw_tls_last_reload_successful": true, "openclaw_tls_certificate_expiry_timestamp_seconds": true} // only with TLS
 	for name := range declaredFamilies(d.t) {
-		if strings.HasPrefix(name, "openclaw_strict_") || name == "openclaw_wait_duration_seconds" { // only with a strict limit, or after a wait
+		needsSetting := strings.HasPrefix(name, "openclaw_strict_") || strings.HasPrefix(name, "openclaw_jwt_")
+		if needsSetting || name == "openclaw_wait_duration_seconds" { // only with a strict limit or jwt, or after a wait
 			exported[name], exported[name+"_count"], exported[name+"_bucket"] = true, true, true
 		}
 	}

@@ -155,15 +155,16 @@ var window = regexp.MustCompile(`\[(\w+)\]`)
 func TestWindowAndForAreThePromise(t *testing.T) {
 	reached := map[string]time.Duration{
 		"OpenClawSnapshotTooOld": time.Minute, "OpenClawReconcileStale": 20 * time.Minute,
-		"OpenClawAbsent":                     time.Minute,     // its day is memory, no delay
-		"OpenClawMonitoringFailing":          5 * time.Minute, // the same
-		"OpenClawCertificateExpiring":        0,               // the window bridges scrapes that fail
-		"OpenClawTokenBucketOverflowInUse":   0,               // any overflow begins it; the window only says when it ends
-		"OpenClawStrictLimitFull":            0,               // the same
-		"OpenClawReservationTableNearlyFull": 0,               // the same
-		"OpenClawIdempotencyKeysNearlyFull":  0,               // the same
-		"OpenClawDataDropped":                0,               // the same
-		"OpenClawHandlerPanics":              0,               // the same
+		"OpenClawAbsent":                     time.Minute,      // its day is memory, no delay
+		"OpenClawMonitoringFailing":          5 * time.Minute,  // the same
+		"OpenClawCertificateExpiring":        0,                // the window bridges scrapes that fail
+		"OpenClawTokenBucketOverflowInUse":   0,                // any overflow begins it; the window only says when it ends
+		"OpenClawStrictLimitFull":            0,                // the same
+		"OpenClawReservationTableNearlyFull": 0,                // the same
+		"OpenClawIdempotencyKeysNearlyFull":  0,                // the same
+		"OpenClawDataDropped":                0,                // the same
+		"OpenClawHandlerPanics":              0,                // the same
+		"OpenClawJWTKeysStale":               16 * time.Minute, // its threshold, and a scrape
 		"OpenClawTokenBucketEmpty":           30 * time.Second,
 		"OpenClawTokenBucketRejectionSpike":  3 * time.Minute, // the window of its recording rules
 	}

@@ -3,6 +3,7 @@ package crdt
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -30,6 +31,9 @@ type Condition struct {
 
 	HostExpressions []string // regular expressions, as further alternatives to Hosts
 	PathExpressions []string // regular expressions, as further alternatives to Paths
+
+	Claims   []HeaderCondition // like Headers, for the claims of a verified token; see CheckClaim
+	Networks []netip.Prefix    // one has the client's address; as DisjointNetworks returns them
 }
 
 // HeaderCondition is a requirement on one request header, query parameter or cookie. Without Values and Expressions, it must be present and
@@ -114,6 +118,19 @@ func isPrintable(text string) bool {
 	return len(text) <= MaxConditionText && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
+// CheckClaim returns an error unless text is valid as the name of a claim. One that starts with a slash is a JSON Pointer.
+func CheckClaim(text string) error {
+	if CheckHeaderValue(text) != nil {
+		return fmt.Errorf("use 1 to %d bytes without control characters, such as `sub`", MaxConditionText)
+	}
+	return nil
+}
+
+// ContainsAddress reports whether one of the condition's networks contains an address.
+func (c *Condition) ContainsAddress(a netip.Addr) bool {
+	return networks(c.Networks).contain(netip.PrefixFrom(a, a.BitLen()))
+}
+
 // checkConditions validates When and Unless.
 func (d *Definition) checkConditions() error {
 	if len(d.When) > MaxConditions || len(d.Unless) > MaxConditions {
@@ -122,30 +139,45 @@ func (d *Definition) checkConditions() error {
 	if d.PlanEntry && d.Conditional() {
 		return errors.New("a plan cannot have conditions")
 	}
+	count := 0
 	for _, c := range slices.Concat(d.When, d.Unless) {
 		if err := c.check(); err != nil {
 			return fmt.Errorf("invalid condition: %w", err)
 		}
+		count += len(c.Networks)
+	}
+	if count > MaxExempt {
+		return fmt.Errorf("when and unless have %d networks together; the maximum is %d", count, MaxExempt)
 	}
 	return errors.Join(CheckExpressionTotal(d.When), CheckExpressionTotal(d.Unless))
 }
 
 func (c *Condition) check() error {
-	if len(c.Methods)+len(c.Hosts)+len(c.Paths)+len(c.Headers) == 0 && !c.extended() {
+	if len(c.Methods)+len(c.Hosts)+len(c.Paths)+len(c.Headers) == 0 && !c.extended() && !c.identifies() {
 		return errors.New("it is empty")
 	}
 	return errors.Join(
-		checkNamed("header", c.Headers, headerText), checkNamed("query parameter", c.Query, parameterText), checkNamed("cookie", c.Cookies, parameterText),
+		checkNamed("header", c.Headers, headerText.MatchString), checkNamed("query parameter", c.Query, parameterText.MatchString),
+		checkNamed("cookie", c.Cookies, parameterText.MatchString), checkNamed("claim", c.Claims, isClaim), checkNetworks(c.Networks),
 		checkValues(c.Methods, CheckMethod), checkValues(c.Hosts, CheckHost), checkValues(c.Paths, CheckPath),
 		checkValues(c.HostExpressions, CheckExpression), checkValues(c.PathExpressions, CheckExpression))
 }
 
-func checkNamed(kind string, all []HeaderCondition, name *regexp.Regexp) error {
+func isClaim(name string) bool { return CheckClaim(name) == nil }
+
+func checkNetworks(list []netip.Prefix) error {
+	if slices.ContainsFunc(list, func(net netip.Prefix) bool { return !net.IsValid() }) || !slices.Equal(list, DisjointNetworks(list)) {
+		return errors.New("networks must be valid, sorted and disjoint")
+	}
+	return nil
+}
+
+func checkNamed(kind string, all []HeaderCondition, isValid func(name string) bool) error {
 	if len(all) > MaxConditionHeaders {
 		return fmt.Errorf("it has more than %d %ss", MaxConditionHeaders, kind)
 	}
 	for i, h := range all {
-		if !name.MatchString(h.Name) || i > 0 && all[i-1].Name >= h.Name {
+		if !isValid(h.Name) || i > 0 && all[i-1].Name >= h.Name {
 			return fmt.Errorf("%s %.64q: names must be valid, sorted and unique, and those of headers in lower case", kind, h.Name)
 		}
 		if err := errors.Join(checkValues(h.Values, CheckHeaderValue), checkValues(h.Expressions, CheckExpression)); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt/wire"
 )
 
-// conditionFormat is an encoding of the setting When or Unless, in msgpack. A list uses the basic format if that can express it:
+// conditionFormat is an encoding of the setting When or Unless, in msgpack. A list uses the first format that can express it:
 //
 //	conditions: [condition…]
 //
@@ -20,14 +20,23 @@ import (
 //	extended
 //	condition:  [[method…], [host…], [path…], [header…], [host expression…], [path expression…], [query…], [cookie…]]
 //	header, query, cookie: [name, [value…], [expression…]]
+//
+//	identity
+//	condition:  the fields of extended, and then [claim…], networks
+//	claim:      like a header
+//	networks:   bin, see encodeNetworks
 type conditionFormat struct{ conditionLen, namedLen int }
 
 var (
 	basicConditions    = conditionFormat{4, 2}
 	extendedConditions = conditionFormat{8, 3}
+	identityConditions = conditionFormat{10, 3}
 )
 
 func formatOf(conditions []Condition) conditionFormat {
+	if slices.ContainsFunc(conditions, func(c Condition) bool { return c.identifies() }) {
+		return identityConditions
+	}
 	if slices.ContainsFunc(conditions, func(c Condition) bool { return c.extended() }) {
 		return extendedConditions
 	}
@@ -40,7 +49,10 @@ func (c *Condition) extended() bool {
 		slices.ContainsFunc(c.Headers, func(h HeaderCondition) bool { return len(h.Expressions) > 0 })
 }
 
-// encode returns nil if there are no conditions, or if they use the other format.
+// identifies reports whether the condition needs the identity format.
+func (c *Condition) identifies() bool { return len(c.Claims)+len(c.Networks) > 0 }
+
+// encode returns nil if there are no conditions, or if they use another format.
 func (f conditionFormat) encode(conditions []Condition) []byte {
 	if len(conditions) == 0 || formatOf(conditions) != f {
 		return nil
@@ -58,7 +70,7 @@ func (f conditionFormat) encode(conditions []Condition) []byte {
 		for _, h := range all {
 			e.EncodeArrayLen(f.namedLen)
 			e.EncodeString(h.Name)
-			if list(h.Values); f == extendedConditions {
+			if list(h.Values); f != basicConditions {
 				list(h.Expressions)
 			}
 		}
@@ -69,11 +81,15 @@ func (f conditionFormat) encode(conditions []Condition) []byte {
 		list(c.Methods)
 		list(c.Hosts)
 		list(c.Paths)
-		if named(c.Headers); f == extendedConditions {
+		if named(c.Headers); f != basicConditions {
 			list(c.HostExpressions)
 			list(c.PathExpressions)
 			named(c.Query)
 			named(c.Cookies)
+		}
+		if f == identityConditions {
+			named(c.Claims)
+			e.EncodeBytes(append([]byte{}, encodeNetworks(c.Networks)...)) // nil would not be a bin
 		}
 	}
 	return buf.Bytes()
@@ -91,8 +107,8 @@ func (f conditionFormat) decode(b []byte) (conditions []Condition) {
 	named := func() (all []HeaderCondition) {
 		for n := r.Array(MaxConditionHeaders); n > 0 && r.Err() == nil; n-- {
 			r.Tuple(f.namedLen)
-			h := HeaderCondition{Name: string(r.String(1, MaxName)), Values: list(MaxConditionText)}
-			if f == extendedConditions {
+			h := HeaderCondition{Name: string(r.String(1, MaxConditionText)), Values: list(MaxConditionText)}
+			if f != basicConditions {
 				h.Expressions = list(maxExpressionText)
 			}
 			all = append(all, h)
@@ -102,9 +118,12 @@ func (f conditionFormat) decode(b []byte) (conditions []Condition) {
 	for n := r.Array(MaxConditions); n > 0 && r.Err() == nil; n-- {
 		r.Tuple(f.conditionLen)
 		c := Condition{Methods: list(MaxConditionText), Hosts: list(MaxConditionText), Paths: list(MaxConditionText), Headers: named()}
-		if f == extendedConditions {
+		if f != basicConditions {
 			c.HostExpressions, c.PathExpressions = list(maxExpressionText), list(maxExpressionText)
 			c.Query, c.Cookies = named(), named()
+		}
+		if f == identityConditions {
+			c.Claims, c.Networks = named(), decodeNetworks(r.Bytes(maxSetBytes))
 		}
 		conditions = append(conditions, c)
 	}

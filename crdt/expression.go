@@ -27,7 +27,7 @@ func CheckExpressionTotal(conditions []Condition) error {
 	var sources []string
 	for _, c := range conditions {
 		sources = append(append(sources, c.HostExpressions...), c.PathExpressions...)
-		for _, h := range slices.Concat(c.Headers, c.Query, c.Cookies) {
+		for _, h := range slices.Concat(c.Headers, c.Query, c.Cookies, c.Claims) {
 			sources = append(sources, h.Expressions...)
 		}
 	}

@@ -106,7 +106,7 @@ type Present struct {
 func (p *Present) Stale(b *Bucket) bool { return b.Gen-p.First > p.Count-1 }
 
 // KeyNames returns the names of the key's parts for callers, such as org and user, and where a request carries each part, such as
-// header=X-Org. A part without a name is called by its header, query parameter or cookie, or ip, path, method or host. If all requests share one bucket there are no parts, and
+// header=X-Org. A part without a name is called by its header, query parameter, cookie or claim, or ip, path, method or host. If all requests share one bucket there are no parts, and
 // if the config says nothing there is one: key.
 func (d *Definition) KeyNames() (names, places []string) {
 	switch d.Key {
@@ -123,6 +123,8 @@ func (d *Definition) KeyNames() (names, places []string) {
 			kind, value, _ := strings.Cut(source, "=")
 			if name = kind; kind == "header" || kind == "query" || kind == "cookie" {
 				name = value
+			} else if kind == "claim" {
+				name = claimKeyName(value)
 			}
 		}
 		names, places = append(names, name), append(places, place)

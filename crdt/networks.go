@@ -26,6 +26,9 @@ func newNetworks(list []netip.Prefix) networks {
 	return outer
 }
 
+// DisjointNetworks returns a list of networks as Condition.Networks has it: masked, sorted, and without those that another one contains.
+func DisjointNetworks(list []netip.Prefix) []netip.Prefix { return newNetworks(list) }
+
 // contain reports whether one of the networks contains all of net.
 func (n networks) contain(net netip.Prefix) bool {
 	i, found := slices.BinarySearchFunc(n, net.Addr(), func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })

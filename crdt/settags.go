@@ -41,7 +41,7 @@ var settings = []setting{
 	{field: "TTL"},
 	{field: "MaxBuckets"},
 	{field: "Backup", tooNew: func(d *Definition) bool { return d.Backup != nil && !d.Backup.Rate.isDecimal() }},
-	{field: "Key", tooNew: func(d *Definition) bool { return d.HasExtendedKey() || d.hasHostKey() }},
+	{field: "Key", tooNew: func(d *Definition) bool { return d.HasExtendedKey() || d.hasHostKey() || d.hasIdentityKey() }},
 	{field: "Groups"},
 	{field: "Shadow"},
 	{field: "WarnAt"},
@@ -102,6 +102,12 @@ var settings = []setting{
 	{field: "WarnBelow", tag: 17, since: 5, fastPath: true, // in decimal digits
 		encode: func(d *Definition) []byte { return valueIf(d.WarnBelow > 0, strconv.FormatInt(d.WarnBelow, 10)) },
 		decode: func(d *Definition, v []byte) { d.WarnBelow, _ = strconv.ParseInt(string(v), 10, 64) }},
+	{field: "When", tag: 18, since: identitySince, fastPath: true, // instead of tags 11 and 13
+		encode: func(d *Definition) []byte { return identityConditions.encode(d.When) },
+		decode: func(d *Definition, v []byte) { d.When = identityConditions.decode(v) }},
+	{field: "Unless", tag: 19, since: identitySince, fastPath: true, // instead of tags 12 and 14
+		encode: func(d *Definition) []byte { return identityConditions.encode(d.Unless) },
+		decode: func(d *Definition, v []byte) { d.Unless = identityConditions.decode(v) }},
 	{field: "Strict", tag: 20,
 		encode: func(d *Definition) []byte { return valueIf(d.Strict, "") },
 		decode: func(d *Definition, _ []byte) { d.Strict = true }},
@@ -124,6 +130,9 @@ func (d *Definition) NeedsVersion() (version int) {
 	}
 	if d.hasHostKey() {
 		version = hostKeySince
+	}
+	if d.hasIdentityKey() {
+		version = identitySince
 	}
 	for i := range settings {
 		if s := &settings[i]; s.since > version && d.uses(s) {

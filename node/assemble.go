@@ -23,6 +23,7 @@ import (
 	"github.com/openclaw/edge/node/internal/dropped"
 	"github.com/openclaw/edge/node/internal/history"
 	"github.com/openclaw/edge/node/internal/strict"
+	"github.com/openclaw/edge/node/internal/token"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/plan"
 	"github.com/openclaw/edge/node/rating"
@@ -110,6 +111,8 @@ func newNode(cfg config.Config) *Node {
 	n.refill = refill.New(refill.Config{Lease: cfg.Lease, MaxExtrapolation: max(cfg.MaxExtrapolation, min(cfg.Lease, threeRounds))})
 	n.dropped = dropped.New(n.log)
 	n.audit = audit.New(n.log)
+	n.tokens = token.New(n.log)
+	n.tokens.Configure(cfg.JWT)
 	n.program = &audit.Caller{Log: n.audit, Via: "go", Credential: "none"}
 	n.disk.wake = make(chan struct{}, 1)
 	return n

@@ -98,7 +98,7 @@ func (n *Node) Decide(r Request) (Result, error) {
 	if r.HTTP != nil {
 		source := sources.Get().(*inbound.Source)
 		defer sources.Put(source)
-		source.Bind(&req, caller.Direct(r.HTTP), n.cfg.TrustedProxies, r.Key == "" && r.Keys == nil)
+		source.Bind(&req, caller.Direct(r.HTTP), n.trust(), r.Key == "" && r.Keys == nil)
 	}
 	var res decision.Result
 	if err == nil && r.Op == OpRefund {

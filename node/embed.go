@@ -110,12 +110,16 @@ func (m *embeddedMiddleware) complete(req *decision.Request, r *http.Request, so
 			m.NoteAddressKey(r, inbound.UnusedKey(limits))
 		}
 	}
-	source.Bind(req, caller.DirectBehind(r, m.TrustedProxies), m.node.cfg.TrustedProxies, ownKeys)
+	source.Bind(req, caller.DirectBehind(r, m.TrustedProxies), m.node.trust(), ownKeys)
 	if params == nil && keys == nil {
 		return nil
 	}
 	args, err := decision.ArgsOf(keys, params)
 	return cmp.Or(err, m.node.decisions.Parse(req, args))
+}
+
+func (n *Node) trust() inbound.Trust {
+	return inbound.Trust{Proxies: n.cfg.TrustedProxies, Tokens: n.tokens}
 }
 
 var sources = sync.Pool{New: func() any { return new(inbound.Source) }}

@@ -34,6 +34,8 @@ func (n *Node) State() (api.State, string) {
 		return api.OtherLimits, n.CannotObey().Error()
 	case !n.CaughtUp():
 		return api.Syncing, "syncing: waiting for the refill clock"
+	case !n.tokens.IsReady():
+		return api.Syncing, "syncing: fetching the keys of jwt.jwks_url"
 	case n.lacksMajority() && (n.voteWait.over.Load() || n.voteWait.blocked.Load()):
 		return api.NoMajority, noMajority(v, n.refill.State.Load(), n.gossip.OtherKey())
 	case n.voteWait.over.Load():

@@ -30,7 +30,7 @@ import (
 
 // reloader reads the configuration file again: on SIGHUP, on POST /-/reload, and when its
 // content changes. A bad file leaves the limits in force, is logged and sets the metric to 0.
-// Limits, gossip keys, Envoy's rules and the webhook are reloaded; other changes need a restart, and are logged as such.
+// Limits, gossip keys, Envoy's rules, the webhook and jwt are reloaded; other changes need a restart, and are logged as such.
 type reloader struct {
 	node  *Node
 	file  string         // "": there is none
@@ -153,6 +153,10 @@ func (r *reloader) reload(cause string, force bool) (done api.Reloaded, err erro
 	if !reflect.DeepEqual(c.Webhook, r.applied.Webhook) { // a webhook that a Go program has set stays until the file changes it
 		r.node.webhooks.Configure(c.Webhook)
 		r.applied.Webhook = c.Webhook
+	}
+	if c.JWT != nil || r.applied.JWT != nil { // likewise; an unchanged section gets its keys again
+		r.node.tokens.Configure(c.JWT)
+		r.applied.JWT = c.JWT
 	}
 	if c.LogDenials != r.applied.LogDenials { // likewise
 		r.node.denials.SetLogging(c.LogDenials)

@@ -169,7 +169,7 @@ if ((skipped)) && [[ $stage != race ]]; then # what -short skips there runs in t
 	has_history || optional=$(grep -c 'a clone with its whole history' "$log/whole" || true) # see testnet/internal/released
 	optional=$((optional + $(grep -c '; set OPENCLAW_LONG=1' "$log/whole" || true))) # tests that run only on request
 	if includes packages; then
-		command -v traefik >/dev/null || ((optional += 6))
+		command -v traefik >/dev/null || ((optional += 7))
 		javap redis.clients.jedis.RedisClient &>/dev/null || ((optional += 2))
 	fi
 	[[ -z ${TESTNET_NO_SKIPS-} ]] || ((skipped <= optional)) || status=1

@@ -83,6 +83,19 @@ groups:
           promised: 4m
           runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawtokenbucketoverflowinuse
 
+      # Three refreshes in a row have failed, or the node has never had the keys. A restart with older keys ends within "for".
+      - alert: OpenClawJWTKeysStale
+        expr: |
+          (openclaw_jwt_keys_age_seconds > 900) * on (job, instance) group_left (node, region) openclaw:node:info
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} cannot fetch the keys for JWTs"
+          description: "Node {{ $labels.node }} ({{ $labels.instance }}) has not fetched the issuer's keys in the last 15 minutes. Tokens that need a newer key count as anonymous."
+          promised: 18m
+          runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawjwtkeysstale
+
       # Some requests without a rule are normal, so one match of any kind silences the alert. Evaluated per instance,
       # because each node reads the rules from its own file. "for" is longer than the window, so a stray request does not fire it.
       - alert: OpenClawEnvoyNoRuleMatches

@@ -1,15 +1,19 @@
 package caller
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"sync"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/config"
 	"github.com/openclaw/edge/node/internal/key"
 	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/internal/token"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -29,7 +33,7 @@ type Explanation struct {
 }
 
 // Explain evaluates the conditions and keys of a limit or group for a request, as a proxy check would. An empty name stands for all limits.
-// It needs no node, and knows nothing of usage, plans or blocks.
+// It needs no node, and knows nothing of usage, plans or blocks. It calls the issuer only if a token needs its keys.
 func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) {
 	set, err := crdt.NewSet(0, cfg.LimitsVersion, cfg.Limits)
 	if err != nil {
@@ -37,7 +41,11 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 	}
 	var all []Explanation
 	var names []string
-	subject := match.Request{Attributes: r}
+	tokens := token.New(slog.New(slog.DiscardHandler))
+	tokens.Configure(cfg.JWT)
+	r = new(*r)
+	subject := match.Request{Attributes: Subject(r, cfg.TrustedProxies, tokens)}
+	aboutToken := sync.OnceValue(r.explainToken)
 	for i := range set.Limits {
 		d := &set.Limits[i]
 		if d.PlanEntry {
@@ -47,7 +55,11 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 			continue
 		}
 		rule := match.Compile(d)
-		e := Explanation{Limit: d.Name, Applies: rule.Applies(&subject), Reasons: rule.Explain(&subject)}
+		e := Explanation{Limit: d.Name}
+		if rule.ReadsClaims() || key.HasClaim(*ParseSpec(d.Key).spec) {
+			e.Reasons = []string{aboutToken()}
+		}
+		e.Applies, e.Reasons = rule.Applies(&subject), append(e.Reasons, rule.Explain(&subject)...)
 		if e.Applies {
 			if err := e.setKey(d, r, cfg.TrustedProxies); err != nil && d.Shadow {
 				e.Applies, e.Reasons = false, append(e.Reasons, "the limit is in shadow mode, and "+err.Error())
@@ -64,6 +76,19 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 		return nil, fmt.Errorf("unknown limit or group %.64q; %s", name, api.DidYouMean(name, names, "omit the name to explain all limits"))
 	}
 	return all, nil
+}
+
+// explainToken says whether the request's token counts. If it may need the issuer's keys, it fetches them and verifies the token again.
+func (r *Request) explainToken() string {
+	if result := r.token().Result; result != token.UnknownKey && result != token.BadSignature {
+		return result.String()
+	}
+	err := r.tokens.Refresh(context.Background())
+	r.isVerified = false
+	if err != nil {
+		return fmt.Sprintf("%v (%v)", r.token().Result, err)
+	}
+	return r.token().Result.String()
 }
 
 func (e *Explanation) setKey(d *crdt.Definition, r *Request, trusted Proxies) error {

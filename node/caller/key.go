@@ -143,6 +143,8 @@ func (r *Request) value(p *key.Part, trusted Proxies, buf *key.Buffer) (string, 
 		return Method(method), err
 	case key.Host:
 		return r.servedHost()
+	case key.Claim:
+		return r.claim(p.Field)
 	}
 	return r.named(p)
 }

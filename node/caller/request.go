@@ -8,6 +8,7 @@ import (
 
 	"github.com/openclaw/edge/node/api"
 	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/token"
 )
 
 // Request is the HTTP request that is being limited, as far as the node can see it. Keys and conditions both read it. Make it with Forwarded,
@@ -17,6 +18,12 @@ type Request struct {
 	forwarded bool
 	form      description
 	client    netip.Addr // as the application sees it; zero: it follows from the peer
+
+	// See Subject.
+	trusted    Proxies
+	tokens     *token.Verifier
+	verified   token.Token
+	isVerified bool
 }
 
 // Forwarded returns the request that a proxy asks about in the check r. It has the headers of r, some of which give its method, host and URI.
@@ -169,16 +176,20 @@ func (r *Request) required(value, a, b string) (string, error) {
 
 // address returns the client's address. trusted are the node's proxies.
 func (r *Request) address(trusted Proxies) (peer netip.Addr, ok bool) {
-	switch {
-	case r.client.IsValid():
+	if r.client.IsValid() {
 		return r.client, true
-	case r.http == nil:
-		peer, ok = api.ParseAddr(r.form.first(api.AttrPeer))
-	default:
-		peer, ok = forwarded.Peer(r.http)
 	}
+	peer, ok = r.peer()
 	hops, _ := r.Header("X-Forwarded-For")
 	return Address(peer, hops, trusted), ok
+}
+
+// peer returns the address of the request's connection.
+func (r *Request) peer() (netip.Addr, bool) {
+	if r.http == nil {
+		return api.ParseAddr(r.form.first(api.AttrPeer))
+	}
+	return forwarded.Peer(r.http)
 }
 
 // query appends the values of a query parameter.

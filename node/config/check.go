@@ -45,8 +45,11 @@ func (r *reader) keySpec(l *limitSchema, path string) string {
 		if part != "" && slices.Contains(parts, part) {
 			r.fail(k.position, "%s: duplicate part of a composite key; remove it", at)
 		}
-		if name := cmp.Or(k.Query.value, k.Cookie.value); isParameter(name) {
+		if name := cmp.Or(k.Query.value, k.Cookie.value, k.Claim.value); isParameter(name) {
 			r.fail(k.position, "%s: callers could not pass this key by name, because %s is reserved; define it with another name under keys", at, name)
+		}
+		if k.IP.value && k.Prefix4.or(key.WholeIPv4) < key.WholeIPv4 {
+			r.fail(k.position, "%s: a key with ipv4_prefix cannot be called ip, because a block of one address would also hit its network; define it with another name under keys", at)
 		}
 		if part == "global" && len(l.Key) > 1 {
 			r.fail(k.position, "%s: global cannot be part of a composite key; remove it", at)
@@ -135,6 +138,9 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 		specs = append(specs, "cookie="+k.Cookie.value)
 		r.keyParameter(k, k.Cookie, path+".cookie")
 	}
+	if k.Claim.set {
+		specs = append(specs, r.claimSpec(k.Claim, path))
+	}
 	if k.Path.set {
 		specs = append(specs, fmt.Sprintf("path=%d", k.Path.value))
 	}
@@ -153,8 +159,8 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 	if k.Path.set && !k.Path.good {
 		return ""
 	}
-	if k.Hash.value && !k.Header.set && !k.Query.set && !k.Cookie.set {
-		r.fail(k.Hash.pos, "%s.hash: applies only to a header, query parameter or cookie; remove it", path)
+	if k.Hash.value && !k.Header.set && !k.Query.set && !k.Cookie.set && !k.Claim.set {
+		r.fail(k.Hash.pos, "%s.hash: applies only to a header, query parameter, cookie or claim; remove it", path)
 	}
 	if k.Lowercase.value && !k.IP.value && !k.Host.value && !k.Global.value { // these keys have no upper-case letters
 		specs[0] += ",lower"
@@ -167,9 +173,13 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 
 // ipSpec is the part of an address. A width that is the default is left out, so that nodes agree.
 func (r *reader) ipSpec(k *keySchema, path string) string {
-	switch bits := k.Prefix; {
+	switch bits, bits4 := k.Prefix, k.Prefix4; {
 	case bits.set && !k.IP.value:
 		r.fail(bits.pos, "%s.ipv6_prefix: applies only with ip: true; remove it", path)
+	case bits4.set && !k.IP.value:
+		r.fail(bits4.pos, "%s.ipv4_prefix: applies only with ip: true; remove it", path)
+	case bits4.good && bits4.value != key.WholeIPv4:
+		return fmt.Sprintf("ip=%d/%d", bits.or(api.Subscriber), bits4.value)
 	case bits.good && bits.value != api.Subscriber:
 		return fmt.Sprintf("ip=%d", bits.value)
 	}

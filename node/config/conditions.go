@@ -22,6 +22,8 @@ type conditionSchema struct {
 	Header lenient[headerSchema] `yaml:"header" doc:"Up to 16 request headers, all of which must match. A name or a list of names requires a value that is not empty. A mapping such as '{X-Tier: free, X-Region: [eu, us]}' requires one of the given values, each of which may be '{matches: REGEXP}'."`
 	Query  lenient[headerSchema] `yaml:"query" doc:"Up to 16 query parameters, all of which must match. It has the forms of 'header'."`
 	Cookie lenient[headerSchema] `yaml:"cookie" doc:"Up to 16 cookies, all of which must match. It has the forms of 'header'."`
+	Claim  lenient[headerSchema] `yaml:"claim" doc:"Up to 16 claims of the request's token, all of which must match. It has the forms of 'header', and a name that starts with '/' is a JSON Pointer. A list matches if any element does. Requires 'jwt'."`
+	IP     lenient[valueList]    `yaml:"ip" items:"1..4000" doc:"IP addresses and CIDR ranges, one of which must contain the client's address. A limit can have 4000."`
 }
 
 type valueList = oneOrMore[at[string]]
@@ -62,8 +64,9 @@ func (r *reader) conditions(setting *lenient[oneOrMore[conditionSchema]], path s
 }
 
 func (r *reader) condition(c *conditionSchema, path string) (out crdt.Condition) {
-	if !c.Method.isSet() && !c.Host.isSet() && !c.Path.isSet() && !c.Header.isSet() && !c.Query.isSet() && !c.Cookie.isSet() {
-		r.fail(c.position, "%s: empty; add a method, host, path, header, query or cookie, as in `{path: /login}`", path)
+	fields := []ast.Node{c.Method.node, c.Host.node, c.Path.node, c.Header.node, c.Query.node, c.Cookie.node, c.Claim.node, c.IP.node}
+	if !slices.ContainsFunc(fields, func(n ast.Node) bool { return n != nil }) {
+		r.fail(c.position, "%s: empty; add a method, host, path, header, query, cookie, claim or ip, as in `{path: /login}`", path)
 	}
 	out.Methods = r.values(c.Method.node, path+".method", func(a at[string]) (string, error) {
 		method := strings.ToUpper(a.value)
@@ -77,6 +80,8 @@ func (r *reader) condition(c *conditionSchema, path string) (out crdt.Condition)
 	out.Headers = r.namedConditions(c.Header.node, headerField, path)
 	out.Query = r.namedConditions(c.Query.node, queryField, path)
 	out.Cookies = r.namedConditions(c.Cookie.node, cookieField, path)
+	out.Claims = r.namedConditions(c.Claim.node, claimField, path)
+	out.Networks = r.conditionNetworks(c.IP.node, path+".ip")
 	return out
 }
 
@@ -128,7 +133,7 @@ func (r *reader) pathPattern(a at[string], path string) (string, error) {
 	return pattern, crdt.CheckPath(pattern)
 }
 
-// namedField is header, query or cookie.
+// namedField is header, query, cookie or claim.
 type namedField struct {
 	kind, plural       string
 	example, withValue string
@@ -139,6 +144,7 @@ var (
 	headerField = namedField{"header", "headers", "X-User-ID", "{X-Tier: free}", conditionHeader}
 	queryField  = namedField{"query", "query parameters", "q", "{format: csv}", conditionParameter}
 	cookieField = namedField{"cookie", "cookies", "session", "{tier: free}", conditionParameter}
+	claimField  = namedField{"claim", "claims", "sub", "{tier: free}", conditionClaim}
 )
 
 func (r *reader) namedConditions(n ast.Node, f namedField, parent string) (all []crdt.HeaderCondition) {
@@ -186,6 +192,8 @@ func (r *reader) namedValues(n ast.Node, f namedField, path string) (all []crdt.
 	slices.SortFunc(all, func(a, b crdt.HeaderCondition) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }
+
+func conditionClaim(a at[string]) (string, error) { return a.value, crdt.CheckClaim(a.value) }
 
 func conditionParameter(a at[string]) (string, error) {
 	if !parameterName.MatchString(a.value) {

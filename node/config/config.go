@@ -83,6 +83,8 @@ type Config struct {
 	Webhook          *Webhook          // nil: no usage events are sent
 	WebhookTransport http.RoundTripper // sends them; nil: a transport that honors the proxy environment variables
 
+	JWT *JWT // nil: no token is verified, and limits cannot use claims
+
 	RatingsLimit string // the limit that votes take from; it need not be in force until somebody rates
 
 	// Variables that hold one token or two, separated by a comma: two while one takes the other's place.

@@ -113,10 +113,10 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 	if len(l.Exempt) == 0 {
 		return
 	}
-	bits := 0 // of an IPv6 address that count
+	bits, bits4 := 0, 0 // of an IPv6 and an IPv4 address that count
 	for _, part := range keyParts(d) {
 		if part.Source == key.IP {
-			bits = part.Width
+			bits, bits4 = part.Width, part.Width4
 		}
 	}
 	if len(l.Key) > 0 && d.Key == "" { // it could not be read, which is told already
@@ -136,6 +136,8 @@ func (r *reader) exempt(l *limitSchema, d *crdt.Definition, path string) {
 		case !a.good:
 		case !ok:
 			r.fail(a.pos, "%s.exempt: invalid address %q; use an IP address or a CIDR range, such as `10.0.0.0/8`", path, a.value)
+		case net.Addr().Is4() && net.Bits() > bits4:
+			r.fail(a.pos, "%s.exempt: %s is only a part of a network of ipv4_prefix %d, which shares one bucket; use unless: {ip: ...} instead", path, a.value, bits4)
 		default:
 			if net.Addr().Is6() && net.Bits() > bits { // it counts together with its network
 				net = netip.PrefixFrom(net.Addr(), bits).Masked()

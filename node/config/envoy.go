@@ -106,6 +106,7 @@ func (r *reader) envoy(f *fileSchema, c *Config) {
 			}
 			r.envoyKeys(in, &rule, c.Limits, path)
 			r.envoyAttributes(in, &rule, c.Limits, path)
+			r.envoyIdentity(in, &rule, c, path)
 			r.envoyMeasure(in, &rule, c.Limits, path)
 			for j, earlier := range c.Envoy[domain] {
 				if len(rule.Match) > 0 && earlier.Covers(&rule) {
@@ -222,7 +223,7 @@ func (r *reader) envoyKeys(in *envoyRuleSchema, rule *EnvoyRule, limits []crdt.D
 		}
 	}
 	for i := range limits {
-		keys, _ := limits[i].KeyNames()
+		keys := positionalKeys(&limits[i])
 		if limits[i].Name == rule.Limit && len(keys) > 1 && slices.ContainsFunc(keys, func(key string) bool { return !slices.Contains(names, key) }) {
 			r.warn(in.Limit.pos, "%s.limit: %s is keyed by %s, but match does not name all of these keys, so its entries are assigned to them by position; give match one entry for each key, with the key's name", path, rule.Limit, strings.Join(keys, ", "))
 		}
@@ -246,7 +247,7 @@ func missingEntries(names []string, group string, limits []crdt.Definition) stri
 		if !slices.Contains(limits[i].Groups, group) {
 			continue
 		}
-		keys, _ := limits[i].KeyNames()
+		keys := positionalKeys(&limits[i])
 		for _, key := range keys {
 			if entry := "{key: " + key + "}"; !slices.Contains(names, key) && !slices.Contains(entries, entry) {
 				entries = append(entries, entry)

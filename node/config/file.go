@@ -125,6 +125,7 @@ func Parse(path string, text []byte) (Config, []string, error) {
 	c.Limits = r.limits(f.Limits)
 	r.ignoreIfEmpty("groups", mistake.Groups{})
 	r.groups(f.Groups, c.Limits)
+	c.JWT = r.jwt(&f, c.Limits)
 	r.api(&f, &c)
 	r.gossip(&f, &c)
 	r.persist(&f, &c)
@@ -169,7 +170,7 @@ func (r *reader) overridableLabel(a at[string], otherwise, path string) string {
 func SameButLimits(a, b Config) bool {
 	for _, c := range []*Config{&a, &b} {
 		c.Limits, c.LimitsVersion, c.Envoy, c.TLS.where, c.TLS.tolerated = nil, 0, nil, nil, nil
-		c.Webhook, c.Mistakes, c.LogDenials = nil, nil, false
+		c.Webhook, c.JWT, c.Mistakes, c.LogDenials = nil, nil, nil, false
 	}
 	return reflect.DeepEqual(a, b)
 }

@@ -134,7 +134,7 @@ func TestDocumentedBoundsAreTheRealOnes(t *testing.T) {
 	}
 	want["limits[].lockout"] = [2]uint64{1, crdt.MaxLockoutSteps}
 	for _, path := range []string{"limits[].when", "limits[].unless"} {
-		want[path] = [2]uint64{1, crdt.MaxConditions}
+		want[path], want[path+"[].ip"] = [2]uint64{1, crdt.MaxConditions}, [2]uint64{1, crdt.MaxExempt}
 		for _, field := range []string{"method", "host", "path"} {
 			want[path+"[]."+field] = [2]uint64{1, crdt.MaxConditionValues}
 		}

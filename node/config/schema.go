@@ -23,7 +23,7 @@ type fileSchema struct {
 	FastPath       at[bool]     `yaml:"fast_path" default:"true" apply:"restart" doc:"Serve simple HTTP/1.1 requests, such as takes, checks, reservations and settlements, with the built-in HTTP parser, which needs less CPU. With 'false', Go's standard HTTP server handles every request. The responses are the same. Turn it off to rule out the parser when you debug a client or proxy."`
 
 	Limits []limitSchema         `yaml:"limits" required:"true" items:"1..1000" apply:"cluster" doc:"The limits that the cluster enforces. Each limit needs exactly one of 'refill_rate' (a token bucket), 'window' (a fixed-window quota) and 'in_flight' (a concurrency limit), but may omit all three if its capacity is 0 or 'unlimited'."`
-	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'query', 'cookie', 'ip', 'path', 'method', 'host' and 'global'."`
+	Keys   mapping[keySchema]    `yaml:"keys" apply:"cluster" doc:"Named key sources, which say where the bucket key is found in a proxied request. A name has 1 to 32 lowercase letters, digits or '_', and starts with a letter. The names 'ip', 'global', 'key', 'cost', 'cost_header', 'tokens', 'ttl' and 'used' are reserved. Each source needs exactly one of 'header', 'query', 'cookie', 'claim', 'ip', 'path', 'method', 'host' and 'global'."`
 	Groups mapping[[]at[string]] `yaml:"groups" items:"1..64" apply:"cluster" doc:"Named lists of 1 to 64 limits that a request must pass together. A group name has the same format as a limit name and must differ from every limit name. There can be up to 1000 groups."`
 	Plans  mapping[planSchema]   `yaml:"plans" apply:"cluster" doc:"Named plans, which replace the capacity or refill rate of limits for the customers assigned to them. A number in place of the mapping sets only the capacity. A plan cannot change a limit with 'key: global' or 'sized_by'. The plan name and the limit name can have 63 bytes together. Limits and plan entries can number 1000 together. An entry for an unknown limit is an error. Any other invalid or empty entry is ignored with a warning, unless that would replace a working value."`
 
@@ -32,6 +32,7 @@ type fileSchema struct {
 	API     apiSchema      `yaml:"api" apply:"restart" doc:"Authentication of API clients. Each environment variable holds one bearer token, or two separated by a comma during a rotation."`
 	Admin   adminSchema    `yaml:"admin" apply:"restart" doc:"Authentication of operators."`
 	TLS     *tlsSchema     `yaml:"tls" apply:"restart" doc:"TLS for the HTTP API, gRPC, the Redis protocol and metrics. Relative paths are resolved from the directory of the config file. Changing a path needs a restart, but the node reloads the files when their contents change."`
+	JWT     *jwtSchema     `yaml:"jwt" apply:"reload" doc:"Which [JSON Web Tokens](jwt.md) have claims for keys and conditions. It needs 'jwks_url', 'jwks_file' or 'secret_env', in any combination, or else 'verified_by'. It is not replicated, so use the same settings on all nodes."`
 	Ratings *ratingsSchema `yaml:"ratings" apply:"restart" doc:"The Rating API."`
 	Envoy   *envoySchema   `yaml:"envoy" apply:"reload" doc:"Rules for Envoy's rate limit service protocol."`
 	Webhook *webhookSchema `yaml:"webhook" apply:"reload" doc:"The receiver of [usage events](../guides/webhooks.md). Use the same settings on all nodes."`
@@ -79,10 +80,12 @@ type keySchema struct {
 	Header    at[string] `yaml:"header" doc:"One bucket per value of this request header. For the host, use 'host' instead."`
 	Query     at[string] `yaml:"query" doc:"One bucket per value of this query parameter. A request that repeats it is rejected."`
 	Cookie    at[string] `yaml:"cookie" doc:"One bucket per value of this cookie. A request that repeats it counts for each value, and is rejected if it has more than four."`
+	Claim     at[string] `yaml:"claim" doc:"One bucket per value of this claim of the request's token. A name that starts with '/' is a JSON Pointer. Requires 'jwt'."`
 	Lowercase at[bool]   `yaml:"lowercase" default:"false" doc:"Convert the value to lower case, before any hashing, so that all spellings share a bucket."`
-	Hash      at[bool]   `yaml:"hash" default:"false" doc:"Keep only a hash of the value. Use it for credentials, because bucket keys are replicated, stored and displayed. Requires 'header', 'query' or 'cookie'."`
+	Hash      at[bool]   `yaml:"hash" default:"false" doc:"Keep only a hash of the value. Use it for credentials, because bucket keys are replicated, stored and displayed. Requires 'header', 'query', 'cookie' or 'claim'."`
 	IP        at[bool]   `yaml:"ip" default:"false" doc:"One bucket per client IP address."`
 	Prefix    at[uint64] `yaml:"ipv6_prefix" default:"64" range:"16..128" doc:"Length of the IPv6 prefix that counts as one client. Requires 'ip'."`
+	Prefix4   at[uint64] `yaml:"ipv4_prefix" default:"32" range:"8..32" doc:"Length of the IPv4 prefix that counts as one client. Requires 'ip', and a name under 'keys'."`
 	Path      at[uint64] `yaml:"path" range:"1..16" doc:"One bucket per URL path prefix of this many segments."`
 	Method    at[bool]   `yaml:"method" default:"false" doc:"One bucket per HTTP method."`
 	Host      at[bool]   `yaml:"host" default:"false" doc:"One bucket per host, ignoring case, the port and a trailing dot. A request without a valid host is rejected."`
@@ -153,6 +156,18 @@ type webhookSchema struct {
 	URL       at[string] `yaml:"url" required:"true" doc:"HTTP or HTTPS URL that events are posted to. Redirects are not followed. '${NAME}' inserts an environment variable, which is URL-escaped unless it is the whole value."`
 	SecretEnv at[string] `yaml:"secret_env" required:"true" doc:"Environment variable that holds the signing secret: 'whsec_' followed by 24 to 64 bytes in base64. During a rotation, it holds two secrets separated by a comma."`
 	MaxRate   at[uint64] `yaml:"max_rate" default:"100" range:"1..5000" doc:"Maximum number of requests per second from each node."`
+}
+
+type jwtSchema struct {
+	position
+	KeysURL    at[string]            `yaml:"jwks_url" doc:"URL of the issuer's JSON Web Key Set. It needs HTTPS, except on loopback, and requires 'issuer'. '${NAME}' inserts an environment variable."`
+	KeysFile   at[string]            `yaml:"jwks_file" doc:"File with a JSON Web Key Set, relative to the config file."`
+	SecretEnv  at[string]            `yaml:"secret_env" doc:"Environment variable that holds an HMAC secret of at least 32 bytes, or two separated by a comma during a rotation."`
+	Issuer     oneOrMore[at[string]] `yaml:"issuer" unset:"any" doc:"Accepted values of the claim 'iss'."`
+	Audience   oneOrMore[at[string]] `yaml:"audience" unset:"any" doc:"Accepted values of the claim 'aud'."`
+	Header     at[string]            `yaml:"header" unset:"'Authorization'" doc:"Request header that has the token."`
+	Cookie     at[string]            `yaml:"cookie" doc:"Cookie that has the token, instead of a header."`
+	VerifiedBy at[string]            `yaml:"verified_by" enum:"gateway" doc:"Skip the signature, because a gateway in front has verified it. Not allowed with keys."`
 }
 
 type tlsSchema struct {

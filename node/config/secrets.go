@@ -104,6 +104,9 @@ func (r *reader) api(f *fileSchema, c *Config) {
 	if !a.TokenEnv.set {
 		r.fail(a.RequireToken.pos, "api.require_token: requires an API token; add `token_env: OPENCLAW_API_TOKEN` under api, and set that environment variable")
 	}
+	if c.JWT != nil && c.JWT.carrier() == "authorization" {
+		r.warn(a.RequireToken.pos, "api.require_token: proxy checks carry the API token in the Authorization header, so no client's JWT would reach the node; have the proxy copy it to another header, and name that in jwt.header")
+	}
 	for i := range c.Limits {
 		if slices.ContainsFunc(keyParts(&c.Limits[i]), func(p key.Part) bool { return p.Source == key.Header && p.Field == "Authorization" }) {
 			r.warn(a.RequireToken.pos, "api.require_token: proxy checks carry the API token in the Authorization header, so all clients would share one bucket of limit %s; key that limit by another header", c.Limits[i].Name)

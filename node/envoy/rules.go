@@ -146,10 +146,10 @@ func (r *rule) entryFor(l *limiter.Limit, part int, entries []*commonv3.RateLimi
 
 // key returns the key for a limit. If there is an entry for each of its parts, it is made of these, in
 // any order, so a group gives each limit the parts that it needs. Otherwise it is made of the entries for which the rule has no value, or of
-// all if it has one for each. So {user: alice} is the bucket of /v1/take/per-user/alice.
+// all if it has one for each. So {user: alice} is the bucket of /v1/take/per-user/alice. The entry named secret is left out of those.
 //
 // No value is rejected. It may come from a header that a client chose, and an error would let the request pass where Envoy fails open.
-func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry) key.Key {
+func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Entry, secret string) key.Key {
 	var room [config.MaxEnvoyEntries]string
 	values := room[:0]
 	for part := range l.Keys {
@@ -160,7 +160,7 @@ func (r *rule) key(l *limiter.Limit, entries []*commonv3.RateLimitDescriptor_Ent
 	if len(values) < len(l.Keys) {
 		values = room[:0]
 		for i := range r.Match {
-			if r.fixed || divides(r.Match[i]) {
+			if (r.fixed || divides(r.Match[i])) && !strings.EqualFold(r.Match[i].Key, secret) {
 				values = append(values, r.value(i, entries[i]))
 			}
 		}

@@ -25,7 +25,7 @@ func TestADescriptorHasTheKeyThatAllHave(t *testing.T) {
 			rule.Match = append(rule.Match, config.EnvoyEntry{Key: name})
 			entries = append(entries, &commonv3.RateLimitDescriptor_Entry{Key: name, Value: v})
 		}
-		if k := rule.key(&limiter.Limit{Keys: []string{"key"}, KeySpec: key.Parse([]string{""})}, entries); k.Bucket != e.Key {
+		if k := rule.key(&limiter.Limit{Keys: []string{"key"}, KeySpec: key.Parse([]string{""})}, entries, ""); k.Bucket != e.Key {
 			t.Errorf("%.40q: %s, want %s", e.Values, k.Bucket, e.Key)
 		}
 	}

@@ -23,6 +23,8 @@ import (
 	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/internal/token"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/reserve"
@@ -62,7 +64,8 @@ type Config struct {
 	Address       string // that gRPC listens on
 	LegacyHeaders bool   // X-RateLimit-Limit, -Remaining and -Reset too
 	Logger        *slog.Logger
-	Audit         *audit.Log // for negative hits over gRPC; nil: there is no audit log
+	Audit         *audit.Log      // for negative hits over gRPC; nil: there is no audit log
+	Tokens        *token.Verifier // nil: limits that use claims are unsupported
 }
 
 // maxDescriptors bounds one request. Envoy sends as many as its route has actions for.
@@ -133,12 +136,19 @@ func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, c
 	}
 	set := e.Limiter.InForce()
 	parts, takes := e.match(set, q), make([]decision.Result, len(q.Descriptors))
+	var tokens *tokenState
 	for i := range parts {
 		p := &parts[i]
 		if p.rule == nil {
 			continue
 		}
-		p.result = &takes[i]
+		p.result, p.limits = &takes[i], set.Named(p.rule.Limit)
+		if slices.ContainsFunc(p.limits, usesClaims) {
+			if tokens == nil {
+				tokens = &tokenState{verifier: e.Tokens}
+			}
+			p.tokens = tokens
+		}
 		if err := e.prepare(set, p, hits(p.descriptor, q.HitsAddend)); err != nil {
 			return nil, statusOf(err)
 		}
@@ -328,6 +338,8 @@ type part struct {
 	descriptor *commonv3.RateLimitDescriptor
 	result     *decision.Result // that its status shows
 	extra      *operation       // a credit or a charge; nil for most
+	limits     []*limiter.Limit // of its rule
+	tokens     *tokenState      // nil unless one of them uses a claim
 }
 
 type operation struct {
@@ -340,7 +352,13 @@ func (p *part) Key(l *limiter.Limit) (key.Key, error) {
 	if p.rule.Override {
 		return key.OfBucket(l.KeySpec, overrideKey(p.domain, p.descriptor.GetEntries())), nil
 	}
-	return p.rule.key(l, p.descriptor.GetEntries()), nil
+	switch {
+	case !key.HasClaim(l.KeySpec):
+		return p.rule.key(l, p.descriptor.GetEntries(), p.secretEntry(l)), nil
+	case !p.CanVerify():
+		return key.Key{}, &api.Refusal{Status: http.StatusNotImplemented, Detail: l.Name + ": " + match.NoVerifier}
+	}
+	return p.claimKey(l), nil
 }
 
 func (p *part) is(op decision.Op) bool { return p.extra != nil && p.extra.req.Op == op }

@@ -33,7 +33,7 @@ func (s *API) check(w http.ResponseWriter, r *http.Request, rest string) (int, e
 	c := calls.Get().(*call)
 	defer calls.Put(c)
 	c.req = decision.Request{Name: limit, Missing: decision.MissingIsZero}
-	c.source.Bind(&c.req, caller.Forwarded(r), s.TrustedProxies, true)
+	c.source.Bind(&c.req, caller.Forwarded(r), s.trust(), true)
 	if r.URL.RawQuery != "" {
 		if err := s.parseCheck(r, &c.req); err != nil {
 			return 0, err

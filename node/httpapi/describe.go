@@ -12,6 +12,10 @@ import (
 
 var requestHeader = http.CanonicalHeaderKey(api.HeaderRequest)
 
+func (s *API) trust() inbound.Trust {
+	return inbound.Trust{Proxies: s.TrustedProxies, Tokens: s.Tokens}
+}
+
 // describe applies api.HeaderRequest to a take that has its name and its key, but no parameters yet. If the limits need attributes that the
 // description lacks, it asks for them with 428.
 func (s *API) describe(w http.ResponseWriter, c *call, header []string) error {
@@ -26,7 +30,7 @@ func (s *API) describe(w http.ResponseWriter, c *call, header []string) error {
 	limits := s.decisions.Limits(&c.req)
 	autoKeys := described.AutoKeys()
 	ownKeys := autoKeys && (c.req.Key == "" || inbound.OwnKeys(limits))
-	if needs := inbound.Needs(described, limits, ownKeys); needs != nil {
+	if needs := s.trust().Needs(described, limits, ownKeys); needs != nil {
 		w.Header()[api.HeaderNeeds] = []string{strings.Join(needs, ", ")}
 		return &api.Refusal{Status: http.StatusPreconditionRequired,
 			Detail: "the limits need more attributes of the request; add those in " + api.HeaderNeeds + " to " + api.HeaderRequest + " and retry"}
@@ -35,6 +39,6 @@ func (s *API) describe(w http.ResponseWriter, c *call, header []string) error {
 		c.unusedKey = inbound.UnusedKey(limits)
 	}
 	c.req.Middleware, c.req.Preflight = true, inbound.IsSet(described, forwarded.AttrPreflight)
-	c.source.Bind(&c.req, *described, s.TrustedProxies, ownKeys)
+	c.source.Bind(&c.req, *described, s.trust(), ownKeys)
 	return nil
 }

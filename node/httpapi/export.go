@@ -18,7 +18,7 @@ const usagePageSize = 10_000
 // processID marks cursors, which are places in the bucket table of one process.
 var processID = rand.Text()[:8]
 
-// exportUsage is GET /-/usage?limit=monthly&window=previous&from=CURSOR. It lists the keys that have usage or top-ups.
+// exportUsage is GET /-/usage?limit=monthly&window=previous&from=CURSOR. It lists the keys that have usage, top-ups or a lockout.
 func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int, error) {
 	p, err := readQueryArgs(r)
 	if err == nil {
@@ -49,7 +49,7 @@ func (s *API) exportUsage(w http.ResponseWriter, r *http.Request, _ string) (int
 	}
 	page := api.UsagePage{Keys: append([]string{}, l.Keys...), Usage: make([]api.Used, 0, len(keys))}
 	for _, key := range keys {
-		if k := s.stateOf(l, key, listed != l); k.Bucket.Used > 0 || k.Bucket.ToppedUp > 0 {
+		if k := s.stateOf(l, key, listed != l); k.Bucket.Used > 0 || k.Bucket.ToppedUp > 0 || k.Bucket.LockedFor > 0 && listed == l {
 			page.Usage = append(page.Usage, k.Row())
 		}
 	}

@@ -411,6 +411,7 @@ components:
         blocked: {type: string, description: The reason for the block.}
         blocked_until: {type: string, format: date-time, description: When the block ends. Absent for a permanent block.}
         blocked_by: {type: string, description: "A blocked network that contains this address, as in ip=203.0.113.0/24. Lists omit it."}
+        also_written: {type: array, items: *string, description: "After a write, the further entries that it has changed, because limits count the customer in several ways."}
         hashed: {type: boolean, description: The customer's value is the hash of a key. Only lists have this field.}
         read_as: *readAs
         changed: *time

@@ -162,13 +162,25 @@ func (s *API) change(w http.ResponseWriter, r *http.Request, rest string, c acco
 	if err != nil {
 		return 0, err
 	}
-	body.Nodes, body.ReadAs = receipt.Nodes, readAs(assumed)
+	body.Nodes, body.ReadAs, body.AlsoWritten = receipt.Nodes, readAs(assumed), s.otherEntries(c.Key, c.Value)
 	for _, m := range s.Cluster().Members {
 		if m.State == "alive" && s.accounts.IgnoresPlans(m.Node) {
 			body.IgnoredBy = append(body.IgnoredBy, m.Node)
 		}
 	}
 	return reply(w, body)
+}
+
+// otherEntries returns the names under which limits count a customer, apart from the one that responses show.
+func (s *API) otherEntries(key, value string) (names []string) {
+	values, _, err := s.accounts.Values(key, value)
+	if err != nil {
+		return nil
+	}
+	for _, other := range values[1:] {
+		names = append(names, account.ShownName(s.accounts, s.Customers.Account(strings.ToLower(key), other).Name))
+	}
+	return names
 }
 
 // erase is POST /-/erase/{customer}.

@@ -30,13 +30,10 @@ func ParseNetwork(text string) (network netip.Prefix, ok bool) {
 // ClientBits returns the length of the prefix that counts as one client in a part of the limit's key, for addresses of the same family as a.
 // ok is false if that part is not the client's address.
 func (l *Limit) ClientBits(part int, a netip.Addr) (bits int, ok bool) {
-	switch {
-	case !l.isAddress(part):
+	if !l.isAddress(part) {
 		return 0, false
-	case a.Is4():
-		return a.BitLen(), true
 	}
-	return key.Parts(l.spec())[part].Width, true
+	return key.Parts(l.spec())[part].Bits(a), true
 }
 
 func (l *Limit) isAddress(part int) bool { return key.Parts(l.spec())[part].Source == key.IP }

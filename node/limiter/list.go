@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -33,6 +34,15 @@ func (n *Limiter) IdleGrantees(l *Limit) []string {
 		return nil
 	}
 	return slices.DeleteFunc(n.registry.Customers.GrantedKeys(l.Name, l.First), func(key string) bool { return n.has(l, key) })
+}
+
+// IdleLockouts returns the keys that have been locked out of a limit, and have no bucket there. As a method, it would be part of the public API.
+func IdleLockouts(n *Limiter, l *Limit) []string {
+	if l.Locks == nil || !l.IsPresent() {
+		return nil
+	}
+	keys, _ := n.BucketKeys(l.Locks, 0, math.MaxInt)
+	return slices.DeleteFunc(keys, func(key string) bool { return n.has(l, key) })
 }
 
 // anyWindow reports whether the current or the previous window of a limit matches that counts by this key alone.

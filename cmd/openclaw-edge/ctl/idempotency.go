@@ -12,6 +12,10 @@ import (
 // keyedArgs are the arguments of a command that can be retried safely.
 type keyedArgs struct {
 	bucketArgs
+	retryFlags
+}
+
+type retryFlags struct {
 	IdempotencyKey *string `placeholder:"ID" help:"Makes a retry with the same ID and arguments count once."`
 	TTL            string  `name:"ttl" placeholder:"1m" help:"With --idempotency-key, how long retries may come, up to 1h."`
 }

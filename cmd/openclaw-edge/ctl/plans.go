@@ -68,6 +68,9 @@ func (c *customerArg) send(s *session, r request) error {
 		what += ", and is " + blockText(&got)
 	}
 	s.say("%s %s", name(got.Customer), what)
+	for _, entry := range got.AlsoWritten {
+		s.say("the same change applies to %s, which another limit counts as this customer", name(entry))
+	}
 	s.sayBlockedBy(&got)
 	if text := overridesText(&got); text != "" {
 		s.say("overrides: %s", text)

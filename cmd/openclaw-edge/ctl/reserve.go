@@ -29,7 +29,7 @@ openclaw-edge reserve chat org=acme user=ann tokens=4000`
 
 func (c *reserveCmd) Run(s *session) error {
 	var t api.Reserved
-	keyed := keyedArgs{bucketArgs: c.bucketArgs, IdempotencyKey: c.IdempotencyKey}
+	keyed := keyedArgs{bucketArgs: c.bucketArgs, retryFlags: retryFlags{IdempotencyKey: c.IdempotencyKey}}
 	status, err := keyed.post(s, "/v1/reserve/", &t, "cost", strconv.FormatInt(c.Cost, 10), "ttl", c.TTL.String())
 	if err != nil {
 		return err

@@ -142,10 +142,8 @@ type usageRow struct {
 	used *api.Used
 }
 
-// exportUsage fetches all pages before it writes, so that a failure leaves no partial list that somebody could bill from.
-func exportUsage(s *session, query url.Values) error {
-	var all api.UsagePage
-	var received []usageRow
+// fetchUsage returns all rows of an export, sorted by key, and a page that has its other fields.
+func fetchUsage(s *session, query url.Values) (all api.UsagePage, received []usageRow, err error) {
 	var rows atomic.Int64
 	stop := s.progress(func() string { return "received " + Plural(int(rows.Load()), "row") })
 	defer stop()
@@ -155,10 +153,10 @@ func exportUsage(s *session, query url.Values) error {
 		if err != nil {
 			stop()
 			_, err = s.decode(status, body, err, nil)
-			return err
+			return all, nil, err
 		}
 		if err := s.unmarshal(body, &page); err != nil {
-			return err
+			return all, nil, err
 		}
 		all.Keys, all.StrictUnavailable = page.Keys, cmp.Or(all.StrictUnavailable, page.StrictUnavailable)
 		for i := range page.Usage {
@@ -169,7 +167,15 @@ func exportUsage(s *session, query url.Values) error {
 		more, pageSize = page.Next != "", len(page.Usage)
 	}
 	slices.SortFunc(received, func(a, b usageRow) int { return strings.Compare(a.key, b.key) })
-	stop()
+	return all, received, nil
+}
+
+// exportUsage fetches all pages before it writes, so that a failure leaves no partial list that somebody could bill from.
+func exportUsage(s *session, query url.Values) error {
+	all, received, err := fetchUsage(s, query)
+	if err != nil {
+		return err
+	}
 	if all.StrictUnavailable != "" {
 		s.warn("this export may lack usage, so do not bill from it: %s", all.StrictUnavailable)
 	}

@@ -24,7 +24,7 @@ func (s *Service) unpaid() unpaidRecords { return private.StateOf(s.Reservations
 
 // KeysWithoutBucket returns the keys that have no bucket in the window of l, but may have top-ups or unpaid usage there.
 func KeysWithoutBucket(s *Service, l *limiter.Limit) []string {
-	keys := s.Limiter.IdleGrantees(l)
+	keys := append(s.Limiter.IdleGrantees(l), limiter.IdleLockouts(s.Limiter, l)...)
 	if !l.InFlight && s.Reservations != nil {
 		keys = append(keys, s.unpaid().KeysOnlyInRecords(l)...)
 	}

@@ -60,7 +60,7 @@ func (s *Service) Limit(req *Request) *limiter.Limit { return s.set(req).Find(re
 func (s *Service) Do(req *Request, res *Result) error {
 	l := s.Limit(req)
 	isPlain := l != nil && req.Keys == nil && req.Amounts == nil && !req.HasSize && !req.Preflight && l.Plain(req.cost())
-	if isPlain && req.Op == Take && req.IdempotencyKey == "" {
+	if isPlain && req.Op == Take && req.IdempotencyKey == "" && req.checkVerifier(l) == nil {
 		if req.hasConditions(l) && !l.Rule.Applies(&match.Request{Attributes: req.Attributes}) {
 			res.reset(0)
 			res.skipped = 1
@@ -174,7 +174,7 @@ func (s *Service) resolve(req *Request) ([]*limiter.Limit, error) {
 		return nil, s.notALimit(req)
 	}
 	for _, l := range limits {
-		if err := l.Unsupported(); err != nil && !req.maySkip(l) {
+		if err := cmp.Or(l.Unsupported(), req.checkVerifier(l)); err != nil && !req.maySkip(l) {
 			return nil, err
 		}
 		if req.Op == Charge || req.Op == Reset {

@@ -33,6 +33,12 @@ func Trusts(trusted []netip.Prefix, a netip.Addr) bool {
 // Walk returns the client's address, given the peer and the values of X-Forwarded-For. It stops before an entry that is no address, such as
 // "unknown": the trusted proxy that wrote it counts as the client.
 func Walk(peer netip.Addr, forwarded []string, trusted []netip.Prefix) netip.Addr {
+	client, _ := Trace(peer, forwarded, trusted)
+	return client
+}
+
+// Trace is Walk, and also reports whether entries remain. The client has then sent them, as a proxy would.
+func Trace(peer netip.Addr, forwarded []string, trusted []netip.Prefix) (client netip.Addr, remain bool) {
 	at := peer.Unmap().WithZone("")
 	for i, hops := len(forwarded)-1, 0; i >= 0; i-- {
 		for rest, more := forwarded[i], true; more; {
@@ -46,17 +52,17 @@ func Walk(peer netip.Addr, forwarded []string, trusted []netip.Prefix) netip.Add
 				continue // lists may have empty entries, RFC 9110
 			}
 			if hops == maxHops || !Trusts(trusted, at) {
-				return at
+				return at, true
 			}
 			next, ok := key.ParseAddr(entry)
 			if !ok || len(entry) > MaxHop {
-				return at
+				return at, true
 			}
 			at = next
 			hops++
 		}
 	}
-	return at
+	return at, false
 }
 
 // Peer returns the address of a request's connection. That of a Unix socket is 127.0.0.1.

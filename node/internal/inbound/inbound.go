@@ -15,6 +15,7 @@ import (
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/token"
 	"github.com/openclaw/edge/node/limit"
 )
 
@@ -27,11 +28,17 @@ type Source struct {
 	keys       key.Buffer // all keys of this request
 }
 
+// Trust is what a node believes about who has sent a request.
+type Trust struct {
+	Proxies caller.Proxies
+	Tokens  *token.Verifier // may be nil
+}
+
 // Bind makes req evaluate conditions on r. With ownKeys, req also finds its keys there, and its Key remains only for limits without a key
 // setting. req must have its Name.
-func (s *Source) Bind(req *decision.Request, r caller.Request, trusted caller.Proxies, ownKeys bool) {
-	*s = Source{request: r, trusted: trusted, name: req.Name, keys: s.keys[:0]}
-	req.Attributes, req.Client = &s.request, s
+func (s *Source) Bind(req *decision.Request, r caller.Request, trust Trust, ownKeys bool) {
+	*s = Source{request: r, trusted: trust.Proxies, name: req.Name, keys: s.keys[:0]}
+	req.Attributes, req.Client = caller.Subject(&s.request, trust.Proxies, trust.Tokens), s
 	if ownKeys {
 		req.Source, s.defaultKey, req.Key = s, req.Key, ""
 	}
@@ -99,7 +106,7 @@ func (s *Source) ClientAddress() string {
 func OwnKeys(limits []*limit.Limit) bool {
 	first := ""
 	for _, l := range limits {
-		if l.Rule != nil || l.HasExtendedKey() || key.HasHost(l.KeySpec) {
+		if l.Rule != nil || l.HasExtendedKey() || key.HasHost(l.KeySpec) || key.HasClaim(l.KeySpec) {
 			return true
 		}
 		for _, name := range l.Keys {
@@ -142,11 +149,14 @@ func IsSet(r *caller.Request, field string) bool {
 var keyed = []string{forwarded.AttrKeyed}
 
 // Needs returns all attributes that the limits read if r lacks any of them, and otherwise nil. ownKeys is as in Bind.
-func Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (all []string) {
+func (t Trust) Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (all []string) {
 	each := func(f func(attributes []string)) {
 		for _, l := range limits {
 			if f(l.Rule.Needs()); ownKeys {
 				f(specs.Of(l).Needs())
+			}
+			if l.Rule.ReadsClaims() || ownKeys && key.HasClaim(l.KeySpec) {
+				f(t.Tokens.Needs())
 			}
 			if l.Then != "" && IsSet(r, forwarded.AttrRefundable) {
 				f(keyed)

@@ -70,12 +70,18 @@ func IsHash(text string) bool {
 // nat64 contains the IPv4 addresses as an IPv6-only host sees them.
 var nat64 = netip.MustParsePrefix("64:ff9b::/96")
 
+// Unwrap returns the IPv4 address that NAT64 has embedded in an address, or else the address itself.
+func Unwrap(a netip.Addr) netip.Addr {
+	if !nat64.Contains(a) {
+		return a
+	}
+	whole := a.As16()
+	return netip.AddrFrom4([4]byte(whole[12:]))
+}
+
 // AppendNet appends an IPv4 address, or the prefix of an IPv6 address with the given length.
 func AppendNet(b []byte, a netip.Addr, bits int) []byte {
-	if nat64.Contains(a) {
-		whole := a.As16()
-		a = netip.AddrFrom4([4]byte(whole[12:]))
-	}
+	a = Unwrap(a)
 	if a.Is4() {
 		return a.AppendTo(b)
 	}

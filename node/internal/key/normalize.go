@@ -18,10 +18,10 @@ func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 		if !ok {
 			return "", fmt.Errorf("invalid IP address %.64q; expected an address such as 203.0.113.7 or 2001:db8::1", Redact(value))
 		}
-		if !strings.Contains(value, ":") { // IPv4 has one spelling
+		if !strings.Contains(value, ":") && !p.groupsIPv4() { // IPv4 has one spelling
 			return value, nil
 		}
-		return buf.keepUnless(value, AppendNet(room[:0], a, p.Width)), nil
+		return buf.keepUnless(value, p.appendNet(room[:0], a)), nil
 	case p.Source == Host:
 		return hostValue(value, buf)
 	case p.Source == Path && p.Width > 0:
@@ -36,6 +36,27 @@ func (p *Part) Normalize(value string, buf *Buffer) (string, error) {
 		return hash(value, buf), nil
 	}
 	return value, nil
+}
+
+func (p *Part) groupsIPv4() bool { return p.Width4 >= MinPrefix4 && p.Width4 < WholeIPv4 }
+
+// Bits returns the length of the prefix that counts as one client, for addresses of the same family as a.
+func (p *Part) Bits(a netip.Addr) int {
+	switch {
+	case !a.Is4():
+		return p.Width
+	case p.groupsIPv4():
+		return p.Width4
+	}
+	return WholeIPv4
+}
+
+// appendNet appends the client that an address counts as.
+func (p *Part) appendNet(b []byte, a netip.Addr) []byte {
+	if plain := Unwrap(a); plain.Is4() && p.groupsIPv4() {
+		return netip.PrefixFrom(plain, p.Width4).Masked().AppendTo(b)
+	}
+	return AppendNet(b, a, p.Width)
 }
 
 // fromPath is fromStored for a value that may be a request's target, whose query does not count.
@@ -60,11 +81,11 @@ func (p *Part) fromStored(value string) string {
 		if words := strings.Fields(value); len(words) == 2 { // a scheme and the credentials
 			value = words[1]
 		}
-	case p.Source == IP && strings.Contains(value, ":"): // an IPv4 address is normal
-		if net, err := netip.ParsePrefix(value); err == nil && net.Bits() >= p.Width {
-			value = string(AppendNet(nil, net.Addr(), p.Width))
+	case p.Source == IP && (strings.Contains(value, ":") || p.groupsIPv4()): // otherwise an IPv4 address is normal
+		if net, err := netip.ParsePrefix(value); err == nil && net.Bits() >= p.Bits(net.Addr()) {
+			value = string(p.appendNet(nil, net.Addr()))
 		} else if a, ok := ParseAddr(value); ok {
-			value = string(AppendNet(nil, a, p.Width))
+			value = string(p.appendNet(nil, a))
 		}
 	}
 	if p.Lower {

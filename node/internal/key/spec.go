@@ -2,6 +2,7 @@ package key
 
 import (
 	"net/textproto"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,8 @@ const (
 	MaxParts    = 3
 	MaxSegments = 16 // of a path
 	MinPrefix   = 16 // bits of an IPv6 address
+	MinPrefix4  = 8  // bits of an IPv4 address
+	WholeIPv4   = 32
 
 	// DefaultPrefix is the shortest IPv6 prefix that never spans two subscribers.
 	DefaultPrefix = 64
@@ -31,10 +34,11 @@ const (
 	Method
 	Global
 	Host
+	Claim
 	Unknown // a later version's
 )
 
-var sources = map[string]Source{"": None, "header": Header, "query": Query, "cookie": Cookie, "ip": IP, "path": Path, "method": Method, "global": Global, "host": Host}
+var sources = map[string]Source{"": None, "header": Header, "query": Query, "cookie": Cookie, "ip": IP, "path": Path, "method": Method, "global": Global, "host": Host, "claim": Claim}
 
 // Part is one part of a key setting. Its text is a source, then optionally ",lower" and ",hash":
 //
@@ -43,13 +47,16 @@ var sources = map[string]Source{"": None, "header": Header, "query": Query, "coo
 //	query=user,lower           a query parameter, in lower case
 //	cookie=session             a cookie
 //	ip, or ip=48               203.0.113.7; of an IPv6 address, the first 64 or 48 bits
+//	ip=48/24                   the same, and of an IPv4 address the first 24 bits: 203.0.113.0/24
+//	claim=cognito%3Ausername   a claim of the request's token, with its name percent-encoded
 //	path=2                     the first two segments of the path: /v1/users
 //	method                     GET
 //	host                       shop.example.com, in lower case and without a port or trailing dot
 type Part struct {
 	Source Source
-	Field  string // the name of the query parameter or cookie, or the canonical name of the header
+	Field  string // the name of the query parameter, cookie or claim, or the canonical name of the header
 	Width  int    // segments of a path, or bits of an IPv6 address
+	Width4 int    // bits of an IPv4 address
 	Lower  bool
 	Hash   bool
 
@@ -68,25 +75,44 @@ func ParsePart(text string) (p Part) {
 	if p.Source = source; !known {
 		p.Source = Unknown
 	}
-	width, err := strconv.Atoi(argument)
 	switch p.Source {
 	case Header:
 		p.Field, p.credentials = textproto.CanonicalMIMEHeaderKey(argument), hasScheme(argument)
 	case Query, Cookie:
 		p.Field = argument
+	case Claim:
+		field, err := url.PathUnescape(argument)
+		p.Field, p.Unsupported = field, err != nil || field == ""
 	case IP:
-		if p.Width = width; err != nil {
-			p.Width = DefaultPrefix
-		}
-		p.Unsupported = argument != "" && (err != nil || width < MinPrefix || width > 128)
+		p.setPrefixes(argument)
 	case Path:
+		width, _ := strconv.Atoi(argument)
 		if p.Unsupported = width < 1 || width > MaxSegments; !p.Unsupported {
 			p.Width = width
 		}
 	}
-	isNamed := p.Source == Header || p.Source == Query || p.Source == Cookie
+	isNamed := p.Source == Header || p.Source == Query || p.Source == Cookie || p.Source == Claim
 	p.Unsupported = p.Unsupported || !known || strings.Contains(text, ",") || p.Hash && !isNamed
 	return p
+}
+
+// setPrefixes reads the argument of the source ip.
+func (p *Part) setPrefixes(argument string) {
+	p.Width, p.Width4 = DefaultPrefix, WholeIPv4
+	if argument == "" {
+		return
+	}
+	ipv6, ipv4, hasIPv4 := strings.Cut(argument, "/")
+	width, err := strconv.Atoi(ipv6)
+	if err == nil {
+		p.Width = width
+	}
+	p.Unsupported = err != nil || width < MinPrefix || width > 128
+	if width, _ := strconv.Atoi(ipv4); MinPrefix4 <= width && width < WholeIPv4 {
+		p.Width4 = width
+	} else if hasIPv4 {
+		p.Unsupported = true
+	}
 }
 
 // Spec is a limit's parsed key setting. The zero value has no parts: all requests share one bucket.
@@ -118,6 +144,11 @@ func IsVerbatim(s Spec) bool { return s.verbatim }
 // AddressIndex returns which part is the client's address, or -1.
 func AddressIndex(s Spec) int {
 	return slices.IndexFunc(s.parts, func(p Part) bool { return p.Source == IP })
+}
+
+// HasClaim reports whether a part is a claim.
+func HasClaim(s Spec) bool {
+	return slices.ContainsFunc(s.parts, func(p Part) bool { return p.Source == Claim })
 }
 
 // secretIndex returns the first part that is hashed, or -1.

@@ -45,8 +45,11 @@ func inWords(conditions []condition) (all []string) {
 
 // words returns what a clause looks at, and what it requires.
 func (c *clause) words() (subject, want string) {
+	if c.field == addressField {
+		return "ip", networksInWords(c.networks.Networks)
+	}
 	if subject = c.attribute; c.name != "" {
-		subject = [...]string{headerField: "header ", queryField: "query parameter ", cookieField: "cookie "}[c.field] + c.name
+		subject = [...]string{headerField: "header ", queryField: "query parameter ", cookieField: "cookie ", claimField: "claim "}[c.field] + c.name
 	}
 	alternatives := slices.Clone(c.values)
 	for _, e := range c.expressions {
@@ -89,12 +92,19 @@ func (c *clause) describe(req *Request) string {
 		known = req.ordinary || req.readings != nil
 	case headerField:
 		_, known = req.header(c.name)
+	case claimField:
+		_, known = req.claim(c.name)
+	case addressField:
+		address, _ := req.client()
+		known = address.IsValid()
 	default:
 		known = c.parameterIsKnown(req)
 	}
 	switch o := c.evaluate(req); {
 	case !known && req.variantsOf(c.field) == nil:
 		return subject + " is unknown"
+	case o == uncertain && c.field == addressField:
+		return subject + " is " + want + ", but sends X-Forwarded-For without being in trusted_proxies"
 	case o == uncertain:
 		return subject + " is " + want + " in only some interpretations"
 	case o == no:

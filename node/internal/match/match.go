@@ -13,6 +13,7 @@
 //	regexp.go    regular expressions
 //	values.go    the values of headers, query parameters and cookies
 //	pairs.go     the ways in which servers interpret a query or a Cookie header
+//	identity.go  claims, and the client's address
 //	explain.go   the evaluation in words
 package match
 
@@ -29,6 +30,7 @@ import (
 type Rule struct {
 	when, unless []condition
 	needs        []string
+	readsClaims  bool
 }
 
 // condition matches if all of its clauses do.
@@ -44,6 +46,8 @@ type clause struct {
 	patterns    []pattern    // the compiled values of a path clause
 	expressions []expression // further alternatives
 	isKey       bool         // the limit is keyed by the same header, query parameter or cookie
+
+	networks *crdt.Condition // that has the networks of an address clause
 }
 
 type field uint8
@@ -55,6 +59,8 @@ const (
 	headerField
 	queryField
 	cookieField
+	claimField
+	addressField
 )
 
 // outcome is the result of a clause.
@@ -84,7 +90,14 @@ func Compile(d *crdt.Definition) *Rule {
 	_, places := d.KeyNames()
 	r := &Rule{when: compile(d.When, places), unless: compile(d.Unless, places)}
 	for _, c := range slices.Concat(slices.Concat(r.when, r.unless)...) {
-		r.needs = append(r.needs, c.attribute)
+		switch c.field {
+		case claimField:
+			r.readsClaims = true
+		case addressField:
+			r.needs = append(r.needs, api.AttrPeer, api.AttrHeader+"x-forwarded-for")
+		default:
+			r.needs = append(r.needs, c.attribute)
+		}
 	}
 	slices.Sort(r.needs)
 	r.needs = slices.Compact(r.needs)
@@ -113,6 +126,12 @@ func compile(conditions []crdt.Condition, places []string) (all []condition) {
 				clauses = append(clauses, compileNamed(headerField+field(i), h, places))
 			}
 		}
+		if len(c.Networks) > 0 {
+			clauses = append(clauses, clause{field: addressField, networks: &c})
+		}
+		for _, h := range c.Claims { // last, so that a token is verified only if the rest matches
+			clauses = append(clauses, clause{field: claimField, name: h.Name, values: h.Values, expressions: compileExpressions(h.Expressions, claimField)})
+		}
 		all = append(all, clauses)
 	}
 	return all
@@ -135,7 +154,8 @@ func compileNamed(f field, h crdt.HeaderCondition, places []string) clause {
 	return c
 }
 
-// Needs returns the attributes that the rule reads, by their names in a request description. The result must not be changed.
+// Needs returns the attributes that the rule reads, by their names in a request description. Those for claims depend on the node's
+// config, and are not included. The result must not be changed.
 func (r *Rule) Needs() []string {
 	if r == nil {
 		return nil
@@ -208,6 +228,10 @@ func (c *clause) evaluateSent(req *Request) outcome {
 		return c.matchPath(req)
 	case queryField, cookieField:
 		return c.matchParameter(req)
+	case claimField:
+		return c.matchClaim(req)
+	case addressField:
+		return c.matchAddress(req)
 	}
 	return c.matchValues(req.header(c.name))
 }

@@ -36,14 +36,27 @@ func unmet(needs []need, e *accesslog.Entry) string {
 // evaluate, which would be a guess here.
 func conditionNeeds(d *crdt.Definition, wanted *accesslog.Config) (needs []need) {
 	sources := map[string]key.Source{
-		api.AttrMethod: key.Method, api.AttrHost: key.Host, api.AttrPath: key.Path,
+		api.AttrMethod: key.Method, api.AttrHost: key.Host, api.AttrPath: key.Path, api.AttrPeer: key.IP,
 		api.AttrHeader: key.Header, api.AttrQuery: key.Query, api.AttrCookie: key.Cookie,
 	}
-	for _, attribute := range match.Compile(d).Needs() {
+	rule := match.Compile(d)
+	if rule.ReadsClaims() {
+		return []need{needOf(key.Claim, "", wanted)}
+	}
+	for _, attribute := range rule.Needs() {
+		if attribute == api.AttrHeader+"x-forwarded-for" && !readsForwardedFor(d) { // a log has the client's own address
+			continue
+		}
 		kind := strings.SplitAfterN(attribute, ".", 2)[0]
 		needs = append(needs, needOf(sources[kind], attribute[len(kind):], wanted))
 	}
 	return needs
+}
+
+func readsForwardedFor(d *crdt.Definition) bool {
+	return slices.ContainsFunc(slices.Concat(d.When, d.Unless), func(c crdt.Condition) bool {
+		return slices.ContainsFunc(c.Headers, func(h crdt.HeaderCondition) bool { return h.Name == "x-forwarded-for" })
+	})
 }
 
 // decisionNeeds returns what a limit reads once it applies, and adds it to wanted.
@@ -87,6 +100,8 @@ func needOf(source key.Source, field string, wanted *accesslog.Config) need {
 		return headerNeed("Cookie", wanted)
 	case key.Header:
 		return headerNeed(textproto.CanonicalMIMEHeaderKey(field), wanted)
+	case key.Claim:
+		return never("claims need a verified token, which a log lacks; replay a copy of the limit that uses a header, and map that with --field")
 	case key.Global:
 		return need{isMet: func(*accesslog.Entry) bool { return true }}
 	}

@@ -138,7 +138,7 @@ func (p *player) bind(e *accesslog.Entry) {
 		r.Header[name] = e.Headers[i].Values
 	}
 	noProxies := []netip.Prefix{} // the entry's address is already the client's
-	p.source.Bind(&p.request, caller.DirectBehind(r, noProxies), nil, true)
+	p.source.Bind(&p.request, caller.DirectBehind(r, noProxies), inbound.Trust{}, true)
 }
 
 // decide takes from all limits of a group that apply to the current request, or from none.

@@ -3,6 +3,10 @@ package frameworks
 import (
 	"bytes"
 	"cmp"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -25,13 +29,16 @@ import (
 const (
 	clientDir = "../../../node/client"
 	token     = "the-api-token-of-the-tests"
+	jwtSecret = "the-secret-that-signs-the-tests-jwts"
 	patience  = time.Minute
 
 	limits = `
 version: 1
 legacy_headers: true
 keys: {org: {header: X-Org}}
+jwt: {secret_env: TEST_JWT_SECRET}
 limits:
+  - {name: signed-in, key: {claim: sub}, capacity: 2, window: lifetime, when: {claim: sub}}
   - {name: by-address, key: ip, capacity: 2, window: lifetime}
   - {name: roomy, key: ip, capacity: 1000, window: lifetime}
   - {name: per-org, key: org, capacity: 2, refill_rate: 1/d}
@@ -51,6 +58,9 @@ groups:
 var flavors = []string{"express", "fastify", "hono", "asgi", "fastapi", "wsgi", "django", "net/http", "embedded"}
 
 func TestMain(m *testing.M) {
+	if err := os.Setenv("TEST_JWT_SECRET", jwtSecret); err != nil { // for embedded nodes too
+		panic(err)
+	}
 	code := m.Run()
 	process.Cleanup()
 	os.Exit(code)
@@ -65,6 +75,7 @@ type scenario struct {
 }
 
 // A step sends one request for each wanted status. In headers, $K and $N are a key and a number that no other run uses.
+// $T is a new JWT whose subject is that key, and $F a forged one.
 type step struct {
 	Path     string
 	Headers  map[string]string
@@ -220,6 +231,22 @@ func newVisitor(addr string) *visitor {
 	return &visitor{ip: net.IPv4(127, 1, byte(n/200), byte(1+n%200)), number: fmt.Sprint(1000 + n), addr: addr}
 }
 
+// expand replaces the placeholders in the value of a header.
+func (v *visitor) expand(value string) string {
+	key := "key" + v.number
+	return strings.NewReplacer("$K", key, "$N", v.number, "$T", signJWT(key, jwtSecret), "$F", signJWT(key, "another "+jwtSecret)).Replace(value)
+}
+
+// signJWT returns another token at each call, as a refresh does.
+func signJWT(subject, secret string) string {
+	encode := base64.RawURLEncoding.EncodeToString
+	claims := fmt.Appendf(nil, `{"sub":%q,"exp":%d,"jti":%q}`, subject, time.Now().Add(time.Hour).Unix(), rand.Text())
+	signed := encode([]byte(`{"alg":"HS256"}`)) + "." + encode(claims)
+	mac := hmac.New(sha256.New, []byte(secret))
+	mac.Write([]byte(signed))
+	return signed + "." + encode(mac.Sum(nil))
+}
+
 type response struct {
 	status int
 	header http.Header
@@ -233,7 +260,7 @@ func (v *visitor) get(t *testing.T, path string, headers map[string]string) (r r
 	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+v.addr+path, nil)
 	for name, value := range headers {
 		if value != "" {
-			req.Header.Set(name, strings.NewReplacer("$K", "key"+v.number, "$N", v.number).Replace(value))
+			req.Header.Set(name, v.expand(value))
 		}
 	}
 	req.Host = req.Header.Get("Host")

@@ -11,6 +11,7 @@ config:
     - {name: per-ip, key: {ip: true}, capacity: 300, refill_rate: 30}
     - {name: per-user, key: {header: X-User-ID}, capacity: 100, refill_rate: 10}
   # trusted_proxies: [10.0.0.0/8]   # behind an Ingress, set this to the pod network, or all clients share one bucket
+  # jwt: {jwks_url: "https://id.example/.well-known/jwks.json", issuer: "https://id.example/"}   # for claims; see also secret and files
   gossip:
     join: [] # pods in other regions, for example [edge.us-east.example:7946]
     keys: ["${GOSSIP_KEY}"]

@@ -1,0 +1,27 @@
+# Job old has a target of the same name, which a join must not mix up.
+rule_files: [../rules/recording.yml, ../rules/buckets.yml]
+group_eval_order: [openclaw-recording, openclaw-buckets]
+evaluation_interval: 15s
+
+tests:
+  - name: the keys for JWTs are not refreshed
+    interval: 15s
+    input_series:
+      - {series: 'openclaw_build_info{job="edge",instance="n1",node="edge-1",region="eu",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="edge",instance="n2",node="edge-2",region="us",version="1"}', values: '1x120'}
+      - {series: 'openclaw_build_info{job="old",instance="n1",node="old-1",region="eu",version="1"}', values: '1x120'}
+      # n1: no fetch succeeds. n2: it restarts with old keys, and then refreshes them. old: it is exactly at the threshold.
+      - {series: 'openclaw_jwt_keys_age_seconds{job="edge",instance="n1"}', values: '0+15x120'}
+      - {series: 'openclaw_jwt_keys_age_seconds{job="edge",instance="n2"}', values: '0x62 86400x5 0x52'}
+      - {series: 'openclaw_jwt_keys_age_seconds{job="old",instance="n1"}', values: '900x120'}
+    alert_rule_test:
+      - {eval_time: 17m5s, alertname: OpenClawJWTKeysStale}
+      - eval_time: 17m20s
+        alertname: OpenClawJWTKeysStale
+        exp_alerts:
+          - exp_labels: {job: edge, instance: n1, node: edge-1, region: eu, severity: warning}
+            exp_annotations:
+              summary: "edge-1 cannot fetch the keys for JWTs"
+              description: "Node edge-1 (n1) has not fetched the issuer's keys in the last 15 minutes. Tokens that need a newer key count as anonymous."
+              promised: 18m
+              runbook_url: https://github.com/openclaw/edge/blob/main/alerts/RUNBOOK.md#openclawjwtkeysstale

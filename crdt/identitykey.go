@@ -1,0 +1,27 @@
+package crdt
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// identitySince is the first gossip version whose nodes know claims, addresses in conditions, and IPv4 networks as keys.
+const identitySince = 8
+
+// hasIdentityKey reports whether a part of the key is a claim or an IPv4 network. Older nodes would give each address its own bucket.
+func (d *Definition) hasIdentityKey() bool {
+	_, places := d.KeyNames()
+	return slices.ContainsFunc(places, func(place string) bool {
+		return strings.HasPrefix(place, "claim=") || strings.HasPrefix(place, "ip=") && strings.Contains(place, "/")
+	})
+}
+
+// claimKeyName returns what callers call a claim that has no other name. It stays escaped if it could not be written as NAME=VALUE.
+func claimKeyName(escaped string) string {
+	name, err := url.PathUnescape(escaped)
+	if err != nil || strings.Contains(name, "=") {
+		return escaped
+	}
+	return name
+}

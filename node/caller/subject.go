@@ -1,0 +1,88 @@
+package caller
+
+import (
+	"net/http"
+	"net/netip"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/forwarded"
+	"github.com/openclaw/edge/node/internal/match"
+	"github.com/openclaw/edge/node/internal/token"
+)
+
+// Subject returns r as conditions read it, and lets its keys come from claims. It is for use within this module. tokens may be nil.
+func Subject(r *Request, trusted Proxies, tokens *token.Verifier) match.Attributes {
+	r.trusted, r.tokens, r.isVerified = trusted, tokens, false
+	return subject{r}
+}
+
+// subject has the methods that would otherwise be part of the public API.
+type subject struct{ *Request }
+
+// Client implements match.Client.
+func (s subject) Client() (address netip.Addr, mayBeProxy bool) {
+	if s.client.IsValid() {
+		return s.client, false
+	}
+	peer, ok := s.peer()
+	if !ok {
+		return netip.Addr{}, false
+	}
+	hops, _ := s.Header("X-Forwarded-For")
+	return forwarded.Trace(peer, hops, s.trusted)
+}
+
+// CanVerify implements match.Claims.
+func (s subject) CanVerify() bool {
+	_, ok := s.tokens.Carrier()
+	return ok
+}
+
+// Claim implements match.Claims.
+func (s subject) Claim(name string) (values []string, known bool) {
+	t := s.token()
+	return t.Values(name), t.IsKnown()
+}
+
+// token verifies the request's token once, however many limits read it.
+func (r *Request) token() token.Token {
+	if r.isVerified {
+		return r.verified
+	}
+	r.isVerified, r.verified = true, token.Token{}
+	carrier, ok := r.tokens.Carrier()
+	var room [2]string
+	var values []string
+	switch {
+	case !ok:
+	case carrier.Header != "":
+		values, ok = r.Header(carrier.Header)
+	default:
+		values = r.distinctCookies(room[:0], carrier.Cookie)
+		ok = r.http != nil || r.Has(api.AttrCookie+carrier.Cookie)
+	}
+	if ok {
+		r.verified = r.tokens.Verify(values, r.clientAddress)
+	}
+	return r.verified
+}
+
+func (r *Request) clientAddress() netip.Addr {
+	address, _ := r.address(r.trusted)
+	return address
+}
+
+// claim returns the value of a claim for a key.
+func (r *Request) claim(name string) (string, error) {
+	t := r.token()
+	if value := t.Key(name); value != "" {
+		return value, nil
+	}
+	switch {
+	case !(subject{r}).CanVerify():
+		return "", &api.Refusal{Status: http.StatusNotImplemented, Detail: match.NoVerifier}
+	case t.Result == token.Valid:
+		return "", api.Refuse("the limit is keyed by the claim %s, which is missing from the token, or is not a single value", name)
+	}
+	return "", api.Refuse("the limit is keyed by the claim %s, but %v", name, t.Result)
+}

@@ -1,0 +1,193 @@
+package config
+
+import (
+	"net/netip"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/internal/jwks"
+	"github.com/openclaw/edge/node/internal/key"
+)
+
+// JWT says which JSON Web Tokens have claims that keys and conditions can use.
+type JWT struct {
+	KeysURL  Secret   // of a JSON Web Key Set; it may contain a credential. "": none
+	KeysFile string   // path of such a set; "": none
+	Secrets  []Secret // for HMAC
+
+	Issuers   []string // accepted values of iss; none: any
+	Audiences []string // accepted values of aud; none: any
+
+	Header string // has the token; "": Authorization
+	Cookie string // has it instead
+
+	VerifiedByGateway bool // signatures are not checked, so no keys are needed
+}
+
+// jwt reads the section jwt, and checks that the limits which use claims have it. It never calls the issuer.
+func (r *reader) jwt(f *fileSchema, limits []crdt.Definition) *JWT {
+	r.checkClaims(f, limits)
+	section := f.JWT
+	if section == nil {
+		return nil
+	}
+	cfg := &JWT{
+		KeysURL: r.keysURL(section), KeysFile: r.keysFile(section.KeysFile), Secrets: r.jwtSecrets(section.SecretEnv),
+		Issuers: r.accepted(section.Issuer, section.position, "jwt.issuer"), Audiences: r.accepted(section.Audience, section.position, "jwt.audience"),
+		Header: section.Header.or(""), Cookie: section.Cookie.or(""), VerifiedByGateway: section.VerifiedBy.good,
+	}
+	r.checkKeySources(section)
+	r.checkCarrier(section)
+	return cfg
+}
+
+func (r *reader) checkKeySources(section *jwtSchema) {
+	hasKeys := section.KeysURL.set || section.KeysFile.set || section.SecretEnv.set
+	switch by := section.VerifiedBy; {
+	case by.set && hasKeys:
+		r.fail(by.pos, "jwt.verified_by: skips signatures, so the keys would not be used; remove it")
+	case by.good:
+		r.warn(by.pos, "jwt.verified_by: signatures are not checked, so any client that bypasses your gateway can spend any user's limits")
+	case !by.set && !hasKeys:
+		r.fail(section.position, "jwt: has no keys; add jwks_url, jwks_file or secret_env")
+	}
+}
+
+func (r *reader) checkCarrier(section *jwtSchema) {
+	switch header, cookie := section.Header, section.Cookie; {
+	case header.set && cookie.set:
+		r.fail(cookie.pos, "jwt.cookie: the token is either in a header or in a cookie; remove it")
+	case header.good && !headerName.MatchString(header.value):
+		r.fail(header.pos, "jwt.header: invalid header name; use 1 to 64 letters, digits, dashes or underscores, such as `Authorization`")
+	case header.good:
+		r.forwardedHeader(header.pos, header.value, "jwt.header")
+	case cookie.good && !parameterName.MatchString(cookie.value):
+		r.fail(cookie.pos, "jwt.cookie: invalid name; use 1 to 64 letters, digits, dashes, underscores, dots or brackets, such as `session`")
+	}
+}
+
+func (r *reader) keysURL(section *jwtSchema) Secret {
+	given := section.KeysURL
+	if !given.good {
+		return ""
+	}
+	text, err := expand(given.value)
+	if err != nil {
+		r.fail(given.pos, "jwt.jwks_url: %v", err)
+		return ""
+	}
+	if !isSecureURL(text) {
+		r.fail(given.pos, "jwt.jwks_url: must be an HTTPS URL, unless its host is loopback; use one such as `\"https://id.example/.well-known/jwks.json\"`")
+	}
+	if section.Issuer == nil {
+		r.fail(section.position, "jwt.issuer: missing, but some providers sign for all their tenants with one key; add the value of iss in your tokens, such as `issuer: \"https://id.example/\"`")
+	}
+	return Secret(text)
+}
+
+func isSecureURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Hostname() == "" {
+		return false
+	}
+	address, _ := netip.ParseAddr(u.Hostname())
+	isLoopback := address.IsLoopback() || u.Hostname() == "localhost"
+	return u.Scheme == "https" || u.Scheme == "http" && isLoopback
+}
+
+func (r *reader) keysFile(given at[string]) string {
+	if !given.good {
+		return ""
+	}
+	path := given.value
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(filepath.Dir(r.file), path)
+	}
+	text, err := ReadFile(path)
+	if err == nil {
+		_, err = jwks.Parse(text, jwks.FromFile)
+	}
+	if err != nil {
+		r.fail(given.pos, "jwt.jwks_file: %v; name a file with the issuer's JSON Web Key Set", reasonOnly(err))
+	}
+	return path
+}
+
+func (r *reader) jwtSecrets(name at[string]) (secrets []Secret) {
+	if !name.good {
+		return nil
+	}
+	// A secret of letters and digits has the form of a name, so the messages do not repeat it.
+	value := env(name.value)
+	if !variableName.MatchString(name.value) || value == "" {
+		r.fail(name.pos, "jwt.secret_env: this environment variable is empty or not set; name the one that holds the secret, and keep the secret itself out of the file")
+		return nil
+	}
+	for secret := range strings.SplitSeq(value, ",") {
+		secrets = append(secrets, Secret(strings.TrimSpace(secret)))
+	}
+	if len(secrets) > 2 || slices.ContainsFunc(secrets, func(s Secret) bool { return len(s) < jwks.MinSecret }) {
+		r.fail(name.pos, "jwt.secret_env: environment variable %s is invalid; set it to one secret of at least %d bytes, or to two separated by a comma", name.value, jwks.MinSecret)
+	}
+	return secrets
+}
+
+// accepted reads issuer or audience. An empty one would accept every token.
+func (r *reader) accepted(list oneOrMore[at[string]], section position, path string) (values []string) {
+	for _, a := range list {
+		if a.good && a.value != "" {
+			values = append(values, a.value)
+		}
+	}
+	_, isEmpty := r.empty[path]
+	if isEmpty || list != nil && (len(list) == 0 || len(values) < len(list)) {
+		r.fail(section, "%s: empty; set it to the value in your tokens", path)
+	}
+	return values
+}
+
+// checkClaims checks the limits that use claims.
+func (r *reader) checkClaims(f *fileSchema, limits []crdt.Definition) {
+	for i := range limits {
+		d, pos := &limits[i], f.Limits[i].position
+		switch {
+		case !usesClaims(d):
+		case f.JWT == nil:
+			r.fail(pos, "limits[%d]: uses a claim, but no token can be verified; add a jwt section with jwks_url and issuer", i)
+		case hasClaimKey(d) && !slices.ContainsFunc(d.When, hasClaims) && !d.Shadow:
+			r.warn(pos, "limits[%d]: a request without a valid token gets 400, after which clients do not refresh theirs; add when: {claim: NAME}, and limit other requests by address", i)
+		}
+	}
+}
+
+func hasClaims(c crdt.Condition) bool { return len(c.Claims) > 0 }
+
+func hasClaimKey(d *crdt.Definition) bool {
+	return slices.ContainsFunc(keyParts(d), func(p key.Part) bool { return p.Source == key.Claim })
+}
+
+func usesClaims(d *crdt.Definition) bool {
+	return hasClaimKey(d) || slices.ContainsFunc(slices.Concat(d.When, d.Unless), hasClaims)
+}
+
+// carrier returns the header that has the token, in lower case.
+func (j *JWT) carrier() string {
+	switch {
+	case j.Cookie != "":
+		return "cookie"
+	case j.Header != "":
+		return strings.ToLower(j.Header)
+	}
+	return "authorization"
+}
+
+// claimSpec returns the part of a key setting for a claim. Its name is escaped, because URLs have the separators of that setting.
+func (r *reader) claimSpec(name at[string], path string) string {
+	if err := crdt.CheckClaim(name.value); name.good && err != nil {
+		r.fail(name.pos, "%s.claim: invalid name %q; %v", path, name.value, err)
+	}
+	return "claim=" + strings.ReplaceAll(url.QueryEscape(name.value), "+", "%20")
+}

@@ -1,0 +1,128 @@
+package envoy
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/key"
+	"github.com/openclaw/edge/node/internal/token"
+	"github.com/openclaw/edge/node/limiter"
+)
+
+// A descriptor supplies a claim in one of two ways: as a token, in an entry named like its header, or as the value that Envoy has verified,
+// in an entry named like the key that the claim is the source of.
+
+// tokenState is shared by the descriptors of a request, which tend to repeat its token.
+type tokenState struct {
+	verifier *token.Verifier
+	values   []string // of the last token that was verified
+	token    token.Token
+}
+
+// Client implements match.Client. Envoy has applied its own trusted proxies.
+func (p *part) Client() (address netip.Addr, mayBeProxy bool) { return p.address(), false }
+
+func (p *part) address() netip.Addr {
+	address, _ := key.ParseAddr(p.ClientAddress())
+	return address
+}
+
+// CanVerify implements match.Claims.
+func (p *part) CanVerify() bool { return p.tokenEntry() != "" }
+
+// tokenEntry returns the name of the entry that has the token, or "" if the node has no jwt section.
+func (p *part) tokenEntry() string {
+	carrier, _ := p.tokens.verifier.Carrier()
+	if carrier.Cookie != "" {
+		return "Cookie"
+	}
+	return carrier.Header
+}
+
+func (p *part) token() token.Token {
+	carrier, ok := p.tokens.verifier.Carrier()
+	values, known := p.Header(p.tokenEntry())
+	if !ok || !known {
+		return token.Token{}
+	}
+	if carrier.Cookie != "" {
+		values = slices.Compact(api.AppendCookieValues(nil, values, carrier.Cookie))
+	}
+	if last := p.tokens; last.values == nil || !slices.Equal(last.values, values) {
+		last.values, last.token = values, last.verifier.Verify(values, p.address)
+	}
+	return p.tokens.token
+}
+
+// verifiedValue returns the entries that are named like a key.
+func (p *part) verifiedValue(name string) (values []string, known bool) {
+	if strings.EqualFold(name, p.tokenEntry()) {
+		return nil, false
+	}
+	values, known = p.Header(name)
+	return slices.DeleteFunc(values, func(value string) bool { return value == "" }), known
+}
+
+// Claim implements match.Claims.
+func (p *part) Claim(name string) (values []string, known bool) {
+	isAbsent := false
+	for _, l := range p.limits {
+		for i, source := range key.Parts(l.KeySpec) {
+			if source.Source != key.Claim || source.Field != name {
+				continue
+			}
+			values, known := p.verifiedValue(l.Keys[i])
+			if len(values) > 0 {
+				return values, true
+			}
+			isAbsent = isAbsent || known
+		}
+	}
+	t := p.token()
+	return t.Values(name), t.IsKnown() || isAbsent && t.Result == token.Unknown
+}
+
+// claimKey returns the key for a limit that has a claim in its key. No other entry stands in for a claim, because it could be the raw token.
+// Envoy would fail open on an error, so all requests without the claim share one bucket.
+func (p *part) claimKey(l *limiter.Limit) key.Key {
+	entries := p.descriptor.GetEntries()
+	values := make([]string, len(l.Keys))
+	for i, source := range key.Parts(l.KeySpec) {
+		switch at := p.rule.entryFor(l, i, entries); {
+		case source.Source == key.Claim:
+			values[i] = p.claimValue(l.Keys[i], source.Field)
+		case at >= 0:
+			values[i] = p.rule.value(at, entries[at])
+		case source.Source == key.IP:
+			values[i] = p.ClientAddress()
+		}
+		if values[i] == "" {
+			values[i] = key.NoValue
+		}
+	}
+	k, _ := key.FromValues(l.KeySpec, values, nil)
+	return k
+}
+
+func (p *part) claimValue(keyName, claim string) string {
+	if values, _ := p.verifiedValue(keyName); len(values) > 0 {
+		return values[0]
+	}
+	return p.token().Key(claim)
+}
+
+// secretEntry returns the entry that must not become a part of a limit's key by its position, or "".
+func (p *part) secretEntry(l *limiter.Limit) string {
+	if p.tokens == nil {
+		return ""
+	}
+	name := p.tokenEntry()
+	if slices.ContainsFunc(key.Parts(l.KeySpec), func(source key.Part) bool { return source.Source == key.Header && source.Field == name }) {
+		return ""
+	}
+	return name
+}
+
+func usesClaims(l *limiter.Limit) bool { return l.Rule.ReadsClaims() || key.HasClaim(l.KeySpec) }

@@ -1,0 +1,88 @@
+package match
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/openclaw/edge/node/internal/key"
+)
+
+// Client is implemented by Attributes that may know the client's address.
+type Client interface {
+	// Client returns the zero address if it is unknown. mayBeProxy means that the address has sent X-Forwarded-For, and is not trusted.
+	Client() (address netip.Addr, mayBeProxy bool)
+}
+
+// Claims is implemented by Attributes that may have a token.
+type Claims interface {
+	// CanVerify reports whether the node has a jwt section.
+	CanVerify() bool
+
+	// Claim returns the text of a claim, or that of each element of a list. Without a valid token, every claim is known to be absent.
+	Claim(name string) (values []string, known bool)
+}
+
+// NoVerifier is the error for a limit that uses a claim on a node that cannot verify tokens.
+const NoVerifier = "this limit uses a claim, but this node has no jwt section; no tokens were taken. Add the section to the config of every node"
+
+// ReadsClaims reports whether a condition has a claim.
+func (r *Rule) ReadsClaims() bool { return r != nil && r.readsClaims }
+
+// CanVerify reports whether a front end could supply claims.
+func CanVerify(a Attributes) bool {
+	claims, ok := a.(Claims)
+	return ok && claims.CanVerify()
+}
+
+func (r *Request) claim(name string) (values []string, known bool) {
+	if claims, ok := r.Attributes.(Claims); ok {
+		return claims.Claim(name)
+	}
+	return nil, false
+}
+
+func (r *Request) client() (address netip.Addr, mayBeProxy bool) {
+	if client, ok := r.Attributes.(Client); ok {
+		return client.Client()
+	}
+	return netip.Addr{}, false
+}
+
+// matchClaim is certain if any element matches. Unlike the values of a header, all of them come from the issuer.
+func (c *clause) matchClaim(req *Request) (o outcome) {
+	values, known := req.claim(c.name)
+	if !known {
+		return uncertain
+	}
+	for _, value := range values {
+		if c.requiresOnlyPresence() || slices.Contains(c.values, value) {
+			return yes
+		}
+		o = max(o, c.matchExpressions(value))
+	}
+	return o
+}
+
+// matchAddress is uncertain for what may be a proxy that is not trusted. Its address would otherwise exempt all of its visitors.
+func (c *clause) matchAddress(req *Request) outcome {
+	address, mayBeProxy := req.client()
+	if !address.IsValid() {
+		return uncertain
+	}
+	return outcomeOf(c.networks.ContainsAddress(key.Unwrap(address)), !mayBeProxy)
+}
+
+// networksInWords names the first few networks.
+func networksInWords(networks []netip.Prefix) string {
+	const most = 4
+	var names []string
+	for _, network := range networks[:min(most, len(networks))] {
+		names = append(names, network.String())
+	}
+	if len(networks) > most {
+		names = append(names, fmt.Sprintf("%d more", len(networks)-most))
+	}
+	return "in " + strings.Join(names, " or ")
+}

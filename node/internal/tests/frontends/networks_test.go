@@ -1,0 +1,86 @@
+package frontends
+
+import (
+	"net"
+	"net/http"
+	"net/url"
+	"testing"
+
+	"github.com/openclaw/edge/node/internal/tests/fixture"
+)
+
+func TestAddressConditionsInEveryFrontEnd(t *testing.T) {
+	f := startFrontEnds(t, `
+limits:
+  - {name: all, key: global, capacity: 999, window: lifetime, unless: {ip: [10.0.0.0/8, 10.1.0.0/16, "2001:db8::1"]}}
+  - {name: listed, key: global, capacity: 999, window: lifetime, when: {ip: 198.51.100.0/24}}
+groups: {site: [all, listed]}
+envoy: {domains: {edge: [{match: [{key: remote_address}], limit: site}]}}
+`)
+	for forwardedFor, want := range map[string]string{
+		"10.200.0.1": "", "::ffff:10.0.0.1": "", "64:ff9b::a00:1": "", "2001:db8::1": "",
+		"11.0.0.1": "all", "2001:db8::2": "all", "198.51.100.255": "all listed",
+		"10.0.0.1, 203.0.113.7":     "all",        // the client has written the first entry
+		"203.0.113.7, 10.0.0.1":     "all",        // a proxy that is not trusted
+		"203.0.113.7, 198.51.100.1": "all listed", // which cannot leave a deny list that way
+		"198.51.100.1, 203.0.113.7": "all",
+	} {
+		for way, send := range f.everyWay(t) {
+			r := fixture.SiteRequest("GET a.example /")
+			r.Header.Set("X-Forwarded-For", forwardedFor)
+			if got := f.counted(func() { send(r) }); got != want {
+				t.Errorf("%s, from %s: %q counted, want %q", way, forwardedFor, got, want)
+			}
+		}
+	}
+	for address, want := range map[string]string{"10.0.0.1": "", "198.51.100.1": "all listed", "11.0.0.1": "all", "garbage": "all listed"} {
+		if got := f.counted(func() { f.envoy.Ask("edge", fixture.Descriptor("remote_address", address)) }); got != want {
+			t.Errorf("Envoy, from %s: %q counted, want %q", address, got, want)
+		}
+	}
+	if got := f.counted(func() { f.mustCall("POST", "/v1/take/site") }); got != "all listed" {
+		t.Errorf("a plain take: %q counted", got)
+	}
+}
+
+func TestAnIPv4NetworkIsOneKeyInEveryFrontEnd(t *testing.T) {
+	f := startFrontEnds(t, `
+keys: {network: {ip: true, ipv4_prefix: 24, ipv6_prefix: 48}}
+limits: [{name: wide, key: network, capacity: 999, window: lifetime, exempt: 10.0.0.0/24}]
+groups: {site: [wide]}
+envoy: {domains: {edge: [{match: [{key: remote_address}], limit: wide}]}}
+`)
+	ways := map[string]func(address string){
+		"take":  func(address string) { f.mustCall("POST", "/v1/take/wide/"+address) },
+		"named": func(address string) { f.mustCall("POST", "/v1/take/wide?network="+address) },
+		"Redis": func(address string) { f.redis.Do(t.Context(), "TAKE", "wide", address) },
+		"Envoy": func(address string) { f.envoy.Ask("edge", fixture.Descriptor("remote_address", address)) },
+	}
+	for way, send := range f.everyWay(t) {
+		ways[way] = func(address string) {
+			r := fixture.SiteRequest("GET a.example /")
+			r.Header.Set("X-Forwarded-For", address)
+			r.RemoteAddr = net.JoinHostPort(address, "1234") // middleware without conditions reads the peer
+			if status := send(r); status != http.StatusOK {
+				t.Errorf("%s, from %s: status %d", way, address, status)
+			}
+		}
+	}
+	for bucket, addresses := range map[string][]string{
+		"203.0.113.0/24": {"203.0.113.7", "203.0.113.255", "::ffff:203.0.113.9", "64:ff9b::cb00:7101"},
+		"203.0.114.0/24": {"203.0.114.0"},
+		"2001:db8::/48":  {"2001:db8:0:1::1"},
+	} {
+		for _, address := range append(addresses, "10.0.0.7") {
+			for _, send := range ways {
+				send(address)
+			}
+		}
+		if got := f.used("wide/" + url.PathEscape(bucket)); int(got) != len(addresses)*len(ways) {
+			t.Errorf("%s has used %v, want %d", bucket, got, len(addresses)*len(ways))
+		}
+	}
+	if got := f.used("wide/10.0.0.7"); got != 0 {
+		t.Errorf("the exempt network has used %v", got)
+	}
+}

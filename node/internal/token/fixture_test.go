@@ -1,0 +1,77 @@
+package token
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/openclaw/edge/node/config"
+	"github.com/openclaw/edge/node/internal/tests/issuer"
+)
+
+// fixture is a running Verifier and its issuer, in virtual time.
+type fixture struct {
+	*Verifier
+	t      *testing.T
+	issuer *issuer.Server
+	key    issuer.Key // published at first
+	file   string
+	stop   func()
+}
+
+func urlConfig() *config.JWT {
+	return &config.JWT{KeysURL: "https://id.example/keys", Issuers: []string{issuer.Name}, Audiences: []string{issuer.Audience}}
+}
+
+func withIssuer(t *testing.T, test func(f *fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{t: t, issuer: new(issuer.Server), key: issuer.NewKey(t, "first"), file: t.TempDir() + "/jwks.json", stop: func() {}}
+		f.issuer.Publish(issuer.KeySet(f.key))
+		f.restart(urlConfig())
+		defer func() { f.stop() }()
+		test(f)
+	})
+}
+
+// RoundTrip sends every request to the issuer.
+func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	f.issuer.ServeHTTP(w, r)
+	return w.Result(), r.Context().Err()
+}
+
+func (f *fixture) restart(cfg *config.JWT) {
+	f.stop()
+	f.Verifier = New(slog.New(slog.DiscardHandler))
+	f.transport = f
+	f.Configure(cfg)
+	f.Open(f.file)
+	ctx, cancel := context.WithCancel(f.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { f.Run(ctx) })
+	f.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	synctest.Wait()
+}
+
+func from(address string) func() netip.Addr {
+	return func() netip.Addr { return netip.MustParseAddr(address) }
+}
+
+var visitor = from("203.0.113.7")
+
+func (f *fixture) expect(what, token string, want Result) {
+	f.t.Helper()
+	got := f.Verify([]string{"Bearer " + token}, visitor)
+	if got.Result != want || (got.Key("jti") != "") != (want == Valid) {
+		f.t.Errorf("%s: %v, with the jti %q; want: %v", what, got.Result, got.Key("jti"), want)
+	}
+	synctest.Wait()
+}

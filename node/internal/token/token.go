@@ -1,0 +1,82 @@
+// Package token verifies the JSON Web Token of a limited request, and reads its claims. A token that does not verify has no claims, like a
+// request without one. No error, log line or metric has a token or a part of one.
+//
+//	token.go     the result for one request
+//	verifier.go  from a request's text to that result
+//	claims.go    the payload of a verified token
+//	cache.go     tokens that have been verified
+//	throttle.go  clients that send forged tokens
+//	keys.go      the config and the keys, and their refresh
+//	fetch.go     the issuer's key set, and its copy in the data directory
+//	metrics.go
+package token
+
+// Result says whether a request's token counts, or why not.
+type Result uint8
+
+// The results. Those from Valid on are counted.
+const (
+	Unknown Result = iota // the front end does not supply the token, or the node has no jwt section
+	Absent
+	Valid
+	Repeated
+	TooLarge
+	Malformed
+	Expired
+	NotYetValid
+	OtherIssuer
+	OtherAudience
+	UnknownKey
+	BadSignature
+	Throttled
+	results
+)
+
+var descriptions = [results]struct{ label, text string }{
+	Unknown:       {"", "the token is unknown"},
+	Absent:        {"", "the request has no token"},
+	Valid:         {"valid", "the token is valid"},
+	Repeated:      {"repeated", "the request has several tokens"},
+	TooLarge:      {"too_large", "the token is larger than 16 KiB"},
+	Malformed:     {"malformed", "the token is not a signed JWT"},
+	Expired:       {"expired", "the token has expired"},
+	NotYetValid:   {"not_yet_valid", "the token is not valid yet"},
+	OtherIssuer:   {"other_issuer", "the token's iss is not in jwt.issuer"},
+	OtherAudience: {"other_audience", "the token's aud is not in jwt.audience"},
+	UnknownKey:    {"unknown_key", "no key has the token's kid and algorithm"},
+	BadSignature:  {"bad_signature", "the token's signature is wrong"},
+	Throttled:     {"throttled", "the token was not verified, because its client has sent too many forged ones"},
+}
+
+// String returns a sentence without a period.
+func (r Result) String() string { return descriptions[r].text }
+
+// Token is what a request says about its user.
+type Token struct {
+	Result Result
+	claims *claims // nil unless it is valid
+}
+
+// IsKnown reports whether conditions can rely on the token's claims, or on their absence.
+func (t Token) IsKnown() bool { return t.Result != Unknown && t.Result != Repeated }
+
+// Values returns the text of a claim, or that of each element if it is a list. A name that starts with a slash is a JSON Pointer.
+// The result must not be changed.
+func (t Token) Values(name string) []string {
+	if t.claims == nil {
+		return nil
+	}
+	return t.claims.find(name).values
+}
+
+// Key returns the text of a claim, or "" if it is absent, a list or an object.
+func (t Token) Key(name string) string {
+	if t.claims == nil {
+		return ""
+	}
+	c := t.claims.find(name)
+	if c.isList || len(c.values) == 0 {
+		return ""
+	}
+	return c.values[0]
+}
