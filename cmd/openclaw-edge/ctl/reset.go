@@ -10,21 +10,40 @@ import (
 )
 
 type resetCmd struct {
-	keyedArgs
+	Limit string   `arg:"" complete:"limits" help:"Name of a limit or group, as listed by \"openclaw-edge limits\"."`
+	Key   []string `arg:"" optional:"" help:"Bucket key, such as a user ID or an IP address. Give multiple keys as NAME=VALUE: org=acme user=ann."`
+	retryFlags
 	LockoutOnly bool `help:"End the lockout and keep the usage."`
+	All         bool `help:"Reset every key of a limit. Requires the operator token, and changes nothing without --yes."`
+	Yes         bool `help:"With --all, reset the keys instead of counting them."`
 }
 
 func (*resetCmd) Help() string {
 	return `Use it after a successful login, for example. Top-ups, plans and blocks stay. For a group, it resets every limit except those with a global key,
-and prepaid balances: lifetime quotas in which the key has only top-ups.`
+and prepaid balances: lifetime quotas in which the key has only top-ups. --all skips those too. It resets one key after another, so it is not atomic.`
 }
 
 func (*resetCmd) Examples() string {
 	return `openclaw-edge reset per-user alice
-openclaw-edge reset per-user alice --lockout-only`
+openclaw-edge reset per-user alice --lockout-only
+openclaw-edge reset per-user --all --yes`
 }
 
 func (c *resetCmd) Run(s *session) error {
+	switch {
+	case c.All:
+		return c.resetAll(s)
+	case c.Yes:
+		return usageError{errors.New("--yes requires --all")}
+	case len(c.Key) == 0:
+		return usageError{errors.New("specify a key, such as alice, or use --all")}
+	case slices.Equal(c.Key, []string{"*"}):
+		s.warn("* is the name of one key, and not a wildcard; to reset every key, use --all")
+	}
+	return c.resetOne(s)
+}
+
+func (c *resetCmd) resetOne(s *session) error {
 	var params []string
 	done := "reset"
 	if c.LockoutOnly {
@@ -34,7 +53,8 @@ func (c *resetCmd) Run(s *session) error {
 		params, done = []string{"only", "lockout"}, "unlocked"
 	}
 	var got api.Buckets
-	if _, err := c.post(s, "/v1/reset/", &got, params...); err != nil {
+	args := keyedArgs{bucketArgs{c.Limit, c.Key}, c.retryFlags}
+	if _, err := args.post(s, "/v1/reset/", &got, params...); err != nil {
 		return err
 	}
 	for _, b := range got.Limits {

@@ -1,0 +1,191 @@
+package ctl
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/openclaw/edge/node/api"
+)
+
+// resetPlan is what "reset --all" does to one limit. It is also the command's output in JSON.
+type resetPlan struct {
+	Limit   string `json:"limit"`
+	Keys    int    `json:"keys"`    // that have usage or a lockout to clear
+	Prepaid int    `json:"prepaid"` // balances that keep their usage
+	Done    int    `json:"reset"`
+
+	names, places []string // of the parts of each key, such as org and header=X-Org
+	steps         []resetStep
+}
+
+type resetStep struct {
+	key         string // as the export shows it
+	lockoutOnly bool
+}
+
+// resetAll lists the keys with the usage export, and resets them one by one. Strict limits, the audit log and older nodes therefore need
+// nothing new.
+func (c *resetCmd) resetAll(s *session) error {
+	switch {
+	case len(c.Key) > 0:
+		return usageError{errors.New("specify either a key or --all, not both")}
+	case c.IdempotencyKey != nil || c.TTL != "":
+		return usageError{errors.New("--all cannot be combined with --idempotency-key or --ttl")}
+	}
+	plan, err := c.planReset(s)
+	if err != nil {
+		return s.meant(err, c.Limit, s.limitNames)
+	}
+	if c.Yes {
+		if err := plan.execute(s); err != nil {
+			return fmt.Errorf("reset %d of %s, and then failed: %w", plan.Done, Plural(plan.Keys, "key"), err)
+		}
+	}
+	if s.json {
+		return json.NewEncoder(s.out).Encode(plan)
+	}
+	verb, done := "reset", "reset"
+	if c.LockoutOnly {
+		verb, done = "unlock", "unlocked"
+	}
+	if c.Yes {
+		s.say("%s %s of %s", done, Plural(plan.Done, "key"), name(c.Limit))
+	} else {
+		s.say("would %s %s of %s; nothing was changed. To do it, add --yes", verb, Plural(plan.Keys, "key"), name(c.Limit))
+	}
+	if plan.Prepaid > 0 {
+		s.say("skipped %s, whose spent credits would return", Plural(plan.Prepaid, "prepaid balance"))
+	}
+	return nil
+}
+
+func (c *resetCmd) planReset(s *session) (*resetPlan, error) {
+	export, rows, err := fetchUsage(s, url.Values{"limit": {c.Limit}})
+	if err != nil {
+		return nil, err
+	}
+	if export.StrictUnavailable != "" {
+		return nil, fmt.Errorf("the list of keys may be incomplete, so nothing was reset: %s", export.StrictUnavailable)
+	}
+	limit, err := fetchLimit(s, c.Limit)
+	if err != nil {
+		return nil, err
+	}
+	if limit.InFlight {
+		return nil, fmt.Errorf("%s is a concurrency limit, and running calls cannot be reset; settle them, or let their reservations expire", name(c.Limit))
+	}
+	plan := &resetPlan{Limit: c.Limit, names: limit.Keys, places: placesOf(limit.Key)}
+	for _, row := range rows {
+		u := row.used
+		clears := u.Used > 0 && !c.LockoutOnly
+		if clears && isPrepaid(u) {
+			clears = false
+			plan.Prepaid++
+		}
+		if clears || u.LockedForMS > 0 {
+			plan.steps = append(plan.steps, resetStep{key: u.Key, lockoutOnly: !clears})
+		}
+	}
+	plan.Keys = len(plan.steps)
+	return plan, nil
+}
+
+func fetchLimit(s *session, limit string) (api.Limit, error) {
+	var all api.Limits
+	_, body, err := s.call(http.MethodGet, "/v1/limits")
+	if err == nil {
+		err = s.unmarshal(body, &all)
+	}
+	if err != nil {
+		return api.Limit{}, err
+	}
+	i := slices.IndexFunc(all.Limits, func(l api.Limit) bool { return l.Name == limit })
+	if i < 0 {
+		return api.Limit{}, fmt.Errorf("the node has no limit %s", name(limit))
+	}
+	return all.Limits[i], nil
+}
+
+// placesOf returns where a request carries each part of a key such as "org:header=X-Org+path=1".
+func placesOf(key string) []string {
+	places := strings.Split(key, "+")
+	for i, part := range places {
+		if _, place, named := strings.Cut(part, ":"); named {
+			places[i] = place
+		}
+	}
+	return places
+}
+
+// isPrepaid is the rule by which the reset of a group skips a limit.
+func isPrepaid(u *api.Used) bool { return u.Window == "lifetime" && u.Capacity == 0 && u.ToppedUp > 0 }
+
+func (p *resetPlan) execute(s *session) error {
+	var done atomic.Int64
+	stop := s.progress(func() string { return fmt.Sprintf("reset %d of %s", done.Load(), Plural(p.Keys, "key")) })
+	defer stop()
+	for _, step := range p.steps {
+		if err := p.reset(s, step); err != nil {
+			return fmt.Errorf("%s: %w", name(step.key), err)
+		}
+		p.Done = int(done.Add(1))
+	}
+	return nil
+}
+
+// reset resets one key, and checks that the node has read it as the export shows it.
+func (p *resetPlan) reset(s *session, step resetStep) error {
+	route, query := "/v1/reset/"+url.PathEscape(p.Limit), url.Values{}
+	if strings.ContainsAny(step.key, "%?") && slices.ContainsFunc(p.places, isPathPlace) {
+		query = p.spellOut(step.key)
+	} else {
+		route += "/" + url.PathEscape(step.key)
+	}
+	if step.lockoutOnly {
+		query.Set("only", "lockout")
+	}
+	reached, err := resetAt(s, route+"?"+query.Encode())
+	if err == nil && reached != step.key {
+		return errors.New("the node reads this key as " + name(reached))
+	}
+	return err
+}
+
+func isPathPlace(place string) bool { return strings.HasPrefix(place, "path") }
+
+// spellOut returns the parts of a key by name, as a request would spell them. The export shows a URL path decoded, so that the node would
+// take a question mark in it for the start of a query.
+func (p *resetPlan) spellOut(key string) url.Values {
+	query := url.Values{}
+	for i, value := range api.Values(key, len(p.names)) {
+		switch place := p.places[i]; {
+		case strings.Contains(place, ",hash"):
+			value = "sha256:" + value
+		case strings.HasPrefix(place, "ip"):
+			value, _, _ = strings.Cut(value, "/") // the first address of the network
+		case isPathPlace(place):
+			value = strings.NewReplacer("%", "%25", "?", "%3F").Replace(value)
+		}
+		query.Set(p.names[i], value)
+	}
+	return query
+}
+
+// resetAt returns the key that the node has reset.
+func resetAt(s *session, path string) (key string, err error) {
+	var got api.Buckets
+	_, body, err := s.call(http.MethodPost, path)
+	if err == nil {
+		err = s.unmarshal(body, &got)
+	}
+	if err != nil || len(got.Limits) == 0 {
+		return "", err
+	}
+	return got.Limits[0].Key, nil
+}
