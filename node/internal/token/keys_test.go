@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/openclaw/edge/node/config"
-	"github.com/openclaw/edge/node/internal/jwks"
 	"github.com/openclaw/edge/node/internal/tests/issuer"
 )
 
@@ -72,7 +71,7 @@ func TestTheLastGoodKeysSurvive(t *testing.T) {
 			set := issuer.KeySet(next)
 			return append(set, bytes.Repeat([]byte(" "), size-len(set))...)
 		}
-		for name, body := range map[string][]byte{"503": nil, "HTML": []byte("<html>"), "no keys": []byte(`{"keys":[]}`), "too large": padded(jwks.MaxBytes + 1)} {
+		for name, body := range map[string][]byte{"503": nil, "HTML": []byte("<html>"), "no keys": []byte(`{"keys":[]}`), "too large": padded(1<<20 + 1)} {
 			f.issuer.Publish(body)
 			f.sleep(refreshEvery)
 			f.expect(name, f.key.Sign(t, nil), Valid)
@@ -95,7 +94,7 @@ func TestTheLastGoodKeysSurvive(t *testing.T) {
 			t.Errorf("without keys, it has waited: %v; after one attempt it is ready: %v", waited, f.IsReady())
 		}
 
-		f.issuer.Publish(padded(jwks.MaxBytes))
+		f.issuer.Publish(padded(1 << 20))
 		f.sleep(minRefresh)
 		f.expect("the largest key set", next.Sign(t, nil), Valid)
 	})
