@@ -10,9 +10,10 @@ import (
 	"github.com/openclaw/edge/node/internal/token"
 )
 
-// Subject returns r as conditions read it, and lets its keys come from claims. It is for use within this module. tokens may be nil.
-func Subject(r *Request, trusted Proxies, tokens *token.Verifier) match.Attributes {
-	r.trusted, r.tokens, r.isVerified = trusted, tokens, false
+// Subject returns r as conditions read it, and lets its keys come from claims. It is for use within this module. tokens is a verifier, or nil.
+func Subject(r *Request, trusted Proxies, tokens any) match.Attributes {
+	r.trusted, r.isVerified = trusted, false
+	r.tokens, _ = tokens.(*token.Verifier)
 	return subject{r}
 }
 

@@ -64,8 +64,8 @@ type Config struct {
 	Address       string // that gRPC listens on
 	LegacyHeaders bool   // X-RateLimit-Limit, -Remaining and -Reset too
 	Logger        *slog.Logger
-	Audit         *audit.Log      // for negative hits over gRPC; nil: there is no audit log
-	Tokens        *token.Verifier // nil: limits that use claims are unsupported
+	Audit         *audit.Log // for negative hits over gRPC; nil: there is no audit log
+	Tokens        any        // for use within this module; nil: limits that use claims are unsupported
 }
 
 // maxDescriptors bounds one request. Envoy sends as many as its route has actions for.
@@ -145,7 +145,8 @@ func (e *Service) decide(ctx context.Context, q *ratelimitv3.RateLimitRequest, c
 		p.result, p.limits = &takes[i], set.Named(p.rule.Limit)
 		if slices.ContainsFunc(p.limits, usesClaims) {
 			if tokens == nil {
-				tokens = &tokenState{verifier: e.Tokens}
+				verifier, _ := e.Tokens.(*token.Verifier)
+				tokens = &tokenState{verifier: verifier}
 			}
 			p.tokens = tokens
 		}

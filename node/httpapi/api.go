@@ -18,7 +18,6 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/audit"
 	"github.com/openclaw/edge/node/internal/decision"
-	"github.com/openclaw/edge/node/internal/token"
 	"github.com/openclaw/edge/node/internal/waiting"
 	"github.com/openclaw/edge/node/limit"
 	"github.com/openclaw/edge/node/limiter"
@@ -61,7 +60,7 @@ type Config struct {
 	Accounts       *account.Service // nil: writes to customers stay in memory
 	Waits          any              // for use within this module; nil: there are no queues
 	Denials        any              // for use within this module; nil: there is no denial log
-	Tokens         *token.Verifier  // nil: limits that use claims are unsupported
+	Tokens         any              // for use within this module; nil: limits that use claims are unsupported
 	Gate           *access.Gate
 	TrustedProxies []netip.Prefix // whose X-Forwarded-For tells /v1/check the client's address
 	LegacyHeaders  bool           // X-RateLimit-Limit, -Remaining and -Reset too

@@ -8,12 +8,14 @@ import (
 	"github.com/openclaw/edge/node/caller"
 	"github.com/openclaw/edge/node/internal/forwarded"
 	"github.com/openclaw/edge/node/internal/inbound"
+	"github.com/openclaw/edge/node/internal/token"
 )
 
 var requestHeader = http.CanonicalHeaderKey(api.HeaderRequest)
 
 func (s *API) trust() inbound.Trust {
-	return inbound.Trust{Proxies: s.TrustedProxies, Tokens: s.Tokens}
+	tokens, _ := s.Tokens.(*token.Verifier)
+	return inbound.Trust{Proxies: s.TrustedProxies, Tokens: tokens}
 }
 
 // describe applies api.HeaderRequest to a take that has its name and its key, but no parameters yet. If the limits need attributes that the
