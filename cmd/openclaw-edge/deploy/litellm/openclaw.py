@@ -53,7 +53,8 @@ LONGEST_KEY = 1024  # bytes; a much longer URL would look like a failure of the 
 MOST = 10**12  # the largest amount that is sent to a node
 PRICES = ("input_cost_per_token", "output_cost_per_token")
 # The models in LiteLLM's price list. It loads callbacks first, and then adds the models of its config, with a price of 0.
-LISTED = frozenset(getattr(sys.modules["litellm"], "model_cost", ()))
+PRICE_LIST = getattr(sys.modules["litellm"], "model_cost", None)
+LISTED = frozenset(PRICE_LIST if isinstance(PRICE_LIST, Mapping) else ())
 METADATA = ("litellm_metadata", "metadata")  # the route decides which of these LiteLLM uses
 PASS_THROUGH = "pass_through_endpoint"
 PASSING = (PASS_THROUGH, "allm_passthrough_route")
