@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,16 @@ func (n *Node) canBeSpared(ctx context.Context) bool {
 	}
 	asking.Wait()
 	return int(running.Load()) > len(missing)+int(silent.Load())
+}
+
+// logStaying says why a node that cannot be spared remains a member. reachable counts the node itself. The last node of a shutdown has
+// nobody to warn about; if it is only cut off, the others report it as missing.
+func logStaying(log *slog.Logger, reachable int) {
+	if reachable <= 1 {
+		log.Info("stopping without leaving the cluster: no other member is reachable")
+		return
+	}
+	log.Warn("stopping without leaving the cluster: another member is unreachable, and the remaining nodes would lose their majority")
 }
 
 // answerIsStopping responds with one byte if this node is stopping, and otherwise with none.
