@@ -159,7 +159,8 @@ func (r *reader) keyPart(k *keySchema, path string) string {
 	if k.Path.set && !k.Path.good {
 		return ""
 	}
-	if k.Hash.value && !k.Header.set && !k.Query.set && !k.Cookie.set && !k.Claim.set {
+	isHashable := k.Header.set || k.Query.set || k.Cookie.set || k.Claim.set
+	if k.Hash.value && !isHashable {
 		r.fail(k.Hash.pos, "%s.hash: applies only to a header, query parameter, cookie or claim; remove it", path)
 	}
 	if k.Lowercase.value && !k.IP.value && !k.Host.value && !k.Global.value { // these keys have no upper-case letters
