@@ -69,7 +69,8 @@ func addChain(reached map[string]string, chain []string) string {
 func (s *Set) chainOf(d *Definition) (chain []string, reason string) {
 	for chain = []string{d.Name}; d.Then != ""; d = s.Find(d.Then) {
 		cycle := slices.Contains(chain, d.Then)
-		if chain = append(chain, d.Then); cycle {
+		chain = append(chain, d.Then)
+		if cycle {
 			return nil, strings.Join(chain, " -> ") + " is a cycle; remove `then` from the quota that is spent last"
 		}
 	}

@@ -70,7 +70,8 @@ func (f conditionFormat) encode(conditions []Condition) []byte {
 		for _, h := range all {
 			e.EncodeArrayLen(f.namedLen)
 			e.EncodeString(h.Name)
-			if list(h.Values); f != basicConditions {
+			list(h.Values)
+			if f != basicConditions {
 				list(h.Expressions)
 			}
 		}
@@ -81,7 +82,8 @@ func (f conditionFormat) encode(conditions []Condition) []byte {
 		list(c.Methods)
 		list(c.Hosts)
 		list(c.Paths)
-		if named(c.Headers); f != basicConditions {
+		named(c.Headers)
+		if f != basicConditions {
 			list(c.HostExpressions)
 			list(c.PathExpressions)
 			named(c.Query)

@@ -84,7 +84,8 @@ func TestAChargeGoesIntoDebt(t *testing.T) {
 	tr := terms(100*Token, rate(t, "10"))
 	b := NewBucket(0)
 	for i, want := range []Milli{20, -60, -140} {
-		if b.Charge(tr, 0, 80*Token, SlotID{7, 1}); b.Level(tr) != want*Token {
+		b.Charge(tr, 0, 80*Token, SlotID{7, 1})
+		if b.Level(tr) != want*Token {
 			t.Errorf("charge %d: level %d, want %d", i, b.Level(tr)/Token, want)
 		}
 	}

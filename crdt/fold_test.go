@@ -58,7 +58,8 @@ func TestQuotaStaysSmallForAnyNumberOfRuns(t *testing.T) {
 		}
 		h.restore(b, i)
 		h.want(t, "after an old copy", 2*runs*Token, runs*Token)
-		if b.Join(&h.Bucket); !equal(&b, &h.Bucket) || !roundTrips(t, &b) {
+		b.Join(&h.Bucket)
+		if !equal(&b, &h.Bucket) || !roundTrips(t, &b) {
 			t.Fatalf("old copy %d became %+v, want %+v", i, b, h.Bucket)
 		}
 	}
@@ -83,7 +84,8 @@ func TestOversizedBucketOpensWholeAndShrinks(t *testing.T) {
 		t.Fatal("the decoded bucket differs")
 	}
 	h.compactFully()
-	if h.Join(&entries[0].Bucket); len(h.slots) > 8 {
+	h.Join(&entries[0].Bucket)
+	if len(h.slots) > 8 {
 		t.Fatalf("%d slots are left", len(h.slots))
 	}
 	h.want(t, "compacted", (runs+1)*Token, 0)

@@ -73,7 +73,8 @@ func TestCompactionKeepsNotes(t *testing.T) {
 		quota.Regenerate(&newQuotaCopy(1).quota, recordedAt)
 		lock.Regenerate(locks, recordedAt)
 	}
-	if aside.Regenerate(&Definition{}, recordedAt); len(aside.slots) > 0 || aside.Used() != 4*Token {
+	aside.Regenerate(&Definition{}, recordedAt)
+	if len(aside.slots) > 0 || aside.Used() != 4*Token {
 		t.Errorf("the bucket that was set aside is %+v, want its usage without slots", aside)
 	}
 }

@@ -29,7 +29,8 @@ func TestLockoutIsKeptUntilTheTimeToRetry(t *testing.T) {
 	}
 	b := a.Clone()
 	b.EndWait()
-	if a.Join(&b); a.EndWait() {
+	a.Join(&b)
+	if a.EndWait() {
 		t.Error("the end of the wait is lost in a merge")
 	}
 	a.NoteRetry(d, 0, time.Second)

@@ -42,7 +42,8 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	origin, again := b.originOf(backup)
 	if b.HasHistoryOf(backup) {
 		next := b.Clone()
-		if next.Join(backup); owed.Ended == 0 || next.Used() <= b.Used() {
+		next.Join(backup)
+		if owed.Ended == 0 || next.Used() <= b.Used() {
 			return *backup
 		}
 		less := min(owed.Ended, next.Used()-b.Used())
@@ -66,7 +67,8 @@ func (b *Bucket) RestoredLess(backup *Bucket, made time.Time, owed Owed) Bucket 
 	next.raiseNote(origin, removedSerial, max(0, -used)+max(0, estimates))
 	next.raiseNote(origin, toppedUpSerial, toppedUp)
 	used = max(used, -b.Used()) // both clusters may have cleared the same usage, and a surplus would pay for later takes
-	if used += owed.Open; again {
+	used += owed.Open
+	if again {
 		used -= owed.Known
 	}
 

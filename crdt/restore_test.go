@@ -65,17 +65,20 @@ func TestRestoresAddEachOriginOnce(t *testing.T) {
 		clusters := []*quotaCopy{newQuotaCopy(1000), newQuotaCopy(2000), newQuotaCopy(3000)}
 		live, backups, latest := clusters[0], make([][]Bucket, 3), make([]int, 3)
 		for i, c := range clusters {
-			if backups[i] = []Bucket{{}}; i > 0 || r.IntN(2) == 0 {
+			backups[i] = []Bucket{{}}
+			if i > 0 || r.IntN(2) == 0 {
 				c.charge(Token)
 			}
 		}
 		for range 60 {
 			i := r.IntN(len(clusters))
-			if clusters[i].change(r); len(clusters[i].Slots()) == 0 {
+			clusters[i].change(r)
+			if len(clusters[i].Slots()) == 0 {
 				clusters[i].Bucket = Bucket{Gen: live.quota.First} // a key without a bucket has no generations
 				continue
 			}
-			if backups[i] = append(backups[i], clusters[i].Clone()); r.IntN(2) == 0 {
+			backups[i] = append(backups[i], clusters[i].Clone())
+			if r.IntN(2) == 0 {
 				continue
 			}
 			j, used, toppedUp := 1+r.IntN(len(backups[i])-1), live.Used(), live.ToppedUp()
@@ -131,7 +134,8 @@ func TestARestoreIntoAnEmptyClusterKeepsTheLastReset(t *testing.T) {
 	lost.charge(70 * Token)
 	lost.NoteReset(12345)
 	lost.Regenerate(&lost.quota, 0)
-	if live.restore(lost.Bucket, 1); live.ResetAt() != 12345 {
+	live.restore(lost.Bucket, 1)
+	if live.ResetAt() != 12345 {
 		t.Errorf("the last reset is at %d, want 12345", live.ResetAt())
 	}
 }

@@ -147,7 +147,8 @@ func (d *Definition) setText(text string) {
 	}
 	read.Later = strings.Join(rest, " ")
 	asWritten := read.Window.fixed() == d.Window && read.text() == text
-	if d.Later = text; asWritten && read.warnsInOrder() && (d.Rate == Rate{} || read.Window == NoWindow) {
+	d.Later = text
+	if asWritten && read.warnsInOrder() && (d.Rate == Rate{} || read.Window == NoWindow) {
 		*d = read
 	}
 }

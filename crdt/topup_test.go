@@ -38,7 +38,8 @@ func TestTopUpsCountOnceAndForOneWindow(t *testing.T) {
 				bought += n
 			case 1:
 				nodes[i].Advance(&day, 0)
-				if exchange(); !nodes[i].Regenerate(&day, 0) { // on all at once, as nothing decides which node does it
+				exchange()
+				if !nodes[i].Regenerate(&day, 0) { // on all at once, as nothing decides which node does it
 					t.Fatal("no more generations")
 				}
 				nodes[(i+1)%3].Regenerate(&day, 0)
@@ -85,7 +86,8 @@ func TestTakingBackADoubleRefund(t *testing.T) {
 		if discard && (!a.Discard() || a.Discard()) {
 			t.Error("the surplus was not discarded once")
 		}
-		if a.TakeBack(d, 0, 60*Token, SlotID{1, 1}, Discards{}); a.Used() != 10*Token {
+		a.TakeBack(d, 0, 60*Token, SlotID{1, 1}, Discards{})
+		if a.Used() != 10*Token {
 			t.Errorf("discarded %v: %d used", discard, a.Used())
 		}
 	}
@@ -99,7 +101,8 @@ func TestAnEarlierSurplusDoesNotPayForADoubleRefund(t *testing.T) {
 	a.Charge(d, 0, 70*Token, SlotID{1, 1})
 	before := a.Discards()
 	creditTwice(d, &a, 20*Token, 3)
-	if a.TakeBack(d, 0, 20*Token, SlotID{1, 1}, before); a.Used() != 50*Token {
+	a.TakeBack(d, 0, 20*Token, SlotID{1, 1}, before)
+	if a.Used() != 50*Token {
 		t.Errorf("%d used, want 50 tokens", a.Used()/Token)
 	}
 }
@@ -113,7 +116,8 @@ func TestAnEarlierSurplusDoesNotPayForASecondDoubleRefund(t *testing.T) {
 	before := a.Discards()
 	creditTwice(d, &a, 40*Token, 3)
 	a.TakeBack(d, 0, 20*Token, SlotID{1, 1}, before)
-	if a.TakeBack(d, 0, 20*Token, SlotID{1, 1}, before); a.Used() != 20*Token {
+	a.TakeBack(d, 0, 20*Token, SlotID{1, 1}, before)
+	if a.Used() != 20*Token {
 		t.Errorf("%d used, want 20 tokens", a.Used()/Token)
 	}
 }

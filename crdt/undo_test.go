@@ -18,7 +18,8 @@ func TestUndoLeavesTheBucketAsItWas(t *testing.T) {
 		if !took(&b, d, 3*second, Token, id) {
 			t.Fatal(name)
 		}
-		if b.Undo(Token, want.Touched); !equal(&b, &want) {
+		b.Undo(Token, want.Touched)
+		if !equal(&b, &want) {
 			t.Errorf("%s: %+v became %+v", name, want, b)
 		}
 		if !took(&b, d, 3*second, Token, id) || b.Used() != want.Used()+Token {
@@ -30,7 +31,8 @@ func TestUndoLeavesTheBucketAsItWas(t *testing.T) {
 func TestAChargeRefillsTheBucketFirst(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	b := *used(d, 0, 4*Token, 1)
-	if b.Charge(d, 3*second, 5*Token, SlotID{1, 1}); b.Mark != 3*second || b.Level(d) != 4*Token {
+	b.Charge(d, 3*second, 5*Token, SlotID{1, 1})
+	if b.Mark != 3*second || b.Level(d) != 4*Token {
 		t.Errorf("%d left at %d", b.Level(d), b.Mark)
 	}
 }
@@ -54,7 +56,8 @@ func TestARefillLowersNoBucket(t *testing.T) {
 	d := terms(10*Token, rate(t, "1"))
 	b := *used(d, 0, 4*Token, 1)
 	b.Raise(SlotID{2, 1}, int64(7*Token), 0)
-	if b.Advance(d, 9*second); b.Filled != 0 {
+	b.Advance(d, 9*second)
+	if b.Filled != 0 {
 		t.Errorf("%d has come back", b.Filled)
 	}
 }

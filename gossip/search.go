@@ -58,7 +58,8 @@ func (s *search) noteAnswer(a netip.AddrPort) {
 func (s *search) setSeeds(seeds []seed, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.seeds = seeds; s.began.IsZero() {
+	s.seeds = seeds
+	if s.began.IsZero() {
 		s.began, s.isSelf = time.Now(), map[netip.AddrPort]bool{}
 	}
 	unlisted := func(a netip.AddrPort) bool {

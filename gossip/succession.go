@@ -27,7 +27,8 @@ func (r *runner) ownRuns(saved savedRoster) []uint64 {
 		if e.State != Joined {
 			continue
 		}
-		if joined = append(joined, e); !announced {
+		joined = append(joined, e)
+		if !announced {
 			unannounced = append(unannounced, e)
 		}
 	}

@@ -46,7 +46,8 @@ func (n *Node) sendEntry(ctx context.Context, to gossip.Member, entry []byte) er
 			}
 		})
 	}
-	if relays.Wait(); !confirmed.Load() {
+	relays.Wait()
+	if !confirmed.Load() {
 		return errNoRelay
 	}
 	return nil

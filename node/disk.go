@@ -81,7 +81,8 @@ func (n *Node) writeFiles(ctx context.Context) {
 		if wake == nil || time.Since(synced) >= syncEvery {
 			write, synced = datafile.WriteSynced, time.Now()
 		}
-		if wake = n.disk.wake; !n.saveFiles(write) {
+		wake = n.disk.wake
+		if !n.saveFiles(write) {
 			wake = nil // the next tick tries again
 		}
 	}

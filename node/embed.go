@@ -78,7 +78,8 @@ func (m *embeddedMiddleware) take(r *http.Request, answer http.Header, key strin
 	if err := res.Err(); err != nil {
 		return "", nil, err
 	}
-	if headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders}); !res.Allowed {
+	headers.Set(answer, &res, headers.Options{Legacy: m.node.cfg.LegacyHeaders})
+	if !res.Allowed {
 		return res.Tightest().Limit.Name, nil, nil
 	}
 	if (m.Count != nil || m.refundable) && !res.Skipped() && !slices.ContainsFunc(res.Asks(), func(a limiter.Ask) bool { return a.Backup }) {

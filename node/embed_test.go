@@ -141,7 +141,8 @@ groups: {api: [daily, each]}
 				for range 3 {
 					r, w := httptest.NewRequest("POST", "/", nil), httptest.NewRecorder()
 					r.Header.Set("X-Org", org)
-					if r.Header.Set("X-User-ID", it.user); it.user != "" && it.Key != nil {
+					r.Header.Set("X-User-ID", it.user)
+					if it.user != "" && it.Key != nil {
 						r.Header.Set("X-User-ID", it.user+org)
 					}
 					h.ServeHTTP(w, r)

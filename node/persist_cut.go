@@ -39,7 +39,8 @@ func (n *Node) packCut(ctx context.Context, g *replica.Segments, which []int, em
 			return emit(segment, batch)
 		}
 		before, held := last[kindOf[segment]]
-		if last[kindOf[segment]] = (heldBatch{segment, slices.Clone(batch)}); held {
+		last[kindOf[segment]] = (heldBatch{segment, slices.Clone(batch)})
+		if held {
 			return emit(before.segment, before.data)
 		}
 		return nil

@@ -18,7 +18,8 @@ func TestDeprecatedSegmentRoundTrips(t *testing.T) {
 	if err != nil || !got.Time.Equal(want.Time) {
 		t.Fatal("the time is lost: ", err)
 	}
-	if got.Time = want.Time; !reflect.DeepEqual(got, want) {
+	got.Time = want.Time
+	if !reflect.DeepEqual(got, want) {
 		t.Error("the decoded segment differs")
 	}
 	if _, err := DecodeSegment(stored[1:]); !errors.Is(err, ErrDamaged) || errors.Is(err, ErrNewer) {

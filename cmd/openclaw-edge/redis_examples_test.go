@@ -337,7 +337,8 @@ func asker(t *testing.T, cmd *exec.Cmd) example {
 	}()
 	t.Cleanup(func() {
 		out.Close()
-		if child.Kill(); t.Failed() {
+		child.Kill()
+		if t.Failed() {
 			t.Logf("%s", &log)
 		}
 	})

@@ -16,7 +16,8 @@ func TestTheGreetingHasAnAddressToCall(t *testing.T) {
 		"10.0.0.1:8080": "http://10.0.0.1:8080/v1/take/", "[::1]:8080": "http://[::1]:8080/v1/take/",
 	} {
 		var out bytes.Buffer
-		if greet(&out, &c, config.Addresses{HTTP: bound, Metrics: bound}); !strings.Contains(out.String(), want) || strings.Contains(out.String(), "[::]") {
+		greet(&out, &c, config.Addresses{HTTP: bound, Metrics: bound})
+		if !strings.Contains(out.String(), want) || strings.Contains(out.String(), "[::]") {
 			t.Errorf("%s: %s", bound, &out)
 		}
 	}
@@ -28,7 +29,8 @@ func TestTheGreetingHasAKeyOfItsLimit(t *testing.T) {
 		c := config.Default()
 		c.Limits = c.Limits[i:]
 		var out bytes.Buffer
-		if greet(&out, &c, config.Addresses{HTTP: "127.0.0.1:8080"}); !strings.HasSuffix(out.String(), want) {
+		greet(&out, &c, config.Addresses{HTTP: "127.0.0.1:8080"})
+		if !strings.HasSuffix(out.String(), want) {
 			t.Errorf("%s, want %s", &out, want)
 		}
 	}

@@ -238,11 +238,13 @@ func TestAPackerForgetsWhatItTook(t *testing.T) {
 	var vote, anonymous, none Rating
 	vote.Vote(1, 1, 7<<crdt.StampBits)
 	anonymous.Add(crdt.SlotID{Writer: 1}, 1, 0)
-	if p.Add("none", &none, 1000); len(p.Take(nil)) > 0 {
+	p.Add("none", &none, 1000)
+	if len(p.Take(nil)) > 0 {
 		t.Error("a rating without votes is packed")
 	}
 	for range 2 {
-		if p.Add("a", &anonymous, 0); p.Add("b", &vote, 0) {
+		p.Add("a", &anonymous, 0)
+		if p.Add("b", &vote, 0) {
 			t.Error("a batch takes more than it may")
 		}
 		if _, err := unpack(p.Take(nil)); err != nil {

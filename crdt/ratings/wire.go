@@ -98,7 +98,8 @@ func Each(batch []byte, each func(*Entry)) error {
 	r.base = r.Uint(crdt.MaxMillis)
 	r.LoadWriters()
 	for r.More() {
-		if r.next(); r.Err() == nil {
+		r.next()
+		if r.Err() == nil {
 			each(&r.entry)
 		}
 	}

@@ -201,7 +201,8 @@ func TestAChangeOfAReservationIsTold(t *testing.T) {
 	if !b.Join(a) || b.Join(a) {
 		t.Error("a settlement is news once")
 	}
-	if b.Apply(8, 5); !a.Join(b) || a.Join(b) {
+	b.Apply(8, 5)
+	if !a.Join(b) || a.Join(b) {
 		t.Error("so is what another writer has moved")
 	}
 	bare := &Reservation{ID: a.ID}
@@ -209,7 +210,8 @@ func TestAChangeOfAReservationIsTold(t *testing.T) {
 		t.Error("so is the estimate")
 	}
 	var p Packer
-	if p.Add(&Reservation{}, 1000); len(p.Take(nil)) > 0 {
+	p.Add(&Reservation{}, 1000)
+	if len(p.Take(nil)) > 0 {
 		t.Error("a reservation of which nothing is known is packed")
 	}
 }

@@ -72,7 +72,8 @@ func (r *Reservation) JoinSplit(o *Split) bool {
 		share := &merged.Shares[i]
 		*share = Share{Limit: share.Limit}
 		for _, s := range []*Split{own, o} {
-			if share.Reserved = max(share.Reserved, s.Of(share.Limit).Reserved); s.Version == merged.Version {
+			share.Reserved = max(share.Reserved, s.Of(share.Limit).Reserved)
+			if s.Version == merged.Version {
 				share.Used = max(share.Used, s.Of(share.Limit).Used)
 			}
 		}

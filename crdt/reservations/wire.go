@@ -176,7 +176,8 @@ func (r *reader) reservation() *Reservation {
 		}
 		out.account.Raise(crdt.SlotID{Writer: w}, p, n)
 	}
-	if out.readZero(); hasTags {
+	out.readZero()
+	if hasTags {
 		r.tags(out)
 	}
 	return out

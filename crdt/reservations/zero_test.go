@@ -27,7 +27,8 @@ func TestAnEstimateOfZeroIsWrittenAsOlderNodesRequire(t *testing.T) {
 func TestEstimatesOfZeroAndOneConverge(t *testing.T) {
 	a, b := reservation(1, 0, 7), reservation(1, 1, 8)
 	a.Join(clone(b))
-	if b.Join(reservation(1, 0, 7)); !same(a, b) || a.Cost != 0 || a.Join(b) || b.Join(a) {
+	b.Join(reservation(1, 0, 7))
+	if !same(a, b) || a.Cost != 0 || a.Join(b) || b.Join(a) {
 		t.Errorf("%+v and %+v", a, b)
 	}
 }

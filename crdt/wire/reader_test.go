@@ -59,7 +59,8 @@ func TestIntegersHaveOneForm(t *testing.T) {
 					t.Errorf("%x as unsigned %d: %v, %v", form, v, got, r.err)
 				}
 				r = NewReader(form[:len(form)-1])
-				if r.Int(most); r.err == nil {
+				r.Int(most)
+				if r.err == nil {
 					t.Errorf("%x cut short is read", form)
 				}
 			}
@@ -85,7 +86,8 @@ func TestLengthsHaveOneForm(t *testing.T) {
 				t.Errorf("%s of %d: %d, %v", name, n, got, r.err)
 			}
 			r = NewReader(c.own)
-			if c.read(&r, n-1); r.err == nil {
+			c.read(&r, n-1)
+			if r.err == nil {
 				t.Errorf("%s of %d passes a bound of %d", name, n, n-1)
 			}
 		}
@@ -96,7 +98,8 @@ func TestLengthsHaveOneForm(t *testing.T) {
 		"\xd9\x1f" + long[:31]: text, "\xda\x00\xff" + long: text, "\xc5\x00\xff" + long: bin, "\xc6\x00\x00\x00\xff" + long: bin,
 	} {
 		r := NewReader([]byte(form))
-		if read(&r, 1<<20); r.err == nil {
+		read(&r, 1<<20)
+		if r.err == nil {
 			t.Errorf("%x is read", form[:3])
 		}
 	}
@@ -120,7 +123,8 @@ func TestOtherTypesAreRefused(t *testing.T) {
 			if (r.Err() == nil) != fits {
 				t.Errorf("%x is read as %s: %v", b, name, r.Err())
 			}
-			if r.Fail("late"); r.Err().Error() == "late" != fits {
+			r.Fail("late")
+			if r.Err().Error() == "late" != fits {
 				t.Errorf("%x as %s: the first error does not stay, but %v", b, name, r.Err())
 			}
 		}

@@ -54,7 +54,8 @@ func TestAMissedRejoinDoesNotUndoAnEviction(t *testing.T) {
 	nodes[2].MergeRoster(c.now, a.Roster())
 	a.MergeRoster(c.now, nodes[2].Roster())
 	a.Evict(c.now, "b", c.now)
-	if b.MergeRoster(c.now, a.Roster()); b.View().Rejoins != 1 {
+	b.MergeRoster(c.now, a.Roster())
+	if b.View().Rejoins != 1 {
 		t.Error("b returns with its vote")
 	}
 }

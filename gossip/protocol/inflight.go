@@ -77,7 +77,8 @@ func (p *peer) acknowledged(h *head, arrived, now time.Time) {
 	if delivered {
 		p.losses = 0
 	} else if lost { // or refused, which may go on for long
-		if p.losses++; p.losses > maxLosses {
+		p.losses++
+		if p.losses > maxLosses {
 			p.pausedUntil = now.Add(min(maxStreamTime, p.interval<<min(p.losses-maxLosses, 8)))
 		}
 	}

@@ -92,7 +92,8 @@ func New(cfg Config, now time.Time, saved []Entry) *Node {
 
 // Tick sends what is due. It is called once in each RoundRegion.
 func (n *Node) Tick(now time.Time) {
-	if n.now = now; n.err != nil {
+	n.now = now
+	if n.err != nil {
 		return
 	}
 	n.drain()

@@ -44,7 +44,8 @@ func TestBadFramesAreCountedAndHarmless(t *testing.T) {
 			if a.dropped[reason] != 1 || len(a.dropped) != 1 {
 				t.Errorf("%s: counted %v", reason, a.dropped)
 			}
-			if c.run(100 * time.Millisecond); len(a.View().Members) != 2 || a.member("b").ProvenAt.Before(proven) {
+			c.run(100 * time.Millisecond)
+			if len(a.View().Members) != 2 || a.member("b").ProvenAt.Before(proven) {
 				t.Errorf("%s: %+v", reason, a.View().Members)
 			}
 		}

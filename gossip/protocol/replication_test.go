@@ -67,7 +67,8 @@ func TestFirstSyncWaitsBrieflyForTheVersion(t *testing.T) {
 		c.setup = func(cfg *Config) { cfg.Announced = func(Entry) int { return announced } }
 		c.grow(1)
 		late := c.start("b")
-		if c.run(versionPatience / 2); late.View().Phase == Synced {
+		c.run(versionPatience / 2)
+		if late.View().Phase == Synced {
 			t.Error("synced before its version is known")
 		}
 		announced = version
@@ -98,7 +99,8 @@ func TestSomeLossDelaysLittle(t *testing.T) {
 			most = max(most, c.equal(2*time.Second))
 			c.run(100 * time.Millisecond)
 		}
-		if t.Log(most); most > 500*time.Millisecond {
+		t.Log(most)
+		if most > 500*time.Millisecond {
 			t.Errorf("a change waited %v", most)
 		}
 	})

@@ -68,7 +68,8 @@ func play(t *testing.T, script string) string {
 		said := map[string]int{}
 		for _, line := range c.lines {
 			text := line[11:]
-			if said[text]++; said[text] < maxRepeats {
+			said[text]++
+			if said[text] < maxRepeats {
 				out.WriteString(strings.TrimRight(line, " ") + "\n")
 			} else if said[text] == maxRepeats {
 				out.WriteString(line + "   (and so on)\n")
@@ -98,7 +99,8 @@ func (c *cluster) do(words []string) bool {
 	switch n := node(0); {
 	case words[0] == "start":
 		for _, name := range words[1:] {
-			if c.start(name); len(words) > 2 {
+			c.start(name)
+			if len(words) > 2 {
 				c.run(3 * time.Second)
 			}
 		}

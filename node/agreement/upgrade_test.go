@@ -77,12 +77,14 @@ func TestATaggedFileWaitsForOlderMembers(t *testing.T) {
 	if m.ForPeer(crdt.TaggedSince) != nil {
 		t.Error("the file is sent to upgraded peers")
 	}
-	if m.Follow(cluster); m.inForce != cluster {
+	m.Follow(cluster)
+	if m.inForce != cluster {
 		t.Error("the cluster's limits are not in force")
 	}
 	m.view.Members[0] = newPeer
 	m.Changed()
-	if m.reviewMembers(); m.ForPeer(crdt.TaggedSince) != file || !m.Changed() {
+	m.reviewMembers()
+	if m.ForPeer(crdt.TaggedSince) != file || !m.Changed() {
 		t.Error("the file is not published after the upgrade")
 	}
 }
@@ -92,11 +94,13 @@ func TestATaggedFileWaitsBrieflyForSilentMembers(t *testing.T) {
 	m := start(file, silentPeer)
 	m.Follow(setWith(t, 1, 1))
 	for range maxReviews {
-		if m.reviewMembers(); m.inForce != file || m.ForPeer(crdt.TaggedSince) != nil {
+		m.reviewMembers()
+		if m.inForce != file || m.ForPeer(crdt.TaggedSince) != nil {
 			t.Fatal("the file was replaced or published")
 		}
 	}
-	if m.reviewMembers(); m.ForPeer(crdt.TaggedSince) != file {
+	m.reviewMembers()
+	if m.ForPeer(crdt.TaggedSince) != file {
 		t.Error("the file is not published")
 	}
 }
@@ -127,7 +131,8 @@ func TestAMemberOfUnknownVersionIsNotOlder(t *testing.T) {
 			return m
 		}
 		m := joining(setWith(t, 2, 10))
-		if m.Follow(setWith(t, 1, 1)); !m.inForce.Tagged() {
+		m.Follow(setWith(t, 1, 1))
+		if !m.inForce.Tagged() {
 			t.Error("a starting node gave up its file")
 		}
 		if err := joining(setWith(t, 1, 1)).Replace(setWith(t, 2, 10).Limits, 2, false); err != nil {
@@ -163,14 +168,17 @@ func TestANewSettingNeedsMembersThatEnforceIt(t *testing.T) {
 func TestAFileWithANewSettingWaitsInATaggedCluster(t *testing.T) {
 	file, cluster := escalating(t, 2), setWith(t, 1, 10)
 	m := start(file, newPeer)
-	if m.reviewMembers(); m.ForPeer(4) != nil {
+	m.reviewMembers()
+	if m.ForPeer(4) != nil {
 		t.Error("the file is sent to upgraded peers")
 	}
-	if m.Follow(cluster); m.inForce != cluster || m.ForPeer(3) != cluster {
+	m.Follow(cluster)
+	if m.inForce != cluster || m.ForPeer(3) != cluster {
 		t.Error("the cluster's limits are not in force, or are not passed on")
 	}
 	m.view.Members[0].Version = 4
-	if m.reviewMembers(); m.ForPeer(4) != file {
+	m.reviewMembers()
+	if m.ForPeer(4) != file {
 		t.Error("the file is not published after the upgrade")
 	}
 }
@@ -180,7 +188,8 @@ func TestARejectedReloadDoesNotPublishAWithheldFile(t *testing.T) {
 	if err := m.Replace(setWith(t, 1, 1).Limits, 1, false); err == nil {
 		t.Fatal("a lower version was accepted")
 	}
-	if m.reviewMembers(); m.ForPeer(4) != nil {
+	m.reviewMembers()
+	if m.ForPeer(4) != nil {
 		t.Error("the file is sent to upgraded peers")
 	}
 }

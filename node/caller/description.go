@@ -36,7 +36,8 @@ func (d *description) parseOrdinary(text string) bool {
 			case c == '=' && equals < 0:
 				equals = end
 			case c == '%' || c == '+':
-				if escaped = true; equals < 0 {
+				escaped = true
+				if equals < 0 {
 					return false
 				}
 			case c == ';':
@@ -49,7 +50,8 @@ func (d *description) parseOrdinary(text string) bool {
 		name, value := text[:equals], text[equals+1:end]
 		if escaped {
 			start := decoded.Len()
-			if decoded.Grow(len(text) - equals); !writeDecoded(&decoded, value) {
+			decoded.Grow(len(text) - equals)
+			if !writeDecoded(&decoded, value) {
 				return false
 			}
 			value = decoded.String()[start:]

@@ -51,7 +51,8 @@ func Explain(cfg config.Config, name string, r *Request) ([]Explanation, error) 
 		if d.PlanEntry {
 			continue
 		}
-		if names = append(append(names, d.Name), d.Groups...); name != "" && name != d.Name && !slices.Contains(d.Groups, name) {
+		names = append(append(names, d.Name), d.Groups...)
+		if name != "" && name != d.Name && !slices.Contains(d.Groups, name) {
 			continue
 		}
 		rule := match.Compile(d)

@@ -65,7 +65,8 @@ func (b *backlog) round() bool {
 			err = next.attempt()
 			b.mu.Lock()
 		}
-		if b.jobs = b.jobs[1:]; isTemporary(err) {
+		b.jobs = b.jobs[1:]
+		if isTemporary(err) {
 			b.jobs = append(b.jobs, next)
 		} else if err != nil {
 			b.giveUp(err)
@@ -80,7 +81,8 @@ func (b *backlog) round() bool {
 
 // giveUp logs at most every ten seconds. Caller holds mu.
 func (b *backlog) giveUp(err error) {
-	if b.lost++; time.Since(b.logged) >= 10*time.Second {
+	b.lost++
+	if time.Since(b.logged) >= 10*time.Second {
 		b.logged = time.Now()
 		b.logger.Error("gave up on a refund, settlement or charge", "total", b.lost, "err", err)
 	}

@@ -36,7 +36,8 @@ func TestShortDeadlinesSkipAHungNodeUntilItRecovers(t *testing.T) {
 		var recovered atomic.Bool
 		var last atomic.Value
 		c := twoNodes(t, func(r *http.Request) (*http.Response, error) {
-			if last.Store(r.URL.Host); r.URL.Host == "a" && !recovered.Load() {
+			last.Store(r.URL.Host)
+			if r.URL.Host == "a" && !recovered.Load() {
 				return hangs(r)
 			}
 			return answer(200, yes), nil
@@ -45,7 +46,8 @@ func TestShortDeadlinesSkipAHungNodeUntilItRecovers(t *testing.T) {
 			t.Errorf("%d missed deadlines, %d outages", missed, degraded)
 		}
 		recovered.Store(true)
-		if decideWithin(c, 50*time.Millisecond); last.Load() != "a" {
+		decideWithin(c, 50*time.Millisecond)
+		if last.Load() != "a" {
 			t.Error("the first node is still skipped")
 		}
 	})
@@ -54,7 +56,8 @@ func TestShortDeadlinesSkipAHungNodeUntilItRecovers(t *testing.T) {
 func TestShortDeadlinesDoNotSkipHealthyNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := twoNodes(t, func(r *http.Request) (*http.Response, error) {
-			if time.Sleep(60 * time.Millisecond); r.Context().Err() != nil {
+			time.Sleep(60 * time.Millisecond)
+			if r.Context().Err() != nil {
 				return nil, r.Context().Err()
 			}
 			return answer(200, yes), nil
@@ -70,7 +73,8 @@ func TestARequestWhoseDeadlinePassesGets503(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		w, limited := httptest.NewRecorder(), twoNodes(t, hangs).MiddlewareFor(middleware.Config{Limit: "uploads"})
-		if limited(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "/", nil)); w.Code != 503 {
+		limited(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "/", nil))
+		if w.Code != 503 {
 			t.Errorf("status %d", w.Code)
 		}
 	})
@@ -97,7 +101,8 @@ func TestScopeExitIsBoundedWithHungNodes(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			hung.Store(false)
-			if time.Sleep(time.Minute); settled.Load() != 1 {
+			time.Sleep(time.Minute)
+			if settled.Load() != 1 {
 				t.Errorf("%d settlements", settled.Load())
 			}
 		})

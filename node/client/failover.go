@@ -145,7 +145,8 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base stri
 		}
 		if err == nil {
 			err = c.watch(n, attempt)
-			if n.end(probe, err); err == nil || isRejection(err) {
+			n.end(probe, err)
+			if err == nil || isRejection(err) {
 				call.silent = slices.DeleteFunc(reached, func(other *node) bool { return other == n })
 				return err
 			}
@@ -154,7 +155,8 @@ func (c *Client) tryNodes(ctx context.Context, call call, attempt func(base stri
 				call.silent = reached
 			}
 		}
-		if failures = append(failures, err); errors.Is(err, errUnconfirmed) {
+		failures = append(failures, err)
+		if errors.Is(err, errUnconfirmed) {
 			unconfirmed++
 		}
 	}

@@ -47,7 +47,8 @@ func TestOneCallProbesAHungNode(t *testing.T) {
 			for range n {
 				wg.Go(func() { c.Decide(ctx, alice) })
 			}
-			if wg.Wait(); hung.Swap(0) != want {
+			wg.Wait()
+			if hung.Swap(0) != want {
 				t.Errorf("the hung node did not get %d of %d calls", want, n)
 			}
 		}
@@ -119,7 +120,8 @@ func TestWaitAddsJitterWithinTheDeadline(t *testing.T) {
 				d, err := c.Wait(ctx, alice)
 				cancel()
 				waited := time.Since(began)
-				if waits[waited] = true; err != nil || !d.Allowed || waited < time.Second || waited > 1220*time.Millisecond {
+				waits[waited] = true
+				if err != nil || !d.Allowed || waited < time.Second || waited > 1220*time.Millisecond {
 					t.Fatalf("after %v: %+v, %v", waited, d, err)
 				}
 			}
@@ -162,7 +164,8 @@ func TestScopeRecoversFromFailures(t *testing.T) {
 				return nil
 			})
 			closing := time.Now()
-			if c.Close(); time.Since(closing) > 5*time.Second {
+			c.Close()
+			if time.Since(closing) > 5*time.Second {
 				t.Errorf("%s: Close took %v", name, time.Since(closing))
 			}
 			time.Sleep(6 * time.Minute) // the backlog gives up

@@ -42,7 +42,8 @@ func (c *Client) startCheck(n *node) {
 		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if n.checking = false; err != nil {
+		n.checking = false
+		if err != nil {
 			n.failure, n.failedAt = fmt.Errorf("%w: %w", errUnhealthy, err), time.Now()
 		} else if errors.Is(n.failure, errUnhealthy) {
 			n.failure = nil

@@ -23,7 +23,8 @@ func TestMiddlewareRefundsByKeyUnlessItWasIgnored(t *testing.T) {
 					if !r.URL.Query().Has("idempotency_key") && r.Header.Get("X-RateLimit-Age") == "" {
 						t.Error("a refund has neither a key nor an age")
 					}
-					if refunded = append(refunded, r.URL.Query().Get("idempotency_key")); again == "" {
+					refunded = append(refunded, r.URL.Query().Get("idempotency_key"))
+					if again == "" {
 						return answer(204, ""), nil
 					}
 				} else if taken = append(taken, r.PostFormValue("idempotency_key")); len(taken) > 1 {

@@ -59,7 +59,8 @@ func (l *liveness) join(responds func(context.Context) bool) <-chan struct{} {
 func (l *liveness) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waiters--; l.waiters == 0 {
+	l.waiters--
+	if l.waiters == 0 {
 		l.stop()
 	}
 }

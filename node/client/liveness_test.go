@@ -46,7 +46,8 @@ func TestWaitersLeaveASilentNode(t *testing.T) {
 					})
 				}
 				waiters.Wait()
-				if time.Sleep(time.Minute); probes.Load() != test.probes {
+				time.Sleep(time.Minute)
+				if probes.Load() != test.probes {
 					t.Errorf("%d probes, want %d", probes.Load(), test.probes)
 				}
 			})

@@ -137,7 +137,8 @@ func (w *waiter) ask(ctx context.Context, n *node) (outcome, error) {
 // leave undoes a grant that may have been lost.
 func (w *waiter) leave(ctx context.Context) {
 	plain := w.call
-	switch plain.queue = nil; {
+	plain.queue = nil
+	switch {
 	case !plain.inDoubt || !plain.hasGeneratedKey():
 	case plain.operation() == "take":
 		w.client.refundLater(context.WithoutCancel(ctx), plain)
@@ -211,7 +212,8 @@ func (n *node) isAvoided() bool {
 // sendQueued sends a wait, a pause or a report to one node, and decodes the response into out.
 func (c *Client) sendQueued(ctx context.Context, n *node, call call, out any) (*http.Response, error) {
 	timeout := c.cfg.Timeout + pauseWithin
-	if call.failover = true; call.takes() {
+	call.failover = true
+	if call.takes() {
 		timeout, call.once = call.wait+answerWithin, true // net/http would repeat it with the original time left
 	}
 	resp, body, err := c.send(ctx, n.base, call, timeout, 0)

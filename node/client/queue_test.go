@@ -140,7 +140,8 @@ func TestWaiting(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, calls := scripted(t, test.script...)
 				r, began := queued, time.Now()
-				if r.IdempotencyKey = test.key; test.polls {
+				r.IdempotencyKey = test.key
+				if test.polls {
 					r.Queue = nil
 				}
 				var d *client.Decision
@@ -182,7 +183,8 @@ func TestWaitersAreCanceledAndHoldNoPooledConnection(t *testing.T) {
 	var replays atomic.Int32
 	arrived.Add(waiters)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if io.Copy(io.Discard, r.Body); strings.HasPrefix(r.URL.Path, "/v1/wait/") {
+		io.Copy(io.Discard, r.Body)
+		if strings.HasPrefix(r.URL.Path, "/v1/wait/") {
 			arrived.Done()
 			<-r.Context().Done()
 		} else if r.Header.Get("X-RateLimit-Replay") == "only" {
@@ -212,7 +214,8 @@ func TestWaitersAreCanceledAndHoldNoPooledConnection(t *testing.T) {
 	}
 	cancel()
 	ended.Wait()
-	if c.Close(); replays.Load() < waiters {
+	c.Close()
+	if replays.Load() < waiters {
 		t.Errorf("%d of %d canceled scopes looked for their grant", replays.Load(), waiters)
 	}
 }

@@ -254,7 +254,8 @@ func (l *lease) settle(ctx context.Context) error {
 func (l *lease) settleOnce(ctx context.Context, last bool) error {
 	if l.rest == nil {
 		if l.pending != nil {
-			if l.renew(ctx); l.pending != nil && !l.ended && !last {
+			l.renew(ctx)
+			if l.pending != nil && !l.ended && !last {
 				return ErrUnavailable
 			}
 		}

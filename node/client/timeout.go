@@ -85,7 +85,8 @@ func (c *Client) sendAsAsked(ctx context.Context, base string, call call, asked 
 		return c.send(ctx, base, call, c.cfg.Timeout, probeTimeout)
 	}
 	if call.takes() {
-		if call.strict = true; call.key == "" {
+		call.strict = true
+		if call.key == "" {
 			call.key = generateKey()
 		}
 	}

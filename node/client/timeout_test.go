@@ -16,7 +16,8 @@ func TestALongerTimeoutIsRememberedForOneLimitAndOneMinute(t *testing.T) {
 		var announced []string
 		c, err := client.New(client.Config{Nodes: []string{"http://edge"}, OnFailure: client.FailOpen, Transport: fakeNode(func(r *http.Request) (*http.Response, error) {
 			timeout := r.Header.Get(api.HeaderTimeout)
-			if announced = append(announced, timeout); r.URL.Path != "/v1/take/strict/ann" || timeout == "40000" {
+			announced = append(announced, timeout)
+			if r.URL.Path != "/v1/take/strict/ann" || timeout == "40000" {
 				return answer(http.StatusOK, yes), nil
 			}
 			resp := answer(http.StatusPreconditionRequired, `{"detail":"wait longer"}`)

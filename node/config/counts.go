@@ -46,7 +46,8 @@ func (r *reader) inFlight(l *limitSchema, d *crdt.Definition, path string) (usab
 	}
 	return r.tolerate(mistake.Measure{Limit: d.Name}, answers501(d), func() {
 		on := l.InFlight.decode(r, path)
-		if l.inFlight = on.good && on.value; on.good && !on.value {
+		l.inFlight = on.good && on.value
+		if on.good && !on.value {
 			r.fail(on.pos, "%s: false, but the limit has no refill_rate or window either; use `in_flight: true`, `refill_rate: 10` or `window: day`", path)
 		}
 	})

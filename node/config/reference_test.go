@@ -186,7 +186,8 @@ envoy: {domains: {NAME: [{match: [{key: k}], limit: a}]}}
 		parent, steps := doc, strings.Split(s.path, ".")
 		for _, step := range steps[:len(steps)-1] {
 			field, list := strings.CutSuffix(step, "[]")
-			if parent = parent.(map[string]any)[field]; list {
+			parent = parent.(map[string]any)[field]
+			if list {
 				parent = parent.([]any)[0]
 			}
 		}

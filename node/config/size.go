@@ -26,7 +26,8 @@ func tokenize(text string) (tokens token.Tokens, tooMuch string, at position) {
 		default:
 			continue
 		}
-		if signs++; signs > maxSigns {
+		signs++
+		if signs > maxSigns {
 			return nil, fmt.Sprintf("the file is too complex: it has more than %d commas, colons, brackets and lines", maxSigns), position{line, 1}
 		}
 	}

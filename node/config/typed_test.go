@@ -171,7 +171,8 @@ func TestEachCertificateOfAFileCounts(t *testing.T) {
 		"indented, as in a secret":      "  " + strings.ReplaceAll(one+other, "\n", "\n  "),
 		"explained":                     "subject=one\n" + one + "\nsubject=other\n" + other,
 	} {
-		if write(files.ClientCA, text); authorities(t, &files) != 2 {
+		write(files.ClientCA, text)
+		if authorities(t, &files) != 2 {
 			t.Errorf("%s: %d authorities, not 2", way, authorities(t, &files))
 		}
 	}

@@ -19,7 +19,8 @@ type codec struct{ encoding.CodecV2 }
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	err := c.CodecV2.Unmarshal(data, v)
 	if q, ok := v.(*ratelimitv3.RateLimitRequest); ok && err != nil {
-		if q.Reset(); readRequest(data.Materialize(), q) {
+		q.Reset()
+		if readRequest(data.Materialize(), q) {
 			return nil
 		}
 	}

@@ -87,7 +87,8 @@ func TestExemptAndUnlimitedRulesCountNothing(t *testing.T) {
 	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), treeRules)).GRPCAddr)
 	a.Expect("OK: OK OK OK 4/5", a.Ask("edge", fixture.Hits(99, fixture.Descriptor("user", "admin")), fixture.Descriptor("user", "admin", "path", "/"), fixture.Descriptor("user", "bob", "path", "/")))
 	r := a.Ask("edge", fixture.Hits(99, fixture.Descriptor("user", "robot")))
-	if a.Expect("OK: OK", r); r.Statuses[0].LimitRemaining != 1<<32-1 || len(r.ResponseHeadersToAdd) > 0 {
+	a.Expect("OK: OK", r)
+	if r.Statuses[0].LimitRemaining != 1<<32-1 || len(r.ResponseHeadersToAdd) > 0 {
 		t.Errorf("unlimited: %v", r)
 	}
 }
@@ -96,7 +97,8 @@ func TestZeroAndUnlimitedCapacitiesInAStatus(t *testing.T) {
 	a := fixture.NewEnvoyClient(t, harness.StartNode(t, withRules(t, fixture.Config(t), treeRules)).GRPCAddr)
 	a.Expect("OVER_LIMIT: OVER_LIMIT 0/0", a.Ask("edge", fixture.Descriptor("closed", "x")))
 	r := a.Ask("edge", fixture.Descriptor("counted", "x"))
-	if a.Expect("OK: OK", r); r.Statuses[0].LimitRemaining != 1<<32-1 {
+	a.Expect("OK: OK", r)
+	if r.Statuses[0].LimitRemaining != 1<<32-1 {
 		t.Errorf("unlimited: %v", r)
 	}
 }
@@ -180,7 +182,8 @@ func TestHealthcheckFailsUntilTheNodeIsReady(t *testing.T) {
 	s := harness.IdleServer(t, fixture.Config(t))
 	s.State = func() (api.State, string) { return "starting", "not yet" }
 	w := httptest.NewRecorder()
-	if s.ServeHTTP(w, httptest.NewRequest("GET", "/healthcheck", nil)); w.Code != 500 {
+	s.ServeHTTP(w, httptest.NewRequest("GET", "/healthcheck", nil))
+	if w.Code != 500 {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
@@ -195,10 +198,12 @@ func TestJSONNeedsTheTokenForCreditsAndCharges(t *testing.T) {
 		} {
 			for _, token := range []string{"", fixture.ClientsToken} {
 				r, w, want := httptest.NewRequest("POST", "/json", strings.NewReader(body)), httptest.NewRecorder(), 401
-				if r.Header.Set("Authorization", "Bearer "+token); open || token != "" {
+				r.Header.Set("Authorization", "Bearer "+token)
+				if open || token != "" {
 					want = 200
 				}
-				if s.ServeHTTP(w, r); w.Code != want {
+				s.ServeHTTP(w, r)
+				if w.Code != want {
 					t.Errorf("require_token %v, token %q, %s: %d %s", require, token, body, w.Code, w.Body)
 				}
 			}

@@ -43,7 +43,8 @@ func TestAllocationsOfTakesAndReservations(t *testing.T) {
 	keys := int64(0)
 	post := func(path, query string) {
 		r.URL.Path, r.URL.RawQuery = path, query
-		if s.ServeHTTP(w, r); w.status != http.StatusOK {
+		s.ServeHTTP(w, r)
+		if w.status != http.StatusOK {
 			t.Fatalf("%s: %d %s", path, w.status, w.body)
 		}
 	}

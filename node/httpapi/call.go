@@ -176,7 +176,8 @@ func bucketPath(r *http.Request, rest string) (limit, key string, err error) {
 
 // pathText decodes a part of r's path. Without a RawPath, net/url has done it, and no slash was among what it decoded.
 func pathText(r *http.Request, part string) (text string, err error) {
-	if text = part; r.URL.RawPath != "" {
+	text = part
+	if r.URL.RawPath != "" {
 		text, err = url.PathUnescape(part)
 	}
 	if err != nil || !utf8.ValidString(text) {

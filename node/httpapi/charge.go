@@ -38,7 +38,8 @@ func (s *API) credit(w http.ResponseWriter, c *call) (int, error) {
 	}
 	s.setRateLimit(w.Header(), &c.res)
 	out := parts[c.res.TightestIndex()]
-	if out.Again, out.Spent = c.res.Key.Again(), c.res.Spent(asks); len(parts) > 1 {
+	out.Again, out.Spent = c.res.Key.Again(), c.res.Spent(asks)
+	if len(parts) > 1 {
 		out.Limits = parts
 	}
 	if c.res.Key == decision.KeyUnknown {

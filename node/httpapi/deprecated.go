@@ -30,7 +30,8 @@ func (s *API) Direct(answer http.Header, limit, key string, keys map[string]stri
 	if err != nil {
 		return "", err
 	}
-	if s.setRateLimit(answer, res); res.Allowed {
+	s.setRateLimit(answer, res)
+	if res.Allowed {
 		return "", nil
 	}
 	return res.Tightest().Limit.Name, nil

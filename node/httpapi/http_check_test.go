@@ -273,7 +273,8 @@ func TestAnUntrustedProxyIsNamed(t *testing.T) {
 		r := httptest.NewRequest("GET", "/v1/check/per-ip", nil)
 		r.Header.Set("X-Forwarded-For", "203.0.113.1")
 		w := httptest.NewRecorder()
-		if s.ServeHTTP(w, r); (w.Code == 200) != (i == 0) {
+		s.ServeHTTP(w, r)
+		if (w.Code == 200) != (i == 0) {
 			t.Errorf("%d: %d", i, w.Code)
 		}
 	}

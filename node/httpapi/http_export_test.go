@@ -109,7 +109,8 @@ func TestUploadsHaveBounds(t *testing.T) {
 			r, w := httptest.NewRequest("POST", path, nil), httptest.NewRecorder()
 			r.ContentLength = bound + 1
 			r.Header.Set("Authorization", fixture.OperatorBearer(t, &m.Config))
-			if s.ServeHTTP(w, r); w.Code != 413 || !strings.Contains(w.Body.String(), fmt.Sprint(bound>>20, " MiB")) {
+			s.ServeHTTP(w, r)
+			if w.Code != 413 || !strings.Contains(w.Body.String(), fmt.Sprint(bound>>20, " MiB")) {
 				t.Errorf("%s: %d %s", path, w.Code, w.Body)
 			}
 		}

@@ -113,7 +113,8 @@ func readOverrides(text string) (map[string]*account.Override, error) {
 			err = readJSON(f.raw, &numbers, help)
 		}
 		o := &account.Override{Expiry: account.Expiry{For: numbers.For, Until: numbers.Until}}
-		if all[f.name] = o; err == nil && numbers.Capacity != nil {
+		all[f.name] = o
+		if err == nil && numbers.Capacity != nil {
 			err = o.SetCapacity(string(*numbers.Capacity))
 		}
 		if err == nil && numbers.RefillRate != nil {

@@ -33,7 +33,8 @@ func (s *API) bucket(w http.ResponseWriter, c *call) (int, error) {
 func (s *API) reset(w http.ResponseWriter, c *call) (int, error) {
 	all := api.Buckets{Limits: []api.Bucket{}, Again: c.res.Key.Again(), Skipped: decision.SkippedBalances(&c.res)} // clients reject null
 	for i, a := range c.res.Asks() {
-		if all.Limits = append(all.Limits, s.bucketBody(&c.res, i)); all.Again != nil {
+		all.Limits = append(all.Limits, s.bucketBody(&c.res, i))
+		if all.Again != nil {
 			all.Limits[i].Cleared = new(a.Cost)
 		}
 		all.Limits[i].RestoredTopUps = decision.RestoredTopUps(&c.res, i)

@@ -46,7 +46,8 @@ func (t *Table[T]) Scan(from uint32, places []uint32, max int) ([]uint32, uint32
 		if place == 0 {
 			continue
 		}
-		if max--; max < 0 {
+		max--
+		if max < 0 {
 			return places, place
 		}
 		places = append(places, place)

@@ -150,11 +150,13 @@ func FuzzLane(f *testing.F) {
 func TestWhoLeavesTheLane(t *testing.T) {
 	address, in, _ := served(t, true, time.Second)
 	for _, stream := range append([]string{take + check + take}, staying...) {
-		if said(t, address, stream); in.Swap(0) != 0 {
+		said(t, address, stream)
+		if in.Swap(0) != 0 {
 			t.Errorf("net/http got %.200q", stream)
 		}
 	}
-	if said(t, address, take+"GET / HTTP/1.1\r\nHost: a\r\n\r\n"+take); in.Load() != 1 {
+	said(t, address, take+"GET / HTTP/1.1\r\nHost: a\r\n\r\n"+take)
+	if in.Load() != 1 {
 		t.Errorf("net/http got %d connections, want 1", in.Load())
 	}
 }

@@ -28,7 +28,8 @@ type session struct {
 func newSession(l *Listener, c net.Conn) *session {
 	s := &session{Listener: l, conn: c, socket: &socket{Conn: c}, in: newRequest(c.RemoteAddr().String()), out: &answer{header: http.Header{}},
 		deadline: deadline{c: c, Config: &l.Config}}
-	if s.stream = s.socket; l.TLS != nil {
+	s.stream = s.socket
+	if l.TLS != nil {
 		s.stream = tls.Server(s.socket, l.TLS)
 	}
 	return s

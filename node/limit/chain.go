@@ -5,7 +5,8 @@ import "github.com/openclaw/edge/crdt"
 // AppendChain appends l and the quotas that follow it in its spending chain. Those have their default numbers.
 func (f *InForce) AppendChain(chain []*Limit, l *Limit) []*Limit {
 	for range crdt.MaxChain {
-		if chain = append(chain, l); l.Then == "" {
+		chain = append(chain, l)
+		if l.Then == "" {
 			break
 		}
 		if l = f.Find(l.Then); l == nil {

@@ -19,7 +19,8 @@ func TestTheExemptCheckDoesNotAllocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := &Limit{Definition: set.Limits[0]}
-	if l.Keys, l.Places = l.KeyNames(); !l.Exempts("GET|10.3.231.9") {
+	l.Keys, l.Places = l.KeyNames()
+	if !l.Exempts("GET|10.3.231.9") {
 		t.Error("a limit that is built from the released fields exempts nobody")
 	}
 	l.KeySpec = key.Parse(l.Places)

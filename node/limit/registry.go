@@ -175,7 +175,8 @@ func (g *Registry) newLimit(d crdt.Definition, was *Limit, tick time.Duration) (
 }
 
 func (g *Registry) setSeries(l, owner *Limit) {
-	if l.Counts = new(Counts); g.SeriesOf != nil {
+	l.Counts = new(Counts)
+	if g.SeriesOf != nil {
 		l.Series, l.Counts = g.SeriesOf(l, owner)
 	}
 }

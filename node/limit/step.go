@@ -84,7 +84,8 @@ func (c *stepClock) due(now, start time.Time) stepAnchor {
 
 // show moves the clock forward to a step, and holds it until end. Caller holds mu.
 func (c *stepClock) show(due stepAnchor, end time.Time) {
-	if due.Step = max(due.Step, c.shown.Load()); c.resumed && !c.clocks.Stopping() { // the refill clock slows down then
+	due.Step = max(due.Step, c.shown.Load())
+	if c.resumed && !c.clocks.Stopping() { // the refill clock slows down then
 		c.anchor = due
 	}
 	c.nearEnd = false
@@ -102,7 +103,8 @@ func (c *stepClock) mergeAt(mark int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.nearEnd && mark > c.shown.Load() && mark < c.refill.Load()+2*length {
-		if c.shown.Store(mark); c.resumed {
+		c.shown.Store(mark)
+		if c.resumed {
 			c.anchor.Step = mark
 		}
 	}

@@ -53,7 +53,8 @@ func TestANodeThatRoundsLowerCatchesUpWithItsPeers(t *testing.T) {
 	}
 	held := behind.shown.Load()
 	ahead.runTo(5*time.Second, lead)
-	if behind.mergeAt(ahead.shown.Load()); behind.shown.Load() != held {
+	behind.mergeAt(ahead.shown.Load())
+	if behind.shown.Load() != held {
 		t.Error("a peer that started the next window a moment earlier has moved the clock")
 	}
 }

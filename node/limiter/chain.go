@@ -62,7 +62,8 @@ func (c *balances) left(i int) int64 {
 // withheld tokens, so that its take is denied instead of being paid for.
 func (c *balances) split(cost int64) (shares [crdt.MaxChain]int64, strict bool) {
 	for i := 0; i < c.n && cost > 0; i++ {
-		if shares[i] = min(cost, c.left(i)); i == c.n-1 {
+		shares[i] = min(cost, c.left(i))
+		if i == c.n-1 {
 			shares[i] = cost
 		}
 		cost, strict = cost-shares[i], strict || c.limits[i].Strict
@@ -166,7 +167,8 @@ func (n *Limiter) splitAll(asks, parts []Ask, chains []drawnChain) ([]Ask, []dra
 			parts = append(parts, *a)
 		default:
 			for k, share := range shares[:c.n] {
-				if c.shares[k] = share; share > 0 {
+				c.shares[k] = share
+				if share > 0 {
 					parts = append(parts, Ask{Key: a.Key, Decision: Decision{Limit: c.limits[k], Cost: min(share, a.Cost)}})
 				}
 			}
@@ -220,7 +222,8 @@ func (n *Limiter) conclude(a *Ask, c *balances) {
 	for i, l := range c.limits[:c.n] {
 		a.Level += max(0, c.levels[i])
 		a.Chain.Capacity, a.Chain.ToppedUp = a.Chain.Capacity+l.Effective(), a.Chain.ToppedUp+l.ToppedUp()
-		if a.Chain.Unlimited = a.Chain.Unlimited || l.Unlimited; !a.Exempt {
+		a.Chain.Unlimited = a.Chain.Unlimited || l.Unlimited
+		if !a.Exempt {
 			a.Chain.WarnsAt[i] = l.WarnsAt(c.levels[i])
 		}
 		if renews(l) && (resetsFirst == nil || l.End().Before(resetsFirst.End())) {
@@ -228,9 +231,11 @@ func (n *Limiter) conclude(a *Ask, c *balances) {
 		}
 	}
 	a.noteChainWarning()
-	switch a.ResetAfter, a.RetryAfter = api.Never, api.Never; {
+	a.ResetAfter, a.RetryAfter = api.Never, api.Never
+	switch {
 	case a.Allowed:
-		if a.RetryAfter = 0; resetsFirst != nil {
+		a.RetryAfter = 0
+		if resetsFirst != nil {
 			a.ResetAfter = n.untilReset(resetsFirst)
 		}
 	case a.Blocked || a.TooLarge:
@@ -280,7 +285,8 @@ func (n *Limiter) predictChain(a *Ask) {
 	_, available := n.Coordinates()
 	a.Undecided = strict && !available
 	a.Allowed = !a.Undecided && c.covers(&shares)
-	if n.conclude(a, &c); !a.Allowed {
+	n.conclude(a, &c)
+	if !a.Allowed {
 		a.RetryAfter = a.ResetAfter
 	}
 }

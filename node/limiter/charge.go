@@ -51,7 +51,8 @@ func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 		return Decision{}, err
 	}
 	asks := []Ask{a}
-	if err = n.GiveBack(OpCredit, asks); n.cfg.Credited != nil {
+	err = n.GiveBack(OpCredit, asks)
+	if n.cfg.Credited != nil {
 		n.cfg.Credited(&asks[0], key, tokens, err)
 	}
 	return asks[0].Decision, err

@@ -47,7 +47,8 @@ func (n *Limiter) takeSlowly(set *limit.InForce, name, text string, cost int64) 
 		return Decision{}, err
 	}
 	if k.Lossy || !n.TryTake(&a.Decision, a.Key) {
-		if a.Prepare(n, &k); a.Limit.InFlight && !a.Blocked {
+		a.Prepare(n, &k)
+		if a.Limit.InFlight && !a.Blocked {
 			if !a.Limit.Shadow {
 				return Decision{}, errNeedsReserve(name)
 			}

@@ -76,7 +76,8 @@ func (n *Limiter) Predict(b *Bucket, key string) Ask {
 		a.Allowed = a.Level+l.Early >= crdt.Token || n.backupActive(l) && n.store.BackupLevel(l, key) >= crdt.Token
 	}
 	if !a.Allowed {
-		if n.waitFor(&a.Decision, key); a.LockedFor > 0 {
+		n.waitFor(&a.Decision, key)
+		if a.LockedFor > 0 {
 			a.waitForLockout()
 		}
 		a.RetryAfter = a.ResetAfter

@@ -263,7 +263,8 @@ func TestACustomerWithAPlanKeepsItsBucketInACrowdedRequest(t *testing.T) {
 		for j := range 30 {
 			asks = append(asks, Ask{Key: fmt.Sprint("stranger", i, "-", j), Decision: Decision{Limit: l, Cost: 2}})
 		}
-		if n.Draw(asks); asks[0].Shared || !asks[0].Allowed {
+		n.Draw(asks)
+		if asks[0].Shared || !asks[0].Allowed {
 			t.Fatalf("%s: %+v", org, asks[0].Decision)
 		}
 	}

@@ -73,7 +73,8 @@ func (e Exact) Apply(n *Limiter) bool {
 		return false
 	}
 	d, r := &b.Limit.Definition, l.Reading()
-	if b.Advance(d, r); !kept && l.IsPresent() {
+	b.Advance(d, r)
+	if !kept && l.IsPresent() {
 		b.Discard()
 	}
 	if e.Until != 0 {

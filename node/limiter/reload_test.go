@@ -126,7 +126,8 @@ func checkAcrossReload(t *testing.T, change string, request func(*server) string
 	for reloadAt := 1; ; reloadAt++ {
 		s, reads := newServer(t, sets[0]), 0
 		s.AfterRead(func() {
-			if reads++; reads == reloadAt {
+			reads++
+			if reads == reloadAt {
 				s.reload(sets[1])
 			}
 		})
@@ -148,7 +149,8 @@ func TestLimitsAreReadAfterTheBody(t *testing.T) {
 		s.reload(limitsOf(t, otherConfigs["another key"]))
 		return copy(p, `{"user":"ann"}`), io.EOF
 	}))
-	if s.api.ServeHTTP(w, r); !strings.Contains(w.Body.String(), `"key":"ann","cost":1,"remaining":6`) {
+	s.api.ServeHTTP(w, r)
+	if !strings.Contains(w.Body.String(), `"key":"ann","cost":1,"remaining":6`) {
 		t.Errorf("got %d %s, want a take from the new limit", w.Code, w.Body)
 	}
 }
@@ -230,7 +232,8 @@ func (s *server) http(call string, header ...string) string {
 	if header != nil {
 		r.Header.Set(header[0], header[1])
 	}
-	if s.api.ServeHTTP(w, r); w.Code >= 500 {
+	s.api.ServeHTTP(w, r)
+	if w.Code >= 500 {
 		s.t.Errorf("%s: %d %s", call, w.Code, w.Body)
 	}
 	return fmt.Sprint(w.Code, " ", cmp.Or(strings.TrimSpace(randomID.ReplaceAllString(w.Body.String(), "")), fmt.Sprint(w.Header())))

@@ -50,7 +50,8 @@ func (n *Limiter) endLockout(l *Limit, key string, forget bool) {
 	if b.Bucket == nil {
 		return
 	}
-	if b.Unlock(&l.Locks.Definition, l.Locks.Reading()); forget {
+	b.Unlock(&l.Locks.Definition, l.Locks.Reading())
+	if forget {
 		b.EndWait()
 		b.ClearSteps(&l.Locks.Definition, l.Locks.Reading())
 	}
@@ -83,14 +84,16 @@ func (n *Limiter) reset(l *Limit, key string) {
 	}
 	b := n.store.Open(l, key, mode)
 	defer b.Close()
-	if l = b.Limit; b.Bucket == nil {
+	l = b.Limit
+	if b.Bucket == nil {
 		return
 	}
 	b.ResetBackup()
 	b.Advance(&l.Definition, l.Reading())
 	b.Reset(&l.Definition, l.Reading())
 	b.Discard() // a peer may have evicted an idle bucket, and the surplus would pay for its takes from a new one
-	if b.NoteReset(now); mode == store.Admit && l.Window == crdt.NoWindow {
+	b.NoteReset(now)
+	if mode == store.Admit && l.Window == crdt.NoWindow {
 		b.NoteRetry(&l.Definition, l.Reading(), reservedAtMost) // or older peers would let the bucket expire with its record of the reset
 	}
 }

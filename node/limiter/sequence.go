@@ -26,7 +26,8 @@ func (n *Limiter) DrawEach(takes iter.Seq2[[]Ask, *bool]) {
 		case q.coordinator == nil, strict && deniedOutright(asks):
 			*allowed = n.Draw(asks)
 		case !strict && !q.overlaps(asks):
-			if *allowed = n.DrawHere(asks); NeedsCoordinator(asks) {
+			*allowed = n.DrawHere(asks)
+			if NeedsCoordinator(asks) {
 				q.add(asks, allowed)
 			}
 		case !strict && slices.ContainsFunc(asks, n.mayUseBackup): // only this node has its backup buckets
@@ -130,7 +131,8 @@ func (q *takeQueue) flush() {
 			q.n.denyHere(t.asks)
 			*t.allowed = false
 		default:
-			if *t.allowed = q.n.DrawHere(t.asks); NeedsCoordinator(t.asks) {
+			*t.allowed = q.n.DrawHere(t.asks)
+			if NeedsCoordinator(t.asks) {
 				q.n.denyHere(t.asks)
 			}
 		}

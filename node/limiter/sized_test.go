@@ -63,7 +63,8 @@ func TestTheConfigBoundsWhatCallersBring(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n.TakeFrom(&a.Decision, a.Key); !a.Allowed || a.Level != 0 {
+	n.TakeFrom(&a.Decision, a.Key)
+	if !a.Allowed || a.Level != 0 {
 		t.Errorf("%+v", a.Decision)
 	}
 	for _, size := range []limit.Size{

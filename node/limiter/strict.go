@@ -201,7 +201,8 @@ func (n *Limiter) PackAsks(asks []Ask) []byte {
 	all := make([]bucketOf, 0, len(asks))
 	for i := range asks {
 		if a := &asks[i]; !slices.Contains(all[max(0, len(all)-32):], bucketOf{a.Limit, a.Key}) { // otherwise it is a hot key
-			if all = append(all, bucketOf{a.Limit, a.Key}); a.Limit.Locks != nil {
+			all = append(all, bucketOf{a.Limit, a.Key})
+			if a.Limit.Locks != nil {
 				all = append(all, bucketOf{a.Limit.Locks, a.Limit.Shown(a.Key)})
 			}
 		}

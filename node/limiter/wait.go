@@ -34,7 +34,8 @@ func (n *Limiter) Waits(d *Decision) {
 		d.ResetAfter, d.RetryAfter = time.Second, time.Second
 		return
 	case l.InFlight:
-		if d.ResetAfter = 0; d.Level < crdt.Token {
+		d.ResetAfter = 0
+		if d.Level < crdt.Token {
 			d.ResetAfter = time.Second // nobody knows when a call ends
 		}
 	case l.Steps():
@@ -135,7 +136,8 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 		d.ResetAfter, d.RetryAfter = left, left
 		return
 	}
-	switch n.Waits(&then); {
+	n.Waits(&then)
+	switch {
 	case then.ResetAfter == api.Never:
 		d.ResetAfter, d.RetryAfter = api.Never, api.Never
 	case next.RefillRate() != crdt.Rate{}: // it refills from the expiry on

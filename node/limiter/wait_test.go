@@ -24,7 +24,8 @@ func TestWhatNeverComesBackHasNoWait(t *testing.T) {
 		t.Errorf("try again in %v", d.RetryAfter)
 	}
 	large := Decision{Limit: quietNode(t, 100, "1", 10).Find("bench"), Cost: 101, Level: 100 * crdt.Token}
-	if q.Waits(&large); !large.Never() || large.ResetAfter != api.Never {
+	q.Waits(&large)
+	if !large.Never() || large.ResetAfter != api.Never {
 		t.Errorf("a cost above the capacity fits in %v", large.ResetAfter)
 	}
 }

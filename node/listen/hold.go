@@ -40,11 +40,13 @@ func (c *conn) release() {
 	l := c.of
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.holds--; c.holds > 0 {
+	c.holds--
+	if c.holds > 0 {
 		return
 	}
 	l.held--
-	if l.heldFrom[c.address]--; l.heldFrom[c.address] == 0 {
+	l.heldFrom[c.address]--
+	if l.heldFrom[c.address] == 0 {
 		delete(l.heldFrom, c.address)
 	}
 }

@@ -18,7 +18,8 @@ func TestWaitersHoldHalfOfTheConnections(t *testing.T) {
 			defer c.Close()
 			for range 3 { // as with HTTP/2
 				release, ok := Hold(ConnContext(t.Context(), tls.Server(c, nil)))
-				if releases = append(releases, release); !ok {
+				releases = append(releases, release)
+				if !ok {
 					return held
 				}
 			}

@@ -230,7 +230,8 @@ func (c *conn) Close() error {
 	defer c.of.mu.Unlock()
 	if _, counted := c.of.open[c]; counted {
 		delete(c.of.open, c)
-		if c.of.from[c.address]--; c.of.from[c.address] == 0 {
+		c.of.from[c.address]--
+		if c.of.from[c.address] == 0 {
 			delete(c.of.from, c.address)
 		}
 	}

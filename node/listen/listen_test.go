@@ -187,7 +187,8 @@ func idleConnectionsGiveWay(t *testing.T, name string, serve func(net.Listener) 
 	if err := ask("127.0.0.4"); err != nil {
 		t.Errorf("idle connections keep another address out: %v", err)
 	}
-	if l.mu.Lock(); len(l.open) != 2*leastShare {
+	l.mu.Lock()
+	if len(l.open) != 2*leastShare {
 		t.Errorf("%d connections are open", len(l.open))
 	}
 	l.mu.Unlock()

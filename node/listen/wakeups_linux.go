@@ -97,7 +97,8 @@ func (p *readPolled) SetReadDeadline(t time.Time) error { return p.epoll.SetRead
 func (p *readPolled) SetWriteDeadline(t time.Time) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.writeBy = t; p.writer == nil {
+	p.writeBy = t
+	if p.writer == nil {
 		return nil
 	}
 	return p.writer.SetWriteDeadline(t)

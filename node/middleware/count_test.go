@@ -32,7 +32,8 @@ func TestAClientGetsNoRefundByLeaving(t *testing.T) {
 			defer func() { _ = recover() }()
 			h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
 		}()
-		if leave(); refunds != c.refunds {
+		leave()
+		if refunds != c.refunds {
 			t.Errorf("%s: %d refunds, want %d", name, refunds, c.refunds)
 		}
 	}
@@ -49,7 +50,8 @@ func TestAStreamIsRefundedWhenItBegins(t *testing.T) {
 		refunds, g := 0, middleware.Guard{Config: middleware.Config{Count: middleware.Failed}}
 		g.RefundingHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Write([]byte("first"))
-			if synctest.Wait(); refunds != 1 {
+			synctest.Wait()
+			if refunds != 1 {
 				t.Errorf("%d refunds during the stream", refunds)
 			}
 		}), countRefunds(&refunds)).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))

@@ -29,7 +29,8 @@ type Decision struct {
 func (d *Decision) Apply(w http.ResponseWriter) bool {
 	earlier := earlierFields(w.Header())
 	maps.Copy(w.Header(), d.header)
-	if mergeFields(w.Header(), earlier); !d.Allowed {
+	mergeFields(w.Header(), earlier)
+	if !d.Allowed {
 		d.guard.reject(w, d.request, d.Problem)
 	}
 	return d.Allowed

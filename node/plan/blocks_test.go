@@ -40,10 +40,12 @@ func TestABlockThatEndsFreesItsPlace(t *testing.T) {
 	n.Records().Drain(nil, false)
 	n.Records().Changed()
 	before := n.Changes()
-	if n.pass(time.Hour - time.Millisecond); n.Changes() != before || !n.Of("ip", "a7").Blocked {
+	n.pass(time.Hour - time.Millisecond)
+	if n.Changes() != before || !n.Of("ip", "a7").Blocked {
 		t.Error("a block has ended early")
 	}
-	if n.pass(time.Millisecond); n.Changes() == before {
+	n.pass(time.Millisecond)
+	if n.Changes() == before {
 		t.Error("cached standings are still valid")
 	}
 	if page, _ := n.Page(0, 10); len(page) > 0 {
@@ -56,11 +58,13 @@ func TestABlockThatEndsFreesItsPlace(t *testing.T) {
 	}
 	n.block(t, "new", "abuse", 100*24*time.Hour)
 	n.pass(ledger.TombstoneTTL - time.Minute) // counted from the expiry
-	if n.Expire(unused); n.Len() != (Len{Customers: 1, Tombstones: n.most}) {
+	n.Expire(unused)
+	if n.Len() != (Len{Customers: 1, Tombstones: n.most}) {
 		t.Errorf("%+v", n.Len())
 	}
 	n.pass(time.Hour)
-	if n.Expire(unused); n.Len() != (Len{Customers: 1}) || !n.Of("ip", "new").Blocked {
+	n.Expire(unused)
+	if n.Len() != (Len{Customers: 1}) || !n.Of("ip", "new").Blocked {
 		t.Errorf("%+v", n.Len())
 	}
 }
@@ -117,7 +121,8 @@ func TestNetworkBlocksAgreeWithALinearSearch(t *testing.T) {
 			if !end.After(n.now) {
 				continue
 			}
-			if live++; network.Contains(a) && network.Bits() > bits {
+			live++
+			if network.Contains(a) && network.Bits() > bits {
 				want, bits = "ip="+network.String(), network.Bits()
 			}
 		}

@@ -128,7 +128,8 @@ func (r *Records) Drain(items []uint32, last bool) []uint32 {
 // Scan appends up to max items from one on, and returns where to go on; 0: there are no more.
 func (r *Records) Scan(from uint32, items []uint32, max int) ([]uint32, uint32) {
 	next := r.c.each(from, func(item uint32, _ entry) bool {
-		if max--; max >= 0 {
+		max--
+		if max >= 0 {
 			items = append(items, item)
 		}
 		return max >= 0

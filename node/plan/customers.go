@@ -194,7 +194,8 @@ func (c *Customers) put(place uint32, a *ledger.Account) uint32 {
 	if overrides := a.Overrides; len(overrides) > 0 {
 		e.overrides = &overrides
 	}
-	if e.Blocked = a.Block.Value; a.Block.Terms != (ledger.Terms{}) || a.LastEnd() != 0 {
+	e.Blocked = a.Block.Value
+	if a.Block.Terms != (ledger.Terms{}) || a.LastEnd() != 0 {
 		e.terms = &terms{Terms: a.Block.Terms}
 	}
 	c.enter(e)

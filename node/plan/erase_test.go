@@ -87,7 +87,8 @@ func TestOnlyWritesAfterTheLastErasureCountInAnyMergeOrder(t *testing.T) {
 			replicatest.Sync(t, nodes[i%3].Replica, nodes[(i+1)%3].Replica)
 		}
 		for _, n := range nodes {
-			if n.purgeIfDue(); n.describe() != want.describe() {
+			n.purgeIfDue()
+			if n.describe() != want.describe() {
 				t.Fatalf("seed %d:\n got %s\nwant %s", seed, n.describe(), want.describe())
 			}
 		}
@@ -102,7 +103,8 @@ func TestAnErasedGrantIsUnknownBeforeThePurge(t *testing.T) {
 		t.Error("a new top-up would count as a retry")
 	}
 	n.grant(t, "acme", "welcome", 5)
-	if n.Purge(keyedByOrg); n.Granted("daily", "acme", 64) != 5 {
+	n.Purge(keyedByOrg)
+	if n.Granted("daily", "acme", 64) != 5 {
 		t.Errorf("granted %d, want 5", n.Granted("daily", "acme", 64))
 	}
 }
@@ -164,7 +166,8 @@ func TestRetriesDoNotMergeAGrantWithAnErasedOne(t *testing.T) {
 		n.merge(&ledger.Grant{GrantName: welcome, Owners: owners, Amount: 5, Window: uint32(min(at, 1)), At: at + 1}, func(uint32) {})
 	}
 	n.Erase("org", []string{"acme"}, 1, crdt.Readings{})
-	if n.Purge(keyedByOrg); n.Granted("daily", "acme", 1) != 5 {
+	n.Purge(keyedByOrg)
+	if n.Granted("daily", "acme", 1) != 5 {
 		t.Errorf("the grant is not in its own window: %s", n.describe())
 	}
 }

@@ -37,7 +37,8 @@ func (c *Customers) Erase(key string, values []string, at crdt.Stamp, clock crdt
 			a := e.account()
 			at = max(at, a.Changed())
 			named := identities(a.Name)
-			if add(named[0]); !a.IsHash {
+			add(named[0])
+			if !a.IsHash {
 				add(named[1])
 			}
 		}
@@ -213,7 +214,8 @@ func (c *Customers) Expire(inUse func(limit string, window uint32) bool) {
 		}
 		return true
 	})
-	if slices.Sort(stamps); excess <= len(stamps) {
+	slices.Sort(stamps)
+	if excess <= len(stamps) {
 		for range c.dropTombstones(stamps[excess-1]) {
 			c.Dropped.Record(dropped.TombstoneNoMemory)
 		}

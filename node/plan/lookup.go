@@ -43,7 +43,8 @@ func (c *Customers) Of(key, value string) (s Standing) {
 		s.Flags |= WasErased
 	}
 	if e := c.at(who); e != nil {
-		if s.Plan, s.Blocked = e.plan, c.isBlocked(e); e.Plan != "" {
+		s.Plan, s.Blocked = e.plan, c.isBlocked(e)
+		if e.Plan != "" {
 			s.Flags |= HasPlan
 		}
 		if e.hasOverride() {

@@ -113,13 +113,15 @@ func TestTombstonesAndGrantsExpire(t *testing.T) {
 		want  Len
 	}{{7 * day, false, Len{1, 1, 2}}, {9 * day, true, Len{1, 1, 2}}, {34 * day, false, Len{1, 0, 2}}, {36 * day, false, Len{1, 0, 0}}} {
 		n.now = began.Add(c.after)
-		if n.Expire(func(string, uint32) bool { return c.inUse }); n.Len() != c.want {
+		n.Expire(func(string, uint32) bool { return c.inUse })
+		if n.Len() != c.want {
 			t.Errorf("after %v: %+v, want %+v", c.after, n.Len(), c.want)
 		}
 	}
 	places := len(n.table.All)
 	n.set(t, "next", "pro")
-	if n.want(t, "removed", ""); len(n.table.All) != places || n.HasErased() || n.lost(dropped.TombstoneNoMemory) != 0 {
+	n.want(t, "removed", "")
+	if len(n.table.All) != places || n.HasErased() || n.lost(dropped.TombstoneNoMemory) != 0 {
 		t.Errorf("%d places, were %d", len(n.table.All), places)
 	}
 }

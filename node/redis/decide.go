@@ -90,7 +90,8 @@ func (t *session) describe(words [][]byte) {
 	}
 	a, allowed, wait := t.res.Tightest(), int64(1), int64(0)
 	if !t.res.Allowed {
-		if allowed, wait = 0, -1; !a.Never() {
+		allowed, wait = 0, -1
+		if !a.Never() {
 			wait = api.Millis(a.RetryAfter)
 		}
 	}
@@ -246,7 +247,8 @@ func (t *session) parseWords(op decision.Op, words [][]byte) bool {
 	var err error
 	switch hasCost := len(words) == 2 && isNumber(words[1]); {
 	case (len(words) == 1 || hasCost && op == decision.Take) && bytes.IndexByte(words[0], '=') < 0: // nothing has a name, so nothing is copied
-		if t.req.Key, t.req.HasCost = view(words[0]), hasCost; hasCost {
+		t.req.Key, t.req.HasCost = view(words[0]), hasCost
+		if hasCost {
 			t.req.Cost, err = decision.ParseTokens("cost", strings.TrimPrefix(view(words[1]), "+"), 1)
 		}
 	default:
@@ -381,7 +383,8 @@ func (t *session) renew(words [][]byte) {
 func (t *session) numbers(withApplied bool) {
 	d, limited, wait := t.res.Tightest(), int64(0), int64(-1)
 	if !t.res.Allowed {
-		if limited = 1; !d.Never() {
+		limited = 1
+		if !d.Never() {
 			wait = seconds(d.RetryAfter)
 		}
 	}

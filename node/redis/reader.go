@@ -32,7 +32,8 @@ func (r *reader) next() ([][]byte, error) {
 		b := r.buf[r.from:r.to]
 		if b[0] == '*' {
 			words, size, err := r.array(b)
-			if r.from += size; len(words) > 0 || size == 0 || err != nil {
+			r.from += size
+			if len(words) > 0 || size == 0 || err != nil {
 				return words, err
 			}
 			continue
@@ -118,7 +119,8 @@ func (r *reader) fill() error {
 		return errCommand
 	}
 	n, err := r.src.Read(r.buf[r.to:])
-	if r.to += n; n > 0 {
+	r.to += n
+	if n > 0 {
 		return nil
 	}
 	return err

@@ -45,11 +45,13 @@ func (t *session) serve(ctx context.Context) {
 		words, err := r.next()
 		switch {
 		case words != nil:
-			if t.dispatch(words); len(t.out) >= maxReplies {
+			t.dispatch(words)
+			if len(t.out) >= maxReplies {
 				t.flush()
 			}
 		case err == nil:
-			if t.flush(); !t.quit {
+			t.flush()
+			if !t.quit {
 				err = t.receive(ctx, r)
 			}
 		}

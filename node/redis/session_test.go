@@ -146,7 +146,8 @@ func TestATransactionBeyondTheBoundRunsNothing(t *testing.T) {
 	}
 
 	s := p.session(strings.NewReader("MULTI\r\n"+strings.Repeat("COUNT\r\n", fit)+"EXEC\r\n"), io.Discard)
-	if s.serve(t.Context()); p.calls != fit {
+	s.serve(t.Context())
+	if p.calls != fit {
 		t.Errorf("%d of %d commands that fit were run", p.calls, fit)
 	}
 	if cap(s.tx.queue) > maxCommand || cap(s.out) > 2*maxReplies {

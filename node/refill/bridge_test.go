@@ -28,7 +28,8 @@ func TestWhoCountsAsOlder(t *testing.T) {
 	w := newWorld(t, 2)
 	v := w.view(w.nodes[0])
 	v.Members[1].Version = 0
-	if w.nodes[0].Tick(w.now, v); w.nodes[0].mixed {
+	w.nodes[0].Tick(w.now, v)
+	if w.nodes[0].mixed {
 		t.Error("it takes a newer node for an older one")
 	}
 }

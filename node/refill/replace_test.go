@@ -290,7 +290,8 @@ func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
 				if (i == joinAt || i == 2*joinAt) && len(h.nodes) < 12 {
 					h.addNode()
 				}
-				if h.step(); h.now.Sub(cutAt) <= testLease+silence+2*round {
+				h.step()
+				if h.now.Sub(cutAt) <= testLease+silence+2*round {
 					continue
 				}
 				if sides := h.majorities(); len(sides) > 1 {

@@ -225,7 +225,8 @@ func (h *header) each() iter.Seq[frozenPart] {
 		for rest := h.parts; rest != ""; {
 			before := len(rest)
 			p := frozenPart{place: uint32(rest.number()), shape: uint32(rest.number()), body: cursor(rest.text())}
-			if p.size, p.after = before-len(rest), len(rest); !yield(p) {
+			p.size, p.after = before-len(rest), len(rest)
+			if !yield(p) {
 				return
 			}
 		}
@@ -255,7 +256,8 @@ func (c *cursor) next(n int) string {
 func (c *cursor) number() int64 {
 	s, zigzag := *c, uint64(0)
 	for i := 0; ; i++ {
-		if zigzag |= uint64(s[i]&0x7f) << (7 * i & 63); s[i] < 0x80 {
+		zigzag |= uint64(s[i]&0x7f) << (7 * i & 63)
+		if s[i] < 0x80 {
 			*c = (*c)[i+1:]
 			return int64(zigzag>>1) ^ -int64(zigzag&1)
 		}

@@ -64,7 +64,8 @@ func (r *Reservations) retire(rec *reservation, now int64) {
 	}
 	r.restate(rec, now)
 	r.skipReview(rec)
-	if rec.queued = false; r.freeze(rec) && len(r.spare) < maxSpare {
+	rec.queued = false
+	if r.freeze(rec) && len(r.spare) < maxSpare {
 		*rec = reservation{}
 		r.spare = append(r.spare, rec)
 	}
@@ -197,7 +198,8 @@ func (r *Reservations) detach(rec *reservation) {
 	for *at != rec {
 		at = &(*at).attempt
 	}
-	if *at = rec.attempt; first == nil {
+	*at = rec.attempt
+	if first == nil {
 		delete(r.byHash, h)
 	} else {
 		r.byHash[h] = first

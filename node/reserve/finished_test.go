@@ -192,7 +192,8 @@ func TestRestoreKeepsFinishedCallsSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if backup.Merge(); heap > 50*calls {
+	backup.Merge()
+	if heap > 50*calls {
 		t.Errorf("reading the backup took %d bytes per call", heap/calls)
 	}
 	wantSame(t, g.node, restored.node)
@@ -255,7 +256,8 @@ func TestCompactKeepsEveryField(t *testing.T) {
 		if !slices.Contains(c.attempts(hash(want.ID[:])), at) {
 			t.Fatalf("%+v is not indexed", want)
 		}
-		if c.take(calls[at], at, &got); !reflect.DeepEqual(&got, want) {
+		c.take(calls[at], at, &got)
+		if !reflect.DeepEqual(&got, want) {
 			t.Fatalf("got  %+v\nwant %+v", got, want)
 		}
 		delete(held, at)
@@ -268,7 +270,8 @@ func TestCompactKeepsEveryField(t *testing.T) {
 		}
 		rec := &reservation{place: at, state: reservationWaiting, changed: number(), keptUntil: number()}
 		rec.ID = reservations.NewID(hash{byte(at % 7)}, 0, int64(at%2))
-		if rec.Settle(number()); at%10 != 0 {
+		rec.Settle(number())
+		if at%10 != 0 {
 			rec.Estimate = crdt.Estimate{Limit: fmt.Sprint(at % 3), Key: "acme/models"[random.IntN(2) : 1+random.IntN(10)], Node: "n", Cost: number(), Apart: at&4 == 0}
 			rec.state, rec.linked, rec.family, rec.linkedAt = reservationSettled, true, family(rec.ID[:]), number()
 			rec.Request, rec.Void, rec.fresh, rec.limit = reservations.Request(at%6), at&8 == 0, at&16 == 0, limits[at%2]

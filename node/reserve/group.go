@@ -88,7 +88,8 @@ func (r *Reservations) unlink(rec *reservation) {
 			break
 		}
 	}
-	if rec.linked, r.families[f] = false, first; first == nil {
+	rec.linked, r.families[f] = false, first
+	if first == nil {
 		delete(r.families, f)
 	}
 }
@@ -133,7 +134,8 @@ func (r *Reservations) ReserveScreened(group string, asks []limiter.Ask, ttl tim
 		}
 	}
 	if !limiter.NeedsCoordinator(asks) {
-		if out, _, err = r.ReserveHere(group, asks, ttl); !limiter.NeedsCoordinator(asks) {
+		out, _, err = r.ReserveHere(group, asks, ttl)
+		if !limiter.NeedsCoordinator(asks) {
 			return out, err
 		}
 	}
@@ -253,7 +255,8 @@ func (r *Reservations) hasRoom(asks []limiter.Ask, most bounds) error {
 
 // begin completes a new reservation whose estimate has been taken.
 func (r *Reservations) begin(rec *reservation, now int64, from source, e crdt.Estimate) {
-	if rec.Estimate = e; e.Apart {
+	rec.Estimate = e
+	if e.Apart {
 		rec.Cost = max(1, e.Cost) // a running call keeps its slot, and the format has no 0 without an account
 	}
 	r.open(rec, from, e.Cost, now)

@@ -65,7 +65,8 @@ func (d *dictionary[T]) at(number uint32) *T { return &d.entries.values[number].
 
 func (d *dictionary[T]) remove(number uint32) {
 	e := &d.entries.values[number]
-	if e.uses--; e.uses == 0 {
+	e.uses--
+	if e.uses == 0 {
 		delete(d.numbers, e.value)
 		d.entries.remove(number)
 		d.last = 0
@@ -113,7 +114,8 @@ func (t *table) put(c cell) {
 
 func (x *index) add(h hash, number uint32) {
 	t, tag := x.locate(h)
-	if t.used++; t.used*5 > len(t.cells)*4 {
+	t.used++
+	if t.used*5 > len(t.cells)*4 {
 		old := t.cells
 		t.cells = make([]cell, 2*t.used)
 		for _, c := range old {

@@ -165,7 +165,8 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 	op.Allowed = true
 	for i := range op.Asks {
 		a := &op.Asks[i]
-		if r.read(a); !op.Kind.Takes() {
+		r.read(a)
+		if !op.Kind.Takes() {
 			a.Cost = 0 // if the limit has joined the group since
 			if at := slices.IndexFunc(known, func(rec *reservation) bool { return rec.Limit == a.Limit.Name }); at >= 0 {
 				a.Cost, _ = known[at].Used()
@@ -174,13 +175,15 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 		a.TooLarge = false
 		r.Takes.Waits(&a.Decision)
 		if rec := r.recordOf(op, a); rec != nil && rec.Request <= reservations.Charge {
-			if a.Chain.Former = r.formerShares(rec); a.IsChain() {
+			a.Chain.Former = r.formerShares(rec)
+			if a.IsChain() {
 				a.Chain.Spent = r.spentBy(rec)
 				limiter.ReadChain(r.Takes, a)
 			}
 		}
 	}
-	if op.Repeat = limiter.Again; op.Kind == limiter.OpReserve {
+	op.Repeat = limiter.Again
+	if op.Kind == limiter.OpReserve {
 		base := known[0].ID
 		copy(base[:], op.Key[:])
 		op.ID, op.Expires = r.clientID(base, op.Group), time.Unix(base.Deadline(), 0).UTC()
@@ -189,7 +192,8 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 
 // read sets the current balance of an ask.
 func (r *Reservations) read(a *limiter.Ask) {
-	if a.Allowed = true; a.Limit.InFlight {
+	a.Allowed = true
+	if a.Limit.InFlight {
 		a.Level = crdt.Milli(r.Takes.MaxInFlight(a.Limit)-r.Reserved(a.Limit, a.Key)) * crdt.Token
 	} else {
 		b := r.Takes.LookAt(a.Limit, a.Key)
@@ -220,7 +224,8 @@ func (r *Reservations) attempt(op *limiter.Operation, base reservations.ID) (par
 				r.record(rec, a, sources[i], r.move(rec, a))
 			}
 		}
-		if parts = append(parts, rec.ID); op.Kind != limiter.OpTake {
+		parts = append(parts, rec.ID)
+		if op.Kind != limiter.OpTake {
 			r.read(a)
 		}
 	}
@@ -280,7 +285,8 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 		a := &asks[i]
 		last, id := r.recordOf(op, a), r.partID(forBucket(base, op, a), op.Group, a.Limit.Name)
 		repeat := limiter.Again
-		if a.Cost = 0; last == nil || last.Request != reservations.Refund {
+		a.Cost = 0
+		if last == nil || last.Request != reservations.Refund {
 			refund := withStamp(id, math.MaxUint32)
 			r.recordShortfalls(refund, last, now)
 			last = r.getOrCreate(refund, reservations.Refund, now)
@@ -288,8 +294,10 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 			repeat = limiter.First
 		}
 		for _, rec := range slices.SortedFunc(slices.Values(r.attempts(id)), compareAttempts) { // the last take has counted
-			if parts = append(parts, rec.ID); rec.Request == reservations.Take {
-				if op.Repeat = min(op.Repeat, repeat); !rec.Apart {
+			parts = append(parts, rec.ID)
+			if rec.Request == reservations.Take {
+				op.Repeat = min(op.Repeat, repeat)
+				if !rec.Apart {
 					parts = append(parts, r.reportRefund(a, last.ID, rec)...)
 				}
 			}
@@ -300,7 +308,8 @@ func (r *Reservations) refundKey(op *limiter.Operation, base reservations.ID, no
 		r.checkSurplus(bucketName{asks[i].Limit.Name, asks[i].Key})
 	}
 	for i := range copy(op.Asks, asks) {
-		if r.read(&op.Asks[i]); op.Asks[i].IsChain() {
+		r.read(&op.Asks[i])
+		if op.Asks[i].IsChain() {
 			limiter.ReadChain(r.Takes, &op.Asks[i])
 		}
 	}

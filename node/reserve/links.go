@@ -113,7 +113,8 @@ func (r *Reservations) spentBy(rec *reservation) (spent [crdt.MaxChain]int64) {
 		if rec.Split == nil && i == 0 && !rec.Apart {
 			share.Reserved, share.Used = rec.Cost, used
 		}
-		if spent[i] = share.Reserved; settled {
+		spent[i] = share.Reserved
+		if settled {
 			spent[i] = share.Used
 		}
 	}
@@ -170,7 +171,8 @@ func (r *Reservations) setSplit(head *reservation, split *reservations.Split, no
 func (rec *reservation) copyShare(head *reservation) bool {
 	changed := head.Void && !rec.Void || head.duplicate && !rec.duplicate
 	rec.duplicate = head.duplicate
-	if rec.Void = rec.Void || head.Void; head.Split == nil { // its split has not arrived
+	rec.Void = rec.Void || head.Void
+	if head.Split == nil { // its split has not arrived
 		return rec.Void && rec.Settle(0) || changed
 	}
 	if rec.Void || head.Split.Version > 0 {
@@ -230,7 +232,8 @@ func (r *Reservations) follow(rec *reservation, now int64, create, hasSplit bool
 		if head != nil && r.awaitsLink(head, rec, rec.Limit, now) {
 			return
 		}
-		if update(rec, head); head != nil && head.AwaitsSplit() { // it may have waited for this link
+		update(rec, head)
+		if head != nil && head.AwaitsSplit() { // it may have waited for this link
 			r.enqueue(head)
 		}
 		return

@@ -24,7 +24,8 @@ func TestARenewalKeepsTheRestOfTheEstimate(t *testing.T) {
 			if err != nil || renewed != "" && out.ID != renewed {
 				t.Fatalf("%+v, %v; before it was %s", out, err, renewed)
 			}
-			if renewed = out.ID; time.Until(out.Expires) < time.Minute || time.Until(out.Expires) >= 2*time.Minute {
+			renewed = out.ID
+			if time.Until(out.Expires) < time.Minute || time.Until(out.Expires) >= 2*time.Minute {
 				t.Errorf("it ends in %v", time.Until(out.Expires))
 			}
 			if b, _ := n.Look("bench", "alice"); b.Level.Whole() != c.left {

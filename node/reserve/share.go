@@ -122,7 +122,8 @@ func (s *shares) hold(rec *reservation, open bool) {
 		rec.share.limit.tokens += rec.open.tokens
 	default:
 		rec.share.limit.tokens -= rec.open.tokens
-		if rec.open.tokens *= -1; rec.share.held == 1 {
+		rec.open.tokens *= -1
+		if rec.share.held == 1 {
 			rec.share.open = rec.share.open[:0]
 		} else {
 			rec.share.add(rec.open)
@@ -140,7 +141,8 @@ func (s *shares) forget(rec *reservation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hold(rec, false)
-	if rec.share.held--; rec.share.held == 0 {
+	rec.share.held--
+	if rec.share.held == 0 {
 		delete(rec.share.limit.keys, rec.share.key)
 		rec.share.limit, rec.share.key = nil, ""
 		spareShares.Put(rec.share)

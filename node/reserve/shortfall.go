@@ -54,7 +54,8 @@ func (r *Reservations) recordShortfall(id Part, l *limiter.Limit, take *reservat
 	}
 	if b.ResetAt() < take.TakenAt() {
 		used, _ := r.confirmedUsage(l, take.Key)
-		if a.Cost = max(0, tokens-used.Whole()); used < b.Used() && l.IsPresent() {
+		a.Cost = max(0, tokens-used.Whole())
+		if used < b.Used() && l.IsPresent() {
 			from, charged = r.sourceOf(l, take.Key, now), a.Cost
 			r.Takes.AdjustAt(l, take.Key, charged)
 		}
@@ -73,7 +74,8 @@ func (r *Reservations) reportRefund(a *limiter.Ask, refund Part, take *reservati
 		}
 		split.Shares = append(split.Shares, s)
 	}
-	if a.Cost = split.Total().Used; take.Split != nil {
+	a.Cost = split.Total().Used
+	if take.Split != nil {
 		returned.Split = split
 	}
 	returned.Settle(a.Cost)

@@ -130,7 +130,8 @@ func (r *Reservations) portionsOf(head *reservation) (portions []portion, comple
 	complete = true
 	for i := range portions {
 		p, rec := &portions[i], head
-		if p.Reserved = head.Cost; i > 0 {
+		p.Reserved = head.Cost
+		if i > 0 {
 			p.Reserved, rec = head.Split.Of(p.Limit).Reserved, r.peek(linkID(head.ID, p.Limit))
 		}
 		switch {

@@ -37,12 +37,14 @@ func (r *Reservations) checkWatched(now int64) {
 	kept, seen := 0, 0
 	for name, w := range r.watched {
 		isKept, unexplained := r.readSurplus(name)
-		if w.surplusSince = cmp.Or(w.surplusSince, now); !unexplained {
+		w.surplusSince = cmp.Or(w.surplusSince, now)
+		if !unexplained {
 			w.surplusSince = 0
 		} else if now >= w.surplusSince+doubtSeconds {
 			r.checkSurplus(name)
 		}
-		if seen++; isKept && (now <= w.until || unexplained) {
+		seen++
+		if isKept && (now <= w.until || unexplained) {
 			kept++
 			r.watched[name] = w
 		} else {

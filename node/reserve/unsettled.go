@@ -51,7 +51,8 @@ func (rec *reservation) listUnsettled(listed bool) {
 		return
 	}
 	if listed {
-		if rec.nextUnsettled = k.unsettled; k.unsettled != nil {
+		rec.nextUnsettled = k.unsettled
+		if k.unsettled != nil {
 			k.unsettled.prevUnsettled = rec
 		}
 		k.unsettled = rec

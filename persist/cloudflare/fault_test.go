@@ -147,7 +147,8 @@ func TestWhatWasStoredStaysAcknowledged(t *testing.T) {
 		server := kv.New(kv.Config{Token: secret})
 		puts := 0
 		c := clientOf(t, roundTrip(func(r *http.Request) (*http.Response, error) {
-			if puts++; puts > 1 {
+			puts++
+			if puts > 1 {
 				server.Fault(kv.Fault{Kind: kv.Hang})
 			}
 			return server.RoundTripper().RoundTrip(r)

@@ -71,7 +71,8 @@ func TestARoundChecksWhatOnlyFallbackHas(t *testing.T) {
 		y.raise(0, "x", 100)
 		h.round(t.Context(), false)
 		looks := redis.count("look")
-		if h.round(t.Context(), false); redis.count("look") != looks {
+		h.round(t.Context(), false)
+		if redis.count("look") != looks {
 			t.Error("a store that has just failed is not left alone")
 		}
 	})

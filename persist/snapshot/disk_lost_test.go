@@ -48,7 +48,8 @@ func TestALossOfFilesIsNoticedInTheRound(t *testing.T) {
 					y.raise(i, "y", i+1)
 				}
 				cfg := toyConfig(y, newMemory("kv", 0), nil, nil)
-				if cfg.Disk = openDisk(t, dir); alone {
+				cfg.Disk = openDisk(t, dir)
+				if alone {
 					cfg.Primary, cfg.Disk, cfg.Shared = cfg.Disk, nil, false
 				}
 				h := mustNew(t, cfg)

@@ -20,7 +20,8 @@ func (m *Manager) LocalValues(writer uint64) (count int, ok bool) {
 	defer m.stateMu.Unlock()
 	for key, f := range m.targets[r].foreign {
 		if _, k, err := m.parse(key); err == nil && k.Writer == writer {
-			if count++; f.unusable {
+			count++
+			if f.unusable {
 				return 0, false
 			}
 		}

@@ -95,7 +95,8 @@ func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (los
 		if !s.forgetLost(r, begin.Add(-m.targets[r].store.Lag()), func(part int) uint64 { return there[[2]int{i, part}] }) {
 			continue
 		}
-		if count++; count == 1 {
+		count++
+		if count == 1 {
 			first = m.cfg.Segments[i].Name
 		}
 	}

@@ -47,7 +47,8 @@ func TestWhatAStoreLostIsWrittenAgain(t *testing.T) {
 				if err := contentOf(store).lacks(y.content()); err != nil {
 					t.Error(err)
 				}
-				if kv.setFault(nil); name == "redis" {
+				kv.setFault(nil)
+				if name == "redis" {
 					time.Sleep(10 * time.Minute)
 				}
 				if err := contentOf(kv).lacks(y.content()); err != nil {

@@ -96,7 +96,8 @@ func TestWhatIsTakenOver(t *testing.T) {
 	if got, want := reads(), slices.Sorted(slices.Values([]string{a, b})); !slices.Equal(got, want) {
 		t.Errorf("when b is gone, it reads %v", got)
 	}
-	if gone["b"] = false; len(reads()) != 1 || !h.targets[primary].foreign[b].gone.IsZero() {
+	gone["b"] = false
+	if len(reads()) != 1 || !h.targets[primary].foreign[b].gone.IsZero() {
 		t.Error("b is back, and counts as gone")
 	}
 	gone["b"], owned = true, false
@@ -113,10 +114,12 @@ func TestWhatIsTakenOver(t *testing.T) {
 	if err := h.Snapshot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if h.reconcile(t.Context()); len(kv.values()) != toySegments {
+	h.reconcile(t.Context())
+	if len(kv.values()) != toySegments {
 		t.Errorf("%d values are left, want one for each segment", len(kv.values()))
 	}
-	if h.reconcile(t.Context()); len(h.targets[primary].foreign) != 0 {
+	h.reconcile(t.Context())
+	if len(h.targets[primary].foreign) != 0 {
 		t.Errorf("it remembers keys that are gone: %v", h.targets[primary].foreign)
 	}
 }
@@ -160,10 +163,12 @@ func TestTakeOver(t *testing.T) {
 func TestAnOwnValueInFallbackIsPending(t *testing.T) {
 	h := mustNew(t, toyConfig(newToy(toySegments), newMemory("kv", 0), newMemory("redis", 0), nil))
 	listed := []persist.Entry{{Key: "rating_bucket:00:a:0000000000000001", Version: 9}}
-	if h.toRead(primary, listed, time.Now()); h.segments[0].isPending() {
+	h.toRead(primary, listed, time.Now())
+	if h.segments[0].isPending() {
 		t.Error("what is in primary waits for it")
 	}
-	if h.toRead(fallback, listed, time.Now()); !h.segments[0].isPending() {
+	h.toRead(fallback, listed, time.Now())
+	if !h.segments[0].isPending() {
 		t.Error("what is in fallback does not")
 	}
 }
@@ -224,7 +229,8 @@ func TestASegmentThatHasBecomeEmptyIsStoredSo(t *testing.T) {
 	h := mustNew(t, cfg)
 	for i, payloads := range []int{1, 0} {
 		l.raise(0, "x", i+1)
-		if l.count = payloads; payloads == 0 {
+		l.count = payloads
+		if payloads == 0 {
 			l.raise(1, "x", 1)
 		}
 		if err := h.Snapshot(t.Context()); err != nil {

@@ -131,7 +131,8 @@ func (s *stage) add(name string, writer uint64, script func(*actor)) *actor {
 
 // round is one of a's, noting what was acknowledged.
 func (s *stage) round(a *actor) {
-	if a.h.Snapshot(context.Background()); !a.dead.Load() {
+	a.h.Snapshot(context.Background())
+	if !a.dead.Load() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		acknowledged(a.h, a.y, s.acked)
@@ -224,12 +225,14 @@ func explore(t *testing.T, scene func(*stage), wrong func(*stage)) (runs int, lo
 				wrong(s)
 			}
 			scene(s)
-			if taken, widths = s.play(choices); s.lost == nil {
+			taken, widths = s.play(choices)
+			if s.lost == nil {
 				s.lost = s.aftermath(t)
 			}
 			lost = s.lost
 		})
-		if runs++; lost != nil {
+		runs++
+		if lost != nil {
 			return runs, fmt.Errorf("order %v: %w", taken, lost)
 		}
 		last := len(taken) - 1

@@ -81,7 +81,8 @@ func TestALossOfRedisIsNoticedInTheRound(t *testing.T) {
 			kv := newMemory("kv", time.Minute)
 			kv.failing(persist.Failed)
 			stores := toyConfig(y, kv, nil, nil)
-			if stores.Fallback = store; c.alone {
+			stores.Fallback = store
+			if c.alone {
 				stores.Primary, stores.Fallback = store, nil
 			}
 			h := mustNew(t, stores)

@@ -150,7 +150,8 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 			pending++
 		}
 		if s.owned && !s.isSaved() {
-			if unstored++; first == "" {
+			unstored++
+			if first == "" {
 				first = m.cfg.Segments[i].Name
 			}
 		}

@@ -278,7 +278,8 @@ func TestAFullDiskIsClearedUp(t *testing.T) {
 	disk, y := newMemory("disk", 0), newToy(toySegments)
 	h := mustNew(t, toyConfig(y, newMemory("kv", 0), nil, disk))
 	for i, segment := range []int{0, 0, 1} {
-		if y.pieces = 1 + i; segment == 1 {
+		y.pieces = 1 + i
+		if segment == 1 {
 			disk.setFault(func(op string, _ int) fault {
 				if op == "put" {
 					return fault{err: disk.down(persist.Failed)}
@@ -292,7 +293,8 @@ func TestAFullDiskIsClearedUp(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if h.reconcile(t.Context()); len(disk.values()) != 2 {
+	h.reconcile(t.Context())
+	if len(disk.values()) != 2 {
 		t.Errorf("%d values are on the disk, want the two parts", len(disk.values()))
 	}
 }

@@ -58,7 +58,8 @@ type foreignKey struct {
 func (t *target) getOrCreate(key string) *foreignKey {
 	f := t.foreign[key]
 	if f == nil {
-		if f = new(foreignKey); len(t.foreign) < maxForeign {
+		f = new(foreignKey)
+		if len(t.foreign) < maxForeign {
 			t.foreign[key] = f
 		}
 	}

@@ -39,7 +39,8 @@ func TestHowLongAFailingStoreIsLeftAlone(t *testing.T) {
 						t.Errorf("%v %d, failure %d: it waits %v, want about %v", c.kind, c.r, i+1, wait, want)
 					}
 					next := store.nextPut
-					if h.noteResult(c.r, &persist.Error{Kind: c.kind, Err: errors.New("down")}); store.nextPut != next {
+					h.noteResult(c.r, &persist.Error{Kind: c.kind, Err: errors.New("down")})
+					if store.nextPut != next {
 						t.Error("a try that somebody asked for makes it wait longer")
 					}
 					time.Sleep(time.Until(next))
@@ -47,10 +48,12 @@ func TestHowLongAFailingStoreIsLeftAlone(t *testing.T) {
 				if n := strings.Count(log.String(), "store is failing"); n != round+1 {
 					t.Errorf("%d warnings of %d outages", n, round+1)
 				}
-				if h.noteResult(c.r, nil); store.ready(time.Now(), false) != true || strings.Count(log.String(), "store recovered") != round+1 {
+				h.noteResult(c.r, nil)
+				if store.ready(time.Now(), false) != true || strings.Count(log.String(), "store recovered") != round+1 {
 					t.Error("it works again, and that does not show")
 				}
-				if h.noteResult(c.r, nil); strings.Count(log.String(), "store recovered") != round+1 {
+				h.noteResult(c.r, nil)
+				if strings.Count(log.String(), "store recovered") != round+1 {
 					t.Error("that it works is told again")
 				}
 			}

@@ -26,7 +26,8 @@ func TestAFailedPrimaryIsTriedWithOneSegment(t *testing.T) {
 			if err := contentOf(redis).lacks(y.content()); keys == 1 && err != nil {
 				t.Errorf("kv is tried before redis has everything: %v", err)
 			}
-			if sizes = append(sizes, keys); keys > most {
+			sizes = append(sizes, keys)
+			if keys > most {
 				return fault{err: kv.down(persist.Failed)}
 			}
 			return fault{}

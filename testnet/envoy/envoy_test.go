@@ -76,7 +76,8 @@ func randomCall(r *rand.Rand, level []config.YamlDescriptor) *common.RateLimitDe
 		e := &common.RateLimitDescriptor_Entry{Key: pick(r, keys), Value: pick(r, values)}
 		if len(level) > 0 && r.IntN(12) > 0 {
 			n := pick(r, level)
-			if e.Key = n.Key; n.Value != "" && r.IntN(6) > 0 {
+			e.Key = n.Key
+			if n.Value != "" && r.IntN(6) > 0 {
 				e.Value = strings.ReplaceAll(n.Value, "*", pick(r, []string{"", "b", "x/y", "*"}))
 			}
 			if r.IntN(6) == 0 {
@@ -84,7 +85,8 @@ func randomCall(r *rand.Rand, level []config.YamlDescriptor) *common.RateLimitDe
 			}
 			level = n.Descriptors
 		}
-		if d.Entries = append(d.Entries, e); len(level) == 0 && r.IntN(10) > 0 || r.IntN(5) == 0 {
+		d.Entries = append(d.Entries, e)
+		if len(level) == 0 && r.IntN(10) > 0 || r.IntN(5) == 0 {
 			return d
 		}
 	}
@@ -125,7 +127,8 @@ func (c *counts) compare(t *testing.T, r *rand.Rand, roots []config.YamlRoot, ou
 						tree, _ := yaml.Marshal(root)
 						t.Fatalf("%v\n got %s\nwant %s\n%s", q, got, want, tree)
 					}
-					if c.calls++; strings.HasPrefix(got, "OVER_LIMIT") {
+					c.calls++
+					if strings.HasPrefix(got, "OVER_LIMIT") {
 						c.denied++
 					}
 				}
@@ -171,7 +174,8 @@ func TestRandomTrees(t *testing.T) {
 			total.compare(t, r, roots, startNode(t, converted), startService(t, dir))
 		})
 	}
-	if t.Logf("%+v", total); total.denied == 0 || total.abandoned > total.domains/2 {
+	t.Logf("%+v", total)
+	if total.denied == 0 || total.abandoned > total.domains/2 {
 		t.Error("too few calls were compared; run the test on a less busy machine")
 	}
 }
@@ -209,7 +213,8 @@ func TestConfigFiles(t *testing.T) {
 				if decoder.Decode(&root) != nil {
 					break
 				}
-				if root.Descriptors = withoutInnerWildcards(root.Descriptors); root.Domain != "" {
+				root.Descriptors = withoutInnerWildcards(root.Descriptors)
+				if root.Domain != "" {
 					roots = append(roots, root)
 				}
 			}
@@ -220,7 +225,8 @@ func TestConfigFiles(t *testing.T) {
 		})
 		return nil
 	}))
-	if t.Logf("%d files: %+v", files, total); files == 0 {
+	t.Logf("%d files: %+v", files, total)
+	if files == 0 {
 		t.Errorf("no file in %s was converted", dir)
 	}
 }

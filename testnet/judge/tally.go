@@ -118,7 +118,8 @@ func (o *Observed) bucket(id ID, now time.Duration) *bucket {
 		return b
 	}
 	if o.endless && len(o.buckets) >= mostBuckets {
-		if o.sweep(now); len(o.buckets) >= mostBuckets {
+		o.sweep(now)
+		if len(o.buckets) >= mostBuckets {
 			return nil
 		}
 	}

@@ -76,7 +76,8 @@ func (g *gateway) call(first int) {
 func (g *gateway) usage(killed *process.Node, at time.Time) (used, uncertain int64) {
 	unsent := func(a answer) bool { return a.by == killed && at.Sub(a.at) < lastExchange }
 	for _, c := range g.calls {
-		if used += c.used; unsent(c.reserved) || unsent(c.settled) {
+		used += c.used
+		if unsent(c.reserved) || unsent(c.settled) {
 			uncertain += c.used
 		}
 	}

@@ -89,8 +89,10 @@ func (r *webhookReceiver) record(key, id string, accepted bool) (sameID bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	sameID = r.ids[key] == "" || r.ids[key] == id
-	if r.ids[key] = id; accepted {
-		if r.accepted[key]++; r.accepted[key] == 1 {
+	r.ids[key] = id
+	if accepted {
+		r.accepted[key]++
+		if r.accepted[key] == 1 {
 			r.last = time.Now()
 		}
 	}
@@ -178,7 +180,8 @@ func TestWebhooksArriveThroughFaults(t *testing.T) {
 	r.await(nodes[0], 30*time.Second-time.Since(began), "calm", customers)
 	time.Sleep(15 * time.Second)
 	_, events, last := r.count("calm")
-	if t.Logf("without faults: %d events, the last %v after the first charge", events, last.Sub(began)); events != customers {
+	t.Logf("without faults: %d events, the last %v after the first charge", events, last.Sub(began))
+	if events != customers {
 		t.Errorf("want %d events", customers)
 	}
 
@@ -233,7 +236,8 @@ func TestTakesGoOnWhileWebhooksHang(t *testing.T) {
 		took[i%2] = append(took[i%2], time.Since(began))
 	}
 	for i, all := range took {
-		if slices.Sort(all); len(all) > 0 {
+		slices.Sort(all)
+		if len(all) > 0 {
 			t.Logf("%s: %d takes, p50 %v, p99 %v, max %v", nodes[i].Node, len(all), all[len(all)/2], all[len(all)*99/100], all[len(all)-1])
 		}
 	}

@@ -47,7 +47,8 @@ func newGRPC(limiter *client.Client) *grpc.Server {
 		from, _ := peer.FromContext(ctx)
 		r := &http.Request{Method: "POST", Host: strings.Join(md[":authority"], ""), RequestURI: info.FullMethod, Header: http.Header(md), RemoteAddr: from.Addr.String()}
 		d := limiter.DecideRequest(r.WithContext(ctx), "site", middleware.Config{ConfiguredKeys: true})
-		if grpc.SetHeader(ctx, metadata.New(d.Headers)); d.Allowed {
+		grpc.SetHeader(ctx, metadata.New(d.Headers))
+		if d.Allowed {
 			return next(ctx, req)
 		}
 		return nil, status.Error(cmp.Or(map[int]codes.Code{400: codes.InvalidArgument, 403: codes.PermissionDenied, 503: codes.Unavailable}[d.Problem.Status], codes.ResourceExhausted), d.Problem.Detail)

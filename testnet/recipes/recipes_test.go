@@ -79,7 +79,8 @@ func TestHTTPRecipes(t *testing.T) {
 				t.Helper()
 				w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, nil)
 				r.Header, served = header, false
-				if app.ServeHTTP(w, r); w.Code != status || served != (status == 200) {
+				app.ServeHTTP(w, r)
+				if w.Code != status || served != (status == 200) {
 					t.Errorf("%s %s: %d, served: %v; want %d", method, path, w.Code, served, status)
 				}
 				for _, name := range headers {
@@ -154,7 +155,8 @@ func checkLogin(t *testing.T, app http.Handler) {
 			}
 		})
 	}
-	if guesses.Wait(); checked.Load() != 3 {
+	guesses.Wait()
+	if checked.Load() != 3 {
 		t.Errorf("%d wrong passwords were checked", checked.Load())
 	}
 }

@@ -87,7 +87,8 @@ func listAPI(t *testing.T, dir string) map[string]bool {
 	for line := range strings.Lines(string(out)) { // dependencies come first
 		f := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", 3)
 		path, name := f[0], f[1]
-		if files[path] = f[2]; !strings.HasPrefix(path, module) || name == "main" || internal(path) {
+		files[path] = f[2]
+		if !strings.HasPrefix(path, module) || name == "main" || internal(path) {
 			continue
 		}
 		p, err := compiled.Import(path)

@@ -200,7 +200,8 @@ func (f fixture) startOnKV(t *testing.T) []*process.Node {
 	put := httptest.NewRequest(http.MethodPut, kv.BasePath+"/accounts/account/storage/kv/namespaces/namespace/bulk", bytes.NewReader(pairs))
 	put.Header.Set("Authorization", "Bearer token")
 	answer := httptest.NewRecorder()
-	if store.ServeHTTP(answer, put); answer.Code != http.StatusOK {
+	store.ServeHTTP(answer, put)
+	if answer.Code != http.StatusOK {
 		t.Fatal(answer.Body)
 	}
 	start := f.starter(t, fmt.Sprintf("kv: {backend: cloudflare, account_id: account, "+

@@ -112,7 +112,8 @@ func TestRollingUpgradeKeepsAccounts(t *testing.T) {
 		customers := 0
 		for _, w := range billers {
 			for org, want := range w.want {
-				if customers++; t.Failed() || !w.awaitAll(org, want) {
+				customers++
+				if t.Failed() || !w.awaitAll(org, want) {
 					t.FailNow()
 				}
 			}

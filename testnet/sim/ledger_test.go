@@ -190,7 +190,8 @@ func (l *ledger) differences() map[strictBucket]string {
 	for _, c := range l.calls {
 		crashed := slices.ContainsFunc(l.unshared, func(p period) bool { return p.from <= c.active.to && c.active.from <= p.to })
 		for _, b := range c.buckets() {
-			if used[b] += c.used; crashed && isOrdinary(b.limit) {
+			used[b] += c.used
+			if crashed && isOrdinary(b.limit) {
 				atRisk[b] += max(c.cost, c.used)
 			}
 		}

@@ -96,7 +96,8 @@ func (c *call) post(path string) (r reply) {
 	for ; l.closed.Load(); n = nil {
 		time.Sleep(500 * time.Millisecond)
 	}
-	if c.next = nil; n == nil {
+	c.next = nil
+	if n == nil {
 		n = l.anyNode(c.random)
 	}
 	method, target, hasMethod := strings.Cut(path, " ")
@@ -108,10 +109,12 @@ func (c *call) post(path string) (r reply) {
 	l.clients.Go(func() {
 		defer l.underWay.Add(-1)
 		var r reply
-		if l.awaitResume(n); !l.isKilled(n) {
+		l.awaitResume(n)
+		if !l.isKilled(n) {
 			r = l.ask(n, method, target)
 		}
-		if l.awaitResume(n); l.isKilled(n) {
+		l.awaitResume(n)
+		if l.isKilled(n) {
 			r = reply{}
 		}
 		c.activeUntil(l.Now() + max(0, time.Until(r.Expires)))
@@ -264,7 +267,8 @@ func (c *call) reserve() {
 		used += c.cost
 	}
 	g.heldUntil = min(expires, c.l.Now())
-	if c.settle(r.ID, used); c.l.Now() < expires {
+	c.settle(r.ID, used)
+	if c.l.Now() < expires {
 		g.kept = used // otherwise the estimate may have been refunded first, and the usage becomes debt
 	}
 }

@@ -100,12 +100,14 @@ func TestACoordinatorReturnsAfterItsRecordsHaveExpired(t *testing.T) {
 				settled, taken, charged := l.newCall("credits", "ann", 1500), l.newCall("credits", "ann", 300), l.newCall("credits", "ann", 7)
 				id := settled.on(coordinator).insist("reserve").ID
 				l.strand(coordinator, settled.settlement(id, 20), taken.path("take"), l.newCall("credits", "ann", 50).path("reserve"))
-				if charged.on(coordinator).chargeOnce(); tc.crashes {
+				charged.on(coordinator).chargeOnce()
+				if tc.crashes {
 					l.kill(coordinator)
 				}
 				settled.on(successor).settle(id, 20)
 				taken.on(successor).take()
-				if time.Sleep(reservations.Kept + 70*time.Second); tc.crashes {
+				time.Sleep(reservations.Kept + 70*time.Second)
+				if tc.crashes {
 					l.start(coordinator)
 				}
 				if tc.isNeeded {
@@ -147,7 +149,8 @@ func TestRecordsOutlastAnOutageOfTheMajority(t *testing.T) {
 				l.kill(successor)
 				c.used = 20
 				c.on(third).post(c.settlement(id, 20))
-				if time.Sleep(reservations.Kept + 70*time.Second); restarts {
+				time.Sleep(reservations.Kept + 70*time.Second)
+				if restarts {
 					l.kill(third)
 					l.start(third)
 				}

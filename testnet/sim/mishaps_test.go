@@ -193,12 +193,14 @@ func (w *Weather) rewrite(c *Cluster) {
 		half.Policy = crdt.Policy(w.files.IntN(2))
 		what = fmt.Sprintf("half on %v", half.Policy)
 	case 6:
-		if what = "without many"; again("many") {
+		what = "without many"
+		if again("many") {
 			limits = append(limits, w.Limits[4])
 			what = "with many"
 		}
 	case 7:
-		if what = "without new"; again("new") {
+		what = "without new"
+		if again("new") {
 			limits = append(limits, w.limit("new", 10, 1, crdt.Quorum))
 			what = "with new"
 		}

@@ -89,7 +89,8 @@ func (p *promise) tick() {
 		p.covered.set(n, slices.ContainsFunc(covered, func(m *sim.Machine) bool { return m.Node == n }))
 	}
 	for _, m := range covered {
-		if p.covered.set(m.Node, true); !look {
+		p.covered.set(m.Node, true)
+		if !look {
 			continue
 		}
 		if s := m.Node.Cluster(); !s.Ready || s.Policies["quorum"].Speed == 0 {

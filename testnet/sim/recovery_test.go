@@ -111,7 +111,8 @@ func (c *strictCluster) shiftingFaults() {
 			c.partition()
 		default:
 			m := c.victim()
-			if oneOf(c, c.kill, c.cutPower, c.stop)(m); oneOf(c, true, false) {
+			oneOf(c, c.kill, c.cutPower, c.stop)(m)
+			if oneOf(c, true, false) {
 				c.start(m)
 			}
 		}
@@ -201,7 +202,8 @@ func TestALargeMajorityDecides(t *testing.T) {
 		t.Logf("decisions resumed %v after the restart", c.Now()-restarted)
 		c.sleep(promiseAfter + strictDeadline)
 		c.wantFilled(successor, "old", 200_000)
-		if c.clients.Wait(); c.promise.judged < 200 {
+		c.clients.Wait()
+		if c.promise.judged < 200 {
 			t.Errorf("the promise covered only %d requests", c.promise.judged)
 		}
 	})

@@ -38,7 +38,8 @@ func (s *sharedStore) do(op string, f func()) error {
 func (s *sharedStore) Put(_ context.Context, values []persist.Value) error {
 	return s.do("put", func() {
 		for _, v := range values {
-			if v.Data = slices.Clone(v.Data); v.Version > s.values[v.Key].Version {
+			v.Data = slices.Clone(v.Data)
+			if v.Version > s.values[v.Key].Version {
 				s.values[v.Key] = v
 			}
 		}

@@ -222,7 +222,8 @@ func TestADeadClusterIsAwaitedOnlyIfItHasDecided(t *testing.T) {
 			c.kill(dead)
 			c.kill(survivor)
 			c.startWith(survivor, coordinator)
-			if c.sleep(20 * time.Second); decided {
+			c.sleep(20 * time.Second)
+			if decided {
 				c.wantWaiting(coordinator, "it needs the usage from "+dead.Name)
 				must(t, coordinator.Node.Forget(dead.Name, false))
 			}
@@ -364,7 +365,8 @@ func TestOneFailingDiskOfThreeDeniesNothing(t *testing.T) {
 func TestARestartBesideAFailingDiskKeepsStrictLimits(t *testing.T) {
 	for _, noticed := range []bool{true, false} {
 		threeRoles(t, func(c *strictCluster, _, restarted, failing *sim.Machine) {
-			if c.breakDisk(failing); noticed { // otherwise it becomes one of only two voters
+			c.breakDisk(failing)
+			if noticed { // otherwise it becomes one of only two voters
 				c.take(failing.Node, "offer", "reveals the failure", 1)
 				c.sleep(time.Second)
 			}
@@ -415,7 +417,8 @@ func TestASingleNodeConsumesNothingWhileItsDiskFails(t *testing.T) {
 		if !c.take(m.Node, "offer", "ann", 1).Undecided {
 			t.Error("a take was decided without a log")
 		}
-		if c.sleep(5 * time.Second); !strings.Contains(m.Node.Cluster().StrictUnavailable, "repair the disk") {
+		c.sleep(5 * time.Second)
+		if !strings.Contains(m.Node.Cluster().StrictUnavailable, "repair the disk") {
 			t.Errorf("it says %q", m.Node.Cluster().StrictUnavailable)
 		}
 		c.wantGauge(m, "openclaw_journal_healthy", 0)

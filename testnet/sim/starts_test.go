@@ -240,7 +240,8 @@ func (c *strictCluster) meetAnotherCluster() {
 	c.pause(4 * time.Second)
 	c.HealAll()
 	for deadline := c.Now() + 30*time.Second; slices.ContainsFunc(c.roles(), func(m *sim.Machine) bool { return m.Node.Cluster().ReachableMembers < len(c.roles()) }); {
-		if c.sleep(100 * time.Millisecond); c.Now() > deadline {
+		c.sleep(100 * time.Millisecond)
+		if c.Now() > deadline {
 			c.t.Fatalf("stuck: the clusters do not meet\n%q\n%q", c.log, standing(c.Cluster))
 		}
 	}
@@ -255,7 +256,8 @@ func (c *strictCluster) meetAnotherCluster() {
 func (c *strictCluster) endAll(end func(*sim.Machine), together bool) []*sim.Machine {
 	all := c.shuffled()
 	for _, m := range all {
-		if end(m); !together {
+		end(m)
+		if !together {
 			c.stop(m)
 		}
 	}

@@ -136,7 +136,8 @@ func TestAVoterCountsAfterACrashLoopInAnOutage(t *testing.T) {
 		lagging, _ := c.onlyOnOneDisk(0, c.kill, func(m *sim.Machine) {
 			for _, runs := range []time.Duration{1, 4, 20} { // before it has joined, before it has caught up, and after
 				c.start(m)
-				if c.sleep(runs * time.Second); m.Node.CaughtUp() {
+				c.sleep(runs * time.Second)
+				if m.Node.CaughtUp() {
 					must(t, m.Node.Snapshot(c.t.Context()))
 				}
 				c.cutPower(m)
@@ -204,7 +205,8 @@ func TestAVoterCountsAfterAFailedStartInAnOutage(t *testing.T) {
 		lagging, _ := c.onlyOnOneDisk(0, c.kill, func(m *sim.Machine) {
 			c.retune = func(cfg *config.Config) { cfg.Transport = portInUse{cfg.Transport} }
 			c.start(m)
-			if c.sleep(10 * time.Second); c.Failed() == nil {
+			c.sleep(10 * time.Second)
+			if c.Failed() == nil {
 				t.Error("the start has not failed")
 			}
 			c.stop(m)

@@ -215,7 +215,8 @@ func TestOnlyTheCoordinatorRefundsToAStrictLimit(t *testing.T) {
 		c.HealAll()
 		allowed := 0
 		for range 200 {
-			if c.sleep(20 * time.Millisecond); c.take(successor.Node, "budget", "ann", 1).Allowed {
+			c.sleep(20 * time.Millisecond)
+			if c.take(successor.Node, "budget", "ann", 1).Allowed {
 				allowed++
 			}
 		}

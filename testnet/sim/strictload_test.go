@@ -229,7 +229,8 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 	start, end := c.timed(func() {
 		n, began := c.anyNode(random), c.Now()
 		r, err := n.Reserve(b.limit, b.key, tokens, time.Duration(1+random.IntN(3))*time.Second)
-		if c.promise.judge(n, c.Now()-began, err != nil || r.Take.Undecided); err == nil && !c.isKilled(n) {
+		c.promise.judge(n, c.Now()-began, err != nil || r.Take.Undecided)
+		if err == nil && !c.isKilled(n) {
 			accept(r.ID, r.Expires)
 		}
 	})
@@ -249,7 +250,8 @@ func (c *strictCluster) reserve(random *rand.Rand, b strictBucket, tokens int64)
 				accept(r.ID, r.Expires)
 			}
 		})
-		if g.heldUntil = expires; !renewed {
+		g.heldUntil = expires
+		if !renewed {
 			return
 		}
 	}

@@ -35,7 +35,8 @@ func TestALargeStrictClusterFailsOver(t *testing.T) {
 		c.kill(c.roles()[0])
 		crashed := c.Now()
 		burst("bob", 1)
-		if t.Logf("%d nodes: decisions resumed after %v", nodes, c.Now()-crashed); c.Now()-crashed > 2*time.Second {
+		t.Logf("%d nodes: decisions resumed after %v", nodes, c.Now()-crashed)
+		if c.Now()-crashed > 2*time.Second {
 			t.Error("that is more than 2 s")
 		}
 		burst("ann", 0)

@@ -25,7 +25,8 @@ func TestAStrictRequestTakesOneRoundTrip(t *testing.T) {
 	farApart(t, func(c *strictCluster) {
 		latencies := c.overload(2*time.Second, 3*time.Millisecond, func(n *node.Node, i int) bool { return c.take(n, "offer", fmt.Sprint(i), 1).Allowed })
 		median := latencies[len(latencies)/2]
-		if t.Logf("median %v, maximum %v", median, latencies[len(latencies)-1]); median > roundTrip*12/10 {
+		t.Logf("median %v, maximum %v", median, latencies[len(latencies)-1])
+		if median > roundTrip*12/10 {
 			t.Error("the median is above 1.2 round trips")
 		}
 	})
@@ -35,7 +36,8 @@ func TestAStrictLimitIsServedUnderOverload(t *testing.T) {
 	for limit, permitted := range map[string]float64{"api": 20 + 10*100, "rate": 4 + 10*5} {
 		farApart(t, func(c *strictCluster) {
 			share := float64(len(c.overload(10*time.Second, 3*time.Millisecond, c.takes(limit)))) / permitted
-			if t.Logf("%s: %.3f of the limit", limit, share); share < 0.97 {
+			t.Logf("%s: %.3f of the limit", limit, share)
+			if share < 0.97 {
 				t.Error("less than 0.97 was served")
 			}
 		})
@@ -63,7 +65,8 @@ func TestAFloodOnAnEmptyStrictBucketSendsAlmostNothing(t *testing.T) {
 		const lasts, interval = 2 * time.Second, 100 * time.Microsecond
 		c.overload(time.Second, 100*time.Millisecond, c.takes("offer"))
 		idle, flood := sent(func() { c.sleep(lasts) }), sent(func() { c.overload(lasts, interval, c.takes("offer")) })
-		if t.Logf("%d bytes with %d requests, %d without", flood, lasts/interval, idle); flood-idle > int(lasts/interval) {
+		t.Logf("%d bytes with %d requests, %d without", flood, lasts/interval, idle)
+		if flood-idle > int(lasts/interval) {
 			t.Error("more than a byte for each request")
 		}
 	})
@@ -76,7 +79,8 @@ func TestStrictDecisionsResumeSoonAfterACrash(t *testing.T) {
 		for _, m := range c.roles() {
 			c.mustRedeem(m, m.Name)
 		}
-		if t.Logf("after %v", c.Now()-crashed); c.Now()-crashed > 3*time.Second {
+		t.Logf("after %v", c.Now()-crashed)
+		if c.Now()-crashed > 3*time.Second {
 			t.Error("that is more than 3 s")
 		}
 	})

@@ -129,7 +129,8 @@ func (w *Weather) settle(c *Cluster, kept map[judge.ID]time.Duration) *judge.Ver
 	for {
 		c.Look()
 		laws := c.Laws()
-		if laws.Kept = kept; w.Calm {
+		laws.Kept = kept
+		if w.Calm {
 			laws.Lawful, laws.Refused = map[string]bool{"fair": true}, 0.001
 		}
 		v := judge.Of(c.Observed, laws)

@@ -50,7 +50,8 @@ func (c idleCluster) cpu(b *testing.B, binary string) float64 {
 		}
 		n := process.Start(b, o)
 		defer n.Kill()
-		if all.pids = append(all.pids, n.PID()); i == 0 {
+		all.pids = append(all.pids, n.PID())
+		if i == 0 {
 			first = n
 		}
 	}

@@ -88,7 +88,8 @@ func (c *topupsCmd) Run(s *session) error {
 	}
 	slices.SortStableFunc(all, func(a, b api.TopUp) int { return a.At.Compare(b.At) })
 	s.warnReadAs(page.ReadAs)
-	if page.TopUps = all; s.json {
+	page.TopUps = all
+	if s.json {
 		return json.NewEncoder(s.out).Encode(page)
 	}
 	if len(all) == 0 {

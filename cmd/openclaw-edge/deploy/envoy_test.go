@@ -253,7 +253,8 @@ func envoyAsks(t *testing.T, text string) (asked [][]config.EnvoyEntry) {
 			}
 			for _, limit := range route.GetRoute().RateLimits {
 				d := shape(limit)
-				if asked = append(asked, d); !matched(rules, d) {
+				asked = append(asked, d)
+				if !matched(rules, d) {
 					t.Errorf("no rule for the descriptor %v", d)
 				}
 			}

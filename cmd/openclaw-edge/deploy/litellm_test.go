@@ -35,7 +35,8 @@ func TestLiteLLMReservesAndSettles(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), python, "-B", "testdata/litellm/calls.py")
 	cmd.Env = append(os.Environ(), "NODE=http://"+node.HTTP, "BLOCKING_NODES="+blocking)
 	out, err := cmd.CombinedOutput()
-	if t.Logf("%s", out); err != nil {
+	t.Logf("%s", out)
+	if err != nil {
 		t.Error(err)
 	}
 }

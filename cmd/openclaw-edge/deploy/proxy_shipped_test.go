@@ -313,7 +313,8 @@ func (w *proxiedAPI) limitsByUser() {
 	w.Helper()
 	for i := range 5 {
 		r := w.call(from("127.0.0.9"), "GET", "/", "", "Authorization", login("mallory", "secret"), "X-User-ID", "alice")
-		if w.stands(r, "per-user", i); i < 3 && r.header.Get("X-Seen-User") != "mallory" {
+		w.stands(r, "per-user", i)
+		if i < 3 && r.header.Get("X-Seen-User") != "mallory" {
 			w.Errorf("the API takes her for %q", r.header.Get("X-Seen-User"))
 		}
 	}

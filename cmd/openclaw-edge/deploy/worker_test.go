@@ -77,7 +77,8 @@ func (w *worker) group(t *testing.T) {
 	}{{"acme", "ann", 200}, {"acme", "ann", 200}, {"acme", "ann", 429}, {"acme", "bob & son", 200}, {"acme", "bob & son", 429},
 		{"long", long, 200}, {"long", long, 200}, {"long", long, 429}} {
 		r := w.post(t, map[string]any{"config": w.config("chat"), "take": map[string]any{"keys": map[string]string{"org": c.org, "user": c.user}}})
-		if r.is(t, c.status, "node"); t.Failed() {
+		r.is(t, c.status, "node")
+		if t.Failed() {
 			t.Fatalf("request %d: %+v", i, r)
 		}
 	}
@@ -188,7 +189,8 @@ func (w *worker) deniesProblems(t *testing.T) {
 		config["onFailure"], config["fallback"] = "open", true
 		for _, call := range []string{"take", "reserve"} {
 			r := w.post(t, map[string]any{"config": config, call: options})
-			if r.is(t, 429, "node"); r.header.Get("Retry-After") != "" || strings.Contains(r.body, "unpaid") {
+			r.is(t, 429, "node")
+			if r.header.Get("Retry-After") != "" || strings.Contains(r.body, "unpaid") {
 				t.Errorf("%s %v: %+v", call, options, r)
 			}
 		}

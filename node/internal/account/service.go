@@ -158,7 +158,8 @@ func (w *write) flush() {
 }
 
 func (s *Service) commit(ctx context.Context, w *write) (durable.Receipt, error) {
-	if w.flush(); s.Commit == nil {
+	w.flush()
+	if s.Commit == nil {
 		return durable.Receipt{Nodes: 1}, nil
 	}
 	receipt, err := s.Commit(ctx, w.batches)

@@ -78,7 +78,8 @@ func (l *Log) admit(s source, amount *int64) bool {
 		t.written++
 		return true
 	}
-	if t.omitted++; amount != nil {
+	t.omitted++
+	if amount != nil {
 		t.amount += min(*amount, math.MaxInt64-t.amount)
 	}
 	return false
@@ -88,7 +89,8 @@ func (l *Log) admit(s source, amount *int64) bool {
 func (l *Log) beginPeriod() {
 	l.began, l.actors = time.Now(), 0
 	for s, t := range l.sources {
-		if t.written = 0; t.omitted == 0 {
+		t.written = 0
+		if t.omitted == 0 {
 			delete(l.sources, s)
 		} else if s.actor != "" {
 			l.actors++

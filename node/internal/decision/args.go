@@ -246,7 +246,8 @@ func (s *Service) ParseWords(req *Request, words []string) error {
 		case req.Key == "":
 			req.Key = word
 		default:
-			if word = "…"; named && strings.Trim(value, "=") != "" { // either word may be the secret key
+			word = "…"
+			if named && strings.Trim(value, "=") != "" { // either word may be the secret key
 				word = api.Redact(name) + "=…"
 			}
 			return api.Refuse("unexpected argument %.64q: the key for %s was already given (accepted parameters: %s)", word, req.Name, strings.Join(names, ", "))

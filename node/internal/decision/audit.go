@@ -39,7 +39,8 @@ func (s *Service) customerName(a *limiter.Ask, given string) string {
 
 // Credited completes an event with what a credit has given back, and with what was requested if that is more.
 func Credited(e audit.Event, requested, given int64) audit.Event {
-	if e.Amount = &given; requested != given {
+	e.Amount = &given
+	if requested != given {
 		e.Details = []any{"requested", requested}
 	}
 	return e

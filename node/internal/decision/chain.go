@@ -17,7 +17,8 @@ func (s *Service) charge(req *Request, res *Result) error {
 		keyed := *req
 		keyed.IdempotencyKey, keyed.TTL = rand.Text(), reserve.MinTTL
 		done, err := s.once(limiter.OpCharge, &keyed, res)
-		if res.Key = NoKey; done {
+		res.Key = NoKey
+		if done {
 			return err
 		}
 	}

@@ -109,10 +109,12 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 		return false, nil
 	}
 	asks := res.Asks()
-	if res.Key = KeyFirst; len(asks) == 0 {
+	res.Key = KeyFirst
+	if len(asks) == 0 {
 		return false, nil
 	}
-	if res.Key = KeyIgnored; s.Reservations == nil || req.LockoutOnly {
+	res.Key = KeyIgnored
+	if s.Reservations == nil || req.LockoutOnly {
 		return false, nil
 	}
 	keyed := reserve.Keyed{R: s.Reservations}
@@ -130,9 +132,11 @@ func (s *Service) once(kind limiter.OpKind, req *Request, res *Result) (done boo
 		return err != nil, err
 	}
 	decided, events := op.Asks, s.keyedEvents(kind, req, asks)
-	if err = keyed.Do(op); op.Repeat == limiter.First {
+	err = keyed.Do(op)
+	if op.Repeat == limiter.First {
 		for i, e := range events {
-			if e.Err = err; kind != limiter.OpReset {
+			e.Err = err
+			if kind != limiter.OpReset {
 				e = Credited(e, asks[i].Cost, decided[i].Cost)
 			} else if err == nil {
 				e.Amount = &decided[i].Cost

@@ -45,7 +45,8 @@ func (p *Portable) Request() Request {
 	if p.Reserves {
 		req.Op = Reserve
 	}
-	if req.Size.Capacity = p.Capacity; p.HasSize {
+	req.Size.Capacity = p.Capacity
+	if p.HasSize {
 		req.Size.Rate, _ = crdt.ParseExact(p.Rate)
 	}
 	return req
@@ -98,7 +99,8 @@ func OutcomeOf(res *Result) *Outcome {
 // ApplyTo completes the prepared result of the same request. A limit that the deciding node did not have is shown as unused.
 func (o *Outcome) ApplyTo(res *Result) {
 	res.Allowed, res.Reason, res.Customer, res.BlockNote, res.Key = o.Reason == "", o.Reason, o.Customer, o.BlockNote, o.Key
-	if res.ID = o.ID; o.ID != "" {
+	res.ID = o.ID
+	if o.ID != "" {
 		res.Expires = time.Unix(o.Expires, 0).UTC()
 	}
 	asks := res.Asks()
@@ -111,7 +113,8 @@ func (o *Outcome) ApplyTo(res *Result) {
 		for k, flag := range flagsOf(a) {
 			*flag = one.Flags[k]
 		}
-		if a.Level, a.RetryAfter, a.ResetAfter, a.LockedFor = one.Level, one.Waits[0], one.Waits[1], one.Waits[2]; one.Chain != nil {
+		a.Level, a.RetryAfter, a.ResetAfter, a.LockedFor = one.Level, one.Waits[0], one.Waits[1], one.Waits[2]
+		if one.Chain != nil {
 			a.Chain = *one.Chain
 		}
 	}

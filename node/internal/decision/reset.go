@@ -86,7 +86,8 @@ func (s *Service) resetUsage(req *Request, res *Result) error {
 	for i := range res.Buckets {
 		state.restored[i] = max(0, state.restored[i]-spentTopUps(&res.Buckets[i]))
 	}
-	if res.resets = &state; unlocked == nil || res.Key == KeyAgain {
+	res.resets = &state
+	if unlocked == nil || res.Key == KeyAgain {
 		return nil
 	}
 	unlock := *req

@@ -94,7 +94,8 @@ func (r *Result) noteBlock(c crdt.Customer) {
 
 // conclude sets the outcome. The reason stays empty if none of this result's own limits denies.
 func (r *Result) conclude(allowed bool) {
-	if r.Allowed, r.Reason = allowed, ""; !allowed && r.n > 0 {
+	r.Allowed, r.Reason = allowed, ""
+	if !allowed && r.n > 0 {
 		r.Reason = ReasonOf(r.Tightest())
 	}
 }

@@ -73,7 +73,8 @@ func (s *Service) Do(req *Request, res *Result) error {
 		}
 		res.reset(1)
 		a := &res.one[0]
-		if a.Limit, a.Cost, a.Key = l, req.cost(), bucket; err == nil && !lossy && s.Limiter.TryTake(&a.Decision, bucket) { // the fast path
+		a.Limit, a.Cost, a.Key = l, req.cost(), bucket
+		if err == nil && !lossy && s.Limiter.TryTake(&a.Decision, bucket) { // the fast path
 			if a.Blocked {
 				res.noteBlock(a.Limit.Customer(bucket))
 			}
@@ -150,7 +151,8 @@ func (s *Service) Prepare(req *Request, res *Result) error {
 func (s *Service) prepareAsk(req *Request, res *Result, a *limiter.Ask, k *key.Key) error {
 	a.Key = k.Bucket
 	err := s.price(req, res, a)
-	if a.Prepare(s.Limiter, k); a.Blocked {
+	a.Prepare(s.Limiter, k)
+	if a.Blocked {
 		res.noteBlock(a.Limit.CustomerOf(k.Parts()))
 	}
 	a.TooLarge = a.TooLarge && err == nil && req.Op.takes()
@@ -277,7 +279,8 @@ func (s *Service) TakeAll(parts []Result) Result {
 	for i := range parts {
 		p := &parts[i]
 		asks = asks[copy(p.Asks(), asks):]
-		if p.conclude(all.Allowed); p.Reason == "" {
+		p.conclude(all.Allowed)
+		if p.Reason == "" {
 			p.Reason = all.Reason
 		}
 	}

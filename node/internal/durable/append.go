@@ -97,7 +97,8 @@ func (j *Journal) work(s *stage) {
 			j.log.Info("the journal can be written again")
 		}
 		j.mu.Lock()
-		if s.err = p.err; s == &j.writes && j.syncDue == nil && j.closed == nil { // also after a failure, to close the file
+		s.err = p.err
+		if s == &j.writes && j.syncDue == nil && j.closed == nil { // also after a failure, to close the file
 			j.syncDue = time.AfterFunc(syncAfter, func() { j.startSync() })
 		}
 		p.records = nil

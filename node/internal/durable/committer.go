@@ -107,7 +107,8 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 		appended <- nil
 	}
 	var giveUp <-chan time.Time
-	if sending.Wait(); confirmed.Load() > 0 {
+	sending.Wait()
+	if confirmed.Load() > 0 {
 		giveUp = time.After(diskTimeout)
 	}
 	err := errHung

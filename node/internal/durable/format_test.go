@@ -34,7 +34,8 @@ func FuzzRecords(f *testing.F) {
 		read := 0
 		_, skipped, err := readRecords(bytes.NewReader(append([]byte(fileMagic), b...)), int64(len(b)/2), func(entry []byte) {
 			record := appendRecord(nil, entry)
-			if read += len(record); !bytes.Contains(b, record[:4]) || !bytes.Contains(b, entry) { // its length may have been repaired
+			read += len(record)
+			if !bytes.Contains(b, record[:4]) || !bytes.Contains(b, entry) { // its length may have been repaired
 				t.Errorf("entry %x was not written", entry)
 			}
 		})

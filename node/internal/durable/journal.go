@@ -96,7 +96,8 @@ func (j *Journal) open(each func(entry []byte)) (incomplete []string) {
 		}
 	}
 	for _, number := range slices.Sorted(maps.Keys(synced)) {
-		if j.current = max(j.current, number+1); intact[number] < synced[number] {
+		j.current = max(j.current, number+1)
+		if intact[number] < synced[number] {
 			incomplete = append(incomplete, j.path(number))
 		}
 	}

@@ -45,7 +45,8 @@ func TestConcurrentAppendsAreAllKept(t *testing.T) {
 	}
 	writers.Wait()
 	_, got := reopen(dir)
-	if slices.Sort(got); len(got) != 200 || len(slices.Compact(got)) != 200 {
+	slices.Sort(got)
+	if len(got) != 200 || len(slices.Compact(got)) != 200 {
 		t.Errorf("the journal has %q", got)
 	}
 }

@@ -43,7 +43,8 @@ func readRecords(r io.Reader, synced int64, each func(entry []byte)) (intact, sk
 	}
 	size, aligned := len(fileMagic), true // aligned: a record must begin here
 	for {
-		if err = w.advance(size); skipped == 0 {
+		err = w.advance(size)
+		if skipped == 0 {
 			intact = w.offset
 		}
 		if err != nil || len(w.b) == 0 {
@@ -86,7 +87,8 @@ func isRecord(b []byte) bool {
 func repairLength(b []byte) bool {
 	for i := 4; i < min(recordHeader, len(b)); i++ {
 		for range 256 { // which ends with the original value
-			if b[i]++; isRecord(b) {
+			b[i]++
+			if isRecord(b) {
 				return true
 			}
 		}
@@ -108,7 +110,8 @@ func (w *window) advance(n int) error {
 	}
 	kept := copy(w.room, w.b)
 	read, err := io.ReadFull(w.r, w.room[kept:])
-	if w.b = w.room[:kept+read]; errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	w.b = w.room[:kept+read]
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		w.r, err = nil, nil
 	}
 	return err

@@ -122,7 +122,8 @@ func TestNothingIsAcknowledgedUntilSyncsWorkAgain(t *testing.T) {
 					t.Errorf("%d entries were acknowledged", len(got))
 				}
 				for range 20 {
-					if time.Sleep(probeEvery); j.Err() == nil {
+					time.Sleep(probeEvery)
+					if j.Err() == nil {
 						t.Fatal("the journal reports no failure")
 					}
 				}

@@ -160,7 +160,8 @@ func appendPolicies(b []byte, res *decision.Result, tightest *limiter.Ask) []byt
 		if len(seen) > 0 {
 			b = append(b, ", "...)
 		}
-		if seen = append(seen, name); a.Chain.Summed {
+		seen = append(seen, name)
+		if a.Chain.Summed {
 			t := res.Terms(a)
 			b = api.AppendPolicy(b, name, t.Capacity.Whole(), t.Window.Period())
 		} else {

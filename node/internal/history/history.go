@@ -137,7 +137,8 @@ func (h *History) CountedAt(limit string, second int64) (all []crdt.Settings) {
 		if r.Limit != limit || r.Until < second {
 			continue
 		}
-		if all = append(all, crdt.Settings{Amount: r.Amount, InFlight: r.InFlight}); r.Until > second {
+		all = append(all, crdt.Settings{Amount: r.Amount, InFlight: r.InFlight})
+		if r.Until > second {
 			break
 		}
 	}

@@ -50,7 +50,8 @@ func TestAStartComparesWithThePreviousRun(t *testing.T) {
 	h := m.start(counting(t, "outdated"))
 	h.Applied(counting(t, "newer"))
 	h.Applied(counting(t, "usd"))
-	if h.Begin(); m.log.Len() > 0 {
+	h.Begin()
+	if m.log.Len() > 0 {
 		t.Errorf("the cluster's limits replaced the file during the start, and the log has %s", &m.log)
 	}
 
@@ -96,7 +97,8 @@ func TestFileFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := m.start(counting(t, "usd"))
-	if h.Begin(); !strings.Contains(m.log.String(), "cannot read the limits of the previous run") {
+	h.Begin()
+	if !strings.Contains(m.log.String(), "cannot read the limits of the previous run") {
 		t.Errorf("log: %s", &m.log)
 	}
 	m.second = 10

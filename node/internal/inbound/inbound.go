@@ -152,7 +152,8 @@ var keyed = []string{forwarded.AttrKeyed}
 func (t Trust) Needs(r *caller.Request, limits []*limit.Limit, ownKeys bool) (all []string) {
 	each := func(f func(attributes []string)) {
 		for _, l := range limits {
-			if f(l.Rule.Needs()); ownKeys {
+			f(l.Rule.Needs())
+			if ownKeys {
 				f(specs.Of(l).Needs())
 			}
 			if l.Rule.ReadsClaims() || ownKeys && key.HasClaim(l.KeySpec) {

@@ -62,7 +62,8 @@ func FromExplicit(s Spec, values []string) (given, shown Key, err error) {
 		case hash != "":
 			normal[i], bare[i] = hash, hash
 		default:
-			if normal[i], invalid = Value(s, i, value, nil); err == nil {
+			normal[i], invalid = Value(s, i, value, nil)
+			if err == nil {
 				err = invalid
 			}
 		}

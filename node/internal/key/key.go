@@ -100,7 +100,8 @@ func FromValues(s Spec, values []string, buf *Buffer) (k Key, err error) {
 	}
 	for i := range values {
 		var invalid error
-		if values[i], invalid = Value(s, i, values[i], buf); err == nil {
+		values[i], invalid = Value(s, i, values[i], buf)
+		if err == nil {
 			err = invalid
 		}
 	}

@@ -15,7 +15,8 @@ func AppendPath(b []byte, uri string, n int) []byte {
 		switch segment {
 		case "", ".":
 		case "..":
-			if depth--; depth < 0 {
+			depth--
+			if depth < 0 {
 				depth = 0
 			} else if depth < n {
 				b = b[:begins[depth]]

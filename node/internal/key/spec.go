@@ -72,7 +72,8 @@ func ParsePart(text string) (p Part) {
 	text, p.Lower = strings.CutSuffix(text, ",lower")
 	name, argument, _ := strings.Cut(text, "=")
 	source, known := sources[name]
-	if p.Source = source; !known {
+	p.Source = source
+	if !known {
 		p.Source = Unknown
 	}
 	switch p.Source {

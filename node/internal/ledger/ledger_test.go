@@ -105,7 +105,8 @@ func TestTiesAreBrokenAlikeOnAllNodes(t *testing.T) {
 		for _, b := range all {
 			ab, ba := a, b
 			ab.Merge(&b)
-			if ba.Merge(&a); !reflect.DeepEqual(ab, ba) || ab.Merge(&a) || ab.Merge(&b) {
+			ba.Merge(&a)
+			if !reflect.DeepEqual(ab, ba) || ab.Merge(&a) || ab.Merge(&b) {
 				t.Fatalf("%+v and %+v merge to %+v or %+v", a, b, ab, ba)
 			}
 		}
@@ -119,7 +120,8 @@ func TestAWriteOfTheSameValueWins(t *testing.T) {
 	unseen := here.Write(&Update{Plan: text("free")}, noon+1<<crdt.StampBits)
 	again := here.Write(&Update{Plan: text("pro")}, noon+2<<crdt.StampBits)
 	here.Merge(&again)
-	if here.Merge(&unseen); here.Plan.Value != "pro" {
+	here.Merge(&unseen)
+	if here.Plan.Value != "pro" {
 		t.Errorf("the plan is %q", here.Plan.Value)
 	}
 }
@@ -127,11 +129,13 @@ func TestAWriteOfTheSameValueWins(t *testing.T) {
 func TestOfTwoGrantsWithOneIDTheLargerCounts(t *testing.T) {
 	for _, amounts := range [][2]crdt.Milli{{5, 7}, {7, 5}} {
 		g := Grant{Amount: amounts[0]}
-		if g.Merge(&Grant{Amount: amounts[1]}); g.Counts() != 7 {
+		g.Merge(&Grant{Amount: amounts[1]})
+		if g.Counts() != 7 {
 			t.Errorf("%v: %d", amounts, g.Counts())
 		}
 		g.Merge(&Grant{Amount: 1, Revoked: true})
-		if g.Merge(&Grant{Amount: 9}); g.Counts() != 0 {
+		g.Merge(&Grant{Amount: 9})
+		if g.Counts() != 0 {
 			t.Errorf("a retry has undone the revocation: %+v", g)
 		}
 	}

@@ -48,7 +48,8 @@ func (c *clause) words() (subject, want string) {
 	if c.field == addressField {
 		return "ip", networksInWords(c.networks.Networks)
 	}
-	if subject = c.attribute; c.name != "" {
+	subject = c.attribute
+	if c.name != "" {
 		subject = [...]string{headerField: "header ", queryField: "query parameter ", cookieField: "cookie ", claimField: "claim "}[c.field] + c.name
 	}
 	alternatives := slices.Clone(c.values)

@@ -45,7 +45,8 @@ func (e *expressRoutes) visit(prefix, target string) {
 	}
 	path, origin := legacyPath(target), expressOrigin.FindString(target)
 	e.paths = append(e.paths, prefix+path)
-	if origin = strings.TrimSuffix(origin, "/"); !confused {
+	origin = strings.TrimSuffix(origin, "/")
+	if !confused {
 		return
 	}
 	for end := 2; end <= len(path) && e.work <= maxTotal; end++ {

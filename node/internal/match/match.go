@@ -258,7 +258,8 @@ func (c *clause) matchHost(host string) outcome {
 }
 
 func (c *clause) matchPath(req *Request) outcome {
-	if req.parsePath(); req.ordinary {
+	req.parsePath()
+	if req.ordinary {
 		return c.matchReading(req.segments[:req.depth], req)
 	}
 	some, all := len(req.readings) == 0, len(req.readings) > 0
@@ -277,7 +278,8 @@ func (c *clause) matchPath(req *Request) outcome {
 func (c *clause) matchReading(segments []string, req *Request) (o outcome) {
 	for i := range c.patterns {
 		if p := &c.patterns[i]; p.matches(segments, true) {
-			if o = uncertain; p.matches(segments, false) {
+			o = uncertain
+			if p.matches(segments, false) {
 				return yes
 			}
 		}

@@ -64,7 +64,8 @@ func (t *tally) addIrregular(pair string, readings func(sent string) []string, s
 		if !param.IsAlias(key, t.name) {
 			continue
 		}
-		if values = append(values, readings(sent)...); !strings.Contains(api.Unescape(key), "[") {
+		values = append(values, readings(sent)...)
+		if !strings.Contains(api.Unescape(key), "[") {
 			continue
 		}
 		if t.requiresOnlyPresence() { // q[]= is a list, which is not empty
@@ -160,7 +161,8 @@ func (t *tally) addCookie(pair string) {
 		}
 		return
 	}
-	if t.add(t.matchSent(value)); value != sent && value != "" {
+	t.add(t.matchSent(value))
+	if value != sent && value != "" {
 		t.add(t.matchSent(sent))
 	}
 	if decoded := api.Unescape(value); decoded != value {

@@ -137,10 +137,12 @@ func (r *Request) setPath(target string, partial bool) {
 
 func (r *Request) setExpressPaths(target string, partial bool) {
 	routes := expressRoutes{paths: []string{pathOf(target)}, seen: map[[2]string]bool{}}
-	if routes.visit("", target); routes.work > maxTotal {
+	routes.visit("", target)
+	if routes.work > maxTotal {
 		return
 	}
-	if r.readings = readingsOf(routes.paths); partial {
+	r.readings = readingsOf(routes.paths)
+	if partial {
 		for _, prefix := range routes.open {
 			r.open = append(r.open, split(decodeSegments(prefix)))
 		}

@@ -42,7 +42,8 @@ func (m *Model) Credit(r Request, nodes int) {
 
 // adjust adds tokens to a bucket's usage, up to the bound on debts, or gives back at most what was used.
 func (m *Model) adjust(b *Bucket, tokens int64) {
-	if b.requested = true; tokens > 0 {
+	b.requested = true
+	if tokens > 0 {
 		b = m.servedBy(b)
 	}
 	used := max(0, b.Used+tokens*Token)

@@ -114,7 +114,8 @@ func (m *Model) divide(parts []Part, expired bool, used int64) []int64 {
 	m.reach(ChainSettledLate, reservedFirst)
 	usage, balances := make([]int64, len(parts)), make([]int64, len(parts))
 	for i, p := range parts {
-		switch balances[i] = m.balance(m.bucketOf(p)); {
+		balances[i] = m.balance(m.bucketOf(p))
+		switch {
 		case expired && !isPast(p):
 		case reservedFirst:
 			usage[i] = min(used, p.Estimate)

@@ -168,7 +168,8 @@ func (m *Model) setAside(was Limit, next *Limit, editedAt time.Time) {
 			}
 			m.aside[asideID{id, was.placeAt(at)}] = a
 		}
-		if keep(b.Used, m.Now); was.KeepsPrevious() {
+		keep(b.Used, m.Now)
+		if was.KeepsPrevious() {
 			keep(b.Previous, was.lastOfPrevious(m.Now))
 		}
 		delete(m.buckets, id)
@@ -223,7 +224,8 @@ func (m *Model) bringBack(l Limit) {
 			b.Previous = a.Used
 			continue
 		}
-		if b.Used, b.Margin, b.mayReturn = a.Used, a.Margin, a.mayReturn; l.UsesRefillClock() {
+		b.Used, b.Margin, b.mayReturn = a.Used, a.Margin, a.mayReturn
+		if l.UsesRefillClock() {
 			m.refillReturned(b, a)
 		}
 	}

@@ -34,7 +34,8 @@ func (m *Model) mayBeAbsent(b *Bucket) bool {
 
 func (m *Model) overflowOf(b *Bucket) *Bucket {
 	id := b.BucketID
-	if id.Overflow = true; m.buckets[id] == nil {
+	id.Overflow = true
+	if m.buckets[id] == nil {
 		m.buckets[id] = &Bucket{BucketID: id, Keys: b.Keys}
 	}
 	return m.buckets[id]

@@ -11,7 +11,8 @@ func (m *Model) overrideEndsAfter(a Account, change Change) map[string]time.Time
 	ends := map[string]time.Time{}
 	maps.Copy(ends, a.OverrideEnds)
 	for name, size := range change.Overrides {
-		if delete(ends, name); size != NoOverride && change.OverridesFor > 0 {
+		delete(ends, name)
+		if size != NoOverride && change.OverridesFor > 0 {
 			ends[name] = m.Now.Add(change.OverridesFor)
 		}
 	}

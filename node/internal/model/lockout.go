@@ -30,7 +30,8 @@ func (m *Model) Reset(r Request) {
 		m.clearParts(id)
 		for _, b := range m.buckets {
 			if b.anyRate() == id && !b.Overflow {
-				if b.Used, b.Margin = 0, 0; !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
+				b.Used, b.Margin = 0, 0
+				if !b.chargedAt.IsZero() && l.placeAt(b.chargedAt) == l.placeAt(m.Now) {
 					b.resetAt = m.Now
 				}
 			}

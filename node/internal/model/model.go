@@ -175,7 +175,8 @@ func (m *Model) refill(b *Bucket, d time.Duration) {
 // StopAll records that no node is running. The next start counts the downtime as refill, but withholds up to a second of it in
 // case the wall clock has changed. The clock also stands still during the last moments of a stop.
 func (m *Model) StopAll() {
-	if m.MayUndoEvictions(); !m.Tolerates(Downtime) {
+	m.MayUndoEvictions()
+	if !m.Tolerates(Downtime) {
 		return
 	}
 	m.PauseClock(time.Second * 5 / 4)

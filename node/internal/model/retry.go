@@ -36,7 +36,8 @@ func (m *Model) longestWait(d Decision, lockOf func(Verdict) Lock) (all Wait) {
 		if lock := lockOf(v); v.locks() {
 			least, most = max(least, lock.AtLeast.Sub(m.Now)), max(most, lock.AtMost.Sub(m.Now))
 		}
-		if shortest, all.Most = min(shortest, least), max(all.Most, most); !v.Unsure {
+		shortest, all.Most = min(shortest, least), max(all.Most, most)
+		if !v.Unsure {
 			all.Least = max(all.Least, least)
 		}
 		isLong := func(l Limit) bool { return l.KeepsPrevious() || l.Length() >= time.Hour }

@@ -28,7 +28,8 @@ func (m *Model) takeOver() {
 		m.reach(WindowTakenOver, a.Used > 0)
 		m.receive(*l, a, keys).Used += a.Used
 		to := l.placeAt(m.Now)
-		if delete(m.aside, id); l.endsBefore(to, a, m.Now) {
+		delete(m.aside, id)
+		if l.endsBefore(to, a, m.Now) {
 			m.aside[asideID{id.BucketID, to}] = a
 		}
 		m.moveParts(id, to)

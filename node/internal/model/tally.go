@@ -41,7 +41,8 @@ func (m *Model) reach(f Feature, reached bool) {
 func (m *Model) tallyEdit(cfg Config) {
 	for _, b := range m.buckets {
 		was, l, locked := m.Config.Limit(b.Limit), cfg.Limit(b.Limit), m.locks[b.BucketID].AtLeast.Sub(m.Now)
-		if m.reach(EditDuringLockout, locked > 0); l == nil {
+		m.reach(EditDuringLockout, locked > 0)
+		if l == nil {
 			continue
 		}
 		m.reach(LockoutShortened, l.Lockout > 0 && l.longestLockout() < min(locked, was.longestLockout()))

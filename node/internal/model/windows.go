@@ -50,7 +50,8 @@ func (l Limit) windowAt(t time.Time) int64 {
 		epoch := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 		return epoch.Add(t.Sub(epoch).Truncate(length)).Unix()
 	}
-	if t = t.UTC(); l.Zone != nil {
+	t = t.UTC()
+	if l.Zone != nil {
 		t = t.In(l.Zone)
 	}
 	year, month, day := t.Date()
@@ -90,10 +91,12 @@ func (m *Model) endWindows(b *Bucket, now time.Time) {
 			b.Margin = most - b.Used
 		}
 	case l.ResetsBetween(m.Now, now):
-		if m.outlast(b, b.Used, m.Now, now); l.KeepsPrevious() {
+		m.outlast(b, b.Used, m.Now, now)
+		if l.KeepsPrevious() {
 			m.outlast(b, b.Previous, l.lastOfPrevious(m.Now), now)
 		}
-		if b.Previous = 0; l.windowAt(l.lastOfPrevious(now)) == l.windowAt(m.Now) {
+		b.Previous = 0
+		if l.windowAt(l.lastOfPrevious(now)) == l.windowAt(m.Now) {
 			b.Previous = b.Used
 		}
 		b.Used = 0
@@ -116,7 +119,8 @@ func (m *Model) MayMissErasure() {
 
 // noteWrite records that tokens were taken from a bucket, or given back if negative.
 func (m *Model) noteWrite(b *Bucket, tokens int64) {
-	if b.written = true; tokens > 0 {
+	b.written = true
+	if tokens > 0 {
 		b.chargedAt, b.charged = m.Now, b.charged+tokens*Token
 	}
 }

@@ -50,7 +50,8 @@ func IsAlias(key, name string) bool {
 		case matched == len(name):
 			return isPadding(c)
 		case fold(c) == fold(name[matched]) && (matched > 0 || !isPadding(c)):
-			if matched++; matched == len(name) && key == "" {
+			matched++
+			if matched == len(name) && key == "" {
 				return true
 			}
 		case matched > 0 || !isPadding(c):

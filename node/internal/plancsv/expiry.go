@@ -41,7 +41,8 @@ func (h *header) cutExpiry(o *Override, line int, cell string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if duration, until = "", end; zoneAssumed {
+		duration, until = "", end
+		if zoneAssumed {
 			h.warn(line, "the expiry %.64q has no time zone, and was read as UTC", m[3])
 		}
 	}

@@ -101,7 +101,8 @@ func Read(in io.Reader, schema Schema) (*File, error) {
 	if row := roundedID(file.Rows); row != nil {
 		h.warn(row.Line, "the customer %.64q may have been rounded: a spreadsheet keeps only %d digits of a number", h.shown(row.Key, row.Value), exactDigits)
 	}
-	if file.Warnings = h.warnings; h.doubts > maxWarnings {
+	file.Warnings = h.warnings
+	if h.doubts > maxWarnings {
 		file.Warnings = append(file.Warnings, fmt.Sprintf("and %d more", h.doubts-maxWarnings))
 	}
 	return file, nil
@@ -116,7 +117,8 @@ func (h *header) shown(key, cell string) string {
 }
 
 func (h *header) warn(line int, format string, args ...any) {
-	if h.doubts++; h.doubts <= maxWarnings {
+	h.doubts++
+	if h.doubts <= maxWarnings {
 		h.warnings = append(h.warnings, fmt.Sprintf("line %d: %s", line, fmt.Sprintf(format, args...)))
 	}
 }
@@ -195,7 +197,8 @@ func (h *header) withoutRepeats(rows []Row) ([]Row, error) {
 			continue
 		}
 		line := row.Line
-		if row.Line = kept[j].Line; !reflect.DeepEqual(row, &kept[j]) {
+		row.Line = kept[j].Line
+		if !reflect.DeepEqual(row, &kept[j]) {
 			return nil, fmt.Errorf("line %d: %s=%.64s already appears on line %d with different values; keep one of the two rows", line, row.Key, h.shown(row.Key, row.Value), row.Line)
 		}
 	}
@@ -256,7 +259,8 @@ func (h *header) readRow(row *Row, cells []string, long bool) (err error) {
 	if row.Blocked != nil && *row.Blocked == "" { // a sheet may keep the expiry of a block that it lifts
 		row.For, row.Until = nil, nil
 	}
-	if h.skipEnded(row); !row.hasChange() {
+	h.skipEnded(row)
+	if !row.hasChange() {
 		return nil
 	}
 	return cmp.Or(h.readID(row), h.readUntil(row))

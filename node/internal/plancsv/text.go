@@ -82,7 +82,8 @@ func (m macLines) Read(p []byte) (int, error) {
 // readLine returns the next line with its ending, or io.EOF. The line is valid until the next call.
 func (t *textReader) readLine() ([]byte, error) {
 	line, err := t.in.ReadSlice('\n')
-	if t.line++; t.line == 1 {
+	t.line++
+	if t.line == 1 {
 		line = bytes.TrimLeft(line, "\ufeff")
 	}
 	if t.rowSize == 0 {

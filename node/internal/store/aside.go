@@ -86,7 +86,8 @@ func (s *Store) place(h *holders, b row, r record) (learnt row) {
 	noRoom := to == nil && (b.entry == nil || !b.aside) && s.asideCount(r.Bucket).Load() >= maxAside && !s.hasGrant(&r) && (r.first == 0 || !starting) &&
 		(b.entry != nil || s.findAside(h, b.shard, r.window, r.key, nil).entry == nil)
 	if lapsed := s.hasLapsed(&r) || noRoom; lapsed || s.isRecordErased(h, &r) {
-		if s.unsaved.Or(1 << segmentOf(r.name, r.key)); lapsed && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
+		s.unsaved.Or(1 << segmentOf(r.name, r.key))
+		if lapsed && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
 			s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name)
 		}
 		if l := h.Find(r.name); l != nil && b.entry != nil && r.since == ended {
@@ -102,7 +103,8 @@ func (s *Store) place(h *holders, b row, r record) (learnt row) {
 	s.erase(b)
 	// A starting node has yet to hear of resets, plans and top-ups. It serves what it can, and keeps a copy for FinishStart.
 	if to != nil && (!starting || r.since == 0 && to.Policy == r.policy || !isLocks(to) && (r.since == 0 || s.isRecent(&r.note))) {
-		if learnt = s.revive(h, b.shard, to, r); !starting || r.first != 0 && r.since != 0 {
+		learnt = s.revive(h, b.shard, to, r)
+		if !starting || r.first != 0 && r.since != 0 {
 			return learnt
 		}
 	}
@@ -171,7 +173,8 @@ func (s *Store) setAside(h *holders, sh *shard, r record) (learnt row) {
 		}
 	}
 	if b.entry != nil {
-		if s.annotate(b, &r); changed {
+		s.annotate(b, &r)
+		if changed {
 			s.resave(b)
 			return b
 		}
@@ -194,13 +197,15 @@ func (s *Store) findAside(h *holders, sh *shard, w window, key string, match fun
 // annotate gives a row the note of a record.
 func (s *Store) annotate(b row, r *record) {
 	if !b.aside {
-		if s.asideCount(r.Bucket).Add(1); b.shard.notes == nil {
+		s.asideCount(r.Bucket).Add(1)
+		if b.shard.notes == nil {
 			b.shard.notes = map[uint32]note{}
 		}
 	}
 	if !b.aside || b.shard.notes[b.place] != r.note {
 		b.aside, b.shard.notes[b.place] = true, r.note
-		if s.resave(b); r.first != 0 {
+		s.resave(b)
+		if r.first != 0 {
 			s.noteSeries(r.seriesKey, r.note)
 		}
 	}

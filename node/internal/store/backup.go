@@ -17,7 +17,8 @@ func (s *Store) backupLevel(b row, l *Limit) crdt.Milli {
 }
 
 func (s *Store) addToBackup(b row, l *Limit, amount crdt.Milli) (level crdt.Milli) {
-	if level = s.backupLevel(b, l) + amount; b.shard.backup == nil {
+	level = s.backupLevel(b, l) + amount
+	if b.shard.backup == nil {
 		b.shard.backup = map[uint32]allowance{}
 	}
 	b.shard.backup[b.place] = allowance{level, crdt.Instant(s.cfg.Refill.Local.Load())}

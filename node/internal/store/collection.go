@@ -201,7 +201,8 @@ func (c *Collection) Scan(from uint32, ids []uint32, most int) ([]uint32, uint32
 		most--
 	}
 	next := c.store.scan(from, Shards, func(here row) bool {
-		if most--; most >= 0 {
+		most--
+		if most >= 0 {
 			ids = append(ids, here.id())
 		}
 		return most >= 0

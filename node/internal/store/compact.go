@@ -23,7 +23,8 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 	a := s.cfg.Refill.State.Load()
 	var live []crdt.Writer
 	for _, m := range a.Expected(v) {
-		if live = append(live, crdt.Writer(m.Writer)); e.Folds() && m.Version < foldsSince {
+		live = append(live, crdt.Writer(m.Writer))
+		if e.Folds() && m.Version < foldsSince {
 			return false
 		}
 	}

@@ -61,7 +61,8 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 			}
 		})
 	}
-	if s.active.Store(both); len(changed)+len(adapted) > 0 {
+	s.active.Store(both)
+	if len(changed)+len(adapted) > 0 {
 		s.walk(len(changed) == 0, func(b row) {
 			if was := e.old.bySeries[b.series]; adapted[b.series] && !b.aside {
 				e.next.bySeries[b.series].For(b.key).Adopt(&b.Bucket, s.resolve(b, was))
@@ -76,7 +77,8 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 		s.noteEdit(e, id)
 	}
 	s.publish(e.next)
-	if s.collectRepeated(e.old.InForce); len(changed) > 0 {
+	s.collectRepeated(e.old.InForce)
+	if len(changed) > 0 {
 		s.walk(false, func(b row) {
 			if b.aside { // it may have arrived since the last walk
 				s.prepareEdit(e, b)
@@ -110,7 +112,8 @@ func (s *Store) noteEdit(e *edit, id uint32) {
 	was, l := e.old.bySeries[id], e.next.bySeries[id]
 	s.update(s.catalog.get(id).seriesKey, func(in *series) {
 		if was != nil && (l == nil || keptUntil(was) > keptUntil(l)) {
-			if in.note = (note{since: s.now().UnixMilli(), until: in.note.until, keyNames: hashOfKeyNames(was.Keys...), policy: was.Policy, was: was}); in.first != 0 {
+			in.note = (note{since: s.now().UnixMilli(), until: in.note.until, keyNames: hashOfKeyNames(was.Keys...), policy: was.Policy, was: was})
+			if in.first != 0 {
 				in.note.until = max(in.note.until, keptUntil(was))
 			}
 		}
@@ -130,7 +133,8 @@ func (s *Store) finishEdit(e *edit, b row) {
 		r := e.recordOf(was, b.key, &b.Bucket)
 		r.until = s.catalog.get(b.series).note.until
 		s.describe(&r, was, was.Reading())
-		if s.place(e.next, b, r); b.aside && b.IsQuota() { // a parked bucket gets the place that it has left
+		s.place(e.next, b, r)
+		if b.aside && b.IsQuota() { // a parked bucket gets the place that it has left
 			b.touch(dirtyBucket) // a node that has started with the new limits has ignored it
 		}
 	case s.isErased(l.Erasure(b.key), l, &b.Bucket): // its key may have other names now

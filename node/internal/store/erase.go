@@ -16,7 +16,8 @@ func (s *Store) isErased(e ledger.Erasure, l *Limit, b *crdt.Bucket) bool {
 
 // prepare is called before a bucket is sent or saved. It copies an erasure of the bucket's customer into it.
 func (s *Store) prepare(b row, l *Limit) {
-	if s.rewind(l, &b.Bucket); b.customer.Flags&plan.WasErased != 0 || b.customer.Asked != l.PlanChanges() { // or the flags are out of date
+	s.rewind(l, &b.Bucket)
+	if b.customer.Flags&plan.WasErased != 0 || b.customer.Asked != l.PlanChanges() { // or the flags are out of date
 		b.NoteErasure(b.erasedBefore(l))
 	}
 }

@@ -118,7 +118,8 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 	if replace {
 		s.retireSlot(here.entry, l.First)
 		here.Bucket = *theirs
-		if here.MoveInto(here.room[:]); len(here.Slots()) > len(here.room) {
+		here.MoveInto(here.room[:])
+		if len(here.Slots()) > len(here.room) {
 			here.MoveInto(make([]crdt.Slot, len(here.Slots()))) // readAhead reuses the memory of theirs
 		}
 	}

@@ -36,7 +36,8 @@ type record struct {
 // describe writes the note of a bucket that is set aside now. was is its limit, or nil. A token bucket is first refilled up to a reading.
 func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 	now := s.now()
-	if r.since = now.UnixMilli(); was == nil {
+	r.since = now.UnixMilli()
+	if was == nil {
 		return
 	}
 	r.was, r.policy, r.keyNames = was, was.Policy, hashOfKeyNames(was.Keys...)
@@ -45,7 +46,8 @@ func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 		return
 	}
 	own := was.For(r.key)
-	if r.Advance(&own.Definition, at); isLocks(was) {
+	r.Advance(&own.Definition, at)
+	if isLocks(was) {
 		_, remembered := r.Steps(was.Reading())
 		r.until = now.Add(max(remembered, r.LockedFor(&was.Definition, was.Reading()))).UnixMilli()
 	} else {

@@ -24,13 +24,15 @@ func TestSmallBatchesCarryEveryBucket(t *testing.T) {
 		ids := slices.Insert(sender.Drain(nil, false), 5, store.PlaceMask, store.SetItem) // placeMask was never used
 		for size := 0; len(ids) > 0; size = (size + 97) % 2000 {
 			batch, covered := sender.Pack(nil, ids, size)
-			if ids = ids[covered:]; len(batch) > 0 {
+			ids = ids[covered:]
+			if len(batch) > 0 {
 				learn(t, nodes[from+1].Buckets, batch)
 			}
 		}
 	}
 	for i, key := range keys {
-		if wantLevel(t, nodes[2].n, key, crdt.Milli(10_000-2*(1+i))); t.Failed() {
+		wantLevel(t, nodes[2].n, key, crdt.Milli(10_000-2*(1+i)))
+		if t.Failed() {
 			return
 		}
 		if slots := nodes[2].n.store.EntryOf(key).Slots(); len(slots) != 2 || slots[0].N != int64(1+i)*int64(crdt.Token) {

@@ -72,7 +72,8 @@ func (s *Store) sortStored(h *holders, in *crdt.Entry, made time.Time, of crdt.E
 	}
 	hasEnded := func(h *holders) bool { return h.Find(in.Limit) != nil && h.Find(in.Limit).HeldAt(in.Bucket.Gen, made) }
 	r := unpack(in)
-	if r.variant = max(r.variant, second); hasEnded(h) || e != nil && hasEnded(e.old) {
+	r.variant = max(r.variant, second)
+	if hasEnded(h) || e != nil && hasEnded(e.old) {
 		if r.note = s.update(r.seriesKey, nil).note; !s.isRecent(&r.note) {
 			r.note = note{since: ended, until: ended, policy: in.Policy}
 		}

@@ -30,7 +30,8 @@ func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings)
 				return
 			}
 			// A strict limit has a clock of its own, up to which Save has refilled it. A quota that follows an erasure is converted like its tombstone.
-			if now = ours[l.Policy]; l.Strict && (l.Window == crdt.NoWindow || in.Bucket.ErasedBefore() == 0) {
+			now = ours[l.Policy]
+			if l.Strict && (l.Window == crdt.NoWindow || in.Bucket.ErasedBefore() == 0) {
 				then, now = in.Bucket.Mark+crdt.Instant(max(0, c.store.now().Sub(made))), l.Reading()
 			}
 			if !catchUp(l, in, then) {
@@ -40,7 +41,8 @@ func (c *Collection) Restore(batch []byte, made time.Time, theirs crdt.Readings)
 			return
 		}
 		noted := in.Bucket.ErasedBefore()
-		if in.Bucket.Rebase(then, now); in.Taken != nil || !c.store.placeAfterErasure(l, in, noted) {
+		in.Bucket.Rebase(then, now)
+		if in.Taken != nil || !c.store.placeAfterErasure(l, in, noted) {
 			return
 		}
 		var owed crdt.Owed

@@ -47,7 +47,8 @@ func (s *Store) hasExpired(l *Limit, b *crdt.Bucket) bool {
 func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
 	r, hand := l.Reading(), &sh.of(l.Index).hand // where buckets of this limit are, others of it are near
 	for steps, tries := min(evictWalk, int(sh.next)-1), evictTry; steps > 0 && tries > 0; steps-- {
-		if *hand++; *hand >= sh.next {
+		*hand++
+		if *hand >= sh.next {
 			*hand = 1
 		}
 		b := sh.row(*hand)
@@ -92,7 +93,8 @@ func (s *Store) slotIn(b *crdt.Bucket) crdt.SlotID {
 
 // evict forgets a bucket, and with it the value of this node's slot in it. first and counts are those of its series.
 func (s *Store) evict(b row, first uint32, counts *limit.Counts) {
-	if counts.Held.Add(-1); b.aside {
+	counts.Held.Add(-1)
+	if b.aside {
 		s.asideCount(&b.Bucket).Add(-1)
 	}
 	s.retireSlot(b.entry, first)

@@ -129,7 +129,8 @@ func (c *Collection) copyRow(b row, packer int) {
 	add := func(r record) *rowCopy {
 		c.copies = append(slices.Grow(c.copies, 2*stride-len(c.copies)), rowCopy{record: r, packer: packer, bucket: b.Bucket})
 		one := &c.copies[len(c.copies)-1]
-		if one.Bucket = &one.bucket; len(b.Slots()) > len(one.room) {
+		one.Bucket = &one.bucket
+		if len(b.Slots()) > len(one.room) {
 			one.bucket = b.Clone()
 		}
 		one.MoveInto(one.room[:])
@@ -174,7 +175,8 @@ func eachEntry(reader *crdt.Unpacker, batch []byte, visit func(*crdt.Entry)) err
 // load takes in one bucket of the batch that c.loader has open. made is when that was saved.
 func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 	s := c.store
-	if s.noteEarlier(c.loader.Set); in.Taken != nil || !s.check(in, in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading)) { // nobody stores a slot alone
+	s.noteEarlier(c.loader.Set)
+	if in.Taken != nil || !s.check(in, in.Bucket.WithinBounds(in.Bucket.IsQuota(), maxStrictReading)) { // nobody stores a slot alone
 		return
 	}
 	var l *Limit

@@ -87,7 +87,8 @@ func (s *Store) update(key seriesKey, change func(*series)) series {
 		i, c.byWindow[key.window] = len(c.byWindow[key.window]), append(c.byWindow[key.window], c.byID[c.last])
 	}
 	in := c.byWindow[key.window][i]
-	if in.usedAt = s.cfg.Refill.Local.Load(); change != nil {
+	in.usedAt = s.cfg.Refill.Local.Load()
+	if change != nil {
 		change(in)
 	}
 	return *in
@@ -179,7 +180,8 @@ func (s *Store) holder(b row) *Limit {
 // publish activates limits. Buckets look their customers up again, as plans, key names and windows may have changed.
 func (s *Store) publish(h *holders) {
 	s.active.Store(h)
-	if s.force.Store(h.InForce); s.cfg.Customers != nil && s.cfg.Customers.Changes() != 0 {
+	s.force.Store(h.InForce)
+	if s.cfg.Customers != nil && s.cfg.Customers.Changes() != 0 {
 		s.cfg.Customers.Invalidate()
 	}
 }

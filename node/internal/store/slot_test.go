@@ -46,7 +46,8 @@ func (c neighbours) exchange(t *testing.T) (largest int) {
 	for quiet := 0; quiet < len(c); {
 		for i := range c {
 			ids := c[i].Drain(nil, false)
-			if quiet++; len(ids) > 0 {
+			quiet++
+			if len(ids) > 0 {
 				quiet = 0
 			}
 			for j := range c {

@@ -190,7 +190,8 @@ func (s *shard) remove(hash uint64, place uint32) {
 	s.index[i] = 0
 	*e = entry{dirty: e.dirty}
 	delete(s.backup, place)
-	if delete(s.notes, place); len(s.notes) == 0 {
+	delete(s.notes, place)
+	if len(s.notes) == 0 {
 		s.notes = nil
 	}
 	s.free = append(s.free, place)
@@ -209,7 +210,8 @@ const stride = 64
 func (s *Store) walk(rests bool, f func(b row)) {
 	began, strides := time.Now(), 0
 	s.walkStrides(f, func() bool {
-		if strides++; rests && strides%Shards == 0 {
+		strides++
+		if rests && strides%Shards == 0 {
 			time.Sleep(time.Since(began))
 			began = time.Now()
 		}
@@ -222,7 +224,8 @@ func (s *Store) walkStrides(f func(b row), goOn func() bool) {
 	for from, more := uint32(0), true; more; from += stride {
 		more = false
 		for i := range s.shards {
-			if more = s.shards[i].walk(from, f) || more; !goOn() {
+			more = s.shards[i].walk(from, f) || more
+			if !goOn() {
 				return
 			}
 		}

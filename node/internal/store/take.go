@@ -28,7 +28,8 @@ func (s *Store) TryTake(l *Limit, key string, want crdt.Milli) (own *Limit, left
 	if b.entry == nil {
 		b = s.create(sh, l, key, Create)
 	}
-	if own = l; b.entry != nil && (b.customer.Asked != l.PlanChanges() || b.customer.Standing != limit.Customer{}.Standing || l.Window != crdt.NoWindow && b.ToppedUp() > 0 || l != l.Default()) {
+	own = l
+	if b.entry != nil && (b.customer.Asked != l.PlanChanges() || b.customer.Standing != limit.Customer{}.Standing || l.Window != crdt.NoWindow && b.ToppedUp() > 0 || l != l.Default()) {
 		own = s.resolve(b, l)
 	}
 	if b.entry == nil || own != l && !b.customer.Blocked && want > own.Capacity {
@@ -117,7 +118,8 @@ func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 	s.lock(shardsOf(draws))
 	created, ok := false, true
 	open := func(d *Draw, m Mode) {
-		if d.row = s.shard(d.hash).find(d.hash, d.Limit.Series, d.Key); !d.IsOpen() {
+		d.row = s.shard(d.hash).find(d.hash, d.Limit.Series, d.Key)
+		if !d.IsOpen() {
 			d.row, created = s.create(d.row.shard, d.Limit, d.Key, m), true
 		}
 	}
@@ -134,7 +136,8 @@ func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 		case d.Limit.Strict && !d.Limit.Unlimited:
 			d.Wanted, d.row = false, row{}
 		default:
-			if d.Shared, d.Key, ok = true, limit.OverflowKey(d.Key), false; d.Limit.Sized() { // its key has no rate, so peers and stores use the highest
+			d.Shared, d.Key, ok = true, limit.OverflowKey(d.Key), false
+			if d.Limit.Sized() { // its key has no rate, so peers and stores use the highest
 				d.Limit = d.Limit.Clamped(limit.Size{Capacity: d.Limit.Capacity})
 			}
 		}
@@ -177,7 +180,8 @@ func (s *Store) CloseAll(draws []Draw) {
 	for i := range draws {
 		d := &draws[i]
 		if d.changed != clean {
-			if d.row.touch(d.changed); d.Shared {
+			d.row.touch(d.changed)
+			if d.Shared {
 				d.Outcome = Overflow
 			}
 		}

@@ -34,7 +34,8 @@ func resolve(set *limit.InForce, op *operation) bool {
 		if l == nil {
 			return false
 		}
-		if a.Limit = l.For(a.Key); l.Sized() {
+		a.Limit = l.For(a.Key)
+		if l.Sized() {
 			a.Limit = a.Limit.Clamped(limit.Size{Capacity: name.capacity, Rate: a.Limit.Rate})
 		}
 		a.Chain.ReachesStrict = a.IsChain()

@@ -65,7 +65,8 @@ func decodeOperation(b []byte) (*operation, error) {
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		name, a := askName{limit: string(r.Bytes())}, limiter.Ask{Key: string(r.Bytes())}
 		a.Cost, name.capacity = int64(r.UpTo(uint64(crdt.MaxUsed)+1)), crdt.Milli(r.UpTo(uint64(crdt.MaxCapacity)))
-		if r.Flags(&a.Exempt, &a.TooLarge, &a.Report); len(a.Key) > crdt.MaxKey {
+		r.Flags(&a.Exempt, &a.TooLarge, &a.Report)
+		if len(a.Key) > crdt.MaxKey {
 			r.Fail()
 		}
 		op.names, op.Asks = append(op.names, name), append(op.Asks, a)

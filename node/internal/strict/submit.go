@@ -163,7 +163,8 @@ func (s *Service) launch() {
 		q.timer.Stop()
 	}
 	requests := q.next
-	if q.next, q.weight, q.timer = nil, 0, nil; len(requests) == 0 {
+	q.next, q.weight, q.timer = nil, 0, nil
+	if len(requests) == 0 {
 		return
 	}
 	q.lastID++

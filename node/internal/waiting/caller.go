@@ -158,7 +158,8 @@ func (s *Service) await(ctx context.Context, c *caller) {
 	}
 	s.mu.Lock()
 	busy := c.busy
-	if s.unlock(); busy {
+	s.unlock()
+	if busy {
 		endsWithin(executeWithin, nil)
 	}
 }
@@ -271,7 +272,8 @@ func (s *Service) onReply(from uint64, m *message) {
 func (s *Service) rejoin(c *caller) {
 	r := *c.request
 	p, err := s.prepare(r.Call.Request(), r.Queue.Limit)
-	if c.err = err; err != nil {
+	c.err = err
+	if err != nil {
 		close(c.answered)
 	} else if time.Since(c.joined) >= renewEvery/2 { // otherwise the next renewal gets here again
 		r.Queue, c.request = p.queue, &r

@@ -105,7 +105,8 @@ func (s *Service) onJoin(from *envelope, m *message) {
 	if j.state == jobQueued && j.queue.First() != &j.Item {
 		s.screen(j, now)
 	}
-	if s.serve(j.queue, now); j.state == jobQueued {
+	s.serve(j.queue, now)
+	if j.state == jobQueued {
 		s.expire(j, now)
 	} else if j.state == jobExecuting && t.last {
 		s.reply(t, message{Kind: kindBusy})

@@ -120,7 +120,8 @@ func (s *Sender) inspectDenial(id bucketID) (d due) {
 		used, _ := s.cfg.Reservations.Confirmed(quota, id.key)
 		gross, bought := s.grossCapacity(l, id.key)
 		d.remaining, e.mark, e.bought = d.remaining+(l.Effective()-used).Whole(), e.mark+gross, e.bought+bought
-		if d.epoch.resetAt = max(d.epoch.resetAt, b.EpochAt()); i == 0 {
+		d.epoch.resetAt = max(d.epoch.resetAt, b.EpochAt())
+		if i == 0 {
 			d.usage = usageOf(quota, l, id.key, used)
 		} else if quota.Previous() != nil {
 			d.epoch.resetAt = max(d.epoch.resetAt, quota.Start().UnixMilli())

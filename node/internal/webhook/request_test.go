@@ -29,7 +29,8 @@ func TestTheOfficialLibraryVerifiesRequests(t *testing.T) {
 			}
 		}))
 		_, err = SendTest(t.Context(), &config.Webhook{URL: config.Secret(server.URL), Keys: keys}, nil)
-		if server.Close(); (err == nil) != want {
+		server.Close()
+		if (err == nil) != want {
 			t.Errorf("verified with %q: %v", string(key), err)
 		}
 	}
@@ -38,7 +39,8 @@ func TestTheOfficialLibraryVerifiesRequests(t *testing.T) {
 func TestFailuresFollowNoRedirectAndHideTheURL(t *testing.T) {
 	var requests atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if requests.Add(1); r.URL.Path == "/hunter2/abort" {
+		requests.Add(1)
+		if r.URL.Path == "/hunter2/abort" {
 			panic(http.ErrAbortHandler)
 		}
 		http.Redirect(w, r, "/hunter2/moved", http.StatusTemporaryRedirect)

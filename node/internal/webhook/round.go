@@ -162,7 +162,8 @@ func (s *Sender) markDone(id bucketID, d *due) (done int) {
 			lacksWarning = lacksWarning || isWarning
 			continue
 		}
-		switch done++; {
+		done++
+		switch {
 		case id.denied:
 			s.denials.markSent(id, epochEvent{d.epoch, e})
 		case isWarning && lacksWarning:

@@ -44,7 +44,8 @@ func (s *Sender) scan(size int) (found scanResult) {
 	if present, closed := s.windows(); len(present) > 0 {
 		var events []event
 		s.cfg.Limiter.EachQuotaBucket(func(l *limit.Limit, key string, b *crdt.Bucket) {
-			switch events = events[:0]; {
+			events = events[:0]
+			switch {
 			case present[l.Series]:
 				events = s.appendThresholds(events, l, key, b, b.Used())
 			case closed[l.Series] && !l.IsPresent():
@@ -53,7 +54,8 @@ func (s *Sender) scan(size int) (found scanResult) {
 			if len(events) == 0 {
 				return
 			}
-			if found.any = true; s.owns(l.Name, key) {
+			found.any = true
+			if s.owns(l.Name, key) {
 				offer(bucketID{limit: l.Name, key: key, window: l.First}, epoch{b.EpochAt(), l.Erasure(key).At}, events)
 			}
 		})
@@ -154,7 +156,8 @@ type sample struct {
 }
 
 func (s *sample) offer(c candidate, size int) {
-	if s.offered++; len(s.kept) < size {
+	s.offered++
+	if len(s.kept) < size {
 		s.kept = append(s.kept, c)
 	} else if i := rand.N(s.offered); i < size {
 		s.kept[i] = c
@@ -184,7 +187,8 @@ func (s *Sender) inspect(id bucketID) (d due) {
 	if present == nil || !hasEvents(present) {
 		return d
 	}
-	if d.window = present; id.window != present.First {
+	d.window = present
+	if id.window != present.First {
 		d.window = present.Previous()
 	}
 	if d.window == nil || d.window.First != id.window {

@@ -109,7 +109,8 @@ func (s *Sender) Run(ctx context.Context) {
 	var pace *throttle
 	for spent := time.Duration(0); sleep(ctx, pause-spent); {
 		receiver := s.receiver.Load()
-		if spent = 0; receiver == nil || !s.isActive() {
+		spent = 0
+		if receiver == nil || !s.isActive() {
 			s.backlog.Set(0)
 			continue
 		}
@@ -118,7 +119,8 @@ func (s *Sender) Run(ctx context.Context) {
 			s.attempts.retain(nil)
 		}
 		r := &round{Sender: s, to: to, pace: pace}
-		if spent = r.run(ctx); ctx.Err() == nil {
+		spent = r.run(ctx)
+		if ctx.Err() == nil {
 			s.report(r.left.Load())
 		}
 	}

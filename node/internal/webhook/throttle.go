@@ -51,7 +51,8 @@ func (t *throttle) acquire(ctx context.Context) (release func()) {
 			sleep(ctx, next.Sub(now))
 			continue
 		}
-		if t.last = next; now.Sub(next) > 2*time.Millisecond { // a shorter delay is the timer's, and must not lower a high rate
+		t.last = next
+		if now.Sub(next) > 2*time.Millisecond { // a shorter delay is the timer's, and must not lower a high rate
 			t.last = now
 		}
 		return release

@@ -133,7 +133,8 @@ func (l *ledger) use(t *testing.T, d *driver, caller string, random *rand.Rand) 
 	op, cost := []string{"load", "charge", "reserve"}[random.IntN(3)], 1+random.IntN(20)
 	line := object{"op": op, "limit": "credits", "key": caller + "-" + op, "cost": cost}
 	if random.IntN(4) == 0 {
-		if line["key"] = "shared"; op == "load" && random.IntN(2) == 0 {
+		line["key"] = "shared"
+		if op == "load" && random.IntN(2) == 0 {
 			line["limit"] = "trial"
 		}
 	}
@@ -144,11 +145,13 @@ func (l *ledger) use(t *testing.T, d *driver, caller string, random *rand.Rand) 
 		line["count"], line["concurrency"] = calls, calls
 		served = int(do(line)["allowed"].(float64))
 	case "charge":
-		if line["idempotency_key"] = newKey(); !eventually(func() bool { return do(line)["error"] == nil }) {
+		line["idempotency_key"] = newKey()
+		if !eventually(func() bool { return do(line)["error"] == nil }) {
 			t.Errorf("%s: no node accepted %v", caller, line)
 		}
 	default:
-		if line["cost"], line["ttl_ms"] = 15, 2000; do(line)["allowed"] != true {
+		line["cost"], line["ttl_ms"] = 15, 2000
+		if do(line)["allowed"] != true {
 			served = 0
 			break
 		}

@@ -121,7 +121,8 @@ func (p *proxy) note(r *http.Request) (_ fault, hold <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.seen[endpoint]++
-	if p.seen[""]++; p.seen[""] > p.pass {
+	p.seen[""]++
+	if p.seen[""] > p.pass {
 		hold = p.hold
 	}
 	if p.fault == forgotten && endpoint != "renew" && endpoint != "settle" {

@@ -51,7 +51,8 @@ func TestWaitersSurviveTheCrashOfTheOwner(t *testing.T) {
 		got := d.receive(t)
 		allowed, _ := got["allowed"].(float64)
 		expect(t, name, got, object{"denied": waiters - allowed, "degraded": 0.0, "errors": 0.0})
-		if served += allowed; slices.ContainsFunc(d.proxies, func(p *proxy) bool { return p.count("take") > 0 }) {
+		served += allowed
+		if slices.ContainsFunc(d.proxies, func(p *proxy) bool { return p.count("take") > 0 }) {
 			t.Error(name, "has bypassed the queue")
 		}
 	}

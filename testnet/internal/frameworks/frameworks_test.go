@@ -167,7 +167,8 @@ func play(t *testing.T, a *app, s scenario, remote bool, n *process.Node) {
 		responses := make([]response, len(step.Want))
 		var wg sync.WaitGroup
 		for j := range responses {
-			if wg.Go(func() { responses[j] = v.get(t, step.Path, step.Headers) }); !step.Parallel {
+			wg.Go(func() { responses[j] = v.get(t, step.Path, step.Headers) })
+			if !step.Parallel {
 				wg.Wait()
 			}
 			if step.Settle && remote {

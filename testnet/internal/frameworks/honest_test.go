@@ -101,7 +101,8 @@ func TestHonestRequestsAreNotCounted(t *testing.T) {
 					t.Fatalf("%q with %q: status %d from %v, and in a check %d from %v", target, cookie, direct.status, direct.limits(), checked.status, checked.limits())
 				}
 			}
-			if t.Logf("the middleware decided %d of %d requests", decided, count); decided < count/3 {
+			t.Logf("the middleware decided %d of %d requests", decided, count)
+			if decided < count/3 {
 				t.Error("too few requests reached the middleware for the test to mean much")
 			}
 		})

@@ -155,7 +155,8 @@ func randomTrees(r *rand.Rand, depth int, limits *int) (all []tree) {
 		if slices.ContainsFunc(all, func(o tree) bool { return o.Key == n.Key && o.Value == n.Value }) {
 			continue
 		}
-		if *limits++; r.IntN(3) > 0 {
+		*limits++
+		if r.IntN(3) > 0 {
 			n.Limit = map[string]any{"unit": "day", "requests_per_unit": *limits}
 		}
 		if depth > 1 {

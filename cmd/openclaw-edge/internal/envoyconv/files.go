@@ -119,7 +119,8 @@ func (r *reader) syntaxError(err error, text string) {
 
 // withinBounds counts a document's values with its aliases expanded, so that the code that reads it needs no bounds of its own.
 func (r *reader) withinBounds(n *yaml.Node, depth int) bool {
-	switch r.values++; {
+	r.values++
+	switch {
 	case r.values > maxValues:
 		r.fail(r.at(n), "the input has more than %d values, with YAML aliases expanded", maxValues)
 		return false
@@ -149,7 +150,8 @@ func (r *reader) readDocument(n *yaml.Node) {
 		for _, f := range r.fields(fields.get("data"), "data") {
 			text := f.value.Value
 			if configField.MatchString(text) && strings.Contains(text, "descriptors") {
-				if r.values += len(text) / 4; r.withinBounds(f.value, 0) { // aliases can repeat a long text
+				r.values += len(text) / 4
+				if r.withinBounds(f.value, 0) { // aliases can repeat a long text
 					(&reader{r.converter, r.file, f.value}).readText(text)
 				}
 			}

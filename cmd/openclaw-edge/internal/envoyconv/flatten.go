@@ -120,7 +120,8 @@ func endBranch(branch, later []rule, at position) []rule {
 		if l.limit == nil || slices.ContainsFunc(branch, func(r rule) bool { return r.Covers(&l.EnvoyRule) }) {
 			continue
 		}
-		if end = (&rule{at: at}); len(l.Match) > 0 {
+		end = (&rule{at: at})
+		if len(l.Match) > 0 {
 			end.Prefix = true
 			break
 		}

@@ -86,7 +86,8 @@ func (c *converter) replaced(d *domain, r *rule) (names []string) {
 			continue
 		}
 		if _, ok := found[other.limit.name]; ok {
-			if found[other.limit.name] = true; other.counts() {
+			found[other.limit.name] = true
+			if other.counts() {
 				names = append(names, other.limit.ours)
 			}
 		}

@@ -54,7 +54,8 @@ func (c *converter) print() []byte {
 		}
 		o.line(d.at, "    %s:", scalar(d.name))
 		for _, r := range d.rules {
-			if o.line(r.at, "      - {%s}", ruleFieldsOf(&r, c.replaced(d, &r))); o.Len() > maxOutput {
+			o.line(r.at, "      - {%s}", ruleFieldsOf(&r, c.replaced(d, &r)))
+			if o.Len() > maxOutput {
 				break
 			}
 		}

@@ -155,8 +155,10 @@ func (r *reader) readDescriptor(item *yaml.Node, depth int) *node {
 	if metadata := all.get("metadata"); !isNull(metadata) && len(metadata.Content) > 0 {
 		r.warn(r.at(metadata), "metadata is omitted; it does not affect decisions, but a node does not return it to Envoy")
 	}
-	if r.readChildren(n, all.get("descriptors"), depth+1); n.limit != nil || len(n.children) == 0 {
-		if r.rules++; r.rules == config.MaxEnvoyRules+1 {
+	r.readChildren(n, all.get("descriptors"), depth+1)
+	if n.limit != nil || len(n.children) == 0 {
+		r.rules++
+		if r.rules == config.MaxEnvoyRules+1 {
 			r.tooManyRules(n.at)
 		}
 	}

@@ -100,7 +100,8 @@ func TestRecipes(t *testing.T) {
 			w, r := httptest.NewRecorder(), httptest.NewRequest(c.method, c.target, nil)
 			r.RemoteAddr, r.Header["X-Forwarded-For"] = c.peer+":1", []string{c.forwarded}
 			handler.ServeHTTP(w, r)
-			if got = append(got, w.Code); c.target == "/search" && w.Code == 429 && w.Body.String() != "Please slow down.\n" {
+			got = append(got, w.Code)
+			if c.target == "/search" && w.Code == 429 && w.Body.String() != "Please slow down.\n" {
 				t.Errorf("the denial is %q", w.Body)
 			}
 		}

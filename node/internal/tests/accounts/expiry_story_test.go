@@ -233,7 +233,8 @@ func TestADebtFromAfterAnOverrideIsKeptWhenTheClockStops(t *testing.T) {
 			startTrial(n)
 			sleepUntil(44)
 			n.OK("POST /v1/charge/burst/acme?cost=5")
-			if time.Sleep(time.Second); restart {
+			time.Sleep(time.Second)
+			if restart {
 				n.Restart()
 			} else {
 				harness.Partition(net, true, n.Machine, nodes[1].Machine, nodes[2].Machine)

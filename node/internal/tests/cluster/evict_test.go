@@ -88,7 +88,8 @@ func TestAnEvictedNodeRejoinsWithItsData(t *testing.T) {
 				if strings.Contains(how, "34 days") {
 					first.Config.WallAhead = 34 * 24 * time.Hour
 				}
-				if split(net, false, away, rest); down {
+				split(net, false, away, rest)
+				if down {
 					first.Launch()
 				}
 				time.Sleep(8 * time.Second)
@@ -121,7 +122,8 @@ func TestDataIsSetAsideAfterForgetOrALongAbsence(t *testing.T) {
 				if strings.HasSuffix(how, "the last") {
 					harness.RestartAfter(days35, stays.Machine, nodes[1].Machine)
 				}
-				if time.Sleep(3 * time.Second); how != "forget" {
+				time.Sleep(3 * time.Second)
+				if how != "forget" {
 					time.Sleep(20 * time.Second)
 					wantMembers(stays, 2)
 				}

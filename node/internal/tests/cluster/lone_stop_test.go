@@ -14,7 +14,8 @@ func TestANodeWithoutPeersStopsWithinOneRound(t *testing.T) {
 		ms := harness.StartCluster(t, net, 1, func(*config.Config) {})
 		time.Sleep(5 * time.Second)
 		began := time.Now() // virtual
-		if harness.StopAll(ms...); time.Since(began) > ms[0].Config.RoundRegion {
+		harness.StopAll(ms...)
+		if time.Since(began) > ms[0].Config.RoundRegion {
 			t.Errorf("it took %v", time.Since(began))
 		}
 	})

@@ -64,7 +64,8 @@ func TestALostMajorityShowsInTheReadyMetric(t *testing.T) {
 		harness.Partition(net, true, nodes[0].Machine, nodes[1].Machine, nodes[2].Machine)
 		time.Sleep(10 * time.Second)
 		for i, want := range []string{"\nopenclaw_ready 0\n", "\nopenclaw_ready 1\n"} {
-			if nodes[i].OK("GET /healthz"); !strings.Contains(nodes[i].Server().Page(), want) {
+			nodes[i].OK("GET /healthz")
+			if !strings.Contains(nodes[i].Server().Page(), want) {
 				t.Errorf("node %d lacks %q", i, want)
 			}
 		}

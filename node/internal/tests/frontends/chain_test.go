@@ -128,7 +128,8 @@ plans: {pro: {monthly: 50000}}`
 
 		harness.Partition(net, true, o.Machine, nodes[0].Machine, nodes[2].Machine)
 		began := time.Now()
-		if o.OK("POST /v1/take/monthly/new", "POST /v1/take/monthly/new"); time.Since(began) > 0 {
+		o.OK("POST /v1/take/monthly/new", "POST /v1/take/monthly/new")
+		if time.Since(began) > 0 {
 			t.Error("a take that the first quota covers has waited for another node")
 		}
 		harness.Partition(net, false, o.Machine, nodes[0].Machine, nodes[2].Machine)

@@ -105,7 +105,8 @@ func TestEveryFrontEndDecidesAlike(t *testing.T) {
 				continue
 			}
 			k, keyName := c.take, "org"
-			if k.key = fmt.Sprintf("10.0.%d.%d", row, column); strings.Contains(k.limit, "address") {
+			k.key = fmt.Sprintf("10.0.%d.%d", row, column)
+			if strings.Contains(k.limit, "address") {
 				keyName = "ip"
 			}
 			limits := f.Named(k.limit)

@@ -38,7 +38,8 @@ func TestRunningCallsSurviveAChangeOfTheirGroup(t *testing.T) {
 			f := &frontEnds{Running: harness.Running{Node: n, Endpoint: fixture.Endpoint{HTTPAddr: at.HTTP}}, t: t}
 			ann := fixture.IDOf(f.mustCall("POST", "/v1/reserve/chat/ann?tokens=100&usd=200"))
 			bob := fixture.IDOf(f.mustCall("POST", "/v1/reserve/chat/bob?tokens=100&usd=200"))
-			if c = fixture.WithFile(t, c, "version: 2\n"+after); restart {
+			c = fixture.WithFile(t, c, "version: 2\n"+after)
+			if restart {
 				stop()
 				f.Node, at, stop = nodetest.Start(t, c, node.New)
 				f.HTTPAddr = at.HTTP

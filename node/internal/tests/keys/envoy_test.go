@@ -59,7 +59,8 @@ func (f *fixture) descriptors() []descriptor {
 	if f.sized {
 		sized := shape("envoy-size", f.names, slices.Clone)
 		sized.override = true
-		if all = append(all, sized); f.key == "" {
+		all = append(all, sized)
+		if f.key == "" {
 			all = append(all, descriptor{domain: "envoy-override", entries: sized.entries, override: true})
 		}
 	}

@@ -85,7 +85,8 @@ func TestTheMiddlewareFailsOpenForNoKey(t *testing.T) {
 	grows := strings.Repeat("\u023a", 100) // 200 bytes, and 300 in lower case
 	limited := lower.node.Middleware(middleware.Config{Limit: name, OnFailure: middleware.FailOpen, Key: func(*http.Request) string { return grows }})
 	w := httptest.NewRecorder()
-	if limited(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest("GET", "/", nil)); w.Code != 400 {
+	limited(http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+	if w.Code != 400 {
 		t.Errorf("a key that is too long: status %d", w.Code)
 	}
 }

@@ -58,7 +58,8 @@ func TestKeysAreThoseOfTheRelease(t *testing.T) {
 			t.Run(strconv.Itoa(i), func(t *testing.T) { sections[i] = record(t, c, &results) })
 		})
 	}
-	if wg.Wait(); t.Failed() || slices.Contains(sections, "") {
+	wg.Wait()
+	if t.Failed() || slices.Contains(sections, "") {
 		t.Fatal("not all limits were tested")
 	}
 	got := fmt.Sprintf("%s#\n# %d results\n%s", legend, results.Load(), strings.Join(sections, ""))
@@ -99,7 +100,8 @@ func compare(t *testing.T, got, want []string) {
 		if got[i] == want[i] {
 			continue
 		}
-		if differences++; differences <= shown {
+		differences++
+		if differences <= shown {
 			t.Errorf("%s:%d %s\n got %s\nwant %s", golden, i+1, section, got[i], want[i])
 		}
 	}

@@ -35,7 +35,8 @@ func TestAReservationFindsItsBucketWithoutTheHistoryOfEdits(t *testing.T) {
 				n.OK("POST /v1/settle/" + id + "?used=30")
 				time.Sleep(5 * time.Second)
 				n.ExpectLevel(how, "a", "ann", c.level, 0.1)
-				if n.Reload(3, before); c.reverted != 0 {
+				n.Reload(3, before)
+				if c.reverted != 0 {
 					n.ExpectLevel(how+", reverted", "a", "ann", c.reverted, 0)
 				}
 			}
@@ -176,7 +177,8 @@ func TestATokenBucketThatIsSetAsideGetsItsRefund(t *testing.T) {
 					n.Reload(2, after)
 					time.Sleep(time.Second)
 					nodes[2].OK("POST /v1/settle/"+settled+"?used=30", "POST /v1/settle/"+cleared+"?used=0")
-					if time.Sleep(time.Minute); edit == "removed" { // a reservation waits for a missing limit
+					time.Sleep(time.Minute)
+					if edit == "removed" { // a reservation waits for a missing limit
 						time.Sleep(6 * time.Minute)
 					}
 					for _, o := range nodes {

@@ -149,7 +149,8 @@ func TestEndedWindowsAreNotSetAside(t *testing.T) {
 			e.OK("POST /v1/take/a/ann?cost=90")
 			e.edit(next)
 			e.idle(2 * time.Hour)
-			if e.idle(31 * day); e.dropped() != 0 {
+			e.idle(31 * day)
+			if e.dropped() != 0 {
 				e.T.Errorf("%d buckets count as dropped", e.dropped())
 			}
 		})

@@ -89,7 +89,8 @@ func TestShortWindowsRepayWhatTheClusterOvershoots(t *testing.T) {
 				time.Sleep(time.Second / 60)
 			}
 			ratio := float64(allowed) / 1200
-			if t.Logf("phase %v: %.3f of the limit", phase, ratio); ratio < 0.95 || ratio > 1.05 {
+			t.Logf("phase %v: %.3f of the limit", phase, ratio)
+			if ratio < 0.95 || ratio > 1.05 {
 				t.Fail()
 			}
 			for i, from := range nodes { // every node counts what another has taken in this window

@@ -92,7 +92,8 @@ func changeJSON(change model.Change) string {
 		body["blocked_for"] = durationText(change.BlockedFor)
 	}
 	for name, size := range change.Overrides {
-		switch body["overrides"] = overrides; {
+		body["overrides"] = overrides
+		switch {
 		case size == model.NoOverride:
 			overrides[name] = nil
 		case size.Rate == 0 && change.OverridesFor == 0:

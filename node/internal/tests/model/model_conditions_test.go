@@ -86,7 +86,8 @@ func matchersYAML(values []string, expression string) string {
 // parameterYAML returns the condition on at most one query parameter or cookie.
 func parameterYAML(wanted map[string][]string) (text string) {
 	for name, values := range wanted {
-		if text = name; values != nil {
+		text = name
+		if values != nil {
 			text = "{" + name + ": " + oneOrList("%q", values) + "}"
 		}
 	}

@@ -168,7 +168,8 @@ func (g *generator) newConfig() model.Config {
 
 func (g *generator) newLimit(name string) model.Limit {
 	l := model.Limit{Name: name, Size: model.Size{Capacity: g.anyCapacity()}, Key: g.key()}
-	if g.setKind(&l); l.InFlight && !isSpecial(l.Capacity) {
+	g.setKind(&l)
+	if l.InFlight && !isSpecial(l.Capacity) {
 		l.Capacity = 1 + g.Int64N(3)
 	}
 	for _, s := range settings {

@@ -18,7 +18,8 @@ func restartNode(w *world, _ *generator) {
 
 // startAgain starts the current node after a stop or a crash.
 func (w *world) startAgain() {
-	if w.model.ResetCounts(w.at); len(w.cluster.members) == 1 {
+	w.model.ResetCounts(w.at)
+	if len(w.cluster.members) == 1 {
 		w.model.StopAll()
 	} else {
 		w.model.MayMissErasure()

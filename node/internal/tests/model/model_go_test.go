@@ -63,7 +63,8 @@ func (w *world) nodeReset(c call) {
 func (w *world) clientReset(c call) {
 	w.logf("client.Reset %v", c)
 	remote, err := client.New(client.Config{Addr: "http://127.0.0.1", Transport: w, OnFailure: client.FailClosed, Logger: noLog, Limit: c.Target})
-	if w.check(err); c.key != "" {
+	w.check(err)
+	if c.key != "" {
 		w.check(remote.Reset(context.Background(), c.Target, c.key))
 	} else {
 		w.check(remote.ResetNamed(context.Background(), c.Target, c.Keys))
@@ -88,7 +89,8 @@ func (w *world) clientMiddleware(c call) response {
 // RoundTrip takes the requests of node/client to the current node.
 func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	if r.RemoteAddr = "127.0.0.1:50000"; r.Body == nil {
+	r.RemoteAddr = "127.0.0.1:50000"
+	if r.Body == nil {
 		r.Body = http.NoBody
 	}
 	rec := w.serve(r)

@@ -60,7 +60,8 @@ func repeatTake(w *world, g *generator) {
 		return
 	}
 	var got takeBody
-	if w.decodeOK(rec, &got); got.Again == nil || !*got.Again || !maps.Equal(got.Spent, k.spent) {
+	w.decodeOK(rec, &got)
+	if got.Again == nil || !*got.Again || !maps.Equal(got.Spent, k.spent) {
 		w.failf("the response is %s\nmodel: again, spent %v", rec.Body, k.spent)
 	}
 }
@@ -112,7 +113,8 @@ func resetWithKey(w *world, g *generator) {
 		return
 	}
 	url, want := c.url("reset", w.newKeyParam()), w.model.ResetWithKey(c.Request)
-	if w.expectCleared(url, want, false); g.percent(25) {
+	w.expectCleared(url, want, false)
+	if g.percent(25) {
 		w.betweenOperations()
 		c.Amounts = g.newCall(c.Target, c.limits).Amounts
 		w.decide(w.httpTake(c), c.Request)

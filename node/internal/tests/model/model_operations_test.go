@@ -88,7 +88,8 @@ func takeThrough(send func(*world, call) response, adapt func(*generator, *call)
 		if !ok {
 			return
 		}
-		if g.addMistake(&c); adapt != nil {
+		g.addMistake(&c)
+		if adapt != nil {
 			adapt(g, &c)
 		}
 		w.decide(send(w, c), c.Request)
@@ -285,7 +286,8 @@ func credit(w *world, g *generator) {
 func (w *world) credit(c call, nodes ...int) {
 	tokens, sent := cmp.Or(c.Amounts[model.Cost], 1), c
 	c.Amounts = c.namedAmounts()
-	if sent.Amounts = c.Amounts; len(c.Amounts) == 0 {
+	sent.Amounts = c.Amounts
+	if len(c.Amounts) == 0 {
 		c.Amounts, sent.Amounts = map[string]int64{model.Cost: tokens}, map[string]int64{"tokens": tokens}
 	}
 	for _, w.at = range nodes {

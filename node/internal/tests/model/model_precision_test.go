@@ -34,7 +34,8 @@ var leastReached = map[model.Feature]int{
 type share struct{ vague, all int }
 
 func (s *share) add(vague bool) {
-	if s.all++; vague {
+	s.all++
+	if vague {
 		s.vague++
 	}
 }

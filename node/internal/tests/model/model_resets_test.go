@@ -18,7 +18,8 @@ func (w *world) resetCall(g *generator) (c call, ok bool) {
 			}
 		}
 	}
-	if c.Amounts, c.Size = nil, nil; ok && len(c.Keys) == 0 {
+	c.Amounts, c.Size = nil, nil
+	if ok && len(c.Keys) == 0 {
 		c.makePositional()
 	}
 	return c, ok
@@ -47,7 +48,8 @@ func resetReserved(w *world, g *generator) {
 	}
 	used := w.callOf(b)
 	c := used
-	if c.Size = nil; len(c.Keys) == 0 {
+	c.Size = nil
+	if len(c.Keys) == 0 {
 		c.makePositional()
 	}
 	w.reset(g, c)
@@ -86,7 +88,8 @@ func raceResets(w *world, g *generator) {
 	w.model.Reset(c.Request)
 	for i, at := range g.Perm(len(w.cluster.members)) {
 		w.at = at
-		if w.reset(g, c); i == 0 && takable(c.Target, c.limits) {
+		w.reset(g, c)
+		if i == 0 && takable(c.Target, c.limits) {
 			take := c
 			take.Amounts = g.newCall(c.Target, c.limits).Amounts
 			w.decide(w.httpTake(take), take.Request)

@@ -77,14 +77,16 @@ func restoreOtherCluster(w *world, g *generator) {
 	backups, restored := w.backUpOtherCluster(g, c), -1
 	earlier := model.New(w.model.Config, w.model.Now)
 	for range 3 {
-		if w.settleDown(); g.percent(15) {
+		w.settleDown()
+		if g.percent(15) {
 			restartNode(w, g)
 		} else {
 			w.useQuota(g, c)
 		}
 		w.settleDown()
 		i := g.IntN(len(backups))
-		if w.restore(g, backups[i]); i > restored {
+		w.restore(g, backups[i])
+		if i > restored {
 			state := backups[i].state.Clone()
 			state.Advance(w.model.Now)
 			earlier.Advance(w.model.Now)

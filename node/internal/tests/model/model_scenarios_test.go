@@ -162,7 +162,8 @@ func editWindow(w *world, g *generator) {
 		s.take(1)
 		s.setWindow(windows[(i+1)%len(windows)])
 		s.take(1)
-		if s.pause(pick(g, 0, 0, 20*time.Second)); g.percent(50) {
+		s.pause(pick(g, 0, 0, 20*time.Second))
+		if g.percent(50) {
 			s.refund(pick(g, ids...))
 		}
 		w.audit()

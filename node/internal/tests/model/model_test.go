@@ -58,7 +58,8 @@ func TestNodesMatchModel(t *testing.T) {
 	all := &summary{Tally: model.NewTally()}
 	t.Run("nodes=1", func(t *testing.T) { checkModel(t, newHistory, 1, onOneNode, all) })
 	t.Run("nodes=3", func(t *testing.T) { checkModel(t, newHistory, 3, onThreeNodes, all) })
-	if t.Log(all); all.histories == onOneNode+onThreeNodes && os.Getenv("OPENCLAW_MODEL_SEEDS") == "" {
+	t.Log(all)
+	if all.histories == onOneNode+onThreeNodes && os.Getenv("OPENCLAW_MODEL_SEEDS") == "" {
 		all.check(t)
 	}
 }

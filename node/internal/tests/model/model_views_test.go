@@ -69,7 +69,8 @@ func (w *world) comparePrediction(got api.Bucket, c call) {
 			outcome = o
 		}
 	}
-	if want.Follow(outcome); outcome != want.Outcome || got.Next.Allowed != (outcome == model.Allowed) || got.Blocked != (outcome == model.Blocked) {
+	want.Follow(outcome)
+	if outcome != want.Outcome || got.Next.Allowed != (outcome == model.Allowed) || got.Blocked != (outcome == model.Blocked) {
 		w.failf("the view of %s/%s predicts %+v, want %v\n%s", got.Limit, got.Key, *got.Next, want.Outcome, explain(&want))
 	}
 	if outcome == model.RateLimited {

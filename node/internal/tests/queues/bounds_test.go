@@ -25,7 +25,8 @@ func TestWaitersAreBounded(t *testing.T) {
 		running := start(a, "reserve/slots/acme", "Wait: 1s").want("^200")
 		var calls []*call
 		for i := range 4096 {
-			if calls = append(calls, start(a, "reserve/slots/acme", "Wait: 1m", fmt.Sprint("Tenant: ", i/1000))); i%999 == 0 {
+			calls = append(calls, start(a, "reserve/slots/acme", "Wait: 1m", fmt.Sprint("Tenant: ", i/1000)))
+			if i%999 == 0 {
 				time.Sleep(time.Second)
 			}
 			if i == 999 {

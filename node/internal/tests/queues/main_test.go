@@ -124,7 +124,8 @@ func (c *cluster) pause(limit, length string) {
 func (c *cluster) wantOrder(calls ...*call) {
 	c.Helper()
 	for i, one := range calls {
-		if one.want("^200"); i > 0 && !one.ended.After(calls[i-1].ended) {
+		one.want("^200")
+		if i > 0 && !one.ended.After(calls[i-1].ended) {
 			c.Errorf("call %d was served %v before call %d", i, calls[i-1].ended.Sub(one.ended), i-1)
 		}
 	}

@@ -245,7 +245,8 @@ func TestASettlementOnAnyNodeServesWaiters(t *testing.T) {
 					calls = append(calls, start(n, "take/"+bucket(i)+"?cost=90000", "Wait: 15s"))
 					time.Sleep(100 * time.Millisecond)
 				}
-				if n.OK("POST /v1/settle/" + id + "?used=1"); i >= 9 {
+				n.OK("POST /v1/settle/" + id + "?used=1")
+				if i >= 9 {
 					calls = append(calls, start(n, "take/"+bucket(i)+"?cost=90000", "Wait: 15s"))
 				}
 			}

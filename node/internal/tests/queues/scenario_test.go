@@ -61,7 +61,8 @@ func TestTenantsShareAProvider(t *testing.T) {
 				})
 			}
 			for i := range 180 {
-				if jobs.Go(func() { job(i, fmt.Sprint("light", i%3), 50, 10*time.Second) }); i%12 == 0 {
+				jobs.Go(func() { job(i, fmt.Sprint("light", i%3), 50, 10*time.Second) })
+				if i%12 == 0 {
 					jobs.Go(func() { job(i/12, "large", 1000, 10*time.Second) })
 				}
 				time.Sleep(time.Second / 3)
@@ -102,7 +103,8 @@ func TestUsageEqualsTheGrantsThatCallersGot(t *testing.T) {
 			}
 			jobs.Wait()
 			time.Sleep(15 * time.Second)
-			if c.wantUsed(kind+"quota", granted.Load()); granted.Load() < 100 {
+			c.wantUsed(kind+"quota", granted.Load())
+			if granted.Load() < 100 {
 				c.Errorf("only %d tokens were granted", granted.Load())
 			}
 		})

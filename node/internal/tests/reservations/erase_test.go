@@ -27,7 +27,8 @@ groups: {chat: [per-org, per-minute, per-user, calls]}`, func(_ *memnet.Network,
 		nodes[0].Want("POST /v1/settle/"+id+"?tokens=5", `"limit":"per-org"`)
 		wantUsed(nodes, "per-org/acme", 35)
 		nodes[2].Want("GET /v1/buckets/per-user/ann", `"used":0,`)
-		if time.Sleep(20 * time.Minute); unmatched(nodes[0].Machine) != 0 {
+		time.Sleep(20 * time.Minute)
+		if unmatched(nodes[0].Machine) != 0 {
 			t.Error("the settlement of the erased part is reported as dropped")
 		}
 	})

@@ -211,11 +211,13 @@ func TestIdempotentCreditsLeaveNoSurplus(t *testing.T) {
 				harness.Story(t, count, fmt.Sprintf(keyedLimits, false), func(net *memnet.Network, nodes []*harness.Operator) {
 					a, b := nodes[0], nodes[count-1]
 					b.OK("POST /v1/take/total/acme?cost=100&idempotency_key=k")
-					if time.Sleep(time.Second); a != b {
+					time.Sleep(time.Second)
+					if a != b {
 						harness.Partition(net, true, a.Machine, nodes[1].Machine, b.Machine)
 					}
 					a.OK(calls[0])
-					if b.OK(calls[1]); a != b {
+					b.OK(calls[1])
+					if a != b {
 						time.Sleep(time.Second)
 						net.HealAll()
 						time.Sleep(25 * time.Second)
@@ -238,7 +240,8 @@ func TestRefundByAgeGoesToTheWindowOfItsTake(t *testing.T) {
 			r, w := httptest.NewRequestWithContext(a.T.Context(), http.MethodPost, "/v1/refund/both/acme?cost=20", nil), httptest.NewRecorder()
 			r.Header.Set("Authorization", fixture.OperatorBearer(a.T, &a.Config))
 			r.Header.Set("X-RateLimit-Age", age)
-			if a.Server().ServeHTTP(w, r); w.Code != want {
+			a.Server().ServeHTTP(w, r)
+			if w.Code != want {
 				a.T.Errorf("age %s: status %d, want %d", age, w.Code, want)
 			}
 		}

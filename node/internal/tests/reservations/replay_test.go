@@ -22,10 +22,12 @@ func TestReplayFindsAReservationAndMakesNone(t *testing.T) {
 			post := func(o *harness.Operator, path, replay string, status int) (id string, _ http.Header) {
 				r, w, server := httptest.NewRequestWithContext(o.T.Context(), http.MethodPost, "/v1/"+path, nil), httptest.NewRecorder(), o.Server()
 				r.Header.Set("Authorization", fixture.OperatorBearer(o.T, &o.Config))
-				if r.Header.Set(api.HeaderWait, "5s"); replay != "" {
+				r.Header.Set(api.HeaderWait, "5s")
+				if replay != "" {
 					r.Header.Set("X-RateLimit-Replay", replay)
 				}
-				if server.ServeHTTP(w, r); w.Code != status {
+				server.ServeHTTP(w, r)
+				if w.Code != status {
 					o.T.Fatalf("strict=%v: %s: %d %s, want %d", strict, path, w.Code, w.Body, status)
 				}
 				if m := regexp.MustCompile(`"id":"(.*?)"`).FindStringSubmatch(w.Body.String()); m != nil {

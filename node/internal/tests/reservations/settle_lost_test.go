@@ -72,7 +72,8 @@ func TestSettlementOfLostReservationIsRejected(t *testing.T) {
 			for _, m := range ms {
 				wantSettlement(m, id, http.StatusGone)
 			}
-			if time.Sleep(10 * time.Minute); unmatched(ms[0]) != 0 {
+			time.Sleep(10 * time.Minute)
+			if unmatched(ms[0]) != 0 {
 				t.Error("a rejected settlement has left a placeholder")
 			}
 		})
@@ -90,7 +91,8 @@ func TestSettlementIsAcceptedWhileReservationIsOnItsWay(t *testing.T) {
 		wantSettlement(ms[1], r.ID, http.StatusAccepted)
 		time.Sleep(time.Second)
 		wantSettlement(ms[1], r.ID, http.StatusOK)
-		if time.Sleep(10 * time.Minute); unmatched(ms[1]) != 0 {
+		time.Sleep(10 * time.Minute)
+		if unmatched(ms[1]) != 0 {
 			t.Error("a matched settlement is counted as dropped")
 		}
 	})
@@ -104,7 +106,8 @@ func TestUnconfirmedSettlementIsAcceptedAndCountedWhenItExpires(t *testing.T) {
 		wantSettlement(ms[0], id, http.StatusAccepted)
 		ms[0].Net.HealAll()
 		wantSettlement(ms[2], id, http.StatusAccepted) // a retry
-		if time.Sleep(10 * time.Minute); unmatched(ms[0]) != 1 {
+		time.Sleep(10 * time.Minute)
+		if unmatched(ms[0]) != 1 {
 			t.Errorf("%v unmatched settlements are counted, want 1", unmatched(ms[0]))
 		}
 	})

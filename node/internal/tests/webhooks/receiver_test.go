@@ -59,7 +59,8 @@ func (r *receiver) RoundTrip(request *http.Request) (*http.Response, error) {
 func (r *receiver) record(id, event, body string) (status int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.requests++; r.status != nil && r.status(event) != http.StatusOK {
+	r.requests++
+	if r.status != nil && r.status(event) != http.StatusOK {
 		return r.status(event)
 	}
 	if r.ids[id] != "" {

@@ -156,7 +156,8 @@ func (y *year) step(act func(*customer)) {
 	for _, c := range y.customers {
 		all.Go(func() { act(c) })
 	}
-	if all.Wait(); y.t.Failed() {
+	all.Wait()
+	if y.t.Failed() {
 		y.t.FailNow()
 	}
 	time.Sleep(gossipTime)
@@ -205,7 +206,8 @@ func (b *backend) serve(request string, id []string) (status int, body []byte) {
 	words := append(strings.SplitN(request, " ", 3), "")
 	r, w := httptest.NewRequest(words[0], words[1], strings.NewReader(words[2])), httptest.NewRecorder()
 	r.Header["Authorization"], r.Header["Idempotency-Key"] = []string{b.bearer}, id
-	if b.server.ServeHTTP(w, r); b.down.Load() {
+	b.server.ServeHTTP(w, r)
+	if b.down.Load() {
 		return 0, nil
 	}
 	return w.Code, w.Body.Bytes()

@@ -52,7 +52,8 @@ func (c *customer) newKey() string {
 func (c *customer) sendTo(b *backend, request string, id ...string) (r reply) {
 	status, body := b.serve(request, id)
 	c.trace = append(c.trace, fmt.Sprintf("%s %s %s: %d %.300s", time.Now().Format(time.StampMilli), b.name, request, status, body))
-	if r.status = status; status != 0 && json.Unmarshal(body, &r) != nil {
+	r.status = status
+	if status != 0 && json.Unmarshal(body, &r) != nil {
 		c.failf("unreadable response")
 	}
 	return r
@@ -101,7 +102,8 @@ func (c *customer) use() {
 }
 
 func (c *customer) beginCall() {
-	if c.trace = nil; c.isBilledToday() || c.random.IntN(4) == 0 {
+	c.trace = nil
+	if c.isBilledToday() || c.random.IntN(4) == 0 {
 		c.held, c.call = c.request("reserve", "&ttl=10m")
 	}
 }
@@ -162,7 +164,8 @@ func (c *customer) meetFault() {
 		c.use()
 		return
 	}
-	if c.y.count("invoices"); c.used[overage] > 0 {
+	c.y.count("invoices")
+	if c.used[overage] > 0 {
 		c.y.count("invoices with overage")
 	}
 	if c.held[overage] > 0 {

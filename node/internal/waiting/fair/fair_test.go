@@ -23,7 +23,8 @@ func TestBackloggedTenantsDifferByAtMostOneCost(t *testing.T) {
 	for at := int64(10); at < 50_000; at++ {
 		q.Remove(push(r.IntN(5), at))
 		it := q.Pop()
-		if served[it.Value] += it.Cost / unit; slices.Max(served[:])-slices.Min(served[:]) > 41 || it.Arrival < last[it.Value] {
+		served[it.Value] += it.Cost / unit
+		if slices.Max(served[:])-slices.Min(served[:]) > 41 || it.Arrival < last[it.Value] {
 			t.Fatalf("served %v, and then %+v", served, it)
 		}
 		last[it.Value] = it.Arrival
