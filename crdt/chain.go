@@ -115,6 +115,8 @@ func (d *Definition) chainProblem() string {
 		return d.Name + " has sized_by" + remove
 	case d.Backup != nil:
 		return d.Name + " has a backup" + remove
+	case d.Sliding > 0:
+		return d.Name + " has a sliding window; every limit of a chain needs a fixed one, such as `window: month`"
 	case d.Window == NoWindow || d.InFlight:
 		return d.Name + " is not a quota; every limit of a chain needs a window, such as `window: month`"
 	case d.Interval().Short():

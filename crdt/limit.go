@@ -58,8 +58,9 @@ type Definition struct {
 	Name       string
 	Capacity   Milli // may be 0 or Unlimited
 	Rate       Rate
-	Window     Window // instead of Rate: everything comes back when the next window begins
-	Zone       string // time zone of Window; "": UTC
+	Sliding    time.Duration // instead of Rate and Window: the length of a sliding window, in which at most Capacity may be taken
+	Window     Window        // instead of Rate: everything comes back when the next window begins
+	Zone       string        // time zone of Window; "": UTC
 	Policy     Policy
 	TTL        time.Duration // how long a full bucket is kept; 0: see IdleTTL
 	MaxBuckets uint32        // on each node

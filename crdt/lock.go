@@ -65,7 +65,8 @@ func (b *Bucket) Reset(d *Definition, r Instant) bool {
 		return false
 	}
 	b.Advance(d, r)
-	if !b.Forgive(0) {
+	hadCells := b.cells.Reset()
+	if !b.Forgive(0) && !hadCells {
 		return false
 	}
 	b.Touched = b.Mark

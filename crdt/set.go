@@ -163,7 +163,7 @@ func (s *Set) validateGroups() error {
 
 func (d *Definition) validate() error {
 	fail := func(what string) error { return fmt.Errorf("limit %q: %s", d.Name, what) }
-	if problem := d.problem(); problem != "" {
+	if problem := cmp.Or(d.problem(), d.slidingProblem()); problem != "" {
 		return fail(problem)
 	}
 	if err := d.checkConditions(); err != nil {
@@ -186,7 +186,7 @@ func (d *Definition) validate() error {
 		return fail("lockout must be 1s to 365d, and does not apply to a concurrency limit")
 	case !d.hasValidSteps():
 		return fail(fmt.Sprintf("lockout must have at most %d durations of 1s to 365d, none shorter than the one before", MaxLockoutSteps))
-	case d.Rate == Rate{} && d.Window == NoWindow && d.Later == "" && d.Unknown() == "":
+	case d.Rate == Rate{} && d.Window == NoWindow && d.Sliding == 0 && d.Later == "" && d.Unknown() == "":
 		return fail("refill rate must be positive")
 	case d.Rate != Rate{} && d.Window != NoWindow || d.Window >= windows && !d.Window.Own():
 		return fail("a window cannot have a refill rate")

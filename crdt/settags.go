@@ -111,6 +111,14 @@ var settings = []setting{
 	{field: "Strict", tag: 20,
 		encode: func(d *Definition) []byte { return valueIf(d.Strict, "") },
 		decode: func(d *Definition, _ []byte) { d.Strict = true }},
+	{field: "Sliding", tag: 21, since: slidingSince, fastPath: true, // seconds, in decimal digits
+		encode: func(d *Definition) []byte {
+			return valueIf(d.Sliding > 0, strconv.FormatInt(int64(d.Sliding/time.Second), 10))
+		},
+		decode: func(d *Definition, v []byte) {
+			seconds, _ := strconv.ParseUint(string(v), 10, 32)
+			d.Sliding = time.Duration(seconds) * time.Second
+		}},
 }
 
 // uses reports whether a definition has a tagged setting.

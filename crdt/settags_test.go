@@ -98,7 +98,7 @@ func TestEverySettingReachesAPeer(t *testing.T) {
 // Settings that are not named here, such as a new one, must get the full decision and stay out of plan entries.
 func TestSettingsDefaultToTheSafeSide(t *testing.T) {
 	copied := []string{"Name", "Capacity", "Rate", "Window", "Zone", "Policy", "TTL", "MaxBuckets", "Backup", "Key", "Shadow", "WarnAt", "PlanEntry"}
-	fast := append([]string{"Groups", "WarnMore", "WarnBelow", "When", "Unless"}, copied...)
+	fast := append([]string{"Groups", "WarnMore", "WarnBelow", "When", "Unless", "Sliding"}, copied...)
 	for _, f := range settingFields() {
 		d := sample(t, f)
 		if got := !d.NeedsFullDecision(); got != slices.Contains(fast, f.Name) {

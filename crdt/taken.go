@@ -1,5 +1,7 @@
 package crdt
 
+import "github.com/openclaw/edge/crdt/internal/sliding"
+
 // Taken is the slot of one writer in a bucket, without the rest. After a take, that is all that nodes need if they know the slot. It has no
 // credits and no refill: without the takes that they gave back, which the other node may not have heard of, these would make the bucket look
 // fuller than it is.
@@ -9,6 +11,8 @@ type Taken struct {
 	N       int64
 	Touched Instant
 	Opened  bool // the slot is new, and can be added to a bucket that does not have it
+
+	cells *sliding.Log // the writer's takes in a sliding window; may be nil
 }
 
 // Taken returns this node's slot; false if there is none.
@@ -17,7 +21,11 @@ func (b *Bucket) Taken() (t Taken, ok bool) {
 		return t, false
 	}
 	s := &b.slots[b.own-1]
-	return Taken{SlotID: s.SlotID, Gen: b.Gen, N: s.N, Touched: b.Touched}, true
+	t = Taken{SlotID: s.SlotID, Gen: b.Gen, N: s.N, Touched: b.Touched}
+	if b.cells != nil {
+		t.cells = b.cells.TakenBy(b.cellWriter(s.SlotID))
+	}
+	return t, true
 }
 
 // JoinTaken adds what another writer has taken. Only the whole bucket says how much of an old slot has come back. So b must know the slot, or
@@ -37,7 +45,8 @@ func (b *Bucket) JoinTaken(t *Taken) (learnt, known bool) {
 		learnt = true
 	}
 	b.Touched = max(b.Touched, min(t.Touched, b.Mark))
-	return learnt, true
+	learntCells, _ := b.joinCells(t.cells)
+	return learnt || learntCells, true
 }
 
 // Plausible tells whether b can be right with t. See Bucket.Plausible.
@@ -49,7 +58,7 @@ func (t *Taken) Plausible(d *Definition, r Instant, b *Bucket) bool {
 		more = 0 // it will not be joined
 	}
 	with.sum -= more
-	with.Mark = t.Touched
+	with.Mark, with.cells = t.Touched, t.cells
 	return with.Plausible(d, r)
 }
 

@@ -1,6 +1,9 @@
 package crdt
 
-import "github.com/openclaw/edge/crdt/wire"
+import (
+	"github.com/openclaw/edge/crdt/internal/sliding"
+	"github.com/openclaw/edge/crdt/wire"
+)
 
 // Entry is a bucket of a batch, or one slot of it.
 type Entry struct {
@@ -65,7 +68,11 @@ func (u *Unpacker) NextInto(e *Entry) (bool, error) {
 
 func (u *Unpacker) next(e *Entry) {
 	r := &u.r
-	n := r.Array(6 + 4*maxSlots)
+	n := r.Array(6 + 4*maxSlots + 1)
+	hasCells := n%2 == 1 // all other entries have an even length
+	if hasCells {
+		n--
+	}
 	if n != takenLen && (n < 6 || (n-6)%4 != 0) || n-6 > r.Left() { // no memory is allocated for slots that are not there
 		r.Fail("wrong entry length")
 		return
@@ -82,6 +89,9 @@ func (u *Unpacker) next(e *Entry) {
 	gen := uint32(r.Uint(maxGen))
 	if e.Taken = nil; n == takenLen {
 		e.Taken = u.taken(gen, base)
+		if hasCells {
+			e.Taken.cells = u.cells()
+		}
 		return
 	}
 	b.Gen = gen
@@ -112,6 +122,17 @@ func (u *Unpacker) next(e *Entry) {
 		r.Fail("duplicate slot")
 	}
 	b.Filled = Milli(level - b.sum)
+	if hasCells {
+		b.cells = u.cells()
+	}
+}
+
+func (u *Unpacker) cells() *sliding.Log {
+	cells, err := sliding.Decode(u.r.Bytes(u.r.Left()))
+	if err != nil {
+		u.r.Fail(err.Error())
+	}
+	return cells
 }
 
 func (u *Unpacker) amount() int64 { return int64(u.r.Uint(uint64(maxMilli))) }

@@ -1,8 +1,13 @@
 package crdt
 
 import (
-	"github.com/vmihailenco/msgpack/v5"
+	"encoding/binary"
+	"math"
 
+	"github.com/vmihailenco/msgpack/v5"
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+
+	"github.com/openclaw/edge/crdt/internal/sliding"
 	"github.com/openclaw/edge/crdt/wire"
 )
 
@@ -22,6 +27,9 @@ import (
 //	┌─ array of 8 ──────────────────────────────────────────────────────────┐
 //	│ limit#   key   gen   touched−base   opened: 0, 1  writer#  serial   N │
 //	└───────────────────────────────────────────────────────────────────────┘
+//
+// The entry of a sliding window has one more element: its cells, as bin in the format of package sliding. Nodes before gossip version 9
+// reject a batch that has such an entry.
 const (
 	batchFormat = 2
 	takenLen    = 8
@@ -43,6 +51,10 @@ const (
 
 // Packer builds batches. The zero value is ready.
 type Packer struct {
+	// OmitCells leaves out the cells of sliding windows, for a peer that cannot decode them. It is for use within this module.
+	OmitCells bool
+
+	cells   []byte // buffer for appendCells
 	batch   wire.Packer[packedLimit, Writer]
 	bases   []Instant // of the limits in batch.Names
 	edition Edition   // of the set that the sender applies
@@ -71,7 +83,7 @@ func (p *Packer) Set(s *Set) {
 // the bucket's mark.
 func (p *Packer) Add(d *Definition, key string, b *Bucket, base Instant, max int) bool {
 	return p.batch.Append(max-headSize, func(e []byte) []byte {
-		e, base := p.begin(wire.AppendArray(e, 6+4*len(b.slots)), d, key, b.Gen, base)
+		e, base := p.begin(wire.AppendArray(e, 6+4*len(b.slots)+p.elementsFor(b.cells)), d, key, b.Gen, base)
 		e = wire.AppendInt(e, int64(b.Filled)+b.sum)
 		e = wire.AppendInt(e, int64(b.Mark-base))
 		e = wire.AppendInt(e, int64(b.Mark-b.Touched))
@@ -82,19 +94,43 @@ func (p *Packer) Add(d *Definition, key string, b *Bucket, base Instant, max int
 			e = wire.AppendUint(e, uint64(s.P))
 			e = wire.AppendUint(e, uint64(s.N))
 		}
-		return e
+		return p.appendCells(e, b.cells)
 	})
+}
+
+// elementsFor returns how many elements the cells add to an entry.
+func (p *Packer) elementsFor(cells *sliding.Log) int {
+	if p.OmitCells || cells.IsEmpty() {
+		return 0
+	}
+	return 1
+}
+
+func (p *Packer) appendCells(e []byte, cells *sliding.Log) []byte {
+	if p.elementsFor(cells) == 0 {
+		return e
+	}
+	p.cells = cells.Append(p.cells[:0])
+	switch n := len(p.cells); {
+	case n <= math.MaxUint8:
+		e = append(e, msgpcode.Bin8, byte(n))
+	case n <= math.MaxUint16:
+		e = binary.BigEndian.AppendUint16(append(e, msgpcode.Bin16), uint16(n))
+	default:
+		e = binary.BigEndian.AppendUint32(append(e, msgpcode.Bin32), uint32(n))
+	}
+	return append(e, p.cells...)
 }
 
 // AddTaken appends one slot of a bucket, as Add does a whole bucket.
 func (p *Packer) AddTaken(d *Definition, key string, t *Taken, base Instant, max int) bool {
 	return p.batch.Append(max-headSize, func(e []byte) []byte {
-		e, base := p.begin(wire.AppendArray(e, takenLen), d, key, t.Gen, base)
+		e, base := p.begin(wire.AppendArray(e, takenLen+p.elementsFor(t.cells)), d, key, t.Gen, base)
 		e = wire.AppendInt(e, int64(t.Touched-base))
 		e = wire.AppendUint(e, wire.Bit(t.Opened))
 		e = wire.AppendUint(e, p.batch.Writers.Number(t.Writer))
 		e = wire.AppendUint(e, uint64(t.Serial))
-		return wire.AppendUint(e, uint64(t.N))
+		return p.appendCells(wire.AppendUint(e, uint64(t.N)), t.cells)
 	})
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/openclaw/edge/node/internal/account"
 	"github.com/openclaw/edge/node/internal/accountlog"
 	"github.com/openclaw/edge/node/internal/backup"
-	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
 )
@@ -24,12 +23,13 @@ import (
 const (
 	reservationsKind = account.ReservationsKind
 	bucketsKind      = account.BucketsKind
+	slidingKind      = 6
 	ratingsKind      = 2
 	recordsKind      = account.RecordsKind
 )
 
 // restoreOrder has plans before the buckets whose refill they decide, and buckets before the reservations that give tokens back to them.
-var restoreOrder = []uint8{recordsKind, bucketsKind, ratingsKind, reservationsKind, account.KeysKind}
+var restoreOrder = []uint8{recordsKind, bucketsKind, slidingKind, ratingsKind, reservationsKind, account.KeysKind}
 
 const backupBatchSize = 256 << 10
 
@@ -82,7 +82,7 @@ func (n *Node) packBackup(ctx context.Context, queue chan<- backup.Batch) error 
 		for i := range segments {
 			segments[i] = i
 		}
-		if buckets, ok := kind.Collection.(*limiter.Buckets); ok {
+		if buckets := bucketsOf(kind); buckets != nil {
 			buckets.Cut = cut
 		}
 		if err := kind.Save(ctx, segments, backupBatchSize, func(_ int, batch []byte) error { return add(kind.ID, batch) }); err != nil {
@@ -135,7 +135,7 @@ func (n *Node) inspectBackup(batches []backup.Batch, done *api.Restored) error {
 		if !slices.Contains(restoreOrder, b.Kind) {
 			return fmt.Errorf("the backup contains data of kind %d, which this version does not support; upgrade the node", b.Kind)
 		}
-		if b.Kind == bucketsKind {
+		if b.Kind == bucketsKind || b.Kind == slidingKind {
 			if err := buckets.Count(b.Data, byLimit); err != nil {
 				return fmt.Errorf("cannot read the buckets in the backup: %w", err)
 			}
@@ -170,7 +170,7 @@ func (n *Node) mergeBackup(h backup.Header, batches []backup.Batch) error {
 			case b.Kind != id || isRecorded(id):
 			case id == recordsKind:
 				err = n.customers.Records().Restore(b.Data, h.ReadingsAt(n.Now()), n.refill.Readings())
-			case id == bucketsKind:
+			case id == bucketsKind, id == slidingKind:
 				err = buckets.Restore(b.Data, h.Time, h.ReadingsAt(n.Now()))
 			default:
 				err = kind.Load(b.Data, h.Time, crdt.Readings{})

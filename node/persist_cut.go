@@ -6,7 +6,6 @@ import (
 
 	"github.com/openclaw/edge/crdt/reservations"
 	"github.com/openclaw/edge/node/internal/account"
-	"github.com/openclaw/edge/node/limiter"
 	"github.com/openclaw/edge/node/replica"
 	"github.com/openclaw/edge/node/reserve"
 	"github.com/openclaw/edge/persist/segment"
@@ -25,7 +24,7 @@ func (n *Node) packCut(ctx context.Context, g *replica.Segments, which []int, em
 	var kindOf []uint8
 	for _, kind := range g.Kinds {
 		kindOf = append(kindOf, slices.Repeat([]uint8{kind.ID}, kind.Segments)...)
-		if buckets, ok := kind.Collection.(*limiter.Buckets); ok {
+		if buckets := bucketsOf(kind); buckets != nil {
 			buckets.Cut = cut
 		}
 	}

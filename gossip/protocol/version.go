@@ -7,4 +7,4 @@ package protocol
 //   - So do new sections, and additions at the end of a header. From version 1 on, nodes skip those that they do not know.
 //
 // Raise it with every change that an older node would refuse.
-const Version = 8
+const Version = 9

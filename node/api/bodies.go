@@ -57,7 +57,8 @@ type Part struct {
 
 // Quota describes the window of a limit that has one instead of a refill rate, and whether it is unlimited.
 type Quota struct {
-	Window    string     `json:"window,omitempty"` // day
+	Window    string     `json:"window,omitempty"`  // day
+	Sliding   bool       `json:"sliding,omitempty"` // the window slides, so it has no ResetsAt
 	ResetsAt  *time.Time `json:"resets_at,omitempty"`
 	Unlimited bool       `json:"unlimited,omitempty"` // usage is counted and never denied
 }

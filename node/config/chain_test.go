@@ -22,6 +22,8 @@ func TestChainErrorsNameTheLineAndTheReason(t *testing.T) {
 		{"DAY, then: b | DAY, counts: tokens", "a", ":3:.*a counts requests, but b counts tokens"},
 		{"DAY, then: b | window: 59s", "a", ":3:.*at least a minute"},
 		{"refill_rate: 1, then: b | DAY", "a", ":3:.*a is not a quota"},
+		{"DAY, then: b | DAY, sliding: true", "a", ":3:.*b has a sliding window"},
+		{"DAY, sliding: true, then: b | DAY", "a", ":3:.*a has a sliding window"},
 		{"DAY, then: b | in_flight: true", "a", ":3:.*b is not a quota"},
 		{"DAY, then: b, lockout: 1m | DAY", "a", ":3:.*a has a lockout"},
 		{"DAY, then: b | DAY, shadow: true", "a", ":3:.*b has shadow mode"},

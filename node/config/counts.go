@@ -100,7 +100,7 @@ func (r *reader) sizedBy(l *limitSchema, d *crdt.Definition, path string) {
 	by := l.SizedBy
 	switch {
 	case !by.good:
-	case d.Window != crdt.NoWindow || l.inFlight || l.Backup != nil:
+	case d.Window != crdt.NoWindow || d.Sliding > 0 || l.inFlight || l.Backup != nil:
 		r.fail(by.pos, "%s.sized_by: cannot be combined with window, in_flight or backup; remove it", path)
 	case isZeroOrUnlimited(l.Capacity):
 		r.fail(by.pos, "%s.sized_by: requires a maximum capacity of at least 1 token; remove it", path)

@@ -54,7 +54,7 @@ func (r *reader) limit(l *limitSchema, path string) crdt.Definition {
 	r.needCapacity(l.Capacity.set, l.position, path)
 	d.Capacity = crdt.Milli(l.Capacity.value)
 	r.comesBack(l, &d, path)
-	r.fitsWindow(l.Capacity, d.Interval(), path)
+	r.fitsWindow(l.Capacity, &d, path)
 	r.lockout(l, &d, path)
 	r.strict(l, &d, path)
 	r.warnAt(l, &d, path)
@@ -98,13 +98,20 @@ func (r *reader) comesBack(l *limitSchema, d *crdt.Definition, path string) {
 			r.fail(it.pos, "%s.%s: a limit can have only one of refill_rate, window and in_flight; remove all but one", path, it.name)
 		}
 	}
-	if ways == 0 && isZeroOrUnlimited(l.Capacity) {
+	if ways == 0 && l.Sliding.value {
+		r.fail(l.position, "%s.window: missing; add the length of the sliding window, such as `window: 15m`", path)
+		return
+	} else if ways == 0 && isZeroOrUnlimited(l.Capacity) {
 		l.Window = at[crdt.Interval]{value: crdt.Interval{Window: crdt.Lifetime}, pos: l.position, set: true, good: true}
 	} else if ways == 0 {
 		r.fail(l.position, "%s.refill_rate: missing; add `refill_rate: 10` for a token bucket, `window: day` for a quota, or `in_flight: true` for a concurrency limit", path)
 	}
 	d.Rate = r.rate(l.RefillRate, d.Capacity, path)
-	r.window(l, d, path)
+	if l.Sliding.value {
+		r.slidingWindow(l, d, path)
+	} else {
+		r.window(l, d, path)
+	}
 	r.measure(l, d, path)
 	r.sizedBy(l, d, path)
 	r.exempt(l, d, path)
@@ -152,9 +159,13 @@ func isZeroOrUnlimited(c at[capacity]) bool {
 	return c.good && (c.value == 0 || c.value == capacity(crdt.Unlimited))
 }
 
-func (r *reader) fitsWindow(c at[capacity], w crdt.Interval, path string) {
-	if most := w.MaxCapacity(); !isZeroOrUnlimited(c) && crdt.Milli(c.value) > most {
-		r.fail(c.pos, "%s.capacity: the maximum for the window %s is %d; reduce it, or use a window of at least a minute", path, w, most.Whole())
+func (r *reader) fitsWindow(c at[capacity], d *crdt.Definition, path string) {
+	switch most := d.LargestCapacity(); {
+	case isZeroOrUnlimited(c) || crdt.Milli(c.value) <= most:
+	case d.Sliding > 0:
+		r.fail(c.pos, "%s.capacity: the maximum for this sliding window is %d; reduce it, or use a longer window", path, most.Whole())
+	default:
+		r.fail(c.pos, "%s.capacity: the maximum for the window %s is %d; reduce it, or use a window of at least a minute", path, d.Interval(), most.Whole())
 	}
 }
 

@@ -98,7 +98,7 @@ func (r *reader) planned(n *planNumbers, d crdt.Definition, path string) crdt.De
 	}
 	if n.Capacity.set {
 		d.Capacity = crdt.Milli(n.Capacity.value)
-		r.fitsWindow(n.Capacity, d.Interval(), path)
+		r.fitsWindow(n.Capacity, &d, path)
 	}
 	if n.RefillRate.set && (d.Rate == crdt.Rate{}) {
 		r.fail(n.RefillRate.pos, "%s.refill_rate: the limit has no refill rate to override; remove it", path)

@@ -99,6 +99,8 @@ func (r *reader) warnBelow(l *limitSchema, d *crdt.Definition, path string) {
 	case !below.good:
 	case l.WarnAt != nil:
 		r.fail(below.pos, "%s.warn_below: a limit can have only one of warn_at and warn_below; remove one", path)
+	case l.Sliding.value:
+		r.fail(below.pos, "%s.warn_below: webhooks do not cover sliding windows; remove it, or use warn_at for a warning in responses", path)
 	case !l.Window.set || short:
 		r.fail(below.pos, "%s.warn_below: webhooks cover only lifetime quotas and windows of a day or longer; remove it", path)
 	default:

@@ -180,6 +180,7 @@ components:
       type: object
       properties: &quota
         window: *string
+        sliding: {type: boolean, description: "The window is a sliding window, so there is no resets_at."}
         resets_at: &time {type: string, format: date-time}
         unlimited: {type: boolean, description: Usage is counted and never denied.}
     Balance:

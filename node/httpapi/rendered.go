@@ -9,6 +9,7 @@ import (
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/decision"
 	"github.com/openclaw/edge/node/internal/headers"
+	"github.com/openclaw/edge/node/internal/view"
 	"github.com/openclaw/edge/node/limiter"
 )
 
@@ -34,6 +35,9 @@ func render(l *limiter.Limit) rendered {
 	if l.Window != crdt.NoWindow {
 		f.window = fmt.Sprintf(`,"window":"%s","resets_at":"%s"`, l.Interval(), l.End().UTC().Format(time.RFC3339))
 		f.terms += f.window
+	}
+	if l.Sliding > 0 {
+		f.terms += fmt.Sprintf(`,"window":"%s","sliding":true`, view.Quota(l).Window)
 	}
 	if l.Steps() { // appendLimit adds the time, which changes while the limit stays
 		f.terms += fmt.Sprintf(`,"window":"%s","resets_at":"`, l.Quota())

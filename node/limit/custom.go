@@ -49,7 +49,7 @@ func (l *Limit) with(o ledger.Override, bought topUps) *Limit {
 	case o.Special == ledger.Unlimited:
 		n.Capacity = crdt.Unlimited
 	case o.Special == ledger.Zero || o.Capacity > 0:
-		n.Capacity = min(o.Capacity, l.Quota().MaxCapacity()) // the limit may have got a shorter window
+		n.Capacity = min(o.Capacity, l.LargestCapacity()) // the limit may have got a shorter window
 	}
 	if o.Rate != (crdt.Rate{}) && l.RefillRate() != (crdt.Rate{}) { // the limit may have become a quota
 		n.Rate = o.Rate

@@ -121,6 +121,9 @@ func tickOf(set *crdt.Set) time.Duration {
 		if l.Capacity > 0 {
 			tick = min(tick, l.Rate.Time(l.Capacity)/ticksToFill) // a hundred years without a rate
 		}
+		if l.Sliding > 0 {
+			tick = min(tick, l.SlidingTick())
+		}
 		if l.Backup != nil {
 			tick = min(tick, l.Backup.Rate.Time(l.Backup.Capacity)/ticksToFill)
 		}
@@ -128,9 +131,10 @@ func tickOf(set *crdt.Set) time.Duration {
 	return max(tick, finestTick)
 }
 
-// early returns the limit's Early. Nothing is spent in advance of a short window, which starts on time, or of a strict limit.
+// early returns the limit's Early. Nothing is spent in advance of a short window, which starts on time, or of a limit that must never be
+// exceeded: a sliding window or a strict limit.
 func (l *Limit) early(tick time.Duration) crdt.Milli {
-	if l.step != nil || l.Strict {
+	if l.refillsPer() > 0 || l.Strict {
 		return 0
 	}
 	return early(l.Rate, tick)

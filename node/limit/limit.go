@@ -82,13 +82,25 @@ func (l *Limit) Plain(cost int64) bool { return uint64(cost-1) < uint64(l.plainU
 // setCapacity sets a capacity, which may be crdt.Unlimited, and what follows from it.
 func (l *Limit) setCapacity(capacity crdt.Milli) {
 	l.Capacity, l.Unlimited = min(capacity, crdt.MaxCapacity), capacity == crdt.Unlimited
-	if l.step != nil {
-		w := l.step.window
-		l.Rate, _ = crdt.RateOf(uint64(max(1, min(l.Capacity, w.MaxCapacity()).Whole())), w.Length())
+	if length := l.refillsPer(); length > 0 {
+		l.Rate, _ = crdt.RateOf(uint64(max(1, min(l.Capacity, l.LargestCapacity()).Whole())), length)
 	}
 	if l.Unlimited && l.TTL == 0 {
 		l.TTL = 10 * time.Minute // the default would be twice the time to fill
 	}
+}
+
+// refillsPer returns the length of a sliding or short window, in which its token bucket refills one capacity. It returns 0 for other limits.
+func (l *Limit) refillsPer() time.Duration {
+	if l.step != nil {
+		return l.step.window.Length()
+	}
+	return l.Sliding
+}
+
+// LargestCapacity returns the largest capacity that a plan or an override may set. It is for use within this module.
+func (l *Limit) LargestCapacity() crdt.Milli {
+	return min(l.Definition.LargestCapacity(), l.Quota().MaxCapacity())
 }
 
 // configured returns the capacity as setCapacity takes it.

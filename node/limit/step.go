@@ -145,7 +145,7 @@ func (l *Limit) Quota() crdt.Interval {
 
 // RefillRate returns the rate in the config, which is zero for all windows.
 func (l *Limit) RefillRate() crdt.Rate {
-	if l.step != nil {
+	if l.refillsPer() > 0 {
 		return crdt.Rate{}
 	}
 	return l.Rate

@@ -145,10 +145,10 @@ func (l *Limit) Period() time.Duration {
 	switch {
 	case l.InFlight || l.Window == crdt.Lifetime:
 		return api.Never
-	case l.Quota().Window == crdt.NoWindow:
+	case l.refillsPer() > 0:
+		return l.refillsPer()
+	case l.Window == crdt.NoWindow:
 		return l.Rate.Time(l.Capacity)
-	case l.step != nil:
-		return l.step.window.Length()
 	}
 	return l.end.Sub(l.start)
 }

@@ -23,6 +23,14 @@ type collection = store.Collection
 // Buckets makes the collection.
 func (n *Limiter) Buckets() *Buckets { return &Buckets{n.store.Collection(n.limits, n.hear), n} }
 
+// SlidingBuckets returns the buckets of sliding windows as a collection that is only stored. Gossip sends them with all other buckets.
+// It is for use within this module.
+func SlidingBuckets(n *Limiter) *Buckets {
+	b := n.Buckets()
+	store.SelectCells(&b.collection)
+	return b
+}
+
 // Load merges a batch that Save made.
 func (b *Buckets) Load(batch []byte, made time.Time, clock crdt.Readings) error {
 	n := b.limiter

@@ -58,20 +58,26 @@ func (n *Limiter) Credit(limit, key string, tokens int64) (Decision, error) {
 	return asks[0].Decision, err
 }
 
-func (n *Limiter) creditHere(d *Decision, key string) {
-	r, given := d.Limit.Reading(), crdt.Milli(0)
-	b := n.store.Open(d.Limit, key, store.Find)
-	defer b.Close()
+// creditHere gives back the Cost of an ask, and sets it to what was given.
+func (n *Limiter) creditHere(a *Ask) {
+	d := &a.Decision
+	r, amount, given := d.Limit.Reading(), crdt.Milli(d.Cost)*crdt.Token, crdt.Milli(0)
+	b := n.store.Open(d.Limit, a.Key, store.Find)
 	d.pass()
-	if l := b.Limit; b.Bucket != nil { // otherwise nothing is used, or in a bucket that is not the key's own to credit
-		given = b.Refund(&l.Definition, r, crdt.Milli(d.Cost)*crdt.Token, b.OwnSlot())
+	if l := b.Limit; b.Bucket != nil { // otherwise nothing is used, or the usage is in an overflow bucket, which other keys share
+		if l.Sliding > 0 && a.TakenAt != 0 {
+			given = n.refundTake(&b, amount, a.TakenAt)
+		} else {
+			given = b.Refund(&l.Definition, r, amount, b.OwnSlot())
+		}
 		if given > 0 {
 			n.noteCredit(&b)
 		}
 		d.Limit, d.Level = l, b.LevelAt(&l.Definition, r)
 	}
+	b.Close()
 	d.Cost = int64((given + crdt.Token - 1) / crdt.Token)
-	n.Waits(d)
+	n.waitsOf(d, a.Key)
 }
 
 // Adjust counts so many tokens more as used, whatever is left, or below 0 gives them back: no more than was used. A limit that was
@@ -134,6 +140,8 @@ func (n *Limiter) adjust(l *Limit, key string, more int64, most crdt.Milli) bool
 func (n *Limiter) CheckTopUp(l *Limit, tokens int64) error {
 	most := crdt.MaxCapacity.Whole()
 	switch {
+	case l.Sliding > 0:
+		return api.Refuse("%s has a sliding window, which top-ups do not support; change the customer's plan or set an override instead", l.Name)
 	case l.Steps():
 		return api.Refuse("%s has a window shorter than a minute, which top-ups do not support; change the customer's plan instead", l.Name)
 	case l.InFlight || l.Window == crdt.NoWindow:

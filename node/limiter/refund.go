@@ -1,6 +1,8 @@
 package limiter
 
 import (
+	"cmp"
+
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/internal/store"
 )
@@ -28,7 +30,11 @@ func (n *Limiter) Refund(l *Limit, key string, tokens int64, record *Refunds) {
 		if record.asked == 0 {
 			record.before = b.Discards()
 		}
-		record.credited += refund(&b, amount)
+		if b.Limit.Sliding > 0 && record.TakenAt != 0 {
+			record.credited += n.refundTake(&b, amount, record.TakenAt)
+		} else {
+			record.credited += refund(&b, amount)
+		}
 	}
 	record.asked += amount
 }
@@ -152,7 +158,11 @@ func (n *Limiter) TakeBack(l *Limit, key string, tokens int64, record Refunds) {
 	}
 	b := n.store.Open(l.For(key), key, store.Find)
 	defer b.Close()
-	if b.Bucket != nil && amount > 0 { // without a bucket, the refunds went with it
-		b.TakeBack(&b.Limit.Definition, l.Reading(), amount, b.OwnSlot(), record.before)
+	if b.Bucket == nil || amount == 0 { // without a bucket, the refunds went with it
+		return
+	}
+	b.TakeBack(&b.Limit.Definition, l.Reading(), amount, b.OwnSlot(), record.before)
+	if l.Sliding > 0 {
+		b.RechargeTake(&b.Limit.Definition, l.Reading(), n.pastTake(amount, cmp.Or(record.TakenAt, n.Now().UnixMilli())), b.OwnSlot())
 	}
 }

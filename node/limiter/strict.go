@@ -167,7 +167,7 @@ func (n *Limiter) GiveBackHere(kind OpKind, asks []Ask) {
 		if a := &asks[i]; kind == OpReset {
 			n.ResetKey(a.Limit, a.Key)
 		} else {
-			n.creditHere(&a.Decision, a.Key)
+			n.creditHere(a)
 		}
 	}
 }

@@ -26,7 +26,8 @@ type Decision struct {
 	ResetAfter time.Duration // until the cost fits, again if it was taken; 0 when it fits now
 	LockedFor  time.Duration // what is left of a lockout, which denies the take
 
-	ofChain      bool // Level is the sum of a spending chain
+	fullAfter    time.Duration // of a sliding window, if its bucket was read; see FullAfter
+	ofChain      bool          // Level is the sum of a spending chain
 	chainWarnsAt uint8
 }
 

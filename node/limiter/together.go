@@ -11,6 +11,9 @@ import (
 type Ask struct {
 	Key    string
 	Report bool // it accompanies a report of usage, and starts no lockout
+	// TakenAt is the time of the take that a refund to a sliding window gives back, in Unix milliseconds; 0: the newest takes.
+	// It is for use within this module.
+	TakenAt int64
 	Decision
 	Chain     Chain
 	hasBucket bool // DrawHere has opened one

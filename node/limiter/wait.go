@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -16,7 +17,7 @@ func (d *Decision) mayWait() bool {
 
 // waitFor tells an answer how long to wait. It divides, for which no lock need be held.
 func (n *Limiter) waitFor(d *Decision, key string) {
-	n.Waits(d)
+	n.waitsOf(d, key)
 	if d.Limit.Expires() && !d.Allowed && !d.Shared && !d.Blocked && !d.TooLarge && !d.Undecided {
 		n.waitPastOverride(d, key)
 	}
@@ -25,7 +26,7 @@ func (n *Limiter) waitFor(d *Decision, key string) {
 	}
 }
 
-// Waits is how long to wait by refill alone, or by the window.
+// Waits sets RetryAfter and ResetAfter from the level, by the refill rate or the window. For a sliding window, they are upper bounds.
 func (n *Limiter) Waits(d *Decision) {
 	switch l := d.Limit; {
 	case d.Blocked || d.want() > l.Effective() && (!d.Allowed || l.Window == crdt.NoWindow):
@@ -38,6 +39,8 @@ func (n *Limiter) Waits(d *Decision) {
 		if d.Level < crdt.Token {
 			d.ResetAfter = time.Second // nobody knows when a call ends
 		}
+	case l.Sliding > 0:
+		d.ResetAfter = longestSlidingWait(l, d.want(), d.Level)
 	case l.Steps():
 		d.ResetAfter = n.untilSteps(d)
 	case l.Window == crdt.NoWindow:
@@ -70,10 +73,7 @@ func (n *Limiter) untilSteps(d *Decision) time.Duration {
 	if d.Allowed {
 		return wait
 	}
-	if n.refill.Speeds()[l.Policy] == 0 && !l.Strict {
-		wait = max(wait, n.cfg.Lease)
-	}
-	return wait + time.Duration(max(0, d.want()-d.Level-1)/l.Capacity)*l.Period()
+	return n.atLeastLeaseIfStopped(l, wait) + time.Duration(max(0, d.want()-d.Level-1)/l.Capacity)*l.Period()
 }
 
 // FullAfter is how long a bucket takes until nothing of it is used.
@@ -87,6 +87,9 @@ func (d *Decision) FullAfter() time.Duration {
 	if d.LockedFor > 0 {
 		return d.ResetAfter
 	}
+	if d.Limit.Sliding > 0 {
+		return cmp.Or(d.fullAfter, longestSlidingWait(d.Limit, d.Limit.Capacity, d.Level))
+	}
 	return d.Limit.Rate.Time(max(0, d.Limit.Capacity-d.Level))
 }
 
@@ -96,9 +99,13 @@ func (n *Limiter) RetryAfter(l *Limit, m crdt.Milli) time.Duration {
 	if m <= 0 {
 		return 0
 	}
-	wait := l.Rate.Time(m)
+	return n.atLeastLeaseIfStopped(l, l.Rate.Time(m))
+}
+
+// atLeastLeaseIfStopped raises a wait to the lease while a partition has stopped the limit's refill clock.
+func (n *Limiter) atLeastLeaseIfStopped(l *Limit, wait time.Duration) time.Duration {
 	if n.refill.Speeds()[l.Policy] == 0 && !l.Strict {
-		wait = max(wait, n.cfg.Lease)
+		return max(wait, n.cfg.Lease)
 	}
 	return wait
 }
@@ -124,6 +131,11 @@ func (n *Limiter) waitPastOverride(d *Decision, key string) {
 	}
 	left := max(0, n.clock.Until(end))
 	if d.ResetAfter <= left {
+		return
+	}
+	if l.Sliding > 0 {
+		d.ResetAfter = n.slidingWaitPastOverride(d, key, next, left)
+		d.RetryAfter = d.ResetAfter
 		return
 	}
 	b := crdt.Bucket{Filled: -n.usedAt(d, key, left)}

@@ -213,6 +213,11 @@ func (r *Reservations) adjust(l *limiter.Limit, rec *reservation, net, more int6
 		}
 		return
 	}
+	if l.Sliding > 0 && more < 0 { // usage above the estimate was counted at the settlement, so it is among the newest takes
+		excess := beyond(rec, net) - beyond(rec, net-more)
+		r.Takes.AdjustAt(l, l.Stored(rec.Key), excess)
+		more -= excess
+	}
 	if more < 0 {
 		rec.refunds.TakenAt = rec.TakenAt() // a reset may come before Refund locks the bucket
 		r.Takes.Refund(l, l.Stored(rec.Key), -more, &rec.refunds)

@@ -54,7 +54,7 @@ func (r *Reservations) takenAt(l *limiter.Limit, key string, now int64) int64 {
 		return 0
 	}
 	least, editedAt := now*1000, r.editedAt()
-	if least-editedAt < editSpread.Milliseconds() {
+	if l.Sliding > 0 || least-editedAt < editSpread.Milliseconds() { // a sliding window finds the take by this time
 		least = max(least, editedAt+1, r.Takes.Now().UnixMilli())
 	}
 	return r.Takes.EstimateTime(l, key, least)

@@ -173,7 +173,7 @@ func (r *Reservations) replay(op *limiter.Operation, known []*reservation) {
 			}
 		}
 		a.TooLarge = false
-		r.Takes.Waits(&a.Decision)
+		limiter.WaitsOf(r.Takes, a)
 		if rec := r.recordOf(op, a); rec != nil && rec.Request <= reservations.Charge {
 			a.Chain.Former = r.formerShares(rec)
 			if a.IsChain() {

@@ -233,6 +233,9 @@ func (r *Reservations) FreedBy(l *limiter.Limit, key string, tokens int64) (at t
 		return at, false
 	}
 	r.walkOpen(l, key, func(h hold) bool {
+		if l.Sliding > 0 && time.Unix(h.until+1, 0).Sub(time.UnixMilli(h.takenAt)) >= l.Sliding {
+			return true // the estimate leaves the window before it expires
+		}
 		tokens -= h.tokens
 		at, ok = time.Unix(h.until+1, 0), tokens <= 0
 		return !ok

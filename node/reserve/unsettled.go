@@ -18,6 +18,9 @@ func (r *Reservations) Confirmed(l *limiter.Limit, key string) (used crdt.Milli,
 func (r *Reservations) confirmedUsage(l *limiter.Limit, key string) (used crdt.Milli, final bool) {
 	_, b := r.Takes.CopyBucket(l, key)
 	used, final = b.Used(), true
+	if l.Sliding > 0 {
+		used = b.InWindow()
+	}
 	own := l.For(key)
 	for rec := range r.unsettled(l.Name, key) {
 		if !r.isInWindow(own, rec.made(), rec.source()) || rec.isFinal() || rec.TakenAt() <= b.ResetAt() || r.isSetAside(l, rec.source()) {

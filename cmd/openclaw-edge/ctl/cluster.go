@@ -45,6 +45,8 @@ func (*limitsCmd) Run(s *session) error {
 		switch {
 		case l.InFlight:
 			back = "concurrency limit"
+		case l.Sliding:
+			back = "sliding window of " + windowLength(l.Window)
 		case l.Window == "lifetime":
 			back = "never resets"
 		case l.Window != "":

@@ -167,6 +167,9 @@ func Plural(n int, what string) string {
 
 // refills is when what was used comes back.
 func refills(perSecond float64, q *api.Quota) string {
+	if q.Sliding {
+		return "sliding window of " + windowLength(q.Window)
+	}
 	if q.Window == "lifetime" {
 		return "never resets"
 	}
@@ -177,4 +180,12 @@ func refills(perSecond float64, q *api.Quota) string {
 		return "refills " + rate(perSecond)
 	}
 	return "resets at " + q.ResetsAt.Local().Format(time.RFC3339)
+}
+
+// windowLength returns "1 minute" for the window minute, and a duration such as 15m unchanged.
+func windowLength(window string) string {
+	if strings.ContainsAny(window, "0123456789") {
+		return window
+	}
+	return "1 " + window
 }

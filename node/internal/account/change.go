@@ -270,8 +270,8 @@ func (s *Service) override(c *Change, name, value string) (ledger.Override, erro
 		return fail("this limit cannot be overridden because callers supply its capacity and refill rate (sized_by: caller)")
 	case o.Expiry != Expiry{} && *o == Override{Expiry: o.Expiry}:
 		return fail("an expiry needs a capacity or a refill_rate; to change an expiry, send the whole override again")
-	case o.Capacity < 0 || o.Capacity > l.Quota().MaxCapacity().Whole() || *o == Override{}:
-		return fail(`capacity must be from 0 to %d, or "unlimited"; use null to remove the override`, l.Quota().MaxCapacity().Whole())
+	case o.Capacity < 0 || o.Capacity > l.LargestCapacity().Whole() || *o == Override{}:
+		return fail(`capacity must be from 0 to %d, or "unlimited"; use null to remove the override`, l.LargestCapacity().Whole())
 	case o.Rate != crdt.Rate{} && l.RefillRate() == crdt.Rate{}:
 		return fail("this limit has no refill_rate; override only its capacity")
 	}

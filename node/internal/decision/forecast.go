@@ -28,6 +28,9 @@ func Forecast(s *Service, a limiter.Ask, ahead int64) time.Duration {
 			a.Undecided, a.Allowed = false, b.Level >= crdt.Token
 			s.Limiter.Waits(&a.Decision)
 		}
+		if a.Limit.Sliding > 0 && b.Level < crdt.Token && a.ResetAfter != api.Never {
+			a.ResetAfter = max(a.LockedFor, limiter.SlidingWait(s.Limiter, a.Limit, a.Key, want))
+		}
 	}
 	if a.Allowed {
 		return 0
@@ -43,7 +46,11 @@ func Refundable(s *Service, a limiter.Ask) (tokens int64) {
 	for _, part := range limiter.AppendFollowers(s.Limiter, []limiter.Ask{a}, []limiter.Ask{a}) {
 		_, b := s.Limiter.CopyBucket(part.Limit, part.Key)
 		if confirmed, final := s.Reservations.Confirmed(part.Limit, part.Key); !final {
-			tokens += max(0, b.Used()-confirmed+crdt.Token-1).Whole()
+			used := b.Used()
+			if part.Limit.Sliding > 0 {
+				used = b.InWindow()
+			}
+			tokens += max(0, used-confirmed+crdt.Token-1).Whole()
 		}
 	}
 	return tokens

@@ -26,6 +26,9 @@ func (s *Service) Refund(req *Request, res *Result) error {
 	takenAt := s.Limiter.Now().Add(-req.Age)
 	var current, ended []limiter.Ask
 	for _, a := range taken {
+		if req.Age > 0 && a.Limit.Sliding > 0 {
+			a.TakenAt = max(1, takenAt.UnixMilli())
+		}
 		if req.Age > 0 && a.Limit.Window != crdt.NoWindow && takenAt.Before(a.Limit.Start()) {
 			ended = append(ended, a)
 		} else {

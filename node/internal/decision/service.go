@@ -311,7 +311,7 @@ func (s *Service) Refresh(res *Result) {
 		if a.Chain.Summed {
 			limiter.ReadChain(s.Limiter, a)
 		} else {
-			s.Limiter.Waits(&a.Decision)
+			limiter.WaitsOf(s.Limiter, a)
 		}
 	}
 }

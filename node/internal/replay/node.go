@@ -86,9 +86,9 @@ func enforced(d crdt.Definition) crdt.Definition {
 
 // twin returns a limit with the same rate or window that denies nothing. The peak usage of a key is the capacity that the key needs.
 func twin(d *crdt.Definition) crdt.Definition {
-	t := crdt.Definition{Name: d.Name, Capacity: crdt.Unlimited, Rate: d.Rate, Zone: d.Zone, Key: d.Key}
+	t := crdt.Definition{Name: d.Name, Capacity: crdt.Unlimited, Rate: d.Rate, Sliding: d.Sliding, Zone: d.Zone, Key: d.Key}
 	t.SetInterval(d.Interval())
-	if d.Rate == (crdt.Rate{}) && d.Window == crdt.NoWindow { // such a limit is never played, but must be valid
+	if d.Rate == (crdt.Rate{}) && d.Window == crdt.NoWindow && d.Sliding == 0 { // such a limit is never played, but must be valid
 		t.Window = crdt.Lifetime
 	}
 	return enforced(t)

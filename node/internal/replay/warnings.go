@@ -45,6 +45,9 @@ func (t *tally) warnings(hasFraction bool) (all []string) {
 		all = append(all, fmt.Sprintf("%s: %d unknown: %s", d.Name, t.unknown[reason], reason))
 	}
 	fillsQuickly := d.Window == crdt.NoWindow && d.Capacity > 0 && d.Rate.Time(d.Capacity) <= quickFill
+	if d.Sliding > 0 {
+		fillsQuickly = d.Sliding <= quickFill
+	}
 	if fillsQuickly && !hasFraction && t.requests > 0 {
 		all = append(all, d.Name+": its bucket fills within 10 s, but the log's times are whole seconds, so denials and needed capacities are approximate")
 	}

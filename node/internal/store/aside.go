@@ -21,7 +21,7 @@ const (
 // recordOf returns an inactive bucket with its note, or else with that of its series.
 func (s *Store) recordOf(b row) record {
 	in := s.catalog.get(b.series)
-	r := record{in.seriesKey, b.key, &b.Bucket, note{since: ended, until: ended}}
+	r := record{in.seriesKey, b.key(), &b.Bucket, note{since: ended, until: ended}}
 	if b.aside {
 		r.note = b.shard.notes[b.place]
 	}
@@ -44,7 +44,7 @@ func (s *Store) isRecent(n *note) bool {
 // hasLapsed reports whether a bucket can no longer come back. Usage stays for as long as its top-up, which would otherwise be spent twice: even
 // after its window has ended, a longer one with the same start brings the top-up back. A starting node may not know the top-ups yet.
 func (s *Store) hasLapsed(r *record) bool {
-	isEmpty := r.first == 0 && r.Used() == 0 && !r.HasSteps() && !r.RetainedAt(s.now()) && !holdsRefund(r)
+	isEmpty := r.first == 0 && r.Used()+r.InWindow() == 0 && !r.HasSteps() && !r.RetainedAt(s.now()) && !holdsRefund(r)
 	return isEmpty || r.first != windowOf(r.Bucket) || r.since != 0 && !s.isRecent(&r.note) && (r.first == 0 || s.CaughtUp() && !s.hasGrant(r))
 }
 
@@ -86,7 +86,7 @@ func (s *Store) place(h *holders, b row, r record) (learnt row) {
 	noRoom := to == nil && (b.entry == nil || !b.aside) && s.asideCount(r.Bucket).Load() >= maxAside && !s.hasGrant(&r) && (r.first == 0 || !starting) &&
 		(b.entry != nil || s.findAside(h, b.shard, r.window, r.key, nil).entry == nil)
 	if lapsed := s.hasLapsed(&r) || noRoom; lapsed || s.isRecordErased(h, &r) {
-		s.unsaved.Or(1 << segmentOf(r.name, r.key))
+		s.resaveSegment(segmentOf(r.name, r.key))
 		if lapsed && !s.isOver(&r.note) && r.Used()+r.ToppedUp() > 0 {
 			s.cfg.Dropped.Record(dropped.BucketLimitRemoved, "limit", r.name)
 		}
@@ -162,7 +162,7 @@ func (s *Store) setAside(h *holders, sh *shard, r record) (learnt row) {
 	if b.entry == nil {
 		r.parked = r.parked || s.active.Load().bySeries[s.update(r.seriesKey, nil).id] != nil
 		in := s.update(r.seriesKey, nil)
-		b = sh.insert(s.hash(r.key), in.counts, &entry{key: r.key, series: in.id, segment: uint8(1 + segmentOf(r.name, r.key)), Bucket: *r.Bucket})
+		b = sh.insert(s.hash(r.key), in.counts, newEntry(r.key, in.id, segmentOf(r.name, r.key), *r.Bucket))
 	} else {
 		known := s.recordOf(b)
 		r.parked = known.parked

@@ -1,7 +1,9 @@
 package store
 
 import (
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/gossip"
@@ -29,6 +31,7 @@ type Collection struct {
 	}
 
 	store  *Store
+	family family // the segments that Changed and Save cover
 	limits *agreement.Agreement
 	hear   func(*crdt.Set)
 	packer crdt.Packer
@@ -95,13 +98,12 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 		s := &c.store.shards[i]
 		s.mu.Lock()
 		if echo {
-			for _, place := range s.echoes {
-				s.at(place).echoed = false
+			for _, place := range slices.Sorted(maps.Keys(s.echoes)) {
 				s.row(place).touch(dirtyBucket)
 			}
 			s.echoes = nil
 		}
-		segments := uint64(0)
+		var segments segmentSets
 		for _, place := range s.dirty {
 			here := s.row(place)
 			id := here.id()
@@ -109,10 +111,10 @@ func (c *Collection) Drain(ids []uint32, last bool) []uint32 {
 				id |= [...]uint32{dirtySlot: slotItem, dirtyNewSlot: slotItem | openedItem, dirtyBucket: 0}[here.dirty]
 			}
 			here.dirty = clean
-			segments |= here.segmentBit()
+			segments.add(here.entry)
 			ids = append(ids, id)
 		}
-		c.store.unsaved.Or(segments)
+		c.store.markUnsaved(segments)
 		s.dirty = s.dirty[:0]
 		if cap(s.dirty) > 256 { // a flood is over: do not keep its memory
 			s.dirty = nil
@@ -131,6 +133,7 @@ func (c *Collection) Pack(dst []byte, ids []uint32, max int) ([]byte, int) {
 func (c *Collection) PackFor(dst []byte, ids []uint32, max, version int) ([]byte, int) {
 	set, covered := c.store.InForce().Set, 0
 	c.packer.Reset(set.Edition)
+	c.packer.OmitCells = version < cellsSince
 	for fits := true; fits && covered < len(ids); {
 		n := 1
 		if ids[covered] != setItem {
@@ -189,9 +192,9 @@ func (c *Collection) add(e row, id uint32, max, version int) bool {
 	late := taken.Opened && taken.N > int64(l.Capacity) // some of it has come back, which only the whole bucket says
 	// Nodes of the first release do not know each window. After a single slot of another one, they ask for the rest again and again.
 	if ok && id&slotItem != 0 && !late && (!l.Window.Own() || c.store.allKnow(1)) && e.ErasedBefore() == 0 {
-		return c.packer.AddTaken(&l.Definition, e.key, &taken, r, max)
+		return c.packer.AddTaken(&l.Definition, e.key(), &taken, r, max)
 	}
-	return c.packer.Add(&l.Definition, e.key, &e.Bucket, r, max)
+	return c.packer.Add(&l.Definition, e.key(), &e.Bucket, r, max)
 }
 
 // Scan appends buckets from a place on, shard by shard.
@@ -217,21 +220,25 @@ func (c *Collection) Sums(at crdt.Readings, each func(id uint32, name, state uin
 	withWindows := s.allKnow(plan.RecordsSince)                        // older nodes keep only the present window
 	withAside := s.allKnow(asideSince) && s.aside[1].Load() < maxAside // beyond it, each node keeps other buckets
 	s.walk(false, func(here row) {
-		var name uint64
+		var name, cells uint64
 		if l := s.holder(here); l != nil {
 			r := at[l.Policy]
 			if !withWindows && !l.IsPresent() || here.Mark > r || r-here.Touched < crdt.Instant(s.cfg.Quiet) || s.resolve(here, l).Expired(&here.Bucket, r) {
 				return
 			}
-			name = crdt.HashKey(l.Name, here.key)
+			name, cells = crdt.HashKey(l.Name, here.key()), here.CellsHashAt(&l.Definition, r+auditMargin)
 		} else if r := s.recordOf(here); withAside && s.isReplicated(&r) {
-			name = crdt.HashKey(r.name, here.key)
+			name = crdt.HashKey(r.name, here.key())
 		} else {
 			return
 		}
-		each(here.id(), name, sumOf(&here.Bucket, name))
+		each(here.id(), name, sumOf(&here.Bucket, name)+cells)
 	})
 }
+
+// auditMargin is how far a node's clock may be ahead of the reading of an audit. Cells that expire within it are not compared, because that node
+// may have dropped them.
+const auditMargin = crdt.Instant(10 * time.Second)
 
 // sumOf hashes a bucket's slots. They are added up: their order is each node's own.
 func sumOf(b *crdt.Bucket, name uint64) uint64 {

@@ -32,10 +32,10 @@ func (s *Store) regenerates(v *gossip.View, l *Limit, e *entry, coordinates bool
 	case l.Strict: // a new generation could replace changes that are not committed yet, so only Draft.Pack starts one
 		return coordinates && e.Folds() && e.DeadSlots(nil) > maxStrictSlots
 	case s.ReachedAllFor() >= 2*s.cfg.Lease:
-		return owner(a.Expected(v), e.key) == s.cfg.Node && e.DeadSlots(live) > maxDeadSlots
+		return owner(a.Expected(v), e.key()) == s.cfg.Node && e.DeadSlots(live) > maxDeadSlots
 	}
 	reached := slices.DeleteFunc(slices.Clone(v.Members), func(m gossip.Member) bool { return !a.Reaches(m.Node) })
-	return a.Majority && owner(reached, e.key) == s.cfg.Node && e.DeadSlots(live) > maxSlotsApart
+	return a.Majority && owner(reached, e.key()) == s.cfg.Node && e.DeadSlots(live) > maxSlotsApart
 }
 
 // owner returns the member that compacts a key's buckets. It does not use crdt.Rendezvous, because nodes of the first release choose by this hash.

@@ -3,7 +3,6 @@ package store
 import (
 	"maps"
 	"math"
-	"strings"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/plan"
@@ -66,8 +65,9 @@ func (d *Draft) open(b row, l *Limit, key string) row {
 	switch {
 	case own == nil:
 		// An entry that is already dirty is never put on the shard's list of changes.
-		own = &draftBucket{entry: entry{key: strings.Clone(key), series: b.series, segment: b.segment, dirty: dirtyBucket, Bucket: b.Clone()}}
-		d.buckets[draftKey{own.series, own.key}] = own
+		own = &draftBucket{entry: newEntry(key, b.series, int(b.segment)-1, b.Clone())}
+		own.dirty = dirtyBucket
+		d.buckets[draftKey{own.series, own.key()}] = own
 	case l != nil && b.customer.Flags&plan.WasErased != 0 && d.store.isErased(l.Erasure(key), l, &own.Bucket):
 		own.Bucket = b.Clone() // purges do not reach the draft
 	case own.merged != stateOf(&b.Bucket):
@@ -122,7 +122,7 @@ func (d *Draft) Pack(number uint64) []byte {
 				b.Regenerate(&l.Definition, l.Reading())
 			}
 			d.store.prepare(row{entry: &b.entry}, l)
-			packer.Add(&l.Definition, b.key, &b.Bucket, l.Reading(), math.MaxInt32)
+			packer.Add(&l.Definition, b.key(), &b.Bucket, l.Reading(), math.MaxInt32)
 		}
 	}
 	clear(d.opened)

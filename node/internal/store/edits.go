@@ -65,7 +65,7 @@ func (s *Store) Activate(next *limit.InForce, adapt bool) {
 	if len(changed)+len(adapted) > 0 {
 		s.walk(len(changed) == 0, func(b row) {
 			if was := e.old.bySeries[b.series]; adapted[b.series] && !b.aside {
-				e.next.bySeries[b.series].For(b.key).Adopt(&b.Bucket, s.resolve(b, was))
+				e.next.bySeries[b.series].For(b.key()).Adopt(&b.Bucket, s.resolve(b, was))
 				s.resave(b) // loading does not repeat this. Peers do it themselves
 			}
 			if changed[b.series] || b.aside {
@@ -95,7 +95,7 @@ func (s *Store) prepareEdit(e *edit, b row) {
 	switch {
 	case was != nil && !b.aside:
 		s.prepare(b, s.resolve(b, was)) // an erasure is noted by the old clock, as the limit may become strict
-		r := e.recordOf(was, b.key, &b.Bucket)
+		r := e.recordOf(was, b.key(), &b.Bucket)
 		if to := s.claimant(e.next, &r); to != nil && to.Series != b.series && !was.Stale(&b.Bucket) {
 			s.describe(&r, was, was.Reading())
 			s.revive(e.next, b.shard, to, r)
@@ -129,15 +129,15 @@ func (s *Store) noteEdit(e *edit, id uint32) {
 // finishEdit sets a bucket aside, unless it still counts in its series.
 func (s *Store) finishEdit(e *edit, b row) {
 	switch was, l := e.old.bySeries[b.series], e.next.bySeries[b.series]; {
-	case l == nil || was != nil && isOutdated(l, b.key):
-		r := e.recordOf(was, b.key, &b.Bucket)
+	case l == nil || was != nil && isOutdated(l, b.key()):
+		r := e.recordOf(was, b.key(), &b.Bucket)
 		r.until = s.catalog.get(b.series).note.until
 		s.describe(&r, was, was.Reading())
 		s.place(e.next, b, r)
 		if b.aside && b.IsQuota() { // a parked bucket gets the place that it has left
 			b.touch(dirtyBucket) // a node that has started with the new limits has ignored it
 		}
-	case s.isErased(l.Erasure(b.key), l, &b.Bucket): // its key may have other names now
+	case s.isErased(l.Erasure(b.key()), l, &b.Bucket): // its key may have other names now
 		s.erase(b)
 	default:
 		s.prepare(b, l)

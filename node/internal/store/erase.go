@@ -24,12 +24,12 @@ func (s *Store) prepare(b row, l *Limit) {
 
 // erasedBefore returns the reading of l's clock before which an erasure covers the bucket.
 func (e *entry) erasedBefore(l *Limit) crdt.Instant {
-	return l.ErasedBefore(ledger.ErasureFor(l.Erasure(e.key), &e.Bucket))
+	return l.ErasedBefore(ledger.ErasureFor(l.Erasure(e.key()), &e.Bucket))
 }
 
 // IsErased reports whether an erasure covers the bucket, which is then about to be purged.
 func (h *Handle) IsErased() bool {
-	return h.store.isErased(h.Limit.Erasure(h.row.key), h.Limit, h.Bucket)
+	return h.store.isErased(h.Limit.Erasure(h.row.key()), h.Limit, h.Bucket)
 }
 
 func (s *Store) hasErased() bool { return s.cfg.Customers != nil && s.cfg.Customers.HasErased() }
@@ -40,7 +40,7 @@ func (s *Store) PurgeErased() {
 		return
 	}
 	s.walk(false, func(b row) {
-		if l := s.holder(b); l != nil && s.isErased(l.Erasure(b.key), l, &b.Bucket) || l == nil && s.isRecordErased(s.active.Load(), new(s.recordOf(b))) {
+		if l := s.holder(b); l != nil && s.isErased(l.Erasure(b.key()), l, &b.Bucket) || l == nil && s.isRecordErased(s.active.Load(), new(s.recordOf(b))) {
 			s.erase(b)
 		}
 	})

@@ -32,10 +32,11 @@ type state struct {
 	filled        crdt.Milli
 	mark, touched crdt.Instant
 	slots         int64
+	cells         uint64
 }
 
 func stateOf(b *crdt.Bucket) state {
-	now := state{gen: b.Gen, filled: b.Filled, mark: b.Mark, touched: b.Touched}
+	now := state{gen: b.Gen, filled: b.Filled, mark: b.Mark, touched: b.Touched, cells: b.CellsHash()}
 	for _, s := range b.Slots() {
 		now.slots += 1 + s.P + s.N
 	}
@@ -65,16 +66,16 @@ func (s *Store) handle(b row, l *Limit) Handle {
 func (s *Store) resolve(b row, l *Limit) *Limit {
 	if b.customer.Asked != l.PlanChanges() {
 		adapted := b.customer.Flags&(plan.HadOverride|plan.HasOverride) == plan.HadOverride
-		l.Of(b.key, &b.Bucket, &b.customer)
+		l.Of(b.key(), &b.Bucket, &b.customer)
 		if b.customer.Flags&plan.WasErased != 0 && b.Touched < b.erasedBefore(l) && l.Reading() >= b.erasedBefore(l) {
 			b.Bucket = crdt.Bucket{Gen: windowOf(&b.Bucket), Mark: b.Mark, Touched: b.Touched}
 		}
-		if adapted && limit.EndNewOverrides(l, b.key, &b.Bucket) ||
-			!adapted && b.customer.Flags&plan.HadOverride != 0 && l.EndOverrides(b.key, &b.Bucket, l.Reading()) {
+		if adapted && limit.EndNewOverrides(l, b.key(), &b.Bucket) ||
+			!adapted && b.customer.Flags&plan.HadOverride != 0 && l.EndOverrides(b.key(), &b.Bucket, l.Reading()) {
 			s.resave(b) // after a restart, the reading at the expiry can only be estimated. Peers adapt their own copies
 		}
 	}
-	l, _ = l.Of(b.key, &b.Bucket, &b.customer)
+	l, _ = l.Of(b.key(), &b.Bucket, &b.customer)
 	return l
 }
 
@@ -91,7 +92,7 @@ func (h *Handle) markChange() {
 }
 
 // Key returns the bucket's key.
-func (h *Handle) Key() string { return h.row.key }
+func (h *Handle) Key() string { return h.row.key() }
 
 // OwnSlot returns the slot that this node opens if it has none in the bucket.
 func (h *Handle) OwnSlot() crdt.SlotID { return h.store.slotIn(h.Bucket) }
@@ -99,7 +100,7 @@ func (h *Handle) OwnSlot() crdt.SlotID { return h.store.slotIn(h.Bucket) }
 // Pack adds the bucket to a batch of at most size bytes, and reports whether it fits.
 func (h *Handle) Pack(p *crdt.Packer, size int) bool {
 	h.store.prepare(h.row, h.Limit)
-	return p.Add(&h.Limit.Definition, h.row.key, h.Bucket, h.Limit.Reading(), size)
+	return p.Add(&h.Limit.Definition, h.row.key(), h.Bucket, h.Limit.Reading(), size)
 }
 
 // Each opens every active bucket, visits it and closes it. It may miss those that come or go meanwhile. With rests, it sleeps half of the time.
@@ -116,5 +117,5 @@ func (s *Store) Each(rests bool, visit func(*Handle)) {
 
 // Keys visits the keys that have used a limit's series, from a cursor on, until visit returns false. It returns the cursor for that key, or 0.
 func (s *Store) Keys(l *Limit, from uint32, visit func(key string) bool) (next uint32) {
-	return s.scan(from, Shards, func(b row) bool { return b.series != l.Series || l.Stale(&b.Bucket) || visit(b.key) })
+	return s.scan(from, Shards, func(b row) bool { return b.series != l.Series || l.Stale(&b.Bucket) || visit(b.key()) })
 }

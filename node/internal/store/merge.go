@@ -80,7 +80,7 @@ func (s *Store) mergeLocked(sh *shard, l *Limit, key string, theirs *crdt.Bucket
 		here = s.erase(here)
 	}
 	if s.isErased(erasure, l, theirs) || here.entry != nil && theirs.Touched < here.ErasedBefore() {
-		s.unsaved.Or(1 << l.Segment(key)) // a store may have it: replace that copy
+		s.resaveSegment(l.Segment(key)) // a store may have it: replace that copy
 		return row{}, false
 	}
 	var mine *crdt.Bucket
@@ -145,7 +145,10 @@ const maxEchoing = 8
 func (s *Store) echo(here row) {
 	if s.cfg.Refill.State.Load().Reachable <= maxEchoing {
 		here.touch(dirtyBucket)
-	} else if !here.echoed {
-		here.echoed, here.shard.echoes = true, append(here.shard.echoes, here.place)
+		return
 	}
+	if here.shard.echoes == nil {
+		here.shard.echoes = map[uint32]bool{}
+	}
+	here.shard.echoes[here.place] = true
 }

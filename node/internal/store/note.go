@@ -51,7 +51,8 @@ func (s *Store) describe(r *record, was *Limit, at crdt.Instant) {
 		_, remembered := r.Steps(was.Reading())
 		r.until = now.Add(max(remembered, r.LockedFor(&was.Definition, was.Reading()))).UnixMilli()
 	} else {
-		r.capacity, r.until = int64(own.Capacity)+1, now.Add(min(asideFor, own.Rate.Time(r.Used()))+time.Minute).UnixMilli()
+		untilFull := max(own.Sliding, own.Rate.Time(r.Used()))
+		r.capacity, r.until = int64(own.Capacity)+1, now.Add(min(asideFor, untilFull)+time.Minute).UnixMilli()
 	}
 }
 

@@ -70,8 +70,8 @@ func (c *Collection) prefetchEntries(entries []*entry) {
 		sum += uint64(e.series) + uint64(e.customer.Asked)
 	}
 	for _, e := range entries {
-		if e.key != "" {
-			sum += uint64(e.key[0])
+		if e.key() != "" {
+			sum += uint64(e.key()[0])
 		}
 	}
 	c.loaded += sum

@@ -52,12 +52,12 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
 			*hand = 1
 		}
 		b := sh.row(*hand)
-		if b.series != l.Series || limit.IsOverflow(b.key) {
+		if b.series != l.Series || limit.IsOverflow(b.key()) {
 			continue
 		}
 		own, gain := s.resolve(b, l), crdt.Token
 		if own.Sized() { // l has the size of another key
-			own = own.For(b.key)
+			own = own.For(b.key())
 		}
 		if b.customer.HasAccount() || l.Strict {
 			gain = 0
@@ -74,10 +74,13 @@ func (s *Store) makeRoom(sh *shard, l *Limit, key string) bool {
 
 // create makes a full bucket for a key that has none, if there is memory for it. Caller holds the shard's lock.
 func (s *Store) create(sh *shard, l *Limit, key string, m Mode) row {
+	if len(key) > crdt.MaxKey { // front ends hash longer keys, and no batch could hold one
+		return row{shard: sh}
+	}
 	if isFull(l) && !limit.IsOverflow(key) && (m != Admit || !hasAccountRoom(l)) && !s.makeRoom(sh, l, key) {
 		return row{shard: sh}
 	}
-	return sh.insert(s.hash(key), l.Counts, &entry{key: key, series: l.Series, segment: uint8(1 + l.Segment(key)), Bucket: crdt.NewBucket(l.Reading())})
+	return sh.insert(s.hash(key), l.Counts, newEntry(key, l.Series, l.Segment(key), crdt.NewBucket(l.Reading())))
 }
 
 // slot is what a bucket's new slot is to be called.
@@ -99,14 +102,14 @@ func (s *Store) evict(b row, first uint32, counts *limit.Counts) {
 	}
 	s.retireSlot(b.entry, first)
 	b.shard.mu.Forget()
-	b.shard.remove(s.hash(b.key), b.place)
+	b.shard.remove(s.hash(b.key()), b.place)
 }
 
 // erase removes a bucket, if there is one, from memory and from the next snapshot. It returns a row without an entry.
 func (s *Store) erase(b row) row {
 	if b.entry != nil {
 		in := s.catalog.get(b.series)
-		s.resave(b)
+		s.resaveSegment(int(b.segment) - 1)
 		s.evict(b, in.first, in.counts)
 	}
 	return row{shard: b.shard}

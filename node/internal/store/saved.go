@@ -7,37 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
 )
-
-// segmentOf is limit.Limit.Segment, for a limit that may not exist.
-func segmentOf(name, key string) int {
-	return int(crdt.Mix(xxhash.Sum64String(name), xxhash.Sum64String(key)) / (1 << 64 / limit.Segments))
-}
-
-// resave has a bucket's segment saved again, without telling peers. Whatever takes a place off a dirty list does the same under the shard's lock.
-// So a change is always either on such a list or in unsaved, and takes know nothing of segments.
-func (s *Store) resave(b row) { s.unsaved.Or(b.segmentBit()) }
-
-// Changed is the noted segments, and those of places that gossip has not drained yet:
-// they are on the lists of the shards, which are looked at first.
-func (c *Collection) Changed() (set uint64) {
-	for i := range c.store.shards {
-		s := &c.store.shards[i]
-		s.mu.Lock()
-		for _, place := range s.dirty {
-			set |= s.at(place).segmentBit()
-		}
-		s.mu.Unlock()
-	}
-	return set | c.store.unsaved.Swap(0)
-}
-
-// segmentBit is an entry's segment as a set; empty for one that is gone.
-func (e *entry) segmentBit() uint64 { return 1 << (e.segment - 1) }
 
 const (
 	maxSavedSet = 32 << 10 // bytes of limits that each batch repeats: see noteEarlier
@@ -123,14 +95,14 @@ func (c *Collection) copyStrides(visit func(b row), goOn func() bool) {
 
 // copyRow copies a bucket for a packer, unless that is -1. An active one that must outlast its window is saved twice: once with a note.
 func (c *Collection) copyRow(b row, packer int) {
-	if packer < 0 {
+	if packer < 0 || familyOf(b.entry) != c.family {
 		return
 	}
 	add := func(r record) *rowCopy {
 		c.copies = append(slices.Grow(c.copies, 2*stride-len(c.copies)), rowCopy{record: r, packer: packer, bucket: b.Bucket})
 		one := &c.copies[len(c.copies)-1]
 		one.Bucket = &one.bucket
-		if len(b.Slots()) > len(one.room) {
+		if len(b.Slots()) > len(one.room) || b.HasCells() {
 			one.bucket = b.Clone()
 		}
 		one.MoveInto(one.room[:])
@@ -142,7 +114,7 @@ func (c *Collection) copyRow(b row, packer int) {
 			return
 		}
 		s.prepare(b, l)
-		add(record{seriesKey{window: window{name: l.Name}}, b.key, nil, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading()) // equal marks take a byte
+		add(record{seriesKey{window: window{name: l.Name}}, b.key(), nil, note{policy: l.Policy}}).Advance(&l.Definition, l.Reading()) // equal marks take a byte
 	}
 	if l == nil || l.Window != crdt.NoWindow {
 		if r := s.recordOf(b); (l == nil || r.since != ended) && !s.hasLapsed(&r) { // a restore would add lapsed usage to a live bucket
@@ -156,6 +128,9 @@ const storedMargin = crdt.Instant(time.Hour)
 
 // Load takes in a batch that Save made.
 func (c *Collection) Load(batch []byte, made time.Time, clock crdt.Readings) error {
+	if c.family == withCells {
+		c.store.hasCells.Store(true)
+	}
 	return eachEntry(&c.loader, batch, func(in *crdt.Entry) { c.load(in, made, clock) })
 }
 
@@ -192,7 +167,7 @@ func (c *Collection) load(in *crdt.Entry, made time.Time, clock crdt.Readings) {
 		return
 	}
 	if isOutdated(l, keyOf(in)) {
-		s.unsaved.Or(1 << l.Segment(string(in.Key))) // to be stored again without it
+		s.resaveSegment(l.Segment(string(in.Key))) // to be stored again without it
 		recount(l, in)
 	}
 	horizon := horizonOf(l, func(p crdt.Policy) crdt.Instant { return max(clock[p], s.cfg.Refill.Reading(p)) + storedMargin })

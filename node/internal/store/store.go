@@ -55,8 +55,9 @@ type table struct {
 	earlier  atomic.Pointer[crdt.Set] // see noteEarlier
 	ahead    sync.Map                 // of aheadMark; see rewind
 	caughtUp atomic.Bool
-	unsaved  atomic.Uint64   // the segments with a change that is no longer on a dirty list
-	aside    [2]atomic.Int64 // how many buckets have a note: token buckets and lockouts, and quotas
+	unsaved  [families]atomic.Uint64 // the segments with a change that is no longer on a dirty list
+	hasCells atomic.Bool             // a bucket with cells has been in this run's memory or snapshots
+	aside    [2]atomic.Int64         // how many buckets have a note: token buckets and lockouts, and quotas
 
 	invalid, noMemory atomic.Uint64 // buckets from peers and stores that were dropped
 }

@@ -35,8 +35,8 @@ func (c *Collection) StrictSums(each func(id uint32, name, state uint64)) {
 		if !c.store.isStrict(b, withAside) {
 			return
 		}
-		name := crdt.HashKey(c.store.catalog.get(b.series).name, b.key)
-		state := crdt.Mix(crdt.Mix(sumOf(&b.Bucket, name), uint64(b.Filled)), uint64(b.Touched))
+		name := crdt.HashKey(c.store.catalog.get(b.series).name, b.key())
+		state := crdt.Mix(crdt.Mix(sumOf(&b.Bucket, name)+b.CellsHash(), uint64(b.Filled)), uint64(b.Touched))
 		if !b.IsQuota() { // the mark of a quota has no effect, and differs between nodes
 			state = crdt.Mix(state, uint64(b.Mark))
 		}

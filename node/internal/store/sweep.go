@@ -46,7 +46,7 @@ func (s *Store) Sweep(i int, coordinates bool) {
 			return
 		}
 		l, r := s.resolve(b, l), l.Reading()
-		if b.customer.Flags&plan.WasErased != 0 && s.isErased(l.Erasure(b.key), l, &b.Bucket) {
+		if b.customer.Flags&plan.WasErased != 0 && s.isErased(l.Erasure(b.key()), l, &b.Bucket) {
 			s.erase(b)
 			return
 		}
@@ -67,7 +67,7 @@ func (s *Store) Sweep(i int, coordinates bool) {
 				b.touch(dirtyBucket)
 			}
 		}
-		if len(b.Slots()) > fewSlots && s.cameToRest(r-b.Touched) && owner(s.cfg.Refill.State.Load().Expected(v), b.key) == s.cfg.Node {
+		if len(b.Slots()) > fewSlots && s.cameToRest(r-b.Touched) && owner(s.cfg.Refill.State.Load().Expected(v), b.key()) == s.cfg.Node {
 			b.touch(dirtyBucket)
 		}
 		if len(b.Slots()) > maxDeadSlots && s.regenerates(v, l, b.entry, coordinates) && b.Regenerate(&l.Definition, r) {

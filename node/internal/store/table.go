@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"strings"
 	"time"
+	"unsafe"
 
 	"github.com/openclaw/edge/crdt"
 	"github.com/openclaw/edge/node/limit"
@@ -42,26 +43,34 @@ type shard struct {
 
 	backup map[uint32]allowance
 	free   []uint32        // places to reuse
-	echoes []uint32        // places that some peer lacks something of, to be told in time
+	echoes map[uint32]bool // places whose buckets a peer lacks something of; see Store.echo
 	notes  map[uint32]note // of the places that are set aside
+	_      [16]byte
 
 	refused refusal.Last
 	_       [24]byte
 }
 
-// An entry has 128 bytes. A take that is refused needs the first 64 only.
+// An entry has 128 bytes. A denied take reads only the first 64. The key is not a string field, whose length would take 8 bytes instead of 1.
 type entry struct {
-	key     string
+	keyData *byte
 	series  uint32
-	segment uint8 // that it is kept in, plus 1; 0: nobody lives here
+	keyLen  uint8
+	segment uint8 // the snapshot segment that saves the bucket, plus 1; 0: the entry is free
 	dirty   dirty
-	aside   bool // it has a note
-	echoed  bool // it is in echoes
+	aside   bool // the bucket is set aside, and has a note in shard.notes
 	crdt.Bucket
 	room [1]crdt.Slot // of the bucket, while it knows one writer only: most never know another
 
 	customer limit.Customer
 }
+
+// newEntry returns an entry with a copy of the key, which must have at most crdt.MaxKey bytes.
+func newEntry(key string, series uint32, segment int, b crdt.Bucket) entry {
+	return entry{keyData: unsafe.StringData(strings.Clone(key)), keyLen: uint8(len(key)), series: series, segment: uint8(1 + segment), Bucket: b}
+}
+
+func (e *entry) key() string { return unsafe.String(e.keyData, e.keyLen) }
 
 func (e *entry) live() bool { return e.segment != 0 }
 
@@ -117,15 +126,15 @@ func (s *shard) find(hash uint64, series uint32, key string) row {
 		if uint32(word>>32) != tag {
 			continue
 		}
-		if e := s.at(uint32(word)); e.series == series && e.key == key {
+		if e := s.at(uint32(word)); e.series == series && e.key() == key {
 			return row{e, s, uint32(word)}
 		}
 	}
 }
 
-// insert adds a key that is not there, with a copy of the key. There is no entry when the
+// insert adds an entry whose key is not there. There is no entry when the
 // shard is full, at 4 million buckets.
-func (s *shard) insert(hash uint64, counts *limit.Counts, from *entry) row {
+func (s *shard) insert(hash uint64, counts *limit.Counts, from entry) row {
 	var place uint32
 	if n := len(s.free); n > 0 {
 		place = s.free[n-1]
@@ -144,7 +153,8 @@ func (s *shard) insert(hash uint64, counts *limit.Counts, from *entry) row {
 		s.grow()
 	}
 	e := s.at(place)
-	e.key, e.series, e.segment, e.Bucket = strings.Clone(from.key), from.series, from.segment, from.Bucket
+	from.dirty = e.dirty // the place may still be on the dirty list
+	*e = from
 	e.MoveInto(e.room[:])
 	s.link(tag(hash, e.series), place)
 	counts.Held.Add(1)

@@ -31,15 +31,15 @@ func TestTableIsAMap(t *testing.T) {
 				delete(model, key)
 			} else if !ok {
 				v := crdt.Milli(rapid.Int32().Draw(t, "value"))
-				s.insert(h, new(limit.Counts), &entry{series: 3, key: key, segment: 1}).Filled = v
+				s.insert(h, new(limit.Counts), newEntry(key, 3, 0, crdt.Bucket{})).Filled = v
 				model[key] = v
 			}
 		}
 		live := 0
 		tab.walk(false, func(e row) {
 			live++
-			if model[e.key] != e.Filled {
-				t.Fatalf("key %s holds %v", e.key, e.Filled)
+			if model[e.key()] != e.Filled {
+				t.Fatalf("key %s holds %v", e.key(), e.Filled)
 			}
 		})
 		if live != len(model) {

@@ -130,7 +130,7 @@ func (s *Store) tryOpenAll(draws []Draw) (ok bool) {
 	}
 	for i := 0; created && i < len(draws); i++ {
 		switch d := &draws[i]; {
-		case !d.Wanted || d.Shared || d.IsOpen() && d.row.key == d.Key && d.row.series == d.Limit.Series:
+		case !d.Wanted || d.Shared || d.IsOpen() && d.row.key() == d.Key && d.row.series == d.Limit.Series:
 		case hasAccountRoom(d.Limit) && d.Limit.HasAccount(d.Key):
 			open(d, Admit)
 		case d.Limit.Strict && !d.Limit.Unlimited:
@@ -170,7 +170,7 @@ func (s *Store) Undo(d *Draw, want crdt.Milli) {
 	if d.Outcome == Backup {
 		s.addToBackup(d.row, d.Limit, want)
 	} else if d.changed != clean {
-		d.row.Undo(want, d.touched)
+		d.row.UndoTake(&d.Limit.Definition, want, d.touched)
 	}
 	d.Outcome, d.changed = Uncounted, clean
 }

@@ -107,7 +107,7 @@ func (s *Store) Census() (since func(*Handle) int64) {
 		tag   uint32 // tells a later bucket in the same place apart
 	}
 	countOf := func(b row) count {
-		c := count{tag: tag(s.hash(b.key), b.series)}
+		c := count{tag: tag(s.hash(b.key()), b.series)}
 		for _, slot := range b.Slots() {
 			if !slot.IsNote() {
 				c.taken += slot.N

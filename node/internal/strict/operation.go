@@ -1,6 +1,7 @@
 package strict
 
 import (
+	"slices"
 	"time"
 
 	"github.com/openclaw/edge/crdt"
@@ -10,9 +11,10 @@ import (
 	"github.com/openclaw/edge/node/reserve"
 )
 
-// Older releases use the same formats, except for renewals:
+// Older releases use the same formats, except for renewals and sliding windows:
 //
 //	operation  kind, group, ttl, [limit, key, cost, capacity, flags …], effects, hash of the idempotency key or ID to renew
+//	           a credit for past takes of sliding windows ends with takeTimes, and then the time of each ask's take
 //	result     flags, id, expires, [flags, cost, level, retry, reset, locked …], repeat unless 0, chains
 
 // operation is a limiter.Operation as the leader receives it.
@@ -50,9 +52,17 @@ func (s *Service) encodeOperation(op *limiter.Operation) []byte {
 	w = appendEffects(w, shared)
 	if hasKey(op) {
 		w = w.Bytes(op.Key[:])
+	} else if slices.ContainsFunc(op.Asks, func(a limiter.Ask) bool { return a.TakenAt != 0 }) {
+		w = w.Uint(takeTimes)
+		for i := range op.Asks {
+			w = w.Int(op.Asks[i].TakenAt)
+		}
 	}
 	return w
 }
+
+// takeTimes marks the times of takes. It differs from the length of a key's hash, which would be in the same position.
+const takeTimes = 1
 
 // encodeShare returns an operation that only merges buckets and records.
 func encodeShare(e private.Effects) []byte {
@@ -78,6 +88,11 @@ func decodeOperation(b []byte) (*operation, error) {
 	case op.Kind == limiter.OpShare || len(op.Asks) == 0:
 	case len(rest) > 0 && int(rest[0]) == len(op.Key):
 		copy(op.Key[:], r.Bytes())
+	case len(rest) > 0 && rest[0] == takeTimes:
+		r.Uint()
+		for i := range op.Asks {
+			op.Asks[i].TakenAt = r.Int()
+		}
 	}
 	return op, r.Err()
 }

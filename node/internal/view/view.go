@@ -104,9 +104,20 @@ func (k *Key) Body() api.Bucket {
 
 // Quota returns the fields that only limits with a window have.
 func Quota(l *limiter.Limit) api.Quota {
+	if l.Sliding > 0 {
+		return api.Quota{Window: slidingName(l.Sliding), Sliding: true, Unlimited: l.Unlimited}
+	}
 	if l.Quota().Window == crdt.NoWindow {
 		return api.Quota{Unlimited: l.Unlimited}
 	}
 	end := l.End().UTC()
 	return api.Quota{Window: l.Quota().String(), ResetsAt: &end, Unlimited: l.Unlimited}
+}
+
+// slidingName returns the length of a sliding window as a config file has it.
+func slidingName(length time.Duration) string {
+	if length == 7*24*time.Hour { // a fixed window of this length is not a week, because it does not start on Monday
+		return crdt.Week.String()
+	}
+	return crdt.IntervalOf(length).String()
 }

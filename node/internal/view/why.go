@@ -91,6 +91,8 @@ func (k *Key) why() string {
 		return fmt.Sprintf("The customer has no balance in %s; %s", name, k.relief())
 	case left.Tokens()+k.Reserved >= 1:
 		return fmt.Sprintf("Open reservations hold the rest of %s, with %s used or reserved; requests are allowed when enough of them are settled or expire", name, used)
+	case l.Sliding > 0:
+		return fmt.Sprintf("The sliding window %s is full (%s); %s", name, used, k.relief())
 	case l.Quota().Window != crdt.NoWindow:
 		return fmt.Sprintf("The quota %s is used up (%s); %s", name, used, k.relief())
 	}

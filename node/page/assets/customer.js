@@ -97,7 +97,7 @@ export async function refresh() {
   if (!asked || !session.role) return void ($("customer").hidden = true);
   readLog();
   const path = "/v1/usage?" + new URLSearchParams(asked);
-  const hasPrevious = listed().some((l) => l.window && !l.shadow) && !config.limits.some((l) => l.keys?.some((key) => same(key, "window"))); // such a key takes the parameter
+  const hasPrevious = listed().some((l) => l.window && !l.sliding && !l.shadow) && !config.limits.some((l) => l.keys?.some((key) => same(key, "window"))); // such a key takes the parameter
   const [now, before, shadows] = await Promise.all([ask(path), hasPrevious && ask(path + "&window=previous"), readShadows()])
     .catch(() => [{ body: { detail: "The node is not responding." } }]);
   if (mine !== latest) return;
@@ -234,7 +234,7 @@ function details(u) {
   const { terms } = u, from = { plan: `from the plan ${u.plan}`, override: "from an override" }[u.capacity_from] ?? "by default";
   return [
     `${u.unlimited ? "Unlimited" : "Capacity " + number(u.capacity)} ${from}${u.topped_up ? `, plus ${number(u.topped_up)} topped up` : ""}`,
-    terms.in_flight ? "Concurrent requests" : u.window === "lifetime" ? "Never resets" : u.window ? `Resets ${date(u.resets_at)}`
+    terms.in_flight ? "Concurrent requests" : u.window === "lifetime" ? "Never resets" : u.sliding ? `Sliding window: ${u.window}` : u.window ? `Resets ${date(u.resets_at)}`
       : !u.unlimited && `Refills at ${u.refill_rate === terms.refill_rate ? exactRate(terms) : rate(u.refill_rate)}`,
     u.override_until && `The override ends ${date(u.override_until)}`,
     u.reserved > 0 && !terms.in_flight && `${few(u.reserved)} of the usage is reserved`,
@@ -276,7 +276,7 @@ function usage({ limit }, own) {
     text(before, u.previous ? `Previous window: ${few(u.previous.used)}${unit} used by ${date(u.previous.resets_at)}` : "");
     const changeable = own && u.terms.keys && !u.terms.in_flight;
     unlock.offer(changeable && u.locked_for_ms);
-    topUp.offer(changeable && u.window && !u.unlimited);
+    topUp.offer(changeable && u.window && !u.sliding && !u.unlimited);
     reset.offer(changeable);
   } };
 }

@@ -49,7 +49,7 @@ export function denialTable(root, rows, limits, most = Infinity) {
 function reasonText({ reason, locked }, terms) {
   if (reason !== "rate_limited") return { exceeds_capacity: "exceeds capacity", no_key: "missing key" }[reason] ?? reason;
   if (locked) return "locked out";
-  return terms.in_flight ? "too many at once" : terms.window ? "over quota" : "rate limited";
+  return terms.in_flight ? "too many at once" : terms.window && !terms.sliding ? "over quota" : "rate limited";
 }
 
 const requestText = ({ method, host, path, ip }) => visible([method, host + path, ip && "from " + ip].filter(Boolean).join(" "));

@@ -61,7 +61,7 @@ function limit({ name }) {
     h("p", { class: "sum" }, h("span", {}, h("span", { class: "swatch" }, "—"), " allowed  ", h("span", { class: "swatch refused" }, "- -"), " denied  ", slow), top));
   return { root, show(l) {
     text(policy, (l.strict ? "strict" : l.on_partition) + (l.inShadow ? ", shadow" : ""));
-    const back = l.in_flight ? "concurrent requests" : l.window ? `${l.counts ?? ""} per ${l.window}` : `${l.counts ?? "tokens"}, ${exactRate(l)}`;
+    const back = l.in_flight ? "concurrent requests" : l.window ? `${l.counts ?? ""} per ${l.window}${l.sliding ? ", sliding" : ""}` : `${l.counts ?? "tokens"}, ${exactRate(l)}`;
     text(terms, `${l.unlimited ? "unlimited" : number(l.capacity)} ${back.trim()}${l.key ? ", keyed by " + (l.keys?.join(" and ") || l.key) : ""}${l.then ? ", then " + l.then : ""}`);
     text(applies, conditions(l));
     if (l.in_flight) {
@@ -69,7 +69,7 @@ function limit({ name }) {
       say(offers, number(l.reserved), "across all keys", "");
     } else if (l.window) {
       text(offers.label, "used");
-      say(offers, number(l.used), "by all keys, " + (l.window === "lifetime" ? "never resets" : "resets in " + duration(Date.parse(l.resets_at) - Date.now())), "");
+      say(offers, number(l.used), "by all keys, " + (l.sliding ? "within the window" : l.window === "lifetime" ? "never resets" : "resets in " + duration(Date.parse(l.resets_at) - Date.now())), "");
     } else {
       const share = l.refill_rate ? l.refill / l.refill_rate : 1;
       say(offers, share >= 0.95 ? exactRate(l) : rate(l.refill), share >= 0.95 ? "per key, full rate" : share >= 0.01 ? `per key, ${number(100 * share)} %` : "▼ refill stopped", share >= 0.95 ? "" : share >= 0.2 ? "note" : "bad");

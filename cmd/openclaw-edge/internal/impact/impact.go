@@ -79,22 +79,22 @@ func reductions(subject string, old, next *crdt.Definition) (warnings []string) 
 		warnings = append(warnings, fmt.Sprintf("%s: capacity falls from %s to %s", subject, capacityText(old), capacityText(next)))
 	}
 	from, to := rateOf(old), rateOf(next)
-	sameWindow := old.Window != crdt.NoWindow && old.Interval() == next.Interval() // then the capacity says it all
+	sameWindow := old.Window != crdt.NoWindow && old.Interval() == next.Interval() || old.Sliding > 0 && old.Sliding == next.Sliding // then the capacity says it all
 	if to != (crdt.Rate{}) && from.Above(to) && !sameWindow {
 		warnings = append(warnings, fmt.Sprintf("%s: rate falls from %s to %s", subject, rateText(from), rateText(to)))
 	}
 	return warnings
 }
 
-// rateOf returns the rate of a token bucket or of a window shorter than a minute, and otherwise the zero value.
+// rateOf returns the rate of a token bucket, a sliding window or a window shorter than a minute, and otherwise the zero value.
 func rateOf(d *crdt.Definition) crdt.Rate {
 	if d.Capacity == crdt.Unlimited || d.InFlight {
 		return crdt.Rate{}
 	}
-	if d.Window == crdt.NoWindow || !d.Interval().Short() {
+	if d.Sliding == 0 && !d.Interval().Short() {
 		return cmp.Or(d.MaxRate, d.Rate)
 	}
-	rate, _ := crdt.RateOf(uint64(d.Capacity.Whole()), d.Interval().Length()) // a capacity of 0 has no rate
+	rate, _ := crdt.RateOf(uint64(d.Capacity.Whole()), cmp.Or(d.Sliding, d.Interval().Length())) // a capacity of 0 has no rate
 	return rate
 }
 

@@ -1,0 +1,179 @@
+// Package sliding counts the tokens that were taken in a sliding window. It has no clock or lock: times are readings of the refill clock.
+//
+// A Log divides time into steps of about a 32nd of the window. A step with takes has a cell, which counts until one window after its last take.
+// So a token counts for at least one window, and for at most 33/32 of one.
+//
+// A Log is a CRDT. Every field of a cell only grows, and Join takes the maximum of each.
+package sliding
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Log is the recent usage of one key. The zero value is empty. Methods that only read also accept nil.
+type Log struct {
+	cells []cell // in ascending order of start
+	total int64  // the sum of their counts
+}
+
+// cell is the usage of one step.
+type cell struct {
+	start   time.Duration // of the step; it identifies the cell
+	last    time.Duration // the time of the last take
+	cleared int64         // by resets
+	net     int64         // taken less refunded, over all shares
+	shares  []share       // in ascending order of writer
+}
+
+// Writer identifies the owner of a share. Only that owner raises it.
+type Writer struct {
+	Run    uint64 // one run of one node
+	Serial uint32 // changes when that run has forgotten what it wrote
+}
+
+// share is one writer's part of a cell.
+type share struct {
+	writer          Writer
+	taken, refunded int64
+}
+
+// maxShare is the amount above which a writer starts a new cell, so that repeated takes and refunds cannot overflow a share.
+const maxShare = 1 << 55
+
+func (w Writer) compare(o Writer) int {
+	return cmp.Or(cmp.Compare(w.Run, o.Run), cmp.Compare(w.Serial, o.Serial))
+}
+
+// count returns what the cell contributes to the window. It is never negative, so a duplicate refund cannot pay for other cells.
+func (c *cell) count() int64 { return max(0, c.net-c.cleared) }
+
+// shareOf returns a writer's share, and adds it if it is missing.
+func (c *cell) shareOf(w Writer) *share {
+	i := 0
+	for ; i < len(c.shares); i++ {
+		if c.shares[i].writer == w {
+			return &c.shares[i]
+		}
+		if c.shares[i].writer.compare(w) > 0 {
+			break
+		}
+	}
+	c.shares = slices.Insert(c.shares, i, share{writer: w})
+	return &c.shares[i]
+}
+
+// raise adds to a share of a cell, and keeps the sums up to date.
+func (l *Log) raise(c *cell, s *share, taken, refunded int64) {
+	l.total -= c.count()
+	s.taken += taken
+	s.refunded += refunded
+	c.net += taken - refunded
+	l.total += c.count()
+}
+
+// IsEmpty reports whether the log has no cells.
+func (l *Log) IsEmpty() bool { return l == nil || len(l.cells) == 0 }
+
+// Total returns the sum of all cells, including those that Expire would drop.
+func (l *Log) Total() int64 {
+	if l == nil {
+		return 0
+	}
+	return l.total
+}
+
+// Last returns the time of the last take, or 0 if the log is empty.
+func (l *Log) Last() time.Duration {
+	if l.IsEmpty() {
+		return 0
+	}
+	return l.cells[len(l.cells)-1].last
+}
+
+// expired returns how many leading cells no longer count at a time, and their sum.
+func (l *Log) expired(w Window, now time.Duration) (cells int, sum int64) {
+	cutoff := now - w.lifetime()
+	for cells < len(l.cells) && l.cells[cells].last <= cutoff {
+		sum += l.cells[cells].count()
+		cells++
+	}
+	return cells, sum
+}
+
+// Used returns the tokens that count at a time.
+func (l *Log) Used(w Window, now time.Duration) int64 {
+	if l == nil {
+		return 0
+	}
+	_, sum := l.expired(w, now)
+	return l.total - sum
+}
+
+// Wait returns how long it takes from now until Used is at most the given amount, which must not be negative.
+func (l *Log) Wait(w Window, now time.Duration, most int64) (wait time.Duration) {
+	for i, used := 0, l.Total(); used > most; i++ {
+		used -= l.cells[i].count()
+		wait = max(wait, l.cells[i].last+w.lifetime()-now)
+	}
+	return wait
+}
+
+// Expire drops the cells that no longer count at a time.
+func (l *Log) Expire(w Window, now time.Duration) {
+	if n, sum := l.expired(w, now); n > 0 {
+		l.cells = slices.Delete(l.cells, 0, n)
+		l.total -= sum
+	}
+}
+
+// Add records a take. It allocates only for a new cell or a new writer.
+func (l *Log) Add(w Window, now time.Duration, by Writer, n int64) {
+	// If a peer's clock is ahead, the newest cell can start after now. The take goes into that cell, so the cells stay in order.
+	if l.IsEmpty() || now >= l.newest().start+w.step() {
+		l.cells = append(l.cells, cell{start: now - now%w.step(), last: now})
+	}
+	c := l.newest()
+	s := c.shareOf(by)
+	if s.taken > maxShare {
+		l.cells = append(l.cells, cell{start: max(now, c.start+1), last: max(now, c.start+1)})
+		c = l.newest()
+		s = c.shareOf(by)
+	}
+	c.last = max(c.last, now)
+	l.raise(c, s, n, 0)
+}
+
+func (l *Log) newest() *cell { return &l.cells[len(l.cells)-1] }
+
+// Undo removes the last Add, of n tokens, before any peer has seen it. before is the time of the take that preceded it, or later.
+func (l *Log) Undo(by Writer, n int64, before time.Duration) {
+	c := l.newest()
+	l.raise(c, c.shareOf(by), -n, 0)
+	c.shares = slices.DeleteFunc(c.shares, func(s share) bool { return s.taken == 0 && s.refunded == 0 })
+	c.last = min(c.last, max(c.start, before))
+	if len(c.shares) == 0 {
+		l.cells = slices.Delete(l.cells, len(l.cells)-1, len(l.cells))
+	}
+}
+
+// Reset clears all usage that the log has, and reports whether there was any. Simultaneous resets on several nodes count once.
+func (l *Log) Reset() bool {
+	if l.Total() == 0 {
+		return false
+	}
+	for i := range l.cells {
+		l.cells[i].cleared += l.cells[i].count()
+	}
+	l.total = 0
+	return true
+}
+
+// Shift moves all cells in time, for a change of clocks. Times may become negative.
+func (l *Log) Shift(by time.Duration) {
+	for i := range l.cells {
+		l.cells[i].start += by
+		l.cells[i].last += by
+	}
+}

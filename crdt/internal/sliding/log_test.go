@@ -1,0 +1,213 @@
+package sliding
+
+import (
+	"encoding/hex"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+	"time"
+)
+
+const minute = Window(time.Minute)
+
+var a, b = Writer{1, 1}, Writer{2, 7}
+
+// replicas returns logs that have taken, refunded, reset and merged at random. Their clocks differ, and so do their windows, as after an edit.
+func replicas(random *rand.Rand) (logs [3]*Log) {
+	for i := range logs {
+		logs[i] = new(Log)
+	}
+	now := time.Duration(0)
+	for range random.IntN(80) {
+		now += time.Duration(random.Int64N(int64(2 * time.Second)))
+		i := random.IntN(len(logs))
+		l, by, at := logs[i], Writer{uint64(i + 1), 1}, now+time.Duration(i)*time.Second
+		w := []Window{minute, minute, 3 * minute}[random.IntN(3)]
+		switch random.IntN(8) {
+		case 0:
+			l.RefundNewest(by, random.Int64N(9))
+		case 1:
+			l.Refund(w, at, by, Take{at - time.Duration(random.Int64N(int64(time.Minute))), random.Int64N(9)})
+		case 2:
+			l.Reset()
+		case 3, 4:
+			l.Join(logs[random.IntN(len(logs))].Clone())
+		default:
+			l.Add(w, at, by, 1+random.Int64N(9))
+		}
+	}
+	return logs
+}
+
+func joined(logs ...*Log) *Log {
+	all := new(Log)
+	for _, l := range logs {
+		all.Join(l)
+	}
+	return all
+}
+
+func same(x, y *Log) bool { return x.IsEmpty() && y.IsEmpty() || reflect.DeepEqual(x, y) }
+
+func TestJoinIsCommutativeAssociativeAndIdempotent(t *testing.T) {
+	for seed := range uint64(3000) {
+		logs := replicas(rand.New(rand.NewPCG(seed, 0)))
+		x, y, z := logs[0], logs[1], logs[2]
+		for law, holds := range map[string]bool{
+			"commutative": same(joined(x, y), joined(y, x)),
+			"associative": same(joined(joined(x, y), z), joined(x, joined(y, z))),
+			"idempotent":  same(joined(x, x), x),
+		} {
+			if !holds {
+				t.Fatalf("seed %d: Join is not %s", seed, law)
+			}
+		}
+		both := x.Clone()
+		learned, lacks := both.Join(y)
+		if learned == same(both, x) || lacks == same(both, y) {
+			t.Fatalf("seed %d: learned %v and lacks %v are wrong", seed, learned, lacks)
+		}
+		if (both.Hash() == x.Hash()) != same(both, x) {
+			t.Fatalf("seed %d: the hash does not tell the logs apart", seed)
+		}
+	}
+}
+
+func TestAWritersOwnTakesUpdateAPeer(t *testing.T) {
+	var mine Log
+	mine.Add(minute, 0, b, 4)
+	peer := mine.Clone()
+	mine.Add(minute, time.Second, a, 1)
+	mine.Add(minute, 9*time.Second, a, 2)
+	delta := mine.TakenBy(a)
+	peer.Join(delta)
+	if delta.Total() != 3 || !same(peer, &mine) {
+		t.Errorf("the delta has %d, and the peer has %+v, want %+v", delta.Total(), peer, mine)
+	}
+}
+
+func TestADuplicateRefundPaysForNoOtherCell(t *testing.T) {
+	var x Log
+	x.Add(minute, 0, a, 5)
+	x.Add(minute, 10*time.Second, a, 3)
+	y, first := x.Clone(), Take{0, 5}
+	x.Refund(minute, 20*time.Second, a, first)
+	y.Refund(minute, 20*time.Second, b, first)
+	x.Join(y)
+	twice := x.Total()
+	x.Recharge(minute, 21*time.Second, a, first)
+	if twice != 3 || x.Total() != 3 {
+		t.Errorf("%d are used after both refunds, and %d after the correction, want 3", twice, x.Total())
+	}
+}
+
+func TestARefundFindsItsTakeDespiteAnInexactTime(t *testing.T) {
+	const second = time.Second
+	for _, c := range []struct{ at, now, wantWait time.Duration }{
+		{at: 10 * second, now: 40 * second, wantWait: 50 * second}, // what stays is the take at 30 s
+		{at: 14 * second, now: 40 * second, wantWait: 50 * second},
+		{at: 27 * second, now: 40 * second, wantWait: 30 * second},
+		{at: 39 * second, now: 40 * second, wantWait: 30 * second},
+		{at: 11 * second, now: 70*second + second/2, wantWait: 19*second + second/2}, // its cell has expired
+	} {
+		var l Log
+		l.Add(minute, 10*second, a, 1)
+		l.Add(minute, 30*second, a, 1)
+		l.Expire(minute, c.now)
+		l.Refund(minute, c.now, a, Take{c.at, 1})
+		if got := l.Wait(minute, c.now, 0) - minute.Tick(); got != c.wantWait || l.Total() != 1 {
+			t.Errorf("%+v: %d stay for %v", c, l.Total(), got)
+		}
+	}
+}
+
+func TestUndoLeavesNoTrace(t *testing.T) {
+	for _, later := range []time.Duration{time.Millisecond, 10 * time.Second} {
+		var l Log
+		l.Add(minute, time.Second, a, 1)
+		before := l.Clone()
+		l.Add(minute, time.Second+later, b, 2)
+		l.Undo(b, 2, time.Second)
+		if !same(&l, before) {
+			t.Errorf("after %v: %+v, want %+v", later, l, before)
+		}
+	}
+}
+
+func TestEndlessTakesAndRefundsStayDecodable(t *testing.T) {
+	var l Log
+	for range 5000 {
+		l.Add(minute, 0, a, 1e15)
+		l.RefundNewest(a, 1e15)
+	}
+	if _, err := Decode(l.Append(nil)); err != nil || l.Total() != 0 {
+		t.Errorf("%d are used: %v", l.Total(), err)
+	}
+}
+
+func TestOnlyANewCellAllocates(t *testing.T) {
+	var l Log
+	l.Add(minute, 0, a, 1)
+	if n := testing.AllocsPerRun(100, func() { l.Expire(minute, time.Second); l.Add(minute, time.Second, a, 1) }); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+const golden = "0104" + "0101" + "0207" + "0218" + "00" + "00" + "00" + "01" + "000500" + "8083ffd50d" + "c0e6d64e" + "00" + "02" + "000100" + "010302"
+
+func goldenLog() *Log {
+	var l Log
+	l.Add(minute, 0, a, 5)
+	l.Add(minute, 2*time.Second, b, 3)
+	l.Add(minute, 2*time.Second, a, 1)
+	l.RefundNewest(b, 2)
+	return &l
+}
+
+func TestTheFormatIsStableAndCanBeExtended(t *testing.T) {
+	encoded := goldenLog().Append(nil)
+	if got := hex.EncodeToString(encoded); got != golden {
+		t.Errorf("got  %s\nwant %s", got, golden)
+	}
+	if l, err := Decode(append(encoded, 9, 2, 0xff, 0xff)); err != nil || !same(l, goldenLog()) {
+		t.Errorf("with a field of a later version: %+v, %v", l, err)
+	}
+	for n := range len(encoded) {
+		if _, err := Decode(encoded[:n]); err == nil {
+			t.Errorf("the first %d bytes were accepted", n)
+		}
+	}
+}
+
+func TestLogsSurviveEncoding(t *testing.T) {
+	for seed := range uint64(500) {
+		logs := replicas(rand.New(rand.NewPCG(seed, 1)))
+		l := joined(logs[:]...)
+		l.Shift(-time.Minute)
+		if l.IsEmpty() {
+			continue
+		}
+		if got, err := Decode(l.Append(nil)); err != nil || !same(got, l) {
+			t.Fatalf("seed %d: %+v, %v, want %+v", seed, got, err, l)
+		}
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add(goldenLog().Append(nil))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		l, err := Decode(data)
+		if err != nil {
+			return
+		}
+		again, err := Decode(l.Append(nil))
+		if err != nil || !same(again, l) || !same(joined(l, l), l) {
+			t.Fatalf("%+v became %+v, %v", l, again, err)
+		}
+		l.Join(goldenLog())
+		l.Refund(minute, time.Minute, a, Take{time.Second, 1})
+		if used := l.Used(minute, time.Minute); used < 0 || l.Wait(minute, time.Minute, used) != 0 {
+			t.Fatalf("%d are used of %+v", used, l)
+		}
+	})
+}

@@ -1,0 +1,117 @@
+package sliding
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// Join merges o into l. It is commutative, associative and idempotent. learned reports whether l has changed, and lacks whether l has something
+// that o does not. o may be nil.
+func (l *Log) Join(o *Log) (learned, lacks bool) {
+	if o.IsEmpty() {
+		return false, !l.IsEmpty()
+	}
+	i := 0
+	for j := range o.cells {
+		theirs := &o.cells[j]
+		for i < len(l.cells) && l.cells[i].start < theirs.start {
+			i++
+		}
+		if i == len(l.cells) || l.cells[i].start > theirs.start {
+			l.cells = slices.Insert(l.cells, i, cell{start: theirs.start, last: theirs.start})
+			learned = true
+		}
+		mine := &l.cells[i]
+		l.total -= mine.count()
+		learned = mine.join(theirs) || learned
+		l.total += mine.count()
+		lacks = lacks || !mine.equal(theirs)
+	}
+	return learned, lacks || len(l.cells) > len(o.cells)
+}
+
+// join merges a cell with the same start into c, and reports whether c has changed.
+func (c *cell) join(o *cell) (changed bool) {
+	changed = o.last > c.last || o.cleared > c.cleared
+	c.last, c.cleared = max(c.last, o.last), max(c.cleared, o.cleared)
+	for _, theirs := range o.shares {
+		mine := c.shareOf(theirs.writer)
+		taken, refunded := max(0, theirs.taken-mine.taken), max(0, theirs.refunded-mine.refunded)
+		mine.taken += taken
+		mine.refunded += refunded
+		c.net += taken - refunded
+		changed = changed || taken > 0 || refunded > 0
+	}
+	return changed
+}
+
+func (c *cell) equal(o *cell) bool {
+	return c.last == o.last && c.cleared == o.cleared && slices.Equal(c.shares, o.shares)
+}
+
+// Clone returns a copy that shares no memory with l, or nil if l is nil.
+func (l *Log) Clone() *Log {
+	if l == nil {
+		return nil
+	}
+	clone := &Log{slices.Clone(l.cells), l.total}
+	for i := range clone.cells {
+		clone.cells[i].shares = slices.Clone(clone.cells[i].shares)
+	}
+	return clone
+}
+
+// TakenBy returns a log with only the takes of one writer. After a take, that is all that a peer needs to join.
+func (l *Log) TakenBy(w Writer) *Log {
+	own := new(Log)
+	for _, c := range l.cells {
+		if i := slices.IndexFunc(c.shares, func(s share) bool { return s.writer == w && s.taken > 0 }); i >= 0 {
+			own.appendCell(c, w, c.shares[i].taken)
+		}
+	}
+	return own
+}
+
+// Newest returns a log with at most n of the newest tokens, as if one writer had taken them all. Joining it adds them to any other log.
+func (l *Log) Newest(n int64, as Writer) *Log {
+	part, skip := new(Log), max(0, l.total-n)
+	for _, c := range l.cells {
+		skipped := min(skip, c.count())
+		skip -= skipped
+		if kept := c.count() - skipped; kept > 0 {
+			part.appendCell(c, as, kept)
+		}
+	}
+	return part
+}
+
+// appendCell appends a cell with the times of another one, and a single share.
+func (l *Log) appendCell(times cell, w Writer, taken int64) {
+	l.cells = append(l.cells, cell{start: times.start, last: times.last, net: taken, shares: []share{{writer: w, taken: taken}}})
+	l.total += taken
+}
+
+// Hash returns a hash of the cells, which is 0 if there are none. It is the same on all nodes.
+func (l *Log) Hash() (sum uint64) {
+	if l == nil {
+		return 0
+	}
+	for i := range l.cells {
+		c := &l.cells[i]
+		sum += hash(int64(c.start), int64(c.last), c.cleared, 0, 0)
+		for _, s := range c.shares {
+			sum += hash(int64(c.start), int64(s.writer.Run), int64(s.writer.Serial), s.taken, s.refunded)
+		}
+	}
+	return sum
+}
+
+func hash(values ...int64) uint64 {
+	b := make([]byte, 0, 5*8)
+	for _, v := range values {
+		b = binary.LittleEndian.AppendUint64(b, uint64(v))
+	}
+	return xxhash.Sum64(b)
+}

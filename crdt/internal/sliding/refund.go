@@ -1,0 +1,72 @@
+package sliding
+
+import "time"
+
+// RefundNewest gives back up to n tokens, starting with the newest takes, and returns how many. The log must have been expired.
+func (l *Log) RefundNewest(by Writer, n int64) (refunded int64) {
+	for i := len(l.cells) - 1; i >= 0; i-- {
+		refunded += l.refund(&l.cells[i], by, n-refunded)
+	}
+	return refunded
+}
+
+// Take describes an earlier take, whose time is only known approximately.
+type Take struct {
+	At     time.Duration
+	Tokens int64
+}
+
+// Refund gives back the tokens of one take, and returns how many. It returns 0 if the take has left the window.
+func (l *Log) Refund(w Window, now time.Duration, by Writer, t Take) (refunded int64) {
+	candidates := l.cellsNear(w, now, t.At)
+	for i := range candidates {
+		refunded += l.refund(&candidates[i], by, t.Tokens-refunded)
+	}
+	return refunded
+}
+
+// Recharge reverses a Refund that was made twice. The tokens count in their old cell again, and do not extend its life.
+func (l *Log) Recharge(w Window, now time.Duration, by Writer, t Take) {
+	if candidates := l.cellsNear(w, now, t.At); len(candidates) > 0 {
+		c := &candidates[0]
+		l.raise(c, c.shareOf(by), t.Tokens, 0)
+	}
+}
+
+func (l *Log) refund(c *cell, by Writer, n int64) int64 {
+	n = min(n, c.count())
+	if n > 0 {
+		l.raise(c, c.shareOf(by), 0, n)
+	}
+	return n
+}
+
+// cellsNear returns the cells that may hold a take from about the given time: the nearest one, and those that are at most a tick further away.
+// The oldest comes first. Refunding an older cell by mistake only keeps tokens counted for longer, whereas a newer one would free them too early.
+// Cells that follow without a gap are included, because they hold the rest if another take's refund has made that mistake.
+//
+// It returns none if the take has left the window, or is nearer to the start of the window than to any cell, because its cell may have expired.
+func (l *Log) cellsNear(w Window, now, at time.Duration) []cell {
+	toWindowStart := at - (now - time.Duration(w))
+	nearest := toWindowStart
+	for i := range l.cells {
+		nearest = min(nearest, l.cells[i].distance(at))
+	}
+	if nearest == toWindowStart {
+		return nil
+	}
+	from, to := 0, len(l.cells)
+	for l.cells[from].distance(at) > nearest+w.Tick() {
+		from++
+	}
+	for l.cells[to-1].distance(at) > nearest+w.Tick() {
+		to--
+	}
+	for to < len(l.cells) && l.cells[to].start-l.cells[to-1].last <= 2*w.Tick() {
+		to++
+	}
+	return l.cells[from:to]
+}
+
+// distance returns how far a time is from the takes of the cell, or 0 if it lies among them.
+func (c *cell) distance(at time.Duration) time.Duration { return max(0, c.start-at, at-c.last) }

@@ -1,0 +1,85 @@
+package store
+
+import (
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// family is one of two sets of snapshot segments. Older releases reject a whole batch that has the cells of a sliding window, so such buckets
+// are saved under segment names of their own. A node that is rolled back still reads all the others.
+type family uint8
+
+const (
+	plain family = iota
+	withCells
+	families
+)
+
+func familyOf(e *entry) family {
+	if e.HasCells() {
+		return withCells
+	}
+	return plain
+}
+
+// SelectCells makes Changed and Save cover the buckets of sliding windows, instead of all others.
+func SelectCells(c *Collection) { c.family = withCells }
+
+// segmentSets has a bit for each segment of each family.
+type segmentSets [families]uint64
+
+// add adds the segment of an entry. It adds nothing for a free one, whose shift overflows.
+func (s *segmentSets) add(e *entry) { s[familyOf(e)] |= 1 << (e.segment - 1) }
+
+// segmentOf is limit.Limit.Segment, for a limit that may not exist.
+func segmentOf(name, key string) int {
+	return int(crdt.Mix(xxhash.Sum64String(name), xxhash.Sum64String(key)) / (1 << 64 / limit.Segments))
+}
+
+// markUnsaved adds segments to those that the next snapshot saves. Whatever takes a place off a dirty list calls it under the shard's lock. So a
+// change is always either on such a list or in Store.unsaved, and takes need not know about segments.
+func (s *Store) markUnsaved(sets segmentSets) {
+	for f, set := range sets {
+		if set != 0 {
+			s.unsaved[f].Or(set)
+		}
+	}
+	if sets[withCells] != 0 {
+		s.hasCells.Store(true)
+	}
+}
+
+// resave has a bucket's segment saved again, without sending the bucket to peers.
+func (s *Store) resave(b row) {
+	var sets segmentSets
+	sets.add(b.entry)
+	s.markUnsaved(sets)
+}
+
+// resaveSegment has a segment saved again in both families, to remove a bucket from the stores. Either may have an older copy of it.
+func (s *Store) resaveSegment(segment int) {
+	sets := segmentSets{plain: 1 << segment}
+	if s.hasCells.Load() {
+		sets[withCells] = sets[plain]
+	}
+	s.markUnsaved(sets)
+}
+
+// Changed returns the segments that have changed since the last call, including those with changes that gossip has not drained yet.
+func (c *Collection) Changed() uint64 {
+	var sets segmentSets
+	for i := range c.store.shards {
+		s := &c.store.shards[i]
+		s.mu.Lock()
+		for _, place := range s.dirty {
+			sets.add(s.at(place))
+		}
+		s.mu.Unlock()
+	}
+	if sets[withCells] != 0 {
+		c.store.hasCells.Store(true)
+	}
+	return sets[c.family] | c.store.unsaved[c.family].Swap(0)
+}

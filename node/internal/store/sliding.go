@@ -1,0 +1,28 @@
+package store
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+)
+
+// cellsSince is the first gossip version that decodes the cells of sliding windows.
+const cellsSince = 9
+
+// SlidingWaits returns how long it takes until a key's sliding window has room for an amount, and until it is empty.
+// It changes nothing, so the shard's last denial stays valid.
+func (s *Store) SlidingWaits(l *Limit, key string, amount crdt.Milli) (fits, empty time.Duration) {
+	hash, r := s.hash(key), l.Reading()
+	sh := s.shard(hash)
+	if s.draft == nil {
+		sh.mu.LockToLook()
+	} else {
+		sh.mu.Lock() // opening a draft can change the table
+	}
+	defer sh.mu.Unlock()
+	b := new(crdt.NewBucket(r))
+	if found := s.view(sh.find(hash, l.Series, key), l, key); found.entry != nil {
+		b = &found.Bucket
+	}
+	return b.SlidingWait(&l.Definition, r, amount), b.SlidingWait(&l.Definition, r, l.Capacity)
+}

@@ -1,0 +1,2 @@
+// Package sliding tests sliding windows on whole nodes, in virtual time.
+package sliding

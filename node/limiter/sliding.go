@@ -1,0 +1,79 @@
+package limiter
+
+import (
+	"time"
+
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/api"
+	"github.com/openclaw/edge/node/internal/store"
+	"github.com/openclaw/edge/node/limit"
+)
+
+// The level of a token bucket says how long a request has to wait. For a sliding window, that depends on when the takes were made, so the
+// functions in this file read the bucket again. Their callers hold no lock. The exported ones are for use within this module.
+
+// WaitsOf is Limiter.Waits for a caller that knows the key. It is exact for a sliding window too.
+func WaitsOf(n *Limiter, a *Ask) { n.waitsOf(&a.Decision, a.Key) }
+
+func (n *Limiter) waitsOf(d *Decision, key string) {
+	n.Waits(d)
+	if d.Limit.Sliding == 0 || d.ResetAfter == api.Never || d.Undecided {
+		return
+	}
+	if d.Shared {
+		key = limit.OverflowKey(key)
+	}
+	fits, full := n.store.SlidingWaits(d.Limit, key, d.want())
+	d.fullAfter = full
+	if d.Level >= d.want() {
+		return
+	}
+	d.ResetAfter = n.withMargin(d.Limit, fits)
+	if !d.Allowed {
+		d.RetryAfter = d.ResetAfter
+	}
+}
+
+// SlidingWait returns how long it takes until a sliding window has allowed so many more tokens. They may exceed its capacity.
+func SlidingWait(n *Limiter, l *Limit, key string, tokens int64) time.Duration {
+	fits, _ := n.store.SlidingWaits(l, key, crdt.Milli(tokens)*crdt.Token)
+	return n.withMargin(l, fits)
+}
+
+// withMargin adds two ticks to a wait, so that the refill clock has surely passed it. While that clock is stopped, the result is at least a lease.
+func (n *Limiter) withMargin(l *Limit, wait time.Duration) time.Duration {
+	return n.atLeastLeaseIfStopped(l, wait+2*l.SlidingTick())
+}
+
+// longestSlidingWait returns an upper bound of the time until a sliding window has room for an amount, given only its level.
+func longestSlidingWait(l *Limit, amount, level crdt.Milli) time.Duration {
+	if level >= amount {
+		return 0
+	}
+	return max(l.Sliding, l.Rate.Time(amount-level)) + l.SlidingTick()
+}
+
+// slidingWaitPastOverride returns the wait of a denied request whose override ends after left, when the numbers of next begin to apply.
+func (n *Limiter) slidingWaitPastOverride(d *Decision, key string, next *Limit, left time.Duration) time.Duration {
+	if d.want() > next.Capacity {
+		return api.Never
+	}
+	_, b := n.CopyBucket(d.Limit, key)
+	end := d.Limit.Reading() + crdt.Instant(left)
+	b.Advance(&d.Limit.Definition, end)
+	limit.CarryDebt(next, &b, d.Limit.Capacity)
+	return n.withMargin(next, left+b.SlidingWait(&next.Definition, end, d.want()))
+}
+
+// refundTake gives back a take that was made at a time in Unix milliseconds. It gives back nothing if the key has been reset since. Either time
+// can be a tick old, so a reset within a tick of the take counts as the earlier of the two.
+func (n *Limiter) refundTake(b *store.Handle, amount crdt.Milli, takenAt int64) crdt.Milli {
+	if b.ResetAt() > takenAt+b.Limit.SlidingTick().Milliseconds() {
+		return 0
+	}
+	return b.CreditTake(&b.Limit.Definition, b.Limit.Reading(), n.pastTake(amount, takenAt), b.OwnSlot())
+}
+
+func (n *Limiter) pastTake(amount crdt.Milli, takenAt int64) crdt.PastTake {
+	return crdt.PastTake{Age: n.Now().Sub(time.UnixMilli(takenAt)), Amount: amount}
+}

@@ -1,0 +1,36 @@
+package node
+
+import (
+	"github.com/openclaw/edge/crdt"
+	"github.com/openclaw/edge/node/limiter"
+	"github.com/openclaw/edge/node/replica"
+)
+
+// slidingSince is the first gossip version with sliding windows.
+const slidingSince = 9
+
+// slidingKindOf returns the kind under which stores and backups have the buckets of sliding windows.
+func slidingKindOf(l *limiter.Limiter) replica.Kind {
+	return replica.Kind{
+		ID: slidingKind, Bits: 1, Collection: storedOnly{limiter.SlidingBuckets(l)},
+		Segments: limiter.Segments, Names: "s%02d", Prefix: "rating_sliding", Since: slidingSince,
+	}
+}
+
+// storedOnly is a collection of buckets that has no items for gossip, because another kind sends them.
+type storedOnly struct{ *limiter.Buckets }
+
+func (storedOnly) Drain(ids []uint32, _ bool) []uint32                   { return ids }
+func (storedOnly) Scan(_ uint32, ids []uint32, _ int) ([]uint32, uint32) { return ids, 0 }
+func (storedOnly) Sums(crdt.Readings, func(uint32, uint64, uint64))      {}
+
+// bucketsOf returns the buckets behind a kind, or nil if it has other items.
+func bucketsOf(kind replica.Kind) *limiter.Buckets {
+	switch c := kind.Collection.(type) {
+	case *limiter.Buckets:
+		return c
+	case storedOnly:
+		return c.Buckets
+	}
+	return nil
+}
