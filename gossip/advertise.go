@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-sockaddr"
 )
 
-// advertised returns the address and port at which peers reach the node, or "" and 0 for those that it listens on. If it listens on all addresses
-// of its machine, it takes a private one if there is one, as nodes in one network should not talk over the internet.
+// advertised returns the address and port at which peers reach the node, or "" and 0 to use the listening address and port. A node that listens on all
+// interfaces prefers a private address, because nodes in one network should not communicate over the internet.
 func (c *Config) advertised(ctx context.Context) (addr string, port int, err error) {
 	if c.Advertise != "" {
 		as, err := resolve(ctx, c.Advertise)

@@ -21,15 +21,15 @@ type Method uint8
 type Handler func(request []byte) (response []byte, err error)
 
 const (
-	// CallsSince is the Version from which on nodes answer calls.
+	// CallsSince is the first Version whose nodes answer calls.
 	CallsSince = 3
-	// MaxCall is the size of the largest request or response.
+	// MaxCall is the maximum size of a request or response, in bytes.
 	MaxCall = 1 << 20
 
-	maxCallPacket = 1100                   // a larger body goes by stream
-	resendAfter   = 100 * time.Millisecond // a request that went by packet, or twice the round trip time if that is longer
-	maxHandlers   = 1024                   // that run at once
-	maxHandled    = 64 << 20               // bytes of their requests
+	maxCallPacket = 1100                   // largest body, in bytes, that is sent in a packet rather than on a stream
+	resendAfter   = 100 * time.Millisecond // delay before a request packet is resent; twice the round-trip time is used if that is longer
+	maxHandlers   = 1024                   // most handlers that run concurrently
+	maxHandled    = 64 << 20               // most request bytes that running handlers hold in total
 )
 
 var errNotRunning = errors.New("gossip: not running")
@@ -37,19 +37,19 @@ var errNotRunning = errors.New("gossip: not running")
 // calls is the state of calls in both directions.
 type calls struct {
 	mu       sync.Mutex // guards the rest
-	open     bool       // goroutines may be started
+	open     bool       // whether spawn may start goroutines
 	stopped  chan struct{}
 	lastID   uint64
-	waiting  map[callID]chan callMessage // our requests
-	handling map[callID]bool             // those of others
-	bytes    int                         // of the latter
+	waiting  map[callID]chan callMessage // outgoing requests that await a response
+	handling map[callID]bool             // incoming requests whose handlers are running
+	bytes    int                         // total size of the requests in handling
 }
 
-// callID is the other node's writer, and the caller's number for the call.
+// callID identifies a call by the other node's writer ID and the number that the caller gave the call.
 type callID struct{ writer, id uint64 }
 
-// Call sends a request to another member, and waits for its response until ctx ends. Lost packets are sent again. A member that has announced less than
-// CallsSince gets nothing, and the call fails at once. If its version is not known yet, the call waits up to two seconds for that.
+// Call sends a request to another member, and waits for the response until ctx ends. Lost packets are resent. If the member has announced a version
+// below CallsSince, nothing is sent and the call fails at once. If its version is not known yet, Call waits up to two seconds for the announcement.
 func (g *Gossip) Call(ctx context.Context, to Member, method Method, request []byte) ([]byte, error) {
 	r := g.runner.Load()
 	switch {
@@ -133,7 +133,7 @@ func (r *runner) spawn(f func()) bool {
 	return r.calls.open
 }
 
-// sendCall may block for seconds if it uses a stream.
+// sendCall sends an encoded call message to a member. It may block for seconds if it uses a stream.
 func (r *runner) sendCall(to Member, b []byte, stream bool) (err error) {
 	r.g.counts.add(&protocol.Output{Messages: []protocol.Message{{Frame: b}}})
 	if stream {
@@ -147,14 +147,14 @@ func (r *runner) sendCall(to Member, b []byte, stream bool) (err error) {
 	return err
 }
 
-// receiveCall takes a request or a response. It does not block, and does not keep b.
+// receiveCall handles an incoming request or response. It does not block, and does not retain b.
 func (r *runner) receiveCall(b []byte) {
 	m, ok := decodeCallMessage(b)
 	switch {
 	case !ok:
 		r.g.counts.drop(protocol.DropGarbage)
 		return
-	case m.to != r.g.cfg.Writer: // for an earlier run of this node
+	case m.to != r.g.cfg.Writer: // addressed to an earlier run of this node
 		return
 	}
 	m.body = bytes.Clone(m.body)
@@ -167,7 +167,7 @@ func (r *runner) receiveCall(b []byte) {
 	r.calls.mu.Unlock()
 	select {
 	case response <- m:
-	default: // a duplicate, or too late
+	default: // the response is a duplicate, or the call has ended
 	}
 }
 
@@ -192,7 +192,7 @@ func (r *runner) receiveRequest(m callMessage) {
 	c.bytes += len(m.body)
 	r.wg.Go(func() {
 		response := r.handle(m)
-		// A request that came by stream is not sent again, so its response must not get lost either.
+		// The caller does not resend a request that came by stream, so the response must use a reliable stream too.
 		_ = r.sendCall(members[from], response.encode(), max(len(m.body), len(response.body)) > maxCallPacket)
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 
 const echo, fail gossip.Method = 1, 2
 
-// answering makes encrypted nodes that count the requests for echo.
+// answering returns an option that enables encryption and installs the test handlers. Calls of echo are counted in requests.
 func answering(requests *atomic.Int32) func(*gossip.Config) {
 	return func(cfg *gossip.Config) {
 		cfg.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)}

@@ -9,10 +9,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// exampleKey was in the documentation once, and was copied from there.
+// exampleKey used to appear in the documentation, and users copied it from there, so CheckKey rejects it.
 const exampleKey = "0123456789abcdef0123456789abcdef"
 
-// CheckKey returns what is wrong with a key.
+// CheckKey returns an error if k is not a usable encryption key.
 func CheckKey(k []byte) error {
 	if string(k) == exampleKey {
 		return errors.New("this key is a public example from the documentation; generate your own with `openclaw-edge keygen`")
@@ -40,9 +40,11 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	return setKeys(g.keyring, keys)
 }
 
-// setKeys makes ring hold keys, the first one in front. memberlist's RemoveKey moves keys in an array that other goroutines read, unless it
-// removes the last key. So the keys that stay are moved to the front first, and the others are removed from the end. If all stay, only
-// the first one is ever in front, as peers may not have the others yet.
+// setKeys replaces the keys in ring, and makes keys[0] the primary key.
+//
+// Unless it removes the last key, memberlist's RemoveKey shifts keys in an array that other goroutines read. So setKeys first moves the keys that stay
+// to the front, and then removes the others from the end. If no key is removed, only keys[0] is ever made primary, because peers may not have the
+// other keys yet.
 func setKeys(ring *memberlist.Keyring, keys [][]byte) error {
 	for _, k := range keys {
 		if err := ring.AddKey(k); err != nil {

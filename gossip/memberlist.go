@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	maxInbox      = 4096     // frames
-	maxInboxBytes = 32 << 20 // of these frames
+	maxInbox      = 4096     // most received frames that wait to be processed
+	maxInboxBytes = 32 << 20 // limit on the total size of the waiting frames
 	probeInterval = 1500 * time.Millisecond
 	probeTimeout  = 700 * time.Millisecond
 	tcpTimeout    = 5 * time.Second
@@ -65,7 +65,7 @@ func (r *runner) open(ctx context.Context) error {
 // NodeMeta implements memberlist.Delegate. It announces our version.
 func (r *runner) NodeMeta(int) []byte { return strconv.AppendInt(nil, Version, 10) }
 
-// announcedVersion reads what another node announces. A later version may add words behind the number.
+// announcedVersion parses the version in another node's metadata, or returns 0. Later versions may append words after the number.
 func announcedVersion(meta []byte) int {
 	number, _, _ := strings.Cut(string(meta), " ")
 	n, err := strconv.ParseUint(number, 10, 16)
@@ -159,11 +159,11 @@ func (r *runner) liveNodes() map[string]string {
 	return addrs
 }
 
-// memberName is the name of a node within memberlist. It is another one after each start, as memberlist refuses a known name on a new port for
-// most of a minute.
+// memberName returns the name of a node within memberlist. It includes the writer ID and so changes with each start, because memberlist rejects a
+// known name on a new port for most of a minute.
 func memberName(node string, writer uint64) string { return fmt.Sprintf("%s-%016x", node, writer) }
 
-// nodeName returns the node that a memberName was made of.
+// nodeName extracts the node's name from a result of memberName.
 func nodeName(name string) string {
 	if i := len(name) - 17; i > 0 && name[i] == '-' {
 		return name[:i]
@@ -183,7 +183,7 @@ func resolve(ctx context.Context, hostport string) ([]netip.AddrPort, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", cmp.Or(host, "0.0.0.0")) // there is no host in :7946
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", cmp.Or(host, "0.0.0.0")) // the host is empty in an address such as ":7946"
 	as := make([]netip.AddrPort, len(ips))
 	for i, ip := range ips {
 		as[i] = netip.AddrPortFrom(ip.Unmap(), uint16(n))

@@ -10,10 +10,10 @@ import (
 	"github.com/openclaw/edge/gossip/protocol"
 )
 
-// NonVoterWriter is described in package protocol.
+// NonVoterWriter returns the writer ID for a run of a node that never votes. See [protocol.NonVoterWriter].
 func NonVoterWriter(node string, random uint32) uint64 { return protocol.NonVoterWriter(node, random) }
 
-// tooOld returns the names of the running nodes that this one ignores, as a list for people. Only a non-voter ignores any.
+// tooOld returns the comma-separated names of the running nodes that this node ignores because of their version. Only a non-voter ignores any.
 func (r *runner) tooOld() string {
 	r.liveMu.Lock()
 	live := maps.Clone(r.live)

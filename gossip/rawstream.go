@@ -24,7 +24,7 @@ func (g *Gossip) Config() Config {
 }
 
 // AcceptStreams sets the function that receives connections from DialStream. Anybody can open one, so accept must authenticate it.
-// Until accept returns, the connection has a deadline and counts against the limits for strangers. It is closed if accept returns false.
+// Until accept returns, the connection has a deadline and counts against the limits for unauthenticated streams. It is closed if accept returns false.
 func (g *Gossip) AcceptStreams(accept func(net.Conn) bool) { g.accept.Store(&accept) }
 
 // DialStream opens a connection to a member's gossip port for another protocol. It is neither encrypted nor authenticated.
@@ -36,7 +36,7 @@ func (g *Gossip) DialStream(ctx context.Context, to Member, timeout time.Duratio
 	}
 	done := make(chan result)
 	r := g.runner.Load()
-	dial := func() { // transports cannot cancel it
+	dial := func() { // runs on its own goroutine, because transports cannot cancel a dial
 		c, err := r.transport.dialRaw(memberlist.Address{Addr: to.Addr, Name: memberName(to.Node, to.Writer)}, timeout)
 		select {
 		case done <- result{c, err}:

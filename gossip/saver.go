@@ -6,11 +6,12 @@ import (
 )
 
 const (
-	saveRetry    = time.Second     // after a write that failed
-	lastSaveWait = 5 * time.Second // for the disk, when the node stops
+	saveRetry    = time.Second     // delay before a failed write is retried
+	lastSaveWait = 5 * time.Second // how long a stopping node waits for the final write
 )
 
-// startSaver starts the only goroutine that writes the roster and the versions. stop has it write once more, and waits for that unless the disk hangs.
+// startSaver starts the only goroutine that writes the roster file and the versions file. The returned function triggers a final write, and waits for
+// it for up to lastSaveWait.
 func (r *runner) startSaver() (stop func()) {
 	stopping, done := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -71,7 +72,7 @@ func (r *runner) keepFiles(stopping <-chan struct{}) {
 	}
 }
 
-// wakeSaver does not block.
+// wakeSaver tells the saver goroutine that there is something to write. It does not block.
 func (r *runner) wakeSaver() {
 	select {
 	case r.changed <- struct{}{}:

@@ -12,31 +12,31 @@ import (
 	"time"
 )
 
-// A node that has founded a cluster cannot tell whether another one exists. It can only make sure that it would have heard of it: either most of
-// its seeds have answered, or it has none, and the nodes that have it as their seed have had time to probe it.
+// A node that has founded a cluster cannot prove that no other cluster exists. It can only make sure that it would have discovered one: either most of
+// its seeds have answered, or it has no seeds, and any node that lists it as a seed has had time to probe it.
 
 const (
-	probeEvery   = 400 * time.Millisecond  // for seeds at which no node is known
-	probedBy     = 1600 * time.Millisecond // after its start, when a running peer has probed a node several times
-	resolveEvery = time.Second             // while a seed is missing
+	probeEvery   = 400 * time.Millisecond  // interval between probes of a seed address at which no node is known
+	probedBy     = 1600 * time.Millisecond // time after a node's start by which a running peer has probed it several times
+	resolveEvery = time.Second             // interval between DNS lookups while a seed is missing
 )
 
 // search is what this node knows of its seeds.
 type search struct {
-	joining sync.Map // has the addresses that a probe is joining
+	joining sync.Map // set of the addresses that a probe is currently joining
 
 	mu         sync.Mutex                   // guards the rest
 	began      time.Time                    // zero: the seeds have not been resolved yet
 	seeds      []seed                       // never changed in place
 	answeredAt map[netip.AddrPort]time.Time // when a join of a seed's address last succeeded
-	isSelf     map[netip.AddrPort]bool      // for those of them that have been identified
+	isSelf     map[netip.AddrPort]bool      // whether an address leads to this node; only identified addresses have an entry
 	strangerAt time.Time                    // when a node that is not in the roster last sent a frame
 }
 
 // seed is an entry of the join list.
 type seed struct {
 	name  string
-	addrs []netip.AddrPort // none: it does not resolve
+	addrs []netip.AddrPort // empty if the name does not resolve
 }
 
 func (s *search) noteStranger() {
@@ -54,7 +54,7 @@ func (s *search) noteAnswer(a netip.AddrPort) {
 	s.answeredAt[a] = time.Now()
 }
 
-// setSeeds takes the newest addresses of the seeds. It forgets the answers that are older than since, or from elsewhere.
+// setSeeds records the latest addresses of the seeds. It discards answers that are older than since or from addresses that are no longer listed.
 func (s *search) setSeeds(seeds []seed, since time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +86,7 @@ func (j *joiner) probe(ctx context.Context) {
 			}
 		}
 		since := time.Now().Add(-2 * seedsEvery)
-		if stopped := leftAt.Add(probedBy / 2); stopped.After(since) { // any answer before that may have been from the node that has left
+		if stopped := leftAt.Add(probedBy / 2); stopped.After(since) { // an earlier answer may have come from the node that has since left
 			since = stopped
 		}
 		j.search.setSeeds(seeds, since)
@@ -127,7 +127,7 @@ func (j *joiner) probeAddress(ctx context.Context, a netip.AddrPort) {
 		if !j.ping(ctx, "", a) {
 			return
 		}
-		if _, busy := s.joining.LoadOrStore(a, true); busy { // a seed that drops TCP must not take the place of all other joins
+		if _, busy := s.joining.LoadOrStore(a, true); busy { // one join per address, so that a seed that drops TCP cannot use up all join slots
 			return
 		}
 		j.join(ctx, a.String())
@@ -142,7 +142,7 @@ func (j *joiner) probeAddress(ctx context.Context, a netip.AddrPort) {
 	s.isSelf[a] = self || s.isSelf[a]
 }
 
-// ping tells whether a node with this memberlist name answers at an address; with "", any node. A stop does not wait for the timeout.
+// ping reports whether a node with this memberlist name answers at a. An empty name matches any node. It returns false as soon as ctx ends.
 func (r *runner) ping(ctx context.Context, name string, a netip.AddrPort) bool {
 	answered := make(chan bool, 1)
 	go func() {
@@ -157,7 +157,7 @@ func (r *runner) ping(ctx context.Context, name string, a netip.AddrPort) bool {
 	}
 }
 
-// reply is what is known of an address in the join list.
+// reply says who has answered at an address in the join list.
 type reply uint8
 
 const (
@@ -166,12 +166,12 @@ const (
 	fromPeer
 )
 
-// replies returns a function that tells what is known of an address now, and the number of other live nodes.
+// replies returns a function that looks up who has answered at an address, and the number of other live nodes.
 func (r *runner) replies() (of func(netip.AddrPort) reply, peers int) {
 	live, s := r.liveNodes(), &r.search
 	delete(live, memberName(r.g.cfg.Node, r.g.cfg.Writer))
 	for _, m := range r.g.View().Known {
-		if m.State != Joined { // memberlist may not have heard of that yet
+		if m.State != Joined { // memberlist may still consider this node alive
 			delete(live, memberName(m.Node, m.Writer))
 		}
 	}
@@ -185,7 +185,7 @@ func (r *runner) replies() (of func(netip.AddrPort) reply, peers int) {
 		case self || r.isOurs(a.String()):
 			return fromSelf
 		case slices.Contains(addrs, a.String()):
-			delete(s.answeredAt, a) // so that it is probed as soon as that node has gone
+			delete(s.answeredAt, a) // probe the address again as soon as that node is gone
 			return fromPeer
 		case joined && identified:
 			return fromPeer
@@ -206,8 +206,8 @@ func (r *runner) unanswered(seeds []seed) (addrs []netip.AddrPort) {
 	return addrs
 }
 
-// Searching says why a cluster may exist that this node has not met, or returns "" if it would have heard of one. All nodes that it has
-// met are then members in the View.
+// Searching returns the reason why a cluster may exist that this node has not discovered, or "" if it would have discovered one by now. In the latter
+// case, every node that it has contacted is a member in the View.
 func (g *Gossip) Searching() (why string) {
 	const looking = "it is still looking for other nodes"
 	if g.Addr() == "" {
@@ -241,8 +241,9 @@ func (g *Gossip) Searching() (why string) {
 	return ""
 }
 
-// judgeSeeds says why too few seeds have answered, or returns "". More than half of all addresses must have, counting this node, and more
-// than half of those of each name that stands for several nodes. peers is the number of other live nodes, as one node can have several addresses.
+// judgeSeeds returns an explanation if too few seeds have answered, or else "". More than half of all addresses must have answered, counting this
+// node, and so must more than half of the addresses of each name that resolves to several. peers is the number of other live nodes. It caps the count
+// of answers, because one node can have several addresses. namesOthers reports whether the seeds include anything but this node.
 func judgeSeeds(seeds []seed, replyOf func(netip.AddrPort) reply, peers int) (why string, namesOthers bool) {
 	others := map[netip.AddrPort]reply{}
 	var silent []string

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sendTo sends a packet without telling Go's scheduler, for the same reason as packetReader.
+// sendTo sends a packet with a raw system call, which bypasses Go's scheduler. See packetReader for the reason.
 func sendTo(c *net.UDPConn, b []byte, to netip.AddrPort) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -19,7 +19,7 @@ func sendTo(c *net.UDPConn, b []byte, to netip.AddrPort) error {
 	var addr [unix.SizeofSockaddrInet6]byte
 	binary.BigEndian.PutUint16(addr[2:], to.Port())
 	switch ip := to.Addr(); {
-	case len(c.LocalAddr().(*net.UDPAddr).IP) == net.IPv6len && ip.Zone() == "": // a socket on all addresses reaches IPv4 in this form too
+	case len(c.LocalAddr().(*net.UDPAddr).IP) == net.IPv6len && ip.Zone() == "": // a dual-stack socket also reaches IPv4 hosts through mapped addresses
 		binary.NativeEndian.PutUint16(addr[:], unix.AF_INET6)
 		*(*[16]byte)(addr[8:]) = ip.As16()
 	case ip.Is4():
@@ -38,7 +38,7 @@ func sendTo(c *net.UDPConn, b []byte, to netip.AddrPort) error {
 	if err == nil && errno != 0 {
 		err = os.NewSyscallError("sendto", errno)
 	}
-	if err != nil { // memberlist tells a failed link from a local error by this type
+	if err != nil { // memberlist uses this error type to distinguish a failed link from a local error
 		return &net.OpError{Op: "write", Net: "udp", Source: c.LocalAddr(), Addr: net.UDPAddrFromAddrPort(to), Err: err}
 	}
 	return nil

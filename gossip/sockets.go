@@ -16,7 +16,7 @@ import (
 
 const (
 	maxDatagram   = 64 << 10
-	receiveBuffer = 2 << 20 // of the UDP socket, if the system allows it
+	receiveBuffer = 2 << 20 // requested size of the UDP socket's receive buffer, in bytes
 )
 
 // sockets is a TCP listener and a UDP socket on one port. It replaces memberlist.NetTransport, which allocates 64 kB for every packet that it
@@ -27,7 +27,7 @@ type sockets struct {
 	logger      *log.Logger // memberlist's; see logWriter
 	connections chan net.Conn
 	packets     chan *memberlist.Packet
-	wg          sync.WaitGroup // accept and receive
+	wg          sync.WaitGroup // waits for the accept and receive goroutines
 }
 
 // listen opens the sockets. With port 0, the port that TCP gets may be taken for UDP, so it tries again.
@@ -136,7 +136,7 @@ func (s *sockets) PacketCh() <-chan *memberlist.Packet { return s.packets }
 
 // Shutdown closes the sockets. Both channels must be read until it returns.
 func (s *sockets) Shutdown() error {
-	_, _ = s.tcp.Close(), s.udp.Close() // it may be called twice
+	_, _ = s.tcp.Close(), s.udp.Close() // errors are ignored because Shutdown may be called twice
 	s.wg.Wait()
 	return nil
 }

@@ -17,7 +17,8 @@ func (r *runner) ownRuns(saved savedRoster) []uint64 {
 	if len(saved.runs) > 0 {
 		return saved.runs
 	}
-	// Older releases do not record them. But a node saves the versions of all members except itself, and has the last entry if it joined last.
+	// Older releases do not record their runs, so infer the previous run. A node saves the versions of all members except itself. Without any saved
+	// versions, accept a sole member whose entry is the newest in the roster.
 	var joined, unannounced []protocol.Entry
 	var top uint64
 	hasVersions := false
@@ -82,7 +83,7 @@ func (j *joiner) succeed(ctx context.Context) {
 	j.step(func(n *protocol.Node, now time.Time) {
 		old = j.predecessors(n.View())
 		for _, m := range old {
-			_ = n.Evict(now, m.Node, time.Time{}) // it is a member
+			_ = n.Evict(now, m.Node, time.Time{}) // cannot fail, because m is a member
 		}
 	})
 	for _, m := range old {

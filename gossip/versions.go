@@ -21,7 +21,8 @@ import (
 // versionsFile is appended to the name of the roster file. Older releases would not keep a new field in the roster itself.
 const versionsFile = ".versions"
 
-// methodVersion asks what another member has announced. The request is its name. The response is empty if that is not known, or else
+// methodVersion asks a peer which version a third member has announced. The request is that member's name. The response is empty if the peer does not
+// know, and otherwise:
 //
 //	┌────────────┬─────────────┐
 //	│ writer (8) │ version (2) │
@@ -34,10 +35,10 @@ type announcement struct {
 	Version int    `json:"version"`
 }
 
-// versions remembers what other nodes announced last. memberlist knows that only while they are alive.
+// versions remembers the version that each other node last announced. memberlist keeps that only while the node is alive.
 type versions struct {
 	mu      sync.Mutex              // guards the rest
-	byNode  map[string]announcement // of nodes in the roster
+	byNode  map[string]announcement // by node name, for the nodes in the roster
 	unsaved bool
 }
 
@@ -48,7 +49,7 @@ func (vs *versions) get(node string) (announcement, bool) {
 	return a, ok
 }
 
-// learn records an announcement of m. One of an earlier run is better than none.
+// learn records the announcement a for the member m. It keeps an announcement from an earlier run of m until one from the current run is known.
 func (vs *versions) learn(m Member, a announcement) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
@@ -85,7 +86,8 @@ func (vs *versions) load(file string) error {
 	return nil
 }
 
-// save forgets the nodes that are not in the roster any more, and writes the file if something was learned. "" is no file.
+// save writes the file if a version was learned since the last save, after dropping the nodes that are no longer in the roster. If file is "", nothing
+// is written.
 func (vs *versions) save(file string, roster []Member) error {
 	vs.mu.Lock()
 	if !vs.unsaved {
@@ -115,7 +117,7 @@ func (vs *versions) isUnsaved() bool {
 	return vs.unsaved
 }
 
-// announced is the version that this very run of a node has announced; 0 if that is not known.
+// announced returns the version that the run in e has announced, or 0 if that is not known.
 func (r *runner) announced(e protocol.Entry) int {
 	version, _ := r.versionOf(e.Node, e.Writer)
 	return version
@@ -129,8 +131,8 @@ func (r *runner) versionOf(node string, writer uint64) (version int, known bool)
 	return n.version, known
 }
 
-// VersionKnown reports whether m.Version is what the present run of a member has announced. Otherwise it is 0 or that of an earlier run, and
-// does not show that the member is older: the roster often tells of a node before its announcement arrives.
+// VersionKnown reports whether m.Version was announced by the member's current run. Otherwise m.Version is 0 or comes from an earlier run, and does
+// not prove that the member is older: a node often appears in the roster before its announcement arrives.
 func (g *Gossip) VersionKnown(m Member) bool {
 	r := g.runner.Load()
 	if r == nil {
@@ -140,7 +142,7 @@ func (g *Gossip) VersionKnown(m Member) bool {
 	return known && version == m.Version
 }
 
-// awaitVersion returns the version of a member, for which it waits briefly; 0 if it is still not known.
+// awaitVersion returns a member's version, waiting up to two seconds for its announcement. It returns 0 if the version is still unknown.
 func (r *runner) awaitVersion(ctx context.Context, m Member) int {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
 	for waited := time.Duration(0); ; waited += step {
@@ -188,12 +190,12 @@ func (r *runner) lastVersion(m Member) int {
 	return a.Version
 }
 
-// keepVersions has new versions saved, and asks peers for those of members that this node has not met, until ctx ends.
+// keepVersions triggers the saving of newly learned versions, and asks peers for the versions that this node is missing. It runs until ctx ends.
 func (r *runner) keepVersions(ctx context.Context) {
 	cfg := &r.g.cfg
 	tick := time.NewTicker(cfg.RoundWAN)
 	defer tick.Stop()
-	var pause time.Duration // grows while no peer knows: a new member is soon known, a dead one perhaps never
+	var pause time.Duration // backs off while no peer knows a version; that of a dead member may never be known
 	for nextAsk := time.Now(); ctx.Err() == nil; {
 		select {
 		case <-tick.C:
@@ -212,7 +214,7 @@ func (r *runner) keepVersions(ctx context.Context) {
 	}
 }
 
-// askVersions asks a random peer about each member whose version is not known. It reports whether the peer did not know one either.
+// askVersions asks a random peer about each member whose version is unknown. It reports whether the peer also lacked any of them.
 func (r *runner) askVersions(ctx context.Context) (inVain bool) {
 	v := r.g.View()
 	var unknown, peers []Member

@@ -16,7 +16,7 @@ const (
 //	delay ns, newest, newest−floor, n × newest−missing      (n first, then the oldest first)
 type acks struct {
 	delay         time.Duration // between the arrival of the newest frame and the sending of these acks
-	newest, floor uint64        // newest is 0 until a frame has arrived
+	newest, floor uint64        // range of sequence numbers covered; newest is 0 until a frame has arrived
 	missing       []uint64      // ascending
 }
 

@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// Rule 5 of the package comment, anti-entropy: it finds and repairs differences that no other rule has prevented. A node sends the
-// checksums of all ranges of its items to a peer. The peer answers with the ranges that differ and its items in them, and gets ours. The
-// State excludes items that changed recently.
+// auditState is the state of anti-entropy, rule 5 of the package comment. An audit finds and repairs differences that no other rule has prevented. A
+// node sends a peer the checksums of all ranges of its items. The peer replies with the ranges that differ and its items in those ranges, and the node
+// then sends its own items in them. The State excludes items that changed recently.
 type auditState struct {
 	next    time.Time
-	id      uint64         // of the audit that we await an answer to; 0: none
-	started map[string]int // audits that each peer has started in this period
+	id      uint64         // ID of the audit whose answer this node awaits, or 0
+	started map[string]int // number of audits that each peer has started in this period
 }
 
-const maxAudits = 4 // that one peer may start in a period
+const maxAudits = 4 // most audits that one peer may start between two audits of this node
 
-// scheduleAudit plans the next audit, with a jitter of a quarter.
+// scheduleAudit schedules the next audit after Config.AuditEvery, plus or minus 25%.
 func (n *Node) scheduleAudit() {
 	n.audit.next = n.now.Add(n.cfg.AuditEvery*3/4 + n.jitter(n.cfg.AuditEvery/2))
 	n.audit.started = make(map[string]int)
 }
 
-// auditSoon brings the next audit forward, as there may be a difference.
+// auditSoon moves the next audit to within four leases. It is called when this node's items may differ from those of its peers.
 func (n *Node) auditSoon() {
 	if at := n.now.Add(3*n.cfg.Lease + n.jitter(n.cfg.Lease)); at.Before(n.audit.next) {
 		n.audit.next = at
@@ -41,7 +41,7 @@ func (n *Node) tickAudit() {
 	n.scheduleAudit()
 	var able []*peer
 	for _, p := range n.peers {
-		if p.hears != nil && p.founders != 0 && !p.refusedItems { // after a silence, the backlog comes first
+		if p.hears != nil && p.founders != 0 && !p.refusedItems { // a peer that was silent must catch up on its backlog before it is audited
 			able = append(able, p)
 		}
 		p.refusedItems = false
@@ -93,7 +93,7 @@ func (n *Node) answerDiff(p *peer, m *auditMessage) {
 	n.repair(p, m.items)
 }
 
-// packRanges packs the items in the ranges of m, as many as fit into one stream. The next audit continues.
+// packRanges packs the items in the ranges of m, as many as fit into one stream. Any others are left to the next audit.
 func (n *Node) packRanges(p *peer, m *auditMessage) []byte {
 	var ids []uint32
 	for _, i := range m.ranges {
@@ -107,7 +107,7 @@ func (n *Node) packRanges(p *peer, m *auditMessage) []byte {
 	return items
 }
 
-// repair merges items of an audit. What they changed may be missing on other nodes as well, so it is sent to all.
+// repair merges the items received in an audit. Other nodes may lack them too, so the items that changed are sent to all peers.
 func (n *Node) repair(p *peer, items []byte) {
 	changed, _ := n.unpack(items)
 	if len(changed) == 0 {

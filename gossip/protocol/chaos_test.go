@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// Links fail in one or both directions, and lose, delay and repeat packets, while all nodes change items. Afterwards all nodes hold the same and know
-// it, and no audit had to repair anything.
+// Links fail in one or both directions, and lose, delay and duplicate packets, while all nodes change items. Afterwards all nodes have the same items
+// with nothing left to acknowledge, and no audit had to repair anything.
 func TestNoFaultOfTheNetworkLosesAChange(t *testing.T) {
 	seeds.Run(t, 15, func(t *testing.T, seed uint64) { chaos(t, seed, false) })
 }
@@ -29,14 +29,14 @@ func TestSameCallsHaveTheSameResult(t *testing.T) {
 	}
 }
 
-// chaos returns the checksum of all frames.
+// chaos runs a cluster through random faults, and returns the checksum of all frames that were sent.
 func chaos(t *testing.T, seed uint64, crashes bool) uint32 {
 	c, r := newCluster(t, seed), rand.New(rand.NewPCG(seed, 7))
 	if crashes {
 		c.setup = func(cfg *Config) { cfg.AuditEvery = 15 * time.Second }
 	}
 	c.grow(3 + int(seed)%4)
-	count, changed := len(c.nodes), map[string][]uint32{} // by nodes since their last start
+	count, changed := len(c.nodes), map[string][]uint32{} // changed: the keys that each node has changed since its last start
 	for step := range uint32(300) {
 		a, b := c.nodes[r.IntN(count)], c.nodes[r.IntN(count)]
 		switch r.IntN(100) {

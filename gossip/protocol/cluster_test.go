@@ -16,21 +16,21 @@ import (
 	"time"
 )
 
-// cluster runs nodes on a simulated network, a millisecond at a time, and writes down what they send each other.
+// cluster runs nodes on a simulated network in steps of one millisecond, and records what they send each other.
 type cluster struct {
 	t     testing.TB
 	now   time.Time
 	mark  time.Time // transcript times are relative to it
 	lines []string
-	sum   uint32 // of all frames that were sent
+	sum   uint32 // checksum of all frames that were sent
 	nodes []*testNode
-	wires map[time.Time][]func() // what arrives when
+	wires map[time.Time][]func() // deliveries, by arrival time
 	rng   *rand.Rand
-	link  link               // of all nodes
-	cuts  map[[2]string]bool // from, to
-	lose  map[[2]string]int  // packets with items that are lost next
+	link  link               // properties of the links between all nodes
+	cuts  map[[2]string]bool // broken links, as {from, to}
+	lose  map[[2]string]int  // for each link, how many of the next packets with items to drop
 	seq   uint64             // for unique writers
-	setup func(*Config)      // of nodes that are started; nil: nothing
+	setup func(*Config)      // adjusts the config of each node that is started; may be nil
 }
 
 type link struct {
@@ -43,10 +43,10 @@ type testNode struct {
 	*items
 	c       *cluster
 	name    string
-	offset  time.Duration // of its ticks
+	offset  time.Duration // shifts this node's ticks within a round
 	dropped map[Drop]int
 	repairs int
-	sent    int // items
+	sent    int // number of items sent
 	frames  int
 	bytes   int
 }
@@ -119,7 +119,7 @@ func (c *cluster) agree(count int) {
 	})
 }
 
-// run lets time pass.
+// run advances the simulated time by d.
 func (c *cluster) run(d time.Duration) {
 	for end := c.now.Add(d); c.now.Before(end); {
 		c.now = c.now.Add(time.Millisecond)
@@ -140,7 +140,7 @@ func (c *cluster) run(d time.Duration) {
 	}
 }
 
-// carryOut does what package gossip does after each call.
+// carryOut acts on the node's Output, as package gossip does after each call.
 func (n *testNode) carryOut() {
 	c, out := n.c, n.Output()
 	for _, r := range out.Log {
@@ -203,7 +203,7 @@ func (n *testNode) transmit(m Message) {
 		delay += time.Duration(c.rng.Int64N(int64(c.link.jitter)))
 	}
 	if m.Stream {
-		delay *= 3 // it is opened first
+		delay *= 3 // a stream needs a handshake first
 		if lost {
 			delay = time.Second
 		}
@@ -223,7 +223,7 @@ func (n *testNode) transmit(m Message) {
 	}
 }
 
-// after plans what happens later, at the earliest in the next millisecond.
+// after schedules f to run after d, at the earliest in the next millisecond.
 func (c *cluster) after(d time.Duration, f func()) {
 	at := c.now.Add(max(d.Truncate(time.Millisecond), time.Millisecond))
 	c.wires[at] = append(c.wires[at], f)
@@ -249,7 +249,7 @@ func (c *cluster) write(format string, args ...any) {
 	c.lines = append(c.lines, fmt.Sprintf("%6d ms  ", c.now.Sub(c.mark).Milliseconds())+fmt.Sprintf(format, args...))
 }
 
-// until waits for something. If it does not happen, the test fails and shows the last messages.
+// until runs the cluster until happened returns true, and returns the elapsed time. After limit, it fails the test and shows the last messages.
 func (c *cluster) until(limit time.Duration, what string, happened func() bool) time.Duration {
 	c.t.Helper()
 	begin := c.now
@@ -274,7 +274,7 @@ func (c *cluster) fail(format string, args ...any) {
 	c.t.Fatalf(format+"\n%s", append(args, strings.Join(c.lines[max(0, len(c.lines)-100):], "\n"))...)
 }
 
-// equal waits until all nodes hold the same.
+// equal waits until all nodes have the same items.
 func (c *cluster) equal(limit time.Duration) time.Duration {
 	c.t.Helper()
 	return c.until(limit, "all nodes hold the same", func() bool {
@@ -288,7 +288,7 @@ func (c *cluster) cut(a, b *testNode) {
 	c.cuts[[2]string{a.name, b.name}], c.cuts[[2]string{b.name, a.name}] = true, true
 }
 
-// crash stops a node that says nothing any more.
+// crash stops a node without notifying its peers.
 func (c *cluster) crash(n *testNode) {
 	c.nodes = slices.DeleteFunc(c.nodes, func(o *testNode) bool { return o == n })
 }
@@ -302,7 +302,7 @@ func (n *testNode) member(name string) Member {
 	return Member{}
 }
 
-// describe is a frame's sections in words; "" if it has none.
+// describe returns a readable summary of a frame's sections, or "" if it has none.
 func describe(b []byte) string {
 	f, err := decodeFrame(b)
 	if err != nil {
@@ -352,19 +352,19 @@ func itemText(b []byte) string {
 	return cmp.Or(strings.Join(parts, " "), "no items")
 }
 
-// items is a State: a map from key to a number that only grows. To merge two, take the larger numbers.
+// items is a State that maps keys to numbers that only grow. Merging keeps the larger number.
 type items struct {
 	c       *cluster
-	ids     map[uint32]uint32 // by key: an item has another id on each node
-	keys    []uint32          // by id, as are these
+	ids     map[uint32]uint32 // ID by key; the same key has a different ID on each node
+	keys    []uint32          // indexed by ID, as are values and touched
 	values  []uint64
 	touched []time.Time
 	dirty   map[uint32]bool
-	later   func(key uint32) bool   // true: it cannot be taken yet
-	refuse  func(node string) error // of headers
+	later   func(key uint32) bool   // returns true if the item must be rejected with ErrNotYet
+	refuse  func(node string) error // returns an error to reject a header from node
 }
 
-// largeKeys and those above take 2,400 bytes each.
+// Items with keys from largeKeys up take 2,400 bytes each.
 const largeKeys = 1 << 31
 
 func (s *items) id(key uint32) uint32 {

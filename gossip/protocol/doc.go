@@ -26,8 +26,8 @@
 // Items are packed when they are sent, so old states are never sent. An acknowledgement also proves that the peer hears us, which the
 // refill clock relies on.
 //
-// The roster is the list of members, a CRDT. Frames go to all of them for good, even if they are silent: only a node that
-// leaves or is forgotten is removed.
+// The roster is the list of members, a CRDT. A node keeps sending frames to every member indefinitely, even to a silent one. A member is removed only
+// when it leaves or is forgotten.
 //
 // Alternatives: memberlist's broadcasts carry 7 kB/s for each node at its LAN defaults, and joining fails with a state
 // of more than 20 MiB. Version vectors are good where peers are chosen at random, and heavy where every node talks to every other one.

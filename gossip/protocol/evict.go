@@ -14,8 +14,8 @@ import (
 // with a new state or field, and the entry can outlast a rollback. They pass this one on unchanged, and treat the member as forgotten.
 const evictedPrefix = "evicted "
 
-// evictionLead is how far the counter of an eviction is above all others. The member may restart behind a partition, which raises its own
-// counter. If that entry won, the member would return with its old vote.
+// evictionLead is how far the counter of an eviction entry is above all other counters. The evicted member may restart behind a partition, which
+// raises its own counter. If its new entry won over the eviction, the member would return with its old vote.
 const evictionLead = 1 << 10
 
 // evicted reports whether e is an eviction, and since when the member has been absent, if the entry says so.
@@ -35,7 +35,8 @@ func (e Entry) isEvicted() bool {
 	return ok
 }
 
-// Evict removes another member, which keeps its data and may join again. Its Config.Rejoin then gets absentSince, which may be zero.
+// Evict removes another member, which keeps its data and may join again. When it does, absentSince is passed to its Config.Rejoin. absentSince may be
+// zero.
 func (n *Node) Evict(now time.Time, node string, absentSince time.Time) error {
 	n.now = now
 	p := n.byName[node]
@@ -49,7 +50,8 @@ func (n *Node) Evict(now time.Time, node string, absentSince time.Time) error {
 	return nil
 }
 
-// evictsUs reports whether a roster has a new eviction of this node. It does not count if an operator has forgotten members of that roster here.
+// evictsUs reports whether the roster es has a new eviction of this node. It returns false if es still lists a member that, according to this node's
+// roster, an operator has forgotten.
 func (n *Node) evictsUs(es []Entry) (evicted bool) {
 	for _, e := range es {
 		ours := n.roster[e.Node]

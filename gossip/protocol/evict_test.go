@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Older releases accept no state above Forgotten, and no longer region.
+// An eviction entry must stay valid for older releases, which reject states above Forgotten and regions longer than MaxName.
 func FuzzEviction(f *testing.F) {
 	f.Add("evicted 1767225600", int64(1767225600))
 	f.Add("evicted -1", time.Time{}.Unix())
@@ -19,7 +19,9 @@ func FuzzEviction(f *testing.F) {
 		err := n.Evict(epoch, "b", time.Unix(seconds, 0))
 		e = n.roster["b"]
 		since, ok := e.evicted()
-		if err != nil || !ok || !e.Valid() || e.State != Forgotten || since.IsZero() != (seconds <= 0) || seconds > 0 && since.Unix() != seconds {
+		isEviction := ok && e.Valid() && e.State == Forgotten
+		wrongTime := since.IsZero() != (seconds <= 0) || seconds > 0 && since.Unix() != seconds
+		if err != nil || !isEviction || wrongTime {
 			t.Errorf("an eviction since %d is %+v, %v", seconds, e, err)
 		}
 	})
@@ -60,7 +62,7 @@ func TestAMissedRejoinDoesNotUndoAnEviction(t *testing.T) {
 	}
 }
 
-// An operator has made b the cluster, and b has restarted since. An old machine must not make it give up its data.
+// An operator has made b the only member, and b has restarted since. The forgotten node a must not be able to evict b and make it discard its data.
 func TestAForgottenNodeEvictsNobody(t *testing.T) {
 	c := newCluster(t, 1)
 	nodes := c.grow(2)

@@ -24,18 +24,18 @@ import (
 const (
 	frameFormat = 1
 
-	flagStream = 1 // sent by stream, so its travel time says nothing about the link
+	flagStream = 1 // the frame was sent by stream, so its transit time does not measure the link
 
-	maxPacket  = 1200      // bytes of a frame that goes by packet
+	maxPacket  = 1200      // largest frame that is sent as a packet, in bytes
 	maxChunk   = 256 << 10 // bytes of items in a stream, unless a single item is larger
 	maxAddr    = 64
-	minRoom    = 64 // with less room in a packet, no more items are added
+	minRoom    = 64 // no more items are added to a packet with fewer free bytes than this
 	crcSize    = 4
 	sectionMax = 3 // bytes that precede a section's body in a packet
 
-	// MaxName is the most bytes that the name of a node, region or cluster has.
+	// MaxName is the maximum length of a node, region or cluster name, in bytes.
 	MaxName = 64
-	// MaxFrame is the most bytes that a frame has.
+	// MaxFrame is the maximum size of a frame, in bytes.
 	MaxFrame = 8 << 20
 	// MaxHeader is the most that State.Header may append, in bytes.
 	MaxHeader = 430
@@ -72,12 +72,12 @@ type head struct {
 type frame struct {
 	head
 	roster      []Entry
-	syncRequest uint64 // 0: none
-	syncDone    uint64 // 0: none
+	syncRequest uint64 // ID of the sync that the sender requests, or 0
+	syncDone    uint64 // ID of the sync that the sender has finished serving, or 0
 	items       [][]byte
 	auditSums   *auditMessage
 	auditDiff   *auditMessage
-	auditReply  []byte // nil: none
+	auditReply  []byte // nil if the frame has no such section
 }
 
 // ErrGarbage is returned for bytes that do not decode.
@@ -85,7 +85,7 @@ var ErrGarbage = errors.New("gossip: malformed frame")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// hashName identifies a cluster in frames.
+// hashName returns a 32-bit hash of a name. Frames use it to identify the cluster.
 func hashName(name string) uint32 {
 	h := fnv.New32a()
 	h.Write([]byte(name))
@@ -116,7 +116,7 @@ func appendChecksum(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decodeFrame accepts only what the encoders write: encoding its result gives b again.
+// decodeFrame decodes a frame. It accepts only what the encoders write, and skips sections of later versions.
 func decodeFrame(b []byte) (*frame, error) {
 	end := len(b) - crcSize
 	if end < 0 || len(b) > MaxFrame || crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {
@@ -129,7 +129,8 @@ func decodeFrame(b []byte) (*frame, error) {
 		k := kind(r.uint(1))
 		s := reader{b: r.bytes(MaxFrame)}
 		s.section(k, f)
-		r.bad = r.bad || s.bad || len(s.b) > 0 || k < last || k == last && k != kindItems
+		outOfOrder := k < last || k == last && k != kindItems
+		r.bad = r.bad || s.bad || len(s.b) > 0 || outOfOrder
 		last = k
 	}
 	if r.bad {
@@ -149,7 +150,9 @@ func (r *reader) head(h *head) {
 	h.founders, h.rosterHash = founders(r.uint(8)), r.uint(8)
 	h.hears = r.bytes(MaxRoster / 8)
 	h.header = r.bytes(MaxHeader)
-	r.bad = r.bad || format != frameFormat || h.flags&^flagStream != 0 || h.node == "" || h.writer == 0
+	unknownFormat := format != frameFormat || h.flags&^flagStream != 0
+	noSender := h.node == "" || h.writer == 0
+	r.bad = r.bad || unknownFormat || noSender
 }
 
 func (r *reader) section(k kind, f *frame) {
@@ -171,7 +174,7 @@ func (r *reader) section(k kind, f *frame) {
 		f.auditDiff = r.auditDiff()
 	case kindAuditReply:
 		f.auditReply = r.rest()
-	default: // of a later version
+	default: // skip a section that a later version has added
 		r.b = nil
 	}
 }

@@ -123,7 +123,7 @@ func FuzzDecodeFrame(f *testing.F) {
 	})
 }
 
-// A later version may add sections after those of today.
+// A later version may add sections after the currently known ones.
 func TestSectionsOfALaterVersionAreSkipped(t *testing.T) {
 	h := head{cluster: 1, node: "a", writer: 1}
 	b := appendSection(appendHead(nil, &h), kindItems, []byte("items"))

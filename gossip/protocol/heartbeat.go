@@ -2,18 +2,19 @@ package protocol
 
 import "time"
 
-// A frame without items is a heartbeat. Their number grows with the square of the members, so peers of one region do not always get one in
-// every round. Changes, their acknowledgements and their repetition are never held back.
+// A frame without items is a heartbeat. The number of heartbeats grows with the square of the cluster size, so peers in the same region do not always
+// get one in every round. Changes, acknowledgements and retransmissions are never delayed.
 //
 //   - An idle node skips every other round. That is often enough for hearsNow, also in releases that skip none.
 //   - In a large cluster, a peer gets one in every fourth round, and hearsNow waits four times as long, as it does between regions.
 
 const (
-	largeCluster = 16 // peers
+	largeCluster = 16 // number of peers from which a cluster counts as large
 	sparseRounds = 4
-	sparseSince  = 4 // the Version from which on nodes expect that
+	sparseSince  = 4 // first Version whose nodes expect a heartbeat only every sparseRounds
 
-	// heartbeatMargin is how many rounds Config.MaxSilence must last for either rule. The proof that a peer hears this node gets up to nine rounds old.
+	// heartbeatMargin is the number of rounds that Config.MaxSilence and Config.Lease must last before any round is skipped. With skipped rounds, the
+	// latest proof that a peer hears this node can be up to nine rounds old.
 	heartbeatMargin = 3 * sparseRounds
 )
 
@@ -31,8 +32,13 @@ func (n *Node) heartbeatEvery(p *peer) time.Duration {
 
 // isInStep reports whether a frame to p would be only a heartbeat.
 func (n *Node) isInStep(p *peer) bool {
-	return n.phase == Synced && n.leaveAt.IsZero() && p.rosterHash == n.rosterHash && p.sentRoster == n.rosterHash && !p.awaitsAck &&
-		!p.syncing && p.syncRequest == 0 && (p.waitingSince().IsZero() || n.silent(p))
+	settled := n.phase == Synced && n.leaveAt.IsZero()
+	sameRoster := p.rosterHash == n.rosterHash && p.sentRoster == n.rosterHash
+	syncing := p.syncing || p.syncRequest != 0
+	if !settled || !sameRoster || syncing || p.awaitsAck {
+		return false
+	}
+	return p.waitingSince().IsZero() || n.silent(p)
 }
 
 // isIdle reports whether nothing has changed here for a lease, and all peers are heard.

@@ -16,7 +16,7 @@ func TestIdleNodesSkipEveryOtherRound(t *testing.T) {
 			c.run(time.Second)
 			return a.frames - before
 		}
-		for round := range 2 { // a change in a skipped round, and one in the other
+		for round := range 2 { // make the change once in a skipped round, and once in a round with a heartbeat
 			c.run(5*time.Second + time.Duration(round)*50*time.Millisecond)
 			if got := framesInASecond(); got != want {
 				t.Errorf("MaxSilence %v: %d frames in an idle second, want %d", maxSilence, got, want)

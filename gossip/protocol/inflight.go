@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	reorderWindow = 20 * time.Millisecond // a packet that is later than this, after newer ones, is lost
-	maxStreamTime = 2 * time.Second       // so is a stream that is not acknowledged this long after it was written
+	reorderWindow = 20 * time.Millisecond // a packet counts as lost if newer ones are acknowledged and it is overdue by this long
+	maxStreamTime = 2 * time.Second       // a stream counts as lost if it is not acknowledged this long after it was written
 	maxLosses     = 4                     // after more losses in a row, items are sent less often
 )
 
@@ -18,9 +18,9 @@ type sentFrame struct {
 	at     time.Time // when it was sent; zero: its stream is still being written
 	stream bool
 
-	ids   []uint32  // of the items in it
+	ids   []uint32  // IDs of the items in the frame
 	since time.Time // when the oldest of these changes happened
-	queue *queue    // from which they were taken
+	queue *queue    // the queue that the items were taken from
 }
 
 // take moves the first count items from q to s.
@@ -32,7 +32,7 @@ func (s *sentFrame) take(q *queue, count int) {
 	s.ids, s.queue = append(s.ids, ids...), q
 }
 
-// requeue is called when s was lost: its items are sent again, in their state of then.
+// requeue puts the items of a lost frame back into their queue. They will be resent in their latest state.
 func (s *sentFrame) requeue() {
 	if len(s.ids) > 0 {
 		s.queue.add(s.ids, s.since)
@@ -56,7 +56,7 @@ func (p *peer) acknowledged(h *head, arrived, now time.Time) {
 			p.prove(s, h, arrived)
 		}
 	}
-	asOf := p.provenAt.Add(a.delay) // p says which of the frames that we sent until then arrived
+	asOf := p.provenAt.Add(a.delay) // the acks cover the frames that we sent up to this time
 	delivered, lost := false, false
 	p.inFlight = slices.DeleteFunc(p.inFlight, func(s sentFrame) bool {
 		patience := reorderWindow
@@ -76,7 +76,7 @@ func (p *peer) acknowledged(h *head, arrived, now time.Time) {
 	})
 	if delivered {
 		p.losses = 0
-	} else if lost { // or refused, which may go on for long
+	} else if lost { // the peer may also have refused the items, which can go on for a long time
 		p.losses++
 		if p.losses > maxLosses {
 			p.pausedUntil = now.Add(min(maxStreamTime, p.interval<<min(p.losses-maxLosses, 8)))
@@ -84,7 +84,8 @@ func (p *peer) acknowledged(h *head, arrived, now time.Time) {
 	}
 }
 
-// prove records that p received s, a packet. The newest one also measures the link.
+// prove records that p received the packet s, which proves that p hears this node. If s is the newest acknowledged frame, prove also updates the
+// round-trip time and the clock skew.
 func (p *peer) prove(s *sentFrame, h *head, arrived time.Time) {
 	if s.at.Before(p.provenAt) {
 		return
@@ -95,14 +96,15 @@ func (p *peer) prove(s *sentFrame, h *head, arrived time.Time) {
 	}
 	rtt := max(time.Microsecond, arrived.Sub(s.at)-h.acks.delay)
 	skew := time.UnixMicro(int64(h.wall)).Add(rtt / 2).Sub(arrived)
-	if !p.measured || (skew-p.skew).Abs() > time.Second { // or somebody has set a clock
+	if !p.measured || (skew-p.skew).Abs() > time.Second { // start over if a clock was set
 		p.rtt, p.skew, p.measured = rtt, skew, true
 	}
 	p.rtt += (rtt - p.rtt) / 8
 	p.skew += (skew - p.skew) / 8
 }
 
-// maxQueued is how many items the queues of one peer may hold, at 4 bytes each. With more, the peer gets everything. Tests lower it.
+// maxQueued is how many items the queues of one peer may hold, at 4 bytes each. On overflow, the queues are dropped and all items are sent to the
+// peer. Tests lower it.
 var maxQueued = 1 << 18
 
 // queue is a list of items to send, the oldest change first. An item is packed when it is sent, in its newest
@@ -128,12 +130,12 @@ func (q *queue) add(ids []uint32, since time.Time) {
 	}
 }
 
-// compact removes duplicates. The first of each item stays.
+// compact removes duplicate IDs, keeping the first occurrence of each.
 func (q *queue) compact() {
 	if len(q.ids) <= q.unique {
 		return
 	}
-	// A hash table that is at most half full, with positions in kept, from 1. A map is much slower.
+	// seen is an open-addressing hash table, at most half full, of 1-based positions in kept. A map is much slower.
 	width := bits.Len(uint(len(q.ids))) + 1
 	seen, kept := make([]uint32, 1<<width), q.ids[:0]
 	for _, id := range q.ids {
@@ -149,7 +151,7 @@ func (q *queue) compact() {
 	q.ids, q.unique = kept, len(kept)
 }
 
-// take removes and returns the first n.
+// take removes the first n IDs from the queue, and returns them with the time of the oldest queued change.
 func (q *queue) take(n int) (ids []uint32, since time.Time) {
 	ids, since = q.ids[:n:n], q.since
 	q.ids, q.unique = q.ids[n:], max(0, q.unique-n)

@@ -26,12 +26,12 @@ func (n *Node) merge(es []Entry) {
 		return
 	}
 	n.updatePeers()
-	if n.phase == Joining { // a start that fails leaves what was saved
+	if n.phase == Joining { // save nothing yet, so that a failed start leaves the saved roster intact
 		return
 	}
 	me := n.roster[n.cfg.Node]
 	if me.isEvicted() {
-		if n.left = !n.leaveAt.IsZero(); !n.left { // otherwise the next run joins again
+		if n.left = !n.leaveAt.IsZero(); !n.left { // a node that is leaving stays out, and its next run joins again
 			n.Join(n.now)
 		}
 		return
@@ -47,7 +47,7 @@ func (n *Node) merge(es []Entry) {
 	n.out.Roster, n.out.Rival = n.entries, me.Writer != n.cfg.Writer
 }
 
-// updatePeers makes one peer of each other member, and keeps those that exist.
+// updatePeers rebuilds the list of peers from the roster. It keeps the state of each peer whose writer is unchanged.
 func (n *Node) updatePeers() {
 	n.entries = n.roster.sorted()
 	n.rosterHash, n.memberHash = hashEntries(n.entries)
@@ -76,8 +76,8 @@ func (n *Node) updatePeers() {
 	}
 }
 
-// queueForNewPeer queues what p may not get from the peer that it asks for everything: the changes of the last lease, and
-// those that we have not delivered to the others yet. If p has restarted, its previous run is one of the others.
+// queueForNewPeer queues for the new peer p the changes that its initial sync from another node may miss: those of the last lease, and those that this
+// node has not yet delivered to the other peers. If p has restarted, others includes its previous run.
 func (n *Node) queueForNewPeer(p *peer, others map[string]*peer) {
 	for _, c := range n.changes[:n.relayed] {
 		n.queueChange(p, c)
@@ -96,7 +96,7 @@ func (n *Node) queueForNewPeer(p *peer, others map[string]*peer) {
 	}
 }
 
-// Join puts this node into the roster, with a higher counter than anybody else. Call it again to take the name back from Output.Rival.
+// Join adds this node to the roster, with a counter above all others. After Output.Rival was set, call it again to reclaim the node's name.
 func (n *Node) Join(now time.Time) {
 	n.now = now
 	me := n.roster[n.cfg.Node]
@@ -138,9 +138,12 @@ func (n *Node) Forget(now time.Time, node string) error {
 	return nil
 }
 
-// MergeRoster takes in a roster that came outside of frames, by a stream that anybody can open if there are no keys. A restarted node becomes
-// a member this way. A node that has joined takes only joined entries from it. It learns from the frames of members which nodes left or were
-// forgotten. Only a node that is evicted itself takes the whole roster, so that those evicted with it cannot give it back its vote.
+// MergeRoster merges a roster that arrived outside of frames, on a stream that anybody can open unless gossip is encrypted. This is how a restarted
+// node becomes a member.
+//
+// Once this node has joined, it accepts only Joined entries from such a roster, and learns from the frames of members which nodes have left or were
+// forgotten. The exception is a roster that evicts this node. It is merged whole, so that nodes that were evicted together with this one cannot
+// restore its vote.
 func (n *Node) MergeRoster(now time.Time, b []byte) {
 	n.now = now
 	r := reader{b: b}
@@ -155,7 +158,8 @@ func (n *Node) MergeRoster(now time.Time, b []byte) {
 	if n.phase != Joining && !n.evictsUs(es) {
 		for i, e := range es {
 			if e.Node == n.cfg.Node && e.Writer != n.cfg.Writer && e.State != Joined && e.compare(n.roster[e.Node]) > 0 {
-				es[i].State, es[i].Counter = Joined, e.Counter+1 // an earlier run of this node has left: its entry becomes a rival, and Join takes the name back
+				// An earlier run of this node has left; make its entry a rival, so that Join reclaims the name.
+				es[i].State, es[i].Counter = Joined, e.Counter+1
 			}
 		}
 		es = slices.DeleteFunc(es, func(e Entry) bool { return e.State != Joined && !n.removesUs(e) })
@@ -163,8 +167,9 @@ func (n *Node) MergeRoster(now time.Time, b []byte) {
 	n.merge(es)
 }
 
-// undoMutualForget handles the roster of a side that has forgotten us, as we have forgotten it. It makes those of us that we hear members
-// again. This happens if a partition moves while a node is being forgotten, so that each side had a majority of its own.
+// undoMutualForget handles the roster es from the other side of a partition, if each side has forgotten the other. It changes es so that this node and
+// the peers that it hears are members again. Sides can forget each other if a partition shifts while a node is being forgotten, so that each had a
+// majority of its own.
 func (n *Node) undoMutualForget(es []Entry) {
 	forgotByThem, forgotByUs := false, false
 	for _, e := range es {
@@ -180,7 +185,8 @@ func (n *Node) undoMutualForget(es []Entry) {
 	}
 	for i, e := range es {
 		ours, p := n.roster[e.Node], n.byName[e.Node]
-		if e.State == Forgotten && e.Writer == ours.Writer && (e.Writer == n.cfg.Writer || p != nil && !n.silent(p)) {
+		onOurSide := e.Writer == n.cfg.Writer || p != nil && !n.silent(p)
+		if e.State == Forgotten && e.Writer == ours.Writer && onOurSide {
 			es[i].State, es[i].Counter, es[i].Region = Joined, max(e.Counter, ours.Counter)+1, ours.Region
 		}
 	}
@@ -192,15 +198,15 @@ const (
 	leaveAnnounced = 3 // rounds in which a node says that it has left, as frames may be lost
 )
 
-// Leave begins the shutdown of this node: its peers get the changes up to now, and then hear that it has left. With stay it remains a member,
-// as it will be started again. Call Tick until Done.
+// Leave starts a graceful shutdown. The node delivers its changes so far to its peers, and then announces that it has left. If stay is true, it
+// remains a member instead, because it will be restarted. The caller must keep calling Tick until Done reports true.
 func (n *Node) Leave(now time.Time, stay bool) {
 	n.now = now
 	n.drain()
 	n.leaveAt, n.stay = now, stay
 }
 
-// Done reports whether the node has left, or cannot go on: then err says why.
+// Done reports whether the node has left or cannot continue. In the latter case, err is the reason.
 func (n *Node) Done() (done bool, err error) { return n.left || n.err != nil, n.err }
 
 func (n *Node) tickLeave() {
@@ -217,11 +223,12 @@ func (n *Node) tickLeave() {
 		n.announced = 1
 	}
 	for _, p := range n.peers {
-		p.next = n.now // in every tick, as there is no time for rounds
+		p.next = n.now // send in every tick, because the shutdown cannot wait for regular rounds
 	}
 }
 
-// flushed reports whether all peers that hear us have what had changed when the leave began. Later changes can come from others.
+// flushed reports whether every peer that hears this node has acknowledged the changes from before Leave. Peers can get later changes from other
+// nodes.
 func (n *Node) flushed() bool {
 	for _, p := range n.peers {
 		since := p.waitingSince()

@@ -10,14 +10,14 @@ import (
 type Config struct {
 	Cluster      string // nodes of different clusters ignore each other
 	Node, Region string // at most MaxName bytes each. The name of a node stays the same when it restarts
-	Writer       uint64 // this run of the node; a restart has another number. Never 0
+	Writer       uint64 // ID of this run of the node; it changes with each restart, and is never 0
 
-	RoundRegion time.Duration // between frames to a peer of our region, and between calls of Tick
-	RoundWAN    time.Duration // between frames to other peers: a longer one saves packets and delays changes
+	RoundRegion time.Duration // interval between frames to a peer in the same region, and between calls of Tick
+	RoundWAN    time.Duration // interval between frames to peers in other regions; a longer one saves packets but delays changes
 	Lease       time.Duration // a peer that is silent for longer gets no items until it is back
 	MaxSilence  time.Duration // how old Member.ProvenAt may get without harm; if it is long enough, heartbeats are sent less often
-	AuditEvery  time.Duration // between audits that this node starts, jittered by a quarter; one costs 8 kB
-	WallAhead   time.Duration // in tests: how far its wall clock is ahead of the times that it is given
+	AuditEvery  time.Duration // interval between the audits that this node starts, ±25%; each costs 8 kB
+	WallAhead   time.Duration // for tests: how far the node's wall clock is ahead of the times passed to its methods
 
 	State State
 
@@ -25,30 +25,31 @@ type Config struct {
 	// false, the node ends with ErrForgotten instead. It must not block or call this node.
 	Rejoin func(absentSince time.Time) bool
 
-	// Package gossip knows these once it listens.
-	Addr      string          // IP:port at which peers reach it
+	// Package gossip sets the following fields once it is listening.
+	Addr      string          // IP:port at which peers reach this node
 	Announced func(Entry) int // the Version that a peer announces
 }
 
-// Node is the protocol state of one node. The caller gives it the time, and carries out its Output after each call. Calls must not overlap.
+// Node is the protocol state of one node. The caller passes in the current time, and acts on Output after each call. A Node is not safe for concurrent
+// use.
 type Node struct {
 	cfg     Config
 	cluster uint32
 	random  *rand.Rand
 	now     time.Time
 	out     Output
-	err     error // the cluster has forgotten this node
+	err     error // set once the cluster has forgotten this node
 
 	roster      roster
-	entries     []Entry // of the roster, sorted by node
+	entries     []Entry // the roster's entries, sorted by node
 	rosterHash  uint64
-	memberHash  uint64 // of the joined entries
-	rosterBytes []byte // as sent to peers
+	memberHash  uint64 // hash of the Joined entries only
+	rosterBytes []byte // the roster, encoded for peers
 	restarted   bool   // there was a saved roster
-	wasListed   bool   // it had this node as a member, or as one that had left
-	rejoins     int    // see View
+	wasListed   bool   // the saved roster listed this node as Joined or Left
+	rejoins     int    // see View.Rejoins
 	founded     bool
-	resumes     uint64    // see View
+	resumes     uint64    // see View.Resumes
 	contacted   bool      // frames arrived while the roster was empty
 	removalSent time.Time // see sendRemoval
 
@@ -57,21 +58,21 @@ type Node struct {
 	seq      uint64   // the highest sequence number of all frames that were sent
 	hears    bitset   // the members whose frames arrive
 	linkLost bool     // a node has stopped hearing another one since the last tick
-	changes  []change // of the last lease, or since the start before the node has joined
-	relayed  int      // how many of them were queued for peers
+	changes  []change // changes of the last lease, or all changes until the node has joined
+	relayed  int      // number of leading elements of changes that have been queued for peers
 
 	phase     Phase
 	phaseNote string
 	sync      syncState
 	audit     auditState
 
-	leaveAt   time.Time // zero: not leaving
+	leaveAt   time.Time // when Leave was called; zero if it was not
 	stay      bool
-	announced int // rounds since the node has left
+	announced int // rounds in which the node has announced that it left
 	left      bool
 
 	itemSize float64  // average size of a packed item, in bytes
-	ids      []uint32 // reused, as are those below
+	ids      []uint32 // scratch buffer, as are packed and header
 	packed   []byte
 	header   []byte
 }
@@ -114,22 +115,22 @@ func (n *Node) Tick(now time.Time) {
 	}
 }
 
-// Roster returns what MergeRoster takes on another node. It is not to be changed.
+// Roster returns the encoded roster, for MergeRoster on another node. The caller must not modify it.
 func (n *Node) Roster() []byte { return n.rosterBytes }
 
-// Output returns what the calls since the last Output made necessary.
+// Output returns and clears the output that has accumulated since the previous call.
 func (n *Node) Output() Output {
 	out := n.out
 	n.out = Output{}
 	return out
 }
 
-// Output is what a node wants done, and what its caller may want to count.
+// Output lists the actions that the caller must carry out for a node, and events that it may want to count.
 type Output struct {
 	Messages []Message
 	Log      []slog.Record
-	Roster   []Entry // to save; nil: unchanged
-	Rival    bool    // another start has our name in the roster: if it is alive, stop; otherwise call Join again
+	Roster   []Entry // the roster to save, or nil if it is unchanged
+	Rival    bool    // another run holds this node's name in the roster; stop if that run is alive, and otherwise call Join again
 
 	From    string // the peer whose frame was accepted
 	Dropped []Drop
@@ -140,8 +141,8 @@ type Output struct {
 type Message struct {
 	To     Entry
 	Seq    uint64
-	Stream bool // send it by stream, and then call Node.StreamEnded; otherwise by packet
-	Items  int  // that are in it
+	Stream bool // if true, send the frame by stream and then call Node.StreamEnded; otherwise send a packet
+	Items  int  // number of items in the frame
 	Frame  []byte
 }
 
@@ -149,20 +150,20 @@ type Message struct {
 type Drop string
 
 const (
-	DropGarbage  Drop = "garbage"      // it does not decode
+	DropGarbage  Drop = "garbage"      // the data cannot be decoded
 	DropCluster  Drop = "cluster"      // a frame of another cluster
 	DropUnknown  Drop = "unknown"      // the sender is not in the roster, or not yet
 	DropStale    Drop = "stale_writer" // the sender is an earlier run of its node
-	DropReceipt  Drop = "receipt"      // it acknowledges a frame that was never sent
-	DropRefused  Drop = "refused"      // the state refused it
-	DropNotYet   Drop = "later"        // the state cannot take it yet: it is sent again
+	DropReceipt  Drop = "receipt"      // the frame acknowledges a frame that was never sent
+	DropRefused  Drop = "refused"      // the State rejected the header or the items
+	DropNotYet   Drop = "later"        // the State cannot accept the items yet, so the peer will resend them
 	DropOversize Drop = "oversize"     // larger than MaxFrame
 	DropOutbox   Drop = "outbox"       // too many streams to one peer are under way
-	DropBacklog  Drop = "backlog"      // a peer's queue was full, so it gets everything
+	DropBacklog  Drop = "backlog"      // a peer's queue overflowed
 	DropRoster   Drop = "roster"       // roster entries were not valid, or too many
 )
 
-// Drops is all of them.
+// Drops lists every Drop reason.
 var Drops = []Drop{DropGarbage, DropCluster, DropUnknown, DropStale, DropReceipt, DropRefused, DropNotYet, DropOversize, DropOutbox, DropBacklog, DropRoster}
 
 func (n *Node) drop(why Drop) { n.out.Dropped = append(n.out.Dropped, why) }

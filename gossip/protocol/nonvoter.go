@@ -5,11 +5,11 @@ import "log/slog"
 // A non-voter is a member that counts for no majority, so removing it is always safe, and so is its return. It is removed as if it had left.
 // If it is still running, it joins again when it learns of that.
 //
-// The writer says whether a run of a node votes: for a non-voter, its upper half is the complement of the hash of the name. A field beside it
-// would be lost in older nodes, which pass on rosters, and a separate message could arrive late or never. Either would make a dead non-voter
+// The writer ID encodes whether a run of a node votes: for a non-voter, its upper half is the complement of the hash of the node's name. A separate
+// field would be dropped by older nodes that pass on rosters, and a separate message could arrive late or never. Either would make a dead non-voter
 // count as a missing member.
 
-// nonVotersSince is the Version from which on nodes know non-voters.
+// nonVotersSince is the first Version that supports non-voters.
 const nonVotersSince = 4
 
 // NonVoterWriter returns the Config.Writer of a run that never votes.
@@ -32,10 +32,10 @@ func (n *Node) removesUs(e Entry) bool {
 	return e.State == Left && e.Writer == n.cfg.Writer && isNonVoter(e.Node, e.Writer) && n.leaveAt.IsZero()
 }
 
-// rejoin makes a removed non-voter a member again. Its peers have dropped what they had queued for it, so it asks for everything.
+// rejoin makes a removed non-voter a member again. Its peers have dropped their queues for it, so it requests a full sync.
 func (n *Node) rejoin() {
 	n.log(slog.LevelInfo, "joining again: the cluster removed this non-voting member while it was unreachable")
 	n.sync.needed, n.sync.rejoined = true, true
-	n.sync.itemsAt = n.now.Add(-syncPeerTimeout) // a sync that is under way starts again
+	n.sync.itemsAt = n.now.Add(-syncPeerTimeout) // restart any sync that is in progress
 	n.Join(n.now)
 }

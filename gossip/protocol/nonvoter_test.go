@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The writer is part of the wire format, and all that a node needs in order to know a non-voter that it never met.
+// The writer ID is part of the wire format. It alone lets a node recognize a non-voter that it has never contacted.
 func TestARosterEntryTellsOfANonVoter(t *testing.T) {
 	writer := NonVoterWriter("app", 7)
 	if writer != 0xe0957cd3_00000007 {

@@ -11,49 +11,49 @@ import (
 // has received nothing yet.
 type peer struct {
 	Entry
-	index      int           // of its entry in the sorted roster
-	interval   time.Duration // between two frames to it
-	next       time.Time     // when to send the next one
-	sentAt     time.Time     // of the last round in which it got one
-	sentRoster uint64        // the hash of our roster then
-	awaitsAck  bool          // since then, more than a heartbeat of it has arrived, or a frame was lost
-	version    int           // that it announces
-	more       bool          // the last packets had no room for everything: go on at the next tick
+	index      int           // position of the peer's entry in the sorted roster
+	interval   time.Duration // time between two frames to the peer
+	next       time.Time     // when the next frame is due
+	sentAt     time.Time     // time of the last round in which the peer was sent a frame
+	sentRoster uint64        // hash of our roster at sentAt
+	awaitsAck  bool          // since sentAt, the peer has sent more than a heartbeat, or one of its frames was lost
+	version    int           // the Version that the peer announces
+	more       bool          // the last packets could not hold all queued items, so sending continues at the next tick
 
-	// What its frames tell.
-	received     acks           // which of them arrived
-	newestAt     time.Time      // when the newest one arrived
-	heardAt      time.Time      // when the last one arrived; zero: none from this writer yet
-	steadySince  time.Time      // since when they have arrived without a break
-	rosterHash   uint64         // of its roster
-	founders     founders       // the clusters whose state it has; 0: its first sync is not done
+	// State learned from the peer's frames.
+	received     acks           // which frames have arrived
+	newestAt     time.Time      // when the frame with the highest sequence number arrived
+	heardAt      time.Time      // when any frame last arrived; zero if none has come from this writer
+	steadySince  time.Time      // since when frames have arrived without a break
+	rosterHash   uint64         // hash of the peer's roster
+	founders     founders       // the clusters whose state the peer has; 0 until its first sync is done
 	hears        map[*peer]bool // the peers whose frames it receives; nil: not known yet
-	hearsBits    bitset         // from which hears was made
-	hearsRoster  uint64         // the hash of the roster then
-	syncing      bool           // it asks us for everything
-	syncID       uint64         // of its newest sync request; 0: it never made one
-	syncSince    time.Time      // when it made that request
+	hearsBits    bitset         // the bitset that hears was decoded from
+	hearsRoster  uint64         // hash of our roster when hears was decoded
+	syncing      bool           // the peer is requesting a full sync from us
+	syncID       uint64         // ID of the peer's latest sync request; 0 if it never made one
+	syncSince    time.Time      // when that request first arrived
 	syncDue      bool           // see syncFromAll
-	missedSync   bool           // we did not hear it when our sync ended, nor since
-	refusedItems bool           // since our last audit it sent items that we could not take yet
+	missedSync   bool           // the peer was unreachable when our sync ended, and has been since
+	refusedItems bool           // since our last audit, the peer has sent items that we could not accept yet
 
-	provenAt time.Time // send time of our newest frame that it received
+	provenAt time.Time // send time of our newest frame that the peer has acknowledged
 	rtt      time.Duration
-	skew     time.Duration // its wall clock minus ours
+	skew     time.Duration // the peer's wall clock minus ours
 	measured bool          // rtt and skew are known
 
-	// What we are to send it.
+	// Data to send to the peer.
 	fresh        queue            // changes since the last round, and those that were lost on the way
-	backlog      queue            // what it missed while it was silent, or asked for
+	backlog      queue            // items that the peer missed while it was silent, or requested in a sync
 	large        queue            // items that do not fit into a packet
-	relayPending map[*peer]*queue // changes from others, until we know whether it receives them directly
-	scanSince    time.Time        // all items from the cursor on are to be sent, since this time; zero: they are not
-	scanCursor   uint64           // of State.Scan
-	seq          uint64           // of our newest frame to it
-	inFlight     []sentFrame      // frames that it has not acknowledged yet
+	relayPending map[*peer]*queue // changes by sender, held until we know whether the peer receives them directly
+	scanSince    time.Time        // when a scan began that queues all items from scanCursor on; zero if none is running
+	scanCursor   uint64           // cursor for State.Scan
+	seq          uint64           // sequence number of our newest frame to the peer
+	inFlight     []sentFrame      // frames that the peer has not acknowledged yet
 	losses       int              // losses in a row
-	pausedUntil  time.Time        // it gets no items until then
-	syncRequest  uint64           // we ask it for everything, by this id; 0: we do not
+	pausedUntil  time.Time        // after repeated losses, no items are sent before this time
+	syncRequest  uint64           // ID of the full sync that we are requesting from the peer, or 0
 }
 
 // bitset is a set of members, by their index in the roster: bit i%8 of byte i/8.
@@ -62,8 +62,8 @@ type bitset []byte
 func (b bitset) has(i int) bool { return i/8 < len(b) && b[i/8]>>(i%8)&1 == 1 }
 func (b bitset) set(i int)      { b[i/8] |= 1 << (i % 8) }
 
-// newPeer spreads the first frames to all peers over a round. It continues the sequence numbers of all frames sent so far, as its writer may
-// have been a peer before.
+// newPeer returns the peer for a roster entry. Its first frame is delayed by an offset derived from its name, to spread frames over a round. Its
+// sequence numbers start above all those used so far, because the same writer may have been a peer before.
 func (n *Node) newPeer(e Entry) *peer {
 	interval := n.cfg.RoundWAN
 	if e.Region == n.cfg.Region {
@@ -73,7 +73,7 @@ func (n *Node) newPeer(e Entry) *peer {
 	return &peer{Entry: e, version: n.cfg.Announced(e), interval: interval, next: n.now.Add(offset), seq: n.seq, relayPending: make(map[*peer]*queue)}
 }
 
-// commonVersion is what both this node and p understand.
+// commonVersion returns the highest Version that both this node and p support.
 func (p *peer) commonVersion() int { return min(p.version, Version) }
 
 func (p *peer) mayVote() bool { return !isNonVoter(p.Node, p.Writer) }
@@ -87,7 +87,7 @@ func (p *peer) queueAll(now time.Time) {
 	p.scanSince, p.scanCursor = now, 0
 }
 
-// queued is how many items are listed for p.
+// queued returns the number of items in p's queues.
 func (p *peer) queued() int { return len(p.fresh.ids) + len(p.backlog.ids) + len(p.large.ids) }
 
 // relaysFrom returns the peers whose changes are pending, always in the same order.
@@ -101,7 +101,7 @@ func (p *peer) syncServed() bool {
 		!slices.ContainsFunc(p.inFlight, func(s sentFrame) bool { return len(s.ids) > 0 && s.queue != &p.fresh })
 }
 
-// streams is how many streams it has not acknowledged.
+// streams returns the number of streams that p has not acknowledged.
 func (p *peer) streams() (n int) {
 	for i := range p.inFlight {
 		if p.inFlight[i].stream {
@@ -111,7 +111,7 @@ func (p *peer) streams() (n int) {
 	return n
 }
 
-// waitingSince is the time of the oldest change that p has not acknowledged; zero: there is none.
+// waitingSince returns the time of the oldest change that p has not acknowledged, or the zero time if there is none.
 func (p *peer) waitingSince() (oldest time.Time) {
 	waiting := []time.Time{p.scanSince, p.fresh.since, p.backlog.since, p.large.since}
 	for i := range p.inFlight {

@@ -2,7 +2,7 @@ package protocol
 
 import "encoding/binary"
 
-// reader takes values off the front of b. Once one is missing or malformed, bad stays true.
+// reader decodes values from the front of b. Once a value is missing or malformed, bad is set and stays set.
 type reader struct {
 	b   []byte
 	bad bool
@@ -18,7 +18,7 @@ func (r *reader) take(n int) []byte {
 	return v
 }
 
-// uint reads an integer of so many bytes.
+// uint reads a big-endian integer that is the given number of bytes long.
 func (r *reader) uint(bytes int) (v uint64) {
 	for _, b := range r.take(bytes) {
 		v = v<<8 | uint64(b)
@@ -26,7 +26,7 @@ func (r *reader) uint(bytes int) (v uint64) {
 	return v
 }
 
-// uvarint refuses encodings that are longer than necessary.
+// uvarint reads a uvarint, and rejects encodings that are longer than necessary.
 func (r *reader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
 	if r.bad || n <= 0 || n > 1 && r.b[n-1] == 0 {
@@ -37,7 +37,7 @@ func (r *reader) uvarint() uint64 {
 	return v
 }
 
-// count is a uvarint of at most max, and no larger than the number of bytes left.
+// count reads a uvarint that must exceed neither max nor the number of bytes left.
 func (r *reader) count(max int) int {
 	n := r.uvarint()
 	if n > uint64(max) || n > uint64(len(r.b)) {
@@ -49,7 +49,7 @@ func (r *reader) count(max int) int {
 
 func (r *reader) bytes(max int) []byte { return r.take(r.count(max)) }
 
-// rest is all that is left. At the end it is empty, but not nil.
+// rest consumes and returns all remaining bytes. If there are none, the result is empty but not nil.
 func (r *reader) rest() []byte { return r.take(len(r.b)) }
 
 func appendBytes[T ~string | ~[]byte](b []byte, s T) []byte {

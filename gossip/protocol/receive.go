@@ -33,7 +33,8 @@ func (n *Node) Receive(now, arrived time.Time, b []byte) {
 		}
 	}
 	n.out.From = p.Node
-	if !n.hearsNow(p) && (!p.heardAt.IsZero() || p.Counter > n.roster[n.cfg.Node].Counter) { // a peer that joined before us hears everybody already
+	// A peer that joined before us needs no time to start hearing the other members.
+	if !n.hearsNow(p) && (!p.heardAt.IsZero() || p.Counter > n.roster[n.cfg.Node].Counter) {
 		p.steadySince = now
 	}
 	p.heardAt = arrived
@@ -55,18 +56,18 @@ func (n *Node) sender(f *frame) *peer {
 	switch {
 	case f.cluster != n.cluster:
 		n.drop(DropCluster)
-	case f.writer == n.cfg.Writer: // our own, reflected
+	case f.writer == n.cfg.Writer: // one of our own frames, reflected back
 		n.drop(DropUnknown)
 	case !known || f.writer != e.Writer && f.counter > e.Counter:
 		n.contacted = n.contacted || len(n.roster) == 0
 		n.drop(DropUnknown)
-	case f.writer == e.Writer && e.State == Left && f.roster != nil: // it says again that it leaves
+	case f.writer == e.Writer && e.State == Left && f.roster != nil: // the sender is repeating its announcement that it has left
 	case f.writer == e.Writer && e.State != Joined:
 		n.drop(DropStale)
 		n.sendRemoval(e)
 	case f.writer != e.Writer:
 		n.drop(DropStale)
-	case p == nil || f.to != n.cfg.Writer: // it has our name, or the frame is for an earlier run of this node
+	case p == nil || f.to != n.cfg.Writer: // the sender has our name, or the frame is for an earlier run of this node
 	case n.Ignores(p.version):
 	case f.acks.newest > p.seq:
 		n.drop(DropReceipt)
@@ -76,7 +77,7 @@ func (n *Node) sender(f *frame) *peer {
 	return nil
 }
 
-// sendRemoval sends the roster to a node that does not know that it is no member any more, at most once a second.
+// sendRemoval sends the roster to a node that does not know yet that it was removed. It sends at most one such frame a second.
 func (n *Node) sendRemoval(e Entry) {
 	if n.phase == Joining || n.now.Sub(n.removalSent) < time.Second {
 		return
@@ -88,14 +89,14 @@ func (n *Node) sendRemoval(e Entry) {
 	n.send(p, d)
 }
 
-// updatePeer takes over what the newest frame of p says about p.
+// updatePeer copies the sender's state from f, the newest frame of p.
 func (n *Node) updatePeer(p *peer, f *frame) {
 	p.rosterHash, p.founders, p.syncing = f.rosterHash, f.founders, f.syncRequest != 0
 	if p.syncing && f.syncRequest != p.syncID {
 		p.syncID, p.syncSince = f.syncRequest, n.now
 		p.queueAll(n.now)
 	}
-	if p.rosterHash == n.rosterHash { // otherwise its indices mean other members
+	if p.rosterHash == n.rosterHash { // with a different roster, the bits would refer to other members
 		n.updateHears(p, f.hears)
 	}
 }
@@ -126,7 +127,7 @@ func (n *Node) receiveItems(p *peer, seq uint64, items []byte) {
 	case errors.Is(err, ErrNotYet):
 		p.received.remove(seq)
 		p.refusedItems = true
-		if n.phase == Synced { // p may never succeed, and others that have the items leave it to p to send them
+		if n.phase == Synced { // p may never succeed in resending, and other nodes that have the items rely on p to send them
 			n.auditSoon()
 		}
 	case p.syncRequest != 0:

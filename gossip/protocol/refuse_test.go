@@ -49,7 +49,7 @@ func TestBadFramesAreCountedAndHarmless(t *testing.T) {
 				t.Errorf("%s: %+v", reason, a.View().Members)
 			}
 		}
-		// These two are not wrong: an old frame, whose header is not read any more, and one that acknowledges frames of another writer.
+		// These two frames are valid: an old one, whose header is ignored, and one that acknowledges the frames of another writer.
 		clear(a.dropped)
 		a.receive(frame(func(*head) {}))
 		a.receive(frame(func(h *head) { h.to, h.acks = 5, acks{newest: 1 << 60, floor: 1 << 60} }))
@@ -78,7 +78,7 @@ func TestHeaderRefusedMeansFrameRefused(t *testing.T) {
 	})
 }
 
-// A stranger does not know the writer of any member, which is random. So nothing that it says about others counts, whatever name it uses.
+// An outsider cannot know a member's writer ID, which is random. So its frames cannot change the roster, whatever node name it uses.
 func TestStrangersFrameChangesNoRoster(t *testing.T) {
 	withCluster(t, 5, 3, func(t *testing.T, c *cluster, ns []*testNode) {
 		before := ns[0].roster["b"]

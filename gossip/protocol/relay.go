@@ -10,16 +10,16 @@ import (
 // Which peers a change is sent to: rule 1 (send) and rule 3 (relay) of the package comment.
 
 const (
-	maxRecent    = 1 << 20 // items in changes that are kept for rule 3
+	maxRecent    = 1 << 20 // limit on the items in Node.changes, which are kept for rule 3
 	missedRounds = 4       // rounds without a frame, after which a peer counts as not heard
 )
 
-// change is what changed here at one moment.
+// change is a set of items that changed in this node's state at the same time.
 type change struct {
 	at   time.Time
 	ids  []uint32
-	from *peer // that sent it; nil: it happened here, or an audit repaired it
-	sync bool  // it came with a full sync that we had asked for
+	from *peer // the peer that sent the change; nil for a local change or an audit repair
+	sync bool  // the change arrived as part of a full sync that we requested
 }
 
 // drain collects the changes that were made on this node.
@@ -35,8 +35,8 @@ func (n *Node) changed(ids []uint32, from *peer) {
 	}
 }
 
-// queueChanges is rule 1 for the changes since the last tick. After a node has stopped hearing another one it is also
-// rule 3, for what peers sent us in the last lease.
+// queueChanges queues the changes since the last tick for all peers (rule 1). If any node has stopped hearing another one, it also queues again the
+// changes that peers sent us during the last lease (rule 3).
 func (n *Node) queueChanges() {
 	linkLost := n.updateHeard()
 	first := n.relayed
@@ -45,7 +45,8 @@ func (n *Node) queueChanges() {
 	}
 	for _, p := range n.peers {
 		for _, from := range p.relaysFrom() {
-			if q := p.relayPending[from]; !n.reachUnknown(from, p) {
+			if !n.reachUnknown(from, p) {
+				q := p.relayPending[from]
 				delete(p.relayPending, from)
 				n.queueChange(p, change{at: q.since, ids: q.ids, from: from})
 			}
@@ -72,7 +73,7 @@ func (n *Node) queueChange(p *peer, c change) {
 	switch from := c.from; {
 	case from == p:
 		return
-	case from == nil || c.sync && p.syncID != 0: // nobody else sends it to p
+	case from == nil || c.sync && p.syncID != 0: // no other node will send this change to p
 	case n.reachUnknown(from, p):
 		if p.relayPending[from] == nil {
 			p.relayPending[from] = &queue{}
@@ -89,14 +90,14 @@ func (n *Node) queueChange(p *peer, c change) {
 	}
 }
 
-// reachUnknown reports whether we have yet to learn if from and p hear each other. If we do not hear from itself any more, it may have been cut off
-// before its change reached p. Then there is nothing to wait for.
+// reachUnknown reports whether we have yet to learn if the peers from and p hear each other. It returns false if we no longer hear the sender, from.
+// The sender may then have been cut off before its change reached p, and there is no information to wait for.
 func (n *Node) reachUnknown(from, p *peer) bool {
 	return n.hearsNow(from) && (from.hears == nil || p.hears == nil)
 }
 
-// limitQueues keeps the queues of p within their limits. Too many changes from other peers are dropped, as these most likely send them to p
-// themselves. If not, an audit repairs it.
+// limitQueues keeps the queues of p within maxQueued. If too many relayed changes are pending, they are dropped, because their senders most likely
+// deliver them to p directly. If they do not, an audit repairs the difference.
 func (n *Node) limitQueues(p *peer) {
 	pending := 0
 	for _, q := range p.relayPending {
@@ -120,7 +121,7 @@ func (n *Node) updateHeard() bool {
 			n.hears.set(p.index)
 			n.noteHeard(p)
 		} else if p.hears != nil {
-			p.hears, n.linkLost = nil, true // it is not known any more which members it hears
+			p.hears, n.linkLost = nil, true // we no longer know which members p hears
 		}
 	}
 	linkLost := n.linkLost
@@ -133,7 +134,7 @@ func (n *Node) hearsNow(p *peer) bool {
 	return n.now.Sub(p.heardAt) <= min(missedRounds*n.heartbeatEvery(p)+p.rtt+n.cfg.RoundRegion, n.cfg.Lease/2)
 }
 
-// updateHears notes which members p hears. After a silence, p itself needs a while to hear all of them again.
+// updateHears records which members p hears. It ignores the report for half a lease after a silence, because p needs time to hear all members again.
 func (n *Node) updateHears(p *peer, members bitset) {
 	if n.now.Sub(p.steadySince) < n.cfg.Lease/2 {
 		return
@@ -155,8 +156,8 @@ func (n *Node) updateHears(p *peer, members bitset) {
 	p.hears = hears
 }
 
-// unpack merges items into the state, and returns those that it changed. After ErrNotYet they are to be sent again. After any
-// other error they count as received, as the same ones would only be refused again.
+// unpack merges items into the state, and returns the IDs of those that changed. After ErrNotYet, the peer must resend the items. After any other
+// error they count as received, because they would only be rejected again.
 func (n *Node) unpack(items []byte) (changed []uint32, err error) {
 	if len(items) == 0 {
 		return nil, nil

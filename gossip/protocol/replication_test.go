@@ -194,8 +194,8 @@ func TestLargeItemsDelayNoOthers(t *testing.T) {
 	})
 }
 
-// An acknowledged stream does not prove that the peer heard us lately, as it may have taken long. The packets before it do, even if a stream is always
-// the newest frame.
+// An acknowledged stream does not prove that the peer heard us recently, because it may have been in transit for long. The packets before it must
+// still advance ProvenAt, even if the newest frame is always a stream.
 func TestStreamsHideNoProof(t *testing.T) {
 	withCluster(t, 14, 2, func(t *testing.T, c *cluster, ns []*testNode) {
 		for step := range uint64(100) {

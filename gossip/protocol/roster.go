@@ -13,16 +13,16 @@ import (
 //
 //	node, region, address (length and bytes) · writer (8) · counter · state (1)
 const (
-	maxRemoved = 256 // entries that have left or were forgotten: with more, those with the lowest counters are dropped
+	maxRemoved = 256 // most Left or Forgotten entries; beyond that, those with the lowest counters are dropped
 
 	// MaxRoster is how many entries a roster has at most.
 	MaxRoster = 1024
-	// MaxRosterBytes is more than a roster takes on the wire.
+	// MaxRosterBytes is an upper bound on the size of an encoded roster.
 	MaxRosterBytes = 256 << 10
 
-	// maxCounterJump is how far a counter may be above all known ones. Each start, leave and forget raises it by one, so a
-	// cluster needs a century for that many. Without this limit a single entry could use up the highest
-	// counter, and nothing newer could ever be said about its node.
+	// maxCounterJump is how far a counter may be above all known counters. Each start, leave and forget raises the counter by one, so a cluster needs
+	// a century to get that far. Without this limit, a single entry could take the highest possible counter, and no later entry for its node could
+	// ever win.
 	maxCounterJump = 1 << 32
 )
 
@@ -42,7 +42,7 @@ func (s MemberState) String() string { return [...]string{"joined", "left", "for
 type Entry struct {
 	Node    string      `json:"node"`
 	Region  string      `json:"region"`
-	Addr    string      `json:"addr"` // IP:port at which peers reach it
+	Addr    string      `json:"addr"` // IP:port at which peers reach the node
 	Writer  uint64      `json:"writer,string"`
 	Counter uint64      `json:"counter"`
 	State   MemberState `json:"state"`
@@ -56,8 +56,9 @@ func (e Entry) compare(o Entry) int {
 // Valid reports whether a roster accepts e.
 func (e Entry) Valid() bool {
 	_, err := netip.ParseAddrPort(e.Addr)
-	return err == nil && e.Node != "" && len(e.Node) <= MaxName && len(e.Region) <= MaxName &&
-		len(e.Addr) <= maxAddr && e.Writer != 0 && e.Counter != 0 && e.State <= Forgotten
+	complete := e.Node != "" && e.Writer != 0 && e.Counter != 0
+	fits := len(e.Node) <= MaxName && len(e.Region) <= MaxName && len(e.Addr) <= maxAddr
+	return err == nil && complete && fits && e.State <= Forgotten
 }
 
 // roster is the list of members as a CRDT: merging keeps the winning entry of each node.
@@ -80,7 +81,8 @@ func (r roster) merge(es []Entry) (changed bool, dropped int) {
 	return changed, dropped + r.trim()
 }
 
-// trim drops removed nodes beyond the limit, the lowest counters first: the same ones on every node.
+// trim drops the removed nodes in excess of maxRemoved, and returns their number. It drops the lowest counters first, so every node drops the same
+// entries.
 func (r roster) trim() int {
 	removed := slices.DeleteFunc(r.sorted(), func(e Entry) bool { return e.State == Joined })
 	slices.SortStableFunc(removed, func(a, b Entry) int { return cmp.Compare(a.Counter, b.Counter) })
@@ -91,7 +93,7 @@ func (r roster) trim() int {
 	return excess
 }
 
-// top is the highest counter.
+// top returns the highest counter in the roster.
 func (r roster) top() (c uint64) {
 	for _, e := range r {
 		c = max(c, e.Counter)
@@ -99,7 +101,7 @@ func (r roster) top() (c uint64) {
 	return c
 }
 
-// next is a counter above all others, unless the highest possible one is taken.
+// next returns a counter above all others, or the highest possible counter if that is already in use.
 func (r roster) next() uint64 {
 	top := r.top()
 	return max(top, top+1)

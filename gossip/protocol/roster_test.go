@@ -78,7 +78,8 @@ func TestAcksListWhatArrived(t *testing.T) {
 				came[seq] = false
 			}
 			for s := uint64(0); s <= newest+1; s++ {
-				if r.has(s) && !came[s] || !r.has(s) && came[s] && s+maxMissing > newest && s >= r.floor {
+				mustList := came[s] && s+maxMissing > newest && s >= r.floor
+				if r.has(s) && !came[s] || !r.has(s) && mustList {
 					t.Fatalf("frame %d came: %v, and %+v", s, came[s], r)
 				}
 			}

@@ -2,7 +2,7 @@ package protocol
 
 import "encoding/binary"
 
-// Bodies of the sections. That of the roster is described at Entry. Items run to the end of the body.
+// The bodies of a frame's sections are encoded as follows. The roster section is described in roster.go. Items run to the end of the body.
 //
 //	sync request, sync done   id (8)
 //	items                     items
@@ -13,7 +13,7 @@ import "encoding/binary"
 const (
 	auditRanges = 1024 // ranges that the items are divided into
 	auditRepair = 64   // ranges that one audit repairs at most
-	maxPoint    = 4096 // bytes of State.AuditPoint
+	maxPoint    = 4096 // maximum size of State.AuditPoint, in bytes
 )
 
 // auditMessage is the body of audit sums (with sums) or of an audit diff (with ranges and items).

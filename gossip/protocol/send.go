@@ -11,7 +11,7 @@ const (
 	// packetsPerTick limits what one peer gets in one tick to some 1 MB/s at the default round, as more would
 	// overflow its socket's receive buffer. A larger backlog goes by stream.
 	packetsPerTick = 50
-	maxStreams     = 8    // to one peer, not acknowledged yet; half of them with items
+	maxStreams     = 8    // most unacknowledged streams to one peer; the backlog may use half of them
 	scanBatch      = 4096 // items that State.Scan returns at a time
 )
 
@@ -23,7 +23,7 @@ type draft struct {
 
 func (d *draft) section(k kind, body []byte) { d.b = appendSection(d.b, k, body) }
 
-// room is how long the body of one more section of a packet may be.
+// room returns the largest section body, in bytes, that still fits into the packet.
 func (d *draft) room() int { return maxPacket - crcSize - sectionMax - len(d.b) }
 
 // newFrame starts a frame to p with room for size bytes.
@@ -54,7 +54,7 @@ func (n *Node) send(p *peer, d *draft) {
 	n.out.Messages = append(n.out.Messages, Message{To: p.Entry, Seq: d.seq, Stream: d.stream, Items: len(d.ids), Frame: appendChecksum(d.b)})
 }
 
-// sendRound sends p what is queued for it: always one frame, for the acknowledgements in it, and more while there is more.
+// sendRound sends p its queued items. It always sends one frame, to carry the acknowledgements, and up to packetsPerTick if there are more items.
 func (n *Node) sendRound(p *peer) {
 	if !p.more || !n.now.Before(p.next) {
 		p.next = p.next.Add(p.interval)
@@ -81,7 +81,8 @@ func (n *Node) sendRound(p *peer) {
 	}
 }
 
-// addSyncRequest belongs into every packet of a round: p takes a frame without the request for its end, and would never say that it is served.
+// addSyncRequest adds our pending sync request, if any. Every packet of a round must carry it: p treats a frame without the request as the end of the
+// sync, and would then never report the sync as done.
 func (d *draft) addSyncRequest(p *peer) {
 	if p.syncRequest != 0 {
 		d.section(kindSyncRequest, binary.BigEndian.AppendUint64(nil, p.syncRequest))
@@ -93,7 +94,7 @@ func (n *Node) silent(p *peer) bool { return n.now.Sub(p.heardAt) > n.cfg.Lease 
 
 func (n *Node) takesItems(p *peer) bool { return !n.silent(p) && !n.now.Before(p.pausedUntil) }
 
-// addRoster adds the roster if p has shown another one, or none yet.
+// addRoster sends our roster to p, in d or by stream, unless p has reported the same roster hash.
 func (n *Node) addRoster(p *peer, d *draft) {
 	switch {
 	case p.rosterHash == n.rosterHash:
@@ -120,7 +121,7 @@ func (n *Node) addItems(p *peer, d *draft) (more bool) {
 				d.section(kindItems, items)
 				d.take(q, count)
 			case len(d.ids) > 0:
-				return true // the next packet may have room for it
+				return true // the item may fit into the next packet
 			default:
 				ids, since := q.take(count)
 				p.large.add(ids, since)
@@ -130,7 +131,7 @@ func (n *Node) addItems(p *peer, d *draft) (more bool) {
 	return false
 }
 
-// sendBacklog sends by stream what is too much, or too large, for packets.
+// sendBacklog sends by stream the items that are too many or too large for packets.
 func (n *Node) sendBacklog(p *peer) {
 	if !n.takesItems(p) {
 		return
@@ -140,7 +141,7 @@ func (n *Node) sendBacklog(p *peer) {
 			q.compact()
 			items, count := n.pack(p, q.ids, maxChunk)
 			if !n.sendStream(p, kindItems, items, q, count) {
-				q.take(count) // no frame is large enough
+				q.take(count) // drop the items, which are too large for any frame
 			}
 		}
 	}
@@ -167,7 +168,8 @@ func (n *Node) sendStream(p *peer, k kind, body []byte, q *queue, count int) boo
 	return true
 }
 
-// StreamEnded tells what became of a message that went by stream. If it was written, its acknowledgement is awaited from now on.
+// StreamEnded reports the result of sending m by stream. If m was written, the wait for its acknowledgement starts now. Otherwise its items are queued
+// again.
 func (n *Node) StreamEnded(now time.Time, m Message, written bool) {
 	n.now = now
 	p := n.byName[m.To.Node]
@@ -201,8 +203,8 @@ func (n *Node) needsStream(p *peer, q *queue) bool {
 	return float64(len(q.ids))*n.itemSize > float64(64<<10*max(1, p.interval/n.cfg.RoundRegion))
 }
 
-// pack packs the first count of ids for p, as many as fit into room bytes. If the first item alone is larger, so is the result, which is
-// valid until the next call.
+// pack packs as many leading items of ids as fit into room bytes, and returns them with the number of IDs covered. If the first item alone exceeds
+// room, so does the result. The result is valid until the next call.
 func (n *Node) pack(p *peer, ids []uint32, room int) (items []byte, count int) {
 	if len(ids) == 0 {
 		return nil, 0
@@ -216,12 +218,13 @@ func (n *Node) pack(p *peer, ids []uint32, room int) (items []byte, count int) {
 	return n.packed, count
 }
 
-// awaitsVersion reports whether a sync leaves out items only because p's announcement may still be on its way. The first release makes none.
+// awaitsVersion reports whether p's sync should stay open because p's version announcement may still arrive, and would make more kinds of items
+// eligible. The wait is limited, because the first release announces no version.
 func (n *Node) awaitsVersion(p *peer) bool {
 	return p.version == 0 && n.now.Sub(p.syncSince) < versionPatience && n.cfg.State.Beyond(0)
 }
 
-// updateVersion follows the version that p announces. Items that it did not get before, as it seemed not to know their kind, are sent now.
+// updateVersion records a higher version announced by p. If items were withheld because p seemed too old for their kind, all items are queued again.
 func (n *Node) updateVersion(p *peer) {
 	if v := n.cfg.Announced(p.Entry); v > p.version {
 		if n.cfg.State.Beyond(p.version) {

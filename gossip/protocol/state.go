@@ -8,7 +8,7 @@ var ErrNotYet = errors.New("gossip: not ready yet")
 // State is the replicated state as the protocol sees it: numbered items, and bytes that only the state understands. It may be used by
 // other goroutines meanwhile, but must not call the node that calls it. The number of an item is valid on this node only.
 type State interface {
-	// Drain appends the ids of items that this node itself has changed since the last Drain, each once.
+	// Drain appends the IDs of the items that this node itself has changed since the last Drain, without duplicates.
 	Drain(ids []uint32) []uint32
 	// Pack appends the leading items of ids, at most max bytes, and returns how many ids it covered. That is at least one,
 	// even if its item alone exceeds max. An item that no longer exists, or of a kind that a node of this Version does not
@@ -17,14 +17,14 @@ type State interface {
 	// Beyond reports whether there are kinds of items that a node of this Version does not know.
 	Beyond(version int) bool
 	// Unpack merges packed items. It appends the ids of those that changed this node's state.
-	// An error refuses the items for good, unless it wraps ErrNotYet.
+	// An error rejects the items permanently, unless it wraps ErrNotYet.
 	Unpack(items []byte, ids []uint32) (changed []uint32, err error)
 	// Header appends what every frame to peer must carry: at most MaxHeader bytes.
 	Header(dst []byte, peer string) []byte
-	// Heard takes the header of a frame from node before its items are unpacked. An error
-	// refuses the whole frame. Headers older than the newest one are skipped.
+	// Heard receives the header of a frame from node, before the frame's items are unpacked. An error rejects the whole frame. Heard is not called for
+	// frames that arrive after a newer one.
 	Heard(node string, header []byte) error
-	// Scan appends up to max ids of all items from cursor on, which begins at 0. When next is 0, these were the last ones.
+	// Scan iterates over all items. It appends up to max IDs starting at cursor, which is 0 at first, and returns the next cursor, or 0 at the end.
 	Scan(cursor uint64, ids []uint32, max int) (out []uint32, next uint64)
 	// AuditPoint appends the moment for which two nodes compare checksums. Audit computes one for each range of keys,
 	// and AuditRange appends the ids of the items in range i of n. Both leave out kinds of items that a node of this

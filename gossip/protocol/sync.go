@@ -6,34 +6,34 @@ import (
 	"time"
 )
 
-// Rule 4 of the package comment: after its start a node asks one peer for everything, in every frame to it. That peer queues all its items,
-// and says when they were all acknowledged.
+// This file implements rule 4 of the package comment. After its start, a node requests a full sync from one peer, and repeats the request in every
+// frame to that peer. The peer queues all its items, and reports the sync as done when they have all been acknowledged.
 //
-// If the peer fails before that, this node may be the only one left with some of the items. An early audit finds them. It also finds what
-// a member on the other side of a partition delivered to that peer before it knew of this node.
+// If the peer fails before that, this node may be the only one left with some of the items. An early audit finds them. It also finds changes that a
+// member on the other side of a partition delivered to the peer before that member knew of this node.
 const (
-	syncPeerTimeout = 5 * time.Second  // without items, after which another peer is asked
-	syncTimeout     = 15 * time.Second // after which the node goes on without the first sync
-	syncAlone       = 10 * time.Second // the same, if no peer is heard
-	versionPatience = 2 * time.Second  // during which a peer that has not announced a version is not told that its sync is done
-	syncPreferred   = 3 * time.Second  // during which only a peer is asked that has the cluster's state
+	syncPeerTimeout = 5 * time.Second  // another peer is asked if no items arrive for this long
+	syncTimeout     = 15 * time.Second // the node continues without its initial sync after this long
+	syncAlone       = 10 * time.Second // replaces syncTimeout if no peer is reachable
+	versionPatience = 2 * time.Second  // how long the end of a peer's sync is delayed while it has not announced a version
+	syncPreferred   = 3 * time.Second  // for this long after joining, only peers that have the cluster's state are asked
 )
 
-// syncState is where the sync of this node stands.
+// syncState is the progress of this node's own full sync.
 type syncState struct {
 	started  time.Time
 	needed   bool
 	rejoined bool      // this non-voter was removed, and other non-voters may have missed the same changes
-	peer     *peer     // that is asked; nil: none yet
-	itemsAt  time.Time // when it last sent items
-	founders founders  // the clusters whose state this node has; 0: only its own changes so far
-	offered  founders  // those of the peer when it was asked
+	peer     *peer     // the peer that is being asked, or nil
+	itemsAt  time.Time // when that peer last sent items
+	founders founders  // the clusters whose state this node has; 0 if it has only its own changes
+	offered  founders  // the peer's founders at the time of the request
 
-	askedAt map[string]time.Time // by node
+	askedAt map[string]time.Time // when each node was last asked, by name
 }
 
-// founders is a Bloom filter of the nodes that founded a cluster, with three bits for each. Usually there is one, but clusters that did not
-// know each other may meet. A node that lacks a bit of a peer asks it for everything.
+// founders is a Bloom filter of the nodes that founded a cluster, with three bits for each. Usually there is one founder, but clusters that formed
+// separately may merge. A node that lacks one of a peer's bits requests a full sync from that peer.
 type founders uint64
 
 func founderOf(writer uint64) founders {
@@ -43,7 +43,8 @@ func founderOf(writer uint64) founders {
 // hasMore reports whether p has the state of a cluster that this node lacks, or may have changes that it missed.
 func (n *Node) hasMore(p *peer) bool { return p.syncDue || p.founders&^n.sync.founders != 0 }
 
-// noteHeard brings the next audit forward if p was out of reach during this node's sync, and for longer than it takes to meet a peer.
+// noteHeard is called while p is reachable. It schedules an early audit if p was unreachable when this node's sync ended, unless p was only slow to be
+// discovered, that is, within half a lease of joining.
 func (n *Node) noteHeard(p *peer) {
 	if p.missedSync && n.now.Sub(n.sync.started) > n.cfg.Lease/2 {
 		n.auditSoon()
@@ -83,7 +84,7 @@ func (n *Node) tickSync() {
 	if n.phase == Synced && !s.needed {
 		s.needed = n.bestSyncPeer(false) != nil
 		if !s.needed && s.founders == 0 && !slices.ContainsFunc(n.peers, n.silent) {
-			// Nobody has more, so what all members have together is the cluster's state.
+			// No member has founders yet, so their combined state becomes the cluster's. The lowest writer ID counts as the founder.
 			first := n.cfg.Writer
 			for _, p := range n.peers {
 				first = min(first, p.Writer)
@@ -99,7 +100,8 @@ func (n *Node) tickSync() {
 	}
 }
 
-// bestSyncPeer prefers a peer with state that this node lacks, then the one that was not asked for longest, then one of our region.
+// bestSyncPeer returns the peer to request a full sync from, or nil. It prefers a peer with state that this node lacks, then the least recently asked
+// one, then one in our region. Unless any is true, it considers only peers with state that this node lacks.
 func (n *Node) bestSyncPeer(any bool) (best *peer) {
 	better := func(p, q *peer) bool {
 		if n.hasMore(p) != n.hasMore(q) {
@@ -111,7 +113,9 @@ func (n *Node) bestSyncPeer(any bool) (best *peer) {
 		return p.Region == n.cfg.Region && q.Region != n.cfg.Region
 	}
 	for _, p := range n.peers {
-		if !n.silent(p) && (!n.sync.rejoined || p.mayVote()) && (any || n.hasMore(p)) && (best == nil || better(p, best)) {
+		eligible := !n.silent(p) && (!n.sync.rejoined || p.mayVote())
+		useful := any || n.hasMore(p)
+		if eligible && useful && (best == nil || better(p, best)) {
 			best = p
 		}
 	}
@@ -130,10 +134,10 @@ func (n *Node) requestSync(p *peer) {
 	}
 	s.peer, s.offered, s.itemsAt = p, p.founders, n.now
 	p.syncRequest = uint64(n.now.UnixNano()) | 1
-	p.next = n.now // at the next tick
+	p.next = n.now // send the request at the next tick
 }
 
-// syncDone is called when p says that we have received everything that we asked for by this id.
+// syncDone handles p's report that it has delivered all items for the sync request with this ID.
 func (n *Node) syncDone(p *peer, id uint64) {
 	if id != p.syncRequest {
 		return

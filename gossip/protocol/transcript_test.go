@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// TestTranscripts runs the files in testdata. Lines that begin with ">" say what to do. Below them stands what the nodes then sent each other:
-// frames with acknowledgements only are left out. To write the files anew, run the test with -update, and read what changed.
+// TestTranscripts runs the scripts in testdata. Lines that begin with ">" are commands. Each is followed by the frames that the nodes then sent,
+// except those that only carry acknowledgements. To regenerate the files, run the test with -update and review the diff.
 //
 //	start a b                a set k1=7            a knows               wait 1s          a sees b
 //	a forget b               a leaves              a crashes             a restarts [with its roster]
@@ -48,7 +48,7 @@ func TestTranscripts(t *testing.T) {
 // maxRepeats is how often a transcript shows the same message in the time of one command.
 const maxRepeats = 10
 
-// play returns the transcript with what the nodes say now.
+// play runs the commands in script, and returns the resulting transcript.
 func play(t *testing.T, script string) string {
 	c := newCluster(t, 1)
 	var out strings.Builder
@@ -105,7 +105,7 @@ func (c *cluster) do(words []string) bool {
 			}
 		}
 		if len(words) > 2 {
-			c.lines = nil // sync.txt shows a start
+			c.lines = nil // omit the startup frames, which sync.txt covers
 		}
 	case words[0] == "wait":
 		d, err := time.ParseDuration(words[1])

@@ -2,28 +2,28 @@ package protocol
 
 import "time"
 
-// Phase is how far a node has come.
+// Phase is a node's stage in joining the cluster.
 type Phase uint8
 
 const (
 	Joining Phase = iota // not in the roster yet
-	Syncing              // in the roster, fetching what the others have
+	Syncing              // in the roster, and fetching state from other members
 	Synced               // first sync done or given up: see View.PhaseNote
 )
 
 func (p Phase) String() string { return [...]string{"joining", "syncing", "synced"}[p] }
 
-// View is the cluster as one node sees it at one moment. It is never changed.
+// View is an immutable snapshot of the cluster as one node sees it.
 type View struct {
 	At        time.Time
 	Self      string
-	Members   []Member // joined, sorted by node name; this node, too, once it is in the roster
+	Members   []Member // the Joined entries, sorted by node name; includes this node once it is in the roster
 	Known     []Member // all entries of the roster, also of nodes that left or were forgotten
 	Roster    uint64   // hash of the joined entries (names, counters, writers): equal on nodes that agree
 	Phase     Phase
 	Resumes   uint64 // the writer of this node's previous run, if that was still a member when this one joined; otherwise 0
 	Founded   bool   // this node founded the cluster, alone
-	Contacted bool   // members sent frames before this node knew any: so there is a cluster
+	Contacted bool   // frames arrived before this node knew any member, which proves that a cluster exists
 	Rejoins   int    // how often this run has joined again after an eviction. Package gossip adds the earlier runs
 	PhaseNote string // why the phase is what it is, for humans
 }
@@ -34,13 +34,13 @@ type Member struct {
 	Writer             uint64
 	Counter            uint64
 	State              MemberState
-	ProvenAt           time.Time     // the member has received a frame that this node sent at that time; zero: none; for this node: View.At
+	ProvenAt           time.Time     // send time of this node's newest frame that the member has acknowledged, or zero; View.At for this node itself
 	HeardAt            time.Time     // when the last frame of this writer arrived; zero: none
-	Lag                time.Duration // age of the oldest change that it has not acknowledged
+	Lag                time.Duration // age of the oldest change that the member has not acknowledged
 	RTT                time.Duration // smoothed; 0: unknown
-	Skew               time.Duration // its wall clock minus that of this node, corrected by half the RTT
-	Version            int           // that it announces; 0 also if it was never seen. Package gossip remembers it while the member is down
-	NonVoter           bool          // this run of it never votes
+	Skew               time.Duration // the member's wall clock minus this node's, corrected by half the RTT
+	Version            int           // the announced Version, or 0 if none is known; package gossip remembers it while the member is down
+	NonVoter           bool          // this run of the member never votes
 }
 
 // View returns what this node knows as of its last call.
