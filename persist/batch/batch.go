@@ -1,4 +1,4 @@
-// Package batch helps a store to make one call for many keys.
+// Package batch splits a store operation on many keys into batches, and combines their results.
 package batch
 
 import (
@@ -29,8 +29,8 @@ func Split[T any](items []T, size func(T) int, count, limit int) [][]T {
 // Call calls do for each batch, and returns the error that persist.Store promises for the call as a whole. do returns the keys that
 // failed, or the error of the whole batch. failed has the keys that failed before, and may be nil.
 //
-// If a batch is Rejected, a single key may be the reason: so the batch is halved, and halved again, up to splits times in all. After any
-// other error of a batch, the later ones are not tried.
+// If a batch is Rejected, a single key may be the cause, so Call halves the batch and tries each half, up to splits times in total. After any other
+// error for a whole batch, the remaining batches are not tried.
 func Call(batches [][]persist.Entry, failed map[string]*persist.Error, splits int, do func([]persist.Entry) (map[string]*persist.Error, error)) error {
 	if failed == nil {
 		failed = map[string]*persist.Error{}
@@ -87,5 +87,5 @@ func Call(batches [][]persist.Entry, failed map[string]*persist.Error, splits in
 
 type stop struct{ error }
 
-// Stop makes an error that ends Call, which returns err as it is. It is for errors of the function that was passed to Store.Get.
+// Stop wraps err so that Call stops and returns err unchanged. Use it for errors from the callback that was passed to Store.Get.
 func Stop(err error) error { return &stop{err} }

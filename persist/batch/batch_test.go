@@ -9,7 +9,7 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// Batches hold everything once, in order, and neither too many items nor too many bytes.
+// The batches contain every item once and in order, and respect the limits on items and bytes.
 func TestSplit(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for range 1000 {

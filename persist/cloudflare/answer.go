@@ -14,11 +14,11 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// answer is what the body of every answer looks like.
+// answer is the JSON envelope of every API response.
 type answer struct {
 	Success *bool           `json:"success"`
 	Result  any             `json:"result"`
-	Errors  json.RawMessage `json:"errors"` // decoded apart: other servers may have another form of it
+	Errors  json.RawMessage `json:"errors"` // decoded separately, because other servers may use another form
 	Info    json.RawMessage `json:"result_info"`
 }
 
@@ -33,24 +33,24 @@ var (
 const (
 	codeNoKey      = 10009
 	codeKeyRate    = 10022 // more than one write a second to one key
-	codeDailyQuota = 10048 // of the free plan, until midnight UTC
+	codeDailyQuota = 10048 // the free plan's daily quota is exhausted until midnight UTC
 
-	defaultRetryAfter = time.Minute // where a 429 does not say
-	maxRetryAfter     = time.Hour   // a longer one is not believed
+	defaultRetryAfter = time.Minute // used if a 429 response has no Retry-After
+	maxRetryAfter     = time.Hour   // longer Retry-After values are capped to this
 	keyPause          = time.Second
 
 	checkToken = "check the API token in the variable named by token_env (CF_API_TOKEN); it needs the permission Account › Workers KV Storage › Edit on this account"
 	checkIDs   = "check account_id, namespace_id and base_url"
 )
 
-// read decodes the answer to a request. short: the failure may be over soon.
+// read decodes the response to a request. short reports whether a failure is probably transient.
 func (s *Store) read(r request, res *http.Response, body []byte) (cursor string, _ *persist.Error, short bool) {
 	a, tooLarge := answer{Result: r.result}, len(body) > maxAnswerBytes
 	err := error(nil)
 	if !tooLarge {
 		err = json.Unmarshal(body, &a)
 	}
-	var other *json.UnmarshalTypeError // the rest of the answer was decoded all the same
+	var other *json.UnmarshalTypeError // after this error, the rest of the response has still been decoded
 	ofAPI := a.Success != nil && (err == nil || errors.As(err, &other))
 	switch {
 	case res.StatusCode >= 300 || !ofAPI || !*a.Success:
@@ -64,7 +64,7 @@ func (s *Store) read(r request, res *http.Response, body []byte) (cursor string,
 	return a.cursor(), nil, false
 }
 
-// failure says what an error means:
+// failure classifies an error response by its HTTP status and Cloudflare's error codes. short reports whether the failure is probably transient.
 //
 //	10048                      Throttled until midnight UTC
 //	429 + 10022                Throttled for a second
@@ -126,7 +126,7 @@ func (s *Store) failure(op string, res *http.Response, a *answer, ofAPI, tooLarg
 	return e, short
 }
 
-// failures returns the codes of an answer's errors, and the first message, without control characters and not too long.
+// failures returns the error codes in a response, and the first error message, truncated and without control characters.
 func (a *answer) failures() (codes []int, message string) {
 	var list []struct {
 		Code    json.Number `json:"code"`
@@ -161,7 +161,7 @@ func printable(text string, limit int) string {
 	return text
 }
 
-// cursor returns where a listing continues. Cloudflare's documents name two places for it.
+// cursor returns the cursor for the next page of a listing. Cloudflare's documentation names two different fields for it.
 func (a *answer) cursor() string {
 	var info struct {
 		Cursor  string `json:"cursor"`
@@ -169,14 +169,15 @@ func (a *answer) cursor() string {
 			After string `json:"after"`
 		} `json:"cursors"`
 	}
-	_ = json.Unmarshal(a.Info, &info) // without it there is no cursor
+	_ = json.Unmarshal(a.Info, &info) // if result_info is missing or malformed, there is no cursor
 	if info.Cursor == "" {
 		return info.Cursors.After
 	}
 	return info.Cursor
 }
 
-// parseRetryAfter reads the header, which has seconds or a date. named: there is one.
+// parseRetryAfter parses a Retry-After header, which holds seconds or a date. If it is missing or invalid, named is false and wait is
+// defaultRetryAfter.
 func parseRetryAfter(header string, now time.Time) (wait time.Duration, named bool) {
 	header = strings.TrimSpace(header)
 	if seconds, err := strconv.ParseFloat(header, 64); err == nil && seconds >= 0 {

@@ -18,26 +18,26 @@ import (
 const (
 	callsPerSecond = 3
 	callBurst      = 200
-	// A node that starts without a file may believe for a while that it is the only one.
+	// A node that starts without a budget file may wrongly believe that it is the only member, so at first it earns calls at a lower rate.
 	freshPerSecond = 1
 	freshFor       = 30 * time.Second
-	membersEvery   = 100 * time.Millisecond // how often a call that waits asks for the number of members
-	saveWait       = 250 * time.Millisecond // how long a call waits for the disk
+	membersEvery   = 100 * time.Millisecond // how often a waiting call rechecks the number of members
+	saveWait       = 250 * time.Millisecond // how long a call waits for the budget file to be written
 )
 
-// budget is one node's share of the calls.
+// budget is one node's share of the account's API calls.
 //
-// A restart does not give a node more calls. A process begins with what the one before it had left, or with none if it does not know.
-// It makes no call before it knows how many nodes share the account. So a node that starts over and over has waited for each of its
-// calls. (A few calls for each start would be too many: 20 every two seconds are three times the budget.)
+// A restart does not give a node more calls. A process starts with the calls that its predecessor had left, or with none if that is unknown, and makes
+// no call before it knows how many nodes share the account. So even a node in a crash loop has earned each of its calls. Granting a few calls at each
+// start would be too generous: 20 calls every two seconds are three times the budget.
 type budget struct {
-	members func() int    // 0: not known yet
-	file    string        // see saved; "": none
-	writing chan struct{} // holds a value during a write of the file, so that the newest write stays
+	members func() int    // returns the number of members, or 0 if it is not known yet
+	file    string        // path of the budget file (see saved), or "" for none
+	writing chan struct{} // semaphore that serializes writes of the file, so that the newest write wins
 
-	fresh time.Time // until then the budget rises by freshPerSecond at most
-	left  float64   // by an earlier process
-	since time.Time // the budget rises from then on
+	fresh time.Time // until this time, the budget grows by at most freshPerSecond
+	left  float64   // calls that the previous process had left
+	since time.Time // time from which the budget grows
 
 	mu      sync.Mutex // guards the limiter's existence, limit and burst
 	limiter *rate.Limiter
@@ -47,8 +47,8 @@ type budget struct {
 //
 //	{"calls_left":12.5,"at_ms":1795341600000,"stopped":true}
 //
-// A node that was stopped is no member any more. The others have its share, so its budget does not rise while it is away. The file is
-// written before each call. It is not synced: by the time a machine is up again, the node has waited long enough.
+// A node that was stopped is no longer a member. The other nodes take over its share, so its budget does not grow while it is away. The file is
+// written before each call. It is not synced, because a reboot takes long enough to earn back the unrecorded calls.
 type saved struct {
 	Left    float64 `json:"calls_left"`
 	AtMS    int64   `json:"at_ms"` // Unix time
@@ -66,18 +66,21 @@ func newBudget(members func() int, file string) *budget {
 	}
 	raw, err := datafile.Read(file, 1<<10)
 	var s saved
-	if err != nil || json.Unmarshal(raw, &s) != nil || s.AtMS <= 0 || s.Left < 0 || s.Left > callBurst {
+	if err != nil || json.Unmarshal(raw, &s) != nil {
+		return b
+	}
+	if s.AtMS <= 0 || s.Left < 0 || s.Left > callBurst {
 		return b
 	}
 	b.left, b.fresh = s.Left, time.Time{}
-	if at := time.UnixMilli(s.AtMS); !s.Stopped && at.Before(now) { // otherwise the clock was set back
+	if at := time.UnixMilli(s.AtMS); !s.Stopped && at.Before(now) { // ignore a time in the future, which means that the clock was set back
 		b.since = at
 	}
 	return b
 }
 
-// save writes the file. Where that fails, the snapshots beside it cannot be written either, which is logged. A disk that hangs must not stop
-// the snapshots to KV as well, so save gives up after saveWait.
+// save writes the budget file. It ignores errors, because the snapshots in the same directory then fail too, and that is logged. A hung disk must not
+// also block the snapshots to KV, so save stops waiting after saveWait.
 func (b *budget) save(stopped bool) {
 	b.mu.Lock()
 	limiter := b.limiter
@@ -105,7 +108,7 @@ func (b *budget) save(stopped bool) {
 	}
 }
 
-// wait waits until a call may be made. If that is after the deadline of ctx, it returns at once, and says when to come again.
+// wait blocks until a call may be made. If that would be after the deadline of ctx, it immediately returns an error and the time at which to retry.
 func (b *budget) wait(ctx context.Context) (until time.Time, err error) {
 	for {
 		if err := ctx.Err(); err != nil {
@@ -127,9 +130,9 @@ func (b *budget) wait(ctx context.Context) (until time.Time, err error) {
 	}
 }
 
-// take takes one call, or returns how long to wait for it.
+// take consumes one call from the budget and returns 0, or returns how long to wait for one.
 func (b *budget) take(now time.Time) (wait time.Duration) {
-	n := b.members() // not under the lock, as it is the caller's function
+	n := b.members() // called outside the lock, because it is a callback
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if n > 0 {
@@ -145,8 +148,8 @@ func (b *budget) take(now time.Time) (wait time.Duration) {
 	return time.Duration(math.Ceil(missing * float64(time.Second)))
 }
 
-// share adapts the limiter to the number of members, or makes it. A new limiter is full: so all of it is taken, at the time from which on
-// b.left would have come back.
+// share adjusts the limiter to n members, and creates it on first use. A new rate.Limiter starts full, so share drains it at a time in the past,
+// chosen so that it has refilled to b.left by b.since.
 func (b *budget) share(n int, now time.Time) {
 	limit, burst := rate.Limit(callsPerSecond)/rate.Limit(n), max(1, callBurst/n)
 	if now.Before(b.fresh) {

@@ -18,7 +18,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// greedy calls as fast as it is let, until ctx ends.
+// greedy makes calls as fast as the budget allows, until ctx ends.
 func greedy(t *testing.T, ctx context.Context, c *Store) {
 	for ctx.Err() == nil {
 		if err := c.Put(ctx, values(1, 10)); err != nil && strings.Contains(err.Error(), "code 971") {
@@ -30,18 +30,11 @@ func greedy(t *testing.T, ctx context.Context, c *Store) {
 	}
 }
 
-// Members that want more than they may, and restart in every way: no five minutes see more than
-// Cloudflare allows, whichever member calls, whatever is repeated, with ledgers or without.
+// Members make as many calls as they can, and restart in various ways. No five-minute window may exceed Cloudflare's limit, including retries, with or
+// without budget files.
 func TestNoRestartMakesACallMore(t *testing.T) {
 	seeds.SkipSlow(t)
-	const members, joins, lasts = 4, 300 * time.Millisecond, 17 * time.Minute // after joins a start knows which members share
-	for _, story := range []struct {
-		name   string
-		lives  [2]time.Duration // of the first member's processes, and of the others'
-		away   time.Duration    // the others leave after each life, for so long; 0: all are killed
-		pauses bool             // nobody wants anything from the second to the fifth minute of eight
-		forget bool             // no ledgers
-	}{
+	for _, story := range []restartStory{
 		{name: "one in a crash loop", lives: [2]time.Duration{1500 * time.Millisecond, time.Hour}},
 		{name: "all in a crash loop", lives: [2]time.Duration{4 * time.Second, 4 * time.Second}},
 		{name: "all in a crash loop, without ledgers", lives: [2]time.Duration{4 * time.Second, 4 * time.Second}, forget: true},
@@ -53,74 +46,97 @@ func TestNoRestartMakesACallMore(t *testing.T) {
 				t.Skip("short: one story is enough for the race detector")
 			}
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				server := kv.New(kv.Config{Token: secret, Quota: 1200})
-				server.Fault(kv.Fault{Kind: kv.Failure, Rate: 0.2}) // repetitions count too
-				began, dir := time.Now(), t.TempDir()
-				var up atomic.Int64
-				up.Store(members)
-				life := func(m int, first bool) {
-					born := time.Now()
-					ctx, kill := context.WithTimeout(t.Context(), min(story.lives[min(m, 1)], lasts-born.Sub(began)))
-					defer kill()
-					file := ""
-					if !story.forget {
-						file = filepath.Join(dir, fmt.Sprint(m))
-					}
-					c := clientOf(t, server.RoundTripper(), nil)
-					c.budget = newBudget(func() int {
-						if time.Since(born) < joins {
-							return 0
-						}
-						return int(up.Load())
-					}, file)
-					if first {
-						rested(c.budget)
-					}
-					for ctx.Err() == nil {
-						if at := time.Since(began) % (8 * time.Minute); story.pauses && at >= 2*time.Minute && at <= 5*time.Minute {
-							time.Sleep(time.Second)
-							continue
-						}
-						spell, over := context.WithTimeout(ctx, 10*time.Second)
-						greedy(t, spell, c)
-						over()
-					}
-					if story.away > 0 {
-						c.Close()
-					}
-				}
-				var all sync.WaitGroup
-				for m := range members {
-					all.Go(func() {
-						for first := true; time.Since(began) < lasts; first = false {
-							life(m, first)
-							if m == 0 || story.away == 0 {
-								time.Sleep(50 * time.Millisecond)
-								continue
-							}
-							up.Add(-1)
-							time.Sleep(story.away)
-							up.Add(1)
-						}
-					})
-				}
-				all.Wait()
-				calls := server.Stats()
-				n := calls.Fullest(5 * time.Minute)
-				t.Logf("%d calls in %v, %d in the fullest five minutes", calls.Total(), lasts, n)
-				if n > 1200 {
-					t.Errorf("%d calls in five minutes", n)
-				}
-				if n < 600 {
-					t.Errorf("%d calls at most: the test tests nothing", n)
-				}
-			})
+			synctest.Test(t, story.run)
 		})
 	}
 }
 
-// spends is how many calls b allows within d.
+// restartStory describes how the members of a cluster restart while they make as many calls as they can.
+type restartStory struct {
+	name   string
+	lives  [2]time.Duration // lifetime of each process of the first member, and of the other members
+	away   time.Duration    // how long the other members stay away after a clean stop; 0 means that processes are killed
+	pauses bool             // no calls are made from minute 2 to minute 5 of every 8
+	forget bool             // the members have no budget files
+}
+
+const (
+	storyMembers  = 4
+	storyJoinTime = 300 * time.Millisecond // time until a new process knows the number of members
+	storyDuration = 17 * time.Minute
+)
+
+// run plays the story, and checks the number of calls in the busiest five minutes.
+func (story restartStory) run(t *testing.T) {
+	server := kv.New(kv.Config{Token: secret, Quota: 1200})
+	server.Fault(kv.Fault{Kind: kv.Failure, Rate: 0.2}) // cause retries, which count against the quota too
+	began, dir := time.Now(), t.TempDir()
+	var up atomic.Int64
+	up.Store(storyMembers)
+	life := func(m int, first bool) {
+		born := time.Now()
+		ctx, kill := context.WithTimeout(t.Context(), min(story.lives[min(m, 1)], storyDuration-born.Sub(began)))
+		defer kill()
+		file := ""
+		if !story.forget {
+			file = filepath.Join(dir, fmt.Sprint(m))
+		}
+		c := clientOf(t, server.RoundTripper(), nil)
+		c.budget = newBudget(func() int {
+			if time.Since(born) < storyJoinTime {
+				return 0
+			}
+			return int(up.Load())
+		}, file)
+		if first {
+			rested(c.budget)
+		}
+		story.callUntilDone(t, ctx, c, began)
+		if story.away > 0 {
+			c.Close()
+		}
+	}
+	var all sync.WaitGroup
+	for m := range storyMembers {
+		all.Go(func() {
+			for first := true; time.Since(began) < storyDuration; first = false {
+				life(m, first)
+				if m == 0 || story.away == 0 {
+					time.Sleep(50 * time.Millisecond)
+					continue
+				}
+				up.Add(-1)
+				time.Sleep(story.away)
+				up.Add(1)
+			}
+		})
+	}
+	all.Wait()
+	calls := server.Stats()
+	n := calls.Fullest(5 * time.Minute)
+	t.Logf("%d calls in %v, %d in the fullest five minutes", calls.Total(), storyDuration, n)
+	if n > 1200 {
+		t.Errorf("%d calls in five minutes", n)
+	}
+	if n < 600 {
+		t.Errorf("%d calls at most: the test tests nothing", n)
+	}
+}
+
+// callUntilDone makes as many calls as possible until ctx ends, except during the pauses of the story.
+func (story restartStory) callUntilDone(t *testing.T, ctx context.Context, c *Store, began time.Time) {
+	for ctx.Err() == nil {
+		if at := time.Since(began) % (8 * time.Minute); story.pauses && at >= 2*time.Minute && at <= 5*time.Minute {
+			time.Sleep(time.Second)
+			continue
+		}
+		spell, over := context.WithTimeout(ctx, 10*time.Second)
+		greedy(t, spell, c)
+		over()
+	}
+}
+
+// spends returns how many calls b allows within d.
 func spends(t *testing.T, b *budget, d time.Duration) (n int) {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
@@ -132,12 +148,12 @@ func spends(t *testing.T, b *budget, d time.Duration) (n int) {
 	}
 }
 
-// A start without a memory has nothing, and waits until it knows which members share. It earns its share
-// then, of the time before as well; but as much as a lone one only when it is surely alone.
+// A process without a budget file starts with no calls, and waits until it knows the number of members. It then gets its share, including for the time
+// that it waited. It gets the full rate of a lone node only after freshFor.
 func TestAStartWaitsForItsCalls(t *testing.T) {
 	for _, c := range []struct {
-		members, known int // seconds until they are
-		for10, for60   int // calls in so many seconds
+		members, known int // number of members, and seconds until that number is known
+		for10, for60   int // expected calls within 10 and 60 seconds
 	}{
 		{1, 0, 10, 30 + 30*3},
 		{3, 0, 10, 60},
@@ -162,7 +178,7 @@ func TestAStartWaitsForItsCalls(t *testing.T) {
 	}
 }
 
-// What a process has left the next one has, and what time has added; what it has not is gone.
+// A new process inherits the calls that its predecessor had left, plus those earned since, but none that were spent.
 func TestALedgerRemembers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "calls")
 	start := func() *budget { return newBudget(func() int { return 2 }, file) }
@@ -193,7 +209,7 @@ func TestALedgerRemembers(t *testing.T) {
 			t.Errorf("%d calls an hour later", n)
 		}
 		time.Sleep(20 * time.Second)
-		last.save(true) // the other has its part from now on
+		last.save(true) // a clean stop, after which the other member has this node's share
 		time.Sleep(time.Hour)
 		if n := spends(t, start(), 1); n < 29 || n > 30 {
 			t.Errorf("%d calls an hour after it had left with 30", n)
@@ -216,7 +232,7 @@ func TestALedgerRemembers(t *testing.T) {
 	}
 }
 
-// A call that the budget has no room for within its deadline says so at once, and when to come.
+// If the budget cannot allow a call before its deadline, the call fails immediately and says when to retry.
 func TestABudgetUsedUpSaysWhenToCome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, server := standIn(t, kv.Config{})
@@ -248,7 +264,7 @@ func TestABudgetUsedUpSaysWhenToCome(t *testing.T) {
 	})
 }
 
-// The share of a member follows the number of members, at once and both ways.
+// A member's share adapts immediately when the number of members grows or shrinks.
 func TestTheBudgetIsSharedByMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		members := 1
@@ -264,7 +280,7 @@ func TestTheBudgetIsSharedByMembers(t *testing.T) {
 		if n := spends(t, b, 1); n != 66 {
 			t.Errorf("one of three: a burst of %d", n)
 		}
-		members = 0 // not known any more: as before
+		members = 0 // the number is unknown again, so the previous share applies
 		if n := spends(t, b, time.Minute); n < 59 || n > 60 {
 			t.Errorf("still one of three: %d in a minute", n)
 		}

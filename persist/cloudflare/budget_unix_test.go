@@ -40,5 +40,5 @@ func TestAHungDiskDoesNotStopCalls(t *testing.T) {
 	}
 	defer pipe.Close()
 	io.Copy(io.Discard, pipe)
-	b.writing <- struct{}{} // the write has ended
+	b.writing <- struct{}{} // wait until the write has ended
 }

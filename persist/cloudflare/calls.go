@@ -16,18 +16,18 @@ import (
 	"github.com/openclaw/edge/persist/batch"
 )
 
-// Limits of a request. Cloudflare takes twice the bytes in a put, but many proxies do not.
+// Limits for one request. Cloudflare accepts twice maxPutBytes, but many proxies do not.
 const (
 	maxPairs    = 10_000
 	maxPutBytes = 50_000_000
 	maxKeyBytes = 512
 	maxGetKeys  = 100
-	maxGetBytes = 20_000_000 // expected; the limit is 25 MB
-	unknownSize = 256 << 10  // expected of a value whose size no listing told
+	maxGetBytes = 20_000_000 // limit on the expected response size; Cloudflare's limit is 25 MB
+	unknownSize = 256 << 10  // assumed size of a value whose size the listing did not report
 	pairBytes   = 160        // what JSON and metadata add to a value
-	maxPages    = 10_000     // of a listing: ten million keys
+	maxPages    = 10_000     // most pages in a listing, which is ten million keys
 
-	// How often the keys of a rejected request are halved, to find the one that is the reason.
+	// Limits on how often a rejected request is halved to find the key that caused the rejection.
 	putSplits = 16
 	getSplits = maxGetKeys
 )
@@ -35,12 +35,12 @@ const (
 // pair is an element of a bulk put.
 type pair struct {
 	Key      string   `json:"key"`
-	Value    []byte   `json:"value"` // JSON makes base64 of it
+	Value    []byte   `json:"value"` // encoded as base64 in JSON
 	Metadata metadata `json:"metadata"`
 }
 
 type metadata struct {
-	Version json.Number `json:"v"` // written as text, as not every server's numbers have 64 bits. Both forms are read
+	Version json.Number `json:"v"` // written as a string, as some servers lack 64-bit numbers; a number is also accepted
 	Size    int         `json:"n"` // bytes of the value
 }
 
@@ -75,7 +75,7 @@ func (s *Store) Put(ctx context.Context, values []persist.Value) error {
 			v := byKey[e.Key]
 			pairs[i] = pair{v.Key, v.Data, metadata{json.Number(strconv.FormatUint(v.Version, 10)), len(v.Data)}}
 		}
-		body, _ := json.Marshal(pairs) // always possible for these types
+		body, _ := json.Marshal(pairs) // cannot fail for these types
 		var params kv.NamespaceBulkUpdateParams
 		params.AccountID.Value, params.AccountID.Present = s.account, true
 		return s.write(ctx, request{op: "put", body: body, do: func(ctx context.Context, options ...option.RequestOption) error {
@@ -85,7 +85,7 @@ func (s *Store) Put(ctx context.Context, values []persist.Value) error {
 	})
 }
 
-// Delete removes keys, 10,000 in a request, whatever their version.
+// Delete removes keys regardless of their version, up to 10,000 per request.
 func (s *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 	size := func(e persist.Entry) int { return 6 * len(e.Key) }
 	return batch.Call(batch.Split(keys, size, maxPairs, maxPutBytes), nil, putSplits, func(keys []persist.Entry) (map[string]*persist.Error, error) {
@@ -106,7 +106,7 @@ func names(keys []persist.Entry) []string {
 	return names
 }
 
-// write makes a bulk put or delete, and returns the keys that it was not done for. An answer without counts means that it was done.
+// write performs a bulk put or delete, and returns the keys for which it failed. A response without counts means that it succeeded for all keys.
 func (s *Store) write(ctx context.Context, r request, keys []persist.Entry) (map[string]*persist.Error, error) {
 	var result struct {
 		Count        *int     `json:"successful_key_count"`
@@ -132,14 +132,14 @@ func (s *Store) write(ctx context.Context, r request, keys []persist.Entry) (map
 	return unsuccessful, nil
 }
 
-// found is a value in the answer to a bulk get. A key that is not there is null, or left out, or has a value of null.
+// found is a value in the response to a bulk get. A missing key is null, is omitted, or has a null value.
 type found struct {
 	Value    []byte          `json:"value"` // JSON decodes its base64
 	Metadata json.RawMessage `json:"metadata"`
 }
 
-// UnmarshalJSON also reads what other servers answer: a value without metadata. One that is no base64 is returned as it is: its reader
-// has a checksum.
+// UnmarshalJSON also accepts a bare value without metadata, as other servers send it. A value that is not valid base64 is kept as it is, because the
+// caller verifies a checksum of its own.
 func (f *found) UnmarshalJSON(b []byte) error {
 	type usual found
 	if json.Unmarshal(b, (*usual)(f)) == nil {
@@ -177,7 +177,7 @@ func readMetadata(raw json.RawMessage) (version uint64, size int) {
 	return version, max(0, m.Size)
 }
 
-// Get reads 100 keys in a request, or fewer where the answer would become too large.
+// Get reads up to 100 keys per request, or fewer if the response would be too large.
 func (s *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist.Value) error) error {
 	size := func(e persist.Entry) int {
 		e.Size = cmp.Or(e.Size, unknownSize)
@@ -216,7 +216,7 @@ func (s *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist
 	})
 }
 
-// List reads all pages. One may be empty and have a next one all the same.
+// List returns the keys that start with prefix. It follows the cursor through all pages, since even an empty page may have a successor.
 func (s *Store) List(ctx context.Context, prefix string) ([]persist.Entry, error) {
 	var params kv.NamespaceKeyListParams
 	params.AccountID.Value, params.AccountID.Present = s.account, true

@@ -26,33 +26,34 @@ import (
 type Config struct {
 	AccountID   string
 	NamespaceID string
-	Token       string       // of the API, with the right "Workers KV Storage: Edit" on the account
-	BaseURL     string       // what stands before /accounts/…; "": Cloudflare's
-	HTTPClient  *http.Client // nil: a client of its own. Redirects are never followed
+	Token       string       // API token with the permission "Workers KV Storage: Edit" on the account
+	BaseURL     string       // the part of the URL before /accounts/…; empty for Cloudflare's API
+	HTTPClient  *http.Client // if nil, the store creates a client; redirects are never followed
 	// Members returns how many nodes share the account's calls. It is called before every request, so it has to be fast. 0 means that it
 	// is not known yet, and calls wait. A number that is too low gets all nodes blocked. nil: 1.
 	Members func() int
-	// CallsFile remembers over restarts how many calls this node has left. "": a start has none, and waits for each call 0.3 s, times Members.
+	// CallsFile is a file that preserves this node's remaining calls across restarts. If it is "", the node starts with no calls, and earns one every
+	// 0.3 s times Members.
 	CallsFile string
 }
 
-// Store is a namespace. After an error, the caller waits until persist.Error.Until: the store remembers no failure.
+// Store is a persist.Store for one KV namespace. It does not remember failures, so after an error the caller must wait until persist.Error.Until.
 type Store struct {
 	api       *kv.NamespaceService
 	account   string
 	namespace string
 	token     string
 	budget    *budget
-	getBytes  int // maxGetBytes, but in tests
+	getBytes  int // maxGetBytes, except in tests
 }
 
 const (
 	defaultURL = "https://api.cloudflare.com/client/v4"
-	// lag is the 60 s "or more" after which Cloudflare shows a write everywhere, and a quarter of that for the "more".
+	// lag is how long a write takes to become visible everywhere. Cloudflare documents 60 s "or more", so a quarter is added as a margin.
 	lag = 75 * time.Second
 )
 
-// New checks the config. It makes no call. The error is a *persist.Error of kind Misconfigured or Denied.
+// New validates cfg and returns a Store, without calling the API. An error is a *persist.Error of kind Misconfigured or Denied.
 func New(cfg Config) (*Store, error) {
 	if problem := cfg.problem(); problem != "" {
 		return nil, &persist.Error{Store: "kv", Op: "open", Kind: persist.Misconfigured, Err: errors.New(problem)}
@@ -71,7 +72,7 @@ func New(cfg Config) (*Store, error) {
 			option.WithBaseURL(strings.TrimSuffix(cmp.Or(cfg.BaseURL, defaultURL), "/")+"/"),
 			option.WithAPIToken(cfg.Token),
 			option.WithHTTPClient(&client),
-			option.WithMaxRetries(0), // its own pauses last as long as a Retry-After, which may be minutes
+			option.WithMaxRetries(0), // the library would sleep for the whole Retry-After, which may be minutes
 		),
 		account: url.PathEscape(cfg.AccountID), namespace: url.PathEscape(cfg.NamespaceID),
 		token:    cfg.Token,
@@ -108,10 +109,10 @@ func newTransport() *http.Transport {
 	return t
 }
 
-// Name is "kv".
+// Name returns "kv".
 func (s *Store) Name() string { return "kv" }
 
-// Lag is 75 s. KV also remembers for so long that a key was missing.
+// Lag returns 75 s. KV also caches the absence of a key for that long.
 func (s *Store) Lag() time.Duration { return lag }
 
 // Close saves how many calls are left.

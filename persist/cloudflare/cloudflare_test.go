@@ -22,7 +22,7 @@ import (
 
 const secret = "s3cr3t-t0ken"
 
-// standIn is a store and the server that it talks to, without a socket.
+// standIn returns a store and the fake KV server that it calls, connected without a socket.
 func standIn(t *testing.T, cfg kv.Config) (*Store, *kv.Server) {
 	t.Helper()
 	cfg.Token = secret
@@ -44,7 +44,7 @@ func clientOf(t *testing.T, transport http.RoundTripper, members func() int) *St
 	return c
 }
 
-// rested is a budget whose process began so long ago that it has its burst.
+// rested gives b its full burst of calls, as if its process had been running for a long time.
 func rested(b *budget) *budget {
 	b.left, b.fresh = callBurst, time.Time{}
 	return b
@@ -93,7 +93,7 @@ func same(t *testing.T, got map[string]persist.Value, want []persist.Value) {
 	}
 }
 
-// roundTrip is a transport that is a function.
+// roundTrip adapts a function to http.RoundTripper.
 type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
@@ -102,7 +102,7 @@ func respond(r *http.Request, status int, body string) *http.Response {
 	return &http.Response{StatusCode: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(body)), Request: r}
 }
 
-// readBody is r's body, and r with it unread.
+// readBody returns the body of r, and a request whose body can be read again.
 func readBody(t *testing.T, r *http.Request) (string, *http.Request) {
 	t.Helper()
 	body, err := io.ReadAll(r.Body)
@@ -114,7 +114,7 @@ func readBody(t *testing.T, r *http.Request) (string, *http.Request) {
 	return string(body), again
 }
 
-// Any bytes, any version and any printable key come back as they went.
+// Arbitrary bytes, versions and printable keys are read back unchanged.
 func TestWhatIsPutIsGot(t *testing.T) {
 	c, server := standIn(t, kv.Config{})
 	all := values(8, 300)
@@ -148,8 +148,8 @@ func TestWhatIsPutIsGot(t *testing.T) {
 	}
 }
 
-// A snapshot of ten thousand keys is one put; reading it back costs a call for a hundred, and
-// listing it one for a thousand, empty pages between them not counted.
+// Ten thousand keys take one put. Reading them takes one call for every hundred keys, and listing them one call for every thousand, not counting empty
+// pages.
 func TestTenThousandKeys(t *testing.T) {
 	seeds.SkipSlow(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -184,7 +184,7 @@ func TestTenThousandKeys(t *testing.T) {
 	})
 }
 
-// What is too large for one answer comes in several, whether the sizes are known or not.
+// Values that are too large for one response are fetched in several, whether or not their sizes are known.
 func TestLargeSnapshotsAreCut(t *testing.T) {
 	c, server := standIn(t, kv.Config{AnswerLimit: 25 << 10})
 	c.getBytes = 20 << 10
@@ -198,15 +198,15 @@ func TestLargeSnapshotsAreCut(t *testing.T) {
 	}
 	blind := entries(all)
 	for i := range blind {
-		blind[i].Size = 1 // of an older version
+		blind[i].Size = 1 // a stale size, from an older version of the value
 	}
-	same(t, mustGet(t, c, blind), all) // 413, halved until it fits
+	same(t, mustGet(t, c, blind), all) // after a 413, the request is halved until it fits
 	if n := server.Stats().Calls["get"]; n != 5 {
 		t.Errorf("%d gets for sizes that are not known, want 3", n-2)
 	}
 }
 
-// A line that takes a second for each MiB brings a large snapshot there and back. No request is so large that a proxy refuses it.
+// A large snapshot can be written and read over a connection that takes a second for each MiB. No request is large enough for a proxy to reject it.
 func TestASlowLineHasTimeForALargeSnapshot(t *testing.T) {
 	seeds.SkipSlow(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -229,14 +229,14 @@ func TestASlowLineHasTimeForALargeSnapshot(t *testing.T) {
 		if err := c.Put(t.Context(), large); err != nil {
 			t.Error(err)
 		}
-		unknown := entries(values(maxGetKeys, 0)) // the listing told no sizes
+		unknown := entries(values(maxGetKeys, 0)) // the listing reported no sizes
 		if err := c.Get(t.Context(), unknown, nil); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// Something that is not Cloudflare may answer without an end.
+// A server that is not Cloudflare may send an endless response.
 func TestAnEndlessAnswerFillsNoMemory(t *testing.T) {
 	for status, most := range map[int]int64{200: 35 << 20, 400: 1 << 20} {
 		const size = 40 << 20
@@ -256,7 +256,7 @@ type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
 
-// What KV has acknowledged is there for every reader once the lag has passed. Redis deletes its copy then.
+// A write that KV has acknowledged is visible to every reader once the lag has passed. The fallback copy in Redis is deleted at that point.
 func TestAWriteShowsAfterTheLag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := standIn(t, kv.Config{Lag: time.Minute}) // as Cloudflare documents it
@@ -269,7 +269,7 @@ func TestAWriteShowsAfterTheLag(t *testing.T) {
 	})
 }
 
-// What can never be stored is named, costs no call, and keeps nothing else from being stored.
+// A value that can never be stored is named in the error, costs no call, and does not keep other values from being stored.
 func TestOneBadValueSpoilsNoOther(t *testing.T) {
 	c, server := standIn(t, kv.Config{})
 	all := values(4, 10)
@@ -286,8 +286,8 @@ func TestOneBadValueSpoilsNoOther(t *testing.T) {
 	}
 }
 
-// A value that the server refuses takes no other with it: the bulk is halved until it stands
-// alone, at a bounded price.
+// A value that the server rejects does not make other values fail. The bulk request is halved until that value is isolated, with a bounded number of
+// calls.
 func TestTheCulpritOfARejectedBulkIsFound(t *testing.T) {
 	server := kv.New(kv.Config{Token: secret})
 	picky := roundTrip(func(r *http.Request) (*http.Response, error) {
@@ -309,7 +309,7 @@ func TestTheCulpritOfARejectedBulkIsFound(t *testing.T) {
 	}
 }
 
-// Other servers leave out what the documents call optional, or add what they do not name.
+// Other servers may omit fields that are documented as optional, or add undocumented ones.
 func TestAnswersOfOtherServers(t *testing.T) {
 	ctx := context.Background()
 	var body string

@@ -13,14 +13,14 @@ import (
 	"github.com/openclaw/edge/testnet/kv"
 )
 
-// faults is what a server may do, what the store makes of it, and what that costs.
+// faults lists the ways in which a server can fail, with the error and the number of requests that each must cause.
 var faults = []struct {
 	name  string
 	fault kv.Fault
 	kind  persist.Kind
 	calls int           // HTTP requests of one Get
-	until time.Duration // Error.Until, from the answer on; 0: none, negative: midnight UTC
-	says  string        // in the error
+	until time.Duration // expected Error.Until, relative to the response; 0 for none, negative for midnight UTC
+	says  string        // expected substring of the error
 }{
 	{"daily quota", kv.Fault{Kind: kv.Failure, Status: 429, Code: 10048}, persist.Throttled, 1, -1, "free plan"},
 	{"daily quota, with a retry-after", kv.Fault{Kind: kv.Failure, Status: 429, Code: 10048, RetryAfter: "5"}, persist.Throttled, 1, -1, "free plan"},
@@ -56,8 +56,8 @@ var faults = []struct {
 	{"down", kv.Fault{Kind: kv.Down}, persist.Failed, 3, 0, "cannot connect"},
 }
 
-// Every fault has its meaning, whatever the call. A write that may have been done is Unknown, and not
-// repeated: a repetition could undo a later write. No redirect is followed: a put would become a get.
+// Each fault causes the same kind of error in every operation. A write that may have been applied is Unknown and is not retried, because a retry could
+// undo a later write. Redirects are not followed, because a put would become a get.
 func TestEveryFaultHasItsMeaning(t *testing.T) {
 	for op, call := range map[string]func(*Store) error{
 		"put":    func(c *Store) error { return c.Put(context.Background(), values(3, 10)) },
@@ -87,20 +87,26 @@ func TestEveryFaultHasItsMeaning(t *testing.T) {
 					if !strings.Contains(err.Error(), f.says) || !strings.HasPrefix(err.Error(), "persist: kv "+op+": ") {
 						t.Errorf("%q, want %q in it", err, f.says)
 					}
-					want := began.Add(f.until)
-					if f.until < 0 {
-						want = began.Truncate(24 * time.Hour).Add(24 * time.Hour)
-					}
-					if f.until == 0 && !e.Until.IsZero() || f.until != 0 && !e.Until.Equal(want) {
-						t.Errorf("until %v, want %v", e.Until, want)
-					}
+					checkUntil(t, e, began, f.until)
 				})
 			})
 		}
 	}
 }
 
-// A bulk that fails for some keys is Partial for exactly those, and stored for the others.
+// checkUntil checks that e.Until is until after began. An until of 0 expects the zero time, and a negative one the next midnight UTC.
+func checkUntil(t *testing.T, e *persist.Error, began time.Time, until time.Duration) {
+	t.Helper()
+	want := began.Add(until)
+	if until < 0 {
+		want = began.Truncate(24 * time.Hour).Add(24 * time.Hour)
+	}
+	if until == 0 && !e.Until.IsZero() || until != 0 && !e.Until.Equal(want) {
+		t.Errorf("until %v, want %v", e.Until, want)
+	}
+}
+
+// If a bulk put fails for some keys, the Partial error lists exactly those keys, and the others are stored.
 func TestAPartialBulkNamesItsKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, server := standIn(t, kv.Config{Seed: 3})
@@ -124,7 +130,7 @@ func TestAPartialBulkNamesItsKeys(t *testing.T) {
 	})
 }
 
-// A failure that is over after two tries costs a second, and is none.
+// A read that fails twice and then succeeds takes about a second, and returns no error.
 func TestAShortFailureOfAReadingIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, server := standIn(t, kv.Config{})
@@ -141,7 +147,7 @@ func TestAShortFailureOfAReadingIsTriedAgain(t *testing.T) {
 	})
 }
 
-// When some groups of a call were stored and the next is not, all that were not are named.
+// If a Put fails after some of its batches were stored, the error lists all keys that were not stored.
 func TestWhatWasStoredStaysAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := kv.New(kv.Config{Token: secret})
@@ -165,7 +171,7 @@ func TestWhatWasStoredStaysAcknowledged(t *testing.T) {
 	})
 }
 
-// An error of the reader's own function ends the reading and is not mistaken for the store's.
+// An error from the callback of Get ends the read, and is not mistaken for an error of the store.
 func TestTheReadersErrorIsItsOwn(t *testing.T) {
 	c, _ := standIn(t, kv.Config{})
 	if err := c.Put(t.Context(), values(3, 10)); err != nil {

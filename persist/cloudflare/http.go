@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	tries      = 3 // of a request that reads, the first included
+	tries      = 3 // attempts for a read request, including the first
 	firstPause = 200 * time.Millisecond
-	timeout    = 10 * time.Second // of a request, and a second more for each MiB that is sent or expected
+	timeout    = 10 * time.Second // for each request, plus a second for each MiB that is sent or expected
 	// Cloudflare's limit is 25 MB of values, and JSON adds to it.
 	maxAnswerBytes = 34 << 20
 	maxErrorBytes  = 64 << 10
@@ -33,15 +33,15 @@ type request struct {
 	op       string // put, get, list or delete
 	do       func(context.Context, ...option.RequestOption) error
 	body     []byte
-	expected int // bytes of the answer, as far as that is known
+	expected int // expected size of the response in bytes, if known
 	result   any // a pointer to what the answer's result is decoded into
 }
 
 func (r *request) writes() bool { return r.op == "put" || r.op == "delete" }
 
-// call makes a request, and returns the cursor with which a listing continues. A request that reads is repeated after a failure that may
-// be short. A write is not: the caller has another store for what KV does not take. And a write that got no answer may still be applied
-// later, over a newer value. The success of a second try would hide that.
+// call makes a request, and returns the cursor for the next page of a listing. A read is retried after a transient failure. A write is not, because
+// the caller has a fallback store for what KV does not accept. Also, a write that got no response may still be applied later, over a newer value, and
+// a successful retry would hide that risk.
 func (s *Store) call(ctx context.Context, r request) (cursor string, err *persist.Error) {
 	for try, pause := 1, firstPause; ; try, pause = try+1, 3*pause {
 		if until, err := s.budget.wait(ctx); err != nil {
@@ -63,12 +63,12 @@ func (s *Store) call(ctx context.Context, r request) (cursor string, err *persis
 	}
 }
 
-// send makes one HTTP request. short: the failure may be over soon.
+// send makes one HTTP request. short reports whether a failure is probably transient.
 func (s *Store) send(ctx context.Context, r request) (cursor string, _ *persist.Error, short bool) {
 	limit := timeout + time.Duration((len(r.body)+r.expected)>>20)*time.Second
 	timed, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	// Cloudflare's library makes the request. The answer is read here: the library's types lose keys, and take an HTML page for a success.
+	// Cloudflare's library sends the request, but the response is decoded here. The library's types lose keys, and treat an HTML page as a success.
 	var res *http.Response
 	options := []option.RequestOption{option.WithResponseBodyInto(&res), option.WithMiddleware(shortErrors)}
 	if len(r.body) > 0 {
@@ -95,7 +95,7 @@ func (s *Store) send(ctx context.Context, r request) (cursor string, _ *persist.
 	return "", s.fail(r.op, kind, err), short
 }
 
-// shortErrors keeps the library from reading an error page without an end.
+// shortErrors is middleware that limits the body of an error response to maxErrorBytes, so that the library cannot read an endless error page.
 func shortErrors(req *http.Request, next option.MiddlewareNext) (*http.Response, error) {
 	res, err := next(req)
 	if err == nil && res.StatusCode >= 400 {
@@ -107,10 +107,10 @@ func shortErrors(req *http.Request, next option.MiddlewareNext) (*http.Response,
 	return res, err
 }
 
-// noAnswer says what it means that a request got no answer, or only a part of one.
+// noAnswer classifies the error of a request that got no response, or an incomplete one. short reports whether the failure is probably transient.
 func noAnswer(err error, limit time.Duration) (kind persist.Kind, _ error, short bool) {
 	var (
-		at      *url.Error // its text has the URL, which may be long
+		at      *url.Error // unwrapped below, because its message includes the URL, which may be long
 		network *net.OpError
 		name    *net.DNSError
 		timeout net.Error

@@ -45,7 +45,7 @@ func TestErrorsKeepSecrets(t *testing.T) {
 	}
 }
 
-// A mistake in the settings is answered with what to do.
+// The error for a mistake in the settings tells the operator what to do.
 func TestMistakesAreAnsweredWithWhatToDo(t *testing.T) {
 	good := Config{AccountID: "account", NamespaceID: "namespace", Token: secret}
 	server := kv.New(kv.Config{Token: secret})

@@ -14,8 +14,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// A request that the budget let through once is sent once: net/http by itself repeats a GET whose
-// connection breaks when it is not the first on it.
+// Each call that the budget allows sends exactly one request. On its own, net/http would repeat a GET that fails on a reused connection.
 func TestACallIsOneRequest(t *testing.T) {
 	seeds.SkipSlow(t)
 	for _, proto := range []string{"HTTP/1.1", "HTTP/2.0"} {
@@ -54,12 +53,12 @@ func TestACallIsOneRequest(t *testing.T) {
 	}
 }
 
-// A server that is not there, or not who it says, got nothing: Failed, not Unknown.
+// If the server is unreachable or has an untrusted certificate, nothing was sent, so the error is Failed and not Unknown.
 func TestNobodyThere(t *testing.T) {
 	gone := httptest.NewServer(http.NotFoundHandler())
 	gone.Close()
 	stranger := httptest.NewUnstartedServer(http.NotFoundHandler())
-	stranger.Config.ErrorLog = log.New(io.Discard, "", 0) // of the handshake that fails
+	stranger.Config.ErrorLog = log.New(io.Discard, "", 0) // silence the log message about the failed handshake
 	stranger.StartTLS()
 	defer stranger.Close()
 	plain := httptest.NewServer(http.NotFoundHandler())

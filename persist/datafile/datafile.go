@@ -11,7 +11,7 @@ import (
 	"syscall"
 )
 
-// Unfinished ends the name of a file that is being written. A process that is killed meanwhile leaves it behind.
+// Unfinished is the suffix of a file that is still being written. A process that is killed during the write leaves that file behind.
 const Unfinished = ".new"
 
 // Write replaces a file by one with this content. A reader finds all of the old content, or all of the new one. If Write fails, the old file
@@ -26,7 +26,7 @@ func WriteSynced(path string, content []byte, mode fs.FileMode) error {
 	return replace(path, content, mode, (*os.File).Sync)
 }
 
-// replace syncs nothing if sync is nil.
+// replace writes content to a temporary file and renames it to path. Unless sync is nil, it calls sync on the file and on its directory.
 func replace(path string, content []byte, mode fs.FileMode, sync func(*os.File) error) error {
 	f, err := os.OpenFile(path+Unfinished, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, mode)
 	if err != nil {
@@ -40,7 +40,7 @@ func replace(path string, content []byte, mode fs.FileMode, sync func(*os.File) 
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
-		os.Remove(f.Name()) // a full disk needs the room
+		os.Remove(f.Name()) // free the space, in case the disk is full
 	}
 	if err != nil || sync == nil {
 		return err
@@ -87,7 +87,7 @@ func makeDir(dir string, sync func(*os.File) error) error {
 	return err
 }
 
-// Read returns the content of a file. Of one that is larger than limit, it returns limit+1 bytes.
+// Read returns the content of a file. It reads at most limit+1 bytes, so the caller can detect a file that exceeds limit.
 func Read(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

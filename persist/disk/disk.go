@@ -21,8 +21,8 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// Store is a directory that no other process uses, with a file for each key. A file is replaced whole, and Put returns when everything is
-// on the disk. So whenever the machine stops, a file holds its old value or its new one.
+// Store keeps one file for each key, in a directory that no other process uses. Files are replaced atomically, and Put returns only after they are
+// synced. So after any crash, a file holds either its old value or its new one.
 //
 // A file of an unknown format may be a later version's. It is never deleted, and never overwritten, as each process has keys of its own.
 type Store struct {
@@ -31,11 +31,11 @@ type Store struct {
 }
 
 const (
-	suffix   = ".value" // of file names. So no key becomes "..", or the name of an unfinished file
-	parallel = 8        // files written at once. The system syncs them together; more are no faster
+	suffix   = ".value" // appended to file names, so that no key maps to ".." or to the name of an unfinished file
+	parallel = 8        // files written concurrently; the system batches their syncs, and more would not be faster
 )
 
-// Open opens a directory, or makes it. The name is that of the store.
+// Open returns a Store for dir, and creates the directory if necessary. name is what the Name method returns.
 func Open(name, dir string) (*Store, error) {
 	d := &Store{name: name, dir: dir}
 	if err := datafile.MakeDir(dir); err != nil {
@@ -47,7 +47,7 @@ func Open(name, dir string) (*Store, error) {
 	}
 	for _, f := range files {
 		if strings.HasSuffix(f.Name(), datafile.Unfinished) {
-			os.Remove(filepath.Join(dir, f.Name())) // from a process that was killed
+			os.Remove(filepath.Join(dir, f.Name())) // left behind by a process that was killed
 		}
 	}
 	return d, nil
@@ -59,14 +59,14 @@ func (d *Store) Close() error       { return nil }
 
 func (d *Store) path(key string) string { return filepath.Join(d.dir, url.QueryEscape(key)+suffix) }
 
-// keyOf returns the key that a file belongs to; false if it is no value.
+// keyOf returns the key that a file stores, or false if the file is not a value file.
 func keyOf(f fs.DirEntry) (key string, ok bool) {
 	name, ok := strings.CutSuffix(f.Name(), suffix)
 	key, err := url.QueryUnescape(name)
 	return key, ok && err == nil
 }
 
-// Put keeps a newer value that is there.
+// Put writes the values and syncs them. It skips a value if a newer version is already stored.
 func (d *Store) Put(ctx context.Context, values []persist.Value) error {
 	if err := ctx.Err(); err != nil {
 		return d.fail("put", err)
@@ -93,8 +93,8 @@ func (d *Store) Put(ctx context.Context, values []persist.Value) error {
 	return nil
 }
 
-// Get returns the whole file as the value if the file is damaged, or of an unknown format: the caller has a checksum of its own. If a file
-// cannot be read at all, that is the error after all others were read. each may use the store.
+// Get calls each for the keys that exist. If a file is damaged or has an unknown format, its whole content is passed as the value, because the caller
+// verifies a checksum of its own. If a file cannot be read at all, Get reads the others first and then returns that error. each may call the store.
 func (d *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist.Value) error) error {
 	var unread error
 	for _, k := range keys {
@@ -118,7 +118,7 @@ func (d *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist
 	return nil
 }
 
-// List returns nothing if somebody has deleted the directory.
+// List returns the entries whose keys start with prefix. A deleted directory counts as empty.
 func (d *Store) List(ctx context.Context, prefix string) ([]persist.Entry, error) {
 	files, err := os.ReadDir(d.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -136,7 +136,7 @@ func (d *Store) List(ctx context.Context, prefix string) ([]persist.Entry, error
 	return found, nil
 }
 
-// Look is List for keys that are known. It reads only eight bytes of each file.
+// Look returns the entries for those of the keys that exist. It reads only eight bytes of each file.
 func (d *Store) Look(ctx context.Context, keys []string) (found []persist.Entry, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, d.fail("list", err)
@@ -144,11 +144,11 @@ func (d *Store) Look(ctx context.Context, keys []string) (found []persist.Entry,
 	for _, key := range keys {
 		found = d.find(found, key)
 	}
-	return slices.DeleteFunc(found, func(e persist.Entry) bool { return e.Version == 0 }), nil // a file that was cut to nothing
+	return slices.DeleteFunc(found, func(e persist.Entry) bool { return e.Version == 0 }), nil // omit truncated or unreadable files
 }
 
-// find appends the entry of a key, if there is a file. One that cannot be read has no version. Get returns the error then: it must not hide
-// the other files here.
+// find appends the entry for key to found, if its file exists. An unreadable file gets version 0, so that it does not hide the other files. Get
+// reports its error later.
 func (d *Store) find(found []persist.Entry, key string) []persist.Entry {
 	version, size, err := readHead(d.path(key))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -157,7 +157,8 @@ func (d *Store) find(found []persist.Entry, key string) []persist.Entry {
 	return append(found, persist.Entry{Key: key, Version: version, Size: size})
 }
 
-// Delete does not sync the directory. If a file comes back after a power cut, it will be found and deleted again.
+// Delete removes each key whose version matches, or is given as 0. It does not sync the directory: a file that reappears after a power cut will be
+// found and deleted again.
 func (d *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 	d.writing.Lock()
 	defer d.writing.Unlock()
@@ -173,7 +174,7 @@ func (d *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 	return nil
 }
 
-// fail makes an error that says what to do.
+// fail wraps err in a persist.Error that tells the operator what to do.
 func (d *Store) fail(op string, err error) *persist.Error {
 	kind, do := persist.Failed, "check the disk"
 	switch {

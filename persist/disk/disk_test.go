@@ -40,7 +40,7 @@ func TestDiskHoldsWhatItHeldBeforeARestart(t *testing.T) {
 		stores.Put(t, d, persist.Value{Key: fmt.Sprint("k", i%13), Version: uint64(i), Data: stores.Bytes(100_000, uint64(i))})
 	}
 	want := stores.Holds(t, d, "")
-	// What a process leaves that is killed while it writes is no value, and does not stay.
+	// A partial file from a process that was killed while writing is not a value, and is removed.
 	half := filepath.Join(dir, "k1"+datafile.Unfinished)
 	if err := os.WriteFile(half, stores.Bytes(1000, 1), 0o600); err != nil {
 		t.Fatal(err)
@@ -53,10 +53,10 @@ func TestDiskHoldsWhatItHeldBeforeARestart(t *testing.T) {
 	}
 }
 
-// The first release wrote into each file when its value ends. It is still of use then.
+// The first release stored an expiry time in each file. The value is still read after that time.
 func TestWhatWasToEndIsStillRead(t *testing.T) {
 	d := openDisk(t, t.TempDir())
-	file := append(stores.Bytes(8, 1), 0, 0, 1, 0, 0, 0, 0, 0) // ended in 2004
+	file := append(stores.Bytes(8, 1), 0, 0, 1, 0, 0, 0, 0, 0) // expired in 2004
 	file = append(file, "value"...)
 	file = binary.BigEndian.AppendUint64(file, xxhash.Sum64(file))
 	if err := os.WriteFile(d.path("old"), file, 0o600); err != nil {
@@ -76,16 +76,18 @@ func TestADirectoryThatCannotBeUsedSaysWhatToDo(t *testing.T) {
 	_, itself := Open("disk", file)
 	_, inTheWay := Open("disk", filepath.Join(file, "snapshots"))
 	for what, err := range map[string]error{
-		"a file itself": itself, "a file in the way": inTheWay, "not writable": d.fail("open", fs.ErrPermission), // root may write anywhere
+		// Simulated, because root may write anywhere.
+		"a file itself": itself, "a file in the way": inTheWay, "not writable": d.fail("open", fs.ErrPermission),
 	} {
 		var e *persist.Error
-		if !errors.As(err, &e) || e.Kind != persist.Misconfigured || e.Op != "open" || !strings.Contains(err.Error(), "--data-dir") || !strings.Contains(err.Error(), d.dir) {
+		misconfigured := errors.As(err, &e) && e.Kind == persist.Misconfigured && e.Op == "open"
+		if !misconfigured || !strings.Contains(err.Error(), "--data-dir") || !strings.Contains(err.Error(), d.dir) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
 }
 
-// Whatever happens to a file, it alone is lost. It is handed on as it is, and stays: it may be a later version's.
+// Damage to one file affects only that file. Its content is returned unchanged, and the file is kept, because a later version may have written it.
 func TestAFileOfAnotherLayoutIsHandedOnAndStays(t *testing.T) {
 	for what, damage := range map[string]func(b []byte) []byte{
 		"cut off":         func(b []byte) []byte { return b[:len(b)/2] },
@@ -112,24 +114,30 @@ func TestAFileOfAnotherLayoutIsHandedOnAndStays(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 2 {
-				entries, err := d.List(t.Context(), "a:")
-				if err != nil || len(entries) != 5 {
-					t.Fatalf("listed %v, %v", entries, err)
-				}
-				seen := map[string]persist.Value{}
-				if err := d.Get(t.Context(), entries, func(v persist.Value) error { seen[v.Key] = v; return nil }); err != nil {
-					t.Fatal(err)
-				}
-				if !bytes.Equal(seen["a:3"].Data, bad) || !bytes.Equal(seen["a:4"].Data, stores.Bytes(1000, 4)) {
-					t.Errorf("%d values, %d bytes of the damaged one", len(seen), len(seen["a:3"].Data))
-				}
-				for _, e := range entries {
-					if e.Version != seen[e.Key].Version { // else it would be read again and again
-						t.Errorf("%s is listed with version %d, and has %d", e.Key, e.Version, seen[e.Key].Version)
-					}
-				}
+				checkDamagedFileIsReturned(t, d, bad)
 			}
 		})
+	}
+}
+
+// checkDamagedFileIsReturned checks that all five keys are listed, and that reading a:3 returns the damaged content bad unchanged.
+func checkDamagedFileIsReturned(t *testing.T, d *Store, bad []byte) {
+	t.Helper()
+	entries, err := d.List(t.Context(), "a:")
+	if err != nil || len(entries) != 5 {
+		t.Fatalf("listed %v, %v", entries, err)
+	}
+	seen := map[string]persist.Value{}
+	if err := d.Get(t.Context(), entries, func(v persist.Value) error { seen[v.Key] = v; return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Equal(seen["a:3"].Data, bad) || !bytes.Equal(seen["a:4"].Data, stores.Bytes(1000, 4)) {
+		t.Errorf("%d values, %d bytes of the damaged one", len(seen), len(seen["a:3"].Data))
+	}
+	for _, e := range entries {
+		if e.Version != seen[e.Key].Version { // else it would be read again and again
+			t.Errorf("%s is listed with version %d, and has %d", e.Key, e.Version, seen[e.Key].Version)
+		}
 	}
 }
 
@@ -154,7 +162,7 @@ func TestOnlyTheBeginningOfAHugeFileIsRead(t *testing.T) {
 func TestOneUnreadableFileHidesNoOther(t *testing.T) {
 	d := openDisk(t, t.TempDir())
 	stores.Put(t, d, persist.Value{Key: "p:a", Version: 1, Data: []byte("a")}, persist.Value{Key: "p:c", Version: 1, Data: []byte("c")})
-	if err := os.Mkdir(d.path("p:b"), 0o700); err != nil { // to read it is an error, for root too
+	if err := os.Mkdir(d.path("p:b"), 0o700); err != nil { // reading a directory fails even for root
 		t.Fatal(err)
 	}
 	entries, err := d.List(t.Context(), "p:")
@@ -171,7 +179,7 @@ func TestOneUnreadableFileHidesNoOther(t *testing.T) {
 // After a power cut, a value that was only written may be gone.
 func TestAValueThatCannotBeSyncedIsNotStored(t *testing.T) {
 	d := openDisk(t, t.TempDir())
-	if err := os.Symlink("/dev/null", d.path("a")+datafile.Unfinished); err != nil { // takes everything, and syncs nothing
+	if err := os.Symlink("/dev/null", d.path("a")+datafile.Unfinished); err != nil { // accepts all writes, but cannot be synced
 		t.Fatal(err)
 	}
 	if err := d.Put(t.Context(), []persist.Value{{Key: "a", Version: 1}}); err == nil {
@@ -179,7 +187,7 @@ func TestAValueThatCannotBeSyncedIsNotStored(t *testing.T) {
 	}
 }
 
-// Each error says what somebody can do, and whether to try again.
+// Each error tells the operator what to do, and its kind says whether to retry.
 func TestErrorsSayWhatToDo(t *testing.T) {
 	d := openDisk(t, t.TempDir())
 	for _, c := range []struct {
@@ -207,7 +215,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	}
 }
 
-// The snapshots of a node whose directory was deleted are written again, and nothing else is an error.
+// A deleted directory counts as empty and causes no error, so the node can write its snapshots again.
 func TestADirectoryThatWasDeletedIsEmpty(t *testing.T) {
 	d := openDisk(t, filepath.Join(t.TempDir(), "data", "snapshots"))
 	stores.Put(t, d, persist.Value{Key: "a", Version: 1, Data: []byte("a")})

@@ -16,7 +16,7 @@ import (
 //
 //	version (8) · 0 (8) · value · xxhash64 of all before (8)
 //
-// The first release wrote into the second number when the value expires. That has no effect any more.
+// The first release stored the value's expiry time in the second number. It is now ignored.
 const (
 	headSize = 16
 	sumSize  = 8
@@ -33,7 +33,7 @@ func writeFile(path string, v persist.Value) error {
 	return datafile.WriteSynced(path, b, 0o600)
 }
 
-// readFile returns the value in a file. If the file is damaged, or of another format, the value is all of it.
+// readFile returns the version and the value in a file. If the file is damaged or has another format, the value is the whole content.
 func readFile(path string) (version uint64, value []byte, err error) {
 	b, err := datafile.Read(path, maxFile)
 	if err != nil {
@@ -65,7 +65,7 @@ func readHead(path string) (version uint64, size int, err error) {
 	return versionOf(b[:n]), max(0, int(info.Size())-headSize-sumSize), nil
 }
 
-// versionOf returns 0 if b is too short to have a version.
+// versionOf returns the version at the start of a file's content b, or 0 if b is too short.
 func versionOf(b []byte) uint64 {
 	if len(b) < 8 {
 		return 0

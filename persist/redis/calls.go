@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	batchBytes = 2 << 20 // in one pipeline, unless a single value is larger
+	batchBytes = 2 << 20 // most bytes in one pipeline, unless a single value is larger
 	batchKeys  = 500
-	maxKeys    = 1 << 20 // of a listing, which takes some 100 MB then
+	maxKeys    = 1 << 20 // most keys in a listing; that many take about 100 MB
 )
 
 // The scripts get the key as KEYS[1].
@@ -46,7 +46,7 @@ func parseVersion(text string) (v uint64, ok bool) {
 	return v, err == nil && len(text) == 20
 }
 
-// Put sends some MiB at a time, and stops after a batch that failed as a whole.
+// Put stores the values in pipelines of up to batchBytes. It stops after a pipeline that fails as a whole.
 func (r *Store) Put(ctx context.Context, values []persist.Value) error {
 	var keys []persist.Entry
 	byKey, failed := make(map[string]persist.Value, len(values)), map[string]*persist.Error{}
@@ -62,7 +62,7 @@ func (r *Store) Put(ctx context.Context, values []persist.Value) error {
 	}, nil)
 }
 
-// Delete compares the version and deletes in one step.
+// Delete removes each key whose version matches, or is given as 0. The comparison and the deletion are atomic.
 func (r *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 	small := slices.Clone(keys)
 	for i := range small {
@@ -77,7 +77,7 @@ func (r *Store) Delete(ctx context.Context, keys []persist.Entry) error {
 	}, nil)
 }
 
-// Get asks for some MiB at a time.
+// Get reads the keys in pipelines of up to batchBytes, and calls each for the keys that exist.
 func (r *Store) Get(ctx context.Context, keys []persist.Entry, each func(persist.Value) error) error {
 	sized := slices.Clone(keys)
 	for i := range sized {
@@ -149,8 +149,8 @@ func (r *Store) scan(ctx context.Context, prefix string) ([]string, error) {
 
 var globEscape = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)
 
-// each sends a command for each key, in pipelines, and passes the replies to read, if it is not nil. The keys have the sizes of what is
-// sent or expected.
+// each sends one command for each key, in pipelines, and passes the replies to read unless that is nil. The Size of each entry must be the number of
+// bytes sent or expected, which determines the batches and their timeouts.
 func (r *Store) each(ctx context.Context, op string, keys []persist.Entry, failed map[string]*persist.Error,
 	command func(persist.Entry) []any, read func(key string, reply any) error) error {
 	size := func(e persist.Entry) int { return e.Size }
@@ -189,13 +189,13 @@ func (r *Store) send(ctx context.Context, client goredis.Cmdable, keys []persist
 	})
 }
 
-// withTimeout limits a call that sends or expects so many bytes.
+// withTimeout returns a context with the timeout for a call that sends or expects size bytes.
 func (r *Store) withTimeout(ctx context.Context, size int) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, r.timeout+time.Duration(size)*time.Second/(1<<20))
 }
 
-// succeeded tells whether a command has a reply. Where there was no connection because of a wrong password, commands have neither a reply
-// nor an error.
+// succeeded reports whether a command got a reply. Checking its error is not enough: if connecting failed because of a wrong password, commands have
+// neither a reply nor an error.
 func succeeded(cmd goredis.Cmder) bool {
 	return cmd.Err() == nil && cmd.(*goredis.Cmd).Val() != nil
 }

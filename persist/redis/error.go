@@ -29,7 +29,7 @@ func notSent(ctx context.Context) error {
 	return nil
 }
 
-// replies has the meaning of a server's errors, by how they begin.
+// replies maps the prefixes of Redis error replies to an error kind and advice for the operator.
 var replies = []struct {
 	prefix string
 	kind   persist.Kind
@@ -62,7 +62,7 @@ var replies = []struct {
 
 const rights = "grant the user these ACL rules: ~rating_* +EVAL +HGET +HSET +HMGET +HSTRLEN +TYPE +PEXPIRE +PERSIST +DEL +SCAN +PING +SELECT +ASKING +COMMAND +CLUSTER|SLOTS"
 
-// classify returns the kind of an error, and what to do.
+// classify returns the kind of an error, and advice for the operator.
 func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 	var dial *net.OpError
 	switch {
@@ -100,7 +100,8 @@ func classify(err error, o *goredis.UniversalOptions) (persist.Kind, string) {
 	return persist.Unknown, "see the server's log"
 }
 
-// tried names a likely reason for silence: a server with TLS closes connections without it, and one without TLS waits for the end of a line.
+// tried returns a hint about a TLS mismatch, which is a likely reason for a missing response. A server with TLS closes plaintext connections, and a
+// server without TLS keeps waiting for the end of a line.
 func tried(o *goredis.UniversalOptions) string {
 	if o.TLSConfig == nil {
 		return "; if the server requires TLS, use rediss://"
@@ -108,7 +109,7 @@ func tried(o *goredis.UniversalOptions) string {
 	return "; if the server does not use TLS on this port, use redis://"
 }
 
-// isReply tells whether an error came from the server.
+// isReply reports whether an error came from the server.
 func isReply(err error) bool {
 	var reply goredis.Error
 	return errors.As(err, &reply)
@@ -129,8 +130,9 @@ func isTLS(err error) bool {
 		host      x509.HostnameError
 		invalid   x509.CertificateInvalidError
 	)
-	return errors.As(err, &record) || errors.As(err, &alert) || errors.As(err, &verify) ||
-		errors.As(err, &authority) || errors.As(err, &host) || errors.As(err, &invalid)
+	badHandshake := errors.As(err, &record) || errors.As(err, &alert)
+	badCertificate := errors.As(err, &verify) || errors.As(err, &authority) || errors.As(err, &host) || errors.As(err, &invalid)
+	return badHandshake || badCertificate
 }
 
 func tlsAdvice(err error) string {

@@ -11,17 +11,17 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// slotMapTries is how many servers of a Redis Cluster have their full timeout when they are asked for the slot map, one after the other.
+// slotMapTries is how many servers of a Redis Cluster can time out, one after the other, before loading the slot map is abandoned.
 const slotMapTries = 3
 
 // route is where the commands for some keys go.
 type route struct {
 	client  goredis.UniversalClient
-	masters []*goredis.Client // of each key; nil unless it is a Redis Cluster
+	masters []*goredis.Client // the master for each key; nil unless the server is a Redis Cluster
 }
 
-// pipeline sends a command for each key. If that fails and a master turns out to have been replaced, it sends them once more: a dead server
-// sends no redirect, and the call may be the last one of a node that is stopping.
+// pipeline sends one command for each key. If that fails and a master turns out to have been replaced, it sends the commands once more. The retry is
+// needed because a dead server sends no redirect, and this may be the last call of a node that is stopping.
 func (r *Store) pipeline(ctx context.Context, keys []persist.Entry, command func(persist.Entry) []any) ([]goredis.Cmder, error) {
 	first, err := r.route(ctx, keys)
 	if err != nil {
@@ -44,10 +44,15 @@ func (r *Store) pipeline(ctx context.Context, keys []persist.Entry, command func
 	return replies, cmp.Or(replies[0].Err(), err)
 }
 
-// suggestsFailover tells whether a former master could be the cause of an error.
+// suggestsFailover reports whether a former master could be the cause of an error.
 func suggestsFailover(err error) bool {
-	return err != nil && (!isReply(err) || goredis.IsReadOnlyError(err) || goredis.IsClusterDownError(err) ||
-		goredis.IsLoadingError(err) || goredis.IsMasterDownError(err))
+	if err == nil {
+		return false
+	}
+	if !isReply(err) {
+		return true
+	}
+	return goredis.IsReadOnlyError(err) || goredis.IsClusterDownError(err) || goredis.IsLoadingError(err) || goredis.IsMasterDownError(err)
 }
 
 func (r *Store) mayHaveRun(cmd goredis.Cmder) bool {

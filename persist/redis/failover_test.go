@@ -15,7 +15,7 @@ import (
 	"github.com/openclaw/edge/testnet/stores"
 )
 
-// impatient are the parameters of a URL for tests that wait for a server that hangs.
+// impatient holds URL parameters with short timeouts, for tests that wait for a hung server.
 const impatient = "read_timeout=1s&dial_timeout=1s"
 
 var syncAtOnce = []string{"--repl-diskless-sync-delay", "0"}

@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// lookScript reads the keys in KEYS and ARGV. It returns version and size of each, or an empty version if the key is not ours.
+// lookScript returns the version and size of each key in KEYS and ARGV. The version is empty if the key does not hold one of our values.
 const lookScript = `
 local found = {}
 for _, keys in ipairs({KEYS, ARGV}) do
@@ -23,8 +23,8 @@ for _, keys in ipairs({KEYS, ARGV}) do
 end
 return found`
 
-// Look is List for keys that are known. It transfers some bytes for each. If all are there, it sends one command to each master for up to
-// 500 keys, because every snapshot calls it and some services bill by the command.
+// Look returns the entries for those of the keys that exist, and transfers only a few bytes for each. If all keys exist, it sends one command to each
+// master for every 500 keys. That matters because every snapshot calls Look, and some services bill by the command.
 func (r *Store) Look(ctx context.Context, keys []string) ([]persist.Entry, error) {
 	entries := make([]persist.Entry, len(keys))
 	for i, key := range keys {
@@ -65,7 +65,7 @@ func (r *Store) lookTogether(ctx context.Context, entries []persist.Entry) error
 		return err
 	}
 	var firsts []persist.Entry              // the first key of each master, by which its script is routed
-	groups := map[string][]*persist.Entry{} // by that key
+	groups := map[string][]*persist.Entry{} // each master's entries, indexed by its first key
 	firstOf := map[*goredis.Client]string{}
 	for i, e := range entries {
 		var master *goredis.Client
@@ -102,7 +102,7 @@ func (r *Store) lookTogether(ctx context.Context, entries []persist.Entry) error
 	return nil
 }
 
-// parseLook returns what a reply of lookScript says of its nth key, and whether that holds a value of ours.
+// parseLook returns the entry for the nth key in a reply of lookScript, and whether that key holds one of our values.
 func parseLook(key string, reply any, n int) (persist.Entry, bool) {
 	if all, _ := reply.([]any); n < len(all) {
 		if fields, _ := all[n].([]any); len(fields) == 2 {

@@ -1,9 +1,9 @@
 // Package redis stores values in Redis: one server, the master of a Sentinel group, or a Redis Cluster.
 //
-// A key holds a hash of two fields: v, the version in 20 decimal digits, and d, the data. (Lua has no 64-bit integers, but it compares
-// strings.) Writes go through scripts that compare versions. So it does no harm if a write is repeated, or done late. Each write is about
-// one key, so that a cluster can place keys as it likes. Scripts are sent as text each time: in a pipeline, a digest alone fails on a server
-// that has not seen the script.
+// Each key holds a hash with two fields: v, the version as 20 decimal digits, and d, the data. The version is padded because Lua has no 64-bit
+// integers, but can compare strings. Writes go through scripts that compare versions, so a repeated or late write is harmless. Each write touches one
+// key, so a cluster can place keys freely. Scripts are sent as text every time, because in a pipeline a digest fails on a server that has not cached
+// the script.
 package redis
 
 import (
@@ -35,10 +35,10 @@ type Config struct {
 	Cluster bool // URL names a node of a Redis Cluster; one is enough
 }
 
-// Store is a database. If its server does not answer, each call takes until its timeout: the caller decides when to try again.
+// Store is a persist.Store for one Redis database. If the server does not respond, every call runs into its timeout. The caller decides when to retry.
 type Store struct {
 	client    goredis.UniversalClient // nil with Sentinel
-	sentinels *sentinels              // nil without
+	sentinels *sentinels              // nil without Sentinel
 	opts      *goredis.UniversalOptions
 	address   string
 	timeout   time.Duration
@@ -50,7 +50,7 @@ const (
 	maxConns    = 16
 )
 
-// New checks the config. It does not connect. Its errors never contain the URL, which may have a password in it.
+// New validates cfg and returns a Store, without connecting. Its errors never contain the URL, which may include a password.
 func New(cfg Config) (*Store, error) {
 	opts, err := parseURL(cfg)
 	if err != nil {
@@ -80,7 +80,7 @@ func (noLog) Printf(context.Context, string, ...any) {}
 
 func (r *Store) Name() string { return "redis" }
 
-// Lag is 0. But a server that fails over to a replica may lose what it has just acknowledged.
+// Lag returns 0, because writes are visible immediately. A failover to a replica may still lose recently acknowledged writes.
 func (r *Store) Lag() time.Duration { return 0 }
 
 // String returns the address, without secrets.
@@ -111,7 +111,8 @@ func (r *Store) Close() error {
 	return nil
 }
 
-// fail makes an error that says what to do. No error of go-redis is known to contain a password, but that is checked here.
+// fail wraps err in a persist.Error that tells the operator what to do. It redacts passwords as a precaution, although no go-redis error is known to
+// contain one.
 func (r *Store) fail(op string, err error) *persist.Error {
 	kind, advice := classify(err, r.opts)
 	text := fmt.Errorf("%s: %w: %s", r.address, err, advice)

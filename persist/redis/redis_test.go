@@ -30,7 +30,7 @@ func startRedis(t *testing.T, o redis.Options) *redis.Server {
 	return redis.Start(t, o)
 }
 
-// openRedis is patient, unless the URL is not: the machine may be busy.
+// openRedis opens a store with long timeouts, because the machine may be busy, unless the URL sets its own.
 func openRedis(t *testing.T, url string, cluster bool) *Store {
 	t.Helper()
 	if !strings.Contains(url, "read_timeout=") {
@@ -88,7 +88,7 @@ func TestRedisKeepsTheLawsInACluster(t *testing.T) {
 	c := redis.StartCluster(t, 3, redis.Options{})
 	r := openRedis(t, c.URL(), true)
 	stores.Laws(t, r)
-	t.Run("3,000 keys", func(t *testing.T) { // every master knows a part only, and SCAN repeats
+	t.Run("3,000 keys", func(t *testing.T) { // each master has only some of the keys, and SCAN needs several pages
 		var values []persist.Value
 		for i := range 3000 {
 			values = append(values, value(fmt.Sprintf("many:%04d", i), uint64(i+1), strings.Repeat("x", i%50)), value(fmt.Sprint("other:", i), 1, ""))
@@ -114,10 +114,10 @@ func TestRedisKeepsTheLawsInACluster(t *testing.T) {
 	t.Run("one of three is dead", func(t *testing.T) { oneDead(t, c) })
 }
 
-// oneDead: the others' keys are stored, and only those of the dead one are named.
+// oneDead checks that with one master down, the other masters' keys are stored, and the error lists only the dead master's keys.
 func oneDead(t *testing.T, c *redis.Cluster) {
 	r := openRedis(t, c.URL(), true)
-	for _, s := range c.Servers { // what is left answers for its own slots
+	for _, s := range c.Servers { // let the remaining masters keep serving their own slots
 		if err := s.Do("CONFIG", "SET", "cluster-require-full-coverage", "no"); err != nil {
 			t.Fatal(err)
 		}
@@ -152,11 +152,11 @@ func oneDead(t *testing.T, c *redis.Cluster) {
 	}
 }
 
-// What was sent to a server that hangs may be done when it goes on.
+// A write that was sent to a hung server may still be applied when the server resumes.
 func TestAPutWithoutAnAnswerIsUnknown(t *testing.T) {
 	s := startRedis(t, redis.Options{})
 	r := openRedis(t, s.URL(), false)
-	stores.Put(t, r, value("k", 1, "x")) // a connection is there
+	stores.Put(t, r, value("k", 1, "x")) // open a connection first
 	if err := s.Stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +185,7 @@ func TestAKilledServerComesBackEmptyAndIsUsedAgain(t *testing.T) {
 	if err := s.Restart(true); err != nil {
 		t.Fatal(err)
 	}
-	// The old connection's end may cost one call.
+	// One call may fail because the old connection was closed.
 	if err := r.Put(t.Context(), []persist.Value{value("k", 1, "x")}); err != nil && persist.KindOf(err) != persist.Unknown {
 		t.Fatal(err)
 	}
@@ -219,7 +219,7 @@ func TestAFullServerRefusesWhatDoesNotFitAndSaysSo(t *testing.T) {
 	}
 }
 
-// onlyNotes answers each pipeline, and notes it.
+// onlyNotes is a hook that records each pipeline and answers it without contacting a server.
 type onlyNotes struct{ pipelines []string }
 
 func (o *onlyNotes) DialHook(next goredis.DialHook) goredis.DialHook          { return next }
@@ -235,7 +235,7 @@ func (o *onlyNotes) ProcessPipelineHook(goredis.ProcessPipelineHook) goredis.Pro
 	}
 }
 
-// A large snapshot goes in pieces, and each has the time that its size needs.
+// A large snapshot is sent in several pipelines, each with a timeout that matches its size.
 func TestASlowLineHasTimeForALargeSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, err := New(Config{URL: "redis://127.0.0.1:1"})
@@ -299,7 +299,7 @@ func TestKeysOfOthersDoNoHarm(t *testing.T) {
 	}
 }
 
-// Every mistake in the configuration: its kind, advice, no secret.
+// Every configuration mistake causes an error with the right kind and advice, and without the password.
 func TestEveryMistakeIsToldWithAdviceAndWithoutThePassword(t *testing.T) {
 	plain := startRedis(t, redis.Options{})
 	locked := startRedis(t, redis.Options{Password: password})
@@ -341,7 +341,7 @@ func TestEveryMistakeIsToldWithAdviceAndWithoutThePassword(t *testing.T) {
 	}
 }
 
-// URLs that are not understood, and what is said of them.
+// The error for an invalid URL does not quote the URL, which may contain a password.
 func TestABadURLIsRefusedWithoutRepeatingIt(t *testing.T) {
 	for _, url := range []string{
 		"", "host:6379", "http://:" + password + "@host", "redis://:" + password + "/x@host:6379", "redis://:" + password + "%zz@host",
@@ -378,7 +378,7 @@ func TestNothingRunsAfterClose(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leak.None(t, ignore) // nothing before the first call
+	leak.None(t, ignore) // no goroutine is started before the first call
 	if err := r.Put(t.Context(), []persist.Value{value("k", 1, "x")}); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// errNoMaster is part of the error if no sentinel has named the master. Nothing was sent to the master then.
+// errNoMaster is wrapped by the error of a call for which no sentinel named the master. Nothing was sent to the master in that case.
 var errNoMaster = errors.New("cannot get the master's address from Sentinel")
 
 // sentinels finds the master of a Sentinel group. It asks before each pipeline, so nothing is written to a former master that still accepts
@@ -24,13 +24,13 @@ type sentinels struct {
 	timeout time.Duration // for one sentinel
 
 	mu     sync.Mutex      // guards the fields below
-	addrs  []string        // of the sentinels in the URL and of their peers, in the order in which they are asked
+	addrs  []string        // the sentinels in the URL and their peers, in the order in which they are asked
 	master *goredis.Client // nil until a sentinel has named it
 	closed bool
 }
 
-// locate returns a client of the master. If no sentinel names one, that is the last known master. If failed is not nil, it is a master that
-// does not work, and all sentinels are asked for another, as some may be cut off with it.
+// locate returns a client for the current master, or for the last known one if no sentinel names a master. A non-nil failed is a master that does not
+// work. locate then asks all sentinels for a different one, because some of them may be cut off together with it.
 func (s *sentinels) locate(ctx context.Context, failed goredis.UniversalClient) (*goredis.Client, error) {
 	s.mu.Lock()
 	addrs, known, closed := slices.Clone(s.addrs), s.master, s.closed
@@ -46,7 +46,7 @@ func (s *sentinels) locate(ctx context.Context, failed goredis.UniversalClient) 
 			return s.use(master)
 		}
 		s.askLast(addr)
-		if why == nil || isReply(err) { // a reply says more than a failed connection
+		if why == nil || isReply(err) { // a server's error reply is more informative than a connection error
 			why = err
 		}
 		if ctx.Err() != nil || known != nil && failed == nil && isTimeout(err) {
@@ -87,7 +87,7 @@ func (s *sentinels) setPeers(addr string, peers []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(peers) == 0 {
-		peers = s.addrs // it may be cut off from them
+		peers = s.addrs // keep the known sentinels, as this one may be cut off from them
 	}
 	addrs := []string{addr}
 	for _, other := range slices.Concat(s.opts.Addrs, peers) {

@@ -25,9 +25,9 @@ func TestSentinelURLAuthenticatesWhereItIsRequired(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		sentinel, master string // what they require
+		sentinel, master string // the credentials that each server requires
 		userinfo, query  string
-		advice           string // empty: it works
+		advice           string // expected advice in the error; empty if the call must succeed
 	}{
 		"password of the master":    {"", ":" + password, ":" + password + "@", "", ""},
 		"password of both":          {":" + password, ":" + password, ":" + password + "@", "", ""},

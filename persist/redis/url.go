@@ -13,13 +13,13 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
-// errURL does not repeat the URL: with a '/' or '@' in it, a password may look like any other part.
+// errURL does not quote the URL, because a password that contains '/' or '@' could be mistaken for any other part and escape redaction.
 var errURL = errors.New("invalid Redis URL: use redis://[[user]:password@]host[:6379][/db], " +
 	"rediss:// for TLS, unix:///path for a socket, or ?master_name=NAME for Sentinel; in a password, " +
 	"percent-encode (%XX) everything except letters and digits; the accepted parameters are addr, master_name, username, password, " +
 	"db, skip_verify, dial_timeout and read_timeout")
 
-// parseURL makes options of the URL. With most of go-redis' own defaults, a call would take many seconds.
+// parseURL converts the URL to client options. It overrides most go-redis defaults, with which a failing call would take many seconds.
 func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	u, err := url.Parse(cfg.URL)
 	if err != nil {
@@ -62,11 +62,11 @@ func parseURL(cfg Config) (*goredis.UniversalOptions, error) {
 	}
 	o.ContextTimeoutEnabled = true
 	o.MaxRetries, o.DialerRetries = 1, 1
-	o.Protocol = 2 // what every server and proxy speaks
+	o.Protocol = 2 // RESP2, which every server and proxy supports
 	o.DisableIdentity = true
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	o.MaxActiveConns, o.MaxConcurrentDials = maxConns, 4
-	// After PoolSize failed dials, a pool dials on in the background, even after Close.
+	// After PoolSize failed dials, go-redis keeps dialing in the background, even after Close. A large PoolSize puts that off.
 	o.PoolSize = 4096
 	o.PoolTimeout = o.ReadTimeout
 	return o, nil
@@ -95,9 +95,9 @@ func sentinelOptions(text string) (*goredis.UniversalOptions, error) {
 		return nil, err
 	}
 	if p.TLSConfig != nil {
-		p.TLSConfig.ServerName = "" // it is the first sentinel's; each address has its own
+		p.TLSConfig.ServerName = "" // this was the first sentinel's name, but each server must be verified with its own
 	}
-	if p.Password == "" { // go-redis keeps the credentials before the @ for the sentinels
+	if p.Password == "" { // go-redis applies the credentials before the @ to the sentinels only
 		p.Username, p.Password = cmp.Or(p.Username, p.SentinelUsername), p.SentinelPassword
 	}
 	return &goredis.UniversalOptions{
@@ -137,7 +137,7 @@ func clusterDialer(o *goredis.UniversalOptions) func(ctx context.Context, networ
 		c := o.TLSConfig.Clone()
 		shared := c.ServerName // from the URL
 		if net.ParseIP(own) == nil {
-			c.ServerName = own // sent to the server, which an address cannot be
+			c.ServerName = own // for SNI, which allows host names but not IP addresses
 		}
 		c.InsecureSkipVerify = true // VerifyConnection checks the certificate, for either name
 		c.VerifyConnection = func(s tls.ConnectionState) error {

@@ -31,25 +31,25 @@ const (
 	format  = 1
 	sumSize = 8
 
-	maxSize = 3<<20 - 1 // of a stored segment: as base64 text it is below 4 MiB
-	maxHead = 1 << 10   // what clock and payload leave, with the longest names
+	maxSize = 3<<20 - 1 // largest stored segment in bytes, chosen so that its base64 form is below 4 MiB
+	maxHead = 1 << 10   // bytes reserved for everything but the clock and payload; enough for the longest names
 	maxPart = 1<<16 - 1
 	maxTime = 1<<47 - 1 // ms; the year 6429
 
-	// MaxClock is the most bytes of Segment.Clock.
+	// MaxClock is the maximum size of Segment.Clock, in bytes.
 	MaxClock = 64 << 10
-	// MaxPayload is the most bytes of Segment.Payload, some 2.9 MiB.
+	// MaxPayload is the maximum size of Segment.Payload in bytes, about 2.9 MiB.
 	MaxPayload = maxSize - MaxClock - maxHead
 )
 
-// Names are parts of keys. So they have no character that is special in a URL or in a pattern.
+// Names become parts of store keys, so they must not contain characters that are special in a URL or a glob pattern.
 var (
 	segmentName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
-	nodeName    = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,128}$`) // also of clusters
+	nodeName    = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,128}$`) // also used for cluster names
 )
 
 var (
-	// ErrDamaged is the error for a segment that was cut or changed, or was never one.
+	// ErrDamaged is the error for data that was truncated or corrupted, or is not a segment at all.
 	ErrDamaged = errors.New("persist: segment is damaged")
 	// ErrNewer is the error for a segment of a format that this version does not know.
 	ErrNewer = errors.New("persist: segment has a newer format")
@@ -58,10 +58,10 @@ var (
 // Segment is one value of a snapshot.
 type Segment struct {
 	Name     string // 1 to 64 letters, digits, '_' or '-'
-	Part     int    // from 0 on, if the segment is too large for one value
+	Part     int    // part number, starting at 0; a segment that is too large for one value has several parts
 	Cluster  string // 1 to 128 letters, digits, '.', '_' or '-'
-	Node     string // likewise
-	Writer   uint64 // the run of the node that wrote it: another number after each start
+	Node     string // same characters and length as Cluster
+	Writer   uint64 // ID of the run of the node that wrote the segment; it changes with each start
 	Sequence uint64 // grows with each segment that the writer writes
 	Time     time.Time
 	Clock    []byte
@@ -111,7 +111,7 @@ func (s *Segment) check() error {
 	return nil
 }
 
-// Decode reads what Bytes has made, and refuses everything else. The errors wrap ErrDamaged or ErrNewer. Clock and Payload are parts of b.
+// Decode decodes the output of Bytes, and rejects any other input. Errors wrap ErrDamaged or ErrNewer. Clock and Payload point into b.
 func Decode(b []byte) (*Segment, error) {
 	body := len(b) - sumSize
 	if body <= len(magic) || string(b[:len(magic)]) != magic {
@@ -151,9 +151,10 @@ func Decode(b []byte) (*Segment, error) {
 //	rating_bucket:07:edge-1:00f3a91c5be02d47      prefix:segment:node:writer (16 hex digits)
 //	rating_bucket:07:edge-1:00f3a91c5be02d47.2    a part after the first
 //
-// It has at most 281 bytes. The cluster is not in it: clusters that share a store by mistake notice that when they read the segments.
+// A key has at most 281 bytes. It does not include the cluster's name, so clusters that share a store by mistake notice that when they read each
+// other's segments.
 type Key struct {
-	Prefix  string // same letters as a segment's name
+	Prefix  string // same characters as a segment's name
 	Segment string
 	Node    string
 	Writer  uint64
@@ -173,7 +174,7 @@ func (s *Segment) Key(prefix string) Key { return Key{prefix, s.Name, s.Node, s.
 
 var keyText = regexp.MustCompile(`^([A-Za-z0-9_-]{1,64}):([A-Za-z0-9_-]{1,64}):([A-Za-z0-9_.-]{1,128}):([0-9a-f]{16})(?:\.([1-9][0-9]{0,4}))?$`)
 
-// ParseKey reads what Key.String has written, and refuses everything else.
+// ParseKey parses the output of Key.String, and rejects any other input.
 func ParseKey(text string) (Key, error) {
 	m := keyText.FindStringSubmatch(text)
 	if m == nil {
@@ -181,7 +182,7 @@ func ParseKey(text string) (Key, error) {
 	}
 	k := Key{Prefix: m[1], Segment: m[2], Node: m[3]}
 	k.Writer, _ = strconv.ParseUint(m[4], 16, 64) // 16 hex digits always fit
-	k.Part, _ = strconv.Atoi(m[5])                // 0 if there is none
+	k.Part, _ = strconv.Atoi(m[5])                // 0 if the key has no part suffix
 	if k.Part > maxPart {
 		return Key{}, fmt.Errorf("persist: %.64q is not a segment key: the highest part is %d", text, maxPart)
 	}

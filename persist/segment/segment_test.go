@@ -32,7 +32,7 @@ func encode(t interface{ Fatal(...any) }, s *Segment) []byte {
 	return b
 }
 
-// sealed gives a changed segment a right checksum, so that decoding comes past it.
+// sealed gives a modified segment a correct checksum, so that decoding gets past that check.
 func sealed(b []byte) []byte {
 	body := len(b) - sumSize
 	return binary.BigEndian.AppendUint64(b[:body:body], xxhash.Sum64(b[:body]))
@@ -41,8 +41,9 @@ func sealed(b []byte) []byte {
 func equalSegments(a, b *Segment) bool {
 	x, y := *a, *b
 	same := x.Time.Equal(y.Time) && bytes.Equal(x.Clock, y.Clock) && bytes.Equal(x.Payload, y.Payload)
-	return same && x.Name == y.Name && x.Part == y.Part && x.Cluster == y.Cluster && x.Node == y.Node &&
-		x.Writer == y.Writer && x.Sequence == y.Sequence
+	samePart := x.Name == y.Name && x.Part == y.Part && x.Sequence == y.Sequence
+	sameWriter := x.Cluster == y.Cluster && x.Node == y.Node && x.Writer == y.Writer
+	return same && samePart && sameWriter
 }
 
 func drawSegment(t *rapid.T) *Segment {
@@ -126,7 +127,7 @@ func TestEveryFlippedBitAndEveryCutIsDamage(t *testing.T) {
 	}
 }
 
-// Whatever a later format puts behind its number, this version says that it is newer.
+// A segment with a higher format number is reported as newer, whatever follows the number.
 func TestANewerFormatIsRefusedByName(t *testing.T) {
 	for _, body := range []string{"\x02", "\x02whatever", "\xcc\xff\x93\x01\x02\x03", "\xcd\x01\x00"} {
 		b := sealed([]byte(magic + body + "12345678"))
@@ -148,7 +149,7 @@ func TestANewerFormatIsRefusedByName(t *testing.T) {
 	}
 }
 
-// The checksum is right in all of these: only the form is not the encoder's.
+// All these inputs have a correct checksum, but are not encoded in the form that the encoder writes.
 func TestOnlyTheEncodersFormIsAccepted(t *testing.T) {
 	whole := encode(t, someSegment())
 	body := string(whole[:len(whole)-sumSize])
@@ -201,7 +202,7 @@ func TestWhatCannotBeReadIsNotWritten(t *testing.T) {
 	}
 }
 
-// The largest of everything stays a value that stores take: as base64 text under 4 MiB.
+// A segment with every field at its maximum size still fits into a store: its base64 form is under 4 MiB.
 func TestTheLargestSegmentFits(t *testing.T) {
 	s := &Segment{
 		Name: strings.Repeat("s", 64), Part: maxPart, Cluster: strings.Repeat("c", 128), Node: strings.Repeat("n", 128),

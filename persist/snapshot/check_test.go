@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// looking is a store that says cheaply what it has, as Redis and the disk do.
+// looking is a memory store that implements keyChecker, as Redis and the disk do.
 type looking struct{ *memory }
 
 func (l looking) Look(ctx context.Context, keys []string) (found []persist.Entry, err error) {
@@ -137,7 +137,7 @@ func TestOnlyOwnKeysAreLookedFor(t *testing.T) {
 	}
 }
 
-// large is a state whose segments have some payloads of a size.
+// large is a state in which each segment has count payloads of size bytes.
 type large struct {
 	*toy
 	count, size int

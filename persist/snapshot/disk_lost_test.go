@@ -41,12 +41,7 @@ func TestALossOfFilesIsNoticedInTheRound(t *testing.T) {
 		for _, alone := range []bool{true, false} {
 			t.Run(name, func(t *testing.T) {
 				dir := filepath.Join(t.TempDir(), "data", "snapshots")
-				y := newToy(toySegments)
-				y.pieces = 2
-				for i := range toySegments {
-					y.raise(i, "x", i+1)
-					y.raise(i, "y", i+1)
-				}
+				y := twoPartToy()
 				cfg := toyConfig(y, newMemory("kv", 0), nil, nil)
 				cfg.Disk = openDisk(t, dir)
 				if alone {
@@ -76,12 +71,23 @@ func TestALossOfFilesIsNoticedInTheRound(t *testing.T) {
 	}
 }
 
+// twoPartToy returns a state in which every segment has two entries and is packed into two parts.
+func twoPartToy() *toy {
+	y := newToy(toySegments)
+	y.pieces = 2
+	for i := range toySegments {
+		y.raise(i, "x", i+1)
+		y.raise(i, "y", i+1)
+	}
+	return y
+}
+
 func anyFile(dir string) string {
 	files, _ := filepath.Glob(filepath.Join(dir, "*"))
 	return files[len(files)/2]
 }
 
-// An older version runs for a while on what a later one has stored, in ways that it does not know. All of that is there afterwards.
+// An older version runs for a while on files that a later version wrote in formats unknown to it. All those files still exist afterwards.
 func TestFilesOfALaterVersionOutliveThisOne(t *testing.T) {
 	seeds.SkipSlow(t)
 	synctest.Test(t, func(t *testing.T) {

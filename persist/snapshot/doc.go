@@ -8,12 +8,12 @@
 //	                              what Primary does not take   │ Fallback │ of the cluster. It compares
 //	                                                           └──────────┘ versions
 //
-// A writer is one run of a node: a restart makes a new one. A key names segment, node, writer and part, and only this writer writes it, with a
-// growing sequence. So any value that a store shows, however old, is something that its writer has known, and can be joined.
+// A writer is one run of a node, so a restart creates a new writer. A key names the segment, node, writer and part. Only that writer writes the key,
+// with an increasing sequence number. So any value that a store returns, however stale, is a state that its writer once had, and can safely be joined.
 //
-// What a writer has left that is gone, and what is in Fallback, is not copied to Primary. That would be a second writer of the same key, and in a store
-// without versions, an old value could replace a newer one. Instead, the owner of the segment joins it into its State, writes the result under its own
-// key, and deletes the old key.
+// Values of writers that are gone, and values in Fallback, are never copied to Primary. That would give a key a second writer, and in a store without
+// versions an old value could then replace a newer one. Instead, the owner of the segment joins the value into its State, writes the result under its
+// own key, and deletes the old key.
 //
 // What was acknowledged is never lost, unless a store loses it:
 //
@@ -21,9 +21,10 @@
 //   - A key is deleted only after a copy that contains its value is stored, and visible to all nodes. See isObsolete.
 //   - A write or a delete that got no answer may still be applied. So its part number is not used for two minutes.
 //
-// A store may lose what it has acknowledged: Redis restarts empty, or somebody deletes files. Each round checks that where it is cheap, and reconciles
-// check the rest.
+// A store may lose data that it has acknowledged, for example if Redis restarts empty or files are deleted. Each round checks for that in the stores
+// where it is cheap, and reconciles check the others.
 //
-// After the start, stores are read again until they must have shown their newest values. But what a writer has stored that this node can hear is not read
-// (Config.Heard). It comes from the writer itself. Behind a partition it would even do harm: the writer's refill clock would arrive before its takes.
+// After the start, stores are reread until their lag guarantees that they have returned their newest values. Values of a writer that this node can
+// reach are not read (see Config.Heard), because gossip delivers that state. During a partition, reading them would even do harm: the writer's refill
+// clock would arrive before its takes.
 package snapshot

@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	finishGiveUp = 5 * time.Second  // how long Finish goes on if something is not stored, and no store takes it
-	finishRetry  = time.Second      // between two passes
-	finishCall   = 11 * time.Second // for a store's answer, and two seconds more for each MiB. That is longer than the timeouts of our stores
+	finishGiveUp = 5 * time.Second  // how long Finish keeps retrying without any progress
+	finishRetry  = time.Second      // pause between two passes
+	finishCall   = 11 * time.Second // timeout for a store call, plus two seconds for each MiB; longer than the stores' own timeouts
 )
 
-// Finish saves everything after Run, when the node stops. It takes as long as stores take something. The disk comes first, as it needs no other
-// machine. If Finish returns nil, everything is in some store. If it is only on the disk, a warning says so.
+// Finish saves the final snapshot after Run has returned, when the node stops. It keeps retrying as long as it makes progress. It writes to the disk
+// first, because that needs no other machine. If Finish returns nil, every segment is in some store. It logs a warning if the snapshot is only on the
+// disk.
 func (m *Manager) Finish(ctx context.Context) error {
 	if err := m.acquire(ctx); err != nil {
 		return fmt.Errorf("persist: final snapshot: %w", err)

@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// slow is a store that takes its time. The disk heeds no context meanwhile.
+// slow is a store that delays its writes. Unless heeds is set, it ignores the context meanwhile, as the disk does.
 type slow struct {
 	*memory
 	each  time.Duration
@@ -29,7 +29,7 @@ func (s *slow) Put(ctx context.Context, values []persist.Value) error {
 	return s.memory.Put(ctx, values)
 }
 
-// fullToy has something in each segment.
+// fullToy returns a state with an entry in every segment.
 func fullToy() *toy {
 	y := newToy(toySegments)
 	for i := range toySegments {
@@ -47,7 +47,7 @@ func TestACleanStopTakesAsLongAsItGoesOn(t *testing.T) {
 		cfg.Disk = disk
 		h := mustNew(t, cfg)
 		for i := range h.segments {
-			h.segments[i].size = groupBytes // each goes alone
+			h.segments[i].size = groupBytes // make each segment a group of its own
 		}
 		done := make(chan error, 1)
 		go func() { done <- h.Finish(t.Context()) }()
@@ -64,7 +64,7 @@ func TestACleanStopTakesAsLongAsItGoesOn(t *testing.T) {
 	})
 }
 
-// KV needs longer for 12 MiB than a stop waits for the answer to a small call.
+// Writing 12 MiB to KV takes longer than Finish's timeout for a small call.
 func TestACleanStopHasTimeForALargeSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &large{toy: fullToy(), count: 1, size: segment.MaxPayload}
@@ -76,7 +76,7 @@ func TestACleanStopHasTimeForALargeSnapshot(t *testing.T) {
 	})
 }
 
-// Neither KV nor Redis answers. The disk has everything before they are asked, and the stop does not wait for them again and again.
+// Neither KV nor Redis responds. The disk is written before they are called, and Finish does not wait for them repeatedly.
 func TestStoresThatHangHoldUpNoStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, disk, y := newMemory("kv", time.Minute), newMemory("redis", 0), newMemory("disk", 0), fullToy()
@@ -86,7 +86,7 @@ func TestStoresThatHangHoldUpNoStop(t *testing.T) {
 		h := mustNew(t, cfg)
 		disk.setFault(func(string, int) fault {
 			for i := range h.segments {
-				h.segments[i].size = groupBytes // each goes alone
+				h.segments[i].size = groupBytes // make each segment a group of its own
 			}
 			return fault{}
 		})
@@ -139,12 +139,12 @@ func TestADiskThatCannotBeCheckedIsNoLoss(t *testing.T) {
 	}
 }
 
-// What no store takes is tried for some seconds, then named.
+// If no store accepts a segment, Finish retries for a few seconds and then names the segment in its error.
 func TestAStopSaysWhatIsStoredNowhere(t *testing.T) {
 	var last time.Time
 	for name, c := range map[string]struct {
 		fault func(string, int) fault
-		after time.Duration // it works again
+		after time.Duration // time after which the store works again
 		ok    bool
 	}{
 		"fails":           {func(string, int) fault { return fault{err: &persist.Error{Store: "kv", Err: errDown}} }, time.Hour, false},

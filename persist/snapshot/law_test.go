@@ -12,16 +12,15 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// TestEverythingAcknowledgedIsRestored: nodes that share lagging and failing stores, killed and
-// restarted at any moment, segments moving between them. Whatever stores acknowledged, a cluster
-// that starts from nothing but them restores.
+// Nodes share lagging and failing stores, are killed and restarted at random moments, and pass segments between them. A new cluster that has only the
+// stores must restore everything that the stores acknowledged.
 func TestEverythingAcknowledgedIsRestored(t *testing.T) {
 	seeds.Run(t, 50, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) { chaos(t, seed) })
 	})
 }
 
-// world is nodes over shared stores.
+// world is a set of nodes that share two stores.
 type world struct {
 	kv, redis *memory
 	random    *rand.Rand
@@ -37,10 +36,10 @@ type worldNode struct {
 	disk   *memory
 	stop   func()
 	alive  atomic.Bool
-	dead   atomic.Bool // its calls of stores do nothing any more
+	dead   atomic.Bool // once set, the node's store calls have no effect
 }
 
-// mortal is a store in the hands of a node that may be killed.
+// mortal wraps a store for a node that may be killed at any time.
 type mortal struct {
 	*memory
 	n *worldNode
@@ -91,14 +90,14 @@ func (w *world) start(n *worldNode) {
 	n.stop = func() { cancel(); <-over }
 }
 
-// kill ends a node in the midst of what it does.
+// kill stops a node abruptly, without a final snapshot.
 func (w *world) kill(n *worldNode) {
 	n.alive.Store(false)
 	n.dead.Store(true)
 	n.stop()
 }
 
-// owner is by rendezvous among the living.
+// owner picks the live node that owns a segment, in a way that resembles rendezvous hashing.
 func (w *world) owner(segment int) (best *worldNode) {
 	for i, n := range w.nodes {
 		if n.alive.Load() && (best == nil || (segment*7+i*5)%11 > 5) {
@@ -108,7 +107,7 @@ func (w *world) owner(segment int) (best *worldNode) {
 	return best
 }
 
-// harvest notes what the stores acknowledged to the living.
+// harvest adds to w.acked the data that the stores have acknowledged to the live nodes.
 func (w *world) harvest() {
 	synctest.Wait()
 	for _, n := range w.nodes {
@@ -119,11 +118,12 @@ func (w *world) harvest() {
 	}
 }
 
-// weather is a store's faults for a while.
+// weather returns a randomly chosen fault function for a store.
 func (w *world) weather(m *memory) func(string, int) fault {
 	kind, r := w.random.IntN(9), rand.New(rand.NewPCG(w.random.Uint64(), 5)) // m's lock guards it
 	return func(op string, _ int) fault {
-		switch e := m.down(persist.Failed); {
+		e := m.down(persist.Failed)
+		switch {
 		case kind < 3:
 			return fault{}
 		case kind == 3:
@@ -175,7 +175,7 @@ func chaos(t *testing.T, seed uint64) {
 	}
 }
 
-// step is half a minute or so of the world.
+// step performs one random event, and advances the time by about half a minute.
 func (w *world) step() {
 	r := w.random
 	n := w.nodes[r.IntN(len(w.nodes))]

@@ -1,7 +1,8 @@
 package snapshot
 
-// LocalValues returns how many values the snapshot of a writer has in this node's own store. ok is false if there is no such store, or if one of
-// them is unusable. For an earlier run, call it between Restore and Run. For this one, call it from the result of Config.Checkpoint.
+// LocalValues returns the number of values that a writer's snapshot has in this node's own store. ok is false if there is no such store, or if one of
+// the values is unusable. For an earlier run, call it between Restore and Run. For the current run, call it from the function that Config.Checkpoint
+// returns.
 func (m *Manager) LocalValues(writer uint64) (count int, ok bool) {
 	r := disk
 	if m.targets[r] == nil {

@@ -12,15 +12,15 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// keyChecker is a store that can tell which of some keys it has, without listing all.
+// keyChecker is implemented by stores that can cheaply check whether given keys exist, without listing all keys.
 type keyChecker interface {
 	// Look returns the entries of those keys that are there.
 	Look(ctx context.Context, keys []string) ([]persist.Entry, error)
 }
 
-// checkStores checks that stores still have what they took in earlier rounds. Redis may have restarted empty, or somebody may have deleted files.
-// Where the check is not cheap, the next reconcile makes it. lost: something has to be written again. unsure: the check was not possible, so the
-// snapshot must not count as saved.
+// checkStores verifies that the stores still have what they acknowledged in earlier rounds. Redis may have restarted empty, or files may have been
+// deleted. Stores that are not keyCheckers are left to the next reconcile. lost reports whether something must be written again. unsure is non-nil if
+// the check was not possible, in which case the snapshot must not count as saved.
 func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time, asked bool) (lost bool, unsure error) {
 	for _, r := range which {
 		t := m.targets[r]
@@ -45,15 +45,15 @@ func (m *Manager) checkStores(ctx context.Context, which []role, begin time.Time
 				continue
 			}
 		}
-		if r != disk { // the shared stores have everything, too
+		if r != disk { // a failed check of the disk is harmless, because the shared stores also have everything
 			return lost, fmt.Errorf("persist: some segments are stored only in %s, and cannot be verified there: %w", t.store.Name(), err)
 		}
 	}
 	return lost, nil
 }
 
-// onlyCopies returns the keys of this process that have to be checked in a store. In fallback these are the parts that primary does not have. If all of
-// them were written since begin, there is nothing to check.
+// onlyCopies returns the keys of this process that must be checked in a store. For fallback, these are the parts that primary does not have. It
+// returns nil if all of them were written since begin.
 func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 	older := false
 	for i := range m.segments {
@@ -64,7 +64,7 @@ func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 			parts = slices.Collect(maps.Keys(c.inFallback))
 		}
 		if c.empty && r != fallback {
-			continue // without it, the segment is empty as well
+			continue // losing the value of an empty segment loses no data
 		}
 		for _, key.Part = range parts {
 			keys = append(keys, key.String())
@@ -77,13 +77,13 @@ func (m *Manager) onlyCopies(r role, begin time.Time) (keys []string) {
 	return keys
 }
 
-// findLost looks for values of this process that a store has lost. The next round writes them again. A listing that has begun at begin may not show what
-// was written within the store's lag before.
+// findLost reports whether listed lacks values that this process has stored, and marks them to be rewritten in the next round. begin is when the
+// listing started. Values written within the store's lag before that are ignored, because they may not be visible yet.
 func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (lost bool) {
 	there := map[[2]int]uint64{} // versions by segment and part
 	for _, e := range listed {
 		if i, k, err := m.parse(e.Key); err == nil && m.isOwn(k) {
-			if e.Version == 0 { // it is there, and the version is not known
+			if e.Version == 0 { // the key exists, but the store does not report its version
 				e.Version = math.MaxUint64
 			}
 			there[[2]int{i, k.Part}] = e.Version
@@ -107,8 +107,8 @@ func (m *Manager) findLost(r role, listed []persist.Entry, begin time.Time) (los
 	return count > 0
 }
 
-// forgetLost forgets a copy that a store does not have completely any more. version returns what the store has of a part. Copies that were stored after
-// upTo may not be shown yet.
+// forgetLost discards the record of the copy in store r if the store no longer has all of it, and reports whether it did. version returns the version
+// of a part in the store, or 0. A copy stored after upTo is kept, because it may not be visible yet.
 func (s *segmentState) forgetLost(r role, upTo time.Time, version func(part int) uint64) bool {
 	if r == fallback {
 		for part, sequence := range s.copies[fallback].inFallback {

@@ -12,55 +12,58 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// clear is what a server does that comes back empty.
+// clear deletes all values, as if the server had restarted empty.
 func (m *memory) clear() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	clear(m.history)
 }
 
-// A store that lost what it acknowledged gets it again, though nothing changes any more; and
-// until it has, no snapshot is acknowledged on its account.
+// Data that a store has lost after acknowledging it is written again, even if nothing changes. Until then, no snapshot is acknowledged on the basis of
+// that data.
 func TestWhatAStoreLostIsWrittenAgain(t *testing.T) {
 	for _, name := range []string{"redis", "kv", "disk"} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				kv, redis, disk, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newMemory("disk", 0), newToy(toySegments)
-				y.pieces = 3
-				h := mustNew(t, toyConfig(y, kv, redis, disk))
-				for i := range toySegments {
-					for _, number := range []string{"x", "y", "z"} {
-						y.raise(i, number, 1)
-					}
-				}
-				if name == "redis" {
-					kv.failing(persist.Failed)
-				}
-				defer run(t, h)()
-				time.Sleep(3 * time.Minute)
-				store := map[string]*memory{"redis": redis, "kv": kv, "disk": disk}[name]
-				if err := contentOf(store).lacks(y.content()); err != nil {
-					t.Fatal(err)
-				}
-				store.clear()
-				time.Sleep(6 * time.Minute)
-				if err := contentOf(store).lacks(y.content()); err != nil {
-					t.Error(err)
-				}
-				kv.setFault(nil)
-				if name == "redis" {
-					time.Sleep(10 * time.Minute)
-				}
-				if err := contentOf(kv).lacks(y.content()); err != nil {
-					t.Error(err)
-				}
-				before := kv.count("put") + redis.count("put") + disk.count("put")
-				time.Sleep(time.Hour)
-				if n := kv.count("put") + redis.count("put") + disk.count("put"); n != before {
-					t.Errorf("%d more puts: nothing is missing", n-before)
-				}
-			})
+			synctest.Test(t, func(t *testing.T) { checkLossIsRepaired(t, name) })
 		})
+	}
+}
+
+// checkLossIsRepaired empties the named store, and checks that its content is written again and that writing then stops.
+func checkLossIsRepaired(t *testing.T, name string) {
+	kv, redis, disk, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newMemory("disk", 0), newToy(toySegments)
+	y.pieces = 3
+	h := mustNew(t, toyConfig(y, kv, redis, disk))
+	for i := range toySegments {
+		for _, number := range []string{"x", "y", "z"} {
+			y.raise(i, number, 1)
+		}
+	}
+	if name == "redis" {
+		kv.failing(persist.Failed)
+	}
+	defer run(t, h)()
+	time.Sleep(3 * time.Minute)
+	store := map[string]*memory{"redis": redis, "kv": kv, "disk": disk}[name]
+	if err := contentOf(store).lacks(y.content()); err != nil {
+		t.Fatal(err)
+	}
+	store.clear()
+	time.Sleep(6 * time.Minute)
+	if err := contentOf(store).lacks(y.content()); err != nil {
+		t.Error(err)
+	}
+	kv.setFault(nil)
+	if name == "redis" {
+		time.Sleep(10 * time.Minute)
+	}
+	if err := contentOf(kv).lacks(y.content()); err != nil {
+		t.Error(err)
+	}
+	before := kv.count("put") + redis.count("put") + disk.count("put")
+	time.Sleep(time.Hour)
+	if n := kv.count("put") + redis.count("put") + disk.count("put"); n != before {
+		t.Errorf("%d more puts: nothing is missing", n-before)
 	}
 }
 
@@ -83,7 +86,7 @@ func TestALossIsMendedAtOnce(t *testing.T) {
 	})
 }
 
-// A snapshot says truly that something is nowhere, once that is known.
+// Once it is known that no store has a segment, Snapshot returns an error.
 func TestALossIsNotAcknowledged(t *testing.T) {
 	for _, name := range []string{"redis", "kv"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -109,7 +112,7 @@ func TestALossIsNotAcknowledged(t *testing.T) {
 	}
 }
 
-// What fallback has no more because primary has it is no loss either.
+// A value that was deleted from fallback because primary has it does not count as lost.
 func TestWhatWentHomeIsNotMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)
@@ -119,7 +122,7 @@ func TestWhatWentHomeIsNotMissed(t *testing.T) {
 		h := mustNew(t, cfg)
 		kv.failing(persist.Failed)
 		stop := run(t, h)
-		for i := 0; len(kv.puts()) == 0; i++ { // in the round in which it works again all goes to both
+		for i := 0; len(kv.puts()) == 0; i++ { // in the round in which primary recovers, both stores are written
 			y.raise(i%toySegments, "x", i+1)
 			time.Sleep(time.Second)
 			if i == 50 {
@@ -137,8 +140,7 @@ func TestWhatWentHomeIsNotMissed(t *testing.T) {
 	})
 }
 
-// A caller that asks for snapshots again and again while a store fails does not make the node wait longer
-// once it works.
+// Repeated calls of Snapshot while a store is failing do not extend the backoff, so they do not delay recovery.
 func TestAskingDoesNotPutOffRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 0), newMemory("redis", 0), newToy(toySegments)
@@ -160,7 +162,7 @@ func TestAskingDoesNotPutOffRecovery(t *testing.T) {
 	})
 }
 
-// A store that has been silent since it was first read is named, with its advice.
+// If a store requested a pause when it was first read, the error from Snapshot names that store and includes its advice.
 func TestARefusalNamesAPauseThatAReadBrought(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)

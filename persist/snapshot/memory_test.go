@@ -10,8 +10,8 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// memory is a store in memory with switchable faults. With a lag it is like KV: no versions, and
-// each read of a key shows it as it was up to lag ago. Without one it is like Redis or a disk.
+// memory is an in-memory store with configurable faults. With a lag it behaves like KV: it does not compare versions, and a read may return a value
+// that is up to lag old. Without a lag it behaves like Redis or a disk.
 type memory struct {
 	name string
 	lag  time.Duration
@@ -21,23 +21,23 @@ type memory struct {
 	calls   map[string]int
 	written [][]string // keys of each put that was acknowledged, whole or in part
 	fault   func(op string, keys int) fault
-	stale   func(op string) time.Duration // how old a read is, up to lag; nil: all of it
+	stale   func(op string) time.Duration // returns the age of a read, up to lag; if nil, every read is lag old
 }
 
-// moment is what was under a key from a time on.
+// moment is the state of a key from a point in time on.
 type moment struct {
 	at    time.Time
 	value persist.Value
 	there bool
 }
 
-// fault is what happens to one call. The zero fault is none.
+// fault describes how one call fails. The zero value means no failure.
 type fault struct {
 	err   *persist.Error
-	after time.Duration // err comes so late
-	lost  bool          // a put is done, and its answer is lost
-	late  time.Duration // a put is done so much later, and never answered
-	hang  bool          // until the context ends
+	after time.Duration // delay before err is returned
+	lost  bool          // a put is applied, but its response is lost
+	late  time.Duration // a put is applied after this delay, and never answered
+	hang  bool          // the call blocks until its context ends
 	fails func(key string) *persist.Error
 }
 
@@ -58,7 +58,7 @@ func (m *memory) Name() string       { return m.name }
 func (m *memory) Lag() time.Duration { return m.lag }
 func (m *memory) Close() error       { return nil }
 
-// begin counts a call and says what happens to it.
+// begin counts a call, and returns the fault to apply to it.
 func (m *memory) begin(ctx context.Context, op string, keys int) (fault, error) {
 	m.mu.Lock()
 	m.calls[op]++
@@ -136,7 +136,7 @@ func (m *memory) apply(values []persist.Value) {
 	}
 }
 
-// at is what was under the key at a time.
+// at returns the state of a key at the given time.
 func (m *memory) at(key string, when time.Time) (found moment) {
 	for _, one := range m.history[key] {
 		if !one.at.After(when) {
@@ -146,7 +146,7 @@ func (m *memory) at(key string, when time.Time) (found moment) {
 	return found
 }
 
-// see is what a reader is shown.
+// see returns the possibly stale state of a key that a reader observes.
 func (m *memory) see(op, key string) moment {
 	age := m.lag
 	if m.stale != nil {
@@ -214,7 +214,7 @@ func (m *memory) remove(keys []persist.Entry) {
 	}
 }
 
-// values is what the store truly holds.
+// values returns the store's current content, without any lag.
 func (m *memory) values() map[string]persist.Value {
 	m.mu.Lock()
 	defer m.mu.Unlock()

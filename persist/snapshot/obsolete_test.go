@@ -27,7 +27,7 @@ func TestIsObsolete(t *testing.T) {
 		version  uint64
 		known    *foreignKey
 		obsolete bool
-		after    time.Duration // now
+		after    time.Duration // expected time from now until the key may be deleted
 	}{
 		{"an older part of its own", primary, part1, 9, nil, true, lag},
 		{"the number of a part that the copy has", primary, own, 9, nil, false, 0},
@@ -147,11 +147,12 @@ func TestTakeOver(t *testing.T) {
 		key := segment.Key{Prefix: "rating_bucket", Segment: "00", Node: c.node, Writer: 1}.String()
 		for _, r := range []role{primary, disk} {
 			h.segments[0] = segmentState{owned: c.owned, copies: [roles]storedCopy{primary: {first: 10, last: 10}, disk: {first: 10, last: 10}}}
-			if f := joined; c.change != nil {
+			if c.change != nil {
+				f := joined
 				c.change(&f)
 				h.targets[r].foreign[key] = &f
 			}
-			want := c.want || r == disk && name == "of somebody else's" // the disk is this node's alone
+			want := c.want || r == disk && name == "of somebody else's" // only this node uses the disk, so ownership does not matter there
 			if got := h.takeOver(r, []persist.Entry{{Key: key, Version: 5}}); got != want || h.segments[0].rewrite[r] != want {
 				t.Errorf("%s in %d: %v", name, r, got)
 			}
@@ -173,7 +174,7 @@ func TestAnOwnValueInFallbackIsPending(t *testing.T) {
 	}
 }
 
-// A store that has failed is left alone for a while, also if somebody asks for a snapshot: fallback takes it.
+// A failed primary is not called during its backoff, even by Snapshot, because fallback accepts the data.
 func TestASnapshotLeavesAFailingPrimaryAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", time.Minute), newMemory("redis", 0), fullToy()
@@ -213,15 +214,16 @@ func TestReconcilesAreCounted(t *testing.T) {
 			})
 			h.reconcile(t.Context())
 			then := h.Stats()
-			if first.Reconciles["ok"] != 1 || first.LastReconcile.IsZero() || then.LastReconcile != first.LastReconcile ||
-				then.Reconciles["ok"] != 1 || then.Reconciles["failed"] != uint64(i+1) {
+			firstSucceeded := first.Reconciles["ok"] == 1 && !first.LastReconcile.IsZero()
+			noSuccessSince := then.LastReconcile == first.LastReconcile && then.Reconciles["ok"] == 1
+			if !firstSucceeded || !noSuccessSince || then.Reconciles["failed"] != uint64(i+1) {
 				t.Errorf("%+v\n%s fails: %+v", first, broken, then)
 			}
 		}
 	})
 }
 
-// What is not there any more is replaced by an empty value. A segment that never had anything has none.
+// A segment that has become empty is overwritten with an empty value. A segment that was always empty is not stored at all.
 func TestASegmentThatHasBecomeEmptyIsStoredSo(t *testing.T) {
 	kv, l := newMemory("kv", 0), &large{toy: newToy(toySegments), count: 1, size: 10}
 	cfg := toyConfig(l.toy, kv, nil, nil)

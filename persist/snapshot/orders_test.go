@@ -17,9 +17,9 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// The scheduler that tries all orders. Actors are nodes that follow a script; each call of a
-// store waits at a gate. Whenever all wait, the scheduler chooses which of them goes on, or is killed,
-// or that time passes; after the run it takes the next choice not yet taken, until there is none.
+// This file has a scheduler that explores all interleavings of store calls. Actors are nodes that follow a script, and each of their store calls
+// blocks at a gate. When all actors are blocked, the scheduler chooses one to continue or to be killed, or lets time pass. It repeats the run with the
+// next untried choice until none is left.
 
 // actor is a node with a script.
 type actor struct {
@@ -28,11 +28,11 @@ type actor struct {
 	over     atomic.Bool
 	killable bool
 	kvFails  atomic.Bool
-	free     func(store, op string) bool // calls that need not wait; nil: none
+	free     func(store, op string) bool // reports which calls bypass the gate; if nil, none do
 	stage    *stage
 }
 
-// gated is a store whose calls wait.
+// gated is a store whose calls block at the scheduler's gate.
 type gated struct {
 	*memory
 	a *actor
@@ -87,20 +87,20 @@ func (g gated) Delete(ctx context.Context, k []persist.Entry) error {
 	return g.memory.Delete(ctx, k)
 }
 
-// stage is one run: stores, actors, and what must not be lost.
+// stage holds one run of a scene: the stores, the actors, and the acknowledged data that must not be lost.
 type stage struct {
 	kv, redis *memory
 	actors    []*actor
 	acked     content
 	nap       time.Duration
-	ticks     int // times that a minute may pass while somebody waits at the gate
+	ticks     int // how often a minute may pass while a call is waiting at the gate
 	kills     int
 	owner     func() *actor
-	wrap      func(*stage, persist.Store) persist.Store // a wrong store
-	spoil     func(*Manager)                            // a wrong rule
+	wrap      func(*stage, persist.Store) persist.Store // substitutes a faulty store
+	spoil     func(*Manager)                            // installs a faulty rule in a Manager
 	lost      error
 
-	mu   sync.Mutex // gate, acked, lost
+	mu   sync.Mutex // guards gate, acked and lost
 	gate []*waiting
 }
 
@@ -129,7 +129,7 @@ func (s *stage) add(name string, writer uint64, script func(*actor)) *actor {
 	return a
 }
 
-// round is one of a's, noting what was acknowledged.
+// round takes a snapshot on a, and records what the stores acknowledged.
 func (s *stage) round(a *actor) {
 	a.h.Snapshot(context.Background())
 	if !a.dead.Load() {
@@ -145,8 +145,8 @@ func (s *stage) reconcile(a *actor) {
 	}
 }
 
-// play runs the actors by the choices given, then by the first there is; it returns what it
-// chose, and of how many.
+// play runs the actors, following choices and then always taking the first option. It returns the option taken at each step, and the number of options
+// there were.
 func (s *stage) play(choices []int) (taken, widths []int) {
 	for _, a := range s.actors {
 		go func() { a.script(a); a.over.Store(true) }()
@@ -169,7 +169,7 @@ func (s *stage) play(choices []int) (taken, widths []int) {
 	}
 }
 
-// judge notes the first loss.
+// judge records an error if got lacks something in want. Only the first loss is kept.
 func (s *stage) judge(where string, got, want content) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,7 +178,7 @@ func (s *stage) judge(where string, got, want content) {
 	}
 }
 
-// options is what may happen next: a call is done, its node is killed before it, time passes.
+// options returns the possible next steps: a call proceeds, its node is killed before the call, or time passes.
 func (s *stage) options() (options []func(), over bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -205,7 +205,7 @@ func (s *stage) options() (options []func(), over bool) {
 		asleep = asleep || !a.over.Load() && !busy[a]
 	}
 	switch {
-	case asleep: // until it wakes
+	case asleep: // let time pass until the sleeping actor wakes
 		options = append(options, func() { time.Sleep(s.nap + time.Second) })
 	case s.ticks > 0 && !over:
 		options = append(options, func() { s.ticks--; time.Sleep(71 * time.Second) })
@@ -213,8 +213,7 @@ func (s *stage) options() (options []func(), over bool) {
 	return options, over
 }
 
-// explore plays every order of a scene; it returns how many there are, and what the first that
-// loses something loses.
+// explore runs a scene in every possible order. It returns the number of runs, and the loss in the first run that loses data, if any.
 func explore(t *testing.T, scene func(*stage), wrong func(*stage)) (runs int, lost error) {
 	var choices []int
 	for {
@@ -246,7 +245,7 @@ func explore(t *testing.T, scene func(*stage), wrong func(*stage)) (runs int, lo
 	}
 }
 
-// aftermath is a new cluster that has nothing but the stores.
+// aftermath restores a new cluster from the stores alone, and returns an error if it lacks acknowledged data.
 func (s *stage) aftermath(t *testing.T) error {
 	y := newToy(toySegments)
 	cfg := toyConfig(y, s.kv, s.redis, nil)
@@ -254,7 +253,7 @@ func (s *stage) aftermath(t *testing.T) error {
 	return restored(t, cfg, y).lacks(s.acked)
 }
 
-// scenes, by name. Each is a few nodes for a few minutes.
+// scenes are the scenarios to explore. Each runs a few nodes for a few simulated minutes.
 var scenes = []struct {
 	name string
 	play func(*stage)
@@ -265,8 +264,7 @@ var scenes = []struct {
 		s.adopter("a", 4)
 		s.actors = append(s.actors, s.late("b", 7))
 	}},
-	// A node falls back, recovers and falls back again, while another adopts what is left by it
-	// when it is killed.
+	// A node writes to fallback, recovers, and writes to fallback again. When it is killed, another node adopts its values.
 	{"adoption beside a living writer", func(s *stage) {
 		b := s.add("b", 7, func(b *actor) {
 			b.y.raise(0, "b", 1)
@@ -278,7 +276,7 @@ var scenes = []struct {
 			b.kvFails.Store(true)
 			s.round(b)
 		})
-		b.free = func(store, op string) bool { return b.kvFails.Load() && store == "kv" && op == "put" } // changes nothing
+		b.free = func(store, op string) bool { return b.kvFails.Load() && store == "kv" && op == "put" } // a failing put changes nothing
 		a := s.adopter("a", 3)
 		s.kills = 1
 		a.killable = false
@@ -316,7 +314,7 @@ var scenes = []struct {
 		s.left("b", 7, 1, s.redis, 1)
 		s.left("b", 7, 2, s.kv, 2)
 		a := s.adopter("a", 3)
-		a.free = reads // c changes nothing
+		a.free = reads // c only reads, so its order relative to a's reads does not matter
 		c := s.add("c", 3, func(c *actor) {
 			s.mu.Lock()
 			want := maps.Clone(s.acked)
@@ -325,15 +323,14 @@ var scenes = []struct {
 			c.free = func(string, string) bool { return true }
 			time.Sleep(rereadFor)
 			c.h.acquire(context.Background())
-			c.h.nextRound = time.Now().Add(never) // Run's turn, without its rounds
+			c.h.nextRound = time.Now().Add(never) // reread as Run would, but without any rounds
 			c.h.reread(context.Background())
 			c.h.release()
 			s.judge("restored beside: ", c.y.content(), want)
 		})
 		c.y.owns = func(int) bool { return false }
 	}},
-	// A reader that starts at any moment of an adoption and is quick about it needs no second
-	// reading to have what fallback held.
+	// A fast reader that starts at any moment of an adoption gets what fallback held, without a second read.
 	{"quick restore beside an adoption", func(s *stage) {
 		s.left("b", 7, 1, s.redis, 1)
 		s.nap = 10 * time.Second
@@ -348,7 +345,7 @@ var scenes = []struct {
 
 func reads(_, op string) bool { return op == "list" || op == "get" }
 
-// left is what a writer left in a store when it died, seen by everybody or not yet.
+// left stores a value in m as if a writer had left it there when it died. Because of the lag, it may not be visible yet.
 func (s *stage) left(node string, writer, sequence uint64, m *memory, number int) persist.Value {
 	seg := segment.Segment{Name: "00", Cluster: "toys", Node: node, Writer: writer, Sequence: sequence, Time: time.Now(),
 		Payload: fmt.Appendf(nil, `{%q:%d}`, node, number)}
@@ -361,7 +358,7 @@ func (s *stage) left(node string, writer, sequence uint64, m *memory, number int
 	return v
 }
 
-// late is a writer that is no member any more and whose last write comes through now.
+// late returns an actor for a writer that is no longer a member, and whose last write is still on its way.
 func (s *stage) late(node string, writer uint64) *actor {
 	a := &actor{worldNode: &worldNode{name: "late"}, stage: s}
 	a.script = func(a *actor) {
@@ -394,7 +391,7 @@ func TestNoOrderLosesWhatWasAcknowledged(t *testing.T) {
 	}
 }
 
-// The same scenes condemn these rules.
+// The same scenes must lose data under each of these faulty rules, which shows that they can detect a bug.
 func TestWrongRulesAreCondemned(t *testing.T) {
 	for _, rule := range []struct {
 		name, scene string
@@ -443,7 +440,7 @@ func TestWrongRulesAreCondemned(t *testing.T) {
 	}
 }
 
-// careless deletes any version.
+// careless is a faulty store that deletes keys without comparing versions.
 type careless struct{ gated }
 
 func (c careless) Delete(ctx context.Context, keys []persist.Entry) error {

@@ -15,43 +15,43 @@ import (
 )
 
 const (
-	groupBytes    = 48 << 20  // of segments that are packed together, by their sizes of last time. They have to fit into memory several times
-	maxGroupBytes = 64 << 20  // if they turn out to be larger, they are packed in two halves
-	unknownSize   = 512 << 10 // expected of a segment that was never packed
+	groupBytes    = 48 << 20  // limit on the previous sizes of segments that are packed together; memory holds several copies of a group
+	maxGroupBytes = 64 << 20  // a group that turns out to be larger than this is split in half
+	unknownSize   = 512 << 10 // assumed size of a segment that was never packed
 )
 
 var errTooLarge = errors.New("persist: the total size of the segments is too large")
 
-// job is to save a segment.
+// job is the task of saving one segment in a round.
 type job struct {
 	segment int
 	change  uint64
-	wanted  [roles]bool // where. fallback: only what primary does not take
+	wanted  [roles]bool // the stores to write to; fallback gets only the parts that primary does not accept
 	parts   []part
 }
 
 // part is one value of a segment.
 type part struct {
-	payload []byte // until there is a value
+	payload []byte // set to nil once it is encoded into value
 	number  int
 	value   persist.Value
-	failed  [roles]error // of the last Put
+	failed  [roles]error // error of the last Put to each store
 	stored  [roles]bool
 }
 
-// isStoredIn tells whether a store has all parts.
+// isStoredIn reports whether a store has all parts.
 func (j *job) isStoredIn(r role) bool {
 	return !slices.ContainsFunc(j.parts, func(p part) bool { return !p.stored[r] })
 }
 
-// fallbackWorks tells whether fallback takes what primary does not.
+// fallbackWorks reports whether there is a fallback store and its last Put succeeded.
 func (m *Manager) fallbackWorks() bool {
 	f := m.targets[fallback]
 	return f != nil && f.lastErr == nil
 }
 
-// plan returns what has to be saved. asked: somebody waits for the snapshot. Then stores that have failed are tried at once, except for primary
-// while fallback works.
+// plan returns a job for each segment that needs saving. asked means that a caller is waiting for the snapshot. Failed stores are then retried without
+// waiting for their backoff, except for primary while fallback works.
 func (m *Manager) plan(now time.Time, asked bool) []*job {
 	var jobs []*job
 	fallbackWorks := m.fallbackWorks()
@@ -80,7 +80,7 @@ func (m *Manager) groups(jobs []*job) [][]*job {
 	return batch.Split(jobs, size, len(jobs), groupBytes)
 }
 
-// pack makes the values of jobs. It returns errTooLarge if they would take too much memory.
+// pack encodes the segments of jobs into their parts. It returns errTooLarge if several jobs together exceed maxGroupBytes.
 func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 	of, segments := make(map[int]*job, len(jobs)), make([]int, len(jobs))
 	for i, j := range jobs {
@@ -116,11 +116,11 @@ func (m *Manager) pack(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// encode makes a value of each payload, with a part number and a sequence.
+// encode turns each payload of j into a stored value, and assigns it a part number and a sequence number.
 func (m *Manager) encode(j *job, clock []byte, now time.Time) error {
 	s, spec := &m.segments[j.segment], m.cfg.Segments[j.segment]
 	if len(j.parts) == 0 && (s.wasStored() || s.found) {
-		j.parts = []part{{}} // an empty one replaces what stores have
+		j.parts = []part{{}} // write an empty value to replace what the stores have
 	}
 	for i, number := range s.partNumbers(len(j.parts), now) {
 		p := &j.parts[i]

@@ -5,11 +5,13 @@ import (
 	"time"
 )
 
-// purgeAfter is the time from an erasure to the reconcile of a store with a lag. Erasures within it share one, as calls of KV are scarce.
+// purgeAfter is the delay between an erasure and the reconcile of a store that has a lag. Erasures within that time share one reconcile, because KV
+// calls are rate limited.
 const purgeAfter = 20 * time.Second
 
-// noteErasures checks Config.Erasures, before the changes are read. Erased data can remain in two kinds of values that rounds do not replace: this node's
-// copies of segments that it owns no more, which the next round rewrites, and obsolete keys, which purge deletes.
+// noteErasures checks Config.Erasures, and must run before readChanges. Erased data can remain in two kinds of values that normal rounds do not
+// replace. The first is this node's copies of segments that it no longer owns, which are marked for the next round to rewrite. The second is obsolete
+// keys, which purge deletes.
 func (m *Manager) noteErasures() {
 	if m.cfg.Erasures == nil {
 		return
@@ -28,7 +30,7 @@ func (m *Manager) noteErasures() {
 	}
 }
 
-// purge deletes obsolete keys after the round that follows an erasure. Where that has to wait for a store's lag, it brings the next reconcile forward.
+// purge deletes obsolete keys after the round that follows an erasure. If that must wait for a store's lag, it schedules an early reconcile instead.
 func (m *Manager) purge(ctx context.Context, asked bool) {
 	for r := range roles {
 		if !m.unpurged[r] {

@@ -9,9 +9,9 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// reconcile takes over what other writers have left in the stores: nodes that are gone, earlier runs of this node, and this node itself in fallback.
-// It copies nothing from store to store. It joins what it finds into the State, and the next round writes that under this node's keys. Then it deletes
-// the old ones. changed: there is something for a round to write.
+// reconcile takes over the values left in the stores by nodes that are gone and by earlier runs of this node, and this node's own values in fallback.
+// It copies nothing from store to store. It joins the values into the State, the next round writes the result under this node's keys, and a later
+// reconcile deletes the old keys. changed reports whether a round has something to write.
 func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 	m.readChanges()
 	result := persist.ReconcileOK
@@ -36,7 +36,7 @@ func (m *Manager) reconcile(ctx context.Context) (changed bool) {
 
 func (m *Manager) reconcileStore(ctx context.Context, r role) (changed bool, err error) {
 	t, begin := m.targets[r], time.Now()
-	if !t.ready(begin, m.isLocal(r)) { // the own disk does not wait for the retry delay: if it is full, this makes room
+	if !t.ready(begin, m.isLocal(r)) { // a local disk skips the backoff, because reconciling frees space if it is full
 		return false, t.problem(begin)
 	}
 	listed, err := m.list(ctx, r)
@@ -68,7 +68,8 @@ func (m *Manager) toRead(r role, listed []persist.Entry, now time.Time) (keys []
 	for _, e := range listed {
 		i, k, err := m.parse(e.Key)
 		if err == nil && m.isOwn(k) {
-			if s := &m.segments[i]; r == fallback {
+			if r == fallback {
+				s := &m.segments[i]
 				s.fallbackSequence = max(s.fallbackSequence, e.Version) // a Put that got no answer may have succeeded
 			}
 			continue
@@ -81,10 +82,10 @@ func (m *Manager) toRead(r role, listed []persist.Entry, now time.Time) (keys []
 	return keys
 }
 
-// isResponsible tells whether this node takes over what the store has of a segment.
+// isResponsible reports whether this node must take over the values of segment i in store r.
 func (m *Manager) isResponsible(r role, i int) bool { return m.isLocal(r) || m.segments[i].owned }
 
-// isGone tells whether the writer of a key will never write again, and records since when that is known.
+// isGone reports whether the writer of a key will never write again, and records since when that is known.
 func (m *Manager) isGone(r role, key string, k segment.Key, now time.Time) bool {
 	gone := k.Node == m.cfg.Node || !m.cfg.Current(k.Node, k.Writer)
 	m.stateMu.Lock()
@@ -99,7 +100,8 @@ func (m *Manager) isGone(r role, key string, k segment.Key, now time.Time) bool 
 	return gone
 }
 
-// takeOver makes the next round write the segments that have something of a writer that is gone.
+// takeOver marks segments for rewriting if data of a writer that is gone was joined after their newest copy was made. It reports whether it marked
+// any.
 func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
@@ -107,7 +109,10 @@ func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 	for _, e := range listed {
 		i, k, err := m.parse(e.Key)
 		f := m.targets[r].foreign[e.Key]
-		if err != nil || m.isOwn(k) || f == nil || f.gone.IsZero() || f.unusable || f.version == 0 || !m.isResponsible(r, i) {
+		if err != nil || m.isOwn(k) || !f.isAdoptable() {
+			continue
+		}
+		if f.version == 0 || !m.isResponsible(r, i) {
 			continue
 		}
 		if s := &m.segments[i]; s.copies[to].first <= f.joinedAt && !s.rewrite[to] {
@@ -117,6 +122,9 @@ func (m *Manager) takeOver(r role, listed []persist.Entry) (changed bool) {
 	return changed
 }
 
+// isAdoptable reports whether the key is known, its writer is gone, and its value was not found to be unusable. f may be nil.
+func (f *foreignKey) isAdoptable() bool { return f != nil && !f.gone.IsZero() && !f.unusable }
+
 // destination returns the store that has to have a copy before a key is deleted from r.
 func destination(r role) role {
 	if r == disk {
@@ -125,7 +133,7 @@ func destination(r role) role {
 	return primary
 }
 
-// deleteObsolete deletes keys that are not needed any more. If some will be obsolete soon, the next reconcile comes then.
+// deleteObsolete deletes the keys that are no longer needed. If others will become obsolete later, it schedules a reconcile for that time.
 func (m *Manager) deleteObsolete(ctx context.Context, r role, listed []persist.Entry, begin time.Time) error {
 	var obsolete []persist.Entry
 	for _, e := range listed {
@@ -152,8 +160,8 @@ func (m *Manager) deleteObsolete(ctx context.Context, r role, listed []persist.E
 	return err
 }
 
-// isObsolete tells whether a key can be deleted, by a reconcile that has begun at ready or later. This node must have stored a complete copy that
-// contains the value, and all nodes must see that copy, which takes until the store's lag has passed. Besides,
+// isObsolete reports whether a key may be deleted by a reconcile that starts at ready or later. This node must have stored a complete copy that
+// contains the value, and that copy must be visible to all nodes, which takes the store's lag. In addition:
 //
 //   - a key of this process must not belong to a complete copy
 //   - a key of another writer must have the version that was joined, and the writer must be gone for so long that the listing shows its last value.
@@ -176,7 +184,7 @@ func (m *Manager) isObsolete(r role, e persist.Entry, k segment.Key) (ready time
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()
 	f := m.targets[r].foreign[e.Key]
-	if f == nil || f.unusable || f.gone.IsZero() || f.version != e.Version || c.first <= f.joinedAt || !m.isResponsible(r, i) {
+	if !f.isAdoptable() || f.version != e.Version || c.first <= f.joinedAt || !m.isResponsible(r, i) {
 		return ready, false
 	}
 	if last := f.gone.Add(m.targets[r].store.Lag()); last.After(ready) {

@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// What the dead left is adopted and cleared away, though it tells the adopter nothing new.
+// The values of dead writers are adopted and deleted, even if they contain nothing new to the adopting node.
 func TestNothingIsLeftOfTheDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)
@@ -33,9 +33,8 @@ func TestNothingIsLeftOfTheDead(t *testing.T) {
 	})
 }
 
-// A member writes to KV and dies. The listing shows its value before that, which was joined and
-// written again long ago: it is not the writer's last word. It is still not when KV has taken a minute to
-// show the values of others.
+// A member writes to KV and dies. The listing still shows its previous value, which was joined and rewritten long ago. The key must not be deleted
+// before the last write is visible, even if reading the values of other writers from KV has taken a minute.
 func TestTheLastWordOfTheDeadIsAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y, alive := newMemory("kv", 60*time.Second), newToy(toySegments), true
@@ -68,7 +67,7 @@ func TestTheLastWordOfTheDeadIsAwaited(t *testing.T) {
 	})
 }
 
-// The listing is newer than what a read of the value shows: what was joined is not what is there.
+// The listing shows a newer version than a read returns, so the version that was joined is not the one in the store.
 func TestOnlyTheVersionThatWasJoinedIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -147,7 +146,7 @@ func TestAGainedSegmentIsWrittenAgain(t *testing.T) {
 	})
 }
 
-// A delete without an answer is done after its key's part was to be written again.
+// A delete that got no response is applied late, after its part number would normally have been reused.
 func TestADeleteThatIsDoneLateHarmsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -162,7 +161,7 @@ func TestADeleteThatIsDoneLateHarmsNothing(t *testing.T) {
 		}
 		write(1, 1)
 		time.Sleep(70 * time.Second)
-		write(2, 2) // beside the first
+		write(2, 2) // written under new part numbers, next to the first copy
 		time.Sleep(125 * time.Second)
 		kv.setFault(func(op string, _ int) fault {
 			if op == "delete" {

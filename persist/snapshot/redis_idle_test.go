@@ -52,7 +52,8 @@ func TestIdleSnapshotVerifiesRedisWithOneCommand(t *testing.T) {
 			y := newToy(toySegments)
 			y.pieces = 2
 			cfg := toyConfig(y, newMemory("kv", 0), nil, nil)
-			if store := openRedis(t, servers[0].URL(), name == "cluster"); name == "fallback" {
+			store := openRedis(t, servers[0].URL(), name == "cluster")
+			if name == "fallback" {
 				cfg.Primary.(*memory).failing(persist.Failed)
 				cfg.Fallback = store
 			} else {

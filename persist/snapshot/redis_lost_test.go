@@ -21,111 +21,118 @@ func openRedis(t *testing.T, url string, cluster bool) *redisstore.Store {
 	return r
 }
 
-// Redis alone has what KV did not take. It loses that between two rounds, without a put that
-// fails, and nothing changes meanwhile: the next round notices, and writes all of it again before
-// it acknowledges anything. Then everybody dies, and the restore has it all.
+// Only Redis has the data that KV did not accept. It loses that data between two rounds, while no put fails and nothing changes. The next round must
+// notice the loss, and rewrite the data before it acknowledges anything. A restore by a new writer then finds everything.
 func TestALossOfRedisIsNoticedInTheRound(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts redis-server")
 	}
-	killed := func(t *testing.T, s *redis.Server, h *Manager) { // with a round while it is away
-		s.Kill()
-		before := h.Stats().LastSnapshot
-		for _, err := range []error{h.Snapshot(t.Context()), h.round(t.Context(), false)} {
-			if err == nil || h.Stats().LastSnapshot != before {
-				t.Errorf("acknowledged while the only store that has it is gone: %v", err)
-			}
-		}
-		if err := s.Restart(true); err != nil {
-			t.Fatal(err)
-		}
-	}
-	flushed := func(t *testing.T, s *redis.Server, _ *Manager) {
-		if err := s.Do("FLUSHALL"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	evicted := func(t *testing.T, s *redis.Server, _ *Manager) {
-		key, err := s.Ask("RANDOMKEY")
-		if err == nil {
-			err = s.Do("DEL", key)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	for name, c := range map[string]struct {
-		lose    func(t *testing.T, s *redis.Server, h *Manager)
-		asked   bool // for a snapshot, not by the next round
-		cluster bool
-		alone   bool // it has KV's place
-	}{
-		"away for a round":             {lose: killed},
-		"one key evicted":              {lose: evicted, asked: true},
-		"one master of three flushed":  {lose: flushed, cluster: true},
-		"killed, without any KV":       {lose: killed, asked: true, alone: true},
-		"one key gone, without any KV": {lose: evicted, alone: true},
+	for name, c := range map[string]redisLoss{
+		"away for a round":             {lose: killRedisForARound},
+		"one key evicted":              {lose: evictOneKey, asked: true},
+		"one master of three flushed":  {lose: flushRedis, cluster: true},
+		"killed, without any KV":       {lose: killRedisForARound, asked: true, alone: true},
+		"one key gone, without any KV": {lose: evictOneKey, alone: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			var store *redisstore.Store
-			var servers []*redis.Server
-			if c.cluster {
-				all := redis.StartCluster(t, 3, redis.Options{})
-				store, servers = openRedis(t, all.URL(), true), all.Servers
-			} else {
-				s := redis.Start(t, redis.Options{})
-				store, servers = openRedis(t, s.URL(), false), []*redis.Server{s}
-			}
-			y := newToy(toySegments)
-			y.pieces = 2
-			kv := newMemory("kv", time.Minute)
-			kv.failing(persist.Failed)
-			stores := toyConfig(y, kv, nil, nil)
-			stores.Fallback = store
-			if c.alone {
-				stores.Primary, stores.Fallback = store, nil
-			}
-			h := mustNew(t, stores)
-			for i := range toySegments {
-				y.raise(i, "x", i+1)
-				y.raise(i, "y", i+1)
-			}
-			for range 2 { // the second finds nothing to do
-				if err := h.Snapshot(t.Context()); err != nil {
-					t.Fatal(err)
-				}
-			}
-			written, last := redisStats(h).Written, h.Stats().LastSnapshot
-			if written != 2*toySegments {
-				t.Errorf("%d values written, want %d", written, 2*toySegments)
-			}
-			c.lose(t, holder(t, servers), h)
-			err := h.round(t.Context(), c.asked)
-			// A connection may have died, and the store not be asked for a moment; but a loss that is
-			// noticed is mended at once.
-			for until := time.Now().Add(20 * time.Second); err != nil && strings.Contains(err.Error(), "cannot be verified there") && time.Now().Before(until); {
-				time.Sleep(50 * time.Millisecond)
-				err = h.Snapshot(t.Context())
-			}
-			if err != nil || !h.Stats().LastSnapshot.After(last) || redisStats(h).Written == written {
-				t.Errorf("%v; %d values written again", err, redisStats(h).Written-written)
-			}
-			again := newToy(toySegments)
-			stores.State, stores.Writer = again, 2
-			if !c.alone {
-				stores.Primary = newMemory("kv", time.Minute)
-			}
-			if _, err := mustNew(t, stores).Restore(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			if !maps.Equal(again.content(), y.content()) {
-				t.Errorf("restored %v of %v", again.content(), y.content())
-			}
-		})
+		t.Run(name, c.run)
 	}
 }
 
-// holder is a server that holds something.
+// redisLoss is a scenario in which Redis loses data that it has acknowledged.
+type redisLoss struct {
+	lose    func(t *testing.T, s *redis.Server, h *Manager)
+	asked   bool // run the next round as Snapshot does, instead of as a periodic round
+	cluster bool
+	alone   bool // Redis is the primary store, and there is no KV
+}
+
+func (c redisLoss) run(t *testing.T) {
+	var store *redisstore.Store
+	var servers []*redis.Server
+	if c.cluster {
+		all := redis.StartCluster(t, 3, redis.Options{})
+		store, servers = openRedis(t, all.URL(), true), all.Servers
+	} else {
+		s := redis.Start(t, redis.Options{})
+		store, servers = openRedis(t, s.URL(), false), []*redis.Server{s}
+	}
+	y := newToy(toySegments)
+	y.pieces = 2
+	kv := newMemory("kv", time.Minute)
+	kv.failing(persist.Failed)
+	stores := toyConfig(y, kv, nil, nil)
+	stores.Fallback = store
+	if c.alone {
+		stores.Primary, stores.Fallback = store, nil
+	}
+	h := mustNew(t, stores)
+	for i := range toySegments {
+		y.raise(i, "x", i+1)
+		y.raise(i, "y", i+1)
+	}
+	for range 2 { // the second snapshot has nothing to write
+		if err := h.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	written, last := redisStats(h).Written, h.Stats().LastSnapshot
+	if written != 2*toySegments {
+		t.Errorf("%d values written, want %d", written, 2*toySegments)
+	}
+	c.lose(t, holder(t, servers), h)
+	err := h.round(t.Context(), c.asked)
+	// A dead connection may keep the store from being checked for a moment, so retry in that case. A loss that was noticed must be repaired at once.
+	for until := time.Now().Add(20 * time.Second); err != nil && strings.Contains(err.Error(), "cannot be verified there") && time.Now().Before(until); {
+		time.Sleep(50 * time.Millisecond)
+		err = h.Snapshot(t.Context())
+	}
+	if err != nil || !h.Stats().LastSnapshot.After(last) || redisStats(h).Written == written {
+		t.Errorf("%v; %d values written again", err, redisStats(h).Written-written)
+	}
+	again := newToy(toySegments)
+	stores.State, stores.Writer = again, 2
+	if !c.alone {
+		stores.Primary = newMemory("kv", time.Minute)
+	}
+	if _, err := mustNew(t, stores).Restore(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if !maps.Equal(again.content(), y.content()) {
+		t.Errorf("restored %v of %v", again.content(), y.content())
+	}
+}
+
+// killRedisForARound kills the server, checks that no snapshot is acknowledged while it is down, and restarts it.
+func killRedisForARound(t *testing.T, s *redis.Server, h *Manager) {
+	s.Kill()
+	before := h.Stats().LastSnapshot
+	for _, err := range []error{h.Snapshot(t.Context()), h.round(t.Context(), false)} {
+		if err == nil || h.Stats().LastSnapshot != before {
+			t.Errorf("acknowledged while the only store that has it is gone: %v", err)
+		}
+	}
+	if err := s.Restart(true); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func flushRedis(t *testing.T, s *redis.Server, _ *Manager) {
+	if err := s.Do("FLUSHALL"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func evictOneKey(t *testing.T, s *redis.Server, _ *Manager) {
+	key, err := s.Ask("RANDOMKEY")
+	if err == nil {
+		err = s.Do("DEL", key)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// holder returns a server that has at least one key.
 func holder(t *testing.T, servers []*redis.Server) *redis.Server {
 	t.Helper()
 	for _, s := range servers {

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	rereadFor    = 120 * time.Second // after that time, or the store's lag and the margin, a store has shown all that was there at the start
+	rereadFor    = 120 * time.Second // stores with a lag are reread for this long after the start, or for the lag plus rereadMargin if that is longer
 	rereadMargin = 30 * time.Second
 	rereadEvery  = 15 * time.Second
-	rereadLater  = 2 * time.Minute // the same for a store that has not answered for so long
+	rereadLater  = 2 * time.Minute // replaces rereadEvery once rereadFor and rereadMargin have passed; see rereadAfter
 	never        = 10000 * time.Hour
-	logEvery     = time.Second // the progress
+	logEvery     = time.Second // interval between log messages about the progress of a restore
 )
 
 // Restore reads all stores at the same time, and joins everything into the State. It returns when all have been read, or ctx has ended. The error
@@ -52,7 +52,7 @@ func (m *Manager) Restore(ctx context.Context) (persist.Restored, error) {
 	return found, err
 }
 
-// reread reads the stores again that may not have shown everything yet.
+// reread reads again the stores that may not have returned their newest values yet.
 func (m *Manager) reread(ctx context.Context) {
 	next := time.Now().Add(never)
 	for r := range roles {
@@ -61,7 +61,7 @@ func (m *Manager) reread(ctx context.Context) {
 			continue
 		}
 		if !time.Now().Before(t.nextRead) {
-			_ = m.readStore(ctx, r, func() { m.makeWay(ctx, r) }) // a failure shows in readFully
+			_ = m.readStore(ctx, r, func() { m.makeWay(ctx, r) }) // after a failure, readFully stays false
 			t.nextRead = time.Now().Add(m.rereadAfter(t))
 		}
 		if !t.readFully && t.nextRead.Before(next) {
@@ -71,7 +71,8 @@ func (m *Manager) reread(ctx context.Context) {
 	m.nextReread = next
 }
 
-// rereadAfter returns the pause before a store is read again. Strict limits may be waiting for one that was never read, but calls of KV are rationed.
+// rereadAfter returns the pause before a store is read again. A store that was never read keeps the short interval, because strict limits may be
+// waiting for it, unless it has a lag like KV, whose calls are rate limited.
 func (m *Manager) rereadAfter(t *target) time.Duration {
 	if time.Since(m.started) < rereadFor+rereadMargin || !t.wasRead && t.store.Lag() == 0 {
 		return rereadEvery
@@ -79,22 +80,22 @@ func (m *Manager) rereadAfter(t *target) time.Duration {
 	return about(rereadLater)
 }
 
-// makeWay lets a waiting Snapshot run, and then the next round if it is due, while a store is being read. With KV's budget of calls that may take
-// minutes. The disk is read quickly.
+// makeWay is called repeatedly while a store is being reread, which can take minutes with KV's call budget. It lets a waiting Snapshot run, and then
+// runs a round if one is due. It does nothing for the disk, which is read quickly.
 func (m *Manager) makeWay(ctx context.Context, r role) {
 	if r == disk || ctx.Err() != nil {
 		return
 	}
 	m.release()
-	<-m.token // a Snapshot ends with its own context
+	<-m.token // ignoring ctx is safe, because a Snapshot is bounded by its own context
 	if now := time.Now(); !now.Before(m.nextRound) {
 		m.nextRound = now.Add(about(m.cfg.Every))
 		_ = m.round(ctx, false)
 	}
 }
 
-// readStore joins what the store has of other writers, except for writers that are heard, and for values that were joined before. It calls between
-// after the listing and after each value.
+// readStore joins the values of other writers in a store. It skips the writers for which Config.Heard is true, and values that were already joined. It
+// calls between after the listing and after each value.
 func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 	t, begin := m.targets[r], time.Now()
 	listed, err := m.list(ctx, r)
@@ -106,7 +107,7 @@ func (m *Manager) readStore(ctx context.Context, r role, between func()) error {
 				keys = append(keys, e)
 			}
 		}
-		// Nodes that start together begin with different keys, and tell each other. So they need fewer calls.
+		// Nodes that start together read different keys first and share them by gossip, so they need fewer calls.
 		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 		between()
 		err = m.fetch(ctx, r, keys, between)
@@ -183,7 +184,7 @@ func (m *Manager) join(r role, v persist.Value) {
 	m.segments[i].found = true
 }
 
-// open decodes a value, and checks that it belongs under its key. If it is of no use, it returns the reason for the statistics.
+// open decodes a value, and checks that it belongs under its key. If the value is unusable, reason is the label to count it under in the statistics.
 func (m *Manager) open(v persist.Value) (i int, s *segment.Segment, reason string, err error) {
 	i, k, err := m.parse(v.Key)
 	if err != nil {
@@ -202,7 +203,7 @@ func (m *Manager) open(v persist.Value) (i int, s *segment.Segment, reason strin
 	return i, s, "", nil
 }
 
-// countJoined counts a value that was joined, and logs the progress. first: it is the first of its segment.
+// countJoined counts a value that was joined, and logs the progress. first says whether it is the first value of its segment.
 func (m *Manager) countJoined(s *segment.Segment, bytes int, first bool) {
 	var found persist.Restored
 	m.updateStats(func(st *persist.Stats) {
@@ -236,12 +237,12 @@ func (m *Manager) parse(key string) (int, segment.Key, error) {
 	return i, k, nil
 }
 
-// isOwn tells whether this process has written the key.
+// isOwn reports whether this process has written the key.
 func (m *Manager) isOwn(k segment.Key) bool {
 	return k.Node == m.cfg.Node && k.Writer == m.cfg.Writer
 }
 
-// isJoined tells whether this version of a value, or a newer one, was joined or is unusable. If the listing has no version, the value has to be read.
+// isJoined reports whether this version of a value, or a newer one, was joined or is unusable. If the listing has no version, the value has to be read.
 func (m *Manager) isJoined(r role, e persist.Entry) bool {
 	m.stateMu.Lock()
 	defer m.stateMu.Unlock()

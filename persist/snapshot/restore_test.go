@@ -66,7 +66,7 @@ func TestRestoreIsTheJoinOfAllStores(t *testing.T) {
 	})
 }
 
-// A restart within KV's lag: the listing does not show the key, and then the old value.
+// After a restart within KV's lag, the listing at first does not show the key, and then shows its old value.
 func TestRestoreReadsOnUntilTheStoreHasShownItsNewest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -156,13 +156,13 @@ func TestWhatCannotBeUsedIsSetAside(t *testing.T) {
 		if got := h.Stats().SetAside; !maps.Equal(got, want) {
 			t.Errorf("%v, want %v (%v)", got, want, aside)
 		}
-		if len(kv.values()) != before { // 03 of b went, the own 03 came
+		if len(kv.values()) != before { // b's value for segment 03 was replaced by this node's
 			t.Errorf("deleted what was set aside: %d of %d are left", len(kv.values()), before)
 		}
 	})
 }
 
-// A node that starts over and over leaves the values of its last run in a store, not those of all.
+// A node that restarts repeatedly leaves only the values of its last run in a store.
 func TestEarlierRunsLeaveTheStore(t *testing.T) {
 	for _, c := range []struct {
 		shared    bool
@@ -217,8 +217,8 @@ func TestAStopInTheFirstRoundLeavesNothingOld(t *testing.T) {
 	})
 }
 
-// A key of the release may be counted under another one now, whose segment is another. Nothing stays of the file that it was in: it may
-// hold what must not be on a disk.
+// A key that an earlier release stored may now belong to a different segment. The file that it was in must still be removed, because it may hold data
+// that must not stay on disk.
 func TestAFileWhoseEntriesHaveMovedLeavesTheDisk(t *testing.T) {
 	for _, alone := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -246,8 +246,8 @@ func TestAFileWhoseEntriesHaveMovedLeavesTheDisk(t *testing.T) {
 	}
 }
 
-// What a writer stores that is heard is not read, however often KV is; once it is heard no more,
-// and gone, the owner adopts its newest.
+// The values of a writer that this node hears are not read, however often KV is reread. Once that writer is gone, the segment's owner adopts its
+// newest value.
 func TestWhatIsHeardIsNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -295,8 +295,7 @@ func (s slowly) Get(ctx context.Context, keys []persist.Entry, each func(persist
 	return nil
 }
 
-// Reading on takes as long as the store's budget makes it; rounds and snapshots do not wait for it, nor
-// does it for them.
+// Rereading a store can take long because of its call budget. Rounds and snapshots do not wait for the reread to finish, and do not starve it.
 func TestReadingOnStarvesNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)

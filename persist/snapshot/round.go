@@ -9,8 +9,8 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// Run saves what has changed every Config.Every, reconciles, and reads again what a store may not have shown at Restore. It returns when ctx has
-// ended. A store that fails does not end it. Call it once, after Restore.
+// Run saves changes every Config.Every, reconciles, and rereads the stores that may have returned stale values to Restore. It returns when ctx ends,
+// and keeps running when stores fail. Call it once, after Restore.
 func (m *Manager) Run(ctx context.Context) {
 	if m.acquire(ctx) != nil {
 		return
@@ -18,7 +18,7 @@ func (m *Manager) Run(ctx context.Context) {
 	now := time.Now()
 	m.nextRound = now.Add(jitter(m.cfg.Every))
 	m.nextReconcile = now.Add(about(min(m.cfg.ReconcileEvery, rereadFor)))
-	if m.started.IsZero() { // without Restore
+	if m.started.IsZero() { // Restore was not called
 		m.started, m.nextReread = now, now.Add(rereadEvery)
 	}
 	for {
@@ -41,25 +41,26 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// work does the one thing that is overdue for longest. A store may hang in each of them, and a Snapshot should not have to wait for all three.
+// work runs the most overdue of three tasks: a round, a reread or a reconcile. It runs only one, because a store may hang in each, and a Snapshot
+// should not have to wait for all three.
 func (m *Manager) work(ctx context.Context) {
 	switch {
 	case !m.nextRound.After(m.nextReread) && !m.nextRound.After(m.nextReconcile):
 		m.nextRound = time.Now().Add(about(m.cfg.Every))
-		_ = m.round(ctx, false) // the next one tries again
+		_ = m.round(ctx, false) // the next round retries after a failure
 	case !m.nextReread.After(m.nextReconcile):
 		m.reread(ctx)
 	default:
 		m.nextReconcile = time.Now().Add(about(m.cfg.ReconcileEvery))
 		if m.reconcile(ctx) {
 			m.nextRound = time.Now()                                                     // to write what was taken over
-			m.reconcileBy(m.nextRound.Add(m.cfg.Every + m.targets[primary].store.Lag())) // and then to delete it
+			m.reconcileBy(m.nextRound.Add(m.cfg.Every + m.targets[primary].store.Lag())) // and then to delete the old keys
 		}
 	}
 }
 
-// Snapshot saves now. If it returns nil, everything that had changed before the call is stored. It may be called at any time, and waits for what
-// Run is doing. If ctx has a deadline, a primary that hangs leaves half of the time to fallback.
+// Snapshot saves the state now. If it returns nil, all changes made before the call are stored. It may be called at any time, and first waits for the
+// task that Run is working on. If ctx has a deadline, primary gets only half of the time, so that fallback can still be tried if primary hangs.
 func (m *Manager) Snapshot(ctx context.Context) error {
 	if err := m.acquire(ctx); err != nil {
 		return fmt.Errorf("persist: snapshot: %w", err)
@@ -68,7 +69,7 @@ func (m *Manager) Snapshot(ctx context.Context) error {
 	return m.round(ctx, true)
 }
 
-// round writes to each store what it lacks, and what it has lost. asked: somebody waits for the snapshot.
+// round writes to each store the segments that it lacks or has lost. asked means that a caller is waiting for the snapshot.
 func (m *Manager) round(ctx context.Context, asked bool) error {
 	begin := time.Now()
 	saved := m.checkpoint()
@@ -96,7 +97,8 @@ func (m *Manager) round(ctx context.Context, asked bool) error {
 	return nil
 }
 
-// checkpoint calls Config.Checkpoint. The result is to be called after the stores were written and checked, with the error of the check.
+// checkpoint calls Config.Checkpoint. The caller must call the returned function after it has written and checked the stores, and pass the error of
+// the check. That function confirms the checkpoint if all changes are stored.
 func (m *Manager) checkpoint() func(unsure error) {
 	if m.cfg.Checkpoint == nil {
 		return func(error) {}
@@ -105,7 +107,9 @@ func (m *Manager) checkpoint() func(unsure error) {
 	return func(unsure error) {
 		for i := range m.segments {
 			s := &m.segments[i]
-			if hasDisk && s.copies[disk].change < s.change || !hasDisk && s.owned && (!s.isSaved() || unsure != nil) {
+			missingOnDisk := hasDisk && s.copies[disk].change < s.change
+			missingInStores := !hasDisk && s.owned && (!s.isSaved() || unsure != nil)
+			if missingOnDisk || missingInStores {
 				return
 			}
 		}
@@ -134,14 +138,14 @@ func (m *Manager) readChanges() {
 		}
 		owned := !m.cfg.Shared || m.cfg.State.Owns(i)
 		if owned && !s.owned && s.wasStored() {
-			s.rewrite[primary] = true // another node has owned it meanwhile
+			s.rewrite[primary] = true // another node has owned the segment in the meantime
 		}
 		s.owned = owned
 	}
 }
 
-// result updates the statistics after a round. It returns an error if something is not stored, or if unsure is one: then that is not known. All
-// changes before begin were packed.
+// result updates the statistics after a round that began at begin. It returns an error if an owned segment is not stored. Otherwise it returns unsure,
+// the error from checkStores.
 func (m *Manager) result(begin time.Time, unsure error) error {
 	pending, unstored, first := 0, 0, ""
 	for i := range m.segments {
@@ -181,8 +185,8 @@ func (m *Manager) result(begin time.Time, unsure error) error {
 	return fmt.Errorf("persist: %d segments are not stored (first: %s): %w", unstored, first, why)
 }
 
-// deleteOlder deletes what earlier runs of this node have left in its own stores, as soon as this one has written everything. Otherwise a node
-// that starts over and over would fill its disk.
+// deleteOlder deletes the values that earlier runs of this node left in its local stores, once this run has written a complete snapshot. Otherwise a
+// node in a crash loop would fill its disk.
 func (m *Manager) deleteOlder(ctx context.Context) {
 	if m.olderDeleted {
 		return

@@ -11,38 +11,38 @@ type segmentState struct {
 	change uint64 // number of the newest change, by State.Changes
 	owned  bool
 	size   int  // bytes when it was last packed
-	found  bool // a store had something of the segment; guarded by Manager.stateMu
+	found  bool // some store had a value of the segment; guarded by Manager.stateMu
 
-	copies  [roles]storedCopy // the newest complete copy in each store. For fallback: the one that it has together with primary
-	rewrite [roles]bool       // write it although nothing has changed
+	copies  [roles]storedCopy // newest complete copy in each store; the fallback copy may have some or all parts in primary
+	rewrite [roles]bool       // the segment must be written to the store even if it has not changed
 
 	mayHoldErased bool // the copy in primary is older than an erasure: it is updated even if this node does not own the segment any more
 
-	fallbackSequence uint64            // of the newest value in fallback
+	fallbackSequence uint64            // sequence number of the newest value in fallback
 	refused          [roles]uint64     // the change number of content that a store rejected, plus 1
-	blocked          map[int]time.Time // part numbers that must not be used until then
+	blocked          map[int]time.Time // part numbers that must not be used before the given time
 }
 
 // storedCopy is a segment as it was packed once. It may consist of several parts. The zero value is a copy of an empty segment.
 type storedCopy struct {
 	change      uint64 // the copy has all changes up to this one
-	first, last uint64 // sequences of its parts; 0: it has none
+	first, last uint64 // lowest and highest sequence number of the parts; 0 if there are none
 	parts       []int
-	inFallback  map[int]uint64 // parts that only fallback has, and their sequences; of the copy of fallback only
+	inFallback  map[int]uint64 // sequence number by part, for parts that only fallback has; set only in the fallback copy
 	at          time.Time      // when it was stored
-	empty       bool           // one part without a payload, which replaced an older copy
+	empty       bool           // the copy is a single part without a payload, written to replace an older copy
 }
 
-// isPending tells whether fallback has something newer than primary.
+// isPending reports whether fallback has something newer than primary.
 func (s *segmentState) isPending() bool { return s.fallbackSequence > s.copies[primary].last }
 
-// isOutdated tells whether a store lacks something.
+// isOutdated reports whether the segment needs to be written to store r.
 func (s *segmentState) isOutdated(r role) bool { return s.rewrite[r] || s.copies[r].change < s.change }
 
-// isRefused tells whether a store has rejected the present content.
+// isRefused reports whether a store has rejected the present content.
 func (s *segmentState) isRefused(r role) bool { return s.refused[r] == s.change+1 }
 
-// isSaved tells whether primary and fallback together have all changes.
+// isSaved reports whether primary and fallback together have all changes.
 func (s *segmentState) isSaved() bool { return s.copies[fallback].change >= s.change }
 
 // partNumbers returns numbers for the n parts of a new copy. A single part may replace a single part, which is atomic. Several parts must not
@@ -78,12 +78,12 @@ func (s *segmentState) block(part int, now time.Time) {
 	s.blocked[part] = now.Add(abandonedFor)
 }
 
-// usesPart tells whether a complete copy has the part.
+// usesPart reports whether a complete copy has the part.
 func (s *segmentState) usesPart(part int) bool {
 	return slices.ContainsFunc(s.copies[:], func(c storedCopy) bool { return slices.Contains(c.parts, part) })
 }
 
-// wasStored tells whether any store has a copy by this process.
+// wasStored reports whether any store has a copy by this process.
 func (s *segmentState) wasStored() bool {
 	return slices.ContainsFunc(s.copies[:], func(c storedCopy) bool { return c.last != 0 })
 }

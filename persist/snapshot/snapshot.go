@@ -14,53 +14,54 @@ import (
 // State is what is saved. It is divided into segments, which have the numbers of Config.Segments. Only one goroutine at a time calls it. The
 // Manager holds a lock then, so a State must not call the Manager.
 type State interface {
-	// Changes appends to dst the number of each segment's newest change; 0: it was empty since the start. A later Pack has all changes up to
-	// that number. If a Join changes a segment, the change gets a number, too.
+	// Changes appends to dst the number of each segment's newest change, or 0 for a segment that has been empty since the start. A later Pack includes
+	// all changes up to that number. A Join that modifies a segment counts as a change.
 	Changes(dst []uint64) []uint64
-	// Owns tells whether this node writes the segment to shared stores.
+	// Owns reports whether this node writes the segment to shared stores.
 	Owns(segment int) bool
-	// Pack calls emit with the payloads of some segments, in any order: with none for an empty segment, and with several for one that is
-	// larger than segment.MaxPayload. emit keeps no payload. If it returns an error, Pack ends and returns it unchanged.
+	// Pack calls emit with the payloads of the given segments, in any order. An empty segment has no payload, and a segment larger than
+	// segment.MaxPayload has several. emit does not retain the payload. If emit returns an error, Pack stops and returns it unchanged.
 	Pack(ctx context.Context, segments []int, emit func(segment int, payload []byte) error) error
 	// Clock returns what goes into each segment as its Clock. It is called after each Pack.
 	Clock() []byte
-	// Join merges a stored segment into the state. The order makes no difference, nor does it if a segment is joined twice. The payload may be
-	// empty, and the clock counts all the same. An error means that the segment is of no use, now or later. Join keeps no part of it.
+	// Join merges a stored segment into the state. It is idempotent, and the order of calls does not matter. The clock must be merged even if the
+	// payload is empty. An error means that the segment is permanently unusable. Join must not retain any part of s.
 	Join(s *segment.Segment) error
 }
 
 // SegmentSpec names a segment.
 type SegmentSpec struct {
 	Name   string // see segment.Segment
-	Prefix string // of its keys in stores; see segment.Key
+	Prefix string // prefix of the segment's keys in stores; see segment.Key
 }
 
 // Config is what a Manager needs. The caller closes the stores, after Run and Finish.
 type Config struct {
 	Cluster, Node string
-	Writer        uint64 // this run of the node, as all nodes know it; another number after each start
+	Writer        uint64 // ID of this run of the node, as the other nodes know it; it changes with each start
 	Segments      []SegmentSpec
 
 	Primary  persist.Store // required
 	Shared   bool          // all nodes of the cluster use Primary and Fallback, and each segment is written by the node that owns it
-	Fallback persist.Store // gets what Primary does not take; nil: there is none
-	Disk     persist.Store // of this node, which writes all segments to it; nil: there is none
+	Fallback persist.Store // optional; receives the values that Primary does not accept
+	Disk     persist.Store // optional; this node's own store, to which it writes all segments
 
 	WallAhead      time.Duration // added to the time of segments, for tests
-	Every          time.Duration // between rounds. A crash of all nodes loses what has changed since the last round
-	ReconcileEvery time.Duration // sooner after a failure
+	Every          time.Duration // interval between rounds; a crash of all nodes loses the changes since the last round
+	ReconcileEvery time.Duration // interval between reconciles; one runs sooner after a failure
 
 	State State
-	// Current tells whether a writer may still write: it is the newest one of a member, even if that cannot be reached. What others
-	// have stored is taken over. Earlier runs of this node never write.
+	// Current reports whether a writer may still write, that is, whether it is the newest run of a member, reachable or not. The values of all other
+	// writers are taken over. Earlier runs of this node never count as current.
 	Current func(node string, writer uint64) bool
 
-	// Heard tells whether this node gets all that a writer has from the writer itself, or will once a partition ends. Then it is not read
-	// from a store again.
+	// Heard reports whether this node receives a writer's state directly from that writer, or will once a partition ends. The values of such a writer
+	// are not read from the stores.
 	Heard func(node string, writer uint64) bool
 
-	// Checkpoint, if not nil, is called before each round reads the State. The function that it returns is called if a restart will find all
-	// that the State had then: in Disk, or without one, in the other stores as far as this node writes them.
+	// Checkpoint, if not nil, is called before each round reads the State. The function that it returns is called once a restart would recover
+	// everything that the State held at that time. That means all segments in Disk or, without a Disk, the segments that this node owns in the other
+	// stores.
 	Checkpoint func() (saved func())
 
 	// Erasures, if not nil, returns a number that changes after data was erased from the State. Older values that may have it are then removed early.
@@ -68,7 +69,7 @@ type Config struct {
 
 	// Observe is called after each call of a store. The result is "ok", "partial" or the text of a persist.Kind.
 	Observe func(store, op, result string, took time.Duration)
-	// SetAside is called with stored values that are of no use, so that somebody can look at them.
+	// SetAside is called with each unusable stored value, so that it can be kept for inspection.
 	SetAside func(key string, data []byte, why error)
 	Logger   *slog.Logger
 }
@@ -79,31 +80,31 @@ type Manager struct {
 	log   *slog.Logger
 	index map[[2]string]int // from prefix and name of a segment to its number
 
-	// token is a lock that can be waited for with a context. A goroutine that has taken it may call stores, and owns the fields down to the next group.
+	// token is a lock whose acquisition can be canceled by a context. Its holder may call the stores, and owns the fields down to nextReread.
 	token        chan struct{}
-	sequence     uint64 // of the newest value
+	sequence     uint64 // sequence number of the newest value
 	segments     []segmentState
-	changes      []uint64 // memory for State.Changes
+	changes      []uint64 // reused buffer for State.Changes
 	targets      [roles]*target
 	started      time.Time
-	olderDeleted bool         // what earlier runs have left in this node's own stores
-	erasures     uint64       // by Config.Erasures, at the last round
+	olderDeleted bool         // deleteOlder has already run
+	erasures     uint64       // result of Config.Erasures in the last round
 	unpurged     [roles]bool  // stores that purge has to visit
-	packErr      error        // of the newest round
+	packErr      error        // encoding error of the last round
 	finishing    *[roles]bool // the stores that have failed in this pass of Finish; nil: Finish is not running
 
 	nextRound, nextReconcile, nextReread time.Time
 
-	stateMu  sync.Mutex // guards State, target.foreign and segmentState.found, as stores are read at the same time
-	loggedAt time.Time  // the progress of a restore
+	stateMu  sync.Mutex // guards State, target.foreign and segmentState.found, as stores are read concurrently
+	loggedAt time.Time  // when the progress of a restore was last logged
 
 	statsMu sync.Mutex // guards stats and target.stats
 	stats   persist.Stats
 
-	mayDelete func(r role, e persist.Entry, k segment.Key) (ready time.Time, ok bool) // isObsolete, but in tests of wrong rules
+	mayDelete func(r role, e persist.Entry, k segment.Key) (ready time.Time, ok bool) // isObsolete, unless a test substitutes a faulty rule
 }
 
-// New checks the names in the config. It calls no store.
+// New validates the names in cfg and returns a Manager. It does not call any store.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{
 		cfg: cfg, log: cfg.Logger, index: map[[2]string]int{},
@@ -142,7 +143,7 @@ func (m *Manager) acquire(ctx context.Context) error {
 
 func (m *Manager) release() { m.token <- struct{}{} }
 
-// isLocal tells whether no other node uses the store.
+// isLocal reports whether no other node uses the store.
 func (m *Manager) isLocal(r role) bool { return r == disk || r == primary && !m.cfg.Shared }
 
 // Stats returns what the Manager has done. It never waits for a store.

@@ -94,7 +94,7 @@ func TestWhoLeavesSomethingInTheFallbackClearsItUp(t *testing.T) {
 	})
 }
 
-// While everything fails for an hour, takes go on, so something changes all the time.
+// All stores fail for an hour while the state keeps changing.
 func TestAnHoursOutageIsNoStorm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)
@@ -128,7 +128,7 @@ func TestAnHoursOutageIsNoStorm(t *testing.T) {
 }
 
 func TestAPausedStoreIsNotCalled(t *testing.T) {
-	for _, whole := range []bool{true, false} { // or it asked for the pause in the midst of a call
+	for _, whole := range []bool{true, false} { // false: the store requests the pause in a partial failure
 		synctest.Test(t, func(t *testing.T) {
 			kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)
 			h := mustNew(t, toyConfig(y, kv, redis, nil))
@@ -166,7 +166,7 @@ func TestAPausedStoreIsNotCalled(t *testing.T) {
 	}
 }
 
-// A segment of several values is never a mixture: entries wander from one to another.
+// A segment with several parts is never stored as a mix of old and new parts, because entries move between parts.
 func TestPartsAreReplacedAsAWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, y := newMemory("kv", 60*time.Second), newToy(toySegments)
@@ -229,7 +229,7 @@ func TestTheLastSnapshotLeavesTimeForFallback(t *testing.T) {
 	})
 }
 
-// What changed while KV hung is not in the snapshot that Redis took in the end, and its time says so.
+// Changes made while KV hung are not in the snapshot that Redis finally accepted, and the snapshot's time reflects that.
 func TestASnapshotIsAsOldAsItsContent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, disk, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newMemory("disk", 0), newToy(toySegments)
@@ -273,7 +273,7 @@ func TestADiskWithRoomIsWrittenSoon(t *testing.T) {
 	})
 }
 
-// Of a segment that has two parts now, the disk still has the value that they replace. When it is full, that makes room.
+// A segment now has two parts, and the disk still holds the single value that they replaced. When the disk is full, deleting that value frees space.
 func TestAFullDiskIsClearedUp(t *testing.T) {
 	disk, y := newMemory("disk", 0), newToy(toySegments)
 	h := mustNew(t, toyConfig(y, newMemory("kv", 0), nil, disk))
@@ -320,8 +320,7 @@ func TestRefusedContentIsNotRepeated(t *testing.T) {
 	})
 }
 
-// While a store gives no answer, each thing that Run does with it may take ten seconds. A caller that asks for
-// a snapshot waits for one of them, not for all that are due.
+// While a store does not respond, each task of Run may take ten seconds. Snapshot waits for only one task, not for all that are due.
 func TestASnapshotWaitsForOneThingOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)
@@ -347,7 +346,7 @@ func TestASnapshotWaitsForOneThingOnly(t *testing.T) {
 	})
 }
 
-// Reconciles that take longer than they are apart leave rounds their turn.
+// Rounds still run when reconciles take longer than the interval between them.
 func TestRoundsAreNotStarved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)
@@ -370,7 +369,7 @@ func TestRoundsAreNotStarved(t *testing.T) {
 	})
 }
 
-// A clean stop is the last chance: when Redis fails just then, KV is asked, though its rest is not over.
+// If Redis fails during a requested snapshot, KV is tried even though its backoff has not ended. At a clean stop there is no later chance.
 func TestASnapshotTriesPrimaryWhenFallbackFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", 60*time.Second), newMemory("redis", 0), newToy(toySegments)

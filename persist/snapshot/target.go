@@ -22,39 +22,39 @@ const (
 )
 
 const (
-	maxCall         = 2 * time.Minute  // for a store that does not end its calls itself
-	maxBackoff      = time.Minute      // between tries to write to a store that fails
-	maxLocalBackoff = 10 * time.Second // the same for the node's own disk, which no other node uses
-	alarmBackoff    = time.Minute      // at least, where somebody has to correct something
-	abandonedFor    = 2 * time.Minute  // for so long, a write without an answer may still be applied
-	maxForeign      = 1 << 16          // keys that are remembered; others are read again
+	maxCall         = 2 * time.Minute  // timeout for any store call, in case the store has none of its own
+	maxBackoff      = time.Minute      // longest pause between attempts to write to a failing store
+	maxLocalBackoff = 10 * time.Second // replaces maxBackoff for the node's own disk, which no other node uses
+	alarmBackoff    = time.Minute      // shortest pause after an error that an operator must fix
+	abandonedFor    = 2 * time.Minute  // how long a write that got no response may still be applied
+	maxForeign      = 1 << 16          // most foreign keys that are tracked for each store; any others are read again
 )
 
-// target is a store, and what is known of it.
+// target is a store together with the Manager's state for it.
 type target struct {
 	store     persist.Store
 	stats     persist.StoreStats     // guarded by Manager.statsMu
 	foreign   map[string]*foreignKey // keys of other writers; guarded by Manager.stateMu
-	wasRead   bool                   // completely, at least once; written under Manager.statsMu
-	nextRead  time.Time              // until readFully
-	readFully bool                   // it has shown everything that was there at the start
+	wasRead   bool                   // the store was read completely at least once; written under Manager.statsMu
+	nextRead  time.Time              // when to reread the store, unless readFully is set
+	readFully bool                   // the store has returned all values that it held when this node started
 
-	lastErr     error     // of the newest Put; nil: it succeeded
-	nextPut     time.Time // no Put before, by our own backoff
+	lastErr     error     // error of the last Put, or nil
+	nextPut     time.Time // end of our backoff after a failed Put
 	backoff     *backoff.ExponentialBackOff
-	pausedUntil time.Time // no call before, as the store has asked for
-	pauseErr    error     // with which it asked
+	pausedUntil time.Time // end of a pause that the store requested; no call is made before then
+	pauseErr    error     // the error that requested the pause
 }
 
 // foreignKey is a key of another writer: of another node, or of an earlier run of this one.
 type foreignKey struct {
-	version  uint64    // that was joined, or was unusable
-	joinedAt uint64    // Manager.sequence at that time: what this node writes under a higher one contains it
+	version  uint64    // the version that was joined, or was found to be unusable
+	joinedAt uint64    // Manager.sequence at the time of the join; copies with a higher sequence contain the value
 	gone     time.Time // when it was first known that the writer is gone; zero: it may still write
 	unusable bool
 }
 
-// getOrCreate returns what is known of a key. If there are too many, that is forgotten again. The caller holds Manager.stateMu.
+// getOrCreate returns the record for a foreign key. Beyond maxForeign keys, a new record is returned but not kept. The caller holds Manager.stateMu.
 func (t *target) getOrCreate(key string) *foreignKey {
 	f := t.foreign[key]
 	if f == nil {
@@ -74,7 +74,7 @@ func newTarget(store persist.Store, every, longest time.Duration) *target {
 	return &target{store: store, stats: persist.StoreStats{Name: store.Name()}, foreign: map[string]*foreignKey{}, backoff: b}
 }
 
-// ready tells whether the store may be written to. Somebody who has asked for a snapshot does not wait for the backoff.
+// ready reports whether the store may be written to now. If asked is true, a caller is waiting for a snapshot, and the backoff is ignored.
 func (t *target) ready(now time.Time, asked bool) bool {
 	return t != nil && !now.Before(t.pausedUntil) && (asked || !now.Before(t.nextPut))
 }
@@ -107,7 +107,7 @@ func (m *Manager) call(ctx context.Context, r role, op string, f func(context.Co
 	return err
 }
 
-// longestPause returns the error of a store that asks for the longest pause; nil if there is none.
+// longestPause returns the store error in err that requests the longest pause, or nil if err contains no store error.
 func longestPause(err error) (e *persist.Error) {
 	var partial *persist.Partial
 	if !errors.As(err, &partial) {
@@ -133,13 +133,13 @@ func resultOf(err error) string {
 	return persist.KindOf(err).String()
 }
 
-// noteResult records how a Put went for the store as a whole, and logs a change.
+// noteResult updates the store's health and backoff after a Put, and logs when the store starts to fail or recovers.
 func (m *Manager) noteResult(r role, err error) {
 	t := m.targets[r]
 	if err == nil {
 		if t.lastErr != nil {
 			m.log.Info("persist: store recovered", "store", t.store.Name())
-			if r != disk { // it may have lost something
+			if r != disk { // the store may have lost data during its outage
 				m.reconcileBy(time.Now().Add(jitter(5 * time.Second)))
 			}
 		}
@@ -147,7 +147,7 @@ func (m *Manager) noteResult(r role, err error) {
 		t.backoff.Reset()
 		return
 	}
-	if now := time.Now(); !now.Before(t.nextPut) { // a try that somebody asked for makes the backoff no longer
+	if now := time.Now(); !now.Before(t.nextPut) { // an attempt that Snapshot forced during the backoff does not extend it
 		wait := t.backoff.NextBackOff()
 		switch persist.KindOf(err) {
 		case persist.Denied, persist.Misconfigured:
@@ -168,8 +168,8 @@ func (m *Manager) reconcileBy(at time.Time) {
 	}
 }
 
-// jitter returns a random part of d.
+// jitter returns a random duration between 0 and d.
 func jitter(d time.Duration) time.Duration { return time.Duration(rand.Int64N(int64(d) + 1)) }
 
-// about returns d, or up to a tenth more or less, so that nodes that started together do not call together for ever.
+// about returns d plus or minus up to 10%, so that nodes that started together do not keep calling a store at the same time.
 func about(d time.Duration) time.Duration { return d - d/10 + jitter(d/5) }

@@ -14,7 +14,7 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// A store that fails is tried again after a time that doubles, up to a bound. Where somebody has to correct something, that is a minute at least.
+// The backoff for a failing store doubles up to a limit. After an error that an operator must fix, it is at least a minute.
 func TestHowLongAFailingStoreIsLeftAlone(t *testing.T) {
 	for _, c := range []struct {
 		kind  persist.Kind
@@ -33,18 +33,7 @@ func TestHowLongAFailingStoreIsLeftAlone(t *testing.T) {
 			h := mustNew(t, cfg)
 			store := h.targets[c.r]
 			for round := range 2 {
-				for i, want := range c.waits {
-					h.noteResult(c.r, &persist.Error{Kind: c.kind, Err: errors.New("down")})
-					if wait := time.Until(store.nextPut); wait < want/2 || wait > want*3/2 {
-						t.Errorf("%v %d, failure %d: it waits %v, want about %v", c.kind, c.r, i+1, wait, want)
-					}
-					next := store.nextPut
-					h.noteResult(c.r, &persist.Error{Kind: c.kind, Err: errors.New("down")})
-					if store.nextPut != next {
-						t.Error("a try that somebody asked for makes it wait longer")
-					}
-					time.Sleep(time.Until(next))
-				}
+				checkBackoff(t, h, c.r, c.kind, c.waits)
 				if n := strings.Count(log.String(), "store is failing"); n != round+1 {
 					t.Errorf("%d warnings of %d outages", n, round+1)
 				}
@@ -63,6 +52,24 @@ func TestHowLongAFailingStoreIsLeftAlone(t *testing.T) {
 				t.Errorf("%d warnings, want one more when it fails in another way", n)
 			}
 		})
+	}
+}
+
+// checkBackoff reports one failure for each element of waits, and checks that the store is then left alone for about that long.
+func checkBackoff(t *testing.T, h *Manager, r role, kind persist.Kind, waits []time.Duration) {
+	t.Helper()
+	store := h.targets[r]
+	for i, want := range waits {
+		h.noteResult(r, &persist.Error{Kind: kind, Err: errors.New("down")})
+		if wait := time.Until(store.nextPut); wait < want/2 || wait > want*3/2 {
+			t.Errorf("%v %d, failure %d: it waits %v, want about %v", kind, r, i+1, wait, want)
+		}
+		next := store.nextPut
+		h.noteResult(r, &persist.Error{Kind: kind, Err: errors.New("down")})
+		if store.nextPut != next {
+			t.Error("a try that somebody asked for makes it wait longer")
+		}
+		time.Sleep(time.Until(next))
 	}
 }
 

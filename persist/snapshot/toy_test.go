@@ -14,21 +14,21 @@ import (
 	"github.com/openclaw/edge/persist/segment"
 )
 
-// toy is a state whose join is plain to see: numbers under names, each the largest heard of.
+// toy is a simple State that maps names to numbers. Joining keeps the largest number for each name.
 type toy struct {
 	mu      sync.Mutex
 	numbers []map[string]int
 	changes []uint64
 	log     []inflation
 	counter uint64
-	pieces  int // a segment is packed into; 0: one
-	turn    int // entries wander between pieces from pack to pack
+	pieces  int // number of parts that a segment is packed into; 0 means one
+	turn    int // changes with each Pack, so that entries move between parts
 	owns    func(segment int) bool
 	joins   int
-	moved   bool // what is found of segment 0 belongs to segment 1 now
+	moved   bool // entries joined from segment 0 now belong to segment 1
 }
 
-// inflation is a change and its number.
+// inflation records one change to a toy, with its change number.
 type inflation struct {
 	segment int
 	name    string
@@ -88,7 +88,7 @@ func (y *toy) Pack(ctx context.Context, segments []int, emit func(int, []byte) e
 			if err := emit(i, data); err != nil {
 				return err
 			}
-			clear(data) // a State may use its memory again
+			clear(data) // a State may reuse its buffer after emit returns
 		}
 	}
 	return nil
@@ -121,7 +121,7 @@ func (y *toy) get(segment int, name string) int {
 	return y.numbers[segment][name]
 }
 
-// content is numbers by segment and name.
+// content maps "segment/name" to a number.
 type content map[string]int
 
 func (c content) raise(segment int, name string, number int) {
@@ -129,7 +129,7 @@ func (c content) raise(segment int, name string, number int) {
 	c[id] = max(c[id], number)
 }
 
-// lacks is an error that names what of want is not in c.
+// lacks returns an error that names the first entry of want that is missing or lower in c, or nil.
 func (c content) lacks(want content) error {
 	for _, id := range slices.Sorted(maps.Keys(want)) {
 		if c[id] < want[id] {
@@ -151,7 +151,7 @@ func (y *toy) content() content {
 	return c
 }
 
-// contentOf is the join of all that the stores truly hold.
+// contentOf returns the join of all values that the stores currently hold, ignoring their lag.
 func contentOf(stores ...*memory) content {
 	y := newToy(toySegments)
 	for _, m := range stores {
@@ -184,7 +184,7 @@ func toySpecs() (specs []SegmentSpec) {
 	return specs
 }
 
-// toyConfig is a node's, shared stores and all segments its own.
+// toyConfig returns the Config of a node "a" that uses the given shared stores.
 func toyConfig(y *toy, kv, redis, disk *memory) Config {
 	cfg := Config{
 		Cluster: "toys", Node: "a", Writer: 1, Segments: toySpecs(), Shared: true,
@@ -211,7 +211,7 @@ func mustNew(t testing.TB, cfg Config) *Manager {
 	return h
 }
 
-// run has Run at work until the test or the returned function ends it.
+// run runs h.Run in the background, until the test ends or stop is called.
 func run(t testing.TB, h *Manager) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})

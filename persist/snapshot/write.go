@@ -8,8 +8,8 @@ import (
 	"github.com/openclaw/edge/persist"
 )
 
-// write packs the jobs, and stores them: on disk, then in primary, and in fallback what primary did not take. While primary fails, fallback comes
-// first, and primary gets one segment to try it.
+// write packs the jobs and stores them, first on disk and then in primary. Whatever primary does not accept goes to fallback. While primary is failing
+// and no caller is waiting, fallback comes first, and primary is probed with one segment.
 func (m *Manager) write(ctx context.Context, jobs []*job, asked bool) error {
 	err := m.pack(ctx, jobs)
 	if errors.Is(err, errTooLarge) {
@@ -37,8 +37,8 @@ func (m *Manager) write(ctx context.Context, jobs []*job, asked bool) error {
 	return ctx.Err()
 }
 
-// tryPrimary puts one segment into a primary that has failed, and if that succeeds, the others. Primary counts as working only after that. It may
-// have failed because of the load, and would get all of it again in each round.
+// tryPrimary probes a failed primary with one segment, and sends the others if that succeeds. Primary counts as recovered only if the second Put
+// succeeds too. It may have failed because of the load, and would otherwise get the full load again in every round.
 func (m *Manager) tryPrimary(ctx context.Context, jobs []*job) {
 	for i, j := range jobs {
 		if !j.wanted[primary] || len(j.parts) == 0 {
@@ -57,15 +57,16 @@ func (m *Manager) tryPrimary(ctx context.Context, jobs []*job) {
 
 // store calls put, and records whether the store works.
 func (m *Manager) store(ctx context.Context, r role, jobs []*job) {
-	if called, err := m.put(ctx, r, jobs); called && ctx.Err() == nil { // otherwise the caller has given up, not the store
+	if called, err := m.put(ctx, r, jobs); called && ctx.Err() == nil { // a canceled ctx is not the store's failure
 		m.noteResult(r, err)
 	}
 }
 
-// put stores what a store still lacks of the jobs, in one call. The error is nil if it took some of it.
+// put writes the parts of jobs that store r still lacks, in one call. called reports whether it made the call. The error is nil if at least one part
+// was stored.
 func (m *Manager) put(ctx context.Context, r role, jobs []*job) (called bool, err error) {
 	if !m.targets[r].ready(time.Now(), true) || m.finishing != nil && m.finishing[r] {
-		return false, nil // it is absent, or has asked for a pause or failed since the plan was made
+		return false, nil // the store is not configured, or has requested a pause or failed since the plan was made
 	}
 	var parts []*part
 	var values []persist.Value
@@ -91,7 +92,7 @@ func (m *Manager) put(ctx context.Context, r role, jobs []*job) (called bool, er
 	return true, err
 }
 
-// noteStored records which parts a Put has stored. It returns nil if there are some.
+// noteStored records which parts a Put has stored. It returns nil if at least one was stored, and otherwise err.
 func (m *Manager) noteStored(r role, parts []*part, err error) error {
 	var partial *persist.Partial
 	isPartial := errors.As(err, &partial)
@@ -121,7 +122,8 @@ func (m *Manager) noteStored(r role, parts []*part, err error) error {
 	return err
 }
 
-// withDeadline leaves half of the time that ctx has to fallback. Finish has no deadline, but does not wait for a store for ever.
+// withDeadline returns the context for a Put of size bytes to store r. If ctx has a deadline, half of the remaining time is reserved for fallback.
+// During Finish, each Put gets a fixed timeout instead, so that a hung store cannot block the shutdown.
 func (m *Manager) withDeadline(ctx context.Context, r role, size int) (context.Context, context.CancelFunc) {
 	if m.finishing != nil {
 		return context.WithTimeout(ctx, finishCall+2*time.Second*time.Duration(size>>20))
@@ -133,11 +135,11 @@ func (m *Manager) withDeadline(ctx context.Context, r role, size int) (context.C
 	return context.WithTimeout(ctx, time.Until(deadline)/2)
 }
 
-// record notes what the stores have of the job's segment now.
+// record updates the state of the job's segment with the copies that were just stored.
 func (m *Manager) record(j *job) {
 	s, now := &m.segments[j.segment], time.Now()
 	c := storedCopy{change: j.change, at: now, empty: len(j.parts) == 1 && s.size == 0}
-	complete, inFallback := true, map[int]uint64{} // in primary and fallback together
+	complete, inFallback := true, map[int]uint64{} // complete: every part is in primary or in fallback
 	for i := range j.parts {
 		p := &j.parts[i]
 		if i == 0 {
@@ -168,7 +170,7 @@ func (m *Manager) record(j *job) {
 	}
 }
 
-// recordRefusals notes the stores that have rejected a part, so that they do not get the same again.
+// recordRefusals records which stores have rejected a part, so that the same content is not sent to them again.
 func (m *Manager) recordRefusals(j *job, p *part) {
 	s := &m.segments[j.segment]
 	for r := range roles {

@@ -58,7 +58,7 @@ func TestAFailedPrimaryIsTriedWithOneSegment(t *testing.T) {
 	})
 }
 
-// A restored bucket that is ahead of the clock would get no refill for a while.
+// A segment's clock must not be older than its payload. A restored bucket that is ahead of the clock would get no refill for a while.
 func TestASegmentHasAClockThatIsNotOlder(t *testing.T) {
 	kv := newMemory("kv", 0)
 	if err := mustNew(t, toyConfig(fullToy(), kv, nil, nil)).Snapshot(t.Context()); err != nil {
@@ -71,7 +71,7 @@ func TestASegmentHasAClockThatIsNotOlder(t *testing.T) {
 	}
 }
 
-// A store that takes some segments works. The others go to fallback, and what it has taken is counted.
+// A store that accepts only some segments counts as working. The other segments go to fallback, and the accepted ones are counted.
 func TestAPartialPut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kv, redis, y := newMemory("kv", time.Minute), newMemory("redis", 0), fullToy()
@@ -103,7 +103,7 @@ func TestAPartialPut(t *testing.T) {
 	})
 }
 
-// A stop ends what the node is doing. That does not make it a failure of the store.
+// A call that is canceled because the node stops does not count as a failure of the store.
 func TestACallThatWasBrokenOffSaysNothingOfTheStore(t *testing.T) {
 	for _, before := range []error{nil, errDown} {
 		synctest.Test(t, func(t *testing.T) {
