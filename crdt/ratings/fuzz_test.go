@@ -11,7 +11,7 @@ import (
 	"github.com/openclaw/edge/testnet/values"
 )
 
-// FuzzRatings: what decodes re-encodes to the very same bytes; nothing panics.
+// FuzzRatings checks that decoding never panics, and that whatever decodes is re-encoded to the same bytes.
 func FuzzRatings(f *testing.F) {
 	values.Seeds(f, "ratings")
 	f.Fuzz(func(t *testing.T, in []byte) {
@@ -32,7 +32,7 @@ func FuzzRatings(f *testing.F) {
 	})
 }
 
-// exercise does with a rating what a node does; it must not panic, nor change what was read.
+// exercise applies a node's operations to a copy of r. They must not panic or modify r.
 func exercise(r *Rating) {
 	c := copyOf(r)
 	c.Vote(1, -1, 5)
@@ -42,7 +42,7 @@ func exercise(r *Rating) {
 	c.Counts()
 }
 
-// votes are n of them, each in three values.
+// votes returns the encoded fields of n votes, three for each.
 func votes(n int) (all []any) {
 	for i := range n {
 		all = append(all, i, 0, 2)
@@ -50,7 +50,7 @@ func votes(n int) (all []any) {
 	return all
 }
 
-// Bytes that are not what the encoder writes are refused, each for its reason.
+// Input that the encoder would not produce is rejected, with the matching error.
 func TestForgedRatingsAreRefused(t *testing.T) {
 	good := values.Message(2, 5, []int{1}, 9, []int{9}, "s", 1, 0, 0, 3, 4, 8, 0, 2)
 	if out, err := unpack(good); err != nil || len(out) != 1 {

@@ -1,4 +1,4 @@
-// Package ratings holds votes for and against a subject, and merges what different nodes know of them.
+// Package ratings holds votes for and against a subject, and merges the votes that different nodes have recorded.
 package ratings
 
 import (
@@ -10,15 +10,16 @@ import (
 
 const (
 	maxSlots     = 4096
-	maxAnonymous = 1<<40 - 1 // votes of one slot, each way: the sum over maxSlots fits into 64 bits
-	voteBits     = 2         // of a vote's word: the vote, plus 1
+	maxAnonymous = 1<<40 - 1 // most up votes, and most down votes, in one slot; the sum over maxSlots fits into 64 bits
+	voteBits     = 2         // low bits of Vote.word that hold the vote's value plus 1
 	voteMask     = 1<<voteBits - 1
 )
 
-// Vote is the vote of one rater. Of two, the one with the higher stamp counts, and of equal stamps the higher vote. So the larger word counts.
+// Vote is the vote of one rater. Of two votes by the same rater, the one with the higher stamp wins, and for equal stamps the one with the higher
+// value. Both rules amount to choosing the larger word.
 type Vote struct {
 	Rater uint64 // a hash that the caller chooses
-	word  uint64 // stamp and vote
+	word  uint64 // the stamp in the high bits, and the value plus 1 in the low voteBits
 }
 
 // Value returns 1, -1, or 0 for a vote that was withdrawn.
@@ -30,16 +31,16 @@ func (v Vote) Stamp() crdt.Stamp { return crdt.Stamp(v.word >> voteBits) }
 // Word returns stamp and value in one number, to be hashed.
 func (v Vote) Word() uint64 { return v.word }
 
-// Rating is votes on one subject, or some of them: parts of a rating can be joined. The zero value has none.
+// Rating holds all or some of the votes on one subject. Partial ratings can be merged with Join. The zero value has no votes.
 //
-// A vote that was withdrawn stays, as a vote of 0. Otherwise the old vote would come back from a node that has not heard of the withdrawal. A
-// changed vote gets a higher stamp than the vote that it replaces. So it counts even if the clock of another node was ahead.
+// A withdrawn vote is kept with the value 0. Otherwise a node that has not received the withdrawal would bring the old vote back. A changed vote
+// always gets a higher stamp than the vote that it replaces, so it wins even if another node's clock was ahead.
 //
 // Anonymous votes are only counted, in a PNCounter: P are votes for the subject, N against it.
 type Rating struct {
 	votes     []Vote // sorted by Rater
 	anonymous *crdt.PNCounter
-	up, down  uint32 // of votes
+	up, down  uint32 // number of up and down votes in votes
 }
 
 // Vote sets a rater's vote: 1, -1, or 0 to withdraw it.
@@ -54,7 +55,7 @@ func (r *Rating) Vote(rater uint64, value int, now crdt.Stamp) (changed bool) {
 	return r.Put(Vote{rater, uint64(now)<<voteBits | uint64(value+1)})
 }
 
-// Put joins one vote.
+// Put merges one vote into r, and reports whether r changed.
 func (r *Rating) Put(v Vote) (learnt bool) {
 	i, found := r.find(v.Rater)
 	switch {
@@ -74,7 +75,7 @@ func (r *Rating) find(rater uint64) (int, bool) {
 	return slices.BinarySearchFunc(r.votes, rater, func(v Vote, rater uint64) int { return cmp.Compare(v.Rater, rater) })
 }
 
-// count adds n to the sum that a vote belongs to. The largest uint32 subtracts 1.
+// count adds n to r.up or r.down, depending on the value of v. Passing the largest uint32 subtracts 1.
 func (r *Rating) count(v Vote, n uint32) {
 	switch v.Value() {
 	case 1:
@@ -84,13 +85,13 @@ func (r *Rating) count(v Vote, n uint32) {
 	}
 }
 
-// Has tells whether the rater has ever voted.
+// Has reports whether the rater has ever voted.
 func (r *Rating) Has(rater uint64) bool {
 	_, found := r.find(rater)
 	return found
 }
 
-// Add counts anonymous votes in a slot of the caller's. It returns false if there is no room for them.
+// Add counts anonymous votes in the caller's slot id. It returns false if the rating has too many slots or the slot would overflow.
 func (r *Rating) Add(id crdt.SlotID, up, down int64) bool {
 	s, found := r.counter().Slot(id)
 	if !found && len(r.Slots()) >= maxSlots || s.P > maxAnonymous-up || s.N > maxAnonymous-down {
@@ -107,7 +108,7 @@ func (r *Rating) counter() *crdt.PNCounter {
 	return r.anonymous
 }
 
-// Join adds to r what o knows.
+// Join merges o into r, and reports whether r changed.
 func (r *Rating) Join(o *Rating) (learnt bool) {
 	for _, v := range o.votes {
 		learnt = r.Put(v) || learnt
@@ -163,10 +164,10 @@ func (r *Rating) Counts() (up, down int64) {
 	return up, down
 }
 
-// Votes returns the rating's own memory, which must not be changed.
+// Votes returns the votes, sorted by rater. The caller must not modify the slice.
 func (r *Rating) Votes() []Vote { return r.votes }
 
-// Slots returns the anonymous votes. They must not be changed either.
+// Slots returns the counters of anonymous votes. The caller must not modify the slice.
 func (r *Rating) Slots() []crdt.Slot {
 	if r.anonymous == nil {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"github.com/openclaw/edge/testnet/values"
 )
 
-// ballots is the dumb reference of a rating: maps, and an order that is spelled out.
+// ballots is a naive reference implementation of Rating, with maps and an explicit ordering of votes.
 type ballots struct {
 	votes map[uint64]ballot
 	anon  map[crdt.SlotID][2]int64
@@ -66,7 +66,7 @@ func (b *ballots) counts() (up, down int64) {
 	return up, down
 }
 
-// contents is what a rating holds, told as the reference holds it.
+// contents converts a rating to the reference representation.
 func contents(r *Rating) *ballots {
 	b := newBallots()
 	for _, v := range r.Votes() {
@@ -100,8 +100,7 @@ func same(a, b *Rating) bool {
 	return contents(a).equal(contents(b)) && upA == upB && downA == downB
 }
 
-// draw lets replicas with clocks of their own vote and hear of each other, each beside
-// its reference.
+// draw returns three replicas after random votes and merges with independent clocks, and the reference implementation's result for each.
 func draw(t *rapid.T) (ratings []*Rating, references []*ballots) {
 	for range 3 {
 		ratings, references = append(ratings, &Rating{}), append(references, newBallots())
@@ -156,8 +155,7 @@ func TestJoinOfRatingsIsASemilattice(t *testing.T) {
 	})
 }
 
-// A change wins wherever it is made, though an earlier vote has a stamp of next year; and a
-// withdrawal holds against the vote that it withdrew.
+// A changed vote wins on any node, even if the earlier vote has a stamp a year ahead. A withdrawal wins over the vote that it withdrew.
 func TestAChangeWinsOverAClockThatIsAhead(t *testing.T) {
 	now := crdt.StampAt(time.Unix(1_800_000_000, 0))
 	var here, there Rating
@@ -180,7 +178,7 @@ func TestAChangeWinsOverAClockThatIsAhead(t *testing.T) {
 	}
 }
 
-// The parts of a rating join to the whole, and count as it does.
+// Joining the parts of a split rating gives the original rating, with the same counts.
 func TestPartsJoinToTheWhole(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r, _ := draw(t)
@@ -211,7 +209,7 @@ func TestPartsJoinToTheWhole(t *testing.T) {
 	})
 }
 
-// Slots have a limit, and a full slot counts no more: what nobody could decode is never made.
+// The number of slots and the count in a slot are bounded, so a node never creates a rating that others cannot decode.
 func TestSlotsOfARatingAreBounded(t *testing.T) {
 	var a, b Rating
 	for i := range maxSlots {
@@ -232,7 +230,7 @@ func TestSlotsOfARatingAreBounded(t *testing.T) {
 	}
 }
 
-// A packer is used again and again, and may undo what it has begun.
+// A Packer can be reused after Take, and after an Add that did not fit.
 func TestAPackerForgetsWhatItTook(t *testing.T) {
 	var p Packer
 	var vote, anonymous, none Rating
@@ -276,8 +274,7 @@ func goldenBatch() []byte {
 
 func TestGoldenRatings(t *testing.T) { values.Golden(t, "ratings", goldenBatch()) }
 
-// Whatever goes into a batch comes out of it, and the batch is as small as promised; a large
-// rating comes in parts.
+// A batch decodes to the ratings that were added, and respects the size limit. A large rating is split into several entries.
 func TestABatchOfRatingsBringsBackWhatWentIn(t *testing.T) {
 	var p Packer
 	rapid.Check(t, func(t *rapid.T) {

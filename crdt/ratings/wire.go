@@ -20,7 +20,7 @@ import (
 const format = 2
 
 const (
-	maxVotes = 256 // of an entry
+	maxVotes = 256 // most votes in one entry
 	// MaxSubject is the longest subject of a rating, in bytes.
 	MaxSubject = 255
 )
@@ -32,7 +32,8 @@ type Packer struct {
 	votes int
 }
 
-// Add appends a rating, and returns false if the batch has more than max bytes then. Only the first one may be larger.
+// Add appends a rating to the batch. If the batch would exceed max bytes, Add leaves it unchanged and returns false. The first rating of a batch is
+// always accepted.
 func (p *Packer) Add(subject string, r *Rating, max int) bool {
 	if len(r.votes) == 0 && len(r.Slots()) == 0 {
 		return true
@@ -45,7 +46,7 @@ func (p *Packer) Add(subject string, r *Rating, max int) bool {
 	return true
 }
 
-const headSize = 1 + 9 + 5 // without writers, at most
+const headSize = 1 + 9 + 5 // largest size of a batch's head in bytes, not counting the writers
 
 func (p *Packer) encode(e *msgpack.Encoder, subject string, r *Rating) {
 	votes, slots := r.votes, r.Slots()
@@ -91,7 +92,7 @@ type Entry struct {
 	Rating  Rating
 }
 
-// Each calls each for the entries of a batch, up to the first one that is invalid. An entry is valid until each returns.
+// Each calls each for the entries of a batch, and stops at the first invalid entry. The Entry is reused, so each must not retain it.
 func Each(batch []byte, each func(*Entry)) error {
 	var r reader
 	r.Open(batch, format)
@@ -112,7 +113,7 @@ func Each(batch []byte, each func(*Entry)) error {
 type reader struct {
 	wire.Unpacker[string, crdt.Writer]
 	base  uint64
-	votes int // read so far
+	votes int // number of votes read so far
 	entry Entry
 }
 
@@ -121,7 +122,8 @@ func (r *reader) next() {
 	r.entry.Subject = r.String(1, MaxSubject)
 	slots := int(r.Uint(maxSlots))
 	votes := n - 2 - 4*slots
-	if r.Err() == nil && (n <= 2 || votes < 0 || votes%3 != 0 || votes > 3*maxVotes) {
+	validLength := n > 2 && votes >= 0 && votes%3 == 0 && votes <= 3*maxVotes
+	if r.Err() == nil && !validLength {
 		r.Fail("wrong entry length")
 	}
 	r.entry.Rating = Rating{votes: r.entry.Rating.votes[:0]}

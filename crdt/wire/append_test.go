@@ -8,7 +8,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// Every form begins or ends next to a power of two.
+// The test covers the values around each power of two, because that is where msgpack switches encodings.
 func TestAppendMatchesEncoder(t *testing.T) {
 	var want bytes.Buffer
 	enc := msgpack.NewEncoder(&want)

@@ -9,16 +9,16 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// Bounds of a batch. Decoders may accept more.
+// Limits on the dictionaries of a batch. Decoders may accept larger ones.
 const (
 	MaxNames   = 1000
 	MaxWriters = 4096
 )
 
-// ErrBatch is wrapped by the errors of all batches.
+// ErrBatch is wrapped by every error that reports an invalid batch.
 var ErrBatch = errors.New("crdt: invalid batch")
 
-// Bit returns 1 for true: formats have no booleans.
+// Bit returns 1 for true and 0 for false. The wire formats encode booleans as integers.
 func Bit(b bool) uint64 {
 	if b {
 		return 1
@@ -29,8 +29,8 @@ func Bit(b bool) uint64 {
 // Dictionary numbers values in the order of their first use.
 type Dictionary[V comparable] struct {
 	Values []V
-	used   int       // while reading: how many were referred to
-	later  map[V]int // the numbers from maxSearched on. It may have values that were since cut from Values
+	used   int       // while decoding, the number of values that have been referenced
+	later  map[V]int // index of the values from position maxSearched on; may have stale entries for values since removed from Values
 }
 
 // maxSearched is how many values of a dictionary are found by a linear search.
@@ -58,7 +58,7 @@ func (d *Dictionary[V]) Number(v V) uint64 {
 	return uint64(n)
 }
 
-// Load reads the dictionary, with read for each value.
+// Load decodes a dictionary of up to most values from r. It calls read to decode each value.
 func (d *Dictionary[V]) Load(r *Reader, most int, read func() V) {
 	for n := r.Array(most); n > 0 && r.err == nil; n-- {
 		if next := uint64(len(d.Values)); d.Number(read()) != next {
@@ -69,13 +69,14 @@ func (d *Dictionary[V]) Load(r *Reader, most int, read func() V) {
 
 // Value reads the number of a value, and returns the value.
 func (d *Dictionary[V]) Value(r *Reader) (v V) {
-	if i := d.Refer(r); r.err == nil {
+	i := d.Refer(r)
+	if r.err == nil {
 		v = d.Values[i]
 	}
 	return v
 }
 
-// Refer reads a number, and returns the value's place in Values. After an error, there may be none.
+// Refer reads a reference to a value, and returns the value's index in Values. After an error it returns 0, which may be out of range.
 func (d *Dictionary[V]) Refer(r *Reader) int {
 	i := int(r.Uint(1 << 20))
 	if r.err == nil && (i >= len(d.Values) || i > d.used) {
@@ -92,15 +93,15 @@ func (d *Dictionary[V]) Refer(r *Reader) int {
 type Packer[N comparable, W ~uint64] struct {
 	Names   Dictionary[N]
 	Writers Dictionary[W]
-	Head    int // the most bytes that the head takes, but for its writers
+	Head    int // upper bound on the size of the head in bytes, not counting the writers
 
 	entries int
 	body    bytes.Buffer
-	enc     *msgpack.Encoder // of body
+	enc     *msgpack.Encoder // writes to body
 }
 
-// Add appends what entry encodes. If the batch is larger than max bytes then, Add undoes that and returns false. But the first entry may have
-// any size.
+// Add appends the entry that the function entry encodes. If the batch then exceeds max bytes, MaxNames or MaxWriters, Add removes the entry again and
+// returns false. The first entry of a batch is always accepted.
 func (p *Packer[N, W]) Add(max int, entry func(e *msgpack.Encoder)) bool {
 	if p.enc == nil {
 		p.enc = msgpack.NewEncoder(&p.body)
@@ -117,7 +118,8 @@ func (p *Packer[N, W]) Add(max int, entry func(e *msgpack.Encoder)) bool {
 	return true
 }
 
-// Take appends the batch to dst, with what head encodes before the entries, and begins a new one. It appends nothing if there are no entries.
+// Take appends the batch to dst and starts a new batch. The function head encodes the part before the entries. Take appends nothing if there are no
+// entries.
 func (p *Packer[N, W]) Take(dst []byte, head func(e *msgpack.Encoder)) []byte {
 	if p.entries > 0 {
 		var b bytes.Buffer
@@ -145,13 +147,13 @@ type Unpacker[N comparable, W ~uint64] struct {
 	entries int
 }
 
-// Open begins to read a batch, which must have this format and must not change meanwhile.
+// Open starts to read a batch, and records an error unless it has the given format. The batch must not be modified while it is read.
 func (u *Unpacker[N, W]) Open(batch []byte, format uint64) {
 	*u = Unpacker[N, W]{Reader: NewReader(batch), Names: Dictionary[N]{Values: u.Names.Values[:0]}, Writers: Dictionary[W]{Values: u.Writers.Values[:0]}}
 	u.Format(format)
 }
 
-// BatchErr returns the first error of a batch of such values.
+// BatchErr returns the first decoding error, wrapped in ErrBatch, or nil. values names the batch's content in the error message.
 func (u *Unpacker[N, W]) BatchErr(values string) error {
 	if u.err == nil {
 		return nil
@@ -170,7 +172,7 @@ func (u *Unpacker[N, W]) Writer() W { return u.Writers.Value(&u.Reader) }
 // Name reads a reference to a name.
 func (u *Unpacker[N, W]) Name() N { return u.Names.Value(&u.Reader) }
 
-// More tells whether there is another entry. At the end, it checks that there was one, and that all names were used.
+// More reports whether there is another entry. At the end, it checks that there was one, and that all names were used.
 func (u *Unpacker[N, W]) More() bool {
 	switch {
 	case u.err != nil:

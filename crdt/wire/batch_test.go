@@ -45,7 +45,7 @@ func TestABatchStaysWithinItsBounds(t *testing.T) {
 	}{
 		"names":   {MaxNames, func(i int) bool { return add(&p, 1<<20, i, 7) }},
 		"writers": {MaxWriters, func(i int) bool { return add(&p, 1<<20, 7, uint64(i)) }},
-		"bytes":   {5, func(int) bool { return add(&p, 9+5*2, 7, 7) }}, // nine for the writer, two for an entry
+		"bytes":   {5, func(int) bool { return add(&p, 9+5*2, 7, 7) }}, // nine bytes for the writer, and two for each entry
 	} {
 		n := 0
 		for c.add(n) {

@@ -1,5 +1,5 @@
-// Package wire has what the binary formats of this module have in common. They are sequences of msgpack values, each in its shortest form,
-// and with dictionaries in the order of first use. So each content has only one encoding, and decoders refuse all others.
+// Package wire implements the encoding that the binary formats of this module share. A message is a sequence of msgpack values, each in its shortest
+// form, with dictionaries in the order of first use. Any content therefore has exactly one encoding, and decoders reject all others.
 package wire
 
 import (
@@ -16,7 +16,7 @@ import (
 // check of the form after each value.
 type Reader struct {
 	src []byte
-	at  int // how much was read. To move src instead would cost a write barrier for each byte
+	at  int // offset of the next byte in src; reslicing src instead would cost a GC write barrier for each byte
 	err error
 }
 
@@ -29,7 +29,7 @@ func (r *Reader) Err() error { return r.err }
 // Left returns how many bytes are left.
 func (r *Reader) Left() int { return len(r.src) - r.at }
 
-// Fail makes this the error, if there was none before.
+// Fail records why as the reader's error, unless it already has one.
 func (r *Reader) Fail(why string) {
 	if r.err == nil {
 		r.err = errors.New(why)
@@ -50,7 +50,7 @@ func (r *Reader) next(n int) []byte {
 	return r.src[r.at-n : r.at : r.at]
 }
 
-// Format reads the number of a format, which must be this one.
+// Format reads a format number, and fails unless it equals want.
 func (r *Reader) Format(want uint64) {
 	if f := r.Uint(255); f != want {
 		r.Fail(fmt.Sprintf("format %d, want %d", f, want))
@@ -69,7 +69,7 @@ func (r *Reader) code() byte {
 	return 0
 }
 
-// number reads a big-endian integer of 1, 2, 4 or 8 bytes. One below least has a shorter form.
+// number reads a big-endian integer of 1, 2, 4 or 8 bytes. It fails if the value is below least, because it then has a shorter encoding.
 func (r *Reader) number(size int, least uint64) (v uint64) {
 	b := r.next(size)
 	if b == nil {
@@ -91,7 +91,7 @@ func (r *Reader) number(size int, least uint64) (v uint64) {
 	return v
 }
 
-// Uint reads an integer of 0 to most.
+// Uint reads an integer in the range [0, most].
 func (r *Reader) Uint(most uint64) uint64 {
 	if r.err == nil && r.at < len(r.src) {
 		if v := uint64(r.src[r.at]); v <= min(most, math.MaxInt8) { // most values take one byte
@@ -130,10 +130,10 @@ func (r *Reader) within(v, most uint64) uint64 {
 	return v
 }
 
-// Int reads an integer of -most to most.
+// Int reads an integer in the range [-most, most].
 func (r *Reader) Int(most int64) int64 {
 	code := r.code()
-	var v, longest int64 // a value above it has a shorter form
+	var v, longest int64 // longest is the largest value that needs this encoding; any larger one has a shorter form
 	switch {
 	case code >= msgpcode.NegFixedNumLow:
 		v = int64(int8(code))
@@ -160,7 +160,7 @@ func (r *Reader) Int(most int64) int64 {
 	return v
 }
 
-// Array reads the length of an array, which is at most most. Its elements follow.
+// Array reads the length of an array, and fails if it exceeds most. The caller reads the elements next.
 func (r *Reader) Array(most int) int {
 	var n uint64
 	switch code := r.code(); {
@@ -183,7 +183,7 @@ func (r *Reader) Tuple(n int) {
 	}
 }
 
-// Null reads a nil, if the next value is one.
+// Null consumes the next value if it is nil, and reports whether it was.
 func (r *Reader) Null() bool {
 	if r.err != nil || r.Left() == 0 || r.src[r.at] != msgpcode.Nil {
 		return false
@@ -192,7 +192,7 @@ func (r *Reader) Null() bool {
 	return true
 }
 
-// String reads a string of least to most bytes.
+// String reads a string whose length in bytes is in the range [least, most].
 func (r *Reader) String(least, most int) []byte {
 	var n uint64
 	switch code := r.code(); {

@@ -14,7 +14,7 @@ import (
 
 const most = 1<<62 - 1
 
-// forms are all the ways to write v in msgpack as an integer.
+// forms returns all msgpack encodings of the integer v.
 func forms(v int64) (all [][]byte) {
 	wide := func(code byte, size int) {
 		all = append(all, append([]byte{code}, binary.BigEndian.AppendUint64(nil, uint64(v))[8-size:]...))
@@ -36,7 +36,7 @@ func forms(v int64) (all [][]byte) {
 	return all
 }
 
-// Of all forms of an integer the reader takes one: the encoder's.
+// Of all encodings of an integer, the reader accepts only the one that the encoder writes.
 func TestIntegersHaveOneForm(t *testing.T) {
 	edges := []int64{0, 1, 31, 32, 33, 127, 128, 255, 256, 1<<15 - 1, 1 << 15, 1<<16 - 1, 1 << 16, 1<<31 - 1, 1 << 31, 1<<32 - 1, 1 << 32, most}
 	for _, v := range edges {
@@ -68,7 +68,7 @@ func TestIntegersHaveOneForm(t *testing.T) {
 	}
 }
 
-// Strings, bytes and arrays too, with their bounds.
+// The lengths of strings, byte strings and arrays must also be in their shortest form, and within their bounds.
 func TestLengthsHaveOneForm(t *testing.T) {
 	text := func(r *Reader, most int) int { return len(r.String(0, most)) }
 	bin := func(r *Reader, most int) int { return len(r.Bytes(most)) }
@@ -92,7 +92,7 @@ func TestLengthsHaveOneForm(t *testing.T) {
 			}
 		}
 	}
-	long := strings.Repeat("x", 255) // the longest that a shorter form has room for
+	long := strings.Repeat("x", 255) // the longest string that fits the 8-bit length form
 	for form, read := range map[string]func(r *Reader, most int) int{
 		"\xdc\x00\x0f": array, "\xdd\x00\x00\xff\xff": array,
 		"\xd9\x1f" + long[:31]: text, "\xda\x00\xff" + long: text, "\xc5\x00\xff" + long: bin, "\xc6\x00\x00\x00\xff" + long: bin,
@@ -119,7 +119,7 @@ func TestOtherTypesAreRefused(t *testing.T) {
 		for _, b := range [][]byte{{0xc0}, {0xc3}, {0xca, 0, 0, 0, 0}, {0x80}, {0xd1, 0xff, 0}, {0x91, 1}, {0xa1, 'x'}, {0xc4, 1, 'x'}} {
 			r := NewReader(b)
 			read(&r)
-			fits := name == "a signed integer" && b[0] == 0xd1 || name == "an array" && b[0] == 0x91 || name == "text" && b[0] == 0xa1 || name == "bytes" && b[0] == 0xc4
+			fits := name == map[byte]string{0xd1: "a signed integer", 0x91: "an array", 0xa1: "text", 0xc4: "bytes"}[b[0]]
 			if (r.Err() == nil) != fits {
 				t.Errorf("%x is read as %s: %v", b, name, r.Err())
 			}
