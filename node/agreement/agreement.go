@@ -1,4 +1,4 @@
-// Package agreement decides which limits hold on a node: those of its own file, or newer ones that a peer sent.
+// Package agreement decides which limits a node enforces: those in its own config file, or newer ones that a peer sent.
 package agreement
 
 import (
@@ -17,17 +17,17 @@ import (
 	"github.com/openclaw/edge/node/internal/mistake"
 )
 
-// Config is set before the first use.
+// Config holds the dependencies of an Agreement. It must not change after the first use.
 type Config struct {
-	Apply   func(*crdt.Set) error // puts a set in force; called by one goroutine at a time
+	Apply   func(*crdt.Set) error // makes a set the active limits; called by one goroutine at a time
 	InForce func() *crdt.Set
 	View    func() *gossip.View
 	Log     *slog.Logger
 
-	VersionKnown func(gossip.Member) bool // see gossip.Gossip.VersionKnown; nil: all are
+	VersionKnown func(gossip.Member) bool // see gossip.Gossip.VersionKnown; if nil, all versions count as known
 }
 
-// Agreement is what a node knows of its own limits and of those of the cluster.
+// Agreement tracks a node's own limits and those of the cluster, and decides which to apply.
 type Agreement struct {
 	Config
 	changed  atomic.Bool // see Changed
@@ -39,10 +39,10 @@ type Agreement struct {
 	mu      sync.Mutex // guards what follows, and is held while a set is applied
 	file    *crdt.Set  // this node's own limits
 	upgrade upgrade
-	trial   *trial // nil: none
+	trial   *trial // nil unless the config file is on trial
 }
 
-// New begins with the limits of this node's file, which are in force.
+// New returns an Agreement for a node whose active limits are file, the limits in its config file.
 func New(cfg Config, file *crdt.Set) *Agreement {
 	a := &Agreement{Config: cfg, offers: make(chan struct{}, 1), file: file}
 	a.changed.Store(true)
@@ -50,10 +50,10 @@ func New(cfg Config, file *crdt.Set) *Agreement {
 	return a
 }
 
-// Replace makes the limits of a newly read file the cluster's. If the cluster has a newer file, the error is an *api.Refusal that
-// says which version to write. force does it whatever the version in force is: the way back from a bad one.
+// Replace makes the limits of a newly read config file the cluster's limits. If the cluster has different limits of the same or a higher version, the
+// error is an *api.Refusal that says which version to set. force skips the version check, which is how an operator recovers from a bad version.
 //
-// A node that knows no other member takes any version: nobody but its file told it what to apply. (One that is cut off does know some.)
+// A node that knows no other member accepts any version, because its file is its only source of limits. A partitioned node still knows other members.
 func (a *Agreement) Replace(limits []crdt.Definition, version uint64, force bool) error {
 	return a.Reload(File{Limits: limits, Version: version}, force)
 }
@@ -65,7 +65,7 @@ type File struct {
 	Mistakes []mistake.Mistake
 }
 
-// Reload is like Replace, but fails if a mistake would replace a value that is in force, even with force.
+// Reload is like Replace, but fails if a mistake in the file would replace an active value, even with force.
 func (a *Agreement) Reload(f File, force bool) error {
 	a.awaitVersions(f.Limits)
 	a.mu.Lock()
@@ -117,14 +117,15 @@ func (a *Agreement) apply(set *crdt.Set) error {
 	return err
 }
 
-// Offer takes in a set that a peer sent, for Run to apply. That walks over all buckets, which can take longer than a lease.
+// Offer queues a set that a peer sent, for Run to apply. It does not apply the set itself, because that visits all buckets and can take longer than a
+// lease.
 func (a *Agreement) Offer(set *crdt.Set) {
 	if o := a.offered.Load(); o == nil || set.Newer(o) {
 		a.offered.Store(set)
 	}
 	select {
 	case a.offers <- struct{}{}:
-	default: // it is awake
+	default: // a wake-up of Run is already pending
 	}
 }
 
@@ -133,7 +134,7 @@ func (a *Agreement) Follow(set *crdt.Set) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.Newest().Newer(set) {
-		a.changed.Store(true) // the peer is to hear of it
+		a.changed.Store(true) // the peer is behind, so send our newer set
 	}
 	if set.Newer(a.InForce()) {
 		a.adopt(set)
@@ -152,13 +153,15 @@ func (a *Agreement) adopt(set *crdt.Set) {
 	a.Log.Info("applied the cluster's limits", "version", set.Edition.Version(), "limits", len(set.Limits))
 }
 
-// Changed tells whether the newest set is to be sent to the peers. It tells so once.
+// Changed reports whether the newest set must be sent to the peers, and resets that flag.
 func (a *Agreement) Changed() bool { return a.changed.Swap(false) }
 
-// CopyTime is how long people have to copy a new file to the other nodes. Often several nodes read the same file, one a moment after the other.
+// CopyTime is how long operators have to copy a new config file to the other nodes before a warning is logged. Often several nodes read the same file,
+// one shortly after the other.
 const CopyTime = time.Minute
 
-// Run applies what peers offer, until done is closed. It warns people who have not copied a newer file to this node.
+// Run applies the sets that peers offer, until done is closed. It logs a warning if this node's file still differs from the active limits after
+// CopyTime.
 func (a *Agreement) Run(done <-chan struct{}) {
 	copied := time.NewTimer(CopyTime)
 	defer copied.Stop()
@@ -190,7 +193,7 @@ func (a *Agreement) warnOfDrift() {
 	}
 }
 
-// Drift tells whether this node's file disagrees with the definition in force.
+// Drift reports whether the named limit in this node's config file differs from the active definition.
 func (a *Agreement) Drift(limit string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -208,23 +211,23 @@ func withPlanEntries(set *crdt.Set, limit string) (all []*crdt.Definition) {
 	return all
 }
 
-// Rejected is a set that holds in the cluster, and that this node cannot apply.
+// Rejected describes a set of limits that the cluster uses but this node cannot apply.
 type Rejected struct {
 	Edition crdt.Edition
-	Set     *crdt.Set // nil: it cannot be read
+	Set     *crdt.Set // nil if the set cannot be decoded
 	Why     error
 }
 
-// Reject notes it. The node is not ready while the set is newer than the one in force.
+// Reject records that this node cannot apply a set. The node is not ready while that set is newer than the active one.
 func (a *Agreement) Reject(r *Rejected) {
 	if old := a.rejected.Load(); r.Edition.Compare(a.InForce().Edition) > 0 && (old == nil || r.Edition.Compare(old.Edition) > 0) {
 		a.rejected.Store(r)
-		a.changed.Store(true) // it is to be passed on
+		a.changed.Store(true) // pass the set on to peers anyway
 		a.Log.Error("cannot apply the cluster's limits on this node", "version", r.Edition.Version(), "err", r.Why)
 	}
 }
 
-// Rejected is the newest set that this node has heard of, if it cannot apply it; nil: it can.
+// Rejected returns the newest set that this node has received if it cannot apply that set, and otherwise nil.
 func (a *Agreement) Rejected() *Rejected {
 	if r := a.rejected.Load(); r != nil && r.Edition.Compare(a.InForce().Edition) > 0 {
 		return r
@@ -232,8 +235,8 @@ func (a *Agreement) Rejected() *Rejected {
 	return nil
 }
 
-// Newest is the newest set that this node has heard of, and passes on: also one that it cannot apply. A peer may hear
-// of it from here alone. Else it would keep an old one for good, and nobody would take its buckets.
+// Newest returns the newest set that this node knows, which it passes on even if it cannot apply it. A peer may have no other source for the set. That
+// peer would otherwise keep old limits forever, and no node would accept its buckets.
 func (a *Agreement) Newest() *crdt.Set {
 	if r := a.Rejected(); r != nil && r.Set != nil {
 		return r.Set
@@ -241,7 +244,7 @@ func (a *Agreement) Newest() *crdt.Set {
 	return a.InForce()
 }
 
-// Err says why this node does not apply the newest limits that it has heard of; nil: it does.
+// Err returns the reason why this node cannot apply the newest limits that it has received, or nil if it has applied them.
 func (a *Agreement) Err() error {
 	r := a.Rejected()
 	if r == nil {

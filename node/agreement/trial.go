@@ -9,30 +9,31 @@ import (
 	"github.com/openclaw/edge/node/internal/mistake"
 )
 
-// quietReviews is how long a trial waits for the limits of reachable peers. They send none if they are new, and in a trial themselves.
+// quietReviews is how many reviews (see reviewEvery) a trial waits for reachable peers to send their limits. A new peer that is in a trial itself
+// sends none.
 const quietReviews = 3
 
-// trial is the state of a node that has started with mistakes in its file. A reload compares such a file with the limits in force, but a
-// starting node has to find those first. Meanwhile, it does not send the file to any peer.
+// trial is the state of a node that has started with mistakes in its config file. A reload compares such a file with the active limits, but a starting
+// node has to find those first. Until it has, it does not send the file to any peer.
 type trial struct {
 	file     *crdt.Set
 	mistakes []mistake.Mistake
 
 	working    *crdt.Set // the newest limits from the disk, a store or a peer; nil: none
-	isRejected bool      // the file would replace a value of working, so working is in force
-	usesStores bool      // the disk has no limits
+	isRejected bool      // a mistake in the file would replace a value of working, so working is applied instead
+	usesStores bool      // the disk has no saved limits, so those in the stores are used
 	stored     *crdt.Set // the newest limits in the stores; nil: none
 	heardPeer  bool      // a peer has sent its limits
-	reviews    int       // since the node has synced and has had a peer
+	reviews    int       // number of reviews since the node was synced and had heard from a peer
 }
 
-// standIn names the set that peers get in place of a file on trial.
+// standIn holds the set that peers are sent instead of a file on trial.
 type standIn struct {
-	set *crdt.Set // nil: none
+	set *crdt.Set // nil if peers are sent no set
 }
 
-// Start must be called before gossip runs, if the file has mistakes. saved is the limits of the previous run, and before is those that they
-// replaced. Each may be nil.
+// Start begins a trial if the config file has mistakes. It must be called before gossip runs. saved is the limits of the previous run, and before is
+// the limits that saved replaced. Either may be nil.
 func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
 	if len(mistakes) == 0 {
 		return
@@ -50,7 +51,8 @@ func (a *Agreement) Start(mistakes []mistake.Mistake, saved, before *crdt.Set) {
 	a.compareFile(saved)
 }
 
-// Loading is called with each stored batch of buckets before a starting node loads it. On a new disk, its limits stand for the previous run.
+// Loading is called with each stored batch of buckets before a starting node loads it. If the disk has no saved limits, the limits in the batch take
+// the place of those of the previous run.
 func (a *Agreement) Loading(batch []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -110,7 +112,8 @@ func (a *Agreement) compareFile(working *crdt.Set) {
 	}
 }
 
-// hasFirstRelease reports whether a member runs the first release. That sends invalid values as if they worked, although it enforces none of them.
+// hasFirstRelease reports whether a member runs the first release. That release sends limits with invalid values as if they worked, although it
+// enforces none of them.
 func (a *Agreement) hasFirstRelease() bool {
 	return slices.ContainsFunc(a.View().Members, func(m gossip.Member) bool { return m.Version == 0 && a.VersionKnown != nil && a.VersionKnown(m) })
 }
@@ -121,7 +124,8 @@ func isBuiltIn(set *crdt.Set) bool {
 	return err == nil && set.Edition == builtIn.Edition
 }
 
-// reloadedInTrial notes an accepted reload. If that was compared only with the file on trial, the new file takes its place. Caller holds mu.
+// reloadedInTrial updates the trial after an accepted reload. If the new file has mistakes and was compared only with the file on trial, the trial
+// continues with the new file. Otherwise the trial ends. Caller holds mu.
 func (a *Agreement) reloadedInTrial(file *crdt.Set, mistakes []mistake.Mistake) {
 	t := a.trial
 	if t == nil {
@@ -141,7 +145,7 @@ func (a *Agreement) reviewTrial(elapsed int) {
 	if t == nil || a.upgrade.withheld.Load() {
 		return
 	}
-	if t.isRejected && a.hasFirstRelease() { // its version was not known when its limits arrived
+	if t.isRejected && a.hasFirstRelease() { // the member's version was still unknown when its limits arrived
 		a.compareFile(t.working)
 	}
 	v := a.View()
@@ -176,7 +180,7 @@ func (a *Agreement) updateStandIn() {
 	a.changed.Store(true)
 }
 
-// endTrial lets peers have the limits in force. Caller holds mu.
+// endTrial ends the trial, so that peers are sent the active limits again. Caller holds mu.
 func (a *Agreement) endTrial() {
 	a.trial = nil
 	a.standIn.Store(nil)

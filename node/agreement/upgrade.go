@@ -28,18 +28,18 @@ const (
 	maxReviews = 10
 )
 
-// upgrade is the state of these rules.
+// upgrade is the state needed to enforce the version rules described above.
 type upgrade struct {
 	withheld atomic.Bool  // the node started with a file that needs a version, and the cluster is not known to have it
-	inUse    atomic.Int64 // the highest version that a set from a peer needed meanwhile
-	cluster  *crdt.Set    // the newest set that peers sent meanwhile
-	reviews  int          // since the first sync
-	reported string       // the older members that the log named last
+	inUse    atomic.Int64 // highest gossip version that a peer's set has needed while the file is withheld
+	cluster  *crdt.Set    // newest set that peers have sent while the file is withheld
+	reviews  int          // number of reviews since the first sync
+	reported string       // names of the older members in the last warning
 }
 
 // ForPeer returns the set to send to a peer of a gossip version, or nil if there is none.
 func (a *Agreement) ForPeer(version int) *crdt.Set {
-	instead := a.standIn.Load() // first, because a trial ends after the set in force has changed
+	instead := a.standIn.Load() // load this first, because a trial ends only after the active set has changed
 	set := a.Newest()
 	if instead != nil {
 		set = instead.set
@@ -61,7 +61,8 @@ func (a *Agreement) versionInUse() int {
 	return a.InForce().NeedsVersion()
 }
 
-// withheldVersion returns the version that a starting node waits for. The file and the limits in force differ after a rejected reload. Caller holds mu.
+// withheldVersion returns the gossip version that a starting node waits for. It considers both the file and the active limits, which differ after a
+// rejected reload. Caller holds mu.
 func (a *Agreement) withheldVersion() int {
 	return max(a.file.NeedsVersion(), a.InForce().NeedsVersion())
 }
@@ -80,13 +81,13 @@ func (a *Agreement) unfit(v *gossip.View, needs int) (older, silent []string) {
 	return older, silent
 }
 
-// isUnknown tells whether a member may have the needed version, although its Version does not say so.
+// isUnknown reports whether a member may have the needed version, although its Version does not say so.
 func (a *Agreement) isUnknown(m gossip.Member, needs int) bool {
 	return m.Version < needs && a.VersionKnown != nil && !a.VersionKnown(m)
 }
 
-// awaitVersions waits briefly for unknown versions if limits would raise the version in use. Nothing repeats a reload that was rejected because
-// a node was just joining.
+// awaitVersions waits up to two seconds for the members' versions to become known, if limits would raise the version in use. Otherwise a reload could
+// be rejected just because a node was joining, and reloads are not retried.
 func (a *Agreement) awaitVersions(limits []crdt.Definition) {
 	const step, most = 20 * time.Millisecond, 2 * time.Second
 	unknown := func(needs int) bool {
@@ -104,7 +105,7 @@ func (a *Agreement) awaitVersions(limits []crdt.Definition) {
 	}
 }
 
-// checkMembers rejects a file that would raise the version in use too early. Caller holds mu.
+// checkMembers rejects a file that needs a higher gossip version than the one in use, unless all members are known to support it. Caller holds mu.
 func (a *Agreement) checkMembers(file *crdt.Set) error {
 	if file.NeedsVersion() <= a.versionInUse() {
 		return nil
@@ -133,7 +134,7 @@ func (a *Agreement) heard(set *crdt.Set) {
 	default:
 		if set.NeedsVersion() > a.versionInUse() {
 			u.inUse.Store(int64(set.NeedsVersion()))
-			a.changed.Store(true) // ForPeer may now return the set in force
+			a.changed.Store(true) // ForPeer may now return the active set
 		}
 		if u.cluster == nil || set.Newer(u.cluster) {
 			u.cluster = set
@@ -159,7 +160,8 @@ func (a *Agreement) reviewMembers() {
 	a.reviewTrial(1)
 }
 
-// decideOnFile publishes the withheld file, gives way to the cluster's limits, or waits. Caller holds mu.
+// decideOnFile publishes the withheld file if all members support it, applies the cluster's limits if some are older, and otherwise keeps waiting.
+// Caller holds mu.
 func (a *Agreement) decideOnFile() {
 	u, v := &a.upgrade, a.View()
 	switch older, silent := a.unfit(v, a.withheldVersion()); {

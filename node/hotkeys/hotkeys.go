@@ -1,4 +1,4 @@
-// Package hotkeys ranks buckets for an operator: those taken from most, those that are dry, those in debt, and those locked out.
+// Package hotkeys ranks buckets for operators: the most used ones, the empty ones, those in debt, and those that are locked out.
 package hotkeys
 
 import (
@@ -10,20 +10,20 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Key is one bucket of a Top. Key is as stored: an API key that its limit hashes is a hash here, too, and "" is a bucket
-// that keys share for which there is no memory.
+// Key describes one bucket in a Top. Its Key field is the key as stored, so it is a hash if the limit hashes API keys. An empty Key stands for an
+// overflow bucket, which is shared by the keys for which there was no memory.
 type Key struct {
 	Limit *limit.Limit
 	Key   string
 	Level crdt.Milli
-	Taken crdt.Milli // a second, by the whole cluster
+	Taken crdt.Milli // consumed per second, across the whole cluster
 	Debt  crdt.Milli
 
 	LockedFor time.Duration // only in Top.Lockouts
 }
 
-// List is the best Most of everything offered to it, best first. Offering allocates
-// nothing, as it happens under a shard's lock.
+// List keeps the highest-ranked keys that were offered to it, in rank order and at most Most of them. Offering a key does not allocate, because it
+// happens under a shard's lock.
 type List struct {
 	rows   []Key
 	better func(a, b *Key) bool
@@ -47,23 +47,22 @@ func (t *List) offer(k *Key) {
 	t.rows = slices.Insert(t.rows, i, *k)
 }
 
-// First is the best n.
+// First returns up to n of the highest-ranked keys.
 func (t *List) First(n int) []Key { return t.rows[:min(n, len(t.rows))] }
 
-// Top is the buckets that an operator asks for: those taken from most, those that are dry, and
-// those in debt, and how many there are of each.
+// Top ranks the most used buckets, the empty ones, those in debt and the locked-out keys, and counts them.
 type Top struct {
-	Window              time.Duration // in which takes were counted
-	Live, Dry, Indebted int           // buckets; live: not full
+	Window              time.Duration // period over which consumption was measured
+	Live, Dry, Indebted int           // numbers of buckets that are not full, empty, and in debt
 	Hot, Empty, Debts   List
 
 	Locked   int  // keys that are locked out
 	Lockouts List // the longest first
 
-	row Key // being ranked: here, as a variable of Add would be allocated for each bucket
+	row Key // scratch space for the key being ranked; a local variable would be allocated for each bucket
 }
 
-// New ranks by what is taken in a window.
+// New returns an empty Top for consumption that was measured over window.
 func New(window time.Duration) *Top {
 	return &Top{Window: max(window, time.Millisecond), Hot: newList(hotter), Empty: newList(drier), Debts: newList(deeper), Lockouts: newList(longer)}
 }
@@ -73,7 +72,7 @@ func (t *Top) Add(l *limit.Limit, key string, level crdt.Milli, taken int64) {
 	t.Rank(l, key, limit.Balance{Level: level, Used: max(0, l.Effective()-level), Debt: max(0, -level)}, taken)
 }
 
-// Rank ranks one bucket, from which so many millitokens were taken in the window.
+// Rank ranks one bucket. taken is its consumption during the window, in millitokens.
 func (t *Top) Rank(l *limit.Limit, key string, b limit.Balance, taken int64) {
 	if limit.IsOverflow(key) {
 		key = ""
@@ -109,7 +108,7 @@ func longer(a, b *Key) bool {
 
 func hotter(a, b *Key) bool { return a.Taken > b.Taken || a.Taken == b.Taken && named(a, b) }
 
-// drier puts first what is still asked for.
+// drier orders empty buckets: those that are still being used come first, then those deepest in debt.
 func drier(a, b *Key) bool {
 	return a.Taken > b.Taken || a.Taken == b.Taken && deeper(a, b)
 }

@@ -1,4 +1,4 @@
-// Package items holds what most collections of node/replica consist of: items that keep their place for life.
+// Package items provides the table on which most collections of node/replica are built. Each item has an index, called its place, that never changes.
 package items
 
 import (
@@ -7,16 +7,16 @@ import (
 	"github.com/openclaw/edge/node/internal/bitset"
 )
 
-// Table holds items by place. Its lock guards them, too, and is never held across I/O or a channel.
+// Table holds items by index. Its lock also guards the items themselves, and is never held across I/O or a channel operation.
 type Table[T any] struct {
 	sync.RWMutex
-	All     []*T       // by place; 0 is nobody's
-	changed bitset.Set // places, since the last Drain
+	All     []*T       // indexed by place; element 0 is unused
+	changed bitset.Set // places of the items that were touched since the last Drain
 }
 
-const atOnce = 256 // items under one lock
+const atOnce = 256 // items that Walk visits before it releases the lock
 
-// Add gives an item its place. Caller holds the lock.
+// Add appends an item and returns its index. Caller holds the lock.
 func (t *Table[T]) Add(item *T) (place uint32) {
 	if t.All == nil {
 		t.All = []*T{nil}
@@ -25,10 +25,11 @@ func (t *Table[T]) Add(item *T) (place uint32) {
 	return uint32(len(t.All) - 1)
 }
 
-// Touch notes that peers are to hear of an item. Caller holds the lock.
+// Touch marks an item as changed, so that it is sent to peers. Caller holds the lock.
 func (t *Table[T]) Touch(place uint32) { t.changed.Add(place) }
 
-// Drain appends the places that were touched since the last time, for the first of a round's two calls (replica.Collection).
+// Drain appends the indices of the items touched since the previous Drain. It is called twice in each round (see replica.Collection), and appends
+// nothing in the second call, in which last is true.
 func (t *Table[T]) Drain(places []uint32, last bool) []uint32 {
 	if last {
 		return places
@@ -38,7 +39,7 @@ func (t *Table[T]) Drain(places []uint32, last bool) []uint32 {
 	return t.changed.Drain(places, 0)
 }
 
-// Scan appends up to max places from one on, and returns where to go on; 0: there are no more.
+// Scan appends up to max indices, starting at from. It also returns the index to continue from, or 0 if there are no more.
 func (t *Table[T]) Scan(from uint32, places []uint32, max int) ([]uint32, uint32) {
 	t.RLock()
 	defer t.RUnlock()
@@ -55,7 +56,8 @@ func (t *Table[T]) Scan(from uint32, places []uint32, max int) ([]uint32, uint32
 	return places, 0
 }
 
-// Lead calls add for the leading items until one finds no room, and returns how many places that covers.
+// Lead calls add for the item at each index in places, until add returns false. It returns the number of indices consumed before that, including those
+// that have no item.
 func (t *Table[T]) Lead(places []uint32, add func(item *T) bool) (covered int) {
 	t.RLock()
 	defer t.RUnlock()
@@ -68,7 +70,7 @@ func (t *Table[T]) Lead(places []uint32, add func(item *T) bool) (covered int) {
 	return covered
 }
 
-// Walk calls f for every item, some at a time under the lock, so that nobody waits for long.
+// Walk calls f for every item under the read lock. It releases the lock after every atOnce items, so that writers do not wait long.
 func (t *Table[T]) Walk(f func(place uint32, item *T)) {
 	for from, more := 1, true; more; from += atOnce {
 		t.RLock()

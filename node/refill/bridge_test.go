@@ -8,7 +8,7 @@ import (
 	"github.com/openclaw/edge/testnet/seeds"
 )
 
-// halfway is three nodes of which the first one has been upgraded.
+// halfway returns a cluster of three nodes, of which only the first has been upgraded.
 func halfway(t *testing.T) (w *world, newer *node) {
 	w = newWorld(t, 3)
 	for i, n := range w.nodes {
@@ -20,7 +20,8 @@ func halfway(t *testing.T) (w *world, newer *node) {
 	return w, w.nodes[0]
 }
 
-// A newer node adds its part while it hears an older one. One whose number has not come yet speaks the new form, and is none.
+// A newer node uses the old clock while it hears an older node. A peer that sends the new header format does not count as older, even before its
+// version is known.
 func TestWhoCountsAsOlder(t *testing.T) {
 	if _, newer := halfway(t); !newer.mixed {
 		t.Error("it takes two older nodes for newer ones")
@@ -34,7 +35,7 @@ func TestWhoCountsAsOlder(t *testing.T) {
 	}
 }
 
-// A newer node that starts beside older ones learns their clock. Before, it is not ready.
+// A newer node that starts among older nodes learns their clock, and is not ready until it has.
 func TestWhoStartsBesideOlderNodes(t *testing.T) {
 	w, newer := halfway(t)
 	w.start(newer, Saved{})
@@ -45,7 +46,7 @@ func TestWhoStartsBesideOlderNodes(t *testing.T) {
 	}
 }
 
-// All have been new for a while, and an older node joins that has nothing on its disk. The refill goes on from where it is.
+// An older node with an empty disk joins a cluster that has long had only newer nodes. The refill clock continues from its current reading.
 func TestAnOlderNodeJoinsNewerOnes(t *testing.T) {
 	w := newWorld(t, 3)
 	w.pass(time.Minute)
@@ -66,7 +67,7 @@ func TestPartsGoRound(t *testing.T) {
 	w.want("a broken link", w.grows(crdt.Quorum, 20*time.Second), 20, 20, 20)
 }
 
-// Which members a node reaches is in the older form, too: others pass on what it does not hear.
+// The older header format also says which members a node reaches, so that other nodes can relay what it cannot receive directly.
 func TestOlderNodesKnowWhoReachesWhom(t *testing.T) {
 	w, _ := halfway(t)
 	for _, n := range w.nodes {
@@ -78,7 +79,7 @@ func TestOlderNodesKnowWhoReachesWhom(t *testing.T) {
 	}
 }
 
-// Frames overtake each other. The larger part holds, and what is saved has none below 0.
+// When frames arrive out of order, the larger part wins, and no saved part is negative.
 func TestAnOlderFrameThatIsLate(t *testing.T) {
 	w, newer := halfway(t)
 	header := func() []byte { return w.nodes[1].AppendHeader(nil, "n0", w.view(w.nodes[1])) }
@@ -99,8 +100,8 @@ func TestAnOlderFrameThatIsLate(t *testing.T) {
 	}
 }
 
-// Three older nodes are upgraded one by one, and one goes back. The refill goes on at its rate all the while. (An older node is played
-// by a newer one that takes all others for older.)
+// Three older nodes are upgraded one by one, and one is rolled back. The refill rate stays the same throughout. An older node is simulated by a newer
+// one that treats all peers as older.
 func TestAnUpgradeKeepsTheRate(t *testing.T) {
 	seeds.SkipSlow(t)
 	w := newWorld(t, 3)

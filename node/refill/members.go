@@ -42,7 +42,8 @@ func (s *Members) without(o *Members) (rest Members) {
 	return rest
 }
 
-// majority tells whether some have more than half of the votes, or exactly half with the first by name. One of two is none: there, each refills its half.
+// majority reports whether the members in some hold more than half of the votes, or exactly half including the first voter by name. One of two voters
+// is never a majority: in that case, each node refills its own half.
 func majority(votes, some Members) bool {
 	both, first := votes.and(&some), 0
 	for !votes.Has(first) && first < MaxMembers-1 {
@@ -52,7 +53,7 @@ func majority(votes, some Members) bool {
 	return 2*k > n || 2*k == n && n > 2 && both.Has(first)
 }
 
-// index is that of a node in view.Members; below 0: it is no member.
+// index returns the position of a node in view.Members, or -1 if it is not a member.
 func (a *Authority) index(node string) int {
 	return slices.IndexFunc(a.view.Members, func(m gossip.Member) bool { return m.Node == node })
 }

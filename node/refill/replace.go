@@ -11,19 +11,20 @@ import (
 // A member that stays silent is replaced: it remains listed, but counts for nothing until it returns. The voters agree on each such change by
 // single-decree Paxos, whose messages are the state in the frame headers. DESIGN.md has the safety argument.
 //
-// A member that loses its vote without a successor is demoted. It is replaced as far as majorities go, but it may only be cut off, so it keeps
-// its share and is still expected.
+// A member that loses its vote without a successor is demoted. For majorities it counts as replaced. But it may only be cut off, so it keeps its share
+// of the refill and is still expected to return.
 
 const (
-	replacesSince = 3   // the gossip version from which nodes take part
-	stableLeases  = 2   // how long a member must have been reachable to get a vote, or silent to lose it
-	demotesSince  = 5   // the gossip version from which nodes leave a demoted member its share
-	demoteLeases  = 5   // how long a voter must have been silent to be demoted
-	maxReplacing  = 512 // members; with more, the set of replaced ones might not fit in a header
+	replacesSince = 3   // first gossip version whose nodes take part in replacements
+	stableLeases  = 2   // leases for which a member must be reachable to get a vote, or silent to lose it
+	demotesSince  = 5   // first gossip version whose nodes let a demoted member keep its share
+	demoteLeases  = 5   // leases for which a voter must be silent to be demoted
+	maxReplacing  = 512 // most members for replacements; with more, the replaced set might not fit in a header
 	minKept       = 16  // replaced members that stay listed; a cluster with more voters keeps one for each voter
 )
 
-// Progress is how far the agreement on replacements has come. A ballot is a round in the upper 32 bits, and its proposer in the lower ones.
+// Progress is a node's Paxos state in the agreement on replacements. A ballot has the round in its upper 32 bits, and identifies its proposer in the
+// lower 32.
 type Progress struct {
 	Epoch    uint64 `json:"epoch,omitempty"`    // number of committed changes
 	Promised uint64 `json:"promised,omitempty"` // highest ballot for the next change
@@ -44,19 +45,19 @@ type Change struct {
 // replacing is this node's part in the agreement.
 type replacing struct {
 	progress Progress
-	pending  Change    // of progress.Accepted
-	durable  Progress  // what a restart would find
+	pending  Change    // the change that belongs to the ballot progress.Accepted
+	durable  Progress  // the progress that is saved on disk
 	proposed uint64    // the last ballot that this process started
-	idleAt   time.Time // when there was last nothing to do, or a new ballot
+	idleAt   time.Time // when the agreement was last idle or saw a new ballot; ballot timeouts count from here
 }
 
-// stance is a node's part in the agreement, as a header carries it.
+// stance is a node's state in the agreement, in the form that frame headers carry.
 type stance struct {
 	Progress
 	durable  bool // Progress is on disk
-	out, in  int  // the pending change, as indices into the members plus one; 0: nobody
+	out, in  int  // the pending change, as indices into the members plus one; 0 means no member
 	replaced Members
-	demoted  Members // part of replaced
+	demoted  Members // a subset of replaced
 }
 
 // knowsMore reports whether a peer knows of a change that this node does not.
@@ -126,7 +127,9 @@ func (r *Clock) isBacked(a *Authority) bool {
 	for i := range a.Members {
 		node := a.view.Members[i].Node
 		told := &r.peers[node].report
-		if node == a.view.Self && r.durable == r.progress || told.roster == r.roster && told.stance.durable && told.stance.Progress == r.progress {
+		savedHere := node == a.view.Self && r.durable == r.progress
+		savedByPeer := told.roster == r.roster && told.stance.durable && told.stance.Progress == r.progress
+		if savedHere || savedByPeer {
 			backers.Add(i)
 		}
 	}
@@ -147,8 +150,8 @@ func (r *Clock) commit() {
 	r.progress, r.pending, r.proposed = Progress{Epoch: r.progress.Epoch + 1}, Change{}, 0
 }
 
-// wanted returns the change that this node would propose. The number of voters falls only from an even one, which tolerates no more failures
-// than the odd one below it.
+// wanted returns the change that this node would propose. It reduces the number of voters only if that number is even, because an even number
+// tolerates no more failures than the odd number below it.
 func (r *Clock) wanted(now time.Time, a *Authority) Change {
 	if !a.canReplace() {
 		return Change{}
@@ -213,7 +216,7 @@ func (a *Authority) CanGrantVotes(versionKnown func(gossip.Member) bool) bool {
 	return a.Majority && a.Members <= maxReplacing
 }
 
-// rank is the number of reachable voters before this node. They get the first chance to propose.
+// rank returns the number of reachable voters that sort before this node. Those get the first chance to propose.
 func (a *Authority) rank() (n int) {
 	for i := range a.index(a.view.Self) {
 		if a.votes.Has(i) && a.Reach.Has(i) {
@@ -223,7 +226,7 @@ func (a *Authority) rank() (n int) {
 	return n
 }
 
-// Unsaved reports whether the agreement waits for this node to write Save's result to disk, and to call MarkSaved.
+// Unsaved reports whether the agreement is waiting for this node to write the result of Save to disk and call MarkSaved.
 func (r *Clock) Unsaved() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -269,7 +272,7 @@ func (a *Authority) ReachesAll(v *gossip.View) bool {
 	return a.Reachable+a.Absent() >= len(v.Members) && !a.returning
 }
 
-// Surplus returns the replaced, absent member that started first if too many are listed, or else "".
+// Surplus returns a member to remove if too many replaced members are listed, or else "". It picks the replaced, absent member that started first.
 func (a *Authority) Surplus() string { return a.SurplusExcept(func(string) bool { return false }) }
 
 // SurplusExcept is like Surplus, but skips the members that are needed.

@@ -68,7 +68,7 @@ func TestANewMemberThatDiesBlocksNoOther(t *testing.T) {
 	w.wantVoters("later", w.nodes[0], "n0", "n1", "n2", "n4")
 }
 
-// n0 is missing, so n3 cannot have got a vote. Together they would be half of the members, with the first name.
+// n0 is unreachable, so n3 cannot have been given a vote. Otherwise n0 and n3 would form a majority: half of the members, including the first by name.
 func TestAMemberThatJoinsInAnOutageCannotCostTheMajority(t *testing.T) {
 	for _, reached := range []time.Duration{0, testLease} {
 		w := replacingWorld(t, 3)
@@ -89,7 +89,7 @@ func TestAMemberThatJoinsInAnOutageCannotCostTheMajority(t *testing.T) {
 	}
 }
 
-// The outage ends for a moment, in which n0 may give n3 a vote without the others hearing of it.
+// The partition heals briefly, during which n0 may give n3 a vote without the other nodes learning of it.
 func TestAShortHealGivesNoTwoMajorities(t *testing.T) {
 	for rounds := range 8 {
 		w := replacingWorld(t, 3)
@@ -122,7 +122,7 @@ func TestReplacementsWaitForOlderNodesAndForDisks(t *testing.T) {
 		w.wantVoters(what, w.nodes[0], "n0", "n1", "n2")
 		for _, known := range []bool{false, true} {
 			got := w.nodes[3].State.Load().CanGrantVotes(func(gossip.Member) bool { return known })
-			if got != (!known || what == "full disk") { // nobody can tell that a disk stays full
+			if got != (!known || what == "full disk") { // a node cannot know that a disk will stay full
 				t.Errorf("%s, versions known: %v: the new member expects a vote: %v", what, known, got)
 			}
 		}
@@ -152,7 +152,7 @@ func TestAMinorityCannotPromoteItself(t *testing.T) {
 	w.want("quorum", w.grows(crdt.Quorum, 10*time.Second), 0, 0, 0, 0, 0, 0, 0)
 }
 
-// n3 replaces n0. At each step of that, n2 restarts and changes over to n0, which has been running all along.
+// n3 replaces n0. At each step of the replacement, n2 restarts and moves to the side of n0, which has been running all along.
 func TestAnInterruptedReplacementGivesNoTwoMajorities(t *testing.T) {
 	seeds.SkipSlow(t)
 	for rounds := range 8 {
@@ -237,7 +237,7 @@ func (h *history) addNode() {
 	seed.sees = n.sees
 }
 
-// restart keeps only what is on disk of the agreement.
+// restart restarts a node, which keeps only the agreement state that it had saved to disk.
 func (h *history) restart(n *node) {
 	k, sees := n.Save(h.now), n.sees
 	if n.Unsaved() {
@@ -245,7 +245,7 @@ func (h *history) restart(n *node) {
 	}
 	writer := n.writer
 	h.start(n, k)
-	n.sees, n.writer = sees, writer // the member lists of this world do not carry restarts
+	n.sees, n.writer = sees, writer // keep the writer, because the simulated member lists do not model restarts
 }
 
 func (h *history) hasJustProposed(n *node) bool {
@@ -276,31 +276,8 @@ func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
 		h := &history{demotingWorld(t, 3+int(seed%3)), rand.New(rand.NewPCG(seed, 0)), make(map[string]int)}
 		h.link = func(from, to string) bool { return h.side[from] == h.side[to] }
 		for range 8 {
-			sides := 1 + h.random.IntN(3)
-			for _, n := range h.nodes {
-				if h.random.IntN(2) == 0 {
-					h.side[n.name] = h.random.IntN(sides)
-				}
-				if h.random.IntN(5) == 0 {
-					h.restart(n)
-				}
-			}
-			cutAt, joinAt := h.now, h.random.IntN(40)
-			for i, left := 0, 400; left > 0; i, left = i+1, left-1 {
-				if (i == joinAt || i == 2*joinAt) && len(h.nodes) < 12 {
-					h.addNode()
-				}
-				h.step()
-				if h.now.Sub(cutAt) <= testLease+silence+2*round {
-					continue
-				}
-				if sides := h.majorities(); len(sides) > 1 {
-					t.Fatalf("seed %d: majorities on the sides %v of %v", seed, sides, h.side)
-				}
-				if left > 8 && slices.ContainsFunc(h.nodes, h.hasJustProposed) {
-					left = 1 + h.random.IntN(8) // the next partition interrupts this ballot
-				}
-			}
+			h.repartition()
+			h.runPartitioned(t, seed)
 		}
 		clear(h.side)
 		for range 900 {
@@ -315,6 +292,39 @@ func TestRandomPartitionsNeverGiveTwoMajorities(t *testing.T) {
 	}
 	if changes < histories {
 		t.Errorf("only %d changes were committed in %d histories", changes, histories)
+	}
+}
+
+// repartition moves random nodes to other sides, and restarts some nodes.
+func (h *history) repartition() {
+	sides := 1 + h.random.IntN(3)
+	for _, n := range h.nodes {
+		if h.random.IntN(2) == 0 {
+			h.side[n.name] = h.random.IntN(sides)
+		}
+		if h.random.IntN(5) == 0 {
+			h.restart(n)
+		}
+	}
+}
+
+// runPartitioned runs up to 400 rounds while new nodes join, and fails the test if two sides have a majority at the same time.
+func (h *history) runPartitioned(t *testing.T, seed uint64) {
+	cutAt, joinAt := h.now, h.random.IntN(40)
+	for i, left := 0, 400; left > 0; i, left = i+1, left-1 {
+		if (i == joinAt || i == 2*joinAt) && len(h.nodes) < 12 {
+			h.addNode()
+		}
+		h.step()
+		if h.now.Sub(cutAt) <= testLease+silence+2*round {
+			continue
+		}
+		if sides := h.majorities(); len(sides) > 1 {
+			t.Fatalf("seed %d: majorities on the sides %v of %v", seed, sides, h.side)
+		}
+		if left > 8 && slices.ContainsFunc(h.nodes, h.hasJustProposed) {
+			left = 1 + h.random.IntN(8) // the next partition interrupts this ballot
+		}
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 // has to catch up: a jump would refill a bucket twice in a moment. It never runs backward. It only moves forward to a reading that proves it to be
 // behind: that of a peer, a store, a bucket, or the time that the quorum clock will catch up with.
 
-// maxSteady leaves room to count on from any reading that is accepted.
+// maxSteady is the highest reading that Steady accepts. It leaves room for the clock to keep running without overflowing.
 const maxSteady = maxReading / 2
 
-// steady is the reading of that clock at a time. The zero value does not run.
+// steady records the reading of the Steady clock at a point in time. The zero value means that the clock has not started.
 type steady struct {
 	reading crdt.Instant
 	at      time.Time
@@ -26,7 +26,7 @@ func (r *Clock) SteadyNow() crdt.Instant {
 	return r.raiseSteady(0)
 }
 
-// raiseSteady brings Steady up to this moment and to at least a reading, and returns it. Caller holds mu.
+// raiseSteady advances Steady to the present, raises it to least if it is lower, and returns it. Caller holds mu.
 func (r *Clock) raiseSteady(least crdt.Instant) crdt.Instant {
 	now := time.Now()
 	reading := r.steady.reading + crdt.Instant(now.Sub(r.steady.at))
@@ -42,7 +42,7 @@ func (r *Clock) raiseSteady(least crdt.Instant) crdt.Instant {
 	return reading
 }
 
-// SetSteady makes Steady continue from a reading, unless it is beyond that already.
+// SetSteady raises Steady to reading, unless it is already past that.
 func (r *Clock) SetSteady(reading crdt.Instant) {
 	if int64(reading) <= r.Steady.Load() {
 		return
@@ -69,8 +69,8 @@ func (r *Clock) StartSteady(now time.Time) {
 	}
 }
 
-// FollowSteady makes the quorum clock catch up with Steady, once all members are present. An erasure by an older release has only a reading of
-// the quorum clock, so it would miss the strict buckets that were used last if that fell behind for good, as it does with every restart.
+// FollowSteady makes the quorum clock catch up with Steady once all members are present. The quorum clock falls behind with every restart. An erasure
+// by an older release carries only a reading of the quorum clock, so without catching up it would miss the most recently used strict buckets.
 func (r *Clock) FollowSteady() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

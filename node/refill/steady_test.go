@@ -38,7 +38,7 @@ func TestTheStrictClockCountsAStopButNoCorrectionOfTheMachinesClock(t *testing.T
 	}
 }
 
-// The clock would otherwise jump, and refill buckets at once, when a node returns that has kept running.
+// The time since a crashed start must count. Otherwise the clock would jump, and refill buckets at once, when a node that kept running returns.
 func TestTheStrictClockCountsAStartThatCrashed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := refill.New(refill.Config{})

@@ -1,5 +1,5 @@
-// Package refusal remembers what was refused last under a lock. A client that hammers an empty bucket gets the same answer until the refill
-// clock moves on, or a bucket may have changed. So cores that ask at once need not wait for each other.
+// Package refusal caches the latest denial among the buckets that one lock guards. A client that hammers an empty bucket gets the same answer until
+// the refill clock advances or a bucket may have changed. The cache is read without the lock, so concurrent requests do not wait for each other.
 package refusal
 
 import (
@@ -10,42 +10,42 @@ import (
 	"github.com/openclaw/edge/node/limit"
 )
 
-// Lock guards buckets. A caller that takes it may change them, which ends the refusal that was remembered.
+// Lock guards a set of buckets. Its holder may change them, so taking it invalidates the cached denial.
 type Lock struct {
 	mu    sync.Mutex
-	count atomic.Uint32 // odd: a refusal is remembered. The same odd number before and after a look: that was one refusal
+	count atomic.Uint32 // sequence lock: odd while a denial is cached; a read is consistent if count is unchanged after it
 }
 
-// Lock waits for the lock, and forgets the refusal.
+// Lock acquires the lock and invalidates the cached denial.
 func (l *Lock) Lock() {
 	l.mu.Lock()
 	l.Forget()
 }
 
-// LockToLook is Lock for a caller that may change nothing. If it does, it must Forget.
+// LockToLook acquires the lock but keeps the cached denial. A caller that then changes a bucket must call Forget.
 func (l *Lock) LockToLook() { l.mu.Lock() }
 
-// Forget ends the refusal that is remembered. Caller holds the lock.
+// Forget invalidates the cached denial. Caller holds the lock.
 func (l *Lock) Forget() {
 	if l.count.Load()%2 == 1 {
 		l.count.Add(1)
 	}
 }
 
-// Unlock gives it back.
+// Unlock releases the lock.
 func (l *Lock) Unlock() { l.mu.Unlock() }
 
-// Last is the last refusal under a lock. It is written while the lock is held.
+// Last is the cached denial for one Lock. It is written with the lock held, and read without it.
 type Last struct {
 	limit   atomic.Pointer[limit.Limit]
-	key     atomic.Uint64 // its hash, seeded: two keys have the same once in 2^64
+	key     atomic.Uint64 // seeded hash of the key; two keys collide with a probability of 2^-64
 	reading atomic.Int64
 	plans   atomic.Uint32
 	left    atomic.Int64
 }
 
-// Remember keeps a refusal until a bucket may have changed: left is what the key's bucket has at a reading, by the plans as of Limit.PlanChanges.
-// Caller holds the lock.
+// Remember caches a denial until a bucket may have changed. left is the level of the key's bucket at the given clock reading, and plans is the value
+// of Limit.PlanChanges that it was computed with. Caller holds the lock.
 func (r *Last) Remember(lock *Lock, l *limit.Limit, key uint64, reading crdt.Instant, plans uint32, left crdt.Milli) {
 	lock.Forget()
 	r.limit.Store(l)
@@ -56,14 +56,17 @@ func (r *Last) Remember(lock *Lock, l *limit.Limit, key uint64, reading crdt.Ins
 	lock.count.Add(1)
 }
 
-// Is tells whether the last refusal was of this key. It may hold no longer. This does not touch the cache line of the lock, which another core
-// may have.
+// Is reports whether the latest denial was for this key, even if it is no longer valid. It does not touch the lock's cache line, which another core
+// may own.
 func (r *Last) Is(key uint64) bool { return r.key.Load() == key }
 
-// Left is what the bucket of a key has at a reading, if its refusal is remembered and still holds.
+// Left returns the level of the key's bucket at the given clock reading. known is false unless a denial for that key is cached and still valid.
 func (r *Last) Left(lock *Lock, l *limit.Limit, key uint64, reading crdt.Instant) (left crdt.Milli, known bool) {
 	n := lock.count.Load()
-	if n%2 == 0 || r.key.Load() != key || r.limit.Load() != l || r.reading.Load() != int64(reading) || r.plans.Load() != l.PlanChanges() {
+	if n%2 == 0 || r.key.Load() != key || r.limit.Load() != l {
+		return 0, false // no denial is cached for this bucket
+	}
+	if r.reading.Load() != int64(reading) || r.plans.Load() != l.PlanChanges() {
 		return 0, false
 	}
 	left = crdt.Milli(r.left.Load())

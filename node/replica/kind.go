@@ -6,18 +6,18 @@ import (
 	"slices"
 )
 
-// Kind is a collection, and its place in payloads and stores.
+// Kind describes a replicated collection, and how it is identified in gossip payloads and in stores.
 type Kind struct {
 	Collection
-	Segments int    // at most 64
-	Names    string // of the segments, as in %02d
+	Segments int    // number of snapshot segments; at most 64
+	Names    string // format string for the segments' names, such as %02d
 	Prefix   string // see snapshot.SegmentSpec
-	Since    int    // gossip.Version from which on nodes know it; older ones do not get it
+	Since    int    // first gossip.Version that supports the kind; it is not sent to older nodes
 
 	// ID identifies the kind in payloads and in the journal, so it is never changed or reused. If no kind of a Config has an ID, each has its
 	// position.
 	ID uint8
-	// Bits is the size of its item numbers; default 30. All kinds share 1<<32 numbers.
+	// Bits is the width of the kind's item numbers; the default is 30. All kinds together may use 1<<32 numbers.
 	Bits int
 	// Until is the gossip.Version from which on nodes neither get nor audit the kind, because another one replaces it; 0: none. It is still
 	// accepted from any peer, and stored.
@@ -26,7 +26,7 @@ type Kind struct {
 
 const defaultBits = 30
 
-// size is how many items the kind can have.
+// size returns the maximum number of items of the kind.
 func (k *Kind) size() uint64 { return 1 << cmp.Or(k.Bits, defaultBits) }
 
 // sharedWith reports whether peers of a version get and audit the kind.

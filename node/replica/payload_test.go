@@ -12,7 +12,7 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// letters is a collection of as many items as it has letters. It joins nothing but those.
+// letters is a collection with one item for each letter of text. It accepts only those letters when merging.
 type letters struct {
 	Collection
 	text string
@@ -40,7 +40,7 @@ type nobody struct{ sync.Mutex }
 
 func (*nobody) Hold(bool) {}
 
-// of is a replica with a kind for each text. Those in capitals are known from the next version on.
+// of returns a replica with one kind for each text. The kinds with upper-case texts require the next gossip version.
 func of(texts ...string) *Replica {
 	cfg := Config{Together: &nobody{}, Refill: refill.New(refill.Config{})}
 	for _, text := range texts {
@@ -55,8 +55,8 @@ func of(texts ...string) *Replica {
 
 func (r *Replica) got(kind int) []string { return r.Kinds[kind].Collection.(*letters).got }
 
-// A later version has one kind more. This one gets nothing of it, and agrees in the audit. If it got it all the same, it would
-// skip it, and read what follows.
+// A later version has an additional kind. A node of the current version is not sent that kind, and their audits still agree. If it received the kind
+// anyway, it would skip it and read the rest of the payload.
 func TestALaterVersionHasOneKindMore(t *testing.T) {
 	later, now := of("a", "B", "c"), of("a")
 	ids := []uint32{1, 2, 1<<defaultBits | 1, 2<<defaultBits | 1}
@@ -74,7 +74,7 @@ func TestALaterVersionHasOneKindMore(t *testing.T) {
 	}
 }
 
-// A batch that cannot be read spoils nothing but itself.
+// An undecodable batch does not affect the other batches in the payload.
 func TestABadBatchSpoilsOnlyItself(t *testing.T) {
 	payload, _ := of("x", "b").Pack(nil, []uint32{1, 1<<defaultBits | 1}, 1000, gossip.Version)
 	r := of("a", "b")

@@ -1,5 +1,5 @@
-// Package timeofday is the time on which the nodes agree: that of the wall clock in the middle of all that can be reached. So a wrong
-// clock moves nobody's midnight.
+// Package timeofday provides the time of day that the nodes agree on: the median of the wall clocks of all reachable nodes. A single wrong clock
+// therefore does not shift midnight for any node.
 package timeofday
 
 import (
@@ -11,38 +11,39 @@ import (
 	"github.com/openclaw/edge/node/refill"
 )
 
-// Config is set before the first use.
+// Config holds the dependencies of a Clock. It must not change after the first use.
 type Config struct {
-	Wall   func() time.Time // the clock that this node goes by
+	Wall   func() time.Time // this node's wall clock
 	Refill *refill.Clock
 	View   func() *gossip.View
 	Lease  time.Duration
 }
 
-// Clock is the time as this node knows it. Tick sets it, and is called by one goroutine.
+// Clock is this node's estimate of the agreed time. Tick updates it, and must be called from a single goroutine.
 type Clock struct {
 	Config
 	known  atomic.Bool
-	offset atomic.Int64 // of Refill.Local, in Unix time
+	offset atomic.Int64 // agreed Unix time minus Refill.Local, in nanoseconds
 
-	own         int64         // the wall clock, less Refill.Local
-	ahead       time.Duration // the middle clock, of the wall clock
-	looked      time.Time     // at the others' clocks
-	met         bool          // most of them were seen
-	unknown     int64         // of Refill.Local, since when the time has not been known
+	own         int64         // this node's wall clock minus Refill.Local at the last Tick, in nanoseconds
+	ahead       time.Duration // how far the median clock is ahead of this node's wall clock
+	looked      time.Time     // wall time at which the median was last computed
+	met         bool          // ahead is based on the clocks of a majority
+	unknown     int64         // value of Refill.Local when the time became unknown
 	corrections int
 }
 
-// lookEvery is how often a node looks at the others' clocks.
+// lookEvery is how often a node recomputes the median of the clocks.
 const lookEvery = time.Second
 
-// Tick sets the clock. It returns how often the time has been corrected: what was decided by it before may be wrong.
+// Tick updates the clock, and returns the time and the number of corrections so far. When that number grows, earlier decisions that depended on the
+// time may be wrong.
 func (c *Clock) Tick() (now time.Time, corrections int) {
 	wall, local := c.Wall(), c.Refill.Local.Load()
 	own := wall.UnixNano() - local
 	if c.own != 0 && time.Duration(own-c.own).Abs() > time.Second { // somebody has set our clock, or the machine was asleep
 		c.known.Store(false)
-		c.unknown, c.looked = local, wall // what we know of the others' is from before
+		c.unknown, c.looked = local, wall // the measured skews predate the jump, so wait for new ones
 	}
 	c.own = own
 	if passed := wall.Sub(c.looked); passed < 0 || passed >= lookEvery {
@@ -54,7 +55,7 @@ func (c *Clock) Tick() (now time.Time, corrections int) {
 			}
 			c.looked, c.ahead, c.met = wall, ahead, true
 			c.known.Store(true)
-		case !c.known.Load() && local-c.unknown > int64(2*c.Lease): // there is nobody to ask
+		case !c.known.Load() && local-c.unknown > int64(2*c.Lease): // too few peers are reachable, so use our own clock
 			c.corrections++
 			c.ahead, c.met = 0, false
 			c.known.Store(true)
@@ -65,8 +66,9 @@ func (c *Clock) Tick() (now time.Time, corrections int) {
 	return now, c.corrections
 }
 
-// middle is how far the middle clock is ahead of ours. Of an even number it is the earlier one, for everybody. A node that knows less than
-// half of the clocks cannot tell: a node that is cut off goes on by what it knew before. The clocks of non-voters do not count.
+// middle returns how far the median clock is ahead of ours. With an even number of clocks, all nodes pick the earlier of the two in the middle. known
+// is false unless this node can see more than half of the clocks, so a node that is cut off keeps its previous offset. The clocks of non-voters do not
+// count.
 func (c *Clock) middle() (_ time.Duration, known bool) {
 	v, a := c.View(), c.Refill.State.Load()
 	ahead, counted, ownCounts := []time.Duration{0}, a.Members-a.Absent(), true
@@ -77,7 +79,11 @@ func (c *Clock) middle() (_ time.Duration, known bool) {
 		}
 	}
 	for i := range v.Members {
-		if m := &v.Members[i]; m.Node != v.Self && !m.NonVoter && i < refill.MaxMembers && a.Reach.Has(i) && m.RTT > 0 {
+		m := &v.Members[i]
+		if m.Node == v.Self || m.NonVoter {
+			continue
+		}
+		if i < refill.MaxMembers && a.Reach.Has(i) && m.RTT > 0 {
 			ahead = append(ahead, m.Skew)
 		}
 	}
@@ -87,25 +93,25 @@ func (c *Clock) middle() (_ time.Duration, known bool) {
 	}
 	known = a.Members > 0 && 2*clocks > counted
 	if (!c.met || !ownCounts) && len(ahead) > 1 {
-		ahead = ahead[1:] // the first of the others knows better than a node that has just come
+		ahead = ahead[1:] // leave out our own clock: a node that has just joined, or does not vote, follows its peers
 	}
 	slices.Sort(ahead)
 	return ahead[(len(ahead)-1)/2], known
 }
 
-// Known tells whether the nodes agree on the time, or this one is alone.
+// Known reports whether the time is usable: the nodes agree on it, or this node has given up waiting for the others.
 func (c *Clock) Known() bool { return c.known.Load() }
 
-// Now is the time as of the last Tick.
+// Now returns the agreed time, as of the last Tick.
 func (c *Clock) Now() time.Time {
 	offset := c.offset.Load()
 	if offset == 0 {
-		return c.Wall() // before the first
+		return c.Wall() // Tick has not run yet
 	}
 	return time.Unix(0, c.Refill.Local.Load()+offset)
 }
 
-// Until is how long it is until t, as of the last Tick. A refused take asks for it: this is a third of the time that Now and Sub need.
+// Until returns the duration until t, as of the last Tick. Denied takes call it, and it runs in a third of the time of Now followed by Sub.
 func (c *Clock) Until(t time.Time) time.Duration {
 	offset := c.offset.Load()
 	if offset == 0 {

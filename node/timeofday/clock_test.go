@@ -57,9 +57,9 @@ func TestTheClockInTheMiddleHolds(t *testing.T) {
 	}{
 		{nil, 0},
 		{[]time.Duration{time.Second, 24 * time.Hour}, time.Second},
-		{[]time.Duration{-time.Hour, -time.Hour}, -time.Hour},                   // this one is wrong
-		{[]time.Duration{2 * time.Second, 0, time.Hour, 0}, 0},                  // a fifth
-		{[]time.Duration{2 * time.Minute, time.Hour, time.Minute}, time.Minute}, // of four, the earlier one of two
+		{[]time.Duration{-time.Hour, -time.Hour}, -time.Hour},                   // this node's own clock is the wrong one
+		{[]time.Duration{2 * time.Second, 0, time.Hour, 0}, 0},                  // five clocks
+		{[]time.Duration{2 * time.Minute, time.Hour, time.Minute}, time.Minute}, // of four clocks, the earlier of the middle two
 	} {
 		w := newWorld(c.others...)
 		w.pass(3 * time.Second)
@@ -67,7 +67,7 @@ func TestTheClockInTheMiddleHolds(t *testing.T) {
 	}
 }
 
-// Somebody sets the clock of a node that reaches nobody. It asks the others first, or waits for two leases.
+// The clock of a node that reaches no peer is changed. The time is then unknown until the node reaches its peers, or for two leases.
 func TestAClockThatWasSet(t *testing.T) {
 	w := newWorld(0, 0)
 	w.pass(3 * time.Second)

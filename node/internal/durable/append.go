@@ -6,28 +6,28 @@ import (
 	"time"
 )
 
-// An entry is first written, which survives a crash of the process, and then synced, which survives a power failure. Each stage has a goroutine
-// while it has work, so that no caller waits for a hung disk without a limit, and no write waits for a sync.
+// An entry is first written, after which it survives a crash of the process, and then synced, after which it survives a power failure. Each of the two
+// stages runs its own goroutine while it has work, so that callers can stop waiting for a hung disk, and no write waits for a sync.
 
 const (
-	syncAfter      = 200 * time.Millisecond // a write for whose sync nobody waits
+	syncAfter      = 200 * time.Millisecond // delay before a write is synced if no caller requests a sync
 	writeHungAfter = time.Second
 	syncHungAfter  = 10 * time.Second
-	probeEvery     = time.Second // while the journal is failing
+	probeEvery     = time.Second // minimum interval between retries while the journal is failing
 )
 
-// stage is the queue of writes, or that of syncs. Journal.mu guards it.
+// stage is a queue of either writes or syncs. It is guarded by Journal.mu.
 type stage struct {
 	do        func(records []byte) error
 	hungAfter time.Duration
 
-	next  *Pending  // nil: nothing is waiting
-	last  *Pending  // the newest
-	began time.Time // of the call of do that is under way; zero: there is no goroutine
-	err   error     // of the last call
+	next  *Pending  // requests waiting for the next call of do, or nil
+	last  *Pending  // the most recently created Pending
+	began time.Time // start of the running call of do; zero if the stage has no goroutine
+	err   error     // result of the last call of do
 }
 
-// Pending is the requests that share one write, or one sync. A nil Pending has succeeded.
+// Pending is the result of one write or sync, shared by all requests that were batched into it. A nil Pending means success.
 type Pending struct {
 	records []byte
 	done    chan struct{}
@@ -65,7 +65,7 @@ func (s *stage) failure() error {
 
 // enqueue adds entries to the next call of a stage. Caller holds mu.
 func (j *Journal) enqueue(s *stage, entries [][]byte) *Pending {
-	if s.isHung() { // which also bounds the queue
+	if s.isHung() { // failing here also bounds the queue
 		return failedWith(errHung)
 	}
 	if s.next == nil {
@@ -107,7 +107,8 @@ func (j *Journal) work(s *stage) {
 	s.began = time.Time{}
 }
 
-// startWrite queues entries. They are synced soon after they are written. It fails while syncs do, which bounds the records in memory.
+// startWrite queues entries to be written. They are synced soon afterwards. It fails while syncs are failing, which bounds the unsynced records in
+// memory.
 func (j *Journal) startWrite(entries ...[]byte) *Pending {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 	"github.com/openclaw/edge/node/replica"
 )
 
-// peerTimeout is how long a peer has to confirm an entry. One that misses it gets the rest of the write by gossip.
+// peerTimeout is how long a peer has to confirm an entry. A peer that times out receives the rest of the write through gossip.
 const peerTimeout = time.Second
 
 // diskTimeout is how long a write that a peer has confirmed waits for this node's disk.
@@ -26,12 +26,12 @@ const diskTimeout = 3 * time.Second
 
 // Config is what a Committer needs.
 type Config struct {
-	Journal *Journal       // nil: the node persists nothing of its own
-	Kinds   []replica.Kind // with explicit IDs, and collections that nothing else loads into
+	Journal *Journal       // nil if the node has no journal
+	Kinds   []replica.Kind // must have explicit IDs, and collections that only the Committer loads into
 	Refill  *refill.Clock
 	Wall    func() time.Time
 	View    func() *gossip.View
-	Send    func(ctx context.Context, to gossip.Member, entry []byte) error // to that member's Receive
+	Send    func(ctx context.Context, to gossip.Member, entry []byte) error // delivers an entry to the member's Receive
 	Logger  *slog.Logger
 	Dropped *dropped.Recorder
 }
@@ -80,7 +80,7 @@ func (c *Committer) Open() {
 // Intact reports whether Open has loaded everything that earlier runs had synced.
 func (c *Committer) Intact() bool { return c.intact.Load() }
 
-// Commit implements the type Commit.
+// Commit journals the batches and sends them to the reachable peers. It implements the function type [Commit].
 func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error) {
 	batches = slices.DeleteFunc(slices.Clone(batches), func(b Batch) bool { return len(b.Data) == 0 })
 	if slices.ContainsFunc(batches, func(b Batch) bool { return len(b.Data) > MaxBatch }) {
@@ -92,7 +92,8 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	var confirmed atomic.Int32
 	v := c.cfg.View()
 	for _, m := range v.Members {
-		if m.Node != v.Self && (v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease || c.cfg.Refill.State.Load().HasLinkTo(m.Node)) { // a call to an older node fails at once
+		// A call to a node that is too old fails immediately.
+		if m.Node != v.Self && (v.At.Sub(m.HeardAt) < c.cfg.Refill.Lease || c.cfg.Refill.State.Load().HasLinkTo(m.Node)) {
 			sending.Go(func() {
 				if c.send(ctx, m, entries) {
 					confirmed.Add(1)
@@ -125,8 +126,8 @@ func (c *Committer) Commit(ctx context.Context, batches []Batch) (Receipt, error
 	return receipt, nil
 }
 
-// Record starts to journal batches that have been applied in memory, without sending them to peers. The result waits until they are written.
-// On a node that runs without a journal, it does nothing.
+// Record starts to journal batches that have been applied in memory, without sending them to peers. The returned function waits until they are
+// written, but not until they are synced. On a node that runs without a journal, Record does nothing.
 func (c *Committer) Record(batches []Batch) (wait func(context.Context) error) {
 	if !c.opened.Load() || len(batches) == 0 {
 		return func(context.Context) error { return nil }
@@ -169,8 +170,8 @@ func (c *Committer) send(ctx context.Context, to gossip.Member, entries [][]byte
 	return true
 }
 
-// Receive is the gossip.Handler for an entry of a peer. It loads before it journals, as a snapshot has to contain all that the journal had at
-// its start.
+// Receive is the gossip.Handler for entries from peers. It loads an entry into memory before it journals it, because a snapshot must contain
+// everything that was in the journal when the snapshot began.
 func (c *Committer) Receive(b []byte) ([]byte, error) {
 	e, err := decodeEntry(b)
 	if err == nil {

@@ -51,7 +51,7 @@ func TestEntriesBehindDamagedSectorsAreRecovered(t *testing.T) {
 func TestAKeyThatLooksLikeARecordIsNotReplayed(t *testing.T) {
 	j, b := journalWith(t, "first")
 	b = appendRecord(b, append(appendRecord(nil, []byte("key")), "rest"...))
-	for _, end := range []string{"", "?"} { // torn, and damaged
+	for _, end := range []string{"", "?"} { // a truncated record, and one with a corrupt last byte
 		must(t, os.WriteFile(j.path(0), append(b[:len(b)-1], end...), 0o600))
 		wantEntries(t, j.dir, "first")
 	}

@@ -12,12 +12,12 @@ type Batch struct {
 // MaxBatch is the size of the largest Batch.
 const MaxBatch = 256 << 10
 
-// Receipt says where a write is.
+// Receipt reports where a write was stored.
 type Receipt struct {
-	Nodes  int  // that have confirmed it, this one included
-	Synced bool // to this node's data directory
+	Nodes  int  // number of nodes that have confirmed the write, including this one
+	Synced bool // whether the write was synced to this node's data directory
 }
 
-// Commit makes a write durable that has been applied in memory. Peers and a restart load its batches in order. The error is an *api.Refusal
-// with status 503: the node has a data directory, and neither that nor a peer took the write.
+// Commit makes a write durable after it has been applied in memory. Peers, and this node after a restart, load its batches in order. If the node has a
+// data directory, and neither that nor a peer stored the write, the error is an *api.Refusal with status 503.
 type Commit func(ctx context.Context, batches []Batch) (Receipt, error)

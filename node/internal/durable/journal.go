@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	largeJournal = 64 << 20  // bytes from which on a snapshot is requested
+	largeJournal = 64 << 20  // journal size in bytes at which a snapshot is requested
 	probeSize    = 1 << 20   // bytes that must fit before a journal that has failed is used again
-	maxJournal   = 512 << 20 // bytes from which on appends fail: snapshots have been failing for long
+	maxJournal   = 512 << 20 // journal size in bytes above which appends fail; reached only if snapshots keep failing
 )
 
 var (
@@ -43,19 +43,19 @@ type Journal struct {
 	syncFile func(*os.File) error // tests replace these two
 	syncDir  func(string) error
 
-	mu      sync.Mutex // guards the next group; never held during I/O
+	mu      sync.Mutex // guards the fields down to probed; never held during I/O
 	closed  error      // why nothing can be appended; nil: the journal is open
 	writes  stage
 	syncs   stage
-	syncDue *time.Timer // nil: all that was written is synced, or about to be
+	syncDue *time.Timer // timer for the next sync; nil if all writes are synced or a sync is queued
 	probed  time.Time
 
 	files    sync.Mutex // held while files are written or deleted, and guards the rest
 	current  uint64     // number of the file to append to
-	file     *os.File   // that file, which the next sync closes; nil: it is not open
+	file     *os.File   // the current file, or nil if it is not open; the next sync closes it
 	unsynced unsynced
-	sizes    map[uint64]int64 // of the files that a snapshot can make obsolete
-	first    uint64           // the files before it are from earlier runs, or are in the snapshot
+	sizes    map[uint64]int64 // size by file number, for the files that a snapshot can make obsolete
+	first    uint64           // files with lower numbers are from earlier runs, or are covered by the snapshot
 	synced   map[uint64]int64 // the bytes of each file that a restart must find
 	limit    int64            // maxJournal, except in tests
 }
@@ -124,14 +124,14 @@ func (j *Journal) replay(number uint64, synced int64, each func(entry []byte)) (
 	if err != nil {
 		return 0, err
 	}
-	if skipped > 0 && intact >= synced { // otherwise the loss is certain, and open reports it
+	if skipped > 0 && intact >= synced { // if synced bytes are missing, open reports the loss instead
 		j.log.Warn("skipped an incomplete or damaged part of a journal file; at the end of the file, this is normally a write that a crash interrupted; elsewhere, acknowledged writes may be lost", "file", f.Name(), "offset", intact, "bytes", skipped)
 	}
 	j.sizes[number] = size + skipped
 	return intact, nil
 }
 
-// flush appends records to the current file. Without records, it finds out whether that would work.
+// flush appends records to the current file. If records is empty, it only probes whether writing works.
 func (j *Journal) flush(records []byte) error {
 	j.files.Lock()
 	defer j.files.Unlock()
@@ -182,7 +182,7 @@ func (j *Journal) openFile() error {
 		return errors.Join(err, f.Close())
 	}
 	if info.Size() < j.synced[j.current] {
-		j.synced[j.current] = math.MaxInt64 // it is incomplete, however much is appended
+		j.synced[j.current] = math.MaxInt64 // synced data was lost, so the next start must report the file however much it grows
 	}
 	j.file, j.sizes[j.current] = f, info.Size()
 	j.unsynced.files = append(j.unsynced.files, f)
@@ -225,7 +225,8 @@ func (j *Journal) writeProbe() error {
 // Large receives a value when the journal has grown so much that a snapshot should not wait for its turn.
 func (j *Journal) Large() <-chan struct{} { return j.large }
 
-// Checkpoint is called before a snapshot reads the state, which has all that was appended so far. Call truncate once that snapshot is safe.
+// Checkpoint must be called before a snapshot reads the state, which includes every entry appended so far. The returned function deletes the files
+// with those entries. Call it once the snapshot is stored.
 func (j *Journal) Checkpoint() (truncate func()) {
 	j.files.Lock()
 	defer j.files.Unlock()

@@ -10,18 +10,18 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// ManifestSuffix follows the name of a journal's directory in that of its manifest. Older releases delete journal files without updating the
-// manifest, so it has to be removed after one of them has run.
+// ManifestSuffix is appended to the path of a journal's directory to get the path of its manifest. Older releases delete journal files without
+// updating the manifest, so the manifest must be removed after such a release has run.
 const ManifestSuffix = ".manifest"
 
-// manifest is a file with the synced size of each journal file. It lets the next run tell lost data from a write that a crash interrupted.
-// It is outside the journal's directory, which may be lost as a whole. Its format is that of a mark, with the files' magic as the note.
+// manifest is a file that records the synced size of each journal file. It lets the next run distinguish lost data from a write that a crash
+// interrupted. It is kept outside the journal's directory, which may be lost as a whole. It is encoded like a mark, with fileMagic as the note.
 type manifest struct {
 	path string
 
 	mu    sync.Mutex // held while the file is written, and guards the rest
 	sizes map[uint64]int64
-	first uint64 // the files before it are in the snapshot
+	first uint64 // files with lower numbers are covered by the snapshot
 }
 
 // load returns the sizes that earlier runs have left. A damaged manifest has none.
@@ -35,7 +35,7 @@ func (m *manifest) load() map[uint64]int64 {
 	return maps.Clone(m.sizes)
 }
 
-// raise notes sizes that have been synced. They are lower bounds, so this needs no sync, and may fail.
+// raise records the sizes up to which files have been synced. They are only lower bounds, so the manifest is not synced and errors are ignored.
 func (m *manifest) raise(sizes map[uint64]int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -50,7 +50,7 @@ func (m *manifest) raise(sizes map[uint64]int64) {
 	}
 }
 
-// release durably removes the files before end, which are about to be deleted. If that fails, it deletes the manifest.
+// release durably removes from the manifest the files with numbers below end, which are about to be deleted. If that fails, it deletes the manifest.
 func (m *manifest) release(end uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -10,18 +10,20 @@ import (
 	"github.com/openclaw/edge/persist/datafile"
 )
 
-// Releases without a Raft log wrote a mark during an outage: a file that tells the next run that this one has lost nothing, even in a power failure.
-// An upgrade still uses it. This release does not keep that promise, so it reads the mark once and removes it before a rollback could find it.
+// markFile is the name of the mark, a file that releases without a Raft log wrote during an outage. It tells the next run that its writer lost no
+// data, even in a power failure. The first run after an upgrade still uses it. This release does not give that guarantee, so it reads the mark once
+// and removes it, before a rolled-back release could find it.
 
 const markFile = "mark"
 
 // Snapshot identifies the snapshot that has replaced the deleted files of a journal. The zero value says that there is none.
 type Snapshot struct {
 	Writer uint64 // the run that saved it
-	Values int    // how many files it has
+	Values int    // number of files in the snapshot
 }
 
-// readMark returns the mark of the previous run if the journal is complete. intact has the usable bytes at the start of each file.
+// readMark returns the previous run's mark, or the zero mark if the journal is incomplete. intact maps each file to the length of its undamaged
+// prefix.
 func (j *Journal) readMark(intact map[uint64]int64) mark {
 	b, err := datafile.Read(filepath.Join(j.dir, markFile), maxEntry)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,7 +40,7 @@ func (j *Journal) readMark(intact map[uint64]int64) mark {
 	return m
 }
 
-// Mark returns the note of the mark that Open has found, or nil, and the snapshot without which the journal is incomplete.
+// Mark returns the note in the mark that Open found, or nil. needs identifies the snapshot that must also be present for the journal to be complete.
 func (c *Committer) Mark() (note []byte, needs Snapshot) {
 	if !c.Intact() {
 		return nil, Snapshot{}
@@ -54,7 +56,7 @@ func (c *Committer) Bypass(dir string) {
 	}
 }
 
-// removeMark leaves a failure for Err to report.
+// removeMark durably deletes the mark in dir, if there is one. If that fails, Err reports the failure from then on.
 func (c *Committer) removeMark(dir string) {
 	path := filepath.Join(dir, markFile)
 	if _, err := os.Lstat(path); err != nil {

@@ -31,8 +31,8 @@ func appendRecord(dst, entry []byte) []byte {
 	return dst
 }
 
-// readRecords calls each with the intact entries of a file, and returns how many bytes were not part of one. intact is the number of bytes before
-// the first of those. synced is the file's size in the manifest, or 0.
+// readRecords calls each with the intact entries of a file. skipped is the number of bytes that belong to no intact record, and intact is the offset
+// of the first such byte, or else the file's size. synced is the file's size in the manifest, or 0.
 func readRecords(r io.Reader, synced int64, each func(entry []byte)) (intact, skipped int64, err error) {
 	w := window{r: r, room: make([]byte, 4*maxRecord)}
 	if err := w.advance(0); err != nil || len(w.b) < len(fileMagic) {
@@ -55,16 +55,22 @@ func readRecords(r io.Reader, synced int64, each func(entry []byte)) (intact, sk
 			each(w.b[recordHeader:size])
 			continue
 		}
-		// Callers choose the keys in an entry, which can look like records. So an entry is searched only if its length is wrong.
+		// Clients choose the keys in an entry, and a key can look like a record. So search for a record inside a damaged entry only if the entry's
+		// length is wrong.
 		switch size = recordSize(w.b); {
 		case aligned && size > len(w.b) && (w.offset >= synced || w.offset+int64(len(w.b)) < synced): // the end of the file is missing
 			size = len(w.b)
-		case aligned && size > 0 && (size == len(w.b) || size < len(w.b) && isRecord(w.b[size:])):
+		case aligned && size > 0 && isRecordBoundary(w.b, size): // the length is plausible, so skip the whole damaged record
 		default:
 			size, aligned = 1, false
 		}
 		skipped += int64(size)
 	}
+}
+
+// isRecordBoundary reports whether offset is the end of b or the start of an intact record.
+func isRecordBoundary(b []byte, offset int) bool {
+	return offset == len(b) || offset < len(b) && isRecord(b[offset:])
 }
 
 // recordSize returns the size that the header at the start of b declares, or 0 if no record can have it.
@@ -77,7 +83,7 @@ func recordSize(b []byte) int {
 	return 0
 }
 
-// isRecord tells whether b starts with an intact record.
+// isRecord reports whether b starts with an intact record.
 func isRecord(b []byte) bool {
 	size := recordSize(b)
 	return size > 0 && size <= len(b) && crc32.Checksum(b[4:size], castagnoli) == binary.BigEndian.Uint32(b)
@@ -86,7 +92,7 @@ func isRecord(b []byte) bool {
 // repairLength corrects one byte of the length of the record at the start of b, if that makes its checksum match.
 func repairLength(b []byte) bool {
 	for i := 4; i < min(recordHeader, len(b)); i++ {
-		for range 256 { // which ends with the original value
+		for range 256 { // 256 increments restore the original byte
 			b[i]++
 			if isRecord(b) {
 				return true
@@ -96,11 +102,11 @@ func repairLength(b []byte) bool {
 	return false
 }
 
-// window is a position in a file, with the bytes that follow: more than any two records, or the rest of the file.
+// window is a read position in a file. b holds the bytes from there on: enough for two records of the maximum size, or else the rest of the file.
 type window struct {
 	b      []byte
 	offset int64
-	r      io.Reader // nil after the end
+	r      io.Reader // nil once the end of the file was read
 	room   []byte
 }
 

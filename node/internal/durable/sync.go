@@ -10,13 +10,13 @@ import (
 // that: the kernel reports an error once, and drops the pages. So records stay in memory until they are synced, and are copied to a new file
 // after a failure.
 
-// unsynced is what a power failure could lose.
+// unsynced tracks the writes that a power failure could still lose.
 type unsynced struct {
 	records []byte
-	files   []*os.File       // open since before the writes, as a descriptor that is opened later can miss their errors
-	sizes   map[uint64]int64 // of those files with the records
-	dir     bool             // a file was created
-	dropped bool             // a sync has failed, so the files cannot be trusted with records
+	files   []*os.File       // kept open from before the writes, because a descriptor opened later can miss write errors
+	sizes   map[uint64]int64 // size of each of those files, including the records
+	dir     bool             // a file was created, so the directory must be synced too
+	dropped bool             // a sync has failed, so the kernel may have dropped the records from the files
 }
 
 // syncFiles syncs what has been written. Writes continue meanwhile.
@@ -26,7 +26,7 @@ func (j *Journal) syncFiles() (err error) {
 	j.unsynced, j.file = unsynced{}, nil
 	spare := j.current + 1
 	if u.dropped {
-		j.current = spare + 1 // an older release's replay would stop at a hole in the current file
+		j.current = spare + 1 // stop using the current file, as an older release's replay would stop at a hole in it
 	}
 	j.files.Unlock()
 
@@ -37,7 +37,7 @@ func (j *Journal) syncFiles() (err error) {
 		err = j.sync(u.files, u.dir)
 	}
 	for _, f := range u.files {
-		_ = f.Close() // the sync reports what can fail
+		_ = f.Close() // the sync has already reported any write error
 	}
 	if err == nil {
 		j.manifest.raise(u.sizes)

@@ -23,7 +23,7 @@ type faultyDisk struct {
 	mu      sync.Mutex
 	fails   func(isDir bool) bool
 	content map[string][]byte
-	listed  map[string]bool // false: the name was dropped
+	listed  map[string]bool // whether a file's directory entry is synced; false if it was dropped
 }
 
 func always(bool) bool { return true }
