@@ -13,10 +13,9 @@ from . import _address, _calls
 from ._backlog import REMEMBERED_SECONDS
 from ._failover import Call, Cluster, Response, Steps, generate_key, log
 from ._problem import TOO_LARGE, UNIDENTIFIED, Problem, denial
-from ._request import Request
+from ._request import CLIENT, Request
 from ._types import Amounts, Error, Key, Result, UnavailableError
 
-CLIENT = "openclaw_edge.client"  # in the scope or the environ
 MAX_DESCRIPTION = 8000
 NEEDS_KEY = "idempotency_key"  # among the needs: a refund requires the take's key, as in a spending chain
 MAX_ATTEMPTS = 3  # the config may change, or differ between nodes, while the guard learns what the limits need

@@ -2,11 +2,13 @@
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import quote, unquote_to_bytes
 
 from . import _calls, _param, _scopes
+
+CLIENT = "openclaw_edge.client"  # in the scope or the environ
 
 
 @dataclass(frozen=True)
@@ -35,8 +37,6 @@ class Request:
     def _of(cls, source: Any) -> "tuple[Request, object]":
         """Reads a scope, an environ or a framework's request. It also returns the argument for the application's functions."""
         if hasattr(source, "META"):
-            from .django import _request_of  # Django is optional
-
             return _request_of(source), source
         raw = _scopes.scope_of(source) or getattr(source, "environ", None) or getattr(source, "scope", source)
         if not (isinstance(raw, Mapping) and ("REQUEST_METHOD" in raw or raw.get("type") in ("http", "websocket"))):
@@ -109,6 +109,38 @@ class Request:
             case "cookie":
                 return _cookie_values(self._headers("cookie"), name)
         return []
+
+
+def _request_of(request: Any) -> Request:
+    """Converts a Django request. It reads META, which Django also fills under ASGI, and which its proxy middleware changes."""
+
+    def host() -> str:
+        from django.core.exceptions import DisallowedHost  # Django is optional
+
+        try:
+            return str(request.get_host())
+        except DisallowedHost:
+            return ""
+
+    decoded = {"PATH_INFO": request.path_info}  # Django has decoded these as UTF-8, whereas WSGI has one character for each byte
+    if scope := getattr(request, "scope", None):
+        decoded |= {name: request.META.get(name, "") for name in ("SCRIPT_NAME", "QUERY_STRING")}
+        if CLIENT in scope:
+            request.META.setdefault(CLIENT, scope[CLIENT])
+    routes = tuple(map(_calls.to_bytes, (request.path, *_below_includes(request))))
+    environ = request.META | {name: _calls.to_bytes(text).decode("latin-1") for name, text in decoded.items()}
+    return replace(Request._from_wsgi(environ, routes, host), raw=request.META)
+
+
+def _below_includes(request: Any) -> list[str]:
+    """Returns the rest of the path that each of Django's include() calls has passed on."""
+    rest, paths = request.path_info.removeprefix("/"), []
+    tried = getattr(request.resolver_match, "tried", None) or [[]]
+    for resolver in tried[-1][:-1]:  # the last entry is the match, and ends with the view's own pattern
+        if not (match := resolver.pattern.match(rest)):
+            break
+        paths.append(rest := match[0])
+    return paths
 
 
 def _text(value: bytes) -> str:

@@ -3,17 +3,15 @@
 import asyncio
 import functools
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from typing import Any, Literal, TypeVar, cast
 
 from asgiref.sync import sync_to_async
-from django.core.exceptions import BadRequest, DisallowedHost, PermissionDenied
+from django.core.exceptions import BadRequest, PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
 
-from . import _calls
-from ._guard import CLIENT, Count, Guard, Pass, RequestKey, Rule, status_of
+from ._guard import Count, Guard, Pass, RequestKey, Rule, status_of
 from ._problem import merge_headers
-from ._request import Request
+from ._request import _request_of
 from ._sync import Client
 from ._types import Amounts
 
@@ -103,36 +101,6 @@ def _shows_form_errors(response: HttpResponse) -> bool:
 def _instance_of(view: object) -> object:
     """Returns the instance of a class-based view, given the partial function that method_decorator passes on."""
     return getattr(getattr(view, "func", view), "__self__", None)
-
-
-def _request_of(request: HttpRequest) -> Request:
-    """Reads META, which Django also fills under ASGI, and which its proxy middleware changes."""
-
-    def host() -> str:
-        try:
-            return str(request.get_host())
-        except DisallowedHost:
-            return ""
-
-    decoded = {"PATH_INFO": request.path_info}  # Django has decoded these as UTF-8, whereas WSGI has one character for each byte
-    if scope := getattr(request, "scope", None):
-        decoded |= {name: request.META.get(name, "") for name in ("SCRIPT_NAME", "QUERY_STRING")}
-        if CLIENT in scope:
-            request.META.setdefault(CLIENT, scope[CLIENT])
-    routes = tuple(map(_calls.to_bytes, (request.path, *_below_includes(request))))
-    environ = request.META | {name: _calls.to_bytes(text).decode("latin-1") for name, text in decoded.items()}
-    return replace(Request._from_wsgi(environ, routes, host), raw=request.META)
-
-
-def _below_includes(request: HttpRequest) -> list[str]:
-    """Returns the rest of the path that each include() has passed on."""
-    rest, paths = request.path_info.removeprefix("/"), []
-    tried = getattr(request.resolver_match, "tried", None) or [[]]
-    for resolver in tried[-1][:-1]:  # the last entry is the match, and ends with the view's own pattern
-        if not (match := resolver.pattern.match(rest)):
-            break
-        paths.append(rest := match[0])
-    return paths
 
 
 def _add_headers(response: HttpResponse, headers: dict[str, str]) -> HttpResponse:
